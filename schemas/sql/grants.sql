@@ -67,14 +67,14 @@ DECLARE
 BEGIN
     -- Everything belongs to the owner, whoever ran the script.
     FOR v_object IN
-        SELECT CASE c.relkind WHEN 'S' THEN 'SEQUENCE' WHEN 'v' THEN 'VIEW' ELSE 'TABLE' END AS kind,
+        SELECT CASE c.relkind WHEN 'S' THEN 'SEQUENCE' WHEN 'v' THEN 'VIEW' WHEN 'c' THEN 'TYPE' ELSE 'TABLE' END AS kind,
                c.oid::regclass::text AS name
           FROM pg_catalog.pg_class c
          WHERE c.relnamespace IN ('@schema@'::regnamespace, '@iface@'::regnamespace)
-           AND c.relkind IN ('r', 'p', 'v', 'S') AND c.relowner <> '@role@owner'::regrole
+           AND c.relkind IN ('r', 'p', 'v', 'S', 'c') AND c.relowner <> '@role@owner'::regrole
            -- a sequence of a column follows its table
            AND NOT EXISTS (SELECT FROM pg_catalog.pg_depend d
-                            WHERE d.classid = 'pg_class'::regclass AND d.objid = c.oid AND d.deptype IN ('a', 'i'))
+                            WHERE c.relkind <> 'c' AND d.classid = 'pg_class'::regclass AND d.objid = c.oid AND d.deptype IN ('a', 'i'))
         UNION ALL
         SELECT 'ROUTINE', p.oid::regprocedure::text
           FROM pg_catalog.pg_proc p

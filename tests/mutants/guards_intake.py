@@ -9,7 +9,7 @@ def guard(name, harm, test, *edit):
 
 INTAKE = (
     guard("intake_hold", "a timeout beats an unread signal", "a_timeout_waits_until_the_topic_is_read",
-          "wake_runs", "IF v_run.overdue THEN", "IF false THEN"),
+          "wake_runs", "IF @schema@.is_overdue(", "IF false AND @schema@.is_overdue("),
     guard("intake_loop", "a sleep ends a loop before the signals that were in time",
           "a_loop_that_races_one_sleep_gets_every_signal_that_was_in_time", "open_waits", "WHERE c.done AND c.signal", "WHERE false AND c.signal"),
     guard("intake_position", "a partition counts as read before its records are stored",

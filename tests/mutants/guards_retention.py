@@ -51,7 +51,7 @@ RETENTION = (
     guard("purge_audit_lost", "a lost run is taken for a purged one", AUDIT,
           "tombstones", "p_run_id <= h.run_id", "true"),
     guard("purge_submit_race", "a run is created without a task row", "a_request_waits_for_a_purge",
-          "submit", "EXIT WHEN v_locked =", "EXIT WHEN v_locked <="),
+          "submit_locks", "EXIT WHEN v_locked =", "EXIT WHEN v_locked <="),
     guard("purge_signal_race", "a signal is lost", "a_signal_that_waited_for_a_purge_reaches_the_next_submission",
           "controls", "EXIT WHEN v_locked @>", "EXIT WHEN true OR v_locked @>"),
     guard("erase_active", "a running task loses its input", IN_USE,

@@ -6,8 +6,8 @@ def of(name, guard, harm, edits, letter=None):
     return Mutant("scene_" + name, guard, harm, edits, scene(letter or name))
 
 
-ANSWERED = without("submit", "              WHEN b.first_outcome IS NOT NULL THEN CASE WHEN b.same THEN 'duplicate' ELSE 'request_conflict' END\n")
-FENCE = without("commit_fence", "b.owner = p_owners[n] AND b.epoch = p_epochs[n] AND ")
+ANSWERED = without("submit_decision", "IF q.outcome IS NOT NULL THEN", "IF false THEN")
+FENCE = without("commit_fence", "l.owner = p_owners[n] AND l.epoch = p_epochs[n] AND ")
 LOCKED = "    PERFORM 1 FROM @schema@.{} WHERE {}.run_id = ANY (p_run_ids) ORDER BY {}.run_id FOR NO KEY UPDATE;\n"
 OWN_PRODUCER = (("outbox/relay/relay.c", "sizeof s->transactional_id, \"%s-%d\",\n                       relay->results.state_topic, (int)number);",
                  "sizeof s->transactional_id, \"%s-%d-%lld\",\n                       relay->results.state_topic, (int)number, (long long)clock_mono_us());"),)
@@ -32,7 +32,7 @@ SHOWN = (
     of("kill_between_submit_and_offset", "request key", "the same, after a pod was killed before it stored its offset", ANSWERED),
     # Two guards: without the first alone the second keeps the statement from being applied, until its pod gives the records up.
     of("I_stall", "request key", "the same, by a pod that stood still past its poll interval",
-       ANSWERED + without("keep_requests", "IF v_rows < cardinality(p_keys) THEN", "IF false THEN")),
+       ANSWERED + without("keep_requests", "IF v_rows < v_due THEN", "IF false THEN")),
     of("I_postgres_refuses", "offset after durable", "records that came while the database was away are dropped",
        (("pool/ingest/submit.c", "            (void)wait_for_database(s, o);\n            continue;\n", "            (void)wait_for_database(s, o);\n"),)),
     of("J_broker_bounced", "unknown commit", "a batch whose commit Kafka did not answer counts as published, and is lost",
@@ -56,7 +56,7 @@ SHOWN = (
     of("K_unusable_records", "quarantine", "a record that jsonb refuses gets no reason that a person understands",
        (("schemas/codec/json.c", "    if (memchr(text.p, 0, text.n) == NULL)\n", "    if (memchr(text.p, 0, text.n) == NULL || at != NULL)\n"),)),
     of("L_the_last_of_two_results", "wake rule", "of two results at one instant neither sees the other, and the run waits for ever",
-       without("record_lock", "    PERFORM FROM @schema@.agent_runs r WHERE r.run_id = ANY (v_runs) ORDER BY r.run_id FOR NO KEY UPDATE;\n")),
+       without("record_lock", "ORDER BY r.run_id FOR NO KEY UPDATE")),
     of("M_database_clock", "owner and epoch", "a term that a jump of the clock has ended goes on writing", FENCE),
     of("M_pod_clock", "the database's clock", "a handler on a machine whose clock is wrong is told that its time is over",
        (("pool/handlers/context.c", "p != NULL ? pool_database_now_us(p) : clock_wall_us();", "clock_wall_us() + (p != NULL ? 0 : 1);"),)),

@@ -22,7 +22,7 @@ from guards_sagas import SAGAS
 from guards_scenes import scenes
 from guards_sdk import SDK
 from guards_streams import STREAMS
-from mutant import FUNCTIONS, Mutant, integration, ledger, scene, sql, unit
+from mutant import FUNCTIONS, Mutant, integration, ledger, scene, sql, unit, without
 
 COMMIT, FENCE = FUNCTIONS + "runs/commit_step.sql", FUNCTIONS + "runs/commit_fence.sql"
 LOCK_LEASES = "    PERFORM 1 FROM @schema@.worker_leases l WHERE l.run_id = ANY (p_run_ids) ORDER BY l.run_id FOR NO KEY UPDATE;\n"
@@ -30,19 +30,19 @@ LOCK_RUNS = "    PERFORM 1 FROM @schema@.agent_runs r WHERE r.run_id = ANY (p_ru
 
 LISTED = (
     Mutant("expiry", "expiry", "a session whose lease has run out writes on, while nobody has taken over yet",
-           ((FENCE, " AND b.expires_at > t", ""),),
+           without("commit_fence", " AND l.expires_at > t"),
            sql("runs/test_commit.py::test_expired_is_lost_even_without_a_successor")),
     Mutant("expiry_renew", "expiry", "a heartbeat revives a lease that has run out (hole 1)",
            ((FUNCTIONS + "runs/renew.sql", " OR l.expires_at <= t THEN 'lost'", " THEN 'lost'"),),
            sql("runs/test_life.py::test_renew", "test_specs.py::test_spec[hole_01_renew_revives]")),
     Mutant("owner", "owner", "a session of another pod that knows the epoch writes",
-           ((FENCE, "b.owner = p_owners[n] AND ", ""),),
+           without("commit_fence", "l.owner = p_owners[n] AND "),
            sql("runs/test_commit.py::test_the_owner_is_asked_as_well_as_the_epoch")),
     Mutant("epoch", "epoch", "a session of an earlier term of the same owner writes",
-           ((FENCE, " AND b.epoch = p_epochs[n]", ""),),
+           without("commit_fence", " AND l.epoch = p_epochs[n]"),
            sql("runs/test_life.py::test_the_epoch_decides_even_between_sessions_of_one_name")),
     Mutant("revision", "revision", "of two writes of one state both are kept, and one is lost",
-           ((FENCE, "WHEN p_revisions[n] <> b.revision THEN 'revision_conflict'", ""),),
+           without("commit_fence", "WHEN p_revisions[n] <> r.revision THEN 'revision_conflict'"),
            sql("runs/test_commit.py::test_revision_conflict_answers_what_is_stored",
                "runs/test_commit.py::test_exactly_one_of_many_writers_with_one_revision_wins")),
     Mutant("lock_before_validate", "lock before validate", "two writes validate one state side by side",
@@ -52,7 +52,7 @@ LISTED = (
            ((COMMIT, "\n    t := clock_timestamp();\n\n    -- Decide.", "\n    -- Decide."),),
            sql("races/test_race_clock.py")),
     Mutant("terminal_run", "terminal run", "a run that was cancelled is written on",
-           ((FENCE, "WHEN b.status <> 'running' THEN 'not_running'", ""),),
+           without("commit_fence", "WHEN r.status <> 'running' THEN 'not_running'"),
            sql("runs/test_commit.py::test_not_running_after_cancel", "test_specs.py::test_spec[cancel_meets_the_finish]")),
     Mutant("terminal_run_acquire", "terminal run", "a run that has ended is taken up again (hole 6)",
            ((FUNCTIONS + "runs/take_runs.sql", "                      WHEN r.status NOT IN ('pending', 'running') THEN 'terminal'\n", ""),),
@@ -72,15 +72,14 @@ LISTED = (
            ((FUNCTIONS + "operations/record_open.sql", "THEN 'cancelled' ELSE 'unknown' END,", "THEN 'cancelled' ELSE 'prepared' END,"),),
            ledger("record_open")),
     Mutant("dispatch_revision", "dispatch revision", "an answer of an earlier claim of the same session settles a later one",
-           ((FUNCTIONS + "operations/record_result.sql", " AND o.claimed_revision = i.revision", ""),),
+           without("record_result", " AND o.claimed_revision = p_revision"),
            ledger("record_result")),
     Mutant("stable_operation_id", "stable operation ID", "who takes over asks for the same effect under another identity",
            (("pool/handlers/answer.c", "r->session->run_id, step, version,",
              "r->session->run_id, step, version + r->session->epoch - 1,"),),
            unit("pool_answer_test")),
     Mutant("stable_operation_id_sql", "stable operation ID", "an intent is registered under an identity of the pod's own making",
-           ((FUNCTIONS + "runs/commit_intents.sql",
-             "WHEN p_operation_id <> p_tenant || '/' || p_run_id || '/' || p_step || '/' || p_version", "WHEN false"),),
+           without("commit_intents", "WHEN i.operation_id <> concat_ws", "WHEN false AND i.operation_id <> concat_ws"),
            sql("runs/test_commit.py::test_an_invalid_intent")),
     Mutant("offset_after_durable", "offset after durable", "a record whose pod dies is never applied",
            (("pool/ingest/submit.c", "        items[i] = submit_item(records[i]);\n    int64_t start_us",

@@ -93,6 +93,18 @@ def test_a_stale_commit_claims_nothing(db):
     assert db.one("SELECT count(*) FROM @schema@.operation_evidence") == 0
 
 
+def test_a_refused_item_registers_none_of_its_intents(db):
+    refused, accepted = start(db, "refused"), start(db, "accepted")
+    valid, sent = intent(refused, "a", claim_ms=60000), intent(accepted, "a", claim_ms=60000)
+    rows = db.commit(
+        item(refused, db.run(refused.run_id).owner, intents=[valid, intent(refused, "b", tool="")]),
+        item(accepted, db.run(accepted.run_id).owner, intents=[sent]),
+        dispatcher="d",
+    )
+    assert [(row.outcome, row.claimed) for row in rows] == [("invalid", None), ("ok", [sent["operation_id"]])]
+    assert db.one("SELECT operation_id FROM @schema@.tool_operations") == sent["operation_id"]
+
+
 def test_a_closed_gate_stops_claims_and_live_waits(db):
     early, run = start(db, "early"), start(db)
     claim = call(db, early)[2]

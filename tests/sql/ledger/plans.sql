@@ -39,10 +39,14 @@ END $$;
 CREATE FUNCTION probe.intents(p_run uuid) RETURNS text[] LANGUAGE plpgsql
 SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_hashjoin = off SET enable_mergejoin = off AS $$
 DECLARE
-    v_ids text[] := ARRAY['default/' || p_run || '/e/2', 'default/' || p_run || '/y/1'];
+    r holdfast.fenced_run;
+    i holdfast.intent;
 BEGIN
-    RETURN (SELECT o_replaces FROM holdfast.commit_intents('{NULL}', ARRAY[p_run], '{1,1}', v_ids, '{e,y}', '{2,1}', '{pay,pay}', '{d,d}',
-        '{"{}","{}"}', '{none,none}', '{"{}","{}"}', v_ids, NULL, NULL, 1000));
+    r.run_id := p_run;
+    i.operation_id := 'default/' || p_run || '/e/2';
+    i.step := 'e';
+    i.version := 2;
+    RETURN (holdfast.decide_intent(r, i, false, 1000)).replaces;
 END $$;
 SELECT probe.intents(gen_random_uuid()); -- planned when there was nothing, and kept by the session
 

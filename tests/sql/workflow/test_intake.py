@@ -134,7 +134,7 @@ def test_a_signal_that_was_in_time_wins(intake, live):
     signal = intake.signal(IN_TIME)
     assert intake.woke(run) == "signal"
     if live:  # its holder would give the handler an as_of after the deadline
-        assert not intake.db.one("SELECT may_stay FROM @schema@.live_state(%s, now())", [run.run_id])
+        assert not intake.db.one("SELECT (@schema@.live_states(%s, now(), true))[1].may_stay", [run.run_id])
         intake.db.release(lease(run, OWNER), graceful=True)
     context = intake.take(run)
     assert shown(context) == [signal]

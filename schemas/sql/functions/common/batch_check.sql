@@ -7,18 +7,21 @@
 CREATE OR REPLACE FUNCTION @schema@.batch_check(p_verb text, p_lengths integer[]) RETURNS integer
 LANGUAGE plpgsql VOLATILE
 AS $$
-DECLARE
-    v_n integer := p_lengths[1];
 BEGIN
-    PERFORM @schema@.read_committed(p_verb);
-    IF v_n IS NULL OR array_position(p_lengths, NULL) IS NOT NULL OR NOT v_n = ALL (p_lengths) THEN
-        RAISE EXCEPTION '%: arrays must be given and be of one length, not %', p_verb, p_lengths
-            USING ERRCODE = '22023';
-    END IF;
-    IF v_n > (SELECT max_batch FROM @schema@.control) THEN
-        RAISE EXCEPTION '%: a batch of % exceeds the limit of %', p_verb, v_n,
-            (SELECT max_batch FROM @schema@.control) USING ERRCODE = '22023';
-    END IF;
-    RETURN v_n;
+    RETURN @schema@.batch_size(p_verb, p_lengths, (SELECT max_batch FROM @schema@.control));
 END
 $$;
+
+-- batch_size: batch_check() for a caller that has read control.
+CREATE OR REPLACE FUNCTION @schema@.batch_size(p_verb text, p_lengths integer[], p_max integer) RETURNS integer
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    IF current_setting('transaction_isolation') <> 'read committed' THEN
+        PERFORM @schema@.read_committed(p_verb);
+    ELSIF (p_lengths[1] = ALL (p_lengths)) IS NOT TRUE THEN
+        RAISE EXCEPTION '%: arrays must be given and be of one length, not %', p_verb, p_lengths USING ERRCODE = '22023';
+    ELSIF p_lengths[1] > p_max THEN
+        RAISE EXCEPTION '%: a batch of % exceeds the limit of %', p_verb, p_lengths[1], p_max USING ERRCODE = '22023';
+    END IF;
+    RETURN p_lengths[1];
+END $$;

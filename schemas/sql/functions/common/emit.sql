@@ -8,31 +8,45 @@
 CREATE OR REPLACE FUNCTION @schema@.emit(p_t timestamptz, p_run_ids uuid[], p_tenants text[], p_tasks text[],
     p_types text[], p_epochs bigint[], p_revisions bigint[], p_bodies jsonb[]) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
-DECLARE
-    v_shards   integer;
-    v_timeline bigint;
-    v_routed   boolean;
-    v_routes   integer[];
 BEGIN
-    IF coalesce(cardinality(p_types), 0) = 0 THEN
-        RETURN;
+    IF cardinality(p_types) > 0 THEN
+        PERFORM @schema@.emit_events(p_t, ARRAY(
+            SELECT ROW(p_run_ids[n], p_tenants[n], p_tasks[n], p_types[n], p_epochs[n], p_revisions[n], p_bodies[n])::@schema@.new_event
+            FROM generate_series(1, cardinality(p_types)) n), strpos(array_to_string(p_types, ''), 'publish/') > 0);
     END IF;
-    SELECT c.shards, @schema@.server_timeline(), EXISTS (SELECT FROM @schema@.relay_routes r WHERE r.selector IS NOT NULL)
-      INTO v_shards, v_timeline, v_routed FROM @schema@.control c;
-    IF v_routed OR strpos(array_to_string(p_types, ''), 'publish/') > 0 THEN
-        v_routes := @schema@.routes_of_events(p_run_ids, p_tenants, p_types);
-    END IF;
-    PERFORM pg_current_xact_id(); -- before any sequence is drawn: the relay reckons by it what may still come
+END $$;
+
+-- emit_events: emit() for rows. p_publishes: some of them may be messages for a topic of their own.
+CREATE OR REPLACE FUNCTION @schema@.emit_events(t timestamptz, p_events @schema@.new_event[], p_publishes boolean DEFAULT false)
+RETURNS void LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    -- The transaction needs its ID before a sequence number is drawn: the relay uses it to tell which events may still arrive.
+    v_xid      xid8 := pg_current_xact_id();
+    v_timeline bigint := @schema@.server_timeline();
+BEGIN
     INSERT INTO @schema@.outbox_events (seq, event_id, shard, tenant_id, task_id, run_id, type, epoch, revision,
                                         timeline, at, body, traceparent, tracestate)
     SELECT nextval('@schema@.outbox_seq'), gen_random_uuid(),
-           coalesce(v_routes[e.ord], CASE WHEN v_shards = 1 THEN 0 ELSE @schema@.shard_of(e.tenant_id, e.task_id, v_shards) END),
+           coalesce((SELECT @schema@.shards_of_events(p_events, c.shards) FROM @schema@.control c
+                     WHERE c.shards > 1 OR p_publishes
+                        OR EXISTS (SELECT FROM @schema@.relay_routes r WHERE r.selector IS NOT NULL))[e.ordinality], 0),
            e.tenant_id, e.task_id, e.run_id, e.type, coalesce(e.epoch, 0), coalesce(e.revision, 0),
-           v_timeline, p_t, coalesce(e.body, '{}'), e.traceparent, e.tracestate
-    FROM (SELECT u.*, d.traceparent, d.tracestate
-          FROM unnest(p_run_ids, p_tenants, p_tasks, p_types, p_epochs, p_revisions, p_bodies)
-               WITH ORDINALITY AS u(run_id, tenant_id, task_id, type, epoch, revision, body, ord)
-          LEFT JOIN LATERAL (SELECT x.traceparent, x.tracestate FROM @schema@.run_data x
-                             WHERE x.run_id = u.run_id OFFSET 0) d ON true
-          ORDER BY u.ord OFFSET 0) e;
+           v_timeline, t, coalesce(e.body, '{}'), d.traceparent, d.tracestate
+    FROM unnest(p_events) WITH ORDINALITY e
+    LEFT JOIN LATERAL (SELECT x.traceparent, x.tracestate FROM @schema@.run_data x WHERE x.run_id = e.run_id OFFSET 0) d ON true
+    ORDER BY e.ordinality;
+END $$;
+
+-- shards_of_events: each event's route, or else the shard of its task.
+CREATE OR REPLACE FUNCTION @schema@.shards_of_events(p_events @schema@.new_event[], p_shards integer) RETURNS integer[]
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_shards integer[];
+BEGIN
+    SELECT @schema@.routes_of_events(array_agg(e.run_id), array_agg(e.tenant_id), array_agg(e.type)) INTO v_shards FROM unnest(p_events) e
+    HAVING bool_or(starts_with(e.type, 'publish/')) OR EXISTS (SELECT FROM @schema@.relay_routes r WHERE r.selector IS NOT NULL);
+    FOR n IN 1 .. cardinality(p_events) LOOP
+        v_shards[n] := coalesce(v_shards[n], @schema@.shard_of(p_events[n].tenant_id, p_events[n].task_id, p_shards));
+    END LOOP;
+    RETURN v_shards;
 END $$;

@@ -20,11 +20,23 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
 AS $$
 BEGIN
-    PERFORM pg_advisory_xact_lock_shared(@schema@.gate_key());
-    -- A statement of its own: its snapshot is younger than the lock.
-    RETURN @schema@.gate_reason() IS NULL;
+    RETURN @schema@.why_closed(@schema@.read_control(true)) IS NULL;
 END
 $$;
+
+-- read_control: the control row. With p_hold_gate, it is read under the gate's lock, so why_closed() of it is binding.
+CREATE OR REPLACE FUNCTION @schema@.read_control(p_hold_gate boolean) RETURNS @schema@.control
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    c @schema@.control;
+BEGIN
+    IF p_hold_gate THEN
+        PERFORM pg_advisory_xact_lock_shared(@schema@.gate_key());
+    END IF;
+    -- A statement of its own: its snapshot is younger than the lock.
+    SELECT * INTO STRICT c FROM @schema@.control;
+    RETURN c;
+END $$;
 
 -- gate_key() → bigint: the advisory lock of this installation's gate; several may share one database.
 CREATE OR REPLACE FUNCTION @schema@.gate_key() RETURNS bigint
@@ -45,13 +57,26 @@ CREATE OR REPLACE FUNCTION @schema@.gate_reason() RETURNS text
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
 AS $$
-DECLARE
-    c           @schema@.control%ROWTYPE;
-    v_system    bigint;
-    v_timeline  bigint := @schema@.server_timeline();
 BEGIN
-    SELECT * INTO STRICT c FROM @schema@.control;
-    SELECT system_identifier INTO v_system FROM pg_control_system();
+    RETURN @schema@.why_closed(@schema@.read_control(false));
+END
+$$;
+
+-- server_system: the server's system identifier. It cannot change during a session, and IMMUTABLE makes it a constant of the
+-- caller's plan, so the control file is read once. Never use it in an index or other stored expression.
+CREATE OR REPLACE FUNCTION @schema@.server_system() RETURNS bigint
+LANGUAGE plpgsql IMMUTABLE AS $$
+BEGIN
+    RETURN (pg_control_system()).system_identifier;
+END $$;
+
+-- why_closed: gate_reason() for a caller that has read control.
+CREATE OR REPLACE FUNCTION @schema@.why_closed(c @schema@.control) RETURNS text
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_system   bigint := @schema@.server_system();
+    v_timeline bigint := @schema@.server_timeline();
+BEGIN
     RETURN CASE
         WHEN v_timeline IS NULL OR current_setting('transaction_read_only') = 'on' THEN 'not_primary'
         WHEN c.gate_closed THEN coalesce(c.gate_reason, 'closed')

@@ -8,30 +8,26 @@
 CREATE OR REPLACE FUNCTION @schema@.emit_operations(p_t timestamptz, p_operation_ids text[], p_types text[],
                                                     p_details jsonb[]) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
-DECLARE
-    e record;
 BEGIN
-    IF coalesce(cardinality(p_operation_ids), 0) = 0 THEN
-        RETURN;
-    END IF;
-    SELECT array_agg(q.run_id) AS runs, array_agg(q.tenant_id) AS tenants, array_agg(q.task_id) AS tasks,
-           array_agg(q.type) AS types, array_agg(q.epoch) AS epochs, array_agg(q.revision) AS revisions,
-           array_agg(q.body) AS bodies
-      INTO e
-      FROM (SELECT o.run_id, r.tenant_id, r.task_id, i.type, l.epoch, r.revision,
-                   jsonb_build_object('operation', jsonb_build_object(
-                       'operation_id', o.operation_id, 'step_id', o.step_id, 'effect_version', o.effect_version,
-                       'tool_name', o.tool_name, 'request_digest', o.request_digest, 'status', o.status,
-                       'revision', o.revision, 'attempts', o.attempts)
-                   || CASE WHEN o.remote_id IS NULL OR o.result IS NULL
-                           THEN CASE WHEN o.remote_id IS NULL THEN '{}' ELSE jsonb_build_object('remote_id', o.remote_id) END
-                                || CASE WHEN o.result IS NULL THEN '{}' ELSE jsonb_build_object('result', o.result) END
-                           ELSE jsonb_build_object('remote_id', o.remote_id, 'result', o.result) END
-                   || CASE WHEN i.detail IS NULL THEN '{}' ELSE jsonb_build_object('detail', i.detail) END) AS body
-              FROM unnest(p_operation_ids, p_types, p_details) WITH ORDINALITY i (operation_id, type, detail, ord)
+    IF cardinality(p_operation_ids) > 0 THEN
+        PERFORM @schema@.emit_events(p_t, ARRAY(
+            SELECT ROW(o.run_id, r.tenant_id, r.task_id, p_types[i.ord], l.epoch, r.revision,
+                       @schema@.operation_event(o, p_details[i.ord]))::@schema@.new_event
+              FROM unnest(p_operation_ids) WITH ORDINALITY i (operation_id, ord)
               JOIN @schema@.tool_operations o ON o.operation_id = i.operation_id
               JOIN @schema@.agent_runs r ON r.run_id = o.run_id
               JOIN @schema@.worker_leases l ON l.run_id = o.run_id
-             ORDER BY i.ord) q;
-    PERFORM @schema@.emit(p_t, e.runs, e.tenants, e.tasks, e.types, e.epochs, e.revisions, e.bodies);
+             ORDER BY i.ord));
+    END IF;
 END $$;
+
+-- operation_event: the body of an event about an operation. Absent fields are left out.
+CREATE OR REPLACE FUNCTION @schema@.operation_event(o @schema@.tool_operations, p_detail jsonb) RETURNS jsonb
+LANGUAGE sql STABLE AS $$
+SELECT jsonb_build_object('operation', jsonb_build_object(
+           'operation_id', o.operation_id, 'step_id', o.step_id, 'effect_version', o.effect_version, 'tool_name', o.tool_name,
+           'request_digest', o.request_digest, 'status', o.status, 'revision', o.revision, 'attempts', o.attempts,
+           'remote_id', o.remote_id, 'result', o.result, 'detail', p_detail)
+       - ARRAY[CASE WHEN o.remote_id IS NULL THEN 'remote_id' END, CASE WHEN o.result IS NULL THEN 'result' END,
+               CASE WHEN p_detail IS NULL THEN 'detail' END])
+$$;

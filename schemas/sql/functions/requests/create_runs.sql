@@ -23,32 +23,43 @@ LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     v_items  integer[] := coalesce(p_items, @schema@.ordinals(cardinality(p_run_ids)));
     v_leased integer := coalesce(num_nonnulls(VARIADIC p_attempts), 0);
-    v_held   integer[]; -- the items that wait for flow control
+    v_held   integer[] := '{}'; -- the items that wait for flow control
+    v_events @schema@.new_event[];
+    v_known  integer;           -- the last item that got its handler's max_attempts
+    m        integer;
 BEGIN
     IF cardinality(v_items) = 0 THEN
         RETURN;
     END IF;
-    -- A start in the future is a wait for a time, like any other.
+    FOREACH m IN ARRAY v_items LOOP
+        IF p_max_attempts[m] IS NULL THEN
+            p_max_attempts[m] := CASE WHEN p_handlers[m] = p_handlers[v_known] THEN p_max_attempts[v_known]
+                                      ELSE @schema@.default_attempts(p_handlers[m]) END;
+            v_known := m;
+        END IF;
+        IF p_attempts[m] IS NOT NULL THEN
+            v_events := v_events || ROW(p_run_ids[m], p_tenants[m], p_tasks[m], 'run.started', 1, 1, NULL)::@schema@.new_event;
+        END IF;
+    END LOOP;
     -- A new batch and the next run of continue_as_new already have their key. The retry of a batch or its member always needs it.
-    WITH i AS (
-        SELECT n, p_attempts[n] IS NOT NULL AS leased,
-               p_attempts[n] IS NULL AND (p_details[n] ?| '{batch_size,continued_from}') IS NOT TRUE
+    IF v_leased < cardinality(v_items) THEN
+        v_held := ARRAY(
+            SELECT n FROM unnest(v_items) n
+            WHERE p_attempts[n] IS NULL AND (p_details[n] ?| '{batch_size,continued_from}') IS NOT TRUE
                AND (p_handlers[n] = ANY (ARRAY(SELECT p.handler FROM @schema@.flow_policies p WHERE p.enabled))
                     OR (p_prev[n] IS NOT NULL AND (SELECT coalesce(f.batch_size, f.item) FROM @schema@.flow_runs f
-                                                   WHERE f.run_id = p_prev[n]) IS NOT NULL)) AS held
-        FROM unnest(v_items) n
-    ), created AS (
+                                                   WHERE f.run_id = p_prev[n]) IS NOT NULL)));
+    END IF;
+    -- A start in the future is a wait for a time, like any other.
     INSERT INTO @schema@.agent_runs (run_id, tenant_id, task_id, handler, priority, max_attempts, deadline, first_run_id,
                                      prev_run_id, fresh, wait_mode, wait_until, created_at, updated_at, inline_created,
                                      status, revision, attempts, commit_epoch, started_at, started_by)
-    SELECT p_run_ids[n], p_tenants[n], p_tasks[n], p_handlers[n], coalesce(p_priorities[n], 0),
-           coalesce(p_max_attempts[n], @schema@.default_attempts(p_handlers[n])),
+    SELECT p_run_ids[n], p_tenants[n], p_tasks[n], p_handlers[n], coalesce(p_priorities[n], 0), p_max_attempts[n],
            p_deadlines[n], coalesce(p_first[n], p_run_ids[n]), p_prev[n], coalesce(p_fresh[n], false),
            CASE WHEN held OR p_not_before[n] > p_t THEN 'none' END, CASE WHEN NOT held AND p_not_before[n] > p_t THEN p_not_before[n] END, p_t, p_t,
            p_details[n] IS NULL, CASE WHEN leased THEN 'running' ELSE 'pending' END, leased::integer, coalesce(p_attempts[n], 0),
            CASE WHEN leased THEN 1 END, CASE WHEN leased THEN p_t END, CASE WHEN leased THEN p_owner END
-    FROM i)
-    SELECT coalesce(array_agg(i.n) FILTER (WHERE i.held), '{}') INTO v_held FROM i;
+    FROM (SELECT n, p_attempts[n] IS NOT NULL AS leased, n = ANY (v_held) AS held FROM unnest(v_items) n) i;
     INSERT INTO @schema@.run_data (run_id, input, labels, traceparent, tracestate, kafka_record)
     SELECT p_run_ids[n], coalesce(p_inputs[n], '{}'), p_labels[n], p_traceparents[n], p_tracestates[n], p_kafka_records[n]
     FROM unnest(v_items) n;
@@ -85,8 +96,6 @@ BEGIN
         PERFORM @schema@.reopen_mailboxes(p_t, array_agg(p_run_ids[n])) FROM unnest(v_items) n;
     END IF;
     IF v_leased > 0 THEN
-        PERFORM @schema@.emit(p_t, array_agg(p_run_ids[n]), array_agg(p_tenants[n]), array_agg(p_tasks[n]),
-                              array_agg('run.started'::text), array_agg(1::bigint), array_agg(1::bigint), NULL)
-        FROM unnest(v_items) n WHERE p_attempts[n] IS NOT NULL;
+        PERFORM @schema@.emit_events(p_t, v_events);
     END IF;
 END $$;

@@ -1,29 +1,29 @@
 -- keep_requests: what records were answered, for every later delivery. Internal, for submit, cancel and retry.
 -- Inserted in key order. A key that another transaction used since this one looked is nobody's decision to make here: the
--- whole call is repeated (40001) and then finds it.
+-- whole call is repeated (40001) and then finds it. Items without a key are skipped.
 CREATE OR REPLACE FUNCTION @schema@.keep_requests(p_t timestamptz, p_verb text, p_tenants text[], p_keys text[],
     p_digests text[], p_sources text[], p_tasks text[], p_run_ids uuid[], p_outcomes text[], p_details jsonb[],
     p_bys text[], p_records jsonb[] DEFAULT NULL, p_until timestamptz DEFAULT NULL) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
+    v_due  integer := coalesce(num_nonnulls(VARIADIC p_keys), 0);
     v_rows integer;
 BEGIN
-    IF coalesce(cardinality(p_keys), 0) = 0 THEN
+    IF v_due = 0 THEN
         -- All were answered from what others wrote: that must be as durable as this answer is, as by barrier().
         PERFORM pg_logical_emit_message(true, 'holdfast', 'known');
         RETURN;
     END IF;
     INSERT INTO @schema@.requests (tenant_id, request_key, verb, digest, source, task_id, run_id, outcome, detail, record,
                                    waiting_until, requested_by, created_at)
-    SELECT u.tenant_id, u.request_key, p_verb, u.digest, u.source, u.task_id, u.run_id, u.outcome, u.detail,
-           CASE WHEN u.outcome = 'waiting' THEN u.record END, CASE WHEN u.outcome = 'waiting' THEN p_until END,
-           CASE WHEN @schema@.too_long('by', u.requested_by) IS NULL THEN u.requested_by END, p_t
-    FROM unnest(p_tenants, p_keys, p_digests, p_sources, p_tasks, p_run_ids, p_outcomes, p_details, p_bys, p_records)
-         AS u(tenant_id, request_key, digest, source, task_id, run_id, outcome, detail, requested_by, record)
-    ORDER BY u.tenant_id, u.request_key
+    SELECT p_tenants[n], p_keys[n], p_verb, p_digests[n], p_sources[n], p_tasks[n], p_run_ids[n], p_outcomes[n], p_details[n],
+           CASE WHEN p_outcomes[n] = 'waiting' THEN p_records[n] END, CASE WHEN p_outcomes[n] = 'waiting' THEN p_until END,
+           CASE WHEN @schema@.too_long('by', p_bys[n]) IS NULL THEN p_bys[n] END, p_t
+    FROM generate_series(1, cardinality(p_keys)) n WHERE p_keys[n] IS NOT NULL
+    ORDER BY 1, 2
     ON CONFLICT DO NOTHING;
     GET DIAGNOSTICS v_rows = ROW_COUNT;
-    IF v_rows < cardinality(p_keys) THEN
+    IF v_rows < v_due THEN
         RAISE EXCEPTION '%: a request key was used by another transaction at this moment', p_verb USING ERRCODE = '40001';
     END IF;
 END $$;
@@ -33,8 +33,12 @@ END $$;
 CREATE OR REPLACE FUNCTION @schema@.request_keys(p_keys text[], p_own boolean[]) RETURNS text[]
 LANGUAGE plpgsql IMMUTABLE AS $$
 BEGIN
-    RETURN ARRAY(SELECT CASE WHEN u.own AND u.key NOT LIKE 'r:%' THEN 'r:' || u.key ELSE u.key END
-                 FROM unnest(p_keys, p_own) WITH ORDINALITY AS u(key, own, ord) ORDER BY u.ord);
+    FOR n IN 1 .. coalesce(cardinality(p_keys), 0) LOOP
+        IF p_own[n] AND p_keys[n] NOT LIKE 'r:%' THEN
+            p_keys[n] := 'r:' || p_keys[n];
+        END IF;
+    END LOOP;
+    RETURN p_keys;
 END $$;
 
 -- requests_of_task: the stored requests of a task; p_tenant NULL means any tenant. A request that created a run is not indexed

@@ -1,7 +1,7 @@
 -- The conditions under which submit() leases a run as it creates it. Internal.
 
--- check_lessee: operators may call submit() too, but only a worker may hold a lease.
-CREATE OR REPLACE FUNCTION @schema@.check_lessee(p_owner text) RETURNS void
+-- lessee_ttl: checks a request for leases and returns their duration. Operators may call submit() too, but only a worker may hold a lease.
+CREATE OR REPLACE FUNCTION @schema@.lessee_ttl(p_owner text, p_ttl_ms bigint, p_max_ms bigint) RETURNS interval
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
     IF NOT pg_has_role(session_user, '@role@worker', 'MEMBER') THEN
@@ -10,6 +10,8 @@ BEGIN
     IF length(p_owner) NOT BETWEEN 1 AND 200 THEN
         RAISE EXCEPTION 'submit: p_owner must have 1 to 200 characters' USING ERRCODE = '22023';
     END IF;
+    PERFORM @schema@.check_ttl('submit', p_ttl_ms, p_max_ms);
+    RETURN p_ttl_ms * interval '1 millisecond';
 END $$;
 
 -- leasable: p_attempt, with NULL for each run that has to go through the queue. A reason needs stored history, which the queue
@@ -20,16 +22,23 @@ LANGUAGE plpgsql VOLATILE
 SET enable_bitmapscan = off -- only a plain index scan marks the queue's dead entries
 AS $$
 DECLARE
-    v_queued text[] := @schema@.limited_handlers() || ARRAY(SELECT p.handler FROM @schema@.flow_policies p WHERE p.enabled) || ARRAY(
-        SELECT h.name FROM (SELECT DISTINCT unnest(p_handler) OFFSET 0) AS h(name)
-        WHERE (SELECT true FROM @schema@.ready y WHERE y.handler = h.name AND y.priority IS NOT NULL LIMIT 1));
+    v_limited text[] := @schema@.limited_handlers();
+    v_checked integer; -- the item whose handler and tenant v_queued describes
+    v_queued  boolean;
 BEGIN
-    RETURN ARRAY(
-        SELECT CASE WHEN p_handler[n] = ANY (v_queued) THEN NULL
-                    WHEN (SELECT z.paused FROM @schema@.tenant_pauses z WHERE z.tenant_id = p_tenant[n]) THEN NULL
-                    WHEN p_not_before[n] > t OR p_deadline[n] <= t THEN NULL
-                    WHEN p_concurrency_key[n] IS NOT NULL OR p_reason[n] IS NOT NULL THEN NULL
-                    WHEN p_attempt[n] = 0 AND p_max_attempts[n] = 1 THEN NULL
-                    WHEN p_attempt[n] IN (0, 1) THEN p_attempt[n] END
-        FROM generate_series(1, cardinality(p_attempt)) n);
+    FOR n IN 1 .. cardinality(p_attempt) LOOP
+        CONTINUE WHEN p_attempt[n] IS NULL;
+        IF (p_handler[n] = p_handler[v_checked] AND p_tenant[n] = p_tenant[v_checked]) IS NOT TRUE THEN
+            v_checked := n;
+            v_queued := p_handler[n] = ANY (v_limited)
+                OR (SELECT true FROM @schema@.ready y WHERE y.handler = p_handler[n] AND y.priority IS NOT NULL LIMIT 1)
+                OR (SELECT p.enabled FROM @schema@.flow_policies p WHERE p.handler = p_handler[n])
+                OR (SELECT z.paused FROM @schema@.tenant_pauses z WHERE z.tenant_id = p_tenant[n]);
+        END IF;
+        IF v_queued OR p_not_before[n] > t OR p_deadline[n] <= t OR p_concurrency_key[n] IS NOT NULL OR p_reason[n] IS NOT NULL
+           OR (p_attempt[n] = 0 AND p_max_attempts[n] = 1) OR p_attempt[n] NOT IN (0, 1) THEN
+            p_attempt[n] := NULL;
+        END IF;
+    END LOOP;
+    RETURN p_attempt;
 END $$;

@@ -51,138 +51,117 @@ SET lock_timeout = '5s'
 AS $$
 #variable_conflict use_column
 DECLARE
-    v_n integer := @schema@.batch_check('submit', ARRAY[cardinality(p_tenant), cardinality(p_task), cardinality(p_key),
+    v_leases    boolean := p_owner IS NOT NULL AND num_nonnulls(VARIADIC p_attempt) > 0;
+    c           @schema@.control := @schema@.read_control(p_hold_gate => v_leases);
+    v_n         integer := @schema@.batch_size('submit', ARRAY[cardinality(p_tenant), cardinality(p_task), cardinality(p_key),
         cardinality(p_own_key), cardinality(p_digest), cardinality(p_source), cardinality(p_by), cardinality(p_reject),
         cardinality(p_handler), cardinality(p_run_id), cardinality(p_input), cardinality(p_priority),
         cardinality(p_not_before), cardinality(p_deadline), cardinality(p_max_attempts), cardinality(p_cancel_previous),
         cardinality(p_allow_unsettled), cardinality(p_labels), cardinality(p_traceparent), cardinality(p_tracestate),
         coalesce(cardinality(p_reason), cardinality(p_tenant)), coalesce(cardinality(p_dedup), cardinality(p_tenant)),
         coalesce(cardinality(p_concurrency_key), cardinality(p_tenant)), coalesce(cardinality(p_concurrency_limit), cardinality(p_tenant)),
-        coalesce(cardinality(p_attempt), cardinality(p_tenant))]);
-    v_keys      text[] := @schema@.request_keys(p_key, p_own_key);
-    v_max       bigint;
-    v_max_ttl   bigint;
-    v_may_lease boolean := false;
-    v_attempt   integer[]; -- by item: not NULL if the run is created leased
-    v_made_runs uuid[];
-    v_locked    integer;
-    v_timeout   text;
-    v_controls  boolean;   -- a cancel or signal waits for one of the tasks
+        coalesce(cardinality(p_attempt), cardinality(p_tenant))], c.max_batch);
+    v_ttl       interval := CASE WHEN p_owner IS NOT NULL THEN @schema@.lessee_ttl(p_owner, p_ttl_ms, c.max_lease_ttl_ms) END;
     v_plain     boolean;   -- every item is a new task under a new key, with nothing else to do
-    v_bad       text[];    -- why an item is invalid, from what it says alone
-    v_nameless  boolean[]; -- nothing to record it under
-    v_made      integer[]; -- items whose task did not exist before
-    v_prev      uuid[];    -- by item: the active run that it would cancel
-    v_outcome   text[];
-    v_first     text[];
-    v_run       uuid[];
-    v_detail    jsonb[];
-    v_news      boolean[]; -- this record was never seen: its event is due, its row is to be written
-    v_known     boolean[]; -- its request key is already recorded
-    v_new       integer[];
-    v_cancel    integer[];
-    t           timestamptz;
     v_oldest    timestamptz;
-    h           record;
+    v_events    @schema@.new_event[];
+    t           timestamptz;
+    i           integer;
+    s           @schema@.submission;
+    tasks       record;    -- lock_submitted_tasks()
+    d           record;    -- decide_submission()
+    -- By item.
+    v_keys      text[] := @schema@.request_keys(p_key, p_own_key); -- after the decision, NULL if nothing is to be stored
+    v_bad       text[];    -- why it is invalid, whatever is stored
+    v_outcome   text[] := array_fill('created'::text, ARRAY[v_n]);
+    v_first     text[];
+    v_run       uuid[] := p_run_id;
+    v_detail    jsonb[];
+    v_attempt   integer[]; -- not NULL if the run is created leased
+    -- Lists of items.
+    v_new       integer[] := @schema@.ordinals(v_n);
+    v_unusual   integer[];
+    v_cancel    integer[];
 BEGIN
-    PERFORM @schema@.check_records('submit', p_tenant, p_task, v_keys);
-    SELECT c.max_output_bytes, c.max_lease_ttl_ms INTO STRICT v_max, v_max_ttl FROM @schema@.control c;
-    IF p_owner IS NOT NULL THEN
-        PERFORM @schema@.check_lessee(p_owner), @schema@.check_ttl('submit', p_ttl_ms, v_max_ttl);
-        v_may_lease := num_nonnulls(VARIADIC p_attempt) > 0 AND @schema@.gate_open();
+    IF v_n > 1 THEN
+        PERFORM @schema@.check_records('submit', p_tenant, p_task, v_keys);
     END IF;
-    SELECT array_agg(d.nameless), array_agg(CASE
-               WHEN d.nameless THEN 'tenant, task, request key, source and digest must be within their lengths'
-               WHEN p_reject[d.n] IS NOT NULL THEN coalesce(p_reject[d.n] ->> 'detail', 'rejected')
-               WHEN @schema@.too_long('by', p_by[d.n]) IS NOT NULL THEN @schema@.too_long('by', p_by[d.n])
-               WHEN @schema@.too_long('reason', p_reason[d.n]) IS NOT NULL THEN @schema@.too_long('reason', p_reason[d.n])
-               WHEN p_handler[d.n] IS NULL OR p_run_id[d.n] IS NULL THEN 'handler and run_id must be given'
-               WHEN @schema@.too_long('name', p_handler[d.n]) IS NOT NULL
-                   THEN 'the handler''s ' || @schema@.too_long('name', p_handler[d.n])
-               WHEN NOT isfinite(p_not_before[d.n]) OR NOT isfinite(p_deadline[d.n]) THEN 'not_before or deadline is infinite'
-               WHEN NOT (@schema@.is_record_time(p_not_before[d.n]) AND @schema@.is_record_time(p_deadline[d.n]))
-                   THEN 'not_before and deadline must be in the years 1 to 9999, in UTC'
-               WHEN length(p_concurrency_key[d.n]) NOT BETWEEN 1 AND 200 THEN 'concurrency_key must have 1 to 200 characters'
-               WHEN p_concurrency_key[d.n] IS NOT NULL AND p_concurrency_limit[d.n] < 1 THEN 'concurrency_limit must be positive'
-               WHEN p_max_attempts[d.n] < 1 THEN 'max_attempts must be positive'
-               WHEN pg_column_size(p_labels[d.n]) > v_max THEN 'the labels are larger than ' || v_max || ' bytes'
-               WHEN pg_column_size(p_input[d.n]) > v_max THEN 'the input is larger than ' || v_max || ' bytes'
-               END)
-    INTO v_nameless, v_bad
-    FROM (SELECT g.n, NOT coalesce(length(p_tenant[g.n]) BETWEEN 1 AND 64 AND length(p_task[g.n]) BETWEEN 1 AND 200
-                                   AND length(v_keys[g.n]) BETWEEN 1 AND 1000 AND p_digest[g.n] IS NOT NULL, false)
-                      OR @schema@.too_long('source', p_source[g.n]) IS NOT NULL AS nameless
-          FROM generate_series(1, v_n) AS g(n) OFFSET 0) d;
-
-    -- Lock. A new task is its own lock: whoever else makes it waits here for us. It already names its run; the run is
-    -- made below, or the task goes again. (A run_id that is somebody else's names no run of this task; making it fails.)
-    v_timeout := @schema@.shorten_lock_wait(p_task_wait_ms);
-    LOOP
-        WITH made AS (
-            INSERT INTO @schema@.agent_tasks (tenant_id, task_id, active_run_id)
-            SELECT p_tenant[g.n], p_task[g.n], p_run_id[g.n]
-            FROM generate_series(1, v_n) AS g(n)
-            LEFT JOIN @schema@.agent_tasks k ON k.tenant_id = p_tenant[g.n] AND k.task_id = p_task[g.n]
-            WHERE v_bad[g.n] IS NULL AND k.tenant_id IS NULL
-            ORDER BY p_tenant[g.n], p_task[g.n]
-            ON CONFLICT DO NOTHING
-            RETURNING active_run_id)
-        SELECT v_made_runs || array_agg(m.active_run_id) INTO v_made_runs FROM made m;
-        IF cardinality(v_made_runs) = v_n THEN
-            v_made := @schema@.ordinals(v_n);
-            EXIT;
+    FOR n IN 1 .. v_n LOOP
+        IF (length(p_tenant[n]) BETWEEN 1 AND 64 AND length(p_task[n]) BETWEEN 1 AND 200 AND length(v_keys[n]) BETWEEN 1 AND 1000
+            AND p_digest[n] IS NOT NULL AND @schema@.too_long('source', p_source[n]) IS NULL) IS NOT TRUE THEN
+            v_keys[n] := NULL;
         END IF;
-        SELECT array_agg(array_position(p_run_id, m)) INTO v_made FROM unnest(v_made_runs) m;
-        PERFORM 1 FROM generate_series(1, v_n) AS g(n)
-        JOIN @schema@.agent_tasks k ON k.tenant_id = p_tenant[g.n] AND k.task_id = p_task[g.n]
-        WHERE v_bad[g.n] IS NULL
-        ORDER BY k.tenant_id, k.task_id FOR NO KEY UPDATE OF k;
-        -- Repeat if a purge deleted a task between the two statements.
-        GET DIAGNOSTICS v_locked = ROW_COUNT;
-        EXIT WHEN v_locked = coalesce(num_nulls(VARIADIC v_bad), 0);
+        v_bad[n] := coalesce(
+            CASE WHEN v_keys[n] IS NULL THEN 'tenant, task, request key, source and digest must be within their lengths'
+                 WHEN p_reject[n] IS NOT NULL THEN 'rejected' END,
+            @schema@.too_long('by', p_by[n]), @schema@.too_long('reason', p_reason[n]),
+            CASE WHEN p_handler[n] IS NULL OR p_run_id[n] IS NULL THEN 'handler and run_id must be given' END,
+            'the handler''s ' || @schema@.too_long('name', p_handler[n]),
+            CASE WHEN NOT isfinite(p_not_before[n]) OR NOT isfinite(p_deadline[n]) THEN 'not_before or deadline is infinite'
+                 WHEN NOT (@schema@.is_record_time(p_not_before[n]) AND @schema@.is_record_time(p_deadline[n]))
+                     THEN 'not_before and deadline must be in the years 1 to 9999, in UTC'
+                 WHEN length(p_concurrency_key[n]) NOT BETWEEN 1 AND 200 THEN 'concurrency_key must have 1 to 200 characters'
+                 WHEN p_concurrency_key[n] IS NOT NULL AND p_concurrency_limit[n] < 1 THEN 'concurrency_limit must be positive'
+                 WHEN p_max_attempts[n] < 1 THEN 'max_attempts must be positive'
+                 WHEN pg_column_size(p_labels[n]) > c.max_output_bytes THEN format('the labels are larger than %s bytes', c.max_output_bytes)
+                 WHEN pg_column_size(p_input[n]) > c.max_output_bytes THEN format('the input is larger than %s bytes', c.max_output_bytes) END);
     END LOOP;
-    IF v_timeout IS NOT NULL THEN
-        PERFORM set_config('lock_timeout', v_timeout, true);
-    END IF;
-    PERFORM 1 FROM generate_series(1, v_n) AS g(n)
-    CROSS JOIN LATERAL (SELECT FROM @schema@.requests q
-                        WHERE q.tenant_id = p_tenant[g.n] AND q.task_id = p_task[g.n] AND q.outcome = 'waiting' OFFSET 0) q;
-    IF FOUND THEN -- rare; a plan for this join that was made on an empty table may read all requests
-        PERFORM 1 FROM generate_series(1, v_n) AS g(n)
-        JOIN @schema@.requests q ON q.tenant_id = p_tenant[g.n] AND q.task_id = p_task[g.n] AND q.outcome = 'waiting'
-        WHERE v_bad[g.n] IS NULL
-        ORDER BY q.tenant_id, q.request_key FOR NO KEY UPDATE OF q;
-    END IF;
-    v_controls := FOUND;
-    IF true = ANY (p_cancel_previous) THEN
-        SELECT array_agg(r.run_id ORDER BY g.n) INTO v_prev
-        FROM generate_series(1, v_n) AS g(n)
-        LEFT JOIN @schema@.agent_tasks k ON k.tenant_id = p_tenant[g.n] AND k.task_id = p_task[g.n]
-                                        AND p_cancel_previous[g.n] AND v_bad[g.n] IS NULL
-        LEFT JOIN @schema@.agent_runs r ON r.run_id = k.active_run_id AND r.tenant_id = k.tenant_id AND r.task_id = k.task_id;
-        PERFORM 1 FROM @schema@.agent_runs r WHERE r.run_id = ANY (v_prev) ORDER BY r.run_id FOR NO KEY UPDATE;
-        PERFORM 1 FROM @schema@.tool_operations o
-        WHERE o.run_id = ANY (v_prev) AND o.status IN ('prepared', 'dispatching', 'unknown')
-        ORDER BY o.operation_id FOR NO KEY UPDATE;
-    END IF;
-    t := clock_timestamp();
-    v_oldest := @schema@.oldest_record(t);
 
-    IF v_may_lease AND NOT v_controls THEN
+    tasks := @schema@.lock_submitted_tasks(p_tenant, p_task, p_run_id, v_bad, p_cancel_previous, p_task_wait_ms);
+
+    -- Decide. A recent record for a new task under a new key is created without further questions.
+    v_oldest := clock_timestamp() - c.request_keep_ms * interval '1 millisecond';
+    v_unusual := ARRAY(
+        SELECT n FROM unnest(v_new) n
+        WHERE tasks.o_made[n] IS NULL OR p_reason[n] IS NOT NULL OR @schema@.record_too_old(p_source[n], v_oldest)
+           OR (p_dedup[n] AND (SELECT true FROM @schema@.purged_runs p WHERE p.task = @schema@.task_key(p_tenant[n], p_task[n]) LIMIT 1))
+           OR (SELECT true FROM @schema@.requests q WHERE q.tenant_id = p_tenant[n] AND q.request_key = v_keys[n]));
+    v_plain := cardinality(v_unusual) = 0 AND NOT tasks.o_controls AND (num_nonnulls(VARIADIC p_concurrency_key) > 0) IS NOT TRUE;
+    FOREACH i IN ARRAY v_unusual LOOP
+        s := ROW(p_tenant[i], p_task[i], v_keys[i], p_own_key[i], p_digest[i], p_source[i], p_by[i], p_reason[i], p_handler[i],
+                 p_run_id[i], p_dedup[i], p_cancel_previous[i], p_allow_unsettled[i],
+                 CASE WHEN v_bad[i] IS NOT NULL THEN coalesce(p_reject[i], jsonb_build_object('reason', 'invalid', 'detail', v_bad[i])) END);
+        d := @schema@.decide_submission(s, v_oldest);
+        v_outcome[i] := d.o_outcome;
+        v_first[i] := d.o_first;
+        v_run[i] := d.o_run_id;
+        v_detail[i] := d.o_detail;
+        v_keys[i] := d.o_key;
+        IF d.o_key <> s.key THEN -- sources with fan_out can repeat several requests in one record, whose position is stored once
+            v_keys[i] := (SELECT d.o_key WHERE NOT EXISTS (
+                SELECT FROM unnest(array_positions(v_keys, d.o_key)) n WHERE n < i AND p_tenant[n] = s.tenant_id));
+        END IF;
+        IF d.o_outcome <> 'created' OR tasks.o_made[i] IS NULL THEN
+            p_attempt[i] := NULL; -- an existing task may have signals, which only acquire and claim return
+        END IF;
+        IF d.o_outcome = 'created' THEN
+            v_cancel := CASE WHEN d.o_detail ? 'cancelled_run_id' THEN v_cancel || i ELSE v_cancel END;
+            CONTINUE;
+        END IF;
+        v_new := array_remove(v_new, i);
+        IF d.o_key IS NOT NULL THEN
+            v_events := v_events || @schema@.submission_event(s, d.o_outcome, d.o_first, d.o_run_id, d.o_detail);
+        END IF;
+        IF tasks.o_made[i] THEN
+            DELETE FROM @schema@.agent_tasks k WHERE k.tenant_id = s.tenant_id AND k.task_id = s.task_id;
+        END IF;
+    END LOOP;
+
+    -- Write: first what ends, so that its last event comes before anything of the new run. The clock is read after the decision,
+    -- because the previous run may have ended by itself until then.
+    t := clock_timestamp();
+    IF v_leases AND NOT tasks.o_controls AND @schema@.why_closed(c) IS NULL THEN
         v_attempt := @schema@.leasable(t, p_attempt, p_handler, p_max_attempts, p_not_before, p_deadline, p_concurrency_key, p_reason, p_tenant);
     END IF;
-    v_plain := cardinality(v_made) = v_n AND NOT v_controls AND NOT EXISTS (
-        SELECT FROM generate_series(1, v_n) AS g(n)
-        WHERE p_reason[g.n] IS NOT NULL OR p_concurrency_key[g.n] IS NOT NULL OR @schema@.record_too_old(p_source[g.n], v_oldest)
-           OR (p_dedup[g.n] AND (SELECT true FROM @schema@.purged_runs p
-                                 WHERE p.task = @schema@.task_key(p_tenant[g.n], p_task[g.n]) LIMIT 1))
-           OR (SELECT true FROM @schema@.requests q WHERE q.tenant_id = p_tenant[g.n] AND q.request_key = v_keys[g.n]));
+    IF v_cancel IS NOT NULL THEN
+        PERFORM @schema@.cancel_runs(t, array_agg((v_detail[n] ->> 'cancelled_run_id')::uuid),
+                                     array_agg('replaced by a new submission'::text), array_agg(p_by[n])) FROM unnest(v_cancel) n;
+    END IF;
+    PERFORM @schema@.create_runs(t, p_run_id, p_tenant, p_task, p_handler, p_priority, p_max_attempts, p_deadline, p_not_before,
+        NULL, NULL, NULL, p_input, p_labels, p_traceparent, p_tracestate, v_detail, v_new, v_plain, v_attempt, p_owner, t + v_ttl,
+        p_kafka_record);
+    PERFORM @schema@.keep_requests(t, 'submit', p_tenant, v_keys, p_digest, p_source, p_task, v_run, v_outcome, v_detail, p_by);
     IF v_plain THEN
-        PERFORM @schema@.create_runs(t, p_run_id, p_tenant, p_task, p_handler, p_priority, p_max_attempts, p_deadline, p_not_before,
-            NULL, NULL, NULL, p_input, p_labels, p_traceparent, p_tracestate, NULL, NULL, true, v_attempt, p_owner,
-            t + p_ttl_ms * interval '1 millisecond', p_kafka_record);
-        PERFORM @schema@.keep_requests(t, 'submit', p_tenant, v_keys, p_digest, p_source, p_task, p_run_id,
-                                       array_fill('created'::text, ARRAY[v_n]), NULL, p_by);
         RETURN QUERY
         SELECT g.n, 'created', NULL, p_run_id[g.n], v_attempt[g.n] IS NULL AND coalesce(p_not_before[g.n] <= t, true)
                    AND p_handler[g.n] <> ALL (ARRAY(SELECT p.handler FROM @schema@.flow_policies p WHERE p.enabled)),
@@ -191,111 +170,9 @@ BEGIN
         FROM generate_series(1, v_n) AS g(n);
         RETURN;
     END IF;
-
-    -- Decide.
-    SELECT array_agg(d.outcome), array_agg(d.first_outcome IS NOT NULL),
-           array_agg(coalesce(d.first_outcome, CASE WHEN d.outcome = 'duplicate' THEN 'created' END)),
-           array_agg(CASE d.outcome WHEN 'created' THEN p_run_id[d.n] WHEN 'task_active' THEN d.active_run_id
-                                    WHEN 'unsettled_operations' THEN d.active_run_id
-                                    WHEN 'duplicate' THEN CASE WHEN d.first_outcome IS NULL THEN d.dedup_run_id
-                                                               ELSE d.known_run_id END
-                                    WHEN 'invalid' THEN NULL ELSE d.known_run_id END),
-           array_agg(CASE d.outcome
-               WHEN 'duplicate' THEN CASE WHEN d.first_outcome IS NULL THEN @schema@.duplicate_detail(d.dedup_run_id, p_digest[d.n])
-                                          ELSE d.known_detail END
-               WHEN 'request_conflict'
-                   THEN jsonb_build_object('detail', 'this request_id was already used with different content; use a new ID')
-               WHEN 'invalid' THEN CASE WHEN v_bad[d.n] IS NULL THEN @schema@.handler_mismatch(d.dedup_run_id, p_task[d.n], p_handler[d.n])
-                                        ELSE coalesce(p_reject[d.n], jsonb_build_object('reason', 'invalid', 'detail', v_bad[d.n])) END
-               WHEN 'task_active' THEN jsonb_build_object('run_id', d.active_run_id)
-               WHEN 'unsettled_operations' THEN jsonb_build_object('run_id', d.active_run_id, 'operations', to_jsonb(d.doubt))
-               WHEN 'created' THEN CASE WHEN d.active_run_id IS NOT NULL OR p_reason[d.n] IS NOT NULL
-                   THEN jsonb_strip_nulls(jsonb_build_object('cancelled_run_id', d.active_run_id,
-                        'allow_unsettled', to_jsonb(d.doubt), 'reason', p_reason[d.n], 'by', p_by[d.n])) END
-               END),
-           array_agg(NOT v_nameless[d.n] AND CASE
-               WHEN d.first_outcome IS NOT NULL
-                   THEN coalesce(p_own_key[d.n], false) AND p_source[d.n] IS NOT NULL
-                        AND p_source[d.n] IS DISTINCT FROM d.known_source AND NOT d.seen
-               ELSE d.outcome <> 'too_old' END),
-           array_agg(d.n) FILTER (WHERE d.outcome = 'created'),
-           array_agg(d.n) FILTER (WHERE d.outcome = 'created' AND d.active_run_id IS NOT NULL)
-    INTO v_outcome, v_known, v_first, v_run, v_detail, v_news, v_new, v_cancel
-    FROM (SELECT b.*, CASE
-              WHEN v_nameless[b.n] THEN 'invalid'
-              WHEN b.first_outcome IS NOT NULL THEN CASE WHEN b.same THEN 'duplicate' ELSE 'request_conflict' END
-              WHEN @schema@.record_too_old(p_source[b.n], v_oldest) THEN 'too_old'
-              WHEN v_bad[b.n] IS NOT NULL THEN 'invalid'
-              WHEN b.dedup_run_id IS NOT NULL AND @schema@.handler_mismatch(b.dedup_run_id, p_task[b.n], p_handler[b.n]) IS NOT NULL THEN 'invalid'
-              WHEN b.dedup_run_id IS NOT NULL THEN 'duplicate'
-              WHEN b.active_run_id IS NOT NULL AND NOT coalesce(p_cancel_previous[b.n], false) THEN 'task_active'
-              WHEN b.doubt IS NOT NULL AND NOT coalesce(p_allow_unsettled[b.n], false) THEN 'unsettled_operations'
-              ELSE 'created' END AS outcome
-          FROM (SELECT g.n, q.outcome AS first_outcome, q.digest = p_digest[g.n] AND q.verb = 'submit' AS same,
-                       q.run_id AS known_run_id, q.source AS known_source, q.detail AS known_detail,
-                       s.tenant_id IS NOT NULL AS seen, r.run_id AS active_run_id,
-                       -- A task inserted above names a run that does not exist yet.
-                       CASE WHEN p_dedup[g.n] THEN coalesce((SELECT x.run_id FROM @schema@.agent_runs x WHERE x.run_id = k.active_run_id),
-                           @schema@.remembered_run(p_tenant[g.n], p_task[g.n])) END AS dedup_run_id,
-                       CASE WHEN p_cancel_previous[g.n] AND r.run_id IS NOT NULL THEN @schema@.in_doubt(r.run_id) END AS doubt
-                FROM generate_series(1, v_n) AS g(n)
-                LEFT JOIN @schema@.requests q ON q.tenant_id = p_tenant[g.n] AND q.request_key = v_keys[g.n]
-                LEFT JOIN @schema@.requests s ON s.tenant_id = p_tenant[g.n] AND s.request_key = 'd:' || p_source[g.n]
-                LEFT JOIN @schema@.agent_tasks k ON k.tenant_id = p_tenant[g.n] AND k.task_id = p_task[g.n]
-                LEFT JOIN @schema@.agent_runs r ON r.run_id = k.active_run_id AND r.status IN ('pending', 'running')
-                                                AND r.tenant_id = k.tenant_id AND r.task_id = k.task_id
-                OFFSET 0) b ORDER BY b.n OFFSET 0) d;
-
-    -- Write: first what ends, so that its last event comes before anything of the new run. The run before may have ended by
-    -- itself since the clock was read.
-    t := clock_timestamp();
-    IF v_cancel IS NOT NULL THEN
-        SELECT array_agg((v_detail[k.n] ->> 'cancelled_run_id')::uuid ORDER BY k.ord) AS run_ids,
-               array_agg('replaced by a new submission'::text) AS reasons, array_agg(p_by[k.n] ORDER BY k.ord) AS bys
-        INTO h FROM unnest(v_cancel) WITH ORDINALITY AS k(n, ord);
-        PERFORM @schema@.cancel_runs(t, h.run_ids, h.reasons, h.bys);
+    IF v_events IS NOT NULL THEN
+        PERFORM @schema@.emit_events(t, v_events);
     END IF;
-    IF v_made IS NOT NULL AND EXISTS (SELECT 1 FROM unnest(v_made) AS m(n) WHERE v_outcome[m.n] <> 'created') THEN
-        DELETE FROM @schema@.agent_tasks k USING unnest(v_made) AS m(n)
-        WHERE v_outcome[m.n] <> 'created' AND k.tenant_id = p_tenant[m.n] AND k.task_id = p_task[m.n];
-    END IF;
-    IF v_new IS NOT NULL THEN
-        -- An existing task may have signals, which only acquire and claim return. A deadline may have passed since leasable().
-        v_attempt := ARRAY(SELECT CASE WHEN v_outcome[g.n] = 'created' AND g.n = ANY (v_made)
-                                            AND (p_deadline[g.n] <= t) IS NOT TRUE THEN v_attempt[g.n] END
-                           FROM generate_series(1, v_n) AS g(n));
-        PERFORM @schema@.create_runs(t, p_run_id, p_tenant, p_task, p_handler, p_priority, p_max_attempts, p_deadline, p_not_before,
-            NULL, NULL, NULL, p_input, p_labels, p_traceparent, p_tracestate, v_detail, v_new, false, v_attempt, p_owner,
-            t + p_ttl_ms * interval '1 millisecond', p_kafka_record);
-    END IF;
-    PERFORM @schema@.keep_requests(t, 'submit',
-        array_agg(p_tenant[g.n] ORDER BY g.n),
-        array_agg(CASE WHEN v_known[g.n] THEN 'd:' || p_source[g.n]
-                       ELSE v_keys[g.n] END ORDER BY g.n),
-        array_agg(p_digest[g.n] ORDER BY g.n), array_agg(p_source[g.n] ORDER BY g.n), array_agg(p_task[g.n] ORDER BY g.n),
-        array_agg(v_run[g.n] ORDER BY g.n), array_agg(v_outcome[g.n] ORDER BY g.n), array_agg(v_detail[g.n] ORDER BY g.n),
-        array_agg(p_by[g.n] ORDER BY g.n))
-    FROM generate_series(1, v_n) AS g(n) WHERE v_news[g.n]
-      -- Sources with fan_out can repeat several requests in one record, whose position is stored once.
-      AND NOT (v_known[g.n] AND EXISTS (SELECT FROM unnest(array_positions(p_source, p_source[g.n])) m
-                                        WHERE m < g.n AND v_news[m] AND v_known[m] AND p_tenant[m] = p_tenant[g.n]));
-
-    SELECT array_agg(CASE WHEN v_outcome[g.n] = 'duplicate' THEN v_run[g.n] END ORDER BY g.n) AS run_ids,
-           array_agg(p_tenant[g.n] ORDER BY g.n) AS tenants, array_agg(p_task[g.n] ORDER BY g.n) AS tasks,
-           array_agg(CASE WHEN v_outcome[g.n] = 'duplicate' THEN 'submission.duplicate' ELSE 'submission.rejected' END
-                     ORDER BY g.n) AS types,
-           array_agg(0::bigint) AS zeros,
-           array_agg(CASE WHEN v_outcome[g.n] = 'duplicate'
-                 THEN jsonb_build_object('submission', jsonb_strip_nulls(jsonb_build_object(
-                     'request_id', CASE WHEN p_own_key[g.n] THEN substr(v_keys[g.n], 3) END,
-                     'first_outcome', v_first[g.n], 'source', p_source[g.n])))
-                 ELSE jsonb_build_object('failure', jsonb_strip_nulls(jsonb_build_object(
-                     'reason', v_outcome[g.n], 'request_id', CASE WHEN p_own_key[g.n] THEN substr(v_keys[g.n], 3) END,
-                     'source', p_source[g.n])) || coalesce(v_detail[g.n], '{}')) END ORDER BY g.n) AS bodies
-    INTO h
-    FROM generate_series(1, v_n) AS g(n) WHERE v_news[g.n] AND v_outcome[g.n] <> 'created';
-    PERFORM @schema@.emit(t, h.run_ids, h.tenants, h.tasks, h.types, h.zeros, h.zeros, h.bodies);
-
     IF num_nonnulls(VARIADIC p_concurrency_key) > 0 THEN
         PERFORM @schema@.queue_by_key(array_agg(p_run_id[k.n] ORDER BY k.n), array_agg(p_concurrency_key[k.n] ORDER BY k.n),
                                       array_agg(p_concurrency_limit[k.n] ORDER BY k.n))
@@ -303,7 +180,7 @@ BEGIN
     END IF;
 
     -- Controls that came before their task.
-    IF v_controls AND v_new IS NOT NULL THEN
+    IF tasks.o_controls AND cardinality(v_new) > 0 THEN
         PERFORM @schema@.apply_waiting(t, array_agg(p_tenant[k.n] ORDER BY k.ord), array_agg(p_task[k.n] ORDER BY k.ord),
                                        array_agg(p_run_id[k.n] ORDER BY k.ord))
         FROM unnest(v_new) WITH ORDINALITY AS k(n, ord);
@@ -315,7 +192,7 @@ BEGIN
     FROM generate_series(1, v_n) AS g(n)
     LEFT JOIN @schema@.ready y ON y.run_id = v_run[g.n] AND v_outcome[g.n] IN ('created', 'duplicate')
     LEFT JOIN @schema@.worker_leases l ON l.run_id = v_run[g.n]
-    LEFT JOIN LATERAL (SELECT r.attempts, (SELECT d.input FROM @schema@.run_data d WHERE d.run_id = r.run_id)
+    LEFT JOIN LATERAL (SELECT r.attempts, (SELECT x.input FROM @schema@.run_data x WHERE x.run_id = r.run_id)
                        FROM @schema@.agent_runs r
                        WHERE l.owner = p_owner AND l.epoch = 1 AND l.expires_at > t AND l.run_id = p_run_id[g.n]
                          AND r.run_id = l.run_id AND r.revision = 1 OFFSET 0) held ON true;

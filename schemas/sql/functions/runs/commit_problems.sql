@@ -70,26 +70,25 @@ BEGIN
 END $$;
 
 -- open_operation_problems: a run cannot succeed while an operation is unsent, or unsettled and not detached.
--- p_verdicts, p_adopted and p_replaced come from commit_intents().
-DROP FUNCTION IF EXISTS @schema@.open_operation_problems;
 CREATE OR REPLACE FUNCTION @schema@.open_operation_problems(p_problems jsonb[], p_run_ids uuid[], p_finish text[],
-    p_i_items integer[], p_verdicts text[], p_adopted text[], p_replaced text[], p_d_items integer[], p_d_ids text[],
-    p_tools text[]) RETURNS jsonb[]
+    p_intents @schema@.intent[], p_d_items integer[], p_d_ids text[]) RETURNS jsonb[]
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
-    n integer;
+    v_replaced text[] := ARRAY(SELECT unnest(i.replaces) FROM unnest(p_intents) i);
+    v_calling  integer[] := ARRAY(SELECT i.item FROM unnest(p_intents) i
+                                  WHERE NOT i.registered AND i.adopted IS NULL AND i.tool <> 'holdfast.undo');
+    n          integer;
 BEGIN
     FOREACH n IN ARRAY array_positions(p_finish, 'succeeded') LOOP
         CONTINUE WHEN p_problems[n] IS NOT NULL;
         p_problems[n] := @schema@.commit_problem('open_operations', coalesce(
             (SELECT string_agg(o.operation_id, ' ' ORDER BY o.operation_id)
              FROM (SELECT * FROM @schema@.tool_operations x WHERE x.run_id = p_run_ids[n] OFFSET 0) o
-             WHERE (o.operation_id = ANY (p_replaced)) IS NOT TRUE
+             WHERE o.operation_id <> ALL (v_replaced)
                AND (o.status = 'prepared' OR (o.status = 'unknown' AND o.attempts = o.attempts_not_sent)
                     OR (o.status IN ('dispatching', 'unknown') AND NOT o.detached
                         AND o.operation_id NOT IN (SELECT p_d_ids[d] FROM unnest(array_positions(p_d_items, n)) d)))),
-            (SELECT 'an intent of this commit' FROM unnest(array_positions(p_i_items, n)) g
-             WHERE p_verdicts[g] = 'new' AND p_adopted[g] IS NULL AND p_tools[g] <> 'holdfast.undo' LIMIT 1)));
+            CASE WHEN n = ANY (v_calling) THEN 'an intent of this commit' END));
     END LOOP;
     RETURN p_problems;
 END $$;

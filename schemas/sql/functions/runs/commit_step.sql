@@ -72,56 +72,55 @@ SET lock_timeout = '5s'
 AS $$
 #variable_conflict use_column
 DECLARE
-    v_n integer := @schema@.batch_check('commit', ARRAY[cardinality(p_run_ids), cardinality(p_owners),
+    v_claims    boolean := (0 < ANY (p_i_claim_ms)) IS TRUE;
+    c           @schema@.control := @schema@.read_control(p_hold_gate => v_claims);
+    v_n         integer := @schema@.batch_size('commit', ARRAY[cardinality(p_run_ids), cardinality(p_owners),
         cardinality(p_epochs), cardinality(p_revisions), cardinality(p_commit_ids), cardinality(p_digests),
         cardinality(p_checkpoints), cardinality(p_finish), cardinality(p_outputs), cardinality(p_release),
         cardinality(p_wait_mode), cardinality(p_wait_signal), cardinality(p_wait_until), cardinality(p_retry_ms),
-        coalesce(cardinality(p_wait_ms), cardinality(p_run_ids)), coalesce(cardinality(p_journals), cardinality(p_run_ids)),
-        coalesce(cardinality(p_stay), cardinality(p_run_ids))]);
-    v_claims    boolean := (0 < ANY (p_i_claim_ms)) IS TRUE;
+        cardinality(coalesce(p_wait_ms, p_epochs)), cardinality(coalesce(p_journals, p_outputs)),
+        cardinality(coalesce(p_stay, p_release))], c.max_batch);
+    v_intent_n  integer := @schema@.check_group('commit', 'intents', ARRAY[cardinality(p_i_item), cardinality(p_i_operation_id),
+        cardinality(p_i_step), cardinality(p_i_version), cardinality(p_i_tool), cardinality(p_i_digest), cardinality(p_i_body),
+        cardinality(p_i_capability), cardinality(p_i_declaration), cardinality(p_i_external_key), cardinality(p_i_after_settled),
+        cardinality(p_i_compensates), coalesce(cardinality(p_i_claim_ms), cardinality(p_i_item))], p_i_item, v_n);
+    v_wait_n    integer := @schema@.check_group('commit', 'waits', ARRAY[cardinality(p_w_item), cardinality(p_w_operation_id)], p_w_item, v_n);
     v_continues boolean := num_nonnulls(VARIADIC p_next) > 0;
-    v_gate_open boolean := false;
-    v_has_open  boolean := false; -- an operation that this batch must judge is unsettled
-    c           record;
+    v_gate_open boolean := (v_claims OR true = ANY (p_stay)) IS TRUE AND @schema@.why_closed(c) IS NULL;
+    v_own_waits boolean := p_w_item = p_i_item AND p_w_operation_id = p_i_operation_id;
+    v_has_open  boolean;   -- an operation that this batch must judge is unsettled
+    v_retries   boolean;   -- an intent belongs to a retry, or to a run below one
+    v_known     boolean;   -- an intent may have a result already
+    v_listens   boolean;   -- a run waits for keyed events, or did so far
+    v_twice     jsonb;     -- has the key item/step for each step with several intents
+    v_intents   @schema@.intent[];
+    v_claimed   boolean[]; -- by intent
     t           timestamptz;
-    f           record;           -- commit_fence()
-    m           record;           -- close_mailboxes()
-    i           record;           -- commit_intents()
+    f           @schema@.fenced_run;
+    i           @schema@.intent;
+    g           integer;
+    a           record;
+    m           record;
     -- By item.
-    v_outcome   text[];
-    v_write     boolean[];        -- ok, and not applied before
-    v_problem   jsonb[] := array_fill(NULL::jsonb, ARRAY[v_n]);
-    v_end       text[] := array_fill(NULL::text, ARRAY[v_n]);
-    v_waits     boolean[] := array_fill(false, ARRAY[v_n]);
-    v_live      boolean[] := v_waits;
+    v_runs      @schema@.fenced_run[];
+    v_problem   jsonb[];
+    v_write     boolean[]; -- ok, and not applied before
+    v_end       text[];
+    v_waits     boolean[];
+    v_live      boolean[];
+    v_next      uuid[];    -- the run that its mailbox started
     -- Lists of items or of their runs.
     v_ok        integer[];
+    v_refused   integer[];
     v_ended     integer[];
     v_retried   integer[];
     v_released  uuid[];
     v_parked    uuid[];
     v_ready     uuid[];
     v_listening uuid[];
-    v_next      uuid[];           -- by item: the run that its mailbox started
-    v_claimed   text[];           -- by intent: the owner of its claim
-    v_to_approve integer[];       -- the intents whose tool needs approval
-    v_held      integer[];        -- the intents that may repeat an effect of an earlier run
-    v_paused    integer[];        -- the intents whose handler is paused
-    v_own_waits boolean := p_w_item = p_i_item AND p_w_operation_id = p_i_operation_id;
 BEGIN
-    IF (cardinality(p_i_item) + cardinality(p_i_operation_id) + cardinality(p_i_step) + cardinality(p_i_version)
-        + cardinality(p_i_tool) + cardinality(p_i_digest) + cardinality(p_i_body) + cardinality(p_i_capability)
-        + cardinality(p_i_declaration) + cardinality(p_i_external_key) + cardinality(p_i_after_settled) + cardinality(p_i_compensates)
-        + cardinality(p_w_item) + cardinality(p_w_operation_id) + coalesce(cardinality(p_i_claim_ms), 0)) IS DISTINCT FROM 0 THEN
-        PERFORM @schema@.check_group('commit', 'intents', ARRAY[cardinality(p_i_item), cardinality(p_i_operation_id),
-                    cardinality(p_i_step), cardinality(p_i_version), cardinality(p_i_tool), cardinality(p_i_digest),
-                    cardinality(p_i_body), cardinality(p_i_capability), cardinality(p_i_declaration), cardinality(p_i_external_key),
-                    cardinality(p_i_after_settled), cardinality(p_i_compensates),
-                    coalesce(cardinality(p_i_claim_ms), cardinality(p_i_item))], p_i_item, v_n),
-                @schema@.check_group('commit', 'waits', ARRAY[cardinality(p_w_item), cardinality(p_w_operation_id)], p_w_item, v_n);
-    END IF;
-    IF (cardinality(p_e_item) + cardinality(p_e_type) + cardinality(p_e_body) + cardinality(p_d_item)
-        + cardinality(p_d_operation_id) + cardinality(p_s_item) + cardinality(p_s_signal_id)) IS DISTINCT FROM 0 THEN
+    IF (0 = ALL (ARRAY[cardinality(p_e_item), cardinality(p_e_type), cardinality(p_e_body), cardinality(p_d_item),
+                       cardinality(p_d_operation_id), cardinality(p_s_item), cardinality(p_s_signal_id)])) IS NOT TRUE THEN
         PERFORM @schema@.check_group('commit', 'events', ARRAY[cardinality(p_e_item), cardinality(p_e_type), cardinality(p_e_body)],
                                      p_e_item, v_n),
                 @schema@.check_group('commit', 'detached', ARRAY[cardinality(p_d_item), cardinality(p_d_operation_id)], p_d_item, v_n),
@@ -132,15 +131,11 @@ BEGIN
             RAISE EXCEPTION 'commit: a run is named twice' USING ERRCODE = '22023';
         END IF;
     END IF;
-    SELECT k.max_body_bytes, k.max_output_bytes, k.max_event_bytes, k.max_claim_ttl_ms INTO STRICT c FROM @schema@.control k;
     IF v_claims AND coalesce(length(p_dispatcher), 0) NOT BETWEEN 1 AND 160 THEN
         RAISE EXCEPTION 'commit: a claim needs a dispatcher of 1 to 160 characters' USING ERRCODE = '22023';
     END IF;
 
     -- Lock.
-    IF v_claims OR true = ANY (p_stay) THEN
-        v_gate_open := CASE WHEN v_claims THEN @schema@.gate_open() ELSE @schema@.gate_reason() IS NULL END;
-    END IF;
     IF v_continues THEN
         PERFORM @schema@.lock_continuing_tasks(p_run_ids, p_next);
     END IF;
@@ -161,9 +156,7 @@ BEGIN
     t := clock_timestamp();
 
     -- Decide. The fence comes first, and then the first problem of an item counts.
-    f := @schema@.commit_fence(t, p_run_ids, p_owners, p_epochs, p_revisions, p_commit_ids, p_digests);
-    v_outcome := f.o_outcomes;
-    v_write := f.o_writes;
+    v_runs := @schema@.commit_fence(t, p_run_ids, p_owners, p_epochs, p_revisions, p_commit_ids, p_digests);
     FOR n IN 1 .. v_n LOOP
         v_waits[n] := num_nonnulls(p_wait_mode[n], p_wait_signal[n], p_wait_until[n], p_wait_ms[n], p_retry_ms[n]) > 0;
         IF v_waits[n] OR p_finish[n] NOT IN ('succeeded', 'failed') OR pg_column_size(p_outputs[n]) > c.max_output_bytes
@@ -176,42 +169,55 @@ BEGIN
                 pg_column_size(p_outputs[n]), c.max_body_bytes, c.max_output_bytes);
         END IF;
     END LOOP;
-    IF cardinality(p_w_item) > 0 AND (v_own_waits AND num_nulls(VARIADIC p_w_operation_id) = 0) IS NOT TRUE THEN
+    IF v_wait_n > 0 AND (v_own_waits AND num_nulls(VARIADIC p_w_operation_id) = 0) IS NOT TRUE THEN
         v_problem := @schema@.foreign_operations(v_problem, 'waits for', p_run_ids, p_w_item, p_w_operation_id, p_i_item, p_i_operation_id);
     END IF;
     IF cardinality(p_d_item) > 0 THEN
         v_problem := @schema@.foreign_operations(v_problem, 'detaches', p_run_ids, p_d_item, p_d_operation_id, '{}', '{}');
     END IF;
-    i := @schema@.commit_intents(v_problem, p_run_ids, p_i_item, p_i_operation_id, p_i_step, p_i_version, p_i_tool, p_i_digest,
-        p_i_body, p_i_capability, p_i_declaration, p_i_external_key, p_i_after_settled, p_i_compensates, c.max_body_bytes);
-    v_problem := i.o_problems;
+    IF v_intent_n > 1 THEN
+        SELECT jsonb_object_agg(d.key, true) INTO v_twice
+        FROM (SELECT concat(u.item, '/', u.step) FROM unnest(p_i_item, p_i_step) AS u(item, step) GROUP BY 1 HAVING count(*) > 1) AS d(key);
+    END IF;
+    FOR n IN 1 .. v_intent_n LOOP
+        f := v_runs[p_i_item[n]];
+        CONTINUE WHEN f.outcome IS NOT NULL OR v_problem[p_i_item[n]] IS NOT NULL;
+        i := @schema@.decide_intent(f, ROW(n, p_i_item[n], p_i_operation_id[n], p_i_step[n], p_i_version[n], p_i_tool[n], p_i_digest[n],
+            @schema@.payload_bytes(p_i_body[n], c.max_body_bytes), coalesce(p_i_capability[n], 'none'), coalesce(p_i_declaration[n], '{}'),
+            p_i_external_key[n], p_i_after_settled[n], p_i_compensates[n], p_i_claim_ms[n], NULL, NULL, NULL, NULL, NULL, NULL),
+            v_twice ? concat(p_i_item[n], '/', p_i_step[n]), c.max_body_bytes);
+        v_problem[i.item] := i.problem;
+        v_intents := v_intents || i;
+        v_retries := v_retries OR f.is_retry OR f.below_retry;
+        v_known := v_known OR v_retries OR i.registered OR i.tool = 'holdfast.undo';
+    END LOOP;
     IF cardinality(p_e_item) > 0 THEN
         v_problem := @schema@.event_problems(v_problem, p_e_item, p_e_type, p_e_body, c.max_event_bytes);
     END IF;
     IF v_continues THEN
         v_problem := @schema@.continuation_problems(v_problem, p_finish, p_next, c.max_output_bytes, p_run_ids);
     END IF;
-    IF 'succeeded' = ANY (p_finish) AND (v_has_open OR cardinality(p_i_item) > 0) THEN
-        v_problem := @schema@.open_operation_problems(v_problem, p_run_ids, p_finish, p_i_item, i.o_verdict, i.o_adopted,
-                                                      i.o_replaces, p_d_item, p_d_operation_id, p_i_tool);
+    IF 'succeeded' = ANY (p_finish) AND (v_has_open OR v_intents IS NOT NULL) THEN
+        v_problem := @schema@.open_operation_problems(v_problem, p_run_ids, p_finish, v_intents, p_d_item, p_d_operation_id);
     END IF;
     FOR n IN 1 .. v_n LOOP
-        IF v_write[n] AND v_problem[n] IS NOT NULL THEN
-            v_outcome[n] := v_problem[n] ->> 'outcome';
-            v_write[n] := false;
+        f := v_runs[n];
+        v_write[n] := f.outcome IS NULL AND v_problem[n] IS NULL;
+        IF NOT v_write[n] THEN
+            v_problem[n] := CASE WHEN f.outcome IS NULL THEN v_problem[n] ELSE @schema@.fence_problem(f.outcome) END;
+            v_refused := CASE WHEN v_problem[n] IS NULL THEN v_refused ELSE v_refused || n END;
             CONTINUE;
         END IF;
-        v_problem[n] := NULL;
-        CONTINUE WHEN NOT v_write[n];
         v_ok := v_ok || n;
-        IF p_finish[n] IS NOT NULL OR (p_retry_ms[n] IS NOT NULL AND f.o_last_attempt[n]) THEN
+        v_listens := v_listens OR f.listens OR p_listen[n] IS NOT NULL;
+        IF p_finish[n] IS NOT NULL OR (p_retry_ms[n] IS NOT NULL AND f.last_attempt) THEN
             v_end[n] := coalesce(p_finish[n], 'failed');
             v_waits[n] := false;
             v_ended := v_ended || n;
-        ELSIF v_waits[n] AND p_stay[n] AND p_retry_ms[n] IS NULL AND v_gate_open AND f.o_may_stay[n] THEN
+        ELSIF v_waits[n] AND p_stay[n] AND p_retry_ms[n] IS NULL AND v_gate_open AND f.may_stay THEN
             v_live[n] := true;
             -- A wait for nothing but calls that this commit has just registered cannot be over.
-            IF (v_own_waits AND i.o_ordinary AND num_nonnulls(p_wait_signal[n], p_wait_until[n], p_wait_ms[n], p_withdraw[n]) = 0) IS NOT TRUE THEN
+            IF v_known OR NOT v_own_waits OR num_nonnulls(p_wait_signal[n], p_wait_until[n], p_wait_ms[n], p_withdraw[n]) > 0 THEN
                 v_listening := v_listening || p_run_ids[n];
             END IF;
             CONTINUE;
@@ -225,6 +231,9 @@ BEGIN
         END IF;
         v_released := v_released || p_run_ids[n];
     END LOOP;
+    IF v_refused IS NOT NULL THEN
+        v_intents := (SELECT array_agg(x) FROM unnest(v_intents) x WHERE v_write[x.item]);
+    END IF;
 
     -- Write.
     UPDATE @schema@.agent_runs r
@@ -249,8 +258,7 @@ BEGIN
                                p_wait_signal[k.n], coalesce(p_wait_until[k.n], t + p_wait_ms[k.n] * interval '1 millisecond'), t) END,
         woke_reason = NULL,
         diverged = CASE WHEN p_journals[k.n] IS NULL AND (p_retry_ms[k.n] IS NOT NULL OR p_finish[k.n] = 'failed') THEN r.diverged END,
-        succeeded_at = CASE WHEN v_end[k.n] = 'succeeded' AND p_epochs[k.n] = 1 AND r.started_by = p_owners[k.n]
-                                 AND t <= r.created_at + @schema@.short_run() THEN t END,
+        succeeded_at = CASE WHEN v_end[k.n] = 'succeeded' AND v_runs[k.n].short THEN t END,
         commit_id = p_commit_ids[k.n], commit_epoch = p_epochs[k.n], commit_revision = r.revision + 1,
         commit_digest = p_digests[k.n], updated_at = t
     FROM unnest(v_ok) AS k(n) WHERE r.run_id = p_run_ids[k.n];
@@ -262,43 +270,11 @@ BEGIN
         UPDATE @schema@.worker_leases l SET owner = NULL, expires_at = t, updated_at = t WHERE l.run_id = ANY (v_released);
     END IF;
     followups := false;
-    IF cardinality(p_i_item) > 0 THEN
-        SELECT array_agg(g.n) INTO v_to_approve FROM generate_series(1, cardinality(p_i_item)) AS g(n)
-        WHERE @schema@.declares_approval(p_i_declaration[g.n])
-           OR p_i_tool[g.n] = ANY (ARRAY(SELECT a.tool_name FROM @schema@.approval_rules a WHERE a.tool_name = ANY (p_i_tool)));
-        IF NOT i.o_ordinary THEN
-            v_held := @schema@.intents_to_hold(p_run_ids, v_write, v_end, p_i_item, p_i_step, p_i_tool, p_i_digest, p_i_capability,
-                                               p_i_declaration, p_i_compensates, i.o_verdict, i.o_adopted);
-            v_to_approve := v_to_approve || v_held;
-        END IF;
-        IF true = ANY (f.o_paused) THEN
-            v_paused := ARRAY(SELECT g.n FROM generate_series(1, cardinality(p_i_item)) AS g(n) WHERE f.o_paused[p_i_item[g.n]]);
-        END IF;
-        IF v_claims AND v_gate_open THEN
-            FOR n IN 1 .. coalesce(cardinality(v_paused), 0) LOOP
-                p_i_claim_ms[v_paused[n]] := 0;
-            END LOOP;
-            FOR n IN 1 .. coalesce(cardinality(v_to_approve), 0) LOOP
-                p_i_claim_ms[v_to_approve[n]] := 0;
-            END LOOP;
-            v_claimed := @schema@.claim_intents(t, p_dispatcher, p_commit_ids, v_write, v_end, f.o_priorities, p_i_item,
-                p_i_operation_id, p_i_tool, p_i_external_key, p_i_claim_ms, i.o_verdict, i.o_adopted, i.o_after, c.max_claim_ttl_ms);
-        END IF;
-        followups := @schema@.register_intents(t, p_run_ids, p_epochs, p_revisions, p_commit_ids, v_write, f.o_priorities, p_i_item,
-            p_i_operation_id, p_i_step, p_i_version, p_i_tool, p_i_digest, p_i_body, p_i_capability, p_i_declaration,
-            p_i_compensates, i.o_verdict, i.o_replaces, i.o_after, i.o_adopted, i.o_key, v_claimed, p_i_claim_ms, v_held);
-        IF NOT i.o_ordinary THEN
-            followups := @schema@.release_calls(t, array_agg(DISTINCT p_run_ids[u.n])) OR followups
-            FROM unnest(p_i_item) AS u(n) WHERE v_write[u.n] AND v_end[u.n] IS NULL;
-        END IF;
-        IF v_to_approve IS NOT NULL THEN
-            PERFORM @schema@.request_approvals(t, array_agg(p_i_operation_id[k.n])) FROM unnest(v_to_approve) AS k(n)
-            WHERE i.o_verdict[k.n] = 'new' AND v_write[p_i_item[k.n]] AND v_end[p_i_item[k.n]] IS NULL;
-        END IF;
-        IF v_paused IS NOT NULL THEN
-            PERFORM @schema@.pause_calls(array_agg(p_i_operation_id[k.n])) FROM unnest(v_paused) AS k(n)
-            WHERE i.o_verdict[k.n] = 'new' AND v_write[p_i_item[k.n]] AND v_end[p_i_item[k.n]] IS NULL;
-        END IF;
+    IF v_intents IS NOT NULL THEN
+        a := @schema@.register_intents(t, v_runs, p_commit_ids, v_end, v_intents, p_i_body, p_dispatcher,
+                                       CASE WHEN v_gate_open THEN c.max_claim_ttl_ms END, v_retries);
+        v_claimed := a.o_claimed;
+        followups := a.o_followups;
     END IF;
     IF num_nonnulls(VARIADIC p_withdraw) > 0 THEN
         PERFORM @schema@.withdraw_calls(t, array_agg(p_run_ids[k.n]), array_agg(p_withdraw[k.n]))
@@ -320,14 +296,17 @@ BEGIN
         FROM unnest(v_ok) AS k(n) WHERE r.run_id = p_run_ids[k.n] AND p_mailbox[k.n] ? 'rollback';
     END IF;
     IF cardinality(p_e_item) > 0 THEN
-        PERFORM @schema@.emit_step_events(t, p_run_ids, p_epochs, v_write, p_e_item, p_e_type, p_e_body);
+        PERFORM @schema@.emit_events(t, ARRAY(
+            SELECT ROW(p_run_ids[e.n], v_runs[e.n].tenant_id, v_runs[e.n].task_id, p_e_type[e.ord], p_epochs[e.n], p_revisions[e.n] + 1,
+                       p_e_body[e.ord])::@schema@.new_event
+            FROM unnest(p_e_item) WITH ORDINALITY AS e(n, ord) WHERE v_write[e.n] ORDER BY e.ord), p_publishes => true);
     END IF;
     IF v_ended IS NOT NULL THEN
         IF v_continues THEN
             PERFORM @schema@.continue_runs(t, v_ended, p_run_ids, p_next);
         END IF;
-        followups := @schema@.commit_endings(t, v_ended, p_run_ids, p_owners, p_epochs, v_end, p_outputs,
-                                             v_has_open OR cardinality(p_i_item) > 0) OR followups;
+        followups := @schema@.commit_endings(t, v_ended, v_runs, p_commit_ids, v_end, p_outputs, p_next,
+                                             v_has_open OR v_intents IS NOT NULL) OR followups;
         m := @schema@.close_mailboxes(t, p_run_ids, p_mailbox, v_ended);
         v_next := m.o_next;
         followups := followups OR m.o_queued;
@@ -335,7 +314,7 @@ BEGIN
     IF v_retried IS NOT NULL THEN
         UPDATE @schema@.run_data d SET failure = p_outputs[k.n] FROM unnest(v_retried) AS k(n) WHERE d.run_id = p_run_ids[k.n];
     END IF;
-    IF num_nonnulls(VARIADIC p_listen) > 0 OR EXISTS (SELECT FROM @schema@.event_waits w WHERE w.run_id = ANY (p_run_ids)) THEN
+    IF v_listens THEN
         PERFORM @schema@.set_event_waits(t, array_agg(p_run_ids[k.n]), array_agg(p_listen[k.n]))
         FROM unnest(v_ok) AS k(n) WHERE v_end[k.n] IS NULL AND p_retry_ms[k.n] IS NULL;
     END IF;
@@ -346,62 +325,58 @@ BEGIN
         PERFORM @schema@.wake_runs(v_listening, t, @schema@.process_of(p_owners[array_position(p_run_ids, v_listening[1])]));
     END IF;
     IF v_ready IS NOT NULL THEN
-        INSERT INTO @schema@.ready (run_id, tenant_id, handler, priority, since)
-        SELECT r.run_id, r.tenant_id, r.handler, r.priority, t FROM @schema@.agent_runs r WHERE r.run_id = ANY (v_ready)
-        ORDER BY r.run_id ON CONFLICT (run_id) DO NOTHING;
+        PERFORM @schema@.queue_runs(v_ready, t);
     END IF;
-    IF 'ok' <> ANY (v_outcome) THEN
-        PERFORM @schema@.refuse(t, 'commit', array_agg(p_run_ids[g.n]), array_agg(p_epochs[g.n]),
-                                array_agg(v_outcome[g.n]), array_agg(p_owners[g.n]), array_agg(f.o_epochs[g.n]))
-        FROM generate_series(1, v_n) AS g(n) WHERE v_outcome[g.n] <> 'ok' AND f.o_epochs[g.n] IS NOT NULL;
+    IF v_refused IS NOT NULL THEN
+        PERFORM @schema@.refuse(t, 'commit', array_agg(p_run_ids[n]), array_agg(p_epochs[n]), array_agg(v_problem[n] ->> 'outcome'),
+                                array_agg(p_owners[n]), array_agg(v_runs[n].epoch))
+        FROM unnest(v_refused) n WHERE v_runs[n].epoch IS NOT NULL;
     END IF;
 
-    timeline := CASE WHEN v_claims THEN @schema@.server_timeline() END;
+    -- Respond. An open gate implies that the server is on the timeline in control.
+    timeline := CASE WHEN NOT v_claims THEN NULL WHEN v_gate_open THEN c.timeline ELSE @schema@.server_timeline() END;
     FOR n IN 1 .. v_n LOOP
+        f := v_runs[n];
         item := n;
-        outcome := v_outcome[n];
-        revision := f.o_revisions[n] + v_write[n]::integer;
-        current_epoch := f.o_epochs[n];
-        current_owner := @schema@.pod_of(f.o_owners[n]);
-        detail := coalesce(f.o_details[n], v_problem[n] ->> 'detail');
-        code := CASE WHEN v_outcome[n] = 'ok' AND f.o_paused[n] THEN 'paused' ELSE v_problem[n] ->> 'code' END;
-        IF v_next[n] IS NOT NULL THEN
-            code := 'next_run';
-            detail := v_next[n];
-        END IF;
-        IF p_large[n] AND v_write[n] AND code IS NULL THEN
-            code := CASE WHEN @schema@.note_large_history(t, p_run_ids[n]) THEN 'history_large' END;
-        END IF;
+        outcome := coalesce(v_problem[n] ->> 'outcome', 'ok');
+        revision := f.revision + v_write[n]::integer;
+        current_epoch := f.epoch;
+        current_owner := @schema@.pod_of(f.owner);
+        detail := coalesce(v_problem[n] ->> 'detail', v_next[n]::text);
+        code := CASE WHEN v_problem[n] IS NOT NULL THEN v_problem[n] ->> 'code'
+                     WHEN v_next[n] IS NOT NULL THEN 'next_run'
+                     WHEN f.paused THEN 'paused'
+                     WHEN p_large[n] AND v_write[n] THEN CASE WHEN @schema@.note_large_history(t, f.run_id) THEN 'history_large' END END;
         due := v_write[n] AND p_release[n] IS TRUE AND NOT v_waits[n] AND v_end[n] IS NULL;
-        live := v_live[n];
+        live := v_live[n] IS TRUE;
         checkpoint := NULL;
         woke_reason := NULL;
         adopted := NULL;
         claimed := NULL;
         claimed_at := t;
-        IF v_outcome[n] = 'revision_conflict' THEN
-            checkpoint := (SELECT r.checkpoint FROM @schema@.agent_runs r WHERE r.run_id = p_run_ids[n]);
-        ELSIF v_outcome[n] = 'ok' AND (NOT v_write[n] OR p_run_ids[n] = ANY (v_parked) OR p_run_ids[n] = ANY (v_listening)) THEN
-            SELECT x.due, x.live, CASE WHEN x.due OR x.live THEN x.woke_reason END INTO due, live, woke_reason
-            FROM (SELECT EXISTS (SELECT FROM @schema@.ready y WHERE y.run_id = r.run_id OFFSET 0) AS due, r.woke_reason,
-                         v_live[n] OR (NOT v_write[n] AND r.wait_mode IS NOT NULL AND f.o_holds[n]) AS live
-                  FROM @schema@.agent_runs r WHERE r.run_id = p_run_ids[n] OFFSET 0) x;
+        IF outcome = 'revision_conflict' THEN
+            checkpoint := (SELECT r.checkpoint FROM @schema@.agent_runs r WHERE r.run_id = f.run_id);
+        ELSIF f.outcome = 'ok' OR f.run_id = ANY (v_parked) OR f.run_id = ANY (v_listening) THEN
+            SELECT EXISTS (SELECT FROM @schema@.ready y WHERE y.run_id = f.run_id),
+                   live OR (NOT v_write[n] AND r.wait_mode IS NOT NULL AND f.holds), r.woke_reason
+            INTO due, live, woke_reason FROM @schema@.agent_runs r WHERE r.run_id = f.run_id;
+            woke_reason := CASE WHEN due OR live THEN woke_reason END;
         END IF;
-        IF v_write[n] AND i.o_ordinary THEN
-            FOREACH item IN ARRAY array_positions(p_i_item, n) LOOP
-                claimed := CASE WHEN v_claimed[item] IS NULL THEN claimed ELSE claimed || p_i_operation_id[item] END;
+        IF v_write[n] AND v_known IS NOT TRUE THEN
+            FOREACH g IN ARRAY array_positions(p_i_item, n) LOOP
+                CONTINUE WHEN v_claimed[g] IS NULL;
+                claimed := claimed || p_i_operation_id[g];
             END LOOP;
-            item := n;
-        ELSIF v_outcome[n] = 'ok' AND n = ANY (p_i_item) THEN
+        ELSIF outcome = 'ok' AND n = ANY (p_i_item) THEN
             -- Read back, so that a repeated write gets the claims that it still holds.
-            SELECT array_agg(o.operation_id ORDER BY g) FILTER (WHERE o.adopted_from IS NOT NULL),
-                   array_agg(o.operation_id ORDER BY g) FILTER (WHERE o.held), min(o.created_at) FILTER (WHERE o.held)
+            SELECT array_agg(o.operation_id ORDER BY k) FILTER (WHERE o.adopted_from IS NOT NULL),
+                   array_agg(o.operation_id ORDER BY k) FILTER (WHERE o.held), min(o.created_at) FILTER (WHERE o.held)
             INTO adopted, claimed, claimed_at
-            FROM unnest(array_positions(p_i_item, n)) g
+            FROM unnest(array_positions(p_i_item, n)) k
             CROSS JOIN LATERAL (SELECT x.operation_id, x.adopted_from, x.created_at,
                                        x.status = 'dispatching' AND x.dispatch_until > t AND v_gate_open
                                        AND x.dispatch_owner = p_dispatcher || '/' || p_commit_ids[n] AS held
-                                FROM @schema@.tool_operations x WHERE x.operation_id = p_i_operation_id[g] OFFSET 0) o;
+                                FROM @schema@.tool_operations x WHERE x.operation_id = p_i_operation_id[k] OFFSET 0) o;
         END IF;
         RETURN NEXT;
     END LOOP;

@@ -9,40 +9,23 @@ LANGUAGE sql IMMUTABLE
 RETURN p_max_attempts > 1 AND coalesce(p_deadline > t, true)
        AND p_paused IS NOT TRUE AND p_max_concurrency IS NULL AND p_rate_per_s IS NULL;
 
--- park_runs: starts the timers of waiting runs that have just lost their lease, and returns those whose wait is already over.
--- Internal; the caller holds their locks.
-CREATE OR REPLACE FUNCTION @schema@.park_runs(p_run_ids uuid[], t timestamptz) RETURNS uuid[]
-LANGUAGE plpgsql VOLATILE AS $$
-BEGIN
-    INSERT INTO @schema@.timers (run_id, at)
-    SELECT r.run_id, least(r.wait_until, r.deadline) FROM @schema@.agent_runs r
-    WHERE r.run_id = ANY (p_run_ids) AND least(r.wait_until, r.deadline) IS NOT NULL
-    ORDER BY r.run_id
-    ON CONFLICT (run_id) DO UPDATE SET at = excluded.at;
-    RETURN @schema@.wake_runs(p_run_ids, t);
-END $$;
-
--- live_state: what the holder of a run needs to continue it. Internal; the caller holds the run's lock and read t after it, so
--- nothing that was recorded up to t is missing.
+-- live_states: what the holder of each run needs to continue it, at the run's first position in p_run_ids. Internal; the caller
+-- holds the runs' locks and read t after them, so nothing that was recorded up to t is missing.
 --   woke_reason  NULL unless the run's wait is over
 --   may_stay     false: the holder must release the run instead of continuing it. Also when the response would exceed 48 MiB.
 --   operations, signals  for a woken run, as in a step context. With history_deferred, only the operations that it waited for.
-CREATE OR REPLACE FUNCTION @schema@.live_state(p_run_ids uuid[], t timestamptz)
-RETURNS TABLE (run_id uuid, revision bigint, tenant_id text, woke_reason text, may_stay boolean, history_deferred boolean,
-    operations jsonb, signals jsonb)
+CREATE OR REPLACE FUNCTION @schema@.live_states(p_run_ids uuid[], t timestamptz, p_gate_open boolean) RETURNS @schema@.live_state[]
 LANGUAGE plpgsql VOLATILE AS $$
-#variable_conflict use_column
 DECLARE
-    v_gate_open boolean := @schema@.gate_reason() IS NULL;
-    v_bytes     bigint := 0;
-    v_contexts  jsonb[];
-    r           record;
-    o           @schema@.tool_operations;
+    v_states @schema@.live_state[];
+    v_left   bigint := @schema@.max_context_bytes();
+    v_id     text;
+    r        record;
+    o        record;
 BEGIN
     FOR r IN
-        SELECT a.run_id, a.revision, a.tenant_id, a.task_id, a.first_run_id, a.prev_run_id, a.woke_reason, a.wait_operations,
-               coalesce(a.wait_signal, a.awaited_signal) AS awaited,
-               @schema@.is_overdue(a.open_waits, a.wait_signal, a.wait_until, t) AS overdue,
+        SELECT a.run_id, a.revision, a.tenant_id, a.task_id, a.woke_reason, a.wait_operations AS ids,
+               a.wait_signal, a.awaited_signal, a.open_waits, a.wait_until,
                @schema@.may_stay_live(a.max_attempts, a.deadline, m.paused OR z.paused, m.max_concurrency, m.rate_per_s, t) AS may_stay,
                a.revision >= 16 OR a.prev_run_id IS NOT NULL
                    OR EXISTS (SELECT FROM @schema@.run_journal j WHERE j.run_id = a.run_id OFFSET 0) AS deferred,
@@ -51,43 +34,48 @@ BEGIN
         FROM @schema@.agent_runs a LEFT JOIN @schema@.handler_limits m ON m.handler = a.handler
         LEFT JOIN @schema@.tenant_pauses z ON z.tenant_id = a.tenant_id WHERE a.run_id = ANY (p_run_ids)
     LOOP
-        run_id := r.run_id;
-        revision := r.revision;
-        tenant_id := r.tenant_id;
-        woke_reason := r.woke_reason;
-        history_deferred := r.deferred;
-        v_contexts := NULL;
-        signals := NULL;
-        IF r.woke_reason IS NOT NULL THEN
-            FOR o IN SELECT x.* FROM (SELECT * FROM @schema@.tool_operations a WHERE NOT r.deferred AND a.run_id = r.run_id
-                                      UNION ALL
-                                      SELECT * FROM @schema@.tool_operations w
-                                      WHERE r.deferred AND w.operation_id = ANY (r.wait_operations) OFFSET 0) x
-                     ORDER BY x.created_at, x.step_id, x.effect_version
-            LOOP
-                v_bytes := v_bytes + coalesce(@schema@.body_bytes(o.result), 0);
-                EXIT WHEN v_bytes > @schema@.max_context_bytes();
-                v_contexts := v_contexts || @schema@.operation_context(o);
-            END LOOP;
-            IF r.signalled AND v_bytes <= @schema@.max_context_bytes() THEN
-                signals := @schema@.pending_signals(r.run_id, r.tenant_id, r.task_id, r.awaited);
-                v_bytes := v_bytes + coalesce(pg_column_size(signals), 0);
+        DECLARE
+            v_contexts jsonb[];
+            v_signals  jsonb;
+        BEGIN
+            IF r.woke_reason IS NOT NULL THEN
+                IF NOT r.deferred THEN
+                    r.ids := ARRAY(SELECT x.operation_id FROM @schema@.tool_operations x WHERE x.run_id = r.run_id
+                                   ORDER BY x.created_at, x.step_id, x.effect_version);
+                ELSIF cardinality(r.ids) > 1 THEN
+                    r.ids := ARRAY(SELECT x.operation_id FROM @schema@.tool_operations x WHERE x.operation_id = ANY (r.ids)
+                                   ORDER BY x.created_at, x.step_id, x.effect_version);
+                END IF;
+                FOREACH v_id IN ARRAY coalesce(r.ids, '{}') LOOP
+                    EXIT WHEN v_left < 0;
+                    SELECT coalesce(@schema@.body_bytes(x.result), 0) AS bytes, @schema@.operation_context(x) AS context INTO o
+                    FROM @schema@.tool_operations x WHERE x.operation_id = v_id;
+                    CONTINUE WHEN NOT FOUND;
+                    v_left := v_left - o.bytes;
+                    v_contexts := v_contexts || o.context;
+                END LOOP;
+                IF r.signalled AND v_left >= 0 THEN
+                    v_signals := @schema@.pending_signals(r.run_id, r.tenant_id, r.task_id, coalesce(r.wait_signal, r.awaited_signal));
+                    v_left := v_left - coalesce(pg_column_size(v_signals), 0);
+                END IF;
+                IF @schema@.is_overdue(r.open_waits, r.wait_signal, r.wait_until, t) THEN -- only an acquisition can give an as_of before t
+                    SELECT c.signals, r.may_stay AND c.as_of = t INTO v_signals, r.may_stay
+                    FROM @schema@.timely_context(r.run_id, t, v_signals) c;
+                END IF;
             END IF;
-        END IF;
-        IF r.overdue AND r.woke_reason IS NOT NULL THEN -- only an acquisition can give an as_of before t
-            SELECT c.signals, r.may_stay AND c.as_of = t INTO signals, r.may_stay FROM @schema@.timely_context(r.run_id, t, signals) c;
-        END IF;
-        may_stay := r.may_stay AND v_gate_open AND v_bytes <= @schema@.max_context_bytes();
-        operations := CASE WHEN may_stay THEN to_jsonb(v_contexts) END;
-        RETURN NEXT;
+            r.may_stay := r.may_stay AND p_gate_open AND v_left >= 0;
+            v_states[array_position(p_run_ids, r.run_id)] := ROW(r.revision, r.tenant_id, r.woke_reason, r.may_stay, r.deferred,
+                CASE WHEN r.may_stay THEN to_jsonb(v_contexts) END, v_signals)::@schema@.live_state;
+        END;
     END LOOP;
+    RETURN v_states;
 END $$;
 
 -- run_updates: reads what was recorded for held runs, and ends waits whose time has come.              interface; worker
 --   p_since      NULL for a waiting run. For a run whose step is executing: return the operations settled since then
 --   p_from       with p_since: no operation that was registered before this revision is still of interest
 -- Outcomes: ok; busy (the row is locked or the response is full: ask again); terminal; lost; context_too_large.
--- as_of: everything recorded up to this time is included. next_from: p_from for the next call. Other columns: live_state().
+-- as_of: everything recorded up to this time is included. next_from: p_from for the next call. Other columns: live_states().
 -- Errors: 22023, 25001. Locks: runs (SKIP LOCKED).
 CREATE OR REPLACE FUNCTION @iface@.run_updates(p_run_ids uuid[], p_owners text[], p_epochs bigint[], p_since timestamptz[],
     p_from bigint[])
@@ -130,7 +118,8 @@ BEGIN
         IF outcome = 'ok' AND p_since[n] IS NULL THEN
             PERFORM @schema@.wake_runs(ARRAY[p_run_ids[n]], as_of, @schema@.process_of(p_owners[n]));
             SELECT s.woke_reason, s.may_stay, s.history_deferred, s.operations, s.signals
-            INTO woke_reason, may_stay, history_deferred, operations, signals FROM @schema@.live_state(ARRAY[p_run_ids[n]], as_of) s;
+            INTO woke_reason, may_stay, history_deferred, operations, signals
+            FROM unnest(@schema@.live_states(ARRAY[p_run_ids[n]], as_of, @schema@.gate_reason() IS NULL)) s;
         ELSIF outcome = 'ok' THEN
             SELECT s.o_outcome, s.o_operations, s.o_signals, coalesce(s.o_from, r.revision + 1) INTO outcome, operations, signals, next_from
             FROM @schema@.recorded_since(p_run_ids[n], r.tenant_id, r.task_id, least(p_since[n], as_of), p_from[n]) s;

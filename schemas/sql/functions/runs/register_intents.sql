@@ -22,111 +22,166 @@ BEGIN
     RETURN FOUND;
 END $$;
 
--- claim_intents: for each intent, the owner of its claim if it may be sent now, or NULL. The caller has seen the gate open.
--- An intent is left to claim_operations() if it waits for another operation, shares its key with an earlier run, belongs to a run
--- that ends, exceeds its tool's limits, or would overtake a higher priority. With a limit, it does not overtake its own priority
--- either. Limits by key are applied only by claim_operations().
+-- claim_intents: true at the position (ord) of each intent that its tool allows to be sent now. The caller has seen the gate open.
+-- An intent is left to claim_operations() if it exceeds its tool's limits or would overtake a higher priority. With a limit, it does
+-- not overtake its own priority either. Limits by key are applied only by claim_operations().
 -- Locks: tool_limits (SKIP LOCKED).
-CREATE OR REPLACE FUNCTION @schema@.claim_intents(t timestamptz, p_dispatcher text, p_commit_ids uuid[], p_write boolean[],
-    p_end text[], p_priorities integer[], p_item integer[], p_operation_id text[], p_tool text[], p_external_key text[],
-    p_claim_ms bigint[], p_verdict text[], p_adopted text[], p_after text[], p_max_claim_ms bigint) RETURNS text[]
+CREATE OR REPLACE FUNCTION @schema@.claim_intents(t timestamptz, p_runs @schema@.fenced_run[], p_intents @schema@.intent[]) RETURNS boolean[]
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
-    v_owners  text[] := array_fill(NULL::text, ARRAY[cardinality(p_item)]);
-    v_tools   text[] := '{}';
+    v_claimed boolean[];
+    v_tools   text[];
     v_left    integer[]; -- by tool; NULL: no limit
     v_spent   integer[];
     v_waiting integer[]; -- by tool: the highest priority in its queue
     v_longest bigint;
     k         integer;
+    i         @schema@.intent;
+    x         record;
 BEGIN
-    FOR n IN 1 .. cardinality(p_item) LOOP
-        CONTINUE WHEN (p_claim_ms[n] BETWEEN 1 AND p_max_claim_ms AND p_write[p_item[n]] AND p_end[p_item[n]] IS NULL
-                       AND p_verdict[n] = 'new' AND p_adopted[n] IS NULL AND p_after[n] IS NULL
-                       AND p_external_key[n] = p_operation_id[n] AND p_tool[n] NOT IN ('holdfast.task', 'holdfast.undo', 'holdfast.rollback')) IS NOT TRUE;
-        k := array_position(v_tools, p_tool[n]);
+    FOREACH i IN ARRAY p_intents LOOP
+        k := array_position(v_tools, i.tool);
         IF k IS NULL THEN
-            v_tools := v_tools || p_tool[n];
+            v_tools := v_tools || i.tool;
             k := cardinality(v_tools);
-            v_left[k] := @schema@.tool_allowance(ARRAY[p_tool[n]]) ->> p_tool[n];
-            IF v_left[k] > 0 THEN
-                v_left[k] := (SELECT CASE WHEN m.key_interval IS NULL THEN v_left[k] ELSE 0 END
-                              FROM @schema@.tool_limits m WHERE m.tool_name = p_tool[n]);
+            SELECT (SELECT m.key_interval IS NOT NULL FROM @schema@.tool_limits m WHERE m.tool_name = i.tool) AS by_key,
+                   EXISTS (SELECT FROM @schema@.tool_pauses p WHERE p.tool_name = i.tool) AS has_pause,
+                   (SELECT o.priority FROM @schema@.tool_operations o
+                    WHERE o.status = 'prepared' AND o.tool_name = i.tool AND o.after_operation IS NULL AND o.priority IS NOT NULL
+                    ORDER BY o.priority DESC LIMIT 1) INTO x;
+            v_waiting[k] := x.priority;
+            IF x.by_key IS NOT NULL OR x.has_pause THEN
+                v_left[k] := CASE WHEN x.by_key THEN 0 ELSE (@schema@.tool_allowance(ARRAY[i.tool]) ->> i.tool)::integer END;
+                v_spent[k] := 0;
             END IF;
-            v_spent[k] := 0;
-            v_waiting[k] := (SELECT o.priority FROM @schema@.tool_operations o
-                             WHERE o.status = 'prepared' AND o.tool_name = p_tool[n] AND o.after_operation IS NULL
-                               AND o.priority IS NOT NULL
-                             ORDER BY o.priority DESC LIMIT 1);
         END IF;
-        CONTINUE WHEN v_spent[k] >= v_left[k] OR v_waiting[k] > p_priorities[p_item[n]]
-                      OR (v_left[k] IS NOT NULL AND v_waiting[k] = p_priorities[p_item[n]]);
-        v_owners[n] := p_dispatcher || '/' || p_commit_ids[p_item[n]];
-        v_spent[k] := v_spent[k] + 1;
-        v_longest := greatest(v_longest, p_claim_ms[n]);
+        CONTINUE WHEN v_waiting[k] > p_runs[i.item].priority;
+        IF v_left[k] IS NOT NULL THEN
+            CONTINUE WHEN v_spent[k] >= v_left[k] OR v_waiting[k] = p_runs[i.item].priority;
+            v_spent[k] := v_spent[k] + 1;
+        END IF;
+        v_claimed[i.ord] := true;
+        v_longest := greatest(v_longest, i.claim_ms);
     END LOOP;
     IF v_longest IS NOT NULL THEN
         PERFORM @schema@.note_claim_duration(v_longest);
     END IF;
     IF 0 < ANY (v_left) THEN
-        UPDATE @schema@.tool_limits m SET tokens = @schema@.bucket(m, t) - g.spent, tokens_at = t
-        FROM unnest(v_tools, v_spent) AS g(tool, spent) WHERE m.tool_name = g.tool AND g.spent > 0 AND m.rate_per_s IS NOT NULL;
+        UPDATE @schema@.tool_limits m SET tokens = @schema@.bucket(m, t) - v_spent[g.n], tokens_at = t
+        FROM unnest(v_tools) WITH ORDINALITY AS g(tool, n) WHERE m.tool_name = g.tool AND v_spent[g.n] > 0 AND m.rate_per_s IS NOT NULL;
     END IF;
-    RETURN v_owners;
+    RETURN v_claimed;
 END $$;
 
--- register_intents: stores the new intents of the items in p_write. One with an element in p_claimed starts as claim_take() would
--- leave it, and those at the positions p_held are held (held_calls.sql). Returns whether follow-ups were queued.
-CREATE OR REPLACE FUNCTION @schema@.register_intents(t timestamptz, p_run_ids uuid[], p_epochs bigint[], p_revisions bigint[],
-    p_commit_ids uuid[], p_write boolean[], p_priorities integer[], p_item integer[], p_operation_id text[], p_step text[],
-    p_version integer[], p_tool text[], p_digest text[], p_body jsonb[], p_capability text[], p_declaration jsonb[],
-    p_compensates text[], p_verdict text[], p_replaces text[], p_after text[], p_adopted text[], p_key text[],
-    p_claimed text[], p_claim_ms bigint[], p_held integer[]) RETURNS boolean
+-- register_intents: stores the new ones of p_intents, and claims those that may be sent now.
+--   p_runs, p_commit_ids, p_end  by item; p_end is not NULL for a run that ends
+--   p_max_claim_ms               NULL: claim nothing
+--   p_retries                    some of the runs are retries or below one, so their calls may have to be held (held_calls.sql)
+--   p_bodies, o_claimed          by the intents' ord
+CREATE OR REPLACE FUNCTION @schema@.register_intents(t timestamptz, p_runs @schema@.fenced_run[], p_commit_ids uuid[], p_end text[],
+    p_intents @schema@.intent[], p_bodies jsonb[], p_dispatcher text, p_max_claim_ms bigint, p_retries boolean,
+    OUT o_claimed boolean[], OUT o_followups boolean)
 LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    i           @schema@.intent;
+    v_sendable  @schema@.intent[];
+    v_rollbacks uuid[];
+    -- Operation IDs.
+    v_held      text[];
+    v_replaced  text[];
+    v_approve   text[];
+    v_paused    text[];
+    v_children  text[];
 BEGIN
-    IF p_replaces IS NOT NULL THEN
-        PERFORM @schema@.cancel_operations(t, array_agg(o.operation_id ORDER BY o.operation_id))
-        FROM unnest(p_replaces) AS u(operation_id)
-        CROSS JOIN LATERAL (SELECT x.operation_id, x.run_id FROM @schema@.tool_operations x
-                            WHERE x.operation_id = u.operation_id OFFSET 0) o
-        WHERE p_write[array_position(p_run_ids, o.run_id)];
+    IF p_retries THEN
+        v_held := ARRAY(SELECT p_intents[n].operation_id FROM unnest((
+            SELECT @schema@.intents_to_hold(ARRAY(SELECT r.run_id FROM unnest(p_runs) r), array_fill(true, ARRAY[cardinality(p_runs)]), p_end,
+                array_agg(x.item), array_agg(x.step), array_agg(x.tool), array_agg(x.digest), array_agg(x.capability), array_agg(x.declaration),
+                array_agg(x.compensates), array_agg(CASE WHEN x.registered THEN 'same' ELSE 'new' END), array_agg(x.adopted))
+            FROM unnest(p_intents) x)) n);
     END IF;
-    INSERT INTO @schema@.tool_operations (operation_id, run_id, step_id, effect_version, tool_name, request_digest, request_body,
-        status, remote_id, result, settled_at, capability, declaration, retention_ms, external_key, after_operation, compensates,
-        adopted_from, created_at, updated_at, run_revision, priority,
-        dispatch_owner, dispatch_until, first_sent_at, escalate_at, revision, attempts, claimed_revision, claimed_attempt)
-    SELECT p_operation_id[g.n], p_run_ids[p_item[g.n]], p_step[g.n], p_version[g.n], p_tool[g.n], p_digest[g.n], p_body[g.n],
-           CASE WHEN a.operation_id IS NOT NULL OR p_tool[g.n] = 'holdfast.undo' THEN 'succeeded'
-                WHEN g.attempt = 1 THEN 'dispatching' ELSE 'prepared' END,
-           a.remote_id, a.result, CASE WHEN a.operation_id IS NOT NULL OR p_tool[g.n] = 'holdfast.undo' THEN t END,
-           coalesce(p_capability[g.n], 'none'), coalesce(p_declaration[g.n], '{}'),
-           trunc(@schema@.declared(p_declaration[g.n], 'retention_ms')), p_key[g.n], p_after[g.n], p_compensates[g.n],
-           a.operation_id, t, t, p_revisions[p_item[g.n]] + 1, p_priorities[p_item[g.n]],
-           p_claimed[g.n], g.sent_at + p_claim_ms[g.n] * interval '1 millisecond', g.sent_at,
-           g.sent_at + @schema@.declared(p_declaration[g.n], 'escalate_after_ms')::float8 * interval '1 millisecond',
-           coalesce(g.attempt, 0), coalesce(g.attempt, 0), g.attempt, g.attempt
-    FROM (SELECT n, CASE WHEN p_claimed[n] IS NOT NULL THEN 1 END AS attempt, CASE WHEN p_claimed[n] IS NOT NULL THEN t END AS sent_at
-          FROM generate_series(1, cardinality(p_item)) n WHERE p_verdict[n] = 'new' AND p_write[p_item[n]]
-          ORDER BY p_operation_id[n] OFFSET 0) g
-    LEFT JOIN @schema@.tool_operations a ON a.operation_id = p_adopted[g.n];
-    IF num_nonnulls(VARIADIC p_claimed) > 0 THEN
-        INSERT INTO @schema@.operation_evidence (at, operation_id, attempt, dispatch_owner, dispatch_revision, epoch, kind, detail)
-        SELECT t, p_operation_id[n], 1, p_claimed[n], 1, p_epochs[p_item[n]], 'claimed',
-               jsonb_build_object('token', p_commit_ids[p_item[n]], 'until', t + p_claim_ms[n] * interval '1 millisecond')
-        FROM generate_series(1, cardinality(p_item)) n WHERE p_claimed[n] IS NOT NULL;
+    FOREACH i IN ARRAY p_intents LOOP
+        CONTINUE WHEN i.registered;
+        IF i.replaces IS NOT NULL THEN
+            v_replaced := v_replaced || i.replaces;
+        END IF;
+        CONTINUE WHEN i.adopted IS NOT NULL;
+        IF i.operation_id = ANY (v_held) THEN
+            i.needs_approval := true;
+        ELSIF i.tool = 'holdfast.task' THEN
+            v_children := v_children || i.operation_id;
+        END IF;
+        IF i.tool = 'holdfast.rollback' THEN
+            v_rollbacks := v_rollbacks || p_runs[i.item].run_id;
+        END IF;
+        CONTINUE WHEN p_end[i.item] IS NOT NULL;
+        IF i.needs_approval THEN
+            v_approve := v_approve || i.operation_id;
+        END IF;
+        IF p_runs[i.item].paused THEN
+            v_paused := v_paused || i.operation_id;
+        ELSIF i.claim_ms BETWEEN 1 AND p_max_claim_ms AND i.needs_approval IS NOT TRUE AND i.after IS NULL
+              AND i.external_key = i.operation_id AND i.tool NOT IN ('holdfast.task', 'holdfast.undo', 'holdfast.rollback') THEN
+            v_sendable := v_sendable || i;
+        END IF;
+    END LOOP;
+    IF v_sendable IS NOT NULL THEN
+        o_claimed := @schema@.claim_intents(t, p_runs, v_sendable);
     END IF;
-    IF p_held IS NOT NULL THEN
-        PERFORM @schema@.hold_calls(t, array_agg(p_operation_id[n])) FROM unnest(p_held) n;
+    IF v_replaced IS NOT NULL THEN
+        PERFORM @schema@.cancel_operations(t, ARRAY(SELECT unnest(v_replaced) ORDER BY 1));
     END IF;
-    IF (p_tool && '{holdfast.task,holdfast.rollback}') IS NOT TRUE THEN
-        RETURN false;
+
+    -- A claimed operation starts as claim_take() would leave it.
+    IF o_claimed IS NOT NULL THEN
+        WITH claims AS (
+            SELECT x.*, p_dispatcher || '/' || p_commit_ids[x.item] AS owner, t + x.claim_ms * interval '1 millisecond' AS until
+            FROM unnest(v_sendable) x WHERE o_claimed[x.ord]
+        ), evidence AS (
+            INSERT INTO @schema@.operation_evidence (at, operation_id, attempt, dispatch_owner, dispatch_revision, epoch, kind, detail)
+            SELECT t, x.operation_id, 1, x.owner, 1, p_runs[x.item].epoch, 'claimed',
+                   jsonb_build_object('token', p_commit_ids[x.item], 'until', x.until) FROM claims x)
+        INSERT INTO @schema@.tool_operations (operation_id, run_id, step_id, effect_version, tool_name, request_digest, request_body,
+            capability, declaration, retention_ms, external_key, compensates, created_at, updated_at, run_revision, priority,
+            status, dispatch_owner, dispatch_until, first_sent_at, escalate_at, revision, attempts, claimed_revision, claimed_attempt)
+        SELECT x.operation_id, p_runs[x.item].run_id, x.step, x.version, x.tool, x.digest, p_bodies[x.ord],
+               x.capability, x.declaration, trunc(@schema@.declared(x.declaration, 'retention_ms')), x.external_key, x.compensates, t, t,
+               p_runs[x.item].revision + 1, p_runs[x.item].priority, 'dispatching', x.owner, x.until, t,
+               t + @schema@.declared(x.declaration, 'escalate_after_ms')::float8 * interval '1 millisecond', 1, 1, 1, 1
+        FROM claims x;
     END IF;
-    PERFORM @schema@.start_requested_rollbacks(t, array_agg(p_run_ids[p_item[n]])) FROM unnest(array_positions(p_tool, 'holdfast.rollback')) n
-    WHERE p_verdict[n] = 'new' AND p_adopted[n] IS NULL AND p_write[p_item[n]] HAVING count(*) > 0;
-    INSERT INTO @schema@.followups (kind, subject, tenant_id)
-    SELECT 'start_child', p_operation_id[n], split_part(p_operation_id[n], '/', 1) FROM generate_series(1, cardinality(p_item)) n
-    WHERE p_tool[n] = 'holdfast.task' AND p_verdict[n] = 'new' AND p_adopted[n] IS NULL AND p_write[p_item[n]]
-      AND (n = ANY (p_held)) IS NOT TRUE
-    ORDER BY n;
-    RETURN FOUND OR 'holdfast.rollback' = ANY (p_tool);
+    IF num_nonnulls(VARIADIC o_claimed) IS DISTINCT FROM cardinality(p_intents) THEN
+        INSERT INTO @schema@.tool_operations (operation_id, run_id, step_id, effect_version, tool_name, request_digest, request_body,
+            capability, declaration, retention_ms, external_key, compensates, created_at, updated_at, run_revision, priority,
+            status, settled_at, after_operation, adopted_from, remote_id, result)
+        SELECT x.operation_id, p_runs[x.item].run_id, x.step, x.version, x.tool, x.digest, p_bodies[x.ord],
+               x.capability, x.declaration, trunc(@schema@.declared(x.declaration, 'retention_ms')), x.external_key, x.compensates, t, t,
+               p_runs[x.item].revision + 1, p_runs[x.item].priority, CASE WHEN s.settled THEN 'succeeded' ELSE 'prepared' END,
+               CASE WHEN s.settled THEN t END, x.after, a.operation_id, a.remote_id, a.result
+        FROM (SELECT * FROM unnest(p_intents) u WHERE NOT u.registered AND o_claimed[u.ord] IS NULL ORDER BY u.operation_id OFFSET 0) x
+        LEFT JOIN LATERAL (SELECT o.operation_id, o.remote_id, o.result FROM @schema@.tool_operations o
+                           WHERE o.operation_id = x.adopted OFFSET 0) a ON true
+        CROSS JOIN LATERAL (SELECT a.operation_id IS NOT NULL OR x.tool = 'holdfast.undo') AS s(settled);
+    END IF;
+
+    IF cardinality(v_held) > 0 THEN
+        PERFORM @schema@.hold_calls(t, v_held);
+    END IF;
+    IF v_rollbacks IS NOT NULL THEN
+        PERFORM @schema@.start_requested_rollbacks(t, v_rollbacks);
+    END IF;
+    IF v_children IS NOT NULL THEN
+        INSERT INTO @schema@.followups (kind, subject, tenant_id) SELECT 'start_child', id, split_part(id, '/', 1) FROM unnest(v_children) id;
+    END IF;
+    o_followups := v_rollbacks IS NOT NULL OR v_children IS NOT NULL;
+    IF p_retries THEN
+        o_followups := @schema@.release_calls(t, array_agg(DISTINCT p_runs[x.item].run_id)) OR o_followups
+        FROM unnest(p_intents) x WHERE p_end[x.item] IS NULL;
+    END IF;
+    IF v_approve IS NOT NULL THEN
+        PERFORM @schema@.request_approvals(t, v_approve);
+    END IF;
+    IF v_paused IS NOT NULL THEN
+        PERFORM @schema@.pause_calls(v_paused);
+    END IF;
 END $$;

@@ -21,29 +21,24 @@ BEGIN
     END IF;
 
     FOR v_run IN
-          SELECT r.run_id, l.owner, r.wait_mode IS NOT NULL AND r.woke_reason IS NULL AS waits,
-                 r.wait_until <= p_t AND r.failures = 0 AND @schema@.is_overdue(r.open_waits, r.wait_signal, r.wait_until, p_t) AS overdue, CASE
-              WHEN r.wait_mode = 'all' AND cardinality(r.wait_operations) > 0 AND NOT EXISTS (
-                  SELECT 1 FROM unnest(r.wait_operations) AS w(operation_id)
-                  LEFT JOIN LATERAL (SELECT x.status FROM @schema@.tool_operations x WHERE x.operation_id = w.operation_id OFFSET 0) o ON true
-                  WHERE coalesce(o.status, 'prepared') IN ('prepared', 'dispatching', 'unknown')) THEN 'operations'
-              WHEN r.wait_mode = 'any' AND EXISTS (
-                  SELECT 1 FROM unnest(r.wait_operations) AS w(operation_id)
-                  JOIN LATERAL (SELECT x.status FROM @schema@.tool_operations x WHERE x.operation_id = w.operation_id OFFSET 0) o ON true
-                  WHERE o.status IN ('succeeded', 'failed_final', 'cancelled')) THEN 'operations'
-              WHEN r.wait_signal IS NOT NULL AND EXISTS (
-                  SELECT FROM unnest(string_to_array(r.wait_signal, ' ')) AS w(name), LATERAL (SELECT FROM @schema@.signals s
-                  WHERE s.tenant_id = r.tenant_id AND s.task_id = r.task_id AND s.name = w.name
-                    AND s.consumed_by IS NULL AND coalesce(s.run_id, r.run_id) = r.run_id ORDER BY s.seq LIMIT 1) x) THEN 'signal'
-              WHEN r.wait_until <= p_t THEN 'timeout'
-              WHEN r.deadline <= p_t THEN 'deadline'
-          END AS reason
-          FROM @schema@.agent_runs r LEFT JOIN @schema@.worker_leases l ON l.run_id = r.run_id
-          WHERE r.run_id = ANY (p_run_ids) AND r.status IN ('pending', 'running') ORDER BY r.run_id
+        SELECT r.run_id, r.wait_mode IS NOT NULL AND r.woke_reason IS NULL AS waits, r.failures, r.open_waits, r.wait_signal, r.wait_until,
+               (SELECT l.owner FROM @schema@.worker_leases l WHERE l.run_id = r.run_id), CASE
+            -- One operation decides: a settled one ends a wait for any, and an unsettled one prolongs a wait for all.
+            WHEN r.wait_mode <> 'none' AND cardinality(r.wait_operations) > 0 AND (r.wait_mode = 'any') = EXISTS (
+                SELECT FROM unnest(r.wait_operations) AS w(id)
+                WHERE (r.wait_mode = 'any') = ((SELECT o.status IN ('succeeded', 'failed_final', 'cancelled')
+                                                FROM @schema@.tool_operations o WHERE o.operation_id = w.id) IS TRUE) OFFSET 0)
+                THEN 'operations'
+            WHEN @schema@.has_signal(r.run_id, r.tenant_id, r.task_id, r.wait_signal) THEN 'signal'
+            WHEN r.wait_until <= p_t THEN 'timeout'
+            WHEN r.deadline <= p_t THEN 'deadline' END AS reason
+        FROM @schema@.agent_runs r WHERE r.run_id = ANY (p_run_ids) AND r.status IN ('pending', 'running') ORDER BY r.run_id
     LOOP
         IF v_run.waits THEN
-            IF v_run.overdue THEN
-                v_run.reason := @schema@.reason_after_intake(v_run.run_id, v_run.reason, p_t);
+            IF v_run.wait_until <= p_t AND v_run.failures = 0 THEN
+                IF @schema@.is_overdue(v_run.open_waits, v_run.wait_signal, v_run.wait_until, p_t) THEN
+                    v_run.reason := @schema@.reason_after_intake(v_run.run_id, v_run.reason, p_t);
+                END IF;
             END IF;
             CONTINUE WHEN v_run.reason IS NULL;
             v_ids := v_ids || v_run.run_id;
@@ -56,15 +51,44 @@ BEGIN
     END LOOP;
 
     IF v_ids IS NOT NULL THEN
-        UPDATE @schema@.agent_runs r SET woke_reason = u.reason, updated_at = p_t
-        FROM unnest(v_ids, v_reasons) AS u(run_id, reason) WHERE r.run_id = u.run_id;
+        UPDATE @schema@.agent_runs r SET woke_reason = v_reasons[array_position(v_ids, r.run_id)], updated_at = p_t
+        WHERE r.run_id = ANY (v_ids);
     END IF;
     IF v_ready IS NULL THEN
         RETURN '{}';
     END IF;
-    INSERT INTO @schema@.ready (run_id, tenant_id, handler, priority, since)
-    SELECT r.run_id, r.tenant_id, r.handler, r.priority, p_t FROM @schema@.agent_runs r WHERE r.run_id = ANY (v_ready) ORDER BY r.run_id
-    ON CONFLICT (run_id) DO NOTHING;
+    PERFORM @schema@.queue_runs(v_ready, p_t);
     DELETE FROM @schema@.timers m WHERE m.run_id = ANY (v_ready);
     RETURN v_ready;
+END $$;
+
+-- has_signal: whether the run can consume a signal with one of p_names, which are separated by spaces.
+CREATE OR REPLACE FUNCTION @schema@.has_signal(p_run_id uuid, p_tenant text, p_task text, p_names text) RETURNS boolean
+LANGUAGE plpgsql STABLE STRICT AS $$
+BEGIN
+    RETURN EXISTS (SELECT FROM unnest(string_to_array(p_names, ' ')) AS w(name), LATERAL (
+        SELECT FROM @schema@.signals s WHERE s.tenant_id = p_tenant AND s.task_id = p_task AND s.name = w.name
+           AND s.consumed_by IS NULL AND coalesce(s.run_id, p_run_id) = p_run_id ORDER BY s.seq LIMIT 1) x);
+END $$;
+
+-- park_runs: starts the timers of waiting runs that have just lost their lease, and returns those whose wait is already over.
+-- Internal; the caller holds their locks.
+CREATE OR REPLACE FUNCTION @schema@.park_runs(p_run_ids uuid[], t timestamptz) RETURNS uuid[]
+LANGUAGE plpgsql VOLATILE AS $$
+BEGIN
+    INSERT INTO @schema@.timers (run_id, at)
+    SELECT r.run_id, least(r.wait_until, r.deadline) FROM @schema@.agent_runs r
+    WHERE r.run_id = ANY (p_run_ids) AND least(r.wait_until, r.deadline) IS NOT NULL
+    ORDER BY r.run_id
+    ON CONFLICT (run_id) DO UPDATE SET at = excluded.at;
+    RETURN @schema@.wake_runs(p_run_ids, t);
+END $$;
+
+-- queue_runs: makes runs ready that have no holder and nothing to wait for. Internal; the caller holds their locks.
+CREATE OR REPLACE FUNCTION @schema@.queue_runs(p_run_ids uuid[], p_t timestamptz) RETURNS void
+LANGUAGE plpgsql VOLATILE AS $$
+BEGIN
+    INSERT INTO @schema@.ready (run_id, tenant_id, handler, priority, since)
+    SELECT r.run_id, r.tenant_id, r.handler, r.priority, p_t FROM @schema@.agent_runs r WHERE r.run_id = ANY (p_run_ids) ORDER BY r.run_id
+    ON CONFLICT (run_id) DO NOTHING;
 END $$;
