@@ -21,15 +21,24 @@ ROOT = Path(__file__).resolve().parents[1]
 sys.path.append(str(ROOT))
 release = importlib.import_module("tests.upgrade.release")  # mypy would see tests/lib under two names
 
-RELEASE = "0.2.0"
+RELEASE = "0.3.0"
 PODS = 12
 Figures = dict[str, float]
+SEQUENCE = 51  # effects_app.py has tasks of this length
+COUNTING = {"shared_preload_libraries": "pg_stat_statements", "pg_stat_statements.track": "none"}
 ROWS = {
+    "call_statements": "SQL statements for one more call",
+    "call_ms": "PostgreSQL CPU for one more call, ms",
+    "call_run_ms": "PostgreSQL CPU for a one-call run at 100 runs/s, ms",
+    "calls_per_s": "Runs of three calls per second",
+    "once_ms": "PostgreSQL CPU for a no-op run with `max_attempts = 1`, ms",
+    "once_ratio": "The same, relative to the default",
     "step_cpu_ms": "CPU for a one-step Python run at 100 runs/s, ms",
     "step_p50_ms": "Its result p50, ms",
     "empty_cpu_ms": "CPU for an empty run at 20 runs/s, ms",
     "empty_p50_ms": "Its result p50, ms",
-    "noop_ratio": "No-op runs per second, relative to graphile-worker",
+    "noop_per_s": "No-op runs per second",
+    "noop_ratio": "The same, relative to graphile-worker",
     "wal_kb": "WAL for a no-op run, kB",
     "idle_redis": f"Transactions/s of {PODS} idle pods with Redis",
     "idle_alone": "The same without Redis",
@@ -54,6 +63,24 @@ class Holdfast:
         harness.HOLDFAST = self.binary
         with systems.holdfast(self.stack, settings | dict(self.options.set), pods) as system:
             yield system
+
+    def compared(self) -> dict[str, Callable[[], Figures]]:
+        return {"calls": self.calls, "once": self.once, "load": self.load, "noop": self.noop}
+
+    def calls(self) -> Figures:
+        with self.started({"worker.app.command": self.worker}) as system:
+            system.run("calls3", 200, 200)  # warm-up
+            figures = {"call_ms": per_further_call(lambda kind: database_ms(system.run(kind, 1)), self.scaled(5))}
+            with counting(system):
+                figures["call_statements"] = per_further_call(lambda kind: statements(system, kind), self.scaled(3))
+            figures["call_run_ms"] = database_ms(system.run("calls1", self.scaled(400), 100))
+            return figures | {"calls_per_s": system.run("calls3", self.scaled(2500)).rate}
+
+    def once(self) -> Figures:
+        with self.started(systems.exec_handler("noop", 0) | systems.exec_handler("once", 0)) as system:
+            system.run("noop", 200)  # warm-up
+            usual, once = (database_ms(system.run(kind, self.scaled(2000))) for kind in ("noop", "once"))
+        return {"once_ms": once, "once_ratio": once / usual}
 
     def load(self) -> Figures:
         figures: Figures = {}
@@ -85,6 +112,33 @@ class Holdfast:
         return figures
 
 
+def database_ms(used: systems.Round) -> float:
+    return 1000 * used.cpu["PostgreSQL"] / used.count
+
+
+def per_further_call(cost_of: Callable[[str], float], times: int) -> float:
+    short, long = (statistics.median(cost_of(f"calls{n}") for _ in range(times)) for n in (1, SEQUENCE))
+    return (long - short) / (SEQUENCE - 1)
+
+
+@contextlib.contextmanager
+def counting(system: systems.System) -> Iterator[None]:
+    """Counting costs CPU time, so it is off for the other figures."""
+    system.db.execute("CREATE EXTENSION pg_stat_statements")
+    system.db.execute("ALTER SYSTEM SET pg_stat_statements.track = 'all'")
+    system.db.execute("SELECT pg_reload_conf()")
+    yield
+    system.db.execute("ALTER SYSTEM SET pg_stat_statements.track = 'none'")
+    system.db.execute("SELECT pg_reload_conf()")
+
+
+def statements(system: systems.System, kind: str) -> int:
+    """All statements that start during one run, including nested ones and the pod's background work."""
+    system.db.execute("SELECT pg_stat_statements_reset()")
+    system.run(kind, 1)
+    return system.number("SELECT sum(calls) FROM pg_stat_statements")
+
+
 def noop(system: systems.System, kind: str, count: int) -> Figures:
     system.run(kind, count // 2)
     system.db.execute("CHECKPOINT")
@@ -110,10 +164,10 @@ def sides(stack: Any, options: argparse.Namespace) -> dict[str, dict[str, Callab
     for name in report.selected(options.systems, ("holdfast", RELEASE, "graphile")):
         if name == "holdfast":
             ours = Holdfast(stack, options, str(Path(options.binary or harness.HOLDFAST).resolve()), ROOT)
-            found[name] = {"load": ours.load, "noop": ours.noop, "fleet": ours.fleet}
+            found[name] = ours.compared() | {"fleet": ours.fleet}
         elif name == RELEASE:
             old = Holdfast(stack, options, release.released_binary(name, "release"), release.released_clients(name))
-            found[name] = {"load": old.load, "noop": old.noop}
+            found[name] = old.compared()
         else:
             found[name] = {"noop": graphile}
     return found
@@ -123,9 +177,14 @@ def targets(medians: dict[str, Figures]) -> dict[str, tuple[str, float]]:
     """The requirement and its margin, for each figure that can be judged."""
     ours, old = (medians.get(name, {}) for name in ("holdfast", RELEASE))
     found = {}
-    if "step_cpu_ms" in ours and "step_cpu_ms" in old:
-        found["step_cpu_ms"] = f"≤ 0.6 × {RELEASE}", 0.6 * old["step_cpu_ms"] / ours["step_cpu_ms"]
-        found |= {key: (f"≤ {RELEASE}", old[key] / ours[key]) for key in ("step_p50_ms", "empty_p50_ms")}
+    both = ours.keys() & old.keys()
+    for key, share in {"call_statements": 0.5, "call_ms": 0.55, "call_run_ms": 0.6, "step_cpu_ms": 0.6}.items():
+        if key in both:
+            found[key] = f"≤ {share} × {RELEASE}", share * old[key] / ours[key]
+    found |= {key: (f"≤ {RELEASE}", old[key] / ours[key]) for key in both & {"step_p50_ms", "empty_p50_ms"}}
+    found |= {key: (f"≥ {RELEASE}", ours[key] / old[key]) for key in both & {"calls_per_s", "noop_per_s"}}
+    if "once_ratio" in ours:
+        found["once_ratio"] = "≤ 3", 3 / ours["once_ratio"]
     if "noop_ratio" in ours:
         found["noop_ratio"] = "≥ 0.45", ours["noop_ratio"] / 0.45
     if "wal_kb" in ours:
@@ -144,8 +203,8 @@ def cell(rounds: list[Figures], key: str) -> str:
 
 
 def measure(options: argparse.Namespace) -> int:
-    workloads = report.selected(options.workloads, ("load", "noop", "fleet"))
-    with systems.start_servers() as stack:
+    workloads = report.selected(options.workloads, ("calls", "once", "load", "noop", "fleet"))
+    with systems.start_servers(COUNTING) as stack:
         measured = sides(stack, options)
         if "load" in workloads and "holdfast" in measured:
             for _ in range(2):  # Kafka's compiler must have finished, or its CPU time would count

@@ -360,9 +360,9 @@ def main():
     group = parser.add_argument_group("peers, scale, capacity, effects and cost")
     group.add_argument("--workloads", metavar="A,B", help="peers: noop, checkpoints, latency, idle; "
                        "scale: leases, sleeping, once, history; effects: sequence, latency, throughput; "
-                       "cost: load, noop, fleet (default: all)")
+                       "cost: calls, once, load, noop, fleet (default: all)")
     group.add_argument("--systems", metavar="A,B", help="peers: holdfast, graphile, river, dbos; "
-                       "effects: holdfast, go, java, restate; cost: holdfast, 0.2.0, graphile (default: all)")
+                       "effects: holdfast, go, java, restate, temporal; cost: holdfast, 0.3.0, graphile (default: all)")
     group.add_argument("--binary", metavar="PATH", help="effects, cost: the holdfast program (default: that of the bench build)")
     group.add_argument("--size", type=float, default=1.0, help="factor for the number of runs (default 1)")
     group.add_argument("--set", type=setting, action="append", default=[], metavar="NAME=VALUE", help="an option of the pods")

@@ -119,8 +119,9 @@ def process(*command: str | Path, cwd: Path | None = None) -> Iterator["subproce
             child.kill()
 
 
-def start_servers() -> Any:
-    return servers.Stack(pg={"durable": True, "settings": harness.PG_SETTINGS}, kafka={"optimize": True})
+def start_servers(pg_settings: dict[str, str] | None = None) -> Any:
+    settings = harness.PG_SETTINGS | (pg_settings or {})
+    return servers.Stack(pg={"durable": True, "settings": settings}, kafka={"optimize": True})
 
 
 @contextlib.contextmanager
