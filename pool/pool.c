@@ -45,14 +45,6 @@ void pool_wake_sleepers(struct pool *p)
 
 /* ---- telling ---- */
 
-void pool_run_due(struct pool *p, struct uuid run_id, int64_t epoch)
-{
-    if (pool_can_record(p))
-        hint_run(p, run_id, epoch, SPAN_NULL);
-    else
-        hint_others(p, run_id, epoch);
-}
-
 void pool_run_updated(struct pool *p, const struct fence_update *update)
 {
     live_hand_over(p->live, update);

@@ -15,7 +15,8 @@
 #include "pool/names_int.h"
 #include "pool/pool.h"
 #include "pool/run/capacity_int.h"
-#include "pool/run/hints_int.h"
+#include "pool/wake/hints_int.h"
+#include "pool/wake/wakeups_int.h"
 #include "pool/run/isolation_int.h"
 #include "pool/run/left_int.h"
 #include "pool/run/live_int.h"
@@ -135,12 +136,6 @@ void pool_wake_sleepers(struct pool *p);
 /* To the pod: rows to publish, or to send, were committed. Thread: any. */
 void pool_tell_events(const struct pool *p);
 void pool_tell_intents(const struct pool *p);
-
-/* A run is due: here first, while there is room; else another pod may hear it. `handler` is
- * SPAN_NULL if not known. Thread: any. */
-void hint_run(struct pool *p, struct uuid run_id, int64_t epoch, struct span handler);
-/* To other pods, by Kafka. epoch 0: unknown, who hears it looks at what is ready. */
-void hint_others(struct pool *p, struct uuid run_id, int64_t epoch);
 
 /* ---- steps (step.c) ---- */
 

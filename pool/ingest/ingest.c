@@ -1,5 +1,4 @@
-/* ingest: polls Kafka and decodes; never waits for anything else. And wakeups: the hints of other
- * pods. */
+/* ingest: polls Kafka and decodes; never waits for anything else. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -16,7 +15,6 @@
 #include "pool/ingest/record_int.h"
 #include "pool/ingest/registry.h"
 #include "pool/pool_int.h"
-#include "schemas/messages/intent.h"
 #include "schemas/messages/source.h"
 
 enum {
@@ -385,49 +383,5 @@ void *ingest_run(void *pool)
         finish(&in);
     registry_free(in.registry);
     queue_close(p->records);
-    return NULL;
-}
-
-/* ---- wakeups ---- */
-
-static void hear(struct pool *p, struct arena *arena, struct broker_record *record)
-{
-    struct wakeup wakeup;
-    struct json_error error;
-    arena_reset(arena);
-    metric_add(METRIC_RECORDS, LABELS(record->topic), 1);
-    if (!wakeup_decode(record->value, arena, &wakeup, &error))
-        log_event(LOG_WARN, "wakeup.not_understood", LOG_TEXT("topic", record->topic),
-                  LOG_INT("partition", record->partition), LOG_INT("offset", record->offset));
-    else if (wakeup.epoch == 0 ||
-             !hints_add(p->hints, (struct hint){wakeup.run_id, wakeup.epoch, NULL}))
-        hints_nudge(p->hints);
-    broker_done(record); /* a hint is acknowledged when heard: what it points to is in PostgreSQL */
-    broker_record_free(record);
-}
-
-void *wakeups_run(void *pool)
-{
-    startup_wait();
-    struct pool *p = pool;
-    const char *topic = p->wakeups_topic;
-    struct broker_consumer_options options = {
-        .group = p->wakeups_group, .topics = &topic, .topic_count = 1, .long_poll = true};
-    struct arena *arena CLEANUP(arena_drop) = arena_new();
-    while (!atomic_load(&p->stopping)) {
-        struct broker_consumer *consumer;
-        struct broker_error error;
-        if (broker_consumer_open(p->broker, &options, &consumer, &error) != BROKER_OK) {
-            log_event(LOG_WARN, "wakeups.wait_for_kafka", LOG_TEXT("detail", error.text));
-            pool_sleep_until(p, pool_wakes(p), clock_deadline_us(CLOCK_SECOND));
-            continue;
-        }
-        while (!atomic_load(&p->stopping) && !broker_consumer_failed(consumer)) {
-            struct broker_record *record = broker_poll(consumer, POLL_IDLE_MS);
-            if (record != NULL)
-                hear(p, arena, record);
-        }
-        broker_consumer_close(consumer);
-    }
     return NULL;
 }

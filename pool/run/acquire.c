@@ -17,7 +17,7 @@
 #include "pool/handlers/handler_int.h"
 #include "pool/pool_int.h"
 #include "pool/run/followups_int.h"
-#include "pool/run/notices_int.h"
+#include "pool/wake/notices_int.h"
 
 /* How often an idle pod looks at what is ready; hints and the sweep make it look at once. */
 #define CLAIM_IDLE_US (500 * CLOCK_MS)
@@ -26,9 +26,6 @@
 #define CLAIM_REFUSED_US CLOCK_SECOND
 /* While crash suspects are kept out, nothing else announces that they may start. */
 #define CLAIM_ISOLATED_US (100 * CLOCK_MS)
-/* A few wake-ups are enough for a backlog: a pod that finds work keeps claiming. */
-#define FORWARD_WINDOW_US (100 * CLOCK_MS)
-enum { FORWARD_MAX = 8 };
 
 struct acquire {
     struct pool *pool;
@@ -42,8 +39,7 @@ struct acquire {
     struct poll poll;
     struct followups followups;
     struct notices notices;
-    int64_t forward_until_us;
-    size_t forwarded;            /* wake-ups sent in the window that ends then */
+    struct forwarding forwarding;
     bool gate_closed, gate_told; /* at the last look; told: in the log */
 };
 
@@ -200,18 +196,6 @@ static bool ask_again(struct acquire *a, struct term *term, enum outcome o)
 
 /* ---- by name ---- */
 
-/* Tells other pods about a run for which this pod has no capacity. The wake-up has no epoch, so its
- * receiver claims from the queue and does not forward it again. */
-static void forward(struct acquire *a, struct uuid run_id)
-{
-    if (clock_mono_us() >= a->forward_until_us) {
-        a->forward_until_us = clock_deadline_us(FORWARD_WINDOW_US);
-        a->forwarded = 0;
-    }
-    if (a->forwarded++ < FORWARD_MAX)
-        hint_others(a->pool, run_id, 0);
-}
-
 /* Each run once, with the highest epoch that was named, and none that a claim has brought here
  * meanwhile, or that is left to others. */
 static size_t distinct(struct acquire *a, struct hint *hints, size_t n)
@@ -229,7 +213,7 @@ static size_t distinct(struct acquire *a, struct hint *hints, size_t n)
         if (again)
             continue;
         if (hints[i].handler != NULL && capacity_defer(a->pool->capacity, hints[i].handler))
-            forward(a, hints[i].run_id);
+            hint_forward(a->pool, &a->forwarding, hints[i].run_id);
         else
             hints[kept++] = hints[i];
     }
@@ -286,7 +270,7 @@ static void acquire_named(struct acquire *a, struct hint *hints, size_t n)
         if (!taken[i])
             keys[vain++] = keys[i];
         if (rows[i].outcome == OUTCOME_NOT_READY)
-            forward(a, runs[i]);
+            hint_forward(a->pool, &a->forwarding, runs[i]);
     }
     pool_tell_events(a->pool); /* what was taken has started, or ended */
     prefilter_drop(a->prefilter, keys, vain);

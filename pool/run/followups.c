@@ -4,7 +4,7 @@
 #include "base/log.h"
 #include "fence/calls/flow.h"
 #include "fence/calls/followups.h"
-#include "pool/run/notices_int.h"
+#include "pool/wake/notices_int.h"
 
 #define IDLE_US (500 * CLOCK_MS)
 #define RETRY_US (10 * CLOCK_MS)

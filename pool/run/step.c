@@ -53,39 +53,6 @@ void step_end(struct pool *p, struct session *s)
 
 /* ---- hints ---- */
 
-static void produce(struct pool *p, const char *topic, struct uuid run_id, struct span value)
-{
-    char key[UUID_TEXT_SIZE];
-    struct broker_message message = {
-        .topic = topic,
-        .partition = BROKER_BY_KEY,
-        .key = span_of(uuid_format(run_id, key)),
-        .value = value,
-    };
-    enum broker_result result = broker_produce(p->producer, &message, NULL, NULL, NULL);
-    metric_add(METRIC_HINTS, LABELS(topic, broker_result_word(result)), 1);
-}
-
-void hint_others(struct pool *p, struct uuid run_id, int64_t epoch)
-{
-    struct arena *arena CLEANUP(arena_drop) = arena_new();
-    struct wakeup wakeup = {run_id, epoch};
-    produce(p, p->wakeups_topic, run_id, wakeup_encode(&wakeup, arena));
-}
-
-void hint_run(struct pool *p, struct uuid run_id, int64_t epoch, struct span handler)
-{
-    struct hint hint = {run_id, epoch, NULL};
-    for (size_t i = 0; i < p->cfg->n_handlers && !span_is_null(handler); i++)
-        if (span_eq(handler, span_of(p->cfg->handlers[i].name)))
-            hint.handler = &p->cfg->handlers[i];
-    bool room = p->cfg->pool.enabled && !atomic_load(&p->stopping) && !pool_is_full(p);
-    if (room && capacity_is_limited(hint.handler))
-        hints_nudge(p->hints);
-    else if (!room || !hints_add(p->hints, hint))
-        hint_others(p, run_id, epoch);
-}
-
 static bool is_adopted(const struct commit_request *r, struct span operation_id)
 {
     for (size_t i = 0; i < r->adopted.n; i++)
@@ -110,7 +77,7 @@ void step_hints(struct pool *p, const struct session *s, const struct commit_req
             .tool_name = from->tool,
             .request_digest = from->digest,
         };
-        produce(p, p->intents_topic, s->run_id, intent_encode(&intent, r->arena));
+        hint_publish(p, p->intents_topic, s->run_id, intent_encode(&intent, r->arena));
         to_send = true;
     }
     if (to_send)

@@ -8,7 +8,7 @@
 #include <cmocka.h>
 
 #include "base/clock.h"
-#include "pool/run/hints_int.h"
+#include "pool/wake/hints_int.h"
 #include "pool/run/session_int.h"
 
 static int64_t now_us;

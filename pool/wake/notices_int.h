@@ -1,6 +1,6 @@
 /* Polls for the notices that other transactions leave for the runs that this pod holds. */
-#ifndef HOLDFAST_POOL_RUN_NOTICES_INT_H
-#define HOLDFAST_POOL_RUN_NOTICES_INT_H
+#ifndef HOLDFAST_POOL_WAKE_NOTICES_INT_H
+#define HOLDFAST_POOL_WAKE_NOTICES_INT_H
 
 #include "pool/pool_int.h"
 

@@ -1,7 +1,7 @@
 /* Runs that somebody says are due: a bounded ring. What does not fit is dropped, for claim finds it
  * too. */
-#ifndef HOLDFAST_POOL_RUN_HINTS_INT_H
-#define HOLDFAST_POOL_RUN_HINTS_INT_H
+#ifndef HOLDFAST_POOL_WAKE_HINTS_INT_H
+#define HOLDFAST_POOL_WAKE_HINTS_INT_H
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -1,4 +1,4 @@
-#include "pool/run/notices_int.h"
+#include "pool/wake/notices_int.h"
 
 #include "base/clock.h"
 #include "base/log.h"

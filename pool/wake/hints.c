@@ -1,4 +1,4 @@
-#include "pool/run/hints_int.h"
+#include "pool/wake/hints_int.h"
 
 #include <stdlib.h>
 
