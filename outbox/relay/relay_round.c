@@ -152,6 +152,18 @@ static bool is_routine(struct span type)
     return span_eq_text(type, "operation.succeeded") || span_eq_text(type, "run.started");
 }
 
+// A pod does not announce the successful calls of its live runs, so finding only those is no reason
+// to poll faster.
+static bool needs_announcement(const struct relay_batch *b)
+{
+    for (size_t i = 0; i < b->n; i++) {
+        if (!span_eq_text(b->rows[i].type, "operation.succeeded")) {
+            return true;
+        }
+    }
+    return false;
+}
+
 // A Kafka transaction for each start and each successful call would cost more than the work itself.
 // Those events wait a moment for another event of their shard, usually the run's result.
 static bool defer(const struct relay_lane *lane, const struct relay_batch *b, size_t limit)
@@ -210,7 +222,7 @@ static void read_rows(struct relay_lane *lane, struct relay_batch *batches, size
         batches[i].drained = batches[i].n < (size_t)reads[i].limit && // see fitting_events()
                              body_bytes(batches[i].rows, batches[i].n) < BATCH_BYTES_WANTED / 4;
         lane->behind |= !batches[i].drained;
-        if (batches[i].n > 0 && !lane->notified && !atomic_load(&lane->look) &&
+        if (needs_announcement(&batches[i]) && !lane->notified && !atomic_load(&lane->look) &&
             batches[i].shard->deferred_until_us == 0) {
             lane->unannounced_us = now;
         }
