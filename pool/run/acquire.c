@@ -379,6 +379,7 @@ static void look(struct acquire *a, struct hint *hints)
     /* The queue goes before hints, so that new runs overtake neither priority nor age. */
     if (room > 0 && clock_mono_us() >= a->claim_us) {
         arena_reset(a->arena);
+        capacity_gather(p->capacity);
         room = capacity_begin_offer(p->capacity);
         if (room > 0)
             claim(a, room);

@@ -9,6 +9,7 @@
 #define LIMITED_POLL_US (100 * CLOCK_MS)
 #define OFFER_WAIT_US (50 * CLOCK_MS)
 #define MIN_POLL_US (10 * CLOCK_MS)
+#define GATHER_US (2 * CLOCK_MS) /* about the time of a claim */
 enum {
     SMOOTHING = 8,    /* a new duration has this fraction of the weight in the average */
     WAIT_WINDOWS = 5, /* a prefetched run waits at most this many times prefetch_ms */
@@ -25,12 +26,13 @@ struct handler_load {
     int64_t reserved; /* leased runs that are executing or waiting for a slot */
     int64_t step_us;  /* moving average of the step duration */
     enum backlog backlog;
+    bool once; /* its latest run has max_attempts = 1 */
 };
 
 struct capacity {
     struct pool *pool;
     struct lock lock;
-    struct condition turn; /* signals a change of the next two */
+    struct condition turn; /* signals a change of the next two, or a handler without reservations */
     bool offering, granting;
     struct handler_load loads[]; /* parallel to the configured handlers */
 };
@@ -118,6 +120,29 @@ static bool wants_claim(const struct capacity *c, const struct handler_load *loa
     /* Refilling at half keeps the batches large. */
     return spare.slots > 0 ||
            (load->backlog == BACKLOG_MORE && spare.prefetch > spare.prefetch_limit / 2);
+}
+
+/* Executing steps that should end at once, of a handler whose backlog cannot be prefetched. */
+static size_t about_to_end(const struct handler_load *load)
+{
+    bool brief = load->once && load->backlog == BACKLOG_NEEDS_SLOT && load->step_us < GATHER_US;
+    return brief ? (size_t)load->reserved : 0;
+}
+
+size_t capacity_about_to_end(struct capacity *c, const struct config_handler *handler)
+{
+    LOCK_SCOPE(&c->lock);
+    return about_to_end(load_of(c, handler));
+}
+
+void capacity_gather(struct capacity *c)
+{
+    int64_t deadline_us = clock_deadline_us(GATHER_US);
+    LOCK_SCOPE(&c->lock);
+    for (size_t i = 0; i < c->pool->cfg->n_handlers; i++)
+        while (about_to_end(&c->loads[i]) > 0)
+            if (!condition_wait_until(&c->turn, &c->lock, deadline_us))
+                return;
 }
 
 size_t capacity_begin_offer(struct capacity *c)
@@ -285,6 +310,7 @@ void capacity_reserve(struct capacity *c, struct session *s)
     s->reserved = true;
     LOCK_SCOPE(&c->lock);
     load_of(c, s->config)->reserved++;
+    load_of(c, s->config)->once = s->max_attempts == 1;
     isolation_enter(c->pool->isolation, s);
 }
 
@@ -325,7 +351,8 @@ void capacity_release(struct capacity *c, struct session *s)
     bool wanted = false;
     {
         LOCK_SCOPE(&c->lock);
-        load->reserved--;
+        if (--load->reserved == 0)
+            condition_broadcast(&c->turn);
         measure(load, s);
         isolation_ended = isolation_leave(c->pool->isolation, s);
         wanted = wants_claim(c, load);

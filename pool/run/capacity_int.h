@@ -54,6 +54,13 @@ bool capacity_defer(struct capacity *c, const struct config_handler *handler);
 /* True if a handler with a backlog has enough free capacity to justify a claim. */
 bool capacity_wants_claim(struct capacity *c);
 
+/* Runs with max_attempts = 1 are not prefetched, so each free slot would cost a claim and a commit.
+ * If such a handler has a backlog and very short steps, this returns the number still executing. */
+size_t capacity_about_to_end(struct capacity *c, const struct config_handler *handler);
+
+/* Waits up to 2 ms for those steps, so that one claim fills all their slots. Thread: acquire. */
+void capacity_gather(struct capacity *c);
+
 /* Counts a leased run against its handler. The caller owns the session. */
 void capacity_reserve(struct capacity *c, struct session *s);
 

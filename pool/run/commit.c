@@ -314,6 +314,8 @@ static void *run_lane(void *arg)
                 atomic_store(&lane->connected, fence_connect(lane->fence, 0) == OUTCOME_OK);
             continue;
         }
+        if (!lane->pending[0]->was_aside)
+            wait_for_group(lane, lane->pending[0]->followers + 1);
         arena_reset(lane->names);
         size_t picked = commit_pick(lane->pending, lane->pending_n, &lane->limits, lane->names);
         lane->expected = 0;

@@ -19,6 +19,7 @@ struct commit_request {
     bool give_back; /* no write: release the lease, gracefully */
     struct span divergence; /* with give_back: the query of give_back_run(), or null */
     struct decision decision;
+    size_t followers;    /* further requests that are about to reach the same lane */
     bool prefiltered;    /* a key of the pre-filter names this lease */
     struct arena *arena; /* for the texts of the answer */
     void (*done)(struct commit_request *request);

@@ -115,6 +115,8 @@ void step_refused(const struct session *s, const struct commit_request *r)
 
 static struct commit_lane *lane_of(struct pool *p, const struct session *s)
 {
+    if (s->max_attempts == 1) /* too few end together to fill two batches */
+        return p->commits[0];
     return p->commits[s->run_id.b[15] % COMMIT_LANES]; /* a run always on the same lane */
 }
 
@@ -177,6 +179,8 @@ void step_commit(struct pool *p, struct session *s, const struct decision *d,
     run_stream_prepare(s, &s->commit.decision);
     continuation_note_size(s, &s->commit.decision);
     calls_reserve(p, &s->commit);
+    if (s->max_attempts == 1 && !s->reserved)
+        s->commit.followers = capacity_about_to_end(p->capacity, s->config);
     commit_prepare(&s->commit);
     commit_push(lane_of(p, s), &s->commit);
 }
