@@ -1,4 +1,4 @@
-"""The cost of a ledger call to a function tool that does nothing, in each SDK and beside Restate's ctx.run.
+"""The cost of a ledger call to a function tool that does nothing, in each SDK and beside Restate and Temporal.
 
 Each round starts one system afresh and stops it before the other starts. The order alternates, and medians are reported.
 """
@@ -18,6 +18,7 @@ import report
 import restate
 import stack as servers
 import systems
+import temporal
 
 ROOT = Path(__file__).resolve().parents[1]
 SEQUENCE = 51  # effects_app.py has tasks of this length
@@ -34,6 +35,7 @@ NOTE = (
     "Restate records an effect only afterwards, so ctx.run stands for both a call and a step. It has no Kafka on either "
     "side:\nits TypeScript service is invoked over HTTP, from 128 connections for the throughput figures."
 )
+TEMPORAL_NOTE = "Temporal is its development server on SQLite, so only the latency of an activity is measured."
 Figures = dict[str, float]
 
 
@@ -63,6 +65,7 @@ TITLES = {
     "go": "holdfast, Go",
     "java": "holdfast, Java",
     "restate": f"Restate {restate.VERSION}",
+    "temporal": f"Temporal CLI {temporal.VERSION}",
 }
 
 
@@ -104,7 +107,7 @@ def started(name: str, stack: Any, options: argparse.Namespace) -> Iterator[Side
         with systems.holdfast(stack, {"worker.app.command": WORKERS[name]()} | dict(options.set)) as system:
             yield Side(system.run, options.size, ledger=True)
         return
-    with restate.start() as driver:
+    with temporal.start() if name == "temporal" else restate.start() as driver:
 
         def run(kind: str, count: int, rate: int) -> systems.Round:
             return systems.Round(count, **systems.request(driver, kind, count, rate))
@@ -137,16 +140,17 @@ def measure(options: argparse.Namespace) -> int:
     if options.write:
         raise ValueError("effects does not support --write")
     workloads = report.selected(options.workloads, WORKLOADS)
-    names = report.selected(options.systems, (*WORKERS, "restate"))
+    names = report.selected(options.systems, (*WORKERS, "restate", "temporal"))
     if options.binary:
         harness.HOLDFAST = str(Path(options.binary).resolve(strict=True))
     rounds: dict[str, list[Figures]] = {name: [] for name in names}
     with systems.start_servers() as stack:
         for repetition in range(options.repetitions):
             for name in names[:: -1 if repetition % 2 else 1]:
+                loads = [load for load in workloads if name != "temporal" or load == "sequence"]
                 with started(name, stack, options) as side:
-                    side.run("calls3", side.scaled(500), 0)  # warm-up
-                    figures = {key: value for load in workloads for key, value in WORKLOADS[load](side).items()}
+                    side.run("calls3", side.scaled(50 if name == "temporal" else 500), 0)  # warm-up
+                    figures = {key: value for load in loads for key, value in WORKLOADS[load](side).items()}
                 rounds[name].append(figures)
                 shown = ", ".join(f"{key} {report.number(value)}" for key, value in figures.items())
                 print(f"effects {repetition + 1}/{options.repetitions} {name}: {shown}", file=sys.stderr, flush=True)
@@ -167,4 +171,6 @@ def measure(options: argparse.Namespace) -> int:
         print(f"\n{TITLES[name]}, runs of three calls: {report.verdict('at least as fast as Python', ratio)}")
     if "restate" in names:
         print(f"\n{NOTE}")
+    if "temporal" in names:
+        print(f"\n{TEMPORAL_NOTE}")
     return report.finish("effects", [*(margin for _, margin in judged.values()), *ratios.values()], medians)

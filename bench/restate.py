@@ -9,9 +9,7 @@ import json
 import os
 import subprocess
 import sys
-import tempfile
 import urllib.request
-from collections.abc import Iterator
 from pathlib import Path
 
 import stack as servers
@@ -55,16 +53,10 @@ def accepted(port: int, path: str, body: object) -> bool:
         return False
 
 
-@contextlib.contextmanager
-def start() -> Iterator["subprocess.Popen[str]"]:
-    """Yields the driver. Needs the commands unshare and ip, and user namespaces."""
+def start() -> contextlib.AbstractContextManager["subprocess.Popen[str]"]:
+    """Yields the driver."""
     install()
-    inside = ("sh", "-c", 'ip link set lo up && PYTHONPATH="$0" exec "$@"', os.pathsep.join(sys.path))
-    with (
-        tempfile.TemporaryDirectory(prefix="holdfast-restate-", ignore_cleanup_errors=True) as folder,
-        systems.process("unshare", "--map-root-user", "--net", *inside, sys.executable, __file__, folder) as driver,
-    ):
-        yield driver
+    return systems.isolated(__file__)
 
 
 def main(folder: str) -> None:

@@ -14,6 +14,7 @@ import select
 import shlex
 import subprocess
 import sys
+import tempfile
 import time
 import urllib.request
 import uuid
@@ -117,6 +118,17 @@ def process(*command: str | Path, cwd: Path | None = None) -> Iterator["subproce
             yield child
         finally:
             child.kill()
+
+
+@contextlib.contextmanager
+def isolated(script: str) -> Iterator["subprocess.Popen[str]"]:
+    """Runs `script FOLDER` with only a loopback interface. Needs unshare, ip and user namespaces."""
+    inside = ("sh", "-c", 'ip link set lo up && PYTHONPATH="$0" exec "$@"', os.pathsep.join(sys.path))
+    with (
+        tempfile.TemporaryDirectory(prefix="holdfast-peer-", ignore_cleanup_errors=True) as folder,
+        process("unshare", "--map-root-user", "--net", *inside, sys.executable, script, folder) as driver,
+    ):
+        yield driver
 
 
 def start_servers(pg_settings: dict[str, str] | None = None) -> Any:
