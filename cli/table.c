@@ -103,7 +103,7 @@ const struct command command_table[] = {
              {"not-before", 0, "TIME", "earliest start (RFC 3339)"},
              {"deadline", 0, "TIME", "fail the run if it has not finished by then (RFC 3339)"},
              {"concurrency-key", 0, "KEY", "limit how many runs with this key are active at once"},
-             {"ordered", 0, NULL, "use one partition, for an SDK's ordered or debounced task"},
+             {"ordered", 0, NULL, "the task is ordered or debounced; needed only without PostgreSQL"},
              {"concurrency-limit", 0, "N", "the limit for --concurrency-key (default: 1)"},
              {"max-attempts", 0, "N", "attempts before the run fails (default: 3)"},
              {"cancel-previous", 0, NULL, "cancel the task's active run instead of being refused"},

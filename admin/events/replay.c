@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <strings.h>
 
+#include "admin/runs/ordered_handlers_int.h"
 #include "base/clock.h"
 #include "pool/ingest/ingest.h"
 #include "pool/ingest/registry.h"
@@ -50,10 +51,12 @@ static bool send_message(struct admin *a, const struct broker_message *message)
 }
 
 // An ordered handler refuses a record that is keyed by its task ID.
-static bool needs_order(const struct stored_letter *letter, const struct message *m)
+static bool needs_order(struct admin *a, const struct stored_letter *letter,
+                        const struct message *m)
 {
-    return m->type == MESSAGE_SUBMIT && (span_eq(letter->record.key, m->handler) ||
-                                         span_eq_text(letter->facts.detail, DEAD_DETAIL_UNORDERED));
+    return m->type == MESSAGE_SUBMIT &&
+           (admin_keeps_order(a, &(struct ordered_handlers){0}, m->handler) ||
+            span_eq_text(letter->facts.detail, DEAD_DETAIL_UNORDERED));
 }
 
 // Sends JSON. Of the original headers, only the trace context and the record of an event still
@@ -168,7 +171,7 @@ static struct admin_reply replay_request(struct admin *a, const struct stored_le
             return found;
         const struct json_value *earlier = json_get(found.value, "request");
         if (!json_is(earlier, JSON_OBJECT))
-            return produce(a, letter, needs_order(letter, &message) ? message.handler : raw.key,
+            return produce(a, letter, needs_order(a, letter, &message) ? message.handler : raw.key,
                            message_record(&message, a->arena))
                        ? admin_await_request(a, query, clock_deadline_us(CONFIRM_MS * CLOCK_MS))
                        : a->failure;

@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#include "admin/runs/ordered_handlers_int.h"
 #include "admin/upload.h"
 #include "pool/ingest/ingest.h"
 #include "schemas/messages/message.h"
@@ -14,6 +15,7 @@ struct submission {
     const char *topic;
     const char *dedup; // --dedup, or NULL
     bool ordered;
+    struct ordered_handlers handlers;
     struct admin *admin;
     size_t sent, accepted;
     int32_t last_partition;
@@ -75,11 +77,9 @@ bool admin_submit(struct submission *s, struct span record)
         return false;
     // Runs with a concurrency key start in the order in which they arrive.
     struct span key = span_is_null(m.concurrency_key) ? m.task_id : m.concurrency_key;
-    if (m.type == MESSAGE_SUBMIT) {
-        const struct config_handler *h = config_handler(s->admin->cfg, m.handler.p);
-        if (s->ordered || (h != NULL && config_keeps_order(h)))
-            key = m.handler;
-    }
+    if (m.type == MESSAGE_SUBMIT &&
+        (s->ordered || admin_keeps_order(s->admin, &s->handlers, m.handler)))
+        key = m.handler;
     struct broker_message message = {
         .topic = s->topic, .partition = BROKER_BY_KEY, .key = key, .value = record};
     struct broker_error error;

@@ -11,7 +11,7 @@ import holdfast
 from holdfast.testing import NotModelled, Runner
 from tests.sdk import languages
 from tests.sdk.apps import flow
-from tests.sdk.cluster import PATIENCE, ROOT, Cluster
+from tests.sdk.cluster import PATIENCE, ROOT, Cluster, run
 
 
 @pytest.fixture(scope="module", params=languages.LANGUAGES)
@@ -72,6 +72,14 @@ def test_the_client_keeps_the_order_of_an_ordered_task(site):
     with pytest.raises(holdfast.HoldfastError, match="submit with the option"):
         site.client.submit("update", flow.Product("q", 12), task_id="unordered").result(PATIENCE)
     assert site.client.submit("update", flow.Product("q", 12), task_id="unordered", ordered=True).result(PATIENCE) == 12
+
+
+@pytest.mark.parametrize("site", ["python"], indirect=True)
+@pytest.mark.parametrize("flags", [[], ["--wait"]])
+def test_the_command_needs_no_option_for_an_ordered_task(site, flags):
+    task, value = f"cli{len(flags)}", '{"id": "c", "cents": 4}'
+    run(*site.command("submit", "--task", task, "--handler", "update", "--input", value, *flags))
+    assert site.client.task(task).result(PATIENCE) == 4
 
 
 def test_a_batch_has_the_records_of_its_valid_inputs(site):

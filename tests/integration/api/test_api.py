@@ -195,6 +195,17 @@ def test_a_replay_takes_effect_once(stack):
     assert stack.pages("listDeadLetters", limit=2) == stack.pages("listDeadLetters")
 
 
+def test_a_submission_for_an_ordered_task_of_another_pod_is_accepted(stack):
+    with psycopg.connect(stack.dsn) as db:
+        db.execute(
+            "INSERT INTO holdfast.registry (kind, name, digest, pod, declaration) VALUES ('handler', 'serial', 'd', 'p1', %s)",
+            ['{"flow": {"ordered": true}}'],
+        )
+    stack.call("submitTask", body={"task_id": "in-order", "handler": "serial"}, expect=(200, 201, 202))
+    stack.await_run("in-order", "no_pod")
+    stack.cli("cancel", "in-order")
+
+
 def test_replaying_a_corrected_record(stack, kafka):
     producer = Producer({"bootstrap.servers": kafka.bootstrap})
     producer.produce(stack.facts["topic_prefix"] + "tasks", key=b"bad\xff", value=b'{"card": "4111"\x00')

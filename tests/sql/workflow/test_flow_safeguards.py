@@ -86,8 +86,11 @@ def test_order_holds_while_old_and_new_pods_declare_in_turn(db, mode):
 def test_removed_order_ends_after_the_rollout(db, flow):
     declare(db, ORDERED)
     declare(db, flow)
+    ordered = "SELECT declaration #> '{flow,ordered}' FROM @iface@.known('handler')"
+    assert db.one(ordered)
     elapse(db, 1)
     claim(db)
+    assert not db.one(ordered)
     submit(db, "a0", "a1")
     assert tasks(claim(db)) == ["a0", "a1"]
 
