@@ -52,6 +52,7 @@ def trial(site: Deployment, folder: Path, repetitions: int) -> list[tuple[float,
                     ask("long", TURNS)
                 pod.terminate()
                 pod.wait()
+    producer.flush()
     return times
 
 
