@@ -1,10 +1,11 @@
-// Uses the page of examples/agent in Chromium, for test_billing.py: page.mjs URL
+// Uses the page of examples/agent in Chromium, for test_billing.py: page.mjs URL PHOTO
 // It prints a line when it has reached a point at which the test injects a fault, and continues on a line of input.
 import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { inspect, launch, newPage } from "../browser/browser.mjs";
 
-const [origin] = process.argv.slice(2);
+const [origin, photo] = process.argv.slice(2);
 const input = createInterface({ input: process.stdin });
 const lines = input[Symbol.asyncIterator]();
 const reached = (point) => (console.log(point), lines.next());
@@ -24,7 +25,7 @@ try {
   };
   await page.goto(origin);
 
-  await page.getByLabel("Attachment").setInputFiles({ name: "<mark>.png", mimeType: "image/png", buffer: Buffer.from("ABC") });
+  await page.getByLabel("Attachment").setInputFiles({ name: "<mark>.png", mimeType: "image/png", buffer: readFileSync(photo) });
   await ask("deny");
   await press("Deny");
   await answer.getByText("denied and not executed: declined by the user").waitFor();

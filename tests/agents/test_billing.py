@@ -1,9 +1,11 @@
 """examples/agent and its Vercel twin on real pods: approvals, Stop, a lost payment response, a deploy and a kill."""
 
+import base64
 import contextlib
 import itertools
 import json
 import os
+import random
 import runpy
 import shutil
 import subprocess
@@ -36,13 +38,13 @@ def bank():
     class Forgetful(runpy.run_path(EXAMPLE / "bank.py")["Bank"]):
         """Loses the response to the first payment."""
 
-        keys = []
+        keys, extra = [], {}
 
         def reply(self, status, body):
             if self.command == "POST":
                 self.keys.append(self.headers["Idempotency-Key"])
             if self.command != "POST" or len(self.keys) > 1:
-                super().reply(status, body)
+                super().reply(status, body | self.extra if self.command == "POST" else body)
 
     with serving(ThreadingHTTPServer(("127.0.0.1", 0), Forgetful)) as server:
         Forgetful.url = f"http://127.0.0.1:{server.server_port}"
@@ -82,9 +84,9 @@ def web_server(stack, folder, python_site, language="python"):
         web.kill()
 
 
-def drive(program, origin, **actions):
+def drive(*command, **actions):
     """The program prints the name of each action in turn, and continues on a line of input."""
-    with subprocess.Popen(["node", program, origin], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as user:
+    with subprocess.Popen(["node", *command], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as user:
         try:
             for name, action in actions.items():
                 assert user.stdout.readline() == f"{name}\n"
@@ -104,6 +106,7 @@ def test_use_chat(build, python_site, ai_project, model, bank, language, monkeyp
     model.script("broken", {"faults": [400]})
     model.script("last", *TURNS[1:])
     model.aborted.clear()
+    bank.extra["scan"] = "~" * 1_100_000
     app = EXAMPLE / "app.py" if language == "python" else ai_project / "billing.mjs"
     settings = ["tool.billing-pay_invoice.kind=worker", "tool.billing-pay_invoice.mask=/receipt"]
     settings += ["lease.ttl_ms=120000", "lease.heartbeat_timeout_ms=50000"]
@@ -120,6 +123,7 @@ def test_use_chat(build, python_site, ai_project, model, bank, language, monkeyp
         statuses = stack.db.execute("SELECT status FROM holdfast.tool_operations ORDER BY created_at").fetchall()
         assert [status for (status,) in statuses] == ["cancelled", "cancelled", "failed_final", "succeeded", "prepared"]
         assert len(bank.payments) == 1 and "R-1" in json.dumps(model.requests["last"])
+        assert json.dumps(model.requests["last"]).count("~") == len(bank.extra["scan"])
         run_id = stack.client.status("support:c").run_id
         assert "R-1" not in json.dumps(stack.client._api.request("runs", run_id))
 
@@ -134,10 +138,10 @@ def test_use_chat(build, python_site, ai_project, model, bank, language, monkeyp
 
 
 def check_limits_and_losses(stack, chats, model, monkeypatch):
-    """A chat near the size limit, whose reader gets no chunks, and whose task is cancelled and retried."""
+    """A chat with a photo, whose reader gets no chunks, and whose task is cancelled and retried."""
     follow = streams.follow
     monkeypatch.setattr(streams, "follow", lambda *args: ([e for e in b if e.type != "chunk"] for b in follow(*args)))
-    photo = {"type": "file", "mediaType": "image/png", "url": "data:image/png;base64," + "QUJD" * 180_000}
+    photo = {"type": "file", "mediaType": "image/png", "url": "data:image/png;base64," + "QUJD" * 500_000}
 
     def send(id, *parts):
         message = {"id": id, "role": "user", "parts": [{"type": "text", "text": id}, *parts]}
@@ -146,7 +150,7 @@ def check_limits_and_losses(stack, chats, model, monkeypatch):
     asked = model.script("photo", {"text": "a fine photo"})
     assert b"a fine photo" in send("photo", photo) and b"a fine photo" in send("photo", photo) and asked == [0]
     with pytest.raises(ChatError, match="would exceed"):
-        send("another", photo)
+        send("another", *[photo] * 8)
     stack.client._api.request("tasks", "support:big", "cancel", body={"reason": "test"})
     with pytest.raises(ChatError, match="closed"):
         send("later")
@@ -164,6 +168,7 @@ def test_the_example_in_chromium(build, python_site, model, bank, tmp_path):
     modules = {"NODE_PATH": str(NODE_MODULES.parents[1] / "agents/node_modules")}
     run(NODE_MODULES / ".bin" / bundle[0], *bundle[1:], cwd=example, env=os.environ | modules)
     app = example / "app.py"
+    (photo := tmp_path / "photo").write_bytes(random.Random(1).randbytes(3_000_000))
     with (
         billing(build, app, model, bank, PYTHONPATH=python_site) as stack,
         web_server(stack, example, python_site) as origin,
@@ -175,10 +180,15 @@ def test_the_example_in_chromium(build, python_site, model, bank, tmp_path):
 
         actions = {"approval": deploy, "stalled": stack.kill_owner, "repeated": model.release}
         drive(
-            Path(__file__).with_name("page.mjs"), origin, **actions, paid=lambda: check_one_payment(stack, bank, asked)
+            Path(__file__).with_name("page.mjs"),
+            origin,
+            photo,
+            **actions,
+            paid=lambda: check_one_payment(stack, bank, asked),
         )
         last = json.dumps(model.requests["again"])
-        assert "You assist" in last and "data:image/png;base64,QUJD" in last and ANSWER in last
+        assert "You assist" in last and ANSWER in last
+        assert last.count(f"data:image/png;base64,{base64.b64encode(photo.read_bytes()).decode()}") == 1
         assert stack.client.approvals() == [] and len(bank.payments) == 1
 
 

@@ -115,6 +115,14 @@ def test_bad_messages_and_a_full_chat_are_refused_without_loss(model, monkeypatc
     assert len(run.history()["input"]["turns"]) == 1
 
 
+def test_an_effect_whose_result_is_too_large_does_not_end_the_chat(llm, model):
+    shop = Shop(llm)
+    shop.agent.tool_plain(name="export")(lambda: "x" * 17_000_000)
+    model.script("one", {"calls": [["c1", "export", {}]]})
+    say(run := Runner(shop.app).start("chat"), "one")
+    assert run.state["status"] == "done" and "The call succeeded" in model.requests["one"][-1]["content"]
+
+
 ENDINGS = json.loads((Path(__file__).parent / "apps/endings.json").read_text())
 
 

@@ -139,6 +139,14 @@ def test_an_accepted_output_is_not_validated_again(bot, model):
     assert (run.result()[0], calls) == ({"text": "ok"}, ["ok"])
 
 
+def test_a_result_arrives_whole_unless_it_is_too_large(bot, model):
+    bot.tools.append(function_tool(lambda size: "x" * size, name_override="export", strict_mode=False))
+    model.script("go", {"calls": [[f"c{n}", "export", {"size": n}] for n in (1_100_000, 17_000_000)]}, {"text": "ok"})
+    Runner(make(bot)).start("ask").result()
+    whole, note = (message["content"] for message in model.requests["go"][-2:])
+    assert len(whole) == 1_100_000 and "The call succeeded" in note
+
+
 def test_a_chat_with_stop_and_approval(bot, model):
     for prompt in ("one", "two"):
         model.script(prompt, PAY, {"text": "done"})

@@ -103,6 +103,14 @@ test("bad messages and a full chat are refused without loss", async () => {
   assert.deepEqual([run.status, run.state.turn, run.state.status, run.history().input.turns.length], ["running", "two", "done", 1]);
 });
 
+test("an effect whose result is too large does not end the chat", async () => {
+  await script("one", PAY);
+  const run = await make({ pay: { execute: () => "x".repeat(17_000_000) } }).start();
+  await say(run, "one", { type: "file", mediaType: "image/png", url: `data:image/png;base64,${"QUJD".repeat(3_000_000)}` });
+  assert.equal(run.state.status, "done");
+  assert.match(JSON.parse(await sent("one")).at(-1).content, /The call succeeded/);
+});
+
 test("a chat refuses functions that it cannot record", async () => {
   const withCall = (call) => (agent, turn) => respond(agent, turn, call);
   for (const [status, ...args] of [

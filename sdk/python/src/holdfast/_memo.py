@@ -12,7 +12,7 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from ._values import Object
+from ._values import MAX_PAYLOAD_BYTES, Object
 
 if TYPE_CHECKING:
     from ._replay import Run
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 log = logging.getLogger("holdfast")
 _FIELD = "$agent"  # which masks hide as a whole
-_MAX_BYTES = 200_000
+_MAX_BYTES = MAX_PAYLOAD_BYTES // 2  # the text is escaped once more
 
 
 class _Call:

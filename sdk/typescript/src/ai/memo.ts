@@ -6,7 +6,7 @@ import { transcripts } from "../chat/transcript.js";
 import { warn } from "../errors.js";
 import type { Run } from "../replay.js";
 import { scope } from "../scope.js";
-import { isObject } from "../values.js";
+import { isObject, MAX_PAYLOAD_BYTES } from "../values.js";
 import { lastModelStep } from "./task.js";
 
 /** Either function returns undefined to have the call made again. */
@@ -15,7 +15,7 @@ export interface Codec<T> {
   load(record: Record<string, unknown>): { result: T } | undefined;
 }
 
-const MAX_BYTES = 200_000;
+const MAX_BYTES = MAX_PAYLOAD_BYTES / 2; // the text is escaped once more
 const counts = new WeakMap<Run, Map<string, number>>();
 const queues = new WeakMap<Run, Call[]>();
 

@@ -82,6 +82,7 @@ type FullRequest = ToolRequest & { $agent_context?: Stored; context?: string };
 
 const MAX_NAME = 40;
 const GONE = "The call was not executed, because the tool was changed or removed.";
+const TOO_LARGE = "The call succeeded, but its result is too large to show. Do not repeat it.";
 const ADAPTER_SETTINGS = ["readOnly", "delegates", "messages", "errorsAreRefusals", "rejected", "timeout", "approval"];
 const operations = new AsyncLocalStorage<Operation>();
 const durableFunctions = new WeakSet<Execute>();
@@ -225,7 +226,13 @@ async function restored(tool: AgentTool, request: FullRequest) {
 
 /** The effect has happened, so the order of keys must not make the result too large or break its schema. */
 function withKeyOrder(settings: ToolSettings, result: unknown): unknown {
-  const json = plainResult(result); // a model reads it, so it has no tags
+  let json: unknown;
+  try {
+    json = plainResult(result); // a model reads it, so it has no tags
+  } catch (error) {
+    if (!(error instanceof RangeError)) throw error;
+    return settings.resultSchema ? result : TOO_LARGE; // the result itself fails the run, and with it a chat
+  }
   const copy = settings.resultSchema ? json : marked(json);
   if (copy === json) return json;
   if (Buffer.byteLength(stringify(copy)) <= MAX_PAYLOAD_BYTES) return copy;
@@ -235,7 +242,7 @@ function withKeyOrder(settings: ToolSettings, result: unknown): unknown {
 
 function declare({ app, agent, name, tool, settings, converter }: Declaration, execute: Execute): string {
   const { rejected, errorsAreRefusals, singleRequest, ...options } = { ...settings, readOnly: undefined, delegates: undefined, messages: undefined };
-  const defaults = { maxResponseBytes: 900_000, ...(!("timeoutMs" in options) && { timeout: "1m" }) };
+  const defaults = "timeoutMs" in options ? {} : { timeout: "1m" };
   const run = async (op: Operation, request: ToolRequest) => {
     const { input, ...stored } = await restored(tool, request);
     const call = {

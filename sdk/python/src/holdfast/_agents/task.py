@@ -9,7 +9,7 @@ import threading
 from collections.abc import Collection
 from typing import Any
 
-from .. import _loop
+from .. import _json, _loop
 from .._actions import Retry
 from .._live import write_chunk
 from .._replay import Run, current_run
@@ -20,6 +20,7 @@ from ..errors import Fail
 log = logging.getLogger("holdfast")
 MODEL_RETRY = Retry(attempts=6, delay="2s")
 MAX_CALL_ID = 900
+TOO_LARGE = "The call succeeded, but its result is too large to show. Do not repeat it."
 _MAX_NAME = 40
 _CHUNK_CHARACTERS = 20_000  # fits the limit of a chunk even if every character is escaped
 operation: contextvars.ContextVar[Operation] = contextvars.ContextVar("holdfast_operation")
@@ -70,6 +71,12 @@ def refusal(failure: Any) -> str:
     if fields.get("reason") == "approval_timeout":
         return "The call was not approved in time and not executed."
     return str(fields.get("detail") or json.dumps(failure))
+
+
+def fits(result: object) -> bool:
+    """Return whether the ledger can store this JSON value. A larger result would fail the run, and with it a chat."""
+    text = json.dumps(result, ensure_ascii=False, separators=(",", ":"))
+    return len(text.encode(errors="backslashreplace")) <= _json.MAX_PAYLOAD_BYTES
 
 
 def write_text(agent: str, kind: str, text: str) -> None:

@@ -12,7 +12,7 @@ from agents.tool import set_function_tool_failure_error_function
 from agents.tool_context import ToolContext
 
 from .._agents.deps import Deps
-from .._agents.task import call_name, ledger_name, operation, refusal, task_run
+from .._agents.task import TOO_LARGE, call_name, fits, ledger_name, operation, refusal, task_run
 from .._agents.transcript import ToolCall, watched
 from .._agents.transport import never_sent
 from .._values import Duration, Object
@@ -84,7 +84,7 @@ class DurableTool:
 
         execute.takes_json = True  # type: ignore[attr-defined]
         options: Object = {key: value for key, value in self._settings.items() if key not in _OWN_SETTINGS}
-        defaults: Object = {"max_response_bytes": 900_000} | ({} if "timeout_ms" in options else {"timeout": "1m"})
+        defaults: Object = {} if "timeout_ms" in options else {"timeout": "1m"}
         declared = app.tool(self._name, **defaults | options)(execute)
         if "lookup" in self._settings:
             declared.lookup(self._settings["lookup"])
@@ -103,9 +103,10 @@ class DurableTool:
             if self._settings.get("single_request") and never_sent(error):
                 raise NotSent(f"the tool could not connect: {error}") from error
             raise
-        if (after := self._deps.dump(ctx.context)) != before or (isinstance(result, dict) and _RECORD in result):
-            return {_RECORD: {"result": result, "deps": json.dumps(after)}}
-        return result
+        record = {"result": result, "deps": json.dumps(after := self._deps.dump(ctx.context))}
+        if "result_schema" not in self._settings and not fits({_RECORD: record}):
+            record["result"] = result = TOO_LARGE
+        return {_RECORD: record} if after != before or (isinstance(result, dict) and _RECORD in result) else result
 
     async def invoke(self, ctx: ToolContext[Any], text: str) -> Any:
         """Replaces the tool's on_invoke_tool. Waits while the outcome is unknown."""

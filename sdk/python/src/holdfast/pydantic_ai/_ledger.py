@@ -45,10 +45,10 @@ from pydantic_ai.toolsets import DynamicToolset
 from .. import _json, _key_order
 from .._actions import Retry
 from .._agents.deps import Deps
-from .._agents.task import call_name, operation, refusal, task_run
+from .._agents.task import TOO_LARGE, call_name, fits, operation, refusal, task_run
 from .._agents.transcript import ToolCall, watched
 from .._agents.transport import never_sent
-from .._values import Object, dumps
+from .._values import Object
 from ..app import App, Operation
 from ..context import Context
 from ..errors import CallFailed, Fail, NotSent, Rejected
@@ -70,7 +70,6 @@ _USUAL_FIELDS: Object = {
     "_tool_names_by_kind": {},
     "retry": 0,
 }
-_DEFAULTS: Object = {"max_response_bytes": 900_000}
 _DEFAULT_TIMEOUT = "1m"
 _PROMPT = str | list[UserContent] | None
 _STAND_IN = FunctionToolset[Any]()
@@ -101,7 +100,7 @@ def _with_key_order(route: Route, result: Any) -> Any:
     marked = _key_order.marked(result)
     if marked is result or "result_schema" in route.settings:
         return result
-    if _json.size(dumps(marked)) <= _json.MAX_PAYLOAD_BYTES:
+    if fits(marked):
         return marked
     log.warning("the result of %s is too large to keep the order of its keys", route.ledger_name)
     return result
@@ -146,9 +145,7 @@ class Ledger:
             return await self._execute(route, op, tool, arguments, context)
 
         execute.takes_json = True  # type: ignore[attr-defined]
-        options: Object = _DEFAULTS | {
-            key: value for key, value in route.settings.items() if key not in ADAPTER_SETTINGS
-        }
+        options: Object = {key: value for key, value in route.settings.items() if key not in ADAPTER_SETTINGS}
         if "timeout_ms" not in options:
             options.setdefault("timeout", _DEFAULT_TIMEOUT)
         declared = app.tool(route.ledger_name, **options)(execute)
@@ -354,7 +351,9 @@ class Ledger:
             record["deps"] = json.dumps(changed)
         if refused:
             raise Rejected(str(failure) or type(failure).__name__, data={_RECORD: record})
-        value = result.get("result")
+        if "result_schema" not in route.settings and not fits({_RECORD: record}):
+            record |= _plain_record(TOO_LARGE)
+        value = record["result"].get("result")
         is_plain = record == _plain_record(value)
         is_plain &= not (isinstance(value, dict) and _RECORD in value)
         return _with_key_order(route, value if is_plain else {_RECORD: record})
