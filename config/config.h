@@ -175,8 +175,8 @@ bool config_is_selector(const char *text);
     "header:NAME, type, topic, partition, offset, timestamp or position"
 /* Whether a selector reads the record's value, which a tombstone lacks. Thread: any. */
 bool config_selector_needs_value(const char *selector);
-/* Whether a filter_value selects this text. Thread: any. */
-bool config_filter_matches(const char *values, struct span text);
+/* Whether filter_value or filter_values has this text. Thread: any. */
+bool config_filter_matches(const struct config_topic_source *source, struct span text);
 /* Whether release 0.3.0 would understand the source. Thread: any. */
 bool config_source_is_basic(const struct config_topic_source *source);
 /* Whether one of the source's selectors needs the record's key decoded. Thread: any. */

@@ -115,7 +115,7 @@ void config_check_formats(struct loading *l);
 void config_check_schedule(struct loading *l, const char *section, const struct config_handler *h);
 /* Whether one of the source's selectors is a JSON pointer into the value. */
 bool config_source_has_pointer(const struct config_topic_source *source);
-/* Takes the next value of a filter_value, unescaped. False: none is left. */
+/* Takes the next value of filter_values, unescaped. False: none is left. */
 bool config_next_filter_value(const char **list, struct text *ret); /* source_formats.c */
 bool config_lists_topic(const char *list, struct span topic);
 /* topic_sources.c; also sets start_ms. */

@@ -105,7 +105,7 @@ struct config_topic_source {
     int64_t keep_ms;
     const char *topic, *handler, *tenant;
     const char *task_id, *task_id_prefix, *dedup_key;
-    const char *filter, *filter_value;
+    const char *filter, *filter_value, *filter_values;
     const char *start_time;
     int64_t start_ms; /* start_time as Unix time; 0 if it is not set */
     int64_t max_attempts;

@@ -60,7 +60,7 @@ bool config_source_has_pointer(const struct config_topic_source *source)
 
 bool config_source_is_basic(const struct config_topic_source *source)
 {
-    return !source->fan_out && source->tombstones == TOMBSTONES_SKIP &&
+    return !source->fan_out && !*source->filter_values && source->tombstones == TOMBSTONES_SKIP &&
            source->connect_types == CONNECT_DECIMALS && !has_selector(source, is_extended);
 }
 
@@ -78,12 +78,12 @@ bool config_next_filter_value(const char **list, struct text *ret)
     return ret->n > 0;
 }
 
-bool config_filter_matches(const char *values, struct span text)
+bool config_filter_matches(const struct config_topic_source *source, struct span text)
 {
-    if (span_eq_text(text, values)) /* release 0.3.0 took commas literally */
-        return true;
+    if (*source->filter_value)
+        return span_eq_text(text, source->filter_value);
     struct text value CLEANUP(text_free) = TEXT_EMPTY;
-    while (config_next_filter_value(&values, &value))
+    for (const char *list = source->filter_values; config_next_filter_value(&list, &value);)
         if (span_eq(text, text_span(&value)))
             return true;
     return false;

@@ -130,6 +130,21 @@ static void check_tombstones(const struct source_check *c, const struct config_t
                 "reads the value, which a tombstone lacks; select the key or a header");
 }
 
+static void check_filter_values(const struct source_check *c, const struct config_topic_source *s)
+{
+    const struct config *cfg = c->loading->cfg;
+    bool has_list = s->filter_values[strspn(s->filter_values, ", \t")] != '\0';
+    require(c, !*s->filter == !(*s->filter_value || has_list), "filter",
+            "and filter_value or filter_values must be set together");
+    require(c, !*s->filter_value || !*s->filter_values, "filter_values",
+            "and filter_value cannot both be set");
+    if (strchr(s->filter_value, ',') != NULL)
+        text_addf(&cfg->origins->warnings,
+                  "%s: %s.filter_value: the comma is part of one value; for a list, use "
+                  "filter_values\n",
+                  config_place(cfg, c->section, "filter_value"), c->section);
+}
+
 static void check_options(const struct source_check *c, struct config_topic_source *s)
 {
     static const char name[] = "must be 1 to 64 characters out of A-Z a-z 0-9 _ . : -";
@@ -158,7 +173,7 @@ static void check_options(const struct source_check *c, struct config_topic_sour
     require(c, !*s->dedup_key || s->action != ACTION_START || !same(s->task_id, "position"),
             "dedup_key", "needs task_id, because a resent event has a new position");
     require(c, !*s->filter || config_is_selector(s->filter), "filter", selector);
-    require(c, !*s->filter == !*s->filter_value, "filter", "and filter_value must be set together");
+    check_filter_values(c, s);
     require(c, !*s->start_time || parse_start(s), "start_time",
             "must be a time with a zone, such as 2026-12-01T09:30:00Z");
 }
@@ -174,10 +189,10 @@ static bool is_shadowed(const struct config_topic_source *s,
         (s->tombstones == TOMBSTONES_ONLY && config_selector_needs_value(earlier->filter)))
         return true;
     struct text value CLEANUP(text_free) = TEXT_EMPTY;
-    for (const char *list = s->filter_value; config_next_filter_value(&list, &value);)
-        if (!config_filter_matches(earlier->filter_value, text_span(&value)))
+    for (const char *list = s->filter_values; config_next_filter_value(&list, &value);)
+        if (!config_filter_matches(earlier, text_span(&value)))
             return false;
-    return same(s->filter, earlier->filter);
+    return same(s->filter, earlier->filter) && (!*s->filter_value || config_filter_matches(earlier, span_of(s->filter_value)));
 }
 
 /* Either mistake would drop events without an error. */

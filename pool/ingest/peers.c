@@ -60,6 +60,7 @@ static struct json_node *encode_sources(const struct config *cfg, bool for_diges
         /* Release 0.3.0 would apply such a source wrongly, so it is shown one without a topic. */
         if (!config_source_is_basic(&source)) {
             json_put_text(b, item, "extended_topic", span_of(source.topic));
+            json_put_text(b, item, "filter_values", span_of(source.filter_values));
             json_put_bool(b, item, "fan_out", source.fan_out);
             json_put_integer(b, item, "tombstones", source.tombstones);
             json_put_integer(b, item, "connect_types", source.connect_types);
@@ -88,6 +89,8 @@ static bool decode_extended(const struct json_value *item, struct arena *arena,
 {
     struct span topic = json_text(json_get(item, "extended_topic"));
     int64_t tombstones = 0, types = 0;
+    struct span values = json_text(json_get(item, "filter_values"));
+    ret->filter_values = values.n > 0 ? arena_dup_text(arena, values) : "";
     if (span_is_null(topic))
         return true;
     if (!json_integer(json_get(item, "tombstones"), &tombstones) || tombstones < 0 ||

@@ -47,7 +47,7 @@ static bool selects(const struct config_topic_source *source, const struct event
     bool unknown = span_is_null(found) ||
                    (e->record->undecodable != NULL && strcmp(source->filter, "type") == 0 &&
                     span_is_null(e->record->avro_type));
-    return unknown ? !e->readable : config_filter_matches(source->filter_value, found);
+    return unknown ? !e->readable : config_filter_matches(source, found);
 }
 
 static const char *key_advice(const struct event *e, const char *selector)

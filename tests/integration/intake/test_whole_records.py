@@ -16,9 +16,9 @@ from tests.lib.stack import wait_until
 
 ENTITY = {"topic": "transfers", "action": "signal_or_start", "task_id_prefix": "account-", "fan_out": "true"}
 SOURCES = {
-    "changes": {"topic": "rows", "task_id": "key:long", "filter": "/op", "filter_value": r"c, u,a\,b"},
+    "changes": {"topic": "rows", "task_id": "key:long", "filter": "/op", "filter_values": r"c, u,a\,b"},
     "deletes": {"topic": "rows", "task_id": "key:int", "tombstones": "only"},
-    "typo": {"topic": "rows", "filter": "/op", "filter_value": "update"},
+    "typo": {"topic": "rows", "task_id": "key", "filter": "/op", "filter_value": "d,a"},
     "mail": {"topic": "orders", "task_id": "/id", "dedup_key": "/id"},
     "bill": {"topic": "orders", "task_id": "/bill", "fan_out": "true", "dedup_key": "/id"},
     "audit": {"topic": "orders", "task_id": "offset", "fan_out": "true"},
@@ -87,6 +87,10 @@ def test_filter_lists_binary_keys_and_tombstones(pods):
     wait_until(lambda: '"read": 6' in pods.db.one("SELECT @schema@.source_counts()::text"), 60, "the pod's report")
     checks = json.loads(pods.holdfast("doctor", "--json", code=None).stdout.splitlines()[-1])["checks"]
     assert [c["check"] for c in checks if "selected none" in c["says"] and c["result"] == "warn"] == ["source.typo"]
+    # As in release 0.3.0, filter_value is one value.
+    pods.send("rows", '{"op": "d,a"}', key="whole")
+    assert pods.input("typo-whole") == {"op": "d,a"}
+    assert "source.typo.filter_value: the comma is part of one value" in pods.logs()
 
 
 def test_each_source_with_fan_out_has_its_own_outcome(pods, tmp_path):
@@ -207,7 +211,9 @@ def test_a_schema_that_encrypts_fields_is_refused(pods):
 @pytest.mark.parametrize(
     ("setting", "message"),
     [
-        ("source.typo.filter_value=u,c", "can never match"),
+        ("source.typo.filter_value=u", "can never match"),
+        ("source.typo.filter_values=x", "cannot both be set"),
+        ("source.changes.filter_values=,", "set together"),
         ("source.mail.tombstones=include", "which a tombstone lacks"),
         ("source.bill.task_id_prefix=mail-", "task IDs may collide"),
         ("source.bill.connect_types=all", "must be the same"),
