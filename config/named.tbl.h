@@ -219,7 +219,7 @@ NAMED(source, filter_value, TEXT, "", 0, 0, "", 0, "The value that selects an ev
 NAMED(source, filter_values, TEXT, "", 0, 0, "", 0, "Instead of filter_value: several values, separated by commas")
 NAMED(source, fan_out, BOOL, "false", 0, 0, "", 0, "Act on every event that this source selects, whether or not other sources do. Otherwise only the first source gets an event")
 NAMED(source, tombstones, CHOICE, "skip", 0, 0, "skip|include|only", 0, "Whether the source acts on records without a value")
-NAMED(source, connect_types, CHOICE, "decimals", 0, 0, "decimals|all|none", 0, "Which logical types of Kafka Connect and Debezium become strings. Use all for a new source; see [Kafka Connect types](sources.md#kafka-connect-types)")
+NAMED(source, connect_types, CHOICE, "warn", 0, 0, "warn|all|none", 0, "Which logical types of Kafka Connect and Debezium become strings. Use all for a new source; see [Kafka Connect types](sources.md#kafka-connect-types)")
 NAMED(source, start_time, TEXT, "", 0, 0, "", 0, "Skip events with a Kafka timestamp before this time, such as 2026-12-01T09:30:00Z. Empty: start at the oldest event")
 NAMED(source, tenant, TEXT, "default", 0, 0, "", 0, "The tenant of the tasks")
 NAMED(source, max_attempts, INT, "0", 0, 1000, "", 0, "Attempts before a run fails. 0: the handler's max_attempts")

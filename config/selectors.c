@@ -61,7 +61,7 @@ bool config_source_has_pointer(const struct config_topic_source *source)
 bool config_source_is_basic(const struct config_topic_source *source)
 {
     return !source->fan_out && !*source->filter_values && source->tombstones == TOMBSTONES_SKIP &&
-           source->connect_types == CONNECT_DECIMALS && !has_selector(source, is_extended);
+           source->connect_types == CONNECT_WARN && !has_selector(source, is_extended);
 }
 
 bool config_next_filter_value(const char **list, struct text *ret)

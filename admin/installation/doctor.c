@@ -340,9 +340,9 @@ static void check_source(struct doctor *d, const struct json_value *counts)
         found(d, VERDICT_WARN, name,
               "check filter and filter_value, and whether an earlier source takes the events",
               "has read %.0f events since the pods started, and selected none", read);
-    else if (json_number(json_get(counts, "numeric_times")) > 0)
-        found(d, VERDICT_WARN, name, "set connect_types = all, and declare the fields as times",
-              "dates or times arrive as numbers without a unit");
+    else if (json_number(json_get(counts, "unconverted")) > 0)
+        found(d, VERDICT_WARN, name, "set connect_types = all, or none if the task decodes them",
+              "decimals arrive as base64, or times as numbers");
     else
         found(d, VERDICT_OK, name, NULL, "has selected %.0f of %.0f events", selected, read);
 }

@@ -12,7 +12,7 @@
 
 /* What one of this pod's sources has seen since the pod started, for `holdfast doctor`. */
 struct source_counts {
-    int64_t read, selected, numeric_times;
+    int64_t read, selected, unconverted;
     int64_t pending_since_us, pending_us; /* when it began to wait for schemas, and last did */
 };
 
@@ -169,7 +169,7 @@ static struct json_node *encode_counts(struct peers *peers, struct json_builder 
         json_put_text(b, item, "name", span_of(peers->cfg->sources[i].name));
         json_put_integer(b, item, "read", c->read);
         json_put_integer(b, item, "selected", c->selected);
-        json_put_integer(b, item, "numeric_times", c->numeric_times);
+        json_put_integer(b, item, "unconverted", c->unconverted);
         json_put_bool(b, item, "waits_for_schema",
                       clock_mono_us() - c->pending_us < CLOCK_SECOND &&
                           c->pending_us - c->pending_since_us > 6 * CLOCK_SECOND);
@@ -302,13 +302,13 @@ static void count_event(struct source_counts *c, const struct config_topic_sourc
     if (request == NULL || !request->accepted)
         return;
     c->selected++;
-    if (source->connect_types == CONNECT_DECIMALS &&
-        json_bool(json_get(request->message.kafka_record_value, "numeric_times")) &&
-        c->numeric_times++ == 0)
+    if (source->connect_types == CONNECT_WARN &&
+        json_bool(json_get(request->message.kafka_record_value, "unconverted")) &&
+        c->unconverted++ == 0)
         log_event(
-            LOG_WARN, "source.numeric_times", LOG_TEXT("source", source->name),
+            LOG_WARN, "source.unconverted", LOG_TEXT("source", source->name),
             LOG_TEXT("detail",
-                     "dates or times arrive as numbers without a unit; set connect_types = all"));
+                     "decimals arrive as base64, or times as numbers; set connect_types = all"));
 }
 
 bool peers_decode(struct peers *peers, const struct schema_lookup *schemas,

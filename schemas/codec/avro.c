@@ -16,6 +16,7 @@ struct reader {
     size_t max_bytes; /* of out; every value adds to it, so this also limits the time */
     struct arena *scratch;
     struct logical_types *types;
+    struct span field; /* the innermost */
     enum reject_reason reason;
     const char *problem;
 };
@@ -104,7 +105,8 @@ static bool decode_integer(struct reader *r, const struct avro_type *type)
         type = type->connect;
     if (type->logical != LOGICAL_NONE && avro_format_time(&r->out, type, v))
         return true;
-    r->types->numeric_times |= type->logical != LOGICAL_NONE || type->connect != NULL;
+    if (type->logical != LOGICAL_NONE || type->connect != NULL)
+        connect_note_time(r->types, r->field, type->connect != NULL ? type->connect : type, v);
     text_addf(&r->out, "%lld", (long long)v);
     return true;
 }
@@ -212,10 +214,12 @@ static bool decode_record(struct reader *r, const struct avro_type *type, int de
 {
     if (r->types->convert == CONNECT_ALL && is_variable_decimal(type))
         return decode_variable_decimal(r);
+    r->types->unconverted |= is_variable_decimal(type);
     text_add_char(&r->out, '{');
     for (size_t i = 0; i < type->n_members; i++) {
         text_add_str(&r->out, i > 0 ? "," : "");
-        add_quoted(&r->out, type->members[i].name);
+        r->field = type->members[i].name;
+        add_quoted(&r->out, r->field);
         text_add_char(&r->out, ':');
         if (!decode(r, type->members[i].type, depth))
             return false;
@@ -303,11 +307,13 @@ bool avro_decode(const struct avro_type *type, struct span bytes, size_t max_byt
                  struct json_error *ret_error)
 {
     struct arena *scratch CLEANUP(arena_drop) = arena_new();
-    struct reader r = {.rest = bytes, .max_bytes = max_bytes, .scratch = scratch, .types = types};
+    struct reader r = {.rest = bytes, .max_bytes = max_bytes, .scratch = scratch, .types = types, .field = SPAN_LIT("")};
     bool ok = decode(&r, type, 0) &&
               (r.rest.n == 0 || fail(&r, REJECT_NOT_AVRO, "more bytes follow after the value"));
     if (ok)
         *ret = arena_dup(arena, text_span(&r.out));
+    for (size_t i = 0; i < types->n_time_fields; i++) /* the schema may be freed first */
+        types->time_fields[i] = arena_dup(arena, types->time_fields[i]);
     text_free(&r.out);
     if (ok)
         return true;

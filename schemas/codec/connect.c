@@ -15,7 +15,7 @@ struct walk {
     struct text out;
     size_t max_bytes, steps;
     struct arena *scratch;
-    struct span field; /* the innermost, for the error message */
+    struct span field; /* the innermost */
 };
 
 const struct avro_type *connect_type(struct span name)
@@ -72,14 +72,48 @@ static bool add_decimal(struct walk *w, const struct json_value *base64,
            avro_format_decimal(&w->out, bytes, scale);
 }
 
+/* A numeric field would take base64 such as "1e10" for a number. With its sign extended by a byte,
+ * it is the same decimal and ends in "==". False: it is safe as written, and nothing was added. */
+static bool add_unmistakable(struct walk *w, struct span base64)
+{
+    char *end = NULL;
+    struct span bytes;
+    (void)strtod(base64.p, &end);
+    end += *end != '\0' && strchr("dDfF", *end) != NULL; /* Java's suffixes */
+    if (*end != '\0' || !from_base64(base64, w->scratch, &bytes) || bytes.n == 0)
+        return false;
+    char *longer = arena_alloc(w->scratch, bytes.n + 1);
+    longer[0] = (unsigned char)bytes.p[0] >= 0x80 ? '\xff' : '\0';
+    memcpy(longer + 1, bytes.p, bytes.n);
+    struct span text = to_base64((struct span){longer, bytes.n + 1}, w->scratch);
+    text_addf(&w->out, "\"%.*s\"", SPAN_ARG(text));
+    w->types->changed = true;
+    return true;
+}
+
+void connect_note_time(struct logical_types *types, struct span field, const struct avro_type *type, int64_t n)
+{
+    const int64_t max_seconds = 20000000000; /* Pydantic reads larger timestamps as milliseconds */
+    bool is_timestamp = type->logical == LOGICAL_TIMESTAMP || type->logical == LOGICAL_LOCAL_TIMESTAMP;
+    types->unconverted |= types->convert != CONNECT_ALL && type->name.n > 0 && type->logical != LOGICAL_DURATION;
+    if (is_timestamp && type->scale == 3 && (n > max_seconds || n < -max_seconds))
+        return;
+    for (size_t i = 0; i < types->n_time_fields; i++)
+        if (span_eq(types->time_fields[i], field))
+            return;
+    if (types->n_time_fields < MAX_TIME_FIELDS)
+        types->time_fields[types->n_time_fields++] = field;
+}
+
 static bool add_time(struct walk *w, const struct avro_type *type, const struct json_value *v)
 {
     int64_t n = 0;
-    bool added = w->types->convert == CONNECT_ALL && read_integer(w, v, &n) &&
+    bool added = read_integer(w, v, &n) && w->types->convert == CONNECT_ALL &&
                  (type->kind == AVRO_INT64 || (n >= INT32_MIN && n <= INT32_MAX)) &&
                  avro_format_time(&w->out, type, n);
     w->types->changed |= added;
-    w->types->numeric_times |= !added;
+    if (!added)
+        connect_note_time(w->types, w->field, type, n);
     return added;
 }
 
@@ -157,10 +191,15 @@ static bool add_value(struct walk *w, const struct json_value *schema, const str
     arena_reset(w->scratch);
     const struct avro_type *type = connect_type(json_text(json_get(schema, "name")));
     enum avro_kind kind = type != NULL ? type->kind : AVRO_NULL;
-    if (kind == AVRO_BYTES && json_is(v, JSON_STRING) && w->types->convert != CONNECT_NONE)
-        return add_decimal(w, v, json_get(schema, "parameters"));
-    if (kind == AVRO_RECORD && json_is(v, JSON_OBJECT) && w->types->convert == CONNECT_ALL)
-        return add_decimal(w, json_get(v, "value"), v);
+    bool is_decimal = kind == AVRO_BYTES && json_is(v, JSON_STRING);
+    if (is_decimal || (kind == AVRO_RECORD && json_is(v, JSON_OBJECT))) {
+        if (w->types->convert == CONNECT_ALL)
+            return is_decimal ? add_decimal(w, v, json_get(schema, "parameters"))
+                              : add_decimal(w, json_get(v, "value"), v);
+        w->types->unconverted = true;
+    }
+    if (is_decimal && w->types->convert == CONNECT_WARN && add_unmistakable(w, json_text(v)))
+        return true;
     if ((kind == AVRO_INT32 || kind == AVRO_INT64) && json_is(v, JSON_NUMBER) &&
         add_time(w, type, v))
         return true;

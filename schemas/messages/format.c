@@ -212,8 +212,7 @@ bool format_convert(const struct config *cfg, const struct schema_lookup *lookup
     case SOURCE_FORMAT_AVRO:
         ok = decode_key(&c, cfg, ret) && decode_value(&c, ret);
         ret->avro_type = c.type_name;
-        ret->numeric_times = c.types.numeric_times;
-        ret->base64_bytes = c.types.base64_bytes;
+        ret->avro_found = memcpy(arena_alloc(arena, sizeof(c.types)), &c.types, sizeof(c.types));
         break;
     }
     if (!ok && !c.pending) {

@@ -35,7 +35,7 @@ static struct json_node *key_node(const struct raw_record *record, struct logica
     struct envelope parsed;
     struct reject reject;
     struct json_error error;
-    if (is_json && envelope_open_event(&key, &types, arena, &parsed, &reject) &&
+    if (is_json && envelope_open_event(&key, types.convert == CONNECT_ALL ? &types : NULL, arena, &parsed, &reject) &&
         parsed.value != NULL && json_check(parsed.value, &limits, arena, &error))
         return json_new_copy(b, parsed.value);
     return json_new_text(b, as_text(key.value));
@@ -91,6 +91,23 @@ static struct json_node *attributes_node(const struct raw_record *record,
     return attributes;
 }
 
+/* What an SDK needs to notice that a declared type would misread the value. */
+static void put_types(struct json_builder *b, struct json_node *o, const struct logical_types *types)
+{
+    if (types->unconverted)
+        json_put_bool(b, o, "unconverted", true);
+    if (types->base64_bytes && types->convert != CONNECT_NONE)
+        json_put_text(b, o, "base64_bytes", span_of(types->convert == CONNECT_ALL ? "refuse" : "warn"));
+    if (types->n_time_fields == MAX_TIME_FIELDS) {
+        json_put_bool(b, o, "numeric_times", true);
+    } else if (types->n_time_fields > 0) {
+        struct json_node *names = json_new_array(b);
+        for (size_t i = 0; i < types->n_time_fields; i++)
+            json_push(b, names, json_new_text(b, types->time_fields[i]));
+        json_put_node(b, o, "numeric_times", names);
+    }
+}
+
 bool kafka_record_fits(const struct raw_record *record)
 {
     size_t size = record->key.n;
@@ -126,10 +143,7 @@ const struct json_value *kafka_record_describe(const struct raw_record *record,
         json_put_text(b, o, "type", type);
     if (tombstone)
         json_put_bool(b, o, "tombstone", true);
-    if (types.numeric_times)
-        json_put_bool(b, o, "numeric_times", true);
-    if (types.base64_bytes)
-        json_put_bool(b, o, "base64_bytes", true);
+    put_types(b, o, &types);
     return json_seal(b, o);
 }
 

@@ -39,7 +39,7 @@ struct raw_record {
     const struct reject *undecodable;
     struct span decoded_key; /* JSON, if the key had a schema */
     struct span avro_type;   /* the full name of the value's type */
-    bool numeric_times, base64_bytes; /* see struct logical_types */
+    const struct logical_types *avro_found; /* by the Avro decoder, or NULL */
 };
 
 struct message_limits {

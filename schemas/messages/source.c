@@ -11,6 +11,7 @@ struct event {
     struct envelope envelope;
     struct logical_types types;
     const struct json_value *metadata; /* NULL if it exceeds its limits */
+    const struct json_value *selectable; /* the value; IDs keep unconverted decimals as written */
     bool readable, tombstone;
     struct arena *arena;
     struct reject *reject;
@@ -18,7 +19,7 @@ struct event {
 
 static struct span select_text(const struct event *e, const char *selector)
 {
-    return selector_text(selector, e->envelope.value, e->metadata, e->arena);
+    return selector_text(selector, e->selectable, e->metadata, e->arena);
 }
 
 /* A key that is no JSON scalar is taken as it was written, because stored task IDs contain it. */
@@ -142,17 +143,20 @@ static bool make_message(const struct config_topic_source *source, const struct 
 static struct event open_event(const struct raw_record *record, enum config_connect_types convert,
                                struct arena *arena, struct reject *reject)
 {
-    struct event e = {.record = record,
-                      .types = {.convert = convert,
-                                .numeric_times = record->numeric_times,
-                                .base64_bytes = record->base64_bytes},
-                      .arena = arena,
-                      .reject = reject};
+    struct event e = {.record = record, .arena = arena, .reject = reject};
+    if (record->avro_found != NULL)
+        e.types = *record->avro_found;
+    e.types.convert = convert;
     bool empty = record->value.n == 0;
     e.readable = (empty && record->undecodable == NULL) ||
                  envelope_open_event(record, &e.types, arena, &e.envelope, reject);
     e.tombstone = empty ? span_is_null(record_header(record, "ce_specversion"))
                         : e.envelope.cloud_event == NULL && json_is(e.envelope.value, JSON_NULL);
+    e.selectable = e.envelope.value;
+    struct envelope written;
+    if (e.readable && e.types.changed && convert == CONNECT_WARN &&
+        envelope_open_event(record, NULL, arena, &written, reject))
+        e.selectable = written.value;
     if (kafka_record_fits(record))
         e.metadata =
             kafka_record_describe(record, e.envelope.cloud_event, e.tombstone, e.types, arena);

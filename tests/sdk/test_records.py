@@ -147,10 +147,11 @@ def test_a_typed_input_gets_the_written_value_or_is_refused(shop):
     shop.send("typed", "connect", json.dumps(connect))
     assert shop.output("typed-avro") == shop.output("typed-connect") == [row[5] for row in ROW.values()]
     if shop.language != "typescript":  # which converts nothing
-        connect["payload"] |= {"day": "2022-01-08", "clock": "00:00:01"}
-        shop.send("raw", "number", json.dumps(connect))
-        shop.await_run("raw-number", "failed")
-        assert "invalid_input" in shop.cli("show", "raw-number")
+        valid = connect["payload"] | {"total": 12, "at": "2022-01-08T00:00:00Z", "day": "2022-01-08", "clock": "00:00:01"}
+        for key, change in {"valid": {}, "at": {"at": 1234}, "total": {"total": "1234"}}.items():
+            shop.send("raw", key, json.dumps(connect | {"payload": valid | change}))
+            shop.await_run(f"raw-{key}", "failed" if change else "succeeded")
+            assert ("invalid_input" in shop.cli("show", f"raw-{key}")) == bool(change)
 
 
 def test_a_task_declares_its_schedule(shop):
@@ -192,7 +193,6 @@ def test_the_runner_supplies_a_record():
         (int, 19000, False),
         (datetime, 19000, True),
         (datetime, 10**14, True),
-        (datetime, 1_700_000_000_123, False),
         (date, 86400, True),
         (clock, 5000, True),
         (timedelta, 5, True),
@@ -202,8 +202,16 @@ def test_pydantic_may_not_guess_a_unit_or_an_encoding(declared, value, refused):
     model, sent = pydantic.create_model("Row", a=(list[declared], ...)), {"a": [value]}
     with pytest.raises(ValueError, match=r"^a\.0: ") if refused else contextlib.nullcontext():
         _source_types.check(
-            {"numeric_times": True, "base64_bytes": True}, sent, model.model_validate_json(json.dumps(sent))
+            {"numeric_times": ["a"], "base64_bytes": "refuse"}, sent, model.model_validate_json(json.dumps(sent))
         )
+
+
+def test_types_that_worked_in_release_030_are_not_refused(caplog):
+    model = pydantic.create_model("Row", day=(int, ...), seconds=(datetime, ...), blob=(bytes, ...))
+    sent = {"day": 19000, "seconds": 1_700_000_000, "blob": "BM4="}
+    for _ in range(2):
+        _source_types.check({"numeric_times": ["day"], "base64_bytes": "warn"}, sent, model(**sent))
+    assert caplog.text.count("Base64Bytes") == 1
 
 
 @pytest.mark.parametrize("page", ["sources", "schedules"])

@@ -26,6 +26,7 @@ SOURCES = {
     "credit": ENTITY | {"task_id": "/to", "signal": "credit"},
     "all": {"topic": "all", "task_id": "key", "connect_types": "all"},
     "default": {"topic": "default", "task_id": "key"},
+    "amounts": {"topic": "amounts", "task_id": "/id"},
     "eu": {
         "topic": "eu",
         "task_id": "key",
@@ -160,9 +161,22 @@ def test_connect_types(pods):
     for topic in "all", "default":
         pods.send(topic, connect(fields, dict(sorted(sent.items()))), key="row")
     assert pods.input("all-row") == converted
-    assert pods.input("default-row") == converted | {name: sent[name] for name in others}
-    assert "source.numeric_times" in pods.logs()
+    assert pods.input("default-row") == sent
+    assert records(pods, "default-row")[0]["numeric_times"] == list("bcdefghijkl")
+    assert "source.unconverted" in pods.logs()
     assert '"total"' in pods.rejection("all", connect(fields, {"total": "?"}), key="bad")["detail"]
+
+
+def test_an_unconverted_decimal_never_looks_like_a_number(pods):
+    def unscaled(text):
+        return int.from_bytes(base64.b64decode(text), "big", signed=True)
+
+    texts = ["1234", "1e10", "+1E5", "123d", "0x1f", "Infinity", "00000000"]
+    fields = {"id": DECIMAL, "list": {"items": DECIMAL}, "at": {"name": "io.debezium.time.Timestamp"}}
+    pods.send("amounts", connect(fields, {"id": "1234", "list": texts, "at": 253402214400000}))
+    received = pods.input("amounts-1234")["list"]
+    assert [(unscaled(text), text[-1]) for text in received] == [(unscaled(text), "=") for text in texts]
+    assert "numeric_times" not in records(pods, "amounts-1234")[0]
 
 
 def test_an_id_and_its_references_are_read_in_the_context_of_the_subject(pods):

@@ -1,6 +1,8 @@
 """Refuses the conversions by which Pydantic would misread a field of an Avro or Kafka Connect event."""
 
 import dataclasses
+import functools
+import logging
 import re
 from collections import deque
 from collections.abc import Iterator, Mapping
@@ -12,8 +14,7 @@ import pydantic
 from ._values import Object
 
 _BASE64 = re.compile(r"[A-Za-z0-9+/]+={0,2}")
-# Pydantic takes these for milliseconds. In any smaller unit, they would be in the first months of 1970.
-_MILLISECONDS = range(20_000_000_001, 10**13)
+_MAX_SECONDS = 20_000_000_000  # Pydantic takes larger timestamps for milliseconds
 
 
 def _children(sent: Any, decoded: Any) -> Iterator[tuple[object, Any, Any]]:
@@ -32,9 +33,8 @@ def _children(sent: Any, decoded: Any) -> Iterator[tuple[object, Any, Any]]:
 def _is_guessed(number: int, decoded: object) -> bool:
     """Return whether Pydantic chose the unit. The application's own validator would give another value."""
     if isinstance(decoded, datetime):
-        scale = 1 if abs(number) < _MILLISECONDS.start else 1000
-        guessed = decoded.tzinfo is not None and round(decoded.timestamp() * scale) == number
-        return guessed and abs(number) not in _MILLISECONDS
+        scale = 1 if abs(number) <= _MAX_SECONDS else 1000
+        return decoded.tzinfo is not None and round(decoded.timestamp() * scale) == number
     if isinstance(decoded, date):
         return number == (decoded - date(1970, 1, 1)).total_seconds()
     if isinstance(decoded, time):
@@ -42,14 +42,35 @@ def _is_guessed(number: int, decoded: object) -> bool:
     return isinstance(decoded, timedelta) and number == decoded.total_seconds()
 
 
-def check(record: Object | None, sent: Any, decoded: Any, path: str = "") -> None:
+def hints(record: Object | None) -> Object:
+    """Return the fields of a record that check() reads."""
+    return {name: record[name] for name in ("numeric_times", "base64_bytes") if record and record.get(name)}
+
+
+@functools.lru_cache(1000)
+def _warn_once(problem: str) -> None:
+    logging.getLogger("holdfast").warning(problem)
+
+
+def check(record: Object | None, sent: Any, decoded: Any) -> None:
     """Compare an event with its typed form. Raises ValueError."""
-    if not record or not (record.get("numeric_times") or record.get("base64_bytes")):
-        return
-    if record.get("numeric_times") and type(sent) is int and sent and _is_guessed(sent, decoded):
-        raise ValueError(f"{path}: this number has no unit; set connect_types = all on the source, or declare an int")
+    if found := hints(record):
+        _check(found, sent, decoded, ())
+
+
+def _check(found: Object, sent: Any, decoded: Any, path: tuple[object, ...]) -> None:
+    times, base64 = found.get("numeric_times"), found.get("base64_bytes")
+    if times and type(sent) is int and sent and _is_guessed(sent, decoded):
+        names = [name for name in path if isinstance(name, str)]
+        if not isinstance(times, list) or not names or any(name in times for name in names):
+            place = ".".join(map(str, path))
+            raise ValueError(f"{place}: this number has no unit; set connect_types = all on the source, or declare an int")
     is_text = isinstance(sent, str) and isinstance(decoded, bytes) and decoded == sent.encode()
-    if record.get("base64_bytes") and is_text and len(sent) % 4 == 0 and _BASE64.fullmatch(sent):
-        raise ValueError(f"{path}: the event's bytes are in base64; declare pydantic.Base64Bytes instead of bytes")
+    if base64 and is_text and len(sent) % 4 == 0 and _BASE64.fullmatch(sent):
+        problem = "the event's bytes are in base64; declare pydantic.Base64Bytes instead of bytes"
+        if base64 != "warn":
+            raise ValueError(f"{'.'.join(map(str, path))}: {problem}")
+        # An application of release 0.3.0 may decode them itself. Deeper names may be data.
+        _warn_once(f"{path[0] if path else 'payload'}: {problem}")
     for name, part, value in _children(sent, decoded.root if isinstance(decoded, pydantic.RootModel) else decoded):
-        check(record, part, value, f"{path}.{name}" if path else str(name))
+        _check(found, part, value, (*path, name))
