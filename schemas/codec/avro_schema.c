@@ -133,8 +133,6 @@ static bool read_kind(struct span word, bool in_object, enum avro_kind *ret)
         [AVRO_BYTES] = "bytes", [AVRO_STRING] = "string",   [AVRO_RECORD] = "record",
         [AVRO_ENUM] = "enum",   [AVRO_FIXED] = "fixed",     [AVRO_ARRAY] = "array",
         [AVRO_MAP] = "map"};
-    if (span_eq_text(word, "error"))
-        word = SPAN_LIT("record");
     for (size_t i = 0; i < (in_object ? COUNT_OF(words) : (size_t)AVRO_RECORD); i++)
         if (span_eq_text(word, words[i])) {
             *ret = (enum avro_kind)i;
@@ -206,6 +204,8 @@ static void read_type(struct parser *p, const struct json_value *json, struct sp
     bool is_object = json_is(json, JSON_OBJECT);
     struct span word = json_text(is_object ? json_get(json, "type") : json);
     enum avro_kind kind = AVRO_UNION;
+    if (span_eq_text(word, "error") && json_get(json, "fields") != NULL) /* otherwise it is a name */
+        word = SPAN_LIT("record");
     if (++p->n_parts > MAX_PARTS)
         p->problem = "it has too many fields and types; the limit is about 20,000 fields";
     if (p->problem != NULL)
