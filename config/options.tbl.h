@@ -148,7 +148,7 @@ OPTION(api, proxy_secret, TEXT, "", 0, 0, "", SECRET,
        "Proves that a request comes from the authenticating proxy, as the header X-Proxy-Secret or the Basic password")
 OPTION(api, proxy_user_header, TEXT, "X-Forwarded-Email", 0, 0, "", 0, "Header in which the proxy names the user")
 OPTION(api, proxy_groups_header, TEXT, "X-Forwarded-Groups", 0, 0, "", 0, "Header in which the proxy lists the user's groups; it may be repeated")
-OPTION(api, proxy_groups_separators, TEXT, ",|", 0, 0, "", 0, "Characters that separate groups in that header: a comma, a vertical bar, both or none")
+OPTION(api, proxy_groups_separators, TEXT, ",", 0, 0, "", 0, "Characters that separate groups in that header: a comma, a vertical bar, both or none")
 OPTION(api, operator_groups, TEXT, "", 0, 0, "", 0,
        "Groups whose members are operators, separated by commas. GROUP[TENANT|TENANT] limits a group to those tenants. user:NAME or user:*@DOMAIN names users")
 OPTION(api, reader_groups, TEXT, "", 0, 0, "", 0, "Groups whose members are readers")

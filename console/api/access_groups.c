@@ -43,9 +43,22 @@ static bool is_one_of(struct span attribute, const char *names)
     return false;
 }
 
-bool api_is_directory_suffix(struct span name)
+static bool is_directory_suffix(struct span name)
 {
     return is_one_of(attribute_at(name, 0), "ou dc o c l st");
+}
+
+// The end of a component that has unescaped commas, as in "CN=Ops, Europe,OU=Groups". Otherwise
+// "OU=Groups" would become an entry, and admit every group.
+static size_t skip_unescaped(struct span list, size_t end)
+{
+    for (size_t at = end, i = 0; at < list.n && list.p[at - 1] != ']' && i < MAX_COMPONENTS; i++) {
+        struct span rest = {list.p + at + 1, list.n - at - 1};
+        if (attribute_at(rest, 0).n > 0)
+            return is_directory_suffix(rest) ? at : end;
+        at = component_end(list, at + 1);
+    }
+    return end;
 }
 
 // A directory name has a component such as OU= or DC=. The next one starts at a CN= or UID= that
@@ -56,11 +69,13 @@ static size_t name_end(struct span list)
     struct span previous = attribute_at(list, 0);
     bool is_directory_name = false;
     for (size_t i = 0; previous.n > 0 && end < list.n && list.p[end - 1] != ']'; i++) {
+        if (!is_one_of(previous, "dc"))
+            end = skip_unescaped(list, end);
         struct span next = attribute_at(list, end + 1);
         if (next.n == 0 || (is_one_of(previous, "dc o c") && is_one_of(next, "cn uid")) ||
             (i == MAX_COMPONENTS && !is_directory_name))
             break;
-        is_directory_name |= api_is_directory_suffix((struct span){next.p, next.n + 1});
+        is_directory_name |= is_directory_suffix((struct span){next.p, next.n + 1});
         end = component_end(list, end + 1);
         previous = next;
     }
@@ -78,6 +93,28 @@ struct span api_next_group(struct span *list)
     return name;
 }
 
+const char *api_group_warning(struct span entry)
+{
+    if (component_end(entry, 0) == entry.n)
+        return is_directory_suffix(entry) || is_one_of(attribute_at(entry, 0), "cn uid")
+                   ? "it admits every group whose directory name has this part; write the whole name" : NULL;
+    bool ambiguous = is_directory_suffix(entry);
+    for (size_t at = 0; at < entry.n; at = component_end(entry, at) + 1)
+        ambiguous |= attribute_at(entry, at).n == 0;
+    return ambiguous ? "it is read as one group; put each group in double quotes" : NULL;
+}
+
+// Release 0.3.0 split every name at its commas, so an entry such as "CN=ops" worked.
+static bool has_component(struct span name, const char *entry)
+{
+    for (size_t at = 0, end; at < name.n; at = end + 1) {
+        end = component_end(name, at);
+        if (attribute_at(name, at).n > 0 && span_eq_text(trimmed((struct span){name.p + at, end - at}), entry))
+            return true;
+    }
+    return false;
+}
+
 bool api_lists_group(const char *header, const char *separators, const char *group)
 {
     bool by_comma = strchr(separators, ',') != NULL;
@@ -89,7 +126,7 @@ bool api_lists_group(const char *header, const char *separators, const char *gro
         for (struct span part; (part = api_next_item(&rest, pass == 0 ? "" : bar)).n > 0;) {
             found |= span_eq_text(part, group);
             for (struct span name; by_comma && (name = api_next_group(&part)).n > 0;)
-                found |= span_eq_text(name, group);
+                found |= span_eq_text(name, group) || has_component(name, group);
         }
     }
     return found;

@@ -1,6 +1,7 @@
 // Reads the tokens and groups of the [api] options.
 #include "console/api/api_int.h"
 
+#include "base/log.h"
 #include "console/console.h"
 
 enum { MIN_SECRET = 16, MAX_TENANT = 64, MAX_GROUP = 1000 };
@@ -75,13 +76,12 @@ static const char *read_tokens(const char *list, enum api_role role, struct api_
 static const char *read_groups(const char *list, enum api_role role, struct api_access *access)
 {
     for (struct span line; (line = api_next_item(&list, "\t\r\n")).n > 0;) {
-        bool first = true;
-        for (struct span item; (item = api_next_group(&line)).n > 0; first = false) {
+        for (struct span item; (item = api_next_group(&line)).n > 0;) {
             struct api_entry *e = &access->entries[access->n_entries++];
             e->role = role;
-            if (!first && api_is_directory_suffix(item))
-                return "the api.*_groups options have a part of a directory name, such as OU=; put "
-                       "each group whose name has commas in double quotes";
+            const char *warning = api_group_warning(item);
+            if (warning != NULL)
+                log_event(LOG_WARN, "api.ambiguous_group", LOG_SPAN("entry", item), LOG_TEXT("detail", warning));
             if (!parse_entry(arena_dup_text(access->arena, item), false, e))
                 return "the api.*_groups options take GROUP or GROUP[TENANT|TENANT], separated by "
                        "commas, with names of at most 1,000 bytes";

@@ -81,8 +81,8 @@ const char *api_access_read(const struct config_api *options, const struct confi
 // access_groups.c. Takes the next name from a list separated by commas; empty at the end. A
 // directory name or a quoted name stays whole.
 struct span api_next_group(struct span *list);
-// Whether a name starts like the rest of a directory name, as "OU=Groups,DC=corp" does.
-bool api_is_directory_suffix(struct span name);
+// Why a configured group may not mean what its author intended, as static text; otherwise NULL.
+const char *api_group_warning(struct span entry);
 // Whether one header of the proxy has the whole name. `separators` has "," and "|", or fewer.
 bool api_lists_group(const char *header, const char *separators, const char *group);
 // Whether an entry of the form user:NAME or user:*@DOMAIN covers the user.

@@ -44,7 +44,15 @@ static void configured_names_stay_whole(void **state)
     expect_entries(OPS "," INTERNS, OPS ";" INTERNS ";");
     expect_entries("cn=a\\, b, cn=Users, dc=corp", "cn=a\\, b, cn=Users, dc=corp;");
     expect_entries("\"Ops, Europe\"[acme],role=a,role=b", "Ops, Europe;role=a;role=b;");
-    expect_entries("CN=Ops, Europe,OU=Groups,DC=corp", "refused");
+    expect_entries("CN=Ops, Europe,OU=Groups,DC=corp", "CN=Ops, Europe,OU=Groups,DC=corp;");
+    expect_entries("CN=a,OU=Sales, Europe,DC=corp,sre", "CN=a,OU=Sales, Europe,DC=corp;sre;");
+    expect_entries("sre, OU=Admins", "sre;OU=Admins;");
+    expect_entries("CN=ops, sre, CN=dev", "CN=ops;sre;CN=dev;");
+    assert_null(api_group_warning(SPAN_LIT(OPS)));
+    assert_null(api_group_warning(SPAN_LIT("role=a")));
+    assert_non_null(api_group_warning(SPAN_LIT("CN=ops")));
+    assert_non_null(api_group_warning(SPAN_LIT("OU=Admins, OU=Ops")));
+    assert_non_null(api_group_warning(SPAN_LIT("CN=Ops, Europe,OU=Groups")));
     expect_entries("\"open", "refused");
     expect_entries("\"\"", "refused");
 }
@@ -60,7 +68,10 @@ static void headers_match_whole_names(void **state)
         {"staff," INTERNS "," OPS ",sre", ",|", OPS, true},
         {INTERNS "|" OPS, ",|", OPS, true},
         {INTERNS, ",|", OPS, false},
-        {INTERNS, ",|", "DC=corp", false},
+        {OPS, ",", "CN=ops", true},
+        {INTERNS, ",", "CN=ops", false},
+        {INTERNS, ",", "OU=Groups,DC=corp", false},
+        {"CN=x,sre,OU=Groups", ",", "sre", false},
         {"CN=x," OPS, ",|", OPS, false},
         {OPS ",DC=other", ",|", OPS, false},
         {"CN=x\\,sre,OU=Groups", ",|", "sre", false},

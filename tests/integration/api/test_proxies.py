@@ -115,8 +115,9 @@ def session_status(console, headers, query=""):
 def test_what_proxies_and_browsers_send(console):
     ann, helper = ("X-Forwarded-Email", "ann@example.com"), ("X-Forwarded-Email", "bob@help.example")
     assert [session_status(console, [user]) for user in (ann, helper)] == [403, 200]
-    for groups in (["staff|support"], ["staff", "support"]):
+    for groups in (["staff,support"], ["staff", "support"]):
         assert session_status(console, [ann, *(("X-Forwarded-Groups", group) for group in groups)]) == 200
+    assert session_status(console, [ann, ("X-Forwarded-Groups", "staff|support")]) == 403
     cookies = "; ".join(f"c{i}={'x' * 310}" for i in range(200))
     assert session_status(console, [helper, ("Cookie", cookies)]) == 200
     assert session_status(console, [helper], "?" + "&".join(f"p{i}=1" for i in range(1000))) == 400
