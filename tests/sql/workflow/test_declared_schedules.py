@@ -1,6 +1,7 @@
 """Schedules that handlers declare, through deploys and rollbacks."""
 
 import hashlib
+import json
 import random
 from datetime import UTC, datetime
 
@@ -72,7 +73,7 @@ def test_due_times_fire_before_a_change_or_removal(db, cron):
 
 
 def test_the_new_expression_starts_where_the_old_one_ended(db):
-    report(db, "old", "0 0 29 2 *")
+    report(db, "old", "0 0,1 29 2 *")
     stop(db, "old")
     db.sql("UPDATE @schema@.declared_schedules SET ends_at = %s", utc(f"{YEAR - 1}-01-01"))
     report(db, "new", "@yearly")
@@ -120,3 +121,52 @@ def test_an_invalid_declaration_is_reported_and_keeps_the_previous_one(db):
         assert listed(db, "suspended") == kept
         assert report(db, "a", "@yearly") is None
         assert db.sql(problems) == []
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "zone", "last", "pending", "moved"),
+    [
+        ("0 9 * * *", "0 23 * * *", "UTC", "06T09", "07T09", "07T23"),
+        ("0 23 * * *", "0 9 * * *", "UTC", "05T23", "06T23", "06T09"),
+        ("0 10 * * *", "0 11 * * mon-fri", "UTC", "05T10", "06T10", "06T11"),
+        ("0 9,21 * * *", "0 10,22 * * *", "UTC", "06T09", "06T21", "06T22"),
+        ("0 * * * *", "45 * * * *", "UTC", "06T09", "06T10", "06T10:45"),
+        ("0 9 * * mon", "0 9 * * sun", "UTC", "04T09", "11T09", "17T09"),
+        ("0 9 20 * *", "0 9 2 * *", "UTC", None, "20T09", "02T09"),
+        ("0 9 * * *", "0 9 * * *", "America/New_York", "06T09", "07T09", "07T14"),
+        ("0 10 * * *", "0 10 * * *", "Europe/Berlin", "05T10", "06T10", "06T09"),
+        ("0 23 * * *", "0 0 * * *", "Europe/Berlin", "05T23", "06T23", "06T23"),
+        ("0 9 * * *", "0 9 * * *", "Pacific/Tarawa", "06T09", "07T09", "06T21"),
+        ("0 9 * * *", "0 10 * * *", "UTC", None, "07T09", None),  # it was created after today's time
+        ("0 9 * * mon", "0 10 * * *", "UTC", "04T09", "11T09", None),
+        ("0 9 * * *", "0 * * * *", "UTC", "06T09", "07T09", None),
+    ],
+)
+def test_a_change_moves_the_next_firing_and_a_rollback_moves_it_back(db, old, new, zone, last, pending, moved):
+    def at(time):
+        return time and utc(f"2027-01-{time}")
+
+    def move(cron, time_zone, next_at, *to):
+        row = {"cron": cron, "time_zone": time_zone, "next_at": at(next_at), "last_at": at(last)}
+        query = "SELECT @schema@.cron_moved(jsonb_populate_record(NULL::@schema@.schedules, %s), %s, %s, %s)"
+        return db.one(query, json.dumps(row, default=str), *to, at("06T09:30"))  # a Wednesday
+
+    assert move(old, "UTC", pending, new, zone) == at(moved)
+    assert not moved or move(new, zone, moved, old, "UTC") == at(pending)
+
+
+@pytest.mark.parametrize("missed", ["latest", "all", "skip"])
+def test_a_period_fires_once_through_deploys_rollbacks_and_pauses(db, missed):
+    early, late = "0 0 1 1 *", "59 59 23 31 12 *"
+    report(db, "old", late, missed=missed)
+    report(db, "new", early, missed=missed)
+    assert fired(db) == []
+    stop(db, "old")
+    report(db, "new", early, missed=missed)
+    assert fired(db) == [YEAR]
+    rng = random.Random(missed)
+    for _ in range(25):
+        report(db, "new", rng.choice([early, late, "0 1 1 1 *", None]), missed=missed)
+        control(db, rng.choice(["pause", "resume"]))
+        assert {time[:4] for time in listed(db, "next_at") if time} <= {str(YEAR + 1)}
+    assert fired(db) == [YEAR]

@@ -22,7 +22,8 @@ END $$;
 CREATE OR REPLACE FUNCTION @schema@.schedule_state(t timestamptz, s @schema@.schedules) RETURNS jsonb
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
-    RETURN jsonb_build_object('at', t, 'cron', s.cron, 'time_zone', s.time_zone, 'next_at', s.next_at,
+    RETURN jsonb_build_object('at', t, 'cron', s.cron, 'time_zone', s.time_zone, 'next_at', s.next_at, 'last_at', s.last_at,
+                              'moved_at', s.moved_at, 'moved_to', s.moved_to,
                               'paused', s.next_at IS NULL AND s.error IS NULL);
 END $$;
 
@@ -30,23 +31,44 @@ END $$;
 CREATE OR REPLACE FUNCTION @schema@.apply_declaration(t timestamptz, d @schema@.declared_schedules, s @schema@.schedules, p_spec jsonb)
 RETURNS text LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
-    v_error text;
+    v_error  text;
+    v_at     timestamptz := d.ends_at;
+    v_paused boolean := CASE WHEN s.name IS NULL THEN (d.previous ->> 'paused')::boolean ELSE s.next_at IS NULL AND s.error IS NULL END;
+    n        @schema@.schedules;
 BEGIN
     UPDATE @schema@.schedules x SET declared_until = t WHERE x.tenant_id = d.tenant_id AND x.name = d.name;
     SELECT r.detail INTO v_error
     FROM @iface@.schedule_set(d.tenant_id, d.name, p_spec ->> 'cron', d.name, p_spec -> 'input', p_spec ->> 'time_zone',
                               p_spec ->> 'missed', p_spec ->> 'overlap', p_by => 'handler.' || d.name) r;
-    UPDATE @schema@.schedules x SET declared_until = t, next_at = CASE
-        WHEN s.next_at IS NOT NULL AND (s.cron, s.time_zone) <> (x.cron, x.time_zone)
-            THEN @schema@.cron_next(x.cron, x.time_zone, greatest(d.ends_at, s.last_at))
-        WHEN s.name IS NOT NULL THEN x.next_at
-        WHEN (d.previous ->> 'paused')::boolean THEN NULL
-        -- A restart of the only pod with a new schedule looks like a removal.
-        WHEN (d.previous ->> 'at')::timestamptz > t - interval '5 min' AND (d.previous ->> 'cron', d.previous ->> 'time_zone') = (x.cron, x.time_zone)
-            THEN least(x.next_at, (d.previous ->> 'next_at')::timestamptz)
-        ELSE x.next_at END
-    WHERE x.tenant_id = d.tenant_id AND x.name = d.name AND v_error IS NULL;
-    RETURN v_error;
+    IF v_error IS NOT NULL THEN
+        RETURN v_error;
+    END IF;
+    SELECT * INTO n FROM @schema@.schedules x WHERE x.tenant_id = d.tenant_id AND x.name = d.name;
+    -- A restart of the only pod with a new schedule looks like a removal.
+    IF s.name IS NULL AND d.previous IS NOT NULL THEN
+        s := jsonb_populate_record(s, d.previous);
+        IF (d.previous ->> 'at')::timestamptz <= t - interval '5 min' THEN
+            s.next_at := NULL;
+        END IF;
+    END IF;
+    BEGIN
+        IF s.cron IS NOT NULL THEN
+            s.next_at := coalesce(s.next_at, @schema@.cron_resumed(s, v_at));
+        END IF;
+        IF (s.cron, s.time_zone) <> (n.cron, n.time_zone) THEN
+            s.moved_at := t;
+            s.moved_to := @schema@.cron_moved(s, n.cron, n.time_zone, least(v_at, s.next_at));
+            s.next_at := coalesce(s.moved_to, @schema@.cron_next(n.cron, n.time_zone, greatest(v_at, s.last_at)));
+        END IF;
+    EXCEPTION WHEN invalid_parameter_value THEN -- PostgreSQL no longer has the old time zone
+        s.next_at := NULL;
+        s.moved_to := NULL;
+    END;
+    UPDATE @schema@.schedules x
+    SET declared_until = t, next_at = CASE WHEN v_paused IS NOT TRUE THEN coalesce(s.next_at, x.next_at) END,
+        last_at = s.last_at, moved_at = s.moved_at, moved_to = s.moved_to
+    WHERE x.tenant_id = d.tenant_id AND x.name = d.name;
+    RETURN NULL;
 END $$;
 
 -- follow_declaration: applies one pod's report to the locked row d, and returns the row as it is to be stored.

@@ -20,7 +20,7 @@ BEGIN
         v_at := CASE s.missed WHEN 'all' THEN s.next_at ELSE @schema@.cron_latest(s.cron, s.time_zone, s.next_at, least(t, s.declared_until)) END;
         v_next := @schema@.cron_next(s.cron, s.time_zone, v_at);
         v_task := 'schedule:' || s.name || to_char(v_at AT TIME ZONE 'UTC', ':YYYYMMDD"T"HH24MISS"Z"');
-        v_late := s.missed = 'skip' AND v_at <= t - interval '1 minute';
+        v_late := s.missed = 'skip' AND greatest(v_at, s.moved_at) <= t - interval '1 minute';
         IF v_at > s.next_at THEN
             s.missed_firings := s.missed_firings + @schema@.cron_count(s.cron, s.time_zone, s.next_at, v_at);
         END IF;
@@ -52,7 +52,8 @@ END $$;
 -- schedule_json: a schedule as the interface shows it, without its input. Times are in UTC. Internal.
 CREATE OR REPLACE FUNCTION @schema@.schedule_json(s @schema@.schedules) RETURNS jsonb
 LANGUAGE sql STABLE SET TimeZone = 'UTC' AS $$
-    SELECT to_jsonb(s) - 'input' - 'firing_id' - 'declared_until' || jsonb_build_object('paused', s.next_at IS NULL,
+    SELECT to_jsonb(s) - 'input' - 'firing_id' - 'declared_until' - 'moved_at' - 'moved_to'
+           || jsonb_build_object('paused', s.next_at IS NULL,
                'declared', s.declared_until IS NOT NULL, 'suspended', coalesce(s.declared_until <= statement_timestamp(), false),
                'max_attempts', coalesce(s.max_attempts, @schema@.default_attempts(s.handler)),
                'last_status', (SELECT r.status FROM @schema@.agent_runs r WHERE r.run_id = @schema@.current_run(s.last_run_id)))
@@ -104,7 +105,7 @@ BEGIN
     ON CONFLICT (tenant_id, name) DO UPDATE
     SET cron = p_cron, time_zone = v_zone, handler = p_handler, input = p_input, priority = excluded.priority,
         max_attempts = excluded.max_attempts, missed = excluded.missed, overlap = excluded.overlap, changed_by = p_by,
-        firing_id = excluded.firing_id, declared_until = NULL,
+        firing_id = excluded.firing_id, declared_until = NULL, moved_at = NULL, moved_to = NULL,
         error = NULL,
         next_at = CASE WHEN s.error IS NOT NULL AND s.next_at IS NULL THEN v_next
                        WHEN s.next_at IS NULL OR (s.cron, s.time_zone) = (p_cron, v_zone) THEN s.next_at ELSE v_next END
@@ -135,7 +136,7 @@ BEGIN
         RETURNING @schema@.schedule_json(s) INTO schedule;
     ELSIF p_action IN ('pause', 'resume') THEN
         UPDATE @schema@.schedules s
-        SET next_at = CASE WHEN p_action = 'resume' THEN coalesce(s.next_at, @schema@.cron_next(s.cron, s.time_zone, clock_timestamp())) END,
+        SET next_at = CASE WHEN p_action = 'resume' THEN coalesce(s.next_at, @schema@.cron_resumed(s, clock_timestamp())) END,
             firing_id = DEFAULT, changed_by = p_by, error = NULL
         WHERE s.tenant_id = p_tenant AND s.name = p_name RETURNING @schema@.schedule_json(s) INTO schedule;
     ELSE
