@@ -185,6 +185,7 @@ struct fence_signal_item {
     struct json_span payload; /* NULL: none */
     struct json_span record;  /* kept while it waits for its task */
     int64_t keep_ms;          /* for this long; 0: control_grace_ms */
+    struct json_span signal_record; /* see kafka_record.h; NULL: none */
 };
 struct fence_signal_result {
     int32_t item;

@@ -55,6 +55,7 @@ struct fence_signal_item fence_signal_item_of(const struct message *m)
         .signal_id = m->signal_id,
         .name = m->name,
         .payload = {m->payload},
+        .signal_record = {m->kafka_record},
         .record = {m->record},
         .keep_ms = m->keep_ms,
     };

@@ -89,6 +89,10 @@ struct fence_signal_item *sealed_signal(const struct seal *seal,
             made[i].payload.text =
                 seal_value(seal, items[i].payload.text,
                            seal_signal_place(items[i].of.tenant, items[i].signal_id, arena), arena);
+        if (!seal_leaves(seal, items[i].signal_record.text))
+            made[i].signal_record.text = seal_value(
+                seal, items[i].signal_record.text,
+                seal_signal_record_place(items[i].of.tenant, items[i].signal_id, arena), arena);
         made[i].record.text = sealed_record(seal, items[i].record.text, items[i].of.tenant,
                                             items[i].of.key, items[i].of.own_key, arena);
     }

@@ -31,6 +31,7 @@ static const struct db_param start_params[] = {
     SIGNAL(signal_id),
     SIGNAL(name),
     SIGNAL(payload),
+    SIGNAL(signal_record),
     START(handler),
     START(run_id),
     START(input),
@@ -87,6 +88,7 @@ static const struct db_param store_params[] = {
     EVENT("payload", payload),
     DB_ITEM(0, struct event_item, verdict),
     EVENT("keep_ms", keep_ms),
+    EVENT("signal_record", signal_record),
 };
 #define STORED(name) DB_COLUMN(struct fence_stored_event, name)
 static const struct db_column store_columns[] = {STORED(item), STORED(outcome),

@@ -96,6 +96,7 @@ static const struct db_param signal_params[] = {
     SIGNAL(record),
     DB_SCALAR(struct fence_session, task_wait_ms),
     SIGNAL(keep_ms),
+    SIGNAL(signal_record),
 };
 #define SIGNALLED(member) DB_COLUMN(struct fence_signal_result, member)
 static const struct db_column signal_columns[] = {

@@ -9,6 +9,7 @@
 #include "base/memory.h"
 #include "pool/ingest/record_int.h"
 #include "schemas/messages/dead_letter.h"
+#include "schemas/messages/kafka_record.h"
 
 /* So many letters of one place may be on their way. */
 enum { PLACE_MAX = 1000 };
@@ -240,6 +241,13 @@ void dead_send_control(struct dead_letters *d, const struct json_value *control,
     read_source(r, json_text(json_get(control, "source")));
     r->origin.key = arena_dup(r->arena, json_text(json_get(control, "task_id")));
     r->origin.value = json_write(json_get(control, "record"), r->arena);
+    if (json_is(json_get(control, "kafka_record"), JSON_OBJECT)) {
+        struct raw_header *header = arena_alloc(r->arena, sizeof(*header));
+        *header = (struct raw_header){SPAN_LIT(KAFKA_RECORD_HEADER),
+                                      json_write(json_get(control, "kafka_record"), r->arena)};
+        r->origin.headers = header;
+        r->origin.n_headers = 1;
+    }
     r->dead_reason = DEAD_MISSING;
     r->dead_detail = SPAN_LIT("the task was not submitted before this request expired");
     record_count(r, bytes);

@@ -135,7 +135,8 @@ static bool make_message(const struct config_topic_source *source, const struct 
         m->dedup = SPAN_LIT("task_id");
     message_complete(e->record, e->envelope.cloud_event, e->arena, m);
     m->kafka_record_value = e->metadata;
-    m->kafka_record = starts ? json_write(e->metadata, e->arena) : SPAN_NULL;
+    if (source->action != ACTION_CANCEL && source->action != ACTION_COMPLETE)
+        m->kafka_record = json_write(e->metadata, e->arena);
     return true;
 }
 

@@ -319,6 +319,12 @@ struct span seal_signal_place(struct span tenant, struct span signal, struct are
     return span_of(arena_printf(arena, "signal/%.*s/%.*s", SPAN_ARG(tenant), SPAN_ARG(signal)));
 }
 
+struct span seal_signal_record_place(struct span tenant, struct span signal, struct arena *arena)
+{
+    return span_of(
+        arena_printf(arena, "signal-record/%.*s/%.*s", SPAN_ARG(tenant), SPAN_ARG(signal)));
+}
+
 struct span seal_kafka_record_place(struct span tenant, struct span task, struct arena *arena)
 {
     return span_of(arena_printf(arena, "task/%.*s/%.*s/record", SPAN_ARG(tenant), SPAN_ARG(task)));

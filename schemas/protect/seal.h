@@ -68,6 +68,7 @@ struct span seal_undo_place(struct span operation, struct span kind, struct aren
 struct span seal_signal_place(struct span tenant, struct span signal, struct arena *arena);
 /* Of a run's Kafka record. It names the task, so that SQL can copy it between the task's runs. */
 struct span seal_kafka_record_place(struct span tenant, struct span task, struct arena *arena);
+struct span seal_signal_record_place(struct span tenant, struct span signal, struct arena *arena);
 struct span seal_record_place(struct span tenant, struct span request_key, struct arena *arena);
 
 /* ---- documents that hold sealed values: step contexts, events, stories, evidence ---- */

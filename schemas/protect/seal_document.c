@@ -15,7 +15,7 @@ struct walk {
 
 /* ---- which member is a value, and where its place is ---- */
 
-enum owner { OF_OPERATION, OF_RUN, OF_SIGNAL, OF_REQUEST, OF_EVIDENCE };
+enum owner { OF_OPERATION, OF_RUN, OF_SIGNAL, OF_SIGNAL_RECORD, OF_REQUEST, OF_EVIDENCE };
 static const struct {
     struct span member;
     enum owner owner;
@@ -27,6 +27,7 @@ static const struct {
     {{"body", 4}, OF_EVIDENCE, "evidence"},  {{"completion", 10}, OF_EVIDENCE, "evidence"},
     {{"seen", 4}, OF_EVIDENCE, "evidence"},  {{"entries", 7}, OF_RUN, "journal"},
     {{"last_failure", 12}, OF_RUN, "output"},
+    {{"kafka_record", 12}, OF_SIGNAL_RECORD, ""},
 };
 
 /* Members of a document that hold what users or remotes wrote, and are never sealed. */
@@ -53,6 +54,8 @@ static struct span place_of(const struct walk *w, const struct seal_scope *scope
         return run_place(w, scope, values[i].what);
     case OF_SIGNAL:
         return seal_signal_place(scope->tenant, scope->signal, w->arena);
+    case OF_SIGNAL_RECORD:
+        return seal_signal_record_place(scope->tenant, scope->signal, w->arena);
     case OF_REQUEST:
         return seal_record_place(scope->tenant, scope->request, w->arena);
     }

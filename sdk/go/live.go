@@ -64,6 +64,8 @@ func (c *Context) SetState(value any) error {
 // Request is a signal whose sender may be waiting for a reply.
 type Request[T any] struct {
 	Payload T
+	// Record is the Kafka record whose value is the payload, or nil unless a source sent the signal.
+	Record *KafkaRecord
 
 	ctx      *Context
 	signalID string
@@ -77,17 +79,32 @@ func (q *Request[T]) Reply(value any) error {
 	})
 }
 
-// Receive is like [Signal], for a signal that the task replies to.
+// Receive is like [Signal], for a signal that the task replies to, or whose Kafka record it reads.
 func Receive[T any](ctx *Context, name string, timeout ...Timeout) (*Request[T], error) {
 	return StartReceive[T](ctx, name, timeout...).Wait()
 }
 
 // StartReceive is [Receive] without waiting.
 func StartReceive[T any](ctx *Context, name string, timeout ...Timeout) *Future[*Request[T]] {
-	future := startWait[*Request[T]](ctx, name, true, timeout, names.Identifier("signal name", name))
+	return startReceive[T](ctx, name, timeout, names.Identifier("signal name", name))
+}
+
+// ReceiveEvent is like [Event], and also returns the event's Kafka record.
+func ReceiveEvent[T any](ctx *Context, name, key string, timeout ...Timeout) (*Request[T], error) {
+	return StartReceiveEvent[T](ctx, name, key, timeout...).Wait()
+}
+
+// StartReceiveEvent is [ReceiveEvent] without waiting.
+func StartReceiveEvent[T any](ctx *Context, name, key string, timeout ...Timeout) *Future[*Request[T]] {
+	signal, err := names.Keyed(name, key)
+	return startReceive[T](ctx, signal, timeout, err)
+}
+
+func startReceive[T any](ctx *Context, signal string, timeout []Timeout, invalid error) *Future[*Request[T]] {
+	future := startWait[*Request[T]](ctx, signal, true, timeout, invalid)
 	future.decode = func(text json.RawMessage) (*Request[T], error) {
 		payload, err := jsonvalue.Accept[T](text)
-		return &Request[T]{payload, ctx, future.node.signalID}, err
+		return &Request[T]{payload, kafkaRecord(future.node.record), ctx, future.node.signalID}, err
 	}
 	return future
 }

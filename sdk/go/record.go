@@ -1,4 +1,4 @@
-// The Kafka record from which a source started a run.
+// The Kafka record from which a source started a run or sent a signal.
 
 package holdfast
 
@@ -13,7 +13,7 @@ import (
 	"holdfast.local/holdfast/internal/wire"
 )
 
-// KafkaRecord is everything about a source's record except its value, which is the task's input.
+// KafkaRecord is everything about a source's record except its value, which is the input or the signal's payload.
 type KafkaRecord struct {
 	Topic     string
 	Partition int

@@ -64,7 +64,7 @@ func (r *run) give(action *node, entry *wire.Entry) {
 		action.value = string(jsonvalue.Ordered(r.operations[action.name].Result))
 	default:
 		action.value, _ = entry.Value.(string)
-		action.signalID = entry.SignalID
+		action.signalID, action.record = entry.SignalID, entry.Record
 	}
 	r.latest = action.order
 	r.finish(action)
@@ -181,7 +181,7 @@ func (r *run) completeOne() bool {
 		r.signals, r.consumed[signal.ID] = slices.Delete(r.signals, firstSignal, firstSignal+1), true
 		first.entry.Value, along.consume = string(jsonvalue.Ordered(signal.Payload)), signal.ID
 		if first.action.replies {
-			first.entry.SignalID = signal.ID
+			first.entry.SignalID, first.entry.Record = signal.ID, signal.Record
 		}
 	case first.action.kind == "signal":
 		first.entry.Error = `{"detail":"no signal arrived in time"}`

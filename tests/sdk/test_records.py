@@ -35,6 +35,13 @@ ROW = {
     "ratio": ("float", "none", "float", None, 0.1, "0.1"),
     "id": ("string", "uuid", "string", "io.debezium.data.Uuid", UUID, UUID),
 }
+ENTRY = {"action": "signal", "signal": "entry", "task_id": "key"}
+SIGNAL_SOURCES = {
+    "early": ENTRY,
+    "expired": ENTRY | {"keep_ms": 1000},
+    "starter": ENTRY | {"action": "signal_or_start", "handler": "account"},
+    "keyed": {"action": "event", "event": "settled", "event_key": "key"},
+}
 
 
 def record(name, fields):
@@ -74,6 +81,10 @@ def shop(request, build, postgres, kafka, tmp_path_factory):
         for name in "book", "describe", "typed", "raw":
             options = {"topic": made.topic(name), "format": "avro", "task_id": "key", "task_id_prefix": f"{name}-"}
             options |= {"handler": "typed"} if name == "raw" else {"handler": name, "connect_types": "all"}
+            made.settings |= {f"source.{name}.{option}": value for option, value in options.items()}
+        made.create_topics("entries")
+        for name, own in SIGNAL_SOURCES.items():
+            options = {"topic": made.topic("entries"), "format": "avro", "filter": "type", "filter_value": name} | own
             made.settings |= {f"source.{name}.{option}": value for option, value in options.items()}
         if made.language == "python":
             state = "relay." + made.topic("shipped")
@@ -136,6 +147,46 @@ def test_the_record_is_encrypted_and_survives_a_retry_rekey_and_replay(shop, tmp
     assert shop.db.one(stored, task) is None
 
 
+def test_signals_and_keyed_events_carry_their_records(shop):
+    def send(name):
+        shop.send("entries", "k", shop.avro(record(name, {"cents": "int"}), {"cents": 5}), headers={"x": "MARK-"})
+
+    def keys():
+        tables = "requests", "keyed_events", "signals"
+        query = "SELECT string_agg(signal_record::text, '') FROM @schema@.{} x WHERE x::text !~ 'dated'"
+        stored = [shop.db.one(query.format(name)) for name in tables]
+        return ["".join(re.findall(r"(?<=v1\.)\w|MARK-", text or "")) for text in stored]
+
+    for name in "expired", "early", "keyed":
+        send(name)
+    wait_until(lambda: keys() == ["a", "a", ""], PATIENCE, "one signal to wait and one to expire")
+    shop.cli("rekey", settings={"encryption.write_key": "b"})
+    assert keys() == ["b", "b", ""]
+    send("starter")
+    shop.await_run("k", "running")
+    shop.cli("dlq", "replay", "--search", "expired", "--reason", "test")
+    consumed = "SELECT count(consumed_by) FROM @schema@.signals WHERE task_id = 'k'"
+    wait_until(lambda: shop.db.one(consumed) == 4, PATIENCE, "the signals")
+    shop.cli("cancel", "k", "--reason", "test")  # the retry takes the records from the journal
+    shop.cli("rekey", settings={"encryption.write_key": "b"})
+    assert keys() == ["", "b", "bbbb"]
+    shop.cli("retry", "k", "--reason", "test")
+    shop.cli("signal", "k", "go")
+    assert shop.output("k") == [f"{name} k MARK-" for name in ("early", "starter", "expired", "keyed")] + ["none"]
+    wait_until(lambda: not shop.db.sql("SELECT 1 FROM @schema@.outbox_events"), PATIENCE, "the relay")
+    assert shop.db.one("SELECT document ->> 'outcome' FROM @iface@.erase_task(%s)", '{"task": "k"}') == "ok"
+    assert keys() == ["", "", ""]
+
+
+@pytest.mark.parametrize("shop", ["python"], indirect=True)
+def test_a_typed_signal_does_not_take_days_for_seconds(shop):
+    day = {"type": "int", "connect.name": DEBEZIUM + "Date"}
+    task = shop.client.submit("dated", {}, task_id="dated")
+    for kind in day, "int":
+        shop.send("entries", "dated", shop.avro(record("early", {"at": kind}), {"at": 19000}))
+    assert task.result(PATIENCE) == 19000
+
+
 def test_a_typed_input_gets_the_written_value_or_is_refused(shop):
     values = {name: row[4] for name, row in ROW.items()}
     avro = {name: {"type": row[0], "logicalType": row[1], "precision": 9, "scale": 2} for name, row in ROW.items()}
@@ -179,10 +230,12 @@ def test_the_runner_supplies_a_record():
 
     @app.task(schedule="@daily")
     async def look(ctx):
-        seen.append(ctx.record)
+        seen.append([ctx.record, (await ctx.request("s")).record, (await ctx.request("e", key=1)).record])
 
-    testing.Runner(app).start(look, record=sent)
-    assert seen[-1] == sent
+    runner = testing.Runner(app)
+    runner.start(look, record=sent).signal("s", record=sent)
+    runner.send_event("e", 1, record=sent)
+    assert seen[-1] == [sent] * 3
 
 
 @pytest.mark.parametrize(

@@ -5,8 +5,16 @@ package holdfasttest
 import (
 	"holdfast.local/holdfast"
 	"holdfast.local/holdfast/internal/jsonvalue"
+	"holdfast.local/holdfast/internal/names"
 	"holdfast.local/holdfast/internal/wire"
 )
+
+// SignalWithRecord sends a signal with its Kafka record, as a source would.
+func (t *task) SignalWithRecord(name string, payload any, record *holdfast.KafkaRecord) {
+	signal := t.runner.signal(must(name, names.Identifier("signal name", name)), payload)
+	signal.Record = wireRecord(record)
+	t.send(signal)
+}
 
 func wireRecord(r *holdfast.KafkaRecord) *wire.Record {
 	if r == nil {

@@ -131,8 +131,13 @@ func (r *Runner) Advance(d time.Duration) {
 }
 
 // SendEvent delivers an event to the runs that wait for its name and key, now or within a day, as a source would.
-func (r *Runner) SendEvent(name, key string, payload any) {
-	r.events = append(r.events, keyedEvent{r.signal(must(names.Keyed(name, key)), payload), r.nowMS + 86_400_000})
+func (r *Runner) SendEvent(name, key string, payload any) { r.SendEventWithRecord(name, key, payload, nil) }
+
+// SendEventWithRecord is [Runner.SendEvent] with the event's Kafka record.
+func (r *Runner) SendEventWithRecord(name, key string, payload any, record *holdfast.KafkaRecord) {
+	signal := r.signal(must(names.Keyed(name, key)), payload)
+	signal.Record = wireRecord(record)
+	r.events = append(r.events, keyedEvent{signal, r.nowMS + 86_400_000})
 	for _, t := range r.tasks {
 		if t.status == running {
 			t.matchEvents()

@@ -1,6 +1,7 @@
 // The work that a task function has started.
 import type { ActionFailed } from "./errors.js";
 import type { Intent } from "./protocol.js";
+import type { WireRecord } from "./records.js";
 import type { Run } from "./replay.js";
 import { type Defeat, type Strand, Strands } from "./strands.js";
 
@@ -30,8 +31,8 @@ export class Action<T = unknown> implements Handle<T> {
   readonly owner: Strand;
   intent?: Intent;
   signal?: string;
-  /** Makes the result of a signal wait from its payload and the signal's ID. */
-  asRequest?: (payload: unknown, signalId: string) => unknown;
+  /** Makes the result of a signal wait from its payload, and the signal's ID and record. */
+  asRequest?: (payload: unknown, signalId: string, record?: WireRecord) => unknown;
   until: number | null = null;
   /** Its start was found in the journal. */
   recorded = false;

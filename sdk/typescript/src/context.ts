@@ -9,7 +9,7 @@ import { digest, type MessageHeaders, publication, PUBLISH } from "./publish.js"
 import { type Json, type Known, withIntegers } from "./json.js";
 import { encodeLive, plainState, REPLY, type Request as SignalRequest } from "./live.js";
 import { race } from "./race.js";
-import { type KafkaRecord, kafkaRecord } from "./records.js";
+import { type KafkaRecord, kafkaRecord, type WireRecord } from "./records.js";
 import type { Run } from "./replay.js";
 import { operationName, Request } from "./requests.js";
 import { insideStep } from "./scope.js";
@@ -192,18 +192,23 @@ export class Context<Preserve extends boolean = boolean> {
     return this.run.begin(() => this.run.addWait(ms === undefined ? null : this.run.nowMs() + ms, name));
   }
 
-  /** Waits for a signal as signal() does, and returns it with a means to reply to its sender. */
-  request<T = unknown>(name: string, options: { timeout?: Duration } = {}): Handle<SignalRequest<T>> {
+  /**
+   * Waits for a signal as signal() does, and returns it with its Kafka record and a means to reply.
+   * With `key`, waits for a keyed event as event() does.
+   */
+  request<T = unknown>(name: string, options: { key?: EventKey; timeout?: Duration } = {}): Handle<SignalRequest<T>> {
     const ms = optionalMs(options.timeout);
     identifier("signal name", name);
-    const asRequest = (payload: unknown, signalId: string): SignalRequest<unknown> => ({
+    const signal = options.key === undefined ? name : signalName(name, options.key);
+    const asRequest = (payload: unknown, signalId: string, record?: WireRecord): SignalRequest<unknown> => ({
       payload,
+      ...(record && { record: kafkaRecord(record) }),
       reply: (value) => {
         const text = encodeLive("the reply", value, true);
         this.run.start(this.run.create("value", REPLY + signalId), text);
       },
     });
-    return this.run.begin(() => this.run.addWait(ms === undefined ? null : this.run.nowMs() + ms, name, asRequest));
+    return this.run.begin(() => this.run.addWait(ms === undefined ? null : this.run.nowMs() + ms, signal, asRequest));
   }
 
   /**

@@ -1,6 +1,7 @@
 // Chunks, states and replies: the values that a run shows while it is going on.
 import { Fail, warn } from "./errors.js";
 import { parse, parseChecked, stringify } from "./json.js";
+import type { KafkaRecord } from "./records.js";
 import { scope } from "./scope.js";
 import { encode } from "./values.js";
 
@@ -10,6 +11,8 @@ const MAX_BYTES = 250_000;
 /** A signal whose sender may be waiting for a reply. */
 export interface Request<T> {
   readonly payload: T;
+  /** The Kafka record whose value is the payload, if a source sent the signal. */
+  readonly record?: KafkaRecord;
   /** Answers the sender, with the next commit. Only the first reply counts. Throws a RangeError above 250,000 bytes. */
   reply(value?: unknown): void;
 }

@@ -11,6 +11,7 @@ export interface Result {
   failures?: number;
   /** Of a request. */
   signal_id?: string;
+  record?: WireRecord;
 }
 export interface StartEntry {
   type: "start";
@@ -70,6 +71,7 @@ export interface Signal {
   signal_id: string;
   name: string;
   payload: unknown;
+  kafka_record?: WireRecord;
   at: string;
   /** The pod has later signals of this name. */
   more?: boolean;

@@ -1,7 +1,7 @@
-// The Kafka record from which a source started a run.
+// The Kafka record from which a source started a run or sent a signal.
 import { withSortedKeys } from "./json.js";
 
-/** Everything about a source's record except its value, which is the task's input. */
+/** Everything about a source's record except its value, which is the input or the signal's payload. */
 export interface KafkaRecord {
   topic: string;
   partition: number;

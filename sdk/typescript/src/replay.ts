@@ -603,7 +603,8 @@ export class Run {
           ? unescape(this.journal.ordered(this.operations.get(action.name)?.result))
           : result.value && parseChecked(result.value),
       );
-    if (action.asRequest && !action.error) action.value = action.asRequest(action.value, result.signal_id ?? "");
+    if (action.asRequest && !action.error)
+      action.value = action.asRequest(action.value, result.signal_id ?? "", result.record);
     this.wake(action);
   }
 
@@ -722,6 +723,7 @@ export class Run {
     this.consumed.add(signal.signal_id);
     const result: Result = { value: checked(this.journal.ordered(signal.payload), true) };
     if (action.asRequest) result.signal_id = signal.signal_id;
+    if (action.asRequest && signal.kafka_record) result.record = signal.kafka_record;
     return this.complete(action, order, result, { consume: [signal.signal_id] });
   }
 

@@ -209,8 +209,8 @@ export class TestRun<Out = unknown> {
     return revive(this.outcome) as Out;
   }
 
-  async signal(name: string, payload?: unknown): Promise<void> {
-    await this.send(name, payload, randomUUID());
+  async signal(name: string, payload?: unknown, options: { record?: Partial<KafkaRecord> } = {}): Promise<void> {
+    await this.send(name, payload, randomUUID(), options.record);
   }
 
   /** Sends a signal, skips time until the task replies, and returns the reply. Throws NoReply or Blocked. */
@@ -227,12 +227,13 @@ export class TestRun<Out = unknown> {
     }
   }
 
-  private async send(name: string, payload: unknown, signalId: string): Promise<void> {
+  private async send(name: string, payload: unknown, signalId: string, record?: Partial<KafkaRecord>): Promise<void> {
     if (this.status === "succeeded" || this.status === "cancelled") return;
     this.signals.push({
       signal_id: signalId,
       name,
       payload: plain("the payload", payload),
+      ...(record && { kafka_record: wireRecord(record) }),
       at: this.runner.now.toISOString(),
     });
     await this.runner.settle();
@@ -830,10 +831,16 @@ export class Runner {
   }
 
   /** Delivers an event to the runs that wait for its name and key, now or within `keep`, as a source would. */
-  async sendEvent(name: string, key: EventKey, payload?: unknown, options: { keep?: Duration } = {}): Promise<void> {
+  async sendEvent(
+    name: string,
+    key: EventKey,
+    payload?: unknown,
+    options: { keep?: Duration; record?: Partial<KafkaRecord> } = {},
+  ): Promise<void> {
     const event = { signal_id: randomUUID(), name: signalName(name, key), at: this.now.toISOString() };
     const expiresMs = this.nowMs + milliseconds(options.keep ?? "24h");
-    this.keptEvents.push([expiresMs, { ...event, payload: plain("the payload", payload) }]);
+    const record = options.record && { kafka_record: wireRecord(options.record) };
+    this.keptEvents.push([expiresMs, { ...event, ...record, payload: plain("the payload", payload) }]);
     for (const run of this.runs) run.matchEvents();
     await this.settle();
   }

@@ -22,6 +22,13 @@ app.task("describe", async (ctx) => {
   return [...position, r.key, hex(r.keyBytes), ...headers, r.type, r.cloudEvent.id, r.tombstone];
 });
 
+app.task("account", async (ctx) => {
+  const received = [];
+  for (let i = 0; i < 3; i++) received.push(await ctx.request("entry"));
+  received.push(await ctx.request("settled", { key: "k" }), await ctx.request("go"));
+  return received.map(({ record }) => (record ? `${record.type} ${record.key} ${record.header("x")}` : "none"));
+});
+
 app.task("typed", async (_, row) =>
   [row.total, Date.parse(row.at), row.day, row.clock, hex(Buffer.from(row.blob, "base64")), row.big, row.ratio, row.id].map(String),
 );

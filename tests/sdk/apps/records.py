@@ -39,6 +39,21 @@ async def describe(ctx):
     return [*position, r.key, r.key_bytes.hex(), *headers, r.type, r.cloud_event["id"], r.tombstone]
 
 
+@app.task
+async def account(ctx):
+    received = [await ctx.request("entry") for _ in range(3)]
+    received += [await ctx.request("settled", key="k"), await ctx.request("go")]
+    return [f"{r.record.type} {r.record.key} {r.record.header('x')}" if r.record else "none" for r in received]
+
+
+@app.task
+async def dated(ctx):
+    try:
+        await ctx.signal("entry", type=dict[str, datetime])
+    except holdfast.InvalidSignal:
+        return (await ctx.signal("entry", type=dict[str, datetime]))["at"].timestamp()
+
+
 @dataclass
 class Row:
     total: Decimal

@@ -68,32 +68,40 @@ BEGIN
             FROM unnest(p_ids::bigint[], p_marks, p_values) AS u(id, mark, value)
             WHERE e.evidence_id = u.id AND @schema@.digest_of(e.detail::text) = u.mark RETURNING e.evidence_id::text AS id)
         SELECT array_agg(done.id) INTO v_done FROM done;
-    WHEN 'signal', 'start_input', 'start_record' THEN
+    WHEN 'signal', 'signal_record', 'start_input', 'start_record' THEN
         PERFORM 1 FROM unnest(p_ids) AS u(id) JOIN @schema@.signals s
              ON s.tenant_id = split_part(u.id, '/', 1) AND s.task_id = @schema@.id_part(u.id, 2)
             AND s.signal_id = @schema@.id_part(u.id, 3)
         ORDER BY s.tenant_id, s.task_id, s.signal_id FOR NO KEY UPDATE OF s;
         WITH done AS (
             UPDATE @schema@.signals s SET payload = CASE p_part WHEN 'signal' THEN u.value ELSE s.payload END,
+                                          signal_record = CASE p_part WHEN 'signal_record' THEN u.value ELSE s.signal_record END,
                                           start_input = CASE p_part WHEN 'start_input' THEN u.value ELSE s.start_input END,
                                           start_record = CASE p_part WHEN 'start_record' THEN u.value ELSE s.start_record END
             FROM unnest(p_ids, p_marks, p_values) AS u(id, mark, value)
             WHERE s.tenant_id = split_part(u.id, '/', 1) AND s.task_id = @schema@.id_part(u.id, 2)
               AND s.signal_id = @schema@.id_part(u.id, 3)
               AND @schema@.digest_of((CASE p_part WHEN 'signal' THEN s.payload WHEN 'start_record' THEN s.start_record
-                                                  ELSE s.start_input END)::text) = u.mark RETURNING u.id)
+                                                  WHEN 'signal_record' THEN s.signal_record ELSE s.start_input END)::text) = u.mark RETURNING u.id)
         SELECT array_agg(done.id) INTO v_done FROM done;
-    WHEN 'waiting_payload', 'waiting_record' THEN
+    WHEN 'waiting_payload', 'waiting_signal_record', 'waiting_record' THEN
         PERFORM 1 FROM unnest(p_ids) AS u(id) JOIN @schema@.requests q
              ON q.tenant_id = split_part(u.id, '/', 1) AND q.request_key = @schema@.id_part(u.id, 2)
         ORDER BY q.tenant_id, q.request_key FOR NO KEY UPDATE OF q;
         WITH done AS (
             UPDATE @schema@.requests q SET payload = CASE p_part WHEN 'waiting_payload' THEN u.value ELSE q.payload END,
+                                           signal_record = CASE p_part WHEN 'waiting_signal_record' THEN u.value ELSE q.signal_record END,
                                            record = CASE p_part WHEN 'waiting_record' THEN u.value ELSE q.record END
             FROM unnest(p_ids, p_marks, p_values) AS u(id, mark, value)
             WHERE q.tenant_id = split_part(u.id, '/', 1) AND q.request_key = @schema@.id_part(u.id, 2)
-              AND @schema@.digest_of((CASE p_part WHEN 'waiting_payload' THEN q.payload ELSE q.record END)::text) = u.mark
+              AND @schema@.digest_of((CASE p_part WHEN 'waiting_payload' THEN q.payload WHEN 'waiting_signal_record' THEN q.signal_record
+                                                  ELSE q.record END)::text) = u.mark
             RETURNING u.id)
+        SELECT array_agg(done.id) INTO v_done FROM done;
+    WHEN 'keyed_event_record' THEN
+        WITH done AS (
+            UPDATE @schema@.keyed_events e SET signal_record = u.value FROM unnest(p_ids, p_marks, p_values) AS u(id, mark, value)
+            WHERE e.seq = u.id::bigint AND @schema@.digest_of(e.signal_record::text) = u.mark RETURNING u.id)
         SELECT array_agg(done.id) INTO v_done FROM done;
     WHEN 'keyed_event' THEN
         WITH done AS (

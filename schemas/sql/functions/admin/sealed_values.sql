@@ -103,24 +103,31 @@ BEGIN
         RETURN QUERY SELECT e.evidence_id::text, e.operation_id, e.detail
             FROM @schema@.operation_evidence e WHERE p_after IS NULL OR e.evidence_id > p_after::bigint
             ORDER BY e.evidence_id LIMIT p_limit;
-    WHEN 'signal', 'start_input', 'start_record' THEN
+    WHEN 'signal', 'signal_record', 'start_input', 'start_record' THEN
         RETURN QUERY SELECT concat_ws('/', s.tenant_id, @schema@.escape_id(s.task_id), @schema@.escape_id(s.signal_id)),
                             CASE p_part WHEN 'signal' THEN 'signal/' || s.tenant_id || '/' || s.signal_id
+                                        WHEN 'signal_record' THEN 'signal-record/' || s.tenant_id || '/' || s.signal_id
                                         WHEN 'start_record' THEN concat_ws('/', 'task', s.tenant_id, s.task_id, 'record')
                                         ELSE 'run/' || (s.start ->> 'run_id') || '/input' END,
-                            CASE p_part WHEN 'signal' THEN s.payload WHEN 'start_record' THEN s.start_record ELSE s.start_input END
+                            CASE p_part WHEN 'signal' THEN s.payload WHEN 'signal_record' THEN s.signal_record
+                                        WHEN 'start_record' THEN s.start_record ELSE s.start_input END
             FROM @schema@.signals s
-            WHERE (p_part = 'signal' OR s.start_input IS NOT NULL) AND (p_after IS NULL OR (s.tenant_id, s.task_id, s.signal_id)
+            WHERE CASE p_part WHEN 'signal' THEN true WHEN 'signal_record' THEN s.signal_record IS NOT NULL ELSE s.start_input IS NOT NULL END
+              AND (p_after IS NULL OR (s.tenant_id, s.task_id, s.signal_id)
                   > (split_part(p_after, '/', 1), @schema@.id_part(p_after, 2), @schema@.id_part(p_after, 3)))
             ORDER BY s.tenant_id, s.task_id, s.signal_id LIMIT p_limit;
-    WHEN 'waiting_payload', 'waiting_record' THEN
+    WHEN 'waiting_payload', 'waiting_signal_record', 'waiting_record' THEN
         RETURN QUERY SELECT q.tenant_id || '/' || @schema@.escape_id(q.request_key COLLATE "default"),
                             CASE p_part WHEN 'waiting_payload' THEN 'signal/' || q.tenant_id || '/' || (q.detail ->> 'signal_id')
+                                        WHEN 'waiting_signal_record' THEN 'signal-record/' || q.tenant_id || '/' || (q.detail ->> 'signal_id')
                                         ELSE 'request/' || q.tenant_id || '/' || q.request_key COLLATE "default" END,
-                            CASE p_part WHEN 'waiting_payload' THEN q.payload ELSE q.record END
+                            CASE p_part WHEN 'waiting_payload' THEN q.payload WHEN 'waiting_signal_record' THEN q.signal_record ELSE q.record END
             FROM (SELECT * FROM @schema@.requests x WHERE x.outcome = 'waiting' OFFSET 0) q
             WHERE p_after IS NULL OR (q.tenant_id, q.request_key) > (split_part(p_after, '/', 1), @schema@.id_part(p_after, 2))
             ORDER BY q.tenant_id, q.request_key LIMIT p_limit;
+    WHEN 'keyed_event_record' THEN
+        RETURN QUERY SELECT e.seq::text, 'signal-record/' || e.tenant_id || '/' || e.signal_id, e.signal_record FROM @schema@.keyed_events e
+            WHERE e.signal_record IS NOT NULL AND (p_after IS NULL OR e.seq > p_after::bigint) ORDER BY e.seq LIMIT p_limit;
     WHEN 'keyed_event' THEN
         RETURN QUERY SELECT e.seq::text, 'signal/' || e.tenant_id || '/' || e.signal_id, e.payload FROM @schema@.keyed_events e
             WHERE p_after IS NULL OR e.seq > p_after::bigint ORDER BY e.seq LIMIT p_limit;
@@ -173,6 +180,9 @@ BEGIN
           UNION ALL SELECT 'waiting', q.record FROM @schema@.requests q WHERE q.record IS NOT NULL
           UNION ALL SELECT 'keyed_event', e.payload FROM @schema@.keyed_events e WHERE e.payload IS NOT NULL
           UNION ALL SELECT 'upload', u.content FROM @schema@.uploads u WHERE u.content IS NOT NULL
+          UNION ALL SELECT 'signal_record', x.signal_record FROM @schema@.signals x WHERE x.signal_record IS NOT NULL
+          UNION ALL SELECT 'signal_record', x.signal_record FROM @schema@.requests x WHERE x.signal_record IS NOT NULL
+          UNION ALL SELECT 'signal_record', x.signal_record FROM @schema@.keyed_events x WHERE x.signal_record IS NOT NULL
           UNION ALL SELECT 'journal', j.entries FROM @schema@.run_journal j
           UNION ALL SELECT 'schedule', s.input FROM @schema@.schedules s
           UNION ALL SELECT 'reason', x.value FROM @schema@.all_reasons() x(value)

@@ -19,7 +19,7 @@ DECLARE
     t       timestamptz;
     h       record;
 BEGIN
-    SELECT least(500, 1 + 8 * 1024 * 1024 / max(pg_column_size(e.payload))) INTO v_limit
+    SELECT least(500, 1 + 8 * 1024 * 1024 / max(coalesce(pg_column_size(e.payload), 1) + coalesce(pg_column_size(e.signal_record), 0))) INTO v_limit
     FROM @schema@.keyed_events e WHERE e.seq = ANY (v_seqs);
     SELECT array_agg(x.run_id) AS run_ids, array_agg(x.name) COLLATE "default" AS names, array_agg(x.seq) AS seqs INTO h
     FROM (SELECT k.run_id, e.name, e.seq FROM unnest(v_seqs) AS u(seq)

@@ -9,7 +9,7 @@ DECLARE
     v_runs uuid[];
 BEGIN
     WITH matched AS MATERIALIZED (
-        SELECT w.run_id, w.name, r.tenant_id, r.task_id, e.seq, e.signal_id, e.payload, e.received_at, e.sent_at, e.source
+        SELECT w.run_id, w.name, r.tenant_id, r.task_id, e.seq, e.signal_id, e.payload, e.signal_record, e.received_at, e.sent_at, e.source
         FROM (SELECT DISTINCT * FROM unnest(p_run_ids, p_names)) AS u(run_id, name)
         CROSS JOIN LATERAL (SELECT * FROM @schema@.event_waits x WHERE x.run_id = u.run_id AND x.name = u.name OFFSET 0) w
         CROSS JOIN LATERAL (SELECT * FROM @schema@.agent_runs x WHERE x.run_id = w.run_id OFFSET 0) r
@@ -26,13 +26,14 @@ BEGIN
                               OFFSET 0)
             LIMIT 1) e),
     signalled AS (
-        INSERT INTO @schema@.signals (tenant_id, task_id, signal_id, run_id, name, payload, created_at, sent_at, sent_via)
-        SELECT m.tenant_id, m.task_id, m.signal_id, m.run_id, m.name, m.payload, m.received_at, m.sent_at, @schema@.partition_of(m.source)
+        INSERT INTO @schema@.signals (tenant_id, task_id, signal_id, run_id, name, payload, signal_record, created_at, sent_at, sent_via)
+        SELECT m.tenant_id, m.task_id, m.signal_id, m.run_id, m.name, m.payload, m.signal_record, m.received_at, m.sent_at,
+               @schema@.partition_of(m.source)
         FROM matched m ORDER BY 1, 2, 3
         -- An earlier submission of the task had it.
         ON CONFLICT (tenant_id, task_id, signal_id) DO UPDATE
         SET run_id = excluded.run_id, payload = excluded.payload, created_at = excluded.created_at, purged_at = NULL,
-            sent_at = excluded.sent_at, sent_via = excluded.sent_via,
+            sent_at = excluded.sent_at, sent_via = excluded.sent_via, signal_record = excluded.signal_record,
             seq = excluded.seq, set_aside = NULL,
             consumed_by = NULL, consumed_at = NULL, consumed_revision = NULL, consumed_decision = NULL),
     claimed AS (

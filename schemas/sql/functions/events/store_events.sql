@@ -5,6 +5,7 @@
 --   p_name, p_event_key   what a run waits for. For a completion, the name is TOOL/key or TOOL/remote_id
 --   p_verdict         NULL for an event; succeeded or failed_final for a completion
 --   p_keep_ms         how long waits that start later still receive it
+--   p_signal_record   as in signal
 --
 -- Outcomes: recorded; duplicate (first_outcome), request_conflict; too_old; invalid.
 -- followups: whether followups_due() has new work; the same in every row.
@@ -12,7 +13,8 @@
 -- Locks: event names (exclusive); requests by insert in key order.
 CREATE OR REPLACE FUNCTION @iface@.store_events(
     p_tenant text[], p_key text[], p_own_key boolean[], p_digest text[], p_source text[], p_by text[],
-    p_signal_id text[], p_name text[], p_event_key text[], p_payload jsonb[], p_verdict text[], p_keep_ms bigint[])
+    p_signal_id text[], p_name text[], p_event_key text[], p_payload jsonb[], p_verdict text[], p_keep_ms bigint[],
+    p_signal_record jsonb[] DEFAULT NULL)
 RETURNS TABLE (item integer, outcome text, first_outcome text, followups boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
@@ -57,9 +59,10 @@ BEGIN
         array_agg(p_source[n]), array_agg(''::text), NULL, array_agg(v_outcome[n]), NULL, array_agg(p_by[n]))
     FROM unnest(array_positions(v_outcome, 'recorded')) n;
     WITH stored AS (
-        INSERT INTO @schema@.keyed_events (seq, tenant_id, name, signal_id, payload, verdict, source, received_at, expires_at, sent_at)
+        INSERT INTO @schema@.keyed_events (seq, tenant_id, name, signal_id, payload, verdict, source, received_at, expires_at, sent_at,
+                                           signal_record)
         SELECT nextval('@schema@.keyed_event_seq'), p_tenant[n], v_names[n], p_signal_id[n], p_payload[n], p_verdict[n], p_source[n],
-               t, t + p_keep_ms[n] * interval '1 millisecond', @schema@.sent_time(p_source[n], t)
+               t, t + p_keep_ms[n] * interval '1 millisecond', @schema@.sent_time(p_source[n], t), p_signal_record[n]
         FROM unnest(array_positions(v_outcome, 'recorded')) n
         RETURNING seq)
     SELECT array_agg(s.seq) INTO v_seqs FROM stored s;

@@ -36,7 +36,8 @@ BEGIN
         FROM (SELECT p.name FROM names p WHERE p.name <> '' UNION SELECT unnest(p_awaited)) a
         CROSS JOIN LATERAL (
             SELECT x.*, row_number() OVER () AS nth
-            FROM (SELECT s.ctid AS row, s.seq, s.created_at, s.signal_id, coalesce(@schema@.body_bytes(s.payload), 0) AS bytes
+            FROM (SELECT s.ctid AS row, s.seq, s.created_at, s.signal_id,
+                         coalesce(@schema@.body_bytes(s.payload), 0) + coalesce(@schema@.body_bytes(s.signal_record), 0) AS bytes
                   FROM @schema@.signals s
                   WHERE s.tenant_id = p_tenant AND s.task_id = p_task AND s.consumed_by IS NULL AND s.name = a.name
                     AND coalesce(s.run_id, p_run_id) = p_run_id
@@ -66,11 +67,12 @@ BEGIN
     -- A keyed event or a replayed signal can be older than those before it, and must not pass one of its own name.
     RETURN (SELECT jsonb_agg(jsonb_build_object('signal_id', s.signal_id, 'name', s.name, 'payload', s.payload, 'at', s.created_at)
                              || CASE WHEN s.name = ANY (v_awaited) AND s.o_nth = 1 THEN jsonb '{"awaited": true}' ELSE '{}' END
+                             || CASE WHEN s.signal_record IS NULL THEN '{}' ELSE jsonb_build_object('kafka_record', s.signal_record) END
                              || CASE WHEN s.o_more THEN jsonb '{"more": true}' ELSE '{}' END
                              ORDER BY s.reached, s.seq, s.signal_id)
             FROM (SELECT x.*, w.o_nth, w.o_more, max(x.created_at) OVER (PARTITION BY x.name ORDER BY w.o_nth) AS reached
                   FROM @schema@.shown_signals(p_run_id, p_tenant, p_task, v_awaited, v_window) w
-                  CROSS JOIN LATERAL (SELECT y.signal_id, y.name, y.payload, y.created_at, y.seq FROM @schema@.signals y
+                  CROSS JOIN LATERAL (SELECT y.signal_id, y.name, y.payload, y.signal_record, y.created_at, y.seq FROM @schema@.signals y
                                       WHERE y.ctid = w.o_row OFFSET 0) x) s);
 END $$;
 

@@ -25,8 +25,8 @@ BEGIN
         RETURN;
     END IF;
     PERFORM @schema@.cancel_runs(p_t, h.cancelled, h.reasons, h.bys);
-    INSERT INTO @schema@.signals (tenant_id, task_id, signal_id, name, payload, created_at, set_aside, consumed_by, consumed_at)
-    SELECT q.tenant_id, q.task_id, q.detail ->> 'signal_id', q.detail ->> 'name', q.payload, q.created_at,
+    INSERT INTO @schema@.signals (tenant_id, task_id, signal_id, name, payload, signal_record, created_at, set_aside, consumed_by, consumed_at)
+    SELECT q.tenant_id, q.task_id, q.detail ->> 'signal_id', q.detail ->> 'name', q.payload, q.signal_record, q.created_at,
            CASE WHEN u.outcome = 'terminal' THEN 'run_ended' END, CASE WHEN u.outcome = 'terminal' THEN u.run_id END,
            CASE WHEN u.outcome = 'terminal' THEN p_t END
     FROM unnest(h.tenants, h.keys, h.outcomes, h.run_ids) AS u(tenant_id, request_key, outcome, run_id)
@@ -35,7 +35,7 @@ BEGIN
     ORDER BY q.created_at, (q.detail ->> 'position')::integer NULLS FIRST, q.request_key
     ON CONFLICT DO NOTHING;
     UPDATE @schema@.requests q
-    SET outcome = u.outcome, run_id = u.run_id, record = NULL, payload = NULL, waiting_until = NULL
+    SET outcome = u.outcome, run_id = u.run_id, record = NULL, payload = NULL, signal_record = NULL, waiting_until = NULL
     FROM unnest(h.tenants, h.keys, h.outcomes, h.run_ids) AS u(tenant_id, request_key, outcome, run_id)
     WHERE q.tenant_id = u.tenant_id AND q.request_key = u.request_key;
 END $$;

@@ -17,7 +17,7 @@ BEGIN
     PERFORM FROM @schema@.requests q JOIN unnest(p_tenants, p_keys) AS u(tenant_id, request_key)
                  ON q.tenant_id = u.tenant_id AND q.request_key = u.request_key
     ORDER BY q.tenant_id, q.request_key FOR NO KEY UPDATE OF q;
-    UPDATE @schema@.requests q SET letter_due = NULL, record = NULL, payload = NULL
+    UPDATE @schema@.requests q SET letter_due = NULL, record = NULL, payload = NULL, signal_record = NULL
     FROM unnest(p_tenants, p_keys) AS u(tenant_id, request_key)
     WHERE q.tenant_id = u.tenant_id AND q.request_key = u.request_key AND q.letter_due IS NOT NULL;
     GET DIAGNOSTICS v_n = ROW_COUNT;
@@ -38,8 +38,8 @@ DECLARE
     g         record;
 BEGIN
     -- Only those that are looked at are read: a size as stored would be that of compressed bytes.
-    FOR g IN SELECT x.tenant_id, x.request_key, octet_length(x.record::text) AS bytes
-             FROM (SELECT q.tenant_id, q.request_key, q.record
+    FOR g IN SELECT x.tenant_id, x.request_key, octet_length(x.record::text) + coalesce(octet_length(x.signal_record::text), 0) AS bytes
+             FROM (SELECT q.tenant_id, q.request_key, q.record, q.signal_record
                    FROM @schema@.requests q JOIN unnest(p_tenants, p_keys) AS u(tenant_id, request_key)
                         ON q.tenant_id = u.tenant_id AND q.request_key = u.request_key
                    WHERE q.letter_due <= p_t
@@ -53,10 +53,13 @@ BEGIN
         UPDATE @schema@.requests q SET letter_due = p_t + greatest(p_t - q.created_at, interval '30 s')
         FROM unnest(v_tenants, v_keys) AS u(tenant_id, request_key)
         WHERE q.tenant_id = u.tenant_id AND q.request_key = u.request_key
-        RETURNING q.tenant_id, q.task_id, q.request_key, q.verb, q.source, q.requested_by, q.record)
+        RETURNING q.tenant_id, q.task_id, q.request_key, q.verb, q.source, q.requested_by, q.record, q.detail, q.signal_record)
     SELECT jsonb_agg(jsonb_build_object(
                'tenant_id', l.tenant_id, 'task_id', l.task_id, 'request_key', l.request_key, 'verb', l.verb,
-               'source', l.source, 'by', l.requested_by, 'record', l.record) ORDER BY l.tenant_id, l.request_key)
+               'source', l.source, 'by', l.requested_by, 'record', l.record)
+               || CASE WHEN l.signal_record IS NULL THEN '{}'
+                       ELSE jsonb_build_object('signal_id', l.detail -> 'signal_id', 'kafka_record', l.signal_record) END
+               ORDER BY l.tenant_id, l.request_key)
     INTO v_letters FROM told l;
     RETURN v_letters;
 END $$;

@@ -9,6 +9,7 @@
 --   p_task_wait_ms    as in submit
 --   p_keep_ms         if positive, how long it waits for that task, in place of control_grace
 --   p_start, p_start_input, p_start_record   for signal_or_start(): the run that the signal starts if it is left waiting
+--   p_signal_record   the position, key and headers of a source's record, for the handler
 -- A batch may have several signals of one task, with different IDs. They are stored in order.
 --
 -- Outcomes: delivered (it waits in the task's mailbox); terminal (the run has ended; the signal is set aside);
@@ -24,7 +25,7 @@ CREATE OR REPLACE FUNCTION @iface@.signal(
     p_tenant text[], p_task text[], p_key text[], p_own_key boolean[], p_digest text[], p_source text[], p_by text[],
     p_run_id uuid[], p_signal_id text[], p_name text[], p_payload jsonb[], p_record jsonb[],
     p_task_wait_ms bigint DEFAULT NULL, p_keep_ms bigint[] DEFAULT NULL, p_start jsonb[] DEFAULT NULL,
-    p_start_input jsonb[] DEFAULT NULL, p_start_record jsonb[] DEFAULT NULL)
+    p_start_input jsonb[] DEFAULT NULL, p_start_record jsonb[] DEFAULT NULL, p_signal_record jsonb[] DEFAULT NULL)
 RETURNS TABLE (item integer, outcome text, first_outcome text, run_id uuid, woke boolean, epoch bigint)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
@@ -92,12 +93,12 @@ BEGIN
     -- Write.
     PERFORM @schema@.forget_tasks(v_lock.o_made_tenants, v_lock.o_made_tasks);
     INSERT INTO @schema@.signals AS s (tenant_id, task_id, signal_id, run_id, name, payload, created_at, start, start_input, started_run,
-                                       set_aside, consumed_by, consumed_at, sent_at, sent_via, start_record)
+                                       set_aside, consumed_by, consumed_at, sent_at, sent_via, start_record, signal_record)
     SELECT p_tenant[g.n], v_tasks[g.n], p_signal_id[g.n], CASE WHEN p_run_id[g.n] IS NOT NULL THEN v_run[g.n] END,
            p_name[g.n], p_payload[g.n], t, p_start[g.n], p_start_input[g.n],
            CASE WHEN p_start[g.n] ->> 'run_id' = v_run[g.n]::text THEN v_run[g.n] END,
            CASE WHEN e.ended THEN 'run_ended' END, CASE WHEN e.ended THEN v_run[g.n] END, CASE WHEN e.ended THEN t END,
-           @schema@.sent_time(p_source[g.n], t), @schema@.partition_of(p_source[g.n]), p_start_record[g.n]
+           @schema@.sent_time(p_source[g.n], t), @schema@.partition_of(p_source[g.n]), p_start_record[g.n], p_signal_record[g.n]
     FROM generate_series(1, v_n) AS g(n), LATERAL (SELECT v_outcome[g.n] = 'terminal') AS e(ended)
     WHERE v_outcome[g.n] IN ('delivered', 'terminal')
     ORDER BY g.n
@@ -106,7 +107,7 @@ BEGIN
     SET (run_id, name, payload, created_at, seq, start, start_input, started_run, set_aside, consumed_by, consumed_at, sent_at, sent_via) =
         (excluded.run_id, excluded.name, excluded.payload, t, excluded.seq, excluded.start, excluded.start_input, excluded.started_run,
          excluded.set_aside, excluded.consumed_by, excluded.consumed_at, excluded.sent_at, excluded.sent_via),
-        start_record = excluded.start_record;
+        start_record = excluded.start_record, signal_record = excluded.signal_record;
     PERFORM @schema@.note_stalled(t, r) FROM @schema@.agent_runs r
     WHERE r.run_id = ANY (ARRAY(SELECT v_run[n] FROM unnest(array_positions(v_outcome, 'delivered')) n)) AND r.status = 'failed';
     PERFORM @schema@.keep_requests(t, 'signal', array_agg(p_tenant[g.n] ORDER BY g.n), array_agg(v_keys[g.n] ORDER BY g.n),
@@ -119,9 +120,9 @@ BEGIN
         t + c.control_grace_ms * interval '1 millisecond')
     FROM generate_series(1, v_n) AS g(n) WHERE v_outcome[g.n] NOT IN ('invalid', 'duplicate', 'request_conflict', 'too_old');
     PERFORM @schema@.keep_waiting(t, p_tenant, v_keys, v_outcome, p_keep_ms);
-    UPDATE @schema@.requests q SET payload = p_payload[g.n]
+    UPDATE @schema@.requests q SET payload = p_payload[g.n], signal_record = p_signal_record[g.n]
     FROM generate_series(1, v_n) AS g(n)
-    WHERE v_outcome[g.n] = 'waiting' AND p_payload[g.n] IS NOT NULL
+    WHERE v_outcome[g.n] = 'waiting' AND coalesce(p_payload[g.n], p_signal_record[g.n]) IS NOT NULL
       AND q.tenant_id = p_tenant[g.n] AND q.request_key = v_keys[g.n];
     v_woken := @schema@.wake_runs(
         (SELECT array_agg(v_run[g.n]) FROM generate_series(1, v_n) AS g(n) WHERE v_outcome[g.n] = 'delivered'), t);

@@ -1,7 +1,7 @@
 -- signal_or_start: signals the task's active run. Without one, it starts a run in the same transaction, so that the run's
 -- first step has the signal. One item a record; its request key is answered once.               interface; worker, operator
 --
---   p_tenant … p_payload        as in signal
+--   p_tenant … p_payload, p_signal_record   as in signal
 --   p_handler … p_concurrency_limit   as in submit; kept with the signal, which starts a run later if it is left waiting
 --   p_is_input                  the input is the payload; NULL: if the two are equal
 --   p_task_wait_ms, p_kafka_record   as in submit
@@ -16,7 +16,7 @@ CREATE OR REPLACE FUNCTION @iface@.signal_or_start(
     p_handler text[], p_run_id uuid[], p_input jsonb[], p_priority integer[], p_not_before timestamptz[],
     p_deadline timestamptz[], p_max_attempts integer[], p_labels jsonb[], p_traceparent text[], p_tracestate text[],
     p_concurrency_key text[], p_concurrency_limit integer[], p_task_wait_ms bigint DEFAULT NULL,
-    p_is_input boolean[] DEFAULT NULL, p_kafka_record jsonb[] DEFAULT NULL)
+    p_is_input boolean[] DEFAULT NULL, p_kafka_record jsonb[] DEFAULT NULL, p_signal_record jsonb[] DEFAULT NULL)
 RETURNS TABLE (item integer, outcome text, first_outcome text, run_id uuid, woke boolean, epoch bigint)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
@@ -110,5 +110,6 @@ BEGIN
                                          p_max_attempts[n], p_labels[n], p_traceparent[n], p_tracestate[n], p_concurrency_key[n],
                                          p_concurrency_limit[n], p_by[n], coalesce(p_is_input[n], p_input[n] = p_payload[n]))
                               FROM generate_series(1, v_n) n),
-             p_start_input => ARRAY(SELECT coalesce(u.input, '{}') FROM unnest(p_input) AS u(input)), p_start_record => p_kafka_record) g;
+             p_start_input => ARRAY(SELECT coalesce(u.input, '{}') FROM unnest(p_input) AS u(input)), p_start_record => p_kafka_record,
+             p_signal_record => p_signal_record) g;
 END $$;

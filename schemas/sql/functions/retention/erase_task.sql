@@ -112,15 +112,17 @@ BEGIN
     UPDATE @schema@.tool_operations o SET request_body = '{"$erased": true}' WHERE o.operation_id = ANY (v_spawns);
     -- A later submission must not receive a signal whose payload is gone.
     UPDATE @schema@.signals s
-       SET payload = NULL, start = NULL, start_input = NULL, start_record = NULL, consumed_at = coalesce(s.consumed_at, clock_timestamp()),
+       SET payload = NULL, start = NULL, start_input = NULL, start_record = NULL, signal_record = NULL,
+           consumed_at = coalesce(s.consumed_at, clock_timestamp()),
            set_aside = CASE WHEN s.consumed_by IS NULL OR s.set_aside IS NOT NULL THEN 'erased' END,
            consumed_by = coalesce(s.consumed_by, (SELECT k.active_run_id FROM @schema@.agent_tasks k
                                                    WHERE k.tenant_id = v_tenant AND k.task_id = s.task_id))
      WHERE s.tenant_id = v_tenant AND s.task_id = ANY (v_tasks);
     DELETE FROM @schema@.uploads u WHERE u.tenant_id = v_tenant AND u.task_id = ANY (v_tasks) AND u.content IS NOT NULL;
     DELETE FROM @schema@.stalled_tasks k WHERE k.tenant_id = v_tenant AND k.task_id = ANY (v_tasks);
-    UPDATE @schema@.requests q SET payload = NULL WHERE q.task_id = ANY (v_tasks) AND q.outcome <> 'created' AND q.tenant_id = v_tenant
-       AND q.outcome = 'missing' AND q.payload IS NOT NULL;
+    UPDATE @schema@.requests q SET payload = NULL, signal_record = NULL
+     WHERE q.task_id = ANY (v_tasks) AND q.outcome <> 'created' AND q.tenant_id = v_tenant
+       AND q.outcome = 'missing' AND coalesce(q.payload, q.signal_record) IS NOT NULL;
     RETURN QUERY SELECT jsonb_build_object('outcome', 'ok', 'tasks', cardinality(v_tasks), 'runs', cardinality(v_runs), 'detail', NULL,
                                            'run_ids', v_runs);
 END $$;

@@ -34,7 +34,8 @@ BEGIN
                FROM @schema@.runs_of_chains(p_chains) r, @schema@.signals_of_run(r.tenant_id, r.task_id, r.run_id) s
     LOOP
         UPDATE @schema@.signals s
-           SET payload = NULL, start = NULL, start_input = NULL, start_record = NULL, purged_at = t, consumed_by = g.run_id,
+           SET payload = NULL, start = NULL, start_input = NULL, start_record = NULL, signal_record = NULL,
+               purged_at = t, consumed_by = g.run_id,
                consumed_at = coalesce(s.consumed_at, t), set_aside = CASE WHEN s.consumed_by IS NULL THEN 'unconsumed' ELSE s.set_aside END
          WHERE s.tenant_id = g.tenant_id AND s.task_id = g.task_id AND s.signal_id = g.signal_id;
     END LOOP;

@@ -49,7 +49,7 @@ class Action:
     size: int = 0  # of the intent, in bytes
     signal: str | None = None
     payload: Declared | None = None  # the type of the signal's payload
-    as_request: Callable[[Any, str], Any] | None = None  # makes the result from the payload and the signal's ID
+    as_request: Callable[[Any, Object], Any] | None = None  # makes the result from the payload and its entry
     until: int | None = None
     recorded: bool = False  # its start was found in the journal
     detached: bool = False

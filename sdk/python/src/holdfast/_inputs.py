@@ -4,7 +4,7 @@ import json
 from typing import TYPE_CHECKING, Any
 
 from . import _json, _source_types, errors
-from ._values import decode, dumps, generated_defaults, input_type, problems
+from ._values import Object, decode, dumps, generated_defaults, input_type, problems
 
 if TYPE_CHECKING:
     from ._actions import Action
@@ -42,9 +42,19 @@ def completed_payload(action: "Action", payload: Any) -> Any:
     return _json.merged(payload, defaults) if defaults else payload
 
 
-def receive(action: "Action", payload: Any) -> None:
+def signal_fields(action: "Action", signal: Object) -> Object:
+    """Return what the journal must keep of a signal besides its payload."""
+    record = signal.get("kafka_record")
+    fields = {"source_types": _source_types.hints(record)} if action.payload else {}
+    if action.as_request:
+        fields |= {"signal_id": signal["signal_id"], "record": record or {}}
+    return {name: value for name, value in fields.items() if value}
+
+
+def receive(action: "Action", payload: Any, source_types: Object | None) -> None:
     """Set the value or error of a signal wait that has a type."""
     try:
         action.value = decode(action.payload, payload)
+        _source_types.check(source_types, payload, action.value)
     except Exception as error:  # a validator may raise anything
         action.error = errors.InvalidSignal(action.name, {"detail": problems(error)})

@@ -12,6 +12,7 @@ from typing import Any, Generic, TypeVar
 from . import _forms, _json
 from ._values import TooLarge, dumps, encode
 from .errors import Fail
+from .records import KafkaRecord
 
 T_co = TypeVar("T_co", covariant=True)
 log = logging.getLogger("holdfast")
@@ -112,6 +113,8 @@ class Request(Generic[T_co]):
 
     payload: T_co
     _reply: Callable[[object], Any] = field(repr=False, compare=False)
+    record: KafkaRecord | None = None
+    """The Kafka record whose value is the payload, if a source sent the signal."""
 
     def reply(self, value: object = None) -> None:
         """Answer the sender, with the next commit. Only the first reply counts. Raises ValueError above 250,000 bytes."""

@@ -525,7 +525,7 @@ class Run:
             self._unanswered = True
             action.error = _ERRORS[action.kind](action.name, json.loads(entry["error"]))
         elif action.payload:
-            _inputs.receive(action, _json.parse(entry["value"]))
+            _inputs.receive(action, _json.parse(entry["value"]), entry.get("source_types"))
         else:
             if action.intent:
                 value = self.journal.ordered(self._operations[action.name]["result"])
@@ -534,7 +534,7 @@ class Run:
             note = functools.partial(self._note_mismatch, entry)
             action.value = convert_result(action.function, value, escaped=action.kind == "call", on_mismatch=note)
         if action.as_request and not action.error:
-            action.value = action.as_request(action.value, entry.get("signal_id", ""))
+            action.value = action.as_request(action.value, entry)
         for waiter in action.waiters:
             if not waiter.done():
                 waiter.set_result(None)
@@ -638,8 +638,7 @@ class Run:
                 self._consumed.add(signal["signal_id"])
                 payload = _inputs.completed_payload(action, self.journal.ordered(signal["payload"]))
                 result, along = {"value": _json.exact_text(payload, dumps)}, {"consume": signal["signal_id"]}
-                if action.as_request:
-                    result["signal_id"] = signal["signal_id"]
+                result |= _inputs.signal_fields(action, signal)
         entry = {"type": "done", "name": action.name, "kind": action.kind, "at": order[0], **result}
         self.journal.add(None if result else 0, journal=entry, **along)
         self._give(action, entry)

@@ -22,7 +22,7 @@ from ._live import Request
 from ._replay import Handle, Run
 from ._requests import operation_name
 from ._undo import Undo
-from ._values import Duration, epoch_ms, identifier, milliseconds, plain_event
+from ._values import Duration, Object, epoch_ms, identifier, milliseconds, plain_event
 from .errors import Fail
 from .hooks import around_step
 from .records import KafkaRecord, from_json
@@ -262,15 +262,19 @@ class Context(_Common):
         return self._signal(signal_name(name, key), type, timeout)
 
     @overload
-    def request(self, name: str, *, type: type[T], timeout: Duration | None = ...) -> Handle[Request[T]]: ...
+    def request(self, name: str, *, key: EventKey | None = ..., type: type[T], timeout: Duration | None = ...) -> Handle[Request[T]]: ...
     @overload
-    def request(self, name: str, *, type: object = ..., timeout: Duration | None = ...) -> Handle[Request[Any]]: ...
-    def request(self, name: str, *, type: object = Any, timeout: Duration | None = None) -> Handle[Request[Any]]:
-        """Wait for a signal as signal() does, and return it with a means to reply to its sender."""
-        return self._signal(identifier("signal name", name), type, timeout, self._as_request)
+    def request(self, name: str, *, key: EventKey | None = ..., type: object = ..., timeout: Duration | None = ...) -> Handle[Request[Any]]: ...
+    def request(self, name: str, *, key: EventKey | None = None, type: object = Any, timeout: Duration | None = None) -> Handle[Request[Any]]:
+        """Wait for a signal as signal() does, and return it with its Kafka record and a means to reply.
 
-    def _as_request(self, payload: T, signal_id: str) -> Request[T]:
-        return Request(payload, functools.partial(self._reply, signal_id))
+        With `key`, wait for a keyed event as event() does.
+        """
+        signal = identifier("signal name", name) if key is None else signal_name(name, key)
+        return self._signal(signal, type, timeout, self._as_request)
+
+    def _as_request(self, payload: T, entry: Object) -> Request[T]:
+        return Request(payload, functools.partial(self._reply, entry.get("signal_id", "")), from_json(entry.get("record")))
 
     def _reply(self, signal_id: str, value: object) -> None:
         text = _live.encode_message("the reply", value)
@@ -284,7 +288,7 @@ class Context(_Common):
         self._run.set_state(json.loads(_live.encode_state(value)))
 
     def _signal(
-        self, name: str, type: object, timeout: Duration | None, as_request: Callable[[Any, str], Any] | None = None
+        self, name: str, type: object, timeout: Duration | None, as_request: Callable[[Any, Object], Any] | None = None
     ) -> Handle[Any]:
         declared = _annotations.of_type(type)
         until = None if timeout is None else self._run.now_ms() + milliseconds(timeout)
@@ -488,11 +492,11 @@ class SyncContext(_Common):
         return self._on_loop(lambda ctx: ctx.event(name, key, type=type, timeout=timeout))
 
     @overload
-    def request(self, name: str, *, type: type[T], timeout: Duration | None = ...) -> Request[T]: ...
+    def request(self, name: str, *, key: EventKey | None = ..., type: type[T], timeout: Duration | None = ...) -> Request[T]: ...
     @overload
-    def request(self, name: str, *, type: object = ..., timeout: Duration | None = ...) -> Request[Any]: ...
-    def request(self, name: str, *, type: object = Any, timeout: Duration | None = None) -> Any:
-        return self._on_loop(lambda ctx: ctx.request(name, type=type, timeout=timeout))
+    def request(self, name: str, *, key: EventKey | None = ..., type: object = ..., timeout: Duration | None = ...) -> Request[Any]: ...
+    def request(self, name: str, *, key: EventKey | None = None, type: object = Any, timeout: Duration | None = None) -> Any:
+        return self._on_loop(lambda ctx: ctx.request(name, key=key, type=type, timeout=timeout))
 
     def set_state(self, value: object) -> None:
         self.start.set_state(value)

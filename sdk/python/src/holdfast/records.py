@@ -1,4 +1,4 @@
-"""The Kafka record from which a source started a run."""
+"""The Kafka record from which a source started a run or sent a signal."""
 
 import base64
 from collections.abc import Mapping, Sequence
@@ -15,7 +15,7 @@ _YEAR_10000_MS = 253_402_300_800_000
 
 @dataclass(frozen=True, kw_only=True)
 class KafkaRecord:
-    """Everything about a source's record except its value, which is the task's input."""
+    """Everything about a source's record except its value, which is the input or the signal's payload."""
 
     topic: str = ""
     partition: int = 0

@@ -179,8 +179,8 @@ class Run(Generic[Out]):
             raise TaskFailed(self.task_id, self.status, self._outcome)
         return cast(Out, convert_result(self._task.function, self._outcome))
 
-    def signal(self, name: str, payload: object = None) -> None:
-        self._signal(name, payload, str(uuid.uuid4()))
+    def signal(self, name: str, payload: object = None, *, record: KafkaRecord | None = None) -> None:
+        self._signal(name, payload, str(uuid.uuid4()), record)
 
     def request(self, name: str, payload: object = None) -> Any:
         """Send a signal, skip time until the task replies, and return the reply. Raises NoReply or Blocked."""
@@ -196,7 +196,7 @@ class Run(Generic[Out]):
             if not self._runner._skip(math.inf):
                 raise Blocked(f'{self.task_id} waits without having replied to "{name}"')
 
-    def _signal(self, name: str, payload: object, signal_id: str) -> None:
+    def _signal(self, name: str, payload: object, signal_id: str, record: KafkaRecord | None = None) -> None:
         if self.status in ("succeeded", "cancelled"):
             return
         self._signals.append(
@@ -205,7 +205,7 @@ class Run(Generic[Out]):
                 "name": name,
                 "payload": stored(plain_payload(payload)),
                 "at": self._runner.now.isoformat(),
-            }
+            } | ({"kafka_record": to_json(record)} if record else {})
         )
         self._runner._settle()
 
@@ -818,9 +818,11 @@ class Runner:
             pass
         self._now_ms = max(self._now_ms, end)
 
-    def send_event(self, name: str, key: EventKey, payload: object = None, *, keep: Duration = "24h") -> None:
+    def send_event(self, name: str, key: EventKey, payload: object = None, *, keep: Duration = "24h", record: KafkaRecord | None = None) -> None:
         """Deliver an event to the runs that wait for its name and key, now or within `keep`, as a source would."""
-        event = {"signal_id": str(uuid.uuid4()), "name": signal_name(name, key), "at": self.now.isoformat()}
+        event: Object = {"signal_id": str(uuid.uuid4()), "name": signal_name(name, key), "at": self.now.isoformat()}
+        if record:
+            event["kafka_record"] = to_json(record)
         self._events.append((self._now_ms + milliseconds(keep), event | {"payload": stored(plain_payload(payload))}))
         for run in self._runs:
             if run.status == "running":

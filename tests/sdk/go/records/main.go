@@ -53,6 +53,21 @@ func main() {
 			hex.EncodeToString(r.Headers[0].Value), r.Headers[1].Value == nil, r.Type, r.CloudEvent["id"], r.Tombstone,
 		}, err
 	})
+	holdfast.NewTask(app, "account", func(ctx *holdfast.Context, _ any) (seen []string, _ error) {
+		note := func(q *holdfast.Request[any], err error) {
+			if err != nil || q.Record == nil {
+				seen = append(seen, "none")
+			} else {
+				seen = append(seen, q.Record.Type+" "+q.Record.Key+" "+q.Record.Header("x"))
+			}
+		}
+		for range 3 {
+			note(holdfast.Receive[any](ctx, "entry"))
+		}
+		note(holdfast.ReceiveEvent[any](ctx, "settled", "k"))
+		note(holdfast.Receive[any](ctx, "go"))
+		return seen, nil
+	})
 	holdfast.NewTask(app, "typed", func(_ *holdfast.Context, r row) ([]string, error) {
 		return strings.Fields(fmt.Sprintln(r.Total, r.At.UnixMilli(), r.Day, r.Clock, hex.EncodeToString(r.Blob), r.Big, r.Ratio, r.ID)), nil
 	})

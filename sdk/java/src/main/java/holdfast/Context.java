@@ -200,7 +200,7 @@ public interface Context {
         return start().event(name, key, type, timeout).get();
     }
 
-    /** Like {@link #signal}, for a signal whose sender waits for a reply. {@code timeout} may be null. */
+    /** Like {@link #signal}, for a signal whose reply or Kafka record is needed. {@code timeout} may be null. */
     default <T> SignalRequest<T> request(String name, Class<T> type, Duration timeout) {
         return start().request(name, type, timeout).get();
     }
@@ -211,6 +211,15 @@ public interface Context {
 
     default <T> SignalRequest<T> request(String name, TypeReference<T> type, Duration timeout) {
         return start().request(name, type, timeout).get();
+    }
+
+    /** Like {@link #event}, and also returns the event's Kafka record. {@code timeout} may be null. */
+    default <T> SignalRequest<T> request(String name, Object key, Class<T> type, Duration timeout) {
+        return start().request(name, key, type, timeout).get();
+    }
+
+    default <T> SignalRequest<T> request(String name, Object key, TypeReference<T> type, Duration timeout) {
+        return start().request(name, key, type, timeout).get();
     }
 
     /** Replaces the state that clients can read, with at most 250,000 bytes of JSON. It is saved before the next step. */

@@ -76,6 +76,10 @@ public interface Starter {
 
     <T> Handle<SignalRequest<T>> request(String name, TypeReference<T> type, Duration timeout);
 
+    <T> Handle<SignalRequest<T>> request(String name, Object key, Class<T> type, Duration timeout);
+
+    <T> Handle<SignalRequest<T>> request(String name, Object key, TypeReference<T> type, Duration timeout);
+
     <T> Handle<T> event(String name, Object key, Class<T> type, Duration timeout);
 
     <T> Handle<T> event(String name, Object key, TypeReference<T> type, Duration timeout);

@@ -19,6 +19,7 @@ final class Action<T> extends Pending<T> {
     ObjectNode intent;
     String signal;
     String signalId; // of the signal that it has consumed
+    JsonNode signalRecord;
     Function<String, T> request; // for a request: converts the payload and adds the way to reply
     Long until; // Unix milliseconds
     boolean recorded; // its start was found in the journal

@@ -440,6 +440,9 @@ final class Replay {
             consumed.add(signalId);
             if (first.action.request != null) {
                 entry.put("signal_id", signalId);
+                if (first.signal.has("kafka_record")) {
+ entry.set("record", first.signal.get("kafka_record"));
+}
             }
             entry.put("value", Json.text(Json.stored(first.signal.path("payload"))));
         }
@@ -451,6 +454,7 @@ final class Replay {
     private void give(Action<?> action, JsonNode entry) {
         action.position = run.actions.size();
         action.signalId = entry.path("signal_id").asText();
+        action.signalRecord = entry.path("record");
         calls.remove(action.name);
         unregistered.remove(action.name);
         waits.remove(action.name);

@@ -6,6 +6,7 @@ import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.node.ObjectNode;
 import holdfast.ChildOptions;
 import holdfast.Handle;
+import holdfast.KafkaRecord;
 import holdfast.SignalRequest;
 import holdfast.Starter;
 import holdfast.StepOptions;
@@ -152,21 +153,31 @@ final class TaskStarter implements Starter {
 
     @Override
     public <T> Handle<SignalRequest<T>> request(String name, Class<T> type, Duration timeout) {
-        return addRequest(name, type, timeout);
+        return addRequest(Names.identifier("signal name", name), type, timeout);
     }
 
     @Override
     public <T> Handle<SignalRequest<T>> request(String name, TypeReference<T> type, Duration timeout) {
-        return addRequest(name, type.getType(), timeout);
+        return addRequest(Names.identifier("signal name", name), type.getType(), timeout);
+    }
+
+    @Override
+    public <T> Handle<SignalRequest<T>> request(String name, Object key, Class<T> type, Duration timeout) {
+        return addRequest(Names.eventSignal(name, key), type, timeout);
+    }
+
+    @Override
+    public <T> Handle<SignalRequest<T>> request(String name, Object key, TypeReference<T> type, Duration timeout) {
+        return addRequest(Names.eventSignal(name, key), type.getType(), timeout);
     }
 
     private <T> Handle<SignalRequest<T>> addRequest(String name, Type type, Duration timeout) {
-        Action<SignalRequest<T>> wait = addSignal(Names.identifier("signal name", name), type, timeout);
-        wait.request = json -> new Received<>(run, wait.signalId, Values.decode(json, wait.type));
+        Action<SignalRequest<T>> wait = addSignal(name, type, timeout);
+        wait.request = json -> new Received<>(run, wait.signalId, KafkaRecords.read(wait.signalRecord), Values.decode(json, wait.type));
         return wait;
     }
 
-    private record Received<T>(Run run, String signalId, T payload) implements SignalRequest<T> {
+    private record Received<T>(Run run, String signalId, KafkaRecord record, T payload) implements SignalRequest<T> {
         @Override
         public void reply(Object value) {
             String json = Json.text(Values.live("the reply", value));

@@ -174,8 +174,16 @@ public final class Runner {
 
     /** Delivers an event to the runs that wait for its name and key, now or within a day, as a source would. */
     public void sendEvent(String name, Object key, Object payload) {
-        events.add(
-                new KeyedEvent(nowMs + Duration.ofDays(1).toMillis(), signal(Names.eventSignal(name, key), payload)));
+        keep(signal(Names.eventSignal(name, key), payload));
+    }
+
+    /** Delivers an event with its Kafka record. */
+    public void sendEvent(String name, Object key, Object payload, KafkaRecord record) {
+        keep(signal(Names.eventSignal(name, key), payload).set("kafka_record", KafkaRecords.write(record)));
+    }
+
+    private void keep(ObjectNode event) {
+        events.add(new KeyedEvent(nowMs + Duration.ofDays(1).toMillis(), event));
         runs.forEach(TestRun::matchEvents);
         settle();
     }

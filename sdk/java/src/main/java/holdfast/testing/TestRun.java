@@ -9,7 +9,9 @@ import holdfast.NoReplyException;
 import holdfast.Task;
 import holdfast.TaskFailedException;
 import holdfast.Tool;
+import holdfast.KafkaRecord;
 import holdfast.internal.Json;
+import holdfast.internal.KafkaRecords;
 import holdfast.internal.Message;
 import holdfast.internal.Names;
 import holdfast.internal.Run;
@@ -202,6 +204,11 @@ public final class TestRun<O> {
 
     public void signal(String name, Object payload) {
         send(runner.signal(Names.identifier("signal name", name), payload));
+    }
+
+    /** Sends a signal with its Kafka record, as a source would. */
+    public void signal(String name, Object payload, KafkaRecord record) {
+        send(runner.signal(Names.identifier("signal name", name), payload).set("kafka_record", KafkaRecords.write(record)));
     }
 
     private void send(JsonNode signal) {
