@@ -9,6 +9,7 @@ from datetime import datetime
 
 import bulk
 import entities
+import flows
 import repairs
 import workflows
 from acts import Acts
@@ -47,7 +48,7 @@ QUERIES = {
         " group by 1, 2 having count(distinct owner) > 1",
     "two runs of one submission":
         "select * from (select tenant_id, task_id, count(*) as runs from holdfast.agent_runs where prev_run_id is null"
-        " and run_id not in (select run_id from holdfast.run_links) and task_id !~ '^(child|schedule):' group by 1, 2) r"
+        " and run_id not in (select run_id from holdfast.run_links) and task_id !~ '^(child|schedule|batch):' group by 1, 2) r"
         " full join (select tenant_id, task_id, count(*) as accepted from holdfast.requests where verb = 'submit'"
         "            and outcome = 'created' group by 1, 2) q using (tenant_id, task_id) where runs is distinct from accepted",
     "two runs of one task at a time":
@@ -57,7 +58,7 @@ QUERIES = {
         " where created_at < before",
     "a run that no accepted request made":
         "select run_id from holdfast.agent_runs r where not exists (select from holdfast.requests q where q.run_id = r.run_id"
-        " and q.outcome = 'created' and q.verb in ('submit', 'retry')) and r.task_id !~ '^(child|schedule):'"
+        " and q.outcome = 'created' and q.verb in ('submit', 'retry')) and r.task_id !~ '^(child|schedule|batch):'"
         " and r.run_id not in (select run_id from holdfast.run_links)",
     "an accepted request without its run":
         "select request_key from holdfast.requests q where outcome = 'created' and not exists"
@@ -116,6 +117,7 @@ class Judge:
         events = await self.results()
         await Acts(self.world, events, self.wrong).all()
         await entities.judge(self.world, events, self.wrong)
+        await flows.judge(self.world, events, self.wrong)
         await repairs.judge(self.world, events, self.wrong)
         await self.leases()
         return self.violations

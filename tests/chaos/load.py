@@ -6,6 +6,7 @@ import json
 import threading
 import time
 
+import flows
 import repairs
 from bulk import BATCHES
 from entities import Feed
@@ -16,13 +17,13 @@ MIX = (("noop", 66), ("safe", 8), ("chain", 3), ("bare", 2), ("refused", 1), ("e
        ("entry", 3), ("signals", 2), ("limit", 1), ("sleep", 1), ("not_yet", 1), ("deadline", 1), ("flaky", 1), ("early_cancel", 0.7),
        ("orphan", 0.5), ("doubt", 0.7), ("again", 0.7), ("compensate", 1.5), ("remote_cancel", 1.5),
        ("unsent", 3), ("closed", 3), ("queued", 3), ("absent", 1.5), ("told", 1), ("told_no", 1.5), ("denied", 0.7), ("drop", 6), ("overdue", 2), ("wrong", 1.5),
-       ("gated", 1.5), ("gated_later", 1.5), ("repaired", 1))
+       ("gated", 1.5), ("gated_later", 1.5), ("repaired", 1), ("flow", 3))
 # Kinds of tasks whose request has a plan with one call of a tool: kind -> tool.
 CALLS = {"safe": "safe", "bare": "bare", "refused": "strict", "doubt": "lost", "compensate": "charge", "remote_cancel": "order",
          "unsent": "shut", "closed": "closed", "queued": "narrow", "absent": "asked", "told": "told", "told_no": "told_no", "denied": "denied",
          "gated": "gated"}
 # Those that a person may have to decide about, if the machine is slow.
-ALONE = [row for row in MIX if row[0] not in ("entry", "told_no", "refused", "gated", "gated_later")]
+ALONE = [row for row in MIX if row[0] not in ("entry", "flow", "told_no", "refused", "gated", "gated_later")]
 MISTAKES = ("open", "conflict", "doubt", "large", "invalid")
 
 
@@ -51,6 +52,7 @@ class Load:
         self.stopping = threading.Event()
         self.thread = None
         self.feed = Feed(self)
+        self.flows = flows.Feed(self)
 
     def start(self):
         self.stopping.clear()
@@ -187,6 +189,9 @@ class Load:
 
     def entry(self, _):
         self.feed.send()
+
+    def flow(self, _):
+        self.flows.send()
 
     def limit(self, _):
         """A signal comes at about the instant at which the run stops waiting for it, or never."""

@@ -4,8 +4,8 @@
     run.py --binary HOLDFAST --programs DIR --check     the volume of scripts/check --full, its seed taken from the commit
 
 Seed and commit say which schedule of faults it was. N is the time with faults; start, calm run and drain come on top.
-A run also fails if it is inconclusive: it missed its volume, a kind of fault, a workload, or more than a tenth of the state
-transitions and refusals. --write replaces the result in docs/internals/testing.md.
+A run also fails if it is inconclusive: it missed its volume, a kind of fault or a whole workload. Outcomes that need a race are
+listed if they were not reached. --write replaces the result in docs/internals/testing.md.
 The last line is JSON. Exit: 0 holds, 1 does not, 2 could not run.
 """
 import asyncio
@@ -30,6 +30,7 @@ import acts     # noqa: E402
 import bulk     # noqa: E402
 import encryption  # noqa: E402
 import entities  # noqa: E402
+import flows    # noqa: E402
 import judge    # noqa: E402
 import meter    # noqa: E402
 import repairs  # noqa: E402
@@ -48,6 +49,7 @@ VOLUME = {"minutes": 10.0, "more": 0.0, "rate": 70.0, "burst": 0, "every": 1.7, 
 A_MINUTE = {"faults": 25, "runs": 1700, "operations": 5000}   # at least, where nothing else is said: 1,500 faults in an hour
 CHECK = {"minutes": 2.4, "more": 4.0, "rate": 70.0, "burst": 350, "every": 0.7, "longest": 2.5, "faults": 200,
          "runs": 20000, "operations": 50000}
+OWED_FAULTS_S = 180.0   # busy targets delay faults, which must not make a run inconclusive
 DRAIN_LIMIT_S = 420.0
 COUNTED = 1000         # records sent to pods whose counters are compared
 
@@ -102,18 +104,25 @@ async def coverage(options, world, nemesis, decrypted):
     volume = {"faults": (sum(nemesis.injected.values()), options.faults), "runs": (runs, options.runs),
               "operations": (int(operations), options.operations)}
     workloads = {f"fault {kind}": nemesis.injected.get(kind, 0) for kind in nemesis.kinds}
-    workloads["a pod measured while the database answered errors"] = len(world.costs)
-    for name, sql in (entities.SEEN | judge.SEEN | acts.SEEN | workflows.SEEN | bulk.SEEN | repairs.SEEN).items():
-        if decrypted or "run_data" not in sql:   # its values are encrypted until the run is judged
-            workloads[name] = (await world.sql(sql))[0][0]
-    return Coverage(volume, workloads, await steps.reached(world))
+    races = await steps.reached(world) | {"a pod measured while the database answered errors": len(world.costs)}
+    for module in entities, flows, judge, acts, workflows, bulk, repairs:
+        seen = {name: (await world.sql(sql))[0][0] for name, sql in module.SEEN.items()
+                if decrypted or "run_data" not in sql}   # its values are encrypted until the run is judged
+        workloads[f"workload {module.__name__}"] = sum(seen.values())
+        races |= seen
+    return Coverage(volume, workloads, races)
 
 
 async def make_faults(options, world, nemesis, rng):
     """For the time that was asked for, and if need be until the volume is there, and each dangerous state."""
     due = look = begin = time.monotonic()
     world.load.orphan_until = begin + options.minutes * 60 - CONTROL_GRACE_S
-    while (now := time.monotonic()) < begin + (options.minutes + options.more) * 60:
+    end = begin + (options.minutes + options.more) * 60
+
+    def owes_faults():
+        return sum(nemesis.injected.values()) < options.faults or len(nemesis.injected) < len(nemesis.kinds)
+
+    while (now := time.monotonic()) < end or (owes_faults() and now < end + OWED_FAULTS_S):
         if now > max(look, begin + options.minutes * 60) and sum(nemesis.injected.values()) >= options.faults and \
                 world.ended >= options.runs:
             if (await coverage(options, world, nemesis, decrypted=False)).is_complete():

@@ -92,3 +92,22 @@ async def batcher(ctx, first: dict):
             events.append(await ctx.signal("entry", timeout="300ms"))
     await ctx.step("check", check, events)
     ctx.emit("entry.processed", {"numbers": [event["n"] for event in events]})
+
+
+async def keyed(ctx, input: dict):
+    await ctx.step("work", asyncio.sleep, 0.05)
+    if input["fate"] == "bad":
+        raise holdfast.Fail("bad input")
+    if input["fate"] == "cancelled":
+        await ctx.sleep("20s")
+    return {"n": input["n"]}
+
+
+app.task("ordered", key_by="/key", ordered=True)(keyed)
+app.task("debounced", key_by="/key", debounce_ms=200)(keyed)
+
+
+@app.batch(key_by="/key", ordered=True, batch_size=4, batch_wait_ms=200)
+async def batched(ctx, inputs: list[dict]):
+    await ctx.step("work", asyncio.sleep, 0.05)
+    return [holdfast.Fail("bad input") if input["fate"] == "bad" else {"n": input["n"]} for input in inputs]
