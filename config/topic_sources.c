@@ -192,7 +192,8 @@ static bool is_shadowed(const struct config_topic_source *s,
     for (const char *list = s->filter_values; config_next_filter_value(&list, &value);)
         if (!config_filter_matches(earlier, text_span(&value)))
             return false;
-    return same(s->filter, earlier->filter) && (!*s->filter_value || config_filter_matches(earlier, span_of(s->filter_value)));
+    return same(s->filter, earlier->filter) &&
+           (!*s->filter_value || config_filter_matches(earlier, span_of(s->filter_value)));
 }
 
 /* Either mistake would drop events without an error. */

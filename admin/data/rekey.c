@@ -17,13 +17,28 @@ struct rekey {
 };
 
 // Values that become signals come before "signal", because their ciphertext is copied.
-static const char *const parts[] = {
-    "upload",
-    "waiting_signal_record", "keyed_event_record", "signal_record",
-    "start_input", // before "input", likewise
-    "start_record", "kafka_record", "input",    "output",          "failure",        "checkpoint",
-    "request",      "result",       "evidence", "waiting_payload", "waiting_record", "keyed_event",
-    "signal",       "event",        "journal",  "schedule",        "reason"};
+static const char *const parts[] = {"upload",
+                                    "waiting_signal_record",
+                                    "keyed_event_record",
+                                    "signal_record",
+                                    "start_input", // before "input", likewise
+                                    "start_record",
+                                    "kafka_record",
+                                    "input",
+                                    "output",
+                                    "failure",
+                                    "checkpoint",
+                                    "request",
+                                    "result",
+                                    "evidence",
+                                    "waiting_payload",
+                                    "waiting_record",
+                                    "keyed_event",
+                                    "signal",
+                                    "event",
+                                    "journal",
+                                    "schedule",
+                                    "reason"};
 
 static bool is_document(const char *part)
 {

@@ -97,7 +97,9 @@ const char *api_group_warning(struct span entry)
 {
     if (component_end(entry, 0) == entry.n)
         return is_directory_suffix(entry) || is_one_of(attribute_at(entry, 0), "cn uid")
-                   ? "it admits every group whose directory name has this part; write the whole name" : NULL;
+                   ? "it admits every group whose directory name has this part; write the whole "
+                     "name"
+                   : NULL;
     bool ambiguous = is_directory_suffix(entry);
     for (size_t at = 0; at < entry.n; at = component_end(entry, at) + 1)
         ambiguous |= attribute_at(entry, at).n == 0;
@@ -109,7 +111,8 @@ static bool has_component(struct span name, const char *entry)
 {
     for (size_t at = 0, end; at < name.n; at = end + 1) {
         end = component_end(name, at);
-        if (attribute_at(name, at).n > 0 && span_eq_text(trimmed((struct span){name.p + at, end - at}), entry))
+        if (attribute_at(name, at).n > 0 &&
+            span_eq_text(trimmed((struct span){name.p + at, end - at}), entry))
             return true;
     }
     return false;

@@ -81,7 +81,8 @@ static const char *read_groups(const char *list, enum api_role role, struct api_
             e->role = role;
             const char *warning = api_group_warning(item);
             if (warning != NULL)
-                log_event(LOG_WARN, "api.ambiguous_group", LOG_SPAN("entry", item), LOG_TEXT("detail", warning));
+                log_event(LOG_WARN, "api.ambiguous_group", LOG_SPAN("entry", item),
+                          LOG_TEXT("detail", warning));
             if (!parse_entry(arena_dup_text(access->arena, item), false, e))
                 return "the api.*_groups options take GROUP or GROUP[TENANT|TENANT], separated by "
                        "commas, with names of at most 1,000 bytes";

@@ -307,7 +307,11 @@ bool avro_decode(const struct avro_type *type, struct span bytes, size_t max_byt
                  struct json_error *ret_error)
 {
     struct arena *scratch CLEANUP(arena_drop) = arena_new();
-    struct reader r = {.rest = bytes, .max_bytes = max_bytes, .scratch = scratch, .types = types, .field = SPAN_LIT("")};
+    struct reader r = {.rest = bytes,
+                       .max_bytes = max_bytes,
+                       .scratch = scratch,
+                       .types = types,
+                       .field = SPAN_LIT("")};
     bool ok = decode(&r, type, 0) &&
               (r.rest.n == 0 || fail(&r, REJECT_NOT_AVRO, "more bytes follow after the value"));
     if (ok)

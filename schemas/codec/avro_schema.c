@@ -204,7 +204,8 @@ static void read_type(struct parser *p, const struct json_value *json, struct sp
     bool is_object = json_is(json, JSON_OBJECT);
     struct span word = json_text(is_object ? json_get(json, "type") : json);
     enum avro_kind kind = AVRO_UNION;
-    if (span_eq_text(word, "error") && json_get(json, "fields") != NULL) /* otherwise it is a name */
+    if (span_eq_text(word, "error") &&
+        json_get(json, "fields") != NULL) /* otherwise it is a name */
         word = SPAN_LIT("record");
     if (++p->n_parts > MAX_PARTS)
         p->problem = "it has too many fields and types; the limit is about 20,000 fields";

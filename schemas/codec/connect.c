@@ -91,11 +91,14 @@ static bool add_unmistakable(struct walk *w, struct span base64)
     return true;
 }
 
-void connect_note_time(struct logical_types *types, struct span field, const struct avro_type *type, int64_t n)
+void connect_note_time(struct logical_types *types, struct span field, const struct avro_type *type,
+                       int64_t n)
 {
     const int64_t max_seconds = 20000000000; /* Pydantic reads larger timestamps as milliseconds */
-    bool is_timestamp = type->logical == LOGICAL_TIMESTAMP || type->logical == LOGICAL_LOCAL_TIMESTAMP;
-    types->unconverted |= types->convert != CONNECT_ALL && type->name.n > 0 && type->logical != LOGICAL_DURATION;
+    bool is_timestamp =
+        type->logical == LOGICAL_TIMESTAMP || type->logical == LOGICAL_LOCAL_TIMESTAMP;
+    types->unconverted |=
+        types->convert != CONNECT_ALL && type->name.n > 0 && type->logical != LOGICAL_DURATION;
     if (is_timestamp && type->scale == 3 && (n > max_seconds || n < -max_seconds))
         return;
     for (size_t i = 0; i < types->n_time_fields; i++)

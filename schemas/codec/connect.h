@@ -11,9 +11,9 @@ enum { MAX_TIME_FIELDS = 64 };
 /* What a decoder is to convert, and what it found. */
 struct logical_types {
     enum config_connect_types convert;
-    bool changed;       /* connect_convert() replaced a value */
-    bool unconverted;   /* CONNECT_ALL would convert a further decimal, date or time */
-    bool base64_bytes;  /* a string holds bytes in base64 */
+    bool changed;      /* connect_convert() replaced a value */
+    bool unconverted;  /* CONNECT_ALL would convert a further decimal, date or time */
+    bool base64_bytes; /* a string holds bytes in base64 */
     /* The fields whose time is a number that could be read in another unit. The names live in
      * the decoder's arena. A full list stands for every field. */
     struct span time_fields[MAX_TIME_FIELDS];
@@ -23,7 +23,8 @@ struct logical_types {
 struct avro_type;
 
 /* Notes that a date, time or duration remains the number n. */
-void connect_note_time(struct logical_types *types, struct span field, const struct avro_type *type, int64_t n);
+void connect_note_time(struct logical_types *types, struct span field, const struct avro_type *type,
+                       int64_t n);
 
 /* Replaces *payload, which Connect's JsonConverter wrote with this schema, by at most max_bytes of
  * JSON in the arena. False: a decimal is malformed, or a limit is exceeded. */

@@ -35,7 +35,9 @@ static struct json_node *key_node(const struct raw_record *record, struct logica
     struct envelope parsed;
     struct reject reject;
     struct json_error error;
-    if (is_json && envelope_open_event(&key, types.convert == CONNECT_ALL ? &types : NULL, arena, &parsed, &reject) &&
+    if (is_json &&
+        envelope_open_event(&key, types.convert == CONNECT_ALL ? &types : NULL, arena, &parsed,
+                            &reject) &&
         parsed.value != NULL && json_check(parsed.value, &limits, arena, &error))
         return json_new_copy(b, parsed.value);
     return json_new_text(b, as_text(key.value));
@@ -92,12 +94,14 @@ static struct json_node *attributes_node(const struct raw_record *record,
 }
 
 /* What an SDK needs to notice that a declared type would misread the value. */
-static void put_types(struct json_builder *b, struct json_node *o, const struct logical_types *types)
+static void put_types(struct json_builder *b, struct json_node *o,
+                      const struct logical_types *types)
 {
     if (types->unconverted)
         json_put_bool(b, o, "unconverted", true);
     if (types->base64_bytes && types->convert != CONNECT_NONE)
-        json_put_text(b, o, "base64_bytes", span_of(types->convert == CONNECT_ALL ? "refuse" : "warn"));
+        json_put_text(b, o, "base64_bytes",
+                      span_of(types->convert == CONNECT_ALL ? "refuse" : "warn"));
     if (types->n_time_fields == MAX_TIME_FIELDS) {
         json_put_bool(b, o, "numeric_times", true);
     } else if (types->n_time_fields > 0) {

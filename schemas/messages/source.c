@@ -10,7 +10,7 @@ struct event {
     const struct raw_record *record;
     struct envelope envelope;
     struct logical_types types;
-    const struct json_value *metadata; /* NULL if it exceeds its limits */
+    const struct json_value *metadata;   /* NULL if it exceeds its limits */
     const struct json_value *selectable; /* the value; IDs keep unconverted decimals as written */
     bool readable, tombstone;
     struct arena *arena;

@@ -46,8 +46,8 @@ type node struct {
 	signal   string
 	replies  bool // to its signal
 	signalID string
-	record *wire.Record // of its signal
-	until    int64 // the deadline of a sleep or signal wait in Unix milliseconds, or 0
+	record   *wire.Record // of its signal
+	until    int64        // the deadline of a sleep or signal wait in Unix milliseconds, or 0
 	branch   *branch
 	owner    *branch // that started it, unless that is the task function
 

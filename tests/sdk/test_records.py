@@ -198,7 +198,12 @@ def test_a_typed_input_gets_the_written_value_or_is_refused(shop):
     shop.send("typed", "connect", json.dumps(connect))
     assert shop.output("typed-avro") == shop.output("typed-connect") == [row[5] for row in ROW.values()]
     if shop.language != "typescript":  # which converts nothing
-        valid = connect["payload"] | {"total": 12, "at": "2022-01-08T00:00:00Z", "day": "2022-01-08", "clock": "00:00:01"}
+        valid = connect["payload"] | {
+            "total": 12,
+            "at": "2022-01-08T00:00:00Z",
+            "day": "2022-01-08",
+            "clock": "00:00:01",
+        }
         for key, change in {"valid": {}, "at": {"at": 1234}, "total": {"total": "1234"}}.items():
             shop.send("raw", key, json.dumps(connect | {"payload": valid | change}))
             shop.await_run(f"raw-{key}", "failed" if change else "succeeded")

@@ -115,11 +115,15 @@ static void schemas_that_java_accepts(void **state)
 static void schemas_that_libavro_accepted(void **state)
 {
     (void)state;
-    EXPECT("[{'type':'enum','name':'error','symbols':['A']}," ARRAY("{'type':'error'}") "]", "\2\2\0\0", "['A']");
+    EXPECT("[{'type':'enum','name':'error','symbols':['A']}," ARRAY("{'type':'error'}") "]",
+           "\2\2\0\0", "['A']");
     EXPECT("['int','int']", "\2\2", "1");
-    EXPECT("{'type':'enum','name':'E','namespace':'a-b..1','symbols':['a b','a b']}", "\2", "'a b'");
+    EXPECT("{'type':'enum','name':'E','namespace':'a-b..1','symbols':['a b','a b']}", "\2",
+           "'a b'");
     EXPECT("{'type':'fixed','name':'int','namespace':7,'size':1}", "\0", "'AA=='");
-    EXPECT("{'type':'record','name':'R','fields':[{'name':'a','type':'int','default':'x','order':1}]}", "\2", "{'a':1}");
+    EXPECT(
+        "{'type':'record','name':'R','fields':[{'name':'a','type':'int','default':'x','order':1}]}",
+        "\2", "{'a':1}");
 }
 
 static void debezium_types(void **state)
@@ -194,11 +198,16 @@ static void corpus(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(numbers),          cmocka_unit_test(times),
-        cmocka_unit_test(structures),       cmocka_unit_test(malformed_data),
-        cmocka_unit_test(expanding_schema), cmocka_unit_test(unusable_schemas),
-        cmocka_unit_test(corpus),           cmocka_unit_test(schemas_that_java_accepts),
-        cmocka_unit_test(schemas_that_libavro_accepted), cmocka_unit_test(debezium_types),
+        cmocka_unit_test(numbers),
+        cmocka_unit_test(times),
+        cmocka_unit_test(structures),
+        cmocka_unit_test(malformed_data),
+        cmocka_unit_test(expanding_schema),
+        cmocka_unit_test(unusable_schemas),
+        cmocka_unit_test(corpus),
+        cmocka_unit_test(schemas_that_java_accepts),
+        cmocka_unit_test(schemas_that_libavro_accepted),
+        cmocka_unit_test(debezium_types),
     };
     return cmocka_run_group_tests_name("avro", tests, NULL, NULL);
 }

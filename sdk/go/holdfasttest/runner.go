@@ -131,7 +131,9 @@ func (r *Runner) Advance(d time.Duration) {
 }
 
 // SendEvent delivers an event to the runs that wait for its name and key, now or within a day, as a source would.
-func (r *Runner) SendEvent(name, key string, payload any) { r.SendEventWithRecord(name, key, payload, nil) }
+func (r *Runner) SendEvent(name, key string, payload any) {
+	r.SendEventWithRecord(name, key, payload, nil)
+}
 
 // SendEventWithRecord is [Runner.SendEvent] with the event's Kafka record.
 func (r *Runner) SendEventWithRecord(name, key string, payload any, record *holdfast.KafkaRecord) {

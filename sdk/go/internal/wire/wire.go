@@ -57,7 +57,7 @@ type Signal struct {
 	ID      string          `json:"signal_id"`
 	Name    string          `json:"name"`
 	Payload json.RawMessage `json:"payload"`
-	Record *Record `json:"kafka_record,omitempty"`
+	Record  *Record         `json:"kafka_record,omitempty"`
 	At      time.Time       `json:"at"`
 	More    bool            `json:"more,omitempty"` // the pod has later signals of this name
 }
@@ -87,7 +87,7 @@ type Entry struct {
 	Failures int      `json:"failures,omitempty"`
 	Until    int64    `json:"until,omitempty"`
 	SignalID string   `json:"signal_id,omitempty"`
-	Record *Record `json:"record,omitempty"`
+	Record   *Record  `json:"record,omitempty"`
 	Names    []string `json:"names,omitzero"`
 }
 

@@ -64,7 +64,9 @@ def _check(found: Object, sent: Any, decoded: Any, path: tuple[object, ...]) -> 
         names = [name for name in path if isinstance(name, str)]
         if not isinstance(times, list) or not names or any(name in times for name in names):
             place = ".".join(map(str, path))
-            raise ValueError(f"{place}: this number has no unit; set connect_types = all on the source, or declare an int")
+            raise ValueError(
+                f"{place}: this number has no unit; set connect_types = all on the source, or declare an int"
+            )
     is_text = isinstance(sent, str) and isinstance(decoded, bytes) and decoded == sent.encode()
     if base64 and is_text and len(sent) % 4 == 0 and _BASE64.fullmatch(sent):
         problem = "the event's bytes are in base64; declare pydantic.Base64Bytes instead of bytes"

@@ -262,10 +262,16 @@ class Context(_Common):
         return self._signal(signal_name(name, key), type, timeout)
 
     @overload
-    def request(self, name: str, *, key: EventKey | None = ..., type: type[T], timeout: Duration | None = ...) -> Handle[Request[T]]: ...
+    def request(
+        self, name: str, *, key: EventKey | None = ..., type: type[T], timeout: Duration | None = ...
+    ) -> Handle[Request[T]]: ...
     @overload
-    def request(self, name: str, *, key: EventKey | None = ..., type: object = ..., timeout: Duration | None = ...) -> Handle[Request[Any]]: ...
-    def request(self, name: str, *, key: EventKey | None = None, type: object = Any, timeout: Duration | None = None) -> Handle[Request[Any]]:
+    def request(
+        self, name: str, *, key: EventKey | None = ..., type: object = ..., timeout: Duration | None = ...
+    ) -> Handle[Request[Any]]: ...
+    def request(
+        self, name: str, *, key: EventKey | None = None, type: object = Any, timeout: Duration | None = None
+    ) -> Handle[Request[Any]]:
         """Wait for a signal as signal() does, and return it with its Kafka record and a means to reply.
 
         With `key`, wait for a keyed event as event() does.
@@ -274,7 +280,9 @@ class Context(_Common):
         return self._signal(signal, type, timeout, self._as_request)
 
     def _as_request(self, payload: T, entry: Object) -> Request[T]:
-        return Request(payload, functools.partial(self._reply, entry.get("signal_id", "")), from_json(entry.get("record")))
+        return Request(
+            payload, functools.partial(self._reply, entry.get("signal_id", "")), from_json(entry.get("record"))
+        )
 
     def _reply(self, signal_id: str, value: object) -> None:
         text = _live.encode_message("the reply", value)
@@ -492,10 +500,16 @@ class SyncContext(_Common):
         return self._on_loop(lambda ctx: ctx.event(name, key, type=type, timeout=timeout))
 
     @overload
-    def request(self, name: str, *, key: EventKey | None = ..., type: type[T], timeout: Duration | None = ...) -> Request[T]: ...
+    def request(
+        self, name: str, *, key: EventKey | None = ..., type: type[T], timeout: Duration | None = ...
+    ) -> Request[T]: ...
     @overload
-    def request(self, name: str, *, key: EventKey | None = ..., type: object = ..., timeout: Duration | None = ...) -> Request[Any]: ...
-    def request(self, name: str, *, key: EventKey | None = None, type: object = Any, timeout: Duration | None = None) -> Any:
+    def request(
+        self, name: str, *, key: EventKey | None = ..., type: object = ..., timeout: Duration | None = ...
+    ) -> Request[Any]: ...
+    def request(
+        self, name: str, *, key: EventKey | None = None, type: object = Any, timeout: Duration | None = None
+    ) -> Any:
         return self._on_loop(lambda ctx: ctx.request(name, key=key, type=type, timeout=timeout))
 
     def set_state(self, value: object) -> None:

@@ -205,7 +205,8 @@ class Run(Generic[Out]):
                 "name": name,
                 "payload": stored(plain_payload(payload)),
                 "at": self._runner.now.isoformat(),
-            } | ({"kafka_record": to_json(record)} if record else {})
+            }
+            | ({"kafka_record": to_json(record)} if record else {})
         )
         self._runner._settle()
 
@@ -818,7 +819,15 @@ class Runner:
             pass
         self._now_ms = max(self._now_ms, end)
 
-    def send_event(self, name: str, key: EventKey, payload: object = None, *, keep: Duration = "24h", record: KafkaRecord | None = None) -> None:
+    def send_event(
+        self,
+        name: str,
+        key: EventKey,
+        payload: object = None,
+        *,
+        keep: Duration = "24h",
+        record: KafkaRecord | None = None,
+    ) -> None:
         """Deliver an event to the runs that wait for its name and key, now or within `keep`, as a source would."""
         event: Object = {"signal_id": str(uuid.uuid4()), "name": signal_name(name, key), "at": self.now.isoformat()}
         if record:

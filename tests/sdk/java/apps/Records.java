@@ -63,9 +63,14 @@ public final class Records {
                     r.tombstone());
         });
         app.task(Task.of("account", Object.class, Object.class), (ctx, input) -> {
-            var records = Stream.of(ctx.request("entry", Object.class).record(), ctx.request("entry", Object.class).record(), ctx.request("entry", Object.class).record(),
-                ctx.request("settled", "k", Object.class, null).record(), ctx.request("go", Object.class).record());
-            return records.map(r -> r == null ? "none" : r.type() + " " + r.key() + " " + r.header("x")).toList();
+            var records = Stream.of(
+                    ctx.request("entry", Object.class).record(),
+                    ctx.request("entry", Object.class).record(),
+                    ctx.request("entry", Object.class).record(),
+                    ctx.request("settled", "k", Object.class, null).record(),
+                    ctx.request("go", Object.class).record());
+            return records.map(r -> r == null ? "none" : r.type() + " " + r.key() + " " + r.header("x"))
+                    .toList();
         });
         app.task(Task.of("typed", Row.class, Object.class), (ctx, r) -> {
             var values = Stream.<Object>of(

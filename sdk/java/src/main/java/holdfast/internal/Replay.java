@@ -441,8 +441,8 @@ final class Replay {
             if (first.action.request != null) {
                 entry.put("signal_id", signalId);
                 if (first.signal.has("kafka_record")) {
- entry.set("record", first.signal.get("kafka_record"));
-}
+                    entry.set("record", first.signal.get("kafka_record"));
+                }
             }
             entry.put("value", Json.text(Json.stored(first.signal.path("payload"))));
         }

@@ -5,11 +5,11 @@ import com.fasterxml.jackson.databind.node.NullNode;
 import com.fasterxml.jackson.databind.node.ObjectNode;
 import holdfast.Context;
 import holdfast.HoldfastException;
+import holdfast.KafkaRecord;
 import holdfast.NoReplyException;
 import holdfast.Task;
 import holdfast.TaskFailedException;
 import holdfast.Tool;
-import holdfast.KafkaRecord;
 import holdfast.internal.Json;
 import holdfast.internal.KafkaRecords;
 import holdfast.internal.Message;
@@ -208,7 +208,8 @@ public final class TestRun<O> {
 
     /** Sends a signal with its Kafka record, as a source would. */
     public void signal(String name, Object payload, KafkaRecord record) {
-        send(runner.signal(Names.identifier("signal name", name), payload).set("kafka_record", KafkaRecords.write(record)));
+        send(runner.signal(Names.identifier("signal name", name), payload)
+                .set("kafka_record", KafkaRecords.write(record)));
     }
 
     private void send(JsonNode signal) {
