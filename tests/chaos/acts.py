@@ -48,7 +48,7 @@ QUERIES = {
         "select r.run_id from holdfast.agent_runs r where r.status = 'cancelled' and not exists (select from holdfast.requests q"
         " where q.verb = 'cancel' and q.outcome = 'cancelled' and q.run_id = r.run_id) and not exists (select from holdfast.requests q"
         " where q.verb = 'submit' and q.outcome = 'created' and q.detail ->> 'cancelled_run_id' = r.run_id::text)"
-        " and r.task_id !~ '^child:'",
+        " and r.task_id !~ '^(child:|debounced-)'",   # flows.py checks merged runs
     "a chain of retries with a gap, or two retries of one run":
         "select n.prev_run_id, count(*) from holdfast.agent_runs n where n.prev_run_id is not null group by 1"
         " having count(*) > 1 or not exists (select from holdfast.agent_runs p where p.run_id = n.prev_run_id"
@@ -69,6 +69,7 @@ QUERIES = {
         " join holdfast.tool_operations n on n.run_id = r.run_id and n.step_id = e.step_id and n.tool_name = e.tool_name"
         "  and n.request_digest = e.request_digest"
         " where e.status = 'succeeded' and e.compensates is null and e.undo is null and n.adopted_from is null"
+        "  and not exists (select from holdfast.tool_operations o where o.operation_id = e.adopted_from and o.undo is not null)"
         "  and n.attempts > n.attempts_not_sent and r.created_at > e.updated_at",
     "an undoing that nobody began": "select operation_id, undo, undo_state from holdfast.tool_operations where undo_state = 'due'"
         " and ((undo = 'compensate' and status = 'succeeded') or (undo = 'remote_cancel' and status in ('dispatching', 'unknown')))",

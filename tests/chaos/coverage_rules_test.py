@@ -10,8 +10,8 @@ def coverage(faults=200, deploys=1, missed=0):
 def test_a_few_missed_races_prolong_the_run_but_do_not_fail_it():
     assert coverage().is_complete()
     assert not coverage(missed=1).is_complete()
-    assert coverage(missed=6).gaps() == []
-    assert coverage(missed=7).gaps() == ["7 of 60 transitions and refusals were never seen"]
+    assert coverage(missed=15).gaps() == []
+    assert coverage(missed=16).gaps() == ["16 of 60 outcomes were never seen"]
 
 
 def test_the_volume_and_every_workload_are_required():

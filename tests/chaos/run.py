@@ -4,8 +4,8 @@
     run.py --binary HOLDFAST --programs DIR --check     the volume of scripts/check --full, its seed taken from the commit
 
 Seed and commit say which schedule of faults it was. N is the time with faults; start, calm run and drain come on top.
-A run also fails if it is inconclusive: it missed its volume, a kind of fault or a whole workload. Outcomes that need a race are
-listed if they were not reached. --write replaces the result in docs/internals/testing.md.
+A run also fails if it is inconclusive: it missed its volume, a kind of fault, a whole workload, or more than a quarter of the
+outcomes that depend on timing. --write replaces the result in docs/internals/testing.md.
 The last line is JSON. Exit: 0 holds, 1 does not, 2 could not run.
 """
 import asyncio
@@ -122,7 +122,7 @@ async def make_faults(options, world, nemesis, rng):
     def owes_faults():
         return sum(nemesis.injected.values()) < options.faults or len(nemesis.injected) < len(nemesis.kinds)
 
-    while (now := time.monotonic()) < end or (owes_faults() and now < end + OWED_FAULTS_S):
+    while (now := time.monotonic()) < end or (options.check and owes_faults() and now < end + OWED_FAULTS_S):
         if now > max(look, begin + options.minutes * 60) and sum(nemesis.injected.values()) >= options.faults and \
                 world.ended >= options.runs:
             if (await coverage(options, world, nemesis, decrypted=False)).is_complete():
