@@ -89,7 +89,7 @@ static struct avro_member *slot_of(const struct parser *p, struct span name)
 
 static struct span full_name(struct span space, struct span name, struct arena *arena)
 {
-    if (name.p[0] == '.')
+    if (strrchr(name.p, '.') == name.p)
         return arena_dup(arena, (struct span){name.p + 1, name.n - 1});
     if (space.n == 0 || strchr(name.p, '.') != NULL)
         return arena_dup(arena, name);

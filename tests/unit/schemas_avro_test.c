@@ -117,6 +117,10 @@ static void schemas_that_libavro_accepted(void **state)
     (void)state;
     EXPECT("[{'type':'enum','name':'error','symbols':['A']}," ARRAY("{'type':'error'}") "]",
            "\2\2\0\0", "['A']");
+    EXPECT("{'type':'record','name':'R','namespace':'.a','fields':["
+           "{'name':'a','type':{'type':'enum','name':'.a.E','symbols':['A']}},"
+           "{'name':'b','type':'E'}]}",
+           "\0\0", "{'a':'A','b':'A'}");
     EXPECT("['int','int']", "\2\2", "1");
     EXPECT("{'type':'enum','name':'E','namespace':'a-b..1','symbols':['a b','a b']}", "\2",
            "'a b'");
