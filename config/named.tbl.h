@@ -235,7 +235,9 @@ NAMED(worker, build, TEXT, "", 0, 0, "", 0, "Build ID, up to 100 characters; it 
 NAMED(worker, processes, INT, "1", 1, 256, "", 0, "Processes per pod; each executes many runs at once")
 NAMED(worker, start_timeout_ms, INT, "60000", 100, 3600000, "ms", 0, "How long a process may take to declare its tasks")
 NAMED(worker, stop_timeout_ms, INT, "5000", 100, 86400000, "ms", 0,
-      "How long an attempt may go on after a timeout or cancellation before its process is [drained and replaced](tasks.md#timeouts)")
+      "How long an attempt may go on after a timeout or cancellation before its process is [drained and replaced](tasks.md#timeouts). With listen, the default is 300000 and on_stuck applies")
+NAMED(worker, on_stuck, CHOICE, "exit", 0, 0, "exit|abandon", 0,
+      "With listen: what happens to [code that does not stop](workers.md#code-that-does-not-stop). exit: its process ends before the next attempt. abandon: attempts may overlap; the default with pod.development")
 NAMED(worker, heartbeat_timeout_ms, INT, "30000", 0, 86400000, "ms", 0, "A process that does not respond for this long is killed and replaced. 0: never, the default under `holdfast up APP`")
 
 NAMED(key, env, TEXT, "", 0, 0, "", 0, "Environment variable that holds the key: 32 bytes in base64 or hexadecimal")

@@ -349,6 +349,7 @@ struct config_tool {
 };
 
 enum config_listen_access { LISTEN_USER, LISTEN_GROUP, LISTEN_ALL };
+enum config_on_stuck { ON_STUCK_EXIT, ON_STUCK_ABANDON };
 
 /* [worker.NAME] */
 struct config_worker {
@@ -357,6 +358,7 @@ struct config_worker {
     const char *command;
     const char *listen; /* "" if the pod starts the processes */
     enum config_listen_access listen_access;
+    enum config_on_stuck on_stuck;
     const char *env; /* names of variables */
     int64_t processes;
     int64_t start_timeout_ms;

@@ -3,12 +3,28 @@
 
 #include "config/config_int.h"
 
-enum { DEFAULT_MAX_IN_FLIGHT = 1000, SOCKET_PATH_BYTES = 107 };
+enum { DEFAULT_MAX_IN_FLIGHT = 1000, SOCKET_PATH_BYTES = 107, CONNECTED_STOP_TIMEOUT_MS = 300000 };
 
-void config_check_worker(struct loading *l, const struct config_worker *w)
+static void apply_connected(struct loading *l, const char *section, struct config_worker *w)
 {
-    static const char *const need_command[] = {"env", "processes", "stop_timeout_ms",
-                                               "heartbeat_timeout_ms"};
+    /* Ending a web server costs more than replacing a worker, so its code gets longer. */
+    if (config_setting(l->cfg, section, "stop_timeout_ms") == NULL)
+        w->stop_timeout_ms = CONNECTED_STOP_TIMEOUT_MS;
+    if (config_setting(l->cfg, section, "on_stuck") == NULL && l->cfg->pod.development)
+        w->on_stuck = ON_STUCK_ABANDON;
+    if (w->on_stuck != ON_STUCK_EXIT)
+        return;
+    if (config_setting(l->cfg, "lease", "takeover_grace_ms") != NULL &&
+        l->cfg->lease.takeover_grace_ms > 0)
+        config_error(l, section,
+                     "lease.takeover_grace_ms needs a worker that ends with its pod; remove it, "
+                     "or set on_stuck = abandon to let attempts overlap");
+    l->cfg->lease.takeover_grace_ms = 0;
+}
+
+void config_check_worker(struct loading *l, struct config_worker *w)
+{
+    static const char *const need_command[] = {"env", "processes", "heartbeat_timeout_ms"};
     const char *section = arena_printf(l->arena, "worker.%s", w->name);
     bool listens = w->listen[0] != '\0';
     if (listens == (w->command[0] != '\0'))
@@ -23,6 +39,10 @@ void config_check_worker(struct loading *l, const struct config_worker *w)
             config_error(l, section,
                          "%s needs command: the pod does not start or kill a worker that connects",
                          need_command[i]);
+    if (listens)
+        apply_connected(l, section, w);
+    else if (config_setting(l->cfg, section, "on_stuck") != NULL)
+        config_error(l, section, "on_stuck needs listen: the pod replaces a worker that it starts");
 }
 
 static bool connects(const struct config *cfg, const char *worker)

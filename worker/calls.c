@@ -30,7 +30,7 @@ void calls_write(struct worker_process *p, uint64_t id, const char *verb, struct
 
 void worker_send(struct worker_call *call, const char *verb, struct span body)
 {
-    if (call->process != NULL && call->id != 0)
+    if (call->process != NULL && call->id != 0 && call->process->peer.gone_us == 0)
         calls_write(call->process, call->id, verb, body);
 }
 
@@ -63,6 +63,15 @@ void calls_queue(struct worker_process *p, struct worker_call *call)
 {
     call->process = p;
     append(&p->queued, call);
+}
+
+void calls_requeue(struct worker_process *p)
+{
+    for (struct worker_call *call; (call = p->active.first) != NULL;) {
+        worker_finish(call);
+        call->id = 0;
+        calls_queue(p, call);
+    }
 }
 
 static size_t count_isolated(const struct worker_process *p)

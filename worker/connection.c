@@ -1,20 +1,49 @@
 /* The life of a connected process. The pod cannot kill it, so its calls end only when it reports
- * that, or when it closes the connection. */
+ * that, when it closes the connection, or when its time to exit without a connection is over. */
 #include "base/clock.h"
 #include "base/log.h"
 #include "schemas/codec/json.h"
 #include "worker/worker_int.h"
 
 enum { CONNECT_PROTOCOL = 3 };
+#define EXIT_MARGIN_US (3 * CLOCK_SECOND)
+
+/* How long task code may outlive the connection: well within the rest of its lease. 0: no limit. */
+static int64_t exit_ms(const struct worker *w)
+{
+    const struct config *cfg = w->all->base;
+    bool exits = w->config->on_stuck == ON_STUCK_EXIT && w->all->purpose == WORKERS_SERVE;
+    return exits ? (cfg->lease.ttl_ms - cfg->lease.heartbeat_ms) * 3 / 5 : 0;
+}
 
 void connection_tell(struct worker_process *p, const char *verb, const char *detail)
 {
     struct text body CLEANUP(text_free) = TEXT_EMPTY;
-    text_addf(&body, "{\"grace_ms\":%lld,\"detail\":\"",
-              (long long)p->worker->all->base->pool.grace_ms);
+    text_addf(&body, "{\"grace_ms\":%lld,\"exit_ms\":%lld,\"detail\":\"",
+              (long long)p->worker->all->base->pool.grace_ms, (long long)exit_ms(p->worker));
     text_add_json(&body, span_of(detail));
     text_add_str(&body, "\"}");
     calls_write(p, 0, verb, text_span(&body));
+}
+
+static void forget(struct worker_process *p, const char *detail)
+{
+    calls_lose(p, NULL, p->input_total, detail);
+    worker_process_reset(p);
+    text_free(&p->peer.declarations);
+    p->peer = (struct worker_peer){0};
+}
+
+/* A process that is `alive` keeps its calls, and so their leases, until it must have exited. */
+static void disconnect(struct worker_process *p, bool alive, const char *detail)
+{
+    p->ready = false;
+    p->worker->all->peers_changed = true;
+    p->input_total -= supervised_end(&p->os, 0, 0);
+    if (alive && p->active.n > 0 && exit_ms(p->worker) > 0)
+        p->peer.gone_us = clock_deadline_us(exit_ms(p->worker) * CLOCK_MS + EXIT_MARGIN_US);
+    else
+        forget(p, detail);
 }
 
 void connection_close(struct worker_process *p, const char *refusal)
@@ -32,12 +61,7 @@ void connection_close(struct worker_process *p, const char *refusal)
         log_event(level, refusal != NULL ? "worker.refused" : "worker.disconnected",
                   LOG_TEXT("worker", w->config->name), LOG_INT("pid", p->peer.pid),
                   LOG_INT("calls", p->active.n), LOG_TEXT("detail", detail.p));
-    p->ready = false;
-    calls_lose(p, NULL, p->input_total - supervised_end(&p->os, 0, 0), detail.p);
-    worker_process_reset(p);
-    text_free(&p->peer.declarations);
-    p->peer = (struct worker_peer){0};
-    w->all->peers_changed = true;
+    disconnect(p, refusal != NULL, detail.p);
 }
 
 struct config *connection_config(struct worker_process *p)
@@ -95,10 +119,48 @@ void connection_drain(struct worker_process *p, struct span body)
     p->worker->all->peers_changed = true;
 }
 
-void connection_tick(struct worker_process *p)
+static void evict(struct worker_process *p, const char *why)
 {
-    if (p->peer.leave_us != 0 && p->active.n == 0)
+    log_event(LOG_ERROR, "worker.evicted", LOG_TEXT("worker", p->worker->config->name),
+              LOG_INT("pid", p->peer.pid), LOG_INT("calls", p->active.n), LOG_TEXT("detail", why));
+    connection_tell(p, "warning", why);
+    supervised_flush(&p->os);
+    disconnect(p, true, why);
+}
+
+static bool is_hung(const struct worker_process *p, int64_t now_us)
+{
+    const struct heartbeat *h = &p->heartbeat;
+    const struct worker *w = p->worker;
+    bool may_be_debugged = w->all->base->pod.development && exit_ms(w) == 0;
+    int64_t due_us = h->busy_us > h->ping_us ? h->busy_us : h->ping_us;
+    return h->silent && !may_be_debugged && p->active.n > 0 &&
+           now_us - due_us >= w->config->stop_timeout_ms * CLOCK_MS;
+}
+
+void connection_tick(struct worker_process *p, int64_t now_us)
+{
+    if (p->peer.gone_us != 0) {
+        if (now_us >= p->peer.gone_us)
+            forget(p, "the pod has disconnected the worker process; see the pod's log");
+        return;
+    }
+    size_t stuck = replace_count_stuck(p, STUCK_REPLACE) - replace_count_stuck(p, STUCK_END);
+    if (p->peer.leave_us != 0 && p->active.n == 0) {
         connection_close(p, NULL);
+    } else if (is_hung(p, now_us)) {
+        evict(p, "the worker process did not respond within stop_timeout_ms");
+    } else if (stuck > 0 && stuck == p->active.n) {
+        evict(p, "an attempt did not stop within stop_timeout_ms");
+    } else if (stuck > 0 && p->peer.leave_us == 0) {
+        p->peer.leave_us = CLOCK_FOREVER; /* its other calls finish first */
+        p->draining = p->worker->all->peers_changed = true;
+    }
+}
+
+bool worker_abandons(const struct worker_call *call)
+{
+    return call->process->worker->config->on_stuck == ON_STUCK_ABANDON;
 }
 
 bool worker_is_connected(const struct worker_call *call)
@@ -113,5 +175,6 @@ bool worker_overdue(const struct worker_call *call, int64_t now_us)
 
 void worker_warn(struct worker_call *call, const char *detail)
 {
-    connection_tell(call->process, "warning", detail);
+    if (call->process->ready)
+        connection_tell(call->process, "warning", detail);
 }

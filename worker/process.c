@@ -18,6 +18,8 @@ static void on_error_line(struct supervised *os, struct span line)
 {
     struct worker_process *p = (struct worker_process *)os;
     line.n -= line.p[line.n - 1] == '\n' ? 1 : 0;
+    if (p->worker->all->purpose != WORKERS_SERVE)
+        p->port_conflict |= ports_is_conflict(line);
     health_note_output(p, line);
     worker_log_output(p->worker->config->name, line);
 }
@@ -70,6 +72,13 @@ static void fail(struct worker_process *p, const char *why)
         forgo_extras(p->worker);
     p->ready = false;
     size_t unread = supervised_end(&p->os, why == NULL ? KILL_WAIT_US : 0, KILL_WAIT_US);
+    if (p->port_conflict && !p->redirected && ports_redirect(p->worker->all)) {
+        log_event(LOG_WARN, "worker.port_in_use", LOG_TEXT("worker", p->worker->config->name),
+                  LOG_TEXT("detail", "a port is in use, so the worker starts again on free ports"));
+        calls_requeue(p);
+        worker_process_reset(p);
+        return;
+    }
     const struct process ended = {.status = p->os.status};
     char how[64];
     struct text detail CLEANUP(text_free) = TEXT_EMPTY;
@@ -101,6 +110,7 @@ static void spawn(struct worker_process *p, int64_t now_us)
                                     shell_command(config->command, arena));
     const char *const argv[] = {"/bin/sh", "-c", line, NULL};
     p->restart_us = now_us + RESTART_US;
+    p->redirected = p->worker->all->bind_fd >= 0;
     if (supervised_start(&p->os, argv, environment, -1))
         p->os.deadline_us = clock_deadline_us(config->start_timeout_ms * CLOCK_MS);
     else
@@ -185,7 +195,7 @@ void worker_process_tick(struct worker_process *p, int64_t now_us)
     if (p->ready)
         heartbeat_tick(p, now_us);
     if (worker_listens(p->worker)) {
-        connection_tick(p);
+        connection_tick(p, now_us);
         return;
     }
     if (p->worker->extra == EXTRA_FAILS && now_us >= p->worker->extra_retry_us)

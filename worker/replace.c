@@ -4,7 +4,7 @@
 #include "base/log.h"
 #include "worker/worker_int.h"
 
-static size_t count_stuck(const struct worker_process *p, enum worker_stuck at_least)
+size_t replace_count_stuck(const struct worker_process *p, enum worker_stuck at_least)
 {
     size_t n = 0;
     for (const struct worker_call *call = p->active.first; call != NULL; call = call->next)
@@ -70,14 +70,14 @@ static void end(struct worker_process *p)
 void replace_tick(struct worker_process *p)
 {
     if (p->replaces != NULL) {
-        if (count_stuck(p->replaces, STUCK_REPLACE) == 0 || p->worker->extra == EXTRA_FAILS)
+        if (replace_count_stuck(p->replaces, STUCK_REPLACE) == 0 || p->worker->extra == EXTRA_FAILS)
             end(p); /* the code has stopped after all, or no successor can start */
         else if (p->ready)
             take_over(p);
         return;
     }
-    size_t stuck = count_stuck(p, STUCK_REPLACE);
-    bool pod_ends = stuck > 0 && count_stuck(p, STUCK_END) > 0;
+    size_t stuck = replace_count_stuck(p, STUCK_REPLACE);
+    bool pod_ends = stuck > 0 && replace_count_stuck(p, STUCK_END) > 0;
     if (stuck > 0 && (p->on_demand || p->worker->extra == EXTRA_FAILS))
         p->draining = true; /* new calls wait until it has restarted */
     if ((p->draining || pod_ends) && stuck == p->active.n) {

@@ -51,6 +51,8 @@ static struct worker_process *choose(const struct workers *all, const struct wor
     const struct worker *w = find(all, call->worker);
     if (w == NULL || all->holding)
         return NULL;
+    if (all->purpose != WORKERS_SERVE && !worker_listens(w) && w->processes->port_conflict)
+        return w->processes; /* the call waits for its restart */
     if (call->isolation > 0 && !worker_listens(w) && w->extra != EXTRA_FAILS)
         return &w->processes[w->config->processes];
     return choose_serving(w, call->affinity);
@@ -155,6 +157,7 @@ static int64_t turn(void *argument)
         all->tick_us = now_us + TICK_US;
     for (size_t i = 0; tick && i < all->process_n; i++)
         worker_process_tick(&all->processes[i], now_us);
+    ports_serve(all);
     takeover_turn(all, now_us);
     bool throttled = false;
     for (struct worker_process *p = all->processes; p < all->processes + all->process_n; p++) {
@@ -260,8 +263,11 @@ struct workers *workers_start(const struct config *cfg, enum workers_purpose pur
                               struct text *errors, struct text *ret_report)
 {
     struct workers *all = memory_new(1, sizeof(*all));
-    *all = (struct workers){
-        .purpose = purpose, .base = cfg, .configs = arena_new(), .n = cfg->n_workers};
+    *all = (struct workers){.purpose = purpose,
+                            .base = cfg,
+                            .configs = arena_new(),
+                            .n = cfg->n_workers,
+                            .bind_fd = -1};
     all->workers = memory_new(all->n + 1, sizeof(*all->workers));
     for (size_t i = 0; i < all->n; i++)
         all->process_n += count_processes(&cfg->workers[i]);
@@ -329,6 +335,8 @@ void workers_stop(struct workers *all, int64_t grace_us)
         text_free(&all->workers[i].failure);
         text_free(&all->workers[i].last_error);
     }
+    if (all->bind_fd >= 0)
+        close(all->bind_fd);
     config_free(all->proposed);
     arena_free(all->configs);
     free(all->processes);

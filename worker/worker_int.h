@@ -34,6 +34,8 @@ struct workers {
     void *on_available_argument;
     bool abandoned; /* the code of an aborted call may still be executing */
 
+    int bind_fd; /* ports.c; -1 unless ports are redirected */
+
     /* takeover.c */
     bool peers_changed;
     struct config *proposed;     /* with new declarations, for workers_declare() */
@@ -78,6 +80,7 @@ struct worker_peer {
     char build[WORKER_BUILD_SIZE];
     int64_t started_ms; /* Unix time */
     int64_t leave_us;   /* after `drain`: when its invocations are stopped */
+    int64_t gone_us;    /* after the pod has disconnected it: when its code has ended */
     enum peer_role { PEER_NEW, PEER_SERVING, PEER_NEXT, PEER_STANDBY } role;
 };
 
@@ -96,6 +99,8 @@ struct worker_process {
     struct worker_peer peer;
     struct heartbeat heartbeat;
     bool ready;
+    bool port_conflict;       /* it has printed that a port is in use */
+    bool redirected;          /* it was started after ports_redirect() */
     bool greeted;             /* it has been ready */
     struct text start_output; /* the end of what it printed before that */
     uint64_t input_total;     /* bytes ever appended to os.input */
@@ -125,7 +130,7 @@ void listen_close(struct worker *w);
 /* connection.c */
 void connection_greet(struct worker_process *p, struct span hello);
 void connection_drain(struct worker_process *p, struct span body);
-void connection_tick(struct worker_process *p);
+void connection_tick(struct worker_process *p, int64_t now_us);
 void connection_tell(struct worker_process *p, const char *verb, const char *detail);
 /* A new configuration with the declarations of `p`. NULL: the connection was refused. */
 MUST_CHECK struct config *connection_config(struct worker_process *p);
@@ -134,6 +139,12 @@ void connection_close(struct worker_process *p, const char *refusal);
 
 /* takeover.c */
 void takeover_turn(struct workers *all, int64_t now_us);
+
+/* ports.c. After ports_redirect(), the processes that this thread starts get a free port in place
+ * of each that they ask for. False: the system does not allow it. */
+MUST_CHECK bool ports_redirect(struct workers *all);
+void ports_serve(const struct workers *all);
+bool ports_is_conflict(struct span output);
 
 /* inherit.c */
 const char **worker_environment(const struct worker_process *p, struct arena *arena);
@@ -149,6 +160,7 @@ void worker_process_tick(struct worker_process *p, int64_t now_us);
 void worker_process_close(struct worker_process *p);
 
 /* replace.c */
+size_t replace_count_stuck(const struct worker_process *p, enum worker_stuck at_least);
 void replace_tick(struct worker_process *p);
 
 /* build.c. Adopts the build of a hello. Returns why the process must end, or NULL. */
@@ -165,6 +177,8 @@ void health_note_end(struct worker_process *p, const char *detail);
 /* calls.c */
 void calls_write(struct worker_process *p, uint64_t id, const char *verb, struct span body);
 void calls_queue(struct worker_process *p, struct worker_call *call);
+/* Begins the active calls again once the process has restarted. They must have no effects. */
+void calls_requeue(struct worker_process *p);
 void calls_begin(struct worker_process *p);
 void calls_tick(struct worker_process *p, int64_t now_us);
 struct worker_call *calls_find(const struct worker_process *p, uint64_t id);

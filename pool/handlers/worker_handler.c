@@ -18,6 +18,7 @@
 /* At shutdown: when a stuck attempt's process is ended, and when its run is released regardless. */
 #define SHUTDOWN_STUCK_US (500 * CLOCK_MS)
 #define SHUTDOWN_WAIT_US (2 * CLOCK_SECOND)
+#define CONNECTED_REPORT_US (5 * CLOCK_SECOND)
 
 enum save_state { SAVE_NONE, SAVE_WAITING, SAVE_COMMITTING };
 
@@ -32,6 +33,7 @@ struct step {
     bool started;   /* code of the invocation may be executing */
     bool lingering; /* the worker has said that code will outlast its decision */
     bool stopping;  /* finished, but the session stays here until that code has stopped */
+    bool reported;  /* as stuck */
     int64_t finished_us;
     struct digest delivered;  /* see has_signals() */
     enum session_phase phase; /* once finished */
@@ -84,10 +86,14 @@ static void report_stuck(struct step *step)
 {
     const struct session *s = step->session;
     bool connected = worker_is_connected(&step->call);
-    const char *detail = connected ? "its code cannot be interrupted, so the run waits until that "
-                                     "code returns or the application is restarted"
-                                   : "its code cannot be interrupted, so the worker process is "
-                                     "ended once its other work has finished";
+    const char *detail =
+        !connected ? "its code cannot be interrupted, so the worker process is "
+                     "ended once its other work has finished"
+        : worker_abandons(&step->call)
+            ? "its code cannot be interrupted; after stop_timeout_ms, the run continues beside it"
+            : "its code cannot be interrupted; after stop_timeout_ms, the process finishes its "
+              "other work and exits";
+    step->reported = true;
     log_event(LOG_WARN, "attempt.stuck", LOG_UUID("run_id", s->run_id),
               LOG_SPAN("task_id", s->task), LOG_SPAN("handler", s->handler),
               LOG_TEXT("detail", detail));
@@ -97,22 +103,36 @@ static void report_stuck(struct step *step)
         worker_warn(&step->call, warning.p);
 }
 
+/* A connected process outlives its pod, and has until the lease expires to stop its code. */
+static void let_lease_expire(struct step *step)
+{
+    const struct session *s = step->session;
+    struct fence_lease lease = {s->run_id, s->owner, s->epoch};
+    (void)sessions_stop(step->pool->sessions, &lease, SESSION_LOST, step->pool->steps);
+    step->phase = SESSION_START;
+}
+
 static void await_stop(struct step *step, int64_t now_us)
 {
     const struct session *s = step->session;
     int64_t waited_us = now_us - step->finished_us;
+    bool connected = worker_is_connected(&step->call);
     bool pod_ends = atomic_load(&step->pool->stopping);
     if (pod_ends && session_stopped(s) >= SESSION_DRAIN && waited_us >= SHUTDOWN_WAIT_US) {
+        if (connected && !worker_abandons(&step->call))
+            let_lease_expire(step);
         hand_back(step);
         return;
     }
     if (!pod_ends && worker_silent(&step->call))
         return; /* it has not read the stop */
-    if (waited_us < (pod_ends ? SHUTDOWN_STUCK_US : worker_stop_timeout_us(&step->call)))
-        return;
-    if (step->call.stuck == STUCK_NO)
+    bool stuck = waited_us >= (pod_ends ? SHUTDOWN_STUCK_US : worker_stop_timeout_us(&step->call));
+    if (!step->reported && (stuck || (connected && waited_us >= CONNECTED_REPORT_US)))
         report_stuck(step);
-    step->call.stuck = pod_ends ? STUCK_END : STUCK_REPLACE;
+    if (stuck && !pod_ends && worker_abandons(&step->call))
+        hand_back(step);
+    else if (stuck)
+        step->call.stuck = pod_ends ? STUCK_END : STUCK_REPLACE;
 }
 
 static void fail(struct step *step, const char *reason, struct span detail)

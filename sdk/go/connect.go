@@ -22,6 +22,7 @@ const (
 	refusedDelay = 10 * time.Second
 	welcomeTime  = 5 * time.Second
 	lingerTime   = time.Minute
+	stuckStatus  = 75 // EX_TEMPFAIL
 )
 
 // Worker is an app that is served in the background. It is safe for concurrent use.
@@ -35,7 +36,8 @@ type Worker struct {
 	grace    atomic.Int64  // nanoseconds
 	changed  chan struct{} // problem was set
 	ended    chan struct{}
-	fatal    error // belongs to the serving goroutine until ended is closed
+	exitTime time.Duration // belongs to the serving goroutine
+	fatal    error         // belongs to the serving goroutine until ended is closed
 
 	mu       sync.Mutex
 	problem  string
@@ -137,12 +139,16 @@ func (w *Worker) onStatus(verb string, body []byte) {
 	var status struct {
 		Detail  string `json:"detail"`
 		GraceMS int64  `json:"grace_ms"`
+		ExitMS  int64  `json:"exit_ms"`
 	}
 	if json.Unmarshal(body, &status) != nil {
 		return
 	}
 	if status.GraceMS > 0 {
 		w.grace.Store(status.GraceMS * int64(time.Millisecond))
+	}
+	if verb != "shutdown" {
+		w.exitTime = time.Duration(status.ExitMS) * time.Millisecond
 	}
 	switch verb {
 	case "welcome":
@@ -173,7 +179,7 @@ func (w *Worker) use(router *worker) bool {
 func (w *Worker) stayConnected(socket string, foreground bool) {
 	for {
 		w.fatal = nil
-		if err := w.connectOnce(cmp.Or(socket, os.Getenv("HOLDFAST_WORKER_SOCKET"), socketOfStack())); err != nil {
+		if err := w.connectOnce(cmp.Or(socket, findSocket())); err != nil {
 			w.report(slog.LevelWarn, "waiting for a pod: "+err.Error())
 		}
 		if !w.use(nil) || w.fatal != nil && foreground {
@@ -206,6 +212,9 @@ func (w *Worker) connectOnce(path string) error {
 		return nil
 	}
 	err = router.serve(connection, connection)
+	if w.exitTime > 0 {
+		time.AfterFunc(w.exitTime, router.exitIfInTask)
+	}
 	if w.fatal != nil {
 		return nil
 	}
@@ -215,6 +224,18 @@ func (w *Worker) connectOnce(path string) error {
 	}
 	return err
 }
+
+func (w *worker) exitIfInTask() {
+	for _, isTask := range w.executing.Range {
+		if isTask.(bool) {
+			slog.Error("holdfast: exiting, because task code did not stop after the connection to the pod ended" +
+				" and would overlap its next attempt; see worker.NAME.on_stuck")
+			os.Exit(stuckStatus)
+		}
+	}
+}
+
+func findSocket() string { return cmp.Or(os.Getenv("HOLDFAST_WORKER_SOCKET"), socketOfStack()) }
 
 func socketOfStack() string {
 	var stack struct {

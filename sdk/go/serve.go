@@ -26,7 +26,7 @@ const inputFD, outputFD = 3, 4
 
 // Serve executes the app's tasks and tools until the pod that started this process stops it. If no pod started it, Serve
 // connects like [App.Connect] and returns after SIGTERM or SIGINT. Call it last in main. It ends the process with
-// status 2 if a start hook fails or the pod refuses the app.
+// status 2 if it has neither a pod nor the path of a socket, if a start hook fails, or if the pod refuses the app.
 //
 // In a process that a pod started, and unless the application has set a default logger, Serve installs one that passes
 // the output of log/slog and log to the pod, with the IDs of the task and step and without the lines that a replay repeats.
@@ -92,6 +92,10 @@ func (a *App) launch(socket string, foreground bool) (*Worker, error) {
 	piped, err := claimPipes()
 	if err != nil {
 		return nil, err
+	}
+	if foreground && !piped && findSocket() == "" {
+		return nil, errors.New(`a pod must start this program or listen for it: run "holdfast up PACKAGE", ` +
+			`start "holdfast up" in this folder first, or set HOLDFAST_WORKER_SOCKET`)
 	}
 	build, err := buildID()
 	if err != nil {

@@ -58,7 +58,7 @@ type worker struct {
 	pending   chan struct{} // output is waiting
 	onStatus  func(verb string, body []byte)
 	closed    atomic.Bool
-	executing sync.Map // the IDs of tools, and of invocations that have not stopped
+	executing sync.Map // by ID: false for a tool, true for an invocation that has not stopped
 
 	mu     sync.Mutex
 	output []byte
@@ -132,7 +132,7 @@ func (w *worker) receive(id, verb string, body []byte) error {
 		if err := json.Unmarshal(body, call); err != nil {
 			return err
 		}
-		w.executing.Store(id, true)
+		w.executing.Store(id, false)
 		go w.app.answer(context.WithValue(w.ctx, closedKey{}, &w.closed), verb, call, func(reply string, body any) {
 			w.executing.Delete(id)
 			w.send(id, reply, body)

@@ -41,6 +41,7 @@ class Listening(Cluster):
     def await_event(self, name, app):
         def logged():
             assert app.alive(), app.tail()
+            assert self.pods[-1].alive(), self.pods[-1].tail()
             return any(event["pid"] == app.pid for event in self.pods[-1].events(name))
 
         wait_until(logged, PATIENCE, name)

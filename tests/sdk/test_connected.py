@@ -1,6 +1,7 @@
 """In every SDK: an application connects to a pod, stops gracefully, reconnects, and never runs two attempts at once."""
 
 import contextlib
+import json
 import re
 import shlex
 import signal
@@ -8,6 +9,7 @@ import urllib.request
 
 import pytest
 
+from tests.lib.deployment import execute
 from tests.lib.stack import free_port, wait_until
 from tests.sdk.cluster import PATIENCE, ROOT
 from tests.sdk.connecting import Listening, begin, notes, unblock
@@ -83,6 +85,12 @@ def test_after_the_death_of_its_pod_a_process_reconnects_once_its_code_has_stopp
         assert work.result(PATIENCE) == app.pid
 
 
+def test_without_a_pod_or_a_socket_a_released_entry_point_still_exits(language, words, tmp_path):
+    if language == "typescript":
+        pytest.skip("serve() connects only on request")
+    assert "a pod must start this" in execute(words, 2, cwd=tmp_path).stderr
+
+
 @pytest.mark.full_except("python")
 def test_a_refused_process_says_why_and_exits(cluster, words):
     cluster.pods[-1].signal(signal.SIGTERM)
@@ -105,10 +113,14 @@ def test_the_web_server_of_the_guide(request, language, started_by, build, postg
     request.addfinalizer(cluster.finish)
     own, words = started_by == "itself", command(request, language, "web")
     web = ["env", f"PORT={port}", *map(str, as_script(words) if own else words)]
-    pod = cluster.start({} if own else {"worker.app.listen": "", "worker.app.command": "exec " + shlex.join(web)})
+    settings = {} if own else {"worker.app.listen": "", "worker.app.command": "exec " + shlex.join(web)}
+    pod = cluster.start(settings)
     with cluster.application(web) if own else contextlib.nullcontext(pod) as owner:
         wait_until(healthy, PATIENCE, "the web server")
         assert cluster.client.submit("greet", {"name": "Ada"}).result(PATIENCE) == "Hello Ada"
+        if not own:  # a second process, which asks for the same port
+            replay = execute(cluster.command("replay", "--json", settings=settings))
+            assert json.loads(replay.stdout)["diverged"] == 0
         owner.signal(signal.SIGTERM)
         assert owner.wait(50) in (0, 143), owner.tail()  # within the grace period
 

@@ -1,10 +1,12 @@
 """Workers that the pod starts: one that holds a port, its environment and grace period, and one that computes."""
 
+import json
 import signal
 
 import pytest
 
 import holdfast
+from tests.lib.deployment import execute
 from tests.lib.stack import free_port, wait_until
 from tests.sdk.cluster import PATIENCE, Cluster, worker_pid
 from tests.sdk.connecting import begin, notes, unblock
@@ -31,6 +33,9 @@ def test_a_worker_with_a_port_fails_only_the_run_that_crashes_it(cluster, monkey
     assert "secret-value" not in str(notice)
 
     healthy = begin(cluster, "long", "healthy")
+    replay = execute(cluster.command("replay", "--json"))
+    assert json.loads(replay.stdout)["checked"] == 1
+    assert "starts again on free ports" in replay.stderr
     faulty = cluster.client.submit("crash")
     pod.await_events("worker.no_extra_process", PATIENCE)
     unblock(cluster, "healthy")

@@ -4,6 +4,7 @@ import json
 import signal
 import socket
 import stat
+import subprocess
 
 import psycopg
 import pytest
@@ -84,9 +85,11 @@ def test_an_option_that_needs_a_kill_is_refused_by_name(cluster, words):
     with cluster.application(words, until=None, NEEDS_KILL="1") as app:
         assert app.wait(PATIENCE) == 2
         assert "absent_is_final_after_ms needs a worker that the pod can kill" in app.log.read_text()
-    for option in "stop_timeout_ms", "heartbeat_timeout_ms", "processes":
+    for option in "heartbeat_timeout_ms", "processes":
         refused = execute(cluster.command("run", settings={f"worker.app.{option}": 200}), 2)
         assert f"{option} needs command" in refused.stderr
+    production = {"pod.development": "false", "lease.takeover_grace_ms": 750}
+    assert "takeover_grace_ms needs a worker" in execute(cluster.command("run", settings=production), 2).stderr
 
 
 def test_the_socket_is_private_and_replaces_no_other_file(cluster):
@@ -133,11 +136,12 @@ def test_no_tool_is_entered_after_the_connection_is_lost(cluster, words):
 
 def test_an_application_finds_up_and_its_database(build, project, words, monkeypatch):
     monkeypatch.delenv("DATABASE_URL", raising=False)
-    app = Pod("app", project / "app.log").launch(words, {"D": str(project)})
+    script = [word for word in words if word not in ("-m", "holdfast")]
+    app = Pod("app", project / "app.log").launch(script, {"D": str(project)}, stdin=subprocess.PIPE)
     try:
         await_output(app, "holdfast up")
-        with up(build, "--set", "api.listen=127.0.0.1:0"), holdfast.Client() as client:
-            await_output(app, "is serving")
+        with up(build, "--set", "api.listen=127.0.0.1:0") as stack, holdfast.Client() as client:
+            await_output(stack, "is serving")
             with psycopg.connect(holdfast.database_url()) as connection:
                 connection.execute("CREATE TABLE orders (id int)")
                 connection.execute("SELECT holdfast_v1.enqueue(task_id => 'first', handler => 'pid', input => '{}')")
@@ -145,3 +149,4 @@ def test_an_application_finds_up_and_its_database(build, project, words, monkeyp
         assert not (project / ".holdfast").exists()
     finally:
         app.kill()
+        app.process.stdin.close()

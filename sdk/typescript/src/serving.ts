@@ -10,6 +10,7 @@ import { stringify } from "./json.js";
 import { captureOutput } from "./logs.js";
 import { scope } from "./scope.js";
 import { type Duration, MAX_TIMER_MS, milliseconds } from "./values.js";
+import { watch } from "./watchdog.js";
 import { hello, PROTOCOL, Router, type Status } from "./worker.js";
 
 const [INPUT_FD, OUTPUT_FD] = [3, 4];
@@ -160,7 +161,11 @@ class Connection implements Worker {
     const closed = new Promise((resolve) => socket.on("error", () => {}).on("close", resolve));
     await once(socket, "connect");
     if (this.stopped) return void socket.destroy();
-    const router = route(this.app, socket, socket, (verb, body) => this.onStatus(verb, body));
+    let watchdog: Promise<void> | undefined;
+    const router: Router = route(this.app, socket, socket, (verb, body) => {
+      if (body.exit_ms) watchdog ??= watch(socket, body.exit_ms, () => router.inTask);
+      this.onStatus(verb, body);
+    });
     this.current = { socket, router };
     router.send("0", "hello", greeting);
     await closed;

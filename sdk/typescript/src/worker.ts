@@ -55,6 +55,7 @@ export function hello(app: App): object {
 export interface Status {
   detail: string;
   grace_ms?: number;
+  exit_ms?: number;
 }
 
 /** Routes the messages of one connection to runs and tools. */
@@ -74,6 +75,11 @@ export class Router {
   /** After close(): whether any function is still running. */
   get executing(): boolean {
     return this.calls.size + this.stopping.size > 0;
+  }
+
+  /** After close(): whether a task or step is still running. */
+  get inTask(): boolean {
+    return this.stopping.size > 0;
   }
 
   /** Stops every function, and enters no more tools. */

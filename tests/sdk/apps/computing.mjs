@@ -19,4 +19,4 @@ function compute(taskId) {
 
 app.task("welcome", (ctx) => ctx.call("mail", mail, {}));
 app.task("render", { timeout: "5s" }, (ctx, options) => ctx.step("render", () => compute(ctx.taskId), options));
-app.serve();
+app.serve({ connect: true });

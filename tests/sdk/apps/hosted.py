@@ -25,6 +25,11 @@ def pid(ctx):
     return os.getpid()
 
 
+@app.task
+async def render(ctx, options):
+    return block(ctx.task_id, "blocking the event loop")
+
+
 @app.task(max_attempts=1)
 def crash(ctx):
     os._exit(1)

@@ -37,7 +37,11 @@ def main() -> None:
     )
     parser.add_argument("app", help="app.py, package.module or package.module:name")
     target = parser.parse_args().app
-    serving.claim_pipes()
+    if not serving.claim_pipes() and not serving.find_socket():
+        parser.error(
+            f'a pod must start this command or listen for it: run "holdfast up {target}", '
+            'start "holdfast up" in this folder first, or set HOLDFAST_WORKER_SOCKET'
+        )
     app = load(target)
     gc.freeze()  # imported modules need not be scanned again
     serving.serve_imported(app)

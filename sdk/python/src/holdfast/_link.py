@@ -2,8 +2,12 @@
 
 import asyncio
 import contextlib
+import logging
 import os
+import select
 import socket
+import threading
+import time
 from collections.abc import AsyncIterator, Callable
 from typing import Any
 
@@ -33,6 +37,7 @@ class Link:
         self._reader, self._output = reader, output
         self._loop = asyncio.get_running_loop()
         self._lines: list[str] = []
+        self._exit_ms = 0
         self.worker = _worker.Worker(app, self.send)
 
     def send(self, call_id: int, verb: str, body: Any) -> None:
@@ -52,13 +57,28 @@ class Link:
             while (line := await self._reader.readline()).endswith(b"\n"):
                 call_id, verb, body = line.split(b" ", 2)
                 if call_id == b"0" and verb != b"ping":
-                    on_status(verb.decode(), _json.parse(body.decode()))
+                    status = _json.parse(body.decode())
+                    self._exit_ms = status.get("exit_ms", self._exit_ms)
+                    on_status(verb.decode(), status)
                 else:
                     self.worker.receive(int(call_id), verb.decode(), _json.parse(body.decode()))
         except ConnectionError:
             pass
         finally:
             self.worker.close()
+
+    def watch(self, fd: int) -> None:
+        """End the process if task code outlives the connection. It needs a thread, because a step may block the loop."""
+        hangup = select.poll()
+        hangup.register(fd, select.POLLHUP)
+        hangup.poll()
+        time.sleep(self._exit_ms / 1000)
+        if self._exit_ms and self.worker.is_in_task():
+            logging.getLogger("holdfast").critical(
+                "holdfast: exiting, because task code did not stop after the connection to the pod ended"
+                " and would overlap its next attempt; see worker.NAME.on_stuck"
+            )
+            os._exit(os.EX_TEMPFAIL)
 
 
 async def over_pipes(app: App) -> Link:
@@ -78,8 +98,10 @@ async def over_socket(app: App, path: str) -> AsyncIterator[Link]:
         fds = {sock.fileno(), copy}
         _sockets.update(fds)
         reader, writer = await asyncio.open_unix_connection(sock=sock, limit=_MAX_LINE_BYTES)
+        link = Link(app, reader, writer.transport)
         try:
-            yield Link(app, reader, writer.transport)
+            threading.Thread(target=link.watch, args=(copy,), name="holdfast-watchdog", daemon=True).start()
+            yield link
         except asyncio.CancelledError:
             exiting = True
             raise
@@ -87,4 +109,5 @@ async def over_socket(app: App, path: str) -> AsyncIterator[Link]:
             _sockets.difference_update(fds)
             writer.transport.abort()
             if not exiting:
-                os.close(copy)
+                with socket.socket(fileno=copy) as last, contextlib.suppress(OSError):
+                    last.shutdown(socket.SHUT_RDWR)  # closing it would not end the watchdog's poll

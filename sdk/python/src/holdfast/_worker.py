@@ -92,6 +92,9 @@ class Worker:
         for run, _ in self._parked.values():
             run.close()
 
+    def is_in_task(self) -> bool:
+        return bool(self._active or self._stopping)
+
     def is_executing(self) -> bool:
         return bool(self._tools or self._stopping)
 

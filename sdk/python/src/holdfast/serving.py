@@ -36,6 +36,10 @@ def claim_pipes() -> bool:
     return True
 
 
+def find_socket() -> str | None:
+    return os.environ.get("HOLDFAST_WORKER_SOCKET") or _stack.fact("worker_socket")
+
+
 class Worker:
     """An application that is served in the background; see App.connect(). Thread-safe, and a context manager."""
 
@@ -132,7 +136,7 @@ class Worker:
     async def _stay_connected(self, hello: Object) -> None:
         while not self._stopping:
             self._refused = False
-            path = self._socket or os.environ.get("HOLDFAST_WORKER_SOCKET") or _stack.fact("worker_socket")
+            path = self._socket or find_socket()
             try:
                 if path:
                     await self._connect_once(os.fspath(path), hello)

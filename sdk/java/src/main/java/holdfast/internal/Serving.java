@@ -18,6 +18,7 @@ public final class Serving implements holdfast.Worker {
     private static final long REFUSED_MS = 10_000;
     private static final long WELCOME_MS = 5000;
     private static final long LINGER_MS = 60_000;
+    private static final int STUCK_STATUS = 75; // EX_TEMPFAIL
 
     private final Registry registry;
     private final Path socket;
@@ -29,6 +30,7 @@ public final class Serving implements holdfast.Worker {
     private volatile long graceMs = 10_000;
     private volatile Transport transport;
     private JsonNode hello;
+    private long exitMs;
     private boolean refused;
 
     private Serving(Registry registry, Path socket) {
@@ -40,6 +42,10 @@ public final class Serving implements holdfast.Worker {
     public static int serve(Registry registry) {
         if (PodPipes.offered() && PodPipes.problem() != null) {
             System.err.println("holdfast: " + PodPipes.problem());
+            return 2;
+        } else if (!PodPipes.offered() && PodSocket.find() == null) {
+            System.err.println("holdfast: a pod must start this program or listen for it: run \"holdfast up APP.jar\","
+                    + " start \"holdfast up\" in this folder first, or set HOLDFAST_WORKER_SOCKET");
             return 2;
         }
         var serving = new Serving(registry, null);
@@ -174,16 +180,28 @@ public final class Serving implements holdfast.Worker {
         if (!refused) {
             report(Level.WARNING, "lost the pod; reconnecting once the running functions have stopped");
         }
-        long deadline = Threads.monotonicMs() + LINGER_MS;
-        while (transport.worker.isExecuting() && Threads.monotonicMs() < deadline) {
-            await(ended, 50);
-        }
+        awaitFunctions(transport.worker);
         transport = null;
+    }
+
+    private void awaitFunctions(Worker worker) {
+        for (long since = Threads.monotonicMs(); worker.isExecuting(); await(ended, 50)) {
+            long waitedMs = Threads.monotonicMs() - since;
+            if (exitMs > 0 && waitedMs >= exitMs && worker.isInTask()) {
+                String why = "exiting, because task code did not stop after the connection to the pod ended"
+                        + " and would overlap its next attempt; see worker.NAME.on_stuck";
+                System.getLogger("holdfast").log(Level.ERROR, why);
+                Runtime.getRuntime().halt(STUCK_STATUS); // shutdown hooks could outlast the lease
+            } else if (waitedMs >= Math.max(LINGER_MS, exitMs)) {
+                return;
+            }
+        }
     }
 
     private void onStatus(String verb, JsonNode body) {
         String detail = body.path("detail").asText();
         graceMs = body.path("grace_ms").asLong(graceMs);
+        exitMs = body.path("exit_ms").asLong(exitMs);
         refused = verb.equals("refused");
         switch (verb) {
             case "welcome" -> report(Level.DEBUG, detail);

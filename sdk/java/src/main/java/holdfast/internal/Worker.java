@@ -28,7 +28,8 @@ final class Worker {
     private final Map<Long, Run> active = new ConcurrentHashMap<>();
     private final Map<String, Parked> parked = new LinkedHashMap<>(); // oldest first; guarded by itself
     private final Queue<Run> replaced = new java.util.concurrent.ConcurrentLinkedQueue<>();
-    private final Set<Long> executing = ConcurrentHashMap.newKeySet(); // tools, and invocations that have not stopped
+    private final Set<Long> executing = ConcurrentHashMap.newKeySet(); // invocations that have not stopped
+    private final Set<Long> calling = ConcurrentHashMap.newKeySet();
     private int parkedThreads;
 
     Worker(Registry registry, Sender pod) {
@@ -42,11 +43,11 @@ final class Worker {
         switch (verb) {
             case "start" -> start(id, body);
             case "invoke", "lookup" -> {
-                executing.add(id);
+                calling.add(id);
                 Threads.start(() -> {
                     Message reply =
                             tools.answer(registry.tools.get(body.get("tool").asText()), verb, body);
-                    executing.remove(id);
+                    calling.remove(id);
                     pod.send(id, reply.verb(), reply.body());
                 });
             }
@@ -90,6 +91,10 @@ final class Worker {
     }
 
     boolean isExecuting() {
+        return isInTask() || !calling.isEmpty();
+    }
+
+    boolean isInTask() {
         return !executing.isEmpty();
     }
 
