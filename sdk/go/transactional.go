@@ -28,7 +28,8 @@ const (
 type Database[Tx any] = appdb.Begin[Tx]
 
 // NewTransactionalTool registers a tool whose writes through tx are applied exactly once. The result commits with them,
-// in the table holdfast_tool_results, and a call that is sent again returns it. fn must not commit or roll back.
+// in the table holdfast_tool_results, and a call that is sent again returns it. fn must not commit or roll back,
+// or pass its context to a pool.
 //
 // An error or panic rolls the writes back. [Reject] fails the call at once, and any other error does after
 // [ToolOpts.MaxAttempts] attempts, by default 5. [NotSent], deadlocks and serialization failures are always retried.
@@ -58,8 +59,14 @@ func NewTransactionalTool[Tx, Req, Res any](app *App, name string, db Database[T
 		tool.handler.options["max_in_flight"] = 8 // leaves the application some of its pool
 	}
 	tool.handler.invoke = bind(name, func(ctx context.Context, op *Operation, request Req) (struct{}, error) {
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
 		return struct{}{}, t.attempt(ctx, op, func(tx Tx) (json.RawMessage, error) {
-			result, err := fn(ctx, op, tx, request)
+			confined, end := appdb.Confine(ctx)
+			result, err := fn(confined, op, tx, request)
+			if end() {
+				err = invalidUse(appdb.ErrSecondConnection)
+			}
 			if err != nil {
 				return nil, err
 			}

@@ -71,6 +71,7 @@ def test_a_call_that_succeeds_is_applied_once(cluster, fault, attempt):
         ("violates", "exception"),
         ("commits", "invalid_use"),
         ("commits-in-sql", "invalid_use"),
+        ("escapes", "invalid_use"),
         ("rolls-back", "invalid_use"),
         ("too-large", "invalid_result"),
     ],

@@ -39,6 +39,13 @@ test("tool: a resend does not wait for a running attempt", async () => {
   assert.deepEqual([await send(1), await takeWrites()], [["succeeded", "not_sent"], 1]);
 });
 
+test("tool: the rest of the application keeps its pool", async () => {
+  let begin;
+  const outside = new Promise((resolve) => (begin = resolve)).then(() => pool.query(WRITE));
+  const [verb] = await call(() => (begin(), outside))(1);
+  assert.deepEqual([verb, await takeWrites()], ["succeeded", 2]);
+});
+
 test("tool: a failure fences a delayed attempt", async () => {
   let failures = 2;
   const send = call(() => assert(failures-- <= 0));
@@ -52,6 +59,8 @@ test("tool: a call that does not succeed writes nothing", async () => {
     [() => new Map(), 1, "invalid_result"],
     [() => "x".repeat(300_000), 1, "invalid_result"],
     [(db) => db.query({ text: "SELECT 1; /* done */ commit" }), 1, "invalid_use"],
+    [() => pool.query(WRITE), 1, "invalid_use"],
+    [() => Promise.resolve().then(() => pool.connect()).catch(() => 1), 1, "invalid_use"],
     [(db) => db.release(), 1, "invalid_use"],
     [(db) => db.query("SELECT 1/0").catch(() => 1), 5, "exception"],
     [(db) => db.query("INSERT INTO writes VALUES (1), (1)"), 5, "exception"],

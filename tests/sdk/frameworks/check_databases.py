@@ -193,6 +193,44 @@ def test_a_write_to_another_alias_is_refused():
     assert (send(write)[1]["reason"], count()) == ("invalid_use", 0)
 
 
+def test_a_second_connection_is_refused():
+    url = URL.replace("://", "+psycopg://")
+    engine, other, asynchronous = sqlalchemy.create_engine(url), sqlalchemy.create_engine(url), create_async_engine(url)
+
+    def through(engine, sql=WRITE):
+        with engine.begin() as db:
+            db.exec_driver_sql(sql)
+
+    def swallowed(op, db):
+        with contextlib.suppress(Exception):
+            through(engine)
+
+    def copied(op, db):
+        with contextlib.closing(db.copy()) as copy:
+            copy.cursor().execute(WRITE)
+
+    async def awaited(op, db):
+        async with asynchronous.begin() as second:
+            await second.exec_driver_sql(WRITE)
+
+    with engine.connect() as earlier:
+        cases = [
+            (engine, swallowed),
+            (engine, lambda op, db: engine.raw_connection()),
+            (engine, lambda op, db: earlier.exec_driver_sql(WRITE)),
+            (engine, lambda op, db: through(other, f"/* why */ WITH w AS ({WRITE}) SELECT 1")),
+            (asynchronous, awaited),
+            (connection, copied),
+        ]
+        for key, (source, function) in enumerate(cases):
+            _, reply = send(holdfast.App().transactional_tool(source, "write")(function), key=str(key))
+            assert (reply["reason"], "would repeat" in reply["detail"], count()) == ("invalid_use", True, 0), key
+    read = holdfast.App().transactional_tool(engine, "read")(lambda op, db: through(other, "SELECT '; DELETE it'"))
+    assert send(read) == ("succeeded", None)
+    through(engine)
+    assert count() == 1
+
+
 def query(sql):
     with connection.cursor() as cursor:
         cursor.execute(sql)

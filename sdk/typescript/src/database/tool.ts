@@ -90,7 +90,7 @@ export class Attempt {
         const stored = await this.claim(client);
         if (stored) return stored;
         entered = true;
-        const result = this.encode(await lend(client, (transaction) => run(op, transaction as never, request)));
+        const result = this.encode(await lend(results.pool, client, (transaction) => run(op, transaction as never, request)));
         await results.store(client, op.key, "succeeded", result);
         return ["succeeded", result];
       });

@@ -23,6 +23,13 @@ type none = struct{}
 
 var later = hf.TaskNamed[map[string]any, any]("write")
 
+var (
+	pool *pgxpool.Pool
+	db   *sql.DB
+)
+
+const escape = "INSERT INTO entries VALUES ('escapes')"
+
 type transaction struct {
 	exec    func(string) error
 	commit  func() error
@@ -66,6 +73,9 @@ func write(op *hf.Operation, tx transaction) (any, error) {
 }
 
 func writeSQL(ctx context.Context, op *hf.Operation, tx *sql.Tx, _ none) (any, error) {
+	if op.TaskID == "escapes" {
+		_, _ = db.ExecContext(ctx, escape)
+	}
 	return write(op, transaction{
 		func(statement string) error { _, err := tx.ExecContext(ctx, statement); return err },
 		tx.Commit,
@@ -76,6 +86,9 @@ func writeSQL(ctx context.Context, op *hf.Operation, tx *sql.Tx, _ none) (any, e
 }
 
 func writePgx(ctx context.Context, op *hf.Operation, tx pgx.Tx, _ none) (any, error) {
+	if op.TaskID == "escapes" {
+		_, _ = pool.Exec(ctx, escape)
+	}
 	return write(op, transaction{
 		func(statement string) error { _, err := tx.Exec(ctx, statement); return err },
 		func() error { return tx.Commit(ctx) },
@@ -86,11 +99,13 @@ func writePgx(ctx context.Context, op *hf.Operation, tx pgx.Tx, _ none) (any, er
 }
 
 func main() {
-	pool, err := pgxpool.New(context.Background(), os.Getenv("DATABASE_URL"))
+	var err error
+	pool, err = pgxpool.New(context.Background(), os.Getenv("DATABASE_URL"))
 	if err != nil {
 		log.Fatal(err)
 	}
-	app, db, opts := hf.NewApp(), stdlib.OpenDBFromPool(pool), hf.ToolOpts{MaxAttempts: 2, Timeout: 2 * time.Minute}
+	db = stdlib.OpenDBFromPool(pool)
+	app, opts := hf.NewApp(), hf.ToolOpts{MaxAttempts: 2, Timeout: 2 * time.Minute}
 	fulfil := register(app, db)
 	tools := map[string]*hf.Tool[none, any]{
 		"sql": hf.NewTransactionalTool(app, "sql", holdfastsql.DB(db), writeSQL, opts),

@@ -5,6 +5,7 @@ import holdfast.Operation;
 import holdfast.RejectedException;
 import holdfast.Task;
 import holdfast.Tool;
+import holdfast.Transactions;
 import holdfast.client.Enqueuer;
 import holdfast.client.SubmitOptions;
 import java.sql.Connection;
@@ -12,12 +13,15 @@ import java.sql.SQLException;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.Map;
+import javax.sql.DataSource;
 import org.postgresql.ds.PGSimpleDataSource;
 
 /** The worker of test_transactions_go_java.py. The task's ID selects a fault. */
 public final class Database {
     static final Tool<Void, Object> WRITE =
             Tool.of("write", Void.class, Object.class).maxAttempts(2).timeout(Duration.ofMinutes(2));
+    static final PGSimpleDataSource SERVER = new PGSimpleDataSource();
+    static final DataSource GUARDED = Transactions.guard(SERVER);
     static final Instant START = Instant.parse("2090-01-01T00:00:00Z");
     static final SubmitOptions OPTIONS = SubmitOptions.DEFAULT
             .priority(7)
@@ -45,6 +49,7 @@ public final class Database {
                 case "rejects", "rejects-dies-after" -> throw new RejectedException("no");
                 case "commits" -> connection.commit();
                 case "commits-in-sql" -> sql.execute("COMMIT");
+                case "escapes" -> GUARDED.getConnection().close();
                 case "rolls-back" -> sql.execute("ROLLBACK");
                 case "swallows" -> sql.execute("SELECT 1 / 0");
                 case "violates" -> sql.execute("INSERT INTO deferred VALUES (1), (1)");
@@ -59,8 +64,8 @@ public final class Database {
     }
 
     public static void main(String[] args) {
-        var database = new PGSimpleDataSource();
-        database.setUrl("jdbc:" + System.getenv("DATABASE_URL"));
+        SERVER.setUrl("jdbc:" + System.getenv("DATABASE_URL"));
+        var database = GUARDED;
         var app = new App();
         Stock.register(app, database);
         app.transactionalTool(WRITE, database, Database::write);

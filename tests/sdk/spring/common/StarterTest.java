@@ -25,6 +25,7 @@ import holdfast.spring.HoldfastTool;
 import holdfast.spring.TransactionalTool;
 import holdfast.testing.Runner;
 import java.io.IOException;
+import java.sql.SQLException;
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;
@@ -122,11 +123,12 @@ class StarterTest {
 
         @TransactionalTool
         @Transactional(isolation = Isolation.SERIALIZABLE)
-        String write(Entry entry) throws IOException {
+        String write(Entry entry) throws IOException, SQLException {
             jdbc.update("INSERT INTO entries VALUES (?)", entry.id());
             switch (entry.id()) {
                 case "checked" -> throw new IOException("Spring alone would commit");
                 case "escapes" -> proxy.separately();
+                case "second" -> jdbc.getDataSource().getConnection().close();
                 default -> {}
             }
             return jdbc.queryForObject("SHOW transaction_isolation", String.class);
@@ -151,7 +153,15 @@ class StarterTest {
             assertEquals(
                     "serializable", runner.start(Job.JOB, new Entry("once")).result());
             assertEquals(1, count("entries", "once"));
-            Map.of("checked", "would commit", "escapes", "REQUIRES_NEW", "undone", "my mind")
+            Map.of(
+                            "checked",
+                            "would commit",
+                            "escapes",
+                            "REQUIRES_NEW",
+                            "second",
+                            "second connection",
+                            "undone",
+                            "my mind")
                     .forEach((id, text) -> {
                         var failed =
                                 assertThrows(TaskFailedException.class, runner.start(Job.JOB, new Entry(id))::result);

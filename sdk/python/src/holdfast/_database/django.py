@@ -2,17 +2,32 @@
 
 import contextlib
 import functools
-import re
 from collections.abc import Callable, Iterator
 from typing import Any
 
 from django.apps import apps
 from django.db import connections, transaction
+from django.db.backends.signals import connection_created
 
-from ..errors import Fail
+from . import confinement
 from .base import Transaction, check_statement, on_cursor
 
-_WRITES = re.compile(r"\s*(INSERT|UPDATE|DELETE|MERGE)\b", re.IGNORECASE)
+
+def _guard(execute: Callable[..., Any], sql: str, params: Any, many: bool, context: dict[str, Any]) -> Any:
+    if state := confinement.current():
+        connection = context["connection"]
+        confinement.check(connection, connection.alias, sql)
+        if connection is state.connection:
+            check_statement(sql)
+    return execute(sql, params, many, context)
+
+
+def _watch(connection: Any, **_: object) -> None:
+    if _guard not in connection.execute_wrappers:
+        connection.execute_wrappers.insert(0, _guard)  # execute_wrapper() removes the last one
+
+
+connection_created.connect(_watch)
 
 
 class DjangoDatabase:
@@ -37,15 +52,7 @@ class DjangoDatabase:
 
     @contextlib.contextmanager
     def _handle(self) -> Iterator[Any]:
-        with contextlib.ExitStack() as stack:
-            for connection in connections.all():
-                stack.enter_context(connection.execute_wrapper(self._guard))
+        for connection in connections.all():
+            _watch(connection)
+        with confinement.confined(connections[self._alias], self._alias):
             yield connections[self._alias]
-
-    def _guard(self, execute: Callable[..., Any], sql: str, params: Any, many: bool, context: dict[str, Any]) -> Any:
-        if (alias := context["connection"].alias) == self._alias:
-            check_statement(sql)
-        elif isinstance(sql, str) and _WRITES.match(sql):
-            detail = f'the transaction is on database "{self._alias}", so a write to "{alias}" needs its own tool'
-            raise Fail(detail, reason="invalid_use")
-        return execute(sql, params, many, context)

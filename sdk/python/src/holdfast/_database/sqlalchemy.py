@@ -11,6 +11,7 @@ from typing import Any
 from sqlalchemy import Connection, Engine, Pool, QueuePool, event, text
 from sqlalchemy.orm import sessionmaker
 
+from . import confinement
 from .base import Transaction, check_statement
 
 _pools: weakref.WeakKeyDictionary[Pool, tuple[asyncio.AbstractEventLoop, Pool]] = weakref.WeakKeyDictionary()
@@ -20,6 +21,11 @@ def execute(target: Any, sql: str, parameters: dict[str, Any]) -> Any:
     """An Execute for a session or connection."""
     result = target.execute(text(re.sub(r"%\((\w+)\)s", r":\1", sql)), parameters)
     return next(iter(result.all()), None) if result.returns_rows else None
+
+
+@event.listens_for(Engine, "before_cursor_execute")
+def _guard(connection: Connection, _cursor: object, sql: str, *_: object) -> None:
+    confinement.check(connection, connection.engine.pool, sql)
 
 
 class AlchemyDatabase:
@@ -35,6 +41,12 @@ class AlchemyDatabase:
             raise ValueError("a transactional tool has one transaction, so its sessionmaker cannot have `binds`")
         self.is_async = self._engine is not self._bind
         self.vendor: str = self._engine.dialect.name
+        event.listen(self._engine, "checkout", self._guard_pool)
+
+    def _guard_pool(self, *_: object) -> None:
+        """The statements of raw_connection() cause no event."""
+        if (state := confinement.current()) and state.source is self._engine.pool:
+            state.refuse()
 
     def _connect(self) -> Connection:
         shared = self._engine.pool
@@ -79,8 +91,9 @@ class AlchemyDatabase:
         event.listen(connection, "commit", refuse_commit)
         event.listen(connection, "before_cursor_execute", lambda *args: check_statement(args[2]))
         try:
-            yield given
-            session.commit()
+            with confinement.confined(connection, self._engine.pool):
+                yield given
+                session.commit()
         finally:
             with contextlib.suppress(Exception):  # it must not hide the function's exception
                 session.close()

@@ -1,5 +1,6 @@
 package holdfast;
 
+import holdfast.internal.Confinement;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.Objects;
@@ -15,6 +16,14 @@ public interface Transactions {
 
     /** Runs {@code work} once, in a new transaction on this thread. Returns only after a commit; otherwise rolls back. */
     <T> T execute(Work<T> work) throws Exception;
+
+    /**
+     * Returns a view of {@code source} that fails a transactional tool which takes a second connection from it. Use the
+     * view throughout the application. The caller still owns and closes {@code source}.
+     */
+    static DataSource guard(DataSource source) {
+        return Confinement.guard(Objects.requireNonNull(source, "source"));
+    }
 
     /** Takes a connection from {@code source} for each transaction. */
     static Transactions of(DataSource source) {

@@ -96,7 +96,7 @@ public final class TransactionalCalls<I, O> {
                     database.execute(this::createTable);
                     hasTable = true;
                 }
-                reply = database.execute(connection -> apply(new ToolResults(connection), request));
+                reply = Confinement.transaction(database, connection -> apply(new ToolResults(connection), request));
             } catch (Throwable thrown) {
                 Throwable error = Failures.unwrap(thrown);
                 hasTable = entered;
@@ -131,7 +131,7 @@ public final class TransactionalCalls<I, O> {
                 return stored;
             }
             entered = true;
-            result = results.lend(connection -> function.call(op, connection, request));
+            result = results.lend(connection -> Confinement.function(() -> function.call(op, connection, request)));
             return results.store(op.key(), new Message("succeeded", encode()));
         }
 

@@ -64,6 +64,11 @@ public class HoldfastAutoConfiguration {
     @Configuration(proxyBeanMethods = false)
     @ConditionalOnClass(name = "org.springframework.jdbc.core.JdbcTemplate")
     static class Jdbc {
+        @Bean
+        static DataSourceGuard holdfastDataSourceGuard() {
+            return new DataSourceGuard();
+        }
+
         /** The unused parameter makes the settings for values apply first. */
         @Bean
         @Lazy
