@@ -52,3 +52,9 @@ def node_project(tmp_path_factory):
         (root / "node_modules" / name).symlink_to(TEST_MODULES / name)
     (root / "node_modules/pg-declarations").symlink_to(TEST_MODULES / "@types/pg")
     return root
+
+
+@pytest.fixture(autouse=True)
+def no_earlier_app(monkeypatch):
+    """The applications of other tests must not decide how this test's client encodes values."""
+    monkeypatch.setattr("holdfast._sender.process_preserves", False)

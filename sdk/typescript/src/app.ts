@@ -6,6 +6,7 @@ import { declare, type TransactionalToolOptions } from "./database/tool.js";
 import type { Middleware } from "./hooks.js";
 import type { Known, Receiving } from "./json.js";
 import { connect, type ConnectOptions, serve, type Worker } from "./serving.js";
+import { preserving } from "./type-changes.js";
 import { type Duration, optionalMs, plainInput, snakeCase } from "./values.js";
 
 /** The first argument of a tool function. */
@@ -208,6 +209,7 @@ export class App<Preserve extends boolean = boolean> {
     const declared = snakeCase({ timeoutMs: optionalMs(timeout), ...options });
     if (declared.batch_size) throw new TypeError(`task ${name} has a batchSize; register it with app.batch()`);
     const { preserveTypes } = this;
+    if (preserveTypes) preserving.tasks = true;
     const task = { name, run, input, preserveTypes, middleware: this.wrappers, options: declared };
     if (declared.schedule_input !== undefined) declared.schedule_input = plainInput(task, declared.schedule_input);
     return add(this.tasks, task);
@@ -278,6 +280,7 @@ export class App<Preserve extends boolean = boolean> {
       compensateTool: compensate.name,
       compensateRequest: JSON.stringify({ request: { $ref: "/request" }, result: { $ref: "/result" } }),
     };
+    if (this.preserveTypes) preserving.tools.add(name);
     return add(this.tools, {
       name,
       run,

@@ -26,7 +26,7 @@ import { Poller } from "./poller.js";
 import { Results } from "./results.js";
 import { follow, request as sendRequest, type StreamEvent, type StreamOptions } from "./streams.js";
 import { revive } from "./type-changes.js";
-import { type Duration, encode, identifier, optionalMs, plainInput, snakeCase } from "./values.js";
+import { type Duration, encode, identifier, optionalMs, plainInput, plainPayload, snakeCase } from "./values.js";
 import { type SentRequest, Wait } from "./wait.js";
 
 const MAX_RECORD_BYTES = 900_000;
@@ -37,6 +37,8 @@ const REASON = "SDK client"; // for the audit log
 export interface ClientOptions {
   /** Default: HOLDFAST_KAFKA_BOOTSTRAP_SERVERS, then the stack of `holdfast up APP` in this directory. */
   brokers?: string;
+  /** For signals, and for tasks given by name. Default: whether an App in this process has that setting. */
+  preserveTypes?: boolean;
   topicPrefix?: string;
   tenantId?: string;
   /** Full name of the tenant's own topic, if it has one in ingest.tenants. */
@@ -119,6 +121,7 @@ export class Client {
   private readonly sending = new Set<Promise<unknown>>();
   private readonly api?: Api;
   private readonly poller?: Poller;
+  private readonly preserveTypes?: boolean;
   private closed = false;
 
   constructor(options: ClientOptions = {}) {
@@ -127,6 +130,7 @@ export class Client {
     const kafka = { ...options.kafka, brokers: options.kafka?.brokers ?? stack.bootstrap.split(/\s*,\s*/) };
     const url = options.api || process.env.HOLDFAST_CLIENT_API || stack.console_url;
     this.tenantId = identifier("tenantId", options.tenantId ?? "default");
+    this.preserveTypes = options.preserveTypes;
     this.tasksTopic = options.tasksTopic ?? `${prefix}tasks`;
     this.controlTopic =
       (options.controlTopic ?? process.env.HOLDFAST_INGEST_CONTROL_TOPIC ?? stack.control_topic) || this.tasksTopic;
@@ -157,7 +161,7 @@ export class Client {
     const { taskId = randomUUID(), ...fields } = options;
     return this.send(taskId, {
       handler: nameOf(task),
-      input: plainInput(task, input),
+      input: plainInput(task, input, this.preserveTypes),
       dedup: options.onActive ? "none" : "task_id",
       ...snakeCase(fields),
       ordered: options.ordered ?? (typeof task !== "string" && Boolean(task.options?.ordered || task.options?.debounce_ms)),
@@ -195,7 +199,7 @@ export class Client {
     input?: NoInfer<In>,
     options: ScheduleOptions = {},
   ): Promise<void> {
-    const schedule = { cron, handler: nameOf(task), input: plainInput(task, input), ...snakeCase(options) };
+    const schedule = { cron, handler: nameOf(task), input: plainInput(task, input, this.preserveTypes), ...snakeCase(options) };
     await this.needApi().request(["schedules", name], { body: { reason: REASON, schedule } });
   }
 
@@ -219,7 +223,7 @@ export class Client {
     const record = this.record(taskId, {
       type: "signal",
       name: identifier("signal name", name),
-      payload,
+      payload: plainPayload(name, payload, this.preserveTypes),
       run_id: options.runId,
       signal_id: options.signalId ?? randomUUID(),
     });
@@ -236,8 +240,12 @@ export class Client {
     payload: unknown = null,
     options: { timeout?: Duration; signalId?: string } = {},
   ): Promise<Reply> {
-    const signal = { name: identifier("signal name", name), payload, signal_id: options.signalId ?? randomUUID() };
-    return (await sendRequest(this.needApi(), checkTaskId(taskId), signal, optionalMs(options.timeout))) as Reply;
+    const signal = {
+      name: identifier("signal name", name),
+      payload: plainPayload(name, payload, this.preserveTypes),
+      signal_id: options.signalId ?? randomUUID(),
+    };
+    return revive(await sendRequest(this.needApi(), checkTaskId(taskId), signal, optionalMs(options.timeout))) as Reply;
   }
 
   /** Returns the last committed state of the task's latest run, or null. Throws TaskNotFound or ApiError. */
@@ -269,10 +277,10 @@ export class Client {
     const record = this.record(taskId, {
       type: "signal_or_start",
       name: identifier("signal name", name),
-      payload: payload ?? null,
+      payload: plainPayload(name, payload ?? null, this.preserveTypes),
       signal_id: signalId,
       handler: nameOf(task),
-      input: plainInput(task, input),
+      input: plainInput(task, input, this.preserveTypes),
       ...snakeCase(fields),
     });
     await this.track(() => this.produce(record));

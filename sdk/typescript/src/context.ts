@@ -14,7 +14,7 @@ import type { Run } from "./replay.js";
 import { operationName, Request } from "./requests.js";
 import { insideStep } from "./scope.js";
 import type { Retry } from "./steps.js";
-import { receiverOf } from "./type-changes.js";
+import { namedReceiver, receiverOf } from "./type-changes.js";
 import { checkUndo, rollBack, type Undo } from "./undo.js";
 import { type Duration, identifier, milliseconds, optionalMs, plain, plainEvent, plainObject, snakeCase } from "./values.js";
 
@@ -133,7 +133,7 @@ export class Context<Preserve extends boolean = boolean> {
     if (typeof tool === "function")
       throw new TypeError(`call "${name}" needs the result of app.tool(), or the name of a configured tool`);
     const id = operationName("a call name", name);
-    const copy = plain(`the request of "${name}"`, request, false, receiverOf("request", tool));
+    const copy = plain(`the request of "${name}"`, request, false, receiverOf("request", tool, preserves(this.run)));
     const value = typeof tool === "string" ? { tool, request: withIntegers(copy) } : { tool: tool.name, request: copy };
     const checked = intentOptions(options);
     return this.run.begin(() => this.run.addCall("call", id, new Request(value, { request }), checked));
@@ -150,7 +150,7 @@ export class Context<Preserve extends boolean = boolean> {
   child(name: string, task: Task | string, input?: unknown, options: ChildOptions = {}): Handle<unknown> {
     const request = {
       handler: typeof task === "string" ? task : task.name,
-      input: plainObject(`the input of "${name}"`, input, receiverOf("input", task)),
+      input: plainObject(`the input of "${name}"`, input, receiverOf("input", task, preserves(this.run))),
     };
     const id = operationName("a child name", name);
     const checked = intentOptions(options);
@@ -184,7 +184,7 @@ export class Context<Preserve extends boolean = boolean> {
   }
 
   /** Waits for the next signal of this name, which may have arrived already, and returns its payload. Throws SignalTimeout. */
-  signal<T = unknown>(name: string & Known<T>, options?: { timeout?: Duration }): Handle<Json<T>>;
+  signal<T = unknown>(name: string & Known<T>, options?: { timeout?: Duration }): Handle<Json<T, Preserve>>;
   signal<T = unknown>(name: string, options?: { timeout?: Duration }): Handle<T>;
   signal(name: string, options: { timeout?: Duration } = {}): Handle<unknown> {
     const ms = optionalMs(options.timeout);
@@ -204,7 +204,8 @@ export class Context<Preserve extends boolean = boolean> {
       payload,
       ...(record && { record: kafkaRecord(record) }),
       reply: (value) => {
-        const text = encodeLive("the reply", value, true);
+        const receiver = namedReceiver(`a reply of ${this.run.context.handler}`, preserves(this.run));
+        const text = encodeLive("the reply", value, true, receiver);
         this.run.start(this.run.create("value", REPLY + signalId), text);
       },
     });
@@ -294,4 +295,8 @@ export class Context<Preserve extends boolean = boolean> {
   race<T extends Record<string, PromiseLike<unknown> | (() => unknown)>>(work: T): Promise<Winner<T>> {
     return race(this.run, work) as Promise<Winner<T>>;
   }
+}
+
+function preserves(run: Run): boolean {
+  return run.task?.preserveTypes ?? false;
 }

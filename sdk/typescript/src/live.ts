@@ -3,6 +3,7 @@ import { Fail, warn } from "./errors.js";
 import { parse, parseChecked, stringify } from "./json.js";
 import type { KafkaRecord } from "./records.js";
 import { scope } from "./scope.js";
+import type { Receiver } from "./type-changes.js";
 import { encode } from "./values.js";
 
 export const REPLY = "$reply:";
@@ -18,8 +19,8 @@ export interface Request<T> {
 }
 
 /** Returns the JSON text that readers get. `anyText` admits text that PostgreSQL cannot store. */
-export function encodeLive(what: string, value: unknown, anyText: boolean): string {
-  const encoded = encode(what, value ?? null, anyText, Infinity);
+export function encodeLive(what: string, value: unknown, anyText: boolean, receiver?: Receiver): string {
+  const encoded = encode(what, value ?? null, anyText, Infinity, receiver);
   const text = typeof value === "string" ? encoded : stringify(parseChecked(encoded));
   if (Buffer.byteLength(text) <= MAX_BYTES) return text;
   throw new RangeError(`${what} exceeds ${MAX_BYTES} bytes; store it elsewhere and pass a reference`);

@@ -21,7 +21,7 @@ import { beforeKeptRollback, recordedNames, rewind } from "./testing-rewind.js";
 import { clearTimeout, setTimeout } from "./timers.js";
 import { OMITTED, runLookup, runTool } from "./tools.js";
 import { revive } from "./type-changes.js";
-import { type Duration, MAX_TIMER_MS, milliseconds, plain, plainInput } from "./values.js";
+import { type Duration, MAX_TIMER_MS, milliseconds, plain, plainInput, plainPayload } from "./values.js";
 import { runTask } from "./worker.js";
 
 /** Built-in tools. */
@@ -220,7 +220,7 @@ export class TestRun<Out = unknown> {
     this.runner.renewLookups();
     for (;;) {
       for (const entry of [...this.earlierLinks, ...this.journal].flatMap((row) => row.entries))
-        if (entry.type === "start" && entry.name === REPLY + signalId) return parse(entry.value as string);
+        if (entry.type === "start" && entry.name === REPLY + signalId) return revive(parse(entry.value as string)) as Reply;
       if (this.status !== "running") throw new NoReply(`task "${this.taskId}" has ended without replying to "${name}"`);
       if (!(await this.runner.skip(Infinity)))
         throw new Blocked(`${this.taskId} waits without having replied to "${name}"`);
@@ -232,7 +232,7 @@ export class TestRun<Out = unknown> {
     this.signals.push({
       signal_id: signalId,
       name,
-      payload: plain("the payload", payload),
+      payload: plainPayload(name, payload, this.task.preserveTypes ?? false),
       ...(record && { kafka_record: wireRecord(record) }),
       at: this.runner.now.toISOString(),
     });

@@ -14,14 +14,27 @@ export interface Receiver {
   preserve?: boolean;
   /** A schema restores the types. */
   converts?: boolean;
+  /** Its schema is not known. */
+  byName?: boolean;
 }
 
-/** A task or tool that is given by name may be in any language, so it gets plain JSON. */
+/** Whether an App with preserveTypes has a task in this process, and the tools of such Apps. */
+export const preserving = { tasks: false, tools: new Set<string>() };
+
+export function namedReceiver(what: string, preserve = preserving.tasks): Receiver {
+  return { what, preserve, byName: true };
+}
+
+/** `preserve` is the sender's setting. A tool of no App may be a remote service, which cannot read tags. */
 export function receiverOf(
   part: "input" | "request",
   target: { name: string; preserveTypes?: boolean; input?: unknown } | string,
+  preserve = preserving.tasks,
 ): Receiver | undefined {
-  if (typeof target === "string") return undefined;
+  if (typeof target === "string") {
+    if (part === "input") return namedReceiver(`the input of ${target}`, preserve);
+    return preserve ? namedReceiver(`the request of ${target}`, preserving.tools.has(target)) : undefined;
+  }
   return { what: `the ${part} of ${target.name}`, preserve: target.preserveTypes, converts: Boolean(target.input) };
 }
 
@@ -52,6 +65,7 @@ export class TypeChanges {
     if (!changes(original)) return form;
     const tag = tagged(original);
     if (tag && this.receiver.preserve) return tag;
+    if (this.receiver.byName && !tag) return form;
     if (this.receiver.converts || (this.found?.size ?? 0) >= MAX_FIELDS) return form;
     const arrives = typeof form === "object" ? "plain object" : typeof form === "bigint" ? "number" : typeof form;
     (this.found ??= new Map()).set(field(), `is a ${Object(original).constructor?.name} and arrives as a ${arrives}`);
@@ -66,7 +80,10 @@ export class TypeChanges {
     const known = warned.get(subject);
     const fresh = [...this.found].filter(([field]) => known && known.size < MAX_FIELDS && !known.has(field) && known.add(field));
     if (!fresh.length) return;
-    const fix = this.avoidable ? "Use new App({ preserveTypes: true })" : "Convert it to plain data yourself";
+    const setting = this.receiver.byName
+      ? "preserveTypes on the App or Client keeps types for tasks and for the App's own tools"
+      : "Use new App({ preserveTypes: true })";
+    const fix = this.avoidable ? setting : "Convert it to plain data yourself";
     console.warn("TypeChangeWarning: %s changes type: %s. %s", this.receiver.what, fresh.map((change) => change.join(" ")).join("; "), fix);
   }
 }

@@ -1,6 +1,6 @@
 // Conversion and validation of names, durations and payloads.
 import { checked, parseChecked } from "./json.js";
-import { type Receiver, receiverOf, TypeChanges } from "./type-changes.js";
+import { namedReceiver, type Receiver, receiverOf, TypeChanges } from "./type-changes.js";
 
 /** Milliseconds, or text such as "250ms", "1h30m" or "14d". */
 export type Duration = string | number;
@@ -96,8 +96,12 @@ export function plainEvent(type: string, data: unknown): Record<string, unknown>
   return body;
 }
 
-export function plainInput(task: { name: string } | string, input: unknown): Record<string, unknown> {
-  return plainObject("the input", input, receiverOf("input", task));
+export function plainInput(task: { name: string } | string, input: unknown, preserve?: boolean): Record<string, unknown> {
+  return plainObject("the input", input, receiverOf("input", task, preserve));
+}
+
+export function plainPayload(name: string, payload: unknown, preserve?: boolean): unknown {
+  return plain("the payload", payload, false, namedReceiver(`signal "${name}"`, preserve));
 }
 
 /** The text of a digest. It rounds a bigint, because the journals of 0.2.0 have digests of rounded numbers. */

@@ -21,6 +21,20 @@ test("values keep their types on every path", async () => {
   await fc.assert(fc.asyncProperty(fc.oneof(leaf, fc.array(leaf)), arrives), { seed: 1, numRuns: 40 });
 });
 
+test("signals, replies and targets given by name keep their types", async () => {
+  const app = new App({ preserveTypes: true });
+  app.tool("own", (op, request) => request);
+  app.task("child", (ctx, input) => input);
+  const task = app.task("task", async (ctx) => {
+    const { payload, reply } = await ctx.request("ask");
+    const value = await ctx.child("child", "child", payload);
+    reply([await ctx.call("own", "own", value), await ctx.call("remote", "remote", value)]);
+  });
+  const run = await new Runner(app, { tools: { remote: (op, { at }) => at } }).start(task);
+  const value = { at: new Date(0), pdf: Buffer.of(1) };
+  assert.deepEqual(await run.request("ask", value), [value, "1970-01-01T00:00:00.000Z"]);
+});
+
 test("without the setting, each change is reported once", async (t) => {
   const { mock } = t.mock.method(console, "warn", () => {});
   const app = new App();

@@ -5,3 +5,8 @@ import holdfast
 app = holdfast.App(preserve_types=True)
 echo = app.tool("echo")(lambda op, value: value)
 relay = app.task("relay")(lambda ctx, value: ctx.call("call", echo, ctx.step("step", lambda: value)))
+
+
+@app.task
+async def signalled(ctx, input):
+    return [input, await ctx.signal("value")]

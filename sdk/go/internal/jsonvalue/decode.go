@@ -38,6 +38,7 @@ func Decode[T any](text json.RawMessage) (T, error) {
 		*raw = bytes.Clone(text)
 		return value, nil
 	}
+	text = withoutTags(text)
 	if err := unmarshalValue(text, &value); err != nil {
 		return zero, err
 	}
@@ -82,7 +83,7 @@ func Accept[T any](text json.RawMessage) (T, error) {
 
 // UnknownField returns the quoted name of a field of text that T would ignore, or "".
 func UnknownField[T any](text json.RawMessage) string {
-	text, inMessage, _ := splitMessages[T](text)
+	text, inMessage, _ := splitMessages[T](withoutTags(text))
 	if inMessage != "" {
 		return fmt.Sprintf("%q", inMessage)
 	}

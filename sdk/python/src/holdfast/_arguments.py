@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 
 import pydantic_core
 
-from . import _annotations, _forms, _json
+from . import _annotations, _forms, _json, _sender
 from ._annotations import Declared
 from ._forms import Form
 from ._values import (
@@ -27,6 +27,7 @@ from ._values import (
     input_type,
     is_plain_for,
     limited,
+    named_receiver,
 )
 
 _EXPLICIT = Form("validation", "omit")
@@ -138,7 +139,11 @@ def for_call(name: str, tool: Any, args: tuple[Any, ...], kwargs: Object, record
         if len(args) + bool(kwargs) > 1:
             raise TypeError("pass the request either as one argument or as keyword arguments")
         value = args[0] if args else kwargs
-        return _request(what, {"tool": tool}, "request", value, lambda v, r: _encode(r, v, None, FOREIGN), recorded)
+        own, preserve = _sender.has_tool(tool), _sender.preserves()
+        named = named_receiver(f"the request of {tool}", own and preserve) if own or preserve else None
+        return _request(
+            what, {"tool": tool}, "request", value, lambda v, r: _encode(r, v, None, FOREIGN), recorded, named
+        )
     if not hasattr(tool, "request"):
         raise TypeError(f'call "{name}" needs a function decorated with @app.tool, or the name of a configured tool')
 

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from typing import Any, Generic, TypeVar
 
 from . import _forms, _json
-from ._values import TooLarge, dumps, encode
+from ._values import Receiver, TooLarge, choose_for, dumps, encode, is_plain_for
 from .errors import Fail
 from .records import KafkaRecord
 
@@ -39,11 +39,12 @@ def encode_state(value: object) -> str:
         raise _too_large("the state") from None
 
 
-def encode_message(what: str, value: object) -> str:
+def encode_message(what: str, value: object, receiver: Receiver | None = None) -> str:
     """Return the JSON text of a chunk or reply, which may contain any character. Raises ValueError."""
-    if not isinstance(value, str) and not _json.is_plain(value):
+    if not isinstance(value, str) and not is_plain_for(receiver, value):
         try:
-            value = _forms.Form(secrets="mask", tags=False)(_forms.without_iterators(value), ())
+            forms = (_forms.Form(secrets="mask", tags=False),)
+            _, value = choose_for(receiver, _forms.without_iterators(value), None, forms)
             _json.check_storable(value, any_text=True)
         except _json.Unstorable as error:
             raise ValueError(f"{what} cannot be sent as JSON: {error}") from None

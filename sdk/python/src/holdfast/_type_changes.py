@@ -50,8 +50,10 @@ def find(sent: Any, arrived: Any, field: str = "") -> Iterator[Change]:
             yield from find(item, after[other], inner)
 
 
-def warn(what: str, changes: list[Change], preserving: bool) -> None:
+def warn(what: str, changes: list[Change], preserving: bool, *, by_name: bool = False) -> None:
     """`what` names the step, tool or task. Names that differ only in a key, such as "load:42", count as one."""
+    if by_name:
+        changes = [change for change in changes if change.sent in (*_standard_types.TYPES, int)]
     subject = re.sub(r'[:#][^"]*|[0-9a-f-]{32,}|(?<=[-_ ./])\d+', "", what)
     if not changes or (subject not in _warned and len(_warned) >= _MAX_SUBJECTS):
         return
@@ -63,6 +65,11 @@ def warn(what: str, changes: list[Change], preserving: bool) -> None:
     found = "; ".join(f"{c.field} is {c.sent.__name__} and arrives as {c.arrived.__name__}" for c in new)
     helps = not preserving and any(c.sent in (*_standard_types.TYPES, int) for c in new)
     message = f"{what} changes type: {found}. Annotate the type{', or use App(preserve_types=True)' * helps}"
+    if by_name:
+        message = (
+            f"{what} is sent as plain JSON: {found}, unless the receiver converts it. "
+            "preserve_types=True on the App or Client keeps types for tasks and for the App's own tools"
+        )
     log.warning("TypeChangeWarning: %s", message)  # a terminal does not show the level
     if "holdfast.testing" in sys.modules:  # pytest hides the log of a test that passes
         with contextlib.suppress(TypeChangeWarning):  # a filter must not change what the task does

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple, TypeAlias
 import pydantic
 import pydantic_core
 
-from . import _annotations, _forms, _json, _salvage, _standard_types, _type_changes
+from . import _annotations, _forms, _json, _salvage, _sender, _standard_types, _type_changes
 from ._annotations import Declared
 from ._forms import Form
 from ._json import MAX_PAYLOAD_BYTES as MAX_PAYLOAD_BYTES
@@ -136,6 +136,12 @@ class Receiver(NamedTuple):
     preserve: bool
     published: bool = False
     """Other programs read the value too, so a tuple alone is no reason for tags."""
+    by_name: bool = False
+    """Its annotations are not known, and may well restore the application's own classes."""
+
+
+def named_receiver(what: str, preserve: bool | None = None) -> Receiver:
+    return Receiver(what, _sender.preserves() if preserve is None else preserve, published=True, by_name=True)
 
 
 def is_plain_for(receiver: Receiver | None, value: object) -> bool:
@@ -172,7 +178,7 @@ def choose_for(
                 form, encoded, found = typed, tagged, remaining
             requested = {change for change in remaining if change.sent in _standard_types.TYPES}  # by the annotation
             found = [change for change in found if change not in requested]
-    _type_changes.warn(receiver.what, found, receiver.preserve)
+    _type_changes.warn(receiver.what, found, receiver.preserve, by_name=receiver.by_name)
     return form, encoded
 
 
@@ -237,18 +243,25 @@ def input_type(task: Any) -> Declared | None:
     return next((_annotations.of(task.function, name) for name in parameters), None)
 
 
-def input_receiver(task: Any) -> Receiver | None:
-    return None if isinstance(task, str) else Receiver(f"the input of {task.name}", task.hooks.preserve_types)
+def input_receiver(task: Any, preserve: bool | None = None) -> Receiver:
+    if isinstance(task, str):
+        return named_receiver(f"the input of {task}", preserve)
+    return Receiver(f"the input of {task.name}", task.hooks.preserve_types)
 
 
-def plain_input(task: Any, value: object) -> Object:
-    """Return the input for a Task, or for the name of one."""
-    return plain_object("the input", value, input_type(task), PRIVATE, input_receiver(task))
+def plain_input(task: Any, value: object, preserve: bool | None = None) -> Object:
+    """Return the input for a Task, or for the name of one, to which `preserve` applies."""
+    return plain_object("the input", value, input_type(task), PRIVATE, input_receiver(task, preserve))
 
 
 def plain_payload(value: object) -> Any:
     """Return a signal's payload. The sender does not know the receiver's type."""
     return plain("the payload", value, None, PRIVATE)
+
+
+def signal_payload(name: str, value: object, preserve: bool | None) -> Any:
+    """Like plain_payload(), but it keeps types or warns."""
+    return json.loads(encode("the payload", value, None, PRIVATE, named_receiver(f'signal "{name}"', preserve)))
 
 
 def plain_output(

@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Concatenate, Generic, Literal, ParamSpec, Protocol, TypeVar, Unpack, overload
 
-from . import _annotations
+from . import _annotations, _sender
 from ._database.tool import Transactions
 from ._slots import Slots
 from ._values import Duration, Object, dumps, milliseconds, plain_input, without_none
@@ -155,6 +155,7 @@ class App:
         self.tasks: dict[str, Task[Any, Any]] = {}
         self.tools: dict[str, Tool[..., Any]] = {}
         self.hooks = Hooks(preserve_types=preserve_types, slots=None if max_threads is None else Slots(max_threads))
+        self.hooks.tool_names = self.tools
 
     def _add(self, registry: dict[str, Any], item: _Registered) -> Any:
         if registry.setdefault(item.name, item) is not item:
@@ -293,6 +294,7 @@ class App:
                     f"task {task.name} must take (ctx) or (ctx, input); group several values in a dataclass or dict"
                 )
             self._add(self.tasks, task)
+            _sender.process_preserves |= self.hooks.preserve_types
             if "schedule_input" in task.options:
                 task.options["schedule_input"] = plain_input(task, task.options["schedule_input"])
             return task

@@ -31,7 +31,7 @@ from ._values import (
     identifier,
     milliseconds,
     plain_input,
-    plain_payload,
+    signal_payload,
     without_none,
 )
 from .api import Api, ApiError, Approval, ResultGone, RunFilter, RunInfo, ScheduleOptions, TaskNotFound
@@ -80,6 +80,8 @@ class StartOptions(TypedDict, total=False):
 
 
 class ClientOptions(TypedDict, total=False):
+    preserve_types: bool
+    """For signals, and for tasks given by name. Default: whether an App in this process has that setting."""
     topic_prefix: str
     tenant_id: str
     kafka: Mapping[str, Any]
@@ -173,6 +175,7 @@ class Client:
             brokers, prefix = stack["bootstrap"], stack["topic_prefix"]
         prefix = options.get("topic_prefix", prefix)
         self.tenant_id = identifier("tenant_id", options.get("tenant_id", "default"))
+        self._preserve_types = options.get("preserve_types")
         self._tasks, self._results = prefix + "tasks", prefix + "results"
         self._tasks = options.get("tasks_topic", self._tasks)
         control = os.environ.get("HOLDFAST_INGEST_CONTROL_TOPIC") or stack.get("control_topic")
@@ -253,7 +256,7 @@ class Client:
         name, function = (task, None) if isinstance(task, str) else (task.name, task.function)
         record = {
             "handler": name,
-            "input": plain_input(task, input),
+            "input": plain_input(task, input, self._preserve_types),
             "dedup": "none" if replaces else "task_id",
             "request_id": request_id,
             "ordered": not isinstance(task, str) and any(map(task.options.get, ("ordered", "debounce_ms"))),
@@ -288,7 +291,12 @@ class Client:
     ) -> None:
         """Create or replace a schedule. Raises ApiError."""
         handler = task if isinstance(task, str) else task.name
-        schedule = {"cron": cron, "handler": handler, "input": plain_input(task, input), **options}
+        schedule = {
+            "cron": cron,
+            "handler": handler,
+            "input": plain_input(task, input, self._preserve_types),
+            **options,
+        }
         self._need_api().request("schedules", name, body={"reason": "SDK client", "schedule": schedule})
 
     def change_schedule(self, name: str, action: Literal["pause", "resume", "delete"]) -> None:
@@ -331,7 +339,7 @@ class Client:
                 "type": "signal",
                 "task_id": task_id,
                 "name": identifier("signal name", name),
-                "payload": plain_payload(payload),
+                "payload": signal_payload(name, payload, self._preserve_types),
                 "signal_id": signal_id or str(uuid.uuid4()),
                 **without_none(run_id=run_id),
             }
@@ -357,7 +365,7 @@ class Client:
     ) -> Generator[builtins.list[Any], None, None]:
         signal = {
             "name": identifier("signal name", name),
-            "payload": plain_payload(payload),
+            "payload": signal_payload(name, payload, self._preserve_types),
             "signal_id": signal_id or str(uuid.uuid4()),
         }
         return streams.request(self._need_api(), task_id, signal, None if timeout is None else milliseconds(timeout))
@@ -398,10 +406,10 @@ class Client:
                 "type": "signal_or_start",
                 "task_id": task_id,
                 "name": identifier("signal name", name),
-                "payload": plain_payload(payload),
+                "payload": signal_payload(name, payload, self._preserve_types),
                 "signal_id": str(uuid.uuid4()),
                 "handler": task if isinstance(task, str) else task.name,
-                "input": plain_input(task, input),
+                "input": plain_input(task, input, self._preserve_types),
                 **options,
             }
         )

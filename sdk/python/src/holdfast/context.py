@@ -22,7 +22,7 @@ from ._live import Request
 from ._replay import Handle, Run
 from ._requests import operation_name
 from ._undo import Undo
-from ._values import Duration, Object, epoch_ms, identifier, milliseconds, plain_event
+from ._values import Duration, Object, epoch_ms, identifier, milliseconds, named_receiver, plain_event
 from .errors import Fail
 from .hooks import around_step
 from .records import KafkaRecord, from_json
@@ -285,7 +285,8 @@ class Context(_Common):
         )
 
     def _reply(self, signal_id: str, value: object) -> None:
-        text = _live.encode_message("the reply", value)
+        receiver = named_receiver(f"a reply of {self._run.context['handler']}", self._run.preserve_types)
+        text = _live.encode_message("the reply", value, receiver)
         self._run.start(self._run.create("value", _live.REPLY + signal_id), text)
 
     def set_state(self, value: object) -> None:

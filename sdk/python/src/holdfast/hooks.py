@@ -5,7 +5,7 @@ import contextvars
 import functools
 import inspect
 import logging
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable, Container
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Literal
 
@@ -53,6 +53,7 @@ class Hooks:
     thread_middleware: list[ThreadMiddleware] = field(default_factory=list)
     slots: "Slots | None" = None
     preserve_types: bool = False
+    tool_names: Container[str] = ()
 
     def finish_registration(self) -> None:
         while self.late:

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from http import HTTPStatus
 from typing import Any, Literal, TypeVar, get_args
 
+from ._forms import revive
 from ._values import Object, without_none
 from .api import Api, ApiError, TaskNotFound
 from .errors import HoldfastError
@@ -111,7 +112,7 @@ def request(api: Api, task_id: str, signal: Object, timeout_ms: int | None) -> G
             retries.pause_or_raise(error)
         else:
             if answer["outcome"] == "replied":
-                yield [answer["reply"]]
+                yield [revive(answer["reply"])]
                 return
             retries.succeeded()
             time.sleep(max(0, min(_RETRY_SECONDS, left_ms / 1000) - (time.monotonic() - asked)))  # a full server

@@ -26,7 +26,18 @@ from ._requests import operation_name
 from ._testing_options import NotModelled as NotModelled
 from ._testing_rewind import before_kept_rollback, rewind
 from ._type_changes import TypeChangeWarning as TypeChangeWarning
-from ._values import Duration, Object, convert_result, dumps, milliseconds, plain, plain_input, plain_payload
+from ._values import (
+    Duration,
+    Object,
+    convert_result,
+    decode,
+    dumps,
+    milliseconds,
+    plain,
+    plain_input,
+    plain_payload,
+    signal_payload,
+)
 from .app import App, Task, Tool
 from .errors import HoldfastError, TaskFailed
 from .records import KafkaRecord, to_json
@@ -190,7 +201,7 @@ class Run(Generic[Out]):
         while True:
             for entry in (entry for row in self._earlier_links + self._journal for entry in row["entries"]):
                 if entry.get("name") == _live.REPLY + signal_id:
-                    return json.loads(entry["value"])
+                    return decode(None, json.loads(entry["value"]))
             if self.status != "running":
                 raise NoReply(f'task "{self.task_id}" has ended without replying to "{name}"')
             if not self._runner._skip(math.inf):
@@ -203,7 +214,7 @@ class Run(Generic[Out]):
             {
                 "signal_id": signal_id,
                 "name": name,
-                "payload": stored(plain_payload(payload)),
+                "payload": stored(signal_payload(name, payload, self._task.hooks.preserve_types)),
                 "at": self._runner.now.isoformat(),
             }
             | ({"kafka_record": to_json(record)} if record else {})

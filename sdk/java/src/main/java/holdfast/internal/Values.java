@@ -170,7 +170,7 @@ public final class Values {
             return null;
         } catch (IOException unknownField) {
             // A field that a getter computes is unknown to the reader too, but is not lost.
-            return missing(sent, Json.parse(new String(write("the request", decoded, type, false), UTF_8)));
+            return missing(Tags.remove(sent), Json.parse(new String(write("the request", decoded, type, false), UTF_8)));
         }
     }
 
@@ -204,7 +204,7 @@ public final class Values {
         if (isVoid(type)) {
             return null;
         }
-        try (JsonParser parser = StrictJackson.exactNumbers(mapper.createParser(text))) {
+        try (JsonParser parser = StrictJackson.exactNumbers(mapper.createParser(Tags.remove(text)))) {
             return reader.readValue(parser);
         }
     }

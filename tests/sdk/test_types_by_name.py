@@ -1,0 +1,52 @@
+"""With preserve_types, signals, replies and targets given by name keep their types."""
+
+import uuid
+from datetime import UTC, datetime
+from decimal import Decimal
+
+import pytest
+
+import holdfast
+from holdfast.testing import Runner
+from tests.sdk.cluster import PATIENCE, Cluster
+from tests.sdk.languages import worker
+
+VALUE = {"amount": Decimal("12"), "at": datetime(2026, 1, 2, tzinfo=UTC), "by_year": {2026: uuid.UUID(int=1)}}
+
+
+def test_a_value_passes_through_a_signal_a_child_a_tool_an_undo_and_a_reply():
+    app, seen = holdfast.App(preserve_types=True), []
+    app.task("child")(lambda ctx, input: input)
+    app.tool("echo")(lambda op, value: seen.append(value) or value)
+
+    @app.task
+    def relay(ctx):
+        request = ctx.request("ask")
+        value = ctx.child("child", "child", request.payload)
+        ctx.step("work", lambda: 1, undo=holdfast.Undo("echo", value=value))
+        ctx.rollback()
+        request.reply(ctx.call("echo", "echo", value=value))
+
+    assert Runner(app).start(relay).request("ask", VALUE) == VALUE
+    assert seen == [VALUE, VALUE]
+
+
+def test_a_configured_tool_gets_plain_json_and_a_warning():
+    app = holdfast.App(preserve_types=True)
+    task = app.task("pay")(lambda ctx: ctx.call("pay", "bank", amount=Decimal("12")))
+    with pytest.warns(UserWarning, match="the request of bank is sent as plain JSON: amount is Decimal"):
+        assert Runner(app, tools={"bank": lambda op, amount: amount}).start(task).result() == "12"
+
+
+@pytest.mark.timeout(600)
+def test_a_client_follows_the_app_of_its_process(request, build, postgres, kafka, tmp_path):
+    cluster = Cluster(build, postgres, kafka, tmp_path, worker(request, "python", "preserved"))
+    request.addfinalizer(cluster.finish)
+    cluster.start()
+    submission = cluster.client.submit("signalled", {"amount": Decimal("12")})
+    holdfast.App(preserve_types=True).task("any")(lambda ctx: None)
+    cluster.client.signal(submission.task_id, "value", VALUE)
+    assert submission.result(PATIENCE) == [{"amount": "12"}, VALUE]
+    submission = cluster.client.submit("signalled", VALUE)
+    cluster.client.signal(submission.task_id, "value")
+    assert submission.result(PATIENCE) == [VALUE, None]
