@@ -1,9 +1,11 @@
 package holdfast.internal;
 
+import com.fasterxml.jackson.annotation.JsonProperty;
 import com.fasterxml.jackson.databind.BeanDescription;
 import com.fasterxml.jackson.databind.DeserializationConfig;
 import com.fasterxml.jackson.databind.ObjectMapper;
 import com.fasterxml.jackson.databind.PropertyName;
+import com.fasterxml.jackson.databind.PropertyNamingStrategies;
 import com.fasterxml.jackson.databind.annotation.JsonDeserialize;
 import com.fasterxml.jackson.databind.annotation.JsonNaming;
 import com.fasterxml.jackson.databind.annotation.JsonSerialize;
@@ -24,6 +26,7 @@ import java.util.Objects;
 import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.stream.Stream;
 
 /**
  * Shows Jackson 2 the annotations of {@code tools.jackson.databind.annotation} as its own. Release 0.3.0 ignored them and
@@ -31,12 +34,13 @@ import java.util.concurrent.ConcurrentHashMap;
  */
 final class Jackson3 extends JacksonAnnotationIntrospector {
     static volatile boolean enabled;
+    static volatile boolean readsEveryStyle;
 
     private static final long serialVersionUID = 1L;
     private static final String OLD = "com.fasterxml.jackson.";
     private static final String NEW = "tools.jackson.";
     private static final Set<String> WARNED = ConcurrentHashMap.newKeySet();
-    private static final Map<Annotated, PropertyName> JAVA_NAMES = new ConcurrentHashMap<>();
+    private static final Map<Annotated, List<PropertyName>> JAVA_NAMES = new ConcurrentHashMap<>();
     private static final ClassValue<Optional<Class<? extends Annotation>>> COUNTERPARTS = new ClassValue<>() {
         @Override
         protected Optional<Class<? extends Annotation>> computeValue(Class<?> type) {
@@ -125,27 +129,51 @@ final class Jackson3 extends JacksonAnnotationIntrospector {
             return declared;
         }
         List<PropertyName> aliases = new ArrayList<>(declared == null ? List.of() : declared);
-        aliases.add(JAVA_NAMES.get(member));
+        aliases.addAll(JAVA_NAMES.get(member));
         return aliases;
     }
 
-    /** Notes the names that properties have without the naming strategy, under which they may be stored. */
+    /** Notes the names that properties have without the naming strategy or with another, under which they may be stored. */
     private static final class JavaNames extends BeanDeserializerModifier {
         private static final long serialVersionUID = 1L;
 
         @Override
         public List<BeanPropertyDefinition> updateProperties(
                 DeserializationConfig config, BeanDescription type, List<BeanPropertyDefinition> properties) {
-            if (counterpart(type.getClassInfo(), JsonNaming.class) != null) {
-                for (BeanPropertyDefinition property : properties) {
-                    String name = property.getInternalName();
-                    if (property.getPrimaryMember() != null
-                            && properties.stream().noneMatch(other -> name.equals(other.getName()))) {
-                        JAVA_NAMES.put(property.getPrimaryMember(), new PropertyName(name));
-                    }
+            if (!readsEveryStyle && counterpart(type.getClassInfo(), JsonNaming.class) == null) {
+                return properties;
+            }
+            Map<String, Integer> uses = new HashMap<>();
+            properties.forEach(property -> names(property).forEach(name -> uses.merge(name, 1, Integer::sum)));
+            for (BeanPropertyDefinition property : properties) {
+                if (property.getPrimaryMember() != null) {
+                    var others = names(property).skip(1).filter(name -> uses.get(name) == 1);
+                    JAVA_NAMES.put(
+                            property.getPrimaryMember(),
+                            others.map(PropertyName::new).toList());
                 }
             }
             return properties;
+        }
+
+        /** The current name comes first. No strategy changes one that an annotation gives. */
+        private static Stream<String> names(BeanPropertyDefinition property) {
+            AnnotatedMember member = property.getPrimaryMember();
+            JsonProperty given = member == null ? null : member.getAnnotation(JsonProperty.class);
+            if (given != null && !given.value().isEmpty()) {
+                return Stream.of(property.getName());
+            }
+            Stream<String> styled = Stream.of(
+                            PropertyNamingStrategies.SNAKE_CASE,
+                            PropertyNamingStrategies.UPPER_SNAKE_CASE,
+                            PropertyNamingStrategies.UPPER_CAMEL_CASE,
+                            PropertyNamingStrategies.KEBAB_CASE,
+                            PropertyNamingStrategies.LOWER_CASE,
+                            PropertyNamingStrategies.LOWER_DOT_CASE)
+                    .filter(style -> readsEveryStyle)
+                    .map(style -> style.nameForField(null, null, property.getInternalName()));
+            return Stream.concat(Stream.of(property.getName(), property.getInternalName()), styled)
+                    .distinct();
         }
     }
 }

@@ -23,6 +23,7 @@ import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
+import java.util.function.Consumer;
 import java.util.stream.Collectors;
 
 /** Converts the application's values to JSON and back. A refusal is an IllegalArgumentException. Thread-safe. */
@@ -47,6 +48,14 @@ public final class Values {
     public static synchronized void useJackson3Annotations() {
         Jackson3.enabled = true;
         mapper = mapper.copy(); // without the cached serializers
+    }
+
+    /** Applies a framework's settings. They may change between deploys, so fields are then read in every naming style. */
+    public static synchronized void configure(Consumer<ObjectMapper> settings) {
+        ObjectMapper changed = mapper.copy();
+        settings.accept(changed);
+        Jackson3.readsEveryStyle = true;
+        mapper = changed;
     }
 
     public static JavaType type(Type type) {
@@ -170,7 +179,8 @@ public final class Values {
             return null;
         } catch (IOException unknownField) {
             // A field that a getter computes is unknown to the reader too, but is not lost.
-            return missing(Tags.remove(sent), Json.parse(new String(write("the request", decoded, type, false), UTF_8)));
+            return missing(
+                    Tags.remove(sent), Json.parse(new String(write("the request", decoded, type, false), UTF_8)));
         }
     }
 

@@ -14,13 +14,15 @@ import org.springframework.boot.health.contributor.HealthIndicator;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Configuration;
 import org.springframework.context.annotation.Lazy;
+import org.springframework.core.env.Environment;
 import org.springframework.transaction.PlatformTransactionManager;
 
 /** Declares the starter's beans. An application may replace the App, the Client and the HoldfastTemplate. */
 @AutoConfiguration
 @EnableConfigurationProperties(HoldfastProperties.class)
 public class HoldfastAutoConfiguration {
-    HoldfastAutoConfiguration(HoldfastProperties properties) {
+    HoldfastAutoConfiguration(HoldfastProperties properties, Environment environment) {
+        JacksonSettings.install(environment, properties.jacksonProperties());
         if (properties.jackson3Annotations()) {
             App.useJackson3Annotations();
         }
