@@ -13,6 +13,7 @@ import (
 	"maps"
 	"os"
 	"os/signal"
+	"runtime/debug"
 	"slices"
 	"strconv"
 	"syscall"
@@ -127,6 +128,9 @@ func (a *App) startWorker(build string) (w *Worker, err error) {
 			w.cancel()
 			return nil, fmt.Errorf("a start hook failed: %w", err)
 		}
+	}
+	if info, ok := debug.ReadBuildInfo(); ok && a.missesSentry(info) {
+		slog.Warn("holdfast: task failures do not reach Sentry; call holdfastsentry.Install(app)")
 	}
 	if w.hello, err = a.hello(build); err != nil {
 		w.runStopHooks()
