@@ -241,13 +241,16 @@ static enum outcome fail_call(struct db *db, const PGresult *result, bool is_rea
     return o;
 }
 
+enum { BYTES_PER_TIMEOUT = 4 << 20 };
+
 static enum outcome exchange(struct db *db, const struct db_statement *s, struct arena *arena,
                              void *ret_rows, size_t *ret_n)
 {
     bool is_read = (s->call->flags & DB_READ) != 0;
+    int64_t periods = 1 + (int64_t)(db->encoded.bytes.n / BYTES_PER_TIMEOUT);
     int64_t deadline = s->call->flags & DB_LONG
                            ? DB_NO_DEADLINE
-                           : clock_deadline_us(db->options.call_timeout_ms * CLOCK_MS);
+                           : clock_deadline_us(periods * db->options.call_timeout_ms * CLOCK_MS);
     db->standby_wait_cancelled = false;
     PGresult *result CLEANUP(db_result_clear) = NULL;
     if (!send_call(db, s)) {

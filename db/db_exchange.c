@@ -160,6 +160,7 @@ static enum outcome lose(struct db *db, bool is_read, const char *why)
 
 /* A call that began before the process was asked to end hears of it this much later. */
 #define LOOK_US CLOCK_SECOND
+enum { MAX_EXTENSIONS = 11 };
 
 /* Until the socket is ready or the deadline. OK: it is ready (or poll was interrupted). */
 static enum outcome wait_ready(struct db *db, int64_t *deadline_us, bool is_read, bool to_write)
@@ -167,6 +168,7 @@ static enum outcome wait_ready(struct db *db, int64_t *deadline_us, bool is_read
     struct pollfd p = {.fd = PQsocket(db->conn),
                        .events = (short)(POLLIN | (to_write ? POLLOUT : 0))};
     bool counted = false;
+    int extensions = 0;
     enum outcome o = OUTCOME_OK;
     for (;;) {
         int64_t until_us =
@@ -181,8 +183,15 @@ static enum outcome wait_ready(struct db *db, int64_t *deadline_us, bool is_read
         }
         if (ready == 0 && clock_mono_us() < until_us)
             continue;
-        if (ready == 0 && until_us == *deadline_us && db->options.wait_for_standby &&
-            !db->options.pooler && db_backend_waits_for_standby(db)) {
+        bool may_probe = ready == 0 && until_us == *deadline_us && db->options.wait_for_standby &&
+                         !db->options.pooler;
+        enum db_activity activity = may_probe ? db_backend_activity(db) : DB_STALLED;
+        /* A statement that is slow because of its large values would be as slow when repeated. */
+        if (activity == DB_WORKING && extensions++ < MAX_EXTENSIONS) {
+            *deadline_us = clock_deadline_us(db->options.call_timeout_ms * CLOCK_MS);
+            continue;
+        }
+        if (activity == DB_AWAITS_STANDBY) {
             if (!counted)
                 metric_set(METRIC_DB_WAITS_FOR_STANDBY, NO_LABELS,
                            atomic_fetch_add(&standby_waits, 1) + 1);

@@ -92,8 +92,9 @@ enum outcome db_query(struct db *db, const char *sql, PGresult **ret);
 bool db_is_superseded(const struct db *db);
 /* The same, or the server of this open connection has become read-only. */
 bool db_is_demoted(const struct db *db);
-/* Checks, on a second connection, that the running statement waits for a synchronous standby. */
-bool db_backend_waits_for_standby(const struct db *db);
+/* Checks, on a second connection, what the running statement is doing. */
+enum db_activity { DB_STALLED, DB_WORKING, DB_AWAITS_STANDBY };
+enum db_activity db_backend_activity(const struct db *db);
 
 /* After a PQsend…: flushes, waits, and takes the next result (NULL: the command is complete). OK or
  * db_unknown with the connection closed. deadline_us is moved while the statement waits for a

@@ -128,16 +128,20 @@ enum outcome db_connect(struct db *db)
     return o;
 }
 
-static bool backend_waits(struct db *probe, int pid)
+static enum db_activity activity_of(struct db *probe, int pid)
 {
-    char sql[128];
+    char sql[256];
     (void)snprintf(sql, sizeof sql,
-                   "select 1 from pg_stat_activity where pid = %d and wait_event = 'SyncRep'", pid);
+                   "select wait_event from pg_stat_activity where pid = %d and (wait_event = "
+                   "'SyncRep' or state = 'active' and coalesce(wait_event_type, 'IO') = 'IO')",
+                   pid);
     PGresult *result CLEANUP(db_result_clear) = NULL;
-    return db_query(probe, sql, &result) == OUTCOME_OK && PQntuples(result) == 1;
+    if (db_query(probe, sql, &result) != OUTCOME_OK || PQntuples(result) != 1)
+        return DB_STALLED;
+    return strcmp(PQgetvalue(result, 0, 0), "SyncRep") == 0 ? DB_AWAITS_STANDBY : DB_WORKING;
 }
 
-bool db_backend_waits_for_standby(const struct db *db)
+enum db_activity db_backend_activity(const struct db *db)
 {
     struct db_options options = db->options;
     options.wait_for_standby = false;
@@ -145,15 +149,15 @@ bool db_backend_waits_for_standby(const struct db *db)
     probe->timeline = db->timeline;
     struct arena *arena CLEANUP(arena_drop) = arena_new();
     struct db_endpoints all;
-    bool waits = false;
+    enum db_activity activity = DB_STALLED;
     if (current_endpoints(probe, arena, &all)) {
         size_t own = index_of(&all, db->endpoint);
-        waits = try_endpoint(probe, &all.list[own]) == OUTCOME_OK &&
-                backend_waits(probe, db->identity.pid);
+        if (try_endpoint(probe, &all.list[own]) == OUTCOME_OK)
+            activity = activity_of(probe, db->identity.pid);
         // The standby may be missing because it was promoted. Connecting records its timeline.
-        for (size_t i = 1; waits && i < all.n; i++)
+        for (size_t i = 1; activity != DB_STALLED && i < all.n; i++)
             (void)try_endpoint(probe, &all.list[(own + i) % all.n]);
     }
     db_free(probe);
-    return waits && !db_is_superseded(db);
+    return db_is_superseded(db) ? DB_STALLED : activity;
 }
