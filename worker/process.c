@@ -29,6 +29,7 @@ void worker_process_reset(struct worker_process *p)
     text_free(&p->os.input); /* lost calls may have added to it */
     p->input_total = 0;
     p->throttled = false;
+    kept_clear(p);
     p->kill_reason = NULL;
     p->trial_us = 0;
     p->heartbeat = (struct heartbeat){0};

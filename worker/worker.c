@@ -327,6 +327,7 @@ void workers_stop(struct workers *all, int64_t grace_us)
     supervisor_close(&all->supervisor, announce_end(all, grace_us), 0);
     for (size_t i = 0; i < all->process_n; i++) {
         text_free(&all->processes[i].start_output);
+        kept_clear(&all->processes[i]);
         text_free(&all->processes[i].peer.declarations);
     }
     for (size_t i = 0; i < all->n; i++) {

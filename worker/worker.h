@@ -116,6 +116,9 @@ void workers_abort(struct workers *all, const struct worker_call_ops *ops);
 void worker_submit(struct workers *all, struct worker_call *call);
 /* `body` is JSON without a newline. Does nothing before begin() or after worker_finish(). */
 void worker_send(struct worker_call *call, const char *verb, struct span body);
+/* The call's process now keeps this many bytes of the run in memory, or none. Beyond
+ * pool.max_context_bytes, it is told to forget its oldest runs. */
+void worker_note_kept(struct worker_call *call, struct uuid run_id, size_t bytes);
 /* The protocol version of the call's process. Valid from begin() until worker_finish(). */
 int worker_protocol(const struct worker_call *call);
 /* worker.NAME.stop_timeout_ms of a call that has begun. */

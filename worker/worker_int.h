@@ -105,7 +105,9 @@ struct worker_process {
     struct text start_output; /* the end of what it printed before that */
     uint64_t input_total;     /* bytes ever appended to os.input */
     uint64_t last_id;
-    bool throttled; /* the pod does not read from it */
+    struct kept_run *kept; /* the large ones, newest first */
+    uint64_t moved;        /* changes while a large message is being transferred */
+    bool throttled;        /* the pod does not read from it */
     /* Monotonic times. */
     int64_t restart_us, used_us;
     int64_t trial_us;        /* if not 0, an extra process becomes ready by surviving until then */
@@ -116,6 +118,9 @@ struct worker_process {
 
 /* worker.c. Takes `cfg` and makes it the latest. */
 void workers_keep_config(struct workers *all, struct config *cfg);
+
+/* kept.c */
+void kept_clear(struct worker_process *p);
 
 /* congestion.c. congestion_turn() returns whether the pod has stopped reading from the process. */
 bool congestion_turn(struct worker_process *p);

@@ -338,6 +338,17 @@ static void on_begin(struct worker_call *call)
     worker_send(call, "start", (struct span){line.p, line.n - 1});
 }
 
+/* An estimate, made before the decision is parsed. A wrong one costs a replay at most. */
+static size_t kept_bytes(const struct session *s, struct span decision)
+{
+    static const char keep[] = "\"keep\":true";
+    size_t bytes = s->input.n + s->signals.n + s->live.bytes + decision.n +
+                   (s->history != NULL ? (size_t)s->history->bytes : 0);
+    if (bytes < VALUE_LARGE_BYTES || memmem(decision.p, decision.n, keep, strlen(keep)) == NULL)
+        return 0;
+    return bytes;
+}
+
 static void on_message(struct worker_call *call, struct span verb, struct span body)
 {
     struct step *step = (struct step *)call;
@@ -370,6 +381,7 @@ static void on_message(struct worker_call *call, struct span verb, struct span b
     step->session->answer = arena_dup(session_step(step->session), body);
     transit_set(&step->session->live.transit, body.n);
     if (decided) {
+        worker_note_kept(call, step->session->run_id, kept_bytes(step->session, body));
         isolation_clear(step->pool->isolation, step->session->run_id);
         finish(step, SESSION_ANSWERED);
     } else {

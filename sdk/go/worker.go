@@ -127,6 +127,9 @@ func (w *worker) receive(id, verb string, body []byte) error {
 		w.send("0", "pong", struct{}{})
 		w.evict()
 		return nil
+	case "forget":
+		w.forget(body)
+		return nil
 	case "invoke", "lookup":
 		call := new(wire.Call)
 		if err := json.Unmarshal(body, call); err != nil {
@@ -261,6 +264,16 @@ func (w *worker) start(id string, start *wire.Context, timeout, age time.Duratio
 		w.send(id, verb, body)
 	})
 	return nil
+}
+
+func (w *worker) forget(body []byte) {
+	var named wire.Context
+	_ = json.Unmarshal(body, &named) // no run has the empty ID
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if r := w.takeKept(named.RunID); r != nil {
+		go r.Stop()
+	}
 }
 
 // takeKept needs the lock.

@@ -59,11 +59,16 @@ def started(request, start_worker, settings=None):
     assert server.returncode == 0
 
 
+def recorded(request, language):
+    """A worker that copies all that it receives to the file "sent"."""
+    copying = f'exec 3< <(exec tee -a "$D/sent" <&3 4>&-); {worker(request, language, "large")}'
+    return f"exec bash -c {shlex.quote(copying)}"
+
+
 @pytest.fixture(scope="module")
 def site(request):
-    """Every wait parks, and the file "sent" has all that the pod sends to its worker."""
-    copying = f'exec 3< <(exec tee -a "$D/sent" <&3 4>&-); {worker(request, "python", "large")}'
-    with started(request, f"exec bash -c {shlex.quote(copying)}", {"pool.live_ms": 0}) as site:
+    """Every wait parks."""
+    with started(request, recorded(request, "python"), {"pool.live_ms": 0}) as site:
         yield site
 
 
@@ -83,6 +88,22 @@ def test_every_kind_of_value(request, language, size):
         site.until("count(*) = 2 AND count(content) = 0 FROM @schema@.uploads")
         with pytest.raises(holdfast.TaskFailed, match="succeeded, but its result exceeds"):
             site.web.submit("fetch", {"size": LIMIT}).result(PATIENCE)
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("language", LANGUAGES)
+def test_a_worker_forgets_the_oldest_large_run(request, language):
+    with started(request, recorded(request, language), {"pool.max_context_bytes": 1, "pool.live_ms": 0}) as site:
+        first = site.web.submit("tour", {"text": "a" * 300_000, "last": False}, task_id="a")
+        site.until("count(wait_signal) = 1 FROM @schema@.agent_runs")
+        site.web.submit("tour", {"text": "b" * 300_000, "last": False})
+        site.until("count(wait_signal) = 2 FROM @schema@.agent_runs")
+        sent, run_id = Path(site.folder, "sent"), site.run_status("a").run_id
+        site.web.signal("a", "photo", "a" * 300_000)
+        assert first.result(PATIENCE)["text"] == "a" * 300_000
+        later = sent.read_text().split(f'forget {{"run_id":"{run_id}"}}')[1]
+        starts = [line for line in later.splitlines() if f'"first_run_id":"{run_id}"' in line]
+        assert ['"since_epoch"' in line for line in starts[:2]] == [True, False]
 
 
 def test_a_success_with_an_oversized_result_is_never_repeated(site):
@@ -207,3 +228,10 @@ def test_a_dead_letter_keeps_its_upload_until_it_expires(site):
 def test_a_history_above_its_limit_fails_by_name(site):
     with pytest.raises(holdfast.TaskFailed, match="exceed 96 MiB; use continue_as_new"):
         site.web.submit("hoard").result(5 * PATIENCE)
+
+
+@pytest.mark.full
+def test_a_value_that_outlasts_the_statement_timeout_is_stored(request):
+    with started(request, worker(request, "python", "large"), {"postgres.call_timeout_ms": 1000}) as site:
+        value = {"bytes": [7] * 2_000_000}
+        assert site.web.submit("echo", value).result(5 * PATIENCE) == value

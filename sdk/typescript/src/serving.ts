@@ -13,6 +13,8 @@ import { type Duration, MAX_TIMER_MS, milliseconds } from "./values.js";
 import { watch } from "./watchdog.js";
 import { hello, PROTOCOL, Router, type Status } from "./worker.js";
 
+/** Longer lines are written at once, and as bytes: together they could exceed the size of a string. */
+const LONG_LINE = 65_536;
 const [INPUT_FD, OUTPUT_FD] = [3, 4];
 const [RETRY_MS, REFUSED_MS, WELCOME_MS, LINGER_MS] = [250, 10_000, 5000, 60_000];
 
@@ -39,12 +41,13 @@ function route(app: App, input: Socket, output: Socket, onStatus: (verb: string,
   const lines: string[] = [];
   const flush = () => {
     const text = lines.splice(0).join("");
-    if (text && output.writable) output.write(text);
+    if (text && output.writable) output.write(text.length > LONG_LINE ? Buffer.from(text) : text);
   };
   const send = (id: string, verb: string, body: unknown) => {
     if (!lines.length) setImmediate(flush);
     lines.push(`${id} ${verb} ${stringify(body)}\n`);
     if (id === "0") flush(); // a step may be about to block the event loop
+    else if (lines.at(-1)!.length > LONG_LINE) flush();
   };
   const router = new Router(app, send, onStatus);
   // Not node:readline, which also ends a line at U+2028 inside a JSON string.

@@ -125,6 +125,9 @@ export class Router {
       });
     } else if (verb === "check") {
       void check(this.app, body.context).then((failure) => this.send(id, "checked", { failure: failure ?? null }));
+    } else if (verb === "forget") {
+      this.parked.get(body.run_id)?.run.close();
+      this.parked.delete(body.run_id);
     } else if (verb === "ping") {
       this.pong([...this.active.values()].reduce((last, run) => Math.max(last, run.steps.lastDeadline()), 0));
       this.evict();

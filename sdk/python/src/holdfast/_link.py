@@ -17,6 +17,8 @@ from .app import App
 
 INPUT_FD, OUTPUT_FD = 3, 4
 _MAX_LINE_BYTES = 1 << 30
+_LARGE_BYTES = 1 << 20
+_ENCODING_MS = 120_000
 _sockets: set[int] = set()
 
 
@@ -41,9 +43,15 @@ class Link:
         self.worker = _worker.Worker(app, self.send)
 
     def send(self, call_id: int, verb: str, body: Any) -> None:
+        line = f"{call_id} {verb} {dumps(body)}\n"
+        if len(line) > _LARGE_BYTES:
+            # Many runs may encode such values before the loop can answer a ping.
+            self._lines += [f'0 pong {{"busy_ms":{_ENCODING_MS}}}\n', line]
+            self._flush()
+            return
         if not self._lines:
             self._loop.call_soon(self._flush)
-        self._lines.append(f"{call_id} {verb} {dumps(body)}\n")
+        self._lines.append(line)
 
     def _flush(self) -> None:
         if not self._output.is_closing():

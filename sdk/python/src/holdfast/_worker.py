@@ -79,6 +79,8 @@ class Worker:
             task = asyncio.create_task(self._invoke(call_id, verb, body))
             self._tools[task] = body
             task.add_done_callback(self._tools.pop)
+        elif verb == "forget" and body["run_id"] in self._parked:
+            self._parked.pop(body["run_id"])[0].close()
         elif verb == "ping":
             self._send(0, "pong", {})
             self._evict()

@@ -54,6 +54,8 @@ final class Worker {
             case "check" ->
                 Threads.start(() -> pod.send(
                         id, "checked", Json.object("failure", Json.node(Checks.check(registry, body.get("context"))))));
+            case "forget" ->
+                Optional.ofNullable(unpark(body.get("run_id").asText())).ifPresent(Run::close);
             case "ping" -> {
                 pod.send(0, "pong", Json.object());
                 evict();
