@@ -1,7 +1,7 @@
 """A pod's peak memory with 100 concurrent runs of 10 MiB values, against the documented bound.
 
-Half of the runs start small, return a large step result at the same moment, and pass it through a tool. The others have a
-large input, tool request, tool result and output. All are in Kafka before the pod starts.
+At the same moment, 40 runs return a large step result, and 20 call a tool with a large request and result. The other 40 have a
+large input and output. All are in Kafka before the pod starts.
 """
 
 # mypy: allow-untyped-calls
@@ -9,6 +9,7 @@ large input, tool request, tool result and output. All are in Kafka before the p
 import base64
 import json
 import os
+import subprocess
 import sys
 import tempfile
 import time
@@ -17,7 +18,7 @@ from pathlib import Path
 
 import psycopg
 import stack as servers
-from deployment import Deployment, execute
+from deployment import Deployment
 
 HERE = Path(__file__).resolve().parent
 WORKER = f"PYTHONPATH={HERE.parent}/sdk/python/src exec {sys.executable} -m holdfast {HERE}/sdk/large_app.py"
@@ -38,9 +39,13 @@ def trial(holdfast: str, stack: servers.Stack, log: Path, runs: int) -> float:
     site = Deployment(holdfast, dsn, stack.kafka.bootstrap, {"worker.app.command": WORKER})
     site.install()
     photo = base64.b64encode(os.urandom(VALUE_BYTES // 4 * 3)).decode()
-    inputs = {"burst": json.dumps({"runs": runs // 2}), "uploads": json.dumps({"text": photo})}
-    for n, (handler, value) in enumerate(sorted([*inputs.items()] * (runs // 2))):
-        execute(site.argv("submit", "--task", f"t{n}", "--handler", handler, "--input", "-"), input=value)
+    records = log.with_name("records.jsonl")
+    with records.open("w") as file:
+        for n, handler in enumerate(sorted(["step", "step", "call", "upload", "upload"] * (runs // 5))):
+            value = f'{{"text":"{photo}"}}' if handler == "upload" else json.dumps({"runs": runs // 5 * 3})
+            print(f'{{"task_id":"t{n}","handler":"{handler}","input":{value}}}', file=file)
+    subprocess.run(site.argv("submit", str(records)), check=True, capture_output=True)
+    records.unlink()
     done = """SELECT FROM holdfast.agent_runs WHERE status NOT IN ('pending', 'running')
               HAVING count(*) = %s AND NOT EXISTS (SELECT FROM holdfast.outbox_events)"""
     with psycopg.connect(dsn, autocommit=True) as db, site.running(log) as pod:
