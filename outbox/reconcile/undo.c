@@ -188,7 +188,11 @@ static size_t list(struct undoing *u, struct arena *arena, struct ledger_undo **
     }
     text_reset(&u->after_tool);
     text_reset(&u->after_operation);
-    if (n == UNDO_MAX) {
+    size_t bytes = 0;
+    for (size_t i = 0; i < n; i++) {
+        bytes += (*ret_rows)[i].request_body.text.n + (*ret_rows)[i].result.text.n;
+    }
+    if (n == UNDO_MAX || bytes >= FENCE_STATEMENT_BYTES / 4) { // large values end a page early
         text_add_span(&u->after_tool, (*ret_rows)[n - 1].tool_name);
         text_add_span(&u->after_operation, (*ret_rows)[n - 1].operation_id);
     }

@@ -534,8 +534,10 @@ static bool is_of_the_pod(const char *name)
 static const char *another_value(const struct option *o, struct arena *arena)
 {
     switch (o->kind) {
-    case KIND_INT:
-        return arena_printf(arena, "%lld", (long long)strtoll(o->preset, NULL, 10) + 7);
+    case KIND_INT: {
+        long long preset = strtoll(o->preset, NULL, 10);
+        return arena_printf(arena, "%lld", preset < o->max ? preset + 7 : preset - 7);
+    }
     case KIND_BOOL:
         return strcmp(o->preset, "true") == 0 ? "false" : "true";
     case KIND_CHOICE:

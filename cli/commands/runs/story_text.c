@@ -5,6 +5,7 @@
 
 #include "base/outcome.h"
 #include "cli/commands/runs/repair_text.h"
+#include "schemas/messages/message.h"
 
 enum { TIME_SHOWN = 23 }; // "2026-12-01T06:51:21.820" of the server's rendering
 
@@ -45,7 +46,10 @@ static void add_json(struct text *t, const char *label, const struct json_value 
         return;
     struct span json = json_write(v, arena);
     text_addf(t, "  %-10s ", label);
-    text_add_span(t, json);
+    if (json.n > MESSAGE_MAX_BYTES)
+        text_addf(t, "%zu bytes; add --json to print it", json.n);
+    else
+        text_add_span(t, json);
     text_add_char(t, '\n');
 }
 

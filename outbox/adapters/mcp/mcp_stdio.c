@@ -331,7 +331,7 @@ int64_t mcp_stdio_prepare(struct mcp_server *server)
 void mcp_stdio_turn(struct mcp_server *server)
 {
     const struct supervised *process = &server->process;
-    if (server->stdio.unanswered_bytes + line_stream_pending(&process->output).n > FLOOD_BYTES) {
+    if (server->stdio.unanswered_bytes > FLOOD_BYTES) { // max_line limits an unfinished line
         give_up(server, "flood");
     } else if (!feed(server)) {
         give_up(server, "closed");

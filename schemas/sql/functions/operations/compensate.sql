@@ -207,10 +207,12 @@ SET lock_timeout = '2s'
 AS $$
 #variable_conflict use_column
 DECLARE
-    t timestamptz := clock_timestamp();
+    t       timestamptz := clock_timestamp();
+    v_bytes bigint := 0;
 BEGIN
     PERFORM @schema@.batch_check('undo_due', ARRAY[p_limit]);
-    RETURN QUERY
+    FOR operation_id, kind, tool_name, undo_tool, run_id, tenant_id, task_id, step_id, effect_version, request_digest, request_body,
+        status, remote_id, result, external_key, declaration, compensation_id IN
     SELECT o.operation_id, o.undo, o.tool_name, o.declaration ->> (o.undo || '_tool'), o.run_id, r.tenant_id, r.task_id,
            o.step_id, o.effect_version, o.request_digest, o.request_body, o.status, o.remote_id, o.result, o.external_key,
            o.declaration, @schema@.operation_key(r.tenant_id, r.run_id, o.step_id || '.' || o.undo, o.effect_version)
@@ -224,7 +226,12 @@ BEGIN
        AND (o.undo <> 'compensate' OR NOT @schema@.is_in_use(o))
        AND (p_tools IS NULL OR o.declaration ->> (o.undo || '_tool') = ANY (p_tools))
        AND (p_after_tool IS NULL OR (o.tool_name, o.operation_id) > (p_after_tool, p_after_operation))
-     ORDER BY o.tool_name, o.operation_id LIMIT p_limit;
+     ORDER BY o.tool_name, o.operation_id LIMIT p_limit
+    LOOP
+        RETURN NEXT;
+        v_bytes := v_bytes + @schema@.body_bytes(request_body) + coalesce(@schema@.body_bytes(result), 0);
+        EXIT WHEN v_bytes >= @schema@.max_value_bytes();
+    END LOOP;
 END
 $$;
 
