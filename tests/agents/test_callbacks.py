@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import copy
 import json
 import random
 import socket
@@ -13,6 +14,7 @@ from typing import Annotated
 import pytest
 from pydantic import AfterValidator, BaseModel, RootModel, create_model
 from pydantic_ai import (
+    Agent,
     CombinedToolset,
     FunctionToolset,
     ModelRetry,
@@ -150,6 +152,15 @@ def test_a_chat_accepts_the_functions_that_are_recorded(llm, model):
     run = Runner(shop.app).start("chat")
     say(run, "one")
     assert run.state["status"] == "done"
+
+
+def test_a_later_patch_of_the_agent_class_applies(llm, monkeypatch):
+    async def patched(self, prompt):
+        return self
+
+    agent = copy.copy(Shop(llm).agent)
+    monkeypatch.setattr(Agent, "run", patched)
+    assert asyncio.run(agent.run("go")) is agent
 
 
 def test_a_model_for_one_run_is_recorded(llm, model):

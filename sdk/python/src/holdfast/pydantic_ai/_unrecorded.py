@@ -5,7 +5,6 @@ The search covers everything that the framework's objects hold, so a hook of a l
 
 import contextvars
 import functools
-import inspect
 import sys
 from collections.abc import Callable, Iterator
 from typing import Any
@@ -87,22 +86,23 @@ def find(fields: dict[str, Any]) -> set[str]:
 
 def check_runs(agent: Any, check: Callable[[dict[str, Any]], None]) -> None:
     """Give `check` the fields to search before each run. No hook sees a run's arguments, or precedes all other hooks."""
+    cls = type(agent)
 
-    def checked(method: Any) -> Any:
-        @functools.wraps(method)
+    def checked(name: str) -> Any:
         def start(*args: Any, **options: Any) -> Any:
-            if method.__name__ == "iter":  # which the other methods call
-                check({f"_{key}": value for key, value in vars(agent).items() if key not in _RUNS} | options)
+            if name == "iter":  # which the other methods call
+                check({f"_{key}": value for key, value in vars(args[0]).items() if key not in _RUNS} | options)
             else:
-                partial = agent._output_validators if method.__name__ == "run_stream" else ()
+                partial = args[0]._output_validators if name == "run_stream" else ()
                 check({"event_stream_handler": options.get("event_stream_handler"), "validator": partial})
-            return method(*args, **options)
+            return getattr(cls, name)(*args, **options)
 
-        @functools.wraps(method)
         async def run(*args: Any, **options: Any) -> Any:
             return await start(*args, **options)
 
-        return run if inspect.iscoroutinefunction(method) else start
+        return functools.wraps(getattr(cls, name))(run if name == "run" else start)
 
-    for name in _RUNS:
-        setattr(agent, name, checked(getattr(agent, name)))
+    # Unlike attributes of the instance, a subclass follows copies of the agent and later patches of its class.
+    agent.__class__ = type(
+        cls.__name__, (cls,), {name: checked(name) for name in _RUNS} | {"__module__": cls.__module__}
+    )
