@@ -11,13 +11,14 @@ static bool sends_large_message(const struct worker_process *p)
     return line_stream_pending(&p->os.output).n >= VALUE_LARGE_BYTES;
 }
 
-/* A ping or its answer can queue behind large messages, so their progress counts as an answer. */
+/* A ping or its answer can queue behind large messages, so their progress counts as an answer.
+ * A process that the pod does not read cannot answer at all. */
 static void note_progress(struct worker_process *p)
 {
     uint64_t moved = line_stream_pending(&p->os.output).n;
     if (p->os.input.n >= VALUE_LARGE_BYTES)
         moved += p->input_total - supervised_unread(&p->os);
-    if (moved != p->moved && moved > 0 && p->moved > 0)
+    if (p->throttled || (moved != p->moved && moved > 0 && p->moved > 0))
         heartbeat_note(p, &(struct worker_message){.verb = SPAN_LIT("")});
     p->moved = moved;
 }
@@ -31,8 +32,6 @@ bool congestion_turn(struct worker_process *p)
     if (throttled == p->throttled)
         return throttled;
     p->throttled = throttled;
-    p->heartbeat.awaited = false; /* the delay of its answer is the pod's own */
-    p->os.deadline_us = CLOCK_FOREVER;
     supervised_pause(&p->os, throttled);
     return throttled;
 }
