@@ -372,7 +372,7 @@ def test_submit_reads_every_layout(shop, tmp_path, layout, indent, encoding):
         (json.dumps(task("x", input={"a": math.nan})), "NaN"),
         (json.dumps(task("x", input={"a": [1e300] * 100_000})), "more than 1 MiB"),
         ('{"a":' * 100_000 + "1" + "}" * 100_000, "nested"),
-        ('{"a": "' + "x" * 2_000_000, "size limit"),
+        ('{"a": "' + "x" * 51_000_000, "size limit"),
     ],
     ids=range(6),
 )

@@ -57,7 +57,7 @@ test("tool: a call that does not succeed writes nothing", async () => {
   for (const [body, attempt, expected] of [
     [() => Promise.reject(new Rejected("no")), 1, "rejected"],
     [() => new Map(), 1, "invalid_result"],
-    [() => "x".repeat(300_000), 1, "invalid_result"],
+    [() => "x".repeat(17_000_000), 1, "invalid_result"],
     [(db) => db.query({ text: "SELECT 1; /* done */ commit" }), 1, "invalid_use"],
     [() => pool.query(WRITE), 1, "invalid_use"],
     [() => Promise.resolve().then(() => pool.connect()).catch(() => 1), 1, "invalid_use"],

@@ -141,9 +141,9 @@ def swallow(sql):
 
 def test_a_call_that_does_not_succeed_writes_nothing(tool):
     cases = [
-        (lambda sql: fail(holdfast.Rejected("no", data="x" * 300_000)), 1, "rejected"),
+        (lambda sql: fail(holdfast.Rejected("no", data="x" * 17_000_000)), 1, "rejected"),
         (lambda sql: object(), 1, "invalid_result"),
-        (lambda sql: "x" * 300_000, 1, "invalid_result"),
+        (lambda sql: "x" * 17_000_000, 1, "invalid_result"),
         (lambda sql: sql("ROLLBACK"), 1, "invalid_use"),
         (lambda sql: sql("SELECT 1; COMMIT"), 1, "invalid_use"),
         (swallow, 5, "exception"),

@@ -126,6 +126,7 @@ def test_a_batch_gives_each_item_its_own_outcome(db):
     ({"events": [("run.succeeded", {})]}, "run.succeeded"), ({"events": [("", {})]}, "event type"),
     ({"events": [("x", None)]}, "event type"), ({"checkpoint": {"x": "y" * 1000000}}, "checkpoint is larger")])
 def test_invalid_says_what(db, members, word):
+    db.sql("UPDATE @schema@.control SET max_body_bytes = 900000")
     got = held(db)
     done = commit(db, got, **members)
     assert done.outcome == "invalid" and word in done.detail, done
@@ -177,6 +178,7 @@ def test_an_intent_of_another_run_conflicts(db):
     ({"body": None}, "missing"), ({"capability": "magic"}, "capability"), ({"body": {"x": "y" * 1000000}}, "larger"),
     ({"compensates": "nothing"}, "compensates")])
 def test_an_invalid_intent(db, change, word):
+    db.sql("UPDATE @schema@.control SET max_body_bytes = 900000")
     got = held(db)
     done = commit(db, got, intents=[intent(got, "pay") | change])
     assert done.outcome == "invalid" and word in done.detail, done

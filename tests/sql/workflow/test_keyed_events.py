@@ -297,6 +297,7 @@ def test_unclaimed_events_are_counted_listed_and_pruned(db):
     ids=lambda fields: str(fields)[:30],
 )  # fmt: skip
 def test_a_bad_event_is_refused(db, fields):
+    db.sql("UPDATE @schema@.control SET max_body_bytes = 900000")
     assert (send(db, **fields), count(db, "keyed_events")) == ("invalid", 0)
 
 
@@ -432,11 +433,13 @@ def test_signal_or_start_starts_one_run_at_a_time(db):
 
 @pytest.mark.parametrize("fields", [{"name": ""}, {"payload": "x" * 2_000_000}, {"max_attempts": 0}], ids=list)
 def test_signal_or_start_does_both_or_neither(db, fields):
+    db.sql("UPDATE @schema@.control SET max_body_bytes = 900000")
     assert [signal_or_start(db, "s1", **fields).outcome for _ in range(2)] == ["invalid"] * 2
     assert count(db, "agent_tasks") == count(db, "signals") == 0
 
 
 def test_payloads_are_measured_before_encryption(db):
+    db.sql("UPDATE @schema@.control SET max_body_bytes = 900000")
     payload = {"$sealed": "v1.k.m." + "x" * (880_000 // 3 * 4)}
     assert (signal_or_start(db, payload=payload).outcome, count(db, "signals")) == ("created", 1)
     assert (send(db, payload=payload), complete(db, payload=payload)) == ("recorded", "recorded")

@@ -67,7 +67,7 @@ func write(op *hf.Operation, tx transaction) (any, error) {
 	case fault == "violates":
 		return nil, tx.exec("INSERT INTO deferred VALUES (1), (1)")
 	case fault == "too-large":
-		return strings.Repeat("x", 300_000), nil
+		return strings.Repeat("x", 17_000_000), nil
 	}
 	return op.Attempt, nil
 }

@@ -60,7 +60,7 @@ public final class Database {
                 throw e;
             }
         }
-        return fault.equals("too-large") ? "x".repeat(300_000) : op.attempt();
+        return fault.equals("too-large") ? "x".repeat(17_000_000) : op.attempt();
     }
 
     public static void main(String[] args) {
