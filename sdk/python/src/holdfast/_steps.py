@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from . import _jobs, _lingering, _live, _logs, _loop, _sentry, errors
 from ._actions import Step, backoff_ms
-from ._values import Object, Receiver, dumps, encode, encode_result
+from ._values import Object, Receiver, dumps, encode_result
 
 if TYPE_CHECKING:
     from ._replay import Run
@@ -114,7 +114,6 @@ class Steps:
             try:
                 receiver = Receiver(f'the result of step "{step.action.name}"', self._run.preserve_types)
                 text = encode_result(step.action.function, value, receiver)
-                encode("the result", text)  # the journal holds it as a string, which is longer
             except ValueError as error:
                 raise errors.Fail(str(error), reason="invalid_result") from None
         except BaseException as error:
