@@ -177,7 +177,7 @@ ADOPTION = (
            without("commit_intents", " OR coalesce(x.undo_state = 'gone', false))\n", ")\n"),
            sql(WORD + "what_a_person_undid_is_done_again_and_what_stands_is_not", WORD + "what_is_gone_under_its_adopters_name_is_gone")),
     Mutant("adopt_fresh", "adoption", "a fresh retry does not do again what it was asked to",
-           without("commit_intents", "NOT r.fresh AND "),
+           without("commit_intents", "NOT r.fresh AND ") + without("fresh", "r.created_at < v_since", "false"),
            sql(COMMITS + "a_fresh_retry_adopts_nothing_and_says_what_it_does_again")),
 )
 
