@@ -170,3 +170,21 @@ def test_a_period_fires_once_through_deploys_rollbacks_and_pauses(db, missed):
         control(db, rng.choice(["pause", "resume"]))
         assert {time[:4] for time in listed(db, "next_at") if time} <= {str(YEAR + 1)}
     assert fired(db) == [YEAR]
+
+
+def test_a_new_tenant_continues_the_schedule_after_the_rollout(db):
+    report(db, "old", "@yearly")
+    fall_behind(db)
+    report(db, "new", "@yearly", tenant="acme")
+    assert db.one("SELECT array_agg(tenant_id) FROM @schema@.schedules") == ["default"]
+    stop(db, "old")
+    db.sql("UPDATE @schema@.schedules SET declared_until = next_at + interval '1 day'")
+    for _ in range(2):
+        report(db, "new", "@yearly", tenant="acme")
+        drain(db)
+    assert fired(db) == [YEAR - 1, YEAR]
+    assert db.one("SELECT array_agg(tenant_id ORDER BY task_id) FROM @schema@.agent_runs") == ["default", "acme"]
+    report(db, "new", "@yearly")
+    assert (fired(db), control(db, "pause")) == ([YEAR - 1, YEAR], "ok")
+    report(db, "new", "@yearly", tenant="acme")
+    assert db.one("SELECT array_agg(tenant_id) FROM @schema@.schedules WHERE next_at IS NULL") == ["acme"]

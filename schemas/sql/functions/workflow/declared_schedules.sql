@@ -117,6 +117,20 @@ BEGIN
     RETURN d;
 END $$;
 
+-- take_former_state: removes and returns the state that the handler's schedule had under another tenant, or NULL.
+CREATE OR REPLACE FUNCTION @schema@.take_former_state(d @schema@.declared_schedules) RETURNS jsonb
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    f @schema@.declared_schedules;
+BEGIN
+    SELECT * INTO f FROM @schema@.declared_schedules x
+    WHERE x.name = d.name AND x.tenant_id <> d.tenant_id AND x.previous IS NOT NULL
+      AND NOT EXISTS (SELECT FROM @schema@.schedules s WHERE s.tenant_id = x.tenant_id AND s.name = x.name)
+    ORDER BY (x.previous ->> 'at')::timestamptz DESC LIMIT 1;
+    UPDATE @schema@.declared_schedules x SET previous = NULL WHERE x.tenant_id = f.tenant_id AND x.name = f.name;
+    RETURN f.previous;
+END $$;
+
 -- declare_schedules: applies a pod's report, whose "schedules" maps handlers to {digest, tenant, cron, time_zone, input, missed,
 -- overlap}. Returns {handler: why its declaration is not applied}.
 -- Locks: declarations (advisory), schedules. After a lock timeout, the pod's next report tries again.
@@ -140,11 +154,17 @@ BEGIN
     WHERE EXISTS (SELECT FROM @schema@.registry g WHERE g.kind = 'handler' AND g.name = e.key)
     ON CONFLICT DO NOTHING;
     FOR d IN SELECT * FROM @schema@.declared_schedules x WHERE p_report -> 'slots' ? x.name OR x.holders ? v_process
-             ORDER BY x.tenant_id, x.name
+             ORDER BY x.name, x.tenant_id = p_report -> 'schedules' -> x.name ->> 'tenant', x.tenant_id -- a former tenant first
     LOOP
         v_spec := p_report -> 'schedules' -> d.name;
         v_spec := CASE WHEN v_spec ->> 'tenant' = d.tenant_id THEN v_spec END;
         CONTINUE WHEN v_spec IS NULL AND d.digest IS NULL AND d.holders = '{}';
+        IF v_spec IS NOT NULL AND NOT EXISTS (SELECT FROM @schema@.schedules s WHERE s.tenant_id = d.tenant_id AND s.name = d.name) THEN
+            -- After a change of tenant, the schedule continues where that of the former tenant ends.
+            CONTINUE WHEN EXISTS (SELECT FROM @schema@.declared_schedules x JOIN @schema@.schedules s USING (tenant_id, name)
+                                  WHERE x.name = d.name AND s.declared_until IS NOT NULL);
+            d.previous := coalesce(@schema@.take_former_state(d), d.previous);
+        END IF;
         d := @schema@.follow_declaration(t, d, v_process, t + (p_report ->> 'ttl_ms')::bigint * interval '1 ms', v_spec,
                                          p_report -> 'slots' ? d.name);
         UPDATE @schema@.declared_schedules x
