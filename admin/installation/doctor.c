@@ -340,6 +340,9 @@ static void check_source(struct doctor *d, const struct json_value *counts)
         found(d, VERDICT_WARN, name,
               "check filter and filter_value, and whether an earlier source takes the events",
               "has read %.0f events since the pods started, and selected none", read);
+    else if (json_number(json_get(counts, "unordered")) > 0)
+        found(d, VERDICT_WARN, name, "make the producer use the value of key_by as the record key",
+              "its handler is ordered or debounced, but its events are spread over partitions");
     else if (json_number(json_get(counts, "unconverted")) > 0)
         found(d, VERDICT_WARN, name, "set connect_types = all, or none if the task decodes them",
               "decimals arrive as base64, or times as numbers");

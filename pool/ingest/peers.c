@@ -12,7 +12,7 @@
 
 /* What one of this pod's sources has seen since the pod started, for `holdfast doctor`. */
 struct source_counts {
-    int64_t read, selected, unconverted;
+    int64_t read, selected, unconverted, unordered;
     int64_t pending_since_us, pending_us; /* when it began to wait for schemas, and last did */
 };
 
@@ -170,6 +170,7 @@ static struct json_node *encode_counts(struct peers *peers, struct json_builder 
         json_put_integer(b, item, "read", c->read);
         json_put_integer(b, item, "selected", c->selected);
         json_put_integer(b, item, "unconverted", c->unconverted);
+        json_put_integer(b, item, "unordered", c->unordered);
         json_put_bool(b, item, "waits_for_schema",
                       clock_mono_us() - c->pending_us < CLOCK_SECOND &&
                           c->pending_us - c->pending_since_us > 6 * CLOCK_SECOND);
@@ -309,6 +310,13 @@ static void count_event(struct source_counts *c, const struct config_topic_sourc
             LOG_WARN, "source.unconverted", LOG_TEXT("source", source->name),
             LOG_TEXT("detail",
                      "decimals arrive as base64, or times as numbers; set connect_types = all"));
+}
+
+void peers_count_spread(struct peers *peers, struct span source)
+{
+    LOCK_SCOPE(&peers->lock);
+    for (size_t i = 0; i < peers->cfg->n_sources; i++)
+        peers->counts[i].unordered += span_eq_text(source, peers->cfg->sources[i].name);
 }
 
 bool peers_decode(struct peers *peers, const struct schema_lookup *schemas,

@@ -27,5 +27,8 @@ bool peers_allow_reading(struct peers *peers);
 MUST_CHECK bool peers_decode(struct peers *peers, const struct schema_lookup *schemas,
                              const struct raw_record *record, struct arena *arena,
                              struct source_requests *ret);
+/* Counts an event whose record key does not keep the order that its handler needs. Does nothing
+ * unless this pod has a source of that name. Thread: any. */
+void peers_count_spread(struct peers *peers, struct span source);
 
 #endif

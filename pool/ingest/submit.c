@@ -13,6 +13,7 @@
 #include "base/stop_point.h"
 #include "fence/calls/keyed_events.h"
 #include "pool/ingest/lease_int.h"
+#include "pool/ingest/peers_int.h"
 #include "pool/ingest/record_int.h"
 #include "pool/ingest/upload_int.h"
 #include "pool/pool_int.h"
@@ -136,10 +137,14 @@ static bool check_plan(struct submit *s, struct task_record *r)
     return true;
 }
 
-/* A source's topic has other producers and consumers, so its records are not refused. */
+/* A source's topic has other producers and consumers, so its records are not refused. Nor is a
+ * signal_or_start, whose record key keeps the signals of its task in order. */
 static void warn_of_spread(struct submit *s, const struct task_record *r)
 {
-    if (r->origin.partition == 0 || clock_mono_us() < s->order_warning_us)
+    if (r->origin.partition == 0)
+        return;
+    peers_count_spread(s->pool->peers, r->source.value);
+    if (clock_mono_us() < s->order_warning_us)
         return;
     s->order_warning_us = clock_deadline_us(60 * CLOCK_SECOND);
     log_event(LOG_WARN, "record.order_not_kept", LOG_SPAN("handler", r->message.handler),
@@ -154,8 +159,7 @@ static bool check_record_key(struct submit *s, struct task_record *r)
 {
     const struct message *m = &r->message;
     struct span key = r->origin.key;
-    if (!r->keeps_order || m->type != MESSAGE_SUBMIT || !span_is_null(r->reject) ||
-        span_eq(key, m->handler) ||
+    if (!r->keeps_order || !span_is_null(r->reject) || span_eq(key, m->handler) ||
         (key.n > 0 && !span_eq(key, m->task_id) && !span_eq(key, m->concurrency_key)))
         return true;
     const struct config_handler *own = config_handler(s->pool->cfg, m->handler.p);
@@ -166,7 +170,7 @@ static bool check_record_key(struct submit *s, struct task_record *r)
         (key.n > 0 && key_by[0] != '\0' &&
          span_eq(key, selector_text(key_by, m->input_value, m->kafka_record_value, r->arena))))
         return true;
-    if (!span_is_null(m->kafka_record))
+    if (!span_is_null(m->kafka_record) || m->type == MESSAGE_SIGNAL_OR_START)
         warn_of_spread(s, r);
     else
         record_reject(r, REJECT_OUT_OF_RANGE, SPAN_LIT("/handler"),

@@ -31,16 +31,16 @@ BEGIN
          GROUP BY g.key HAVING count(*) > 1 ORDER BY g.key));
 END $$;
 
--- source_counts() → [{name, read, selected, unconverted, waits_for_schema}]
+-- source_counts() → [{name, read, selected, unconverted, unordered, waits_for_schema}]
 --
 -- The events that each source has seen since the live pods started. Locks: none.
 CREATE OR REPLACE FUNCTION @schema@.source_counts() RETURNS jsonb
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN to_jsonb(ARRAY(
-        SELECT jsonb_build_object('name', c.name, 'read', sum(c.read), 'selected', sum(c.selected),
+        SELECT jsonb_build_object('name', c.name, 'read', sum(c.read), 'selected', sum(c.selected), 'unordered', sum(c.unordered),
                                   'unconverted', sum(c.unconverted), 'waits_for_schema', bool_or(c.waits_for_schema))
           FROM @schema@.pod_reports p, jsonb_to_recordset(p.config -> 'source_counts')
-               AS c(name text, read bigint, selected bigint, unconverted bigint, waits_for_schema boolean)
+               AS c(name text, read bigint, selected bigint, unconverted bigint, unordered bigint, waits_for_schema boolean)
          WHERE p.expires_at > now() GROUP BY c.name ORDER BY c.name));
 END $$;
