@@ -1,5 +1,5 @@
 /* The part of flow control that needs plaintext: selecting keys, assembling the input of a batch,
- * and copying a result to the runs that were merged. */
+ * copying a result to the runs that were merged, and listing the steps of a failed run. */
 #include "fence/calls/flow.h"
 
 #include "base/text.h"
@@ -266,6 +266,27 @@ static void share_result(struct round *r, struct payload *p)
     }
 }
 
+/* Adds the report that record_steps() reads. An unreadable row may hold any step. */
+static void report_steps(struct round *r, struct payload *p)
+{
+    const struct json_value *entries =
+        decrypt(r, p) == SEAL_OPENED ? parse(p->value.text, 0, r->arena) : NULL;
+    struct json_builder *b = json_builder_new(r->arena);
+    struct json_node *report = json_new_object(b), *steps = json_new_array(b);
+    if (entries == NULL)
+        json_push(b, steps, json_new_text(b, SPAN_LIT("*")));
+    for (struct json_iter it = json_iter(entries); json_next(&it);) {
+        struct span name = json_text(json_get(it.value, "name"));
+        if (name.n > 0 && span_eq_text(json_text(json_get(it.value, "type")), "done") &&
+            span_eq_text(json_text(json_get(it.value, "kind")), "step") &&
+            json_get(it.value, "error") == NULL)
+            json_push(b, steps, json_new_text(b, digest_span(name, r->arena)));
+    }
+    json_put_integer(b, report, "revision", p->items.v[0]);
+    json_put_node(b, report, "steps", steps);
+    add(r, "steps", p->run_id, json_build(b, report));
+}
+
 static bool needs_key(const struct payload *p)
 {
     return span_eq_text(p->kind, "key") || span_eq_text(p->kind, "batch_key");
@@ -300,6 +321,9 @@ enum outcome fence_flow(struct fence *f, const struct config *cfg, int32_t limit
             select_keys(&r, &rows[start], end - start);
         else if (span_eq_text(rows[start].kind, "member"))
             assemble_batch(&r, &rows[start], end - start);
+        else if (span_eq_text(rows[start].kind, "journal"))
+            for (size_t i = start; i < end; i++)
+                report_steps(&r, &rows[i]);
         else
             share_result(&r, &rows[start]);
     }

@@ -30,6 +30,10 @@ def decide(context):
             return waits[do] | {"checkpoint": {"waited": True}}
     if do == "children":
         return {"decision": "succeed", "output": [operation["result"] for operation in context["operations"]]}
+    if do == "steps" and not retried:
+        steps = [{"type": "done", "kind": "step", "name": name} for name in given["steps"]]
+        steps[-1]["error"] = {}
+        return {"decision": "fail", "failure": {"reason": "broken", "detail": "the last step fails"}, "journal": steps}
     if do == "malformed":
         return {"decision": "fail", "failure": {"reason": "invalid_input", "detail": "not a product"}}
     if do == "continue":

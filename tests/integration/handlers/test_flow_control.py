@@ -102,6 +102,25 @@ def test_the_events_of_a_record_key_execute_in_order(site):
         assert site.invocations(f"row{key}", 8) == [[n] for n in range(8)]
 
 
+def test_doctor_reports_events_that_are_spread_over_partitions(site):
+    producer = Producer({"bootstrap.servers": site.kafka.bootstrap})
+    site.until("@schema@.source_counts() #> '{0,unordered}' = '0'")
+    producer.produce(site.topic("changes"), value="{}", partition=1)
+    assert producer.flush(60) == 0
+    site.until("@schema@.source_counts() #> '{0,unordered}' > '0'")
+    assert "spread over partitions" in site.holdfast("doctor", config=site.config, dsn=site.db.dsn, code=None).stdout
+
+
+@pytest.mark.parametrize(
+    ("later", "outcome"), [(["read", "save"], "created"), (["read", "save", "log"], "not_allowed")]
+)
+def test_a_failed_run_supersedes_with_a_step_that_the_retry_would_execute(site, later, outcome):
+    site.enqueue("ordered", outcome, {"do": "steps", "steps": ["read", "save"]}, {"do": "steps", "steps": later})
+    assert site.result(f"{outcome}1", "failed") == "broken"
+    site.until("count(*) = 0 FROM @schema@.flow_endings")
+    assert site.db.retry(task=f"{outcome}0")[0].outcome == outcome
+
+
 def test_a_record_that_waits_for_its_task_is_not_overtaken(site):
     other = site.db.another()
     other.begin()

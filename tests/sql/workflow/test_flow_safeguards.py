@@ -7,7 +7,7 @@ import retention_calls
 from database import intent
 from flow_calls import HOUR, apply, claim, declare, elapse, submit, tasks
 from rollback_calls import effect
-from verbs import answered
+from verbs import answered, said
 from workflow_calls import commit, drain
 
 ORDERED = {"ordered": True}
@@ -232,3 +232,65 @@ def test_only_the_run_with_an_undecryptable_payload_fails(db, state):
     assert claim(db) == []
     done = db.one("SELECT count(*) FROM @schema@.agent_runs WHERE status = 'succeeded' AND task_id ^@ 'a'")
     assert done == (2 if state == "sharing" else 1)
+
+
+@pytest.mark.parametrize("mode", [ORDERED, ORDERED | {"batch_size": 1}])
+def test_runs_that_failed_after_the_same_step_are_retried_in_order(db, mode):
+    declare(db, mode)
+    submit(db, "a0", "a1")
+    for _ in range(2):
+        commit(db, *claim(db), finish="failed", journal=["read"])
+    claim(db)
+    assert [db.retry(task=task)[0].outcome for task in ("a0", "a1")] == ["created"] * 2
+    for task in "a0", "a1":
+        commit(db, *claim(db), finish="succeeded")
+        claim(db, 0)
+        assert (
+            db.one("SELECT max(task_id) FROM @schema@.agent_runs WHERE status = 'succeeded' AND task_id ^@ 'a'") == task
+        )
+
+
+@pytest.mark.parametrize("steps", [("read", "save"), ("*", "*")], ids=["another step", "unreadable"])
+def test_a_failed_run_keeps_its_key_until_its_steps_are_known(db, steps):
+    declare(db, ORDERED)
+    submit(db, "a0", "a1")
+    for step in steps:
+        commit(db, *claim(db), finish="failed", journal=[step])
+        assert apply(db, []) == 0
+    claim(db)
+    assert db.retry(task="a0")[0].outcome == "not_allowed"
+
+
+def test_a_cancelled_run_keeps_its_key_while_a_descendant_has_a_call_in_progress(db):
+    declare(db, ORDERED)
+    submit(db, "a0", "a1")
+    for key in "bc":
+        spawn(db, *claim(db), key)
+    [grandchild] = claim(db)
+    [sent] = db.dispatch("d1", effect(db, grandchild, "save", {}, None))
+    db.cancel(task="a0")
+    assert claim(db) == []
+    drain(db)
+    db.expire(grandchild.run_id)
+    elapse(db, 1)
+    assert claim(db) == []
+    answered(db, sent, "succeeded")
+    finish(db, "a1")
+
+
+@pytest.mark.parametrize("capability", ["idempotency_key", "none"])
+def test_a_cancelled_run_keeps_its_key_while_its_call_may_be_sent_again(db, capability):
+    declare(db, ORDERED)
+    submit(db, "a0", "a1")
+    [run] = claim(db)
+    one = intent(run, "save", capability=capability, declaration={"retention_ms": HOUR})
+    commit(db, run, intents=[one], waits=[one["operation_id"]], wait_mode="all")
+    [sent] = db.dispatch("d1", one["operation_id"])
+    said(db, "record_unknown", sent)
+    db.cancel(task="a0")
+    if capability != "none":
+        assert claim(db) == []
+        why = "SELECT @schema@.flow_limit(active_run_id) ->> 'detail' FROM @schema@.agent_tasks WHERE task_id = 'a1'"
+        assert sent.operation_id in db.one(why)
+        db.sql("UPDATE @schema@.tool_operations SET first_sent_at = now() - interval '2 hours'")
+    finish(db, "a1")

@@ -13,6 +13,7 @@ CREATE OR REPLACE FUNCTION @schema@.batch_has_effects(p_run_id uuid) RETURNS boo
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN (SELECT r.prev_run_id IS NOT NULL FROM @schema@.agent_runs r WHERE r.run_id = p_run_id) IS TRUE
+        OR @schema@.chain_steps(p_run_id) IS NOT NULL
         OR (SELECT bool_or(o.status IN ('dispatching', 'unknown', 'succeeded') OR (o.status = 'prepared' AND o.detached)
                            OR (o.tool_name = 'holdfast.task' AND o.remote_id IS NOT NULL))
             FROM @schema@.tool_operations o WHERE o.run_id = p_run_id) IS TRUE;

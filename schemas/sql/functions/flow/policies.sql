@@ -92,7 +92,9 @@ BEGIN
     END IF;
     SELECT * INTO p FROM @schema@.flow_policies x WHERE x.handler = f.handler;
     v_key := coalesce((SELECT 'key "' || k.label || '"' FROM @schema@.flow_keys k WHERE k.key = f.key), 'its key');
-    v_holder := (SELECT (SELECT r.task_id FROM @schema@.agent_runs r WHERE r.run_id = x.run_id) FROM @schema@.flow_runs x
+    v_holder := (SELECT (SELECT concat(r.task_id, CASE WHEN r.status IN ('failed', 'cancelled') THEN
+                                    ' (' || r.status || ', but ' || @schema@.unfinished_work(now(), r.run_id) || ' is unfinished)' END)
+                         FROM @schema@.agent_runs r WHERE r.run_id = x.run_id) FROM @schema@.flow_runs x
                  WHERE x.key = f.key AND x.state IN ('admitted', 'charged') LIMIT 1);
     v_ahead := (SELECT count(*) FROM @schema@.flow_runs x WHERE x.key = f.key AND x.state = 'waiting' AND x.position < f.position);
     v_limit := CASE

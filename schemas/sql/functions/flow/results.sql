@@ -2,11 +2,12 @@
 -- Internal; the caller holds the lock of flow_apply().
 
 -- take_endings: handles up to p_limit ended runs, and returns how many. A run keeps its key while its handler may still be
--- executing, or its calls or undos are being sent. Locks: leases (SKIP LOCKED).
+-- executing, or its calls or undos are being sent. An ordered key also waits for unfinished_work(). Locks: leases (SKIP LOCKED).
 CREATE OR REPLACE FUNCTION @schema@.take_endings(t timestamptz, p_limit integer) RETURNS integer
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
-    v_due  uuid[] := ARRAY(SELECT e.run_id FROM @schema@.flow_endings e WHERE e.due_at <= t ORDER BY e.due_at LIMIT p_limit);
+    v_due  uuid[] := ARRAY(SELECT (d.e).run_id FROM (SELECT e FROM @schema@.flow_endings e WHERE e.due_at <= t ORDER BY e.due_at LIMIT p_limit) d
+                           WHERE NOT EXISTS (SELECT FROM @schema@.unread_journal(d.e, 1)));
     v_done uuid[];
     v_keys uuid[];
 BEGIN
@@ -16,6 +17,7 @@ BEGIN
     v_done := ARRAY(SELECT l.run_id FROM @schema@.worker_leases l
                     WHERE l.run_id = ANY (v_due) AND (l.owner IS NULL OR l.expires_at <= t)
                       AND (SELECT CASE WHEN r.status = 'succeeded' THEN true ELSE NOT @schema@.sending_undos(r.run_id)
+                                       AND (NOT @schema@.failed_in_order(r.run_id) OR @schema@.unfinished_work(t, r.run_id) IS NULL)
                                        AND (SELECT bool_or(o.status = 'dispatching' AND o.tool_name <> 'holdfast.task')
                                             FROM @schema@.tool_operations o WHERE o.run_id = r.run_id) IS NOT TRUE END
                            FROM @schema@.agent_runs r WHERE r.run_id = l.run_id)
@@ -32,7 +34,10 @@ BEGIN
     UPDATE @schema@.flow_keys k SET due_at = least(k.due_at, t) WHERE k.key = ANY (v_keys);
     DELETE FROM @schema@.flow_endings e WHERE e.run_id = ANY (v_done);
     IF cardinality(v_done) < cardinality(v_due) THEN
-        UPDATE @schema@.flow_endings e SET due_at = t + interval '250 milliseconds' WHERE e.run_id = ANY (v_due);
+        UPDATE @schema@.flow_endings e
+        SET due_at = t + greatest(interval '250 milliseconds', least(interval '10 seconds',
+                                  (SELECT (t - r.updated_at) / 20 FROM @schema@.agent_runs r WHERE r.run_id = e.run_id)))
+        WHERE e.run_id = ANY (v_due);
     END IF;
     RETURN cardinality(v_done);
 END $$;

@@ -25,6 +25,7 @@ END $$;
 -- `value` is encrypted for `place`, and `record` for record_place. The kinds:
 --   key, batch_key  the input of run_id, which needs a key for `selectors`. A handler's rows are in order, and none may be skipped.
 --   member          the input of members[1] for the batch run_id. A batch's rows are complete and in order.
+--   journal         the entries that the ended run run_id wrote at revision items[1]. None may be skipped.
 --   succeeded, failed, cancelled   the result of run_id for the runs `members`; `items` has their indexes if it is a batch
 -- Errors: 22023, 25001. Locks: none.
 CREATE OR REPLACE FUNCTION @iface@.flow_due(p_limit integer)
@@ -43,6 +44,7 @@ DECLARE
     v_keys    bigint := v_limit; -- what is left for each kind
     v_members bigint := v_limit;
     v_results bigint := v_limit;
+    v_journal bigint := v_limit;
     v_weight  bigint;
     v_batch   uuid;
     p         @schema@.flow_policies;
@@ -102,11 +104,21 @@ BEGIN
             v_results := v_results - v_weight * cardinality(members);
         END LOOP;
     END LOOP;
+
+    FOR kind, run_id, value, place, record, members, items, batch_size IN
+        SELECT 'journal', j.run_id, j.entries, 'run/' || j.run_id || '/journal', NULL::jsonb, NULL::uuid[], ARRAY[j.revision], 0
+        FROM (SELECT e FROM @schema@.flow_endings e WHERE e.due_at <= now() ORDER BY e.due_at LIMIT v_limit) d,
+             @schema@.unread_journal(d.e, v_limit) j
+    LOOP
+        RETURN NEXT;
+        v_journal := v_journal - 1 - @schema@.body_bytes(value) / v_unit;
+        EXIT WHEN v_journal <= 0;
+    END LOOP;
 END $$;
 
 -- flow_apply: applies each item at most once, however many pods pass it, and admits runs.             interface; worker
 --   p_kinds, p_values  key: see assign_keys(); batch: the input of a batch; unreadable: see expire_unreadable();
---                      invalid_input: see requeue_replaced(); otherwise see finish_unexecuted()
+--                      invalid_input: see requeue_replaced(); steps: see record_steps(); otherwise see finish_unexecuted()
 -- applied: 0 if nothing changed. due: runs that became ready. wait_ms: until a round has work; NULL if none is expected.
 -- It does nothing while the gate is closed or another call is running.
 -- Errors: 22023, 25001. Locks: gate (shared), one advisory lock; tasks, leases and runs (SKIP LOCKED).
@@ -130,11 +142,12 @@ BEGIN
     END IF;
     t := clock_timestamp();
     PERFORM @schema@.apply_policy_changes(t);
-    applied := @schema@.take_endings(t, v_limit) + @schema@.release_delayed(t, v_limit) + @schema@.break_deadlocks(t, v_limit);
+    applied := CASE WHEN 'steps' = ANY (p_kinds) THEN @schema@.record_steps(p_kinds, p_run_ids, p_values) ELSE 0 END;
+    applied := applied + @schema@.take_endings(t, v_limit) + @schema@.release_delayed(t, v_limit) + @schema@.break_deadlocks(t, v_limit);
     FOR g IN SELECT CASE WHEN u.kind IN ('key', 'batch', 'unreadable', 'invalid_input') THEN u.kind END AS kind,
                     array_agg(u.kind ORDER BY u.n) AS kinds,
                     array_agg(u.run_id ORDER BY u.n) AS run_ids, array_agg(u.value ORDER BY u.n) AS payloads
-             FROM unnest(p_kinds, p_run_ids, p_values) WITH ORDINALITY AS u(kind, run_id, value, n) GROUP BY 1
+             FROM unnest(p_kinds, p_run_ids, p_values) WITH ORDINALITY AS u(kind, run_id, value, n) WHERE u.kind <> 'steps' GROUP BY 1
     LOOP
         IF g.kind = 'key' THEN
             applied := applied + @schema@.assign_keys(t, g.run_ids, g.payloads);

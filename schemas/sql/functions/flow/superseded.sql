@@ -1,18 +1,18 @@
 -- Keeps a retry from applying an older input of an ordered or debounced key after a newer one. Internal.
 
--- chain_effects: the names of the calls of a run and its earlier runs that have had an effect, or may have.
+-- chain_effects: the names of the calls and steps of a run and its earlier runs that have had an effect, or may have.
 CREATE OR REPLACE FUNCTION @schema@.chain_effects(p_run_id uuid) RETURNS text[]
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
     v_first uuid := (SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id);
 BEGIN
-    RETURN (SELECT array_agg(DISTINCT o.step_id) FROM @schema@.operations_of_chain(v_first) o
+    RETURN (SELECT array_agg(DISTINCT o.step_id) || @schema@.chain_steps(p_run_id) FROM @schema@.operations_of_chain(v_first) o
             WHERE o.compensates IS NULL AND NOT @schema@.is_bookkeeping(o)
               AND (o.status IN ('dispatching', 'unknown') OR (o.status = 'prepared' AND o.detached) OR @schema@.effect_remains(o)));
 END $$;
 
 -- why_superseded: NULL, or the reason not to execute the input of this run now. p_keys: its keys besides those of its chain.
--- A later run that failed counts only for calls that this one would still make, so the runs of an outage can be retried in order.
+-- A later run that failed counts only for effects that this one would still have, so the runs of an outage can be retried in order.
 -- p_repeats: the run does not adopt its earlier calls.
 CREATE OR REPLACE FUNCTION @schema@.why_superseded(p_run_id uuid, p_repeats boolean, p_keys uuid[] DEFAULT NULL) RETURNS text
 LANGUAGE plpgsql STABLE AS $$
@@ -32,7 +32,7 @@ BEGIN
     ELSIF f.batch_size IS NOT NULL AND f.position < p.rekeyed_position THEN
         RETURN 'key_by has changed, so later runs may have superseded this batch' || v_fix;
     END IF;
-    v_made := coalesce(CASE WHEN p_repeats IS NOT TRUE THEN @schema@.chain_effects(p_run_id) END, '{}');
+    v_made := coalesce(CASE WHEN p_repeats IS NOT TRUE THEN array_remove(@schema@.chain_effects(p_run_id), '*') END, '{}');
     SELECT p_keys || array_agg(x.key), bool_or(x.superseded) INTO p_keys, v_gone
     FROM @schema@.flow_runs x WHERE x.run_id = ANY (ARRAY(SELECT @schema@.chain_of(v_first)));
     SELECT l.run_id INTO v_later FROM (SELECT DISTINCT unnest(p_keys)) k(key) CROSS JOIN LATERAL (
