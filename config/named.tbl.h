@@ -36,6 +36,8 @@ NAMED(tool, max_attempts, INT, "5", 1, 1000, "", DECLARED,
       "capability = safe_to_repeat: attempts before the operation fails. Attempts that were not executed (no connection, 401, 429) do not count")
 NAMED(tool, retention_ms, INT, "0", 0, 31536000000, "ms", DECLARED,
       "How long the remote remembers an idempotency key, counted from the first attempt that may have been sent")
+NAMED(tool, fixed_retention, BOOL, "false", 0, 0, "", DECLARED,
+      "A key's expiry is set when it is first received, so op raise cannot extend the retention of a call that may have been sent. Transactional tools declare it")
 NAMED(tool, scope, CHOICE, "endpoint", 0, 0, "endpoint|account", DECLARED,
       "Scope in which the service deduplicates keys. Informational: holdfast's keys are unique in both")
 NAMED(tool, key_scope, CHOICE, "run", 0, 0, "run|submission", DECLARED | SHOWN,

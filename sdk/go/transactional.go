@@ -55,6 +55,7 @@ func NewTransactionalTool[Tx, Req, Res any](app *App, name string, db Database[T
 	t.maxBytes, _ = chosen.Options["max_response_bytes"].(int)
 	tool := NewTool[Req, Res](app, name, nil, chosen)
 	tool.handler.transactional = true
+	tool.handler.options["fixed_retention"] = true
 	if tool.handler.options["max_in_flight"] == nil {
 		tool.handler.options["max_in_flight"] = 8 // leaves the application some of its pool
 	}

@@ -119,6 +119,7 @@ def test_an_order_is_enqueued_and_written_once(build, postgres, kafka, tmp_path,
     else:
         node_tests(project, "enqueue:", file="database.test.mjs")
     assert not cluster.run_status("gone")
+    assert cluster.db.one("SELECT bool_or(declaration -> 'fixed_retention' = 'true') FROM @schema@.tool_operations")
 
 
 async def enqueue_and_roll_back(url, engine):

@@ -59,6 +59,7 @@ def effects(cluster, fault):
 def test_a_call_that_succeeds_is_applied_once(cluster, fault, attempt):
     assert write(cluster, fault) == attempt
     assert effects(cluster, fault) == (1, 1)
+    assert cluster.db.one("SELECT bool_or(declaration -> 'fixed_retention' = 'true') FROM @schema@.tool_operations")
 
 
 @pytest.mark.parametrize(

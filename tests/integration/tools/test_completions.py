@@ -280,7 +280,7 @@ def test_every_declared_option_is_stored_with_the_intent(house):
         "keyed": {"capability": "idempotency_key", "retention_ms": 3600000, "scope": "account", "key_scope": "submission",
                   "idempotency_header": "X-Key", "key_quoted": "true", "key_field": "/k", "key_length": 20,
                   "key_secret_file": os.path.join(house.folder, "secret"), "replays_errors": "true", "replayed_header": "X-Again",
-                  "conflict_statuses": "418", "in_progress_statuses": "425", "query": "true", "final_statuses": "402",
+                  "fixed_retention": "true", "conflict_statuses": "418", "in_progress_statuses": "425", "query": "true", "final_statuses": "402",
                   "not_acted_statuses": "503", "not_acted_header": "X-Refused", "final_exits": "9", "not_acted_exits": "8", "max_in_flight_total": 50,
                   "rate_per_s": 500, "rate_burst": 50, "timeout_ms": 20000, "on_cancel": "remote_cancel", "compensate_tool": "refund",
                   "compensate_request": '{"a": 1}', "remote_id": "/other", "remote_cancel_tool": "refund",

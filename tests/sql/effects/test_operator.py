@@ -156,6 +156,17 @@ def test_raised_later_claims_go_by_the_new_declaration(db):
     assert (again.operation_id, again.capability, again.declaration) == (one, "idempotency_key", {"retention_ms": 600000})
 
 
+@pytest.mark.parametrize("was_fixed, is_fixed, retention_ms, wanted", [
+    (True, True, 600001, "not_allowed"), (False, True, 600000, "not_allowed"), (True, False, 600000, "not_allowed"),
+    (True, True, 600000, "ok"), (False, False, 600001, "ok")])
+def test_a_fixed_retention_is_not_extended(db, was_fixed, is_fixed, retention_ms, wanted):
+    fixed = {True: {"fixed_retention": True}, False: {}}
+    _, one = doubt(db, capability="idempotency_key", declaration={"retention_ms": 600000} | fixed[was_fixed])
+    [done] = raise_capability(db, {"operation_id": one, "revision": revision(db, one), "capability": "idempotency_key",
+                                   "declaration": {"retention_ms": retention_ms} | fixed[is_fixed]})
+    assert (done.outcome, db.operation(one).retention_ms) == (wanted, retention_ms if wanted == "ok" else 600000)
+
+
 def test_raised_to_a_query(db):
     _, one = doubt(db)
     assert claim_queries(db) == []

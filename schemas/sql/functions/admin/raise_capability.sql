@@ -8,7 +8,7 @@
 -- Ranks: none < query < deterministic_id < idempotency_key < safe_to_repeat.
 -- The same capability with another declaration is allowed, too.
 -- Outcomes: ok (asked again by the same person: the same), stale, missing, terminal (settled), not_allowed (detail: it would
---           lower it, or a key without retention_ms).
+--           lower it, a key without retention_ms, or an extension of a fixed_retention).
 -- Errors: 22023, also without who, why or a known capability; 25001.
 -- Locks: operations in key order. Tables: control, tool_operations, worker_leases, operation_evidence.
 CREATE OR REPLACE FUNCTION @iface@.raise_capability(p_operation_ids text[], p_revisions bigint[], p_capability text[],
@@ -51,6 +51,12 @@ BEGIN
                    THEN i.capability || ' is a weaker capability than ' || o.capability
                WHEN i.capability = 'idempotency_key' AND @schema@.declared(i.declaration, 'retention_ms') IS NULL
                    THEN 'capability idempotency_key needs retention_ms'
+               WHEN i.capability = 'idempotency_key' AND o.first_sent_at IS NOT NULL
+                    AND 'true' IN (o.declaration -> 'fixed_retention', i.declaration -> 'fixed_retention')
+                    AND (o.declaration -> 'fixed_retention' IS DISTINCT FROM i.declaration -> 'fixed_retention'
+                         OR @schema@.declared(i.declaration, 'retention_ms') > coalesce(o.retention_ms, 0))
+                   THEN 'a transactional tool (fixed_retention) may not have this key for the new retention, '
+                        || 'so a resend could repeat its writes; check the data and use op resolve'
                WHEN jsonb_typeof(i.declaration) <> 'object' THEN 'the declaration must be a JSON object' END AS why
               FROM unnest(p_operation_ids, p_revisions, p_capability, p_declaration, p_who) WITH ORDINALITY
                    AS i(operation_id, revision, capability, declaration, who, ord)

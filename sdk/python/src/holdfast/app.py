@@ -255,6 +255,7 @@ class App:
                 kind = "async def" if transactions.database.is_async else "def"
                 raise TypeError(f"tool {function.__name__} must be declared with `{kind}` to match its database")
             tool = add(function)
+            tool.options["fixed_retention"] = True
             tool.signature, tool._transactions = inspect.Signature(parameters[2:]), transactions
             return tool
 

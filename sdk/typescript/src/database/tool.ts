@@ -61,7 +61,8 @@ export function declare(
     throw new TypeError(`tool ${name} is transactional, so only ctx.call() can run it`);
   };
   transactional.set(direct, { results: new Results(pool), maxAttempts, run });
-  return [{ ...options, retention, maxInFlight, capability: "idempotency_key", replaysErrors: true }, direct];
+  const keyed = { capability: "idempotency_key", replaysErrors: true, fixedRetention: true } as const;
+  return [{ ...options, retention, maxInFlight, ...keyed }, direct];
 }
 
 function notSent(error: unknown): Reply {

@@ -51,6 +51,7 @@ public final class TransactionalCalls<I, O> {
         entry.options.putIfAbsent("max_in_flight", 8); // leaves the application some of its pool
         entry.options.put("capability", "idempotency_key");
         entry.options.put("replays_errors", true);
+        entry.options.put("fixed_retention", true);
         entry.options.put("retention_ms", entry.transactional.retentionMs);
         return entry;
     }
