@@ -193,6 +193,20 @@ def test_a_write_to_another_alias_is_refused():
     assert (send(write)[1]["reason"], count()) == ("invalid_use", 0)
 
 
+def test_on_commit_is_refused_and_enqueue_needs_none():
+    def notify():
+        holdfast.django.enqueue("notify")
+
+    @holdfast.App().transactional_tool(connection)
+    def write(op, db):
+        query(WRITE)
+        transaction.on_commit(notify) if op.key == "late" else notify()
+
+    _, reply = send(write, key="late")
+    assert (reply["reason"], "notify)" in reply["detail"], count(), testing.enqueued()) == ("invalid_use", True, 0, [])
+    assert (send(write)[0], count(), len(testing.enqueued())) == ("succeeded", 1, 1)
+
+
 def test_a_second_connection_is_refused():
     url = URL.replace("://", "+psycopg://")
     engine, other, asynchronous = sqlalchemy.create_engine(url), sqlalchemy.create_engine(url), create_async_engine(url)

@@ -9,6 +9,7 @@ from django.apps import apps
 from django.db import connections, transaction
 from django.db.backends.signals import connection_created
 
+from ..errors import Fail
 from . import confinement
 from .base import Transaction, check_statement, on_cursor
 
@@ -54,5 +55,14 @@ class DjangoDatabase:
     def _handle(self) -> Iterator[Any]:
         for connection in connections.all():
             _watch(connection)
-        with confinement.confined(connections[self._alias], self._alias):
-            yield connections[self._alias]
+        connection = connections[self._alias]
+        earlier = len(connection.run_on_commit)  # those of a test's transaction
+        with confinement.confined(connection, self._alias):
+            yield connection
+        for _, callback, *_ in connection.run_on_commit[earlier:]:
+            name = getattr(getattr(callback, "func", callback), "__qualname__", type(callback).__name__)
+            raise Fail(
+                f"a transactional tool cannot use on_commit({name}), because a crash after the commit would lose it; "
+                "call enqueue() directly, or do that work in the task's next step",
+                reason="invalid_use",
+            )
