@@ -8,8 +8,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"reflect"
 	"strings"
+	"sync"
 	"unicode/utf8"
 
 	"google.golang.org/protobuf/encoding/protojson"
@@ -41,7 +43,22 @@ func (s checkedText) MarshalText() ([]byte, error) {
 	return []byte(s), nil
 }
 
+var warnedMessages sync.Map
+
+// warnOfUnknownFields logs once for each type. A refusal would fail working programs whenever a server adds a field.
+func warnOfUnknownFields(message protoreflect.Message) {
+	if len(message.GetUnknown()) == 0 {
+		return
+	}
+	name := string(message.Descriptor().FullName())
+	if _, warned := warnedMessages.LoadOrStore(name, true); !warned {
+		slog.Warn("holdfast: the unknown fields of a protobuf message are not stored;"+
+			" regenerate its code, or pass the bytes of proto.Marshal", "type", name)
+	}
+}
+
 func messageTree(message protoreflect.Message) any {
+	warnOfUnknownFields(message)
 	if custom, ok := message.Interface().(json.Marshaler); ok {
 		return custom
 	}

@@ -3,6 +3,7 @@ package jsonvalue
 import (
 	"encoding/json"
 	"fmt"
+	"log"
 	"math"
 	"math/rand/v2"
 	"net/http"
@@ -107,6 +108,20 @@ func TestAnEmbeddedMessageIsNotLostInSilence(t *testing.T) {
 		if err == nil {
 			t.Error("accepted")
 		}
+	}
+}
+
+func TestUnknownFieldsAreReportedOnce(t *testing.T) {
+	var logged strings.Builder
+	defer log.SetOutput(log.Writer())
+	log.SetOutput(&logged)
+	warnedMessages.Clear()
+	message := &open.Payment{PaidAt: timestamppb.New(time.Unix(9, 0))}
+	message.PaidAt.ProtoReflect().SetUnknown([]byte{15 << 3, 1})
+	roundTrip(t, message)
+	roundTrip(t, message)
+	if text := logged.String(); strings.Count(text, "unknown fields") != 1 || !strings.Contains(text, "google.protobuf.Timestamp") {
+		t.Error(text)
 	}
 }
 
