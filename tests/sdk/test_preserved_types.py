@@ -19,6 +19,7 @@ from tests.sdk.cluster import APPS, PATIENCE, ROOT, Cluster, python_worker
 
 LEAVES = [
     *(Decimal("12.50"), Decimal("1E+30"), uuid.UUID(int=7), b"text", b"\0\xff", 7, "12", None, 1.5, 1e22, (1, "a")),
+    -0.0,
     *(date(2026, 1, 2), time(3, 4), timedelta(-1, 2, 3), datetime(2026, 1, 2, tzinfo=UTC)),
     *(
         datetime.fromisoformat("2026-01-02T03:04"),
@@ -48,6 +49,15 @@ def test_values_keep_their_types_on_every_path(caplog):
         output = Runner(app).start(relay, {"value": value}).result()
         assert repr(seen[-1]) == repr(output[0]) == repr(value)
     assert not caplog.records
+
+
+def test_negative_zero_is_tagged_unless_it_is_published():
+    app = holdfast.App(preserve_types=True)
+    echo = app.tool("echo")(lambda op, value: value)
+    task = app.task("task")(lambda ctx: [ctx.call("own", echo, -0.0), ctx.call("named", "echo", {"value": -0.0})])
+    calls = Runner(app).start(task).calls
+    assert calls["own"].request == {"value": {"$holdfast": "$float", "value": "-0.0"}}
+    assert calls["named"].request == {"value": 0}
 
 
 class Invoice(pydantic.BaseModel):

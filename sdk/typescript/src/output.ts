@@ -6,7 +6,7 @@ import { plain } from "./values.js";
 /** Throws Fail if the output cannot be stored, because another attempt would repeat a plain job for nothing. */
 export function plainOutput(value: unknown, task?: Task): unknown {
   try {
-    return plain("the task's output", value, false, task && { what: `the output of ${task.name}`, preserve: task.preserveTypes });
+    return plain("the task's output", value, false, task && { what: `the output of ${task.name}`, preserve: task.preserveTypes, published: true });
   } catch (error) {
     throw new Fail((error as Error).message, { reason: "invalid_result" });
   }

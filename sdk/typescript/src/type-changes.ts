@@ -16,13 +16,15 @@ export interface Receiver {
   converts?: boolean;
   /** Its schema is not known. */
   byName?: boolean;
+  /** Other programs read the value too, and expect a number where rounding has given -0. */
+  published?: boolean;
 }
 
 /** Whether an App with preserveTypes has a task in this process, and the tools of such Apps. */
 export const preserving = { tasks: false, tools: new Set<string>() };
 
 export function namedReceiver(what: string, preserve = preserving.tasks): Receiver {
-  return { what, preserve, byName: true };
+  return { what, preserve, byName: true, published: true };
 }
 
 /** `preserve` is the sender's setting. A tool of no App may be a remote service, which cannot read tags. */
@@ -62,6 +64,7 @@ export class TypeChanges {
 
   /** Returns what to store for `original`, whose JSON form is `form`. */
   visit(original: unknown, form: unknown, field: () => string): unknown {
+    if (Object.is(original, -0) && this.receiver.preserve && !this.receiver.published) return { [TAG]: "$float", value: "-0" };
     if (!changes(original)) return form;
     const tag = tagged(original);
     if (tag && this.receiver.preserve) return tag;

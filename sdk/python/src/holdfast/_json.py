@@ -86,19 +86,20 @@ def is_plain(value: Any, depth: int = 0) -> bool:
     return value is None or kind is bool or (kind in (float, LongFloat) and value - value == 0)
 
 
-def has_whole_float(value: Any) -> bool:
+def has_lossy_float(value: Any) -> bool:
+    """Return whether with_stored_floats() changes the value."""
     if isinstance(value, dict | list):
-        return any(map(has_whole_float, value.values() if isinstance(value, dict) else value))
-    return type(value) is float and 1e16 <= abs(value) < float("inf")
+        return any(map(has_lossy_float, value.values() if isinstance(value, dict) else value))
+    return type(value) is float and (1e16 <= abs(value) < float("inf") if value else repr(value) == "-0.0")
 
 
 def with_stored_floats(value: Any) -> Any:
-    """Python writes a float from 1e16 with an exponent, and jsonb turns that into an integer."""
+    """Python writes a float from 1e16 with an exponent, and jsonb turns that into an integer. It also has no -0.0."""
     if isinstance(value, dict):
         return {key: with_stored_floats(item) for key, item in value.items()}
     if isinstance(value, list):
         return [with_stored_floats(item) for item in value]
-    return int(Decimal(repr(value))) if has_whole_float(value) else value
+    return (int(Decimal(repr(value))) or 0.0) if has_lossy_float(value) else value
 
 
 def check_storable(value: Any, path: Path = (), *, any_text: bool = False) -> None:

@@ -8,7 +8,7 @@ from typing import Any
 from uuid import UUID
 from zoneinfo import ZoneInfo
 
-from ._json import has_whole_float
+from ._json import has_lossy_float
 
 
 def _write_datetime(value: datetime) -> str:
@@ -55,7 +55,7 @@ def _order(item: object) -> str:
 
 def tagged(value: object) -> tuple[str, Any] | None:
     """Return the tag and the content, whose parts are not encoded yet. None if the value needs no tag or has none."""
-    if isinstance(value, float) and has_whole_float(value):
+    if isinstance(value, float) and has_lossy_float(value):
         return "$float", repr(value)
     if isinstance(value, Mapping):
         return None if all(isinstance(key, str) for key in value) else ("$dict", list(map(list, value.items())))

@@ -34,8 +34,10 @@ def find(sent: Any, arrived: Any, field: str = "") -> Iterator[Change]:
         named = isinstance(sent, enum.Enum | tuple)
         if named or not isinstance(sent, Mapping if kind is dict else kind):
             yield Change(field or "the value", type(sent), kind)
-    elif kind is int and _json.has_whole_float(sent):
+    elif kind is int and _json.has_lossy_float(sent) and sent:
         yield Change(field or "the value", float, int)
+    elif kind is type(sent) is float and sent == 0 and (repr(sent), repr(arrived)) == ("-0.0", "0.0"):
+        yield Change(field or "the value", float, float)
     before, after = _forms.parts(sent), _forms.parts(arrived)
     if before is None or after is None:
         return

@@ -135,7 +135,7 @@ class Receiver(NamedTuple):
     what: str
     preserve: bool
     published: bool = False
-    """Other programs read the value too, so a tuple alone is no reason for tags."""
+    """Other programs read the value too, so a tuple or -0.0 alone is no reason for tags."""
     by_name: bool = False
     """Its annotations are not known, and may well restore the application's own classes."""
 
@@ -146,7 +146,7 @@ def named_receiver(what: str, preserve: bool | None = None) -> Receiver:
 
 def is_plain_for(receiver: Receiver | None, value: object) -> bool:
     """Return whether the value can be stored as it is."""
-    return _json.is_plain(value) and not (receiver and receiver.preserve and _json.has_whole_float(value))
+    return _json.is_plain(value) and not (receiver and receiver.preserve and _json.has_lossy_float(value))
 
 
 def choose_for(
@@ -167,7 +167,7 @@ def choose_for(
         stored = _json.with_stored_floats(candidate) if receiver.preserve else candidate
         arrived = decode(declared, stored, own_type=form.unset == "mark")
         found = _type_changes.find(value, arrived, ".".join(map(str, path)))
-        return [change for change in found if not (receiver.published and change.sent is tuple)]
+        return [it for it in found if not (receiver.published and (it.sent is tuple or it.sent is it.arrived))]
 
     found = []
     with contextlib.suppress(Exception):  # a validator may raise anything, and then the first form stays
@@ -177,7 +177,7 @@ def choose_for(
             if receiver.preserve and remaining != found:
                 form, encoded, found = typed, tagged, remaining
             requested = {change for change in remaining if change.sent in _standard_types.TYPES}  # by the annotation
-            found = [change for change in found if change not in requested]
+            found = [change for change in found if change not in requested and change.sent is not change.arrived]
     _type_changes.warn(receiver.what, found, receiver.preserve, by_name=receiver.by_name)
     return form, encoded
 
