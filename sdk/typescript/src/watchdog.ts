@@ -14,7 +14,14 @@ const WHY =
 const THREAD = `
   const { writeSync } = require("node:fs");
   const { parentPort, workerData: { fd, delayMs, why } } = require("node:worker_threads");
-  const kill = () => { try { writeSync(2, why); } finally { process.kill(process.pid, "SIGKILL"); } };
+  const kill = () => {
+    try { writeSync(2, why); } catch {}
+    process.kill(process.pid, "SIGKILL");
+    // Process 1 of a container survives that. An inspector session interrupts the main thread, and opens no port.
+    const session = new (require("node:inspector").Session)();
+    session.connectToMainThread();
+    session.post("Runtime.evaluate", { expression: "process.reallyExit(${STUCK_STATUS})" });
+  };
   const lost = () => { clearInterval(probe); setTimeout(kill, delayMs); };
   const probe = setInterval(() => {
     try { writeSync(fd, ""); } catch (error) { if (error.code === "EPIPE") lost(); }

@@ -2,16 +2,12 @@
 
 import asyncio
 import contextlib
-import logging
 import os
-import select
 import socket
-import threading
-import time
 from collections.abc import AsyncIterator, Callable
 from typing import Any
 
-from . import _json, _worker
+from . import _json, _watchdog, _worker
 from ._values import Object, dumps
 from .app import App
 
@@ -39,7 +35,8 @@ class Link:
         self._reader, self._output = reader, output
         self._loop = asyncio.get_running_loop()
         self._lines: list[str] = []
-        self._exit_ms = 0
+        self._closed = False
+        self.unwatched_fd: int | None = None
         self.worker = _worker.Worker(app, self.send)
 
     def send(self, call_id: int, verb: str, body: Any) -> None:
@@ -66,7 +63,7 @@ class Link:
                 call_id, verb, body = line.split(b" ", 2)
                 if call_id == b"0" and verb != b"ping":
                     status = _json.parse(body.decode())
-                    self._exit_ms = status.get("exit_ms", self._exit_ms)
+                    self._watch(status.get("exit_ms", 0))
                     on_status(verb.decode(), status)
                 else:
                     self.worker.receive(int(call_id), verb.decode(), _json.parse(body.decode()))
@@ -74,19 +71,13 @@ class Link:
             pass
         finally:
             self.worker.close()
+            self._closed = True
 
-    def watch(self, fd: int) -> None:
-        """End the process if task code outlives the connection. It needs a thread, because a step may block the loop."""
-        hangup = select.poll()
-        hangup.register(fd, select.POLLHUP)
-        hangup.poll()
-        time.sleep(self._exit_ms / 1000)
-        if self._exit_ms and self.worker.is_in_task():
-            logging.getLogger("holdfast").critical(
-                "holdfast: exiting, because task code did not stop after the connection to the pod ended"
-                " and would overlap its next attempt; see worker.NAME.on_stuck"
-            )
-            os._exit(os.EX_TEMPFAIL)
+    def _watch(self, exit_ms: int) -> None:
+        if not exit_ms or self.unwatched_fd is None:
+            return
+        fd, self.unwatched_fd = os.dup(self.unwatched_fd), None
+        _watchdog.watch(fd, exit_ms, self.worker.is_in_task, lambda: self._closed, _sockets)
 
 
 async def over_pipes(app: App) -> Link:
@@ -107,8 +98,8 @@ async def over_socket(app: App, path: str) -> AsyncIterator[Link]:
         _sockets.update(fds)
         reader, writer = await asyncio.open_unix_connection(sock=sock, limit=_MAX_LINE_BYTES)
         link = Link(app, reader, writer.transport)
+        link.unwatched_fd = copy
         try:
-            threading.Thread(target=link.watch, args=(copy,), name="holdfast-watchdog", daemon=True).start()
             yield link
         except asyncio.CancelledError:
             exiting = True
