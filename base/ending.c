@@ -17,6 +17,13 @@ int64_t ending_cap(int64_t deadline_us)
     return deadline_us < instant ? deadline_us : instant;
 }
 
+bool ending_signal_pending(void)
+{
+    sigset_t pending;
+    return sigpending(&pending) == 0 &&
+           (sigismember(&pending, SIGTERM) == 1 || sigismember(&pending, SIGINT) == 1);
+}
+
 /* Nobody wakes it: a process that ends in time ends under it. */
 static void *watch(void *last_us)
 {

@@ -7,6 +7,7 @@
 #ifndef HOLDFAST_BASE_ENDING_H
 #define HOLDFAST_BASE_ENDING_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/clock.h"
@@ -22,6 +23,9 @@ void ending_begin(int64_t grace_us);
 /* Has the kernel kill the process one second after the forced end. That end writes to the log
  * first, so it cannot happen while the log is blocked. Call it before logging the request. */
 void ending_arm_kill(int64_t grace_us);
+
+/* Whether a blocked SIGTERM or SIGINT is waiting to be read. */
+bool ending_signal_pending(void);
 
 /* This deadline, or the instant when that is earlier. */
 int64_t ending_cap(int64_t deadline_us);

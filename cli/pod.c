@@ -470,7 +470,7 @@ static int start(struct pod *pod, const sigset_t *signals)
             workers_forward_logs(stream_append_log);
         pod->workers = session_pod_workers(pod->cfg);
         if (pod->workers == NULL)
-            return EXIT_CANNOT_RUN;
+            return asked_to_end(pod->cfg, signals, 0) ? EXIT_HOLDS : EXIT_CANNOT_RUN;
         pod->cfg = workers_config(pod->workers);
     }
     if (!start_console(pod))

@@ -72,7 +72,7 @@ static struct workers *start_workers(const struct config *cfg, enum workers_purp
 {
     struct text errors CLEANUP(text_free) = TEXT_EMPTY;
     struct workers *workers = workers_start(cfg, purpose, &errors, ret_report);
-    if (workers == NULL)
+    if (workers == NULL && errors.n > 0)
         print_lines(&errors, "correct that option or the application; its output is logged as worker.output");
     return workers;
 }

@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/ending.h"
 #include "base/memory.h"
 #include "worker/worker_int.h"
 
@@ -191,9 +192,12 @@ static bool await_declarations(struct workers *all, struct text *errors)
     for (const struct worker *w = all->workers; w < all->workers + all->n; w++) {
         if (worker_listens(w))
             continue;
-        while (w->hello.n == 0 && w->failure.n == 0)
+        while (w->hello.n == 0 && w->failure.n == 0) {
+            if (all->purpose == WORKERS_SERVE && ending_signal_pending())
+                return false;
             (void)condition_wait_until(&all->supervisor.served, &all->supervisor.lock,
-                                       CLOCK_FOREVER);
+                                       clock_deadline_us(TICK_US));
+        }
         if (w->hello.n == 0) {
             text_addf(errors, "%s (command: %s)\n", w->failure.p, w->config->command);
             if (all->purpose != WORKERS_SERVE)

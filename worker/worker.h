@@ -66,7 +66,8 @@ enum workers_purpose {
 
 /* Starts the configured workers and waits for their declarations. `cfg` must outlive the result.
  * Returns NULL and appends lines to `errors` if a worker fails. It then also appends the text of
- * workers_errors() to `ret_report`, if not NULL. */
+ * workers_errors() to `ret_report`, if not NULL. For WORKERS_SERVE, a pending SIGTERM or SIGINT
+ * ends the wait with NULL and no error. */
 MUST_CHECK struct workers *workers_start(const struct config *cfg, enum workers_purpose purpose,
                                          struct text *errors, struct text *ret_report);
 /* The configuration with the declared handlers and tools. Valid until workers_stop(). */

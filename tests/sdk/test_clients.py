@@ -150,3 +150,13 @@ def test_the_sdks_refuse_a_pod_that_is_too_old(python_site, node_project):
     for command in python_worker(python_site, APPS / "conformance.py"), f"node {node_project}/conformance.mjs":
         done = subprocess.run(command, shell=True, env=env, capture_output=True, text=True, check=False)
         assert done.returncode == 1 and "needs holdfast 0.4.0 or later" in done.stderr
+
+
+def test_a_pod_stops_while_its_worker_is_starting(build, postgres, kafka, tmp_path):
+    cluster = Cluster(build, postgres, kafka, tmp_path, "echo loading; exec sleep 600")
+    try:
+        pod = cluster.start({"worker.app.start_timeout_ms": 300000})
+        pod.await_events("worker.output", PATIENCE)
+    finally:
+        cluster.finish()  # sends SIGTERM and expects status 0
+    assert pod.events("pod.signal") and not pod.events("worker.ended")
