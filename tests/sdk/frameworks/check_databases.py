@@ -141,9 +141,9 @@ def swallow(sql):
 
 def test_a_call_that_does_not_succeed_writes_nothing(tool):
     cases = [
-        (lambda sql: fail(holdfast.Rejected("no", data="x" * 17_000_000)), 1, "rejected"),
+        (lambda sql: fail(holdfast.Rejected("no", data="x" * 17_000)), 1, "rejected"),
         (lambda sql: object(), 1, "invalid_result"),
-        (lambda sql: "x" * 17_000_000, 1, "invalid_result"),
+        (lambda sql: "x" * 17_000, 1, "invalid_result"),
         (lambda sql: sql("ROLLBACK"), 1, "invalid_use"),
         (lambda sql: sql("SELECT 1; COMMIT"), 1, "invalid_use"),
         (swallow, 5, "exception"),
@@ -154,7 +154,7 @@ def test_a_call_that_does_not_succeed_writes_nothing(tool):
     write = tool(lambda sql: current.pop()(sql))
     for key, (body, attempt, expected) in enumerate(cases):
         current.append(body)
-        verb, reply = send(write, key=str(key), attempt=attempt)
+        verb, reply = send(write, key=str(key), attempt=attempt, max_response_bytes=16_000)
         assert (reply.get("reason", verb), count()) == (expected, 0), reply
 
 
