@@ -171,6 +171,8 @@ static void check_key(const struct tool_check *c)
               "capability = idempotency_key needs retention_ms: how long the remote stores a key");
     if (!key && t->retention_ms != 0)
         wrong(c, "retention_ms", "retention_ms requires capability = idempotency_key");
+    if (!key && t->fixed_retention)
+        wrong(c, "fixed_retention", "fixed_retention requires capability = idempotency_key");
     if (!key && t->replays_errors)
         wrong(c, "replays_errors",
               "replays_errors requires capability = idempotency_key");

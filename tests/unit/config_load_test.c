@@ -375,6 +375,8 @@ static void misdeclared_tools_are_refused(void **state)
          "3: tool.t: key_field \"name\" must be a JSON pointer to a field"},
         {"url = http://x\nreplays_errors = yes",
          "3: tool.t: replays_errors requires capability = idempotency_key"},
+        {"url = http://x\nfixed_retention = yes",
+         "3: tool.t: fixed_retention requires capability = idempotency_key"},
         {"url = http://x\nquery_url = http://x/{operation_id}",
          "3: tool.t: query_url is unused: set capability = query, or add query = true to capability = "
          "idempotency_key"},
