@@ -90,6 +90,7 @@ async def avatar(ctx: holdfast.Context, photo: dict[str, str]) -> str:
     return await ctx.step("resize", services.resize, photo["name"])
 
 
+# docs/guides/entities.md
 @dataclass
 class Entry:
     account: str
@@ -101,7 +102,6 @@ def validate(entry: Entry) -> None:
         raise holdfast.Fail("an entry needs an amount")
 
 
-# docs/guides/entities.md
 @app.task
 async def account(ctx: holdfast.Context, first: Entry) -> None:
     for _ in range(100):
