@@ -177,6 +177,28 @@ static struct span with_cleanup_warning(struct span warning, struct actions acti
     return warning;
 }
 
+// The sender of a webhook or approval does not know that it is needed again.
+static struct span with_signal_warning(struct span warning, const struct json_value *rows,
+                                       struct span from, struct arena *arena)
+{
+    const struct span prefix = SPAN_LIT("$signal:");
+    size_t n;
+    const struct journal_entry *entries = journal_entries(rows, from, arena, &n);
+    for (const struct journal_entry *e = entries; e < entries + n; e++) {
+        if (e->kept || !span_starts_with(e->name, prefix) || json_get(e->value, "error") != NULL ||
+            !span_eq_text(value_text(e->value, "type"), "done"))
+            continue;
+        const char *name = e->name.p + prefix.n;
+        if (strchr(name, '@') == NULL) // a retry inherits keyed events
+            return span_of(arena_printf(arena,
+                                        "%.*s%sthe retry waits again for the signal %.*s; if "
+                                        "holdfast mailbox lists it as rewound, replay or resend it",
+                                        SPAN_ARG(warning), warning.n > 0 ? ". " : "",
+                                        (int)strcspn(name, "#"), name));
+    }
+    return warning;
+}
+
 static bool knows_step(struct admin *a, struct actions actions, struct span from)
 {
     struct span *names = arena_array(a->arena, actions.n + 1, sizeof(*names));
@@ -267,7 +289,7 @@ struct admin_reply admin_retry_preview(struct admin *a, const struct json_value 
     json_put_copy(b, preview, "resumes", resume ? json_get(facts, "resumes") : NULL);
     json_put_text(b, preview, "refusal", refusal_of(facts, request));
     json_put_copy(b, preview, "unsettled", json_get(facts, "unsettled"));
-    struct span warning = value_text(facts, "warning");
+    struct span warning = with_signal_warning(value_text(facts, "warning"), rows, from, a->arena);
     json_put_text(b, preview, "warning",
                   fresh ? warning : with_cleanup_warning(warning, actions, a->arena));
     put_actions(b, preview, actions, fresh, resume);

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.lib.deployment import execute
 from tests.lib.stack import wait_until
 from tests.sdk import languages
 from tests.sdk.cluster import PATIENCE, ROOT, Cluster, run
@@ -113,6 +114,26 @@ def test_a_retry_from_a_step_warns_of_the_response_that_it_forgets(shop):
     shop.until("warned", "r.status = 'failed'")
     assert "warning" not in run(*shop.command("retry", "warned", "--from", "reserve", "--dry-run"))
     assert '"release" followed the failure of "ship"' in run(*shop.command("retry", "warned", "--from", "ship"))
+
+
+@pytest.mark.parametrize("shop", ["python"], indirect=True)
+def test_replay_reports_a_removed_undo_tool_and_retry_a_forgotten_signal(shop, tmp_path):
+    shop.begin("signed", "signed", "refuse-ship")
+    shop.until("signed", "r.wait_signal IS NOT NULL")
+    app = ROOT / "tests/sdk/apps/sagas.py"
+    (tmp_path / "app.py").write_text(app.read_text().replace('"refund"', '"give_back"'))
+    renamed = {"worker.app.command": shop.settings["worker.app.command"].replace(str(app), str(tmp_path / "app.py"))}
+    assert "Divergent: 0" in run(*shop.command("replay"))
+    checked = execute(shop.command("replay", settings=renamed), None)
+    assert checked.returncode == 1 and 'needs the tool "refund"' in checked.stdout
+
+    run(*shop.command("signal", "signed", "go"))
+    shop.rolled_back("signed")
+    shop.file("signed", "refuse-ship").unlink()
+    assert "waits again for the signal go" in run(*shop.command("retry", "signed"))
+    shop.until("signed", "r.wait_signal IS NOT NULL")
+    run(*shop.command("signal", "signed", "go"))
+    shop.until("signed", "r.status = 'succeeded'")
 
 
 def test_a_divergence_names_cleanup_code(shop):

@@ -101,6 +101,24 @@ static const struct json_value *failure_of(const struct json_value *context,
     return NULL;
 }
 
+// An undo is stored with its tool's name, so a rollback would wait for a tool that was renamed.
+static void check_undo_tools(struct replay *r, const struct json_value *context,
+                             struct arena *arena)
+{
+    const struct config *cfg = r->admin->cfg;
+    for (struct json_iter it = json_iter(json_get(context, "undo_tools")); json_next(&it);) {
+        const char *tool = field_text(it.value, "tool"), *of = field_text(it.value, "of");
+        bool is_ours = strcmp(of, "holdfast.undo") == 0 || config_tool(cfg, of) != NULL;
+        if (!is_ours || config_tool(cfg, tool) != NULL)
+            continue;
+        const char *detail = arena_printf(
+            arena, "a rollback needs the tool \"%s\"; keep it declared until the run has ended",
+            tool);
+        add_divergence(r, context, value_with_text(arena, NULL, "detail", span_of(detail)));
+        return;
+    }
+}
+
 // As a pod does, lets a retry forget the actions of a patch that was rolled back.
 static bool record_reply(struct replay *r, const struct json_value *context,
                          const struct worker_check *check, struct arena *arena)
@@ -126,6 +144,8 @@ static bool record_reply(struct replay *r, const struct json_value *context,
     r->checked++;
     if (!json_is(failure, JSON_NULL))
         add_divergence(r, context, failure);
+    else
+        check_undo_tools(r, context, arena);
     return true;
 }
 

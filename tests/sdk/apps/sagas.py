@@ -109,3 +109,10 @@ def pay(op):
 async def twice(ctx: holdfast.Context) -> None:
     await ctx.call("repay", repay, await ctx.call("pay", pay))
     raise holdfast.Fail("out of stock")
+
+
+@app.task
+async def signed(ctx):
+    await ctx.call("charge", charge, ctx.task_id, undo=Undo(refund, ctx.task_id))
+    await ctx.signal("go")
+    await ctx.call("ship", ship, ctx.task_id)

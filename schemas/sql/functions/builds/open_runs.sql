@@ -66,6 +66,18 @@ BEGIN
              ORDER BY i.run_id LIMIT 20000) p;
 END $$;
 
+-- undo_tools: {"undo_tools": [{tool, of}]} with the tools that a rollback of the chain would call, and the tools whose calls they undo;
+-- {} if there are none. Internal.
+CREATE OR REPLACE FUNCTION @schema@.undo_tools(p_chain uuid) RETURNS jsonb
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (SELECT jsonb_strip_nulls(jsonb_build_object('undo_tools',
+                       jsonb_agg(DISTINCT jsonb_build_object('tool', o.declaration ->> 'compensate_tool', 'of', o.tool_name))))
+            FROM @schema@.operations_of_chain(p_chain) o
+            WHERE o.declaration ->> 'compensate_tool' <> '' AND o.status NOT IN ('cancelled', 'failed_final') AND o.adopted_from IS NULL
+              AND coalesce(o.undo_state, 'due') = 'due');
+END $$;
+
 -- admin_histories(p_query) → first_run_id, input, context, kafka_record               interface; worker, operator
 --
 -- One row for each of the first IDs in the array p_query, until 8 MB are returned; each from one snapshot. context is a step
@@ -94,7 +106,8 @@ BEGIN
                    'journal', (SELECT coalesce(jsonb_agg(jsonb_build_object('run_id', j.run_id, 'revision', j.revision, 'entries', j.entries)
                                                          ORDER BY j.depth DESC, j.revision), '[]')
                                  FROM @schema@.journal_of(r.run_id, NULL, r.revision) j),
-                   'earlier', CASE WHEN r.prev_run_id IS NULL THEN '[]' ELSE @schema@.earlier_runs(r.run_id, r.first_run_id) END) END
+                   'earlier', CASE WHEN r.prev_run_id IS NULL THEN '[]' ELSE @schema@.earlier_runs(r.run_id, r.first_run_id) END)
+                   || @schema@.undo_tools(r.first_run_id) END
           INTO first_run_id, input, kafka_record, context
           FROM @schema@.agent_runs r LEFT JOIN @schema@.run_data d ON d.run_id = r.run_id
          WHERE r.run_id = v_run

@@ -75,8 +75,8 @@ BEGIN
     END IF;
     IF v_changed IS NOT NULL THEN
         i.problem := jsonb_build_object('outcome', 'intent_conflict', 'code', 'changed_request', 'detail',
-            format('step "%s" (effect_version %s) already succeeded as %s with a different request, so the new '
-                   'request was not sent. Use "holdfast retry --resume" to continue from the previous checkpoint, '
+            format('step "%s" (effect_version %s) already succeeded as %s with a different request or tool, so the new '
+                   'request was not sent. Restore the earlier call and retry, or use "holdfast retry --resume" to continue from the previous checkpoint, '
                    '"holdfast retry --fresh" to repeat every effect, or a higher effect_version to repeat this step',
                    i.step, i.version, v_changed));
     ELSIF i.external_key <> i.operation_id THEN

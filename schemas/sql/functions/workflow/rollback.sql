@@ -176,7 +176,8 @@ BEGIN
         WHEN x.failed IS NOT NULL THEN @schema@.wait_reason('compensation_failed', format('Operation %s could not be undone.', x.failed),
             'Check the remote system, then use holdfast op undone with --gone or --stands.')
         WHEN x.due IS NOT NULL THEN @schema@.wait_reason('compensation', format('The compensation of %s is due.', x.due),
-            'If it is not sent, start a pod that has the compensating tool and the encryption keys.') END);
+            format('If it is not sent, start a pod that has the tool %s and the encryption keys.',
+                   (SELECT o.declaration ->> 'compensate_tool' FROM @schema@.tool_operations o WHERE o.operation_id = x.due))) END);
 END $$;
 
 -- rollback_summary: the rollback of a run as operators and events show it, or what one would do. Lists the newest 200 calls.
