@@ -82,6 +82,18 @@ def test_a_failed_turn_keeps_its_effects_and_does_not_end_the_chat(llm, model):
     assert "QUJD" in first and "QUJD" not in second and "receipt" in second
 
 
+def test_the_file_of_a_stopped_turn_fails_only_one_later_turn(llm, model):
+    model.script("two", {"faults": [400]})
+    model.script("three", {"text": "ok"})
+    model.script("file", PAY)
+    run = Runner(Shop(llm, {"tools": {"pay": {"approval": "required"}}}).app).start("chat")
+    say(run, "file", {"type": "file", "mediaType": "image/png", "url": "data:image/png;base64,QUJD"})
+    run.signal("stop", "file")
+    for prompt, is_sent in (("two", True), ("three", False)):
+        say(run, prompt)
+        assert ("QUJD" in json.dumps(model.requests[prompt])) is is_sent
+
+
 def test_a_failed_turn_withdraws_its_unapproved_calls(llm, model):
     shop = Shop(llm, {"tools": {"pay": {"approval": "required"}, "broken": {"read_only": True}}})
     shop.agent.tool_plain(name="broken")(lambda: 1 / 0)

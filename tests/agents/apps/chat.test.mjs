@@ -91,6 +91,18 @@ test("a failed turn keeps its effects and does not end the chat", async () => {
   assert.match(await sent("two"), /^(?!.*QUJD).*receipt 1/);
 });
 
+test("the file of a stopped turn fails only one later turn", async () => {
+  await script("file", PAY);
+  await script("two", { faults: [400] });
+  await script("three", { text: "ok" });
+  const run = await make({}, APPROVAL).start();
+  await say(run, "file", { type: "file", mediaType: "image/png", url: "data:image/png;base64,QUJD" });
+  await run.signal("stop", "file");
+  for (const prompt of ["two", "three"]) await say(run, prompt);
+  assert.match(await sent("two"), /QUJD/);
+  assert.doesNotMatch(await sent("three"), /QUJD/);
+});
+
 test("bad messages and a full chat are refused without loss", async () => {
   const run = await make({}, {}, (_, turn) => turn.say("x".repeat(5_250_000))).start();
   for (const payload of [null, 7, " ", { message: { id: "a", role: "system", parts: [] } }])

@@ -39,7 +39,7 @@ function accept(ctx: Context, request: Request<unknown>, turns: StoredTurn[]): T
     return refuse(ctx, request, "invalid", `the message ${message.id} has been answered already`);
   if (!fits([turns, message], ANSWER_BYTES)) return refuse(ctx, request, "too_large", TOO_LARGE);
   request.reply({ turn: message.id, run_id: ctx.runId });
-  return Object.assign(new Turn(message, sent.context ?? null), { history: turns.map(load) });
+  return Object.assign(new Turn(message, sent.context ?? null), { history: load(turns) });
 }
 
 async function takeTurn(run: Run, ctx: Context, answer: Answer<unknown>, turn: Turn, stops: string[]): Promise<void> {

@@ -31,6 +31,7 @@ export interface Attachment {
 export const ID = /^[A-Za-z0-9_.-]{1,100}$/;
 const DATA_URL = /^data:[^,]{0,200};base64,([A-Za-z0-9+/]*={0,2})$/;
 const MAX_PARTS = 100;
+const suspects = new WeakSet<Turn>();
 
 export const isId = (value: unknown): value is string => typeof value === "string" && ID.test(value);
 
@@ -78,9 +79,9 @@ export class Turn<Context = unknown> {
     return this.message.parts.flatMap((part) => (part.type === "text" ? part.text : [])).join("\n");
   }
 
-  /** Empty for a failed turn, because a file that the model refuses would fail every later turn too. */
+  /** Empty for a failed turn and the stopped ones just before it: a refused file would fail every later turn. */
   get attachments(): Attachment[] {
-    const files = this.status === "failed" ? [] : this.message.parts.filter((part) => part.type === "file");
+    const files = suspects.has(this) ? [] : this.message.parts.filter((part) => part.type === "file");
     return files.map(({ filename, mediaType, url }) => ({ name: filename, mediaType, data: Buffer.from(url.split(",")[1]!, "base64") }));
   }
 
@@ -107,7 +108,17 @@ export function dump({ message, status, events, items, note }: Turn): StoredTurn
   return { message, status, events: events.slice(1), $agent: stringify({ items, note }) };
 }
 
-export function load({ message, status, events, $agent }: StoredTurn): Turn {
+function loadTurn({ message, status, events, $agent }: StoredTurn): Turn {
   const start = { type: "turn-start", index: 0, turn: message.id, message };
   return Object.assign(new Turn(message, null), { status, events: [start, ...events] }, $agent === "[masked]" ? {} : parse($agent));
+}
+
+export function load(stored: StoredTurn[]): Turn[] {
+  const turns = stored.map(loadTurn);
+  let isSuspect = false;
+  for (const turn of [...turns].reverse()) {
+    isSuspect = turn.status === "failed" || (turn.status === "stopped" && isSuspect);
+    if (isSuspect) suspects.add(turn);
+  }
+  return turns;
 }

@@ -47,7 +47,7 @@ def _accept(ctx: Context, request: Request[Any], turns: list[Object]) -> Turn | 
         _refuse(ctx, request, "too_large", f"{detail}; send a smaller one or start a new chat")
     else:
         request.reply({"turn": message["id"], "run_id": ctx.run_id})
-        return Turn(message, payload.get("context"), [load(turn) for turn in turns])
+        return Turn(message, payload.get("context"), load(turns))
     return None
 
 

@@ -70,6 +70,7 @@ class Turn:
     note: str = ""
     """What the model is told besides `items`: the text of say(), or what an interrupted turn did."""
     events: list[Object] = field(default_factory=list, repr=False)
+    _is_suspect: bool = field(default=False, init=False, repr=False)
 
     @property
     def text(self) -> str:
@@ -78,8 +79,8 @@ class Turn:
 
     @property
     def attachments(self) -> list[Attachment]:
-        """Empty for a failed turn, because a file that the model refuses would fail every later turn too."""
-        files = [part for part in self.message["parts"] if part["type"] == "file" and self.status != "failed"]
+        """Empty for a failed turn and the stopped ones just before it: a refused file would fail every later turn."""
+        files = [part for part in self.message["parts"] if part["type"] == "file" and not self._is_suspect]
         return [Attachment(part.get("filename"), part["mediaType"], part["url"]) for part in files]
 
     def say(self, text: str) -> None:
@@ -104,7 +105,14 @@ def dump(turn: Turn) -> Object:
     return {"message": turn.message, "status": turn.status, "events": turn.events[1:], "$agent": private}
 
 
-def load(stored: Object) -> Turn:
+def _load(stored: Object) -> Turn:
     private = {} if stored["$agent"] == "[masked]" else json.loads(stored["$agent"])
     start = {"type": "turn-start", "index": 0, "turn": stored["message"]["id"], "message": stored["message"]}
     return Turn(stored["message"], status=stored["status"], events=[start, *stored["events"]], **private)
+
+
+def load(stored: list[Object]) -> list[Turn]:
+    turns, is_suspect = [_load(one) for one in stored], False
+    for turn in reversed(turns):
+        turn._is_suspect = is_suspect = turn.status == "failed" or (turn.status == "stopped" and is_suspect)
+    return turns
