@@ -157,7 +157,9 @@ def test_only_the_step_repeats_a_failed_or_truncated_request(model, kind, provid
         kind("scripted", provider=provider(base_url=model.url, api_key="none")),
         "only if you return it by Friday",
     )
-    shop, asked = Shop(llm, {"stream": True}), model.script("go", {"text": text, "faults": [503, "truncated"]})
+    # A run that kept its slot instead of parking would outlast this delay, and make the second attempt.
+    shop = Shop(llm, {"stream": True, "retry": holdfast.Retry(delay="100ms")})
+    asked = model.script("go", {"text": text, "faults": [503, "truncated"]})
     run = Runner(shop.app).start("ask")
     assert asked == [0]
     run.result()

@@ -37,12 +37,16 @@ def note_creator(task: asyncio.Future[Any], frame: types.FrameType | None) -> No
 
 
 def _waits_within_run(task: Any) -> bool:
-    """Return whether the innermost frame, apart from those of the event loop's libraries, is `self_contained`."""
+    """Return whether the task awaits a handle, or its innermost frame outside _PLUMBING is `self_contained`."""
     awaitable, module = task.get_coro(), _creators.get(task, "")
     while awaitable is not None:
         if type(awaitable).__name__ in ("async_generator_asend", "async_generator_athrow", "anext_awaitable"):
             awaitable = next(iter(gc.get_referents(awaitable)), None)
             continue
+        if type(awaitable).__name__ == "coroutine_wrapper":  # the result of an __await__()
+            frame = gc.get_referents(awaitable)[0].cr_frame
+            if frame and frame.f_globals.get("__name__") == "holdfast._replay":
+                return True
         prefix = "ag" if inspect.isasyncgen(awaitable) else "cr"
         frame = getattr(awaitable, f"{prefix}_frame", None)
         if frame and not (name := frame.f_globals.get("__name__", "")).startswith(_PLUMBING):
@@ -53,7 +57,7 @@ def _waits_within_run(task: Any) -> bool:
 
 def _awaited_by(task: Any) -> list[Any]:
     """Return the futures that a task waits for, other than handles and timers. asyncio has no public way to tell."""
-    if self_contained and _waits_within_run(task):
+    if _waits_within_run(task):
         return []
     coroutine = task.get_coro()
     while True:
