@@ -91,7 +91,7 @@ def test_a_batch_has_the_records_of_its_valid_inputs(site):
 def test_an_ordinary_task_refuses_a_batch(site):
     value = {"id": "p", "cents": 1, "$batch": []}
     with pytest.raises(holdfast.TaskFailed, match="the input is a batch"):
-        site.client.submit("update", value, task_id="batch:1").result(PATIENCE)
+        site.client.submit("update", value, task_id="batch:1", ordered=True).result(PATIENCE)
 
 
 def test_the_runner_makes_batches_of_one_and_refuses_keys():
