@@ -276,7 +276,8 @@ struct admin_reply admin_retry_preview(struct admin *a, const struct json_value 
     if (replays && (rows = read_rows(a, facts)) == NULL)
         return a->failure;
     struct actions actions = list_actions(rows, json_get(facts, "calls"), from, a->arena);
-    if (!span_is_null(from) && !knows_step(a, actions, from))
+    struct skipped_cleanup skipped = journal_skipped_cleanup(rows, a->arena);
+    if (!span_is_null(from) && !span_eq(from, skipped.failed) && !knows_step(a, actions, from))
         return a->failure;
 
     const char *mode = fresh ? "fresh" : resume ? "resume" : span_is_null(from) ? "plain" : "from";
@@ -290,8 +291,11 @@ struct admin_reply admin_retry_preview(struct admin *a, const struct json_value 
     json_put_text(b, preview, "refusal", refusal_of(facts, request));
     json_put_copy(b, preview, "unsettled", json_get(facts, "unsettled"));
     struct span warning = with_signal_warning(value_text(facts, "warning"), rows, from, a->arena);
-    json_put_text(b, preview, "warning",
-                  fresh ? warning : with_cleanup_warning(warning, actions, a->arena));
+    if (!fresh)
+        warning = span_is_null(from) && !span_is_null(skipped.cleanup)
+                      ? skipped_cleanup_text(skipped, a->arena)
+                      : with_cleanup_warning(warning, actions, a->arena);
+    json_put_text(b, preview, "warning", warning);
     put_actions(b, preview, actions, fresh, resume);
     return admin_reply(OUTCOME_OK, b, preview, SPAN_NULL);
 }

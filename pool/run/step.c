@@ -18,6 +18,7 @@
 #include "pool/run/resume_int.h"
 #include "pool/run/stream_int.h"
 #include "pool/spans_int.h"
+#include "schemas/messages/journal.h"
 #include "schemas/messages/intent.h"
 #include "schemas/messages/omitted.h"
 
@@ -338,11 +339,22 @@ static bool fail_for_omitted_result(struct pool *p, struct session *s)
     return true;
 }
 
+static bool refuses_retry(struct session *s, struct decision *ret)
+{
+    struct span detail = journal_refusal(s->journal, session_step(s));
+    if (span_is_null(detail))
+        return false;
+    *ret = decision_fail(decision_failure(s->step, "skipped_cleanup", detail));
+    ret->by_pool = true;
+    return true;
+}
+
 static void start_handler(struct pool *p, struct session *s)
 {
     s->step_started_us = clock_mono_us();
     struct decision rewind;
-    if (!s->prev_run_id.is_null && signals_rewind(s, session_step(s), &rewind))
+    if (!s->prev_run_id.is_null &&
+        (refuses_retry(s, &rewind) || signals_rewind(s, session_step(s), &rewind)))
         step_commit(p, s, &rewind, answered);
     else if (!fail_for_omitted_result(p, s))
         handler_kind_of(s->config)->start(p, s);

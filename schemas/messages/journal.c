@@ -11,6 +11,7 @@ struct walk {
     const struct json_value *reset;     /* the names of the run's last entry, if that is a reset */
     const struct json_value *requested; /* the run's rewind that has "undone" */
     const struct journal_entry *unguarded; /* the earliest patch that unguard() has forgotten */
+    struct skipped_cleanup skipped;        /* until an operator names a step, or a run goes on */
     bool literal;                          /* resets mean what they say, as for an SDK */
 };
 
@@ -235,6 +236,33 @@ static void apply_reset(struct walk *w)
     w->reset = NULL;
 }
 
+/* The ledger cannot see what a step or message did. One that followed a failure may have undone
+ * earlier work, so a retry must not both forget it and build on that work. */
+static void find_skipped_cleanup(struct walk *w, struct names standing)
+{
+    struct names undoable = {arena_array(w->arena, w->n + 1, sizeof(*undoable.v)), 0};
+    for (const struct journal_entry *e = w->entries; e < w->entries + w->n; e++)
+        if (is_kind(e->value, "undo"))
+            undoable.v[undoable.n++] = json_text(json_get(e->value, "value"));
+    qsort(undoable.v, undoable.n, sizeof(*undoable.v), compare);
+    struct span kept = SPAN_NULL, failed = SPAN_NULL;
+    for (const struct journal_entry *e = w->entries; e < w->entries + w->n; e++) {
+        bool is_work = span_starts_with(e->name, SPAN_LIT("$publish:")) ||
+                       is_type(e->value, "response") ||
+                       (is_success(e->value) && is_kind(e->value, "step") && e->name.p[0] != '$');
+        is_work &= !has(undoable, e->name);
+        if (is_work && !e->kept && !span_is_null(failed)) {
+            w->skipped = (struct skipped_cleanup){kept, failed, e->name};
+            return;
+        }
+        if (span_is_null(failed) && ((is_work && e->kept) || has(standing, e->name)))
+            kept = e->name;
+        else if (!span_is_null(kept) && !e->kept && is_type(e->value, "done") &&
+                 !is_success(e->value))
+            failed = e->name;
+    }
+}
+
 static void next_run(struct walk *w, struct span run)
 {
     apply_reset(w);
@@ -272,7 +300,12 @@ static bool read_row(struct walk *w, const struct json_value *row)
                 w->requested = it.value;
             rewind_to_undone(w); /* also if this rewind has forgotten a request */
             forget_undos_of_forgotten_steps(w);
+            if (json_get(it.value, "standing") != NULL)
+                find_skipped_cleanup(w, names_of(json_get(it.value, "standing"), w->arena));
+            if (json_bool(json_get(it.value, "chosen")))
+                w->skipped = (struct skipped_cleanup){0};
         } else if (!span_is_null(name)) {
+            w->skipped = (struct skipped_cleanup){0};
             w->entries[w->n++] = (struct journal_entry){it.value, name, is_inheritable(it.value)};
         }
         w->reset = is_type(it.value, "reset") ? json_get(it.value, "names") : NULL;
@@ -302,6 +335,24 @@ struct journal_entry *journal_entries(const struct json_value *rows, struct span
     forget_undos_of_forgotten_steps(&w);
     *ret_n = w.n;
     return w.entries;
+}
+
+struct skipped_cleanup journal_skipped_cleanup(const struct json_value *rows, struct arena *arena)
+{
+    struct walk w = walk_for(rows, arena);
+    for (struct json_iter it = json_iter(rows); json_next(&it);)
+        (void)read_row(&w, it.value);
+    return w.skipped;
+}
+
+struct span skipped_cleanup_text(struct skipped_cleanup s, struct arena *arena)
+{
+    return span_of(arena_printf(
+        arena,
+        "a plain retry stops here, because \"%.*s\" followed the failure of \"%.*s\" and may have "
+        "undone earlier work such as \"%.*s\". Retry --from the first step that it undid, with "
+        "--fresh if it undid a call, or --from \"%.*s\" if it undid nothing",
+        SPAN_ARG(s.cleanup), SPAN_ARG(s.failed), SPAN_ARG(s.kept), SPAN_ARG(s.failed)));
 }
 
 struct journal_entry *journal_sdk_entries(const struct json_value *rows, struct arena *arena,
@@ -366,7 +417,22 @@ struct span journal_for_sdk(struct span rows, struct arena *arena)
         }
         if (replaced)
             json_set(b, row, SPAN_LIT("entries"), reset_entries(&w, it.value, b));
+        if (it.index + 1 == json_count(parsed) && !span_is_null(w.skipped.cleanup))
+            json_put_text(b, row, "skipped_cleanup", skipped_cleanup_text(w.skipped, arena));
         json_push(b, result, row);
     }
     return json_build(b, result);
+}
+
+struct span journal_refusal(struct span rows, struct arena *arena)
+{
+    const struct json_limits limits = {.any_number = true};
+    const struct json_value *parsed;
+    struct json_error error;
+    struct span refusal = SPAN_NULL;
+    if (!span_is_null(rows) && mentions(rows, "\"skipped_cleanup\"") &&
+        json_parse(rows, &limits, arena, &parsed, &error))
+        for (struct json_iter it = json_iter(parsed); json_next(&it);)
+            refusal = json_text(json_get(it.value, "skipped_cleanup"));
+    return refusal;
 }

@@ -7,6 +7,8 @@
  * it follows a patch that was rolled back. With "signal": NAME and "nth": N, it rewinds to the wait
  * that received that signal. With "undone": [...], it rewinds to the earliest of those actions, but
  * not past a rollback request that is in "followed" or precedes a step that was not undone.
+ * A task with undos gets "standing": [...], its calls whose effect remains. Its retry must not skip
+ * cleanup, unless a later rewind has "chosen": true.
  * Results live in the arena. Threads: any. */
 #ifndef HOLDFAST_SCHEMAS_MESSAGES_JOURNAL_H
 #define HOLDFAST_SCHEMAS_MESSAGES_JOURNAL_H
@@ -34,5 +36,16 @@ struct span journal_for_sdk(struct span rows, struct arena *arena);
 /* Like journal_entries(), for rows that journal_for_sdk() has returned. */
 struct journal_entry *journal_sdk_entries(const struct json_value *rows, struct arena *arena,
                                           size_t *ret_n);
+
+/* A retry would build on `kept`, and forget `cleanup`, which followed the failure of `failed`. */
+struct skipped_cleanup {
+    struct span kept, failed, cleanup; /* all null if the retry may continue */
+};
+
+struct skipped_cleanup journal_skipped_cleanup(const struct json_value *rows, struct arena *arena);
+struct span skipped_cleanup_text(struct skipped_cleanup s, struct arena *arena);
+
+/* That text, or null, for rows that journal_for_sdk() has returned. */
+struct span journal_refusal(struct span rows, struct arena *arena);
 
 #endif

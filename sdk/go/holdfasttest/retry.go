@@ -41,6 +41,7 @@ func (t *task) unsettled() bool {
 }
 
 func (t *task) restart(steps []string) {
+	isPlain := len(steps) == 0
 	t.earlierCalls, t.replayed = append(t.earlierCalls, t.calls), map[string]*Call{}
 	if t.hasRequestedRollback() {
 		latest := map[string]*Call{}
@@ -58,6 +59,47 @@ func (t *task) restart(steps []string) {
 	}
 	t.rewind(steps, t.status == "cancelled")
 	t.begin()
+	if name := t.skippedCleanup(); name != "" && isPlain && t.hasUndos() {
+		detail := fmt.Sprintf("%q followed a failure and may have undone earlier work; retry from a step", name)
+		t.end("failed", jsonvalue.Must(map[string]string{"reason": "skipped_cleanup", "detail": detail}))
+	}
+}
+
+// skippedCleanup returns a forgotten step or message that followed a failure, and may have undone work that the retry keeps.
+func (t *task) skippedCleanup() string {
+	var entries []*wire.Entry
+	for i, row := range slices.Backward(t.journal) {
+		if row.Entries = slices.DeleteFunc(slices.Clone(row.Entries), func(e *wire.Entry) bool { return e.Name == "" }); len(row.Entries) > 0 {
+			entries = inherited(append(t.journal[:i:i], row))
+			break
+		}
+	}
+	kept, standing, undoable := map[string]bool{}, map[string]bool{}, map[string]bool{}
+	for _, e := range inherited(t.journal) {
+		kept[e.Name] = e.Type != "response"
+	}
+	for _, call := range t.effects {
+		if call.Tool == undoTool {
+			undoable[strings.TrimSuffix(call.Name, ".undo")] = true
+		} else if call.remains() && t.runner.option(call, "capability") != "safe_to_repeat" {
+			standing[call.Name] = true
+		}
+	}
+	var builds, failed bool
+	for _, e := range entries {
+		isStep := e.Type == "response" || e.Kind == "step" && e.Error == ""
+		isWork := strings.HasPrefix(e.Name, "$publish:") || isStep && !strings.HasPrefix(e.Name, "$") && !undoable[e.Name]
+		if isWork && failed && !kept[e.Name] {
+			return e.Name
+		}
+		builds = builds || isWork && kept[e.Name] || standing[e.Name]
+		failed = failed || builds && e.Error != "" && !kept[e.Name]
+	}
+	return ""
+}
+
+func (t *task) hasUndos() bool {
+	return slices.ContainsFunc(t.effects, func(c *Call) bool { return c.registered != nil })
 }
 
 func (t *task) hasRequestedRollback() bool {
@@ -66,7 +108,7 @@ func (t *task) hasRequestedRollback() bool {
 
 // beforeKeptRollback returns the actions up to the last rollback request that precedes the steps and is followed by work that stands.
 func (t *task) beforeKeptRollback(steps []string, latest map[string]*Call) map[string]bool {
-	entries := slices.DeleteFunc(t.inherited(), func(e *wire.Entry) bool { return e.Type == "response" })
+	entries := slices.DeleteFunc(inherited(t.journal), func(e *wire.Entry) bool { return e.Type == "response" })
 	requestEnd, keptEnd, forgotten := 0, 0, false
 	for i, e := range entries {
 		succeeded, call, undo := e.Type == "done" && e.Error == "", latest[e.Name], latest[e.Name+".undo"]
@@ -98,13 +140,13 @@ func (t *task) recordedNames() map[string]bool {
 }
 
 // inherited returns the entries that a retry of the last run keeps, and that run's marks of a response to a failure.
-func (t *task) inherited() (kept []*wire.Entry) {
-	for i, row := range t.journal {
+func inherited(journal []wire.Row) (kept []*wire.Entry) {
+	for i, row := range journal {
 		kept = append(kept, row.Entries...)
-		if len(kept) > 0 && (i+1 == len(t.journal) || t.journal[i+1].RunID != row.RunID) {
+		if len(kept) > 0 && (i+1 == len(journal) || journal[i+1].RunID != row.RunID) {
 			reset := kept[len(kept)-1].Names
 			kept = slices.DeleteFunc(kept, func(e *wire.Entry) bool {
-				marks := e.Type == "response" && i+1 == len(t.journal)
+				marks := e.Type == "response" && i+1 == len(journal)
 				return e.Type != "start" && e.Type != "done" && !marks || slices.Contains(reset, e.Name)
 			})
 		}
@@ -118,7 +160,7 @@ func (t *task) rewind(steps []string, interrupted bool) {
 	if len(steps) == 0 && !interrupted {
 		return
 	}
-	entries, forgotten := t.inherited(), t.recordedNames()
+	entries, forgotten := inherited(t.journal), t.recordedNames()
 	for _, entry := range entries {
 		if step, ok := entry.Value.(string); ok && entry.Kind == "undo" && slices.Contains(steps, entry.Name) {
 			steps = append(steps, step)

@@ -107,8 +107,7 @@ func (t *task) end(status string, outcome json.RawMessage) {
 		}
 	}
 	cause := map[string]string{"cancelled": "cancel", "failed": "failure"}[status]
-	wanted := strings.Contains(fmt.Sprint(t.options["rollback_on"]), cause) ||
-		slices.ContainsFunc(t.effects, func(c *Call) bool { return c.registered != nil })
+	wanted := strings.Contains(fmt.Sprint(t.options["rollback_on"]), cause) || t.hasUndos()
 	t.rollingBack = t.rollingBack || cause != "" && wanted && !t.diverged
 	if hook := t.options["on_failure"]; hook != nil && status == "failed" && !strings.HasPrefix(t.id, "failure:") {
 		failed := map[string]any{"task_id": t.id, "run_id": t.runID, "handler": t.handler, "input": t.input, "failure": t.outcome}

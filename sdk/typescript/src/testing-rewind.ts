@@ -54,3 +54,21 @@ export function beforeKeptRollback(journal: JournalRow[], steps: string[], stand
   }
   return new Set(entries.slice(0, keptEnd).map(({ name }) => name!));
 }
+
+/** Returns a forgotten step or message that followed a failure, and may have undone work that the retry keeps. */
+export function skippedCleanup(journal: JournalRow[], standing: string[]): string | undefined {
+  const named = journal.map((row) => ({ ...row, entries: row.entries.filter((entry) => "name" in entry) }));
+  const last = named.map((row) => row.entries.length > 0).lastIndexOf(true);
+  const entries = last < 0 ? [] : inherited([...journal.slice(0, last), named[last]!]);
+  const kept = new Set(inherited(journal).flatMap(({ type, name }) => (type === "response" ? [] : name)));
+  const undoable = entries.filter(({ kind }) => kind === "undo").map(({ value }) => value);
+  let [builds, failed] = [false, false];
+  for (const { type, kind, error, name = "" } of entries) {
+    const isStep = type === "response" || (kind === "step" && error === undefined);
+    const isWork = name.startsWith("$publish:") || (isStep && !name.startsWith("$") && !undoable.includes(name));
+    if (isWork && failed && !kept.has(name)) return name;
+    builds ||= (isWork && kept.has(name)) || standing.includes(name);
+    failed ||= builds && error !== undefined && !kept.has(name);
+  }
+  return undefined;
+}

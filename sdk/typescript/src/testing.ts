@@ -17,7 +17,7 @@ import { REPLY } from "./live.js";
 import { operationName } from "./requests.js";
 import { NoReply } from "./streams.js";
 import { compensationRequest, type Kind, NotModelled, unaccepted } from "./testing-options.js";
-import { beforeKeptRollback, recordedNames, rewind } from "./testing-rewind.js";
+import { beforeKeptRollback, recordedNames, rewind, skippedCleanup } from "./testing-rewind.js";
 import { clearTimeout, setTimeout } from "./timers.js";
 import { OMITTED, runLookup, runTool } from "./tools.js";
 import { revive } from "./type-changes.js";
@@ -346,6 +346,13 @@ export class TestRun<Out = unknown> {
     this.status = "running";
     this.runId = randomUUID();
     this.failures = this.wakeMs = this.idleWakes = 0;
+    if (steps.length > 0 || !this.effects.some((effect) => effect.registered)) return;
+    const standing = this.effects
+      .filter((one) => remains(one) && one.call.tool !== UNDO && this.runner.optionsOf(one.call).capability !== "safe_to_repeat")
+      .map(({ call }) => call.name);
+    const name = skippedCleanup(this.journal, standing);
+    const detail = `"${name}" followed a failure and may have undone earlier work; retry from a step`;
+    if (name !== undefined) this.end("failed", { reason: "skipped_cleanup", detail });
   }
 
   private end(status: TestRun["status"], outcome: unknown): void {

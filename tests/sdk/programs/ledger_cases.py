@@ -23,6 +23,7 @@ RESERVE, CHARGE = step("reserve", 7, undo=True), call("charge", "pay", 8, undo=T
 REFUND = call("refund", "book")
 NO_MAIL, FIXED = {"mail": "rejected"}, {}
 FAILED, UNDONE, CANCELLED_UNDONE = "failed gave_up", "failed gave_up, rolled back", "cancelled, rolled back"
+CLEANUP, SKIPPED = attempt(MAIL, PACK, FAIL), "failed skipped_cleanup, rolled back"
 
 CASES = {
     # Outcomes of calls
@@ -208,6 +209,29 @@ CASES = {
         ),
         Turn("retry", "running", "reserve", [RESERVE, MAIL, BOOK]),
         Turn("approve book", "succeeded", "book"),
+    ],
+    "a retry after a rollback must say where to start if it skips a cleanup step": [
+        Turn(
+            "start plain", UNDONE, "quote charge mail! pack charge.undo.compensate", [QUOTE, CHARGE, CLEANUP], NO_MAIL
+        ),
+        Turn("retry", SKIPPED, faults=FIXED),
+        Turn("retry", SKIPPED),
+        Turn("retry quote", "succeeded", "quote charge mail"),
+    ],
+    "a retry from the failure may skip a cleanup step": [
+        Turn(
+            "start plain",
+            UNDONE,
+            "reserve other mail! pack reserve.undo.compensate",
+            [RESERVE, call("other", "mail", 2), CLEANUP],
+            NO_MAIL,
+        ),
+        Turn("retry", SKIPPED, faults=FIXED),
+        Turn("retry mail", "succeeded", "reserve mail"),
+    ],
+    "a retry that keeps nothing may skip a cleanup step": [
+        Turn("start plain", UNDONE, "charge mail! pack charge.undo.compensate", [CHARGE, CLEANUP], NO_MAIL),
+        Turn("retry", "succeeded", "charge mail", faults=FIXED),
     ],
     "a retry that adopts nothing may skip a response": [
         Turn("start plain", FAILED, "quote mail! pay book", [QUOTE, attempt(MAIL, PAY, BOOK, FAIL)], NO_MAIL),

@@ -154,6 +154,8 @@ BEGIN
         PERFORM @schema@.delay_retries(h.run_ids);
         PERFORM @schema@.rewind_for_retry(h.prevs);
         PERFORM @schema@.rewind_journal(v_prev[k.n], ARRAY[p_from[k.n]]) FROM unnest(v_new) AS k(n) WHERE p_from[k.n] IS NOT NULL;
+        PERFORM @schema@.append_rewind(v_prev[k.n], '{"type": "rewind", "chosen": true}') FROM unnest(v_new) AS k(n)
+        WHERE CASE WHEN p_from[k.n] IS NOT NULL THEN @schema@.standing_calls(v_prev[k.n]) IS NOT NULL END;
     END IF;
     PERFORM @schema@.keep_requests(t, 'retry', array_agg(p_tenant[g.n] ORDER BY g.n), array_agg(v_keys[g.n] ORDER BY g.n),
         array_agg(p_digest[g.n] ORDER BY g.n), array_agg(p_source[g.n] ORDER BY g.n),

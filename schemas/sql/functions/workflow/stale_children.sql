@@ -38,18 +38,33 @@ BEGIN
             WHERE s.stale);
 END $$;
 
+-- standing_calls: for a chain that has registered an undo, the steps of its calls and children whose effect remains; otherwise NULL.
+CREATE OR REPLACE FUNCTION @schema@.standing_calls(p_run_id uuid) RETURNS text[]
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_chain uuid := (SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id);
+BEGIN
+    IF NOT EXISTS (SELECT FROM @schema@.operations_of_chain(v_chain) o WHERE o.tool_name = 'holdfast.undo') THEN
+        RETURN NULL;
+    END IF;
+    RETURN ARRAY(SELECT DISTINCT o.step_id FROM @schema@.operations_of_chain(v_chain) o
+                 WHERE o.tool_name NOT IN ('holdfast.undo', 'holdfast.rollback') AND o.compensates IS NULL AND o.status = 'succeeded'
+                   AND o.capability <> 'safe_to_repeat' AND @schema@.effect_remains(o));
+END $$;
+
 -- retry_rewind: the journal entry that a retry of this ended run needs, or NULL. The retry forgets what the run did with a stale
 -- result. If the database ended the run, its function could not name the failed actions to repeat, so the pod does.
 CREATE OR REPLACE FUNCTION @schema@.retry_rewind(p_run_id uuid) RETURNS jsonb
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
     v_steps       text[] := @schema@.stale_children(p_run_id);
+    v_standing    text[] := @schema@.standing_calls(p_run_id);
     v_requested   jsonb := @schema@.requested_rewind(p_run_id);
     v_interrupted boolean := (SELECT d.failure ->> 'reason' IN ('cancelled', 'deadline_exceeded', 'attempts_exhausted')
                               FROM @schema@.run_data d WHERE d.run_id = p_run_id);
 BEGIN
-    RETURN CASE WHEN v_steps IS NOT NULL OR v_requested IS NOT NULL OR v_interrupted THEN
-        jsonb_strip_nulls(jsonb_build_object('type', 'rewind', 'steps', v_steps, 'interrupted', nullif(v_interrupted, false)))
+    RETURN CASE WHEN v_steps IS NOT NULL OR v_requested IS NOT NULL OR v_interrupted OR v_standing IS NOT NULL THEN
+        jsonb_strip_nulls(jsonb_build_object('type', 'rewind', 'steps', v_steps, 'standing', v_standing, 'interrupted', nullif(v_interrupted, false)))
         || coalesce(v_requested, '{}') END;
 END $$;
 

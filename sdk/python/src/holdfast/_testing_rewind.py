@@ -54,3 +54,25 @@ def rewind(journal: list[Object], steps: Collection[str], *, interrupted: bool =
     kept -= {entry["name"] for entry in entries if entry.get("kind") == "undo" and entry["value"] in repeated}
     names = {entry["name"] for row in journal for entry in row["entries"] if "name" in entry}
     return {"type": "reset", "names": sorted(names - kept)}
+
+
+def skipped_cleanup(journal: list[Object], standing: Collection[str]) -> str | None:
+    """Return a forgotten step or message that followed a failure, and may have undone work that the retry keeps."""
+    while_running = list(itertools.dropwhile(lambda row: not _named(row), reversed(journal)))[::-1]
+    entries = _inherited(while_running[:-1] + [row | {"entries": _named(row)} for row in while_running[-1:]])
+    kept = {entry["name"] for entry in _inherited(journal) if entry["type"] != "response"}
+    undoable = {entry["value"] for entry in entries if entry.get("kind") == "undo" and "value" in entry}
+    builds = failed = False
+    for entry in entries:
+        name: str = entry["name"]
+        is_step = entry["type"] == "response" or (entry.get("kind") == "step" and "error" not in entry)
+        is_work = name.startswith("$publish:") or (is_step and not name.startswith("$") and name not in undoable)
+        if is_work and failed and name not in kept:
+            return name
+        builds |= (is_work and name in kept) or name in standing
+        failed |= builds and "error" in entry and name not in kept
+    return None
+
+
+def _named(row: Object) -> list[Object]:
+    return [entry for entry in row["entries"] if "name" in entry]

@@ -24,7 +24,7 @@ from ._event_waits import EventKey, signal_name
 from ._json import stored
 from ._requests import operation_name
 from ._testing_options import NotModelled as NotModelled
-from ._testing_rewind import before_kept_rollback, rewind
+from ._testing_rewind import before_kept_rollback, rewind, skipped_cleanup
 from ._type_changes import TypeChangeWarning as TypeChangeWarning
 from ._values import (
     Duration,
@@ -284,6 +284,7 @@ class Run(Generic[Out]):
         return is_open or any(call._undo_failed() for call in self._effects)
 
     def _restart(self, steps: list[str]) -> None:
+        is_plain = not steps
         self._earlier_calls.append(self.calls)
         latest = {name: call for calls in self._earlier_calls for name, call in calls.items()}
         if self._has_requested_rollback():
@@ -292,6 +293,12 @@ class Run(Generic[Out]):
             steps = steps + [n for n, c in latest.items() if n not in kept and (c.tool == _ROLLBACK or c._is_undone())]
         self._rewind(steps, interrupted=self.status == "cancelled")
         self._begin()
+        if is_plain and any(call._registered for call in self._effects):
+            calls = (c for c in self._effects if self._runner._options(c).get("capability") != "safe_to_repeat")
+            standing = {call.name for call in calls if call._remains() and call.tool != _UNDO}
+            if name := skipped_cleanup(self._journal, standing):
+                detail = f'"{name}" followed a failure and may have undone earlier work; retry from a step'
+                self._end("failed", {"reason": "skipped_cleanup", "detail": detail})
 
     def _has_requested_rollback(self) -> bool:
         return any(call.tool == _ROLLBACK for calls in (*self._earlier_calls, self.calls) for call in calls.values())

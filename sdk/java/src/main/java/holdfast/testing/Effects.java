@@ -240,6 +240,18 @@ final class Effects {
         return steps;
     }
 
+    boolean hasUndos() {
+        return all.stream().anyMatch(call -> call.registered != null);
+    }
+
+    List<String> standing() {
+        return all.stream()
+                .filter(call -> call.remains() && !call.tool.equals(Call.UNDO))
+                .filter(call -> !runner.dispatcher.option(call, "capability").equals("safe_to_repeat"))
+                .map(call -> call.name)
+                .toList();
+    }
+
     private List<String> undoneNames() {
         return all.stream().filter(Call::isUndone).map(call -> call.name).toList();
     }

@@ -6,6 +6,7 @@ import java.util.ArrayList;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.Set;
 import java.util.TreeSet;
 
@@ -76,6 +77,42 @@ final class Rewind {
             }
         }
         return names.subList(0, keptEnd);
+    }
+
+    /** Returns a forgotten step or message that followed a failure, and may have undone work that the retry keeps. */
+    static Optional<String> skippedCleanup(List<JsonNode> journal, List<String> standing) {
+        int end = journal.size();
+        while (end > 0 && recordedNames(journal.subList(end - 1, end)).isEmpty()) {
+            end--;
+        }
+        if (end == 0) {
+            return Optional.empty();
+        }
+        List<JsonNode> whileRunning = new ArrayList<>(journal.subList(0, end));
+        JsonNode noReset = Json.object("type", "reset"); // only a run's last reset counts
+        whileRunning.add(Json.object("run_id", text(journal.get(end - 1), "run_id"), "entries", List.of(noReset)));
+        List<JsonNode> entries = inherited(whileRunning);
+        List<String> kept = inherited(journal).stream()
+                .filter(entry -> !text(entry, "type").equals("response"))
+                .map(entry -> text(entry, "name"))
+                .toList();
+        List<String> undoable = entries.stream()
+                .filter(entry -> text(entry, "kind").equals("undo"))
+                .map(entry -> text(entry, "value"))
+                .toList();
+        boolean builds = false;
+        boolean failed = false;
+        for (JsonNode entry : entries) {
+            String name = text(entry, "name");
+            boolean isStep = text(entry, "type").equals("response") || text(entry, "kind").equals("step") && !entry.has("error");
+            boolean isWork = name.startsWith("$publish:") || isStep && !name.startsWith("$") && !undoable.contains(name);
+            if (isWork && failed && !kept.contains(name)) {
+                return Optional.of(name);
+            }
+            builds |= isWork && kept.contains(name) || standing.contains(name);
+            failed |= builds && entry.has("error") && !kept.contains(name);
+        }
+        return Optional.empty();
     }
 
     /** Returns the entries that a retry of the last run keeps, and that run's marks of a response to a failure. */

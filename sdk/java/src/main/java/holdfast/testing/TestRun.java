@@ -322,6 +322,11 @@ public final class TestRun<O> {
                         .toList(),
                 status.equals("cancelled"));
         begin();
+        if (steps.isEmpty() && effects.hasUndos()) {
+            Rewind.skippedCleanup(journal, effects.standing())
+                    .map("\"%s\" followed a failure and may have undone earlier work; retry from a step"::formatted)
+                    .ifPresent(detail -> end("failed", Json.object("reason", "skipped_cleanup", "detail", detail)));
+        }
     }
 
     void rewind(List<String> steps, boolean interrupted) {
@@ -414,7 +419,7 @@ public final class TestRun<O> {
         }
         String causes = task.options().getOrDefault("rollback_on", "never").toString();
         boolean wanted = causes.contains(status.equals("failed") ? "failure" : "cancel")
-                || effects.all.stream().anyMatch(call -> call.registered != null);
+                || effects.hasUndos();
         effects.rollingBack |= wanted && !status.equals("succeeded") && !effects.diverged;
         if (task.options().get("on_failure") instanceof String name
                 && status.equals("failed")
