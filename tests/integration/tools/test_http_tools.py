@@ -134,7 +134,7 @@ def test_parameters_arrive_unchanged(site):
         ("get", {}, 'field "id"'),
         ("get", {"id": 1, "v": 2}, "already sets"),
         ("get", {"id": "x" * 20000}, "16 KiB"),
-        ("form", {"k" * 50000: [1] * 10000}, "4 MiB"),
+        ("form", {"k" * 50000: [1] * 10000}, "20 MiB"),
     ],
 )
 def test_a_request_that_cannot_be_encoded_fails_unsent(site, tool, fields, words):
