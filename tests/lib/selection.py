@@ -45,7 +45,7 @@ class Durations:
     def pytest_runtest_logreport(self, report):
         self.seconds[report.nodeid.removeprefix("tests/")] += report.duration
         if report.failed:  # pytest names failures only when it ends, which can be an hour later
-            print(f"\nFAILED {report.nodeid}", flush=True)
+            print(f"\nFAILED {report.nodeid}\n{report.longreprtext[-3000:]}", flush=True)
 
     def pytest_terminal_summary(self):
         self.path.write_text("".join(f"{seconds:.2f} {test}\n" for test, seconds in self.seconds.most_common()))
