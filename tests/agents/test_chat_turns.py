@@ -1,6 +1,7 @@
 """Chats and failed requests of the Pydantic AI adapter under the test runner."""
 
 import json
+import random
 import socket
 import urllib.request
 from pathlib import Path
@@ -106,7 +107,7 @@ def test_a_failed_turn_withdraws_its_unapproved_calls(llm, model):
     assert (run.state["status"], call.approval) == ("failed", "withdrawn")
 
 
-def test_bad_messages_and_a_full_chat_are_refused_without_loss(model, monkeypatch):
+def test_bad_messages_are_refused_and_a_long_answer_is_shortened(model, monkeypatch):
     monkeypatch.setattr("holdfast._json.MAX_PAYLOAD_BYTES", 800_000)
     app = holdfast.App()
 
@@ -120,11 +121,46 @@ def test_bad_messages_and_a_full_chat_are_refused_without_loss(model, monkeypatc
     assert "data: URL" in say(run, "link", {"type": "file", "mediaType": "image/png", "url": model.url})["error"]
     say(run, "one")
     assert "answered already" in say(run, "one")["error"]
-    assert say(run, "long", {"type": "text", "text": "x" * 300_000})["code"] == "too_large"
+    assert say(run, "long", {"type": "text", "text": "x" * 760_000})["code"] == "too_large"
     say(run, "two")
-    assert "reached its size limit" in say(run, "three")["error"]
-    assert (run.status, run.state["turn"], run.state["status"]) == ("running", "two", "done")
-    assert len(run.history()["input"]["turns"]) == 1
+    say(run, "three")
+    assert (run.status, run.state["turn"], run.state["status"]) == ("running", "three", "done")
+    assert [turn["events"][0]["text"][-3:] for turn in run.history()["input"]["turns"]] == ["ed]", "ed]", "xxx"]
+
+
+def photo(size, letter="A"):
+    return {"type": "file", "mediaType": "image/png", "url": "data:image/png;base64," + letter * size}
+
+
+def test_a_full_chat_answers_every_message_and_marks_each_removal(monkeypatch):
+    monkeypatch.setattr("holdfast._json.MAX_PAYLOAD_BYTES", 200_000)
+    app, rng = holdfast.App(), random.Random(42)
+
+    @chat_task(app)
+    async def chat(ctx, turn):
+        turn.say('é"' * int(turn.text.split("-")[1]))
+
+    run, ids = Runner(app).start(chat), []
+    for number in range(40):
+        ids.append(f"{number}-{rng.choice([1, 1, 1000, 1000, 30_000])}")
+        say(run, ids[-1], file := photo(rng.choice([4, 40_000, 140_000])))
+        kept = [turn["message"] for turn in run.history()["input"]["turns"]]
+        assert [message["id"] for message in kept] == ids[-len(kept) :]
+        assert ("Earlier messages" in kept[0]["parts"][0]["text"]) == (len(kept) < len(ids))
+        assert kept[-1]["parts"][-1] == file or "was removed" in kept[-1]["parts"][-1]["text"]
+    assert len(kept) < len(ids)
+
+
+def test_what_the_model_refuses_is_not_sent_for_ever(llm, model):
+    model.script("paid", PAY, {"faults": [400]})
+    model.script("rude", {"faults": [400]})
+    model.script("next", {"text": "ok"})
+    run = Runner(Shop(llm).app).start("chat")
+    for prompt in ("paid", "rude", "next"):
+        say(run, prompt)
+    before, after = (str(model.requests[prompt]) for prompt in ("rude", "next"))
+    assert all(word in before and word not in after for word in ("paid", "receipt", "rude"))
+    assert 'pay({"cents": 5}): succeeded' in after
 
 
 def test_an_effect_whose_result_is_too_large_does_not_end_the_chat(llm, model):

@@ -103,16 +103,34 @@ test("the file of a stopped turn fails only one later turn", async () => {
   assert.doesNotMatch(await sent("three"), /QUJD/);
 });
 
-test("bad messages and a full chat are refused without loss", async () => {
+test("bad messages are refused, and a long answer is shortened", async () => {
   const run = await make({}, {}, (_, turn) => turn.say("x".repeat(5_250_000))).start();
   for (const payload of [null, 7, " ", { message: { id: "a", role: "system", parts: [] } }])
     assert.equal((await run.request("message", payload)).code, "invalid");
   assert.match((await say(run, "link", { type: "file", mediaType: "image/png", url: MODEL_URL })).error, /data: URL/);
   await say(run, "one");
-  assert.equal((await say(run, "long", { type: "text", text: "x".repeat(6_300_000) })).code, "too_large");
+  assert.equal((await say(run, "long", { type: "text", text: "x".repeat(16_750_000) })).code, "too_large");
   await say(run, "two");
-  assert.match((await say(run, "three")).error, /reached its size limit/);
-  assert.deepEqual([run.status, run.state.turn, run.state.status, run.history().input.turns.length], ["running", "two", "done", 1]);
+  assert.deepEqual(run.history().input.turns.map(({ events }) => events[0].text.slice(-3)), ["ed]", "xxx"]);
+});
+
+test("a chat that is full of text forgets its oldest turns", async () => {
+  const old = (_, id) => ({ message: { id, parts: [{ type: "text", text: "x".repeat(980_000) }] }, status: "done", events: [], $agent: "{}" });
+  const { app } = make({}, {}, (_, turn) => turn.say("x".repeat(100_000)));
+  const run = await new Runner(app).start("chat", { turns: Array.from({ length: 17 }, old) });
+  await say(run, "one");
+  const kept = run.history().input.turns.map(({ message }) => message);
+  assert.deepEqual([kept[0].id, kept[0].parts[0].text.slice(0, 8), kept.at(-1).id], [1, "[Earlier", "one"]);
+});
+
+test("what the model refuses is not sent for ever", async () => {
+  await script("paid", PAY, { faults: [400] });
+  await script("rude", { faults: [400] });
+  await script("next", { text: "ok" });
+  const run = await make().start();
+  for (const prompt of ["paid", "rude", "next"]) await say(run, prompt);
+  assert.match(await sent("rude"), /paid.*receipt.*rude/);
+  assert.match(await sent("next"), /^(?!.*(paid|receipt|rude)).*pay\(.*5}\): succeeded/);
 });
 
 test("an effect whose result is too large does not end the chat", async () => {

@@ -8,18 +8,15 @@ import type { Run } from "../replay.js";
 import { scope } from "../scope.js";
 import { MAX_PAYLOAD_BYTES } from "../values.js";
 import { type Status, Transcript, transcripts } from "./transcript.js";
+import { trimmed } from "./trim.js";
 import { checkedMessage, dump, isId, load, type Message, type StoredTurn, Turn } from "./turn.js";
 
 type Answer<TurnContext> = (ctx: Context, turn: Turn<TurnContext>) => unknown;
 
-/** Left free when a message is accepted. */
-const ANSWER_BYTES = 50_000;
-const SLACK_BYTES = 5000;
+/** Leaves room for an answer. */
+const MAX_MESSAGE_BYTES = MAX_PAYLOAD_BYTES - 50_000;
 const MAX_EARLY_STOPS = 20;
-const FULL = `the chat has reached its size limit of ${MAX_PAYLOAD_BYTES} bytes; start a new chat`;
-const TOO_LARGE = `with this message the chat would exceed ${MAX_PAYLOAD_BYTES} bytes; send a smaller one or start a new chat`;
-
-const fits = (value: unknown, reserve: number) => sizeOf(value) + reserve <= MAX_PAYLOAD_BYTES;
+const TOO_LARGE = `the message exceeds ${MAX_MESSAGE_BYTES} bytes; send a smaller one`;
 
 function refuse(ctx: Context, request: Request<unknown>, code: string, error: string): undefined {
   warn(`chat ${ctx.taskId} refused a message: ${error}`);
@@ -37,9 +34,9 @@ function accept(ctx: Context, request: Request<unknown>, turns: StoredTurn[]): T
   }
   if (turns.some((turn) => turn.message.id === message.id))
     return refuse(ctx, request, "invalid", `the message ${message.id} has been answered already`);
-  if (!fits([turns, message], ANSWER_BYTES)) return refuse(ctx, request, "too_large", TOO_LARGE);
+  if (sizeOf(message) > MAX_MESSAGE_BYTES) return refuse(ctx, request, "too_large", TOO_LARGE);
   request.reply({ turn: message.id, run_id: ctx.runId });
-  return Object.assign(new Turn(message, sent.context ?? null), { history: load(turns) });
+  return Object.assign(new Turn(message, sent.context ?? null), { history: load(trimmed(ctx.taskId, turns, message)) });
 }
 
 async function takeTurn(run: Run, ctx: Context, answer: Answer<unknown>, turn: Turn, stops: string[]): Promise<void> {
@@ -94,10 +91,7 @@ export function chatTask<TurnContext = unknown>(
     const turn = accept(ctx, await ctx.request("message"), chat.turns);
     if (turn) {
       await takeTurn(run, ctx, answer as Answer<unknown>, turn, chat.stops);
-      chat.turns = [...turn.history, turn].map(dump);
-      // The last answer is only in this run's journal, so the run stays open. A later limit must not change that.
-      while (!run.start(run.create("value", "$fits"), fits(chat.turns, SLACK_BYTES)))
-        refuse(ctx, await ctx.request("message"), "too_large", FULL);
+      chat.turns = trimmed(ctx.taskId, [...turn.history, turn].map(dump));
     }
     return ctx.continueAsNew({ ...chat, stops: chat.stops.slice(-MAX_EARLY_STOPS) });
   });

@@ -35,7 +35,7 @@ export interface ToolCall {
 
 export const STEP = "$chat:";
 const MAX_SHOWN = 20_000;
-const MAX_NOTED = 2000;
+export const MAX_NOTED = 2000;
 const NOT_SHOWN = "[not shown]";
 const REASONS: Record<string, ToolErrorReason> = { approval_denied: "denied", approval_timeout: "expired" };
 
@@ -44,7 +44,9 @@ export const transcripts = new WeakMap<Run, Transcript>();
 
 export const storable = (text: string): string => text.replace(/[\0\p{Surrogate}]/gu, "\ufffd");
 
-function shown(value: unknown): unknown {
+export const clipped = (text: string): string => (text.length <= MAX_SHOWN ? text : `${storable(text.slice(0, MAX_SHOWN))} [shortened]`);
+
+export function shown(value: unknown): unknown {
   try {
     const json = plain("the value", value ?? null);
     return stringify(json).length <= MAX_SHOWN ? json : NOT_SHOWN;

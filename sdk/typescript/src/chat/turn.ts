@@ -3,7 +3,7 @@ import { Fail } from "../errors.js";
 import { parse, stringify } from "../json.js";
 import { scope } from "../scope.js";
 import { plain } from "../values.js";
-import { type ChatEvent, type Status, storable, type Transcript, transcripts } from "./transcript.js";
+import { type ChatEvent, MAX_NOTED, type Status, storable, type Transcript, transcripts } from "./transcript.js";
 
 type MessagePart = { type: "text"; text: string } | { type: "file"; mediaType: string; url: string; filename?: string };
 
@@ -32,6 +32,7 @@ export const ID = /^[A-Za-z0-9_.-]{1,100}$/;
 const DATA_URL = /^data:[^,]{0,200};base64,([A-Za-z0-9+/]*={0,2})$/;
 const MAX_PARTS = 100;
 const suspects = new WeakSet<Turn>();
+const leftOut = new WeakSet<Turn>();
 
 export const isId = (value: unknown): value is string => typeof value === "string" && ID.test(value);
 
@@ -74,8 +75,9 @@ export class Turn<Context = unknown> {
     readonly context: Context,
   ) {}
 
-  /** The text of the user's message. */
+  /** The text of the user's message. In `history`, a notice replaces a text that the model may have refused. */
   get text(): string {
+    if (leftOut.has(this)) return "[This message could not be answered and is left out.]";
     return this.message.parts.flatMap((part) => (part.type === "text" ? part.text : [])).join("\n");
   }
 
@@ -113,12 +115,28 @@ function loadTurn({ message, status, events, $agent }: StoredTurn): Turn {
   return Object.assign(new Turn(message, null), { status, events: [start, ...events] }, $agent === "[masked]" ? {} : parse($agent));
 }
 
+function bareNote(events: ChatEvent[]): string {
+  const lines = new Map<string, string>();
+  for (const event of events) {
+    if (event.type === "tool-call") lines.set(event.id, `${event.tool}(${storable(stringify(event.input).slice(0, MAX_NOTED))})`);
+    else if ("id" in event) lines.set(event.id, `${lines.get(event.id)}: ${event.type === "tool-error" ? event.reason : "succeeded"}`);
+  }
+  return ["[This answer was interrupted.]", ...lines.values()].join("\n");
+}
+
+/** Leaves out what a model may have refused since the last finished turn, or it would refuse every later request. */
 export function load(stored: StoredTurn[]): Turn[] {
   const turns = stored.map(loadTurn);
-  let isSuspect = false;
+  let [isSuspect, isRefused] = [false, false];
   for (const turn of [...turns].reverse()) {
-    isSuspect = turn.status === "failed" || (turn.status === "stopped" && isSuspect);
+    if (turn.status === "done") isSuspect = isRefused = false;
+    else if (isRefused) turn.note = bareNote(turn.events);
+    if (turn.status === "failed") {
+      isSuspect = true;
+      isRefused ||= !turn.events.some((event) => "agent" in event && event.agent);
+    }
     if (isSuspect) suspects.add(turn);
+    if (isRefused) leftOut.add(turn);
   }
   return turns;
 }

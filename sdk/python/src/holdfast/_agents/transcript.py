@@ -20,7 +20,7 @@ from .task import refusal
 
 STEP = "$chat:"
 _MAX_SHOWN = 20_000
-_MAX_NOTED = 2000
+MAX_NOTED = 2000
 _NOT_SHOWN = "[not shown]"
 _WITHDRAWN = "The call was withdrawn and not executed."
 
@@ -29,7 +29,11 @@ def storable(text: str) -> str:
     return re.sub("[\0\ud800-\udfff]", "\ufffd", text)
 
 
-def _shown(value: object) -> Any:
+def clipped(text: str) -> str:
+    return text if len(text) <= _MAX_SHOWN else f"{text[:_MAX_SHOWN]} [shortened]"
+
+
+def shown(value: object) -> Any:
     with contextlib.suppress(ValueError):
         if len(text := encode("the value", value)) <= _MAX_SHOWN:
             return json.loads(text)
@@ -81,7 +85,7 @@ class Transcript:
         id = handle._action.name
         self._open[handle] = call
         fields = {"agent": call.agent, "id": id, "tool": call.tool}
-        self.add("tool-call", **fields, input=_shown(call.input) if call.is_public else _NOT_SHOWN)
+        self.add("tool-call", **fields, input=shown(call.input) if call.is_public else _NOT_SHOWN)
         await self.publish(f"call:{id}", *([{"type": "approval-request", **fields}] if call.needs_approval else []))
         await self._finish(handle)
         await self.publish(f"result:{id}")
@@ -92,7 +96,7 @@ class Transcript:
         try:
             output = call.output(await handle)
             outcome = f"returned {json.dumps(output, default=str)}"
-            self.add("tool-result", **fields, output=_shown(output) if call.is_public else _NOT_SHOWN)
+            self.add("tool-result", **fields, output=shown(output) if call.is_public else _NOT_SHOWN)
         except (ActionFailed, ToolError) as error:
             failure = getattr(error, "failure", None)
             reason = failure.get("reason") if isinstance(failure, dict) else None
@@ -104,7 +108,7 @@ class Transcript:
             self.add("tool-error", **fields, reason=reason)
         del self._open[handle]
         if action.kind == "call":
-            self._effects.append(f"{call.tool}({json.dumps(call.input):.{_MAX_NOTED}}): {outcome:.{_MAX_NOTED}}")
+            self._effects.append(f"{call.tool}({json.dumps(call.input):.{MAX_NOTED}}): {outcome:.{MAX_NOTED}}")
 
     async def settle(self) -> str:
         """Withdraw the unapproved calls of an interrupted turn and wait for the others. Return a note for the model."""

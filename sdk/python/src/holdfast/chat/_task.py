@@ -7,23 +7,18 @@ from typing import Any, NoReturn, Unpack
 from .. import _json, _loop
 from .._agents import transcript
 from .._live import Request
-from .._values import Duration, Object, dumps
+from .._values import Duration, Object
 from ..app import App, Task
 from ..context import Context
 from ..errors import Fail
 from ..options import TaskOptions
+from ._trim import size, trimmed
 from ._turn import ID, Turn, checked_message, dump, load
 
 log = logging.getLogger("holdfast")
 Answer = Callable[[Context, Turn], Awaitable[object]]
 _ANSWER_BYTES = 50_000  # left free when a message is accepted
-_SLACK_BYTES = 5000
 _MAX_EARLY_STOPS = 20
-_FULL = "the chat has reached its size limit of {} bytes; start a new chat"
-
-
-def _fits(value: object, reserve: int) -> bool:
-    return _json.size(dumps(value)) + reserve <= _json.MAX_PAYLOAD_BYTES
 
 
 def _refuse(ctx: Context, request: Request[Any], code: str, detail: str) -> None:
@@ -42,12 +37,11 @@ def _accept(ctx: Context, request: Request[Any], turns: list[Object]) -> Turn | 
         return None
     if any(turn["message"]["id"] == message["id"] for turn in turns):
         _refuse(ctx, request, "invalid", f"the message {message['id']} has been answered already")
-    elif not _fits([turns, message], _ANSWER_BYTES):
-        detail = f"with this message the chat would exceed {_json.MAX_PAYLOAD_BYTES} bytes"
-        _refuse(ctx, request, "too_large", f"{detail}; send a smaller one or start a new chat")
+    elif size(message) > (limit := _json.MAX_PAYLOAD_BYTES - _ANSWER_BYTES):
+        _refuse(ctx, request, "too_large", f"the message exceeds {limit} bytes; send a smaller one")
     else:
         request.reply({"turn": message["id"], "run_id": ctx.run_id})
-        return Turn(message, payload.get("context"), load(turns))
+        return Turn(message, payload.get("context"), load(trimmed(ctx.task_id, turns, message)))
     return None
 
 
@@ -91,10 +85,7 @@ async def _run(ctx: Context, answer: Answer, input: Object) -> NoReturn:
     turns, stops = input.get("turns", []), input.get("stops", [])
     if turn := _accept(ctx, await ctx.request("message"), turns):
         await _take_turn(ctx, answer, turn, stops)
-        turns = [dump(one) for one in (*turn.history, turn)]
-        # The last answer is only in this run's journal, so the run stays open. A later limit must not change that.
-        while not ctx._run.start(ctx._run.create("value", "$fits"), _fits(turns, _SLACK_BYTES)):
-            _refuse(ctx, await ctx.request("message"), "too_large", _FULL.format(_json.MAX_PAYLOAD_BYTES))
+        turns = trimmed(ctx.task_id, [dump(one) for one in (*turn.history, turn)])
     ctx.continue_as_new({"$chat": 1, "turns": turns, "stops": stops[-_MAX_EARLY_STOPS:]})
 
 

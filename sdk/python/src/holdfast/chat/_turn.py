@@ -13,6 +13,7 @@ from ..errors import Fail
 ID = re.compile(r"[A-Za-z0-9_.-]{1,100}")
 _DATA_URL = re.compile(r"data:[^,]{0,200};base64,([A-Za-z0-9+/]*={0,2})")
 _MAX_PARTS = 100
+_LEFT_OUT = "[This message could not be answered and is left out.]"
 
 
 def _checked_part(part: Any) -> Object:
@@ -71,10 +72,13 @@ class Turn:
     """What the model is told besides `items`: the text of say(), or what an interrupted turn did."""
     events: list[Object] = field(default_factory=list, repr=False)
     _is_suspect: bool = field(default=False, init=False, repr=False)
+    _is_left_out: bool = field(default=False, init=False, repr=False)
 
     @property
     def text(self) -> str:
-        """The text of the user's message."""
+        """The text of the user's message. In `history`, a notice replaces a text that the model may have refused."""
+        if self._is_left_out:
+            return _LEFT_OUT
         return "\n".join(part["text"] for part in self.message["parts"] if part["type"] == "text")
 
     @property
@@ -111,8 +115,23 @@ def _load(stored: Object) -> Turn:
     return Turn(stored["message"], status=stored["status"], events=[start, *stored["events"]], **private)
 
 
+def _bare_note(events: list[Object]) -> str:
+    outcomes = {e["id"]: e.get("reason", "succeeded") for e in events if e["type"] in ("tool-result", "tool-error")}
+    calls = (e for e in events if e["type"] == "tool-call")
+    lines = (f"{e['tool']}({json.dumps(e['input']):.{transcript.MAX_NOTED}}): {outcomes.get(e['id'])}" for e in calls)
+    return "\n".join(["[This answer was interrupted.]", *lines])
+
+
 def load(stored: list[Object]) -> list[Turn]:
-    turns, is_suspect = [_load(one) for one in stored], False
+    """Leave out what a model may have refused since the last finished turn, or it would refuse every later request."""
+    turns, is_suspect, is_refused = [_load(one) for one in stored], False, False
     for turn in reversed(turns):
-        turn._is_suspect = is_suspect = turn.status == "failed" or (turn.status == "stopped" and is_suspect)
+        if turn.status == "done":
+            is_suspect = is_refused = False
+        elif is_refused:
+            turn.note = _bare_note(turn.events)
+        if turn.status == "failed":
+            is_suspect = True
+            is_refused |= not any(event.get("agent") for event in turn.events)
+        turn._is_suspect, turn._is_left_out = is_suspect, is_refused
     return turns
