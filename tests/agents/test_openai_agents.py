@@ -79,6 +79,12 @@ def test_a_crash_at_each_point_pays_under_one_key(bot, model, stream):
         assert len(set(keys)) == 1 and asked in ([0, 1], [0, 0, 1], [0, 1, 1])
 
 
+def test_a_provider_may_reuse_the_id_of_a_call(bot, model):
+    model.script("go", PAY, {"calls": [["c1", "pay", {"cents": 1}], *PAY["calls"]]})
+    assert Runner(make(bot)).start("ask").result()[0] == '["paid 5", "paid 25", "paid 5"]'
+    assert len(set(keys)) == 3
+
+
 def test_refusals_reach_the_model_and_an_unknown_outcome_does_not(bot, model):
     asked = model.script("go", {"calls": [[f"c{n}", "pay", {"cents": cents}] for n, cents in enumerate([0, -1, "x"])]})
     run = Runner(make(bot)).start("ask")

@@ -4,7 +4,7 @@ import contextlib
 import contextvars
 import copy
 from collections.abc import AsyncIterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from http import HTTPStatus
 from typing import Any, NoReturn
 
@@ -40,6 +40,7 @@ class Progress:
     id: str
     provider: ModelProvider
     last_step: str = "$memo"
+    call_ids: set[str | None] = field(default_factory=set)
 
 
 progress: contextvars.ContextVar[Progress] = contextvars.ContextVar("holdfast_openai_run")
@@ -82,6 +83,20 @@ def _record(id: str | None, output: list[Any], usage: Any) -> Object:
     return {"id": id, "output": items, "usage": counts}
 
 
+def _with_new_call_ids(record: Object, input: str | list[Object]) -> Object:
+    """Some providers number the calls of each response from the start. The SDK needs IDs that are unique in a run."""
+    seen = progress.get().call_ids | {item.get("call_id") for item in input if isinstance(item, dict)}
+    for item in record["output"]:
+        if item["type"] == "function_call":
+            base = item["call_id"] = item.get("call_id") or "call"
+            count = 1
+            while item["call_id"] in seen:
+                count += 1
+                item["call_id"] = f"{base}_{count}"
+            seen.add(item["call_id"])
+    return record
+
+
 def _text(record: Object, kind: str, field: str) -> str:
     parts = [part for item in record["output"] if item["type"] == kind for part in item.get(field) or ()]
     return "".join(part.get("text") or part.get("refusal") or "" for part in parts)
@@ -111,7 +126,7 @@ class DurableModel(Model):
     async def get_response(self, *args: Any, **kwargs: Any) -> ModelResponse:
         async def attempt():  # type: ignore[no-untyped-def]  # an annotation would convert the result
             try:
-                return await self._request(*args, **kwargs)
+                return _with_new_call_ids(await self._request(*args, **kwargs), kwargs.get("input", ""))
             except openai.APIStatusError as error:
                 raise _classified(error) from None
             except UserError as error:
@@ -120,6 +135,7 @@ class DurableModel(Model):
         handle = Context(task_run()).step(f"{self._agent}:model", attempt, retry=self._retry, timeout=self._timeout)
         handle._action.abortable = True
         record = await handle
+        progress.get().call_ids.update(item.get("call_id") for item in record["output"])
         step = progress.get().last_step = handle._action.name
         text, reasoning = _text(record, "message", "content"), _text(record, "reasoning", "summary")
         await transcript.responded(self._agent, step, text, reasoning)
