@@ -9,6 +9,7 @@ from pathlib import Path
 import httpx2
 import pytest
 import requests
+from pydantic_ai import RunContext
 from pydantic_ai.models.anthropic import AnthropicModel
 from pydantic_ai.models.openai import OpenAIChatModel, OpenAIResponsesModel
 from pydantic_ai.providers.anthropic import AnthropicProvider
@@ -149,6 +150,25 @@ def test_a_full_chat_answers_every_message_and_marks_each_removal(monkeypatch):
         assert ("Earlier messages" in kept[0]["parts"][0]["text"]) == (len(kept) < len(ids))
         assert kept[-1]["parts"][-1] == file or "was removed" in kept[-1]["parts"][-1]["text"]
     assert len(kept) < len(ids)
+
+
+def test_a_tool_reads_a_full_chat_and_the_journal_has_each_file_once(llm, model, monkeypatch):
+    monkeypatch.setattr("holdfast._json.MAX_PAYLOAD_BYTES", 1_600_000)
+    shop, seen = Shop(llm, {"tools": {"look": {"approval": "required"}}}), []
+
+    @shop.agent.tool
+    def look(ctx: RunContext):
+        seen.append((ctx.prompt[1].base64, ctx.messages[0].parts[0].content))
+
+    model.script("old", {"text": "ok"})
+    model.script("new", {"calls": [[id, "look", {}] for id in "ab"]})
+    run = Runner(shop.app).start("chat")
+    say(run, "old", photo(1_200_000, "B"))
+    say(run, "new", photo(1_200_000))
+    run.approve("a")
+    assert json.dumps(run.history()["journal"]).count("A" * 1_200_000) == 3  # with the signal and the turn's start
+    run.approve("b")
+    assert seen == [("A" * 1_200_000, "old\n[The attachment image/png was removed, because the chat was full.]")] * 2
 
 
 def test_what_the_model_refuses_is_not_sent_for_ever(llm, model):

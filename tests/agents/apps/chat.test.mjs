@@ -123,6 +123,18 @@ test("a chat that is full of text forgets its oldest turns", async () => {
   assert.deepEqual([kept[0].id, kept[0].parts[0].text.slice(0, 8), kept.at(-1).id], [1, "[Earlier", "one"]);
 });
 
+test("a tool reads a full chat, and the journal has each file once", async () => {
+  const seen = [];
+  const execute = (_, { messages }) => seen.push(`${messages[0].content.slice(0, 19)} ${messages.at(-1).content[1].data.length}`);
+  await script("old", { text: "ok" });
+  await script("new", { calls: [...PAY.calls, ["c2", "pay", { cents: 6 }]] });
+  const run = await make({ pay: { execute } }, APPROVAL).start();
+  for (const text of ["old", "new"]) await say(run, text, { type: "file", mediaType: "image/png", url: `data:image/png;base64,${"A".repeat(8_800_000)}` });
+  assert.ok(JSON.stringify(run.history().journal).length < 27_000_000); // with the signal and the turn's start
+  await run.approve("c1");
+  assert.deepEqual(seen, ["old\n[The attachment 6600000"]);
+});
+
 test("what the model refuses is not sent for ever", async () => {
   await script("paid", PAY, { faults: [400] });
   await script("rude", { faults: [400] });

@@ -15,6 +15,7 @@ import { operationName } from "../requests.js";
 import { plainResult } from "../tools.js";
 import { isObject, MAX_PAYLOAD_BYTES, plain } from "../values.js";
 import { difference, type Difference, parsed, patched, restoredInput, storable, storedInput, validated } from "./arguments.js";
+import { extracted, inserted } from "./files.js";
 import { type CallRecord, findRecord, MAX_CALL_ID, type ModelCall, record, takeCall, UNNAMED } from "./records.js";
 import { fromJson, toJson } from "./response.js";
 import { abort, type AgentTask, awaitAction, currentTask, misuse, timeoutMisuse } from "./task.js";
@@ -155,7 +156,8 @@ function perform(task: AgentTask, call: ModelCall | undefined, id: string, entry
     return outcome(task, task.ctx.step(entry.step, step?.attempt ?? gone, { timeout: step?.timeout }), shown);
   }
   // In a masked history it is a string.
-  const { changes = {}, rest } = (isObject(entry.$agent) ? entry.$agent : {}) as { changes?: Difference; rest?: object };
+  const { changes = {}, rest } = (isObject(entry.$agent) ? entry.$agent : {}) as { changes?: Difference; rest?: Partial<FullRequest> };
+  if (rest?.$agent_context?.history) rest.$agent_context.history = inserted(task.run, rest.$agent_context.history);
   const input = patched(shown.input, changes);
   const needsApproval = task.app.tools.get(entry.call!)?.options.approval === "required";
   return send(task, id, entry.call!, { arguments: input, ...rest }, { ...shown, input, needsApproval });
@@ -281,12 +283,12 @@ function asCall(declaration: Declaration, execute: Execute, withMessages: boolea
     if (options.experimental_sandbox) throw misuse(`a sandbox cannot be passed to tool ${name} in another process`);
     const deps = storable(`the context of tool ${name}`, converter ? converter.store(context as never, name) : context);
     const history = withMessages ? JSON.stringify(toJson(options.messages)) : undefined;
-    if (Buffer.byteLength(JSON.stringify([deps, history])) > MAX_PAYLOAD_BYTES / 2)
-      throw misuse(`the context and messages for tool ${name} exceed ${MAX_PAYLOAD_BYTES / 2} bytes`);
+    if (Buffer.byteLength(JSON.stringify([deps, history])) > MAX_PAYLOAD_BYTES)
+      throw misuse(`the context and messages for tool ${name} exceed ${MAX_PAYLOAD_BYTES} bytes`);
     plain(`the context of tool ${name}`, deps); // throws for text that PostgreSQL refuses
     const original = parsed(call?.input);
     const { json, sent } = await storedInput(name, tool.inputSchema, input, original);
-    const stored: Stored = { toolCallId, history, sent, order: orderOf([json, deps, sent]) || undefined };
+    const stored: Stored = { toolCallId, history: history && extracted(currentTask(app).run, history), sent, order: orderOf([json, deps, sent]) || undefined };
     const $agent = { changes: difference(original, json), rest: { deps, $agent_context: stored } };
     return JSON.parse(JSON.stringify({ agent, tool: name, call: ledgerTool, repaired: call?.refused, $agent }));
   }

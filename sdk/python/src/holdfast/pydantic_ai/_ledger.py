@@ -21,6 +21,7 @@ from pydantic_ai import (
     AbstractToolset,
     CallDeferred,
     FunctionToolset,
+    ModelMessage,
     ModelMessagesTypeAdapter,
     ModelRetry,
     RunContext,
@@ -44,6 +45,7 @@ from pydantic_ai.toolsets import DynamicToolset
 
 from .. import _json, _key_order
 from .._actions import Retry
+from .._agents import files
 from .._agents.deps import Deps
 from .._agents.task import TOO_LARGE, call_name, fits, operation, refusal, task_run
 from .._agents.transcript import ToolCall, watched
@@ -71,6 +73,7 @@ _USUAL_FIELDS: Object = {
     "retry": 0,
 }
 _DEFAULT_TIMEOUT = "1m"
+_MAX_REPEATED_PROMPT = 400_000  # a worker of release 0.3.0 needs the copy, but accepted no larger prompt
 _PROMPT = str | list[UserContent] | None
 _STAND_IN = FunctionToolset[Any]()
 _STAND_IN.add_function(lambda: None, name="stand_in")
@@ -89,6 +92,18 @@ def _as_sent() -> Object:
     with contextlib.suppress(LookupError, ValueError, AssertionError):
         return model_call.get().args_as_dict()
     return {}
+
+
+def _contents(messages: list[ModelMessage]) -> list[Any]:
+    return [getattr(part, "content", None) for message in messages for part in message.parts]
+
+
+def _history(ctx: RunContext[Any]) -> str:
+    """Return text, because messages may contain characters that PostgreSQL refuses."""
+    prompt = {"prompt": JSON_CODEC.dump(_PROMPT, ctx.prompt)}
+    if len(json.dumps(prompt)) > _MAX_REPEATED_PROMPT and ctx.prompt in (contents := _contents(ctx.messages)):
+        prompt = {"prompt_index": contents.index(ctx.prompt)}
+    return json.dumps({"messages": ModelMessagesTypeAdapter.dump_python(ctx.messages, mode="json")} | prompt)
 
 
 def _without_zeros(counters: Object) -> Object:
@@ -240,13 +255,18 @@ class Ledger:
         context, original = self._context(route, ctx), _arguments.difference(arguments, sent)
         extras = {"sent": original, "order": _key_order.order_of([arguments, deps, original])}
         stored = {_CONTEXT: context | _without_zeros(extras)} | ({} if deps is None else {"deps": deps})
-        if len(json.dumps([deps, context], separators=(",", ":"))) > (limit := _json.MAX_PAYLOAD_BYTES // 2):
-            raise Fail(f"the deps and messages for tool {ctx.tool_name} exceed {limit} bytes", reason="invalid_use")
+        if not fits(stored):
+            detail = f"the deps and messages for tool {ctx.tool_name} exceed {_json.MAX_PAYLOAD_BYTES} bytes"
+            raise Fail(detail, reason="invalid_use")
+        if "history" in context:
+            stored[_CONTEXT]["history"] = files.extracted(task_run(), context["history"])
         return {"arguments": _arguments.difference(_as_sent(), arguments), "rest": stored}
 
     async def _record_and_send(self, ctx: RunContext[Any], entry: Object) -> Any:
         _records.record(ctx, "run", entry)
         stored = entry[_RECORD] if isinstance(entry[_RECORD], dict) else {"arguments": {}, "rest": {}}  # masked
+        if "history" in (context := stored["rest"].get(_CONTEXT, {})):
+            context["history"] = files.inserted(task_run(), context["history"])
         request = {"tool": entry["tool"], "arguments": _arguments.patched(_as_sent(), stored["arguments"])}
         return await self._send(ctx, entry["call"], request | dict(sorted(stored["rest"].items(), reverse=True)))
 
@@ -283,9 +303,7 @@ class Ledger:
         context: Object = {"fields": fields | {"usage": _without_zeros(fields["usage"])}}
         function = route.function
         if route.settings.get("messages", function and function.takes_ctx and reads_messages(function.function)):
-            messages = ModelMessagesTypeAdapter.dump_python(ctx.messages, mode="json")
-            # As text, because messages may contain characters that PostgreSQL refuses.
-            context["history"] = json.dumps({"messages": messages, "prompt": JSON_CODEC.dump(_PROMPT, ctx.prompt)})
+            context["history"] = _history(ctx)
         return context
 
     async def _recorded(
@@ -305,7 +323,9 @@ class Ledger:
             fields["model"] = self._agent.model
         if "messages" in context:
             fields["messages"] = ModelMessagesTypeAdapter.validate_python(context["messages"])
-            fields["prompt"] = JSON_CODEC.load(_PROMPT, context["prompt"])
+            fields["prompt"] = JSON_CODEC.load(_PROMPT, context.get("prompt"))
+        if "prompt_index" in context:
+            fields["prompt"] = _contents(fields["messages"])[context["prompt_index"]]
         deps = self.deps.load(context["deps"])
         return ToolContext.restore(fields, deps=deps, agent=self._agent, engine_spec=self._spec)
 
