@@ -195,13 +195,14 @@ ENDINGS = json.loads((Path(__file__).parent / "apps/endings.json").read_text())
 
 
 @pytest.mark.parametrize("name", ENDINGS)
-def test_streams_without_a_finish_reason(model, name):
+def test_streams_without_a_finish_reason(model, name, caplog):
     llm, text = OpenAIChatModel(name, provider=OpenAIProvider(base_url=model.url, api_key="none")), "a b c d e f"
     for turn in ENDINGS[name]:
         shop = Shop(llm, {"stream": True, "require_finish_reason": turn.get("required")})
         asked = model.script("go", turn | {"text": text})
         Runner(shop.app).start("ask").result()
         assert (set(shop.outputs), len(asked)) == ({text}, turn["requests"])
+    assert caplog.text.count("set require_finish_reason=True") == ("without" in name)
 
 
 @pytest.mark.parametrize(

@@ -215,7 +215,8 @@ for (const method of ["generate", "stream"])
   });
 
 for (const [name, turns] of Object.entries(JSON.parse(readFileSync(new URL("endings.json", import.meta.url)))))
-  test(`finish reasons: ${name}`, async () => {
+  test(`finish reasons: ${name}`, async (t) => {
+    const warn = t.mock.method(console, "warn", () => {});
     const text = "a b c d e f";
     for (const turn of turns) {
       const { app, agent } = make({ model: createOpenAI(local).chat(name) }, { requireFinishReason: turn.required });
@@ -223,6 +224,7 @@ for (const [name, turns] of Object.entries(JSON.parse(readFileSync(new URL("endi
       const run = await replayed(app, async () => (await agent.stream({ prompt: "go" })).text);
       assert.deepEqual([await run.result(), (await asked("go")).length], [text, turn.requests]);
     }
+    assert.equal(warn.mock.calls.filter((call) => /requireFinishReason to true/.test(call.arguments)).length, Number(name.includes("without")));
   });
 
 for (const [method, other] of [["generate", "stream"], ["stream", "generate"]]) {

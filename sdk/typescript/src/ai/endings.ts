@@ -22,6 +22,7 @@ const WITH_END_EVENT = /\.(responses|messages)$/;
 const ATTEMPTS_IN_DOUBT = 3;
 /** The best ending that this process has accepted from each model, and how many worse ones it has seen in a row. */
 const habits = new Map<string, { best?: number; worse: number }>();
+const warned = new Set<string>();
 
 /** Watches one request, which must be made through `model`. */
 export class Watch<Model extends ProviderModel> {
@@ -74,6 +75,10 @@ export class Watch<Model extends ProviderModel> {
       if (ending === NOTHING && (best || (this.sawEnd === false && WITH_END_EVENT.test(provider)))) return false;
       habits.set(key, { best, worse: worse + 1 });
       if (attempt.number < attempt.last && Math.min(attempt.number, worse + 1) < ATTEMPTS_IN_DOUBT) return false;
+      warned.delete(key);
+    }
+    if (ending < REASON && !warned.has(key)) {
+      warned.add(key);
       warn(
         `accepted a stream of ${modelId} without a finish reason, although it may have been cut short;` +
           " set requireFinishReason to true to refuse such streams, or to false to accept them at once",

@@ -19,6 +19,7 @@ _END_EVENT = re.compile(
 )
 _CHAT_COMPLETIONS = "OpenAIStreamedResponse"
 _WITH_END_EVENT = frozenset({"OpenAIResponsesStreamedResponse", "AnthropicStreamedResponse"})
+_LOCAL = frozenset({"TestStreamedResponse", "FunctionStreamedResponse", "CompletedStreamedResponse"})
 _ATTEMPTS_IN_DOUBT = 3
 
 attempt: contextvars.ContextVar[tuple[int, int]] = contextvars.ContextVar("holdfast_attempt", default=(1, 1))
@@ -37,6 +38,7 @@ class _Habit:
 
     best: _Ending | None = None
     worse: int = 0
+    has_warned: bool = False
 
 
 _habits: defaultdict[tuple[str | None, ...], _Habit] = defaultdict(_Habit)
@@ -65,7 +67,7 @@ class Watch:
         response = self._stream.get()
         placeholders = (None, "stop") if _CHAT_COMPLETIONS in self._classes else (None,)
         has_reason = response.finish_reason not in placeholders or "finish_reason" in (response.provider_details or {})
-        if has_reason or response.state == "suspended":
+        if has_reason or response.state == "suspended" or self._classes & _LOCAL:
             return _Ending.REASON
         if self._saw_end is not None:
             return _Ending(self._saw_end)
@@ -74,7 +76,7 @@ class Watch:
     def is_whole(self, *, strict: bool) -> bool:
         ending, stream = self._ending(), self._stream
         habit = _habits[type(stream).__name__, stream.provider_url, stream.model_name]
-        if strict and ending < (_Ending.REASON if self._is_known else habit.best or _Ending.MARKER):
+        if strict and ending < _Ending.REASON:
             return False
         # Some providers give a reason only for text, or only for tool calls.
         most = _Ending.MARKER if stream.get().tool_calls else _Ending.REASON
@@ -85,6 +87,9 @@ class Watch:
             number, last = attempt.get()
             if number < last and min(number, habit.worse) < _ATTEMPTS_IN_DOUBT:
                 return False
+            habit.has_warned = False
+        if ending < _Ending.REASON and not habit.has_warned:
+            habit.has_warned = True
             log.warning(
                 "accepted a stream of %s without a finish reason, although it may have been cut short; set"
                 " require_finish_reason=True to refuse such streams, or False to accept them at once",
