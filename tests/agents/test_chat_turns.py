@@ -6,13 +6,17 @@ import socket
 import urllib.request
 from pathlib import Path
 
+import boto3
+import botocore.config
 import httpx2
 import pytest
 import requests
 from pydantic_ai import RunContext
 from pydantic_ai.models.anthropic import AnthropicModel
+from pydantic_ai.models.bedrock import BedrockConverseModel
 from pydantic_ai.models.openai import OpenAIChatModel, OpenAIResponsesModel
 from pydantic_ai.providers.anthropic import AnthropicProvider
+from pydantic_ai.providers.bedrock import BedrockProvider
 from pydantic_ai.providers.openai import OpenAIProvider
 
 import holdfast
@@ -221,6 +225,21 @@ def test_only_the_step_repeats_a_failed_or_truncated_request(model, kind, provid
     assert asked == [0]
     run.result()
     assert (set(shop.outputs), asked, llm.client.max_retries) == ({text}, [0, 0, 0], 2)
+
+
+@pytest.mark.parametrize(("mode", "stream"), [("legacy", False), ("standard", True)])
+def test_boto3_repeats_only_the_applications_own_requests(model, monkeypatch, mode, stream):
+    monkeypatch.setenv("AWS_EC2_METADATA_DISABLED", "true")
+    config = botocore.config.Config(retries={"mode": mode, "total_max_attempts": 2}, proxies={})
+    session = boto3.Session("none", "none", region_name="us-east-1")
+    client = session.client("bedrock-runtime", endpoint_url=model.url, config=config)
+    llm = BedrockConverseModel("scripted", provider=BedrockProvider(bedrock_client=client))
+    asked = model.script("go", {"faults": [503] * 9})
+    Runner(Shop(llm, {"stream": stream}).app).start("ask")
+    assert len(asked) == 1
+    with pytest.raises(client.exceptions.ClientError):
+        client.converse(modelId="scripted", messages=[{"role": "user", "content": [{"text": "go"}]}])
+    assert len(asked) == 3
 
 
 @pytest.mark.parametrize("get", [httpx2.get, requests.get, urllib.request.urlopen])

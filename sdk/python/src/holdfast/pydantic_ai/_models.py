@@ -1,17 +1,35 @@
 """Prepares a model for one attempt of a step: no retries of its own, and no truncated stream as an answer."""
 
 import contextlib
+import contextvars
 import copy
 import functools
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Iterator
 from typing import Any
 
-from pydantic_ai import ModelAPIError
+from pydantic_ai import ModelAPIError, ModelResponse
 from pydantic_ai.models import Model, StreamedResponse
 from pydantic_ai.models.fallback import FallbackModel
 from pydantic_ai.models.wrapper import WrapperModel
 
 from ._endings import Watch
+
+_is_requesting = contextvars.ContextVar("holdfast_model_request", default=False)
+
+
+@contextlib.contextmanager
+def _requesting() -> Iterator[None]:
+    before = _is_requesting.get()
+    _is_requesting.set(True)
+    try:
+        yield
+    finally:
+        _is_requesting.set(before)  # a stream may be closed in another context, where a token is invalid
+
+
+def _needs_retry(**_: object) -> bool | None:
+    """botocore follows the first handler that does not return None."""
+    return False if _is_requesting.get() else None
 
 
 @functools.cache
@@ -31,6 +49,8 @@ def without_retries(model: Model) -> Model:
         own.__class__ = _with_own_client(own.__class__)
         own.client = client.with_options(max_retries=0)
     else:
+        if events := getattr(getattr(client, "meta", None), "events", None):  # a boto3 client cannot be copied
+            events.register_first("needs-retry.bedrock-runtime", _needs_retry, unique_id="holdfast")
         return model
     return own  # type: ignore[no-any-return]
 
@@ -46,11 +66,16 @@ class Attempt(WrapperModel):
     async def __aexit__(self, *_: object) -> None:
         return None
 
+    async def request(self, *args: Any, **kwargs: Any) -> ModelResponse:
+        with _requesting():
+            return await super().request(*args, **kwargs)
+
     @contextlib.asynccontextmanager
     async def request_stream(self, *args: Any, **kwargs: Any) -> AsyncIterator[StreamedResponse]:
-        async with super().request_stream(*args, **kwargs) as stream:
-            watch = Watch(stream)
-            yield stream
+        with _requesting():
+            async with super().request_stream(*args, **kwargs) as stream:
+                watch = Watch(stream)
+                yield stream
         if self._require_finish_reason is not False and not watch.is_whole(strict=bool(self._require_finish_reason)):
             advice = "if this provider never sends one, set require_finish_reason=False"
             raise ModelAPIError(self.model_name, f"the model's stream ended without a finish reason; {advice}")
