@@ -210,6 +210,78 @@ def test_a_function_that_has_failed_in_a_turn_fails_on_replay_too(llm, model):
     assert (run.state["status"], asked) == ("done", [])
 
 
+class Overdrawn(Exception):
+    def __init__(self, *, account):
+        super().__init__("overdrawn")
+        self.account = account
+
+
+@pytest.mark.parametrize("error", [Overdrawn(account=7), FileNotFoundError(2, "gone", "a.txt"), KeyError("a")])
+def test_an_exception_is_replayed_until_the_task_is_retried(llm, model, error):
+    shop, calls, caught = Shop(llm), [], []
+
+    @shop.agent.instructions
+    def charge():
+        calls.append(1)
+        if len(calls) == 1:
+            raise error
+
+    @shop.app.task
+    async def patient(ctx):
+        try:
+            return (await shop.agent.run("go")).output
+        except type(error) as raised:
+            caught.append((str(raised), vars(raised), len(calls)))
+            raise
+        finally:
+            await ctx.sleep("1h")
+
+    model.script("go", {"text": "ok"})
+    assert Runner(shop.app).start(patient).result() == "ok"
+    assert (caught, len(calls)) == ([(str(error), vars(error), 1)] * 2, 2)
+
+
+@pytest.mark.parametrize("pure", [[], ["charge"]])
+@pytest.mark.parametrize("how", ["ctx", "turn", "deps", "Overdrawn"])
+def test_a_chat_refuses_a_call_that_a_replay_would_repeat(llm, model, how, pure):
+    shop, calls, errors, live = Shop(llm, {"pure": pure}), [], [], {}
+
+    @shop.agent.instructions
+    async def charge(ctx: RunContext):
+        calls.append(1)
+        if how == "Overdrawn":
+            raise Overdrawn(account=object())
+        live[how]()
+
+    @chat_task(shop.app)
+    async def patient(ctx, turn):
+        deps = [1]
+        live.update(ctx=ctx.uuid, turn=lambda: turn.say("hello"), deps=deps.clear)
+        try:
+            await respond(shop.agent, turn, deps=deps)
+        except Exception as error:
+            errors.append(str(error))
+        await ctx.sleep("1h")
+
+    model.script("one", {"text": "ok"})
+    say(run := (runner := Runner(shop.app)).start(patient), "one")
+    runner.advance("2h")
+    refusals = sum(how in error and 'pure=["charge"]' in error for error in errors)
+    assert (run.state["status"], len(calls), refusals) == (("done", 2, 0) if pure else ("done", 1, 2))
+
+
+def test_a_read_only_tool_that_changes_its_deps_is_named(llm, model, caplog):
+    shop = Shop(llm, {"tools": {"peek": {"read_only": True}}})
+
+    @shop.agent.tool
+    def peek(ctx: RunContext):
+        ctx.deps.append(1)
+
+    model.script("go", {"calls": [["c", "peek", {}]]})
+    Runner(shop.app).start("ask")
+    assert "the change that read-only tool peek made" in caplog.text
+
+
 def test_a_replay_calls_no_prompt_function_or_validator_again(llm, model):
     shop, calls = Shop(llm), []
     shop.agent.instructions(lambda: calls.append("instructions") or "Be kind. " * 50)

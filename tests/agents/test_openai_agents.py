@@ -1,5 +1,6 @@
 """The adapter for the OpenAI Agents SDK. The test runner replays the task after every wait."""
 
+import asyncio
 import json
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -83,6 +84,21 @@ def test_a_provider_may_reuse_the_id_of_a_call(bot, model):
     model.script("go", PAY, {"calls": [["c1", "pay", {"cents": 1}], *PAY["calls"]]})
     assert Runner(make(bot)).start("ask").result()[0] == '["paid 5", "paid 25", "paid 5"]'
     assert len(set(keys)) == 3
+
+
+def test_a_hook_is_refused_for_its_own_change_of_the_context_only(bot, model):
+    class Slow(agents.RunHooks):
+        async def on_tool_end(self, context, agent, tool, result):
+            await asyncio.sleep(0.2)  # meanwhile the other call's change is applied
+
+    class Changing(agents.RunHooks):
+        async def on_agent_start(self, context, agent):
+            context.context.paid.append(0)
+
+    model.script("go", {"calls": [*PAY["calls"], ["c2", "pay", {"cents": 1}]]})
+    assert sorted(Runner(make(bot, hooks=Slow())).start("ask").result()[1]) == [1, 5]
+    with pytest.raises(holdfast.TaskFailed, match="call on_agent_start again, because it changes"):
+        Runner(make(bot, hooks=Changing())).start("ask").result()
 
 
 def test_refusals_reach_the_model_and_an_unknown_outcome_does_not(bot, model):

@@ -48,6 +48,8 @@ export class Journal {
   /** The deadlines of foreign timers. */
   readonly timers = new Map<string, number>();
   readonly memos = new Map<string, string>();
+  /** How often the function has failed in this run. */
+  resets = 0;
   /** The parts of each item are committed together. */
   unsaved: Batch[] = [];
   /** Digests of what earlier runs published, also after the point from which this retry starts. */
@@ -100,6 +102,7 @@ export class Journal {
       else if (entry.type === "attempt") this.attempts.set(entry.name, entry);
       else if (entry.type === "listen") this.listening.add(entry.name);
       else if (entry.type === "memo") this.memos.set(entry.key, entry.value);
+      else if (entry.type === "reset") this.resets++;
       else if (entry.type === "timer") this.timers.set(entry.name, entry.until);
       else if (entry.type === "lost" && !entry.late) this.lost.add(entry.name);
       else if (entry.type === "done" || entry.type === "lost" || entry.type === "fired") this.results.push(entry);

@@ -1,6 +1,6 @@
 // Chats and replays of the Vercel AI SDK adapter under the test runner. MODEL_URL is tests/agents/model_server.py.
 import assert from "node:assert/strict";
-import { once } from "node:events";
+import { EventEmitter, once } from "node:events";
 import { readFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { test } from "node:test";
@@ -162,6 +162,7 @@ test("a chat refuses functions that it cannot record", async () => {
     ["done", { callOptionsSchema: z.object({ user: z.email().trim() }) }],
     ["failed", { prepareCall: (call) => ({ ...call, prepareStep() {} }) }, { pure: ["prepareCall"] }],
     ["failed", { pay: { needsApproval: true } }],
+    ["failed", {}, {}, withCall({ timeout: 1000 })],
     ["failed", {}, {}, withCall({ onFinish() {} })],
     ["done", {}, {}, withCall({ onFinish: recorded("bill", () => {}) })],
     ["done", { prepareStep() {} }, { pure: ["prepareStep"] }],
@@ -274,6 +275,38 @@ test("a callback that uses ctx is part of the task function", async () => {
   await script("go", { text: "hello" });
   const run = await replayed(app, async (ctx) => ((current = ctx), (await agent.generate({ prompt: "go" })).text));
   assert.deepEqual([await run.result(), bills], ["hello", 1]);
+});
+
+test("a chat refuses a call that a replay would repeat", async () => {
+  const uses = { ctx: (ctx) => ctx.uuid(), turn: (_, turn) => turn.say("hello"), context: (_, __, context) => context.list.push(1) };
+  const cases = Object.values(uses).flatMap((use) => [[use, [], "failed", 1], [use, ["onStart"], "done", 2]]);
+  for (const [use, pure, ...expected] of [...cases, [(_, __, { pool }) => (pool.busy = true), [], "done", 1]]) {
+    let [calls, live] = [0];
+    const runtimeContext = { list: [], pool: new EventEmitter() };
+    const { app, agent } = make({ runtimeContext, onStart: () => use(...live, runtimeContext, calls++) }, { pure });
+    chatTask(app, "patient", async (ctx, turn) => {
+      live = [ctx, turn];
+      await respond(agent, turn);
+      await ctx.sleep("1h");
+    });
+    await script("one", { text: "ok" });
+    const runner = new Runner(app);
+    const run = await runner.start("patient");
+    await say(run, "one");
+    await runner.advance("2h");
+    assert.deepEqual([run.state.status, calls], expected, String(use));
+  }
+});
+
+test("an error is replayed until the task is retried", async () => {
+  let calls = 0;
+  const caught = [];
+  const { app, agent } = make({ stopWhen: () => calls++ > 0 || Promise.reject(Object.assign(new RangeError("over"), { code: 7 })) });
+  await script("go", PAY);
+  const note = (error) => (caught.push([error instanceof RangeError, error.code, calls]), Promise.reject(error));
+  app.task("ask", async (ctx) => void (await agent.generate({ prompt: "go" }).catch(note).finally(() => ctx.sleep("1h"))));
+  await (await new Runner(app).start("ask")).result();
+  assert.deepEqual([caught.length > 1, new Set(caught.map(String)), calls], [true, new Set(["true,7,1"]), 2]);
 });
 
 test("a replay repeats neither a download nor the request of another model", async () => {

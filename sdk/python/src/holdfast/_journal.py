@@ -34,6 +34,7 @@ class Journal:
         self.listening: set[str] = set()  # event waits that the pod has been told about in this run
         self.timers: dict[str, int] = {}  # the deadlines of foreign timers
         self.memos: dict[str, str] = {}
+        self.resets = 0  # how often the function has failed in this run
         self.unsaved: deque[tuple[int, Object]] = deque()
         self._published = Counter(  # by earlier runs, also after the point from which this retry starts
             entry["value"]
@@ -68,6 +69,7 @@ class Journal:
         for entry in entries:
             self._loaded += 1
             kind, entry = entry["type"], {**entry, "index": self._loaded}
+            self.resets += kind == "reset"
             if kind == "start" and entry["name"].startswith(PATCH):
                 self.patches[entry["name"]] = entry
                 unfollowed.append(entry)

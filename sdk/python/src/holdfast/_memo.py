@@ -4,30 +4,58 @@ Unlike a step, a memo need not be reached again. A later build may therefore add
 """
 
 import asyncio
+import contextlib
 import contextvars
+import dataclasses
 import json
-import logging
-from collections import Counter
-from collections.abc import Awaitable, Callable
+from collections import Counter, deque
+from collections.abc import AsyncIterator, Callable, Iterator
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from ._values import MAX_PAYLOAD_BYTES, Object
 
 if TYPE_CHECKING:
     from ._replay import Run
 
-T = TypeVar("T")
-log = logging.getLogger("holdfast")
 _FIELD = "$agent"  # which masks hide as a whole
-_MAX_BYTES = MAX_PAYLOAD_BYTES // 2  # the text is escaped once more
+_MAX_DEPTH = 8
+_DATA_MODULES = ("builtins", "collections", "datetime", "decimal", "fractions", "pathlib", "types", "uuid")
+
+
+def _state(value: Any, depth: int = 0) -> object:
+    """A connection counts by its identity, because using it changes it."""
+    has_fields = dataclasses.is_dataclass(value) or hasattr(type(value), "model_fields_set")
+    if depth > _MAX_DEPTH:
+        return id(value)
+    if isinstance(value, dict):
+        return [(key, _state(item, depth + 1)) for key, item in list(value.items())]
+    if isinstance(value, list | tuple | set | deque):
+        return [_state(item, depth + 1) for item in list(value)]
+    if (has_fields or not depth) and hasattr(value, "__dict__"):
+        return _state(vars(value), depth)
+    is_data = has_fields or hasattr(type(value), "__attrs_attrs__") or type(value).__module__ in _DATA_MODULES
+    return repr(value) if is_data else id(value)
+
+
+class Watch:
+    """Notices changes to an agent's deps."""
+
+    def __init__(self, shared: object) -> None:
+        self._shared, self._before = shared, _state(shared)
+
+    def has_changed(self) -> bool:
+        return _state(self._shared) != self._before
+
+    def restart(self) -> None:
+        self._before = _state(self._shared)
 
 
 class _Call:
     """Calls return in the order in which they began, as they do on replay. Parallel steps are numbered by that order."""
 
-    def __init__(self, queue: list["_Call"]) -> None:
-        self.used_context, self.may_return, self._queue = False, asyncio.Event(), queue
+    def __init__(self, queue: list["_Call"], on_action: Callable[[], None]) -> None:
+        self.on_action, self.may_return, self._queue = on_action, asyncio.Event(), queue
         queue.append(self)
         queue[0].may_return.set()
 
@@ -44,6 +72,23 @@ class Calls:
 
     counts: Counter[str] = field(default_factory=Counter)
     queue: list[_Call] = field(default_factory=list)
+    _watches: set[Watch] = field(default_factory=set)
+
+    @contextlib.contextmanager
+    def watching(self, shared: object) -> Iterator[Watch]:
+        self._watches.add(watch := Watch(shared))
+        try:
+            yield watch
+        finally:
+            self._watches.remove(watch)
+
+    @contextlib.contextmanager
+    def unwatched(self) -> Iterator[None]:
+        """For a recorded change, which must not be blamed on a function that runs in parallel."""
+        unchanged = [watch for watch in self._watches if not watch.has_changed()]
+        yield
+        for watch in unchanged:
+            watch.restart()
 
 
 _calls: contextvars.ContextVar[tuple[_Call, ...]] = contextvars.ContextVar("holdfast_memos", default=())
@@ -52,7 +97,7 @@ _calls: contextvars.ContextVar[tuple[_Call, ...]] = contextvars.ContextVar("hold
 def note_action() -> None:
     """A function that starts durable work must do so again on replay."""
     for call in _calls.get():
-        call.used_context = True
+        call.on_action()
         call.leave()
 
 
@@ -73,40 +118,27 @@ class Memo:
         return record if isinstance(record, dict) else None
 
     def save(self, record: Object) -> None:
+        """Raises TypeError for a record that is too large."""
         journal = self._run.journal
         text = json.dumps({_FIELD: record} if record else {}, separators=(",", ":"))
-        if len(text) > _MAX_BYTES:
-            log.warning("the result of %s exceeds %d bytes, so a replay will call it again", self._key, _MAX_BYTES)
-            return
+        if len(text) > MAX_PAYLOAD_BYTES:
+            raise TypeError(f"it exceeds {MAX_PAYLOAD_BYTES} bytes")
         if len(text) > 2 * len(self._key) and (same := next((k for k, v in journal.memos.items() if v == text), None)):
             text = json.dumps({"same_as": same})  # instructions rarely change between requests
         if not self._run.closed and not self._run.has_ended:
             journal.memos[self._key] = text
             journal.add(journal={"type": "memo", "name": self._step, "key": self._key, "value": text})
 
-    async def record(self, work: Callable[[], Awaitable[T]], dump: Callable[[T], Object | None], shared: Any) -> T:
-        """Call `work` and save its result, unless `dump` returns None or the task depends on the call itself.
-
-        That is the case if it has used the task's context, or has changed `shared`.
-        """
+    @contextlib.asynccontextmanager
+    async def calling(self, on_action: Callable[[], None]) -> AsyncIterator[None]:
+        """Surrounds the call. `on_action` precedes each use of the task's context, and may raise to prevent it."""
         for outer in _calls.get():
             outer.leave()
-        before, call = _snapshot(shared), _Call(self._run.memos.queue)
+        call = _Call(self._run.memos.queue, on_action)
         token = _calls.set((*_calls.get(), call))
         try:
-            result = await work()
+            yield
             await call.may_return.wait()
         finally:
             call.leave()
             _calls.reset(token)
-        if call.used_context:
-            return result
-        if _snapshot(shared) != before:
-            log.warning("a replay will call %s again, because it has changed the agent's deps or context", self._key)
-        elif (record := dump(result)) is not None:
-            self.save(record)
-        return result
-
-
-def _snapshot(value: object) -> str:
-    return repr(getattr(value, "__dict__", value))

@@ -19,7 +19,7 @@ const RESULT: Codec<unknown> = { dump: (result) => ({ value: toJson(result) }), 
 const wrappers = new WeakSet<object>();
 const warned = new Set<string>();
 
-function recording(name: string, callback: Callback, isObserver: boolean): Callback {
+function recording(name: string, callback: Callback, isObserver: boolean, option: string, pure: readonly string[]): Callback {
   async function wrapper(this: unknown, ...args: never[]): Promise<unknown> {
     const event: Fields = Object(args.at(-1));
     const step = Array.isArray(event.steps) ? event.steps.at(-1) : event;
@@ -31,7 +31,7 @@ function recording(name: string, callback: Callback, isObserver: boolean): Callb
       return isObject(result) && result.retry === true ? { retry: true } : undefined; // the only result that counts
     };
     const shared = [event.runtimeContext, event.toolsContext, event.context];
-    const result = await memoized(name, String(subject), isObserver ? observe : call, RESULT, shared);
+    const result = await memoized(name, String(subject), isObserver ? observe : call, RESULT, { option, isPure: pure.includes(option), shared });
     if (errors.length) throw errors[0];
     return result;
   }
@@ -44,19 +44,19 @@ function recording(name: string, callback: Callback, isObserver: boolean): Callb
  * variables of the task function. durable() does this to the callbacks that it is given.
  */
 export function recorded<Event>(name: string, callback: (event: Event) => unknown): (event: Event) => Promise<void> {
-  return recording(name, callback, true) as (event: Event) => Promise<void>;
+  return recording(name, callback, true, "", []) as (event: Event) => Promise<void>;
 }
 
 /** Returns a copy of settings or of a tool whose callbacks and decisions are recorded. */
-export function withRecorded<T extends object>(owner: string, fields: T): T {
-  const wrap = (name: string, value: unknown, isObserver: boolean): unknown => {
-    if (typeof value === "function") return wrappers.has(value) ? value : recording(name, value as Callback, isObserver);
-    if (Array.isArray(value)) return value.map((item, i) => wrap(`${name}.${i}`, item, isObserver));
+export function withRecorded<T extends object>(owner: string, fields: T, pure: readonly string[] = []): T {
+  const wrap = (name: string, value: unknown, option: string): unknown => {
+    if (typeof value === "function") return wrappers.has(value) ? value : recording(name, value as Callback, OBSERVER.test(option), option, pure);
+    if (Array.isArray(value)) return value.map((item, i) => wrap(`${name}.${i}`, item, option));
     if (!isObject(value)) return value;
-    return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, wrap(`${name}.${key}`, item, isObserver)]));
+    return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, wrap(`${name}.${key}`, item, option)]));
   };
   const chosen = Object.entries(fields).filter(([key]) => OBSERVER.test(key) || DECISION.test(key));
-  return { ...fields, ...Object.fromEntries(chosen.map(([key, value]) => [key, wrap(`${owner}:${key}`, value, OBSERVER.test(key))])) };
+  return { ...fields, ...Object.fromEntries(chosen.map(([key, value]) => [key, wrap(`${owner}:${key}`, value, key)])) };
 }
 
 function holdsFunction(value: unknown, depth = 3): boolean {

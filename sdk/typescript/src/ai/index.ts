@@ -114,7 +114,7 @@ function durableSettings(app: App, agent: string, original: Settings, options: D
     const copy = durableTool({ app, agent, name, tool, settings: own ?? {}, converter: options.context });
     const isValidated = copy !== tool || (!tool.execute && tool.type !== "provider");
     const schema = isValidated && { inputSchema: acceptingRecorded(app, agent, name, tool.inputSchema) };
-    copies.set(tool, withRecorded(`${agent}:${name}`, { ...copy, ...schema }));
+    copies.set(tool, withRecorded(`${agent}:${name}`, { ...copy, ...schema }, options.pure));
     known.add(name);
     return [name, copies.get(tool)!];
   });
@@ -151,7 +151,7 @@ function durableSettings(app: App, agent: string, original: Settings, options: D
       return isReplaced ? { ...chosen, model: used } : chosen;
     });
   const completed = (chosen: Settings): Settings => ({
-    ...withRecorded(agent, chosen),
+    ...withRecorded(agent, chosen, options.pure),
     ...(chosen.output && { output: recordedOutput(agent, chosen.output) }),
     prepareStep: beforeStep(chosen.prepareStep),
     experimental_download: unlessRecorded(agent, chosen.experimental_download ?? ai.createDownload()),
@@ -188,7 +188,7 @@ function durableSettings(app: App, agent: string, original: Settings, options: D
   };
 
   const result = {
-    ...(isAgent ? withRecorded(agent, original) : { ...direct, ...hooks, [COMPLETE]: complete }),
+    ...(isAgent ? withRecorded(agent, original, options.pure) : { ...direct, ...hooks, [COMPLETE]: complete }),
     model: model(original.model),
     tools: withStandIns(app, agent, Object.fromEntries(entries), removed),
     ...((isAgent || original.prepareCall) && { prepareCall: beforeCall }),

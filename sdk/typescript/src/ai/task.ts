@@ -76,8 +76,10 @@ export async function awaitAction<T>({ run }: AgentTask, handle: PromiseLike<T>)
   }
 }
 
-/** Fails the run and never returns. The AI SDK would show a thrown error to the model, or only log it. */
-export function abort({ run }: AgentTask, error: unknown): Promise<never> {
-  run.abort(error);
+/** Fails the run, or a chat's turn, and never returns. The AI SDK would show a thrown error to the model, or only log it. */
+export function abort({ run }: { run: Run }, error: unknown): Promise<never> {
+  const transcript = transcripts.get(run);
+  if (transcript?.fail) transcript.fail(error);
+  else run.abort(error);
   return new Promise(() => {});
 }

@@ -8,13 +8,14 @@ import { jsonSchema } from "ai";
 import type { Action } from "../action.js";
 import type { App, Operation, ToolOptions } from "../app.js";
 import { type ToolCall, transcripts } from "../chat/transcript.js";
-import { CallFailed, Fail, NotSent, Rejected, StepFailed } from "../errors.js";
+import { CallFailed, Fail, NotSent, Rejected, StepFailed, warn } from "../errors.js";
 import { stringify } from "../json.js";
 import { inOrder, marked, orderOf, unmarked } from "../key-order.js";
 import { operationName } from "../requests.js";
 import { plainResult } from "../tools.js";
 import { isObject, MAX_PAYLOAD_BYTES, plain } from "../values.js";
 import { difference, type Difference, parsed, patched, restoredInput, storable, storedInput, validated } from "./arguments.js";
+import { watch } from "./changes.js";
 import { extracted, inserted } from "./files.js";
 import { type CallRecord, findRecord, MAX_CALL_ID, type ModelCall, record, takeCall, UNNAMED } from "./records.js";
 import { fromJson, toJson } from "./response.js";
@@ -119,6 +120,13 @@ async function finalResult(result: unknown): Promise<unknown> {
   return toJson(last);
 }
 
+async function executed(name: string, execute: Execute, input: unknown, options: CallOptions): Promise<unknown> {
+  const hasChanged = watch(options.context);
+  const result = await finalResult(await execute(input, options));
+  if (hasChanged()) warn(`the change that tool ${name} made to its context is not recorded; return the value instead`);
+  return result;
+}
+
 /** Some providers number the calls of each response from the start. */
 function callName({ run }: AgentTask, id: string): string {
   const base = (id || "call").slice(0, MAX_CALL_ID);
@@ -178,7 +186,7 @@ function asStep({ app, agent, name, settings }: Declaration, execute: Execute): 
     if (options.abortSignal) return abort(task, timeoutMisuse());
     const attempt = async (abortSignal: AbortSignal) => {
       try {
-        return await finalResult(await execute(input, { ...options, abortSignal }));
+        return await executed(name, execute, input, { ...options, abortSignal });
       } catch (error) {
         if (error instanceof Fail) throw error;
         throw new Fail(error instanceof Error ? error.message : String(error), { reason: "exception", cause: error });
@@ -259,7 +267,7 @@ function declare({ app, agent, name, tool, settings, converter }: Declaration, e
     Object.defineProperty(call, "messages", { enumerable: stored.messages !== undefined });
     let result: unknown;
     try {
-      result = await operations.run(op, async () => finalResult(await execute(input, call)));
+      result = await operations.run(op, () => executed(name, execute, input, call));
       // An MCP server also reports an uncaught exception in this way.
       if (tool.metadata?.toolName && isObject(result) && result.isError === true)
         throw new (errorsAreRefusals ? Rejected : Error)(`the tool failed: ${JSON.stringify(result.content)}`);

@@ -50,7 +50,7 @@ async function takeTurn(run: Run, ctx: Context, answer: Answer<unknown>, turn: T
 
   const answering = async (): Promise<Status> => {
     try {
-      await answer(ctx, turn);
+      await Promise.race([new Promise((_, reject) => (record.fail = reject)), answer(ctx, turn)]);
       return "done";
     } catch (error) {
       if (run.closed) throw error;

@@ -59,6 +59,8 @@ export class Transcript {
   readonly events: ChatEvent[] = [];
   /** Whatever is left of an agent must not go on. */
   interrupted = false;
+  /** Fails the turn, whatever its function is waiting for. */
+  fail?: (error: unknown) => void;
   private published = 0;
   private readonly open = new Map<Action, ToolCall>();
   private readonly effects: string[] = [];

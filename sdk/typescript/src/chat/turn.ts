@@ -101,6 +101,7 @@ export class Turn<Context = unknown> {
   private transcript(): Transcript {
     const run = scope.getStore()?.run;
     const current = run && transcripts.get(run);
+    for (const call of scope.getStore()?.memos ?? []) call.noteAction();
     if (current?.events === this.events) return current;
     throw new Fail("only the function of the current turn can add to its answer", { reason: "invalid_use" });
   }

@@ -9,6 +9,7 @@ from .. import _annotations
 from .._forms import Form, parts
 from .._values import choose, decode
 from ..errors import Fail
+from .task import task_run
 
 _FORMS = (Form("validation"), Form())
 _ABSENT = object()
@@ -82,7 +83,9 @@ class Deps:
     def apply(self, deps: Any, before: Any, after: Any, tool: str) -> None:
         """Repeat on `deps` what a tool did to its copy. Raises Fail if that would undo another tool's change."""
         try:
-            if _assigned(deps, self.load(_merged(before, self.dump(deps), after))) is not deps:
+            with task_run().memos.unwatched():
+                changed = _assigned(deps, self.load(_merged(before, self.dump(deps), after)))
+            if changed is not deps:
                 raise Fail(f"the change that tool {tool} made to its deps cannot be applied", reason="invalid_use")
         except _Conflict:
             raise Fail(

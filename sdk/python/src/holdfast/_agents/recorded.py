@@ -1,11 +1,13 @@
-"""Calls a function of the application once, and gives a replay a copy of its result."""
+"""Calls a function of the application once, and gives a replay a copy of its result or exception."""
 
 import contextlib
 from collections.abc import Awaitable, Callable
+from dataclasses import dataclass
 from typing import Any
 
 from .._memo import Memo
 from .._values import Object
+from ..errors import Fail
 from . import snapshot, transcript
 from .task import log, task_run
 
@@ -26,32 +28,77 @@ class Result:
                 return True
         return False
 
-    def dump(self, value: object) -> Object | None:
-        try:
-            return {} if value is self._usual else {"value": snapshot.dump(value)}
-        except (TypeError, RecursionError) as error:
-            log.warning("a replay will call %s again: %s", self._name, error)
-            return None
+    def dump(self, value: object) -> Object:
+        return {} if value is self._usual else {"value": snapshot.dump(value)}
 
     def save(self, value: object) -> None:
-        if (record := self.dump(value)) is not None:
-            self.memo.save(record)
+        try:
+            self.memo.save(self.dump(value))
+        except (TypeError, RecursionError) as error:
+            log.warning("a replay will call %s again: %s", self._name, error)
+
+
+@dataclass(frozen=True)
+class Function:
+    """A call that cannot be recorded is refused if `is_strict`, and otherwise logged, unless the function `is_pure`."""
+
+    name: str
+    is_pure: bool
+    is_strict: bool
+
+    def check_repeatable(self, reason: str) -> None:
+        if self.is_pure:
+            return
+        detail = (
+            f"a replay would call {self.name} again, because {reason}; move any side effect to a step or tool, and"
+            f' then declare pure=["{self.name}"]'
+        )
+        if self.is_strict:
+            raise Fail(detail, reason="invalid_use")
+        log.warning(detail)
 
 
 async def recorded(
-    name: str, step: str, work: Callable[[], Awaitable[Any]], shared: object, usual: str | None = None
+    function: Function, result: Result, work: Callable[[], Awaitable[Any]], shared: object
 ) -> Any:
-    """See Result for `name`, `step` and `usual`, and Memo for `shared`."""
-    result = Result(name, step, usual)
+    """Return the result of `work`. A replay must repeat a call that uses the task's context or changes `shared`."""
     if result.load():
         return result.value
-    if raised := (result.memo.find() or {}).get("raised"):
-        await result.memo.record(work, lambda _: None, None)  # only the function can make the same exception
-        raise RuntimeError(f"{name} raised {raised} before this replay")
-    try:
-        return await result.memo.record(work, result.dump, shared)
-    except Exception as error:
-        # A chat goes on after the failure, so a replay must fail too. Another task is retried instead.
-        if transcript.current.get():
-            result.memo.save({"raised": type(error).__name__})
-        raise
+    run, memo = task_run(), result.memo
+    # A chat goes on after an exception. Another task may be retried, and must then be able to succeed.
+    attempt = "chat" if transcript.current.get() else f"{run.context['run_id']}/{run.journal.resets}"
+    if (record := memo.find()) and record.get("attempt") == attempt:
+        raise snapshot.load_error(record["raised"])
+    reason, error, value = "", None, None
+
+    def on_action() -> None:
+        nonlocal reason
+        reason = "it uses ctx or the turn"
+        if function.is_strict:
+            function.check_repeatable(reason)
+
+    def failure(error: Exception) -> Object:
+        return {"raised": snapshot.dump_error(error), "attempt": attempt}
+
+    async with memo.calling(on_action):
+        with run.memos.watching(shared) as watch:
+            try:
+                value = await work()
+            except Exception as raised:
+                error = raised
+            if watch.has_changed():
+                reason = "it changes the agent's deps or context"
+    if not reason:
+        try:
+            memo.save(result.dump(value) if error is None else failure(error))
+        except (TypeError, RecursionError) as problem:
+            reason = f"its {'result' if error is None else type(error).__name__} cannot be stored ({problem})"
+    if reason:
+        try:
+            function.check_repeatable(reason)
+        except Fail as refusal:
+            memo.save(failure(refusal))
+            raise refusal from error
+    if error is not None:
+        raise error
+    return value

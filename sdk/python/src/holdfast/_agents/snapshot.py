@@ -1,6 +1,7 @@
 """Stores an agent's output so that a later build gets the same object, even if its validators would refuse it."""
 
 import base64
+import contextlib
 import dataclasses
 import datetime
 import decimal
@@ -44,6 +45,26 @@ def dump(value: Any) -> Any:
         names = [field.name for field in dataclasses.fields(value)] + list(getattr(value, "__dict__", ()))
         return [_name(cls), {name: dump(getattr(value, name)) for name in names}]
     raise TypeError(f"{cls.__name__} cannot be recorded")
+
+
+def dump_error(error: Exception) -> list[Any]:
+    """Raises TypeError for an exception that load_error() could not rebuild."""
+    args = error.__reduce__()[1] if isinstance(error, OSError) else error.args  # with the file's name
+    stored = [_name(type(error)), dump(args), dump(vars(error))]
+    with contextlib.suppress(Exception):
+        if type(copy := load_error(stored)) is type(error) and str(copy) == str(error):
+            return stored
+    raise TypeError(f"{type(error).__name__} cannot be recorded")
+
+
+def load_error(stored: list[Any]) -> Exception:
+    """The exception has no cause or traceback. It is a RuntimeError if its class is gone."""
+    cls, args = _find(stored[0]), load(stored[1])
+    if not (isinstance(cls, type) and issubclass(cls, Exception)):
+        cls = RuntimeError
+    error: Exception = cls.__new__(cls, *args)
+    vars(error).update(load(stored[2]))
+    return error
 
 
 def _models(base: type[pydantic.BaseModel]) -> Iterator[type]:

@@ -1,12 +1,13 @@
 """The task that an agent runs in: its run, the names of its calls, and its chunks."""
 
+import contextlib
 import contextvars
 import hashlib
 import json
 import logging
 import re
 import threading
-from collections.abc import Collection
+from collections.abc import Collection, Iterator
 from typing import Any
 
 from .. import _json, _loop
@@ -82,6 +83,14 @@ def fits(result: object) -> bool:
 def write_text(agent: str, kind: str, text: str) -> None:
     for start in range(0, len(text), _CHUNK_CHARACTERS):
         write_chunk({"type": kind, "text": text[start : start + _CHUNK_CHARACTERS], "agent": agent})
+
+
+@contextlib.contextmanager
+def reading_only(run: Run, tool: str, deps: object) -> Iterator[None]:
+    with run.memos.watching(deps) as watch:
+        yield
+        if watch.has_changed():
+            log.warning("a replay will lose the change that read-only tool %s made to its deps or context", tool)
 
 
 def unrecorded(agent: str, names: Collection[str]) -> str:

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from .._agents import transcript
+from .._memo import note_action
 from .._values import Object, plain
 from ..errors import Fail
 
@@ -99,6 +100,7 @@ class Turn:
     def _transcript(self) -> transcript.Transcript:
         if (current := transcript.current.get()) is None or current.events is not self.events:
             raise Fail("only the function of the current turn can add to its answer", reason="invalid_use")
+        note_action()
         return current
 
 

@@ -113,7 +113,7 @@ class DurableAgent:
             await handoff.on_invoke_handoff(ctx, arguments)
 
         async def invoke(ctx: Any, arguments: str) -> Agent[Any]:
-            await recording(handoff.tool_name, notify)(ctx, arguments)
+            await recording(f"{handoff.tool_name}:on_handoff", notify)(ctx, arguments)
             return target
 
         is_enabled = recording(f"{handoff.tool_name}:is_enabled", handoff.is_enabled)
@@ -147,7 +147,7 @@ class DurableAgent:
         except ValueError as error:
             raise Fail(str(error), reason="invalid_use") from None
         self._deps.dump(context)  # fails now, not when the model first picks a tool
-        token = progress.set(Progress(Context(task_run()).uuid()[:8], config.model_provider))
+        token = progress.set(Progress(Context(task_run()).uuid()[:8], config.model_provider, self._pure))
         try:
             hooks = _functions.hooks("run", hooks, of_run=True)
             return await agents.Runner.run(

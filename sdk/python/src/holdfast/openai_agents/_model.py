@@ -39,6 +39,7 @@ class Progress:
 
     id: str
     provider: ModelProvider
+    pure: set[str]
     last_step: str = "$memo"
     call_ids: set[str | None] = field(default_factory=set)
 

@@ -12,7 +12,7 @@ from agents.tool import set_function_tool_failure_error_function
 from agents.tool_context import ToolContext
 
 from .._agents.deps import Deps
-from .._agents.task import TOO_LARGE, call_name, fits, ledger_name, operation, refusal, task_run
+from .._agents.task import TOO_LARGE, call_name, fits, ledger_name, operation, reading_only, refusal, task_run
 from .._agents.transcript import ToolCall, watched
 from .._agents.transport import never_sent
 from .._values import Duration, Object
@@ -123,11 +123,14 @@ class DurableTool:
             return refusal(failed.failure)
 
     async def _step(self, ctx: ToolContext[Any], text: str, arguments: Any) -> Any:
+        run = task_run()
+
         async def attempt():  # type: ignore[no-untyped-def]  # an annotation would convert the result
-            return _json(await self._tool.on_invoke_tool(ctx, text))
+            with reading_only(run, self._tool.name, ctx.context):
+                return _json(await self._tool.on_invoke_tool(ctx, text))
 
         name = f"{self._agent}:{self._tool.name}:{ascii(ctx.tool_call_id)[1:-1]:.100}"
-        handle = Context(task_run()).step(name, attempt, timeout=self._settings.get("timeout"))
+        handle = Context(run).step(name, attempt, timeout=self._settings.get("timeout"))
         return await watched(handle, ToolCall(self._agent, self._tool.name, arguments))
 
     async def _call(self, ctx: ToolContext[Any], arguments: Any) -> Any:

@@ -32,6 +32,7 @@ from pydantic_ai.tools import AgentDepsT
 from .. import _foreign
 from .._actions import Retry
 from .._agents import transcript
+from .._agents.recorded import Function
 from .._agents.task import MODEL_RETRY, task_run, unrecorded, write_text
 from .._replay import current_run
 from .._values import Duration
@@ -274,7 +275,7 @@ class HoldfastDurability(durable.BaseDurabilityCapability[AgentDepsT]):
         backend.ledger = Ledger(
             agent, self.name, self.engine_spec, backend.recorder, backend.routes, self._unwrap_tool_result
         )
-        _functions.record_prompts(self.name, agent)
+        _functions.record_prompts(self.name, agent, self._pure)
         backend.toolset_ids = set(self._toolsets_by_id)
         for route in backend.routes:
             if route.function is None or route.mode(None) == "call":
@@ -351,10 +352,13 @@ class HoldfastDurability(durable.BaseDurabilityCapability[AgentDepsT]):
         return Attempt(model, required) if self.in_durable_unit else None
 
     async def wrap_output_validate(self, ctx: RunContext[AgentDepsT], *, output: Any, handler: Any, **_: Any) -> Any:
-        return await _functions.output("validate", ctx, output, handler)
+        function = Function("output", "output" in self._pure, is_strict=False)  # partial outputs repeat a schema anyway
+        return await _functions.output(function, "validate", ctx, output, handler)
 
-    async def wrap_output_process(self, ctx: RunContext[AgentDepsT], *, output: Any, handler: Any, **_: Any) -> Any:
-        return await _functions.output("process", ctx, output, handler)
+    async def wrap_output_process(self, ctx: RunContext[AgentDepsT], *, output: Any, handler: Any, **more: Any) -> Any:
+        has_function = more["output_context"].has_function or getattr(ctx.agent, "_output_validators", True)
+        function = _functions.described("output", self._pure if has_function else {"output"})
+        return await _functions.output(function, "process", ctx, output, handler)
 
     async def before_node_run(self, ctx: RunContext[AgentDepsT], *, node: Any) -> Any:
         if isinstance(node, CallToolsNode) and ctx.tool_manager:

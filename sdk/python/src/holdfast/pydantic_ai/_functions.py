@@ -16,7 +16,8 @@ from pydantic_ai import ModelRetry, RunContext, ToolsetTool
 from pydantic_ai.tool_manager import ToolManager
 from pydantic_core import PydanticCustomError, SchemaValidator
 
-from .._agents.recorded import Result, recorded
+from .._agents import transcript
+from .._agents.recorded import Function, Result, recorded
 from .._agents.task import task_run
 from . import _records
 from ._unrecorded import is_own, name_of
@@ -48,7 +49,12 @@ class Rejection:
         return ValidationError.from_exception_data(self.message, lines)
 
 
-async def output(stage: str, ctx: RunContext[Any], value: Any, handler: Callable[[Any], Awaitable[Any]]) -> Any:
+def described(name: str, pure: set[str]) -> Function:
+    """Only a chat is strict, because release 0.3.0 accepted any function."""
+    return Function(name, name in pure, transcript.current.get() is not None)
+
+
+async def output(function: Function, stage: str, ctx: RunContext[Any], value: Any, handler: Callable[[Any], Awaitable[Any]]) -> Any:
     """Validate or process an output once, so that the verdict stands when the schema or a validator changes."""
     step = _records.last_step(ctx)
     if ctx.partial_output or not step:
@@ -64,13 +70,13 @@ async def output(stage: str, ctx: RunContext[Any], value: Any, handler: Callable
             return Rejection.of(error)
 
     name = f"{step}:{stage}:{ascii(ctx.tool_call_id or ''):.100}"
-    result = await recorded(name, step, work, ctx.deps, value if isinstance(value, str) else None)
+    result = await recorded(function, Result(name, step, value if isinstance(value, str) else None), work, ctx.deps)
     if isinstance(result, Rejection):
         raise raised or result.exception()
     return result
 
 
-def _recorded_prompt(agent: str, function: Any) -> Any:
+def _recorded_prompt(agent: str, function: Any, pure: set[str]) -> Any:
     takes_ctx = bool(inspect.signature(function).parameters)
 
     async def call(*args: Any) -> Any:
@@ -83,22 +89,23 @@ def _recorded_prompt(agent: str, function: Any) -> Any:
         if not _records.in_task():
             return await work()
         name = f"{agent}:{name_of(function)}:{ctx.run_id}:{ctx.run_step}"
-        return await recorded(name, task_run().next_name(f"{agent}:model"), work, ctx.deps)
+        result = Result(name, task_run().next_name(f"{agent}:model"))
+        return await recorded(described(name_of(function).replace("<lambda>", "instructions"), pure), result, work, ctx.deps)
 
     del prompt.__wrapped__  # Pydantic AI reads the signature
     return prompt
 
 
-def record_prompts(name: str, agent: Any) -> None:
+def record_prompts(name: str, agent: Any, pure: set[str]) -> None:
     """Pydantic AI has no hook around instruction and system prompt functions, so they are replaced in the agent."""
     agent._instructions[:] = [
-        dataclasses.replace(one, instruction=_recorded_prompt(name, one.instruction))
+        dataclasses.replace(one, instruction=_recorded_prompt(name, one.instruction, pure))
         if is_own(one.instruction)
         else one
         for one in agent._instructions
     ]
     for runner in agent._system_prompt_functions:
-        vars(runner).update(vars(dataclasses.replace(runner, function=_recorded_prompt(name, runner.function))))
+        vars(runner).update(vars(dataclasses.replace(runner, function=_recorded_prompt(name, runner.function, pure))))
 
 
 def _has_own_code(schema: Any) -> bool:

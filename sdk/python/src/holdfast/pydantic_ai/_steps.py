@@ -17,7 +17,7 @@ from pydantic_ai.durable_exec import (
 )
 
 from .._actions import Retry
-from .._agents.task import task_run
+from .._agents.task import reading_only, task_run
 from .._agents.transcript import ToolCall, ToolError, watched
 from .._values import MAX_PAYLOAD_BYTES, Duration, Object
 from ..context import Context
@@ -150,11 +150,13 @@ async def tool_step(
     timeout: Duration | None = None,
 ) -> Any:
     """Record the JSON of the CallToolResult that `execute` returns, and the usage that it adds."""
+    run = task_run()
 
     async def body() -> Object:
         before = copy.deepcopy(ctx.usage)
         own = dataclasses.replace(ctx, usage=copy.deepcopy(before))
-        return {"result": await execute(own)} | added_usage(before, own.usage)
+        with reading_only(run, shown.tool, ctx.deps):
+            return {"result": await execute(own)} | added_usage(before, own.usage)
 
     try:
         record = await step(name, body, Retry(), timeout, shown=shown)
