@@ -229,16 +229,17 @@ def test_an_exception_is_replayed_until_the_task_is_retried(llm, model, error):
     @shop.app.task
     async def patient(ctx):
         try:
-            return (await shop.agent.run("go")).output
+            await shop.agent.run("go")
         except type(error) as raised:
             caught.append((str(raised), vars(raised), len(calls)))
-            raise
-        finally:
-            await ctx.sleep("1h")
+        await ctx.sleep("1h")
 
     model.script("go", {"text": "ok"})
-    assert Runner(shop.app).start(patient).result() == "ok"
-    assert (caught, len(calls)) == ([(str(error), vars(error), 1)] * 2, 2)
+    Runner(shop.app).start(patient).result()
+    assert caught == [(str(error), vars(error), 1)] * 2
+    calls.clear()
+    Runner(shop.app).start("ask").result()
+    assert (set(shop.outputs), len(calls)) == ({"ok"}, 2)
 
 
 @pytest.mark.parametrize("pure", [[], ["charge"]])

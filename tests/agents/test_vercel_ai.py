@@ -19,7 +19,9 @@ def test_the_adapter_under_the_test_runner(ai_project, model, tmp_path):
     node_tests(ai_project, "", environment, file="vercel.test.mjs")
 
 
-@pytest.mark.parametrize("names", ["(?!a crash)", pytest.param("a crash", marks=pytest.mark.full)])
+@pytest.mark.parametrize(
+    "names", ["(?!a crash|a chat that is full)", pytest.param("(a crash|a chat that is full)", marks=pytest.mark.full)]
+)
 def test_chats_and_replays_under_the_test_runner(ai_project, model, names):
     node_tests(ai_project, names, {"MODEL_URL": model.url}, file="chat.test.mjs")
 

@@ -58,9 +58,7 @@ class Function:
         log.warning(detail)
 
 
-async def recorded(
-    function: Function, result: Result, work: Callable[[], Awaitable[Any]], shared: object
-) -> Any:
+async def recorded(function: Function, result: Result, work: Callable[[], Awaitable[Any]], shared: object) -> Any:
     """Return the result of `work`. A replay must repeat a call that uses the task's context or changes `shared`."""
     if result.load():
         return result.value

@@ -39,7 +39,10 @@ def _shortened(turn: Object) -> Object:
         return turn
     events = [_short(event) for event in turn["events"]]
     private = json.dumps({"items": [], "note": f"{_SHORTENED}\n{dumps(events)}"}, ensure_ascii=False)
-    return _with_parts(turn, [_short(part) for part in turn["message"]["parts"]]) | {"events": events, "$agent": private}
+    return _with_parts(turn, [_short(part) for part in turn["message"]["parts"]]) | {
+        "events": events,
+        "$agent": private,
+    }
 
 
 def trimmed(chat: str, turns: list[Object], message: Object | None = None) -> list[Object]:

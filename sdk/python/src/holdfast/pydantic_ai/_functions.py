@@ -54,7 +54,9 @@ def described(name: str, pure: set[str]) -> Function:
     return Function(name, name in pure, transcript.current.get() is not None)
 
 
-async def output(function: Function, stage: str, ctx: RunContext[Any], value: Any, handler: Callable[[Any], Awaitable[Any]]) -> Any:
+async def output(
+    function: Function, stage: str, ctx: RunContext[Any], value: Any, handler: Callable[[Any], Awaitable[Any]]
+) -> Any:
     """Validate or process an output once, so that the verdict stands when the schema or a validator changes."""
     step = _records.last_step(ctx)
     if ctx.partial_output or not step:
@@ -90,7 +92,9 @@ def _recorded_prompt(agent: str, function: Any, pure: set[str]) -> Any:
             return await work()
         name = f"{agent}:{name_of(function)}:{ctx.run_id}:{ctx.run_step}"
         result = Result(name, task_run().next_name(f"{agent}:model"))
-        return await recorded(described(name_of(function).replace("<lambda>", "instructions"), pure), result, work, ctx.deps)
+        return await recorded(
+            described(name_of(function).replace("<lambda>", "instructions"), pure), result, work, ctx.deps
+        )
 
     del prompt.__wrapped__  # Pydantic AI reads the signature
     return prompt
