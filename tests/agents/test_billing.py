@@ -134,6 +134,7 @@ def test_use_chat(build, python_site, ai_project, model, bank, language, monkeyp
         stream = chats.send("c", {"messages": [{"role": "assistant", "metadata": metadata, "parts": parts}]})
         stack.client.deny(call.operation_id, call.request_digest, reason="by staff")
         assert b"The call was denied." in b"".join(stream)
+        assert chats.messages("c")[-1]["metadata"]["status"] == "done"
         check_limits_and_losses(stack, chats, model, monkeypatch)
 
 
@@ -149,8 +150,8 @@ def check_limits_and_losses(stack, chats, model, monkeypatch):
 
     asked = model.script("photo", {"text": "a fine photo"})
     assert b"a fine photo" in send("photo", photo) and b"a fine photo" in send("photo", photo) and asked == [0]
-    with pytest.raises(ChatError, match="would exceed"):
-        send("another", *[photo] * 8)
+    with pytest.raises(ChatError, match="too large"):
+        send("another", *[photo] * 9)
     stack.client._api.request("tasks", "support:big", "cancel", body={"reason": "test"})
     with pytest.raises(ChatError, match="closed"):
         send("later")

@@ -199,6 +199,7 @@ export class Chats {
     for await (const event of follow(this.api, turn.runId, { signal }, "runs")) {
       const data = Object("data" in event ? event.data : null);
       if (event.type === "chunk" && event.step.startsWith(STEP)) {
+        if (data.type === "turn-end") continue; // it is not committed yet; the state or the end of the run follows
         if (data.index > view.count) yield* view.apply(await this.events(turn.runId));
         if (data.index === view.count) yield* view.apply([data]);
       } else if (event.type === "chunk") {

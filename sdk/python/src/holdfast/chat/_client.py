@@ -234,6 +234,8 @@ class Chats:
     def _render(self, task: str, turn: _Stored, view: Renderer, event: streams.StreamEvent) -> Iterator[Object]:
         step = event.step or ""
         match event.type, event.data:
+            case "chunk", {"type": "turn-end"}:
+                pass  # it is not committed yet; the state or the end of the run follows
             case "chunk", {"index": int(index)} if step.startswith(STEP):
                 if index > view.count:
                     yield from _applied(view, self._events(turn.run_id))
