@@ -25,7 +25,8 @@ static struct span declarations_of(struct span hello, struct arena *arena,
     struct json_builder *b = json_builder_new(arena);
     struct json_node *rest = json_new_object(b);
     for (struct json_iter it = json_iter(value); json_next(&it);)
-        if (it.value != *ret_build && !span_eq_text(it.key, "started_ms"))
+        if (it.value != *ret_build && !span_eq_text(it.key, "started_ms") &&
+            !span_eq_text(it.key, "write_probe"))
             json_put(b, rest, it.key, json_new_copy(b, it.value));
     return json_build(b, rest);
 }

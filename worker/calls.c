@@ -30,7 +30,7 @@ void calls_write(struct worker_process *p, uint64_t id, const char *verb, struct
 
 void worker_send(struct worker_call *call, const char *verb, struct span body)
 {
-    if (call->process != NULL && call->id != 0 && call->process->peer.gone_us == 0)
+    if (call->process != NULL && call->id != 0 && !call->process->peer.evicted)
         calls_write(call->process, call->id, verb, body);
 }
 

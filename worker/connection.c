@@ -1,19 +1,24 @@
 /* The life of a connected process. The pod cannot kill it, so its calls end only when it reports
- * that, when it closes the connection, or when its time to exit without a connection is over. */
+ * that or closes the connection. */
+#include <fcntl.h>
+#include <poll.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
 #include "base/clock.h"
 #include "base/log.h"
 #include "schemas/codec/json.h"
 #include "worker/worker_int.h"
 
-enum { CONNECT_PROTOCOL = 3 };
-#define EXIT_MARGIN_US (3 * CLOCK_SECOND)
+enum { CONNECT_PROTOCOL = 3, EXIT_MARGIN_MS = 5000, DISCARD_READS = 64 };
 
 /* How long task code may outlive the connection: well within the rest of its lease. 0: no limit. */
 static int64_t exit_ms(const struct worker *w)
 {
     const struct config *cfg = w->all->base;
     bool exits = w->config->on_stuck == ON_STUCK_EXIT && w->all->purpose == WORKERS_SERVE;
-    return exits ? (cfg->lease.ttl_ms - cfg->lease.heartbeat_ms) * 3 / 5 : 0;
+    int64_t rest_ms = cfg->lease.ttl_ms - cfg->lease.heartbeat_ms, margin_ms = rest_ms * 2 / 5;
+    return exits ? rest_ms - (margin_ms < EXIT_MARGIN_MS ? margin_ms : EXIT_MARGIN_MS) : 0;
 }
 
 void connection_tell(struct worker_process *p, const char *verb, const char *detail)
@@ -26,24 +31,46 @@ void connection_tell(struct worker_process *p, const char *verb, const char *det
     calls_write(p, 0, verb, text_span(&body));
 }
 
-static void forget(struct worker_process *p, const char *detail)
+void connection_clear(struct worker_process *p)
 {
-    calls_lose(p, NULL, p->input_total, detail);
-    worker_process_reset(p);
+    if (p->peer.evicted)
+        close(p->peer.evicted_fd);
     text_free(&p->peer.declarations);
     p->peer = (struct worker_peer){0};
 }
 
-/* A process that is `alive` keeps its calls, and so their leases, until it must have exited. */
+static void forget(struct worker_process *p, const char *detail)
+{
+    calls_lose(p, NULL, p->input_total, detail);
+    worker_process_reset(p);
+    connection_clear(p);
+}
+
+/* A process that is `alive` keeps its calls, and so their leases, until it closes its own end. Only
+ * one direction is shut down, because shutting down both would hide that from the pod. */
 static void disconnect(struct worker_process *p, bool alive, const char *detail)
 {
     p->ready = false;
     p->worker->all->peers_changed = true;
+    if (alive && p->active.n > 0 && exit_ms(p->worker) > 0) {
+        p->peer.evicted_fd = fcntl(p->os.child.in, F_DUPFD_CLOEXEC, 0);
+        p->peer.evicted = p->peer.evicted_fd >= 0;
+    }
     p->input_total -= supervised_end(&p->os, 0, 0);
-    if (alive && p->active.n > 0 && exit_ms(p->worker) > 0)
-        p->peer.gone_us = clock_deadline_us(exit_ms(p->worker) * CLOCK_MS + EXIT_MARGIN_US);
+    if (p->peer.evicted)
+        (void)shutdown(p->peer.evicted_fd, p->peer.write_probe ? SHUT_RD : SHUT_WR);
     else
         forget(p, detail);
+}
+
+/* Discards what an evicted process sends, so that it cannot block in a write. */
+static bool has_closed(int fd)
+{
+    char discarded[16384];
+    for (int i = 0; i < DISCARD_READS; i++)
+        if (read(fd, discarded, sizeof(discarded)) <= 0)
+            break;
+    return poll(&(struct pollfd){.fd = fd}, 1, 0) > 0;
 }
 
 void connection_close(struct worker_process *p, const char *refusal)
@@ -103,6 +130,7 @@ void connection_greet(struct worker_process *p, struct span hello)
         checked = NULL;
     }
     p->peer.started_ms = worker_message_integer(hello, "started_ms", INT64_MAX);
+    p->peer.write_probe = worker_message_integer(hello, "write_probe", 1) == 1;
     p->ready = p->draining = true; /* until takeover_turn() has chosen a build */
     p->os.deadline_us = CLOCK_FOREVER;
     w->all->peers_changed = true;
@@ -140,8 +168,8 @@ static bool is_hung(const struct worker_process *p, int64_t now_us)
 
 void connection_tick(struct worker_process *p, int64_t now_us)
 {
-    if (p->peer.gone_us != 0) {
-        if (now_us >= p->peer.gone_us)
+    if (p->peer.evicted) {
+        if (has_closed(p->peer.evicted_fd))
             forget(p, "the pod has disconnected the worker process; see the pod's log");
         return;
     }

@@ -67,7 +67,7 @@ void listen_close(struct worker *w)
 static void admit(struct worker *w, int fd)
 {
     struct worker_process *p = w->processes;
-    while (p < w->processes + w->process_n && (supervised_running(&p->os) || p->peer.gone_us != 0))
+    while (p < w->processes + w->process_n && (supervised_running(&p->os) || p->peer.evicted))
         p++;
     if (p == w->processes + w->process_n) {
         struct text line CLEANUP(text_free) = TEXT_EMPTY;

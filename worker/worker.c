@@ -332,7 +332,7 @@ void workers_stop(struct workers *all, int64_t grace_us)
     for (size_t i = 0; i < all->process_n; i++) {
         text_free(&all->processes[i].start_output);
         kept_clear(&all->processes[i]);
-        text_free(&all->processes[i].peer.declarations);
+        connection_clear(&all->processes[i]);
     }
     for (size_t i = 0; i < all->n; i++) {
         free((void *)all->workers[i].serving);

@@ -80,7 +80,9 @@ struct worker_peer {
     char build[WORKER_BUILD_SIZE];
     int64_t started_ms; /* Unix time */
     int64_t leave_us;   /* after `drain`: when its invocations are stopped */
-    int64_t gone_us;    /* after the pod has disconnected it: when its code has ended */
+    bool write_probe;   /* it detects the end of the connection by writing, not by reading */
+    bool evicted;       /* the pod has ended the connection, and waits for it to do the same */
+    int evicted_fd;     /* the socket, while `evicted` */
     enum peer_role { PEER_NEW, PEER_SERVING, PEER_NEXT, PEER_STANDBY } role;
 };
 
@@ -135,6 +137,8 @@ void listen_close(struct worker *w);
 /* connection.c */
 void connection_greet(struct worker_process *p, struct span hello);
 void connection_drain(struct worker_process *p, struct span body);
+/* Frees `p->peer`. */
+void connection_clear(struct worker_process *p);
 void connection_tick(struct worker_process *p, int64_t now_us);
 void connection_tell(struct worker_process *p, const char *verb, const char *detail);
 /* A new configuration with the declarations of `p`. NULL: the connection was refused. */

@@ -35,7 +35,7 @@ services:
       HOLDFAST_WORKER_SOCKET: /run/holdfast/worker.sock
       HOLDFAST_KAFKA_BOOTSTRAP_SERVERS: kafka:9094
     volumes: ["socket:/run/holdfast"]
-    restart: on-failure
+    restart: unless-stopped
     stop_grace_period: 25s
     depends_on: [sidecar]
 

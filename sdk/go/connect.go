@@ -14,6 +14,7 @@ import (
 	"os"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 )
 
@@ -179,7 +180,7 @@ func (w *Worker) use(router *worker) bool {
 func (w *Worker) stayConnected(socket string, foreground bool) {
 	for {
 		w.fatal = nil
-		if err := w.connectOnce(cmp.Or(socket, findSocket())); err != nil {
+		if err := w.connectOnce(cmp.Or(socket, findSocket()), foreground); err != nil {
 			w.report(slog.LevelWarn, "waiting for a pod: "+err.Error())
 		}
 		if !w.use(nil) || w.fatal != nil && foreground {
@@ -197,7 +198,7 @@ func (w *Worker) stayConnected(socket string, foreground bool) {
 	}
 }
 
-func (w *Worker) connectOnce(path string) error {
+func (w *Worker) connectOnce(path string, foreground bool) error {
 	if path == "" {
 		folder, _ := os.Getwd()
 		return fmt.Errorf(`run "holdfast up" without an application in %s, or set HOLDFAST_WORKER_SOCKET`, folder)
@@ -212,25 +213,45 @@ func (w *Worker) connectOnce(path string) error {
 		return nil
 	}
 	err = router.serve(connection, connection)
+	if w.fatal == nil {
+		w.report(slog.LevelWarn, "lost the pod; reconnecting once the running functions have stopped")
+	}
 	if w.exitTime > 0 {
-		time.AfterFunc(w.exitTime, router.exitIfInTask)
+		w.exitIfStuck(router, foreground)
 	}
 	if w.fatal != nil {
 		return nil
 	}
-	w.report(slog.LevelWarn, "lost the pod; reconnecting once the running functions have stopped")
 	for end := time.Now().Add(lingerTime); router.isExecuting() && time.Now().Before(end); {
 		time.Sleep(50 * time.Millisecond)
 	}
 	return err
 }
 
-func (w *worker) exitIfInTask() {
-	for _, isTask := range w.executing.Range {
-		if isTask.(bool) {
-			slog.Error("holdfast: exiting, because task code did not stop after the connection to the pod ended" +
-				" and would overlap its next attempt; see worker.NAME.on_stuck")
-			os.Exit(stuckStatus)
+// exitIfStuck returns once no task code is running. The application gets half of exitTime to finish its requests.
+func (w *Worker) exitIfStuck(router *worker, foreground bool) {
+	start := time.Now()
+	if !router.staysInTask(start.Add(w.exitTime / 2)) {
+		return
+	}
+	slog.Error("holdfast: exiting, because task code did not stop after the connection to the pod ended" +
+		" and would overlap its next attempt; see worker.NAME.on_stuck")
+	if !foreground && w.use(nil) { // without a connection, Stop does not wait
+		_ = syscall.Kill(os.Getpid(), syscall.SIGTERM)
+	}
+	if router.staysInTask(start.Add(w.exitTime)) {
+		os.Exit(stuckStatus)
+	}
+}
+
+func (w *worker) staysInTask(until time.Time) bool {
+	for ; ; time.Sleep(50 * time.Millisecond) {
+		inTask := false
+		for _, isTask := range w.executing.Range {
+			inTask = inTask || isTask.(bool)
+		}
+		if !inTask || time.Now().After(until) {
+			return inTask
 		}
 	}
 }

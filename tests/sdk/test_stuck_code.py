@@ -1,7 +1,10 @@
 """Code in a connected worker that does not stop neither holds its run for ever nor overlaps the next attempt."""
 
 import contextlib
+import os
 import signal
+import time
+from pathlib import Path
 
 import pytest
 
@@ -27,7 +30,7 @@ def await_next_attempt(cluster, task_id, first):
     query = """SELECT 1 FROM holdfast.worker_leases l JOIN holdfast.agent_runs r USING (run_id)
         WHERE r.task_id = %s AND l.epoch > 1"""
     wait_until(lambda: cluster.db.sql(query, task_id), PATIENCE, "the next attempt")
-    assert not first.alive()
+    assert first.wait(1) is not None  # its socket closes just before it can be reaped
     assert "would overlap its next attempt" in first.log.read_text()
     unblock(cluster, task_id)
 
@@ -73,6 +76,38 @@ def test_a_process_whose_event_loop_stays_blocked_exits(request, cluster, langua
         with cluster.application(words) as second:
             await_next_attempt(cluster, "render", first)
             assert work.result(PATIENCE) == second.pid
+
+
+@contextlib.contextmanager
+def frozen(pid):
+    """Like a paused container, it includes Python's watchdog process."""
+    pids = [pid]
+    for status in Path("/proc").glob("[0-9]*/status"):
+        with contextlib.suppress(OSError):
+            if f"\nPPid:\t{pid}\n" in status.read_text():
+                pids.append(int(status.parent.name))
+    with contextlib.ExitStack() as stack:
+        for each in pids:
+            os.kill(each, signal.SIGSTOP)
+            stack.callback(os.kill, each, signal.SIGCONT)
+        yield
+
+
+@pytest.mark.full_except("python")
+@pytest.mark.parametrize("language", LANGUAGES)
+def test_a_frozen_process_keeps_its_run_and_then_shuts_down_gracefully(request, cluster, language):
+    words, pod = command(request, language, "attempts"), cluster.start({"worker.app.stop_timeout_ms": 4000})
+    in_background = [*(word for word in words if word not in ("-m", "holdfast")), "background"]
+    with cluster.application(in_background) as first, contextlib.ExitStack() as others:
+        # Node.js may be computing, so it is evicted only after the step's timeout.
+        work = begin(cluster, "long", "frozen", {"timeout": "5s"} if language == "typescript" else None)
+        with frozen(first.pid):
+            pod.await_events("worker.evicted", PATIENCE)
+            second = others.enter_context(cluster.application(words))
+            time.sleep(5)  # a pod that trusted exit_ms would now start the next attempt before the exit
+        await_next_attempt(cluster, "frozen", first)
+        assert "shutting down" in first.log.read_text()
+        assert (work.result(PATIENCE), first.wait(PATIENCE)) == (second.pid, STUCK_STATUS)
 
 
 def test_abandoned_code_ends_no_process_and_its_run_fails(request, cluster):

@@ -1,7 +1,7 @@
 // Serves an application over a pod's pipes or its socket, and reconnects it.
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
-import { createConnection, Socket } from "node:net";
+import { Socket } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { App } from "./app.js";
 import { ActionFailed, warn } from "./errors.js";
@@ -10,7 +10,7 @@ import { stringify } from "./json.js";
 import { captureOutput } from "./logs.js";
 import { scope } from "./scope.js";
 import { type Duration, MAX_TIMER_MS, milliseconds } from "./values.js";
-import { watch } from "./watchdog.js";
+import { WatchedSocket } from "./watchdog.js";
 import { hello, PROTOCOL, Router, type Status } from "./worker.js";
 
 /** Longer lines are written at once, and as bytes: together they could exceed the size of a string. */
@@ -95,6 +95,7 @@ class Connection implements Worker {
   readonly answered: Promise<void>;
   readonly ended: Promise<void>;
   private answer!: () => void;
+  private stuck = false;
   private graceMs = 10_000;
   private current?: { socket: Socket; router: Router };
   private stopped?: Promise<void>;
@@ -103,11 +104,11 @@ class Connection implements Worker {
   constructor(
     private readonly app: App,
     options: ConnectOptions,
-    foreground: boolean,
+    private readonly foreground: boolean,
   ) {
     tolerateRejections(foreground);
     this.answered = new Promise((resolve) => (this.answer = resolve));
-    this.ended = this.stayConnected({ ...hello(app), started_ms: Date.now() }, options, foreground);
+    this.ended = this.stayConnected({ ...hello(app), started_ms: Date.now(), write_probe: 1 }, options);
   }
 
   get connected(): boolean {
@@ -122,9 +123,15 @@ class Connection implements Worker {
     this.problem = "stopped";
     this.stopping.abort();
     this.current?.router.send("0", "drain", { timeout_ms: timeoutMs });
-    await within(timeoutMs + 1000, this.ended);
+    if (!this.stuck) await within(timeoutMs + 1000, this.ended);
     this.current?.socket.unref(); // closing it would tell the pod that our code has stopped
     await runStopHooks(this.app.stopHooks);
+  }
+
+  /** Lets the application finish its requests. stop() then does not wait, which would use up their time. */
+  private onStuck(): void {
+    this.stuck = true;
+    if (!this.foreground && !this.stopped && process.listenerCount("SIGTERM")) process.kill(process.pid, "SIGTERM");
   }
 
   private report(problem: string | undefined, line = problem): void {
@@ -143,9 +150,9 @@ class Connection implements Worker {
     else if (verb === "warning") warn(`holdfast: ${detail}`);
   }
 
-  private async stayConnected(greeting: object, options: ConnectOptions, foreground: boolean): Promise<void> {
+  private async stayConnected(greeting: object, options: ConnectOptions): Promise<void> {
     while (!this.stopped) {
-      this.refused = false;
+      this.refused = this.stuck = false;
       const path = options.socket || findSocket();
       const fix = `run "holdfast up" without an application in ${process.cwd()}, or set HOLDFAST_WORKER_SOCKET`;
       try {
@@ -154,19 +161,18 @@ class Connection implements Worker {
       } catch (error) {
         this.report(`waiting for a pod at ${path}: ${(error as Error).message}`);
       }
-      if (this.refused && foreground) return;
+      if (this.refused && this.foreground) return;
       await sleep(this.refused ? REFUSED_MS : RETRY_MS, null, { signal: this.stopping.signal }).catch(() => {});
     }
   }
 
   private async connectOnce(path: string, greeting: object): Promise<void> {
-    const socket = createConnection({ path });
-    const closed = new Promise((resolve) => socket.on("error", () => {}).on("close", resolve));
+    const socket = new WatchedSocket().connect({ path });
+    const closed = new Promise((resolve) => socket.on("error", () => {}).on("lost", resolve));
     await once(socket, "connect");
     if (this.stopped) return void socket.destroy();
-    let watchdog: Promise<void> | undefined;
     const router: Router = route(this.app, socket, socket, (verb, body) => {
-      if (body.exit_ms) watchdog ??= watch(socket, body.exit_ms, () => router.inTask);
+      if (body.exit_ms) socket.watch(body.exit_ms, () => router.inTask, () => this.onStuck());
       this.onStatus(verb, body);
     });
     this.current = { socket, router };

@@ -1,8 +1,10 @@
 // Ends the process if task code outlives its connection to the pod (worker.NAME.on_stuck).
-import type { Socket } from "node:net";
+import { Socket } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Worker } from "node:worker_threads";
 import { warn } from "./errors.js";
+
+type Handled = { _handle?: { fd: number; readStop(): void } };
 
 const STUCK_STATUS = 75; // EX_TEMPFAIL
 const WHY =
@@ -17,31 +19,59 @@ const THREAD = `
   const kill = () => {
     try { writeSync(2, why); } catch {}
     process.kill(process.pid, "SIGKILL");
-    // Process 1 of a container survives that. An inspector session interrupts the main thread, and opens no port.
-    const session = new (require("node:inspector").Session)();
-    session.connectToMainThread();
-    session.post("Runtime.evaluate", { expression: "process.reallyExit(${STUCK_STATUS})" });
+    // Process 1 of a container survives that. Only WASI lets a thread call exit(), whatever the main thread is doing.
+    const wasi = new (require("node:wasi").WASI)({ version: "preview1", returnOnExit: false });
+    wasi.initialize({ exports: { memory: new WebAssembly.Memory({ initial: 1 }) } });
+    wasi.wasiImport.proc_exit(${STUCK_STATUS});
   };
-  const lost = () => { clearInterval(probe); setTimeout(kill, delayMs); };
+  const lost = () => { clearInterval(probe); setTimeout(kill, delayMs); parentPort.postMessage("lost"); };
   const probe = setInterval(() => {
     try { writeSync(fd, ""); } catch (error) { if (error.code === "EPIPE") lost(); }
   }, 500);
   parentPort.once("message", lost);`;
 
-/** Returns once `socket` has closed and no task code is running. The process ends if that takes over `exitMs`. */
-export async function watch(socket: Socket, exitMs: number, inTask: () => boolean): Promise<void> {
-  const fd = (socket as { _handle?: { fd: number } })._handle?.fd;
+/**
+ * Emits "lost" when the connection has ended. Its descriptor stays open until task code has stopped, because the pod
+ * takes the close as permission to start the next attempt.
+ */
+export class WatchedSocket extends Socket {
+  private watchdog?: Promise<void>;
+
+  constructor() {
+    super({ allowHalfOpen: true });
+    this.on("end", () => this.destroy());
+  }
+
+  override _destroy(error: Error | null, callback: (error?: Error | null) => void): void {
+    (this as Handled)._handle?.readStop(); // Node.js throws if a destroyed socket receives data
+    this.emit("lost");
+    void Promise.resolve(this.watchdog).then(() => super._destroy(error, callback));
+  }
+
+  /** If task code outlives the connection, calls `shutDown` after half of `exitMs`, and exits after all of it. */
+  watch(exitMs: number, inTask: () => boolean, shutDown: () => void): void {
+    if (!this.destroyed) this.watchdog ??= watch(this, exitMs, inTask, shutDown);
+  }
+}
+
+async function watch(socket: Socket, exitMs: number, inTask: () => boolean, shutDown: () => void): Promise<void> {
+  const fd = (socket as Handled)._handle?.fd;
   const workerData = { fd, delayMs: exitMs + 1000, why: `${WHY}\n` };
   const thread = new Worker(THREAD, { eval: true, execArgv: [], env: {}, workerData });
+  thread.on("message", () => socket.destroy());
   thread.on("error", (error) => warn("holdfast: the watchdog thread failed:", error)).unref();
-  await new Promise((resolve) => socket.once("close", resolve));
-  thread.postMessage("closed");
-  const end = performance.now() + exitMs;
-  do await sleep(50, null, { ref: false });
-  while (inTask() && performance.now() < end);
-  if (inTask()) {
+  await new Promise((resolve) => socket.once("lost", resolve));
+  thread.postMessage("lost");
+  const start = performance.now();
+  const goesOn = async (ms: number) => {
+    do await sleep(50, null, { ref: false });
+    while (inTask() && performance.now() < start + ms);
+    return inTask();
+  };
+  if (await goesOn(exitMs / 2)) {
     warn(WHY);
-    process.exit(STUCK_STATUS);
+    shutDown();
+    if (await goesOn(exitMs)) process.exit(STUCK_STATUS);
   }
   await thread.terminate();
 }

@@ -25,7 +25,7 @@ app.task("hung", (ctx) =>
 app.task("neighbour", (ctx) =>
   Promise.all([ctx.call("slow", slow, {}), ctx.step("work", () => block(ctx.taskId, "step"))]),
 );
-app.task("long", (ctx) => ctx.step("work", () => block(ctx.taskId, "step")));
+app.task("long", (ctx, { timeout }) => ctx.step("work", () => block(ctx.taskId, "step"), timeout ? { timeout } : {}));
 app.task("offer", async (ctx) => {
   const direct = ctx.call("direct", pay, {});
   const branch = async () => await ctx.call("branch", pay, {});
@@ -35,6 +35,7 @@ app.task("offer", async (ctx) => {
 });
 if (process.argv[2] === "background") {
   const worker = await app.connect();
+  process.once("SIGTERM", () => worker.stop().then(() => console.log("shutting down")));
   await once(process.stdin, "data");
   console.log("connected:", worker.connected);
   await worker.stop("100ms");

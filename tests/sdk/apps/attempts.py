@@ -1,6 +1,7 @@
 """Code that cannot be interrupted, a failure hook and races over an approval. The other SDKs have the same tasks."""
 
 import os
+import signal
 import sys
 import time
 from pathlib import Path
@@ -73,6 +74,7 @@ async def offer(ctx):
 
 if __name__ == "__main__":
     worker = app.connect()
+    signal.signal(signal.SIGTERM, lambda *_: worker.stop() or print("shutting down", flush=True))
     sys.stdin.readline()
     print("connected:", worker.connected, flush=True)
     worker.stop("100ms")

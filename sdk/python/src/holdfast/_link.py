@@ -35,7 +35,8 @@ class Link:
         self._reader, self._output = reader, output
         self._loop = asyncio.get_running_loop()
         self._lines: list[str] = []
-        self._closed = False
+        self.closed = False
+        self.on_stuck: Callable[[], None] = lambda: None
         self.unwatched_fd: int | None = None
         self.worker = _worker.Worker(app, self.send)
 
@@ -59,7 +60,7 @@ class Link:
         """Serve until the connection ends, and then stop its functions."""
         self.send(0, "hello", hello)
         try:
-            while (line := await self._reader.readline()).endswith(b"\n"):
+            while (line := await self._reader.readline()).endswith(b"\n") and not self.closed:
                 call_id, verb, body = line.split(b" ", 2)
                 if call_id == b"0" and verb != b"ping":
                     status = _json.parse(body.decode())
@@ -71,13 +72,19 @@ class Link:
             pass
         finally:
             self.worker.close()
-            self._closed = True
+            self.closed = True
 
     def _watch(self, exit_ms: int) -> None:
         if not exit_ms or self.unwatched_fd is None:
             return
         fd, self.unwatched_fd = os.dup(self.unwatched_fd), None
-        _watchdog.watch(fd, exit_ms, self.worker.is_in_task, lambda: self._closed, _sockets)
+        _watchdog.watch(fd, exit_ms, self, _sockets)
+
+    def in_task(self) -> bool:
+        return self.worker.is_in_task()
+
+    def shut_down(self) -> None:
+        self.on_stuck()
 
 
 async def over_pipes(app: App) -> Link:
@@ -109,4 +116,4 @@ async def over_socket(app: App, path: str) -> AsyncIterator[Link]:
             writer.transport.abort()
             if not exiting:
                 with socket.socket(fileno=copy) as last, contextlib.suppress(OSError):
-                    last.shutdown(socket.SHUT_RDWR)  # closing it would not end the watchdog's poll
+                    last.shutdown(socket.SHUT_RD)  # wakes the watchdog, whose copy stays open while task code runs

@@ -5,11 +5,13 @@ import logging
 import os
 import select
 import signal
+import socket
 import subprocess
 import sys
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
+from typing import Protocol
 
 log = logging.getLogger("holdfast")
 _WHY = (
@@ -25,7 +27,7 @@ signal.signal(signal.SIGTERM, signal.SIG_IGN)
 fd, parent, number, delay_ms = map(int, sys.argv[1:5])
 hangup = select.poll()
 hangup.register(0, select.POLLHUP)
-hangup.register(fd, select.POLLHUP)
+hangup.register(fd, select.POLLRDHUP)
 hangup.poll()
 hangup.unregister(fd)
 if not hangup.poll(delay_ms) and os.getppid() == parent:
@@ -35,6 +37,18 @@ if not hangup.poll(delay_ms) and os.getppid() == parent:
     finally:
         os.kill(parent, number)
 """
+
+
+class Watched(Protocol):
+    """A connection, as the watchdog's thread uses it."""
+
+    closed: bool
+    """No more tasks can start."""
+
+    def in_task(self) -> bool: ...
+
+    def shut_down(self) -> None:
+        """Ask the application to stop gracefully."""
 
 
 def _fatal_signal() -> int:
@@ -69,30 +83,36 @@ def _child(fd: int, delay_ms: int, private: set[int]) -> Iterator[None]:
         yield
 
 
-def watch(fd: int, exit_ms: int, in_task: Callable[[], bool], closed: Callable[[], bool], private: set[int]) -> None:
+def watch(fd: int, exit_ms: int, link: Watched, private: set[int]) -> None:
     """Start watching, on a thread because a step may block the loop. Takes ownership of the socket `fd`.
 
-    `closed` says that no more tasks can start. `private` has the descriptors that a forked child must close.
+    `private` has the descriptors that a forked child must close.
     """
     cleanup = contextlib.ExitStack()
     private.add(fd)
     cleanup.callback(os.close, fd)
     cleanup.callback(private.discard, fd)
     cleanup.enter_context(_child(fd, exit_ms + 1000, private))  # before a step can take the GIL
-    args = fd, exit_ms, in_task, closed, cleanup
-    threading.Thread(target=_wait, args=args, name="holdfast-watchdog", daemon=True).start()
+    threading.Thread(target=_wait, args=(fd, exit_ms, link, cleanup), name="holdfast-watchdog", daemon=True).start()
 
 
-def _wait(
-    fd: int, exit_ms: int, in_task: Callable[[], bool], closed: Callable[[], bool], cleanup: contextlib.ExitStack
-) -> None:
+def _goes_on(link: Watched, until: float) -> bool:
+    while (not link.closed or link.in_task()) and time.monotonic() < until:
+        time.sleep(0.05)
+    link.closed = True  # a loop that is still blocked must not start what it has received
+    return link.in_task()
+
+
+def _wait(fd: int, exit_ms: int, link: Watched, cleanup: contextlib.ExitStack) -> None:
     with cleanup:
         hangup = select.poll()
-        hangup.register(fd, select.POLLHUP)
+        hangup.register(fd, select.POLLRDHUP)
         hangup.poll()
-        end = time.monotonic() + exit_ms / 1000
-        while (not closed() or in_task()) and time.monotonic() < end:
-            time.sleep(0.05)
-        if in_task():
+        start = time.monotonic()
+        if _goes_on(link, start + exit_ms / 2000):
             log.critical(_WHY)
-            os._exit(os.EX_TEMPFAIL)
+            link.shut_down()
+            if _goes_on(link, start + exit_ms / 1000):
+                os._exit(os.EX_TEMPFAIL)
+        with contextlib.suppress(OSError), socket.socket(fileno=os.dup(fd)) as copy:
+            copy.shutdown(socket.SHUT_RDWR)  # the pod may now start the next attempts

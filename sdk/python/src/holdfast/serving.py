@@ -53,7 +53,7 @@ class Worker:
         self._loop: asyncio.AbstractEventLoop | None = None
         self._link: _link.Link | None = None
         self._grace_ms = 10_000
-        self._foreground = self._refused = self._stopping = False
+        self._foreground = self._refused = self._stopping = self._stuck = False
         self._error: BaseException | None = None
         self._over = asyncio.Event()
         self._started, self._answered, self._ended = threading.Event(), threading.Event(), threading.Event()
@@ -72,11 +72,14 @@ class Worker:
         if self._loop is None or self._ended.is_set() or self._pid != os.getpid():
             return
         timeout_ms = self._grace_ms if timeout is None else milliseconds(timeout)
+        if self._stuck:  # the rest of the application needs the remaining time
+            timeout_ms = 0
         try:
             self._loop.call_soon_threadsafe(self._drain, timeout_ms)
         except RuntimeError:  # it has just ended
             return
-        self._ended.wait((timeout_ms + self._grace_ms) / 1000 + 2)  # a step may be blocking the loop
+        # A step may be blocking the loop.
+        self._ended.wait(2 + (0 if self._stuck else (timeout_ms + self._grace_ms) / 1000))
 
     def __enter__(self) -> Self:
         return self
@@ -95,6 +98,11 @@ class Worker:
             asyncio.get_running_loop().remove_signal_handler(number)
             signal.signal(number, signal.SIG_DFL)
         self._drain(self._grace_ms)
+
+    def _on_stuck(self) -> None:
+        self._stuck = True
+        if not (self._foreground or self._stopping) and callable(signal.getsignal(signal.SIGTERM)):
+            os.kill(self._pid, signal.SIGTERM)
 
     def _report(self, problem: str, level: int = logging.WARNING) -> None:
         if problem != self.problem and not self._stopping:
@@ -121,7 +129,7 @@ class Worker:
         async with _link.over_socket(self._app, path) as link:
             if self._stopping:
                 return
-            self._link = link
+            self._link, link.on_stuck = link, self._on_stuck
             try:
                 await link.serve(hello, self._on_status)
             except Exception:
@@ -135,7 +143,7 @@ class Worker:
 
     async def _stay_connected(self, hello: Object) -> None:
         while not self._stopping:
-            self._refused = False
+            self._refused = self._stuck = False
             path = self._socket or find_socket()
             try:
                 if path:

@@ -5,6 +5,8 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"os/signal"
+	"syscall"
 	"time"
 
 	hf "holdfast.local/holdfast"
@@ -72,6 +74,8 @@ func main() {
 	if err != nil {
 		panic(err)
 	}
+	terminated, _ := signal.NotifyContext(context.Background(), syscall.SIGTERM)
+	context.AfterFunc(terminated, func() { fmt.Println("shutting down", worker.Stop(context.Background())) })
 	fmt.Scanln()
 	fmt.Println("connected:", worker.Err() == nil)
 	ctx, cancel := context.WithTimeout(context.Background(), 100*time.Millisecond)

@@ -83,6 +83,10 @@ public final class Attempts {
             app.serve();
         }
         var worker = app.connect();
+        Runtime.getRuntime().addShutdownHook(new Thread(() -> {
+            worker.close();
+            System.out.println("shutting down");
+        }));
         System.in.read();
         System.out.println("connected: " + worker.isConnected());
         worker.stop(Duration.ofMillis(100));

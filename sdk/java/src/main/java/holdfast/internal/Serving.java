@@ -187,11 +187,15 @@ public final class Serving implements holdfast.Worker {
     private void awaitFunctions(Worker worker) {
         for (long since = Threads.monotonicMs(); worker.isExecuting(); await(ended, 50)) {
             long waitedMs = Threads.monotonicMs() - since;
-            if (exitMs > 0 && waitedMs >= exitMs && worker.isInTask()) {
+            boolean stuck = exitMs > 0 && waitedMs >= exitMs / 2 && worker.isInTask();
+            if (stuck && transport != null) {
                 String why = "exiting, because task code did not stop after the connection to the pod ended"
                         + " and would overlap its next attempt; see worker.NAME.on_stuck";
                 System.getLogger("holdfast").log(Level.ERROR, why);
-                Runtime.getRuntime().halt(STUCK_STATUS); // shutdown hooks could outlast the lease
+                transport = null; // so that stop() leaves the remaining time to the application's requests
+                new Thread(() -> System.exit(STUCK_STATUS), "holdfast-exit").start();
+            } else if (stuck && waitedMs >= exitMs) {
+                Runtime.getRuntime().halt(STUCK_STATUS); // the shutdown hooks must not outlast the lease
             } else if (waitedMs >= Math.max(LINGER_MS, exitMs)) {
                 return;
             }
