@@ -51,13 +51,13 @@ def test_values_keep_their_types_on_every_path(caplog):
     assert not caplog.records
 
 
-def test_negative_zero_is_tagged_unless_it_is_published():
+def test_negative_zero_is_tagged_also_for_a_target_given_by_name():
     app = holdfast.App(preserve_types=True)
     echo = app.tool("echo")(lambda op, value: value)
     task = app.task("task")(lambda ctx: [ctx.call("own", echo, -0.0), ctx.call("named", "echo", {"value": -0.0})])
     calls = Runner(app).start(task).calls
     assert calls["own"].request == {"value": {"$holdfast": "$float", "value": "-0.0"}}
-    assert calls["named"].request == {"value": 0}
+    assert calls["named"].request == calls["own"].request
 
 
 class Invoice(pydantic.BaseModel):

@@ -24,7 +24,7 @@ export interface Receiver {
 export const preserving = { tasks: false, tools: new Set<string>() };
 
 export function namedReceiver(what: string, preserve = preserving.tasks): Receiver {
-  return { what, preserve, byName: true, published: true };
+  return { what, preserve, byName: true };
 }
 
 /** `preserve` is the sender's setting. A tool of no App may be a remote service, which cannot read tags. */

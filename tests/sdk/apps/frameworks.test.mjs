@@ -21,12 +21,12 @@ test("values keep their types on every path", async () => {
   await fc.assert(fc.asyncProperty(fc.oneof(leaf, fc.array(leaf)), arrives), { seed: 1, numRuns: 40 });
 });
 
-test("-0 keeps its sign, except in a published value", async () => {
+test("-0 keeps its sign, except in an output", async () => {
   const app = new App({ preserveTypes: true });
   const tool = app.tool("echo", (op, request) => request);
   const task = app.task("task", async (ctx, input) => {
     const value = await ctx.call("call", tool, await ctx.step("step", () => input.value));
-    return [Object.is(value, -0), value];
+    return [Object.is(await ctx.call("named", "echo", value), -0), value];
   });
   assert.deepEqual(await result(app, task, { value: -0 }), [true, 0]);
 });

@@ -144,6 +144,8 @@ func (c comparison) sameFields(a, b reflect.Value, exportedOnly bool, depth int)
 			p = c.same(a.Field(i), decoded, depth)
 		case strings.HasPrefix(field.Name, "xxx_hidden_") && b.IsValid() && b.IsZero(): // an embedded opaque message
 			p = changedIf(!a.Field(i).IsZero())
+		case field.Name == "unknownFields" && KeepUnknown.Load() && b.IsValid() && decoded.Kind() == reflect.Slice: // an embedded message
+			p = changedIf(a.Field(i).Len() > 0 && decoded.Len() == 0)
 		case !exportedOnly && !a.Field(i).IsZero():
 			p = &problem{text: fmt.Sprintf(
 				"is an unexported field of %s; export it, tag it `json:\"-\"`, or store another type such as a string", a.Type())}

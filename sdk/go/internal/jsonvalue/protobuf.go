@@ -9,9 +9,11 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"reflect"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"unicode/utf8"
 
 	"google.golang.org/protobuf/encoding/protojson"
@@ -43,26 +45,32 @@ func (s checkedText) MarshalText() ([]byte, error) {
 	return []byte(s), nil
 }
 
+// KeepUnknown stores the unknown fields of a message under unknownKey. They are read regardless.
+var KeepUnknown atomic.Bool
+
+const unknownKey = "$holdfast_unknown"
+
 var warnedMessages sync.Map
 
 // warnOfUnknownFields logs once for each type. A refusal would fail working programs whenever a server adds a field.
 func warnOfUnknownFields(message protoreflect.Message) {
-	if len(message.GetUnknown()) == 0 {
-		return
-	}
 	name := string(message.Descriptor().FullName())
 	if _, warned := warnedMessages.LoadOrStore(name, true); !warned {
 		slog.Warn("holdfast: the unknown fields of a protobuf message are not stored;"+
-			" regenerate its code, or pass the bytes of proto.Marshal", "type", name)
+			" call holdfast.PreserveUnknownFields(), or regenerate its code", "type", name)
 	}
 }
 
 func messageTree(message protoreflect.Message) any {
-	warnOfUnknownFields(message)
 	if custom, ok := message.Interface().(json.Marshaler); ok {
 		return custom
 	}
 	tree := map[string]any{}
+	if unknown := message.GetUnknown(); len(unknown) > 0 && KeepUnknown.Load() {
+		tree[unknownKey] = []byte(unknown)
+	} else if len(unknown) > 0 {
+		warnOfUnknownFields(message)
+	}
 	for field, value := range message.Range {
 		switch {
 		case field.IsList():
@@ -97,7 +105,7 @@ func valueTree(value protoreflect.Value) any {
 	}
 }
 
-// sameMessage ignores unknown fields, which generated code does not show.
+// sameMessage compares the stored forms.
 func sameMessage(a, b proto.Message) bool {
 	first, err := Marshal(messageTree(a.ProtoReflect()))
 	second, _ := Marshal(messageTree(b.ProtoReflect()))
@@ -119,6 +127,9 @@ func (r *messageReader) read(node any, message protoreflect.Message) *problem {
 		return nil
 	}
 	object, ok := node.(map[string]any)
+	if object[unknownKey] != nil {
+		return r.readWithUnknown(object, message)
+	}
 	if _, custom := message.Interface().(json.Unmarshaler); !ok || custom || object["@type"] != nil && kind.FullName() == "google.protobuf.Any" {
 		return misfit(protojson.Unmarshal(text, message.Interface()), kind)
 	}
@@ -139,6 +150,20 @@ func (r *messageReader) read(node any, message protoreflect.Message) *problem {
 		}
 	}
 	return nil
+}
+
+// readWithUnknown parses the unknown fields again, so that newer generated code finds its own among them.
+func (r *messageReader) readWithUnknown(object map[string]any, message protoreflect.Message) *problem {
+	var unknown []byte
+	if err := json.Unmarshal(Write(object[unknownKey]), &unknown); err != nil {
+		return misfit(err, message.Descriptor())
+	}
+	known := maps.Clone(object)
+	delete(known, unknownKey)
+	if p := r.read(known, message); p != nil {
+		return p
+	}
+	return misfit(proto.UnmarshalOptions{Merge: true, AllowPartial: true}.Unmarshal(unknown, message.Interface()), message.Descriptor())
 }
 
 // readField lets protojson convert scalars and map keys, and reads nested messages itself, because they may have either form.

@@ -125,6 +125,23 @@ func TestUnknownFieldsAreReportedOnce(t *testing.T) {
 	}
 }
 
+func TestUnknownFieldsArePreservedOnRequest(t *testing.T) {
+	KeepUnknown.Store(true)
+	defer KeepUnknown.Store(false)
+	message := &open.Payment{PaidAt: timestamppb.New(time.Unix(9, 0))}
+	message.PaidAt.ProtoReflect().SetUnknown([]byte{15 << 3, 1})
+	if got := roundTrip(t, []*open.Payment{message})[0]; !proto.Equal(got, message) {
+		t.Error(got)
+	}
+	if second(Encode("it", struct{ *timestamppb.Timestamp }{message.PaidAt})) == nil {
+		t.Error("an embedded message lost them")
+	}
+	newer, err := Decode[*timestamppb.Timestamp](json.RawMessage(`{"seconds": 9, "$holdfast_unknown": "EAc="}`))
+	if newer.GetSeconds() != 9 || newer.GetNanos() != 7 {
+		t.Error(newer, err)
+	}
+}
+
 func second(_ json.RawMessage, err error) error { return err }
 
 func TestSalvageKeepsTheRestOfAProvidersObject(t *testing.T) {

@@ -135,7 +135,7 @@ class Receiver(NamedTuple):
     what: str
     preserve: bool
     published: bool = False
-    """Other programs read the value too, so a tuple or -0.0 alone is no reason for tags."""
+    """Other programs read the value too, so a tuple alone is no reason for tags, and neither is -0.0 in an output."""
     by_name: bool = False
     """Its annotations are not known, and may well restore the application's own classes."""
 
@@ -167,7 +167,9 @@ def choose_for(
         stored = _json.with_stored_floats(candidate) if receiver.preserve else candidate
         arrived = decode(declared, stored, own_type=form.unset == "mark")
         found = _type_changes.find(value, arrived, ".".join(map(str, path)))
-        return [it for it in found if not (receiver.published and (it.sent is tuple or it.sent is it.arrived))]
+        if not receiver.published:
+            return list(found)
+        return [it for it in found if it.sent is not tuple and (receiver.by_name or it.sent is not it.arrived)]
 
     found = []
     with contextlib.suppress(Exception):  # a validator may raise anything, and then the first form stays
