@@ -1,16 +1,15 @@
 package holdfast
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"log/slog"
 	"os"
-	"runtime"
 	"strconv"
 	"strings"
 	"sync"
 
+	"holdfast.local/holdfast/internal/goroutine"
 	"holdfast.local/holdfast/internal/jsonvalue"
 )
 
@@ -31,16 +30,7 @@ type originKey struct{}
 var origins sync.Map // by goroutine ID
 
 // goroutineID is the only way to notice that a Context is used from a goroutine that the SDK does not schedule.
-func goroutineID() uint64 {
-	var buffer [40]byte
-	header := bytes.TrimPrefix(buffer[:runtime.Stack(buffer[:], false)], []byte("goroutine "))
-	digits, _, _ := bytes.Cut(header, []byte(" "))
-	id, err := strconv.ParseUint(string(digits), 10, 64)
-	if err != nil {
-		panic("holdfast: this version of Go prints stacks in an unknown format")
-	}
-	return id
-}
+func goroutineID() uint64 { return goroutine.ID() }
 
 func (o *origin) attach(ctx context.Context) context.Context {
 	return context.WithValue(ctx, originKey{}, o)

@@ -25,11 +25,11 @@ const (
 )
 
 // Database is a PostgreSQL database whose transactions have the type Tx. Get one from holdfastsql.DB or holdfastpgx.DB.
-type Database[Tx any] = appdb.Begin[Tx]
+type Database[Tx any] = appdb.Database[Tx]
 
 // NewTransactionalTool registers a tool whose writes through tx are applied exactly once. The result commits with them,
 // in the table holdfast_tool_results, and a call that is sent again returns it. fn must not commit or roll back,
-// or pass its context to a pool.
+// use the pool, or pass its context to another pool.
 //
 // An error or panic rolls the writes back. [Reject] fails the call at once, and any other error does after
 // [ToolOpts.MaxAttempts] attempts, by default 5. [NotSent], deadlocks and serialization failures are always retried.
@@ -45,7 +45,7 @@ func NewTransactionalTool[Tx, Req, Res any](app *App, name string, db Database[T
 			panic(fmt.Sprintf("holdfast: the option %s does not apply to the transactional tool %s", option, name))
 		}
 	}
-	t := &transactional[Tx]{app: app, db: db, maxAttempts: cmp.Or(chosen.MaxAttempts, 5), idleMS: max(milliseconds(chosen.Timeout), minIdleMS)}
+	t := &transactional[Tx]{app: app, db: db.Begin, maxAttempts: cmp.Or(chosen.MaxAttempts, 5), idleMS: max(milliseconds(chosen.Timeout), minIdleMS)}
 	if t.maxAttempts < 1 || t.maxAttempts > 1000 {
 		panic(fmt.Sprintf("holdfast: MaxAttempts of tool %s must be from 1 to 1000", name))
 	}
@@ -63,9 +63,9 @@ func NewTransactionalTool[Tx, Req, Res any](app *App, name string, db Database[T
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		return struct{}{}, t.attempt(ctx, op, func(tx Tx) (json.RawMessage, error) {
-			confined, end := appdb.Confine(ctx)
-			result, err := fn(confined, op, tx, request)
-			if end() {
+			var result Res
+			var err error
+			if db.Guard.Confine(ctx, func(ctx context.Context) { result, err = fn(ctx, op, tx, request) }) {
 				err = invalidUse(appdb.ErrSecondConnection)
 			}
 			if err != nil {
@@ -98,7 +98,7 @@ type toolReply struct {
 
 type transactional[Tx any] struct {
 	app                   *App
-	db                    Database[Tx]
+	db                    appdb.Begin[Tx]
 	maxAttempts, maxBytes int
 	retentionMS, idleMS   int64
 	hasTable              atomic.Bool

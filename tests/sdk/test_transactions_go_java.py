@@ -27,6 +27,7 @@ def cluster(request, build, postgres, kafka, tmp_path_factory):
     with Wire(postgres.port) as wire:
         made = Cluster(build, postgres, kafka, tmp_path_factory.mktemp("database"), command)
         made.wire, wire.protocol = wire, "pg"
+        made.driver = request.param
         made.db.sql(TABLES)
         url = f"postgresql://127.0.0.1:{wire.port}/{made.database}?user=postgres&sslmode=disable"
         made.settings["worker.app.command"] = f"DRIVER={request.param} DATABASE_URL='{url}' {command}"
@@ -80,6 +81,16 @@ def test_a_call_that_succeeds_is_applied_once(cluster, fault, attempt):
 def test_a_call_that_fails_is_not_applied(cluster, fault, reason):
     assert write(cluster, fault) == reason
     assert effects(cluster, fault) == (0, 0)
+
+
+def test_more_tools_than_connections_are_refused_the_pool_with_any_context(cluster):
+    if cluster.driver == "jdbc":
+        pytest.skip("only Go has contexts")
+    faults = ["goroutine", *(f"no-context-{n}" for n in range(8))]
+    for fault, task in {fault: cluster.client.submit("write", task_id=fault) for fault in faults}.items():
+        with pytest.raises(holdfast.TaskFailed, match="second connection"):
+            task.result(PATIENCE)
+        assert effects(cluster, fault) == (0, 0)
 
 
 @pytest.mark.parametrize("cut", ["before", "after"])

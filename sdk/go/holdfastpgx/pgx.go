@@ -11,16 +11,21 @@ import (
 	"holdfast.local/holdfast/internal/appdb"
 )
 
-// DB adapts pool for [holdfast.NewTransactionalTool]. The caller still owns it.
+// DB adapts pool for [holdfast.NewTransactionalTool]. The caller still owns it. DB panics unless pool comes from [New]
+// or [NewWithConfig].
 func DB(pool *pgxpool.Pool, opts ...pgx.TxOptions) holdfast.Database[pgx.Tx] {
 	chosen := appdb.Only(opts)
-	return func(ctx context.Context) (pgx.Tx, appdb.Session, error) {
+	tracer, ok := pool.Config().ConnConfig.Tracer.(*guardTracer)
+	if !ok {
+		panic("holdfast: a transactional tool needs a pool that can refuse it a second connection; create it with holdfastpgx.New or NewWithConfig")
+	}
+	return holdfast.Database[pgx.Tx]{Guard: &tracer.guard, Begin: func(ctx context.Context) (pgx.Tx, appdb.Session, error) {
 		tx, err := pool.BeginTx(ctx, chosen)
 		if err != nil {
 			return nil, appdb.Session{}, err
 		}
 		return tx, session(tx), nil
-	}
+	}}
 }
 
 // Enqueue submits a task that starts if and only if tx commits. holdfast's schema must be in the same database, and tx

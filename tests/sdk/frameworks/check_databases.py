@@ -207,6 +207,19 @@ def test_on_commit_is_refused_and_enqueue_needs_none():
     assert (send(write)[0], count(), len(testing.enqueued())) == ("succeeded", 1, 1)
 
 
+@pytest.mark.parametrize("target", ["session", "factory"])
+def test_an_after_commit_listener_is_refused(target):
+    factory, calls = sqlalchemy.orm.sessionmaker(sqlalchemy.create_engine(URL.replace("://", "+psycopg://"))), []
+
+    @holdfast.App().transactional_tool(factory)
+    def write(op, db):
+        db.execute(sqlalchemy.text(WRITE))
+        sqlalchemy.event.listen(db if target == "session" else factory, "after_commit", lambda _: calls.append(1))
+
+    _, reply = send(write)
+    assert (reply["reason"], "after_commit listener" in reply["detail"], count(), calls) == ("invalid_use", True, 0, [])
+
+
 def test_a_second_connection_is_refused():
     url = URL.replace("://", "+psycopg://")
     engine, other, asynchronous = sqlalchemy.create_engine(url), sqlalchemy.create_engine(url), create_async_engine(url)

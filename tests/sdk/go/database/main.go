@@ -12,7 +12,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
-	"github.com/jackc/pgx/v5/stdlib"
+	_ "github.com/jackc/pgx/v5/stdlib"
 
 	hf "holdfast.local/holdfast"
 	"holdfast.local/holdfast/holdfastpgx"
@@ -28,7 +28,20 @@ var (
 	db   *sql.DB
 )
 
-const escape = "INSERT INTO entries VALUES ('escapes')"
+const insert = "INSERT INTO entries VALUES ($1)"
+
+func escape(ctx context.Context, fault string, throughPool func(context.Context)) {
+	switch {
+	case fault == "escapes":
+		throughPool(ctx)
+	case strings.HasPrefix(fault, "no-context"):
+		throughPool(context.Background())
+	case fault == "goroutine":
+		derived, cancel := context.WithTimeout(ctx, time.Minute)
+		go func() { throughPool(derived); cancel() }()
+		<-derived.Done()
+	}
+}
 
 type transaction struct {
 	exec    func(string) error
@@ -73,9 +86,7 @@ func write(op *hf.Operation, tx transaction) (any, error) {
 }
 
 func writeSQL(ctx context.Context, op *hf.Operation, tx *sql.Tx, _ none) (any, error) {
-	if op.TaskID == "escapes" {
-		_, _ = db.ExecContext(ctx, escape)
-	}
+	escape(ctx, op.TaskID, func(ctx context.Context) { _, _ = db.ExecContext(ctx, insert, op.TaskID) })
 	return write(op, transaction{
 		func(statement string) error { _, err := tx.ExecContext(ctx, statement); return err },
 		tx.Commit,
@@ -86,9 +97,7 @@ func writeSQL(ctx context.Context, op *hf.Operation, tx *sql.Tx, _ none) (any, e
 }
 
 func writePgx(ctx context.Context, op *hf.Operation, tx pgx.Tx, _ none) (any, error) {
-	if op.TaskID == "escapes" {
-		_, _ = pool.Exec(ctx, escape)
-	}
+	escape(ctx, op.TaskID, func(ctx context.Context) { _, _ = pool.Exec(ctx, insert, op.TaskID) })
 	return write(op, transaction{
 		func(statement string) error { _, err := tx.Exec(ctx, statement); return err },
 		func() error { return tx.Commit(ctx) },
@@ -100,11 +109,14 @@ func writePgx(ctx context.Context, op *hf.Operation, tx pgx.Tx, _ none) (any, er
 
 func main() {
 	var err error
-	pool, err = pgxpool.New(context.Background(), os.Getenv("DATABASE_URL"))
+	pool, err = holdfastpgx.New(context.Background(), os.Getenv("DATABASE_URL"))
 	if err != nil {
 		log.Fatal(err)
 	}
-	db = stdlib.OpenDBFromPool(pool)
+	if db, err = holdfastsql.Open("pgx", os.Getenv("DATABASE_URL")); err != nil {
+		log.Fatal(err)
+	}
+	db.SetMaxOpenConns(3)
 	app, opts := hf.NewApp(), hf.ToolOpts{MaxAttempts: 2, Timeout: 2 * time.Minute}
 	fulfil := register(app, db)
 	tools := map[string]*hf.Tool[none, any]{

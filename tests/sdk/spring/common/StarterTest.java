@@ -16,6 +16,7 @@ import holdfast.FailException;
 import holdfast.Task;
 import holdfast.TaskFailedException;
 import holdfast.Tool;
+import holdfast.Transactions;
 import holdfast.client.SubmitOptions;
 import holdfast.spring.HoldfastAutoConfiguration;
 import holdfast.spring.HoldfastLookup;
@@ -35,6 +36,7 @@ import org.junit.jupiter.api.Test;
 import org.slf4j.LoggerFactory;
 import org.slf4j.MDC;
 import org.springframework.beans.factory.annotation.Autowired;
+import org.springframework.context.ApplicationEventPublisher;
 import org.springframework.context.annotation.AnnotationConfigApplicationContext;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Lazy;
@@ -47,6 +49,8 @@ import org.springframework.transaction.annotation.EnableTransactionManagement;
 import org.springframework.transaction.annotation.Isolation;
 import org.springframework.transaction.annotation.Propagation;
 import org.springframework.transaction.annotation.Transactional;
+import org.springframework.transaction.event.TransactionPhase;
+import org.springframework.transaction.event.TransactionalEventListener;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.transaction.support.TransactionTemplate;
@@ -102,6 +106,11 @@ class StarterTest {
         return OUTSIDE.queryForObject("SELECT count(*) FROM " + table + " WHERE task_id = ?", Integer.class, id);
     }
 
+    static class Late implements TransactionSynchronization {
+        @Override
+        public void afterCommit() {}
+    }
+
     static class Writer {
         static final Tool<Entry, String> WRITE = Tool.of("write", Entry.class, String.class);
         static final Tool<Compensation<Entry, String>, Void> ERASE = WRITE.compensation("erase");
@@ -111,6 +120,21 @@ class StarterTest {
 
         @Autowired
         Writer proxy;
+
+        @Autowired
+        ApplicationEventPublisher events;
+
+        @TransactionalEventListener
+        void mail(Long event) {}
+
+        @TransactionalEventListener(phase = TransactionPhase.BEFORE_COMMIT)
+        void audit(Entry entry) throws SQLException {
+            switch (entry.id()) {
+                case "chained" -> events.publishEvent(1L);
+                case "late-second" -> jdbc.getDataSource().getConnection().close();
+                default -> jdbc.update("INSERT INTO entries VALUES (?)", "audit-" + entry.id());
+            }
+        }
 
         @HoldfastTask(definedIn = Definitions.class)
         String job(Entry entry, Context ctx) {
@@ -125,7 +149,11 @@ class StarterTest {
         @Transactional(isolation = Isolation.SERIALIZABLE)
         String write(Entry entry) throws IOException, SQLException {
             jdbc.update("INSERT INTO entries VALUES (?)", entry.id());
+            events.publishEvent(entry);
             switch (entry.id()) {
+                case "listener" -> events.publishEvent(1L);
+                case "callback" -> TransactionSynchronizationManager.registerSynchronization(new Late());
+                case "caught" -> assertThrows(FailException.class, proxy::separately);
                 case "checked" -> throw new IOException("Spring alone would commit");
                 case "escapes" -> proxy.separately();
                 case "second" -> jdbc.getDataSource().getConnection().close();
@@ -153,7 +181,19 @@ class StarterTest {
             assertEquals(
                     "serializable", runner.start(Job.JOB, new Entry("once")).result());
             assertEquals(1, count("entries", "once"));
+            assertEquals(1, count("entries", "audit-once"));
+            assertThrows(IllegalArgumentException.class, () -> Transactions.of(OUTSIDE.getDataSource()));
             Map.of(
+                            "listener",
+                            "Writer.mail(",
+                            "chained",
+                            "Writer.mail(",
+                            "callback",
+                            "StarterTest$Late",
+                            "caught",
+                            "REQUIRES_NEW",
+                            "late-second",
+                            "second connection",
                             "checked",
                             "would commit",
                             "escapes",

@@ -9,8 +9,9 @@ from collections.abc import Iterator
 from typing import Any
 
 from sqlalchemy import Connection, Engine, Pool, QueuePool, event, text
-from sqlalchemy.orm import sessionmaker
+from sqlalchemy.orm import Session, sessionmaker
 
+from ..errors import Fail
 from . import confinement
 from .base import Transaction, check_statement
 
@@ -26,6 +27,19 @@ def execute(target: Any, sql: str, parameters: dict[str, Any]) -> Any:
 @event.listens_for(Engine, "before_cursor_execute")
 def _guard(connection: Connection, _cursor: object, sql: str, *_: object) -> None:
     confinement.check(connection, connection.engine.pool, sql)
+
+
+def _refuse_after_commit(session: Session) -> None:
+    """The session commits only a savepoint, so its listeners would run too early, and again in every attempt."""
+    session.flush()  # a mapper event may add a listener
+    if session.dispatch.after_commit and (state := confinement.current()):
+        names = ", ".join(getattr(it, "__qualname__", type(it).__name__) for it in session.dispatch.after_commit)
+        state.failure = Fail(
+            f"the session of a transactional tool cannot have an after_commit listener ({names}), because it would not "
+            "run exactly once; call enqueue() directly, and give the tool a sessionmaker without that listener",
+            reason="invalid_use",
+        )
+        raise state.failure
 
 
 class AlchemyDatabase:
@@ -88,6 +102,7 @@ class AlchemyDatabase:
             connection.invalidate()  # SQLAlchemy would take the open transaction for ended
             check_statement("COMMIT")
 
+        event.listen(session, "before_commit", _refuse_after_commit)
         event.listen(connection, "commit", refuse_commit)
         event.listen(connection, "before_cursor_execute", lambda *args: check_statement(args[2]))
         try:

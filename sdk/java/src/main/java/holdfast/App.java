@@ -126,7 +126,8 @@ public final class App {
      * {@link Tool#maxAttempts} attempts, by default 5. {@link NotSentException}, deadlocks and serialization failures
      * are always retried.
      *
-     * @throws IllegalArgumentException if the tool declares a capability or the form of its key
+     * @throws IllegalArgumentException if the tool declares a capability or the form of its key, or if
+     *     {@code database} does not come from {@link Transactions#guard}
      */
     public <I, O> RegisteredTool<I, O> transactionalTool(
             Tool<I, O> tool, DataSource database, TransactionalFunction<I, O> function) {

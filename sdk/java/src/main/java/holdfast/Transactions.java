@@ -25,9 +25,9 @@ public interface Transactions {
         return Confinement.guard(Objects.requireNonNull(source, "source"));
     }
 
-    /** Takes a connection from {@code source} for each transaction. */
+    /** Takes a connection from {@code source} for each transaction. It must come from {@link #guard}. */
     static Transactions of(DataSource source) {
-        Objects.requireNonNull(source, "source");
+        Confinement.requireGuard(Objects.requireNonNull(source, "source"));
         return new Transactions() {
             @Override
             public <T> T execute(Work<T> work) throws Exception {

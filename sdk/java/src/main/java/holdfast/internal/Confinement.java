@@ -14,10 +14,15 @@ public final class Confinement {
     private static final ThreadLocal<Confinement> CURRENT = new ThreadLocal<>();
     private static final String REFUSAL = "a transactional tool cannot use a second connection, because each attempt"
             + " would repeat those writes; use the Connection that it receives";
+    private static final String UNGUARDED = "a transactional tool needs a DataSource that can refuse it a second"
+            + " connection; wrap the pool in Transactions.guard() where it is created, and use only that view";
+
+    /** Marks a source that calls {@link #beforeConnection}. */
+    public interface Guarded extends DataSource {}
 
     private final Set<Object> sources = Collections.newSetFromMap(new IdentityHashMap<>());
     private boolean inFunction;
-    private boolean refused;
+    private String refusal;
 
     private Confinement() {}
 
@@ -34,20 +39,38 @@ public final class Confinement {
     /** Runs the tool's function inside {@link #transaction}. A refusal fails it even if it was caught or wrapped. */
     static <T> T function(Callable<T> function) throws Exception {
         Confinement state = CURRENT.get();
-        state.inFunction = true;
+        if (state.sources.isEmpty()) {
+            throw Failures.invalidUse(UNGUARDED);
+        }
+        state.inFunction = true; // also during the commit, whose callbacks every attempt runs
         try {
             T result = function.call();
-            if (!state.refused) {
+            if (state.refusal == null) {
                 return result;
             }
         } catch (Exception error) {
-            if (!state.refused) {
+            if (state.refusal == null) {
+                state.inFunction = false;
                 throw error;
             }
-        } finally {
-            state.inFunction = false;
         }
-        throw Failures.invalidUse(REFUSAL);
+        state.inFunction = false;
+        throw Failures.invalidUse(state.refusal);
+    }
+
+    /** Throws FailException, and fails this thread's tool even if its function catches that. */
+    public static void refuse(String why) {
+        if (CURRENT.get() != null) {
+            CURRENT.get().refusal = why;
+        }
+        throw Failures.invalidUse(why);
+    }
+
+    /** Throws IllegalArgumentException for a bare pool. */
+    public static void requireGuard(DataSource source) {
+        if (!(source instanceof Guarded)) {
+            throw new IllegalArgumentException(UNGUARDED);
+        }
     }
 
     /** Call it before {@code source} gives out a connection. Throws FailException. */
@@ -56,8 +79,7 @@ public final class Confinement {
         if (state != null && !state.inFunction) {
             state.sources.add(source);
         } else if (state != null && state.sources.contains(source) && !drawsId()) {
-            state.refused = true;
-            throw Failures.invalidUse(REFUSAL);
+            refuse(REFUSAL);
         }
     }
 
@@ -68,7 +90,7 @@ public final class Confinement {
     }
 
     public static DataSource guard(DataSource source) {
-        Class<?>[] types = {DataSource.class};
+        Class<?>[] types = {Guarded.class};
         return (DataSource)
                 Proxy.newProxyInstance(Confinement.class.getClassLoader(), types, (proxy, method, arguments) -> {
                     if (method.getName().equals("equals")) {

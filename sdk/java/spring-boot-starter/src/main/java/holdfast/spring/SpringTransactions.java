@@ -2,6 +2,7 @@ package holdfast.spring;
 
 import holdfast.FailException;
 import holdfast.Transactions;
+import holdfast.internal.Confinement;
 import java.lang.reflect.Method;
 import java.sql.Connection;
 import javax.sql.DataSource;
@@ -55,6 +56,7 @@ record SpringTransactions(PlatformTransactionManager manager, DataSource source,
         T result;
         try {
             result = confined(work);
+            TransactionSynchronizationManager.registerSynchronization(new NoWorkAfterCommit(status));
         } catch (Throwable error) {
             try {
                 manager.rollback(status);
@@ -97,11 +99,8 @@ record SpringTransactions(PlatformTransactionManager manager, DataSource source,
         @Override
         public void suspend() {
             if (!ending) {
-                throw new FailException(
-                        "a transactional tool must stay in its transaction; it cannot use REQUIRES_NEW, NOT_SUPPORTED"
-                                + " or another transaction manager",
-                        "invalid_use",
-                        null);
+                Confinement.refuse("a transactional tool must stay in its transaction; it cannot use REQUIRES_NEW,"
+                        + " NOT_SUPPORTED or another transaction manager");
             }
         }
     }
