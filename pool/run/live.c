@@ -6,11 +6,11 @@
 #include "base/log.h"
 #include "base/memory.h"
 #include "pool/pool_int.h"
+#include "pool/run/pace_int.h"
 #include "pool/run/resume_int.h"
 #include "schemas/messages/intent.h"
 
 #define SCAN_US (50 * CLOCK_MS)
-#define WINDOW_US (200 * CLOCK_MS)
 #define AGAIN_US (5 * CLOCK_MS)
 #define HELD_US (500 * CLOCK_MS)
 enum {
@@ -18,10 +18,6 @@ enum {
     MAX_LEASE_BYTES = 16 << 20,
     /* An SDK with more open calls lists only this many, and relies on complete contexts. */
     MAX_WAITED = 1000,
-    /* See wait_limit_us(). */
-    FULL_DIVISOR = 4,
-    BUSY_FACTOR = 5,
-    BUSY_SHARE = 20,
 };
 
 /* Lock order: the session registry, then this module. */
@@ -30,9 +26,7 @@ struct live {
     struct lock lock;
     struct session *first; /* waiting sessions, and listeners that are stale or have a timer */
     int64_t next_us;       /* of the next scan */
-    int64_t window_us;     /* start of the period in which `woken` is counted */
-    size_t woken;
-    bool busy; /* many waits ended in the previous period */
+    struct pace pace;
     uint64_t serial;
     bool draining;
     bool failing; /* already logged. Thread: acquire */
@@ -43,6 +37,8 @@ struct live *live_new(struct pool *p)
     struct live *l = memory_new(1, sizeof(*l));
     l->pool = p;
     l->next_us = CLOCK_FOREVER;
+    l->pace.live_us = p->cfg->pool.live_ms * CLOCK_MS;
+    l->pace.max_running = p->cfg->pool.max_running;
     lock_init(&l->lock);
     return l;
 }
@@ -282,7 +278,7 @@ static void deliver(struct session *s, void *argument)
                (row->revision == s->revision && !span_is_null(row->woke_reason))) {
         set_mode(l, s, LIVE_BUSY);
         d->taken = s;
-        l->woken++;
+        pace_note_end(&l->pace, true, clock_mono_us());
     } else if (requested && state->due_at_us != INT64_MAX) {
         int64_t left_us = state->due_at_us - row->as_of.us;
         if (left_us < -HELD_US) /* overdue and not woken: the timeout waits for intake */
@@ -315,6 +311,12 @@ void live_hand_over(struct live *l, const struct fence_update *update)
     resume_park(l->pool, s);
 }
 
+void live_note_parked_result(struct live *l)
+{
+    LOCK_SCOPE(&l->lock);
+    pace_note_end(&l->pace, false, clock_mono_us());
+}
+
 /* ---- the scan ---- */
 
 struct scan {
@@ -337,7 +339,7 @@ static void request_update(struct scan *scan, struct session *s, struct arena *a
     };
 }
 
-static struct scan scan_sessions(struct live *l, int64_t limit_us, struct arena *arena)
+static struct scan scan_sessions(struct live *l, bool full, struct arena *arena)
 {
     size_t batch = (size_t)l->pool->cfg->pool.batch;
     struct scan scan = {.requests = arena_array(arena, batch, sizeof(*scan.requests)),
@@ -345,12 +347,12 @@ static struct scan scan_sessions(struct live *l, int64_t limit_us, struct arena 
     LOCK_SCOPE(&l->lock);
     int64_t now_us = clock_mono_us();
     int64_t next_us = now_us + SCAN_US;
-    int64_t live_us = l->pool->cfg->pool.live_ms * CLOCK_MS;
+    struct wait_limits limits =
+        l->draining ? (struct wait_limits){0} : pace_limits(&l->pace, full, now_us);
     for (struct session *s = l->first, *next; s != NULL; s = next) {
         struct live_state *state = &s->live;
         next = state->next;
-        /* Admitting further runs would not shorten a tool's queue. */
-        int64_t own_us = state->queued && limit_us > 0 && limit_us < live_us ? live_us : limit_us;
+        int64_t own_us = state->queued ? limits.queued_us : limits.other_us;
         if (state->mode == LIVE_WAITING &&
             (now_us - state->since_us >= own_us || session_stopped(s) > SESSION_DOUBT)) {
             set_mode(l, s, LIVE_BUSY);
@@ -358,7 +360,7 @@ static struct scan scan_sessions(struct live *l, int64_t limit_us, struct arena 
             scan.leaving = s;
             continue;
         }
-        if ((state->stale || state->due_us <= now_us) && scan.n < batch && limit_us > 0)
+        if ((state->stale || state->due_us <= now_us) && scan.n < batch && !l->draining)
             request_update(&scan, s, arena);
         int64_t due_us = state->stale ? now_us : state->due_us;
         next_us = due_us < next_us ? due_us : next_us;
@@ -406,31 +408,11 @@ static int64_t next_scan_us(struct live *l)
     return l->next_us;
 }
 
-/* While waits end quickly, the pod is saturated and not blocked. Parking would then admit more runs
- * and lengthen every wait. Otherwise a full pod needs the places of its waiting runs. */
-static int64_t wait_limit_us(struct live *l)
-{
-    const struct config *cfg = l->pool->cfg;
-    int64_t limit_us = cfg->pool.live_ms * CLOCK_MS;
-    bool full = pool_is_full(l->pool);
-    LOCK_SCOPE(&l->lock);
-    int64_t elapsed_us = clock_mono_us() - l->window_us;
-    bool enough = l->woken > (size_t)cfg->pool.max_running / BUSY_SHARE;
-    if (elapsed_us >= WINDOW_US) {
-        l->busy = enough && elapsed_us < 3 * WINDOW_US;
-        l->window_us += elapsed_us;
-        l->woken = 0;
-    }
-    if (l->busy || (enough && elapsed_us < WINDOW_US))
-        return limit_us * BUSY_FACTOR;
-    return full ? limit_us / FULL_DIVISOR : limit_us;
-}
-
 int64_t live_serve(struct live *l, struct arena *arena)
 {
     struct pool *p = l->pool;
     if (clock_mono_us() >= next_scan_us(l)) {
-        struct scan scan = scan_sessions(l, wait_limit_us(l) + 1, arena);
+        struct scan scan = scan_sessions(l, pool_is_full(p), arena);
         park_all(p, scan.leaving);
         if (scan.n > 0)
             read_updates(l, &scan, arena);
@@ -445,5 +427,5 @@ void live_drain(struct live *l)
         l->draining = true;
     }
     struct arena *arena CLEANUP(arena_drop) = arena_new();
-    park_all(l->pool, scan_sessions(l, 0, arena).leaving);
+    park_all(l->pool, scan_sessions(l, false, arena).leaving);
 }

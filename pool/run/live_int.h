@@ -34,6 +34,8 @@ void live_leave(struct live *l, struct session *s);
 
 /* An update that came with a recorded result. Borrowed. */
 void live_hand_over(struct live *l, const struct fence_update *update);
+/* A result that this pod recorded has woken a parked run. */
+void live_note_parked_result(struct live *l);
 /* Something was recorded for the run. False: this pod does not hold it. */
 bool live_notice(struct live *l, struct uuid run_id);
 /* Something may have been recorded for any run. */

@@ -56,6 +56,7 @@ void hint_forward(struct pool *p, struct forwarding *window, struct uuid run_id)
 
 void pool_run_due(struct pool *p, struct uuid run_id, int64_t epoch)
 {
+    live_note_parked_result(p->live);
     if (pool_can_record(p))
         hint_run(p, run_id, epoch, SPAN_NULL);
     else
