@@ -62,6 +62,7 @@ struct pool {
     atomic_bool ingest_ready; /* assigned and reading */
     atomic_bool heart_away;
     _Atomic size_t granted_leases; /* by capacity_grant(), and not yet revoked */
+    struct forwarding forwarding;
     atomic_bool followups_announced;
     atomic_bool notices_expected, notices_announced;
     atomic_bool heart_soon; /* somebody noticed that a lease has run out by the local clock */

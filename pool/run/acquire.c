@@ -39,7 +39,6 @@ struct acquire {
     struct poll poll;
     struct followups followups;
     struct notices notices;
-    struct forwarding forwarding;
     bool gate_closed, gate_told; /* at the last look; told: in the log */
 };
 
@@ -213,7 +212,7 @@ static size_t distinct(struct acquire *a, struct hint *hints, size_t n)
         if (again)
             continue;
         if (hints[i].handler != NULL && capacity_defer(a->pool->capacity, hints[i].handler))
-            hint_forward(a->pool, &a->forwarding, hints[i].run_id);
+            hint_forward(a->pool, hints[i].run_id);
         else
             hints[kept++] = hints[i];
     }
@@ -270,7 +269,7 @@ static void acquire_named(struct acquire *a, struct hint *hints, size_t n)
         if (!taken[i])
             keys[vain++] = keys[i];
         if (rows[i].outcome == OUTCOME_NOT_READY)
-            hint_forward(a->pool, &a->forwarding, runs[i]);
+            hint_forward(a->pool, runs[i]);
     }
     pool_tell_events(a->pool); /* what was taken has started, or ended */
     prefilter_drop(a->prefilter, keys, vain);

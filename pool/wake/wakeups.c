@@ -39,18 +39,28 @@ void hint_run(struct pool *p, struct uuid run_id, int64_t epoch, struct span han
     for (size_t i = 0; i < p->cfg->n_handlers && !span_is_null(handler); i++)
         if (span_eq(handler, span_of(p->cfg->handlers[i].name)))
             hint.handler = &p->cfg->handlers[i];
-    bool room = p->cfg->pool.enabled && !atomic_load(&p->stopping) && !pool_is_full(p);
-    if (room && capacity_is_limited(hint.handler))
-        hints_nudge(p->hints);
-    else if (!room || !hints_add(p->hints, hint))
+    if (!p->cfg->pool.enabled || atomic_load(&p->stopping)) {
         hint_others(p, run_id, epoch);
+        return;
+    }
+    bool room = !pool_is_full(p);
+    if (room && capacity_is_limited(hint.handler)) {
+        hints_nudge(p->hints);
+    } else if (!room || !hints_add(p->hints, hint)) {
+        hints_nudge(p->hints);
+        hint_forward(p, run_id);
+    }
 }
 
-void hint_forward(struct pool *p, struct forwarding *window, struct uuid run_id)
+/* Threads that start a window at the same time may send a few more, which is harmless. */
+void hint_forward(struct pool *p, struct uuid run_id)
 {
-    if (clock_mono_us() >= window->until_us)
-        *window = (struct forwarding){.until_us = clock_deadline_us(FORWARD_WINDOW_US)};
-    if (window->sent++ < FORWARD_MAX)
+    struct forwarding *window = &p->forwarding;
+    if (clock_mono_us() >= atomic_load(&window->until_us)) {
+        atomic_store(&window->sent, 0);
+        atomic_store(&window->until_us, clock_deadline_us(FORWARD_WINDOW_US));
+    }
+    if (atomic_fetch_add(&window->sent, 1) < FORWARD_MAX)
         hint_others(p, run_id, 0);
 }
 

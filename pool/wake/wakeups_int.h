@@ -3,6 +3,7 @@
 #ifndef HOLDFAST_POOL_WAKE_WAKEUPS_INT_H
 #define HOLDFAST_POOL_WAKE_WAKEUPS_INT_H
 
+#include <stdatomic.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -11,10 +12,10 @@
 
 struct pool;
 
-/* Limits the rate of hint_forward(). Starts zeroed, and belongs to one thread. */
+/* Limits the rate of hint_forward(). Starts zeroed. */
 struct forwarding {
-    int64_t until_us; /* monotonic */
-    size_t sent;      /* in the window that ends then */
+    _Atomic int64_t until_us; /* monotonic */
+    atomic_size_t sent;       /* in the window that ends then */
 };
 
 /* A run is due: here first, while there is room; else another pod may hear it. `handler` is
@@ -24,8 +25,8 @@ void hint_run(struct pool *p, struct uuid run_id, int64_t epoch, struct span han
 void hint_others(struct pool *p, struct uuid run_id, int64_t epoch);
 
 /* Tells other pods about a run for which this pod has no capacity. The wake-up has no epoch, so its
- * receiver claims from the queue and does not forward it again. */
-void hint_forward(struct pool *p, struct forwarding *window, struct uuid run_id);
+ * receiver claims from the queue and does not forward it again. Thread: any. */
+void hint_forward(struct pool *p, struct uuid run_id);
 
 /* Sends a copy of `value` without waiting for Kafka. A failure is only counted. Thread: any. */
 void hint_publish(struct pool *p, const char *topic, struct uuid run_id, struct span value);

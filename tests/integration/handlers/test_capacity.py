@@ -1,6 +1,7 @@
 """A pod leases only what its handlers can start, and a run that never reached a handler is not charged."""
 
 import collections
+import json
 
 import pytest
 
@@ -75,6 +76,31 @@ def test_prefetched_runs_are_released_when_a_step_turns_out_slow(cluster):
 
 
 @pytest.mark.full
+def test_single_attempt_runs_share_a_commit_lane_and_pass_a_stuck_one(cluster):
+    cluster.enqueue("early", 80, max_attempts=1)
+    cluster.enqueue("stuck", 1, max_attempts=1, input={"wait": "go"})
+    cluster.enqueue("late", 40, max_attempts=1)
+    cluster.start()
+    cluster.await_count("status = 'succeeded'", 120)
+    cluster.touch("go")
+    cluster.await_count("status = 'succeeded' AND epoch = 1", 121)
+    assert len(cluster.received()) == 121
+    lanes = "SELECT pid FROM pg_stat_activity WHERE usename = 'pod' AND datname = current_database() AND query ~ 'commit_step'"
+    assert len(cluster.db.sql(lanes)) == 1
+
+
+def test_a_full_pod_announces_a_backlog_and_not_each_run(cluster):
+    cluster.start("[pool]\nmax_running = 2")
+    cluster.enqueue("held", 2, input={"wait": "go"})
+    cluster.await_received(2)
+    for n in range(20):
+        cluster.submit(f"t{n}", "work")
+    cluster.await_count("true", 22)
+    assert {json.loads(record.value())["epoch"] for record in cluster.read("wakeups", 1)} == {0}
+    cluster.touch("go")
+    cluster.await_count("status = 'succeeded'", 22)
+
+
 def test_a_handler_that_exits_after_each_step_fails_no_run(cluster):
     cluster.enqueue("t", 20, max_attempts=1)
     cluster.start("processes = 1", argument="once")
