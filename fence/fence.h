@@ -206,6 +206,7 @@ struct fence_retry_item {
     struct uuid new_run_id;
     bool fresh, resume, allow_unsettled, allow_superseded;
     struct span from; /* the step to rewind to, or null */
+    struct uuid_opt followed_by; /* a later run of its ordered key that is retried too */
     struct span reason;
     struct span traceparent, tracestate;
 };

@@ -28,10 +28,11 @@ static enum outcome cancel(struct fence *lane, const struct message *m, struct a
 }
 
 static enum outcome retry(struct fence *lane, const struct message *m, struct span from,
-                          struct arena *arena, struct answer *ret)
+                          struct span followed_by, struct arena *arena, struct answer *ret)
 {
     struct fence_retry_item item = fence_retry_item_of(m, uuid_v7());
     item.from = from;
+    item.followed_by.is_null = !uuid_parse(followed_by, &item.followed_by.v);
     if (!span_is_null(from)) // the same request ID with another step is a conflict
         item.of.digest = digest_span(
             span_of(arena_printf(arena, "%.*s %s", SPAN_ARG(item.of.digest), from.p)), arena);
@@ -112,7 +113,7 @@ static struct span as_record(const struct json_value *request, struct arena *are
     struct json_node *record = json_new_object(b);
     for (struct json_iter it = json_iter(request); json_next(&it);)
         if (!span_eq_text(it.key, "from") && !span_eq_text(it.key, "rollback") &&
-            !span_eq_text(it.key, "dry_run"))
+            !span_eq_text(it.key, "dry_run") && !span_eq_text(it.key, "followed_by"))
             json_put(b, record, it.key, json_new_copy(b, it.value));
     return json_build(b, record);
 }
@@ -150,6 +151,7 @@ static struct admin_reply apply_record(struct admin *a, const struct json_value 
     m.source = span_of(arena_printf(a->arena, "%s:%s", via, by));
     if (a->lane == NULL)
         CHECK(fence_open(a->cfg, via, 0, &a->lane) == OUTCOME_OK);
+    struct span later = value_text(request, "followed_by");
     struct answer answer;
     enum outcome outcome = fence_connect(a->lane, a->cfg->postgres.connect_timeout_ms * 1000);
     if (outcome == OUTCOME_OK && m.type == MESSAGE_SIGNAL_OR_START)
@@ -159,7 +161,7 @@ static struct admin_reply apply_record(struct admin *a, const struct json_value 
                           SPAN_ARG(m.handler));
     if (outcome == OUTCOME_OK)
         outcome = m.type == MESSAGE_CANCEL  ? cancel(a->lane, &m, a->arena, &answer)
-                  : m.type == MESSAGE_RETRY ? retry(a->lane, &m, from, a->arena, &answer)
+                  : m.type == MESSAGE_RETRY ? retry(a->lane, &m, from, later, a->arena, &answer)
                                             : signal_run(a->lane, &m, a->arena, &answer);
     if (outcome == OUTCOME_OK && answer.outcome == OUTCOME_CREATED && warning.n > 0)
         answer.warning = warning;

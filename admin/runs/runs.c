@@ -134,6 +134,30 @@ static struct admin_reply bulk_targets(struct admin *a, bool retry,
     return read_page(a, value_with(a->arena, query, "cursor", json_get(request, "cursor")));
 }
 
+static bool contains(const struct json_value *ids, struct span id)
+{
+    for (struct json_iter it = json_iter(ids); json_next(&it);)
+        if (span_eq(json_text(it.value), id))
+            return true;
+    return false;
+}
+
+// Whether this bulk retry reaches the run, on any page or in a request that the caller announces.
+static bool also_retries(struct admin *a, const struct json_value *request, struct span id)
+{
+    const struct json_value *filter = json_get(request, "filter");
+    if (contains(json_get(request, "also_retried"), id))
+        return true;
+    if (json_get(filter, "run") != NULL && !contains(json_get(filter, "run"), id))
+        return false;
+    struct json_builder *b = json_builder_new(a->arena);
+    struct json_node *ids = json_new_array(b);
+    json_push(b, ids, json_new_text(b, id));
+    filter = value_with(a->arena, filter, "run", json_seal(b, ids));
+    struct admin_reply page = bulk_targets(a, true, value_with(a->arena, NULL, "filter", filter));
+    return span_eq(value_text(json_at(json_get(page.value, "items"), 0), "run_id"), id);
+}
+
 // Names the run, so a task that was resubmitted since it was listed is left alone.
 static struct admin_reply apply_to_run(struct admin *a, struct admin_actor who, bool retry,
                                        const struct json_value *request,
@@ -154,6 +178,9 @@ static struct admin_reply apply_to_run(struct admin *a, struct admin_actor who, 
         json_put_bool(b, record, "fresh", json_bool(json_get(request, "fresh")));
         json_put_bool(b, record, "allow_superseded",
                       json_bool(json_get(request, "allow_superseded")));
+        struct span later = value_text(run, "followed_by");
+        if (!span_is_null(later) && also_retries(a, request, later))
+            json_put_text(b, record, "followed_by", later);
     }
     return admin_control(a, json_build(b, record), who.via, who.by);
 }

@@ -279,10 +279,12 @@ static void report_steps(struct round *r, struct payload *p)
         struct span name = json_text(json_get(it.value, "name"));
         if (name.n > 0 && span_eq_text(json_text(json_get(it.value, "type")), "done") &&
             span_eq_text(json_text(json_get(it.value, "kind")), "step") &&
-            json_get(it.value, "error") == NULL)
-            json_push(b, steps, json_new_text(b, digest_span(name, r->arena)));
+            json_get(it.value, "error") == NULL) {
+            char *path = arena_printf(r->arena, "%.*s%.*s", SPAN_ARG(p->task_id), SPAN_ARG(name));
+            json_push(b, steps, json_new_text(b, digest_span(span_of(path), r->arena)));
+        }
     }
-    json_put_integer(b, report, "revision", p->items.v[0]);
+    json_put_integer(b, report, "number", p->items.v[0]);
     json_put_node(b, report, "steps", steps);
     add(r, "steps", p->run_id, json_build(b, report));
 }

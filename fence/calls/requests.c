@@ -119,6 +119,7 @@ static const struct db_param retry_params[] = {
     DB_SCALAR(struct fence_session, task_wait_ms),
     RETRY(from),
     RETRY(allow_superseded),
+    RETRY(followed_by),
 };
 #define RETRIED(member) DB_COLUMN(struct fence_retry_result, member)
 static const struct db_column retry_columns[] = {

@@ -43,7 +43,7 @@ CANCEL_ITEM = {name: SUBMIT_ITEM[name] for name in ("tenant", "task", "key", "ow
     "record": ("p_record", "jsonb")}
 RETRY_ITEM = {name: SUBMIT_ITEM[name] for name in ("tenant", "task", "key", "own_key", "digest", "source", "by", "run_id",
                                                    "allow_unsettled", "traceparent", "tracestate", "reason")} | {
-    "allow_superseded": ("p_allow_superseded", "boolean"),
+    "allow_superseded": ("p_allow_superseded", "boolean"), "followed_by": ("p_followed_by", "uuid"),
     "new_run_id": ("p_new_run_id", "uuid"), "fresh": ("p_fresh", "boolean"), "resume": ("p_resume", "boolean"),
     "from_step": ("p_from", "text")}
 CLAIM_ITEM = {"operation_id": ("p_operation_ids", "text"), "owner": ("p_owners", "text"),

@@ -12,7 +12,7 @@ def items_of(row):
     if row.kind.endswith("key"):
         return [("key", row.run_id, {"bytes": 1, "digests": {s: row.value.get(s[1:]) for s in row.selectors}})]
     if row.kind == "journal":
-        return [("steps", row.run_id, {"revision": row.items[0], "steps": row.value})]
+        return [("steps", row.run_id, {"number": row.items[0], "steps": [row.task_id + s for s in row.value]})]
     if row.value == {"reason": "invalid_input"}:
         return [("invalid_input", run, {"from": str(row.run_id), "failure": row.value}) for run in row.members]
     kind = "batch_failed" if row.batch_size and row.kind == "failed" else row.kind

@@ -113,12 +113,14 @@ struct bulk {
     const struct json_value *request;
     struct pager pager;
     struct text ids; // of the selected runs, in the order of the action
+    struct text followers; // for each, its followed_by, or else its own ID
 };
 
 static void bulk_close(struct bulk *b)
 {
     pager_close(&b->pager);
     text_free(&b->ids);
+    text_free(&b->followers);
 }
 
 // Fixes the set of runs before anything changes, so that runs that match later are left alone.
@@ -134,6 +136,8 @@ static struct admin_reply select_runs(struct bulk *b, const struct json_value *p
         for (struct json_iter it = json_iter(json_get(page.value, "items")); json_next(&it);
              matched++) {
             text_add_span(&b->ids, value_text(it.value, "run_id"));
+            bool followed = json_get(it.value, "followed_by") != NULL;
+            text_add_span(&b->followers, value_text(it.value, followed ? "followed_by" : "run_id"));
             if (invocation_flag(b->inv, "dry-run"))
                 print_run(b->inv, it.value, matched);
         }
@@ -143,6 +147,18 @@ static struct admin_reply select_runs(struct bulk *b, const struct json_value *p
     if (more)
         (void)fprintf(stderr, "stopped at --limit %ld; more runs may match\n", limit);
     return (struct admin_reply){0};
+}
+
+// The runs of the selection that have to be retried after those of this chunk.
+static const struct json_value *selected_followers(struct bulk *b, size_t from, size_t to)
+{
+    struct json_builder *builder = json_builder_new(b->pager.admin.arena);
+    struct json_node *ids = json_new_array(builder);
+    for (size_t at = from * ID_LENGTH; at < to * ID_LENGTH; at += ID_LENGTH)
+        if (memmem(b->ids.p + at, b->ids.n - at, b->followers.p + at, ID_LENGTH) != NULL)
+            json_push(builder, ids,
+                      json_new_text(builder, (struct span){b->followers.p + at, ID_LENGTH}));
+    return json_seal(builder, ids);
 }
 
 static const struct json_value *chunk_request(struct bulk *b, size_t from, size_t to)
@@ -156,7 +172,9 @@ static const struct json_value *chunk_request(struct bulk *b, size_t from, size_
                   json_new_text(builder, (struct span){b->ids.p + i * ID_LENGTH, ID_LENGTH}));
     const struct json_value *filter =
         value_with(arena, json_get(b->request, "filter"), "run", json_seal(builder, ids));
-    return value_with_integer(arena, value_with(arena, b->request, "filter", filter), "limit",
+    const struct json_value *request =
+        value_with(arena, b->request, "also_retried", selected_followers(b, from, to));
+    return value_with_integer(arena, value_with(arena, request, "filter", filter), "limit",
                               BULK_CHUNK);
 }
 

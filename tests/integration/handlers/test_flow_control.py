@@ -92,6 +92,12 @@ def site(build, postgres, kafka, tmp_path_factory):
         assert made.db.sql("SELECT run_id FROM @schema@.stranded UNION ALL SELECT run_id FROM @schema@.orphans") == []
 
 
+def bulk_retry(site, search, *flags):
+    words = "bulk", "retry", "--search", search, "--reason", "test", "--json", *flags
+    done = site.holdfast(*words, config=site.config, dsn=site.db.dsn, code=None)
+    return [json.loads(line)["outcome"] for line in done.stdout.splitlines()]
+
+
 def test_the_events_of_a_record_key_execute_in_order(site):
     rng, producer = random.Random(1), Producer({"bootstrap.servers": site.kafka.bootstrap})
     for n, key in itertools.product(range(8), range(10)):
@@ -118,7 +124,18 @@ def test_a_failed_run_supersedes_with_a_step_that_the_retry_would_execute(site, 
     site.enqueue("ordered", outcome, {"do": "steps", "steps": ["read", "save"]}, {"do": "steps", "steps": later})
     assert site.result(f"{outcome}1", "failed") == "broken"
     site.until("count(*) = 0 FROM @schema@.flow_endings")
-    assert site.db.retry(task=f"{outcome}0")[0].outcome == outcome
+    assert site.db.retry(task=f"{outcome}0")[0].outcome == "not_allowed"
+    assert bulk_retry(site, outcome, "--limit", "1") == ["not_allowed"]
+    assert bulk_retry(site, outcome) == [outcome, "created"]
+
+
+@pytest.mark.full
+def test_a_bulk_retry_of_several_requests_keeps_the_order(site):
+    site.enqueue("ordered", "outage", *[{"do": "fail"}] * 102)
+    site.result("outage101", "failed")
+    site.until("count(*) = 0 FROM @schema@.flow_endings")
+    assert bulk_retry(site, "outage") == ["created"] * 102
+    assert site.invocations("outage", 204) == [[n] for n in range(102)] * 2
 
 
 def test_a_record_that_waits_for_its_task_is_not_overtaken(site):

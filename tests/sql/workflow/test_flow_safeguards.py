@@ -26,6 +26,11 @@ def reasons(db):
     return [row.r for row in db.sql("SELECT failure ->> 'reason' AS r FROM @schema@.run_data WHERE failure ? 'reason'")]
 
 
+def retry_before(db, task, later):
+    run = db.one("SELECT active_run_id FROM @schema@.agent_tasks WHERE task_id = %s", later)
+    return db.retry(task=task, followed_by=run)[0].outcome
+
+
 def spawn(db, run, key, **options):
     one = intent(run, key, tool="holdfast.task", body={"k": key}, declaration={"handler": "plan"} | options)
     commit(db, run, intents=[one], waits=[one["operation_id"]], wait_mode="all")
@@ -130,7 +135,7 @@ def test_a_failed_run_supersedes_only_with_a_call_that_the_retry_would_make(db, 
         effect(db, run, step, {})
         commit(db, run, finish="failed")
     claim(db)
-    assert db.retry(task="a0")[0].outcome == outcome
+    assert retry_before(db, "a0", "a1") == outcome
 
 
 @pytest.mark.parametrize("allowed", [False, True])
@@ -241,7 +246,7 @@ def test_runs_that_failed_after_the_same_step_are_retried_in_order(db, mode):
     for _ in range(2):
         commit(db, *claim(db), finish="failed", journal=["read"])
     claim(db)
-    assert [db.retry(task=task)[0].outcome for task in ("a0", "a1")] == ["created"] * 2
+    assert [retry_before(db, task, "a1") for task in ("a0", "a1")] == ["created"] * 2
     for task in "a0", "a1":
         commit(db, *claim(db), finish="succeeded")
         claim(db, 0)
@@ -258,7 +263,7 @@ def test_a_failed_run_keeps_its_key_until_its_steps_are_known(db, steps):
         commit(db, *claim(db), finish="failed", journal=[step])
         assert apply(db, []) == 0
     claim(db)
-    assert db.retry(task="a0")[0].outcome == "not_allowed"
+    assert retry_before(db, "a0", "a1") == "not_allowed"
 
 
 def test_a_cancelled_run_keeps_its_key_while_a_descendant_has_a_call_in_progress(db):
@@ -278,19 +283,88 @@ def test_a_cancelled_run_keeps_its_key_while_a_descendant_has_a_call_in_progress
     finish(db, "a1")
 
 
-@pytest.mark.parametrize("capability", ["idempotency_key", "none"])
-def test_a_cancelled_run_keeps_its_key_while_its_call_may_be_sent_again(db, capability):
-    declare(db, ORDERED)
-    submit(db, "a0", "a1")
-    [run] = claim(db)
+def unknown_call(db, run, capability="none"):
     one = intent(run, "save", capability=capability, declaration={"retention_ms": HOUR})
     commit(db, run, intents=[one], waits=[one["operation_id"]], wait_mode="all")
     [sent] = db.dispatch("d1", one["operation_id"])
     said(db, "record_unknown", sent)
-    db.cancel(task="a0")
+    db.cancel(task=run.task_id)
+    return sent
+
+
+@pytest.mark.parametrize("caller", ["run", "child"])
+def test_an_ended_run_keeps_its_key_until_an_unknown_call_is_settled(db, caller):
+    declare(db, ORDERED)
+    submit(db, "a0", "a1")
+    if caller == "child":
+        spawn(db, *claim(db), "b")
+    sent = unknown_call(db, *claim(db))
+    if caller == "child":
+        drain(db)
+        finish(db, "a0")
+    assert claim(db) == []
+    why = "SELECT @schema@.flow_limit(active_run_id) ->> 'detail' FROM @schema@.agent_tasks WHERE task_id = 'a1'"
+    assert sent.operation_id in db.one(why)
+    answered(db, sent, "succeeded")
+    finish(db, "a1")
+
+
+@pytest.mark.parametrize("capability", ["idempotency_key", "none"])
+def test_a_retry_that_accepts_an_unknown_call_waits_only_while_it_may_be_sent_again(db, capability):
+    declare(db, ORDERED)
+    submit(db, "a0", "a1")
+    unknown_call(db, *claim(db), capability)
+    db.retry(task="a0", allow_unsettled=True)
     if capability != "none":
         assert claim(db) == []
-        why = "SELECT @schema@.flow_limit(active_run_id) ->> 'detail' FROM @schema@.agent_tasks WHERE task_id = 'a1'"
-        assert sent.operation_id in db.one(why)
         db.sql("UPDATE @schema@.tool_operations SET first_sent_at = now() - interval '2 hours'")
+    finish(db, "a0")
+
+
+@pytest.mark.parametrize("mode", [ORDERED, ORDERED | {"batch_size": 1}, ORDERED | {"batch_size": 3}, {"debounce_ms": HOUR}])
+def test_a_later_run_that_started_supersedes_unless_it_is_retried_too(db, mode):
+    declare(db, mode)
+    submit(db, "a0", "a1", "a2", "a3")
+    claim(db, 0)
+    db.cancel(task="a3")  # it never starts
+    elapse(db, 1)
+    while runs := claim(db):
+        commit(db, *runs, finish="failed")
+    for later in "a0", "a1":
+        before = len(reasons(db))
+        outcome = retry_before(db, "a0", later)
+        assert claim(db) == []
+        assert reasons(db)[before:] == {"created": ["superseded"], "not_allowed": []}[outcome]
+    for task in "a0", "a1", "a2":
+        assert retry_before(db, task, "a2") == "created"
+        claim(db, 0)
+        elapse(db, 1)
+        commit(db, *claim(db), finish="succeeded")
+
+
+@pytest.mark.parametrize("kind", ["call", "step"])
+@pytest.mark.parametrize(("later", "outcome"), [("b/read", "created"), ("b/save", "not_allowed"), ("c/read", "not_allowed")])
+def test_the_effects_of_a_failed_child_count_as_its_parents(db, kind, later, outcome):
+    declare(db, ORDERED)
+    submit(db, "a0", "a1")
+    for task, child, name in ("a0", "b", "read"), ("a1", *later.split("/")):
+        spawn(db, *claim(db), child)
+        [run] = claim(db)
+        if kind == "call":
+            effect(db, run, name, {})
+        commit(db, run, finish="failed", journal=[name] if kind == "step" else None)
+        drain(db)
+        finish(db, task, "failed", journal=["own"])
+    assert retry_before(db, "a0", "a1") == outcome
+
+
+def test_a_run_from_before_the_order_was_declared_is_superseded(db):
+    declare(db)
+    submit(db, "a0", "b0")
+    for run in claim(db):
+        commit(db, run, finish="failed")
+    declare(db, ORDERED)
+    submit(db, "a1")
     finish(db, "a1")
+    db.retry({"task": "a0"}, {"task": "b0"})
+    assert (tasks(claim(db)), reasons(db)) == (["b0"], ["superseded"])

@@ -2,15 +2,17 @@
 
 -- hold_for_flow: registers parked runs that this transaction has just created, in array order. A retry keeps the position of its
 -- submission. Unless it is fresh or has another input, it also remembers the run that it was merged into, but not a batch
--- from which it got a result of its own.
+-- from which it got a result of its own. The retry of a run from before flow control precedes every queued submission.
 CREATE OR REPLACE FUNCTION @schema@.hold_for_flow(t timestamptz, p_items integer[], p_run_ids uuid[], p_tenants text[], p_handlers text[],
     p_not_before timestamptz[], p_deadlines timestamptz[], p_prev uuid[], p_fresh boolean[], p_inputs jsonb[]) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
     INSERT INTO @schema@.flow_runs (run_id, position, at, key, merged_into, item, batch_size, inherited, retry, state, tenant_id, handler)
-    SELECT p_run_ids[n], coalesce(e.position, nextval('@schema@.flow_position_seq')), greatest(t, p_not_before[n]),
+    SELECT p_run_ids[n],
+           coalesce(e.position, nextval('@schema@.flow_position_seq') - CASE WHEN p_prev[n] IS NULL THEN 0 ELSE 1::bigint << 52 END),
+           greatest(t, p_not_before[n]),
            CASE WHEN e.batch_size IS NOT NULL THEN e.key END, CASE WHEN e.rejoins THEN e.merged_into END, CASE WHEN e.rejoins THEN e.item END,
-           e.batch_size, (e.rejoins AND e.inherited) IS TRUE, e.run_id IS NOT NULL,
+           e.batch_size, (e.rejoins AND e.inherited) IS TRUE, p_prev[n] IS NOT NULL,
            CASE WHEN p_not_before[n] > t THEN 'delayed' WHEN e.rejoins THEN 'rejoining' ELSE 'new' END, p_tenants[n], p_handlers[n]
     FROM unnest(p_items) n
     LEFT JOIN LATERAL (SELECT x.*, x.merged_into IS NOT NULL AND (x.item IS NOT NULL OR NOT @schema@.is_batch(x.merged_into))
@@ -72,7 +74,7 @@ BEGIN
         RETURN jsonb_build_object('reason', 'invalid_key', 'detail', 'key_by finds no string, number or boolean');
     ELSIF NOT @schema@.allows_superseded(p_run_id) THEN
         v_why := coalesce(@schema@.why_superseded(p_run_id, (SELECT r.fresh FROM @schema@.agent_runs r WHERE r.run_id = p_run_id),
-                                                  p_key || ARRAY(SELECT o.value::uuid FROM jsonb_each_text(p_other_keys) o)),
+                                                  @schema@.followed_by(p_run_id), p_key || ARRAY(SELECT o.value::uuid FROM jsonb_each_text(p_other_keys) o)),
                           CASE WHEN p_former THEN 'key_by has changed, so later runs may have superseded this one; '
                                                   'to apply the older input anyway, retry with --allow-superseded' END);
     END IF;

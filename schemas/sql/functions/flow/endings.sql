@@ -1,22 +1,46 @@
--- What a failed or cancelled run of an ordered or debounced key has done, and may still do. Internal.
+-- What an ended run of an ordered or debounced key has done, and may still do. Internal.
 
--- failed_in_order: whether this ended run is such a run.
-CREATE OR REPLACE FUNCTION @schema@.failed_in_order(p_run_id uuid) RETURNS boolean
+-- is_ordered: whether the handler is ordered or debounced.
+CREATE OR REPLACE FUNCTION @schema@.is_ordered(p_handler text) RETURNS boolean
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
-    RETURN (SELECT r.status <> 'succeeded'
-                   AND (SELECT p.ordered OR p.debounce IS NOT NULL FROM @schema@.flow_policies p WHERE p.handler = r.handler)
-            FROM @schema@.agent_runs r WHERE r.run_id = p_run_id) IS TRUE;
+    RETURN (SELECT p.ordered OR p.debounce IS NOT NULL FROM @schema@.flow_policies p WHERE p.handler = p_handler) IS TRUE;
 END $$;
 
--- unread_journal: the next journal rows whose steps a pod has to report, because only a pod can decrypt them.
-CREATE OR REPLACE FUNCTION @schema@.unread_journal(e @schema@.flow_endings, p_limit integer) RETURNS SETOF @schema@.run_journal
-LANGUAGE sql STABLE AS $$
-    SELECT * FROM @schema@.run_journal j WHERE @schema@.failed_in_order(e.run_id) AND j.run_id = e.run_id AND j.revision > e.read_revision
-    ORDER BY j.revision LIMIT p_limit
-$$;
+-- attached_runs: a run and its descendants that are not detached. path: the names of the child calls that lead to each.
+-- p_succeeded: also the children that have succeeded, and theirs.
+CREATE OR REPLACE FUNCTION @schema@.attached_runs(p_run_id uuid, p_succeeded boolean) RETURNS TABLE (run_id uuid, path text)
+LANGUAGE plpgsql STABLE ROWS 1 AS $$
+BEGIN
+    RETURN QUERY
+    WITH RECURSIVE tree(id, names) AS (
+        SELECT p_run_id, text ''
+        UNION ALL
+        SELECT @schema@.current_run(c.run_id), n.names || o.step_id || '/' FROM tree n
+        CROSS JOIN LATERAL (SELECT * FROM @schema@.child_runs x WHERE x.parent_run_id = n.id OFFSET 0) c
+        CROSS JOIN LATERAL (SELECT x.step_id, x.status, x.detached FROM @schema@.tool_operations x
+                            WHERE x.operation_id = c.operation_id OFFSET 0) o
+        WHERE NOT o.detached AND (p_succeeded OR o.status <> 'succeeded')) CYCLE id SET repeated USING visited
+    SELECT n.id, n.names FROM tree n WHERE NOT n.repeated;
+END $$;
 
--- record_steps: stores one {revision, steps} for each row of unread_journal(). Returns the number of runs that advanced.
+-- unread_journal: the next journal rows of a failed or cancelled run and its failed children. A pod has to report their steps,
+-- because only a pod can decrypt them. There are none while work is unfinished, which could change the numbering.
+CREATE OR REPLACE FUNCTION @schema@.unread_journal(t timestamptz, e @schema@.flow_endings, p_limit integer)
+RETURNS TABLE (number bigint, run_id uuid, path text, entries jsonb)
+LANGUAGE plpgsql STABLE ROWS 1 AS $$
+BEGIN
+    IF (SELECT r.status <> 'succeeded' AND @schema@.is_ordered(r.handler) AND @schema@.unfinished_work(t, r.run_id) IS NULL
+        FROM @schema@.agent_runs r WHERE r.run_id = e.run_id) THEN
+        RETURN QUERY
+        SELECT row_number() OVER (ORDER BY n.path, n.run_id, j.revision), n.run_id, n.path, j.entries
+        FROM @schema@.attached_runs(e.run_id, false) n
+        CROSS JOIN LATERAL (SELECT * FROM @schema@.run_journal x WHERE x.run_id = n.run_id OFFSET 0) j
+        ORDER BY 1 OFFSET e.read_rows LIMIT p_limit;
+    END IF;
+END $$;
+
+-- record_steps: stores one {number, steps} for each row of unread_journal(). Returns the number of runs that advanced.
 -- The caller holds the lock of flow_apply().
 CREATE OR REPLACE FUNCTION @schema@.record_steps(p_kinds text[], p_run_ids uuid[], p_reports jsonb[]) RETURNS integer
 LANGUAGE plpgsql VOLATILE AS $$
@@ -24,12 +48,12 @@ DECLARE
     v_count integer := 0;
     g       record;
 BEGIN
-    FOR g IN SELECT u.run_id, max((u.report ->> 'revision')::bigint) AS revision, array_remove(array_agg(s.step), NULL) AS steps
+    FOR g IN SELECT u.run_id, max((u.report ->> 'number')::bigint) AS number, array_remove(array_agg(s.step), NULL) AS steps
              FROM unnest(p_kinds, p_run_ids, p_reports) AS u(kind, run_id, report)
              LEFT JOIN LATERAL jsonb_array_elements_text(CASE u.kind WHEN 'steps' THEN u.report -> 'steps' END) AS s(step) ON true
              WHERE u.kind = 'steps' GROUP BY u.run_id
     LOOP
-        UPDATE @schema@.flow_endings e SET read_revision = g.revision WHERE e.run_id = g.run_id AND e.read_revision < g.revision;
+        UPDATE @schema@.flow_endings e SET read_rows = g.number WHERE e.run_id = g.run_id AND e.read_rows < g.number;
         CONTINUE WHEN NOT FOUND;
         UPDATE @schema@.flow_runs f SET steps = f.steps || g.steps WHERE f.run_id = g.run_id AND g.steps <> '{}';
         v_count := v_count + 1;
@@ -51,26 +75,23 @@ BEGIN
 END $$;
 
 -- unfinished_work: a call or task of this ended run, or of the children that end with it, that can still have an effect; or NULL.
--- An unknown call that will not be sent again does not count, because only an operator may be able to settle it.
+-- An unknown call that will not be sent again can still arrive. It counts until it is settled, or an operator has accepted that by
+-- retrying its run, which would otherwise wait for itself.
 CREATE OR REPLACE FUNCTION @schema@.unfinished_work(t timestamptz, p_run_id uuid) RETURNS text
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN (
-        WITH RECURSIVE tree(run_id) AS (
-            SELECT p_run_id
-            UNION
-            SELECT c.run_id FROM tree n CROSS JOIN LATERAL (
-                SELECT @schema@.current_run(x.run_id) AS run_id FROM @schema@.child_runs x
-                WHERE x.parent_run_id = n.run_id AND (SELECT o.status <> 'succeeded' AND NOT o.detached
-                                                      FROM @schema@.tool_operations o WHERE o.operation_id = x.operation_id) OFFSET 0) c)
-        SELECT w.name FROM tree n CROSS JOIN LATERAL (
+        SELECT w.name FROM @schema@.attached_runs(p_run_id, true) n
+        CROSS JOIN LATERAL (SELECT x.run_id, x.first_run_id, x.task_id, x.status FROM @schema@.agent_runs x WHERE x.run_id = n.run_id OFFSET 0) r
+        CROSS JOIN LATERAL (
             SELECT 'operation ' || min(o.operation_id) FILTER (WHERE o.tool_name <> 'holdfast.task' AND (o.status = 'dispatching'
-                       OR (o.status = 'unknown' AND o.not_before IS NOT NULL AND @schema@.may_repeat_key(o, t))))
+                       OR (o.status = 'unknown' AND ((o.not_before IS NOT NULL AND @schema@.may_repeat_key(o, t))
+                           OR (o.attempts <> o.attempts_not_sent AND @schema@.last_of_chain(r.first_run_id) = r.run_id)))))
             FROM @schema@.tool_operations o WHERE o.run_id = n.run_id
             UNION ALL
             SELECT CASE WHEN r.status IN ('pending', 'running') OR @schema@.sending_undos(r.run_id)
                              OR (SELECT l.owner IS NOT NULL AND l.expires_at > t FROM @schema@.worker_leases l WHERE l.run_id = r.run_id)
                         THEN 'task ' || r.task_id END
-            FROM @schema@.agent_runs r WHERE r.run_id = n.run_id AND n.run_id <> p_run_id OFFSET 0) AS w(name)
-        WHERE w.name IS NOT NULL LIMIT 1);
+            WHERE n.run_id <> p_run_id OFFSET 0) AS w(name)
+        WHERE r.status <> 'succeeded' AND w.name IS NOT NULL LIMIT 1);
 END $$;

@@ -92,7 +92,7 @@ BEGIN
     END IF;
     SELECT * INTO p FROM @schema@.flow_policies x WHERE x.handler = f.handler;
     v_key := coalesce((SELECT 'key "' || k.label || '"' FROM @schema@.flow_keys k WHERE k.key = f.key), 'its key');
-    v_holder := (SELECT (SELECT concat(r.task_id, CASE WHEN r.status IN ('failed', 'cancelled') THEN
+    v_holder := (SELECT (SELECT concat(r.task_id, CASE WHEN r.status NOT IN ('pending', 'running') THEN
                                     ' (' || r.status || ', but ' || @schema@.unfinished_work(now(), r.run_id) || ' is unfinished)' END)
                          FROM @schema@.agent_runs r WHERE r.run_id = x.run_id) FROM @schema@.flow_runs x
                  WHERE x.key = f.key AND x.state IN ('admitted', 'charged') LIMIT 1);

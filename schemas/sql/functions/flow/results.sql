@@ -6,8 +6,7 @@
 CREATE OR REPLACE FUNCTION @schema@.take_endings(t timestamptz, p_limit integer) RETURNS integer
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
-    v_due  uuid[] := ARRAY(SELECT (d.e).run_id FROM (SELECT e FROM @schema@.flow_endings e WHERE e.due_at <= t ORDER BY e.due_at LIMIT p_limit) d
-                           WHERE NOT EXISTS (SELECT FROM @schema@.unread_journal(d.e, 1)));
+    v_due  uuid[] := ARRAY(SELECT e.run_id FROM @schema@.flow_endings e WHERE e.due_at <= t ORDER BY e.due_at LIMIT p_limit);
     v_done uuid[];
     v_keys uuid[];
 BEGIN
@@ -16,8 +15,13 @@ BEGIN
     END IF;
     v_done := ARRAY(SELECT l.run_id FROM @schema@.worker_leases l
                     WHERE l.run_id = ANY (v_due) AND (l.owner IS NULL OR l.expires_at <= t)
-                      AND (SELECT CASE WHEN r.status = 'succeeded' THEN true ELSE NOT @schema@.sending_undos(r.run_id)
-                                       AND (NOT @schema@.failed_in_order(r.run_id) OR @schema@.unfinished_work(t, r.run_id) IS NULL)
+                      AND (SELECT CASE WHEN r.status = 'succeeded'
+                                            AND NOT EXISTS (SELECT FROM @schema@.child_runs c WHERE c.parent_run_id = r.run_id OFFSET 0) THEN true
+                                       WHEN @schema@.is_ordered(r.handler) AND @schema@.unfinished_work(t, r.run_id) IS NOT NULL THEN false
+                                       WHEN r.status = 'succeeded' THEN true
+                                       ELSE NOT @schema@.sending_undos(r.run_id)
+                                       AND NOT EXISTS (SELECT FROM @schema@.flow_endings e, @schema@.unread_journal(t, e, 1)
+                                                       WHERE e.run_id = r.run_id OFFSET 0)
                                        AND (SELECT bool_or(o.status = 'dispatching' AND o.tool_name <> 'holdfast.task')
                                             FROM @schema@.tool_operations o WHERE o.run_id = r.run_id) IS NOT TRUE END
                            FROM @schema@.agent_runs r WHERE r.run_id = l.run_id)
@@ -28,8 +32,10 @@ BEGIN
           FROM @schema@.flow_keys k WHERE k.key = ANY (v_keys) OFFSET 0) x WHERE x.rate_interval IS NOT NULL;
     UPDATE @schema@.flow_runs f
     SET state = coalesce((SELECT 'sharing' FROM @schema@.flow_runs m WHERE m.merged_into = f.run_id AND m.state = 'merged' LIMIT 1), 'ended'),
-        effects = (SELECT CASE WHEN r.status = 'succeeded' THEN '{*}' ELSE @schema@.chain_effects(r.run_id) END
-                   FROM @schema@.agent_runs r WHERE r.run_id = f.run_id)
+        (effects, attempted) = (
+            SELECT CASE WHEN r.status = 'succeeded' THEN '{*}' ELSE @schema@.chain_effects(r.run_id) END,
+                   r.status <> 'succeeded' AND (f.item IS NOT NULL OR (SELECT l.epoch > 0 FROM @schema@.worker_leases l WHERE l.run_id = r.run_id))
+            FROM @schema@.agent_runs r WHERE r.run_id = f.run_id)
     WHERE f.run_id = ANY (v_done);
     UPDATE @schema@.flow_keys k SET due_at = least(k.due_at, t) WHERE k.key = ANY (v_keys);
     DELETE FROM @schema@.flow_endings e WHERE e.run_id = ANY (v_done);
@@ -37,7 +43,7 @@ BEGIN
         UPDATE @schema@.flow_endings e
         SET due_at = t + greatest(interval '250 milliseconds', least(interval '10 seconds',
                                   (SELECT (t - r.updated_at) / 20 FROM @schema@.agent_runs r WHERE r.run_id = e.run_id)))
-        WHERE e.run_id = ANY (v_due);
+        WHERE e.run_id = ANY (v_due) AND NOT EXISTS (SELECT FROM @schema@.unread_journal(t, e, 1));
     END IF;
     RETURN cardinality(v_done);
 END $$;
@@ -115,6 +121,7 @@ BEGIN
     ), ended AS (
         UPDATE @schema@.flow_runs f SET inherited = l.inherited, item = CASE WHEN l.inherited OR l.outcome = 'refused' THEN f.item END,
             effects = CASE WHEN l.outcome = 'succeeded' AND NOT l.debounced THEN '{*}'::text[] END,
+            attempted = l.outcome <> 'succeeded' AND f.item IS NOT NULL,
             state = coalesce((SELECT 'sharing' FROM @schema@.flow_runs m WHERE m.merged_into = f.run_id AND m.state = 'merged' LIMIT 1), 'ended')
         FROM locked l WHERE f.run_id = l.run_id)
     SELECT a.*, c.* INTO h

@@ -25,7 +25,7 @@ END $$;
 -- `value` is encrypted for `place`, and `record` for record_place. The kinds:
 --   key, batch_key  the input of run_id, which needs a key for `selectors`. A handler's rows are in order, and none may be skipped.
 --   member          the input of members[1] for the batch run_id. A batch's rows are complete and in order.
---   journal         the entries that the ended run run_id wrote at revision items[1]. None may be skipped.
+--   journal         row items[1] of unread_journal() for the ended run run_id, with its path as task_id. None may be skipped.
 --   succeeded, failed, cancelled   the result of run_id for the runs `members`; `items` has their indexes if it is a batch
 -- Errors: 22023, 25001. Locks: none.
 CREATE OR REPLACE FUNCTION @iface@.flow_due(p_limit integer)
@@ -105,10 +105,10 @@ BEGIN
         END LOOP;
     END LOOP;
 
-    FOR kind, run_id, value, place, record, members, items, batch_size IN
-        SELECT 'journal', j.run_id, j.entries, 'run/' || j.run_id || '/journal', NULL::jsonb, NULL::uuid[], ARRAY[j.revision], 0
+    FOR kind, run_id, task_id, value, place, record, members, items, batch_size IN
+        SELECT 'journal', (d.e).run_id, j.path, j.entries, 'run/' || j.run_id || '/journal', NULL::jsonb, NULL::uuid[], ARRAY[j.number], 0
         FROM (SELECT e FROM @schema@.flow_endings e WHERE e.due_at <= now() ORDER BY e.due_at LIMIT v_limit) d,
-             @schema@.unread_journal(d.e, v_limit) j
+             @schema@.unread_journal(now(), d.e, v_limit) j
     LOOP
         RETURN NEXT;
         v_journal := v_journal - 1 - @schema@.body_bytes(value) / v_unit;

@@ -1,20 +1,58 @@
 -- Keeps a retry from applying an older input of an ordered or debounced key after a newer one. Internal.
 
--- chain_effects: the names of the calls and steps of a run and its earlier runs that have had an effect, or may have.
+-- chain_effects: the names of the calls and steps of a run, its earlier runs and their failed children that have had an effect, or
+-- may have. The earlier links of a child that continued as new may have done anything.
 CREATE OR REPLACE FUNCTION @schema@.chain_effects(p_run_id uuid) RETURNS text[]
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
     v_first uuid := (SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id);
 BEGIN
-    RETURN (SELECT array_agg(DISTINCT o.step_id) || @schema@.chain_steps(p_run_id) FROM @schema@.operations_of_chain(v_first) o
-            WHERE o.compensates IS NULL AND NOT @schema@.is_bookkeeping(o)
-              AND (o.status IN ('dispatching', 'unknown') OR (o.status = 'prepared' AND o.detached) OR @schema@.effect_remains(o)));
+    RETURN (SELECT array_agg(DISTINCT e.name) || @schema@.chain_steps(p_run_id)
+            FROM @schema@.chain_of(v_first) AS h(run_id), @schema@.attached_runs(h.run_id, false) n, LATERAL (
+                SELECT n.path || o.step_id FROM @schema@.tool_operations o
+                WHERE o.run_id = n.run_id AND o.compensates IS NULL AND NOT @schema@.is_bookkeeping(o)
+                  AND (o.status IN ('dispatching', 'unknown') OR (o.status = 'prepared' AND o.detached) OR @schema@.effect_remains(o))
+                UNION ALL
+                SELECT '*' WHERE n.path <> '' AND @schema@.is_later_link(n.run_id) OFFSET 0) AS e(name));
+END $$;
+
+-- last_attempted: of the later inputs of a run's ordered key, the last that a handler has received, that failed or was cancelled,
+-- and that is not being retried. Returns its latest run, or NULL. A batch is represented by its members. p_keys: see why_superseded().
+CREATE OR REPLACE FUNCTION @schema@.last_attempted(p_run_id uuid, p_keys uuid[] DEFAULT NULL) RETURNS uuid
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    f       @schema@.flow_runs;
+    v_chain uuid[];
+BEGIN
+    SELECT * INTO f FROM @schema@.flow_runs x WHERE x.run_id = p_run_id;
+    IF NOT FOUND OR NOT @schema@.is_ordered(f.handler) THEN
+        RETURN NULL;
+    END IF;
+    v_chain := ARRAY(SELECT @schema@.chain_of(r.first_run_id) FROM @schema@.agent_runs r WHERE r.run_id = p_run_id);
+    RETURN (SELECT l.run_id FROM (SELECT unnest(p_keys) UNION SELECT x.key FROM @schema@.flow_runs x WHERE x.run_id = ANY (v_chain)) k(key)
+            CROSS JOIN LATERAL (
+                SELECT y.run_id, x.position FROM @schema@.flow_runs x
+                CROSS JOIN LATERAL (SELECT @schema@.last_of_chain(r.first_run_id) FROM @schema@.agent_runs r
+                                    WHERE r.run_id = x.run_id OFFSET 0) y(run_id)
+                WHERE x.key = k.key AND x.attempted AND x.position > f.position AND (x.batch_size IS NULL OR x.state = 'sharing')
+                  AND (SELECT r.status IN ('failed', 'cancelled') FROM @schema@.agent_runs r WHERE r.run_id = y.run_id)
+                  AND (SELECT m.merged_into = ANY (v_chain) FROM @schema@.flow_runs m WHERE m.run_id = y.run_id) IS NOT TRUE
+                ORDER BY x.position DESC LIMIT 1) l
+            ORDER BY l.position DESC LIMIT 1);
+END $$;
+
+-- followed_by: the p_followed_by of the retry that created this run.
+CREATE OR REPLACE FUNCTION @schema@.followed_by(p_run_id uuid) RETURNS uuid
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (SELECT min(e.detail ->> 'followed_by') FILTER (WHERE e.kind = 'created') FROM @schema@.run_events e WHERE e.run_id = p_run_id)::uuid;
 END $$;
 
 -- why_superseded: NULL, or the reason not to execute the input of this run now. p_keys: its keys besides those of its chain.
--- A later run that failed counts only for effects that this one would still have, so the runs of an outage can be retried in order.
+-- Every later run that has started counts. So that the runs of an outage can be retried in order, those that are being retried, or
+-- are not after p_followed_by, count only for effects that their retries would adopt and this run would still have.
 -- p_repeats: the run does not adopt its earlier calls.
-CREATE OR REPLACE FUNCTION @schema@.why_superseded(p_run_id uuid, p_repeats boolean, p_keys uuid[] DEFAULT NULL) RETURNS text
+CREATE OR REPLACE FUNCTION @schema@.why_superseded(p_run_id uuid, p_repeats boolean, p_followed_by uuid, p_keys uuid[] DEFAULT NULL) RETURNS text
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
     v_fix   constant text := '; to apply the older input anyway, retry with --allow-superseded';
@@ -42,16 +80,25 @@ BEGIN
         UNION ALL
         SELECT x.run_id FROM @schema@.flow_runs x
         WHERE x.key = k.key AND x.state = 'ended' AND x.position > f.position AND NOT x.effects <@ v_made LIMIT 1) l LIMIT 1;
-    RETURN CASE WHEN FOUND OR v_gone THEN concat('superseded by a later run of its key',
-        (SELECT ' (task ' || r.task_id || ')' FROM @schema@.agent_runs r WHERE r.run_id = v_later), v_fix) END;
+    IF FOUND OR v_gone THEN
+        RETURN concat('superseded by a later run of its key',
+                      (SELECT ' (task ' || r.task_id || ')' FROM @schema@.agent_runs r WHERE r.run_id = v_later), v_fix);
+    END IF;
+    v_later := @schema@.last_attempted(p_run_id, p_keys);
+    IF (SELECT x.position FROM @schema@.flow_runs x WHERE x.run_id = v_later)
+       <= (SELECT x.position FROM @schema@.flow_runs x WHERE x.run_id = p_followed_by) THEN
+        RETURN NULL;
+    END IF;
+    RETURN (SELECT format('superseded by a later run of its key (task %s), which did not succeed but may have had an effect; '
+                          'select both in one bulk retry%s', r.task_id, v_fix) FROM @schema@.agent_runs r WHERE r.run_id = v_later);
 END $$;
 
 -- superseded_refusal: as why_superseded(), before the retry of this run is created. The retry of a merged run may only collect a
 -- result, so it is not refused. assign_keys() checks every retry again, under the lock of flow_apply().
-CREATE OR REPLACE FUNCTION @schema@.superseded_refusal(p_run_id uuid, p_repeats boolean) RETURNS text
+CREATE OR REPLACE FUNCTION @schema@.superseded_refusal(p_run_id uuid, p_repeats boolean, p_followed_by uuid DEFAULT NULL) RETURNS text
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
-    RETURN (SELECT @schema@.why_superseded(p_run_id, p_repeats) FROM @schema@.flow_runs f
+    RETURN (SELECT @schema@.why_superseded(p_run_id, p_repeats, p_followed_by) FROM @schema@.flow_runs f
             WHERE f.run_id = p_run_id AND (p_repeats OR f.merged_into IS NULL OR (f.item IS NULL AND @schema@.is_batch(f.merged_into))));
 END $$;
 
@@ -74,8 +121,8 @@ LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     g record;
 BEGIN
-    FOR g IN WITH gone AS (DELETE FROM @schema@.flow_runs x WHERE x.run_id = ANY (p_run_ids) RETURNING x.key, x.position, x.effects)
-             SELECT x.key, max(x.position) AS position FROM gone x WHERE x.effects IS NOT NULL GROUP BY x.key ORDER BY x.key
+    FOR g IN WITH gone AS (DELETE FROM @schema@.flow_runs x WHERE x.run_id = ANY (p_run_ids) RETURNING x.key, x.position, x.effects, x.attempted)
+             SELECT x.key, max(x.position) AS position FROM gone x WHERE x.effects IS NOT NULL OR x.attempted GROUP BY x.key ORDER BY x.key
     LOOP
         UPDATE @schema@.flow_runs f SET superseded = true
         WHERE f.key = g.key AND f.state = 'ended' AND f.position < g.position AND NOT f.superseded;

@@ -9,6 +9,7 @@
 --   p_allow_unsettled    in spite of operations of that run that may have been sent and are not settled; kept with
 --                        p_by and p_reason
 --   p_allow_superseded   although a later run of its ordered or debounced key has executed; otherwise that is not_allowed
+--   p_followed_by        a later run of that key that the caller is going to retry too; see why_superseded()
 --   p_traceparent, p_tracestate   NULL: those of the retried run
 --   p_task_wait_ms       as in submit
 --
@@ -28,7 +29,7 @@ CREATE OR REPLACE FUNCTION @iface@.retry(
     p_tenant text[], p_task text[], p_key text[], p_own_key boolean[], p_digest text[], p_source text[], p_by text[],
     p_run_id uuid[], p_new_run_id uuid[], p_fresh boolean[], p_allow_unsettled boolean[], p_reason text[],
     p_traceparent text[], p_tracestate text[], p_resume boolean[] DEFAULT NULL, p_task_wait_ms bigint DEFAULT NULL,
-    p_from text[] DEFAULT NULL, p_allow_superseded boolean[] DEFAULT NULL)
+    p_from text[] DEFAULT NULL, p_allow_superseded boolean[] DEFAULT NULL, p_followed_by uuid[] DEFAULT NULL)
 RETURNS TABLE (item integer, outcome text, first_outcome text, run_id uuid, due boolean, epoch bigint, unsettled text[],
     again text[], warning text)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -42,7 +43,8 @@ DECLARE
         cardinality(p_own_key), cardinality(p_digest), cardinality(p_source), cardinality(p_by), cardinality(p_run_id),
         cardinality(p_new_run_id), cardinality(p_fresh), cardinality(p_allow_unsettled), cardinality(p_reason),
         cardinality(p_traceparent), cardinality(p_tracestate), coalesce(cardinality(p_resume), cardinality(p_tenant)),
-        coalesce(cardinality(p_from), cardinality(p_tenant)), coalesce(cardinality(p_allow_superseded), cardinality(p_tenant))]);
+        coalesce(cardinality(p_from), cardinality(p_tenant)), coalesce(cardinality(p_allow_superseded), cardinality(p_tenant)),
+        coalesce(cardinality(p_followed_by), cardinality(p_tenant))]);
     v_keys    text[] := @schema@.request_keys(p_key, p_own_key);
     v_tasks   text[] := @schema@.control_tasks(p_tenant, p_task, p_run_id);
     v_bad     boolean[];
@@ -80,7 +82,7 @@ BEGIN
                    'retry_of', d.run_id, 'reason', p_reason[d.n], 'by', p_by[d.n], 'from', p_from[d.n],
                    'resumed_from', CASE WHEN p_resume[d.n] THEN @schema@.resume_source(d.run_id) END,
                    'allow_unsettled', to_jsonb(d.doubt), 'warning', @schema@.child_retry_warning(d.run_id),
-                   'allow_superseded', nullif(p_allow_superseded[d.n], false),
+                   'allow_superseded', nullif(p_allow_superseded[d.n], false), 'followed_by', p_followed_by[d.n],
                    'again', CASE WHEN p_fresh[d.n] THEN to_jsonb(d.again) END))
                WHEN 'unsettled_operations' THEN jsonb_strip_nulls(jsonb_build_object('operations', coalesce(d.doubt, '{}'),
                    'warning', CASE WHEN d.rolling_back THEN 'a rollback is in progress; retry when it has ended' END))
@@ -113,7 +115,8 @@ BEGIN
                        r.status, @schema@.rolling_back(r.run_id) AS rolling_back,
                        CASE WHEN r.run_id IS NOT NULL THEN @schema@.in_doubt_before(r.run_id) END AS doubt,
                        CASE WHEN p_allow_superseded[g.n] IS NOT TRUE
-                            THEN @schema@.superseded_refusal(r.run_id, p_fresh[g.n] OR p_from[g.n] IS NOT NULL) END AS superseded,
+                            THEN @schema@.superseded_refusal(r.run_id, p_fresh[g.n] OR p_from[g.n] IS NOT NULL, p_followed_by[g.n])
+                       END AS superseded,
                        CASE WHEN p_fresh[g.n] AND r.run_id IS NOT NULL THEN
                            (SELECT array_agg(o.operation_id ORDER BY o.operation_id)
                             FROM @schema@.operations_of_chain(r.first_run_id) o
