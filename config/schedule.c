@@ -6,7 +6,7 @@
 
 #include "config/config_int.h"
 
-enum { CRON_FIELDS = 6, MAX_CRON = 1000, MAX_INPUT_BYTES = 16384, MAX_TENANT = 64 };
+enum { CRON_FIELDS = 6, MAX_CRON = 1000, MAX_INPUT_BYTES = 16384, MAX_TENANT = 64, MAX_NAME = 128 };
 
 static const struct cron_field {
     const char *what;
@@ -84,10 +84,32 @@ static const char *cron_problem(const char *cron, struct arena *arena)
     return NULL;
 }
 
+static bool is_name(const char *text, size_t max)
+{
+    size_t n = strspn(text, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_.:-");
+    return n > 0 && n <= max && text[n] == '\0';
+}
+
+static const char *name_of(const struct config_handler *h)
+{
+    return h->schedule_name[0] != '\0' ? h->schedule_name : h->name;
+}
+
+static void check_name(struct loading *l, const char *section, const struct config_handler *h)
+{
+    if (!is_name(h->schedule_name, MAX_NAME))
+        config_error(l, section, "schedule_name must be 1 to 128 characters out of A-Z a-z 0-9 _ . : -");
+    for (size_t i = 0; i < l->cfg->n_handlers; i++) {
+        const struct config_handler *other = &l->cfg->handlers[i];
+        if (other != h && other->schedule[0] != '\0' && strcmp(name_of(other), h->schedule_name) == 0)
+            config_error(l, section, "handler %s also declares the schedule %s; remove one of the two", other->name, h->schedule_name);
+    }
+}
+
 void config_check_schedule(struct loading *l, const char *section, const struct config_handler *h)
 {
     static const char *const options[] = {"schedule_time_zone", "schedule_input", "schedule_tenant",
-                                          "schedule_missed", "schedule_overlap"};
+                                          "schedule_missed", "schedule_overlap", "schedule_name"};
     /* An empty schedule switches off one that the code declares. */
     for (size_t i = 0; config_setting(l->cfg, section, "schedule") == NULL && i < COUNT_OF(options);
          i++)
@@ -106,9 +128,9 @@ void config_check_schedule(struct loading *l, const char *section, const struct 
                      MAX_INPUT_BYTES);
     if (h->key_by[0] != '\0' && (h->key_by[0] != '/' || strcmp(h->schedule_input, "{}") == 0))
         config_error(l, section, "with a schedule, key_by must point to a field of schedule_input");
-    size_t n = strspn(h->schedule_tenant,
-                      "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_.:-");
-    if (n == 0 || n > MAX_TENANT || h->schedule_tenant[n] != '\0')
+    if (h->schedule_name[0] != '\0')
+        check_name(l, section, h);
+    if (!is_name(h->schedule_tenant, MAX_TENANT))
         config_error(l, section,
                      "schedule_tenant must be 1 to 64 characters out of A-Z a-z 0-9 _ . : -");
 }

@@ -5,7 +5,7 @@
 #include "base/text.h"
 #include "fence/calls/presence.h"
 
-static struct json_node *describe(const struct config_handler *h, const struct seal *seal,
+static struct json_node *describe(const struct config_handler *h, const char *name, const struct seal *seal,
                                   struct json_builder *b, struct arena *arena)
 {
     static const char *const missed[] = {"latest", "all", "skip"};
@@ -13,6 +13,7 @@ static struct json_node *describe(const struct config_handler *h, const struct s
     char *zone = arena_printf(arena, "%.100s", h->schedule_time_zone);
     text_make_utf8(zone);
     struct json_node *spec = json_new_object(b);
+    json_put_text(b, spec, "handler", span_of(h->name));
     json_put_text(b, spec, "tenant", span_of(h->schedule_tenant));
     json_put_text(b, spec, "cron", span_of(h->schedule));
     json_put_text(b, spec, "time_zone", span_of(zone));
@@ -22,7 +23,7 @@ static struct json_node *describe(const struct config_handler *h, const struct s
     json_put_text(b, spec, "digest", digest_span(span_of(whole), arena));
     const struct json_value *input = NULL;
     struct json_error error;
-    const char *place = arena_printf(arena, "schedule/%s/%s", h->schedule_tenant, h->name);
+    const char *place = arena_printf(arena, "schedule/%s/%s", h->schedule_tenant, name);
     /* The database refuses a declaration without an input. */
     if (json_parse(span_of(h->schedule_input), NULL, arena, &input, &error))
         json_put_raw(b, spec, "input",
@@ -39,8 +40,9 @@ void schedules_describe(const struct config *cfg, const struct seal *seal, bool 
         if (h->schedule[0] == '\0')
             continue;
         schedules = schedules != NULL ? schedules : json_new_object(b);
+        const char *name = h->schedule_name[0] != '\0' ? h->schedule_name : h->name;
         if (!stopping)
-            json_put_node(b, schedules, h->name, describe(h, seal, b, arena));
+            json_put_node(b, schedules, name, describe(h, name, seal, b, arena));
     }
     if (schedules == NULL)
         return;

@@ -70,6 +70,8 @@ export interface TaskOptions<In> {
   /** Default "UTC". */
   scheduleTimeZone?: string;
   scheduleInput?: object;
+  /** By default the name of the task. When you rename a task, set it to the old name. */
+  scheduleName?: string;
   scheduleTenant?: string;
   scheduleMissed?: "latest" | "all" | "skip";
   scheduleOverlap?: "allow" | "skip" | "queue";

@@ -6,7 +6,7 @@ import random
 from datetime import UTC, datetime
 
 import pytest
-from workflow_calls import call, declare, define, drain, utc
+from workflow_calls import call, commit, declare, define, drain, utc
 
 YEAR = datetime.now(UTC).year
 
@@ -16,9 +16,10 @@ def handler(db):
     declare(db)
 
 
-def report(db, pod, cron=None, slots=("plan",), ttl_ms=600_000, **options):
+def report(db, pod, cron=None, slots=("plan",), ttl_ms=600_000, name="plan", **options):
+    options["handler"] = slots and slots[0]
     spec = {"tenant": "default", "cron": cron, "time_zone": "UTC", "input": {}, "missed": "all"} | options
-    schedules = {"plan": spec | {"digest": str(spec)}} if cron else {}
+    schedules = {name: spec | {"digest": str(spec)}} if cron else {}
     identity = {"pod": pod, "token": hashlib.sha256(pod.encode()).hexdigest()[:36], "version": "test", "uptime_ms": 0}
     reply = call(db, "pod_report", **identity, slots=dict.fromkeys(slots, 1), ttl_ms=ttl_ms, schedules=schedules)
     return reply.get("schedule_errors")
@@ -188,3 +189,36 @@ def test_a_new_tenant_continues_the_schedule_after_the_rollout(db):
     assert (fired(db), control(db, "pause")) == ([YEAR - 1, YEAR], "ok")
     report(db, "new", "@yearly", tenant="acme")
     assert db.one("SELECT array_agg(tenant_id) FROM @schema@.schedules WHERE next_at IS NULL") == ["acme"]
+
+
+def test_a_renamed_handler_continues_its_schedule(db):
+    declare(db, "renamed")
+    versions = [{}, {"slots": ["renamed"]}, {"slots": ["renamed"], "name": "renamed"}]
+    report(db, "0", "@yearly")
+    control(db, "pause")
+    for old, new in (0, 1), (1, 2), (2, 1), (1, 0), (0, 1):
+        for version in versions[old], versions[new]:
+            assert report(db, str(new), "@yearly", **versions[new]) is None
+            assert listed(db, "handler") == version.get("slots", ["plan"])
+            assert (listed(db, "name"), listed(db, "paused")) == ([version.get("name", "plan")], [True])
+            stop(db, str(old))
+    report(db, "1", slots=["renamed"])
+    assert listed(db) == []
+
+
+@pytest.mark.parametrize("change", [{"tenant": "acme"}, {"name": "other"}])
+@pytest.mark.parametrize(("overlap", "queued"), [("skip", 0), ("queue", 2)])
+def test_runs_do_not_overlap_those_of_the_former_schedule(db, change, overlap, queued):
+    report(db, "a", "@yearly", overlap=overlap)
+    fall_behind(db, 1)
+    drain(db)
+    runs = db.claim("pod", 10)
+    report(db, "a", "@yearly", overlap=overlap, **change)
+    fall_behind(db)
+    for _ in range(1 + queued):
+        drain(db)
+        assert len(runs) == 1 and db.claim("pod", 10) == []
+        commit(db, *runs, finish="succeeded")
+        drain(db)
+        runs = db.claim("pod", 10)
+    assert runs == []

@@ -19,7 +19,7 @@ BEGIN
     WITH waiting (kind, name, tenant_id, waits_for, key, since, run_id, operation_id) AS (
         SELECT 'handler', y.handler, y.tenant_id, 'capacity', NULL, y.since, y.run_id, NULL::text FROM @schema@.ready y
         UNION ALL
-        SELECT 'handler', r.handler, k.tenant_id, 'concurrency_key', k.key, r.created_at, k.run_id, NULL
+        SELECT 'handler', r.handler, r.tenant_id, 'concurrency_key', k.key, r.created_at, k.run_id, NULL
         FROM @schema@.keyed_runs k JOIN @schema@.agent_runs r ON r.run_id = k.run_id WHERE k.state = 'waiting' AND r.status = 'pending'
         UNION ALL
         SELECT 'handler', f.handler, f.tenant_id, 'key', f.key::text, f.at, f.run_id, NULL FROM @schema@.flow_runs f WHERE f.state = 'waiting'

@@ -23,7 +23,7 @@ CREATE OR REPLACE FUNCTION @schema@.schedule_state(t timestamptz, s @schema@.sch
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN jsonb_build_object('at', t, 'cron', s.cron, 'time_zone', s.time_zone, 'next_at', s.next_at, 'last_at', s.last_at,
-                              'moved_at', s.moved_at, 'moved_to', s.moved_to,
+                              'moved_at', s.moved_at, 'moved_to', s.moved_to, 'handler', s.handler, 'last_run_id', s.last_run_id,
                               'paused', s.next_at IS NULL AND s.error IS NULL);
 END $$;
 
@@ -38,8 +38,8 @@ DECLARE
 BEGIN
     UPDATE @schema@.schedules x SET declared_until = t WHERE x.tenant_id = d.tenant_id AND x.name = d.name;
     SELECT r.detail INTO v_error
-    FROM @iface@.schedule_set(d.tenant_id, d.name, p_spec ->> 'cron', d.name, p_spec -> 'input', p_spec ->> 'time_zone',
-                              p_spec ->> 'missed', p_spec ->> 'overlap', p_by => 'handler.' || d.name) r;
+    FROM @iface@.schedule_set(d.tenant_id, d.name, p_spec ->> 'cron', p_spec ->> 'handler', p_spec -> 'input', p_spec ->> 'time_zone',
+                              p_spec ->> 'missed', p_spec ->> 'overlap', p_by => 'handler.' || (p_spec ->> 'handler')) r;
     IF v_error IS NOT NULL THEN
         RETURN v_error;
     END IF;
@@ -66,7 +66,7 @@ BEGIN
     END;
     UPDATE @schema@.schedules x
     SET declared_until = t, next_at = CASE WHEN v_paused IS NOT TRUE THEN coalesce(s.next_at, x.next_at) END,
-        last_at = s.last_at, moved_at = s.moved_at, moved_to = s.moved_to
+        last_at = s.last_at, last_run_id = s.last_run_id, moved_at = s.moved_at, moved_to = s.moved_to
     WHERE x.tenant_id = d.tenant_id AND x.name = d.name;
     RETURN NULL;
 END $$;
@@ -98,7 +98,8 @@ BEGIN
     ELSIF p_serves AND (d.holders = '{}' OR (s.name IS NULL AND p_spec IS NOT NULL)) THEN
         d.ends_at := coalesce(d.ends_at, CASE WHEN p_spec IS NULL THEN least(t, s.declared_until) ELSE t END);
         IF s.next_at <= d.ends_at AND s.error IS NULL AND (s.cron, s.time_zone) IS DISTINCT FROM (p_spec ->> 'cron', p_spec ->> 'time_zone') THEN
-            UPDATE @schema@.schedules x SET declared_until = d.ends_at WHERE x.tenant_id = d.tenant_id AND x.name = d.name;
+            UPDATE @schema@.schedules x SET declared_until = d.ends_at, handler = coalesce(p_spec ->> 'handler', x.handler)
+            WHERE x.tenant_id = d.tenant_id AND x.name = d.name;
             RETURN d; -- a later report finds that the due times have fired
         ELSIF p_spec IS NULL THEN
             DELETE FROM @schema@.schedules x WHERE x.tenant_id = d.tenant_id AND x.name = d.name;
@@ -117,21 +118,21 @@ BEGIN
     RETURN d;
 END $$;
 
--- take_former_state: removes and returns the state that the handler's schedule had under another tenant, or NULL.
-CREATE OR REPLACE FUNCTION @schema@.take_former_state(d @schema@.declared_schedules) RETURNS jsonb
+-- take_former_state: removes and returns the state that the schedule had under another tenant or name, or NULL.
+CREATE OR REPLACE FUNCTION @schema@.take_former_state(d @schema@.declared_schedules, p_handler text) RETURNS jsonb
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     f @schema@.declared_schedules;
 BEGIN
     SELECT * INTO f FROM @schema@.declared_schedules x
-    WHERE x.name = d.name AND x.tenant_id <> d.tenant_id AND x.previous IS NOT NULL
+    WHERE (x.name = d.name OR x.previous ->> 'handler' = p_handler) AND (x.tenant_id, x.name) <> (d.tenant_id, d.name) AND x.previous IS NOT NULL
       AND NOT EXISTS (SELECT FROM @schema@.schedules s WHERE s.tenant_id = x.tenant_id AND s.name = x.name)
     ORDER BY (x.previous ->> 'at')::timestamptz DESC LIMIT 1;
     UPDATE @schema@.declared_schedules x SET previous = NULL WHERE x.tenant_id = f.tenant_id AND x.name = f.name;
     RETURN f.previous;
 END $$;
 
--- declare_schedules: applies a pod's report, whose "schedules" maps handlers to {digest, tenant, cron, time_zone, input, missed,
+-- declare_schedules: applies a pod's report, whose "schedules" maps names to {digest, handler, tenant, cron, time_zone, input, missed,
 -- overlap}. Returns {handler: why its declaration is not applied}.
 -- Locks: declarations (advisory), schedules. After a lock timeout, the pod's next report tries again.
 CREATE OR REPLACE FUNCTION @schema@.declare_schedules(p_report jsonb) RETURNS jsonb
@@ -140,6 +141,7 @@ DECLARE
     v_process text := @schema@.process_of(p_report ->> 'token');
     v_errors  jsonb := '{}';
     v_spec    jsonb;
+    v_served  text[];
     d         @schema@.declared_schedules;
     t         timestamptz;
 BEGIN
@@ -151,27 +153,31 @@ BEGIN
     -- A starting pod may report before it has registered its handlers.
     INSERT INTO @schema@.declared_schedules (tenant_id, name)
     SELECT e.value ->> 'tenant', e.key FROM jsonb_each(p_report -> 'schedules') e
-    WHERE EXISTS (SELECT FROM @schema@.registry g WHERE g.kind = 'handler' AND g.name = e.key)
+    WHERE EXISTS (SELECT FROM @schema@.registry g WHERE g.kind = 'handler' AND g.name = e.value ->> 'handler')
     ON CONFLICT DO NOTHING;
-    FOR d IN SELECT * FROM @schema@.declared_schedules x WHERE p_report -> 'slots' ? x.name OR x.holders ? v_process
-             ORDER BY x.name, x.tenant_id = p_report -> 'schedules' -> x.name ->> 'tenant', x.tenant_id -- a former tenant first
+    v_served := ARRAY(SELECT x.name FROM @schema@.declared_schedules x LEFT JOIN @schema@.schedules s USING (tenant_id, name)
+                      WHERE p_report -> 'slots' ? coalesce(p_report -> 'schedules' -> x.name ->> 'handler', s.handler, x.name));
+    FOR d IN SELECT * FROM @schema@.declared_schedules x WHERE x.name = ANY (v_served) OR x.holders ? v_process
+             ORDER BY (x.tenant_id = p_report -> 'schedules' -> x.name ->> 'tenant') IS TRUE, x.name, x.tenant_id -- former ones first
     LOOP
         v_spec := p_report -> 'schedules' -> d.name;
         v_spec := CASE WHEN v_spec ->> 'tenant' = d.tenant_id THEN v_spec END;
         CONTINUE WHEN v_spec IS NULL AND d.digest IS NULL AND d.holders = '{}';
+        CONTINUE WHEN v_spec IS NOT NULL
+            AND NOT EXISTS (SELECT FROM @schema@.registry g WHERE g.kind = 'handler' AND g.name = v_spec ->> 'handler');
         IF v_spec IS NOT NULL AND NOT EXISTS (SELECT FROM @schema@.schedules s WHERE s.tenant_id = d.tenant_id AND s.name = d.name) THEN
-            -- After a change of tenant, the schedule continues where that of the former tenant ends.
+            -- After a change of tenant or name, the schedule continues where the former one ends.
             CONTINUE WHEN EXISTS (SELECT FROM @schema@.declared_schedules x JOIN @schema@.schedules s USING (tenant_id, name)
-                                  WHERE x.name = d.name AND s.declared_until IS NOT NULL);
-            d.previous := coalesce(@schema@.take_former_state(d), d.previous);
+                                  WHERE (x.name = d.name OR s.handler = v_spec ->> 'handler') AND s.declared_until IS NOT NULL);
+            d.previous := coalesce(@schema@.take_former_state(d, v_spec ->> 'handler'), d.previous);
         END IF;
         d := @schema@.follow_declaration(t, d, v_process, t + (p_report ->> 'ttl_ms')::bigint * interval '1 ms', v_spec,
-                                         p_report -> 'slots' ? d.name);
+                                         d.name = ANY (v_served));
         UPDATE @schema@.declared_schedules x
         SET digest = d.digest, holders = d.holders, ends_at = d.ends_at, error = d.error, previous = d.previous
         WHERE x.tenant_id = d.tenant_id AND x.name = d.name;
         IF d.error IS NOT NULL AND d.holders ? v_process THEN
-            v_errors := v_errors || jsonb_build_object(d.name, d.error);
+            v_errors := v_errors || jsonb_build_object(coalesce(v_spec ->> 'handler', d.name), d.error);
         END IF;
     END LOOP;
     RETURN v_errors;

@@ -1,3 +1,21 @@
+-- queue_firing: queues the new run of a schedule with overlap = queue. After a change of the schedule's tenant or name, runs join
+-- the former queue until that is empty. Internal.
+CREATE OR REPLACE FUNCTION @schema@.queue_firing(s @schema@.schedules, p_run_id uuid) RETURNS void
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_last uuid := @schema@.current_run(s.last_run_id);
+    k      @schema@.keyed_runs;
+BEGIN
+    PERFORM @schema@.queue_by_key(ARRAY[p_run_id], ARRAY['schedule:' || s.name], NULL);
+    SELECT * INTO k FROM @schema@.keyed_runs x WHERE x.run_id = v_last;
+    IF (k.tenant_id, k.key) <> (s.tenant_id, 'schedule:' || s.name)
+       AND ((SELECT r.status = 'pending' FROM @schema@.agent_runs r WHERE r.run_id = v_last)
+            OR EXISTS (SELECT FROM @schema@.keyed_runs x WHERE x.tenant_id = k.tenant_id AND x.key = k.key AND x.state <> 'ended')) THEN
+        UPDATE @schema@.keyed_runs x SET tenant_id = k.tenant_id, key = k.key WHERE x.run_id = p_run_id;
+        INSERT INTO @schema@.followups (kind, subject, tenant_id) VALUES ('admit_key', k.key, k.tenant_id);
+    END IF;
+END $$;
+
 -- fire_schedules: fires the due schedules among p_ids once each; arguments as for followups_apply(). Internal.
 -- The task ID holds the scheduled time, so no time fires twice even if the clock is set back.
 -- Locks: schedules (SKIP LOCKED).
@@ -35,7 +53,7 @@ BEGIN
             PERFORM @schema@.create_runs(t, p_run_ids[n:n], ARRAY[s.tenant_id], ARRAY[v_task], ARRAY[s.handler], ARRAY[s.priority],
                 ARRAY[s.max_attempts], NULL, NULL, NULL, NULL, NULL, p_inputs[n:n], ARRAY[jsonb_build_object('schedule', s.name)],
                 NULL, NULL, NULL);
-            PERFORM @schema@.queue_by_key(p_run_ids[n:n], ARRAY['schedule:' || s.name], NULL) WHERE s.overlap = 'queue';
+            PERFORM @schema@.queue_firing(s, p_run_ids[n]) WHERE s.overlap = 'queue';
             s.last_at := v_at;
             s.last_run_id := p_run_ids[n];
             o_runs := o_runs || p_run_ids[n];

@@ -41,6 +41,8 @@ class TaskOptions(TypedDict, total=False):
     """A cron expression for the times at which the task starts."""
     schedule_time_zone: str
     schedule_input: Any
+    schedule_name: str
+    """By default the name of the task. When you rename a task, set it to the old name."""
     schedule_tenant: str
     schedule_missed: Literal["latest", "all", "skip"]
     schedule_overlap: Literal["allow", "skip", "queue"]

@@ -102,7 +102,7 @@ public final class Task<I, O> extends Definition<Task<I, O>> {
 
     /**
      * Starts the task at the times of a cron expression, in UTC. Set schedule_missed, schedule_overlap and
-     * schedule_tenant with {@link #option(String, String)}.
+     * schedule_tenant with {@link #option(String, String)}. When you rename a task, set schedule_name to the old name.
      */
     public Task<I, O> schedule(String cron) {
         return with("schedule", cron);
