@@ -98,18 +98,23 @@ static const char *name_of(const struct config_handler *h)
 static void check_name(struct loading *l, const char *section, const struct config_handler *h)
 {
     if (!is_name(h->schedule_name, MAX_NAME))
-        config_error(l, section, "schedule_name must be 1 to 128 characters out of A-Z a-z 0-9 _ . : -");
+        config_error(l, section,
+                     "schedule_name must be 1 to 128 characters out of A-Z a-z 0-9 _ . : -");
     for (size_t i = 0; i < l->cfg->n_handlers; i++) {
         const struct config_handler *other = &l->cfg->handlers[i];
-        if (other != h && other->schedule[0] != '\0' && strcmp(name_of(other), h->schedule_name) == 0)
-            config_error(l, section, "handler %s also declares the schedule %s; remove one of the two", other->name, h->schedule_name);
+        if (other != h && other->schedule[0] != '\0' &&
+            strcmp(name_of(other), h->schedule_name) == 0)
+            config_error(l, section,
+                         "handler %s also declares the schedule %s; remove one of the two",
+                         other->name, h->schedule_name);
     }
 }
 
 void config_check_schedule(struct loading *l, const char *section, const struct config_handler *h)
 {
-    static const char *const options[] = {"schedule_time_zone", "schedule_input", "schedule_tenant",
-                                          "schedule_missed", "schedule_overlap", "schedule_name"};
+    static const char *const options[] = {"schedule_time_zone", "schedule_input",
+                                          "schedule_tenant",    "schedule_missed",
+                                          "schedule_overlap",   "schedule_name"};
     /* An empty schedule switches off one that the code declares. */
     for (size_t i = 0; config_setting(l->cfg, section, "schedule") == NULL && i < COUNT_OF(options);
          i++)

@@ -5,8 +5,9 @@
 #include "base/text.h"
 #include "fence/calls/presence.h"
 
-static struct json_node *describe(const struct config_handler *h, const char *name, const struct seal *seal,
-                                  struct json_builder *b, struct arena *arena)
+static struct json_node *describe(const struct config_handler *h, const char *name,
+                                  const struct seal *seal, struct json_builder *b,
+                                  struct arena *arena)
 {
     static const char *const missed[] = {"latest", "all", "skip"};
     static const char *const overlap[] = {"allow", "skip", "queue"};

@@ -103,6 +103,7 @@ static bool decode_integer(struct reader *r, const struct avro_type *type)
         return fail(r, REJECT_NOT_AVRO, "an int has more than 32 bits");
     if (type->connect != NULL && r->types->convert == CONNECT_ALL)
         type = type->connect;
+    r->types->nanoseconds |= type->scale == 9 && v % 1000 != 0;
     if (type->logical != LOGICAL_NONE && avro_format_time(&r->out, type, v))
         return true;
     if (type->logical != LOGICAL_NONE || type->connect != NULL)

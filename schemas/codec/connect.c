@@ -115,6 +115,7 @@ static bool add_time(struct walk *w, const struct avro_type *type, const struct 
                  (type->kind == AVRO_INT64 || (n >= INT32_MIN && n <= INT32_MAX)) &&
                  avro_format_time(&w->out, type, n);
     w->types->changed |= added;
+    w->types->nanoseconds |= added && type->scale == 9 && n % 1000 != 0;
     if (!added)
         connect_note_time(w->types, w->field, type, n);
     return added;

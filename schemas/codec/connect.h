@@ -14,6 +14,7 @@ struct logical_types {
     bool changed;      /* connect_convert() replaced a value */
     bool unconverted;  /* CONNECT_ALL would convert a further decimal, date or time */
     bool base64_bytes; /* a string holds bytes in base64 */
+    bool nanoseconds;  /* a string holds a time that is not a whole number of microseconds */
     /* The fields whose time is a number that could be read in another unit. The names live in
      * the decoder's arena. A full list stands for every field. */
     struct span time_fields[MAX_TIME_FIELDS];

@@ -99,9 +99,11 @@ static void put_types(struct json_builder *b, struct json_node *o,
 {
     if (types->unconverted)
         json_put_bool(b, o, "unconverted", true);
+    struct span action = span_of(types->convert == CONNECT_ALL ? "refuse" : "warn");
     if (types->base64_bytes && types->convert != CONNECT_NONE)
-        json_put_text(b, o, "base64_bytes",
-                      span_of(types->convert == CONNECT_ALL ? "refuse" : "warn"));
+        json_put_text(b, o, "base64_bytes", action);
+    if (types->nanoseconds && types->convert != CONNECT_NONE)
+        json_put_text(b, o, "nanoseconds", action);
     if (types->n_time_fields == MAX_TIME_FIELDS) {
         json_put_bool(b, o, "numeric_times", true);
     } else if (types->n_time_fields > 0) {

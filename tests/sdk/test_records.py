@@ -20,9 +20,9 @@ from tests.lib.schema_registry import Registry
 from tests.lib.stack import wait_until
 from tests.sdk.cluster import PATIENCE, ROOT, Cluster, replace_worker, run
 from tests.sdk.languages import LANGUAGES, worker
+from tests.sdk.source_types import TYPES, UUID, connect, event, parsed, record
 
 pytestmark = pytest.mark.timeout(900)
-UUID = "00000000-0000-0000-0000-000000000007"
 CONNECT, DEBEZIUM = "org.apache.kafka.connect.data.", "io.debezium.time."
 # The Avro type and logical type, Connect's type and name, the value written, and the task's rendering of it.
 ROW = {
@@ -42,10 +42,6 @@ SIGNAL_SOURCES = {
     "starter": ENTRY | {"action": "signal_or_start", "handler": "account"},
     "keyed": {"action": "event", "event": "settled", "event_key": "key"},
 }
-
-
-def record(name, fields):
-    return {"type": "record", "name": name, "fields": [{"name": k, "type": v} for k, v in fields.items()]}
 
 
 class Shop(Cluster):
@@ -73,12 +69,12 @@ def shop(request, build, postgres, kafka, tmp_path_factory):
         made = Shop(build, postgres, kafka, folder, command)
         made.language, made.registry = request.param, registry
         made.producer = Producer({"bootstrap.servers": kafka.bootstrap})
-        made.create_topics("book", "describe", "typed", "raw")
+        made.create_topics("book", "describe", "typed", "every", "raw")
         made.settings |= {"schema_registry.url": registry.url, "encryption.write_key": "a"}
         for key in "ab":
             (folder / key).write_text(os.urandom(32).hex())
             made.settings[f"key.{key}.file"] = folder / key
-        for name in "book", "describe", "typed", "raw":
+        for name in "book", "describe", "typed", "every", "raw":
             options = {"topic": made.topic(name), "format": "avro", "task_id": "key", "task_id_prefix": f"{name}-"}
             options |= {"handler": "typed"} if name == "raw" else {"handler": name, "connect_types": "all"}
             made.settings |= {f"source.{name}.{option}": value for option, value in options.items()}
@@ -193,21 +189,51 @@ def test_a_typed_input_gets_the_written_value_or_is_refused(shop):
     fields = [
         {"field": name, "type": row[2], "name": row[3], "parameters": {"scale": "2"}} for name, row in ROW.items()
     ]
-    connect = {"schema": {"type": "struct", "fields": fields}, "payload": values | {"total": "BM4=", "blob": "BM4="}}
+    envelope = {"schema": {"type": "struct", "fields": fields}, "payload": values | {"total": "BM4=", "blob": "BM4="}}
     shop.send("typed", "avro", shop.avro(record("Row", avro), values))
-    shop.send("typed", "connect", json.dumps(connect))
+    shop.send("typed", "connect", json.dumps(envelope))
     assert shop.output("typed-avro") == shop.output("typed-connect") == [row[5] for row in ROW.values()]
     if shop.language != "typescript":  # which converts nothing
-        valid = connect["payload"] | {
+        valid = envelope["payload"] | {
             "total": 12,
             "at": "2022-01-08T00:00:00Z",
             "day": "2022-01-08",
             "clock": "00:00:01",
         }
         for key, change in {"valid": {}, "at": {"at": 1234}, "total": {"total": "1234"}}.items():
-            shop.send("raw", key, json.dumps(connect | {"payload": valid | change}))
+            shop.send("raw", key, json.dumps(envelope | {"payload": valid | change}))
             shop.await_run(f"raw-{key}", "failed" if change else "succeeded")
             assert ("invalid_input" in shop.cli("show", f"raw-{key}")) == bool(change)
+
+
+@pytest.mark.parametrize("form", ["avro", "json"])
+def test_every_type_reaches_a_typed_input(shop, form):
+    value, expected = event(TYPES, shop.avro if form == "avro" else None)
+    shop.send("every", form, value)
+    assert parsed(shop.output(f"every-{form}")) == parsed(expected)
+
+
+def test_a_value_that_the_declared_type_cannot_hold_is_refused(shop):
+    nanos = connect("int64", DEBEZIUM + "NanoTime"), 1, "00:00:00.000000001"
+    cases = [
+        ("clocks", nanos, shop.avro, {"python"}),
+        ("clocks", nanos, None, {"python"}),
+        ("doubles", (connect("double"), float("nan"), "nan"), shop.avro, {"go"}),
+        ("doubles", (connect("double"), float("-inf"), "-inf"), shop.avro, {"go"}),
+        ("instants", (connect("int64", CONNECT + "Timestamp"), 2**62, str(2**62)), None, {"python", "go", "java"}),
+        ("days", (connect("int32", DEBEZIUM + "Date"), 8640000, "8640000"), None, {"python", "go", "java"}),
+    ]
+    for n, (group, row, write, _) in enumerate(cases):
+        shop.send("every", str(n), event({group: [row]}, write)[0])
+    for n, (group, row, _, refusing) in enumerate(cases):
+        task = f"every-{n}"
+        wait_until(
+            lambda task=task: (r := shop.run_status(task)) and r.status in ("failed", "succeeded"), PATIENCE, task
+        )
+        if shop.language in refusing:
+            assert "invalid_input" in shop.cli("show", task), row
+        else:
+            assert shop.output(task)[f"{group}_0"].lower().removesuffix("inity") == row[2]
 
 
 def test_a_task_declares_its_schedule(shop):

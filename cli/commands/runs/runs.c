@@ -112,7 +112,7 @@ struct bulk {
     bool retry;
     const struct json_value *request;
     struct pager pager;
-    struct text ids; // of the selected runs, in the order of the action
+    struct text ids;       // of the selected runs, in the order of the action
     struct text followers; // for each, its followed_by, or else its own ID
 };
 

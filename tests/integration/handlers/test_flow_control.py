@@ -131,11 +131,11 @@ def test_a_failed_run_supersedes_with_a_step_that_the_retry_would_execute(site, 
 
 @pytest.mark.full
 def test_a_bulk_retry_of_several_requests_keeps_the_order(site):
-    site.enqueue("ordered", "outage", *[{"do": "fail"}] * 102)
-    site.result("outage101", "failed")
+    site.enqueue("ordered", "outage", *[{"do": "fail"}] * 202)
+    site.result("outage201", "failed")
     site.until("count(*) = 0 FROM @schema@.flow_endings")
-    assert bulk_retry(site, "outage") == ["created"] * 102
-    assert site.invocations("outage", 204) == [[n] for n in range(102)] * 2
+    assert bulk_retry(site, "outage") == ["created"] * 202
+    assert site.invocations("outage", 404) == [[n] for n in range(202)] * 2
 
 
 def test_a_record_that_waits_for_its_task_is_not_overtaken(site):

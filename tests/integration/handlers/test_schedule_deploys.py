@@ -18,7 +18,8 @@ def pods(build, postgres, kafka, tmp_path_factory):
 
 
 def configure(pods, name, options):
-    handler = f"[handler.tick]\nkind = command\ncommand = cat\n{options}\n"
+    task = "renamed" if "schedule_name" in options else "tick"
+    handler = f"[handler.{task}]\nkind = command\ncommand = cat\n{options}\n"
     return pods.write_config("[admin]\nlisten = 127.0.0.1:0\n" + handler + STALL_TOLERANT, name)
 
 
@@ -41,7 +42,8 @@ def test_no_firing_is_lost_or_doubled(pods):
     for number, (version, seconds) in enumerate([("a", "*"), ("b", "0-59"), ("a", "*")]):
         roll(
             f"p{number}",
-            f'schedule = {seconds} * * * * *\nschedule_missed = all\nschedule_input = {{"v": "{version}"}}',
+            f'schedule = {seconds} * * * * *\nschedule_missed = all\nschedule_input = {{"v": "{version}"}}'
+            + ("\nschedule_name = tick" if version == "b" else ""),
         )
         wait_until(lambda v=version: [row.v for row in firings()[-1:]] == [v], 120, "a firing of the new version")
     roll("last", "")
@@ -60,6 +62,8 @@ def test_no_firing_is_lost_or_doubled(pods):
         ("schedule = daily", "five fields"),
         ("schedule = @daily\nschedule_time_zone = CET", "Europe/Berlin"),
         ("schedule = @daily\nordered = true\nkey_by = /id", "a field of schedule_input"),
+        ("schedule = @daily\nschedule_name = a/b", "schedule_name must be"),
+        ("schedule = @daily\nschedule_name = b\n[handler.b]\ncommand = cat\nschedule = @daily", "also declares"),
         ("schedule_missed = all", "needs schedule"),
     ],
 )

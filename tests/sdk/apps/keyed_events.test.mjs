@@ -40,3 +40,17 @@ test("bad keys are refused", async () => {
   for (const key of ["", "a\nb", "k".repeat(201), 1.5, null, undefined, true])
     await assert.rejects(new Runner(app).sendEvent("paid", key), /event key/);
 });
+
+test("inputs, signals and events carry their records, at every crash point", async () => {
+  const own = new App();
+  const look = own.task("look", async (ctx) => {
+    const [signal, event] = [await ctx.request("s"), await ctx.request("e", { key: "k" })];
+    return ctx.record.key + signal.record.type + event.record.header("h");
+  });
+  for (const runner of eachCrash(own)) {
+    const run = await runner.start(look, {}, { record: { key: "a" } });
+    await run.signal("s", 1, { record: { type: "b" } });
+    await runner.sendEvent("e", "k", 2, { record: { headers: [["h", Buffer.from("c")]] } });
+    assert.equal(await run.result(), "abc");
+  }
+});

@@ -33,4 +33,10 @@ app.task("typed", async (_, row) =>
   [row.total, Date.parse(row.at), row.day, row.clock, hex(Buffer.from(row.blob, "base64")), row.big, row.ratio, row.id].map(String),
 );
 
+app.task("every", async (_, groups) => {
+  const printers = { blobs: (text) => hex(Buffer.from(text, "base64")), maps: JSON.stringify };
+  const print = ([group, values]) => Object.entries(values).map(([name, value]) => [name, (printers[group] ?? String)(value)]);
+  return Object.fromEntries(Object.entries(groups).flatMap(print));
+});
+
 app.serve();

@@ -72,6 +72,29 @@ async def typed(ctx, row: Row):
     return [str(value) for value in values]
 
 
+@dataclass
+class Every:
+    decimals: dict[str, Decimal]
+    instants: dict[str, datetime]
+    locals: dict[str, datetime]
+    days: dict[str, date]
+    clocks: dict[str, time]
+    blobs: dict[str, pydantic.Base64Bytes]
+    longs: dict[str, int]
+    doubles: dict[str, float]
+    flags: dict[str, bool]
+    ids: dict[str, UUID]
+    texts: dict[str, str | None]
+    lists: dict[str, list[int]]
+    maps: dict[str, dict[str, int]]
+
+
+@app.task
+async def every(ctx, groups: Every):
+    values = {name: value for group in vars(groups).values() for name, value in group.items()}
+    return {k: v.hex() if isinstance(v, bytes) else "null" if v is None else str(v) for k, v in values.items()}
+
+
 SHIPPED = '{"type": "record", "name": "Shipped", "fields": [{"name": "order_id", "type": "string"}]}'
 TOPIC = os.environ.get("TOPIC", "")
 

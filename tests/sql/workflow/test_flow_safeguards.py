@@ -7,7 +7,7 @@ import retention_calls
 from database import intent
 from flow_calls import HOUR, apply, claim, declare, elapse, submit, tasks
 from rollback_calls import effect
-from verbs import answered, said
+from verbs import answered, resolve, said
 from workflow_calls import commit, drain
 
 ORDERED = {"ordered": True}
@@ -305,7 +305,7 @@ def test_an_ended_run_keeps_its_key_until_an_unknown_call_is_settled(db, caller)
     assert claim(db) == []
     why = "SELECT @schema@.flow_limit(active_run_id) ->> 'detail' FROM @schema@.agent_tasks WHERE task_id = 'a1'"
     assert sent.operation_id in db.one(why)
-    answered(db, sent, "succeeded")
+    resolve(db, {"operation_id": sent.operation_id, "revision": db.operation(sent.operation_id).revision})
     finish(db, "a1")
 
 
@@ -321,7 +321,9 @@ def test_a_retry_that_accepts_an_unknown_call_waits_only_while_it_may_be_sent_ag
     finish(db, "a0")
 
 
-@pytest.mark.parametrize("mode", [ORDERED, ORDERED | {"batch_size": 1}, ORDERED | {"batch_size": 3}, {"debounce_ms": HOUR}])
+@pytest.mark.parametrize(
+    "mode", [ORDERED, ORDERED | {"batch_size": 1}, ORDERED | {"batch_size": 3}, {"debounce_ms": HOUR}]
+)
 def test_a_later_run_that_started_supersedes_unless_it_is_retried_too(db, mode):
     declare(db, mode)
     submit(db, "a0", "a1", "a2", "a3")
@@ -343,7 +345,9 @@ def test_a_later_run_that_started_supersedes_unless_it_is_retried_too(db, mode):
 
 
 @pytest.mark.parametrize("kind", ["call", "step"])
-@pytest.mark.parametrize(("later", "outcome"), [("b/read", "created"), ("b/save", "not_allowed"), ("c/read", "not_allowed")])
+@pytest.mark.parametrize(
+    ("later", "outcome"), [("b/read", "created"), ("b/save", "not_allowed"), ("c/read", "not_allowed")]
+)
 def test_the_effects_of_a_failed_child_count_as_its_parents(db, kind, later, outcome):
     declare(db, ORDERED)
     submit(db, "a0", "a1")

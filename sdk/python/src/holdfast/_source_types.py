@@ -14,6 +14,7 @@ import pydantic
 from ._values import Object
 
 _BASE64 = re.compile(r"[A-Za-z0-9+/]+={0,2}")
+_NANOSECONDS = re.compile(r":\d\d\.\d{6}(?!000)\d{3}Z?$")
 _MAX_SECONDS = 20_000_000_000  # Pydantic takes larger timestamps for milliseconds
 
 
@@ -44,12 +45,21 @@ def _is_guessed(number: int, decoded: object) -> bool:
 
 def hints(record: Object | None) -> Object:
     """Return the fields of a record that check() reads."""
-    return {name: record[name] for name in ("numeric_times", "base64_bytes") if record and record.get(name)}
+    return {
+        name: record[name] for name in ("numeric_times", "base64_bytes", "nanoseconds") if record and record.get(name)
+    }
 
 
 @functools.lru_cache(1000)
 def _warn_once(problem: str) -> None:
     logging.getLogger("holdfast").warning(problem)
+
+
+def _report(action: object, path: tuple[object, ...], problem: str) -> None:
+    if action != "warn":
+        raise ValueError(f"{'.'.join(map(str, path))}: {problem}")
+    # An application of release 0.3.0 may rely on the conversion. Deeper names may be data.
+    _warn_once(f"{path[0] if path else 'payload'}: {problem}")
 
 
 def check(record: Object | None, sent: Any, decoded: Any) -> None:
@@ -69,10 +79,8 @@ def _check(found: Object, sent: Any, decoded: Any, path: tuple[object, ...]) -> 
             )
     is_text = isinstance(sent, str) and isinstance(decoded, bytes) and decoded == sent.encode()
     if base64 and is_text and len(sent) % 4 == 0 and _BASE64.fullmatch(sent):
-        problem = "the event's bytes are in base64; declare pydantic.Base64Bytes instead of bytes"
-        if base64 != "warn":
-            raise ValueError(f"{'.'.join(map(str, path))}: {problem}")
-        # An application of release 0.3.0 may decode them itself. Deeper names may be data.
-        _warn_once(f"{path[0] if path else 'payload'}: {problem}")
+        _report(base64, path, "the event's bytes are in base64; declare pydantic.Base64Bytes instead of bytes")
+    if "nanoseconds" in found and type(decoded) in (datetime, time) and _NANOSECONDS.search(str(sent)):
+        _report(found["nanoseconds"], path, "this time has nanoseconds, which Python's types drop; declare a str")
     for name, part, value in _children(sent, decoded.root if isinstance(decoded, pydantic.RootModel) else decoded):
         _check(found, part, value, (*path, name))

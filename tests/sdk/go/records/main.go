@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
+	"reflect"
 	"strings"
 	"time"
 
@@ -44,6 +45,37 @@ type row struct {
 	ID    string      `json:"id"`
 }
 
+type every struct {
+	Decimals map[string]json.Number      `json:"decimals"`
+	Instants map[string]time.Time        `json:"instants"`
+	Locals   map[string]string           `json:"locals"`
+	Days     map[string]string           `json:"days"`
+	Clocks   map[string]string           `json:"clocks"`
+	Blobs    map[string][]byte           `json:"blobs"`
+	Longs    map[string]int64            `json:"longs"`
+	Doubles  map[string]float64          `json:"doubles"`
+	Flags    map[string]bool             `json:"flags"`
+	IDs      map[string]string           `json:"ids"`
+	Texts    map[string]*string          `json:"texts"`
+	Lists    map[string][]int64          `json:"lists"`
+	Maps     map[string]map[string]int64 `json:"maps"`
+}
+
+func text(value any) string {
+	switch v := value.(type) {
+	case time.Time:
+		return v.Format(time.RFC3339Nano)
+	case []byte:
+		return hex.EncodeToString(v)
+	case *string:
+		if v == nil {
+			return "null"
+		}
+		return *v
+	}
+	return fmt.Sprint(value)
+}
+
 func main() {
 	holdfast.NewTask(app, "describe", func(ctx *holdfast.Context, _ struct{}) ([]any, error) {
 		_, err := holdfast.Signal[any](ctx, "go")
@@ -70,6 +102,15 @@ func main() {
 	})
 	holdfast.NewTask(app, "typed", func(_ *holdfast.Context, r row) ([]string, error) {
 		return strings.Fields(fmt.Sprintln(r.Total, r.At.UnixMilli(), r.Day, r.Clock, hex.EncodeToString(r.Blob), r.Big, r.Ratio, r.ID)), nil
+	})
+	holdfast.NewTask(app, "every", func(_ *holdfast.Context, input every) (map[string]string, error) {
+		groups, texts := reflect.ValueOf(input), map[string]string{}
+		for i := range groups.NumField() {
+			for it := groups.Field(i).MapRange(); it.Next(); {
+				texts[it.Key().String()] = text(it.Value().Interface())
+			}
+		}
+		return texts, nil
 	})
 	app.Serve()
 }

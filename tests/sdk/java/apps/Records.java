@@ -5,10 +5,13 @@ import holdfast.Task;
 import java.math.BigDecimal;
 import java.time.Instant;
 import java.time.LocalDate;
+import java.time.LocalDateTime;
 import java.time.LocalTime;
 import java.time.ZoneId;
+import java.util.HashMap;
 import java.util.HexFormat;
 import java.util.List;
+import java.util.Map;
 import java.util.UUID;
 import java.util.stream.Stream;
 
@@ -25,6 +28,16 @@ public final class Records {
             long big,
             float ratio,
             UUID id) {}
+
+    record Every(Map<String, BigDecimal> decimals, Map<String, Instant> instants, Map<String, LocalDateTime> locals, Map<String, LocalDate> days, Map<String, LocalTime> clocks, Map<String, byte[]> blobs, Map<String, Long> longs, Map<String, Double> doubles, Map<String, Boolean> flags, Map<String, UUID> ids, Map<String, String> texts, Map<String, List<Long>> lists, Map<String, Map<String,Long>> maps) {
+        Map<String, String> printed() {
+            var printed = new HashMap<String, String>();
+            for (Map<String, ?> group : List.of(decimals, instants, locals, days, clocks, blobs, longs, doubles, flags, ids, texts, lists, maps)) {
+                group.forEach((k, v) -> printed.put(k, v instanceof byte[] b ? HEX.formatHex(b) : String.valueOf(v)));
+            }
+            return printed;
+        }
+    }
 
     private Records() {}
 
@@ -84,6 +97,7 @@ public final class Records {
                     r.id());
             return values.map(String::valueOf).toList();
         });
+        app.task(Task.of("every", Every.class, Object.class), (ctx, groups) -> groups.printed());
         app.serve();
     }
 }

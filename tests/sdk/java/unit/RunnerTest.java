@@ -18,6 +18,7 @@ import holdfast.AcceptedException;
 import holdfast.App;
 import holdfast.FailException;
 import holdfast.Handle;
+import holdfast.KafkaRecord;
 import holdfast.NoReplyException;
 import holdfast.RejectedException;
 import holdfast.RetryAfterException;
@@ -49,6 +50,17 @@ import org.junit.jupiter.api.Test;
 class RunnerTest {
     private static final Tool<String, String> KEYED =
             Tool.of("keyed", String.class, String.class).idempotencyKey(HOUR);
+
+    @Test
+    void inputsSignalsAndEventsCarryTheirRecords() {
+        var runner = new Runner(app(ctx -> ctx.record().key()
+                + ctx.request("s", Integer.class).record().type()
+                + ctx.request("e", "k", Integer.class, null).record().header("h")));
+        var run = runner.start(TASK, null, KafkaRecord.of("a", null));
+        run.signal("s", 1, KafkaRecord.of(null, "b"));
+        runner.sendEvent("e", "k", 2, KafkaRecord.of(null, null, new KafkaRecord.Header("h", "c".getBytes(UTF_8))));
+        assertEquals("abc", run.result());
+    }
 
     @Test
     void everyCrashLeavesOneEffectAndOneEvent() throws Exception {
