@@ -112,6 +112,8 @@ const char *config_place(const struct config *cfg, const char *section, const ch
 void config_check_rules(struct loading *l);
 void config_check_dedup(struct loading *l);
 void config_check_formats(struct loading *l);
+void config_check_schedule_names(struct loading *l, const struct config_handler *handlers,
+                                 size_t n);
 void config_check_schedule(struct loading *l, const char *section, const struct config_handler *h);
 /* Whether one of the source's selectors is a JSON pointer into the value. */
 bool config_source_has_pointer(const struct config_topic_source *source);

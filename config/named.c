@@ -181,6 +181,7 @@ static void apply_handlers(struct loading *l, const char **names)
     }
     l->cfg->handlers = handlers;
     l->cfg->n_handlers = n;
+    config_check_schedule_names(l, l->cfg->handlers, n);
 }
 
 static void apply_sources(struct loading *l, const char **names)

@@ -95,18 +95,16 @@ static const char *name_of(const struct config_handler *h)
     return h->schedule_name[0] != '\0' ? h->schedule_name : h->name;
 }
 
-static void check_name(struct loading *l, const char *section, const struct config_handler *h)
+void config_check_schedule_names(struct loading *l, const struct config_handler *handlers, size_t n)
 {
-    if (!is_name(h->schedule_name, MAX_NAME))
-        config_error(l, section,
-                     "schedule_name must be 1 to 128 characters out of A-Z a-z 0-9 _ . : -");
-    for (size_t i = 0; i < l->cfg->n_handlers; i++) {
-        const struct config_handler *other = &l->cfg->handlers[i];
-        if (other != h && other->schedule[0] != '\0' &&
-            strcmp(name_of(other), h->schedule_name) == 0)
-            config_error(l, section,
-                         "handler %s also declares the schedule %s; remove one of the two",
-                         other->name, h->schedule_name);
+    for (size_t i = 0; i < n; i++) {
+        const struct config_handler *h = &handlers[i];
+        for (size_t k = 0; h->schedule[0] != '\0' && h->schedule_name[0] != '\0' && k < n; k++)
+            if (k != i && handlers[k].schedule[0] != '\0' &&
+                strcmp(name_of(&handlers[k]), h->schedule_name) == 0)
+                config_error(l, arena_printf(l->arena, "handler.%s", h->name),
+                             "handler %s also declares the schedule %s; remove one of the two",
+                             handlers[k].name, h->schedule_name);
     }
 }
 
@@ -133,8 +131,9 @@ void config_check_schedule(struct loading *l, const char *section, const struct 
                      MAX_INPUT_BYTES);
     if (h->key_by[0] != '\0' && (h->key_by[0] != '/' || strcmp(h->schedule_input, "{}") == 0))
         config_error(l, section, "with a schedule, key_by must point to a field of schedule_input");
-    if (h->schedule_name[0] != '\0')
-        check_name(l, section, h);
+    if (h->schedule_name[0] != '\0' && !is_name(h->schedule_name, MAX_NAME))
+        config_error(l, section,
+                     "schedule_name must be 1 to 128 characters out of A-Z a-z 0-9 _ . : -");
     if (!is_name(h->schedule_tenant, MAX_TENANT))
         config_error(l, section,
                      "schedule_tenant must be 1 to 64 characters out of A-Z a-z 0-9 _ . : -");
