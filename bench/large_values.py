@@ -1,7 +1,8 @@
 """A pod's peak memory with 100 concurrent runs of 10 MiB values, against the documented bound.
 
-At the same moment, 40 runs return a large step result, and 20 call a tool with a large request and result. The other 40 have a
-large input and output. All are in Kafka before the pod starts.
+Half of the runs start small, return a large step result at the same moment, and pass it through a tool. The others have a
+large input, tool request, tool result and output. All are in Kafka before the pod starts.
+In a second workload, an HTTP tool sends all 100 runs a large response at the same moment.
 """
 
 # mypy: allow-untyped-calls
@@ -12,8 +13,10 @@ import os
 import subprocess
 import sys
 import tempfile
+import threading
 import time
 import uuid
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
 import psycopg
@@ -33,16 +36,52 @@ def peak_mib(pid: int) -> float:
     return int(status.split("VmHWM:")[1].split()[0]) / 1024
 
 
-def trial(holdfast: str, stack: servers.Stack, log: Path, runs: int) -> float:
-    name = f"large{uuid.uuid4().hex[:8]}"
-    dsn = stack.pg.create_database(name)
-    site = Deployment(holdfast, dsn, stack.kafka.bootstrap, {"worker.app.command": WORKER})
+def photo() -> str:
+    return json.dumps({"text": base64.b64encode(os.urandom(VALUE_BYTES // 4 * 3)).decode()})
+
+
+def worker_trial(holdfast: str, stack: servers.Stack, log: Path, runs: int) -> float:
+    tasks = sorted([("burst", json.dumps({"runs": runs // 2})), ("uploads", photo())] * (runs // 2))
+    return trial(holdfast, stack, log, tasks, {"worker.app.command": WORKER})
+
+
+def http_trial(holdfast: str, stack: servers.Stack, log: Path, runs: int) -> float:
+    body, together = photo().encode(), threading.Barrier(runs)
+
+    class Tool(BaseHTTPRequestHandler):
+        def do_GET(self) -> None:
+            together.wait()
+            self.send_response_only(200)
+            self.send_header("Content-Length", str(len(body)))
+            self.end_headers()
+            self.wfile.write(body)
+
+    with ThreadingHTTPServer(("127.0.0.1", 0), Tool) as server:
+        server.socket.listen(runs)
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        tool = {
+            "url": f"http://127.0.0.1:{server.server_port}/",
+            "method": "GET",
+            "allow_private": "true",
+            "timeout_ms": "5m",
+        }
+        settings = {f"tool.download.{name}": value for name, value in tool.items()} | {"worker.app.command": WORKER}
+        try:
+            return trial(holdfast, stack, log, [("downloads", "{}")] * runs, settings)
+        finally:
+            server.shutdown()
+
+
+def trial(
+    holdfast: str, stack: servers.Stack, log: Path, tasks: list[tuple[str, str]], settings: dict[str, str]
+) -> float:
+    """Runs the tasks, given as handler and input. Returns the pod's peak memory in MiB."""
+    dsn, runs = stack.pg.create_database(f"large{uuid.uuid4().hex[:8]}"), len(tasks)
+    site = Deployment(holdfast, dsn, stack.kafka.bootstrap, settings)
     site.install()
-    photo = base64.b64encode(os.urandom(VALUE_BYTES // 4 * 3)).decode()
     records = log.with_name("records.jsonl")
     with records.open("w") as file:
-        for n, handler in enumerate(sorted(["step", "step", "call", "upload", "upload"] * (runs // 5))):
-            value = f'{{"text":"{photo}"}}' if handler == "upload" else json.dumps({"runs": runs // 5 * 3})
+        for n, (handler, value) in enumerate(tasks):
             print(f'{{"task_id":"t{n}","handler":"{handler}","input":{value}}}', file=file)
     subprocess.run(site.argv("submit", str(records)), check=True, capture_output=True)
     records.unlink()
@@ -59,11 +98,17 @@ def trial(holdfast: str, stack: servers.Stack, log: Path, runs: int) -> float:
 
 
 def measure(holdfast: str, repetitions: int) -> int:
-    """Prints the highest peak as JSON. Returns 0 if it is within the bound, otherwise 1."""
-    peaks = []
-    for _ in range(repetitions):
-        with servers.Stack("pg", "kafka") as stack, tempfile.TemporaryDirectory(prefix="holdfast-bench-") as folder:
-            peaks.append(trial(holdfast, stack, Path(folder, "pod.log"), RUNS))
-    figures = {"ratio": round(BOUND_MIB / max(peaks), 2), "bar": 1, "peak_mib": round(max(peaks))}
-    print(json.dumps({"name": "large-values", "unit": "bound/peak"} | figures))
-    return 0 if max(peaks) <= BOUND_MIB else 1
+    """Prints each workload's highest peak as JSON. Returns 0 if both are within their bounds, otherwise 1."""
+    within = True
+    for name, workload, bound in (
+        ("large-values", worker_trial, BOUND_MIB),
+        ("large-responses", http_trial, BOUND_MIB + (RUNS * VALUE_BYTES >> 20)),
+    ):
+        peak = 0.0
+        for _ in range(repetitions):
+            with servers.Stack("pg", "kafka") as stack, tempfile.TemporaryDirectory(prefix="holdfast-bench-") as folder:
+                peak = max(peak, workload(holdfast, stack, Path(folder, "pod.log"), RUNS))
+        figures = {"ratio": round(bound / peak, 2), "bar": 1, "peak_mib": round(peak)}
+        print(json.dumps({"name": name, "unit": "bound/peak"} | figures))
+        within &= peak <= bound
+    return 0 if within else 1

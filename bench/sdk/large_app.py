@@ -3,7 +3,6 @@
 import asyncio
 import base64
 import os
-import time
 
 import holdfast
 
@@ -17,25 +16,22 @@ async def mirror(op: holdfast.Operation, text: str) -> str:
     return text
 
 
-async def together(ctx: holdfast.Context, runs: int, result: str) -> str:
-    entered.add(ctx.task_id)
-    deadline = time.monotonic() + 30  # a run that is repeated waits alone
-    while len(entered) < runs and time.monotonic() < deadline:
-        await asyncio.sleep(0.1)
-    return result
+@app.task()
+async def uploads(ctx: holdfast.Context, input: dict[str, str]) -> str:
+    return await ctx.call("mirror", mirror, text=input["text"])
 
 
 @app.task()
-async def step(ctx: holdfast.Context, input: dict[str, int]) -> int:
-    return len(await ctx.step("make", together, ctx, input["runs"], PHOTO))
+async def burst(ctx: holdfast.Context, input: dict[str, int]) -> int:
+    async def together() -> str:
+        entered.add(ctx.task_id)
+        while len(entered) < input["runs"]:
+            await asyncio.sleep(0.1)
+        return PHOTO
+
+    return len(await ctx.call("mirror", mirror, text=await ctx.step("make", together)))
 
 
 @app.task()
-async def call(ctx: holdfast.Context, input: dict[str, int]) -> int:
-    await ctx.step("wait", together, ctx, input["runs"], "")
-    return len(await ctx.call("mirror", mirror, text=PHOTO))
-
-
-@app.task()
-async def upload(ctx: holdfast.Context, input: dict[str, str]) -> str:
-    return input["text"]
+async def downloads(ctx: holdfast.Context) -> int:
+    return len((await ctx.call("download", "download"))["text"])
