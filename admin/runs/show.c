@@ -1,8 +1,45 @@
 // Stories, opened and masked.
 #include "admin/admin_int.h"
 
+#include "base/transit.h"
 #include "schemas/protect/mask.h"
 #include "schemas/protect/seal.h"
+
+static bool has_placeholder(struct span json)
+{
+    static const char *const marks[] = {"\"[masked]\"", "\"sealed with ", "\"not shown: "};
+    for (size_t i = 0; i < COUNT_OF(marks); i++)
+        if (json.n > 0 && memmem(json.p, json.n, marks[i], strlen(marks[i])) != NULL)
+            return true;
+    return false;
+}
+
+// A client rejects an output that contains a placeholder, unless it is the task's own text. Only a
+// mask replaces a part of a value; the others replace all of it with a short string.
+static struct span mark_intact(struct span opened, struct span masked, struct arena *arena)
+{
+    const struct json_limits limits = {.any_number = true};
+    const struct json_value *before, *after;
+    struct json_error error;
+    if (masked.n < VALUE_LARGE_BYTES || !has_placeholder(opened) ||
+        !json_parse(opened, &limits, arena, &before, &error) ||
+        !json_parse(masked, &limits, arena, &after, &error) || json_get(after, "runs") == NULL)
+        return masked;
+    struct json_builder *b = json_builder_new(arena);
+    struct json_node *story = json_new_copy(b, after), *runs = json_new_array(b);
+    struct json_iter original = json_iter(json_get(before, "runs"));
+    for (struct json_iter it = json_iter(json_get(after, "runs"));
+         json_next(&it) && json_next(&original);) {
+        struct json_node *run = json_new_copy(b, it.value);
+        struct span output = json_write(json_get(it.value, "output"), arena);
+        if (output.n >= VALUE_LARGE_BYTES &&
+            span_eq(output, json_write(json_get(original.value, "output"), arena)))
+            json_put_bool(b, run, "output_intact", true);
+        json_push(b, runs, run);
+    }
+    json_set(b, story, SPAN_LIT("runs"), runs);
+    return json_build(b, story);
+}
 
 struct span story_for_people(const struct config *cfg, struct span story, struct arena *arena)
 {
@@ -11,7 +48,7 @@ struct span story_for_people(const struct config *cfg, struct span story, struct
     struct span opened = SPAN_NULL, why;
     if (seal_document(seal, SEAL_ACT_SHOW, story, &none, arena, &opened, &why) != SEAL_OPENED)
         return SPAN_LIT("null"); // what cannot be opened is a text that says so
-    return mask_story(cfg, opened, arena);
+    return mark_intact(opened, mask_story(cfg, opened, arena), arena);
 }
 
 bool story_for_use(const struct config *cfg, struct span story, struct arena *arena,

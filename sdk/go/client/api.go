@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"holdfast.local/holdfast"
 	"holdfast.local/holdfast/internal/jsonvalue"
 )
 
@@ -199,10 +200,17 @@ func notFound(err error) error {
 }
 
 // ending returns an ended run as a result event, or nil if its payload is not certain to be the original.
-func (a *api) ending(ctx context.Context, taskID, runID, status string) (*Event, error) {
-	var task struct{ Runs []Event }
+func (a *api) ending(ctx context.Context, runID, status string) (*Event, error) {
+	var task struct {
+		Runs []struct {
+			RunID   string `json:"run_id"`
+			Output  json.RawMessage
+			Intact  bool `json:"output_intact"`
+			Failure holdfast.Failure
+		}
+	}
 	var session struct{ Role string }
-	if err := a.request(ctx, a.target(nil, "tasks", taskID), nil, &task); err != nil {
+	if err := a.request(ctx, path("runs", runID), nil, &task); err != nil {
 		return nil, err
 	}
 	if err := a.request(ctx, path("session"), nil, &session); err != nil || session.Role != "operator" {
@@ -213,7 +221,7 @@ func (a *api) ending(ctx context.Context, taskID, runID, status string) (*Event,
 			continue
 		}
 		for _, mark := range []string{`"[masked]"`, `"sealed with `, `"not shown: `} { // in place of a value
-			if bytes.Contains(run.Output, []byte(mark)) || status != "succeeded" && bytes.Contains(run.Failure.Raw, []byte(mark)) {
+			if !run.Intact && bytes.Contains(run.Output, []byte(mark)) || status != "succeeded" && bytes.Contains(run.Failure.Raw, []byte(mark)) {
 				return nil, nil
 			}
 		}

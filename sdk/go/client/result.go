@@ -60,8 +60,12 @@ func result[Out any](ctx context.Context, c *Client, w *wait) (output Out, err e
 		return output, fmt.Errorf("waiting for task %q: %w", w.taskID, err)
 	}
 	_, status, _ := strings.Cut(event.Type, ".")
+	problem := errors.New("this client has no HTTP API to read it from")
 	if event.Omitted != nil && event.RunID != "" && c.api != nil {
-		if stored, _ := c.api.ending(ctx, w.taskID, event.RunID, status); stored != nil {
+		problem = errors.New("the API withholds it because of a mask, a viewer's token or a missing encryption key")
+		if stored, err := c.api.ending(ctx, event.RunID, status); err != nil {
+			problem = fmt.Errorf("the API request failed (%w)", err)
+		} else if stored != nil {
 			event = stored
 		}
 	}
@@ -73,8 +77,7 @@ func result[Out any](ctx context.Context, c *Client, w *wait) (output Out, err e
 	case event.Type != RunSucceeded:
 		return output, &holdfast.TaskError{TaskID: w.taskID, Status: status, Failure: event.Failure}
 	case event.Omitted != nil:
-		return output, fmt.Errorf("%w: the output of task %q is too large for Kafka, and the API did not supply it: "+
-			"that needs a reachable API, an operator's token and an output without masked fields; holdfast show has it", ErrResultGone, w.taskID)
+		return output, fmt.Errorf("%w: task %q succeeded, but its output is too large for Kafka, and %w; read it with holdfast show", ErrResultGone, w.taskID, problem)
 	}
 	if output, err = jsonvalue.Decode[Out](event.Output); err != nil {
 		return output, fmt.Errorf("task %q succeeded, but its output does not fit %T: %w", w.taskID, output, err)
@@ -129,7 +132,7 @@ func (c *Client) poll(ctx context.Context, taskID string) (*Event, error) {
 		case err != nil:
 			return nil, err
 		case run.Status != "pending" && run.Status != "running":
-			return c.api.ending(ctx, taskID, run.RunID, run.Status)
+			return c.api.ending(ctx, run.RunID, run.Status)
 		}
 		if err := sleep(ctx, min(max(100*time.Millisecond, time.Since(began)/4), 10*time.Second)); err != nil {
 			return nil, err

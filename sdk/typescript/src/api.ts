@@ -271,16 +271,12 @@ export class Api {
   }
 
   /** Returns an ended run as a result event, or undefined if its payload is not certain to be the original. */
-  async ending({
-    taskId,
-    runId,
-    status,
-  }: Pick<RunInfo, "taskId" | "runId" | "status">): Promise<ResultEvent | undefined> {
-    const stored = (await this.task(taskId)).runs.find((run: { run_id: string }) => run.run_id === runId);
+  async ending({ runId, status }: Pick<RunInfo, "runId" | "status">): Promise<ResultEvent | undefined> {
+    const stored = (await this.request(["runs", runId])).runs.find((run: { run_id: string }) => run.run_id === runId);
     if (!stored || (await this.request(["session"])).role !== "operator") return undefined;
     const name = status === "succeeded" ? "output" : "failure";
     const payload = stringify(stored[name] ?? null);
-    if (WITHHELD.some((mark) => payload.includes(mark))) return undefined;
+    if (!stored.output_intact && WITHHELD.some((mark) => payload.includes(mark))) return undefined;
     return { type: `run.${status}`, run_id: runId, [name]: stored[name] ?? null } as unknown as ResultEvent;
   }
 }

@@ -415,14 +415,20 @@ export class Client {
     else this.findEarlier(wait);
     let event = await wait.ending;
     const status = event.type.split(".")[1] as TaskFailed["status"] | "succeeded";
-    if (event.omitted && event.run_id && status !== "rejected")
-      event = (await this.api?.ending({ taskId, runId: event.run_id, status }).catch(() => undefined)) ?? event;
+    let problem = "this client has no HTTP API to read it from";
+    if (event.omitted && event.run_id && status !== "rejected" && this.api) {
+      problem = "the API withholds it because of a mask, a viewer's token or a missing encryption key";
+      try {
+        event = (await this.api.ending({ runId: event.run_id, status })) ?? event;
+      } catch (error) {
+        problem = `the API request failed (${String(error)})`;
+      }
+    }
     if (status !== "succeeded")
       throw new TaskFailed(taskId, status, "failure" in event ? event.failure : event.omitted);
     if (!event.omitted) return revive((event as { output: unknown }).output) as Out;
     throw new ResultGone(
-      "the output is too large for Kafka, and the API did not supply it: " +
-        `that needs a reachable API, an operator's token and an output without masked fields; read it with: ${event.omitted.fetch}`,
+      `the task succeeded, but its output is too large for Kafka, and ${problem}; read it with: ${event.omitted.fetch}`,
     );
   }
 }

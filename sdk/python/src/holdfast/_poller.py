@@ -102,7 +102,7 @@ class Poller:
         run = self._api.latest(poll.wait.task_id)
         if run.status in ("pending", "running"):
             return None
-        if record := self._api.ending(run.task_id, run.run_id, run.status):
+        if record := self._api.ending(run.run_id, run.status):
             return events.parse(record)
         poll.withheld_since, poll.wait.has_timeout = time.monotonic(), True
         self._read_kafka(poll)

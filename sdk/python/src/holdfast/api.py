@@ -161,13 +161,13 @@ class Api:
             return run
         raise TaskNotFound(f"there is no task {task_id}")
 
-    def ending(self, task_id: str, run_id: str | None, status: str) -> Object | None:
+    def ending(self, run_id: str, status: str) -> Object | None:
         """Return the ended run as a result event, or None if its payload is not certain to be the original."""
-        task = self.request("tasks", task_id)
+        task = self.request("runs", run_id)
         stored = next((item for item in task["runs"] if item["run_id"] == run_id), None)
         if stored is None or self.request("session")["role"] != "operator":
             return None
         name = "output" if status == "succeeded" else "failure"
-        if any(mark in json.dumps(stored[name]) for mark in _WITHHELD):
+        if not stored.get("output_intact") and any(mark in json.dumps(stored[name]) for mark in _WITHHELD):
             return None
         return {"type": f"run.{status}", "time": stored["updated_at"], "run_id": run_id, name: stored[name]}

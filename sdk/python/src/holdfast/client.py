@@ -139,16 +139,19 @@ class Submission(Generic[Out]):
         return wait.future
 
     def _output(self, event: Event) -> Out:
+        problem = "this client has no HTTP API to read it from"
         if event.omitted and event.run_id and (api := self._client._api):
-            with contextlib.suppress(ApiError):
-                if record := api.ending(self.task_id, event.run_id, event.type.partition(".")[2]):
+            problem = "the API withholds it because of a mask, a viewer's token or a missing encryption key"
+            try:
+                if record := api.ending(event.run_id, event.type.partition(".")[2]):
                     event = events.parse(record)
+            except ApiError as error:
+                problem = f"the API request failed ({error})"
         if not isinstance(event, events.RunSucceeded):
             raise TaskFailed(self.task_id, event.type.partition(".")[2], event.raw.get("failure", event.omitted))
         if event.omitted:
             raise ResultGone(
-                "the output is too large for Kafka, and the API did not supply it: "
-                "that needs a reachable API, an operator's token and an output without masked fields; "
+                f"the task succeeded, but its output is too large for Kafka, and {problem}; "
                 f"read it with: {event.omitted['fetch']}"
             )
         return cast(Out, convert_result(self._function, event.output))

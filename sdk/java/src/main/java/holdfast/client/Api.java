@@ -63,7 +63,7 @@ final class Api {
     HttpRequest.Builder request(Map<String, ?> query, String... path) {
         var target = new StringBuilder(url + "/api/v1");
         Arrays.stream(path).forEach(part -> target.append('/').append(encode(part)));
-        if (!List.of("session", "uploads").contains(path[0])) {
+        if (!List.of("session", "uploads").contains(path[0]) && !(path[0].equals("runs") && path.length == 2)) {
             target.append("?tenant=").append(encode(tenantId));
         }
         query.forEach((name, values) -> (values instanceof List<?> list ? list : List.of(values))
@@ -171,11 +171,11 @@ final class Api {
     }
 
     /** Returns the ended run as a result event, unless its payload is not certain to be the original. */
-    Optional<Event> ending(String taskId, String runId, String status) {
+    Optional<Event> ending(String runId, String status) {
         String field = status.equals("succeeded") ? "output" : "failure";
-        return Json.items(get(Map.of(), "tasks", taskId).path("runs"))
+        return Json.items(get(Map.of(), "runs", runId).path("runs"))
                 .filter(run -> run.path("run_id").asText().equals(runId))
-                .filter(run -> WITHHELD.stream().noneMatch(run.path(field).toString()::contains))
+                .filter(run -> run.path("output_intact").asBoolean() || WITHHELD.stream().noneMatch(run.path(field).toString()::contains))
                 .filter(run -> get(Map.of(), "session").path("role").asText().equals("operator"))
                 .findFirst()
                 .map(run ->

@@ -52,8 +52,7 @@ public record Event(
 
     <T> T body(JavaType bodyType) {
         if (json.hasNonNull("omitted")) {
-            throw new ResultGoneException("the body was too large for Kafka; result() fetches it, but that needs a"
-                    + " reachable API, an operator's token and an output without masked fields; read it with: "
+            throw new ResultGoneException("the body was too large for Kafka; call result(), or read it with: "
                     + json.at("/omitted/fetch").asText());
         }
         return Values.decode(Json.stored(body()), bodyType);

@@ -94,7 +94,7 @@ final class ResultPoller {
             if (withheldSince == null) {
                 RunInfo run = api.latest(wait.taskId);
                 if (!List.of("pending", "running").contains(run.status())) {
-                    api.ending(run.taskId(), run.runId(), run.status()).ifPresentOrElse(wait.future::complete, () -> {
+                    api.ending(run.runId(), run.status()).ifPresentOrElse(wait.future::complete, () -> {
                         withheldSince = Instant.now();
                         wait.hasTimeout = true;
                         readKafka();

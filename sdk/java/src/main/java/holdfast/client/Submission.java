@@ -108,16 +108,22 @@ public final class Submission<O> {
     private O output(Event end) {
         String status = end.type().substring(end.type().indexOf('.') + 1);
         Event event = end;
+        String problem = "this client has no HTTP API to read it from";
         if (end.json().hasNonNull("omitted") && end.runId() != null && client.api != null) {
+            problem = "the API withholds it because of a mask, a viewer's token or a missing encryption key";
             try {
-                event = client.api.ending(taskId, end.runId(), status).orElse(end);
+                event = client.api.ending(end.runId(), status).orElse(end);
             } catch (ApiException e) {
-                Logs.warn("cannot read the large result of task \"" + taskId + "\" from the API", e);
+                problem = "the API request failed (" + e.getMessage() + ")";
             }
         }
         if (!status.equals("succeeded")) {
             throw new TaskFailedException(
                     taskId, status, event.json().path(event.json().has("failure") ? "failure" : "omitted"));
+        }
+        if (event.json().hasNonNull("omitted")) {
+            throw new ResultGoneException("the task succeeded, but its output is too large for Kafka, and " + problem
+                    + "; read it with: " + event.json().at("/omitted/fetch").asText());
         }
         try {
             return event.body(type);
