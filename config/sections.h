@@ -384,6 +384,7 @@ enum config_rollback_on {
     ROLLBACK_ON_FAILURE,
     ROLLBACK_ON_CANCEL_OR_FAILURE
 };
+enum config_large_output { LARGE_OUTPUT_TRUNCATE, LARGE_OUTPUT_KEEP };
 enum config_on_diverged { ON_DIVERGED_FAIL, ON_DIVERGED_WAIT };
 enum config_schedule_missed { MISSED_LATEST, MISSED_ALL, MISSED_SKIP };
 enum config_schedule_overlap { OVERLAP_ALLOW, OVERLAP_SKIP, OVERLAP_QUEUE };
@@ -403,6 +404,7 @@ struct config_handler {
     const char *command;
     const char *env; /* names of variables */
     int64_t processes;
+    enum config_large_output large_output;
     bool kind_is_default; /* the configuration names no kind */
     const char *url;
     const char *secret_env;

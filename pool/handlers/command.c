@@ -10,6 +10,7 @@
 #include "base/memory.h"
 #include "base/shell.h"
 #include "base/supervisor.h"
+#include "base/transit.h"
 #include "pool/handlers/failure_int.h"
 #include "pool/handlers/handler_int.h"
 #include "pool/handlers/runner_int.h"
@@ -25,10 +26,15 @@ enum {
     OUTPUT_MAX_DEPTH = JSON_MAX_DEPTH - 8, /* decisions and events wrap the output */
 };
 
+static bool is_cut(const struct command_output *output)
+{
+    return output->total > (output->keep ? (size_t)VALUE_MAX_BYTES + 1 : OUTPUT_MAX_BYTES);
+}
+
 void command_output_add(struct command_output *output, struct span bytes)
 {
     output->total += bytes.n;
-    if (output->total <= OUTPUT_MAX_BYTES)
+    if (!is_cut(output))
         text_add_span(&output->text, bytes);
     else
         tail_add(&output->text, bytes);
@@ -44,7 +50,7 @@ static struct json_node *output_value(const struct command_output *output, struc
     if (output->total == 0)
         return json_new_object(b);
     /* The program has succeeded. Failing it for being verbose would run it again. */
-    if (output->total > OUTPUT_MAX_BYTES) {
+    if (is_cut(output)) {
         struct span tail = {text.p + text.n - OUTPUT_TAIL_BYTES, OUTPUT_TAIL_BYTES};
         struct json_node *summary = json_new_object(b);
         json_put_bool(b, summary, "truncated", true);
@@ -63,8 +69,21 @@ void command_set_success(struct session *s, const struct command_output *output)
     struct arena *arena CLEANUP(arena_drop) = arena_new();
     struct json_builder *b = json_builder_new(arena);
     struct json_node *decision = json_new_object(b);
-    json_put_text(b, decision, "decision", SPAN_LIT("succeed"));
-    json_put_node(b, decision, "output", output_value(output, b, arena));
+    struct span value = json_build(b, output_value(output, b, arena));
+    if (output->keep && (is_cut(output) || value.n > VALUE_MAX_BYTES)) {
+        struct span detail = SPAN_LIT("the command succeeded, but its output exceeds 16 MiB as "
+                                      "JSON; store it elsewhere and print a reference");
+        json_put_text(b, decision, "decision", SPAN_LIT("fail"));
+        json_put_raw(b, decision, "failure", decision_failure(arena, "invalid_result", detail));
+    } else {
+        json_put_text(b, decision, "decision", SPAN_LIT("succeed"));
+        json_put_raw(b, decision, "output", value);
+    }
+    if (!output->keep && is_cut(output))
+        log_event(LOG_WARN, "handler.output_truncated", LOG_TEXT("handler", s->config->name),
+                  LOG_UUID("run_id", s->run_id),
+                  LOG_TEXT("detail", "the output exceeds 512 KiB; to store it whole, set kind = "
+                                     "command and large_output = keep"));
     runner_set_decision(s, json_build(b, decision));
 }
 
@@ -123,6 +142,7 @@ static void fill_slot(struct commands *all, struct command_slots *slots, size_t 
     slots->free--;
     struct command *c = memory_new(1, sizeof(*c));
     c->session = queue_pop(slots->waiting, 0);
+    c->output.keep = c->session->config->large_output == LARGE_OUTPUT_KEEP;
     c->process.supervisor = &all->supervisors[chosen];
     supervisor_post(c->process.supervisor, begin, c);
 }

@@ -6,8 +6,9 @@
 #include "pool/pool_int.h"
 
 struct command_output {
-    struct text text; /* everything up to 512 KiB, after that only the end; the owner frees it */
+    struct text text; /* everything up to the limit, after that only the end; the owner frees it */
     size_t total;     /* bytes added */
+    bool keep;        /* large_output = keep */
 };
 
 void command_output_add(struct command_output *output, struct span bytes);

@@ -136,6 +136,7 @@ def site(build, postgres, kafka, tmp_path_factory):
         plugin = f"kind = plugin\nlibrary = {folder}/faulty.so\nargument = "
         handlers = {
             "shell": made.shell,
+            "shell_keep": made.shell + "\nlarge_output = keep",
             "shell_short": made.shell + "\ntimeout_ms = 200",
             "python": python + "\nsignals = until_waited",
             "python_short": python + "\ntimeout_ms = 500",
@@ -171,6 +172,12 @@ def site(build, postgres, kafka, tmp_path_factory):
 )
 def test_command_output(site, script, output):
     assert site.output("shell", script, text="$(false) " * 30000) == output
+
+
+def test_a_command_can_keep_a_large_output(site):
+    assert site.output("shell_keep", "printf %600000s") == " " * 600_000
+    failure = site.failure("shell_keep", "echo ran >> flooded; head -c 17000000 /dev/zero", attempts=2)
+    assert (failure["reason"], site.file("flooded").read_text()) == ("invalid_result", "ran\n")
 
 
 def test_failed_command_is_retried_and_reports_the_end_of_stderr(site):
