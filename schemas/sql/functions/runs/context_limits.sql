@@ -14,11 +14,11 @@ BEGIN
     -- Read one after the other, no more than are looked at.
     FOR x IN
         SELECT (SELECT coalesce(@schema@.body_bytes(r.checkpoint), 0) + coalesce(@schema@.body_bytes(d.input), 0)
-                       + coalesce((SELECT sum(@schema@.body_bytes(o.result)) FROM @schema@.tool_operations o
+                       + coalesce((SELECT @schema@.history_bytes(o.result) FROM @schema@.tool_operations o
                                    WHERE o.run_id = r.run_id AND NOT f.deferred), 0)
                        + CASE WHEN r.prev_run_id IS NULL OR f.deferred THEN 0 ELSE coalesce((
                              SELECT sum(coalesce(@schema@.body_bytes(e.output), 0) + coalesce((
-                                        SELECT sum(@schema@.body_bytes(o.result)) FROM @schema@.tool_operations o
+                                        SELECT @schema@.history_bytes(o.result) FROM @schema@.tool_operations o
                                         WHERE o.run_id = h.run_id), 0))
                              FROM @schema@.chain_of(r.first_run_id) AS h(run_id)
                              JOIN @schema@.run_data e ON e.run_id = h.run_id
@@ -59,3 +59,13 @@ CREATE OR REPLACE FUNCTION @schema@.body_bytes(p_body jsonb) RETURNS bigint
 LANGUAGE sql STABLE
 RETURN CASE WHEN pg_column_compression(p_body) IS NULL THEN pg_column_size(p_body)
             ELSE greatest(octet_length(p_body::text), pg_column_size(p_body #> '{}') / 2) END;
+
+-- history_bytes(body): the sum of body_bytes(), until it exceeds max_history_bytes(). Measuring every result of a large fan-out
+-- would outlast the caller's timeout, and the run would never fail.
+CREATE OR REPLACE FUNCTION @schema@.add_history_bytes(p_sum bigint, p_body jsonb) RETURNS bigint
+LANGUAGE plpgsql STABLE STRICT AS $$
+BEGIN
+    RETURN p_sum + CASE WHEN p_sum > @schema@.max_history_bytes() THEN 0 ELSE @schema@.body_bytes(p_body) END;
+END $$;
+
+CREATE OR REPLACE AGGREGATE @schema@.history_bytes(jsonb) (SFUNC = @schema@.add_history_bytes, STYPE = bigint, INITCOND = '0');

@@ -142,14 +142,14 @@ DECLARE
 BEGIN
     -- Only revisions above 16 are indexed.
     SELECT array_agg(o.operation_id) FILTER (WHERE o.settled_at >= p_since),
-           coalesce(sum(@schema@.body_bytes(o.result)) FILTER (WHERE o.settled_at >= p_since), 0),
+           @schema@.history_bytes(o.result) FILTER (WHERE o.settled_at >= p_since),
            min(coalesce(o.run_revision, 0)) FILTER (WHERE o.status IN ('prepared', 'dispatching', 'unknown'))
     INTO v_ids, v_bytes, o_from
     FROM (SELECT * FROM @schema@.tool_operations x WHERE p_from <= 16 AND x.run_id = p_run_id
           UNION ALL
           SELECT * FROM @schema@.tool_operations x
           WHERE p_from > 16 AND x.run_id = p_run_id AND x.run_revision > 16 AND x.run_revision >= p_from OFFSET 0) o;
-    IF v_bytes > @schema@.max_context_bytes() THEN
+    IF v_bytes > @schema@.max_history_bytes() THEN
         o_outcome := 'context_too_large';
         RETURN;
     END IF;

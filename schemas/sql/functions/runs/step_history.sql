@@ -72,7 +72,7 @@ BEGIN
                            UNION ALL
                            SELECT u.id FROM unnest(p_open_items, p_open_ids) AS u(item, id) WHERE u.item = n);
         END IF;
-        SELECT coalesce(sum(@schema@.body_bytes(b.body)), 0) INTO bytes
+        SELECT @schema@.history_bytes(b.body) INTO bytes
         FROM (SELECT o.result FROM @schema@.tool_operations o WHERE o.operation_id = ANY (v_ids)
               UNION ALL
               SELECT j.entries FROM @schema@.journal_of(r.run_id, p_since[n], p_revisions[n]) j
