@@ -58,8 +58,7 @@ void context_write(const struct session *s, struct text *t)
         json_put_raw(b, c, "record", s->kafka_record);
     put_json(b, c, "checkpoint", s->checkpoint, "{}");
     put_json(b, c, "operations", s->operations, "[]");
-    if (!s->live.has_signals)
-        put_json(b, c, "signals", s->signals, "[]");
+    put_json(b, c, "signals", s->signals, "[]");
     put_json(b, c, "earlier", s->live.changes_only ? SPAN_NULL : s->earlier, "[]");
     if (!span_is_null(s->journal))
         json_put_raw(b, c, "journal", s->journal);

@@ -35,7 +35,6 @@ struct step {
     bool stopping;  /* finished, but the session stays here until that code has stopped */
     bool reported;  /* as stuck */
     int64_t finished_us;
-    struct digest delivered;  /* see has_signals() */
     enum session_phase phase; /* once finished */
     atomic_int references;    /* the call, and each delivery that has been posted */
 };
@@ -226,31 +225,23 @@ static void try_save(struct step *step)
     step_commit(step->pool, s, &d, committed);
 }
 
-/* Whether the worker already has the session's signals, if they are large. A delivery can cross a
- * decision and be ignored, so only a context makes that certain. */
-static bool has_signals(struct step *step, bool in_context)
+/* Leaves out the large values that the worker has. One that has not kept the function answers such
+ * a context with "reload". */
+static void write_context(struct step *step, struct text *line)
 {
     struct session *s = step->session;
-    struct digest digest = {0};
-    if (s->signals.n >= VALUE_LARGE_BYTES && worker_protocol(&step->call) >= 3)
-        digest = digest_bytes(s->signals);
-    const struct digest *known = in_context ? &s->live.shown : &step->delivered;
-    bool same = digest.text[0] != '\0' && strcmp(digest.text, known->text) == 0;
-    if (!same)
-        s->live.shown = in_context ? digest : (struct digest){0};
-    step->delivered = digest;
-    return same;
-}
-
-/* A worker that has not kept the function answers such a context with "reload". */
-static void omit_kept_values(struct step *step)
-{
-    struct session *s = step->session;
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
     bool kept = session_since_epoch(s) != 0 && worker_protocol(&step->call) >= 3;
-    if (kept && !s->live.changes_only)
-        s->live.shown = s->history->shown;
+    if (!kept)
+        sent_signals_free(&s->live.sent);
+    else if (!s->live.changes_only)
+        sent_signals_move(&s->live.sent, &s->history->sent);
     s->live.has_input = kept && s->input.n >= VALUE_LARGE_BYTES;
-    s->live.has_signals = has_signals(step, true) && kept;
+    struct span whole = s->signals;
+    if (worker_protocol(&step->call) >= 3)
+        s->signals = sent_signals_for_context(&s->live.sent, whole, arena);
+    context_write(s, line);
+    s->signals = whole;
 }
 
 struct delivery {
@@ -258,13 +249,15 @@ struct delivery {
     struct arena *arena;
     struct span operations, signals;
     int64_t as_of_us, revision;
+    bool too_large;
 };
 
 static void deliver(void *argument)
 {
     const struct delivery *d = argument;
     struct step *step = d->step;
-    if (!step->finished && !span_is_null(omitted_result_in(d->operations, d->arena)))
+    if (!step->finished &&
+        (d->too_large || !span_is_null(omitted_result_in(d->operations, d->arena))))
         finish(step, SESSION_REPEAT); /* the next acquisition fails the run */
     if (!step->finished) {
         char as_of[RFC3339_SIZE];
@@ -278,8 +271,10 @@ static void deliver(void *argument)
         struct json_builder *b = json_builder_new(d->arena);
         struct json_node *news = json_new_object(b);
         json_put_raw(b, news, "operations", d->operations.n > 0 ? d->operations : SPAN_LIT("[]"));
-        if (!has_signals(step, false))
-            json_put_raw(b, news, "signals", d->signals.n > 0 ? d->signals : SPAN_LIT("[]"));
+        struct span signals = d->signals.n > 0 ? d->signals : SPAN_LIT("[]");
+        if (worker_protocol(&step->call) >= 3)
+            signals = sent_signals_for_delivery(&step->session->live.sent, signals, d->arena);
+        json_put_raw(b, news, "signals", signals);
         json_put_text(b, news, "as_of", span_of(as_of));
         worker_send(&step->call, "deliver", json_build(b, news));
     }
@@ -298,7 +293,8 @@ static void on_update(void *opaque, const struct fence_acquired *update)
                            arena_dup(arena, update->operations.text),
                            arena_dup(arena, update->signals.text),
                            update->as_of.us,
-                           update->revision};
+                           update->revision,
+                           update->outcome == OUTCOME_CONTEXT_TOO_LARGE};
     atomic_fetch_add(&step->references, 1);
     workers_post(step->pool->sdk_workers, deliver, d);
 }
@@ -331,8 +327,7 @@ static void on_begin(struct worker_call *call)
     if (!step->session->live.echo)
         live_listen(step->pool->live, step->session, on_update, step);
     run_stream_begin(step->session);
-    omit_kept_values(step);
-    context_write(step->session, &line);
+    write_context(step, &line);
     restart_timeout(step);
     step->started = true;
     worker_send(call, "start", (struct span){line.p, line.n - 1});

@@ -30,12 +30,21 @@ struct history_cache {
     struct entry entries[MAX_RUNS]; /* least recently used first */
 };
 
+struct history *history_new(struct uuid run_id)
+{
+    struct history *h = memory_new(1, sizeof(*h));
+    h->run_id = run_id;
+    h->arena = arena_new();
+    return h;
+}
+
 void history_free(struct history *h)
 {
     if (h == NULL)
         return;
     arena_free(h->arena);
     arena_free(h->plan.arena);
+    sent_signals_free(&h->sent);
     free(h);
 }
 
@@ -105,10 +114,7 @@ static struct history *history_of(struct history_cache *cache, const struct fenc
         row->epoch - h->epoch < FAILOVER_EPOCHS)
         return h;
     history_free(h);
-    h = memory_new(1, sizeof(*h));
-    h->run_id = row->run_id;
-    h->arena = arena_new();
-    return h;
+    return history_new(row->run_id);
 }
 
 static void advance(struct history *h, const struct fence_history *loaded)

@@ -5,7 +5,7 @@
 
 #include "fence/fence.h"
 #include "pool/handlers/plan.h"
-#include "schemas/codec/canon.h"
+#include "pool/run/sent_signals_int.h"
 
 /* Owned by a session during a step, and by the cache between steps. */
 struct history {
@@ -15,11 +15,12 @@ struct history {
     int64_t since_epoch;     /* the last load holds the changes since this epoch; 0: everything */
     int64_t bytes;           /* of all payloads loaded so far */
     bool large;              /* worth keeping even after few revisions */
-    struct digest shown;     /* as in live_state */
     struct db_texts open;    /* unsettled operations, in `arena` */
     struct arena *arena;
+    struct sent_signals sent;
     struct plan_memo plan;
 };
+MUST_CHECK struct history *history_new(struct uuid run_id);
 void history_free(struct history *h); /* NULL is allowed */
 
 struct history_cache;

@@ -272,6 +272,8 @@ static void deliver(struct session *s, void *argument)
         if (row->outcome == OUTCOME_OK && row->sealed == SEAL_OPENED) {
             update_listener(s, d->update);
             poll_if_held(l, s, row->as_of.us);
+        } else if (row->outcome == OUTCOME_CONTEXT_TOO_LARGE) {
+            state->listener(state->opaque, row);
         }
         watch(l, s);
     } else if (row->outcome != OUTCOME_OK ||

@@ -4,7 +4,7 @@
 
 #include "base/text.h"
 #include "fence/calls/live.h"
-#include "schemas/codec/canon.h"
+#include "pool/run/sent_signals_int.h"
 
 struct session;
 
@@ -14,7 +14,8 @@ enum live_mode {
     LIVE_LISTENING, /* owned by a handler that receives updates while its step executes */
 };
 
-/* Receives an update for an executing step. It must copy what it needs and must not block. */
+/* Receives an update for an executing step. It must copy what it needs and must not block.
+ * The outcome is ok or context_too_large. */
 typedef void live_listener(void *opaque, const struct fence_acquired *update);
 
 struct live_state {
@@ -43,8 +44,7 @@ struct live_state {
     size_t bytes;        /* written and received under this lease */
     size_t transit;      /* see transit_set() */
     bool has_input;      /* the worker has kept the input of an earlier lease */
-    bool has_signals;    /* it has the same signals already */
-    struct digest shown; /* of the large list of signals that it is known to have, or empty */
+    struct sent_signals sent;
 };
 
 #endif

@@ -23,9 +23,16 @@ void resume_keep_history(struct pool *p, struct session *s)
 {
     if (!s->live.keep || (s->live.resumed && !keeps_one_copy(s)))
         return;
+    bool large = s->bytes + s->live.bytes >= VALUE_LARGE_BYTES;
+    /* The lease began without a journal, so all rows after revision 0 are new. */
+    if (s->history == NULL && large && s->config->kind == HANDLER_WORKER &&
+        s->prev_run_id.is_null) {
+        s->history = history_new(s->run_id);
+        s->history->epoch = s->epoch;
+    }
     if (s->history != NULL && s->config->kind == HANDLER_WORKER) {
-        s->history->large |= s->bytes + s->live.bytes >= VALUE_LARGE_BYTES;
-        s->history->shown = s->live.shown;
+        s->history->large |= large;
+        sent_signals_move(&s->history->sent, &s->live.sent);
     }
     history_keep(p->histories, s->history);
     s->history = NULL;

@@ -142,6 +142,7 @@ void session_free(struct session *s)
     run_stream_free(s->stream);
     for (size_t i = 0; i < COUNT_OF(s->replaced); i++)
         free(s->replaced[i].own);
+    sent_signals_free(&s->live.sent);
     text_free(&s->live.written);
     text_free(&s->live.earlier);
     free(s);

@@ -200,7 +200,13 @@ func (r *run) merge(news *wire.News) {
 		r.timerMS = 0
 	}
 	if news.Signals != nil {
+		kept := r.signals
 		r.signals = slices.DeleteFunc(slices.Clone(news.Signals), func(s wire.Signal) bool { return r.consumed[s.ID] })
+		for i, signal := range r.signals {
+			if signal.Kept {
+				r.signals[i] = kept[slices.IndexFunc(kept, func(s wire.Signal) bool { return s.ID == signal.ID })]
+			}
+		}
 		r.more = nil
 		for _, signal := range news.Signals {
 			if signal.More {

@@ -75,6 +75,8 @@ export interface Signal {
   at: string;
   /** The pod has later signals of this name. */
   more?: boolean;
+  /** The payload is left out, because the previous list had this signal. */
+  kept?: boolean;
 }
 
 export interface News {

@@ -209,7 +209,10 @@ export class Run {
     }
     if (this.timerMs * 1000 <= this.asOf) this.timerMs = Infinity;
     if (news.signals !== undefined) {
-      this.signals = (news.signals ?? []).filter((s) => !this.consumed.has(s.signal_id));
+      const kept = new Map(this.signals.map((s) => [s.signal_id, s]));
+      this.signals = (news.signals ?? [])
+        .filter((s) => !this.consumed.has(s.signal_id))
+        .map((s) => (s.kept ? (kept.get(s.signal_id) as Signal) : s));
       this.more = (news.signals ?? []).filter((s) => s.more).map((s) => s.name);
     }
     for (const operation of news.operations ?? []) {

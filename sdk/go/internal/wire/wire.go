@@ -60,6 +60,7 @@ type Signal struct {
 	Record  *Record         `json:"kafka_record,omitempty"`
 	At      time.Time       `json:"at"`
 	More    bool            `json:"more,omitempty"` // the pod has later signals of this name
+	Kept    bool            `json:"kept,omitempty"` // the payload is left out, because the previous list had this signal
 }
 
 // Row holds the journal entries of one commit.

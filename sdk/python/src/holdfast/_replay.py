@@ -164,7 +164,9 @@ class Run:
         if self._timer_ms is not None and self._timer_ms * 1000 <= self._as_of:
             self._timer_ms = None
         if "signals" in news:
-            self._signals = [s for s in news["signals"] or () if s["signal_id"] not in self._consumed]
+            kept = {s["signal_id"]: s for s in self._signals}
+            waiting = [s for s in news["signals"] or () if s["signal_id"] not in self._consumed]
+            self._signals = [kept[s["signal_id"]] if s.get("kept") else s for s in waiting]
             self._more = {s["name"] for s in news["signals"] or () if s.get("more")}
         for operation in news.get("operations") or ():
             name = operation["step_id"]

@@ -90,9 +90,12 @@ final class Replay {
 
     void receive(JsonNode news) {
         if (news.has("signals")) {
+            Map<JsonNode, JsonNode> kept = new HashMap<>();
+            signals.forEach(signal -> kept.put(signal.get("signal_id"), signal));
             signals.clear();
             Json.items(news.get("signals"))
                     .filter(signal -> !consumed.contains(signal.get("signal_id").asText()))
+                    .map(signal -> signal.has("kept") ? kept.get(signal.get("signal_id")) : signal)
                     .forEach(signals::add);
             more.clear();
             Json.items(news.get("signals"))
