@@ -19,7 +19,7 @@ void programs_stop(struct programs *programs, int64_t until_us);
 struct program_end {
     bool spawned;   // from here on it may have acted
     bool timed_out; // killed at its deadline
-    bool too_large; // killed: it wrote more than max_response_bytes
+    bool too_large; // it wrote more than max_response_bytes
     int exit_code;  // -1: ended by a signal
     int64_t took_us;
     struct span output;

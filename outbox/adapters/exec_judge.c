@@ -40,7 +40,7 @@ static void judge_exit(struct dispatch *d, const struct config_tool *tool,
 {
     const struct json_value *body = NULL;
     struct json_error error;
-    bool is_json = json_parse(end->output, NULL, d->arena, &body, &error);
+    bool is_json = !end->too_large && json_parse(end->output, NULL, d->arena, &body, &error);
     struct span result = is_json ? json_write(body, d->arena) : SPAN_LIT("null");
     if (config_status_in(&tool->not_acted_exits, end->exit_code)) {
         judge_not_sent(d, 0);
@@ -55,10 +55,11 @@ static void judge_exit(struct dispatch *d, const struct config_tool *tool,
 
 void exec_judge(struct dispatch *d, const struct config_tool *tool, const struct program_end *end)
 {
+    bool flooded = end->too_large && end->exit_code <= 0;
     const struct evidence_output seen = {
         .fault = !end->spawned        ? "not_started"
+                 : flooded            ? "too_large"
                  : end->timed_out     ? "timeout"
-                 : end->too_large     ? "too_large"
                  : end->exit_code < 0 ? "killed"
                                       : "none",
         .may_have_been_sent = end->spawned,
@@ -70,8 +71,10 @@ void exec_judge(struct dispatch *d, const struct config_tool *tool, const struct
     d->evidence = evidence_of_output(&seen, d->arena);
     if (!end->spawned) {
         judge_not_sent(d, 0);
-    } else if (end->timed_out || end->too_large || end->exit_code < 0) {
+    } else if (end->timed_out || end->exit_code < 0) {
         judge_unknown(d, 0);
+    } else if (flooded && tool->response != RESPONSE_IGNORE) {
+        judge_oversized(d);
     } else if (end->exit_code == 0) {
         judge_output(d, tool, end->output, true);
     } else {

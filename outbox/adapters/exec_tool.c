@@ -84,11 +84,8 @@ static void on_output(struct supervised *process, struct span bytes)
 {
     struct program *p = (struct program *)process;
     size_t room = (size_t)p->tool->max_response_bytes - p->output.n;
-    p->too_large = bytes.n > room;
-    text_add(&p->output, bytes.p, p->too_large ? room : bytes.n);
-    if (p->too_large) {
-        supervised_kill(process);
-    }
+    p->too_large |= bytes.n > room; // the rest is discarded, and the exit code still decides
+    text_add(&p->output, bytes.p, bytes.n > room ? room : bytes.n);
 }
 
 static void on_expired(struct supervised *process)

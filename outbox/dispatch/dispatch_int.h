@@ -119,6 +119,10 @@ void judge_output(struct dispatch *d, const struct config_tool *tool, struct spa
                   bool plain_text);
 // The call succeeded, but its result is too large. policy_apply() decides what is recorded.
 void judge_oversized(struct dispatch *d);
+// What to record for a success whose result the database has refused.
+struct span judge_unstorable(struct span operation_id, struct span result);
+// How many bytes to read of a response that shows its outcome only when it is complete.
+size_t judge_envelope_bytes(const struct config_tool *tool);
 // Asks for a person's eyes: counted and logged under that word.
 void judge_alarm(struct dispatch *d, const char *what);
 // The remote's own name for it, at the declared place. One that is longer than the ledger takes is

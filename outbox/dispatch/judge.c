@@ -88,5 +88,5 @@ struct span judge_remote_id(const struct json_value *body, struct span declarati
     const struct json_value *id =
         selector_pointer(body, span_is_null(pointer) ? SPAN_LIT("/id") : pointer);
     struct span text = json_is(id, JSON_NUMBER) ? json_write(id, arena) : json_text(id);
-    return judge_bounded_id(text, evidence, arena);
+    return arena_dup(arena, judge_bounded_id(text, evidence, arena));
 }

@@ -6,7 +6,6 @@
 #include "base/log.h"
 #include "base/metric.h"
 #include "base/transit.h"
-#include "fence/calls/uploads.h"
 #include "schemas/messages/omitted.h"
 
 enum { MAX_HOLD_MS = 300000 }; // tool_hold() accepts no more
@@ -159,15 +158,6 @@ static void after_not_sent(struct dispatch *d, const struct attempt *a, struct f
         hold_key(d, lane); // a function reports a 429 in this way
 }
 
-// Pods of earlier releases would give the marker to the task as its result.
-static bool may_omit_result(struct dispatch *d, struct fence *lane)
-{
-    struct older_pods_row *older;
-    size_t n;
-    return fence_call(lane, &call_older_pods, NULL, NULL, d->arena, &older, &n) == OUTCOME_OK &&
-           older->names.n == 0;
-}
-
 static void omit_result(struct dispatch *d)
 {
     d->verdict = VERDICT_SUCCEEDED;
@@ -178,38 +168,38 @@ static void omit_result(struct dispatch *d)
 // A status query may return less. The same key returns the response again once the limit is raised.
 static bool may_fetch_result(const struct config_tool *tool)
 {
-    return tool->kind == TOOL_HTTP &&
+    return tool->kind != TOOL_WORKER &&
            (span_of(tool->query_url).n > 0 || (tool->capability == CAPABILITY_IDEMPOTENCY_KEY &&
                                                tool->max_response_bytes < VALUE_MAX_BYTES));
 }
 
-static void after_oversized(struct dispatch *d, const struct attempt *a, struct fence *lane)
+static void after_oversized(struct dispatch *d, const struct attempt *a)
 {
     const struct config_tool *tool = d->declared;
     explain(d, a,
             arena_printf(d->arena, "the response exceeds the tool's max_response_bytes (%lld)",
                          (long long)tool->max_response_bytes));
     // One long line from a stdio server ends all its calls, so this one may not be the cause.
-    if (tool->kind == TOOL_MCP && tool->url[0] == '\0' && attempts_sent(d) < 3)
+    if (!d->oversized && tool->kind == TOOL_MCP && tool->url[0] == '\0' && attempts_sent(d) < 3)
         return;
     // A status query may get a smaller response, so it has its turn before the long wait.
     if (is_repeatable(d))
         give_up(d, "response_too_large", attempts_sent(d), a->status);
-    else if (d->oversized && !may_fetch_result(tool) && may_omit_result(d, lane))
+    else if (d->oversized && !may_fetch_result(tool))
         omit_result(d);
     else if (tool->capability == CAPABILITY_IDEMPOTENCY_KEY &&
              (!tool->query || judge_is_repeated(d)))
         d->retry_ms = OVERSIZED_AGAIN_MS;
 }
 
-static void after_unknown(struct dispatch *d, const struct attempt *a, struct fence *lane)
+static void after_unknown(struct dispatch *d, const struct attempt *a)
 {
     const char *advice =
         span_eq_text(d->claim.capability, "none")
             ? "; if repeating the call is harmless, set capability = safe_to_repeat"
             : "";
     if (d->oversized || (span_eq_text(a->fault, "too_large") && a->status < 300))
-        after_oversized(d, a, lane);
+        after_oversized(d, a);
     else if (span_eq_text(a->fault, "timeout"))
         explain(d, a,
                 arena_printf(d->arena, "no complete response within timeout_ms (%lld)%s",
@@ -250,5 +240,5 @@ void policy_apply(struct dispatch *d, struct fence *lane)
     if (d->verdict == VERDICT_NOT_SENT)
         after_not_sent(d, &a, lane);
     else
-        after_unknown(d, &a, lane);
+        after_unknown(d, &a);
 }

@@ -1,7 +1,9 @@
 // Turns the output of a successful call into the operation's result.
 #include "outbox/dispatch/dispatch_int.h"
 
+#include "base/log.h"
 #include "base/transit.h"
+#include "schemas/messages/omitted.h"
 #include "schemas/protect/seal.h"
 
 static bool is_text(struct span s)
@@ -18,8 +20,9 @@ static const char *string_result(struct dispatch *d, struct span s)
 {
     if (!is_text(s))
         return "the response is not UTF-8 text; set response = base64 or ignore";
-    struct json_builder *b = json_builder_new(d->arena);
-    d->result = json_build(b, json_new_text(b, s));
+    struct arena *scratch CLEANUP(arena_drop) = arena_new();
+    struct json_builder *b = json_builder_new(scratch);
+    d->result = arena_dup(d->arena, json_build(b, json_new_text_borrowed(b, s)));
     return NULL;
 }
 
@@ -27,18 +30,20 @@ static const char *string_result(struct dispatch *d, struct span s)
 static const char *read_result(struct dispatch *d, enum config_response format, struct span output,
                                bool plain_text)
 {
+    // Many results can wait for the database, so each keeps only its final text.
+    struct arena *scratch CLEANUP(arena_drop) = arena_new();
     d->result = SPAN_LIT("null");
     if (format == RESPONSE_TEXT)
         return string_result(d, output);
     if (format == RESPONSE_BASE64)
-        return string_result(d, to_base64(output, d->arena));
+        return string_result(d, to_base64(output, scratch));
     if (format == RESPONSE_IGNORE || output.n == 0)
         return NULL;
     const struct json_value *body = NULL;
     struct json_error error;
-    if (json_parse(output, NULL, d->arena, &body, &error)) {
+    if (json_parse(output, NULL, scratch, &body, &error)) {
         d->remote_id = judge_remote_id(body, d->claim.declaration.text, &d->evidence, d->arena);
-        d->result = json_write(body, d->arena);
+        d->result = arena_dup(d->arena, json_write(body, scratch));
         return NULL;
     }
     if (format == RESPONSE_AUTO && plain_text)
@@ -71,4 +76,22 @@ void judge_oversized(struct dispatch *d)
     d->oversized = true;
     d->result = SPAN_NULL;
     judge_unknown(d, 0);
+}
+
+// Release 0.3.0 recorded null for the results that it could read, and a task may rely on that.
+struct span judge_unstorable(struct span operation_id, struct span result)
+{
+    enum { MAX_RESULT_030_BYTES = 900000 };
+    if (result.n > MAX_RESULT_030_BYTES)
+        return SPAN_LIT(OMITTED_RESULT);
+    log_event(LOG_WARN, "dispatch.result_dropped", LOG_SPAN("operation_id", operation_id),
+              LOG_TEXT("detail", "the task receives null; raise control.max_body_bytes, or set the "
+                                 "tool's max_response_bytes below it to fail such a run"));
+    return SPAN_LIT("null");
+}
+
+// An MCP server usually sends a result twice, once as an escaped string.
+size_t judge_envelope_bytes(const struct config_tool *tool)
+{
+    return 3 * (size_t)tool->max_response_bytes;
 }

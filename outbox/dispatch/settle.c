@@ -237,7 +237,9 @@ static bool give_way(struct settler *s, struct dispatch *d)
     }
     if (d->verdict != VERDICT_UNKNOWN && d->record_tries == 1) {
         d->evidence = evidence_not_storable(d->evidence, "result", d->result, d->arena);
-        d->result = SPAN_LIT("null");
+        d->result = d->verdict == VERDICT_SUCCEEDED
+                        ? judge_unstorable(d->claim.operation_id, d->result)
+                        : SPAN_LIT("null");
         d->kept = SPAN_NULL;
         return true;
     }

@@ -18,6 +18,7 @@
 #include "outbox/adapters/adapter.h"
 #include "outbox/adapters/mcp/mcp_int.h"
 #include "outbox/reconcile/undo_int.h"
+#include "schemas/messages/omitted.h"
 #include "schemas/protect/mask.h"
 #include "schemas/protect/tool_key.h"
 
@@ -47,9 +48,19 @@ static bool is_stopping(const struct reconciler *r)
 
 // ---- asking ----
 
+static void limit_result(struct question *q)
+{
+    if ((q->finding == FOUND_SUCCEEDED || q->finding == FOUND_FAILED) &&
+        q->result.n > (size_t)q->declared->max_response_bytes) {
+        q->result = span_of(q->finding == FOUND_SUCCEEDED ? OMITTED_RESULT : OMITTED_FAILURE);
+        q->evidence = evidence_with(q->evidence, "result_omitted", SPAN_LIT("too_large"), q->arena);
+    }
+}
+
 static void answered(struct question *q)
 {
     struct reconciler *r = q->outbox->reconciler;
+    limit_result(q);
     q->evidence = mask_evidence(q->outbox->config, q->tool->config, q->evidence, q->arena);
     metric_add(METRIC_QUERIES, LABELS(q->tool->config->name, finding_word(q->finding)), 1);
     q->tool->questions--;
@@ -142,7 +153,7 @@ static void ask(struct reconciler *r, struct question *q)
         .timeout_ms = tool->timeout_ms < claim_ms ? tool->timeout_ms : claim_ms,
         .send_before_us = q->until_us,
         .late_after_us = q->until_us,
-        .max_response_bytes = (size_t)tool->max_response_bytes,
+        .max_response_bytes = judge_envelope_bytes(tool),
     };
     if (http_tool_start(r->http, tool, &request, on_answer, q) != OUTCOME_OK) {
         not_asked(q, "the tool's query_url or headers cannot be used");
@@ -326,7 +337,8 @@ static bool give_way(struct question *q)
     q->bare = true;
     q->remote_id = judge_bounded_id(q->remote_id, &q->evidence, q->arena);
     q->evidence = evidence_not_storable(q->evidence, "result", q->result, q->arena);
-    q->result = SPAN_LIT("null");
+    q->result = q->finding == FOUND_SUCCEEDED ? judge_unstorable(q->row.operation_id, q->result)
+                                              : SPAN_LIT("null");
     return true;
 }
 
@@ -381,7 +393,12 @@ static void record_answered(struct reconciler *r)
     r->answered = NULL;
     r->answered_n = 0;
     STOP_POINT("reconcile.before_record");
-    record(r, record_facts, facts, facts_n);
+    for (size_t from = 0, to = 0; from < facts_n; from = to) {
+        for (size_t bytes = 0; to < facts_n && bytes < FENCE_STATEMENT_BYTES; to++) {
+            bytes += facts[to]->result.n;
+        }
+        record(r, record_facts, facts + from, to - from);
+    }
     record(r, record_unanswered, others, others_n);
     relay_notify(r->outbox->relay);
 }

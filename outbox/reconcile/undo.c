@@ -11,6 +11,7 @@
 #include "base/log.h"
 #include "base/metric.h"
 #include "schemas/codec/canon.h"
+#include "schemas/messages/omitted.h"
 #include "schemas/messages/undo.h"
 #include "schemas/protect/tool_key.h"
 #include "schemas/messages/rate_key.h"
@@ -84,6 +85,8 @@ static bool make(struct undoing *u, const struct ledger_undo *due, struct ledger
                   LOG_SPAN("detail", due->sealed_why));
         return false;
     }
+    // A template that refers to an omitted result is refused, as for any absent value.
+    bool omitted = omitted_is_result(due->result.text) && request_of(effect, due->kind)[0] != '\0';
     const struct undo_source source = {
         .operation_id = effect->key_length > 0 ? key : due->operation_id, // as it was told
         .key = key,
@@ -93,7 +96,7 @@ static bool make(struct undoing *u, const struct ledger_undo *due, struct ledger
         .run_id = due->run_id,
         .remote_id = due->remote_id,
         .request = due->request_body.text,
-        .result = due->result.text,
+        .result = omitted ? SPAN_NULL : due->result.text,
     };
     struct span body, why = SPAN_NULL;
     if (!undo_request(span_of(request_of(effect, due->kind)), &source, arena, &body, &why)) {

@@ -57,8 +57,9 @@ static void on_message(struct worker_call *call, struct span verb, struct span b
     struct question *q = l->q;
     const struct json_value *value;
     struct json_error error;
-    if (body.n > (size_t)q->declared->max_response_bytes || span_eq_text(body, OMITTED_RESULT)) {
-        finish(l, "too_large", "the result exceeds the tool's max_response_bytes", SPAN_NULL);
+    if (omitted_is_result(body) &&
+        (q->declared->state[0] != '\0' || q->declared->capability == CAPABILITY_DETERMINISTIC_ID)) {
+        finish(l, "too_large", "the outcome depends on a result that exceeds 16 MiB", SPAN_NULL);
         return;
     }
     if (!json_parse(worker_reply_storable(body, q->arena), NULL, q->arena, &value, &error)) {

@@ -2,6 +2,11 @@
 
 #include <string.h>
 
+bool omitted_is_result(struct span json)
+{
+    return span_eq_text(json, OMITTED_RESULT) || span_eq_text(json, "{\"" OMITTED_KEY "\": true}");
+}
+
 bool omitted_result_may_be_in(struct span operations)
 {
     return operations.n > 0 &&

@@ -6,6 +6,13 @@
 
 #define OMITTED_KEY "$result_too_large"
 #define OMITTED_RESULT "{\"" OMITTED_KEY "\":true}"
+/* The same for a call that was refused. */
+#define OMITTED_FAILURE "{\"error\":\"response_too_large\"}"
+/* The key that a context names in place of OMITTED_RESULT; see result_for_pods() in SQL. */
+#define OMITTED_SEAL_KEY "(needs holdfast newer than 0-3)"
+
+/* Whether the JSON text is OMITTED_RESULT, also as PostgreSQL prints it. */
+bool omitted_is_result(struct span json);
 
 /* The ID of the first call among a context's operations that has this result; for an adopted call,
  * that of the original. The null span if there is none. */

@@ -10,6 +10,7 @@
 
 #include "base/memory.h"
 #include "base/text.h"
+#include "schemas/messages/omitted.h"
 
 enum { NONCE_BYTES = 12, TAG_BYTES = 16, MARK_BYTES = 16, MAC_BYTES = 32 };
 static const char version[] = "v1";
@@ -215,7 +216,7 @@ bool seal_leaves(const struct seal *seal, struct span json)
 struct span seal_value(const struct seal *seal, struct span json, struct span place,
                        struct arena *arena)
 {
-    if (seal_leaves(seal, json))
+    if (seal_leaves(seal, json) || omitted_is_result(json)) /* SQL must recognize that marker */
         return json;
     struct text t CLEANUP(text_free) = TEXT_EMPTY;
     if (seal->write == NULL) {
@@ -258,6 +259,10 @@ static enum seal_result open_form(const struct seal *seal, const struct sealed *
         return refuse(arena, place, "is not of the form v1.KEY.MARK.DATA", ret_why);
     if (!span_eq_text(s->version, version))
         return refuse(arena, place, "has an unsupported format version", ret_why);
+    if (span_eq_text(s->key, OMITTED_SEAL_KEY)) {
+        *ret = SPAN_LIT(OMITTED_RESULT);
+        return SEAL_OPENED;
+    }
     if (!span_eq(s->place, place))
         return refuse(arena, place, "was encrypted for another location and has been moved", ret_why);
     const struct config_key *key = config_key(seal->cfg, arena_dup_text(arena, s->key));

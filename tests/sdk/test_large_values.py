@@ -75,7 +75,7 @@ def site(request):
 @pytest.mark.parametrize("size", [1_000_000, pytest.param(LIMIT - 100, marks=pytest.mark.full)])
 @pytest.mark.parametrize("language", LANGUAGES)
 def test_every_kind_of_value(request, language, size):
-    with started(request, worker(request, language, "large")) as site:
+    with started(request, recorded(request, language)) as site:
         script = [word for word in command(request, language, "large") if word not in ("-m", "holdfast")]
         settings = {
             "KAFKA_BOOTSTRAP_SERVERS": site.kafka.bootstrap,
@@ -86,6 +86,10 @@ def test_every_kind_of_value(request, language, size):
         records = site.read("tasks", 2) + site.read("results", 1, settle=True)
         assert max(len(record.value()) for record in records) < 2000
         site.until("count(*) = 2 AND count(content) = 0 FROM @schema@.uploads")
+        small = {"text": "x" * 300_000, "last": False}
+        site.web.signal_or_start("kept", "photo", small["text"], task="tour", input=small)
+        site.await_run("kept", "succeeded", PATIENCE)
+        assert b'"kept":true' in Path(site.folder, "sent").read_bytes()
         with pytest.raises(holdfast.TaskFailed, match="succeeded, but its result exceeds"):
             site.web.submit("fetch", {"size": LIMIT}).result(PATIENCE)
 
@@ -133,13 +137,13 @@ def test_large_and_small_signals_keep_their_order_and_ids_through_a_replay(site)
 def test_values_are_not_sent_again_with_every_step(site):
     task = site.web.submit("linger", {"text": "INPUT" + PHOTO})
     site.web.signal(task.task_id, "photo", "SIGNAL" + PHOTO)
-    site.web.signal(task.task_id, "go")
+    for _ in range(3):
+        site.web.signal(task.task_id, "go")
     assert task.result(PATIENCE) == [len(PHOTO) + 5, 1_000_004, len(PHOTO) + 6]
     sent = Path(site.folder, "sent").read_text()
     assert sum(task.task_id in line and " start " in line[:20] for line in sent.splitlines()) > 12
     counts = [sent.count(mark) for mark in ("INPUTPHOTO", "STEPxxxxx", "SIGNALPHOTO")]
-    assert counts[:2] == [2, 1]
-    assert counts[2] <= 4  # whenever the other signal changes the list
+    assert counts in ([1, 1, 1], [1, 1, 2])  # the next context repeats a delivery
 
 
 def test_the_command_and_the_api_submit_and_mask(site):
@@ -147,8 +151,20 @@ def test_the_command_and_the_api_submit_and_mask(site):
     words = ["submit", "--task", "cli", "--handler", "echo", "--input", "-", "--wait", "--json"]
     assert json.loads(site.operate(*words, input=json.dumps(value)))["output"] == masked
     assert site.web._api.request("tasks", "cli")["runs"][0]["input"] == masked
-    with pytest.raises(holdfast.ResultGone, match="masked fields"):
+    with pytest.raises(holdfast.ResultGone, match="the task succeeded.* because of a mask"):
         site.web.task("cli").result(PATIENCE)
+
+
+def test_an_output_may_contain_the_text_of_a_mask(site):
+    value = {"text": PHOTO, "notes": ["[masked]", "sealed with wax"]}
+    assert site.web.submit("echo", value).result(PATIENCE) == value
+    with pytest.raises(holdfast.ResultGone, match="because of a mask"):
+        site.web.submit("echo", value | {"secret": "s"}).result(PATIENCE)
+
+
+def test_a_lookup_settles_a_call_without_its_oversized_result(site):
+    with pytest.raises(holdfast.TaskFailed, match="succeeded, but its result exceeds"):
+        site.web.submit("find", {"size": LIMIT}).result(PATIENCE)
 
 
 def test_refusals_are_immediate(site):
@@ -163,15 +179,11 @@ def test_refusals_are_immediate(site):
         site.db.sql("SELECT @iface@.enqueue('echo', %s)", json.dumps(over))
 
 
-def test_older_pods_get_neither_uploads_nor_omitted_results(site):
+def test_older_pods_get_no_uploads(site):
     site.db.sql("INSERT INTO @schema@.pod_reports VALUES ('old', '0.3.0', '{}', now(), now(), 'infinity')")
     try:
         with pytest.raises(holdfast.ApiError, match="upgrade or stop old"):
             site.web.submit("echo", {"text": PHOTO})
-        site.web.submit("fetch", {"size": LIMIT})
-        site.until(
-            "EXISTS (SELECT FROM @schema@.tool_operations WHERE status = 'unknown' AND attempts_not_sent < attempts)"
-        )
     finally:
         site.db.sql("DELETE FROM @schema@.pod_reports WHERE pod = 'old'")
 
@@ -225,9 +237,11 @@ def test_a_dead_letter_keeps_its_upload_until_it_expires(site):
 
 
 @pytest.mark.full
-def test_a_history_above_its_limit_fails_by_name(site):
-    with pytest.raises(holdfast.TaskFailed, match="exceed 96 MiB; use continue_as_new"):
-        site.web.submit("hoard").result(5 * PATIENCE)
+@pytest.mark.parametrize("task", ["hoard", "gather"])
+def test_a_history_above_its_limit_fails_by_name(site, task):
+    for attempt in (lambda: site.web.submit(task, task_id=task), lambda: site.web.retry(task)):
+        with pytest.raises(holdfast.TaskFailed, match="exceed 96 MiB; use continue_as_new"):
+            attempt().result(5 * PATIENCE)
 
 
 @pytest.mark.full

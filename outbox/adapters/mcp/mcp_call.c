@@ -131,8 +131,9 @@ static void on_ready(struct mcp_job *job, struct mcp_server *server)
         .deadline_us = clock_deadline_us(d->declared->timeout_ms * CLOCK_MS),
         .send_before_us = dispatch_send_before_us(d),
         .late_after_us = dispatch_until_us(d),
-        .max_bytes = (size_t)server->tool->max_response_bytes,
+        .max_bytes = judge_envelope_bytes(server->tool),
         .own_connection = span_eq_text(c->capability, "none"),
+        .copies_reply = true,
         .done = on_called,
         .opaque = d,
     };
@@ -210,7 +211,7 @@ static void ask_for(struct question *q, struct mcp_server *server, const char *m
         .deadline_us = clock_deadline_us(server->tool->timeout_ms * CLOCK_MS),
         .send_before_us = q->until_us,
         .late_after_us = q->until_us,
-        .max_bytes = (size_t)server->tool->max_response_bytes,
+        .max_bytes = judge_envelope_bytes(server->tool),
         .done = done,
         .opaque = q,
     };

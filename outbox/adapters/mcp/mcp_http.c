@@ -140,10 +140,12 @@ static void on_answer(void *opaque, const struct http_answer *answer)
         .fault = http_fault_word(answer->fault),
         .detail = answer->detail,
     };
+    struct arena *scratch CLEANUP(arena_drop) = arena_new();
+    struct arena *parsed = x->copies_reply ? scratch : x->arena;
     if (whole && x->stream.found) {
-        reply.message = mcp_response_in(text_span(&x->stream.data), x->id, x->arena);
+        reply.message = mcp_response_in(text_span(&x->stream.data), x->id, parsed);
     } else if (whole && !x->stream.is_events && x->id != 0) {
-        reply.message = mcp_response_in(answer->body, x->id, x->arena);
+        reply.message = mcp_response_in(answer->body, x->id, parsed);
     }
     mcp_stream_free(&x->stream);
     x->server->engine->flying--;

@@ -48,6 +48,7 @@ struct mcp_exchange {
     int64_t started_us, deadline_us, send_before_us, late_after_us;
     size_t max_bytes;
     bool own_connection;
+    bool copies_reply; // done() keeps no pointer into the message, so it is freed at once
     void (*done)(struct mcp_exchange *x, const struct mcp_reply *reply); // exactly once
     void *opaque;
 

@@ -4,6 +4,8 @@
 #include "outbox/adapters/mcp/mcp_int.h"
 
 #include "base/text.h"
+#include "base/transit.h"
+#include "schemas/messages/omitted.h"
 
 enum meaning {
     MEANS_DONE,
@@ -100,10 +102,16 @@ static void judge_result(struct dispatch *d, const struct config_tool *tool,
 {
     switch (meaning_of(result)) {
     case MEANS_DONE: {
-        const struct json_value *kept = kept_of(result, d->arena);
+        struct arena *scratch CLEANUP(arena_drop) = arena_new();
+        const struct json_value *kept = kept_of(result, scratch);
         d->verdict = VERDICT_SUCCEEDED;
         d->remote_id = judge_remote_id(kept, d->claim.declaration.text, &d->evidence, d->arena);
-        d->result = storable(kept, d->arena);
+        struct span text = storable(kept, scratch);
+        if (text.n > (size_t)tool->max_response_bytes) {
+            judge_oversized(d);
+        } else {
+            d->result = arena_dup(d->arena, text);
+        }
         return;
     }
     case MEANS_ERROR:
@@ -113,6 +121,7 @@ static void judge_result(struct dispatch *d, const struct config_tool *tool,
         note(d, "task");
         d->remote_id = judge_bounded_id(json_text(json_get(task_of(result), "taskId")),
                                         &d->evidence, d->arena);
+        d->remote_id = arena_dup(d->arena, d->remote_id);
         d->verdict = VERDICT_UNKNOWN;
         d->taken = true;
         d->retry_ms = poll_ms(task_of(result));
@@ -181,6 +190,9 @@ void mcp_judge(struct dispatch *d, const struct config_tool *tool, const struct 
         judge_error(d, tool, json_get(reply->message, "error"));
     } else {
         judge_status(d, tool, reply);
+    }
+    if (d->verdict == VERDICT_FAILED_FINAL && d->result.n > VALUE_MAX_BYTES) {
+        d->result = SPAN_LIT(OMITTED_FAILURE);
     }
 }
 

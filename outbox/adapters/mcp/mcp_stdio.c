@@ -23,6 +23,8 @@ enum {
 static void finish(struct mcp_exchange *x, const char *fault, const char *detail,
                    struct span answer)
 {
+    struct arena *scratch CLEANUP(arena_drop) = arena_new();
+    struct arena *parsed = x->copies_reply ? scratch : x->arena;
     bool whole = answer.n > 0 || x->id == 0;
     const struct evidence_output seen = {
         .fault = whole ? "none" : fault,
@@ -37,7 +39,7 @@ static void finish(struct mcp_exchange *x, const char *fault, const char *detail
     const struct mcp_reply reply = {
         .may_have_been_sent = x->written > 0,
         .whole = whole,
-        .message = answer.n > 0 ? mcp_response_in(answer, x->id, x->arena) : NULL,
+        .message = answer.n > 0 ? mcp_response_in(answer, x->id, parsed) : NULL,
         .took_us = seen.took_us,
         .bytes = answer.n,
         .evidence = evidence_of_output(&seen, x->arena),
@@ -189,7 +191,7 @@ static void take_line(struct mcp_stdio *s, struct span line)
         if (x->id == id) {
             *at = x->next;
             s->unanswered_bytes = 0;
-            finish(x, "none", "", arena_dup(x->arena, line));
+            finish(x, "none", "", line);
             return;
         }
     }
@@ -201,7 +203,7 @@ static void take_line(struct mcp_stdio *s, struct span line)
 // Also of an answer that comes when nobody waits for it any more.
 static size_t longest_line(const struct mcp_server *server)
 {
-    size_t most = (size_t)server->tool->max_response_bytes;
+    size_t most = judge_envelope_bytes(server->tool);
     most = most > READ_BYTES ? most : READ_BYTES;
     for (const struct mcp_exchange *x = server->stdio.flying; x != NULL; x = x->next) {
         most = x->max_bytes > most ? x->max_bytes : most;

@@ -146,8 +146,11 @@ if act == "other":
 if act == "hang":
     time.sleep(600)
 if act == "flood":
-    while True:
-        sys.stdout.write("x" * 65536)
+    sys.stdout.write("x" * 500000)
+    time.sleep(600)
+if act in ("verbose", "verbose_refusal"):
+    sys.stdout.write("1" * 500000)
+    sys.exit(0 if act == "verbose" else 64)
 if act == "chatter":
     print("no JSON at all")
     sys.exit(0)
@@ -176,7 +179,7 @@ def program(house, tmp_path, monkeypatch):
 
 def test_a_program_is_told_its_operation_and_its_exit_code_decides(house, program):
     got = house.run_of("t1")
-    acts = ["pay", "refuse", "later", "crash", "other", "hang", "flood", "chatter"]
+    acts = ["pay", "refuse", "later", "crash", "other", "hang", "flood", "chatter", "verbose", "verbose_refusal"]
     ids = dict(zip(acts, house.register(got, acts)))
     pod = house.pod(ONLY_DISPATCH, BY_SWEEP, tool(kind="exec", command=program.line, env="SEEN", timeout_ms=20000,
                                                   max_response_bytes=100000, credential_env="PAY_SECRET"))
@@ -191,6 +194,8 @@ def test_a_program_is_told_its_operation_and_its_exit_code_decides(house, progra
     assert house.await_status(ids["refuse"], "failed_final").result == {"exit": 64, "body": {"why": "closed"}}
     assert house.await_status(ids["later"], "succeeded").attempts == 2
     assert isinstance(house.await_status(ids["chatter"], "succeeded").result, str)
+    assert house.await_status(ids["verbose"], "succeeded").result == {"$result_too_large": True}
+    assert house.await_status(ids["verbose_refusal"], "failed_final").result == {"exit": 64, "body": None}
     for act in ("crash", "other", "hang", "flood"):
         house.await_status(ids[act], "unknown", timeout=90)
         assert len(program.runs(act)) == 1, f"{act}: of capability none, never again"

@@ -245,6 +245,18 @@ def test_one_whose_request_is_too_large_holds_up_no_other(house):
 
 
 @pytest.mark.full
+def test_an_omitted_result_is_not_given_to_a_compensation(house):
+    remote = house.remote()
+    declared = DECLARED["compensate"] | {"compensate_request": '{"a": {"$ref": "/result"}}'}
+    [one], pods = in_doubt(house, 1, declared, section("refund", remote.url + "/refund"), remote)
+    converge(house.db, {"operation_id": one, "digest": house.db.operation(one).request_digest, "result": {"$result_too_large": True}})
+    wait_until(lambda: house.db.sql("SELECT * FROM @schema@.failed_undos"), 60, "it is escalated")
+    assert undone(house, one) == []
+    for pod in pods:
+        pod.stop()
+
+
+@pytest.mark.full
 def test_a_doubtful_undoing_stays_in_doubt(house):
     remote = house.remote()
     remote.script("/refund", "close_after")

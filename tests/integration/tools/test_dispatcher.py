@@ -252,6 +252,21 @@ def test_an_answer_that_the_ledger_cannot_hold_keeps_its_verdict(house, remote, 
 
 
 @pytest.mark.full
+@pytest.mark.parametrize("queried,limit", [(False, 2000000), (True, 2000000), (True, 500000)])
+def test_a_large_result_that_cannot_be_kept_is_marked(house, remote, queried, limit):
+    house.db.sql("UPDATE @schema@.control SET max_body_bytes = %s", 150000 if limit > 1000000 else 2000000)
+    response = {"status": 200, "body": json.dumps({"id": "p-1", "all": "x" * 1000000})}
+    remote.script("/pay", "close_after" if queried else response)
+    remote.script("/asked", response)
+    [operation] = house.register(house.run_of("t1"), ["a"], capability="query", declaration={"capability": "query"})
+    pod = house.pod(ONLY_DISPATCH, BY_SWEEP, tool(remote, capability="query", max_response_bytes=limit,
+                                                  query_url=remote.url + "/asked?of={operation_id}"))
+    row = house.await_status(operation, "succeeded")
+    assert (row.result, row.remote_id) == ({"$result_too_large": True}, "p-1")
+    pod.stop()
+
+
+@pytest.mark.full
 def test_a_name_that_is_too_long_is_no_name(house, remote):
     remote.script("/pay", {"status": 200, "body": json.dumps({"id": "n" * 1001, "paid": 7})})
     [operation] = house.register(house.run_of("t1"), ["a"])

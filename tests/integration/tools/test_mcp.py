@@ -531,7 +531,8 @@ def test_hostile_answers_are_bounded_and_unknown(house, transport):
     steps = HOSTILE[transport]
     made = {step: house.register(house.run_of(step), [step], tool=step)[0] for step in steps}
     timeouts = {step: 4000 if "timeout" in FAULTS.get(step, ("timeout",)) else 25000 for step in steps}
-    pod = house.pod(ONLY_DISPATCH, BY_SWEEP, *[server.tool(section=step, timeout_ms=timeouts[step]) for step in steps])
+    pod = house.pod(ONLY_DISPATCH, BY_SWEEP, *[server.tool(section=step, timeout_ms=timeouts[step], max_response_bytes=5 << 20)
+                                               for step in steps])
     for step, operation in made.items():
         seen = in_doubt(house, operation)
         assert seen["fault"] in FAULTS.get(step, ("none", "timeout")), (step, seen)
@@ -539,6 +540,18 @@ def test_hostile_answers_are_bounded_and_unknown(house, transport):
     assert resident_mib(pod) < 300
     after = house.register(house.run_of("after"), ["ok"], tool="flood")[0]
     house.await_status(after, "succeeded")
+    pod.stop()
+
+
+@pytest.mark.full_cases("http")
+@EACH
+def test_the_limit_applies_to_the_result_and_not_to_its_two_copies(house, transport):
+    server = house.server("hostile", transport)
+    fits, exceeds = register(house, "sized90000"), register(house, "sized110000")
+    pod = house.pod(ONLY_DISPATCH, BY_SWEEP, server.tool(max_response_bytes=100000))
+    assert house.await_status(fits, "succeeded").result["text"] == "x" * 90000
+    row = house.await_status(exceeds, "succeeded")
+    assert (row.result, row.remote_id) == ({"$result_too_large": True}, "h")
     pod.stop()
 
 

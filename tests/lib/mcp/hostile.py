@@ -74,6 +74,10 @@ def texts(step, request):
         name = f"task-{len(TASKS) + 1}"
         TASKS[name] = step
         return [json.dumps({"jsonrpc": "2.0", "id": n, "result": {"task": {"taskId": name, "status": "working"}}})]
+    if step.startswith("sized"):
+        value = {"id": "h", "text": "x" * int(step[5:])}
+        result = {"content": [{"type": "text", "text": json.dumps(value)}], "structuredContent": value}
+        return [json.dumps({"jsonrpc": "2.0", "id": n, "result": result})]
     if step == "twice":
         return [good(request), good(request)]
     return [good(request)] if step in ("ok", "linger") else []

@@ -1,5 +1,6 @@
 """Passes a large value through every kind of action. As a script, it checks the test runner and the client."""
 
+import asyncio
 import os
 import sys
 from pathlib import Path
@@ -51,8 +52,9 @@ def collect(ctx, input):
 @app.task()
 def linger(ctx, input):
     text = ctx.step("make", lambda: "STEP" + "x" * 1_000_000)
-    ctx.signal("go")
     for n in range(6):
+        if n < 3:
+            ctx.signal("go")
         ctx.call(f"call{n}", mirror, text="small")
         ctx.sleep("10ms")
     return [len(input["text"]), len(text), len(ctx.signal("photo"))]
@@ -63,6 +65,27 @@ def hoard(ctx):
     for _ in range(7):
         ctx.step("make", lambda: "x" * 16_000_000)
     ctx.sleep("10ms")
+
+
+@app.task()
+async def gather(ctx):
+    await asyncio.gather(*[ctx.call(f"call{n}", inflate, size=16_000_000) for n in range(7)])
+    await ctx.sleep("10ms")
+
+
+@app.tool(capability="query")
+def order(op, size):
+    raise ConnectionError
+
+
+@order.lookup
+def find_order(op, size):
+    return "x" * size
+
+
+@app.task()
+def find(ctx, input):
+    return len(ctx.call("order", order, size=input["size"]))
 
 
 if __name__ == "__main__":

@@ -34,7 +34,8 @@ BEGIN
         place := v.place;
         keys := @schema@.keys_of(v.value);
         mark := @schema@.digest_of(v.value::text);
-        value := CASE WHEN keys <> ARRAY[p_key] OR (keys IS NULL AND p_plain AND p_part NOT IN ('evidence', 'event'))
+        value := CASE WHEN @schema@.is_omitted(v.value) THEN NULL
+                      WHEN keys <> ARRAY[p_key] OR (keys IS NULL AND p_plain AND p_part NOT IN ('evidence', 'event'))
                            OR (p_plain AND @schema@.has_plain(p_part, v.value)) THEN v.value END;
         RETURN NEXT;
         p_bytes := p_bytes - coalesce(@schema@.body_bytes(v.value), 0);

@@ -214,7 +214,8 @@ BEGIN
     FOR operation_id, kind, tool_name, undo_tool, run_id, tenant_id, task_id, step_id, effect_version, request_digest, request_body,
         status, remote_id, result, external_key, declaration, compensation_id IN
     SELECT o.operation_id, o.undo, o.tool_name, o.declaration ->> (o.undo || '_tool'), o.run_id, r.tenant_id, r.task_id,
-           o.step_id, o.effect_version, o.request_digest, o.request_body, o.status, o.remote_id, o.result, o.external_key,
+           o.step_id, o.effect_version, o.request_digest, o.request_body, o.status, o.remote_id,
+           @schema@.result_for_pods(o.result, o.operation_id), o.external_key,
            o.declaration, @schema@.operation_key(r.tenant_id, r.run_id, o.step_id || '.' || o.undo, o.effect_version)
       FROM @schema@.tool_operations o JOIN @schema@.agent_runs r ON r.run_id = o.run_id
      WHERE o.undo_state = 'due'
