@@ -35,6 +35,7 @@ struct live_state {
 
     /* The session owner's. */
     bool keep;           /* the last decision said that the handler keeps the run in memory */
+    bool cached;         /* the history has moved to the cache */
     bool warned;         /* the database knows that the run's history is large */
     bool resumed;        /* a context other than the acquisition's was given out */
     bool changes_only;   /* the current context continues the previous one */

@@ -21,7 +21,7 @@ bool resume_is_possible(const struct session *s, const struct decision *d)
 
 void resume_keep_history(struct pool *p, struct session *s)
 {
-    if (!s->live.keep || (s->live.resumed && !keeps_one_copy(s)))
+    if (!s->live.keep || s->live.cached || (s->live.resumed && !keeps_one_copy(s)))
         return;
     bool large = s->bytes + s->live.bytes >= VALUE_LARGE_BYTES;
     /* The lease began without a journal, so all rows after revision 0 are new. */
@@ -36,6 +36,7 @@ void resume_keep_history(struct pool *p, struct session *s)
     }
     history_keep(p->histories, s->history);
     s->history = NULL;
+    s->live.cached = true;
 }
 
 void resume_note_write(struct session *s, const struct commit_request *r)
@@ -102,6 +103,7 @@ static void resume(struct pool *p, struct session *s, const struct fence_acquire
 {
     replace_context(s, row, loaded);
     s->live.resumed = true;
+    s->live.cached = false;
     s->live.keep = false;
     s->phase = SESSION_START;
     s->failures = 0;
