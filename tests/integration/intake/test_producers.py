@@ -337,7 +337,7 @@ def test_a_source_without_ids_runs_every_record(shop):
     ("setting", "message"),
     [
         ("orders.task_id=order_id", "JSON pointer"),
-        ("orders.filter_value=", "set together"),
+        ("paid.filter_value=", "set together"),
         ("orders.start_time=2030-01-02T09:30:00", "with a zone"),
         ("paid.task_id_prefix=order-", "may collide"),
         ("absent.topic={}clicks", "can never match"),
