@@ -283,6 +283,22 @@ def test_a_read_only_tool_that_changes_its_deps_is_named(llm, model, caplog):
     assert "the change that read-only tool peek made" in caplog.text
 
 
+@pytest.mark.parametrize("raises", [False, True])
+@pytest.mark.parametrize(("pure", "status"), [([], "failed"), (["peek"], "done")])
+def test_a_chat_refuses_a_read_only_tool_that_changes_its_deps(llm, model, caplog, pure, status, raises):
+    shop = Shop(llm, {"tools": {"peek": {"read_only": True}}, "pure": pure}, per_run={"deps": []})
+
+    @shop.agent.tool
+    def peek(ctx: RunContext):
+        ctx.deps.append(1)
+        if raises:
+            raise ModelRetry("not now")
+
+    model.script("one", {"calls": [["c", "peek", {}]]})
+    say(run := Runner(shop.app).start("chat"), "one")
+    assert (run.state["status"], "read-only tool peek" in caplog.text) == (status, not pure)
+
+
 def test_a_replay_calls_no_prompt_function_or_validator_again(llm, model):
     shop, calls = Shop(llm), []
     shop.agent.instructions(lambda: calls.append("instructions") or "Be kind. " * 50)

@@ -101,6 +101,17 @@ def test_a_hook_is_refused_for_its_own_change_of_the_context_only(bot, model):
         Runner(make(bot, hooks=Changing())).start("ask").result()
 
 
+def test_a_read_only_tool_that_changes_the_context_is_refused(bot, model):
+    @function_tool
+    def balance(ctx: RunContextWrapper[Account]) -> None:
+        ctx.context.paid.append(0)
+
+    asked = model.script("go", {"calls": [["r", "balance", {}]]})
+    with pytest.raises(holdfast.TaskFailed, match="read-only tool balance made"):
+        Runner(make(bot.clone(tools=[pay, balance]))).start("ask").result()
+    assert asked == [0]
+
+
 def test_refusals_reach_the_model_and_an_unknown_outcome_does_not(bot, model):
     asked = model.script("go", {"calls": [[f"c{n}", "pay", {"cents": cents}] for n, cents in enumerate([0, -1, "x"])]})
     run = Runner(make(bot)).start("ask")

@@ -298,6 +298,33 @@ test("a chat refuses a call that a replay would repeat", async () => {
   }
 });
 
+test("a tool that changes its context fails a turn, and only warns in another task", async (t) => {
+  const logged = [];
+  for (const level of ["warn", "error"]) t.mock.method(console, level, (...parts) => logged.push(parts.join(" ")));
+  const isNamed = () => logged.splice(0).some((line) => line.includes('pure: ["pay"]'));
+  const readOnly = { tools: { pay: { readOnly: true } } };
+  const exact = { tools: { pay: { resultSchema: { type: "string" } } } };
+  const unstored = { context: { store: () => "ada", restore: () => ({ list: [] }) } };
+  const cases = [[{}, "failed", 1], [readOnly, "failed", 1], [exact, "failed", 0]];
+  const accepted = [unstored, ...cases.map(([options]) => ({ ...options, pure: ["pay"] }))];
+  for (const [options, status, count] of [...cases, ...accepted.map((options) => [options, "done", 1])]) {
+    let calls = 0;
+    const execute = (_, { context }) => `receipt ${context.list.push(++calls)}`;
+    const { app, agent, start } = make({ pay: { execute }, toolsContext: { pay: { list: [] } } }, options);
+    await script("one", PAY, { text: "ok" });
+    await script("two", { text: "ok" });
+    const run = await start();
+    await say(run, "one");
+    assert.deepEqual([run.state.status, calls, isNamed()], [status, count, status === "failed"], JSON.stringify(options));
+    await say(run, "two");
+    assert.equal(run.state.status, "done");
+    if (!options.tools) assert.match(await sent("two"), /(returned \\|"content": )"receipt 1/);
+    logged.length = 0;
+    const task = await replayed(app, async () => (await agent.generate({ prompt: "one" })).text);
+    assert.deepEqual([await task.result(), isNamed()], ["ok", status === "failed"]);
+  }
+});
+
 test("an error is replayed until the task is retried", async () => {
   let calls = 0;
   const caught = [];

@@ -17,3 +17,26 @@ export function watch(value: unknown): () => boolean {
   const before = stateOf(value);
   return () => !isDeepStrictEqual(stateOf(value), before);
 }
+
+/** Like watch(), for the value that `read` returns each time. Never throws, because a tool's effect may have happened. */
+export function watchResult(read: () => unknown): () => boolean {
+  const state = () => {
+    try {
+      return stateOf(read());
+    } catch {
+      return undefined;
+    }
+  };
+  const before = state();
+  return () => !isDeepStrictEqual(state(), before);
+}
+
+export const lostChange = (tool: string): string =>
+  `the change that tool ${tool} made to its context is not recorded; return the value instead, or declare pure: ["${tool}"] if it may be lost`;
+
+/** The result of a ledger call that changed its context in a chat. The call has succeeded, but the turn must fail. */
+export interface Flagged {
+  $agent: { contextChangedBy: string; result: unknown };
+}
+
+export const isFlagged = (stored: unknown): stored is Flagged => typeof (stored as Partial<Flagged> | null)?.$agent?.contextChangedBy === "string";

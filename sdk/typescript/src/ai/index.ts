@@ -111,7 +111,7 @@ function durableSettings(app: App, agent: string, original: Settings, options: D
   const copies = new Map<AgentTool, AgentTool>();
   const entries = Object.entries(given).map(([name, tool]): [string, AgentTool] => {
     const own = Object.hasOwn(settings, name) ? settings[name] : undefined;
-    const copy = durableTool({ app, agent, name, tool, settings: own ?? {}, converter: options.context });
+    const copy = durableTool({ app, agent, name, tool, settings: own ?? {}, converter: options.context, isPure: options.pure?.includes(name) });
     const isValidated = copy !== tool || (!tool.execute && tool.type !== "provider");
     const schema = isValidated && { inputSchema: acceptingRecorded(app, agent, name, tool.inputSchema) };
     copies.set(tool, withRecorded(`${agent}:${name}`, { ...copy, ...schema }, options.pure));

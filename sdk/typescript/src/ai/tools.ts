@@ -15,7 +15,7 @@ import { operationName } from "../requests.js";
 import { plainResult } from "../tools.js";
 import { isObject, MAX_PAYLOAD_BYTES, plain } from "../values.js";
 import { difference, type Difference, parsed, patched, restoredInput, storable, storedInput, validated } from "./arguments.js";
-import { watch } from "./changes.js";
+import { type Flagged, isFlagged, lostChange, watch, watchResult } from "./changes.js";
 import { extracted, inserted } from "./files.js";
 import { type CallRecord, findRecord, MAX_CALL_ID, type ModelCall, record, takeCall, UNNAMED } from "./records.js";
 import { fromJson, toJson } from "./response.js";
@@ -77,6 +77,8 @@ interface Stored {
   history?: string;
   sent?: Difference;
   order?: string;
+  /** A change to the context must fail the turn. */
+  strict?: true;
 }
 
 /** `context` is JSON text in the first form of the request, whose arguments are not validated. */
@@ -120,12 +122,7 @@ async function finalResult(result: unknown): Promise<unknown> {
   return toJson(last);
 }
 
-async function executed(name: string, execute: Execute, input: unknown, options: CallOptions): Promise<unknown> {
-  const hasChanged = watch(options.context);
-  const result = await finalResult(await execute(input, options));
-  if (hasChanged()) warn(`the change that tool ${name} made to its context is not recorded; return the value instead`);
-  return result;
-}
+const executed = async (execute: Execute, input: unknown, options: CallOptions) => finalResult(await execute(input, options));
 
 /** Some providers number the calls of each response from the start. */
 function callName({ run }: AgentTask, id: string): string {
@@ -147,7 +144,8 @@ async function outcome(task: AgentTask, handle: PromiseLike<unknown>, shown?: Sh
   const watching = shown && transcripts.get(task.run)?.watch(handle as Action, { ...shown, output: restore });
   if (watching) await awaitAction(task, watching);
   try {
-    return fromJson(restore(await awaitAction(task, handle)));
+    const stored = await awaitAction(task, handle);
+    return isFlagged(stored) ? abort(task, misuse(lostChange(stored.$agent.contextChangedBy))) : fromJson(restore(stored));
   } catch (error) {
     if (!(error instanceof CallFailed || error instanceof StepFailed)) throw error;
     if (isObject(error.failure) && error.failure.reason === "invalid_use") return abort(task, error);
@@ -172,7 +170,8 @@ function perform(task: AgentTask, call: ModelCall | undefined, id: string, entry
 }
 
 function send(task: AgentTask, id: string, ledgerTool: string, request: FullRequest, shown?: Shown): Promise<unknown> {
-  return outcome(task, task.ctx.call(callName(task, id), ledgerTool, request), shown, unmarked);
+  const restore = (stored: unknown) => unmarked(isFlagged(stored) ? stored.$agent.result : stored);
+  return outcome(task, task.ctx.call(callName(task, id), ledgerTool, request), shown, restore);
 }
 
 interface Step {
@@ -180,13 +179,19 @@ interface Step {
   timeout: ToolSettings["timeout"];
 }
 
-function asStep({ app, agent, name, settings }: Declaration, execute: Execute): Execute {
+function asStep({ app, agent, name, settings, isPure }: Declaration, execute: Execute): Execute {
   return (input, options) => {
     const task = currentTask(app);
     if (options.abortSignal) return abort(task, timeoutMisuse());
     const attempt = async (abortSignal: AbortSignal) => {
+      const hasChanged = watch(isPure ? undefined : options.context);
+      const check = () => {
+        if (!hasChanged()) return;
+        if (transcripts.has(task.run)) throw misuse(lostChange(name));
+        warn(lostChange(name));
+      };
       try {
-        return await executed(name, execute, input, { ...options, abortSignal });
+        return await executed(execute, input, { ...options, abortSignal }).finally(check);
       } catch (error) {
         if (error instanceof Fail) throw error;
         throw new Fail(error instanceof Error ? error.message : String(error), { reason: "exception", cause: error });
@@ -220,6 +225,8 @@ interface Declaration {
   tool: AgentTool;
   settings: ToolSettings;
   converter?: ContextConverter;
+  /** Its changes to the context may be lost. */
+  isPure?: boolean;
 }
 
 /** Returns what the tool's function receives. */
@@ -250,10 +257,17 @@ function withKeyOrder(settings: ToolSettings, result: unknown): unknown {
   return json;
 }
 
-function declare({ app, agent, name, tool, settings, converter }: Declaration, execute: Execute): string {
+const needsExactResult = ({ resultSchema, compensate }: ToolSettings) => Boolean(resultSchema ?? compensate);
+
+function flagged(contextChangedBy: string, result: unknown): Flagged {
+  const whole = { $agent: { contextChangedBy, result } };
+  return Buffer.byteLength(stringify(whole)) <= MAX_PAYLOAD_BYTES ? whole : flagged(contextChangedBy, TOO_LARGE);
+}
+
+function declare({ app, agent, name, tool, settings, converter, isPure }: Declaration, execute: Execute): string {
   const { rejected, errorsAreRefusals, singleRequest, ...options } = { ...settings, readOnly: undefined, delegates: undefined, messages: undefined };
   const defaults = "timeoutMs" in options ? {} : { timeout: "1m" };
-  const run = async (op: Operation, request: ToolRequest) => {
+  const run = async (op: Operation, request: FullRequest) => {
     const { input, ...stored } = await restored(tool, request);
     const call = {
       toolCallId: stored.toolCallId,
@@ -265,9 +279,10 @@ function declare({ app, agent, name, tool, settings, converter }: Declaration, e
     };
     // A tool that passes `{ ...options }` on must not trip over the getter.
     Object.defineProperty(call, "messages", { enumerable: stored.messages !== undefined });
+    const hasChanged = watchResult(() => (converter ? converter.store(call.context as never, name) : call.context));
     let result: unknown;
     try {
-      result = await operations.run(op, () => executed(name, execute, input, call));
+      result = await operations.run(op, () => executed(execute, input, call));
       // An MCP server also reports an uncaught exception in this way.
       if (tool.metadata?.toolName && isObject(result) && result.isError === true)
         throw new (errorsAreRefusals ? Rejected : Error)(`the tool failed: ${JSON.stringify(result.content)}`);
@@ -276,13 +291,17 @@ function declare({ app, agent, name, tool, settings, converter }: Declaration, e
         throw new NotSent(`the tool could not connect: ${(error as Error).cause ?? error}`);
       throw rejected?.(error) ? new Rejected(error instanceof Error ? error.message : String(error)) : error;
     }
-    return withKeyOrder(settings, result);
+    const json = withKeyOrder(settings, result);
+    if (isPure || !hasChanged()) return json;
+    if (request.$agent_context?.strict && !needsExactResult(settings)) return flagged(name, json);
+    warn(lostChange(name));
+    return json;
   };
   return app.tool<ToolRequest, unknown>(ledgerName(`${agent}-${name}`), { ...defaults, ...options }, run).name;
 }
 
 function asCall(declaration: Declaration, execute: Execute, withMessages: boolean): Execute {
-  const { app, agent, name, tool, converter } = declaration;
+  const { app, agent, name, tool, settings, converter, isPure } = declaration;
   const ledgerTool = declare(declaration, execute);
 
   /** The request is recorded, because defaults and generated values may differ on replay, and it must not. */
@@ -297,6 +316,11 @@ function asCall(declaration: Declaration, execute: Execute, withMessages: boolea
     const original = parsed(call?.input);
     const { json, sent } = await storedInput(name, tool.inputSchema, input, original);
     const stored: Stored = { toolCallId, history: history && extracted(currentTask(app).run, history), sent, order: orderOf([json, deps, sent]) || undefined };
+    if (context && typeof context === "object" && !isPure && transcripts.has(currentTask(app).run)) {
+      if (needsExactResult(settings))
+        throw misuse(`a chat cannot check that tool ${name} leaves its context unchanged, because it has resultSchema or compensate; declare pure: ["${name}"]`);
+      stored.strict = true;
+    }
     const $agent = { changes: difference(original, json), rest: { deps, $agent_context: stored } };
     return JSON.parse(JSON.stringify({ agent, tool: name, call: ledgerTool, repaired: call?.refused, $agent }));
   }

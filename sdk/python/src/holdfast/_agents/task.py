@@ -1,11 +1,13 @@
 """The task that an agent runs in: its run, the names of its calls, and its chunks."""
 
+import asyncio
 import contextlib
 import contextvars
 import hashlib
 import json
 import logging
 import re
+import sys
 import threading
 from collections.abc import Collection, Iterator
 from typing import Any
@@ -86,11 +88,20 @@ def write_text(agent: str, kind: str, text: str) -> None:
 
 
 @contextlib.contextmanager
-def reading_only(run: Run, tool: str, deps: object) -> Iterator[None]:
+def reading_only(run: Run, tool: str, deps: object, pure: Collection[str], *, is_strict: bool) -> Iterator[None]:
+    """A change to `deps` is refused if `is_strict`, and otherwise logged, unless the tool is in `pure`."""
     with run.memos.watching(deps) as watch:
-        yield
-        if watch.has_changed():
-            log.warning("a replay will lose the change that read-only tool %s made to its deps or context", tool)
+        try:
+            yield
+        finally:
+            if tool not in pure and watch.has_changed():
+                detail = (
+                    f"a replay would lose the change that read-only tool {tool} made to its deps or context; return"
+                    f' the value, turn off read_only, or declare pure=["{tool}"] if the change may be lost'
+                )
+                if is_strict and not isinstance(sys.exc_info()[1], asyncio.CancelledError):
+                    raise Fail(detail, reason="invalid_use")
+                log.warning(detail)
 
 
 def unrecorded(agent: str, names: Collection[str]) -> str:

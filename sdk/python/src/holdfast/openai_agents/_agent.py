@@ -17,7 +17,7 @@ from .._values import Duration, Object
 from ..app import App
 from ..chat import Turn
 from ..context import Context
-from ..errors import Fail
+from ..errors import Fail, StepFailed
 from . import _functions
 from ._functions import guardrails, recording
 from ._model import DurableModel, Progress, progress
@@ -153,6 +153,10 @@ class DurableAgent:
             return await agents.Runner.run(
                 self._agent, input, context=context, max_turns=max_turns, hooks=hooks, run_config=config
             )
+        except agents.UserError as error:
+            if isinstance(error.__cause__, Fail | StepFailed):  # the SDK wraps what a tool's invocation raises
+                raise error.__cause__ from None
+            raise
         finally:
             progress.reset(token)
 

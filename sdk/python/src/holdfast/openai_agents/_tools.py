@@ -20,6 +20,7 @@ from ..app import App, Capability, Operation, Tool
 from ..context import Context
 from ..errors import CallFailed, NotSent, Rejected, StepFailed
 from ..options import ToolOptions
+from ._model import progress
 
 _RECORD = "$agent"  # masks know both names
 _CONTEXT = "$agent_context"
@@ -120,13 +121,15 @@ class DurableTool:
                 return await self._step(ctx, text, arguments)
             return await self._call(ctx, arguments)
         except (CallFailed, StepFailed) as failed:
+            if isinstance(failed, StepFailed) and failed.failure.get("reason") == "invalid_use":
+                raise
             return refusal(failed.failure)
 
     async def _step(self, ctx: ToolContext[Any], text: str, arguments: Any) -> Any:
-        run = task_run()
+        run, pure = task_run(), progress.get().pure
 
         async def attempt():  # type: ignore[no-untyped-def]  # an annotation would convert the result
-            with reading_only(run, self._tool.name, ctx.context):
+            with reading_only(run, self._tool.name, ctx.context, pure, is_strict=True):
                 return _json(await self._tool.on_invoke_tool(ctx, text))
 
         name = f"{self._agent}:{self._tool.name}:{ascii(ctx.tool_call_id)[1:-1]:.100}"

@@ -115,6 +115,7 @@ class _Backend(durable.DurableOperationBackend[dict[str, Any]]):
     toolset_ids: set[str]
     routes: Routes
     ledger: Ledger
+    pure: set[str]
     recorder: _Operation
 
     def __init__(self, agent: str, retry: Retry, timeout: Duration | None) -> None:
@@ -158,9 +159,8 @@ class _Backend(durable.DurableOperationBackend[dict[str, Any]]):
             return await self.ledger.call(route, name, params)
         entry = entry or {"step": f"{self._agent}:{name}"}
         _records.record(ctx, "run", entry)
-        return self.ledger.load(
-            await tool_step(entry["step"], self.ledger.shown(ctx), ctx, execute, route.settings.get("timeout"))
-        )
+        shown, timeout = self.ledger.shown(ctx), route.settings.get("timeout")
+        return self.ledger.load(await tool_step(entry["step"], shown, ctx, execute, timeout, pure=self.pure))
 
     async def _dispatch(self, operation: _Operation, params: Any) -> Any:
         id = operation.operation_id
@@ -271,6 +271,7 @@ class HoldfastDurability(durable.BaseDurabilityCapability[AgentDepsT]):
         """Runs once decorators such as @agent.tool and @agent.toolset have been applied."""
         super()._bind_to_agent(agent)
         backend = self._backend
+        backend.pure = self._pure
         backend.routes = Routes(self.name, [t.wrapped for t in self._toolsets_by_id.values()], self._settings)
         backend.ledger = Ledger(
             agent, self.name, self.engine_spec, backend.recorder, backend.routes, self._unwrap_tool_result

@@ -3,7 +3,7 @@
 import copy
 import dataclasses
 import json
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Collection
 from http import HTTPStatus
 from typing import Any
 
@@ -17,6 +17,7 @@ from pydantic_ai.durable_exec import (
 )
 
 from .._actions import Retry
+from .._agents import transcript
 from .._agents.task import reading_only, task_run
 from .._agents.transcript import ToolCall, ToolError, watched
 from .._values import MAX_PAYLOAD_BYTES, Duration, Object
@@ -148,14 +149,16 @@ async def tool_step(
     ctx: RunContext[Any],
     execute: Callable[[RunContext[Any]], Awaitable[Any]],
     timeout: Duration | None = None,
+    *,
+    pure: Collection[str] = (),
 ) -> Any:
     """Record the JSON of the CallToolResult that `execute` returns, and the usage that it adds."""
-    run = task_run()
+    run, in_chat = task_run(), transcript.current.get() is not None
 
     async def body() -> Object:
         before = copy.deepcopy(ctx.usage)
         own = dataclasses.replace(ctx, usage=copy.deepcopy(before))
-        with reading_only(run, shown.tool, ctx.deps):
+        with reading_only(run, shown.tool, ctx.deps, pure, is_strict=in_chat):
             return {"result": await execute(own)} | added_usage(before, own.usage)
 
     try:
