@@ -112,6 +112,17 @@ def test_a_read_only_tool_that_changes_the_context_is_refused(bot, model):
     assert asked == [0]
 
 
+def test_only_valid_arguments_wait_for_approval(bot, model):
+    model.script("go", {"calls": [["bad", "pay", {"x": 1}], *PAY["calls"]]})
+    run = Runner(make(bot, {"approval": "required"})).start("ask")
+    assert list(run.calls) == ["c1"]
+    run.approve("c1")
+    invalid, paid = json.loads(run.result()[0])
+    assert "arguments are invalid" in invalid and paid == "paid 5"
+    opposite = function_tool(lambda x: x, name_override="pay", strict_mode=False)
+    replay(make(bot.clone(tools=[opposite, balance]), {"approval": "required"}), run.history())
+
+
 def test_refusals_reach_the_model_and_an_unknown_outcome_does_not(bot, model):
     asked = model.script("go", {"calls": [[f"c{n}", "pay", {"cents": cents}] for n, cents in enumerate([0, -1, "x"])]})
     run = Runner(make(bot)).start("ask")

@@ -1,5 +1,6 @@
 """Function tools as steps and ledger calls. A request has the model's `arguments`, and the run's context in `deps`."""
 
+import contextlib
 import copy
 import json
 import traceback
@@ -12,6 +13,7 @@ from agents.tool import set_function_tool_failure_error_function
 from agents.tool_context import ToolContext
 
 from .._agents.deps import Deps
+from .._agents.recorded import Result
 from .._agents.task import TOO_LARGE, call_name, fits, ledger_name, operation, reading_only, refusal, task_run
 from .._agents.transcript import ToolCall, watched
 from .._agents.transport import never_sent
@@ -119,11 +121,28 @@ class DurableTool:
         try:
             if self._settings.get("read_only"):
                 return await self._step(ctx, text, arguments)
+            if problem := self._validate(ctx, text):
+                return _INVALID.format(problem)
             return await self._call(ctx, arguments)
         except (CallFailed, StepFailed) as failed:
             if isinstance(failed, StepFailed) and failed.failure.get("reason") == "invalid_use":
                 raise
             return refusal(failed.failure)
+
+    def _validate(self, ctx: ToolContext[Any], text: str) -> str | None:
+        """Return why the arguments are invalid. The verdict is recorded, because a later build's schema may differ."""
+        step, name = progress.get().last_step, self._tool.name
+        if not (verdict := Result(f"{step}:arguments:{ctx.tool_call_id!a:.100}", step)).load():
+            verdict.value = None
+            invoker: Any = self._tool.on_invoke_tool
+            # Only @function_tool exposes its validator. The call itself reports any other exception of a validator.
+            with contextlib.suppress(Exception):
+                try:
+                    invoker.prepare_arguments(text, name).owner(text, name)
+                except ModelBehaviorError as error:
+                    verdict.value = str(error)
+            verdict.save(verdict.value)
+        return verdict.value  # type: ignore[no-any-return]
 
     async def _step(self, ctx: ToolContext[Any], text: str, arguments: Any) -> Any:
         run, pure = task_run(), progress.get().pure
