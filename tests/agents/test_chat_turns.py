@@ -15,6 +15,7 @@ from pydantic_ai import RunContext
 from pydantic_ai.models.anthropic import AnthropicModel
 from pydantic_ai.models.bedrock import BedrockConverseModel
 from pydantic_ai.models.openai import OpenAIChatModel, OpenAIResponsesModel
+from pydantic_ai.models.test import TestModel
 from pydantic_ai.providers.anthropic import AnthropicProvider
 from pydantic_ai.providers.bedrock import BedrockProvider
 from pydantic_ai.providers.openai import OpenAIProvider
@@ -240,6 +241,14 @@ def test_boto3_repeats_only_the_applications_own_requests(model, monkeypatch, mo
     with pytest.raises(client.exceptions.ClientError):
         client.converse(modelId="scripted", messages=[{"role": "user", "content": [{"text": "go"}]}])
     assert len(asked) == 3
+
+
+@pytest.mark.parametrize(("fields", "warnings"), [({}, 1), ({"max_retries": 2}, 1), ({"max_retries": 0}, 0)])
+def test_a_client_that_keeps_its_retries_gets_one_warning(caplog, fields, warnings):
+    llm = TestModel()
+    llm.client = type("Stubborn", (), fields)()
+    Runner(Shop(llm).app).start("ask").result()
+    assert caplog.text.count("Stubborn; if it has any, turn them off") == warnings
 
 
 @pytest.mark.parametrize("get", [httpx2.get, requests.get, urllib.request.urlopen])

@@ -123,6 +123,16 @@ def test_only_valid_arguments_wait_for_approval(bot, model):
     replay(make(bot.clone(tools=[opposite, balance]), {"approval": "required"}), run.history())
 
 
+def test_a_model_that_keeps_its_retries_gets_one_warning(bot, model, caplog):
+    class Own(agents.Model):
+        get_response, stream_response = bot.model.get_response, None
+
+    model.script("go", PAY)
+    for llm in (bot.model, Own()):
+        Runner(make(bot.clone(model=llm))).start("ask").result()
+    assert caplog.text.count("cannot turn off the retries") == caplog.text.count(".Own;") == 1
+
+
 def test_refusals_reach_the_model_and_an_unknown_outcome_does_not(bot, model):
     asked = model.script("go", {"calls": [[f"c{n}", "pay", {"cents": cents}] for n, cents in enumerate([0, -1, "x"])]})
     run = Runner(make(bot)).start("ask")

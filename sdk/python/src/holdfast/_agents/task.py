@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import contextvars
+import functools
 import hashlib
 import json
 import logging
@@ -102,6 +103,16 @@ def reading_only(run: Run, tool: str, deps: object, pure: Collection[str], *, is
                 if is_strict and not isinstance(sys.exc_info()[1], asyncio.CancelledError):
                     raise Fail(detail, reason="invalid_use")
                 log.warning(detail)
+
+
+@functools.cache
+def warn_of_retries(client: type) -> None:
+    """Logs once for each class."""
+    log.warning(
+        "cannot turn off the retries of %s.%s; if it has any, turn them off, or they multiply a model step's attempts",
+        client.__module__,
+        client.__name__,
+    )
 
 
 def unrecorded(agent: str, names: Collection[str]) -> str:

@@ -22,7 +22,7 @@ from openai.types.responses import Response
 
 from .._actions import Retry
 from .._agents import transcript
-from .._agents.task import task_run, write_text
+from .._agents.task import task_run, warn_of_retries, write_text
 from .._values import Duration, Object
 from ..context import Context
 from ..errors import Fail, RetryAfter
@@ -111,6 +111,8 @@ class DurableModel(Model):
 
     async def _request(self, *args: Any, **kwargs: Any) -> Object:
         model = self._model if isinstance(self._model, Model) else progress.get().provider.get_model(self._model)
+        if not any(cls is not Model and cls.__module__.startswith("agents.") for cls in type(model).__mro__):
+            warn_of_retries(type(model))  # only the SDK's own models obey its retry setting
         # With other classes, a truncated stream could not be told from a whole one.
         if not self._stream or not isinstance(model, OpenAIResponsesModel | OpenAIChatCompletionsModel):
             whole = await model.get_response(*args, **kwargs)

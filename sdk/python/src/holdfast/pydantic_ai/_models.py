@@ -12,6 +12,7 @@ from pydantic_ai.models import Model, StreamedResponse
 from pydantic_ai.models.fallback import FallbackModel
 from pydantic_ai.models.wrapper import WrapperModel
 
+from .._agents.task import warn_of_retries
 from ._endings import Watch
 
 _is_requesting = contextvars.ContextVar("holdfast_model_request", default=False)
@@ -51,6 +52,8 @@ def without_retries(model: Model) -> Model:
     else:
         if events := getattr(getattr(client, "meta", None), "events", None):  # a boto3 client cannot be copied
             events.register_first("needs-retry.bedrock-runtime", _needs_retry, unique_id="holdfast")
+        elif client is not None and getattr(client, "max_retries", None) != 0:
+            warn_of_retries(client.__class__)
         return model
     return own  # type: ignore[no-any-return]
 
