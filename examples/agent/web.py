@@ -1,5 +1,6 @@
 """Serves the page and the four routes of a chat. A real service would check that the user owns `chat_id`."""
 
+import logging
 from http import HTTPStatus
 from pathlib import Path
 from typing import Any
@@ -40,6 +41,12 @@ def stop(chat_id: str, message_id: str) -> None:
 @web.exception_handler(ChatError)
 def refuse(_: Request, error: ChatError) -> Response:
     return PlainTextResponse(str(error), error.status)
+
+
+@web.exception_handler(holdfast.ApiError)
+def unavailable(_: Request, error: holdfast.ApiError) -> Response:
+    logging.getLogger(__name__).error("the chat is unavailable: %s", error)
+    return PlainTextResponse("The chat is unavailable. Please reload the page.", HTTPStatus.SERVICE_UNAVAILABLE)
 
 
 web.mount("/", StaticFiles(directory=Path(__file__).with_name("public"), html=True))

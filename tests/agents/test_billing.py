@@ -12,10 +12,12 @@ import subprocess
 import sys
 from http.server import ThreadingHTTPServer
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
+from fastapi.testclient import TestClient
 
-from holdfast import streams
+from holdfast import ApiError, streams
 from holdfast.chat import ChatError, Chats
 from tests.agents.local_stack import local_stack
 from tests.agents.model_server import serving
@@ -159,6 +161,14 @@ def check_limits_and_losses(stack, chats, model, monkeypatch):
     assert chats.messages("big")[0]["parts"][1] == photo
     model.script("later", {"text": "still here"})
     assert b"still here" in send("later")
+
+
+def test_the_example_answers_an_api_error_with_503(monkeypatch, caplog):
+    monkeypatch.setattr("holdfast.Client", Mock())
+    monkeypatch.setattr(Chats, "__init__", Mock(return_value=None))
+    monkeypatch.setattr(Chats, "messages", Mock(side_effect=ApiError("internal detail")))
+    response = TestClient(runpy.run_path(str(EXAMPLE / "web.py"))["web"]).get("/api/chat/c")
+    assert response.status_code == 503 and "internal" not in response.text and "internal detail" in caplog.text
 
 
 def test_the_example_in_chromium(build, python_site, model, bank, tmp_path):

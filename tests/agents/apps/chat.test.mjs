@@ -8,9 +8,9 @@ import { setTimeout as delay } from "node:timers/promises";
 import { createAnthropic } from "@ai-sdk/anthropic";
 import { createOpenAI } from "@ai-sdk/openai";
 import { generateText, Output, registerTelemetry, tool, ToolLoopAgent } from "ai";
-import { App } from "holdfast-sdk";
+import { ApiError, App } from "holdfast-sdk";
 import { durable, generateText as generate, recorded, respond, streamText as stream } from "holdfast-sdk/ai";
-import { chatTask } from "holdfast-sdk/chat";
+import { Chats, chatTask } from "holdfast-sdk/chat";
 import { eachCrash, replay, Runner } from "holdfast-sdk/testing";
 import { z } from "zod";
 
@@ -323,6 +323,15 @@ test("a tool that changes its context fails a turn, and only warns in another ta
     const task = await replayed(app, async () => (await agent.generate({ prompt: "one" })).text);
     assert.deepEqual([await task.result(), isNamed()], ["ok", status === "failed"]);
   }
+});
+
+test("a route answers an ApiError with 503", async (t) => {
+  const { mock } = t.mock.method(console, "warn", () => {});
+  const fail = () => Promise.reject(new ApiError("internal detail"));
+  const chats = new Chats({ needApi: () => ({ request: fail }), status: fail }, "chat");
+  for (const response of [await chats.messages("c"), await chats.resume("c")])
+    assert.deepEqual([response.status, await response.text()], [503, "The chat is unavailable. Please reload the page."]);
+  assert.match(String(mock.calls[0].arguments), /internal detail/);
 });
 
 test("an error is replayed until the task is retried", async () => {

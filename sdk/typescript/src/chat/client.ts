@@ -34,7 +34,7 @@ function unlessConflict(error: unknown): undefined {
 
 /**
  * Serves the chats of one chatTask to Vercel's useChat. Each method returns the response of a route, also for a request
- * that it refuses, or throws ApiError. The caller must check that the user owns `chatId`.
+ * that it refuses. An ApiError is logged and becomes a 503. The caller must check that the user owns `chatId`.
  */
 export class Chats {
   private readonly api: Api;

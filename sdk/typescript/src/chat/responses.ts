@@ -1,4 +1,6 @@
 // The HTTP responses that useChat expects.
+import { ApiError } from "../api.js";
+import { warn } from "../errors.js";
 import { stringify } from "../json.js";
 
 const KEEPALIVE_MS = 3000;
@@ -24,7 +26,9 @@ export async function orRefusal(respond: () => Promise<Response>): Promise<Respo
     return await respond();
   } catch (error) {
     if (error instanceof Refusal) return new Response(error.message, { status: error.status });
-    throw error;
+    if (!(error instanceof ApiError)) throw error;
+    warn("the chat is unavailable:", error);
+    return new Response("The chat is unavailable. Please reload the page.", { status: 503 });
   }
 }
 
