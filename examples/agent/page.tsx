@@ -1,4 +1,4 @@
-// The page of the chat. Only the request in `halt` is particular to holdfast.
+// The page of the chat. Only the requests in `refresh` and `halt` are particular to holdfast.
 import { useChat } from "@ai-sdk/react";
 import { getToolName, isToolUIPart, lastAssistantMessageIsCompleteWithApprovalResponses, type UIMessage } from "ai";
 import { createRoot } from "react-dom/client";
@@ -30,7 +30,17 @@ function Chat({ id, history }: { id: string; history: UIMessage[] }) {
     messages: history,
     resume: true,
     sendAutomaticallyWhen: lastAssistantMessageIsCompleteWithApprovalResponses,
+    onFinish: ({ messages }) => void refresh(messages.slice(0, -1)).catch(console.error),
   });
+
+  // A new message withdraws a waiting approval, but its response cannot update the earlier answer.
+  async function refresh(earlier: UIMessage[]): Promise<void> {
+    const stale = earlier.filter(({ parts }) => parts.some((part) => isToolUIPart(part) && part.state === "approval-requested"));
+    if (!stale.length) return;
+    const stored: UIMessage[] = await (await fetch(`/api/chat/${id}`)).json();
+    const fresh = stored.filter((message) => stale.some((old) => old.id === message.id));
+    chat.setMessages((shown) => shown.map((old) => fresh.find((message) => message.id === old.id) ?? old));
+  }
 
   async function halt() {
     const question = chat.messages.findLast((message) => message.role === "user");

@@ -60,9 +60,13 @@ try {
   await reached("paid");
 
   await ask("again");
+  await page.getByLabel("Message").fill("instead");
+  await press("Send");
+  await page.locator(".assistant").nth(2).getByText("The call was withdrawn.").waitFor();
+  await asking();
   await press("Stop");
   await answer.getByText("The call was withdrawn.").waitFor();
-  assert.equal(await page.locator(".assistant").count(), 3);
+  assert.equal(await page.locator(".assistant").count(), 4);
   assert.deepEqual(problems, []);
 } finally {
   input.close();

@@ -174,6 +174,7 @@ def test_the_example_answers_an_api_error_with_503(monkeypatch, caplog):
 def test_the_example_in_chromium(build, python_site, model, bank, tmp_path):
     asked, example = script(model), tmp_path / "agent"
     model.script("again", TURNS[1])
+    model.script("instead", TURNS[1])
     shutil.copytree(EXAMPLE, example, ignore=shutil.ignore_patterns("node_modules"))
     bundle = json.loads((example / "package.json").read_text())["scripts"]["build"].split()
     modules = {"NODE_PATH": str(NODE_MODULES.parents[1] / "agents/node_modules")}
