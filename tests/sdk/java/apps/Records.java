@@ -29,10 +29,24 @@ public final class Records {
             float ratio,
             UUID id) {}
 
-    record Every(Map<String, BigDecimal> decimals, Map<String, Instant> instants, Map<String, LocalDateTime> locals, Map<String, LocalDate> days, Map<String, LocalTime> clocks, Map<String, byte[]> blobs, Map<String, Long> longs, Map<String, Double> doubles, Map<String, Boolean> flags, Map<String, UUID> ids, Map<String, String> texts, Map<String, List<Long>> lists, Map<String, Map<String,Long>> maps) {
+    record Every(
+            Map<String, BigDecimal> decimals,
+            Map<String, Instant> instants,
+            Map<String, LocalDateTime> locals,
+            Map<String, LocalDate> days,
+            Map<String, LocalTime> clocks,
+            Map<String, byte[]> blobs,
+            Map<String, Long> longs,
+            Map<String, Double> doubles,
+            Map<String, Boolean> flags,
+            Map<String, UUID> ids,
+            Map<String, String> texts,
+            Map<String, List<Long>> lists,
+            Map<String, Map<String, Long>> maps) {
         Map<String, String> printed() {
             var printed = new HashMap<String, String>();
-            for (Map<String, ?> group : List.of(decimals, instants, locals, days, clocks, blobs, longs, doubles, flags, ids, texts, lists, maps)) {
+            for (Map<String, ?> group : List.of(
+                    decimals, instants, locals, days, clocks, blobs, longs, doubles, flags, ids, texts, lists, maps)) {
                 group.forEach((k, v) -> printed.put(k, v instanceof byte[] b ? HEX.formatHex(b) : String.valueOf(v)));
             }
             return printed;

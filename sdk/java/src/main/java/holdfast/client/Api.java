@@ -175,7 +175,8 @@ final class Api {
         String field = status.equals("succeeded") ? "output" : "failure";
         return Json.items(get(Map.of(), "runs", runId).path("runs"))
                 .filter(run -> run.path("run_id").asText().equals(runId))
-                .filter(run -> run.path("output_intact").asBoolean() || WITHHELD.stream().noneMatch(run.path(field).toString()::contains))
+                .filter(run -> run.path("output_intact").asBoolean()
+                        || WITHHELD.stream().noneMatch(run.path(field).toString()::contains))
                 .filter(run -> get(Map.of(), "session").path("role").asText().equals("operator"))
                 .findFirst()
                 .map(run ->

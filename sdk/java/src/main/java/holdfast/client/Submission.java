@@ -3,7 +3,6 @@ package holdfast.client;
 import com.fasterxml.jackson.databind.JavaType;
 import holdfast.HoldfastException;
 import holdfast.TaskFailedException;
-import holdfast.internal.Logs;
 import holdfast.internal.Names;
 import java.time.Duration;
 import java.util.Map;

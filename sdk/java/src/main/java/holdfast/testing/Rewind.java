@@ -104,8 +104,10 @@ final class Rewind {
         boolean failed = false;
         for (JsonNode entry : entries) {
             String name = text(entry, "name");
-            boolean isStep = text(entry, "type").equals("response") || text(entry, "kind").equals("step") && !entry.has("error");
-            boolean isWork = name.startsWith("$publish:") || isStep && !name.startsWith("$") && !undoable.contains(name);
+            boolean isStep = text(entry, "type").equals("response")
+                    || text(entry, "kind").equals("step") && !entry.has("error");
+            boolean isWork =
+                    name.startsWith("$publish:") || isStep && !name.startsWith("$") && !undoable.contains(name);
             if (isWork && failed && !kept.contains(name)) {
                 return Optional.of(name);
             }

@@ -418,8 +418,7 @@ public final class TestRun<O> {
             }
         }
         String causes = task.options().getOrDefault("rollback_on", "never").toString();
-        boolean wanted = causes.contains(status.equals("failed") ? "failure" : "cancel")
-                || effects.hasUndos();
+        boolean wanted = causes.contains(status.equals("failed") ? "failure" : "cancel") || effects.hasUndos();
         effects.rollingBack |= wanted && !status.equals("succeeded") && !effects.diverged;
         if (task.options().get("on_failure") instanceof String name
                 && status.equals("failed")
