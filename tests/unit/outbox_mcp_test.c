@@ -15,7 +15,7 @@
 #include "tests/fuzz/mcp.h"
 
 static struct config config = {.dispatch = {.retry_ms = 1000, .retry_max_ms = 60000}};
-static struct config_tool tool;
+static struct config_tool tool = {.max_response_bytes = 1 << 20};
 
 static void set(const char *name, const char *value, struct arena *arena)
 {

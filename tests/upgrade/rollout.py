@@ -249,6 +249,10 @@ class Rollout:
             self.wait(task, (self.folder / f"{task}.starts").exists)
 
     def migrate(self):
+        # A waiting run keeps its lease for a moment, and `show` has more fields while it does.
+        leased = """SELECT FROM holdfast.worker_leases l JOIN holdfast.agent_runs r USING (run_id)
+                    WHERE l.owner IS NOT NULL AND r.task_id ~ '-(waiting|sleeping|unknown)$'"""
+        self.wait("the waiting runs to be released", lambda: not self.sql(leased))
         self.before = self.snapshot(self.old)
         self.cli(self.new, "migrate", dsn=self.world.dsn)
         self.cli(self.new, "migrate", "--check", dsn=self.world.dsn)

@@ -333,10 +333,10 @@ def test_a_later_run_that_started_supersedes_unless_it_is_retried_too(db, mode):
     while runs := claim(db):
         commit(db, *runs, finish="failed")
     for later in "a0", "a1":
-        before = len(reasons(db))
+        before = reasons(db)
         outcome = retry_before(db, "a0", later)
         assert claim(db) == []
-        assert reasons(db)[before:] == {"created": ["superseded"], "not_allowed": []}[outcome]
+        assert sorted(reasons(db)) == sorted(before + {"created": ["superseded"], "not_allowed": []}[outcome])
     for task in "a0", "a1", "a2":
         assert retry_before(db, task, "a2") == "created"
         claim(db, 0)
