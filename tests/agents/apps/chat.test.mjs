@@ -334,6 +334,20 @@ test("a route answers an ApiError with 503", async (t) => {
   assert.match(String(mock.calls[0].arguments), /internal detail/);
 });
 
+test("a tool that changes its context and then refuses the call fails a turn", async (t) => {
+  t.mock.method(console, "error", () => {});
+  const execute = (_, { context }) => {
+    throw new Error(`declined ${context.list.push(1)}`);
+  };
+  for (const [pure, status] of [[[], "failed"], [["pay"], "done"]]) {
+    const { start } = make({ pay: { execute }, toolsContext: { pay: { list: [] } } }, { tools: { pay: { rejected: () => true } }, pure });
+    await script("one", PAY, { text: "ok" });
+    const run = await start();
+    await say(run, "one");
+    assert.equal(run.state.status, status);
+  }
+});
+
 test("an error is replayed until the task is retried", async () => {
   let calls = 0;
   const caught = [];

@@ -149,6 +149,7 @@ async function outcome(task: AgentTask, handle: PromiseLike<unknown>, shown?: Sh
   } catch (error) {
     if (!(error instanceof CallFailed || error instanceof StepFailed)) throw error;
     if (isObject(error.failure) && error.failure.reason === "invalid_use") return abort(task, error);
+    if (isObject(error.failure) && isFlagged(error.failure.data)) return abort(task, misuse(lostChange(error.failure.data.$agent.contextChangedBy)));
     throw new Error(refusal(error), { cause: error });
   }
 }
@@ -289,7 +290,12 @@ function declare({ app, agent, name, tool, settings, converter, isPure }: Declar
     } catch (error) {
       if ((singleRequest ?? tool.metadata?.toolName) && neverSent(error) && !rejected?.(error))
         throw new NotSent(`the tool could not connect: ${(error as Error).cause ?? error}`);
-      throw rejected?.(error) ? new Rejected(error instanceof Error ? error.message : String(error)) : error;
+      const thrown = rejected?.(error) ? new Rejected(error instanceof Error ? error.message : String(error)) : error;
+      if (isPure || !hasChanged()) throw thrown;
+      if (request.$agent_context?.strict && thrown instanceof Rejected)
+        throw new Rejected(thrown.message, { data: flagged(name, thrown.data), replayed: thrown.replayed });
+      warn(lostChange(name));
+      throw thrown;
     }
     const json = withKeyOrder(settings, result);
     if (isPure || !hasChanged()) return json;
