@@ -121,6 +121,8 @@ void judge_output(struct dispatch *d, const struct config_tool *tool, struct spa
 void judge_oversized(struct dispatch *d);
 // What to record for a success whose result the database has refused.
 struct span judge_unstorable(struct span operation_id, struct span result);
+// The value's text, in `arena`. "null", with a warning, if it exceeds the limits of JSON values.
+struct span judge_storable(const struct json_value *value, struct arena *arena);
 // How many bytes to read of a response that shows its outcome only when it is complete.
 size_t judge_envelope_bytes(const struct config_tool *tool);
 // Asks for a person's eyes: counted and logged under that word.

@@ -90,6 +90,18 @@ struct span judge_unstorable(struct span operation_id, struct span result)
     return SPAN_LIT("null");
 }
 
+struct span judge_storable(const struct json_value *value, struct arena *arena)
+{
+    struct json_error error;
+    if (value == NULL)
+        return SPAN_LIT("null");
+    if (json_check(value, NULL, arena, &error))
+        return json_write(value, arena);
+    log_event(LOG_WARN, "dispatch.result_dropped", LOG_TEXT("reason", error.reason),
+              LOG_TEXT("detail", "the task receives null; the call's evidence has the response"));
+    return SPAN_LIT("null");
+}
+
 // An MCP server usually sends a result twice, once as an escaped string.
 size_t judge_envelope_bytes(const struct config_tool *tool)
 {

@@ -131,9 +131,7 @@ void query_judge_found(struct question *q, const struct json_value *found)
         read_state(q, found);
     }
     q->remote_id = judge_remote_id(found, q->row.declaration.text, &q->evidence, q->arena);
-    struct json_error error;
-    q->result =
-        json_check(found, NULL, q->arena, &error) ? json_write(found, q->arena) : SPAN_LIT("null");
+    q->result = judge_storable(found, q->arena);
 }
 
 // An answer that has no place for what was asked is not what the tool promised, and no word about

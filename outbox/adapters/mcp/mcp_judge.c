@@ -39,14 +39,6 @@ static enum meaning meaning_of(const struct json_value *result)
     return json_bool(json_get(result, "isError")) ? MEANS_ERROR : MEANS_DONE;
 }
 
-// What jsonb or a later digest cannot hold stays in the evidence, as text.
-static struct span storable(const struct json_value *v, struct arena *arena)
-{
-    struct json_error error;
-    return v != NULL && json_check(v, NULL, arena, &error) ? json_write(v, arena)
-                                                           : SPAN_LIT("null");
-}
-
 // What is kept of a result: its structured content; without one {"content":[…]}.
 static const struct json_value *kept_of(const struct json_value *result, struct arena *arena)
 {
@@ -62,7 +54,7 @@ static const struct json_value *kept_of(const struct json_value *result, struct 
 
 static struct span failure(const char *name, const struct json_value *v, struct arena *arena)
 {
-    return span_of(arena_printf(arena, "{\"%s\":%.*s}", name, SPAN_ARG(storable(v, arena))));
+    return span_of(arena_printf(arena, "{\"%s\":%.*s}", name, SPAN_ARG(judge_storable(v, arena))));
 }
 
 static int64_t poll_ms(const struct json_value *task)
@@ -106,7 +98,7 @@ static void judge_result(struct dispatch *d, const struct config_tool *tool,
         const struct json_value *kept = kept_of(result, scratch);
         d->verdict = VERDICT_SUCCEEDED;
         d->remote_id = judge_remote_id(kept, d->claim.declaration.text, &d->evidence, d->arena);
-        struct span text = storable(kept, scratch);
+        struct span text = judge_storable(kept, scratch);
         if (text.n > (size_t)tool->max_response_bytes) {
             judge_oversized(d);
         } else {
@@ -209,7 +201,7 @@ static void task_done(struct question *q, const struct json_value *result)
     switch (meaning_of(result)) {
     case MEANS_DONE:
         found(q, FOUND_SUCCEEDED, "completed");
-        q->result = storable(kept_of(result, q->arena), q->arena);
+        q->result = judge_storable(kept_of(result, q->arena), q->arena);
         return;
     case MEANS_ERROR:
         found(q, q->declared->tool_errors == TOOL_ERRORS_FINAL ? FOUND_FAILED : FOUND_NOTHING,
