@@ -16,20 +16,31 @@ from tests.sdk.local import await_output, edit, up
 
 pytestmark = [pytest.mark.go, pytest.mark.timeout(900)]
 CARD = "4242-0000-1111"
+BUILD_S = 800  # with an empty cache, beside the other stages
 
 
 @pytest.mark.parametrize(
     "words", [["./..."], pytest.param(["-race", "./..."], marks=pytest.mark.full)], ids=["plain", "race"]
 )
 def test_unit_tests_and_examples(words):
-    printed = run("go", "test", "-count=1", "-vet=off", *words, cwd=ROOT / "sdk/go")
+    printed = run("go", "test", "-count=1", "-vet=off", *words, cwd=ROOT / "sdk/go", timeout=BUILD_S)
     assert printed.count("ok ") >= 2
 
 
 @pytest.fixture(scope="module", params=["plain", pytest.param("race", marks=pytest.mark.full)])
 def client_tests(request, tmp_path_factory):
     binary = tmp_path_factory.mktemp("client") / "test"
-    run("go", "test", "-c", f"-race={request.param == 'race'}", "-vet=off", "-o", binary, cwd=MODULE / "clienttest")
+    run(
+        "go",
+        "test",
+        "-c",
+        f"-race={request.param == 'race'}",
+        "-vet=off",
+        "-o",
+        binary,
+        cwd=MODULE / "clienttest",
+        timeout=BUILD_S,
+    )
 
     def execute(skip, **environment):
         printed = run(
