@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 
+#include "base/check.h"
 #include "schemas/codec/canon.h"
 
 static int compare_entries(const void *a, const void *b)
@@ -146,6 +147,7 @@ bool statement_match(struct admin *a, struct statement *statement, const struct 
                      size_t n_columns, struct candidate *candidates, size_t n,
                      size_t *ret_other_rows, size_t *ret_identifier)
 {
+    CHECK(n_columns > 0);
     struct matcher m = {.admin = a,
                         .statement = statement,
                         .n_columns = n_columns,
