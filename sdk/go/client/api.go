@@ -23,6 +23,7 @@ const (
 
 	maxRecordBytes       = 900_000
 	uploadBytesPerSecond = 100_000
+	downloadTimeout      = 2 * time.Minute // for a run, whose input and output can have 16 MiB each
 )
 
 // APIError means that the HTTP API refused a request.
@@ -210,7 +211,7 @@ func (a *api) ending(ctx context.Context, runID, status string) (*Event, error) 
 		}
 	}
 	var session struct{ Role string }
-	if err := a.request(ctx, path("runs", runID), nil, &task); err != nil {
+	if err := a.inTurn(ctx, downloadTimeout, path("runs", runID), nil, &task); err != nil {
 		return nil, err
 	}
 	if err := a.request(ctx, path("session"), nil, &session); err != nil || session.Role != "operator" {

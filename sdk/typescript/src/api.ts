@@ -9,6 +9,8 @@ import { parse, stringify } from "./json.js";
 import { encode } from "./values.js";
 
 const TIMEOUT_MS = 15_000;
+/** For a run, whose input and output can have 16 MiB each. */
+const DOWNLOAD_MS = 120_000;
 const UPLOAD_BYTES_PER_SECOND = 100_000;
 const TOO_LARGE = {
   code: "too_large",
@@ -191,7 +193,8 @@ export class Api {
     { body, query, waits = false }: { body?: object; query?: Query; waits?: boolean } = {},
   ): Promise<ReturnType<typeof parse>> {
     const data = body && encode("the request", body, false, Infinity);
-    const timeoutMs = TIMEOUT_MS + Math.floor((data?.length ?? 0) / UPLOAD_BYTES_PER_SECOND) * 1000;
+    const isRun = path[0] === "runs" && path.length > 1;
+    const timeoutMs = (isRun ? DOWNLOAD_MS : TIMEOUT_MS) + Math.floor((data?.length ?? 0) / UPLOAD_BYTES_PER_SECOND) * 1000;
     const request = this.create(path, query, data, waits);
     let timer, status, answer;
     try {

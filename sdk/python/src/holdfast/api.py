@@ -15,6 +15,7 @@ from .errors import HoldfastError
 
 Status = Literal["pending", "running", "succeeded", "failed", "cancelled"]
 _TIMEOUT_SECONDS = 15
+_DOWNLOAD_SECONDS = 120  # for a run, whose input and output can have 16 MiB each
 _UPLOAD_BYTES_PER_SECOND = 100_000
 _TOO_LARGE = "the request is too large for the API or a proxy in front of it; in nginx, raise client_max_body_size"
 _WITHHELD = ('"[masked]"', '"sealed with ', '"not shown: ')  # what the API puts in place of a value
@@ -103,7 +104,8 @@ class Api:
     ) -> Iterator[http.client.HTTPResponse]:
         """Yield a successful response. Raises ApiError, also if reading it fails."""
         target = "/".join([self._url.path.rstrip("/"), "api/v1", *(quote(part, safe="") for part in path)])
-        takes_tenant = path[0] not in ("session", "uploads") and not (path[0] == "runs" and path[1:])
+        is_run = path[0] == "runs" and len(path) > 1
+        takes_tenant = path[0] not in ("session", "uploads") and not is_run
         if parameters := ({"tenant": self._tenant_id} if takes_tenant else {}) | (query or {}):
             target += "?" + urlencode(parameters, doseq=True)
         headers = {"Authorization": f"Bearer {self._token}"} if self._token else {}
@@ -111,7 +113,8 @@ class Api:
         if data:
             headers["Content-Type"] = "application/json"
         kind = http.client.HTTPSConnection if self._url.scheme == "https" else http.client.HTTPConnection
-        connection = kind(self._url.netloc, timeout=_TIMEOUT_SECONDS + len(data or b"") / _UPLOAD_BYTES_PER_SECOND)
+        seconds = _DOWNLOAD_SECONDS if is_run else _TIMEOUT_SECONDS
+        connection = kind(self._url.netloc, timeout=seconds + len(data or b"") / _UPLOAD_BYTES_PER_SECOND)
         try:
             connection.request("POST" if data else "GET", target, data, headers)
             response = connection.getresponse()

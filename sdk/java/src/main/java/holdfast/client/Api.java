@@ -27,6 +27,8 @@ import java.util.concurrent.TimeoutException;
 final class Api {
     static final Duration TIMEOUT = Duration.ofSeconds(15);
     private static final int UPLOAD_BYTES_PER_SECOND = 100_000;
+    /** For a run, whose input and output can have 16 MiB each. */
+    private static final Duration DOWNLOAD_TIMEOUT = Duration.ofMinutes(2);
     /** What the API puts in place of a value. */
     private static final List<String> WITHHELD = List.of("\"[masked]\"", "\"sealed with ", "\"not shown: ");
 
@@ -173,7 +175,8 @@ final class Api {
     /** Returns the ended run as a result event, unless its payload is not certain to be the original. */
     Optional<Event> ending(String runId, String status) {
         String field = status.equals("succeeded") ? "output" : "failure";
-        return Json.items(get(Map.of(), "runs", runId).path("runs"))
+        JsonNode task = answer(request(Map.of(), "runs", runId).build(), DOWNLOAD_TIMEOUT);
+        return Json.items(task.path("runs"))
                 .filter(run -> run.path("run_id").asText().equals(runId))
                 .filter(run -> run.path("output_intact").asBoolean()
                         || WITHHELD.stream().noneMatch(run.path(field).toString()::contains))
