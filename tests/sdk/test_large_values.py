@@ -242,6 +242,8 @@ def test_a_history_above_its_limit_fails_by_name(site, task):
     for attempt in (lambda: site.web.submit(task, task_id=task), lambda: site.web.retry(task)):
         with pytest.raises(holdfast.TaskFailed, match="exceed 96 MiB; use continue_as_new"):
             attempt().result(5 * PATIENCE)
+        # The run can fail before its last calls have returned, and a retry is refused until then.
+        site.until("count(*) = 0 FROM @schema@.tool_operations WHERE status IN ('dispatching', 'unknown')")
 
 
 @pytest.mark.full
