@@ -46,8 +46,9 @@ class Saga:
         for kind, path in self.pod.decisions(self.case):
             if kind == "unknown":
                 return f"resolve {path}"
-            number = path.split("/")[-1].strip("cebx")
-            same = [rival for rival in kind.split()[2:] if rival.split("/")[2].strip("cebx") == number]
+            # A child keeps its "c": it cannot adopt a call, so it is approved and its own call adopts.
+            number = path.split("/")[-1].strip("ebx")
+            same = [rival for rival in kind.split()[2:] if rival.split("/")[2].strip("ebx") == number]
             return f"adopt {path} {same[0]}" if same else f"approve {path}"
         command = self.rng.choice(["retry", "retry", "retry first", "retry first", "rollback"])
         if command == "retry first":
@@ -89,11 +90,17 @@ class Saga:
             assert {key for key in state["output"] if "/" in key} <= keys, "the result rests on an undone effect"
 
 
-@pytest.mark.parametrize(
-    ("language", "count", "turns"),
-    [("python", 10, 6), *(pytest.param(language, 40, 12, marks=pytest.mark.full) for language in LANGUAGES)],
-)
-def test_no_effect_is_doubled_or_orphaned(request, language, count, turns, tmp_path):
+def test_no_effect_is_doubled_or_orphaned(request, tmp_path):
+    operate(request, "python", 10, 6, tmp_path)
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("language", LANGUAGES)
+def test_longer_histories(request, language, tmp_path):
+    operate(request, language, 40, 12, tmp_path)
+
+
+def operate(request, language, count, turns, tmp_path):
     with on_pod(request, language, tmp_path) as pod:
         sagas, history = [Saga(seed, pod) for seed in range(count)], []
         for turn in range(turns):
