@@ -1,4 +1,6 @@
 holdfast_unit_tests()
+# Both migrate the same database, and would time out on its migration lock.
+set_tests_properties(db_migrate_test fence_calls_test PROPERTIES RESOURCE_LOCK migration)
 holdfast_integration_programs()
 if(HOLDFAST_FUZZ)
     add_executable(fuzz fuzz/fuzz.c)

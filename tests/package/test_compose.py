@@ -56,6 +56,8 @@ def test_services_run_the_example_application(package, site, pod):
                 ["holdfast", *map(localize, SERVICES[name]["command"])], environment(name) | python, user={}
             )
         await_ready(process)
+        declared = "SELECT name FROM holdfast.registry"  # a development pod is ready before its application connects
+        wait_until(lambda: "greet" in site.sql(declared), PATIENCE, "the task is declared")
         assert json.loads(site.execute("greet", '{"name": "Ada"}')) == "Hello Ada"
         token = environment("console")["HOLDFAST_API_OPERATOR_TOKENS"].split(":")[1]
         assert "Hello Ada" in wait_until(lambda: get(console, "/api/v1/tasks/t1", token), PATIENCE, "the console")

@@ -130,7 +130,7 @@ def test_a_stale_worker_is_refused(drill):
 @pytest.mark.full
 def test_a_broken_product_is_not_passed(drill):
     drill.start("C")
-    drill.mutate("runs/commit_fence.sql", "WHEN p_revisions[n] <> b.revision THEN 'revision_conflict'", "")
+    drill.mutate("runs/commit_fence.sql", "WHEN p_revisions[n] <> r.revision THEN 'revision_conflict'", "")
     code, said, _ = drill.wait()
     assert code == 1 and said["letters"]["C"]["result"] == "failed" and said["failed"] == 1
     with open(drill.report + ".txt", encoding="utf-8") as report:
