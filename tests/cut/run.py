@@ -232,6 +232,8 @@ class Case:
             while not self.fired.is_set() and time.monotonic() < end:
                 await asyncio.sleep(POLL)
         reached = self.fired.is_set()
+        if not reached:
+            self.counting = False   # or the fault could stop or kill a pod that is shutting down
         if self.action in ("kill", "stop", "blackhole") and reached:
             if self.action == "kill":
                 await self.pods[0].exited(10)
