@@ -140,6 +140,7 @@ func (c comparison) sameFields(a, b reflect.Value, exportedOnly bool, depth int)
 		var p *problem
 		switch {
 		case field.Tag.Get("json") == "-":
+		case field.Name == "XXX_raceDetectHookData": // an opaque message fills it only under the race detector
 		case field.IsExported() || field.Anonymous && indirect(field.Type).Kind() == reflect.Struct:
 			p = c.same(a.Field(i), decoded, depth)
 		case strings.HasPrefix(field.Name, "xxx_hidden_") && b.IsValid() && b.IsZero(): // an embedded opaque message
