@@ -98,17 +98,14 @@ def trial(
 
 
 def measure(holdfast: str, repetitions: int) -> int:
-    """Prints each workload's highest peak as JSON. Returns 0 if both are within their bounds, otherwise 1."""
+    """Prints each workload's highest peak as JSON. Returns 0 if both are within the bound, otherwise 1."""
     within = True
-    for name, workload, bound in (
-        ("large-values", worker_trial, BOUND_MIB),
-        ("large-responses", http_trial, BOUND_MIB + (RUNS * VALUE_BYTES >> 20)),
-    ):
+    for name, workload in (("large-values", worker_trial), ("large-responses", http_trial)):
         peak = 0.0
         for _ in range(repetitions):
             with servers.Stack("pg", "kafka") as stack, tempfile.TemporaryDirectory(prefix="holdfast-bench-") as folder:
                 peak = max(peak, workload(holdfast, stack, Path(folder, "pod.log"), RUNS))
-        figures = {"ratio": round(bound / peak, 2), "bar": 1, "peak_mib": round(peak)}
+        figures = {"ratio": round(BOUND_MIB / peak, 2), "bar": 1, "peak_mib": round(peak)}
         print(json.dumps({"name": name, "unit": "bound/peak"} | figures))
-        within &= peak <= bound
+        within &= peak <= BOUND_MIB
     return 0 if within else 1

@@ -1,1 +1,1 @@
-holdfast_room(net DEPENDS base config LIBS curl microhttpd)
+holdfast_room(net DEPENDS base config LIBS crypto curl microhttpd)

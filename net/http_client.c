@@ -301,6 +301,7 @@ void http_client_poll(struct http_client *client, int64_t timeout_us)
             (void)!read(client->wake_fd, &count, sizeof count);
         } else {
             act(client, events[i].data.fd, events[i].events);
+            reap(client); // so that complete responses do not pile up in memory
         }
     }
     if (client->timer_us >= 0 && client->timer_us <= clock_mono_us()) {

@@ -53,9 +53,9 @@ struct http_header {
     const char *value;
 };
 
-// Looks at the body so far, after each piece of it. True: the answer is whole, and what comes
+// Receives each piece of the body as it arrives. True: the answer is whole, and what comes
 // behind it is not read. Thread: the client's.
-typedef bool http_enough_fn(void *opaque, struct span body);
+typedef bool http_enough_fn(void *opaque, struct span piece);
 
 struct http_request {
     const char *method; // POST, PUT, GET, DELETE, PATCH

@@ -146,14 +146,13 @@ static size_t on_body(char *p, size_t one, size_t n, void *opaque)
 {
     (void)one;
     struct http_exchange *x = opaque;
-    size_t room = x->body_max - x->body_n;
-    append(&x->body, &x->body_n, &x->body_capacity, p, n < room ? n : room);
+    size_t room = x->body_max - x->body.n;
+    spool_add(&x->body, (struct span){p, n < room ? n : room});
     if (n > room) {
         x->fault = HTTP_FAULT_TOO_LARGE;
         return 0;
     }
-    x->is_enough =
-        x->enough != NULL && x->enough(x->opaque, (struct span){.p = x->body, .n = x->body_n});
+    x->is_enough = x->enough != NULL && x->enough(x->opaque, (struct span){p, n});
     return x->is_enough ? 0 : n;
 }
 
@@ -342,7 +341,7 @@ void http_exchange_free(struct http_exchange *x)
 {
     curl_slist_free_all(x->headers);
     free(x->head);
-    free(x->body);
+    spool_free(&x->body);
     free(x);
 }
 
@@ -381,7 +380,7 @@ static enum http_fault fault_of(const struct http_exchange *x, CURLcode code)
     }
 }
 
-void http_exchange_answer(const struct http_exchange *x, CURLcode code, struct http_answer *ret)
+void http_exchange_answer(struct http_exchange *x, CURLcode code, struct http_answer *ret)
 {
     long status = 0;
     long head_bytes = 0;
@@ -394,7 +393,7 @@ void http_exchange_answer(const struct http_exchange *x, CURLcode code, struct h
         .sent_late = x->written_us > x->late_after_us,
         .fault = fault_of(x, code),
         .status = (int)status,
-        .body = {.p = x->body, .n = x->body_n},
+        .body = x->body.n > 0 ? spool_load(&x->body) : SPAN_NULL,
         .bytes_sent = x->passages > 0 ? (int64_t)head_bytes + (int64_t)body_bytes : 0,
         .hook_us = x->hook_us,
         .written_us = x->written_us,

@@ -6,6 +6,7 @@
 #include <curl/curl.h>
 
 #include "net/http_client.h"
+#include "net/spool.h"
 
 struct http_exchange {
     struct http_exchange *next, *prev; // the client's list of active ones
@@ -31,8 +32,8 @@ struct http_exchange {
     char *head; // header lines of the last response, as they came
     size_t head_n, head_capacity;
     size_t head_total; // of all responses, interim ones included
-    char *body;
-    size_t body_n, body_capacity, body_max;
+    struct spool body;
+    size_t body_max;
     http_enough_fn *enough;
     bool is_enough; // it said so: what libcurl says of the rest does not count
     char error[CURL_ERROR_SIZE];
@@ -44,7 +45,7 @@ struct http_exchange *http_exchange_new(struct http_client *client, CURL *easy,
 void http_exchange_free(struct http_exchange *x); // not the easy handle
 
 // What is known at the end. Borrows from x.
-void http_exchange_answer(const struct http_exchange *x, CURLcode code, struct http_answer *ret);
+void http_exchange_answer(struct http_exchange *x, CURLcode code, struct http_answer *ret);
 
 // The exchange of this handle waits on that socket from now on: a kept connection may have been made for a request with
 // another time-out.

@@ -22,7 +22,7 @@ struct program {
     struct programs *all;
     struct dispatch *d;
     const struct config_tool *tool;
-    struct text output;
+    struct spool output;
     int64_t started_us;
     bool late, too_large;
 };
@@ -34,14 +34,16 @@ struct programs {
 
 static void finish(struct program *p, const struct program_end *end)
 {
+    struct arena *own = judge_begin(p->d);
     exec_judge(p->d, p->tool, end);
+    judge_end(p->d, own);
     if (end->spawned) {
         metric_add(METRIC_OPERATIONS_SENT, LABELS(p->d->tool->config->name), 1);
         metric_observe(METRIC_TOOL_SECONDS, LABELS(p->d->tool->config->name),
                        (double)end->took_us / 1e6);
     }
     CHECK(queue_force_push(p->d->outbox->to_settle, p->d));
-    text_free(&p->output);
+    spool_free(&p->output);
     free(p);
 }
 
@@ -85,7 +87,7 @@ static void on_output(struct supervised *process, struct span bytes)
     struct program *p = (struct program *)process;
     size_t room = (size_t)p->tool->max_response_bytes - p->output.n;
     p->too_large |= bytes.n > room; // the rest is discarded, and the exit code still decides
-    text_add(&p->output, bytes.p, bytes.n > room ? room : bytes.n);
+    spool_add(&p->output, (struct span){bytes.p, bytes.n > room ? room : bytes.n});
 }
 
 static void on_expired(struct supervised *process)
@@ -103,7 +105,7 @@ static void on_ended(struct supervised *process)
         .too_large = p->too_large,
         .exit_code = WIFEXITED(process->status) ? WEXITSTATUS(process->status) : -1,
         .took_us = clock_mono_us() - p->started_us,
-        .output = text_span(&p->output),
+        .output = spool_load(&p->output),
         .detail = p->late ? "the program was still running at its deadline" : "",
     };
     finish(p, &end);

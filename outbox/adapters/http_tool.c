@@ -20,7 +20,9 @@ static void on_answer(void *opaque, const struct http_answer *answer)
 {
     struct dispatch *d = opaque;
     const char *tool = d->tool->config->name;
+    struct arena *own = judge_begin(d);
     http_judge(d, answer);
+    judge_end(d, own);
     if (answer->status == 401) {
         oauth_rejected(d->outbox->oauth, d->declared, answer->took_us);
     }

@@ -139,6 +139,7 @@ void dispatch_free(struct dispatch *d)
         atomic_fetch_sub(&d->outbox->in_flight, 1);
     }
     transit_set(&d->transit, 0);
+    spool_free(&d->spool);
     arena_free(d->arena);
 }
 

@@ -9,6 +9,7 @@
 #include "config/config.h"
 #include "fence/calls/ledger.h"
 #include "net/http_client.h"
+#include "net/spool.h"
 #include "outbox/outbox_int.h"
 #include "schemas/codec/json.h"
 
@@ -68,6 +69,7 @@ struct dispatch {
     bool is_copy;          // of one that has ended: it is not in flight
     bool oversized; // see judge_oversized()
     size_t transit; // see transit_set()
+    struct spool spool; // a large result until settle loads it; see judge_end()
 };
 
 // Copies the row and the claim's owner into an arena of its own and counts it as in flight.
@@ -117,6 +119,10 @@ bool judge_is_turned_away(const struct config_tool *tool, int status, int64_t re
 // or is unknown with the reason in the evidence. plain_text: output that is not JSON is expected.
 void judge_output(struct dispatch *d, const struct config_tool *tool, struct span output,
                   bool plain_text);
+// Many results can wait for the database, so nothing else of a response may stay in memory. Between
+// these calls, d->arena is a temporary one. judge_end() takes what judge_begin() has returned.
+struct arena *judge_begin(struct dispatch *d);
+void judge_end(struct dispatch *d, struct arena *own);
 // The call succeeded, but its result is too large. policy_apply() decides what is recorded.
 void judge_oversized(struct dispatch *d);
 // What to record for a success whose result the database has refused.

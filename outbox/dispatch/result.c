@@ -20,9 +20,8 @@ static const char *string_result(struct dispatch *d, struct span s)
 {
     if (!is_text(s))
         return "the response is not UTF-8 text; set response = base64 or ignore";
-    struct arena *scratch CLEANUP(arena_drop) = arena_new();
-    struct json_builder *b = json_builder_new(scratch);
-    d->result = arena_dup(d->arena, json_build(b, json_new_text_borrowed(b, s)));
+    struct json_builder *b = json_builder_new(d->arena);
+    d->result = json_build(b, json_new_text_borrowed(b, s));
     return NULL;
 }
 
@@ -30,20 +29,18 @@ static const char *string_result(struct dispatch *d, struct span s)
 static const char *read_result(struct dispatch *d, enum config_response format, struct span output,
                                bool plain_text)
 {
-    // Many results can wait for the database, so each keeps only its final text.
-    struct arena *scratch CLEANUP(arena_drop) = arena_new();
     d->result = SPAN_LIT("null");
     if (format == RESPONSE_TEXT)
         return string_result(d, output);
     if (format == RESPONSE_BASE64)
-        return string_result(d, to_base64(output, scratch));
+        return string_result(d, to_base64(output, d->arena));
     if (format == RESPONSE_IGNORE || output.n == 0)
         return NULL;
     const struct json_value *body = NULL;
     struct json_error error;
-    if (json_parse(output, NULL, scratch, &body, &error)) {
+    if (json_parse(output, NULL, d->arena, &body, &error)) {
         d->remote_id = judge_remote_id(body, d->claim.declaration.text, &d->evidence, d->arena);
-        d->result = arena_dup(d->arena, json_write(body, scratch));
+        d->result = json_write(body, d->arena);
         return NULL;
     }
     if (format == RESPONSE_AUTO && plain_text)
@@ -68,7 +65,22 @@ void judge_output(struct dispatch *d, const struct config_tool *tool, struct spa
     } else if (d->result.n > VALUE_MAX_BYTES) { // base64 and escapes add to a response
         judge_oversized(d);
     }
-    transit_set(&d->transit, d->result.n);
+}
+
+struct arena *judge_begin(struct dispatch *d)
+{
+    struct arena *own = d->arena;
+    d->arena = arena_new();
+    return own;
+}
+
+void judge_end(struct dispatch *d, struct arena *own)
+{
+    d->remote_id = arena_dup(own, d->remote_id);
+    d->evidence = arena_dup(own, d->evidence);
+    d->result = spool_keep(&d->spool, d->result, own);
+    arena_free(d->arena);
+    d->arena = own;
 }
 
 void judge_oversized(struct dispatch *d)

@@ -13,6 +13,7 @@
 
 enum {
     SETTLE_MAX = 256,
+    GATHER_MAX = SETTLE_MAX - 1, // leaves room for a large result
     CONNECT_MS = 500,
     WATCH_MS = 100, // between checks of the idle connection
     POISON_TRIES = 3,
@@ -29,6 +30,7 @@ struct settler {
     struct aside aside; // what the schema does not let pass
     bool disconnected;  // already logged
     size_t handed_over; // successes of this round whose run continues on this pod
+    struct queue *large; // calls whose result is still in its spool
 };
 
 static enum ledger_verb verb_of(enum verdict verdict)
@@ -360,17 +362,40 @@ static void settle(struct settler *s, void *const *taken, size_t n)
 static size_t gather(struct settler *s, void **taken)
 {
     struct queue *queue = s->outbox->to_settle;
-    size_t n = queue_pop_many(queue, taken, SETTLE_MAX, WATCH_MS * CLOCK_MS);
+    int64_t wait_us = queue_len(s->large) > 0 ? 0 : WATCH_MS * CLOCK_MS;
+    size_t n = queue_pop_many(queue, taken, GATHER_MAX, wait_us);
     int64_t until_us = clock_mono_us() + GATHER_MS * CLOCK_MS;
-    while (n > 0 && n < SETTLE_MAX && !queue_is_closed(queue) &&
+    while (n > 0 && n < GATHER_MAX && !queue_is_closed(queue) &&
            (int64_t)atomic_load(&s->outbox->in_flight) >= (int64_t)n + GATHER_AT) {
         int64_t left_us = until_us - clock_mono_us();
         if (left_us <= 0) {
             break;
         }
-        n += queue_pop_many(queue, taken + n, SETTLE_MAX - n, left_us);
+        n += queue_pop_many(queue, taken + n, GATHER_MAX - n, left_us);
     }
     return n;
+}
+
+// Keeps the small results and one statement's worth of the oldest large ones, so that memory is
+// bounded and small results do not wait for a backlog. Returns the new count.
+static size_t ration(struct settler *s, void **taken, size_t n)
+{
+    size_t kept = 0;
+    for (size_t i = 0; i < n; i++) {
+        struct dispatch *d = taken[i];
+        if (d->spool.n > 0) {
+            CHECK(queue_force_push(s->large, d));
+        } else {
+            taken[kept++] = d;
+        }
+    }
+    for (size_t bytes = 0;
+         bytes < FENCE_STATEMENT_BYTES && kept < SETTLE_MAX && queue_len(s->large) > 0;) {
+        struct dispatch *d = taken[kept++] = queue_pop(s->large, 0);
+        d->result = spool_load(&d->spool);
+        bytes += d->result.n;
+    }
+    return kept;
 }
 
 // Each alone: they are of any verb.
@@ -406,10 +431,11 @@ void *settle_thread(void *argument)
 {
     struct settler s = {.outbox = argument, .call = arena_new(), .give_up_us = CLOCK_FOREVER};
     CHECK(fence_open(s.outbox->config, "dispatch settle", 0, &s.lane) == OUTCOME_OK);
+    s.large = queue_new(SETTLE_MAX);
     void *taken[SETTLE_MAX];
     for (;;) {
         watch_connection(&s);
-        size_t n = gather(&s, taken);
+        size_t n = ration(&s, taken, gather(&s, taken));
         if (n > 0) {
             settle(&s, taken, n);
         }
@@ -426,6 +452,7 @@ void *settle_thread(void *argument)
     }
     fence_close(s.lane);
     aside_free(&s.aside);
+    queue_free(s.large);
     arena_free(s.call);
     return NULL;
 }

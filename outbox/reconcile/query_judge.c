@@ -6,6 +6,7 @@
 #include "base/text.h"
 #include "base/url.h"
 #include "schemas/codec/canon.h"
+#include "schemas/messages/omitted.h"
 
 const char *finding_word(enum finding finding)
 {
@@ -192,4 +193,36 @@ void query_judge(struct question *q, const struct http_answer *answer)
             q->retry_ms = (struct db_int){.v = wait_ms};
         }
     }
+}
+
+static void limit_result(struct question *q)
+{
+    if ((q->finding == FOUND_SUCCEEDED || q->finding == FOUND_FAILED) &&
+        q->result.n > (size_t)q->declared->max_response_bytes) {
+        q->result = span_of(q->finding == FOUND_SUCCEEDED ? OMITTED_RESULT : OMITTED_FAILURE);
+        q->evidence = evidence_with(q->evidence, "result_omitted", SPAN_LIT("too_large"), q->arena);
+    }
+}
+
+struct arena *query_begin(struct question *q)
+{
+    struct arena *own = q->arena;
+    q->arena = arena_new();
+    return own;
+}
+
+void query_end(struct question *q, struct arena *own)
+{
+    limit_result(q);
+    q->remote_id = arena_dup(own, q->remote_id);
+    q->evidence = arena_dup(own, q->evidence);
+    q->result = spool_keep(&q->spool, q->result, own);
+    arena_free(q->arena);
+    q->arena = own;
+}
+
+void question_free(struct question *q)
+{
+    spool_free(&q->spool);
+    arena_free(q->arena);
 }

@@ -18,7 +18,6 @@
 #include "outbox/adapters/adapter.h"
 #include "outbox/adapters/mcp/mcp_int.h"
 #include "outbox/reconcile/undo_int.h"
-#include "schemas/messages/omitted.h"
 #include "schemas/protect/mask.h"
 #include "schemas/protect/tool_key.h"
 
@@ -48,19 +47,9 @@ static bool is_stopping(const struct reconciler *r)
 
 // ---- asking ----
 
-static void limit_result(struct question *q)
-{
-    if ((q->finding == FOUND_SUCCEEDED || q->finding == FOUND_FAILED) &&
-        q->result.n > (size_t)q->declared->max_response_bytes) {
-        q->result = span_of(q->finding == FOUND_SUCCEEDED ? OMITTED_RESULT : OMITTED_FAILURE);
-        q->evidence = evidence_with(q->evidence, "result_omitted", SPAN_LIT("too_large"), q->arena);
-    }
-}
-
 static void answered(struct question *q)
 {
     struct reconciler *r = q->outbox->reconciler;
-    limit_result(q);
     q->evidence = mask_evidence(q->outbox->config, q->tool->config, q->evidence, q->arena);
     metric_add(METRIC_QUERIES, LABELS(q->tool->config->name, finding_word(q->finding)), 1);
     q->tool->questions--;
@@ -79,7 +68,9 @@ static void on_answer(void *opaque, const struct http_answer *answer)
     if (answer->status == 401) {
         oauth_rejected(q->outbox->oauth, q->declared, answer->took_us);
     }
+    struct arena *own = query_begin(q);
     query_judge(q, answer);
+    query_end(q, own);
     answered(q);
 }
 
@@ -271,7 +262,8 @@ static void note_foreign(const struct question *q)
 
 static enum outcome record_facts(struct reconciler *r, struct question *const *items, size_t n)
 {
-    struct ledger_fact *facts = arena_array(r->arena, n, sizeof *facts);
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
+    struct ledger_fact *facts = arena_array(arena, n, sizeof *facts);
     for (size_t i = 0; i < n; i++) {
         const struct question *q = items[i];
         facts[i] = (struct ledger_fact){
@@ -284,19 +276,19 @@ static enum outcome record_facts(struct reconciler *r, struct question *const *i
             .result = {q->finding == FOUND_ABSENT ? SPAN_NULL : q->result},
             .evidence = {q->evidence},
             .by = SPAN_LIT("query"),
-            .kept = {mask_result(r->outbox->config, q->tool->config, q->result, r->arena)},
+            .kept = {mask_result(r->outbox->config, q->tool->config, q->result, arena)},
         };
     }
     struct ledger_recorded *rows = NULL;
     size_t rows_n = 0;
-    enum outcome outcome = ledger_converge(r->lane, facts, n, r->arena, &rows, &rows_n);
+    enum outcome outcome = ledger_converge(r->lane, facts, n, arena, &rows, &rows_n);
     for (size_t i = 0; outcome == OUTCOME_OK && i < rows_n; i++) {
         size_t at = (size_t)rows[i].item - 1;
         if (rows[i].item >= 1 && at < n) {
             converged_note(items[at]->tool->config->name, &facts[at], &rows[i]);
         }
     }
-    converged_wake(r->outbox, rows, rows_n, r->arena);
+    converged_wake(r->outbox, rows, rows_n, arena);
     return outcome;
 }
 
@@ -324,7 +316,7 @@ typedef enum outcome record_fn(struct reconciler *, struct question *const *, si
 static void forget(struct question *const *items, size_t n)
 {
     for (size_t i = 0; i < n; i++) {
-        arena_free(items[i]->arena);
+        question_free(items[i]);
     }
 }
 
@@ -395,6 +387,9 @@ static void record_answered(struct reconciler *r)
     STOP_POINT("reconcile.before_record");
     for (size_t from = 0, to = 0; from < facts_n; from = to) {
         for (size_t bytes = 0; to < facts_n && bytes < FENCE_STATEMENT_BYTES; to++) {
+            if (facts[to]->spool.n > 0) {
+                facts[to]->result = spool_load(&facts[to]->spool);
+            }
             bytes += facts[to]->result.n;
         }
         record(r, record_facts, facts + from, to - from);

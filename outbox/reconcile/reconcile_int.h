@@ -33,7 +33,13 @@ struct question {
     struct span evidence; // JSON text
     struct db_int retry_ms;
     bool bare; // the ledger did not take its result: it is left out
+    struct spool spool; // a large result until it is recorded
 };
+
+// query_judge.c: like judge_begin() and judge_end(). The second also applies max_response_bytes.
+struct arena *query_begin(struct question *q);
+void query_end(struct question *q, struct arena *own);
+void question_free(struct question *q);
 
 // query_judge.c: finding, remote_id, result, evidence and retry_ms out of an answer. Pure but for
 // the arena.

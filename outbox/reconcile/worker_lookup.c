@@ -62,7 +62,9 @@ static void on_message(struct worker_call *call, struct span verb, struct span b
         finish(l, "too_large", "the outcome depends on a result that exceeds 16 MiB", SPAN_NULL);
         return;
     }
+    struct arena *own = query_begin(q);
     if (!json_parse(worker_reply_storable(body, q->arena), NULL, q->arena, &value, &error)) {
+        query_end(q, own);
         finish(l, "invalid_result", error.reason, SPAN_NULL);
         return;
     }
@@ -85,6 +87,7 @@ static void on_message(struct worker_call *call, struct span verb, struct span b
         q->finding = FOUND_PENDING;
         q->retry_ms = (struct db_int){.v = ms, .is_null = ms == 0};
     }
+    query_end(q, own);
     finish(l, NULL, NULL, SPAN_NULL);
 }
 

@@ -5,7 +5,9 @@
 
 #include "base/log.h"
 #include "base/memory.h"
+#include "base/transit.h"
 #include "net/http_client.h"
+#include "net/spool.h"
 #include "pool/handlers/exec_int.h"
 #include "pool/handlers/failure_int.h"
 #include "pool/handlers/handler_int.h"
@@ -15,6 +17,7 @@
 /* An unreachable service has no slots for PAUSE_US, and one slot until PROBE_US has passed. */
 #define PAUSE_US CLOCK_SECOND
 #define PROBE_US (3 * CLOCK_SECOND)
+#define SPOOLED_POLL_US (5 * CLOCK_MS)
 enum { CONNECT_TIMEOUT_MS = 10000, RETRY_AFTER_MAX_S = 86400 };
 
 struct http_handler {
@@ -22,6 +25,7 @@ struct http_handler {
     const struct config_handler *config;
     struct http_client *client;
     struct queue *sessions;
+    struct queue *spooled; /* calls whose large decision waits until earlier ones are stored */
     _Atomic int64_t unreachable_us; /* monotonic time of the last failed connection; 0: reachable */
     struct lock lock;               /* for starting the thread */
     pthread_t thread;
@@ -32,6 +36,7 @@ struct call {
     struct http_handler *handler;
     struct session *session;
     struct text body;
+    struct spool decision;
 };
 
 static size_t http_slots(const struct pool *p, const struct config_handler *config)
@@ -51,8 +56,9 @@ static long retry_after_s(const struct http_answer *answer, struct arena *arena)
     return seconds < RETRY_AFTER_MAX_S ? seconds : RETRY_AFTER_MAX_S;
 }
 
-static void read_response(struct session *s, const struct http_answer *answer, struct arena *arena)
+static void read_response(struct call *call, const struct http_answer *answer, struct arena *arena)
 {
+    struct session *s = call->session;
     struct failure failure = {
         .reason = "output_refused",
         .code_name = answer->status != 0 ? "status" : NULL,
@@ -77,6 +83,9 @@ static void read_response(struct session *s, const struct http_answer *answer, s
         failure.detail = error.detail;
     } else if (json_get(body, "decision") == NULL) {
         failure.detail = SPAN_LIT("the response must be a decision: {\"decision\":\"succeed\"}");
+    } else if (answer->body.n >= VALUE_LARGE_BYTES) {
+        spool_add(&call->decision, answer->body);
+        return;
     } else {
         runner_set_decision(s, answer->body);
         return;
@@ -98,7 +107,7 @@ static void on_response(void *opaque, const struct http_answer *answer)
     bool stopped = answer->fault == HTTP_FAULT_CANCELLED || answer->fault == HTTP_FAULT_DEADLINE;
     if (!stopped && answer->may_have_been_sent) {
         atomic_store(&h->unreachable_us, 0);
-        read_response(call->session, answer, arena);
+        read_response(call, answer, arena);
     } else if (!stopped) {
         /* libcurl's text for a failed connection has a duration, which defeats log deduplication.
          */
@@ -109,16 +118,32 @@ static void on_response(void *opaque, const struct http_answer *answer)
         atomic_store(&h->unreachable_us, clock_mono_us());
         runner_set_unavailable(call->session, PAUSE_US, span_of(why));
     }
-    step_push(h->pool, call->session);
     text_free(&call->body);
+    if (call->decision.n > 0) {
+        CHECK(queue_force_push(h->spooled, call));
+        return;
+    }
+    step_push(h->pool, call->session);
     free(call);
+}
+
+static void pass_spooled(struct http_handler *h, bool all)
+{
+    while (queue_len(h->spooled) > 0 && (all || !transit_is_full())) {
+        struct call *call = queue_pop(h->spooled, 0);
+        transit_set(&call->session->live.transit, call->decision.n);
+        runner_set_decision(call->session, spool_load(&call->decision));
+        spool_free(&call->decision);
+        step_push(h->pool, call->session);
+        free(call);
+    }
 }
 
 static void post(struct http_handler *h, struct session *s)
 {
     struct arena *arena CLEANUP(arena_drop) = arena_new();
     struct call *call = memory_new(1, sizeof(*call));
-    *call = (struct call){h, s, TEXT_EMPTY};
+    *call = (struct call){.handler = h, .session = s};
     context_write(s, &call->body);
     struct span body = text_span(&call->body);
     char id[UUID_TEXT_SIZE];
@@ -170,7 +195,8 @@ static void *serve(void *argument)
             else
                 step_push(h->pool, s);
         }
-        http_client_poll(h->client, STOP_POLL_US);
+        http_client_poll(h->client, queue_len(h->spooled) > 0 ? SPOOLED_POLL_US : STOP_POLL_US);
+        pass_spooled(h, false);
         if (clock_mono_us() >= check_us) {
             http_client_cancel_if(h->client, must_stop);
             check_us = clock_deadline_us(STOP_POLL_US);
@@ -206,6 +232,7 @@ static enum outcome http_open(struct pool *p)
         size_t limit = (size_t)h->config->max_in_flight;
         reserve_descriptors(limit);
         h->sessions = queue_new(limit);
+        h->spooled = queue_new(limit);
         lock_init(&h->lock);
         if (http_client_open(limit, &h->client) != OUTCOME_OK) {
             log_event(LOG_ERROR, "handler.cannot_start", LOG_TEXT("handler", h->config->name),
@@ -246,6 +273,8 @@ static void http_close(struct pool *p)
             thread_join(h->thread);
         }
         http_client_close(h->client);
+        pass_spooled(h, true);
+        queue_free(h->spooled);
         queue_free(h->sessions);
         lock_destroy(&h->lock);
     }

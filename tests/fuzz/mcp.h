@@ -12,11 +12,11 @@ static inline bool fuzz_mcp_found(struct span body, size_t stride, struct arena 
 {
     struct mcp_stream s = {0};
     bool found = false;
-    for (size_t n = stride; !found && n < body.n; n += stride)
-        found = mcp_stream_read(&s, (struct span){body.p, n}, 1);
-    found = found || mcp_stream_read(&s, body, 1);
+    for (size_t at = 0; !found && at < body.n; at += stride)
+        found = mcp_stream_read(
+            &s, (struct span){body.p + at, stride < body.n - at ? stride : body.n - at}, 1);
     CHECK(found == s.found && s.at <= body.n && (!found || s.is_events));
-    *ret = found ? arena_dup(arena, text_span(&s.data)) : SPAN_NULL;
+    *ret = found ? arena_dup(arena, spool_load(&s.data)) : SPAN_NULL;
     mcp_stream_free(&s);
     return found;
 }

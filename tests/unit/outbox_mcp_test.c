@@ -278,6 +278,7 @@ static void what_a_server_asks_is_answered_and_not_without_end(void **state)
                              "{\"jsonrpc\":\"2.0\",\"id\":\"p\",\"result\":{}}\n"
                              "{\"jsonrpc\":\"2.0\",\"id\":4,\"error\":{\"code\":-32601,\"message\":"
                              "\"this client supports only ping\"}}\n"));
+    text_reset(&body);
     for (int i = 0; i < 100; i++) {
         text_add_str(&body, "data: {\"jsonrpc\":\"2.0\",\"id\":9,\"method\":\"ping\"}\n\n");
     }

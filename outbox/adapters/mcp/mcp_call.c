@@ -36,7 +36,9 @@ static void on_called(struct mcp_exchange *x, const struct mcp_reply *reply)
 {
     struct dispatch *d = x->opaque;
     const char *name = d->tool->config->name;
+    struct arena *own = judge_begin(d);
     mcp_judge(d, d->declared, reply);
+    judge_end(d, own);
     if (reply->may_have_been_sent) {
         metric_add(METRIC_OPERATIONS_SENT, LABELS(name), 1);
         metric_observe(METRIC_TOOL_SECONDS, LABELS(name), (double)reply->took_us / 1e6);
@@ -182,7 +184,7 @@ static void answer(struct question *q)
 {
     struct outbox *outbox = q->outbox; // once pushed, the question is another thread's
     if (!queue_force_push(outbox->mcp_answered, q)) {
-        arena_free(q->arena);
+        question_free(q);
         return;
     }
     http_client_wake(outbox->query_http);
@@ -212,6 +214,7 @@ static void ask_for(struct question *q, struct mcp_server *server, const char *m
         .send_before_us = q->until_us,
         .late_after_us = q->until_us,
         .max_bytes = judge_envelope_bytes(server->tool),
+        .copies_reply = true,
         .done = done,
         .opaque = q,
     };
@@ -222,7 +225,9 @@ static void ask_for(struct question *q, struct mcp_server *server, const char *m
 static void on_result(struct mcp_exchange *x, const struct mcp_reply *reply)
 {
     struct question *q = x->opaque;
+    struct arena *own = query_begin(q);
     mcp_judge_task_result(q, reply);
+    query_end(q, own);
     answer(q);
 }
 
@@ -230,7 +235,9 @@ static void on_task(struct mcp_exchange *x, const struct mcp_reply *reply)
 {
     struct question *q = x->opaque;
     struct mcp_server *server = x->server;
+    struct arena *own = query_begin(q);
     bool done = mcp_judge_task(q, reply);
+    query_end(q, own);
     if (reply->no_session) {
         mcp_server_lost(server, x->session);
     }

@@ -94,15 +94,14 @@ static void judge_result(struct dispatch *d, const struct config_tool *tool,
 {
     switch (meaning_of(result)) {
     case MEANS_DONE: {
-        struct arena *scratch CLEANUP(arena_drop) = arena_new();
-        const struct json_value *kept = kept_of(result, scratch);
+        const struct json_value *kept = kept_of(result, d->arena);
         d->verdict = VERDICT_SUCCEEDED;
         d->remote_id = judge_remote_id(kept, d->claim.declaration.text, &d->evidence, d->arena);
-        struct span text = judge_storable(kept, scratch);
+        struct span text = judge_storable(kept, d->arena);
         if (text.n > (size_t)tool->max_response_bytes) {
             judge_oversized(d);
         } else {
-            d->result = arena_dup(d->arena, text);
+            d->result = text;
         }
         return;
     }

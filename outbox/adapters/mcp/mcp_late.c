@@ -67,6 +67,7 @@ bool mcp_late_hear(struct mcp_stdio *s, int64_t id, struct span line)
     }
     struct mcp_late *late = take(at);
     struct dispatch *d = late->d;
+    struct arena *own = judge_begin(d);
     line = arena_dup(d->arena, line);
     const struct evidence_output seen = {.fault = "none",
                                          .may_have_been_sent = true,
@@ -83,6 +84,7 @@ bool mcp_late_hear(struct mcp_stdio *s, int64_t id, struct span line)
                                     .fault = seen.fault,
                                     .detail = seen.detail};
     mcp_judge(d, d->declared, &reply);
+    judge_end(d, own);
     if (d->verdict == VERDICT_SUCCEEDED || d->verdict == VERDICT_FAILED_FINAL) {
         CHECK(queue_force_push(d->outbox->to_settle, d));
     } else { // as unknown as before

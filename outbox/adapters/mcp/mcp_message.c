@@ -194,32 +194,32 @@ static void end_event(struct mcp_stream *s, int64_t id)
 {
     if (s->has_data) {
         struct arena *arena CLEANUP(arena_drop) = arena_new();
-        const struct json_value *root = parsed(text_span(&s->data), arena);
+        const struct json_value *root = parsed(spool_load(&s->data), arena);
         s->found = root != NULL && response_in(root, id) != NULL;
         if (!s->found && json_is(root, JSON_OBJECT)) {
             note_request(s, root, arena);
         }
     }
     if (!s->found) {
-        text_reset(&s->data);
+        spool_free(&s->data);
     }
     s->has_data = false;
 }
 
 static void end_line(struct mcp_stream *s, int64_t id)
 {
-    struct span line = text_span(&s->line);
+    struct span line = spool_load(&s->line);
     if (line.n == 0) {
         end_event(s, id);
     } else if (span_starts_with(line, SPAN_LIT("data:")) || span_eq_text(line, "data")) {
         size_t skip = line.n > 5 && line.p[5] == ' ' ? 6 : line.n > 4 ? 5 : 4;
         if (s->has_data) {
-            text_add_char(&s->data, '\n');
+            spool_add(&s->data, SPAN_LIT("\n"));
         }
-        text_add(&s->data, line.p + skip, line.n - skip);
+        spool_add(&s->data, (struct span){line.p + skip, line.n - skip});
         s->has_data = true;
     } // event, id, retry and comments say nothing about the operation
-    text_reset(&s->line);
+    spool_free(&s->line);
 }
 
 static void look_at_kind(struct mcp_stream *s, struct span body)
@@ -235,6 +235,7 @@ static void look_at_kind(struct mcp_stream *s, struct span body)
 
 bool mcp_stream_read(struct mcp_stream *s, struct span body, int64_t id)
 {
+    s->at = 0;
     if (!s->is_json && !s->is_events) {
         look_at_kind(s, body);
     }
@@ -251,7 +252,7 @@ bool mcp_stream_read(struct mcp_stream *s, struct span body, int64_t id)
         const char *cr = memchr(from, '\r', lf == NULL ? left : (size_t)(lf - from));
         const char *end = cr != NULL ? cr : lf;
         size_t n = end == NULL ? left : (size_t)(end - from);
-        text_add(&s->line, from, n);
+        spool_add(&s->line, (struct span){from, n});
         s->at += n;
         if (end != NULL) {
             s->at++;
@@ -264,7 +265,7 @@ bool mcp_stream_read(struct mcp_stream *s, struct span body, int64_t id)
 
 void mcp_stream_free(struct mcp_stream *s)
 {
-    text_free(&s->line);
-    text_free(&s->data);
+    spool_free(&s->line);
+    spool_free(&s->data);
     text_free(&s->answers);
 }

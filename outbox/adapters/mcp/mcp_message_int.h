@@ -7,6 +7,7 @@
 #include "base/span.h"
 #include "base/text.h"
 #include "config/config.h"
+#include "net/spool.h"
 #include "schemas/codec/json.h"
 
 // Protocol revisions that are spoken; all but the last begin with `initialize`.
@@ -48,19 +49,19 @@ const struct json_value *mcp_response_in(struct span text, int64_t id, struct ar
 // A body read piece by piece: event stream (text/event-stream) until the response is in it, or one
 // JSON text, which is whole at the body's end. Start zeroed.
 struct mcp_stream {
-    size_t at;        // bytes of the body that were looked at
+    size_t at;        // bytes of the piece that were looked at
     bool is_json;     // known as soon as one byte that is no blank was there
     bool is_events;   //
     bool after_cr;    // a LF that comes now belongs to it
     bool has_data;    // of the event that is being read
-    struct text line; // of it
-    struct text data; // of the event; once found, the response's text
+    struct spool line; // of it
+    struct spool data; // of the event; once found, the response's text
     bool found;
     struct text answers; // ours to what the server asks of its client meanwhile: a line each
     int asked;           // such requests; behind MCP_ASKED_MAX of them they get no answer
 };
 enum { MCP_ASKED_MAX = 8, MCP_ASKED_ID_MAX = 200 };
-// Reads on in the body so far. True: the response is in it (data), nothing more is needed.
+// Reads the next piece of a body. True: the response is in it (data), nothing more is needed.
 bool mcp_stream_read(struct mcp_stream *s, struct span body, int64_t id);
 void mcp_stream_free(struct mcp_stream *s);
 
