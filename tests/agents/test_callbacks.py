@@ -299,6 +299,29 @@ def test_a_chat_refuses_a_read_only_tool_that_changes_its_deps(llm, model, caplo
     assert (run.state["status"], "read-only tool peek" in caplog.text) == (status, not pure)
 
 
+@pytest.mark.parametrize("changes", [0, 3])
+def test_a_chat_refuses_a_change_after_a_timeout(llm, model, caplog, changes):
+    shop, calls = Shop(llm, {"tools": {"peek": {"read_only": True, "timeout": "50ms"}}}, per_run={"deps": []}), []
+
+    @shop.agent.tool
+    async def peek(ctx: RunContext):
+        try:
+            await asyncio.Event().wait()
+        finally:
+            calls.append(1)
+            ctx.deps.extend(calls if len(calls) == changes else ())
+
+    model.script("one", {"calls": [["c", "peek", {}]]})
+    runner = Runner(shop.app)
+    say(run := runner.start("chat"), "one")
+    runner.advance("1m")
+    assert (run.state["status"], len(calls), "read-only tool peek" in caplog.text) == (
+        "failed",
+        3,
+        changes > 0,
+    )
+
+
 def test_a_replay_calls_no_prompt_function_or_validator_again(llm, model):
     shop, calls = Shop(llm), []
     shop.agent.instructions(lambda: calls.append("instructions") or "Be kind. " * 50)

@@ -325,6 +325,23 @@ test("a tool that changes its context fails a turn, and only warns in another ta
   }
 });
 
+test("a tool that changes its context after its timeout fails a turn", async (t) => {
+  for (const level of ["warn", "error"]) t.mock.method(console, level, () => {});
+  for (const [changes, ...expected] of [[3, "failed", 3], [0, "done", 3]]) {
+    let calls = 0;
+    const context = { list: [] };
+    const execute = (_, { abortSignal }) =>
+      new Promise((resolve) => abortSignal.addEventListener("abort", () => resolve(++calls === changes && context.list.push(1))));
+    const { app } = make({ pay: { execute }, toolsContext: { pay: context } }, { tools: { pay: { readOnly: true, timeout: "10ms" } } });
+    await script("one", PAY, { text: "ok" });
+    const runner = new Runner(app);
+    const run = await runner.start("chat");
+    await say(run, "one");
+    await runner.advance("1m");
+    assert.deepEqual([run.state.status, calls], expected);
+  }
+});
+
 test("a route answers an ApiError with 503", async (t) => {
   const { mock } = t.mock.method(console, "warn", () => {});
   const fail = () => Promise.reject(new ApiError("internal detail"));

@@ -160,7 +160,14 @@ function perform(task: AgentTask, call: ModelCall | undefined, id: string, entry
   const shown = { agent: entry.agent, tool: entry.tool, input: parsed(call?.input) };
   if (entry.step) {
     const gone = () => Promise.reject(new Fail(GONE, { reason: "exception" }));
-    return outcome(task, task.ctx.step(entry.step, step?.attempt ?? gone, { timeout: step?.timeout }), shown);
+    const result = outcome(task, task.ctx.step(entry.step, step?.attempt ?? gone, { timeout: step?.timeout }), shown);
+    if (!transcripts.has(task.run)) return result;
+    return result.catch(async (error: Error) => {
+      // A step starts only when the attempt that timed out has ended.
+      if (error.cause instanceof StepFailed && isObject(error.cause.failure) && error.cause.failure.type === "TimeoutError")
+        await outcome(task, task.ctx.step(`${entry.step}:check`, () => step?.check()));
+      throw error;
+    });
   }
   // In a masked history it is a string.
   const { changes = {}, rest } = (isObject(entry.$agent) ? entry.$agent : {}) as { changes?: Difference; rest?: Partial<FullRequest> };
@@ -177,6 +184,8 @@ function send(task: AgentTask, id: string, ledgerTool: string, request: FullRequ
 
 interface Step {
   attempt: (signal: AbortSignal) => Promise<unknown>;
+  /** In a chat, throws if any attempt has changed the context, also one that had timed out. */
+  check: () => void;
   timeout: ToolSettings["timeout"];
 }
 
@@ -184,15 +193,21 @@ function asStep({ app, agent, name, settings, isPure }: Declaration, execute: Ex
   return (input, options) => {
     const task = currentTask(app);
     if (options.abortSignal) return abort(task, timeoutMisuse());
+    let changed = false;
+    const check = () => {
+      if (changed && transcripts.has(task.run)) throw misuse(lostChange(name));
+    };
     const attempt = async (abortSignal: AbortSignal) => {
+      check();
       const hasChanged = watch(isPure ? undefined : options.context);
-      const check = () => {
+      const ended = () => {
         if (!hasChanged()) return;
-        if (transcripts.has(task.run)) throw misuse(lostChange(name));
+        changed = true;
+        check();
         warn(lostChange(name));
       };
       try {
-        return await executed(execute, input, { ...options, abortSignal }).finally(check);
+        return await executed(execute, input, { ...options, abortSignal }).finally(ended);
       } catch (error) {
         if (error instanceof Fail) throw error;
         throw new Fail(error instanceof Error ? error.message : String(error), { reason: "exception", cause: error });
@@ -201,7 +216,7 @@ function asStep({ app, agent, name, settings, isPure }: Declaration, execute: Ex
     const call = takeCall(task, agent, options.toolCallId, input);
     const recorded = call && findRecord(task, call.entry);
     const entry = recorded ?? { agent, tool: name, step: `${agent}:${name}`, repaired: call?.refused };
-    const step = call?.refused && !entry.repaired ? undefined : { attempt, timeout: settings.timeout };
+    const step = call?.refused && !entry.repaired ? undefined : { attempt, check, timeout: settings.timeout };
     return perform(task, call, options.toolCallId, entry, step);
   };
 }

@@ -1,16 +1,13 @@
 """The task that an agent runs in: its run, the names of its calls, and its chunks."""
 
-import asyncio
-import contextlib
 import contextvars
 import functools
 import hashlib
 import json
 import logging
 import re
-import sys
 import threading
-from collections.abc import Collection, Iterator
+from collections.abc import Collection
 from typing import Any
 
 from .. import _json, _loop
@@ -86,23 +83,6 @@ def fits(result: object) -> bool:
 def write_text(agent: str, kind: str, text: str) -> None:
     for start in range(0, len(text), _CHUNK_CHARACTERS):
         write_chunk({"type": kind, "text": text[start : start + _CHUNK_CHARACTERS], "agent": agent})
-
-
-@contextlib.contextmanager
-def reading_only(run: Run, tool: str, deps: object, pure: Collection[str], *, is_strict: bool) -> Iterator[None]:
-    """A change to `deps` is refused if `is_strict`, and otherwise logged, unless the tool is in `pure`."""
-    with run.memos.watching(deps) as watch:
-        try:
-            yield
-        finally:
-            if tool not in pure and watch.has_changed():
-                detail = (
-                    f"a replay would lose the change that read-only tool {tool} made to its deps or context; return"
-                    f' the value, turn off read_only, or declare pure=["{tool}"] if the change may be lost'
-                )
-                if is_strict and not isinstance(sys.exc_info()[1], asyncio.CancelledError):
-                    raise Fail(detail, reason="invalid_use")
-                log.warning(detail)
 
 
 @functools.cache

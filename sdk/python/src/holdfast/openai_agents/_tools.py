@@ -13,8 +13,9 @@ from agents.tool import set_function_tool_failure_error_function
 from agents.tool_context import ToolContext
 
 from .._agents.deps import Deps
+from .._agents.read_only import ReadOnly
 from .._agents.recorded import Result
-from .._agents.task import TOO_LARGE, call_name, fits, ledger_name, operation, reading_only, refusal, task_run
+from .._agents.task import TOO_LARGE, call_name, fits, ledger_name, operation, refusal, task_run
 from .._agents.transcript import ToolCall, watched
 from .._agents.transport import never_sent
 from .._values import Duration, Object
@@ -145,15 +146,14 @@ class DurableTool:
         return verdict.value  # type: ignore[no-any-return]
 
     async def _step(self, ctx: ToolContext[Any], text: str, arguments: Any) -> Any:
-        run, pure = task_run(), progress.get().pure
+        run, guard = task_run(), ReadOnly(self._tool.name, ctx.context, progress.get().pure, is_strict=True)
 
         async def attempt():  # type: ignore[no-untyped-def]  # an annotation would convert the result
-            with reading_only(run, self._tool.name, ctx.context, pure, is_strict=True):
-                return _json(await self._tool.on_invoke_tool(ctx, text))
+            return _json(await guard.attempt(lambda: self._tool.on_invoke_tool(ctx, text)))
 
         name = f"{self._agent}:{self._tool.name}:{ascii(ctx.tool_call_id)[1:-1]:.100}"
         handle = Context(run).step(name, attempt, timeout=self._settings.get("timeout"))
-        return await watched(handle, ToolCall(self._agent, self._tool.name, arguments))
+        return await guard.result(name, watched(handle, ToolCall(self._agent, self._tool.name, arguments)))
 
     async def _call(self, ctx: ToolContext[Any], arguments: Any) -> Any:
         run, deps = task_run(), self._deps.dump(ctx.context)

@@ -18,7 +18,8 @@ from pydantic_ai.durable_exec import (
 
 from .._actions import Retry
 from .._agents import transcript
-from .._agents.task import reading_only, task_run
+from .._agents.read_only import ReadOnly
+from .._agents.task import task_run
 from .._agents.transcript import ToolCall, ToolError, watched
 from .._values import MAX_PAYLOAD_BYTES, Duration, Object
 from ..context import Context
@@ -153,16 +154,15 @@ async def tool_step(
     pure: Collection[str] = (),
 ) -> Any:
     """Record the JSON of the CallToolResult that `execute` returns, and the usage that it adds."""
-    run, in_chat = task_run(), transcript.current.get() is not None
+    guard = ReadOnly(shown.tool, ctx.deps, pure, is_strict=transcript.current.get() is not None)
 
     async def body() -> Object:
         before = copy.deepcopy(ctx.usage)
         own = dataclasses.replace(ctx, usage=copy.deepcopy(before))
-        with reading_only(run, shown.tool, ctx.deps, pure, is_strict=in_chat):
-            return {"result": await execute(own)} | added_usage(before, own.usage)
+        return {"result": await guard.attempt(lambda: execute(own))} | added_usage(before, own.usage)
 
     try:
-        record = await step(name, body, Retry(), timeout, shown=shown)
+        record = await guard.result(name, step(name, body, Retry(), timeout, shown=shown))
     except StepFailed as failed:
         if failed.failure.get("reason") == "invalid_result" and "the result exceeds" in str(failed):
             raise exceptions.ToolFailed(f"The result exceeds {MAX_PAYLOAD_BYTES} bytes. Ask for less.") from None
