@@ -142,26 +142,58 @@ static bool contains(const struct json_value *ids, struct span id)
     return false;
 }
 
-// Whether this bulk retry reaches the run, on any page or in a request that the caller announces.
-static bool also_retries(struct admin *a, const struct json_value *request, struct span id)
+// The run as this bulk retry lists it on some page, or NULL.
+static const struct json_value *listed(struct admin *a, const struct json_value *filter,
+                                       struct span id)
 {
-    const struct json_value *filter = json_get(request, "filter");
-    if (contains(json_get(request, "also_retried"), id))
-        return true;
     if (json_get(filter, "run") != NULL && !contains(json_get(filter, "run"), id))
-        return false;
+        return NULL;
     struct json_builder *b = json_builder_new(a->arena);
     struct json_node *ids = json_new_array(b);
     json_push(b, ids, json_new_text(b, id));
     filter = value_with(a->arena, filter, "run", json_seal(b, ids));
     struct admin_reply page = bulk_targets(a, true, value_with(a->arena, NULL, "filter", filter));
-    return span_eq(value_text(json_at(json_get(page.value, "items"), 0), "run_id"), id);
+    const struct json_value *run = json_at(json_get(page.value, "items"), 0);
+    return span_eq(value_text(run, "run_id"), id) ? run : NULL;
+}
+
+enum { FOLLOWERS_MAX = 2000 }; // that one request looks up
+
+struct followers {
+    struct span ids[FOLLOWERS_MAX];
+    bool retried[FOLLOWERS_MAX];
+    size_t n;
+};
+
+// Whether this bulk retry reaches the run and every later attempted run of its key, on any page or
+// in a request that the caller announces.
+static bool also_retries(struct admin *a, const struct json_value *request, struct span id,
+                         struct followers *known)
+{
+    size_t first = known->n;
+    bool retried = true;
+    while (retried && !span_is_null(id) && !contains(json_get(request, "also_retried"), id)) {
+        size_t i = 0;
+        while (i < known->n && !span_eq(known->ids[i], id))
+            i++;
+        if (i < known->n || i == FOLLOWERS_MAX) {
+            retried = i < first && known->retried[i];
+            break;
+        }
+        known->ids[known->n++] = id;
+        const struct json_value *run = listed(a, json_get(request, "filter"), id);
+        retried = run != NULL;
+        id = value_text(run, "next_follower");
+    }
+    while (first < known->n)
+        known->retried[first++] = retried;
+    return retried;
 }
 
 // Names the run, so a task that was resubmitted since it was listed is left alone.
 static struct admin_reply apply_to_run(struct admin *a, struct admin_actor who, bool retry,
                                        const struct json_value *request,
-                                       const struct json_value *run)
+                                       const struct json_value *run, struct followers *known)
 {
     char id[UUID_TEXT_SIZE];
     struct json_builder *b = json_builder_new(a->arena);
@@ -179,7 +211,8 @@ static struct admin_reply apply_to_run(struct admin *a, struct admin_actor who, 
         json_put_bool(b, record, "allow_superseded",
                       json_bool(json_get(request, "allow_superseded")));
         struct span later = value_text(run, "followed_by");
-        if (!span_is_null(later) && also_retries(a, request, later))
+        if (!span_is_null(later) && also_retries(a, request, later, known) &&
+            also_retries(a, request, value_text(run, "next_follower"), known))
             json_put_text(b, record, "followed_by", later);
     }
     return admin_control(a, json_build(b, record), who.via, who.by);
@@ -195,11 +228,12 @@ struct admin_reply admin_bulk(struct admin *a, struct admin_actor who, bool retr
     struct json_builder *b = json_builder_new(a->arena);
     struct json_node *result = json_new_object(b), *items = json_new_array(b);
     int64_t matched = 0, applied = 0;
+    struct followers *known = arena_alloc(a->arena, sizeof(*known));
     for (struct json_iter it = json_iter(json_get(page.value, "items")); json_next(&it);
          matched++) {
         struct admin_reply reply = {0};
         if (!dry_run) {
-            reply = apply_to_run(a, who, retry, request, it.value);
+            reply = apply_to_run(a, who, retry, request, it.value, known);
             if (reply.error != NULL)
                 return reply;
             bool done = outcome_class(reply.outcome) == CLASS_DONE;

@@ -12,7 +12,7 @@ const NAMED = 5;
 
 /** @param {string} verb @param {Record<string, unknown>} filter @param {AbortSignal} closed @param {(n: number) => void} progress */
 async function preview(verb, filter, closed, progress) {
-  /** @type {(TaskReference & { followed_by?: string })[]} */
+  /** @type {(TaskReference & { followed_by?: string, next_follower?: string })[]} */
   const runs = [];
   let cursor = null;
   do {
@@ -38,7 +38,7 @@ function bulkDialog(verb, selection) {
   // An age would move on while the dialog is open. The IDs have replaced it.
   const lasting = Object.fromEntries(Object.entries(filter).filter(([name]) => !/(since|until)$/.test(name)));
   const text = h("span", { role: "status" }, "Counting…");
-  /** @type {(TaskReference & { followed_by?: string })[]} */
+  /** @type {(TaskReference & { followed_by?: string, next_follower?: string })[]} */
   let runs = [];
   return {
     title: `${capitalize(verb)} runs`,
@@ -55,11 +55,12 @@ function bulkDialog(verb, selection) {
     },
     async run(values, { closed }) {
       let [done, applied, refused] = [0, 0, 0];
-      const selected = new Set(runs.map(({ run_id }) => run_id));
+      const complete = new Set(); // runs whose followers are all selected
+      for (const { run_id, next_follower } of [...runs].reverse()) if (!next_follower || complete.has(next_follower)) complete.add(run_id);
       while (done < runs.length && !closed.aborted) {
         const chunk = runs.slice(done, done + CHUNK);
         const run = chunk.map(({ run_id }) => run_id);
-        const later = chunk.map(({ followed_by }) => followed_by).filter((id) => id && selected.has(id));
+        const later = chunk.flatMap((one) => [one.followed_by, one.next_follower]).filter((id) => complete.has(id));
         const options = { ...withMode(values), ...(later.length > 0 && { also_retried: later }) };
         /** @type {BulkResult} */
         const page = await post(`/bulk/${verb}`, { ...options, filter: { ...lasting, run }, limit: CHUNK });

@@ -112,8 +112,10 @@ struct bulk {
     bool retry;
     const struct json_value *request;
     struct pager pager;
-    struct text ids;       // of the selected runs, in the order of the action
-    struct text followers; // for each, its followed_by, or else its own ID
+    struct text ids; // of the selected runs, in the order of the action
+    // For each, its followed_by and its next_follower, or else its own ID.
+    struct text followers, next;
+    struct text complete; // for each, whether all of its followers are selected
 };
 
 static void bulk_close(struct bulk *b)
@@ -121,6 +123,8 @@ static void bulk_close(struct bulk *b)
     pager_close(&b->pager);
     text_free(&b->ids);
     text_free(&b->followers);
+    text_free(&b->next);
+    text_free(&b->complete);
 }
 
 // Fixes the set of runs before anything changes, so that runs that match later are left alone.
@@ -138,6 +142,8 @@ static struct admin_reply select_runs(struct bulk *b, const struct json_value *p
             text_add_span(&b->ids, value_text(it.value, "run_id"));
             bool followed = json_get(it.value, "followed_by") != NULL;
             text_add_span(&b->followers, value_text(it.value, followed ? "followed_by" : "run_id"));
+            text_add_span(&b->next, value_text(it.value, followed ? "next_follower" : "run_id"));
+            text_add_char(&b->complete, true);
             if (invocation_flag(b->inv, "dry-run"))
                 print_run(b->inv, it.value, matched);
         }
@@ -149,15 +155,27 @@ static struct admin_reply select_runs(struct bulk *b, const struct json_value *p
     return (struct admin_reply){0};
 }
 
+static void find_complete(struct bulk *b)
+{
+    for (size_t i = b->complete.n; i-- > 0;) {
+        size_t at = i * ID_LENGTH;
+        const char *next = memmem(b->ids.p + at, b->ids.n - at, b->next.p + at, ID_LENGTH);
+        b->complete.p[i] = (char)(next != NULL && b->complete.p[(next - b->ids.p) / ID_LENGTH]);
+    }
+}
+
 // The runs of the selection that have to be retried after those of this chunk.
 static const struct json_value *selected_followers(struct bulk *b, size_t from, size_t to)
 {
     struct json_builder *builder = json_builder_new(b->pager.admin.arena);
     struct json_node *ids = json_new_array(builder);
-    for (size_t at = from * ID_LENGTH; at < to * ID_LENGTH; at += ID_LENGTH)
-        if (memmem(b->ids.p + at, b->ids.n - at, b->followers.p + at, ID_LENGTH) != NULL)
-            json_push(builder, ids,
-                      json_new_text(builder, (struct span){b->followers.p + at, ID_LENGTH}));
+    for (size_t at = from * ID_LENGTH; at < to * ID_LENGTH; at += ID_LENGTH) {
+        if (!b->complete.p[at / ID_LENGTH])
+            continue;
+        json_push(builder, ids,
+                  json_new_text(builder, (struct span){b->followers.p + at, ID_LENGTH}));
+        json_push(builder, ids, json_new_text(builder, (struct span){b->next.p + at, ID_LENGTH}));
+    }
     return json_seal(builder, ids);
 }
 
@@ -184,6 +202,7 @@ static struct admin_reply apply_to_selection(struct bulk *b)
     struct admin *a = &b->pager.admin;
     size_t n = b->ids.n / ID_LENGTH, from = 0;
     long printed = 0;
+    find_complete(b);
     do {
         size_t to = from + BULK_CHUNK < n ? from + BULK_CHUNK : n;
         struct admin_reply page = admin_bulk(a, a->actor, b->retry, chunk_request(b, from, to));

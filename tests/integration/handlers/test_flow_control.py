@@ -129,6 +129,15 @@ def test_a_failed_run_supersedes_with_a_step_that_the_retry_would_execute(site, 
     assert bulk_retry(site, outcome) == [outcome, "created"]
 
 
+def test_a_bulk_retry_does_not_overwrite_a_failed_run_that_it_leaves_out(site):
+    for n, task in enumerate(["gap0", "gap1", "left-out", "gap3", "gap4"]):
+        site.db.sql("SELECT @iface@.enqueue('ordered', %s, %s)", json.dumps({"k": "gap", "n": n, "do": "fail"}), task)
+    site.result("gap4", "failed")
+    site.until("count(*) = 0 FROM @schema@.flow_endings")
+    assert bulk_retry(site, "gap") == ["not_allowed", "not_allowed", "created", "created"]
+    assert site.invocations("gap", 7)[5:] == [[3], [4]]
+
+
 @pytest.mark.full
 def test_a_bulk_retry_of_several_requests_keeps_the_order(site):
     site.enqueue("ordered", "outage", *[{"do": "fail"}] * 202)

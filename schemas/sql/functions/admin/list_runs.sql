@@ -179,7 +179,9 @@ BEGIN
                         CASE WHEN v_values AND (x.status = 'failed' OR (x.status = 'running' AND x.failures > 0))
                              THEN @schema@.listed_failure(u.id) END)
                ELSE '{}' END || CASE WHEN p_query ->> 'bulk' = 'retry'
-               THEN jsonb_strip_nulls(jsonb_build_object('followed_by', @schema@.last_attempted(u.id))) ELSE '{}' END ORDER BY u.n), '[]'))
+               THEN jsonb_strip_nulls(jsonb_build_object('followed_by', @schema@.last_attempted(u.id),
+                                                         'next_follower', @schema@.last_attempted(u.id, p_first => true)))
+               ELSE '{}' END ORDER BY u.n), '[]'))
       INTO document FROM unnest(v_found[:v_page.size]) WITH ORDINALITY u (id, n),
            LATERAL (SELECT v.run_id, v.tenant_id, v.task_id, v.handler, v.status, v.condition, v.is_last, v.priority, v.failures,
                            v.epoch, @schema@.pod_of(v.owner) AS owner, v.created_at,

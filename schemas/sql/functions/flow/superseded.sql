@@ -18,7 +18,9 @@ END $$;
 
 -- last_attempted: of the later inputs of a run's ordered key, the last that a handler has received, that failed or was cancelled,
 -- and that is not being retried. Returns its latest run, or NULL. A batch is represented by its members. p_keys: see why_superseded().
-CREATE OR REPLACE FUNCTION @schema@.last_attempted(p_run_id uuid, p_keys uuid[] DEFAULT NULL) RETURNS uuid
+-- p_first: the first such input instead.
+DROP FUNCTION IF EXISTS @schema@.last_attempted(uuid, uuid[]);
+CREATE OR REPLACE FUNCTION @schema@.last_attempted(p_run_id uuid, p_keys uuid[] DEFAULT NULL, p_first boolean DEFAULT false) RETURNS uuid
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
     f       @schema@.flow_runs;
@@ -31,14 +33,19 @@ BEGIN
     v_chain := ARRAY(SELECT @schema@.chain_of(r.first_run_id) FROM @schema@.agent_runs r WHERE r.run_id = p_run_id);
     RETURN (SELECT l.run_id FROM (SELECT unnest(p_keys) UNION SELECT x.key FROM @schema@.flow_runs x WHERE x.run_id = ANY (v_chain)) k(key)
             CROSS JOIN LATERAL (
-                SELECT y.run_id, x.position FROM @schema@.flow_runs x
+                SELECT y.run_id, x.position
+                FROM ((SELECT * FROM @schema@.flow_runs a WHERE p_first AND a.key = k.key AND a.attempted AND a.position > f.position
+                       ORDER BY a.position OFFSET 0)
+                      UNION ALL
+                      (SELECT * FROM @schema@.flow_runs a WHERE NOT p_first AND a.key = k.key AND a.attempted AND a.position > f.position
+                       ORDER BY a.position DESC OFFSET 0)) x
                 CROSS JOIN LATERAL (SELECT @schema@.last_of_chain(r.first_run_id) FROM @schema@.agent_runs r
                                     WHERE r.run_id = x.run_id OFFSET 0) y(run_id)
-                WHERE x.key = k.key AND x.attempted AND x.position > f.position AND (x.batch_size IS NULL OR x.state = 'sharing')
+                WHERE (x.batch_size IS NULL OR x.state = 'sharing')
                   AND (SELECT r.status IN ('failed', 'cancelled') FROM @schema@.agent_runs r WHERE r.run_id = y.run_id)
                   AND (SELECT m.merged_into = ANY (v_chain) FROM @schema@.flow_runs m WHERE m.run_id = y.run_id) IS NOT TRUE
-                ORDER BY x.position DESC LIMIT 1) l
-            ORDER BY l.position DESC LIMIT 1);
+                LIMIT 1) l -- the lateral join keeps the order; sorting here would read every later run
+            ORDER BY CASE WHEN p_first THEN l.position ELSE -l.position END LIMIT 1);
 END $$;
 
 -- followed_by: the p_followed_by of the retry that created this run.
@@ -90,7 +97,8 @@ BEGIN
         RETURN NULL;
     END IF;
     RETURN (SELECT format('superseded by a later run of its key (task %s), which did not succeed but may have had an effect; '
-                          'select both in one bulk retry%s', r.task_id, v_fix) FROM @schema@.agent_runs r WHERE r.run_id = v_later);
+                          'select both, and the failed or cancelled runs between them, in one bulk retry%s', r.task_id, v_fix)
+            FROM @schema@.agent_runs r WHERE r.run_id = v_later);
 END $$;
 
 -- superseded_refusal: as why_superseded(), before the retry of this run is created. The retry of a merged run may only collect a
