@@ -1,4 +1,4 @@
-/* Builds the declarations of registered undos, and of the calls that have one. */
+/* Builds the declarations of registered undos, and reports steps that may repeat one. */
 #include "pool/handlers/undos_int.h"
 
 #include "schemas/codec/json.h"
@@ -35,4 +35,40 @@ void undos_drop_declared(struct fence_intent *call, struct arena *arena)
             json_put(b, declaration, it.key, json_new_copy(b, it.value));
     }
     call->declaration.text = json_build(b, declaration);
+}
+
+static bool is_tool_step(const struct config *cfg, const struct json_value *entry,
+                         struct arena *arena)
+{
+    struct span name = json_text(json_get(entry, "name"));
+    if (name.n == 0 || !(span_eq_text(json_text(json_get(entry, "kind")), "step") ||
+                         span_eq_text(json_text(json_get(entry, "type")), "response")))
+        return false;
+    char *stem = arena_dup_text(arena, name);
+    stem[strcspn(stem, ":#")] = '\0';
+    return config_tool(cfg, stem) != NULL;
+}
+
+struct span undos_note_steps(const struct config *cfg, const struct json_value *entries,
+                             struct span mailbox, struct arena *arena)
+{
+    struct json_builder *b = NULL;
+    struct json_node *steps = NULL;
+    for (struct json_iter it = json_iter(entries); json_next(&it);) {
+        if (!is_tool_step(cfg, it.value, arena))
+            continue;
+        if (b == NULL) {
+            b = json_builder_new(arena);
+            steps = json_new_array(b);
+        }
+        json_push(b, steps, json_new_copy(b, json_get(it.value, "name")));
+    }
+    if (b == NULL)
+        return mailbox;
+    const struct json_value *fields;
+    struct json_error error;
+    CHECK(json_parse(mailbox.n > 0 ? mailbox : SPAN_LIT("{}"), NULL, arena, &fields, &error));
+    struct json_node *all = json_new_copy(b, fields);
+    json_put_node(b, all, "tool_steps", steps);
+    return json_build(b, all);
 }

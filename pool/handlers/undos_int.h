@@ -4,6 +4,7 @@
 #define HOLDFAST_POOL_HANDLERS_UNDOS_INT_H
 
 #include "fence/fence.h"
+#include "schemas/codec/json.h"
 
 /* Turns an intent for the undo's tool and request into the undo's registration. `call` is the step
  * of the call that it undoes, or the null span. */
@@ -11,5 +12,10 @@ void undos_register(struct fence_intent *undo, struct span call, struct arena *a
 
 /* Removes the compensation from a call's declaration, because a registered undo replaces it. */
 void undos_drop_declared(struct fence_intent *call, struct arena *arena);
+
+/* Returns `mailbox` (may be null) with "tool_steps", if these journal entries have steps that are
+ * named after a tool. The database cannot read an encrypted journal. */
+struct span undos_note_steps(const struct config *cfg, const struct json_value *entries,
+                             struct span mailbox, struct arena *arena);
 
 #endif

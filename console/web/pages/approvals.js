@@ -89,7 +89,7 @@ const approvalCard = (approval) =>
     approval.earlier_effects &&
       notice(
         "warn",
-        "This call of a retry may repeat an effect of an earlier run, or rely on work that the effect undid.",
+        "This call may repeat an effect or undo of an earlier run, or rely on work that the effect undid.",
         approval.earlier_effects.map((one, i) => [i > 0 && ", ", link(operationUrl(one), one.step_id), ` (${sameness(one)})`]),
       ),
     approval.may_have_been_sent && notice("warn", "This call may have been approved and sent before a failover."),

@@ -46,6 +46,7 @@ type Call struct {
 	held        bool // because it may repeat an earlier effect
 	detached    bool
 	registered  *wire.Undo // by the task
+	cleanedUp   bool       // a later step has the name of the tool that undoes it
 	undo        *Call      // its compensation
 	// Decided by an operator after the compensation failed. A child is gone once it was rolled back.
 	gone, stands bool

@@ -230,7 +230,7 @@ func (t *task) hasRival(call *Call) bool {
 	if t.runner.option(call, "capability") == "safe_to_repeat" {
 		return false
 	}
-	return t.hasMoved(call, t, call) || t.skipsCleanup(call) || len(t.earlierCalls) > 0 && slices.ContainsFunc(t.effects, func(old *Call) bool {
+	return t.repeatsUndo(call) || t.hasMoved(call, t, call) || t.skipsCleanup(call) || len(t.earlierCalls) > 0 && slices.ContainsFunc(t.effects, func(old *Call) bool {
 		if t.named[old.Name] != nil || old.Tool != call.Tool || old.intent.Handler != call.intent.Handler {
 			return false
 		}

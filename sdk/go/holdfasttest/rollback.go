@@ -113,6 +113,9 @@ func (t *task) compensate(call *Call) {
 // startUndo adds the call that undoes an effect, unless the task has done that itself with one of the later calls.
 func (t *task) startUndo(call *Call, later []*Call) {
 	undo, err := t.compensation(call)
+	if call.cleanedUp || slices.ContainsFunc(later, func(c *Call) bool { return stem(c.Name) == undo.Tool && c.Tool != undo.Tool }) {
+		err = fmt.Errorf("the task went on to a step or call named %s", undo.Tool)
+	}
 	failure := slices.IndexFunc(t.calls, func(other *Call) bool { return other.Status == "failed_final" })
 	for _, own := range later {
 		doubtful := call.Tool != undo.Tool

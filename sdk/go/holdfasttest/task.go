@@ -50,7 +50,7 @@ type task struct {
 	// The latest run.
 	runID, status                        string
 	began                                int // a sequence number
-	hook                                 *task
+	hook, hookOf                         *task
 	diverged                             bool
 	rolledBack                           bool
 	outcome                              json.RawMessage
@@ -112,6 +112,7 @@ func (t *task) end(status string, outcome json.RawMessage) {
 	if hook := t.options["on_failure"]; hook != nil && status == "failed" && !strings.HasPrefix(t.id, "failure:") {
 		failed := map[string]any{"task_id": t.id, "run_id": t.runID, "handler": t.handler, "input": t.input, "failure": t.outcome}
 		t.hook = t.runner.create(fmt.Sprint(hook), jsonvalue.Must(failed), "failure:"+t.runID, 0)
+		t.hook.hookOf = t
 	}
 }
 
@@ -156,6 +157,9 @@ func (t *task) apply(d *wire.Decision) {
 	t.revision++
 	t.journal = append(t.journal, wire.Row{RunID: t.runID, Revision: t.revision, Entries: d.Journal})
 	for _, entry := range d.Journal {
+		if entry.Kind == "step" {
+			t.noteStep(entry.Name)
+		}
 		if entry.Type == "done" {
 			t.finishedSteps[entry.Name] = true
 		} else if entry.Type == "attempt" {

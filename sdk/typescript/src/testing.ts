@@ -87,6 +87,8 @@ interface Effect {
   intent: Intent;
   /** Because it may repeat an earlier effect. */
   held?: boolean;
+  /** A later step has the name of the tool that undoes it. */
+  cleanedUp?: boolean;
   /** An undo that the task has registered. */
   registered?: { tool: string; request?: unknown };
   undo?: Call;
@@ -95,6 +97,7 @@ interface Effect {
 }
 
 const isUndone = ({ gone, undo }: Effect) => Boolean(gone) || undo?.status === "succeeded";
+const stem = (name: string) => name.split(/[:#]/)[0]!;
 const remains = (effect: Effect) => effect.call.status === "succeeded" && !isUndone(effect);
 const undoFailed = ({ gone, undo }: Effect) => gone === undefined && ["failed_final", "cancelled"].includes(undo?.status ?? "");
 const toolOf = (intent: Intent) => intent.tool ?? "holdfast.task";
@@ -179,6 +182,7 @@ export class TestRun<Out = unknown> {
   /** The calls up to a rollback request that the latest run keeps. */
   private readonly replayed = new Map<string, Call>();
   private parent?: { run: TestRun; via: Effect };
+  private hookOf?: TestRun;
   private awaitedCalls: Call[] = [];
   /** @internal */
   kafkaRecord?: WireRecord;
@@ -380,7 +384,24 @@ export class TestRun<Out = unknown> {
     if (task.options.on_failure && status === "failed" && !task_id.startsWith("failure:")) {
       const failed = { task_id, run_id, handler: task.name, input, failure: this.outcome };
       this.failureHook = this.runner.create(String(task.options.on_failure), failed, `failure:${run_id}`);
+      this.failureHook.hookOf = this;
     }
+  }
+
+  private root(): TestRun {
+    return this.parent?.run.root() ?? this;
+  }
+
+  /** Returns the effects for which a rollback of this task calls the tool. */
+  private undoneBy(tool: string): Effect[] {
+    const effects = this.family().flatMap((run) => run.effects).filter(({ call }) => ["succeeded", "unknown"].includes(call.status));
+    return effects.filter(({ call, registered }) => tool === (registered?.tool ?? this.runner.optionsOf(call).compensate_tool));
+  }
+
+  /** Returns whether the call belongs to a failure hook, and a rollback of the failed run would make it too. */
+  private repeatsUndo({ tool, request }: Call): boolean {
+    const effects = this.root().hookOf?.undoneBy(tool) ?? [];
+    return effects.some(({ call, registered }) => call.tool !== tool || isDeepStrictEqual(registered?.request, request));
   }
 
   /** Returns this task and the children that a rollback covers. */
@@ -435,6 +456,8 @@ export class TestRun<Out = unknown> {
       undo.request = registered ? registered.request : compensationRequest(options.compensate_request, original);
       const same = own.find((other) => isDeepStrictEqual(other.call.request, undo.request));
       if (same) return void (effect.gone = same.gone = true);
+      if (effect.cleanedUp || later.some((other) => stem(other.call.name) === undo.tool && other.call.tool !== undo.tool))
+        throw new RangeError(`the task went on to a step or call named ${undo.tool}`);
       const calls = [...this.calls.values()];
       const failure = calls.findIndex((other) => other.status === "failed_final");
       const responded = failure >= 0 && own.some((other) => calls.indexOf(other.call) > failure);
@@ -489,7 +512,7 @@ export class TestRun<Out = unknown> {
   private hasRival(effect: Effect): boolean {
     const { call, intent } = effect;
     if (this.runner.optionsOf(call).capability === "safe_to_repeat") return false;
-    if (this.hasMoved(effect, this, effect)) return true;
+    if (this.hasMoved(effect, this, effect) || this.repeatsUndo(call)) return true;
     if (!this.earlierCalls.length) return false;
     if (this.skipsCleanup(effect)) return true;
     return this.effects.some((old) => {
@@ -592,6 +615,8 @@ export class TestRun<Out = unknown> {
     this.journal.push({ run_id: this.runId, revision: this.journal.length + 1, entries: decision.journal ?? [] });
     if (decision.checkpoint) this.state = inStoredOrder(decision.checkpoint.$state);
     for (const entry of decision.journal ?? []) {
+      if (entry.type === "done" && entry.kind === "step" && !this.calls.has(`${entry.name}.undo`))
+        for (const effect of this.root().undoneBy(stem(entry.name))) effect.cleanedUp = true;
       if (entry.type === "done") this.streaming.delete(entry.name);
       else if (entry.type === "attempt") this.reset(entry.name);
     }

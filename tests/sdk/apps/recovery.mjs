@@ -71,7 +71,10 @@ async function task(ctx, { case: id, body }) {
   return seen;
 }
 
-app.task("hook", (ctx, { input, handler, failure }) => ctx.step("log", () => log(input.case, `hook:${handler}:${failure.reason}`)));
+app.task("hook", async (ctx, { input, handler, failure }) => {
+  await ctx.step("log", () => log(input.case, `hook:${handler}:${failure.reason}`));
+  await task(ctx, { ...input, body: "hook" });
+});
 
 const { tasks, tools } = read("declarations");
 for (const [name, options] of Object.entries(tasks)) app.task(name, options, task);

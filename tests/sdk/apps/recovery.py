@@ -92,6 +92,7 @@ async def task(ctx, input):
 @app.task
 async def hook(ctx, failed):
     await ctx.step("log", log, failed["input"]["case"], f"hook:{failed['handler']}:{failed['failure']['reason']}")
+    await task(ctx, failed["input"] | {"body": "hook"})
 
 
 for name, options in read("declarations")["tasks"].items():

@@ -6,7 +6,21 @@ executed meanwhile, in order; "!" marks a refusal. Before the command, it may re
 
 from dataclasses import dataclass
 
-from tests.sdk.programs.recovery import FAIL, ROLLBACK, THROW, attempt, both, call, child, race, seq, start, step, wait
+from tests.sdk.programs.recovery import (
+    FAIL,
+    ROLLBACK,
+    THROW,
+    attempt,
+    both,
+    call,
+    child,
+    hook,
+    race,
+    seq,
+    start,
+    step,
+    wait,
+)
 
 
 @dataclass
@@ -404,6 +418,47 @@ CASES = {
     "another request to an undo's tool after a failed call needs an operator": [
         Turn(
             "start plain", FAILED, "charge mail! refund", [CHARGE, attempt(MAIL, call("refund", "undo"), FAIL)], NO_MAIL
+        ),
+    ],
+    "a cleanup step with the name of the undo's tool needs an operator": [
+        Turn(
+            "start plain", FAILED, "charge mail! pack undo", [CHARGE, attempt(MAIL, PACK, step("undo"), FAIL)], NO_MAIL
+        ),
+        Turn("gone charge", UNDONE),
+    ],
+    "a call of another tool under the name of the compensating one needs an operator": [
+        Turn("start failure", FAILED, "pay undo:7", [PAY, call("undo:7", "mail"), FAIL]),
+        Turn("gone pay", UNDONE),
+    ],
+    "a child's step with that name counts, but only for earlier effects": [
+        Turn("start failure", FAILED, "pay undo book book.compensate", [PAY, child("a", step("undo")), BOOK, FAIL]),
+        Turn("gone pay", UNDONE),
+    ],
+    "a step with that name and an undo of its own is no cleanup": [
+        Turn(
+            "start plain", UNDONE, "pay undo undo.undo.compensate pay.compensate", [PAY, step("undo", undo=True), FAIL]
+        )
+    ],
+    "a hook's call of the compensating tool is held": [
+        Turn("start hooked", FAILED, "pay hook:hooked:gave_up mail", [hook(MAIL, call("refund", "undo")), PAY, FAIL]),
+        Turn("rollback", UNDONE, "pay.compensate"),
+    ],
+    "a hook's call of an undo's tool is held": [
+        Turn(
+            "start hooked",
+            FAILED,
+            "charge hook:hooked:gave_up",
+            [hook(call("refund", "undo", 8)), child("a", CHARGE), FAIL],
+        ),
+        Turn("rollback", UNDONE, "charge.undo.compensate"),
+    ],
+    "a hook may call that tool if nothing is to be undone": [
+        Turn(
+            "start hooked",
+            FAILED,
+            "pay! hook:hooked:gave_up refund",
+            [hook(call("refund", "undo")), attempt(PAY), FAIL],
+            {"pay": "rejected"},
         ),
     ],
     "a divergence starts no rollback": [

@@ -43,6 +43,11 @@ def seq(*items):
     return {"op": "seq", "items": list(items)}
 
 
+def hook(*items):
+    """Sets what the failure hook does."""
+    return seq() | {"hook": seq(*items)}
+
+
 def both(*items):
     return {"op": "all", "items": list(items)}
 
@@ -83,7 +88,8 @@ def nodes(node):
 
 
 def deploy(folder, case, code, faults):
-    bodies = {"main": code} | {node["name"]: node["body"] for node in nodes(code) if "task" in node}
+    bodies = {"main": code, "hook": next((node["hook"] for node in nodes(code) if "hook" in node), seq())}
+    bodies |= {node["name"]: node["body"] for node in nodes(code) if "task" in node}
     part = folder / f"{case}.part"
     part.write_text(json.dumps({"bodies": bodies, "faults": faults}))
     part.replace(folder / f"{case}.json")

@@ -7,6 +7,7 @@ import pytest
 from database import LEASE_ITEM, arrays, intent, item, lease
 from psycopg.types.json import Jsonb
 from retention_calls import call, publish
+from rollback_calls import child, effect
 from workflow_calls import apply, claim, commit, declare, define, drain, due, miss_three, spawn
 
 
@@ -121,6 +122,25 @@ def test_a_retry_that_fails_starts_another_hook_but_no_other_ending_does(db):
     commit(db, runs["again"], retry_ms=1000, output={})
     db.cancel(task="cancelled")
     assert [hook.status for hook in start_hooks(db)] == ["pending", "pending"]
+
+
+@pytest.mark.parametrize("nested", [False, True])
+def test_a_hook_does_not_repeat_the_rollback(db, nested):
+    declare(db, on_failure="alert")
+    declare(db, "alert")
+    db.submit({"task": "t"})
+    [run] = claim(db)
+    charge = effect(db, run, "charge")
+    commit(db, run, finish="failed", output={})
+    start_hooks(db)
+    [hook] = claim(db)
+    hook = child(db, hook) if nested else hook
+    mail, refund = (intent(hook, tool, tool=tool) for tool in ("mail", "refund"))
+    commit(db, hook, intents=[mail, refund])
+    db.sql("SELECT @schema@.review_held_calls()")
+    assert [db.operation(one["operation_id"]).approval for one in (mail, refund)] == [None, "pending"]
+    assert db.one("SELECT @schema@.held_for(%s) #>> '{0,operation_id}'", refund["operation_id"]) == charge
+    assert "failure hook" in db.retry(task="t")[0].warning
 
 
 def test_hooks_that_name_each_other_do_not_loop(db):

@@ -143,7 +143,8 @@ BEGIN
       AND NOT EXISTS (SELECT FROM @schema@.operation_evidence e WHERE e.operation_id = x.operation_id AND e.kind = 'left_over' OFFSET 0);
 END $$;
 
--- rivals_of: rival_effects(), fallback_effects(), skipped_cleanup() and moved_effects() of a registered call. A NULL limit returns all.
+-- rivals_of: rival_effects(), fallback_effects(), skipped_cleanup(), hook_rivals() and moved_effects() of a registered call.
+-- A NULL limit returns all.
 CREATE OR REPLACE FUNCTION @schema@.rivals_of(o @schema@.tool_operations, p_limit integer) RETURNS SETOF @schema@.tool_operations
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
@@ -153,6 +154,8 @@ BEGIN
                  SELECT * FROM @schema@.fallback_effects(o.run_id, o.step_id) x WHERE x.tool_name <> o.tool_name
                  UNION ALL
                  SELECT * FROM @schema@.skipped_cleanup(o.run_id, @schema@.call_target(o.tool_name, o.declaration), o.step_id, '{}')
+                 UNION ALL
+                 SELECT * FROM @schema@.hook_rivals(o.run_id, o.tool_name, o.request_digest)
                  UNION ALL
                  SELECT * FROM @schema@.moved_effects(o.run_id, o.tool_name, o.step_id, o.request_digest, '{}') LIMIT p_limit;
 END $$;

@@ -24,6 +24,7 @@ BEGIN
         PERFORM @schema@.skip_empty_searches(g.run_id, g.target), @schema@.end_cleanup_search(g.run_id, v_planned);
         v_held := v_held || ARRAY(SELECT n FROM unnest(g.intents) n WHERE EXISTS (
             SELECT FROM @schema@.moved_effects(g.run_id, g.target, p_step[n], p_digest[n], v_planned))
+            OR EXISTS (SELECT FROM @schema@.hook_rivals(g.run_id, p_tool[n], p_digest[n]))
             OR EXISTS (SELECT FROM @schema@.skipped_cleanup(g.run_id, g.target, p_step[n], v_planned))
             OR EXISTS (SELECT FROM @schema@.fallback_effects(g.run_id, p_step[n]) x WHERE x.tool_name <> p_tool[n]));
         CONTINUE WHEN g.accounted;

@@ -9,7 +9,7 @@
 --   p_allow_unsettled    in spite of operations of that run that may have been sent and are not settled; kept with
 --                        p_by and p_reason
 --   p_allow_superseded   although a later run of its ordered or debounced key has executed; otherwise that is not_allowed
---   p_followed_by        a later run of that key that the caller is going to retry too; see why_superseded()
+--   p_followed_by        a later run of that key that the caller is going to retry too, like those between; see why_superseded()
 --   p_traceparent, p_tracestate   NULL: those of the retried run
 --   p_task_wait_ms       as in submit
 --
@@ -81,7 +81,9 @@ BEGIN
                WHEN 'created' THEN jsonb_strip_nulls(jsonb_build_object(
                    'retry_of', d.run_id, 'reason', p_reason[d.n], 'by', p_by[d.n], 'from', p_from[d.n],
                    'resumed_from', CASE WHEN p_resume[d.n] THEN @schema@.resume_source(d.run_id) END,
-                   'allow_unsettled', to_jsonb(d.doubt), 'warning', @schema@.child_retry_warning(d.run_id),
+                   'allow_unsettled', to_jsonb(d.doubt),
+                   'warning', coalesce(@schema@.child_retry_warning(d.run_id),
+                                       CASE WHEN p_fresh[d.n] IS NOT TRUE THEN @schema@.hook_retry_warning(d.run_id) END),
                    'allow_superseded', nullif(p_allow_superseded[d.n], false), 'followed_by', p_followed_by[d.n],
                    'again', CASE WHEN p_fresh[d.n] THEN to_jsonb(d.again) END))
                WHEN 'unsettled_operations' THEN jsonb_strip_nulls(jsonb_build_object('operations', coalesce(d.doubt, '{}'),

@@ -63,6 +63,7 @@ BEGIN
     IF n.run_ids IS NOT NULL THEN
         PERFORM @schema@.create_runs(t, n.run_ids, n.tenants, n.tasks, n.handlers, n.priorities, NULL, NULL, NULL, NULL, NULL, NULL,
                                      n.inputs, n.labels, n.traceparents, n.tracestates, n.details);
+        UPDATE @schema@.agent_runs r SET below_retry = true WHERE r.run_id = ANY (n.run_ids); -- its calls can be held: see hook_rivals()
         PERFORM @schema@.apply_waiting(t, n.tenants, n.tasks, n.run_ids);
     END IF;
     o_runs := n.run_ids;

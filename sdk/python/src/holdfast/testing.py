@@ -97,6 +97,7 @@ class Call:
     _held: bool = False  # because it may repeat an earlier effect
     _registered: Object | None = None  # the tool and request of an undo that the task has registered
     _undo: "Call | None" = None  # its compensation
+    _cleaned_up: bool = False  # a later step has the name of the tool that undoes it
     _gone: bool | None = None  # decided by an operator, or for a child by a rollback
 
     def _target(self) -> tuple[str, str | None]:
@@ -118,6 +119,10 @@ class Call:
 
     def _undo_failed(self) -> bool:
         return self._undo is not None and self._undo.status in ("failed_final", "cancelled") and self._gone is None
+
+
+def _stem(name: str) -> str:
+    return name.partition(":")[0].partition("#")[0]
 
 
 def _state(call: Call) -> str:
@@ -151,6 +156,7 @@ class Run(Generic[Out]):
         self._earlier_calls: list[dict[str, Call]] = []  # of each earlier run
         self._replayed: dict[str, Call] = {}  # the calls up to a rollback request that the latest run keeps
         self._parent: tuple[Run[Any], Call] | None = None
+        self._hook_of: Run[Any] | None = None
         self._rolling_back = False
         self._key: tuple[str | None, int] = None, 1  # the concurrency key and its limit
         self._executing = False
@@ -338,6 +344,29 @@ class Run(Generic[Out]):
             failed = {"task_id": self.task_id, "run_id": self._run_id, "handler": self._task.name}
             failed |= {"input": self._input, "failure": self._outcome}
             self.failure_hook = self._runner._create(hook, failed, f"failure:{self._run_id}", None)
+            self.failure_hook._hook_of = self
+
+    def _root(self) -> "Run[Any]":
+        return self._parent[0]._root() if self._parent else self
+
+    def _undone_by(self, tool: str) -> list[Call]:
+        """Return the effects for which a rollback of this task calls the tool."""
+        calls = (c for run in self._family() for c in run._effects if c.status in ("succeeded", "unknown"))
+        declared = self._runner._options
+        return [c for c in calls if tool == (c._registered or {}).get("tool", declared(c).get("compensate_tool"))]
+
+    def _repeats_undo(self, call: Call) -> bool:
+        """Return whether the call belongs to a failure hook, and a rollback of the failed run would make it too."""
+        failed = self._root()._hook_of
+        return failed is not None and any(
+            old.tool != call.tool or (old._registered and old._registered["request"] == call.request)
+            for old in failed._undone_by(call.tool)
+        )
+
+    def _note_steps(self, entries: list[Object]) -> None:
+        for name in (entry["name"] for entry in entries if entry.get("kind") == "step"):
+            for call in () if f"{name}.undo" in self.calls else self._root()._undone_by(_stem(name)):
+                call._cleaned_up = True
 
     def _family(self) -> list["Run[Any]"]:
         """Return this task and the children that a rollback covers."""
@@ -396,6 +425,8 @@ class Run(Generic[Out]):
             if same := [other for other in own if other.request == undo.request]:
                 call._undo, call._gone, same[0]._gone = None, True, True
                 return
+            if call._cleaned_up or any(_stem(other.name) == tool != other.tool for other in later):
+                raise LookupError(f"the task went on to a step or call named {tool}")
             after_failure = itertools.dropwhile(lambda other: other.status != "failed_final", self.calls.values())
             if any(other in own for other in after_failure) if registered else own and tool != call.tool:
                 raise LookupError(f"the task called {tool} itself, with another request")
@@ -457,7 +488,7 @@ class Run(Generic[Out]):
         """Return whether the call may repeat an effect of an earlier run under another name."""
         if self._runner._options(call).get("capability") == "safe_to_repeat":
             return False
-        if self._has_moved(call, self, call) or self._skips_cleanup(call):
+        if self._has_moved(call, self, call) or self._skips_cleanup(call) or self._repeats_undo(call):
             return True
         for old in self._effects if self._earlier_calls else ():
             if old.name in self.calls or old._target() != call._target():
@@ -562,6 +593,7 @@ class Run(Generic[Out]):
         if "checkpoint" in decision:
             self.state = stored(decision["checkpoint"]["$state"])
         entries = decision.get("journal", ())
+        self._note_steps(entries)
         self._streaming -= {entry["name"] for entry in entries if entry["type"] == "done"}
         self._reset(self._streaming & {entry["name"] for entry in entries if entry["type"] == "attempt"})
         self.events += [(event["type"], event["body"]) for event in decision.get("events", ())]

@@ -256,10 +256,14 @@ func answer(c command) (reply object) {
 }
 
 func main() {
-	hf.NewTask(app, "hook", func(ctx *hf.Context, failed hf.FailedRun[input]) (string, error) {
-		return hf.Step(ctx, "log", func(context.Context) (string, error) {
+	hf.NewTask(app, "hook", func(ctx *hf.Context, failed hf.FailedRun[input]) ([]string, error) {
+		_, err := hf.Step(ctx, "log", func(context.Context) (string, error) {
 			return log(failed.Input.Case, "hook:"+failed.Handler+":"+failed.Failure.Reason, nil), nil
 		})
+		if err != nil {
+			return nil, err
+		}
+		return task(ctx, input{Case: failed.Input.Case, Body: "hook"})
 	})
 	declared := read[struct{ Tasks, Tools map[string]object }]("declarations")
 	for name, options := range declared.Tasks {

@@ -227,7 +227,9 @@ public final class Recovery {
         APP.task(Task.of("hook", new TypeReference<FailedRun<Input>>() {}, String.class), (ctx, failed) -> {
             String name = "hook:" + failed.handler() + ":"
                     + failed.failure().get("reason").asText();
-            return ctx.step("log", String.class, () -> log(failed.input().id(), name, null, null));
+            String id = failed.input().id();
+            ctx.step("log", String.class, () -> log(id, name, null, null));
+            return new Recovery(ctx, id).run(read(id).at("/bodies/hook")).toString();
         });
         JsonNode declarations = read("declarations");
         Json.forEachField(

@@ -11,6 +11,7 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.NoSuchElementException;
+import java.util.stream.Stream;
 
 /** The calls and children that all runs of one task have made: what a retry adopts, and what a rollback undoes. */
 final class Effects {
@@ -23,6 +24,7 @@ final class Effects {
     final List<Map<String, Call>> earlierCalls = new ArrayList<>(); // of each earlier run
     final Map<String, Call> replayed = new HashMap<>(); // up to a rollback request that the latest run keeps
     Call startedBy; // of the parent
+    Effects hookOf;
     boolean rollingBack;
     boolean diverged;
     boolean rolledBack; // the latest run
@@ -74,8 +76,49 @@ final class Effects {
         }
         return hasMoved(call, call)
                 || skipsCleanup(call)
+                || repeatsUndo(call)
                 || !earlierCalls.isEmpty()
                         && all.stream().anyMatch(old -> !run.calls().containsKey(old.name) && isRival(old, call));
+    }
+
+    private Effects root() {
+        return startedBy == null ? this : startedBy.owner.effects.root();
+    }
+
+    private static String stem(String name) {
+        return name.split("[:#]", 2)[0];
+    }
+
+    private String undoTool(Call call) {
+        return call.registered == null
+                ? runner.dispatcher.option(call, "compensate_tool")
+                : call.registered.get("tool").asText();
+    }
+
+    /** Returns the effects for which a rollback of this task calls the tool. */
+    private Stream<Call> undoneBy(String tool) {
+        return family().stream()
+                .flatMap(member -> member.all.stream())
+                .filter(call -> List.of("succeeded", "unknown").contains(call.status))
+                .filter(call -> undoTool(call).equals(tool));
+    }
+
+    void noteSteps(JsonNode entries) {
+        for (JsonNode entry : entries) {
+            String name = entry.path("name").asText();
+            if (entry.path("kind").asText().equals("step") && !run.calls().containsKey(name + ".undo")) {
+                root().undoneBy(stem(name)).forEach(call -> call.cleanedUp = true);
+            }
+        }
+    }
+
+    /** Returns whether the call belongs to a failure hook, and a rollback of the failed run would make it too. */
+    private boolean repeatsUndo(Call call) {
+        Effects failed = root().hookOf;
+        return failed != null
+                && failed.undoneBy(call.tool)
+                        .anyMatch(old -> !old.tool.equals(call.tool)
+                                || old.registered != null && Json.equal(old.registered.get("request"), call.request));
     }
 
     /** Returns whether another task made the call before a retry. {@code via} is it, or the child that leads to it. */
@@ -283,14 +326,15 @@ final class Effects {
     private void startUndo(Call call, List<Call> later) {
         boolean declared = call.registered == null;
         String name = call.name + (declared || call.tool.equals(Call.UNDO) ? ".compensate" : ".undo.compensate");
-        String tool = declared
-                ? runner.dispatcher.option(call, "compensate_tool")
-                : call.registered.get("tool").asText();
+        String tool = undoTool(call);
         var undo = new Call(call.owner, name, tool, call.runId, call.version, NullNode.instance);
         try {
             undo.request = declared ? declaredRequest(call) : call.registered.get("request");
         } catch (NoSuchElementException e) {
             undo.settle(false, Json.object("detail", e.getMessage()));
+        }
+        if (call.cleanedUp || later.stream().anyMatch(own -> stem(own.name).equals(tool) && !own.tool.equals(tool))) {
+            undo.settle(false, Json.object("detail", "the task went on to a step or call named " + tool));
         }
         for (Call own : later) {
             if (own.hasRequestOf(undo)) {

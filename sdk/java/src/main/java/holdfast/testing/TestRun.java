@@ -425,6 +425,7 @@ public final class TestRun<O> {
                 && !taskId.startsWith("failure:")) {
             ObjectNode failed = Json.object("handler", task.name(), "input", input, "failure", outcome);
             hook = runner.create(name, failed.put("task_id", taskId).put("run_id", runId), "failure:" + runId, 0);
+            hook.effects.hookOf = effects;
         }
     }
 
@@ -529,6 +530,7 @@ public final class TestRun<O> {
         if (refuses(next)) {
             return;
         }
+        effects.noteSteps(next.path("journal"));
         decision = next;
         Object entries = next.has("journal") ? next.get("journal") : List.of();
         journal.add(Json.object("run_id", runId, "revision", ++revision, "entries", entries));

@@ -1,0 +1,143 @@
+-- Finds work by which a task or its failure hook may repeat an undo or a compensation. Internal.
+
+-- action_stem: the name of a step or call without its key or number.
+CREATE OR REPLACE FUNCTION @schema@.action_stem(p_name text) RETURNS text
+LANGUAGE sql IMMUTABLE
+RETURN split_part(split_part(p_name, ':', 1), '#', 1);
+
+-- note_tool_steps: for a locked run that has recorded these steps. One with an undo of its own is no cleanup.
+CREATE OR REPLACE FUNCTION @schema@.note_tool_steps(p_t timestamptz, p_run_id uuid, p_steps jsonb) RETURNS void
+LANGUAGE plpgsql VOLATILE AS $$
+BEGIN
+    UPDATE @schema@.agent_runs r SET tool_steps = coalesce(r.tool_steps, '{}') || n.times
+    FROM (SELECT jsonb_object_agg(@schema@.action_stem(s.name), p_t) FROM jsonb_array_elements_text(p_steps) AS s(name)
+          WHERE NOT EXISTS (SELECT FROM @schema@.tool_operations u WHERE u.run_id = p_run_id AND u.step_id = s.name || '.undo' OFFSET 0)) AS n(times)
+    WHERE r.run_id = p_run_id AND n.times IS NOT NULL;
+END $$;
+
+-- covering_chains: the chains of the rollback that has chosen an effect.
+CREATE OR REPLACE FUNCTION @schema@.covering_chains(o @schema@.tool_operations) RETURNS uuid[]
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN @schema@.chain_family((SELECT e.detail ->> 'rollback_of' FROM @schema@.operation_evidence e
+                                  WHERE e.operation_id = o.operation_id AND e.kind = 'rollback' ORDER BY e.at DESC LIMIT 1)::uuid);
+END $$;
+
+-- has_named_cleanup: whether a step, child or call of another tool has followed the effect under the name of its compensating tool.
+CREATE OR REPLACE FUNCTION @schema@.has_named_cleanup(o @schema@.tool_operations) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_tool   text := o.declaration ->> 'compensate_tool';
+    v_chains uuid[] := @schema@.covering_chains(o);
+BEGIN
+    RETURN EXISTS (SELECT FROM @schema@.runs_of_chains(v_chains) h
+                   WHERE (SELECT r.tool_steps ->> v_tool FROM @schema@.agent_runs r WHERE r.run_id = h.run_id)::timestamptz > o.created_at)
+        OR EXISTS (SELECT FROM unnest(v_chains) AS c(id), @schema@.operations_of_chain(c.id) u
+                   WHERE CASE WHEN u.created_at > o.created_at AND u.compensates IS NULL AND u.adopted_from IS NULL
+                                   AND u.tool_name NOT IN (v_tool, 'holdfast.undo') AND @schema@.action_stem(u.step_id) = v_tool
+                              THEN @schema@.effect_remains(u) AND NOT EXISTS (SELECT FROM @schema@.call_undo(u)) END);
+END $$;
+
+-- own_compensations: for an effect that a rollback has chosen, the later calls of its compensating tool that the tasks made themselves.
+CREATE OR REPLACE FUNCTION @schema@.own_compensations(o @schema@.tool_operations) RETURNS SETOF @schema@.tool_operations
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN QUERY
+    SELECT u.* FROM unnest(@schema@.covering_chains(o)) AS c(id), @schema@.operations_of_chain(c.id) u
+    WHERE CASE WHEN u.tool_name = o.declaration ->> 'compensate_tool' AND u.created_at > o.created_at
+                    AND u.compensates IS NULL AND u.adopted_from IS NULL
+               THEN @schema@.effect_remains(u) AND NOT EXISTS (SELECT FROM @schema@.call_undo(u)) END
+    ORDER BY u.created_at, u.operation_id;
+END $$;
+
+-- accept_own_compensation: if a task has itself sent the request that would compensate a due effect, records that the two calls
+-- cancel out. Neither is then undone or adopted. The caller holds the locks of compensate().
+CREATE OR REPLACE FUNCTION @schema@.accept_own_compensation(p_t timestamptz, p_operation_id text, p_digest text) RETURNS void
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_own text := (SELECT u.operation_id FROM @schema@.tool_operations o, @schema@.own_compensations(o) u
+                   WHERE o.operation_id = p_operation_id AND o.undo = 'compensate' AND o.undo_state = 'due'
+                     AND u.request_digest = p_digest LIMIT 1);
+BEGIN
+    IF v_own IS NULL THEN
+        RETURN;
+    END IF;
+    UPDATE @schema@.tool_operations o
+    SET undo = 'compensate', undo_state = 'gone', compensates = CASE o.operation_id WHEN v_own THEN p_operation_id END
+    WHERE o.operation_id IN (p_operation_id, v_own);
+    INSERT INTO @schema@.operation_evidence (at, operation_id, kind, detail)
+    VALUES (p_t, p_operation_id, 'undone_by', jsonb_build_object('kind', 'compensate', 'operation_id', v_own, 'by', 'on_cancel'));
+END $$;
+
+-- compensation_doubt: why a rollback must leave a due effect to an operator, or NULL. Another request to the compensating tool may be
+-- a full refund, a partial one or unrelated. The tool of a registered undo may be a general one, such as a mailer, so
+-- only a call that follows a failed call counts there.
+CREATE OR REPLACE FUNCTION @schema@.compensation_doubt(o @schema@.tool_operations) RETURNS text
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    IF @schema@.has_named_cleanup(o) THEN
+        RETURN format('the task went on to a step or call named %s, which may have done the work of that tool; '
+                      'check whether the effect remains', o.declaration ->> 'compensate_tool');
+    END IF;
+    RETURN (SELECT format('the task called %s itself, as %s and with another request; check whether the effect remains',
+                          u.tool_name, u.operation_id)
+            FROM @schema@.own_compensations(o) u
+            WHERE o.tool_name <> u.tool_name
+              AND (o.tool_name <> 'holdfast.undo'
+                   OR EXISTS (SELECT FROM @schema@.tool_operations f
+                              WHERE f.run_id = u.run_id AND f.status = 'failed_final' AND f.created_at < u.created_at OFFSET 0))
+            LIMIT 1);
+END $$;
+
+-- hooked_run: the failed run whose hook is this run or a task above it; or NULL.
+CREATE OR REPLACE FUNCTION @schema@.hooked_run(p_run_id uuid) RETURNS uuid
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    r record;
+BEGIN
+    WHILE p_run_id IS NOT NULL LOOP
+        SELECT x.tenant_id, x.task_id INTO r FROM @schema@.agent_runs x WHERE x.run_id = p_run_id;
+        IF r.task_id ~ '^failure:[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$' THEN
+            RETURN (SELECT CASE x.tenant_id WHEN r.tenant_id THEN x.run_id END FROM @schema@.agent_runs x WHERE x.run_id = substr(r.task_id, 9)::uuid);
+        END IF;
+        SELECT o.run_id INTO p_run_id FROM @schema@.started_by(p_run_id) o;
+    END LOOP;
+    RETURN NULL;
+END $$;
+
+-- hook_rivals: for a call of a failure hook, the effects and undos of the failed run that name its tool for a rollback. The rollback
+-- would repeat the call, and without one a retry would adopt an effect that is gone. If one tool does both the work and its undo,
+-- only the undo's request counts.
+CREATE OR REPLACE FUNCTION @schema@.hook_rivals(p_run_id uuid, p_tool text, p_digest text) RETURNS SETOF @schema@.tool_operations
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_failed uuid := @schema@.hooked_run(p_run_id);
+    e        @schema@.tool_operations;
+    u        @schema@.tool_operations;
+BEGIN
+    IF v_failed IS NULL THEN
+        RETURN;
+    END IF;
+    FOR e IN SELECT * FROM @schema@.rollback_effects(@schema@.chain_family(v_failed)) LOOP
+        SELECT * INTO u FROM @schema@.call_undo(e);
+        IF FOUND THEN
+            IF u.declaration ->> 'compensate_tool' = p_tool AND (e.tool_name <> p_tool OR u.request_digest = p_digest) THEN
+                RETURN NEXT u;
+            END IF;
+        ELSIF e.declaration ->> 'compensate_tool' = p_tool AND e.tool_name <> p_tool THEN
+            RETURN NEXT e;
+        END IF;
+    END LOOP;
+END $$;
+
+-- hook_retry_warning: NULL unless the run has started a failure hook and has calls that a retry would adopt.
+CREATE OR REPLACE FUNCTION @schema@.hook_retry_warning(p_run_id uuid) RETURNS text
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (SELECT CASE WHEN EXISTS (SELECT FROM @schema@.rollback_effects(@schema@.chain_family(p_run_id)) o
+                                     WHERE o.capability <> 'safe_to_repeat' AND @schema@.effect_remains(o))
+                        THEN format('only a retry with --fresh repeats a call that the failure hook %s has undone', k.task_id) END
+            FROM @schema@.agent_tasks k
+            WHERE k.tenant_id = (SELECT r.tenant_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id)
+              AND k.task_id = @schema@.hook_task_id(p_run_id));
+END $$;
