@@ -22,6 +22,13 @@ static struct json_node *describe(const struct config_handler *h, const char *na
     json_put_text(b, spec, "overlap", span_of(overlap[h->schedule_overlap]));
     const char *whole = arena_printf(arena, "%s%s", json_build(b, spec).p, h->schedule_input);
     json_put_text(b, spec, "digest", digest_span(span_of(whole), arena));
+    if (h->schedule_name[0] == '\0') { /* see renamed_schedules.sql */
+        const char *content =
+            arena_printf(arena, "%s\n%s\n%s", h->schedule, zone, h->schedule_input);
+        const char *program = arena_printf(arena, "%s\n%s\n%s", h->worker, h->command, h->url);
+        json_put_text(b, spec, "content", digest_span(span_of(content), arena));
+        json_put_text(b, spec, "program", digest_span(span_of(program), arena));
+    }
     const struct json_value *input = NULL;
     struct json_error error;
     const char *place = arena_printf(arena, "schedule/%s/%s", h->schedule_tenant, name);

@@ -17,8 +17,7 @@ def pods(build, postgres, kafka, tmp_path_factory):
         yield made
 
 
-def configure(pods, name, options):
-    task = "renamed" if "schedule_name" in options else "tick"
+def configure(pods, name, options, task="tick"):
     handler = f"[handler.{task}]\nkind = command\ncommand = cat\n{options}\n"
     return pods.write_config("[admin]\nlisten = 127.0.0.1:0\n" + handler + STALL_TOLERANT, name)
 
@@ -26,12 +25,13 @@ def configure(pods, name, options):
 def test_no_firing_is_lost_or_doubled(pods):
     def firings():
         return pods.db.sql(
-            "SELECT task_id, input ->> 'v' AS v FROM @schema@.agent_runs JOIN @schema@.run_data USING (run_id) ORDER BY 1"
+            "SELECT task_id, handler, input ->> 'v' AS v FROM @schema@.agent_runs JOIN @schema@.run_data USING (run_id) "
+            "ORDER BY split_part(task_id, ':', 3)"
         )
 
-    def roll(name, options):
+    def roll(name, options, task):
         old = pods.processes[-1:]
-        pods.full_pod(configure(pods, name, options))
+        pods.full_pod(configure(pods, name, options, task))
         reported = "SELECT count(*) FROM @schema@.pod_reports"
         wait_until(lambda: pods.db.one(reported) == len(pods.processes), 120, "the new pod")
         for process in old:
@@ -39,14 +39,20 @@ def test_no_firing_is_lost_or_doubled(pods):
             assert process.wait(120) == 0
 
     # Both expressions select every second, so a gap at a change would show.
-    for number, (version, seconds) in enumerate([("a", "*"), ("b", "0-59"), ("a", "*")]):
+    versions = [("a", "*", "tick"), ("b", "0-59", "renamed"), ("a", "*", "tick"), ("a", "*", "tock")]
+    for number, (version, seconds, task) in enumerate(versions):
         roll(
             f"p{number}",
             f'schedule = {seconds} * * * * *\nschedule_missed = all\nschedule_input = {{"v": "{version}"}}'
             + ("\nschedule_name = tick" if version == "b" else ""),
+            task,
         )
-        wait_until(lambda v=version: [row.v for row in firings()[-1:]] == [v], 120, "a firing of the new version")
-    roll("last", "")
+        wait_until(
+            lambda new=(task, version): [(r.handler, r.v) for r in firings()[-1:]] == [new],
+            120,
+            "a firing of the new version",
+        )
+    roll("last", "", "tock")
     wait_until(lambda: not pods.db.sql("SELECT 1 FROM @schema@.schedules"), 120, "the removal")
     times = [datetime.fromisoformat(row.task_id.split(":")[2]) for row in firings()]
     assert {(b - a).total_seconds() for a, b in itertools.pairwise(times)} == {1}

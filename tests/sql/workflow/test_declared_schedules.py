@@ -222,3 +222,60 @@ def test_runs_do_not_overlap_those_of_the_former_schedule(db, change, overlap, q
         drain(db)
         runs = db.claim("pod", 10)
     assert runs == []
+
+
+def test_a_rollback_during_a_handover_restores_the_handler(db):
+    declare(db, "renamed")
+    report(db, "old", "@yearly")
+    fall_behind(db)
+    report(db, "old", "@monthly", ["renamed"])
+    assert (listed(db), listed(db, "handler")) == (["@yearly"], ["renamed"])
+    report(db, "old", "@yearly")
+    assert listed(db, "handler") == ["plan"]
+
+
+def unnamed(db, name, *others, **traits):
+    declare(db, name)
+    return report(db, name, "@yearly", [name, *others], name=name, **{"content": "c", "program": "p"} | traits)
+
+
+@pytest.mark.parametrize(("others", "program"), [((), "p"), (("order",), "q")])
+def test_a_rename_and_its_rollback_fire_each_time_once(db, others, program):
+    unnamed(db, "anna", *others)
+    fall_behind(db)
+    for old, new in ("anna", "bert"), ("bert", "anna"):
+        assert f'"{old}" under a new name' in unnamed(db, new, *others, program=program)[new]
+        assert listed(db, "name") == [old]
+        stop(db, old)
+        assert unnamed(db, new, *others, program=program) is None
+        assert (listed(db, "name"), fired(db)) == ([new], [YEAR - 1, YEAR])
+
+
+@pytest.mark.parametrize(
+    ("others", "traits"),
+    [(["mail"], {}), ([], {"program": "q"}), (["order"], {"content": "d"}), (["order", "anna"], {})],
+)
+def test_a_separate_schedule_starts_at_once(db, others, traits):
+    unnamed(db, "anna", "order")
+    assert (unnamed(db, "bert", *others, **traits), listed(db, "name")) == (None, ["anna", "bert"])
+
+
+def test_a_schedule_that_was_taken_for_a_rename_loses_no_time(db):
+    unnamed(db, "anna")
+    fall_behind(db)
+    for _ in range(2):
+        assert unnamed(db, "bert") and fired(db) == [YEAR - 1, YEAR]
+    stop(db, "bert")
+    assert report(db, "named", "@yearly", ["bert"], name="bert") is None
+    assert fired(db) == [YEAR - 1, YEAR] * 2
+
+
+def test_a_rename_does_not_resume_a_paused_schedule(db):
+    unnamed(db, "plan")
+    control(db, "pause")
+    stop(db, "plan")
+    for _ in range(2):
+        assert "resumed or deleted" in unnamed(db, "bert")["bert"]
+        db.sql("UPDATE @schema@.schedules SET declared_until = now() - interval '2 days'")
+    control(db, "resume")
+    assert (unnamed(db, "bert"), listed(db, "name"), listed(db, "paused")) == (None, ["bert"], [False])

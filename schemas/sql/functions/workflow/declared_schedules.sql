@@ -94,6 +94,9 @@ BEGIN
         RETURN d;
     ELSIF s.name IS NOT NULL AND p_spec ->> 'digest' = d.digest THEN
         d.holders := d.holders || v_own;
+        -- A rollback can interrupt the handover below, which has already changed the handler.
+        UPDATE @schema@.schedules x SET handler = p_spec ->> 'handler'
+        WHERE x.tenant_id = d.tenant_id AND x.name = d.name AND d.ends_at IS NOT NULL;
         d.ends_at := NULL;
     ELSIF p_serves AND (d.holders = '{}' OR (s.name IS NULL AND p_spec IS NOT NULL)) THEN
         d.ends_at := coalesce(d.ends_at, CASE WHEN p_spec IS NULL THEN least(t, s.declared_until) ELSE t END);
@@ -133,7 +136,7 @@ BEGIN
 END $$;
 
 -- declare_schedules: applies a pod's report, whose "schedules" maps names to {digest, handler, tenant, cron, time_zone, input, missed,
--- overlap}. Returns {handler: why its declaration is not applied}.
+-- overlap, content, program}. Returns {handler: why its declaration is not applied}.
 -- Locks: declarations (advisory), schedules. After a lock timeout, the pod's next report tries again.
 CREATE OR REPLACE FUNCTION @schema@.declare_schedules(p_report jsonb) RETURNS jsonb
 LANGUAGE plpgsql VOLATILE AS $$
@@ -142,6 +145,8 @@ DECLARE
     v_errors  jsonb := '{}';
     v_spec    jsonb;
     v_served  text[];
+    v_until   timestamptz;
+    v_waits   boolean;
     d         @schema@.declared_schedules;
     t         timestamptz;
 BEGIN
@@ -150,6 +155,7 @@ BEGIN
     END IF;
     PERFORM pg_advisory_xact_lock(hashtextextended('holdfast declared schedules @schema@', 0));
     t := clock_timestamp();
+    v_until := t + (p_report ->> 'ttl_ms')::bigint * interval '1 ms';
     -- A starting pod may report before it has registered its handlers.
     INSERT INTO @schema@.declared_schedules (tenant_id, name)
     SELECT e.value ->> 'tenant', e.key FROM jsonb_each(p_report -> 'schedules') e
@@ -165,16 +171,25 @@ BEGIN
         CONTINUE WHEN v_spec IS NULL AND d.digest IS NULL AND d.holders = '{}';
         CONTINUE WHEN v_spec IS NOT NULL
             AND NOT EXISTS (SELECT FROM @schema@.registry g WHERE g.kind = 'handler' AND g.name = v_spec ->> 'handler');
+        v_waits := false;
         IF v_spec IS NOT NULL AND NOT EXISTS (SELECT FROM @schema@.schedules s WHERE s.tenant_id = d.tenant_id AND s.name = d.name) THEN
             -- After a change of tenant or name, the schedule continues where the former one ends.
             CONTINUE WHEN EXISTS (SELECT FROM @schema@.declared_schedules x JOIN @schema@.schedules s USING (tenant_id, name)
                                   WHERE (x.name = d.name OR s.handler = v_spec ->> 'handler') AND s.declared_until IS NOT NULL);
             d.previous := coalesce(@schema@.take_former_state(d, v_spec ->> 'handler'), d.previous);
+            IF NOT d.previous ? 'handler' OR d.previous IS NULL THEN -- otherwise the handler is not new
+                d := @schema@.follow_rename(t, d, p_report, v_spec);
+                v_waits := d.error IS NOT NULL;
+            END IF;
         END IF;
-        d := @schema@.follow_declaration(t, d, v_process, t + (p_report ->> 'ttl_ms')::bigint * interval '1 ms', v_spec,
-                                         d.name = ANY (v_served));
+        IF v_waits THEN
+            d.holders := jsonb_build_object(v_process, v_until);
+        ELSE
+            d := @schema@.follow_declaration(t, d, v_process, v_until, v_spec, d.name = ANY (v_served));
+        END IF;
         UPDATE @schema@.declared_schedules x
-        SET digest = d.digest, holders = d.holders, ends_at = d.ends_at, error = d.error, previous = d.previous
+        SET digest = d.digest, holders = d.holders, ends_at = d.ends_at, error = d.error, previous = d.previous,
+            traits = CASE WHEN v_spec ->> 'digest' = d.digest THEN @schema@.schedule_traits(p_report, v_spec) ELSE x.traits END
         WHERE x.tenant_id = d.tenant_id AND x.name = d.name;
         IF d.error IS NOT NULL AND d.holders ? v_process THEN
             v_errors := v_errors || jsonb_build_object(coalesce(v_spec ->> 'handler', d.name), d.error);
