@@ -326,7 +326,8 @@ def test_rekey_reaches_stored_events(db):
 
 
 @pytest.mark.parametrize("sizes", [(1000, 9000), pytest.param((10_000, 90_000), marks=pytest.mark.full)], ids=str)
-def test_matching_does_not_read_other_waits(db, sizes):
+@pytest.mark.parametrize("analyzed", [False, True])
+def test_matching_does_not_read_other_waits(db, sizes, analyzed):
     session, buffers = Database(db.dsn), []
 
     def cost(query, *parameters):
@@ -347,13 +348,21 @@ def test_matching_does_not_read_other_waits(db, sizes):
         return total
 
     with session.connection.transaction(force_rollback=True):
+        session.sql("TRUNCATE @schema@.event_waits")  # forgets the row count that autovacuum has left
+        if analyzed:
+            many_waiting(session, 1, "'alone'")
+            session.sql("ANALYZE @schema@.event_waits")
+            for setting in ("seqscan", "hashjoin", "mergejoin", "material"):  # as in the callers
+                session.sql(f"SET enable_{setting} = off")
+            session.sql("SET plan_cache_mode = force_generic_plan")
         measure("plans-are-cached-on-empty-tables")
         for size in sizes:
             many_waiting(session, size, "md5(random()::text)")
             buffers.append(min(measure(f"{size}-{n}") for n in range(3)))
     session.close()
     print("buffers", buffers)
-    assert buffers[1] < 1.3 * buffers[0], buffers
+    # With one row, all indexes cost the same, so a plan may scan the wrong one until the next ANALYZE.
+    assert buffers[1] < (sizes[1] / 10 if analyzed else 1.3 * buffers[0]), buffers
 
 
 def call_tool(db, run, **fields):

@@ -31,8 +31,10 @@ BEGIN
     t := clock_timestamp();
     o_runs := @schema@.wake_runs(@schema@.match_events(t, h.run_ids, h.names), t);
     -- A wait that remains cannot take this event, and must not keep the follow-up alive.
-    UPDATE @schema@.event_waits w SET seq = u.seq FROM unnest(h.run_ids, h.names, h.seqs) AS u(run_id, name, seq)
-    WHERE w.run_id = u.run_id AND w.name = u.name AND w.seq + 0 < u.seq;
+    FOR n IN 1 .. coalesce(cardinality(h.run_ids), 0) LOOP
+        UPDATE @schema@.event_waits w SET seq = h.seqs[n]
+        WHERE w.run_id = h.run_ids[n] AND (w.name = h.names[n] AND w.seq < h.seqs[n]) IS TRUE; -- only the primary key applies
+    END LOOP;
 
     v_left := ARRAY(SELECT e.seq::text FROM @schema@.keyed_events e WHERE e.seq = ANY (v_seqs) AND @schema@.is_awaited(e)
                     ORDER BY e.seq = ANY (h.seqs), e.seq);

@@ -39,7 +39,9 @@ BEGIN
     claimed AS (
         INSERT INTO @schema@.event_claims (seq)
         SELECT DISTINCT m.seq FROM matched m WHERE NOT EXISTS (SELECT FROM @schema@.event_claims c WHERE c.seq = m.seq OFFSET 0)),
-    ended AS (DELETE FROM @schema@.event_waits w USING matched m WHERE w.run_id = m.run_id AND w.name = m.name)
+    -- IS TRUE prevents a join, which would read the whole table if it was planned while the table was nearly empty.
+    ended AS (DELETE FROM @schema@.event_waits w
+              WHERE w.run_id = ANY (p_run_ids) AND ((w.run_id, w.name) IN (SELECT m.run_id, m.name FROM matched m)) IS TRUE)
     SELECT array_agg(DISTINCT m.run_id) INTO v_runs FROM matched m;
     RETURN v_runs;
 END $$;
