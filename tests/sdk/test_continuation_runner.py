@@ -2,6 +2,8 @@
 
 import asyncio
 import contextlib
+import contextvars
+import threading
 
 import pytest
 
@@ -109,3 +111,17 @@ def test_misuse_fails_the_run(body, reason):
 
 def test_typescript(node_project):
     node_tests(node_project, "runner:", file="continuation.test.mjs")
+
+
+def test_the_chunk_of_a_thread_that_ends_before_the_loop_turns_is_kept():
+    async def say():
+        thread = threading.Thread(target=contextvars.copy_context().run, args=(holdfast.write_chunk, "a"))
+        thread.start()
+        thread.join()
+
+    async def quick(ctx):
+        await ctx.step("say", say)
+
+    own = holdfast.App()
+    own.task(quick)
+    assert Runner(own).start("quick").chunks == [("say", "a")]

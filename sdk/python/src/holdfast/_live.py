@@ -58,19 +58,25 @@ class ChunkWriter:
         self._send = send
         self._loop, self._thread = asyncio.get_running_loop(), threading.get_ident()
         self._slots: threading.Semaphore | None = None
+        self._queued: list[tuple[str, threading.Semaphore]] = []
 
     def __call__(self, value: object) -> None:
         text = encode_message("the chunk", value)
         if threading.get_ident() == self._thread:
+            self.flush()
             self._send(text)
             return
         slots = self._slots = self._slots or threading.Semaphore(_MAX_QUEUED_CHUNKS)
         slots.acquire()
-        self._loop.call_soon_threadsafe(self._pass_on, text, slots)
+        self._queued.append((text, slots))
+        self._loop.call_soon_threadsafe(self.flush)
 
-    def _pass_on(self, text: str, slots: threading.Semaphore) -> None:
-        slots.release()
-        self._send(text)
+    def flush(self) -> None:
+        """Call it on the event loop. In newer Pythons, the result of a quick thread can overtake its callbacks."""
+        for _ in range(len(self._queued)):
+            text, slots = self._queued.pop(0)
+            slots.release()
+            self._send(text)
 
 
 writer: contextvars.ContextVar[Callable[[object], None] | None] = contextvars.ContextVar(

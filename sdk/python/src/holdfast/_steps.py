@@ -108,9 +108,10 @@ class Steps:
                 step.timer = asyncio.get_running_loop().call_later(self._limit(step), self._expire, step)
 
         _jobs.while_queued.set((restart_timeout, self._limit(step) / 3))
-        _live.writer.set(_live.ChunkWriter(send_chunk))
+        _live.writer.set(writer := _live.ChunkWriter(send_chunk))
         try:
             value = await step.execute()
+            writer.flush()
             try:
                 receiver = Receiver(f'the result of step "{step.action.name}"', self._run.preserve_types)
                 text = encode_result(step.action.function, value, receiver)
