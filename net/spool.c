@@ -145,6 +145,14 @@ void spool_free(struct spool *s)
     *s = (struct spool){0};
 }
 
+void spool_reset(struct spool *s)
+{
+    if (s->n >= VALUE_LARGE_BYTES)
+        spool_free(s);
+    text_reset(&s->tail);
+    s->n = 0;
+}
+
 struct span spool_keep(struct spool *s, struct span value, struct arena *arena)
 {
     if (value.n < VALUE_LARGE_BYTES)

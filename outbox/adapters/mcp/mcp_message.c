@@ -201,7 +201,7 @@ static void end_event(struct mcp_stream *s, int64_t id)
         }
     }
     if (!s->found) {
-        spool_free(&s->data);
+        spool_reset(&s->data);
     }
     s->has_data = false;
 }
@@ -219,7 +219,7 @@ static void end_line(struct mcp_stream *s, int64_t id)
         spool_add(&s->data, (struct span){line.p + skip, line.n - skip});
         s->has_data = true;
     } // event, id, retry and comments say nothing about the operation
-    spool_free(&s->line);
+    spool_reset(&s->line);
 }
 
 static void look_at_kind(struct mcp_stream *s, struct span body)
