@@ -82,7 +82,12 @@ def test_every_kind_of_value(request, language, size):
             "TOPICS_PREFIX": site.prefix,
             "CLIENT_API": site.url,
         }
-        run(*script, str(size), env=os.environ | {f"HOLDFAST_{name}": value for name, value in settings.items()})
+        run(
+            *script,
+            str(size),
+            timeout=800,
+            env=os.environ | {f"HOLDFAST_{name}": value for name, value in settings.items()},
+        )
         records = site.read("tasks", 2) + site.read("results", 1, settle=True)
         assert max(len(record.value()) for record in records) < 2000
         site.until("count(*) = 2 AND count(content) = 0 FROM @schema@.uploads")
