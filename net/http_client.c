@@ -14,6 +14,7 @@
 
 #include "base/clock.h"
 #include "base/memory.h"
+#include "base/transit.h"
 #include "net/http_exchange_int.h"
 
 enum {
@@ -28,6 +29,8 @@ struct http_client {
     int64_t timer_us; // libcurl wants to be called then; -1: not
     struct http_exchange *active;
     size_t active_n;
+    size_t deferred_n;
+    bool read_large; // in this turn
     bool sending_stopped;
     CURL *idle[IDLE_HANDLES_KEPT];
     size_t idle_n;
@@ -126,6 +129,11 @@ bool http_client_sending_stopped(const struct http_client *client)
     return client->sending_stopped;
 }
 
+void http_client_note_large_read(struct http_client *client)
+{
+    client->read_large = true;
+}
+
 size_t http_client_in_flight(const struct http_client *client)
 {
     return client->active_n;
@@ -197,7 +205,8 @@ enum outcome http_client_start(struct http_client *client, const struct http_req
 static void finish(struct http_client *client, struct http_exchange *x, CURLcode code)
 {
     struct http_answer answer;
-    http_exchange_answer(x, code, &answer);
+    client->deferred_n -= x->deferred ? 1 : 0;
+    http_exchange_answer(x, x->deferred ? CURLE_OK : code, &answer);
     (void)curl_multi_remove_handle(client->multi, x->easy);
     unlink_exchange(client, x);
     x->done(x->opaque, &answer);
@@ -206,6 +215,8 @@ static void finish(struct http_client *client, struct http_exchange *x, CURLcode
     give_easy(client, easy);
 }
 
+// Parsing a large response takes longer than reading it, and the timeouts of the others would run
+// out meanwhile. It is therefore deferred until no large response has bytes to read.
 static void reap(struct http_client *client)
 {
     int left = 0;
@@ -215,8 +226,23 @@ static void reap(struct http_client *client)
         }
         struct http_exchange *x = NULL;
         (void)curl_easy_getinfo(m->easy_handle, CURLINFO_PRIVATE, (char **)&x);
-        finish(client, x, m->data.result); // m is gone after this
+        if (m->data.result == CURLE_OK && x->body.n >= VALUE_LARGE_BYTES) {
+            x->deferred = true;
+            client->deferred_n++;
+        } else {
+            finish(client, x, m->data.result); // m is gone after this
+        }
     }
+}
+
+static void finish_oldest_deferred(struct http_client *client)
+{
+    struct http_exchange *oldest = NULL;
+    for (struct http_exchange *x = client->active; x != NULL; x = x->next) {
+        oldest = x->deferred ? x : oldest;
+    }
+    CHECK(oldest != NULL);
+    finish(client, oldest, CURLE_OK);
 }
 
 static void end_those(struct http_client *client, bool only_unsent, enum http_fault fault)
@@ -262,6 +288,9 @@ int http_client_fd(const struct http_client *client)
 
 int64_t http_client_wait_us(const struct http_client *client)
 {
+    if (client->deferred_n > 0) {
+        return 0;
+    }
     if (client->timer_us < 0) {
         return -1;
     }
@@ -294,6 +323,7 @@ static void act(struct http_client *client, curl_socket_t fd, uint32_t events)
 void http_client_poll(struct http_client *client, int64_t timeout_us)
 {
     struct epoll_event events[EVENTS_PER_TURN];
+    client->read_large = false;
     int n = epoll_wait(client->epoll_fd, events, EVENTS_PER_TURN, wait_ms(client, timeout_us));
     for (int i = 0; i < n; i++) {
         if (events[i].data.fd == client->wake_fd) {
@@ -309,6 +339,9 @@ void http_client_poll(struct http_client *client, int64_t timeout_us)
         act(client, CURL_SOCKET_TIMEOUT, 0);
     }
     reap(client);
+    if (client->deferred_n > 0 && !client->read_large) {
+        finish_oldest_deferred(client);
+    }
 }
 
 void http_client_wake(struct http_client *client)

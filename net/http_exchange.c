@@ -13,6 +13,7 @@
 
 #include "base/clock.h"
 #include "base/memory.h"
+#include "base/transit.h"
 #include "net/http_address_int.h"
 
 enum {
@@ -148,6 +149,9 @@ static size_t on_body(char *p, size_t one, size_t n, void *opaque)
     struct http_exchange *x = opaque;
     size_t room = x->body_max - x->body.n;
     spool_add(&x->body, (struct span){p, n < room ? n : room});
+    if (x->body.n >= VALUE_LARGE_BYTES) {
+        http_client_note_large_read(x->client);
+    }
     if (n > room) {
         x->fault = HTTP_FAULT_TOO_LARGE;
         return 0;

@@ -34,6 +34,7 @@ struct http_exchange {
     size_t head_total; // of all responses, interim ones included
     struct spool body;
     size_t body_max;
+    bool deferred; // complete, and waiting for a pause in reading; see reap()
     http_enough_fn *enough;
     bool is_enough; // it said so: what libcurl says of the rest does not count
     char error[CURL_ERROR_SIZE];
@@ -53,5 +54,6 @@ void http_exchange_uses(CURL *easy, curl_socket_t fd);
 
 // http_client.c
 bool http_client_sending_stopped(const struct http_client *client);
+void http_client_note_large_read(struct http_client *client);
 
 #endif
