@@ -19,6 +19,7 @@
 
 enum {
     EVENTS_PER_TURN = 256,
+    DEFER_MAX_MS = 5000, // so that one long download does not hold back the others
     IDLE_HANDLES_KEPT = 256, // easy handles that wait for the next request; making one costs 20 µs
 };
 
@@ -228,6 +229,7 @@ static void reap(struct http_client *client)
         (void)curl_easy_getinfo(m->easy_handle, CURLINFO_PRIVATE, (char **)&x);
         if (m->data.result == CURLE_OK && x->body.n >= VALUE_LARGE_BYTES) {
             x->deferred = true;
+            x->deferred_us = clock_mono_us();
             client->deferred_n++;
         } else {
             finish(client, x, m->data.result); // m is gone after this
@@ -239,10 +241,14 @@ static void finish_oldest_deferred(struct http_client *client)
 {
     struct http_exchange *oldest = NULL;
     for (struct http_exchange *x = client->active; x != NULL; x = x->next) {
-        oldest = x->deferred ? x : oldest;
+        if (x->deferred && (oldest == NULL || x->deferred_us < oldest->deferred_us)) {
+            oldest = x;
+        }
     }
     CHECK(oldest != NULL);
-    finish(client, oldest, CURLE_OK);
+    if (!client->read_large || clock_mono_us() - oldest->deferred_us >= DEFER_MAX_MS * CLOCK_MS) {
+        finish(client, oldest, CURLE_OK);
+    }
 }
 
 static void end_those(struct http_client *client, bool only_unsent, enum http_fault fault)
@@ -339,7 +345,7 @@ void http_client_poll(struct http_client *client, int64_t timeout_us)
         act(client, CURL_SOCKET_TIMEOUT, 0);
     }
     reap(client);
-    if (client->deferred_n > 0 && !client->read_large) {
+    if (client->deferred_n > 0) {
         finish_oldest_deferred(client);
     }
 }

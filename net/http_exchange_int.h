@@ -35,6 +35,7 @@ struct http_exchange {
     struct spool body;
     size_t body_max;
     bool deferred; // complete, and waiting for a pause in reading; see reap()
+    int64_t deferred_us;
     http_enough_fn *enough;
     bool is_enough; // it said so: what libcurl says of the rest does not count
     char error[CURL_ERROR_SIZE];

@@ -14,8 +14,11 @@
 #include "base/metric.h"
 #include "base/shell.h"
 #include "base/supervisor.h"
+#include "base/transit.h"
 #include "outbox/adapters/adapter.h"
 #include "outbox/adapters/tool_stderr_int.h"
+
+#define QUIET_US (20 * CLOCK_MS) // for a program to fill its pipe again
 
 struct program {
     struct supervised process; // first, so that callbacks can cast
@@ -23,13 +26,16 @@ struct program {
     struct dispatch *d;
     const struct config_tool *tool;
     struct spool output;
-    int64_t started_us;
+    int64_t started_us, ended_us;
     bool late, too_large;
 };
 
 struct programs {
     struct supervisor supervisor;
     atomic_bool stop;
+    struct queue *ended; // programs whose large output has yet to be parsed
+    struct program *next; // the oldest of them, taken off the queue
+    int64_t parse_us;    // not before then, because another large output is being read
 };
 
 static void finish(struct program *p, const struct program_end *end)
@@ -88,6 +94,9 @@ static void on_output(struct supervised *process, struct span bytes)
     size_t room = (size_t)p->tool->max_response_bytes - p->output.n;
     p->too_large |= bytes.n > room; // the rest is discarded, and the exit code still decides
     spool_add(&p->output, (struct span){bytes.p, bytes.n > room ? room : bytes.n});
+    if (p->output.n >= VALUE_LARGE_BYTES && !p->too_large) {
+        p->all->parse_us = clock_deadline_us(QUIET_US);
+    }
 }
 
 static void on_expired(struct supervised *process)
@@ -96,19 +105,47 @@ static void on_expired(struct supervised *process)
     supervised_kill(process);
 }
 
-static void on_ended(struct supervised *process)
+static void judge_ended(struct program *p)
 {
-    struct program *p = (struct program *)process;
+    const struct supervised *process = &p->process;
     struct program_end end = {
         .spawned = true,
         .timed_out = p->late,
         .too_large = p->too_large,
         .exit_code = WIFEXITED(process->status) ? WEXITSTATUS(process->status) : -1,
-        .took_us = clock_mono_us() - p->started_us,
+        .took_us = p->ended_us - p->started_us,
         .output = spool_load(&p->output),
         .detail = p->late ? "the program was still running at its deadline" : "",
     };
     finish(p, &end);
+}
+
+static void on_ended(struct supervised *process)
+{
+    struct program *p = (struct program *)process;
+    p->ended_us = clock_mono_us();
+    if (p->output.n >= VALUE_LARGE_BYTES) {
+        CHECK(queue_force_push(p->all->ended, p));
+    } else {
+        judge_ended(p);
+    }
+}
+
+// Reading comes first: programs that wait at a full pipe would reach their timeouts. A program that
+// never stops writing delays the others by a quarter of their claims at most.
+static int64_t parse_ended(void *argument)
+{
+    struct programs *all = argument;
+    if (all->next == NULL && (all->next = queue_pop(all->ended, 0)) == NULL) {
+        return CLOCK_FOREVER;
+    }
+    int64_t now_us = clock_mono_us();
+    if (now_us >= all->parse_us ||
+        now_us >= all->next->ended_us + all->next->d->claim.ttl_ms * CLOCK_MS / 4) {
+        judge_ended(all->next);
+        all->next = NULL;
+    }
+    return all->parse_us;
 }
 
 // ---- from outside ----
@@ -117,7 +154,8 @@ struct programs *programs_open(void)
 {
     struct programs *all = memory_new(1, sizeof *all);
     supervisor_init(&all->supervisor);
-    CHECK(supervisor_start(&all->supervisor, "programs", NULL, NULL));
+    all->ended = queue_new(1);
+    CHECK(supervisor_start(&all->supervisor, "programs", parse_ended, all));
     return all;
 }
 
@@ -146,11 +184,12 @@ void programs_stop(struct programs *all, int64_t until_us)
         c->deadline_us = until_us < c->deadline_us ? until_us : c->deadline_us;
     }
     supervisor_wake(s);
-    while (!LIST_EMPTY(&s->processes)) {
+    while (!LIST_EMPTY(&s->processes) || all->next != NULL || queue_len(all->ended) > 0) {
         (void)condition_wait_until(&s->served, &s->lock, CLOCK_FOREVER);
     }
     lock_drop(&s->lock);
     supervisor_close(s, 0, 0);
+    queue_free(all->ended);
     free(all);
 }
 
