@@ -59,12 +59,7 @@ def http_trial(holdfast: str, stack: servers.Stack, log: Path, runs: int) -> flo
     with ThreadingHTTPServer(("127.0.0.1", 0), Tool) as server:
         server.socket.listen(runs)
         threading.Thread(target=server.serve_forever, daemon=True).start()
-        tool = {
-            "url": f"http://127.0.0.1:{server.server_port}/",
-            "method": "GET",
-            "allow_private": "true",
-            "timeout_ms": "5m",
-        }
+        tool = {"url": f"http://127.0.0.1:{server.server_port}/", "method": "GET", "allow_private": "true"}
         settings = {f"tool.download.{name}": value for name, value in tool.items()} | {"worker.app.command": WORKER}
         try:
             return trial(holdfast, stack, log, [("downloads", "{}")] * runs, settings)

@@ -10,6 +10,7 @@
 #include <string.h>
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "base/clock.h"
@@ -20,6 +21,7 @@
 enum {
     EVENTS_PER_TURN = 256,
     DEFER_MAX_MS = 5000, // so that one long download does not hold back the others
+    EXTENSION_MAX_MS = 600000,
     IDLE_HANDLES_KEPT = 256, // easy handles that wait for the next request; making one costs 20 µs
 };
 
@@ -32,6 +34,8 @@ struct http_client {
     size_t active_n;
     size_t deferred_n;
     bool read_large; // in this turn
+    int64_t busy_us;
+    int64_t expiry_us; // no request times out before then
     bool sending_stopped;
     CURL *idle[IDLE_HANDLES_KEPT];
     size_t idle_n;
@@ -135,6 +139,16 @@ void http_client_note_large_read(struct http_client *client)
     client->read_large = true;
 }
 
+int64_t http_client_busy_us(const struct http_client *client)
+{
+    return client->busy_us;
+}
+
+void http_client_add_busy(struct http_client *client, int64_t us)
+{
+    client->busy_us += us;
+}
+
 size_t http_client_in_flight(const struct http_client *client)
 {
     return client->active_n;
@@ -159,6 +173,20 @@ static void give_easy(struct http_client *client, CURL *easy)
     }
 }
 
+// Only a large response that is arriving may take longer than the claim of its call.
+static int64_t deadline_of(const struct http_exchange *x)
+{
+    if (x->deferred || x->timeout_ms == 0) {
+        return CLOCK_FOREVER;
+    }
+    int64_t plain_us = x->started_us + x->timeout_ms * CLOCK_MS;
+    int64_t latest_us = plain_us + EXTENSION_MAX_MS * CLOCK_MS;
+    if (x->body.n < VALUE_LARGE_BYTES || x->written_us == 0) {
+        latest_us = MIN(latest_us, x->late_after_us);
+    }
+    return MAX(plain_us, MIN(latest_us, plain_us + x->client->busy_us - x->busy_before_us));
+}
+
 static void link_exchange(struct http_client *client, struct http_exchange *x)
 {
     x->next = client->active;
@@ -167,6 +195,7 @@ static void link_exchange(struct http_client *client, struct http_exchange *x)
     }
     client->active = x;
     client->active_n++;
+    client->expiry_us = MIN(client->expiry_us, deadline_of(x));
 }
 
 static void unlink_exchange(struct http_client *client, struct http_exchange *x)
@@ -216,8 +245,8 @@ static void finish(struct http_client *client, struct http_exchange *x, CURLcode
     give_easy(client, easy);
 }
 
-// Parsing a large response takes longer than reading it, and the timeouts of the others would run
-// out meanwhile. It is therefore deferred until no large response has bytes to read.
+// Parsing a large response takes longer than reading it, and the other servers would wait
+// meanwhile. It is therefore deferred until no large response has bytes to read.
 static void reap(struct http_client *client)
 {
     int left = 0;
@@ -227,7 +256,7 @@ static void reap(struct http_client *client)
         }
         struct http_exchange *x = NULL;
         (void)curl_easy_getinfo(m->easy_handle, CURLINFO_PRIVATE, (char **)&x);
-        if (m->data.result == CURLE_OK && x->body.n >= VALUE_LARGE_BYTES) {
+        if ((m->data.result == CURLE_OK || x->is_enough) && x->body.n >= VALUE_LARGE_BYTES) {
             x->deferred = true;
             x->deferred_us = clock_mono_us();
             client->deferred_n++;
@@ -248,6 +277,23 @@ static void finish_oldest_deferred(struct http_client *client)
     CHECK(oldest != NULL);
     if (!client->read_large || clock_mono_us() - oldest->deferred_us >= DEFER_MAX_MS * CLOCK_MS) {
         finish(client, oldest, CURLE_OK);
+    }
+}
+
+static void expire(struct http_client *client, int64_t now_us)
+{
+    client->expiry_us = CLOCK_FOREVER;
+    for (struct http_exchange *x = client->active, *next; x != NULL; x = next) {
+        next = x->next;
+        if (now_us < deadline_of(x)) {
+            client->expiry_us = MIN(client->expiry_us, deadline_of(x));
+        } else {
+            (void)snprintf(x->error, sizeof x->error,
+                           "%s timed out after %lld milliseconds with %zu bytes received",
+                           x->passages > 0 ? "Operation" : "Connection",
+                           (long long)((now_us - x->started_us) / CLOCK_MS), x->body.n);
+            finish(client, x, CURLE_OPERATION_TIMEDOUT);
+        }
     }
 }
 
@@ -297,10 +343,12 @@ int64_t http_client_wait_us(const struct http_client *client)
     if (client->deferred_n > 0) {
         return 0;
     }
-    if (client->timer_us < 0) {
+    int64_t next_us = MIN(client->timer_us < 0 ? CLOCK_FOREVER : client->timer_us,
+                          client->active == NULL ? CLOCK_FOREVER : client->expiry_us);
+    if (next_us == CLOCK_FOREVER) {
         return -1;
     }
-    int64_t left = client->timer_us - clock_mono_us();
+    int64_t left = next_us - clock_mono_us();
     return left > 0 ? left : 0;
 }
 
@@ -331,6 +379,10 @@ void http_client_poll(struct http_client *client, int64_t timeout_us)
     struct epoll_event events[EVENTS_PER_TURN];
     client->read_large = false;
     int n = epoll_wait(client->epoll_fd, events, EVENTS_PER_TURN, wait_ms(client, timeout_us));
+    int64_t now_us = clock_mono_us();
+    if (now_us >= client->expiry_us) {
+        expire(client, now_us); // first, so that a process that was frozen writes no more
+    }
     for (int i = 0; i < n; i++) {
         if (events[i].data.fd == client->wake_fd) {
             uint64_t count = 0;
@@ -345,9 +397,11 @@ void http_client_poll(struct http_client *client, int64_t timeout_us)
         act(client, CURL_SOCKET_TIMEOUT, 0);
     }
     reap(client);
+    bool busy = client->read_large || client->deferred_n > 0;
     if (client->deferred_n > 0) {
         finish_oldest_deferred(client);
     }
+    client->busy_us += busy ? clock_mono_us() - now_us : 0;
 }
 
 void http_client_wake(struct http_client *client)

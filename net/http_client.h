@@ -119,6 +119,12 @@ void http_client_poll(struct http_client *client, int64_t timeout_us);
 int http_client_fd(const struct http_client *client);
 int64_t http_client_wait_us(const struct http_client *client);
 
+// The total time that the client's thread has spent on large responses. It does not count against
+// timeout_ms, because the server is not the cause of that delay.
+// A thread that also reads from elsewhere adds that time itself.
+int64_t http_client_busy_us(const struct http_client *client);
+void http_client_add_busy(struct http_client *client, int64_t us);
+
 // Ends a waiting http_client_poll, or the next one. Thread: any.
 void http_client_wake(struct http_client *client);
 

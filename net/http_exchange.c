@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+#include <sys/param.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -300,8 +301,7 @@ static bool set_request(struct http_exchange *x, const struct http_request *requ
 {
     SET(CURLOPT_URL, request->url);
     SET(CURLOPT_HTTPHEADER, x->headers);
-    SET(CURLOPT_CONNECTTIMEOUT_MS, (long)request->connect_timeout_ms);
-    SET(CURLOPT_TIMEOUT_MS, (long)request->timeout_ms);
+    SET(CURLOPT_CONNECTTIMEOUT_MS, (long)MIN(request->connect_timeout_ms, request->timeout_ms));
     SET(CURLOPT_BUFFERSIZE, (long)RECEIVE_BUFFER);
     if (request->ca_file != NULL && request->ca_file[0] != '\0') {
         SET(CURLOPT_CAINFO, request->ca_file);
@@ -333,6 +333,7 @@ struct http_exchange *http_exchange_new(struct http_client *client, CURL *easy,
     x->body_max = request->max_response_bytes;
     x->enough = request->enough;
     x->started_us = clock_mono_us();
+    x->busy_before_us = http_client_busy_us(client);
     if (!add_headers(x, request) || !set_protocols(x) || !set_what_is_off(x) || !set_hooks(x) ||
         !set_request(x, request)) {
         http_exchange_free(x);

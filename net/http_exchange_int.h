@@ -21,6 +21,7 @@ struct http_exchange {
     int64_t send_before_us;
     int64_t late_after_us;
     int64_t started_us;
+    int64_t busy_before_us; // http_client_busy_us() at the start
     int64_t hook_us;
     int64_t written_us;
     curl_off_t request_body_bytes;

@@ -137,6 +137,16 @@ struct span spool_load(struct spool *s)
     return text_span(&s->tail);
 }
 
+void spool_unload(struct spool *s)
+{
+    if (s->file != NULL || !must_write(s, 0))
+        return;
+    struct spool loaded = *s;
+    *s = (struct spool){0};
+    spool_add(s, text_span(&loaded.tail));
+    spool_free(&loaded);
+}
+
 void spool_free(struct spool *s)
 {
     close_file(s);

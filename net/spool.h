@@ -26,7 +26,9 @@ struct spool {
 void spool_add(struct spool *s, struct span bytes);
 /* Brings all bytes into memory. The span is never null, and is valid until the next change. */
 struct span spool_load(struct spool *s);
-void spool_free(struct spool *s);  /* leaves it empty */
+void spool_unload(
+    struct spool *s);             /* after a load: returns the bytes to a file if memory is short */
+void spool_free(struct spool *s); /* leaves it empty */
 void spool_reset(struct spool *s); /* empties it, but keeps a small buffer */
 
 /* Adds a large value to the empty spool and returns the null span. Copies any other to `arena`. */

@@ -131,6 +131,20 @@ static void on_ended(struct supervised *process)
     }
 }
 
+// Programs wait at a full pipe while this thread parses, so that time is not theirs.
+static void extend_timeouts(struct programs *all, int64_t us)
+{
+    if (atomic_load(&all->stop)) {
+        return;
+    }
+    for (struct supervised *c = LIST_FIRST(&all->supervisor.processes); c != NULL; c = LIST_NEXT(c, link)) {
+        int64_t left_us = dispatch_until_us(((struct program *)c)->d) - c->deadline_us;
+        if (left_us > 0) {
+            c->deadline_us += us < left_us ? us : left_us;
+        }
+    }
+}
+
 // Reading comes first: programs that wait at a full pipe would reach their timeouts. A program that
 // never stops writing delays the others by a quarter of their claims at most.
 static int64_t parse_ended(void *argument)
@@ -144,6 +158,7 @@ static int64_t parse_ended(void *argument)
         now_us >= all->next->ended_us + all->next->d->claim.ttl_ms * CLOCK_MS / 4) {
         judge_ended(all->next);
         all->next = NULL;
+        extend_timeouts(all, clock_mono_us() - now_us);
     }
     return all->parse_us;
 }

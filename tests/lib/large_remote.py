@@ -1,5 +1,6 @@
 """Answers with as many bytes as a request asks for: over HTTP, as an exec tool and as an MCP server."""
 
+import functools
 import json
 import sys
 import threading
@@ -11,33 +12,40 @@ def value(request):
     return {"text": (f"{request['mark']}," * request["size"])[: request["size"]]}
 
 
+@functools.lru_cache(maxsize=1)
+def encoded(mark, size):
+    return json.dumps(value({"mark": mark, "size": size})).encode()
+
+
 def mcp(request):
-    result = {"supportedVersions": ["2026-07-28"], "tools": [{"name": n} for n in ("stdio", "json", "events")]}
+    """The pieces of a response. They are not joined, so that the server is faster than its client."""
+    tools = [{"name": n} for n in ("stdio", "json", "events")]
+    result = [json.dumps({"supportedVersions": ["2026-07-28"], "tools": tools}).encode()]
     if request["method"] == "tools/call":
-        result = {"content": [], "structuredContent": value(request["params"]["arguments"])}
-    return json.dumps({"jsonrpc": "2.0", "id": request["id"], "result": result})
+        result = [b'{"content":[],"structuredContent":', encoded(**request["params"]["arguments"]), b"}"]
+    return [b'{"jsonrpc":"2.0","result":', *result, f',"id":{json.dumps(request["id"])}}}'.encode()]
 
 
 class Handler(BaseHTTPRequestHandler):
     def do_GET(self):
-        self.answer(json.dumps(value(self.server.lost[unquote(self.path.removeprefix("/status/"))])))
+        self.answer(encoded(**self.server.lost[unquote(self.path.removeprefix("/status/"))]))
 
     def do_POST(self):
         request = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
         if self.path == "/query":
             self.server.lost[self.headers["Idempotency-Key"]] = request
         elif self.path == "/handler":
-            self.answer(json.dumps({"decision": "succeed", "output": value(request["context"]["input"])}))
+            self.answer(json.dumps({"decision": "succeed", "output": value(request["context"]["input"])}).encode())
         elif self.path == "/events":
-            self.answer(f"data: {mcp(request)}\n\n")
+            self.answer(b"data: ", *mcp(request), b"\n\n")
         else:
-            self.answer(mcp(request) if self.path == "/json" else json.dumps(value(request)))
+            self.answer(*mcp(request) if self.path == "/json" else [encoded(**request)])
 
-    def answer(self, text):
+    def answer(self, *pieces):
         self.send_response_only(200)
-        self.send_header("Content-Length", str(len(text) + (self.path == "/stalled")))
+        self.send_header("Content-Length", str(sum(map(len, pieces)) + (self.path == "/stalled")))
         self.end_headers()
-        self.wfile.write(text.encode())
+        self.wfile.writelines(pieces)
         if self.path == "/stalled":
             self.server.stalled.release()
             self.server.done.wait()
@@ -74,4 +82,5 @@ class LargeRemote(ThreadingHTTPServer):
 
 if __name__ == "__main__":
     for message in map(json.loads, sys.stdin):
-        print(mcp(message) if "jsonrpc" in message else json.dumps(value(message)), flush=True)
+        sys.stdout.buffer.writelines(mcp(message) if "jsonrpc" in message else [encoded(**message)])
+        print(flush=True)

@@ -500,11 +500,32 @@ static void test_requests_that_cannot_be_made(void **state)
     assert_false(kept.done);
 }
 
+static void test_time_spent_on_large_responses_extends_a_timeout_within_the_claim(void **state)
+{
+    (void)state;
+    for (int claim_ended = 0; claim_ended < 2; claim_ended++) {
+        struct http_request request = request_of("/_ledger", NULL, 0);
+        request.method = "GET";
+        request.body = SPAN_NULL;
+        struct kept kept = send_request(&request); // opens the connection
+        kept.done = false;
+        request.timeout_ms = 500;
+        request.late_after_us = claim_ended ? clock_mono_us() : CLOCK_FOREVER;
+        assert_int_equal(http_client_start(client, &request, keep, &kept), OUTCOME_OK);
+        (void)poll(NULL, 0, 550);
+        http_client_add_busy(client, WAIT_S * CLOCK_SECOND);
+        await(&kept);
+        assert_int_equal(kept.status, claim_ended ? 0 : 200);
+        text_free(&kept.body);
+    }
+}
+
 #define CASE(fn) cmocka_unit_test_setup_teardown(fn, fresh, done)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        CASE(test_time_spent_on_large_responses_extends_a_timeout_within_the_claim),
         CASE(test_answer_is_whole),
         CASE(test_connection_is_kept_unless_own),
         CASE(test_large_body_without_expect),

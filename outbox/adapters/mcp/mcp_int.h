@@ -55,6 +55,7 @@ struct mcp_exchange {
     struct mcp_stream stream; // streamable HTTP
     size_t written;           // stdio: of the line
     int64_t written_us;       // stdio: it was written whole then
+    int64_t busy_us;          // stdio: http_client_busy_us() when deadline_us was last extended
 };
 
 // Starts it. The server is open, or opening and this is a step of it.

@@ -151,7 +151,7 @@ static const struct json_value *parsed(struct span text, struct arena *arena)
     return json_parse(text, &any_number, arena, &root, &error) ? root : NULL;
 }
 
-static const struct json_value *response_in(const struct json_value *root, int64_t id)
+const struct json_value *mcp_response_of(const struct json_value *root, int64_t id)
 {
     if (!json_is(root, JSON_ARRAY)) {
         return answers(root, id) ? root : NULL;
@@ -167,7 +167,7 @@ static const struct json_value *response_in(const struct json_value *root, int64
 const struct json_value *mcp_response_in(struct span text, int64_t id, struct arena *arena)
 {
     const struct json_value *root = parsed(text, arena);
-    return root == NULL ? NULL : response_in(root, id);
+    return root == NULL ? NULL : mcp_response_of(root, id);
 }
 
 // ---- a body, piece by piece ----
@@ -195,7 +195,7 @@ static void end_event(struct mcp_stream *s, int64_t id)
     if (s->has_data) {
         struct arena *arena CLEANUP(arena_drop) = arena_new();
         const struct json_value *root = parsed(spool_load(&s->data), arena);
-        s->found = root != NULL && response_in(root, id) != NULL;
+        s->found = root != NULL && mcp_response_of(root, id) != NULL;
         if (!s->found && json_is(root, JSON_OBJECT)) {
             note_request(s, root, arena);
         }
@@ -203,6 +203,7 @@ static void end_event(struct mcp_stream *s, int64_t id)
     if (!s->found) {
         spool_reset(&s->data);
     }
+    spool_unload(&s->data);
     s->has_data = false;
 }
 

@@ -45,6 +45,7 @@ const char *mcp_header_value(struct span value, struct arena *arena);
 
 // The response with that id in a text (a message, or a list of them); NULL: there is none.
 const struct json_value *mcp_response_in(struct span text, int64_t id, struct arena *arena);
+const struct json_value *mcp_response_of(const struct json_value *root, int64_t id); // once parsed
 
 // A body read piece by piece: event stream (text/event-stream) until the response is in it, or one
 // JSON text, which is whole at the body's end. Start zeroed.

@@ -4,9 +4,11 @@
 // input in the middle of a line is killed.
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/clock.h"
 #include "base/shell.h"
+#include "base/transit.h"
 #include "outbox/adapters/exec_int.h"
 #include "outbox/adapters/mcp/mcp_int.h"
 #include "outbox/adapters/tool_stderr_int.h"
@@ -16,6 +18,7 @@ enum {
     FLOOD_BYTES = 8 * 1024 * 1024, // without an answer to anything
     ANSWERS_BYTES = 65536,         // of ours that wait to be written
     REAP_US = 5000000,
+    EXTENDED_MAX_US = 600000000,
 };
 
 // ---- the end of an exchange ----
@@ -97,6 +100,7 @@ void mcp_stdio_send(struct mcp_exchange *x)
 {
     struct mcp_stdio *s = &x->server->stdio;
     x->server->engine->flying++;
+    x->busy_us = http_client_busy_us(x->server->engine->http);
     x->next = NULL;
     if (s->last == NULL) {
         s->first = x;
@@ -109,7 +113,12 @@ void mcp_stdio_send(struct mcp_exchange *x)
 static enum stream_status write_first(struct mcp_stdio *s, int fd, struct mcp_exchange *x)
 {
     size_t newline = 0;
+    bool begun = x->written > 0;
     enum stream_status status = stream_write(fd, x->text, &x->written);
+    if (!begun && x->written > 0) { // a timeout in the middle of a line ends all calls of the server
+        int64_t queued_us = clock_mono_us() - x->started_us;
+        x->deadline_us = MAX(x->deadline_us, MIN(x->late_after_us, x->deadline_us + queued_us));
+    }
     if (status == STREAM_DONE) {
         status = stream_write(fd, SPAN_LIT("\n"), &newline);
     }
@@ -183,7 +192,7 @@ static void take_line(struct mcp_stdio *s, struct span line)
         return;
     }
     int64_t id = 0;
-    if (!json_integer(json_get(message, "id"), &id) || mcp_response_in(line, id, arena) == NULL) {
+    if (!json_integer(json_get(message, "id"), &id) || mcp_response_of(message, id) == NULL) {
         return;
     }
     for (struct mcp_exchange **at = &s->flying; *at != NULL; at = &(*at)->next) {
@@ -234,7 +243,11 @@ static void on_line(struct supervised *process, struct span line)
     s->unanswered_bytes += line.n + 1;
     s->heard_us = clock_mono_us();
     s->suspect_us = 0;
+    int64_t began_us = s->heard_us;
     take_line(s, line);
+    if (line.n >= VALUE_LARGE_BYTES) {
+        http_client_add_busy(server->engine->http, clock_mono_us() - began_us);
+    }
 }
 
 // No further call is sent until the server has written something.
@@ -284,11 +297,23 @@ static void suspect(struct mcp_stdio *s, const struct mcp_exchange *x, int64_t n
     }
 }
 
+// Time that this thread has spent on large responses is not the server's; see http_client_busy_us().
+static void extend(struct mcp_exchange *x, int64_t busy_us)
+{
+    for (; x != NULL; x = x->next) {
+        int64_t latest_us = x->written_us == 0 ? x->late_after_us : x->written_us + EXTENDED_MAX_US;
+        x->deadline_us = MAX(x->deadline_us, MIN(latest_us, x->deadline_us + busy_us - x->busy_us));
+        x->busy_us = busy_us;
+    }
+}
+
 // False: it is given up.
 static bool expire(struct mcp_server *server)
 {
     struct mcp_stdio *s = &server->stdio;
     int64_t now = clock_mono_us();
+    extend(s->first, http_client_busy_us(server->engine->http));
+    extend(s->flying, http_client_busy_us(server->engine->http));
     if (s->first != NULL && s->first->written > 0 && now >= s->first->deadline_us) {
         return false; // in the middle of a line: nothing can follow it
     }
