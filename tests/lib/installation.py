@@ -219,9 +219,7 @@ class Installation(Deployment):
                 return len(records) >= count
             wait_until(enough, timeout, f"{count} records on {topic}", every=0)
             while settle and self.unread(consumer, topic, partitions):
-                record = consumer.poll(0.2)
-                if record is not None and record.error() is None:
-                    records.append(record)
+                records += [record for record in consumer.consume(1000, 0.2) if record.error() is None]
             return records
         finally:
             consumer.close()
