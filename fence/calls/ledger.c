@@ -150,6 +150,24 @@ enum outcome ledger_record(struct fence *lane, enum ledger_verb verb,
     return outcome;
 }
 
+struct claim_renewal {
+    int64_t ttl_ms;
+    int32_t renewed;
+};
+static const struct db_param renewal_params[] = {RECORD_CLAIM, DB_SCALAR(struct claim_renewal, ttl_ms)};
+static const struct db_column renewal_columns[] = {DB_COLUMN(struct claim_renewal, renewed)};
+static const struct db_call renewal_call = DB_CALL("renew_claims", renewal_params, renewal_columns, 0);
+
+enum outcome ledger_renew_claims(struct fence *lane, const struct ledger_record *records, size_t n,
+                                 int64_t ttl_ms, struct arena *arena)
+{
+    const struct db_group group = {.items = records, .n = n};
+    const struct claim_renewal in = {.ttl_ms = ttl_ms};
+    struct claim_renewal *rows = NULL;
+    size_t rows_n = 0;
+    return fence_call(lane, &renewal_call, &in, &group, arena, &rows, &rows_n);
+}
+
 // ---- events ----
 
 struct events_read_in {
@@ -384,6 +402,7 @@ enum outcome ledger_facts(struct fence *lane, struct arena *arena, struct server
 }
 
 const struct db_call *const ledger_calls[] = {
+    &renewal_call,
     &claim_operations,
     &claim_unknown,
     &record_calls[LEDGER_RESULT],

@@ -95,6 +95,10 @@ MUST_CHECK enum outcome ledger_record(struct fence *lane, enum ledger_verb verb,
                                       struct arena *arena, struct ledger_recorded **ret_rows,
                                       size_t *ret_n);
 
+// Extends the live claims among these to ttl_ms from now. Reads only the claim of each record.
+MUST_CHECK enum outcome ledger_renew_claims(struct fence *lane, const struct ledger_record *records,
+                                            size_t n, int64_t ttl_ms, struct arena *arena);
+
 // ---- facts ----
 
 // An operation in doubt that this reconciler may ask the remote about.

@@ -109,6 +109,7 @@ struct dispatch *dispatch_new(struct outbox *outbox, struct tool *tool, struct s
 {
     struct dispatch *d = copy_of(outbox, tool, owner, row, claimed_us);
     trace_call_begin(d);
+    renewal_add(d);
     atomic_fetch_add(&outbox->in_flight, 1);
     if (tool != NULL) {
         atomic_fetch_add(&tool->in_flight, 1);
@@ -136,6 +137,7 @@ void dispatch_free(struct dispatch *d)
         metric_move(METRIC_REQUESTS_IN_FLIGHT, LABELS(d->tool->config->name), -1);
     }
     if (!d->is_copy) {
+        renewal_remove(d);
         atomic_fetch_sub(&d->outbox->in_flight, 1);
     }
     transit_set(&d->transit, 0);

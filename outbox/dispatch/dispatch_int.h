@@ -3,6 +3,8 @@
 #ifndef HOLDFAST_OUTBOX_DISPATCH_DISPATCH_INT_H
 #define HOLDFAST_OUTBOX_DISPATCH_DISPATCH_INT_H
 
+#include <sys/queue.h>
+
 #include <stdatomic.h>
 
 #include "base/arena.h"
@@ -41,6 +43,7 @@ const char *verdict_word(enum verdict verdict);
 
 // One claim. Belongs to one thread at a time; everything in it lives in its arena.
 struct dispatch {
+    LIST_ENTRY(dispatch) held; // see renewal.c
     struct arena *arena;
     struct outbox *outbox;
     struct tool *tool;
@@ -176,6 +179,12 @@ struct evidence_output {
     bool sent_late;
 };
 struct span evidence_of_output(const struct evidence_output *seen, struct arena *arena);
+
+// The claims that this pod holds. Threads: any.
+void renewal_add(struct dispatch *d);
+void renewal_remove(struct dispatch *d);
+// Renews those that are about to end. Returns when to call it again, as clock_mono_us().
+int64_t renewal_run(const struct outbox *outbox, struct fence *lane);
 
 // Hands a claimed operation to thread dispatch. Thread: any.
 void dispatch_enqueue(struct dispatch *d);

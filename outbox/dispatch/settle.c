@@ -31,6 +31,7 @@ struct settler {
     bool disconnected;  // already logged
     size_t handed_over; // successes of this round whose run continues on this pod
     struct queue *large; // calls whose result is still in its spool
+    int64_t renew_us;    // claims are not renewed again before then
 };
 
 static enum ledger_verb verb_of(enum verdict verdict)
@@ -388,6 +389,9 @@ static size_t ration(struct settler *s, void **taken, size_t n)
         } else {
             taken[kept++] = d;
         }
+    }
+    if (queue_len(s->large) > 0 && clock_mono_us() >= s->renew_us) {
+        s->renew_us = renewal_run(s->outbox, s->lane);
     }
     for (size_t bytes = 0;
          bytes < FENCE_STATEMENT_BYTES && kept < SETTLE_MAX && queue_len(s->large) > 0;) {

@@ -1,6 +1,7 @@
 """While other responses fill a pod's memory, a large one passes through a temporary file and arrives whole."""
 
 import contextlib
+import itertools
 import json
 import os
 
@@ -47,3 +48,24 @@ def test_a_spooled_response_is_stored_whole(pods, transport):
         assert json.dumps(pods.db.one(f"SELECT {stored} WHERE run_id = %s", run)).count(json.dumps(value(request))) == 1
     assert pods.spool.stat().st_mtime > 0
     wait_until(lambda: not os.listdir(pods.spool), 60, "no file is left")
+
+
+def test_claims_are_renewed_while_large_responses_are_stored(build, postgres, kafka, tmp_path):
+    with (
+        contextlib.closing(FullPods(build, postgres, kafka, tmp_path)) as pods,
+        contextlib.closing(LargeRemote()) as remote,
+    ):
+        tools = remote.config().replace("timeout_ms = 5m", "timeout_ms = 19s")
+        pods.start_pod(
+            "[admin]\nlisten =\n" + tools + STALL_TOLERANT, SECRET="A" * 44, HOLDFAST_DISPATCH_CLAIM_TTL_MS="20000"
+        )
+        call(pods, "waiting", "stalled", {"mark": 0, "size": 1})
+        assert remote.stalled.acquire(timeout=120), pods.logs()
+        query = "SELECT dispatch_until FROM @schema@.tool_operations WHERE tool_name = 'stalled'"
+        first, numbers = pods.db.one(query), itertools.count()
+
+        def renewed():
+            call(pods, f"large{next(numbers)}", "http", {"mark": 0, "size": 400_000})
+            return pods.db.one(query) > first
+
+        wait_until(renewed, 30, "the renewal", every=1)
