@@ -718,7 +718,7 @@ static bool check_sizes(struct reading *r)
            check_size(r, "the input", r->d->successor.input, VALUE_MAX_BYTES);
 }
 
-bool answer_read(const struct pool *p, const struct session *s, struct arena *arena,
+bool answer_read(const struct pool *p, struct session *s, struct arena *arena,
                  struct decision *ret, struct span *ret_why)
 {
     *ret = decision_empty("");
@@ -732,5 +732,7 @@ bool answer_read(const struct pool *p, const struct session *s, struct arena *ar
     text_free(&r.listen);
     if (!fine)
         *ret_why = r.why;
+    else if (s->config != NULL && s->config->kind == HANDLER_WORKER && s->config->rollback_on != ROLLBACK_NEVER)
+        undos_warn_of_cleanup(optional(r.line, "journal"), s->handler, &s->action_failed);
     return fine;
 }

@@ -23,7 +23,7 @@ void context_write(const struct session *s, struct text *t);
 
 /* A child's {"decision":…} as the pool's (answer.c). False: *ret_why says what is wrong with it.
  * Thread: worker. */
-MUST_CHECK bool answer_read(const struct pool *p, const struct session *s, struct arena *arena,
+MUST_CHECK bool answer_read(const struct pool *p, struct session *s, struct arena *arena,
                             struct decision *ret, struct span *ret_why);
 
 #endif

@@ -1,6 +1,7 @@
 /* Builds the declarations of registered undos, and reports steps that may repeat one. */
 #include "pool/handlers/undos_int.h"
 
+#include "base/log.h"
 #include "schemas/codec/json.h"
 #include "schemas/messages/intent.h"
 
@@ -71,4 +72,34 @@ struct span undos_note_steps(const struct config *cfg, const struct json_value *
     struct json_node *all = json_new_copy(b, fields);
     json_put_node(b, all, "tool_steps", steps);
     return json_build(b, all);
+}
+
+static struct span find_cleanup(const struct json_value *entries, bool *failed)
+{
+    for (struct json_iter it = json_iter(entries); json_next(&it);) {
+        struct span type = json_text(json_get(it.value, "type"));
+        struct span kind = json_text(json_get(it.value, "kind"));
+        struct span name = json_text(json_get(it.value, "name"));
+        bool done = span_eq_text(type, "done");
+        if (done && json_get(it.value, "error") != NULL) {
+            *failed = true;
+        } else if (*failed && !span_starts_with(name, SPAN_LIT("$")) &&
+                   (done ? span_eq_text(kind, "step")
+                         : span_eq_text(type, "start") || span_eq_text(type, "response"))) {
+            *failed = false;
+            return span_starts_with(name, SPAN_LIT(INTENT_ROLLBACK_TOOL)) ? SPAN_NULL : name;
+        }
+    }
+    return SPAN_NULL;
+}
+
+void undos_warn_of_cleanup(const struct json_value *entries, struct span handler, bool *failed)
+{
+    struct span name = find_cleanup(entries, failed);
+    if (!span_is_null(name))
+        log_event(
+            LOG_WARN, "rollback.own_cleanup", LOG_SPAN("handler", handler), LOG_SPAN("step", name),
+            LOG_TEXT("detail",
+                     "this work follows a failure in a task with rollback_on; remove it if it "
+                     "undoes a call that the rollback also compensates"));
 }

@@ -18,4 +18,8 @@ void undos_drop_declared(struct fence_intent *call, struct arena *arena);
 struct span undos_note_steps(const struct config *cfg, const struct json_value *entries,
                              struct span mailbox, struct arena *arena);
 
+/* For a task with rollback_on: logs work in these entries that follows a failure. `failed` carries
+ * a failure over to the next call. */
+void undos_warn_of_cleanup(const struct json_value *entries, struct span handler, bool *failed);
+
 #endif
