@@ -212,6 +212,7 @@ const struct command command_table[] = {
          {"from", 0, "STEP", "execute this step of an SDK task and later ones again"},
          {"dry-run", 0, NULL, "only list what would be reused and what would be repeated"},
          {"allow-superseded", 0, NULL, "apply an older input of an ordered key after a newer one"},
+         {"allow-after-hook", 0, NULL, "confirm that the failure hook undoes no work that the retry reuses"},
          {"allow-unsettled", 0, NULL,
           "proceed despite an unknown operation, whose effect may be repeated (needs --reason)"},
          {"request-id", 0, "ID", "idempotency key (default: a new one)"}),
@@ -275,6 +276,7 @@ const struct command command_table[] = {
      "back are left out unless --rolled-back selects them.",
      OPTIONS(OPTIONS_BULK, {"resume", 0, NULL, "continue each run from its last checkpoint"},
              {"allow-superseded", 0, NULL, "apply an older input of an ordered key after a newer one"},
+             {"allow-after-hook", 0, NULL, "confirm that the failure hook undoes no work that the retry reuses"},
              {"fresh", 0, NULL, "repeat tool calls that already succeeded"}),
      EXAMPLES_AND_JSON(
          {"holdfast bulk retry --handler invoice --ended-since 2h --dry-run", "preview"},

@@ -204,7 +204,7 @@ struct fence_retry_item {
     struct fence_record of;
     struct uuid_opt run_id; /* the run to retry; absent: the task's last */
     struct uuid new_run_id;
-    bool fresh, resume, allow_unsettled, allow_superseded;
+    bool fresh, resume, allow_unsettled, allow_superseded, allow_after_hook;
     struct span from; /* the step to rewind to, or null */
     struct uuid_opt followed_by; /* a later run of its ordered key that is retried too */
     struct span reason;

@@ -40,6 +40,7 @@ struct fence_retry_item fence_retry_item_of(const struct message *m, struct uuid
         .fresh = m->fresh,
         .resume = m->resume,
         .allow_superseded = m->allow_superseded,
+        .allow_after_hook = m->allow_after_hook,
         .followed_by = {.is_null = true},
         .allow_unsettled = m->allow_unsettled,
         .reason = m->reason,

@@ -246,8 +246,15 @@ static struct span refusal_of(const struct json_value *facts, const struct json_
     if ((allowed || span_eq_text(outcome, "created")) && !span_is_null(superseded) &&
         !json_bool(json_get(request, "allow_superseded")))
         return superseded;
+    if (allowed || span_eq_text(outcome, "created")) {
+        if (json_bool(json_get(request, "fresh")) ||
+            json_bool(json_get(request, "allow_after_hook")))
+            return SPAN_NULL;
+        return value_text(facts,
+                          json_bool(json_get(request, "resume")) ? "hooked_if_resumed" : "hooked");
+    }
     enum outcome code;
-    if (allowed || span_eq_text(outcome, "created") || !outcome_from_word(outcome, &code))
+    if (!outcome_from_word(outcome, &code))
         return SPAN_NULL;
     return span_of(code == OUTCOME_NOT_ALLOWED
                        ? "the run's input was erased, or it is a batch without effects"

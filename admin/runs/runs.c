@@ -210,6 +210,8 @@ static struct admin_reply apply_to_run(struct admin *a, struct admin_actor who, 
         json_put_bool(b, record, "fresh", json_bool(json_get(request, "fresh")));
         json_put_bool(b, record, "allow_superseded",
                       json_bool(json_get(request, "allow_superseded")));
+        json_put_bool(b, record, "allow_after_hook",
+                      json_bool(json_get(request, "allow_after_hook")));
         struct span later = value_text(run, "followed_by");
         if (!span_is_null(later) && also_retries(a, request, later, known) &&
             also_retries(a, request, value_text(run, "next_follower"), known))

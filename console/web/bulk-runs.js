@@ -5,6 +5,7 @@ import { small } from "./components.js";
 import { h, patch } from "./dom.js";
 import { bodyFilter, describeFilter } from "./filters.js";
 import { capitalize, count, plural } from "./format.js";
+import { afterHookChoice } from "./repair.js";
 import { retryModes, withMode } from "./run-actions.js";
 
 const CHUNK = 100;
@@ -45,7 +46,7 @@ function bulkDialog(verb, selection) {
     text,
     confirm: `${capitalize(verb)} runs`,
     danger: verb === "cancel",
-    fields: [describeFilter(selection), verb === "retry" && retryModes()],
+    fields: [describeFilter(selection), ...(verb === "retry" ? [retryModes(), afterHookChoice()] : [])],
     async prepare(closed) {
       runs = await preview(verb, filter, closed, (n) => patch(text, `Counting… ${count(n)}`));
       const rule = `Only the latest run of a task is affected, and a child task is ${past} through its parent.`;

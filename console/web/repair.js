@@ -146,6 +146,8 @@ function retryRequest({ mode, from, ...values }) {
   return mode === "restart" ? values : { ...values, [String(mode)]: true };
 }
 
+export const afterHookChoice = () => checkbox("Allow after a failure hook", "allow_after_hook", "The hook undoes no work that is reused.");
+
 /** @param {RetryPreview} preview */
 function retryPreview({ reused, repeated, refusal, warning, resumes }) {
   const item = (/** @type {PreviewItem} */ { name, kind, note }) => [`${name} `, small(`${kind}: ${note}`)];
@@ -177,6 +179,7 @@ export function retryAction(task, run) {
     );
     const fromChoice = /** @type {HTMLElement} */ (modes.children[1]);
     const allow = unsettled && checkbox("Retry despite unsettled operations", "allow_unsettled", "Their effects may happen twice.");
+    const afterHook = afterHookChoice();
     let latest = 0;
     /** @returns {Promise<RetryPreview | undefined>} */
     async function refresh() {
@@ -186,7 +189,8 @@ export function retryAction(task, run) {
       stepField.hidden = chosen.mode !== "from";
       try {
         /** @type {RetryPreview} */
-        const answer = await post(url, { ...retryRequest(chosen), ...PREVIEW });
+        const answer = await post(url, { ...retryRequest(chosen), allow_after_hook: form.has("allow_after_hook"), ...PREVIEW });
+        if (answer.refusal?.includes("--allow-after-hook")) afterHook.hidden = false;
         if (turn === latest) patch(preview, retryPreview(answer));
         return answer;
       } catch (error) {
@@ -194,13 +198,13 @@ export function retryAction(task, run) {
         return undefined;
       }
     }
-    fromChoice.hidden = true;
-    for (const control of [modes, steps, allow]) if (control) control.onchange = refresh;
+    fromChoice.hidden = afterHook.hidden = true;
+    for (const control of [modes, steps, allow, afterHook]) if (control) control.onchange = refresh;
     return {
       title: `Retry ${task.task_id}`,
       text: "This creates a new run with the same input.",
       confirm: "Retry",
-      fields: [modes, stepField, allow, preview],
+      fields: [modes, stepField, allow, afterHook, preview],
       async prepare() {
         const first = await refresh();
         const names = first?.replays ? [...first.reused, ...first.repeated].map(({ name }) => name) : [];

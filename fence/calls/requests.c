@@ -120,6 +120,7 @@ static const struct db_param retry_params[] = {
     RETRY(from),
     RETRY(allow_superseded),
     RETRY(followed_by),
+    RETRY(allow_after_hook),
 };
 #define RETRIED(member) DB_COLUMN(struct fence_retry_result, member)
 static const struct db_column retry_columns[] = {

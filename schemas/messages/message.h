@@ -114,7 +114,7 @@ struct message {
     int32_t concurrency_limit; /* 0: not given */
 
     /* submit and retry */
-    bool allow_unsettled, allow_superseded;
+    bool allow_unsettled, allow_superseded, allow_after_hook;
 
     /* retry */
     bool fresh, resume;

@@ -12,6 +12,7 @@
 /* Sorted by name: that is the canonical order, too. request_id and signal_id are read by message.c,
  * which makes the request's key of them. */
 const struct field message_fields[] = {
+    {"allow_after_hook", FIELD_FLAG, IN_RETRY, 0, false, AT(allow_after_hook), 0, 0, 0},
     {"allow_superseded", FIELD_FLAG, IN_RETRY, 0, false, AT(allow_superseded), 0, 0, 0},
     {"allow_unsettled", FIELD_BOOL, IN_SUBMIT | IN_RETRY, 0, false, AT(allow_unsettled), 0, 0, 0},
     {"by", FIELD_TEXT, IN_ALL, 0, true, AT(by), 0, 1, MESSAGE_MAX_BY},

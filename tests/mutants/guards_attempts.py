@@ -39,6 +39,13 @@ ATTEMPTS = (
         "PERFORM @schema@.queue_failure_hooks(p_run_ids);",
     ),
     guard(
+        "hook_retry",
+        "a retry adopts a charge that its hook has refunded",
+        "a_retry_does_not_build_on_work_that_a_hook_may_undo",
+        "retry",
+        " OR b.hooked IS NOT NULL",
+    ),
+    guard(
         "hook_loop",
         "hooks start each other for ever",
         "hooks_that_name_each_other_do_not_loop",

@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 import holdfast
+from tests.lib.deployment import execute
 from tests.lib.stack import wait_until
 from tests.sdk.cluster import PATIENCE, Cluster, replace_worker, run, worker_pid
 from tests.sdk.connecting import begin, notes, unblock
@@ -111,3 +112,13 @@ def test_a_losing_branch_withdraws_its_approval_and_a_losing_handle_does_not(clu
     approve(cluster, calls(cluster, "offer")["direct"])
     assert offer.result(PATIENCE) == "signal"
     assert calls(cluster, "offer")["branch"].attempts == 0
+
+
+@pytest.mark.parametrize("cluster", ["python"], indirect=True)
+def test_a_retry_after_a_hook_needs_a_confirmation(cluster):
+    assert reason(cluster.client.submit("hooked", task_id="hooked")) == "gave_up"
+    with pytest.raises(holdfast.TaskFailed, match="--allow-after-hook"):
+        cluster.client.retry("hooked").result(PATIENCE)
+    preview = execute(cluster.command("retry", "hooked", "--dry-run", "--json"), None)
+    assert "--allow-after-hook" in json.loads(preview.stdout)["refusal"]
+    assert reason(cluster.client.retry("hooked", allow_after_hook=True)) == "gave_up"

@@ -48,6 +48,8 @@ static struct span record_of(const struct invocation *inv, const char *type, con
         json_put_bool(b, o, "dry_run", true);
     if (invocation_flag(inv, "allow-superseded"))
         json_put_bool(b, o, "allow_superseded", true);
+    if (invocation_flag(inv, "allow-after-hook"))
+        json_put_bool(b, o, "allow_after_hook", true);
     if (invocation_flag(inv, "allow-unsettled"))
         json_put_bool(b, o, "allow_unsettled", true);
     return json_build(b, o);

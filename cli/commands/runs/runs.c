@@ -301,6 +301,8 @@ static int bulk(struct invocation *inv, bool retry)
         request = value_with_true(a.arena, request, "fresh");
     if (invocation_flag(inv, "allow-superseded"))
         request = value_with_true(a.arena, request, "allow_superseded");
+    if (invocation_flag(inv, "allow-after-hook"))
+        request = value_with_true(a.arena, request, "allow_after_hook");
     struct bulk b CLEANUP(bulk_close) = {
         .inv = inv, .retry = retry, .request = request, .pager = pager_open(&a)};
     return preview_and_apply(&b, &a, limit);

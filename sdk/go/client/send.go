@@ -37,6 +37,7 @@ type record struct {
 	SignalID         string            `json:"signal_id,omitempty"`
 	Reason           string            `json:"reason,omitempty"`
 	Fresh            bool              `json:"fresh,omitempty"`
+	AllowAfterHook   bool              `json:"allow_after_hook,omitempty"`
 	Traceparent      string            `json:"-"`
 	Ordered          bool              `json:"-"`
 }
@@ -125,13 +126,17 @@ func Submit[In, Out any](ctx context.Context, c *Client, task *holdfast.Task[In,
 type RetryOpts struct {
 	// Fresh repeats every step and effect.
 	Fresh bool
+	// AllowAfterHook confirms that the failure hook undoes no work that the retry reuses.
+	AllowAfterHook bool
 }
 
 // Retry continues an ended task from its recorded steps. If holdfast refuses, the result is a [*holdfast.TaskError]
 // with the status "rejected", and for an unknown task also [ErrTaskNotFound].
 // For an active task, the result is that of its current run.
 func Retry[Out any](ctx context.Context, c *Client, taskID string, opts ...RetryOpts) (*Submission[Out], error) {
-	return sendAndFollow[Out](ctx, c, record{Type: "retry", TaskID: taskID, RequestID: names.UUID(), Fresh: only(opts).Fresh}, 0)
+	o := only(opts)
+	r := record{Type: "retry", TaskID: taskID, RequestID: names.UUID(), Fresh: o.Fresh, AllowAfterHook: o.AllowAfterHook}
+	return sendAndFollow[Out](ctx, c, r, 0)
 }
 
 // sendAndFollow notes where the results topics ended, at most maxAge ago. The events that r causes come later.

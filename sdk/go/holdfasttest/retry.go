@@ -25,12 +25,25 @@ func (t *task) RetryFrom(step string) {
 	t.retry([]string{step})
 }
 
+// AllowAfterHook confirms for the next retry that the failure hook undoes no work that it reuses.
+func (t *task) AllowAfterHook() { t.afterHook = true }
+
 func (t *task) retry(steps []string) {
 	if !t.canRetry() {
 		panic("holdfasttest: only a run that has ended without unknown outcomes or unfinished undos can be retried")
 	}
+	for _, member := range t.family() {
+		if member.hook != nil && !t.afterHook && slices.ContainsFunc(member.journal, hasAction) {
+			panic("holdfasttest: the failure hook may undo work that this retry would reuse; call AllowAfterHook")
+		}
+	}
+	t.afterHook = false
 	t.restart(steps)
 	t.runner.settle()
+}
+
+func hasAction(row wire.Row) bool {
+	return slices.ContainsFunc(row.Entries, func(e *wire.Entry) bool { return e.Name != "" })
 }
 
 func (t *task) canRetry() bool { return t.status != running && !t.rollingBack && !t.unsettled() }

@@ -51,6 +51,7 @@ type task struct {
 	runID, status                        string
 	began                                int // a sequence number
 	hook, hookOf                         *task
+	afterHook                            bool
 	diverged                             bool
 	rolledBack                           bool
 	outcome                              json.RawMessage

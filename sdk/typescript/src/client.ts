@@ -309,9 +309,12 @@ export class Client {
     await this.track(() => this.produce(record));
   }
 
-  /** Continues an ended task from its recorded steps. With `fresh`, repeats every step and effect. */
-  retry<Out = unknown>(taskId: string, { fresh = false } = {}): Promise<Submission<Out>> {
-    return this.send(taskId, { type: "retry", fresh });
+  /**
+   * Continues an ended task from its recorded steps. With `fresh`, repeats every step and effect.
+   * `allowAfterHook` confirms that the failure hook undoes no work that the retry reuses.
+   */
+  retry<Out = unknown>(taskId: string, { fresh = false, allowAfterHook = false } = {}): Promise<Submission<Out>> {
+    return this.send(taskId, { type: "retry", fresh, allow_after_hook: allowAfterHook || undefined });
   }
 
   /**

@@ -292,11 +292,13 @@ export class TestRun<Out = unknown> {
   }
 
   /** Continues from the recorded steps, like `holdfast retry`. `fromStep` and later work are executed again. */
-  async retry({ fromStep }: { fromStep?: string } = {}): Promise<void> {
+  async retry({ fromStep, allowAfterHook }: { fromStep?: string; allowAfterHook?: boolean } = {}): Promise<void> {
     if (!this.canRetry())
       throw new RangeError("only a run that has ended without unknown outcomes or unfinished undos can be retried");
     if (fromStep !== undefined && !recordedNames(this.journal).has(fromStep))
       throw new RangeError(`the run has recorded no step "${fromStep}"`);
+    if (!allowAfterHook && this.family().some((run) => run.failureHook && run.journal.some((row) => row.entries.some((e) => "name" in e))))
+      throw new RangeError("the failure hook may undo work that this retry would reuse; pass allowAfterHook");
     this.restart(fromStep === undefined ? [] : [fromStep]);
     await this.runner.settle();
   }

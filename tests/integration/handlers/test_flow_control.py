@@ -314,7 +314,8 @@ def test_retrying_members_does_not_repeat_the_effects_of_their_batch(site):
     site.enqueue("batched", "m", {"do": "pay"}, {}, {})
     for n in (1, 0, 2):
         assert site.result(f"m{n}", "failed") == "broken"
-        site.cli("retry", f"m{n}")
+        site.cli("retry", f"m{n}", code=1)
+        site.cli("bulk", "retry", "--search", f"m{n}", "--allow-after-hook", "--reason", "test")
         assert site.result(f"m{n}")["n"] == n
     assert site.invocations("m") == [[0, 1, 2]] * 2
     assert site.db.one("SELECT sum(attempts) FROM @schema@.tool_operations WHERE tool_name = 'pay'") == 1

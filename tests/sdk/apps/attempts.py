@@ -80,3 +80,9 @@ if __name__ == "__main__":
     worker.stop("100ms")
     print("worker stopped", flush=True)
     sys.stdin.readline()
+
+
+@app.task(on_failure=hook)
+async def hooked(ctx):
+    await ctx.step("reserve", int)
+    raise holdfast.Fail("out of stock", reason="gave_up")

@@ -93,6 +93,7 @@ async function obey({ case: id, verb, argument, ignore }) {
   const target = path.reduce((parent, child) => parent.calls.get(child).child, runners.get(id)[1]);
   return {
     retry: () => target.retry({ fromStep: name || undefined }),
+    retry_after_hook: () => target.retry({ allowAfterHook: true }),
     cancel: () => target.cancel(),
     rollback: () => target.rollback(),
     signal: () => target.signal(name),

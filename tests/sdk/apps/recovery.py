@@ -116,6 +116,7 @@ def obey(runners, command):
         target = target.calls[child].child
     {
         "retry": lambda: target.retry(from_step=name or None),
+        "retry_after_hook": lambda: target.retry(allow_after_hook=True),
         "cancel": target.cancel,
         "rollback": target.rollback,
         "signal": lambda: target.signal(name),

@@ -439,6 +439,15 @@ CASES = {
             "start plain", UNDONE, "pay undo undo.undo.compensate pay.compensate", [PAY, step("undo", undo=True), FAIL]
         )
     ],
+    "a notification of the failure does not stop the rollback": [
+        Turn(
+            "start failure",
+            UNDONE,
+            "pay mail! notify pay.compensate",
+            [PAY, attempt(MAIL, step("notify"), FAIL)],
+            NO_MAIL,
+        ),
+    ],
     "a hook's call of the compensating tool is held": [
         Turn("start hooked", FAILED, "pay hook:hooked:gave_up mail", [hook(MAIL, call("refund", "undo")), PAY, FAIL]),
         Turn("rollback", UNDONE, "pay.compensate"),
@@ -451,6 +460,17 @@ CASES = {
             [hook(call("refund", "undo", 8)), child("a", CHARGE), FAIL],
         ),
         Turn("rollback", UNDONE, "charge.undo.compensate"),
+    ],
+    "a retry does not adopt a call that a hook may have undone": [
+        Turn("start hooked", FAILED, "pay hook:hooked:gave_up refund", [hook(REFUND), PAY, FAIL]),
+        Turn("retry", f"refused: {FAILED}", "", [PAY, MAIL]),
+        Turn("retry pay", f"refused: {FAILED}"),
+        Turn("retry_after_hook", "succeeded", "mail"),
+    ],
+    "each retry of recorded steps needs the confirmation": [
+        Turn("start hooked", FAILED, "pack hook:hooked:gave_up", [PACK, FAIL]),
+        Turn("retry_after_hook", FAILED, "hook:hooked:gave_up"),
+        Turn("retry", f"refused: {FAILED}"),
     ],
     "a hook may call that tool if nothing is to be undone": [
         Turn(

@@ -3,6 +3,7 @@
 act() takes a command for each of several cases, and returns their states once nothing more happens. A command is a
 verb and an argument: start TASK, retry [STEP], cancel, rollback, signal NAME, or one of resolve, resolve_failed, approve,
 deny, gone and stands with a call's name. CHILD/NAME is a call of a child. A pod also takes adopt NAME OPERATION.
+retry_after_hook is a retry with --allow-after-hook.
 """
 
 import contextlib
@@ -148,6 +149,8 @@ class OnPod:
             task = [o.remote_id for o in self.db.sql(OPERATIONS, task) if o.step_id == child and o.remote_id][-1]
         if verb == "rollback" and self.db.sql(STATE, task)[0].status == "running":
             return ["cancel", task, "--rollback"]
+        if verb == "retry_after_hook":
+            return ["retry", task, "--allow-after-hook"]
         if verb in ("retry", "cancel", "rollback", "signal"):
             return [verb, task, *["--from"] * (verb == "retry" and name != ""), *name.split()]
         [call] = self.db.sql(OPERATION, task, name, verb in ("gone", "stands"))

@@ -140,7 +140,24 @@ def test_a_hook_does_not_repeat_the_rollback(db, nested):
     db.sql("SELECT @schema@.review_held_calls()")
     assert [db.operation(one["operation_id"]).approval for one in (mail, refund)] == [None, "pending"]
     assert db.one("SELECT @schema@.held_for(%s) #>> '{0,operation_id}'", refund["operation_id"]) == charge
-    assert "failure hook" in db.retry(task="t")[0].warning
+
+
+@pytest.mark.parametrize("option", ["fresh", "allow_after_hook"])
+@pytest.mark.parametrize("nested", [False, True])
+def test_a_retry_does_not_build_on_work_that_a_hook_may_undo(db, nested, option):
+    declare(db, on_failure="alert")
+    db.submit({"task": "t"})
+    [parent] = claim(db)
+    run = child(db, parent) if nested else parent
+    effect(db, run, "charge")
+    commit(db, run, finish="failed", output={})
+    if nested:
+        db.cancel(task="t")
+        drain(db)
+    for mode in ({}, {"resume": True}, {"from_step": "ship"}):
+        [refused] = db.retry(task="t", **mode)
+        assert refused.outcome == "not_allowed" and f"failure:{run.run_id}" in refused.warning
+    assert db.retry(task="t", **{option: True})[0].outcome == "created"
 
 
 def test_hooks_that_name_each_other_do_not_loop(db):

@@ -30,7 +30,8 @@ BEGIN
                    'rolling_back', d.rolling_back, 'unsettled', coalesce(d.doubt, '{}'),
                    'superseded', @schema@.superseded_refusal(r.run_id, false),
                    'superseded_if_repeated', @schema@.superseded_refusal(r.run_id, true),
-                   'warning', coalesce(@schema@.child_retry_warning(r.run_id), @schema@.hook_retry_warning(r.run_id)),
+                   'warning', @schema@.child_retry_warning(r.run_id),
+                   'hooked', @schema@.hook_refusal(r.run_id, false), 'hooked_if_resumed', @schema@.hook_refusal(r.run_id, true),
                    'checkpoint_undone', @schema@.checkpoint_is_undone(r.run_id),
                    'resumes', (SELECT s.run_id FROM @schema@.agent_runs s
                                WHERE s.run_id = @schema@.resume_source(r.run_id) AND s.checkpoint <> '{}'),

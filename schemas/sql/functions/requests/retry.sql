@@ -10,6 +10,7 @@
 --                        p_by and p_reason
 --   p_allow_superseded   although a later run of its ordered or debounced key has executed; otherwise that is not_allowed
 --   p_followed_by        a later run of that key that the caller is going to retry too, like those between; see why_superseded()
+--   p_allow_after_hook   although a failure hook may have undone work; otherwise that is not_allowed. See hook_refusal()
 --   p_traceparent, p_tracestate   NULL: those of the retried run
 --   p_task_wait_ms       as in submit
 --
@@ -29,7 +30,8 @@ CREATE OR REPLACE FUNCTION @iface@.retry(
     p_tenant text[], p_task text[], p_key text[], p_own_key boolean[], p_digest text[], p_source text[], p_by text[],
     p_run_id uuid[], p_new_run_id uuid[], p_fresh boolean[], p_allow_unsettled boolean[], p_reason text[],
     p_traceparent text[], p_tracestate text[], p_resume boolean[] DEFAULT NULL, p_task_wait_ms bigint DEFAULT NULL,
-    p_from text[] DEFAULT NULL, p_allow_superseded boolean[] DEFAULT NULL, p_followed_by uuid[] DEFAULT NULL)
+    p_from text[] DEFAULT NULL, p_allow_superseded boolean[] DEFAULT NULL, p_followed_by uuid[] DEFAULT NULL,
+    p_allow_after_hook boolean[] DEFAULT NULL)
 RETURNS TABLE (item integer, outcome text, first_outcome text, run_id uuid, due boolean, epoch bigint, unsettled text[],
     again text[], warning text)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -44,7 +46,7 @@ DECLARE
         cardinality(p_new_run_id), cardinality(p_fresh), cardinality(p_allow_unsettled), cardinality(p_reason),
         cardinality(p_traceparent), cardinality(p_tracestate), coalesce(cardinality(p_resume), cardinality(p_tenant)),
         coalesce(cardinality(p_from), cardinality(p_tenant)), coalesce(cardinality(p_allow_superseded), cardinality(p_tenant)),
-        coalesce(cardinality(p_followed_by), cardinality(p_tenant))]);
+        coalesce(cardinality(p_followed_by), cardinality(p_tenant)), coalesce(cardinality(p_allow_after_hook), cardinality(p_tenant))]);
     v_keys    text[] := @schema@.request_keys(p_key, p_own_key);
     v_tasks   text[] := @schema@.control_tasks(p_tenant, p_task, p_run_id);
     v_bad     boolean[];
@@ -82,8 +84,7 @@ BEGIN
                    'retry_of', d.run_id, 'reason', p_reason[d.n], 'by', p_by[d.n], 'from', p_from[d.n],
                    'resumed_from', CASE WHEN p_resume[d.n] THEN @schema@.resume_source(d.run_id) END,
                    'allow_unsettled', to_jsonb(d.doubt),
-                   'warning', coalesce(@schema@.child_retry_warning(d.run_id),
-                                       CASE WHEN p_fresh[d.n] IS NOT TRUE THEN @schema@.hook_retry_warning(d.run_id) END),
+                   'warning', @schema@.child_retry_warning(d.run_id), 'allow_after_hook', nullif(p_allow_after_hook[d.n], false),
                    'allow_superseded', nullif(p_allow_superseded[d.n], false), 'followed_by', p_followed_by[d.n],
                    'again', CASE WHEN p_fresh[d.n] THEN to_jsonb(d.again) END))
                WHEN 'unsettled_operations' THEN jsonb_strip_nulls(jsonb_build_object('operations', coalesce(d.doubt, '{}'),
@@ -91,6 +92,8 @@ BEGIN
                WHEN 'not_allowed' THEN CASE WHEN p_resume[d.n] AND @schema@.checkpoint_is_undone(d.run_id) THEN jsonb_build_object('warning',
                    'the checkpoint describes work that was undone; retry without resume')
                    WHEN d.superseded IS NOT NULL THEN jsonb_build_object('warning', d.superseded, 'superseded', true)
+                   WHEN d.hooked IS NOT NULL AND NOT @schema@.is_erased(d.run_id)
+                       THEN jsonb_build_object('warning', d.hooked, 'detail', d.hooked) -- clients show the detail
                    WHEN NOT @schema@.is_erased(d.run_id) THEN jsonb_build_object('warning',
                    'this batch had no effects; retry its tasks, which then join new batches') END
                WHEN 'duplicate' THEN d.known_detail END)
@@ -110,7 +113,7 @@ BEGIN
               WHEN b.rolling_back THEN 'unsettled_operations'
               WHEN p_resume[b.n] AND @schema@.checkpoint_is_undone(b.run_id) THEN 'not_allowed'
               WHEN b.doubt IS NOT NULL AND NOT coalesce(p_allow_unsettled[b.n], false) THEN 'unsettled_operations'
-              WHEN b.superseded IS NOT NULL THEN 'not_allowed'
+              WHEN b.superseded IS NOT NULL OR b.hooked IS NOT NULL THEN 'not_allowed'
               ELSE 'created' END AS outcome
           FROM (SELECT g.n, q.outcome AS first_outcome, q.digest = p_digest[g.n] AND q.verb = 'retry' AS same,
                        q.run_id AS known_run_id, q.detail AS known_detail, k.active_run_id, r.run_id, r.tenant_id, r.task_id,
@@ -119,6 +122,8 @@ BEGIN
                        CASE WHEN p_allow_superseded[g.n] IS NOT TRUE
                             THEN @schema@.superseded_refusal(r.run_id, p_fresh[g.n] OR p_from[g.n] IS NOT NULL, p_followed_by[g.n])
                        END AS superseded,
+                       CASE WHEN (p_fresh[g.n] OR p_allow_after_hook[g.n]) IS NOT TRUE
+                            THEN @schema@.hook_refusal(r.run_id, p_resume[g.n]) END AS hooked,
                        CASE WHEN p_fresh[g.n] AND r.run_id IS NOT NULL THEN
                            (SELECT array_agg(o.operation_id ORDER BY o.operation_id)
                             FROM @schema@.operations_of_chain(r.first_run_id) o

@@ -9,16 +9,25 @@ RETURN 'failure:' || p_run_id::text;
 -- A batch starts none either, because each of its members does.
 CREATE OR REPLACE FUNCTION @schema@.queue_failure_hooks(p_run_ids uuid[]) RETURNS boolean
 LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_run    uuid;
+    v_queued boolean := false;
 BEGIN
-    INSERT INTO @schema@.followups (kind, subject, tenant_id)
-    SELECT 'failure_hook', d.run_id::text || ' ' || d.hook, d.tenant_id
-    FROM (SELECT r.run_id, r.tenant_id,
-                 (SELECT g.declaration ->> 'on_failure' FROM @schema@.registry g WHERE g.kind = 'handler' AND g.name = r.handler) AS hook
-          FROM @schema@.agent_runs r
-          WHERE r.run_id = ANY (p_run_ids) AND r.status = 'failed' AND r.task_id !~ '^failure:[0-9a-f-]{36}$'
-            AND NOT (r.task_id ^@ 'batch:' AND @schema@.is_batch(r.run_id)) OFFSET 0) d
-    WHERE d.hook IS NOT NULL ORDER BY d.run_id;
-    RETURN FOUND;
+    FOR v_run IN
+        INSERT INTO @schema@.followups (kind, subject, tenant_id)
+        SELECT 'failure_hook', d.run_id::text || ' ' || d.hook, d.tenant_id
+        FROM (SELECT r.run_id, r.tenant_id,
+                     (SELECT g.declaration ->> 'on_failure' FROM @schema@.registry g WHERE g.kind = 'handler' AND g.name = r.handler) AS hook
+              FROM @schema@.agent_runs r
+              WHERE r.run_id = ANY (p_run_ids) AND r.status = 'failed' AND r.task_id !~ '^failure:[0-9a-f-]{36}$'
+                AND NOT (r.task_id ^@ 'batch:' AND @schema@.is_batch(r.run_id)) OFFSET 0) d
+        WHERE d.hook IS NOT NULL ORDER BY d.run_id
+        RETURNING split_part(subject, ' ', 1)::uuid
+    LOOP
+        UPDATE @schema@.agent_runs r SET has_hook = true WHERE r.run_id = v_run;
+        v_queued := true;
+    END LOOP;
+    RETURN v_queued;
 END $$;
 
 -- hook_input: the input of a run's hook. o_places names the fields that may be encrypted, and for which places.
@@ -67,4 +76,36 @@ BEGIN
         PERFORM @schema@.apply_waiting(t, n.tenants, n.tasks, n.run_ids);
     END IF;
     o_runs := n.run_ids;
+END $$;
+
+-- has_begun_work: whether a retry of the run can have anything to reuse. An encrypted journal may hold steps, so it counts.
+CREATE OR REPLACE FUNCTION @schema@.has_begun_work(p_chain uuid, p_run_id uuid) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN EXISTS (SELECT FROM @schema@.operations_of_chain(p_chain))
+        OR EXISTS (SELECT FROM @schema@.journal_of(p_run_id, NULL, 9223372036854775807) j
+                   WHERE j.entries @? '$[*].name' OR jsonb_typeof(j.entries) <> 'array')
+        OR (SELECT f.item IS NOT NULL AND @schema@.batch_has_effects(f.merged_into) FROM @schema@.flow_runs f WHERE f.run_id = p_run_id) IS TRUE;
+END $$;
+
+-- hook_refusal: why a retry of this ended run needs allow_after_hook, or NULL. The ledger cannot tell whether a hook has undone work.
+-- A hook that is still to start counts, and so does that of a child or of a batch's member.
+CREATE OR REPLACE FUNCTION @schema@.hook_refusal(p_run_id uuid, p_resume boolean) RETURNS text
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_runs uuid[] := ARRAY(SELECT @schema@.last_of_chain(c) FROM unnest(@schema@.chain_family(p_run_id)) c);
+    v_run  uuid;
+    r      record;
+BEGIN
+    IF @schema@.is_batch(p_run_id) THEN
+        v_runs := v_runs || ARRAY(SELECT f.run_id FROM @schema@.flow_runs f WHERE f.merged_into = p_run_id);
+    END IF;
+    FOREACH v_run IN ARRAY v_runs LOOP
+        SELECT x.has_hook, x.first_run_id INTO r FROM @schema@.agent_runs x WHERE x.run_id = v_run;
+        IF r.has_hook AND (p_resume OR @schema@.has_begun_work(r.first_run_id, v_run)) THEN
+            RETURN format('the failure hook %s may undo work that this retry would reuse; retry with --allow-after-hook '
+                          'if it does not, or with --fresh to repeat everything', @schema@.hook_task_id(v_run));
+        END IF;
+    END LOOP;
+    RETURN NULL;
 END $$;

@@ -129,15 +129,3 @@ BEGIN
         END IF;
     END LOOP;
 END $$;
-
--- hook_retry_warning: NULL unless the run has started a failure hook and has calls that a retry would adopt.
-CREATE OR REPLACE FUNCTION @schema@.hook_retry_warning(p_run_id uuid) RETURNS text
-LANGUAGE plpgsql STABLE AS $$
-BEGIN
-    RETURN (SELECT CASE WHEN EXISTS (SELECT FROM @schema@.rollback_effects(@schema@.chain_family(p_run_id)) o
-                                     WHERE o.capability <> 'safe_to_repeat' AND @schema@.effect_remains(o))
-                        THEN format('only a retry with --fresh repeats a call that the failure hook %s has undone', k.task_id) END
-            FROM @schema@.agent_tasks k
-            WHERE k.tenant_id = (SELECT r.tenant_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id)
-              AND k.task_id = @schema@.hook_task_id(p_run_id));
-END $$;

@@ -421,11 +421,15 @@ class Client:
         """End the task's active run at once."""
         self._send(without_none(type="cancel", task_id=task_id, reason=reason))
 
-    def retry(self, task_id: str, *, fresh: bool = False) -> Submission[Any]:
-        """Continue an ended task from its recorded steps. With `fresh`, repeat every step and effect."""
+    def retry(self, task_id: str, *, fresh: bool = False, allow_after_hook: bool = False) -> Submission[Any]:
+        """Continue an ended task from its recorded steps. With `fresh`, repeat every step and effect.
+
+        `allow_after_hook` confirms that the failure hook undoes no work that the retry reuses.
+        """
         start = self._connection().end_offsets(0)
         request_id = str(uuid.uuid4())
-        self._send({"type": "retry", "task_id": task_id, "fresh": fresh, "request_id": request_id})
+        options = without_none(fresh=fresh, allow_after_hook=allow_after_hook or None)
+        self._send({"type": "retry", "task_id": task_id, "request_id": request_id, **options})
         return Submission(task_id, self, start, request_id)
 
     def events(self, *, task_id: str | None = None, group: str | None = None) -> Iterator[Event]:
@@ -584,8 +588,8 @@ class AsyncClient:
     async def cancel(self, task_id: str, reason: str | None = None) -> None:
         await self._call(lambda: self._client.cancel(task_id, reason))
 
-    async def retry(self, task_id: str, *, fresh: bool = False) -> Submission[Any]:
-        return await self._call(lambda: self._client.retry(task_id, fresh=fresh))
+    async def retry(self, task_id: str, *, fresh: bool = False, allow_after_hook: bool = False) -> Submission[Any]:
+        return await self._call(lambda: self._client.retry(task_id, fresh=fresh, allow_after_hook=allow_after_hook))
 
     async def events(self, *, task_id: str | None = None, group: str | None = None) -> AsyncIterator[Event]:
         polled = self._client._poll_events(task_id, group, 0)

@@ -272,13 +272,16 @@ class Run(Generic[Out]):
         failed[-1]._gone = gone
         self._runner._settle()
 
-    def retry(self, *, from_step: str | None = None) -> None:
+    def retry(self, *, from_step: str | None = None, allow_after_hook: bool = False) -> None:
         """Continue from the recorded steps, like `holdfast retry`. `from_step` and later work are executed again."""
         if not self._can_retry():
             raise ValueError("only a run that has ended without unknown outcomes or unfinished undos can be retried")
         recorded = (entry.get("name") for row in self._journal for entry in row["entries"])
         if from_step is not None and from_step not in recorded:
             raise ValueError(f'the run has recorded no step "{from_step}"')
+        hooked = (run for run in self._family() if run.failure_hook and not allow_after_hook)
+        if any("name" in entry for run in hooked for row in run._journal for entry in row["entries"]):
+            raise ValueError("the failure hook may undo work that this retry would reuse; pass allow_after_hook")
         self._restart([] if from_step is None else [from_step])
         self._runner._settle()
 

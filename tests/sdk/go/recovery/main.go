@@ -211,6 +211,9 @@ func obey(c command, reply object) {
 		} else {
 			target.RetryFrom(name)
 		}
+	case "retry_after_hook":
+		target.AllowAfterHook()
+		target.Retry()
 	case "cancel":
 		target.Cancel()
 	case "rollback":

@@ -181,6 +181,10 @@ public final class Recovery {
                 RUNS.put(id, RUNNERS.get(id).start(task(name), new Input(id, "main"), id, 0));
             }
             case "retry" -> target.retry();
+            case "retry_after_hook" -> {
+                target.allowAfterHook();
+                target.retry();
+            }
             case "retry_from" -> target.retryFrom(name);
             case "cancel" -> target.cancel();
             case "rollback" -> target.rollback();

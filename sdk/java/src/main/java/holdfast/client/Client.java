@@ -327,18 +327,23 @@ public final class Client implements AutoCloseable {
 
     /** Continues an ended task from its recorded steps. */
     public <O> Submission<O> retry(Task<?, O> task, String taskId) {
-        return retry(task, taskId, false);
+        return retry(task, taskId, Json.object("fresh", false));
+    }
+
+    /** The same, and confirms that the failure hook undoes no work that the retry reuses. */
+    public <O> Submission<O> retryAfterHook(Task<?, O> task, String taskId) {
+        return retry(task, taskId, Json.object("allow_after_hook", true));
     }
 
     /** Starts an ended task again, repeating every step and effect. */
     public <O> Submission<O> retryFresh(Task<?, O> task, String taskId) {
-        return retry(task, taskId, true);
+        return retry(task, taskId, Json.object("fresh", true));
     }
 
-    private <O> Submission<O> retry(Task<?, O> task, String taskId, boolean fresh) {
+    private <O> Submission<O> retry(Task<?, O> task, String taskId, ObjectNode options) {
         Map<TopicPartition, Long> position = kafka.endOffsets(Duration.ZERO);
         String requestId = UUID.randomUUID().toString();
-        send(Json.object("type", "retry", "task_id", taskId, "fresh", fresh, "request_id", requestId));
+        send(options.put("type", "retry").put("task_id", taskId).put("request_id", requestId));
         return new Submission<>(this, taskId, task.outputType(), position, requestId, false, null);
     }
 

@@ -25,6 +25,7 @@ final class Effects {
     final Map<String, Call> replayed = new HashMap<>(); // up to a rollback request that the latest run keeps
     Call startedBy; // of the parent
     Effects hookOf;
+    boolean afterHook; // the next retry is allowed despite a failure hook
     boolean rollingBack;
     boolean diverged;
     boolean rolledBack; // the latest run
@@ -79,6 +80,14 @@ final class Effects {
                 || repeatsUndo(call)
                 || !earlierCalls.isEmpty()
                         && all.stream().anyMatch(old -> !run.calls().containsKey(old.name) && isRival(old, call));
+    }
+
+    void checkHooks() {
+        if (!afterHook && family().stream().anyMatch(member -> member.run.hookMayUndo())) {
+            throw new IllegalStateException(
+                    "the failure hook may undo work that this retry would reuse; call allowAfterHook");
+        }
+        afterHook = false;
     }
 
     private Effects root() {

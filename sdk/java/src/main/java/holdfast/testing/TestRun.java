@@ -302,11 +302,21 @@ public final class TestRun<O> {
         retry(List.of(step));
     }
 
+    /** Confirms for the next retry that the failure hook undoes no work that it reuses. */
+    public void allowAfterHook() {
+        effects.afterHook = true;
+    }
+
+    boolean hookMayUndo() {
+        return hook != null && journal.stream().anyMatch(row -> row.findValue("name") != null);
+    }
+
     private void retry(List<String> steps) {
         if (!canRetry()) {
             throw new IllegalStateException(
                     "only a run that has ended without unknown outcomes or unfinished undos can be retried");
         }
+        effects.checkHooks();
         restart(steps);
         runner.settle();
     }
