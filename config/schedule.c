@@ -90,21 +90,17 @@ static bool is_name(const char *text, size_t max)
     return n > 0 && n <= max && text[n] == '\0';
 }
 
-static const char *name_of(const struct config_handler *h)
-{
-    return h->schedule_name[0] != '\0' ? h->schedule_name : h->name;
-}
-
 void config_check_schedule_names(struct loading *l, const struct config_handler *handlers, size_t n)
 {
     for (size_t i = 0; i < n; i++) {
         const struct config_handler *h = &handlers[i];
         for (size_t k = 0; h->schedule[0] != '\0' && h->schedule_name[0] != '\0' && k < n; k++)
             if (k != i && handlers[k].schedule[0] != '\0' &&
-                strcmp(name_of(&handlers[k]), h->schedule_name) == 0)
-                config_error(l, arena_printf(l->arena, "handler.%s", h->name),
-                             "handler %s also declares the schedule %s; remove one of the two",
-                             handlers[k].name, h->schedule_name);
+                strcmp(handlers[k].schedule_name, h->schedule_name) == 0)
+                config_error(
+                    l, arena_printf(l->arena, "handler.%s", h->name),
+                    "handler %s also declares the schedule %s; give each its own schedule_name",
+                    handlers[k].name, h->schedule_name);
     }
 }
 
@@ -131,7 +127,12 @@ void config_check_schedule(struct loading *l, const char *section, const struct 
                      MAX_INPUT_BYTES);
     if (h->key_by[0] != '\0' && (h->key_by[0] != '/' || strcmp(h->schedule_input, "{}") == 0))
         config_error(l, section, "with a schedule, key_by must point to a field of schedule_input");
-    if (h->schedule_name[0] != '\0' && !is_name(h->schedule_name, MAX_NAME))
+    if (h->schedule_name[0] == '\0')
+        config_error(l, section,
+                     "schedule needs a schedule_name, such as \"%s-schedule\"; the name identifies "
+                     "the schedule when the task is renamed",
+                     h->name);
+    else if (!is_name(h->schedule_name, MAX_NAME))
         config_error(l, section,
                      "schedule_name must be 1 to 128 characters out of A-Z a-z 0-9 _ . : -");
     if (!is_name(h->schedule_tenant, MAX_TENANT))

@@ -5,9 +5,8 @@
 #include "base/text.h"
 #include "fence/calls/presence.h"
 
-static struct json_node *describe(const struct config_handler *h, const char *name,
-                                  const struct seal *seal, struct json_builder *b,
-                                  struct arena *arena)
+static struct json_node *describe(const struct config_handler *h, const struct seal *seal,
+                                  struct json_builder *b, struct arena *arena)
 {
     static const char *const missed[] = {"latest", "all", "skip"};
     static const char *const overlap[] = {"allow", "skip", "queue"};
@@ -22,16 +21,9 @@ static struct json_node *describe(const struct config_handler *h, const char *na
     json_put_text(b, spec, "overlap", span_of(overlap[h->schedule_overlap]));
     const char *whole = arena_printf(arena, "%s%s", json_build(b, spec).p, h->schedule_input);
     json_put_text(b, spec, "digest", digest_span(span_of(whole), arena));
-    if (h->schedule_name[0] == '\0') { /* see renamed_schedules.sql */
-        const char *content =
-            arena_printf(arena, "%s\n%s\n%s", h->schedule, zone, h->schedule_input);
-        const char *program = arena_printf(arena, "%s\n%s\n%s", h->worker, h->command, h->url);
-        json_put_text(b, spec, "content", digest_span(span_of(content), arena));
-        json_put_text(b, spec, "program", digest_span(span_of(program), arena));
-    }
     const struct json_value *input = NULL;
     struct json_error error;
-    const char *place = arena_printf(arena, "schedule/%s/%s", h->schedule_tenant, name);
+    const char *place = arena_printf(arena, "schedule/%s/%s", h->schedule_tenant, h->schedule_name);
     /* The database refuses a declaration without an input. */
     if (json_parse(span_of(h->schedule_input), NULL, arena, &input, &error))
         json_put_raw(b, spec, "input",
@@ -48,9 +40,8 @@ void schedules_describe(const struct config *cfg, const struct seal *seal, bool 
         if (h->schedule[0] == '\0')
             continue;
         schedules = schedules != NULL ? schedules : json_new_object(b);
-        const char *name = h->schedule_name[0] != '\0' ? h->schedule_name : h->name;
         if (!stopping)
-            json_put_node(b, schedules, name, describe(h, name, seal, b, arena));
+            json_put_node(b, schedules, h->schedule_name, describe(h, seal, b, arena));
     }
     if (schedules == NULL)
         return;

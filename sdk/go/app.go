@@ -130,7 +130,7 @@ type TaskOpts struct {
 	// Schedule is a cron expression for the times at which the task starts, in ScheduleTimeZone (default: UTC).
 	Schedule         string `option:"schedule"`
 	ScheduleTimeZone string `option:"schedule_time_zone"`
-	// ScheduleName is by default the name of the task. When you rename a task, set it to the old name.
+	// ScheduleName is required with Schedule. It identifies the schedule in the installation, also when the task is renamed.
 	ScheduleName string `option:"schedule_name"`
 	// ScheduleInput, a struct or map, and ScheduleTenant are those of each scheduled task.
 	ScheduleInput  any    `option:"schedule_input"`

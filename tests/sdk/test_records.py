@@ -237,7 +237,7 @@ def test_a_value_that_the_declared_type_cannot_hold_is_refused(shop):
 
 
 def test_a_task_declares_its_schedule(shop):
-    query = "SELECT cron, time_zone FROM @schema@.schedules WHERE name = 'report' AND input ? '$sealed'"
+    query = "SELECT cron, time_zone FROM @schema@.schedules WHERE name = 'weekday-sales' AND input ? '$sealed'"
     [row] = wait_until(lambda: shop.db.sql(query), PATIENCE, "the schedule")
     assert (row.cron, row.time_zone) == ("0 9 * * mon-fri", "Europe/Berlin")
     shop.db.sql("UPDATE @schema@.schedules SET next_at = next_at - interval '7 days'")
@@ -259,7 +259,7 @@ def test_the_runner_supplies_a_record():
     app, seen = holdfast.App(), []
     sent = holdfast.KafkaRecord(key={"id": 1}, key_bytes=b"", headers=(("a", b"\xff"), ("b", None)), type="T")
 
-    @app.task(schedule="@daily")
+    @app.task(schedule="@daily", schedule_name="looking")
     async def look(ctx):
         seen.append([ctx.record, (await ctx.request("s")).record, (await ctx.request("e", key=1)).record])
 

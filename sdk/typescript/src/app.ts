@@ -70,7 +70,7 @@ export interface TaskOptions<In> {
   /** Default "UTC". */
   scheduleTimeZone?: string;
   scheduleInput?: object;
-  /** By default the name of the task. When you rename a task, set it to the old name. */
+  /** Required with `schedule`. Identifies the schedule in the installation, also when the task is renamed. */
   scheduleName?: string;
   scheduleTenant?: string;
   scheduleMissed?: "latest" | "all" | "skip";

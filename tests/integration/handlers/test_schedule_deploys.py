@@ -17,7 +17,8 @@ def pods(build, postgres, kafka, tmp_path_factory):
         yield made
 
 
-def configure(pods, name, options, task="tick"):
+def configure(pods, name, options):
+    task = "renamed" if name == "p1" else "tick"
     handler = f"[handler.{task}]\nkind = command\ncommand = cat\n{options}\n"
     return pods.write_config("[admin]\nlisten = 127.0.0.1:0\n" + handler + STALL_TOLERANT, name)
 
@@ -25,13 +26,12 @@ def configure(pods, name, options, task="tick"):
 def test_no_firing_is_lost_or_doubled(pods):
     def firings():
         return pods.db.sql(
-            "SELECT task_id, handler, input ->> 'v' AS v FROM @schema@.agent_runs JOIN @schema@.run_data USING (run_id) "
-            "ORDER BY split_part(task_id, ':', 3)"
+            "SELECT task_id, input ->> 'v' AS v FROM @schema@.agent_runs JOIN @schema@.run_data USING (run_id) ORDER BY 1"
         )
 
-    def roll(name, options, task):
+    def roll(name, options):
         old = pods.processes[-1:]
-        pods.full_pod(configure(pods, name, options, task))
+        pods.full_pod(configure(pods, name, options))
         reported = "SELECT count(*) FROM @schema@.pod_reports"
         wait_until(lambda: pods.db.one(reported) == len(pods.processes), 120, "the new pod")
         for process in old:
@@ -39,20 +39,14 @@ def test_no_firing_is_lost_or_doubled(pods):
             assert process.wait(120) == 0
 
     # Both expressions select every second, so a gap at a change would show.
-    versions = [("a", "*", "tick"), ("b", "0-59", "renamed"), ("a", "*", "tick"), ("a", "*", "tock")]
-    for number, (version, seconds, task) in enumerate(versions):
+    for number, (version, seconds) in enumerate([("a", "*"), ("b", "0-59"), ("a", "*")]):
         roll(
             f"p{number}",
             f'schedule = {seconds} * * * * *\nschedule_missed = all\nschedule_input = {{"v": "{version}"}}'
-            + ("\nschedule_name = tick" if version == "b" else ""),
-            task,
+            "\nschedule_name = seconds",
         )
-        wait_until(
-            lambda new=(task, version): [(r.handler, r.v) for r in firings()[-1:]] == [new],
-            120,
-            "a firing of the new version",
-        )
-    roll("last", "", "tock")
+        wait_until(lambda v=version: [row.v for row in firings()[-1:]] == [v], 120, "a firing of the new version")
+    roll("last", "")
     wait_until(lambda: not pods.db.sql("SELECT 1 FROM @schema@.schedules"), 120, "the removal")
     times = [datetime.fromisoformat(row.task_id.split(":")[2]) for row in firings()]
     assert {(b - a).total_seconds() for a, b in itertools.pairwise(times)} == {1}
@@ -62,14 +56,18 @@ def test_no_firing_is_lost_or_doubled(pods):
 @pytest.mark.parametrize(
     ("options", "message"),
     [
-        ("schedule = 5/40 1,2-9/3 */24 31 JAN-dec sat-sun", None),
+        ("schedule = 5/40 1,2-9/3 */24 31 JAN-dec sat-sun\nschedule_name = a", None),
+        ("schedule = @daily", "needs a schedule_name"),
         ("schedule = 0 24 * * *", 'invalid hour "24"'),
         ("schedule = 0 9 * * monday", "invalid weekday"),
         ("schedule = daily", "five fields"),
         ("schedule = @daily\nschedule_time_zone = CET", "Europe/Berlin"),
         ("schedule = @daily\nordered = true\nkey_by = /id", "a field of schedule_input"),
         ("schedule = @daily\nschedule_name = a/b", "schedule_name must be"),
-        ("schedule = @daily\nschedule_name = b\n[handler.b]\ncommand = cat\nschedule = @daily", "also declares"),
+        (
+            "schedule = @daily\nschedule_name = b\n[handler.b]\ncommand = cat\nschedule = @daily\nschedule_name = b",
+            "also declares",
+        ),
         ("schedule_missed = all", "needs schedule"),
     ],
 )

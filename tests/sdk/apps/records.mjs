@@ -10,7 +10,7 @@ app.task("book", async (ctx, payment) => {
 
 app.task(
   "report",
-  { schedule: "0 9 * * mon-fri", scheduleTimeZone: "Europe/Berlin", scheduleInput: { format: "pdf" } },
+  { schedule: "0 9 * * mon-fri", scheduleName: "weekday-sales", scheduleTimeZone: "Europe/Berlin", scheduleInput: { format: "pdf" } },
   async (ctx, input) => `${ctx.taskId}.${input.format}`,
 );
 

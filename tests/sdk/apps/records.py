@@ -25,7 +25,12 @@ async def book(ctx: holdfast.Context, payment: Payment) -> int:
     return -payment.cents if refund else payment.cents
 
 
-@app.task(schedule="0 9 * * mon-fri", schedule_time_zone="Europe/Berlin", schedule_input={"format": "pdf"})
+@app.task(
+    schedule="0 9 * * mon-fri",
+    schedule_name="weekday-sales",
+    schedule_time_zone="Europe/Berlin",
+    schedule_input={"format": "pdf"},
+)
 async def report(ctx: holdfast.Context, input: dict) -> str:
     return f"{ctx.task_id}.{input['format']}"
 

@@ -198,7 +198,8 @@ def test_a_renamed_handler_continues_its_schedule(db):
     control(db, "pause")
     for old, new in (0, 1), (1, 2), (2, 1), (1, 0), (0, 1):
         for version in versions[old], versions[new]:
-            assert report(db, str(new), "@yearly", **versions[new]) is None
+            waits = version is versions[old] and 0 in (old, new)
+            assert bool(report(db, str(new), "@yearly", **versions[new])) == waits
             assert listed(db, "handler") == version.get("slots", ["plan"])
             assert (listed(db, "name"), listed(db, "paused")) == ([version.get("name", "plan")], [True])
             stop(db, str(old))
@@ -234,48 +235,22 @@ def test_a_rollback_during_a_handover_restores_the_handler(db):
     assert listed(db, "handler") == ["plan"]
 
 
-def unnamed(db, name, *others, **traits):
-    declare(db, name)
-    return report(db, name, "@yearly", [name, *others], name=name, **{"content": "c", "program": "p"} | traits)
+@pytest.mark.parametrize("tenant", ["default", "acme"])
+def test_a_name_that_is_taken_is_reported(db, tenant):
+    declare(db, "other")
+    report(db, "a", "@yearly")
+    assert "another schedule_name" in report(db, "b", "@monthly", ["other"], tenant=tenant)["other"]
+    assert report(db, "a", "@yearly") is None
+    assert 'handler "other"' in db.one("SELECT error FROM @iface@.workflow_problems()")
+    assert listed(db, "handler") == ["plan"]
 
 
-@pytest.mark.parametrize(("others", "program"), [((), "p"), (("order",), "q")])
-def test_a_rename_and_its_rollback_fire_each_time_once(db, others, program):
-    unnamed(db, "anna", *others)
+def test_equal_schedules_of_two_applications_stay_apart(db):
+    for name in ("anna", "bert"):
+        declare(db, name)
+        assert report(db, name, "@yearly", [name], name=name) is None
+    stop(db, "anna")
+    for name in ("bert", "anna"):
+        assert report(db, name, "@yearly", [name], name=name) is None
     fall_behind(db)
-    for old, new in ("anna", "bert"), ("bert", "anna"):
-        assert f'"{old}" under a new name' in unnamed(db, new, *others, program=program)[new]
-        assert listed(db, "name") == [old]
-        stop(db, old)
-        assert unnamed(db, new, *others, program=program) is None
-        assert (listed(db, "name"), fired(db)) == ([new], [YEAR - 1, YEAR])
-
-
-@pytest.mark.parametrize(
-    ("others", "traits"),
-    [(["mail"], {}), ([], {"program": "q"}), (["order"], {"content": "d"}), (["order", "anna"], {})],
-)
-def test_a_separate_schedule_starts_at_once(db, others, traits):
-    unnamed(db, "anna", "order")
-    assert (unnamed(db, "bert", *others, **traits), listed(db, "name")) == (None, ["anna", "bert"])
-
-
-def test_a_schedule_that_was_taken_for_a_rename_loses_no_time(db):
-    unnamed(db, "anna")
-    fall_behind(db)
-    for _ in range(2):
-        assert unnamed(db, "bert") and fired(db) == [YEAR - 1, YEAR]
-    stop(db, "bert")
-    assert report(db, "named", "@yearly", ["bert"], name="bert") is None
     assert fired(db) == [YEAR - 1, YEAR] * 2
-
-
-def test_a_rename_does_not_resume_a_paused_schedule(db):
-    unnamed(db, "plan")
-    control(db, "pause")
-    stop(db, "plan")
-    for _ in range(2):
-        assert "resumed or deleted" in unnamed(db, "bert")["bert"]
-        db.sql("UPDATE @schema@.schedules SET declared_until = now() - interval '2 days'")
-    control(db, "resume")
-    assert (unnamed(db, "bert"), listed(db, "name"), listed(db, "paused")) == (None, ["bert"], [False])

@@ -135,8 +135,24 @@ BEGIN
     RETURN f.previous;
 END $$;
 
+-- note_name_conflict: records and returns why a handler cannot have this schedule name yet, or NULL.
+CREATE OR REPLACE FUNCTION @schema@.note_name_conflict(t timestamptz, p_until timestamptz, p_name text, p_handler text) RETURNS text
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_owner text := (SELECT min(s.handler) FROM @schema@.declared_schedules x JOIN @schema@.schedules s USING (tenant_id, name)
+                     WHERE x.name = p_name AND s.handler <> p_handler AND s.declared_until > t);
+    v_error text := format('handler "%s" cannot have schedule "%s" while a pod declares it for handler "%s"; '
+                           'unless this is a rename, choose another schedule_name', p_handler, p_name, v_owner);
+BEGIN
+    IF v_owner IS NULL THEN
+        RETURN NULL;
+    END IF;
+    UPDATE @schema@.declared_schedules x SET conflict = v_error, conflict_until = p_until WHERE x.name = p_name;
+    RETURN v_error;
+END $$;
+
 -- declare_schedules: applies a pod's report, whose "schedules" maps names to {digest, handler, tenant, cron, time_zone, input, missed,
--- overlap, content, program}. Returns {handler: why its declaration is not applied}.
+-- overlap}. Returns {handler: why its declaration is not applied}.
 -- Locks: declarations (advisory), schedules. After a lock timeout, the pod's next report tries again.
 CREATE OR REPLACE FUNCTION @schema@.declare_schedules(p_report jsonb) RETURNS jsonb
 LANGUAGE plpgsql VOLATILE AS $$
@@ -145,8 +161,6 @@ DECLARE
     v_errors  jsonb := '{}';
     v_spec    jsonb;
     v_served  text[];
-    v_until   timestamptz;
-    v_waits   boolean;
     d         @schema@.declared_schedules;
     t         timestamptz;
 BEGIN
@@ -155,7 +169,6 @@ BEGIN
     END IF;
     PERFORM pg_advisory_xact_lock(hashtextextended('holdfast declared schedules @schema@', 0));
     t := clock_timestamp();
-    v_until := t + (p_report ->> 'ttl_ms')::bigint * interval '1 ms';
     -- A starting pod may report before it has registered its handlers.
     INSERT INTO @schema@.declared_schedules (tenant_id, name)
     SELECT e.value ->> 'tenant', e.key FROM jsonb_each(p_report -> 'schedules') e
@@ -171,31 +184,24 @@ BEGIN
         CONTINUE WHEN v_spec IS NULL AND d.digest IS NULL AND d.holders = '{}';
         CONTINUE WHEN v_spec IS NOT NULL
             AND NOT EXISTS (SELECT FROM @schema@.registry g WHERE g.kind = 'handler' AND g.name = v_spec ->> 'handler');
-        v_waits := false;
         IF v_spec IS NOT NULL AND NOT EXISTS (SELECT FROM @schema@.schedules s WHERE s.tenant_id = d.tenant_id AND s.name = d.name) THEN
             -- After a change of tenant or name, the schedule continues where the former one ends.
             CONTINUE WHEN EXISTS (SELECT FROM @schema@.declared_schedules x JOIN @schema@.schedules s USING (tenant_id, name)
                                   WHERE (x.name = d.name OR s.handler = v_spec ->> 'handler') AND s.declared_until IS NOT NULL);
             d.previous := coalesce(@schema@.take_former_state(d, v_spec ->> 'handler'), d.previous);
-            IF NOT d.previous ? 'handler' OR d.previous IS NULL THEN -- otherwise the handler is not new
-                d := @schema@.follow_rename(t, d, p_report, v_spec);
-                v_waits := d.error IS NOT NULL;
-            END IF;
         END IF;
-        IF v_waits THEN
-            d.holders := jsonb_build_object(v_process, v_until);
-        ELSE
-            d := @schema@.follow_declaration(t, d, v_process, v_until, v_spec, d.name = ANY (v_served));
-        END IF;
+        d := @schema@.follow_declaration(t, d, v_process, t + (p_report ->> 'ttl_ms')::bigint * interval '1 ms', v_spec,
+                                         d.name = ANY (v_served));
         UPDATE @schema@.declared_schedules x
-        SET digest = d.digest, holders = d.holders, ends_at = d.ends_at, error = d.error, previous = d.previous,
-            traits = CASE WHEN v_spec ->> 'digest' = d.digest THEN @schema@.schedule_traits(p_report, v_spec) ELSE x.traits END
+        SET digest = d.digest, holders = d.holders, ends_at = d.ends_at, error = d.error, previous = d.previous
         WHERE x.tenant_id = d.tenant_id AND x.name = d.name;
         IF d.error IS NOT NULL AND d.holders ? v_process THEN
             v_errors := v_errors || jsonb_build_object(coalesce(v_spec ->> 'handler', d.name), d.error);
         END IF;
     END LOOP;
-    RETURN v_errors;
+    RETURN (SELECT jsonb_strip_nulls(coalesce(jsonb_object_agg(e.value ->> 'handler', @schema@.note_name_conflict(
+                t, t + (p_report ->> 'ttl_ms')::bigint * interval '1 ms', e.key, e.value ->> 'handler')), '{}'))
+            FROM jsonb_each(p_report -> 'schedules') e) || v_errors;
 EXCEPTION WHEN lock_not_available OR deadlock_detected THEN
     RETURN '{}';
 END $$;

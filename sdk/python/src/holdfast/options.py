@@ -42,7 +42,7 @@ class TaskOptions(TypedDict, total=False):
     schedule_time_zone: str
     schedule_input: Any
     schedule_name: str
-    """By default the name of the task. When you rename a task, set it to the old name."""
+    """Required with `schedule`. Identifies the schedule in the installation, also when the task is renamed."""
     schedule_tenant: str
     schedule_missed: Literal["latest", "all", "skip"]
     schedule_overlap: Literal["allow", "skip", "queue"]

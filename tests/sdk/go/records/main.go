@@ -32,7 +32,7 @@ type Layout struct {
 
 var Report = holdfast.NewTask(app, "report", func(ctx *holdfast.Context, input Layout) (string, error) {
 	return ctx.TaskID() + "." + input.Format, nil
-}, holdfast.TaskOpts{Schedule: "0 9 * * mon-fri", ScheduleTimeZone: "Europe/Berlin", ScheduleInput: Layout{"pdf"}})
+}, holdfast.TaskOpts{Schedule: "0 9 * * mon-fri", ScheduleName: "weekday-sales", ScheduleTimeZone: "Europe/Berlin", ScheduleInput: Layout{"pdf"}})
 
 type row struct {
 	Total json.Number `json:"total"`

@@ -68,7 +68,7 @@ public final class Records {
         record Layout(String format) {}
 
         var report = Task.of("report", Layout.class, String.class)
-                .schedule("0 9 * * mon-fri", ZoneId.of("Europe/Berlin"))
+                .schedule("weekday-sales", "0 9 * * mon-fri", ZoneId.of("Europe/Berlin"))
                 .scheduleInput(new Layout("pdf"));
         app.task(report, (ctx, input) -> ctx.taskId() + "." + input.format());
 

@@ -102,15 +102,16 @@ public final class Task<I, O> extends Definition<Task<I, O>> {
 
     /**
      * Starts the task at the times of a cron expression, in UTC. Set schedule_missed, schedule_overlap and
-     * schedule_tenant with {@link #option(String, String)}. When you rename a task, set schedule_name to the old name.
+     * schedule_tenant with {@link #option(String, String)}. The name identifies the schedule in the installation,
+     * also when the task is renamed.
      */
-    public Task<I, O> schedule(String cron) {
-        return with("schedule", cron);
+    public Task<I, O> schedule(String name, String cron) {
+        return with("schedule", cron).option("schedule_name", name);
     }
 
     /** The same in a region's time zone, such as Europe/Berlin. */
-    public Task<I, O> schedule(String cron, ZoneId zone) {
-        return schedule(cron)
+    public Task<I, O> schedule(String name, String cron, ZoneId zone) {
+        return schedule(name, cron)
                 .option("schedule_time_zone", zone.normalized().equals(ZoneOffset.UTC) ? "UTC" : zone.getId());
     }
 
