@@ -61,7 +61,7 @@ def check(folder, case, outcome, events, **options):
 
 def in_runner(runner, folder, batch):
     lines = "".join(json.dumps(case) + "\n" for case in batch)
-    return map(json.loads, run(*runner, input=lines, env=os.environ | {"D": str(folder)}).splitlines())
+    return map(json.loads, run(*runner, input=lines, timeout=1500, env=os.environ | {"D": str(folder)}).splitlines())
 
 
 @pytest.mark.full_cases("java-few")
