@@ -173,7 +173,7 @@ describe("incidents", () => {
     stack.command(["bulk", "retry", "--tenant", "held", "--reason", "fixed"]);
     await count("/approvals?tenant=held", 2);
     await open("/approvals?tenant=held&task=same", "Approvals");
-    await see("may repeat an effect of an earlier run");
+    await see("may repeat an effect or undo of an earlier run");
     await inspect(page, "held");
     await press("Adopt");
     await page.getByLabel("charge").check();
