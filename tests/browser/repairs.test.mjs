@@ -90,6 +90,18 @@ describe("repairs", () => {
     effects();
   });
 
+  it("asks for a confirmation to retry after a failure hook", async () => {
+    write("address", "wrong");
+    await start("hooked-1", "hooked", "failed");
+    write("address", "right");
+    await press("Retry");
+    await see("This retry would be refused now.", "dialog");
+    await page.getByLabel("Allow after a failure hook").check();
+    await confirm();
+    await see("Succeeded", ".heading");
+    assert.deepEqual(effects(), ["do pay"]);
+  });
+
   it("retries from a step after a preview", async () => {
     write("address", "wrong");
     await start("order-1", "address", "failed");

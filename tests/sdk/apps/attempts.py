@@ -72,6 +72,12 @@ async def offer(ctx):
     return winner
 
 
+@app.task(on_failure=hook)
+async def hooked(ctx):
+    await ctx.step("reserve", int)
+    raise holdfast.Fail("out of stock", reason="gave_up")
+
+
 if __name__ == "__main__":
     worker = app.connect()
     signal.signal(signal.SIGTERM, lambda *_: worker.stop() or print("shutting down", flush=True))
@@ -80,9 +86,3 @@ if __name__ == "__main__":
     worker.stop("100ms")
     print("worker stopped", flush=True)
     sys.stdin.readline()
-
-
-@app.task(on_failure=hook)
-async def hooked(ctx):
-    await ctx.step("reserve", int)
-    raise holdfast.Fail("out of stock", reason="gave_up")

@@ -111,3 +111,10 @@ async def talk(ctx):
         logging.getLogger("app").exception("between")
     await ctx.signal("go")
     print("after")
+
+
+@app.task(on_failure="undeclared")
+async def hooked(ctx):
+    await ctx.call("pay", do, "pay")
+    if (FOLDER / "address").read_text() == "wrong":
+        raise holdfast.Fail("no such street")
