@@ -289,7 +289,7 @@ def stages(full):
         Stage("package", f"{pytest} -rsfE tests/package", ["build release"], count_summary, 3000),
         Stage("demo", "scripts/demo", ["build release"], limit=600, alone=True),  # its leases last 3 s
         Stage("cut points", f"{PYTHON} tests/cut/run.py --binary build/release/cli/holdfast {cuts}",
-              ["build release"], functools.partial(count_cases, least=least), 1200, slots=4 if full else 3),
+              ["build release"], functools.partial(count_cases, least=least), 1800, slots=3, alone=full),  # beside other stages, 20 pods miss their 2 s leases
         Stage("build clang", build("clang"), limit=2400, fills=True, full=True),
         Stage("model", f"{PYTHON} tests/model/run.py", count=count_searches, limit=2400, fills=True, full=True),
         Stage("random faults", "scripts/chaos --check --binary build/release/cli/holdfast", ["build release"], count_faults, 1500,
