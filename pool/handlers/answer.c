@@ -732,7 +732,7 @@ bool answer_read(const struct pool *p, struct session *s, struct arena *arena,
     text_free(&r.listen);
     if (!fine)
         *ret_why = r.why;
-    else if (s->config != NULL && s->config->kind == HANDLER_WORKER && s->config->rollback_on != ROLLBACK_NEVER)
-        undos_warn_of_cleanup(optional(r.line, "journal"), s->handler, &s->action_failed);
+    else if (s->config != NULL && s->config->kind == HANDLER_WORKER)
+        undos_warn_of_cleanup(s, ret, optional(r.line, "journal"));
     return fine;
 }

@@ -2,6 +2,7 @@
 #include "pool/handlers/undos_int.h"
 
 #include "base/log.h"
+#include "pool/run/history_int.h"
 #include "schemas/codec/json.h"
 #include "schemas/messages/intent.h"
 
@@ -93,13 +94,41 @@ static struct span find_cleanup(const struct json_value *entries, bool *failed)
     return SPAN_NULL;
 }
 
-void undos_warn_of_cleanup(const struct json_value *entries, struct span handler, bool *failed)
+/* Whether the decision registers an undo that has this name, or is for the work of this name. */
+static bool registers_undo(const struct decision *d, struct span name)
 {
-    struct span name = find_cleanup(entries, failed);
-    if (!span_is_null(name))
-        log_event(
-            LOG_WARN, "rollback.own_cleanup", LOG_SPAN("handler", handler), LOG_SPAN("step", name),
-            LOG_TEXT("detail",
-                     "this work follows a failure in a task with rollback_on; remove it if it "
-                     "undoes a call that the rollback also compensates"));
+    for (size_t i = 0; i < d->intent_n; i++) {
+        struct span step = d->intents[i].step;
+        if (span_eq_text(d->intents[i].tool, INTENT_UNDO_TOOL) && span_starts_with(step, name) &&
+            (step.n == name.n || step.n == name.n + strlen(".undo")))
+            return true;
+    }
+    return false;
+}
+
+static void note_undos(struct session *s, const struct decision *d)
+{
+    static const char tool[] = "\"" INTENT_UNDO_TOOL "\"";
+    if (!s->undos_checked)
+        s->has_undos = (s->history != NULL && s->history->has_undos) ||
+                       (s->operations.n > 0 &&
+                        memmem(s->operations.p, s->operations.n, tool, strlen(tool)) != NULL);
+    s->undos_checked = true;
+    for (size_t i = 0; i < d->intent_n; i++)
+        s->has_undos |= span_eq_text(d->intents[i].tool, INTENT_UNDO_TOOL);
+}
+
+void undos_warn_of_cleanup(struct session *s, const struct decision *d,
+                           const struct json_value *entries)
+{
+    note_undos(s, d);
+    if (!s->has_undos && s->config->rollback_on == ROLLBACK_NEVER)
+        return;
+    struct span name = find_cleanup(entries, &s->action_failed);
+    if (!span_is_null(name) && !registers_undo(d, name))
+        log_event(LOG_WARN, "rollback.own_cleanup", LOG_SPAN("handler", s->handler),
+                  LOG_SPAN("task_id", s->task), LOG_SPAN("step", name),
+                  LOG_TEXT("detail",
+                           "this work follows a failure in a task with undos or rollback_on; "
+                           "remove it if it undoes work that the rollback also undoes"));
 }

@@ -4,6 +4,7 @@
 #define HOLDFAST_POOL_HANDLERS_UNDOS_INT_H
 
 #include "fence/fence.h"
+#include "pool/run/session_int.h"
 #include "schemas/codec/json.h"
 
 /* Turns an intent for the undo's tool and request into the undo's registration. `call` is the step
@@ -18,8 +19,9 @@ void undos_drop_declared(struct fence_intent *call, struct arena *arena);
 struct span undos_note_steps(const struct config *cfg, const struct json_value *entries,
                              struct span mailbox, struct arena *arena);
 
-/* For a task with rollback_on: logs work in these entries that follows a failure. `failed` carries
- * a failure over to the next call. */
-void undos_warn_of_cleanup(const struct json_value *entries, struct span handler, bool *failed);
+/* For an SDK task with undos or rollback_on: logs work in the decision's journal entries that
+ * follows a failure and has no undo. The session's holder calls it for every decision. */
+void undos_warn_of_cleanup(struct session *s, const struct decision *d,
+                           const struct json_value *entries);
 
 #endif

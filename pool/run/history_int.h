@@ -15,6 +15,7 @@ struct history {
     int64_t since_epoch;     /* the last load holds the changes since this epoch; 0: everything */
     int64_t bytes;           /* of all payloads loaded so far */
     bool large;              /* worth keeping even after few revisions */
+    bool has_undos;          /* a later load leaves out their operations */
     struct db_texts open;    /* unsettled operations, in `arena` */
     struct arena *arena;
     struct sent_signals sent;

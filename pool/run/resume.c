@@ -32,6 +32,7 @@ void resume_keep_history(struct pool *p, struct session *s)
     }
     if (s->history != NULL && s->config->kind == HANDLER_WORKER) {
         s->history->large |= large;
+        s->history->has_undos |= s->has_undos;
         sent_signals_move(&s->history->sent, &s->live.sent);
     }
     history_keep(p->histories, s->history);

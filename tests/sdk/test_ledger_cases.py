@@ -48,7 +48,9 @@ def test_the_runner_agrees(request, language, tmp_path):
 def test_a_pod_agrees(request, language, tmp_path):
     with on_pod(request, language, tmp_path) as operator:
         check_table(operator)
-        assert "notify" in [event["step"] for event in operator.cluster.pods[0].events("rollback.own_cleanup")]
+        warned = {event["task_id"]: event["step"] for event in operator.cluster.pods[0].events("rollback.own_cleanup")}
+        assert {"notify", "alert"} <= set(warned.values())
+        assert not {"a-fallback-with-an-undo-is-no-cleanup", "a-function-rolls-back-and-continues"} & set(warned)
 
 
 # The declaration, a fault, and the commands after which the option would matter.

@@ -448,6 +448,19 @@ CASES = {
             NO_MAIL,
         ),
     ],
+    "a notification does not stop the undos": [
+        Turn("start plain", "running", "charge", [CHARGE, wait(), attempt(MAIL, step("alert"), FAIL)], NO_MAIL),
+        Turn("signal go", UNDONE, "mail! alert charge.undo.compensate"),
+    ],
+    "a fallback with an undo is no cleanup": [
+        Turn(
+            "start plain",
+            "succeeded",
+            "mail! reserve book! charge",
+            [attempt(MAIL, RESERVE), attempt(BOOK, CHARGE)],
+            NO_MAIL | {"book": "rejected"},
+        ),
+    ],
     "a hook's call of the compensating tool is held": [
         Turn("start hooked", FAILED, "pay hook:hooked:gave_up mail", [hook(MAIL, call("refund", "undo")), PAY, FAIL]),
         Turn("rollback", UNDONE, "pay.compensate"),
