@@ -133,6 +133,11 @@ class ClientTest {
                 assertThrows(TaskFailedException.class, () -> broken.result(PATIENCE))
                         .getMessage(),
                 "NoSuchFileException");
+        Submission<String> again = CLIENT.retryAfterHook(Shop.MEND, broken.taskId());
+        assertEquals(
+                "failed",
+                assertThrows(TaskFailedException.class, () -> again.result(PATIENCE))
+                        .status());
         Files.writeString(Path.of(System.getenv("D"), "fix"), "");
         assertEquals("mended", CLIENT.retry(Shop.MEND, broken.taskId()).result(PATIENCE));
     }
