@@ -188,6 +188,7 @@ NAMED(handler, schedule, TEXT, "", 0, 0, "", 0, "A cron expression for the times
 NAMED(handler, schedule_time_zone, TEXT, "UTC", 0, 0, "", 0, "The time zone of schedule, such as Europe/Berlin")
 NAMED(handler, schedule_input, TEXT, "{}", 0, 0, "", 0, "The input of each scheduled task: a JSON object")
 NAMED(handler, schedule_name, TEXT, "", 0, 0, "", 0, "Required with schedule. Identifies the schedule in the installation, also when the handler is renamed")
+NAMED(handler, schedule_renamed_from, TEXT, "", 0, 0, "", 0, "The former name of a renamed handler, whose schedule it takes over")
 NAMED(handler, schedule_tenant, TEXT, "default", 0, 0, "", 0, "The tenant of the scheduled tasks")
 NAMED(handler, schedule_missed, CHOICE, "latest", 0, 0, "latest|all|skip", 0, "Which of the times that an outage has missed still fire")
 NAMED(handler, schedule_overlap, CHOICE, "allow", 0, 0, "allow|skip|queue", 0, "What a firing does while the previous run is active")

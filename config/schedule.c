@@ -106,9 +106,9 @@ void config_check_schedule_names(struct loading *l, const struct config_handler 
 
 void config_check_schedule(struct loading *l, const char *section, const struct config_handler *h)
 {
-    static const char *const options[] = {"schedule_time_zone", "schedule_input",
-                                          "schedule_tenant",    "schedule_missed",
-                                          "schedule_overlap",   "schedule_name"};
+    static const char *const options[] = {
+        "schedule_time_zone", "schedule_input", "schedule_tenant",      "schedule_missed",
+        "schedule_overlap",   "schedule_name",  "schedule_renamed_from"};
     /* An empty schedule switches off one that the code declares. */
     for (size_t i = 0; config_setting(l->cfg, section, "schedule") == NULL && i < COUNT_OF(options);
          i++)
@@ -135,6 +135,9 @@ void config_check_schedule(struct loading *l, const char *section, const struct 
     else if (!is_name(h->schedule_name, MAX_NAME))
         config_error(l, section,
                      "schedule_name must be 1 to 128 characters out of A-Z a-z 0-9 _ . : -");
+    if (h->schedule_renamed_from[0] != '\0' && (!is_name(h->schedule_renamed_from, MAX_NAME) ||
+                                                strcmp(h->schedule_renamed_from, h->name) == 0))
+        config_error(l, section, "schedule_renamed_from must be the handler's former name");
     if (!is_name(h->schedule_tenant, MAX_TENANT))
         config_error(l, section,
                      "schedule_tenant must be 1 to 64 characters out of A-Z a-z 0-9 _ . : -");

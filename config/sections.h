@@ -396,6 +396,7 @@ struct config_handler {
     int64_t signal_window;
     enum config_on_diverged on_diverged;
     const char *schedule, *schedule_time_zone, *schedule_input, *schedule_tenant, *schedule_name;
+    const char *schedule_renamed_from;
     enum config_schedule_missed schedule_missed;
     enum config_schedule_overlap schedule_overlap;
     int64_t max_attempts;

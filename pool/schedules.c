@@ -21,6 +21,8 @@ static struct json_node *describe(const struct config_handler *h, const struct s
     json_put_text(b, spec, "overlap", span_of(overlap[h->schedule_overlap]));
     const char *whole = arena_printf(arena, "%s%s", json_build(b, spec).p, h->schedule_input);
     json_put_text(b, spec, "digest", digest_span(span_of(whole), arena));
+    if (h->schedule_renamed_from[0] != '\0')
+        json_put_text(b, spec, "renamed_from", span_of(h->schedule_renamed_from));
     const struct json_value *input = NULL;
     struct json_error error;
     const char *place = arena_printf(arena, "schedule/%s/%s", h->schedule_tenant, h->schedule_name);

@@ -132,6 +132,8 @@ type TaskOpts struct {
 	ScheduleTimeZone string `option:"schedule_time_zone"`
 	// ScheduleName is required with Schedule. It identifies the schedule in the installation, also when the task is renamed.
 	ScheduleName string `option:"schedule_name"`
+	// ScheduleRenamedFrom is the former name of a renamed task, whose schedule it takes over.
+	ScheduleRenamedFrom string `option:"schedule_renamed_from"`
 	// ScheduleInput, a struct or map, and ScheduleTenant are those of each scheduled task.
 	ScheduleInput  any    `option:"schedule_input"`
 	ScheduleTenant string `option:"schedule_tenant"`

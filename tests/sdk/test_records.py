@@ -244,6 +244,7 @@ def test_a_task_declares_its_schedule(shop):
     query = "SELECT min(task_id) FROM @schema@.agent_runs WHERE handler = 'report'"
     task = wait_until(lambda: shop.db.one(query), PATIENCE, "a firing")
     assert shop.output(task) == f"{task}.pdf"
+    assert shop.db.one("SELECT @schema@.schedule_owners('leap-day')") == ["former", "renamed"]
 
 
 @pytest.mark.parametrize("shop", ["python"], indirect=True)

@@ -72,6 +72,8 @@ export interface TaskOptions<In> {
   scheduleInput?: object;
   /** Required with `schedule`. Identifies the schedule in the installation, also when the task is renamed. */
   scheduleName?: string;
+  /** The former name of a renamed task, whose schedule it takes over. */
+  scheduleRenamedFrom?: string;
   scheduleTenant?: string;
   scheduleMissed?: "latest" | "all" | "skip";
   scheduleOverlap?: "allow" | "skip" | "queue";

@@ -18,7 +18,9 @@ def pods(build, postgres, kafka, tmp_path_factory):
 
 
 def configure(pods, name, options):
-    task = "renamed" if name == "p1" else "tick"
+    task = "tick"
+    if name == "p1":
+        task, options = "renamed", options + "\nschedule_renamed_from = tick"
     handler = f"[handler.{task}]\nkind = command\ncommand = cat\n{options}\n"
     return pods.write_config("[admin]\nlisten = 127.0.0.1:0\n" + handler + STALL_TOLERANT, name)
 
@@ -68,6 +70,7 @@ def test_no_firing_is_lost_or_doubled(pods):
             "schedule = @daily\nschedule_name = b\n[handler.b]\ncommand = cat\nschedule = @daily\nschedule_name = b",
             "also declares",
         ),
+        ("schedule = @daily\nschedule_name = a\nschedule_renamed_from = tick", "former name"),
         ("schedule_missed = all", "needs schedule"),
     ],
 )

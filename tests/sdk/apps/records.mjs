@@ -14,6 +14,8 @@ app.task(
   async (ctx, input) => `${ctx.taskId}.${input.format}`,
 );
 
+app.task("renamed", { schedule: "0 0 29 2 *", scheduleName: "leap-day", scheduleRenamedFrom: "former" }, () => null);
+
 app.task("describe", async (ctx) => {
   await ctx.signal("go");
   const r = ctx.record;

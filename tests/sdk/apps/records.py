@@ -35,6 +35,11 @@ async def report(ctx: holdfast.Context, input: dict) -> str:
     return f"{ctx.task_id}.{input['format']}"
 
 
+@app.task(schedule="0 0 29 2 *", schedule_name="leap-day", schedule_renamed_from="former")
+async def renamed(ctx):
+    return None
+
+
 @app.task
 async def describe(ctx):
     await ctx.signal("go")

@@ -16,10 +16,10 @@ def handler(db):
     declare(db)
 
 
-def report(db, pod, cron=None, slots=("plan",), ttl_ms=600_000, name="plan", **options):
+def report(db, pod, cron=None, slots=("plan",), ttl_ms=600_000, name="plan", schedules=(), **options):
     options["handler"] = slots and slots[0]
     spec = {"tenant": "default", "cron": cron, "time_zone": "UTC", "input": {}, "missed": "all"} | options
-    schedules = {name: spec | {"digest": str(spec)}} if cron else {}
+    schedules = {name: spec | {"digest": str(spec)}} if cron else dict(schedules)
     identity = {"pod": pod, "token": hashlib.sha256(pod.encode()).hexdigest()[:36], "version": "test", "uptime_ms": 0}
     reply = call(db, "pod_report", **identity, slots=dict.fromkeys(slots, 1), ttl_ms=ttl_ms, schedules=schedules)
     return reply.get("schedule_errors")
@@ -193,13 +193,12 @@ def test_a_new_tenant_continues_the_schedule_after_the_rollout(db):
 
 def test_a_renamed_handler_continues_its_schedule(db):
     declare(db, "renamed")
-    versions = [{}, {"slots": ["renamed"]}, {"slots": ["renamed"], "name": "renamed"}]
+    versions = [{}, {"slots": ["renamed"], "renamed_from": "plan"}, {"slots": ["renamed"], "name": "renamed"}]
     report(db, "0", "@yearly")
     control(db, "pause")
     for old, new in (0, 1), (1, 2), (2, 1), (1, 0), (0, 1):
         for version in versions[old], versions[new]:
-            waits = version is versions[old] and 0 in (old, new)
-            assert bool(report(db, str(new), "@yearly", **versions[new])) == waits
+            assert report(db, str(new), "@yearly", **versions[new]) is None
             assert listed(db, "handler") == version.get("slots", ["plan"])
             assert (listed(db, "name"), listed(db, "paused")) == ([version.get("name", "plan")], [True])
             stop(db, str(old))
@@ -229,20 +228,69 @@ def test_a_rollback_during_a_handover_restores_the_handler(db):
     declare(db, "renamed")
     report(db, "old", "@yearly")
     fall_behind(db)
-    report(db, "old", "@monthly", ["renamed"])
+    report(db, "old", "@monthly", ["renamed"], renamed_from="plan")
     assert (listed(db), listed(db, "handler")) == (["@yearly"], ["renamed"])
     report(db, "old", "@yearly")
     assert listed(db, "handler") == ["plan"]
 
 
 @pytest.mark.parametrize("tenant", ["default", "acme"])
-def test_a_name_that_is_taken_is_reported(db, tenant):
+def test_a_name_stays_with_its_handler(db, tenant):
     declare(db, "other")
     report(db, "a", "@yearly")
-    assert "another schedule_name" in report(db, "b", "@monthly", ["other"], tenant=tenant)["other"]
+    fall_behind(db)
+    rng = random.Random(tenant)
+    for _ in range(20):
+        report(db, "a", *rng.choice([("@yearly",), (None,), (None, (), 0)]))
+        assert "another schedule_name" in report(db, "b", "@monthly", ["other"], tenant=tenant)["other"]
+        assert 'handler "other"' in db.one("SELECT error FROM @iface@.workflow_problems()")
+        assert "other" not in listed(db, "handler")
+        drain(db)
     assert report(db, "a", "@yearly") is None
-    assert 'handler "other"' in db.one("SELECT error FROM @iface@.workflow_problems()")
-    assert listed(db, "handler") == ["plan"]
+    assert (listed(db, "handler"), fired(db)) == (["plan"], [YEAR - 1, YEAR])
+
+
+@pytest.mark.parametrize("slots", [["renamed"], ["renamed", "plan"]])
+@pytest.mark.parametrize(
+    ("mistake", "advice"),
+    [
+        ({}, "schedule_renamed_from = plan"),
+        ({"renamed_from": "pan"}, "schedule_renamed_from = plan"),
+        ({"renamed_from": "plan", "name": "new"}, 'must stay "plan"'),
+    ],
+)
+def test_times_wait_until_a_refused_rename_is_corrected(db, slots, mistake, advice):
+    declare(db, "renamed")
+    report(db, "old", "@yearly", ttl_ms=0)
+    fall_behind(db)
+    db.sql("UPDATE @schema@.schedules SET declared_until = next_at - interval '1 day'")
+    assert advice in report(db, "new", "@yearly", slots, **mistake)["renamed"]
+    assert advice in db.one("SELECT error FROM @iface@.workflow_problems()")
+    assert (listed(db, "suspended"), fired(db)) == ([True], [])
+    for options in {"renamed_from": "plan"}, {}:
+        assert report(db, "new", "@yearly", slots, **options) is None
+        assert (listed(db, "handler"), fired(db)) == (["renamed"], [YEAR - 1, YEAR])
+
+
+@pytest.mark.parametrize("first", [{"name": "new"}, {"slots": ["renamed"], "renamed_from": "plan"}])
+def test_a_rollback_of_both_names_starts_no_second_schedule(db, first):
+    declare(db, "renamed")
+    for version in {}, first, {"name": "new", "slots": ["renamed"], "renamed_from": "plan"}:
+        assert report(db, "a", "@yearly", **version) is None
+    assert 'must stay "new"' in report(db, "b", "@yearly")["plan"]
+    assert listed(db, "name") == ["new"]
+    stop(db, "a")
+    assert db.one("SELECT outcome FROM @iface@.schedule_control('default', 'new', 'delete')") == "ok"
+    assert (report(db, "b", "@yearly"), listed(db, "name")) == (None, ["plan"])
+
+
+def test_a_refusal_leaves_the_pods_other_schedules_alone(db):
+    declare(db, "other")
+    report(db, "a", "@yearly")
+    spec = {"tenant": "default", "cron": "@yearly", "time_zone": "UTC", "input": {}, "digest": "new"}
+    schedules = {"moved": spec | {"handler": "plan"}, "plan": spec | {"handler": "other"}}
+    assert list(report(db, "a", slots=["plan", "other"], schedules=schedules)) == ["other"]
+    assert (listed(db, "name"), listed(db, "suspended")) == (["moved"], [False])
 
 
 def test_equal_schedules_of_two_applications_stay_apart(db):

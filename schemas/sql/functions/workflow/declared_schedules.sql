@@ -135,24 +135,8 @@ BEGIN
     RETURN f.previous;
 END $$;
 
--- note_name_conflict: records and returns why a handler cannot have this schedule name yet, or NULL.
-CREATE OR REPLACE FUNCTION @schema@.note_name_conflict(t timestamptz, p_until timestamptz, p_name text, p_handler text) RETURNS text
-LANGUAGE plpgsql VOLATILE AS $$
-DECLARE
-    v_owner text := (SELECT min(s.handler) FROM @schema@.declared_schedules x JOIN @schema@.schedules s USING (tenant_id, name)
-                     WHERE x.name = p_name AND s.handler <> p_handler AND s.declared_until > t);
-    v_error text := format('handler "%s" cannot have schedule "%s" while a pod declares it for handler "%s"; '
-                           'unless this is a rename, choose another schedule_name', p_handler, p_name, v_owner);
-BEGIN
-    IF v_owner IS NULL THEN
-        RETURN NULL;
-    END IF;
-    UPDATE @schema@.declared_schedules x SET conflict = v_error, conflict_until = p_until WHERE x.name = p_name;
-    RETURN v_error;
-END $$;
-
 -- declare_schedules: applies a pod's report, whose "schedules" maps names to {digest, handler, tenant, cron, time_zone, input, missed,
--- overlap}. Returns {handler: why its declaration is not applied}.
+-- overlap, renamed_from}. Returns {handler: why its declaration is not applied}.
 -- Locks: declarations (advisory), schedules. After a lock timeout, the pod's next report tries again.
 CREATE OR REPLACE FUNCTION @schema@.declare_schedules(p_report jsonb) RETURNS jsonb
 LANGUAGE plpgsql VOLATILE AS $$
@@ -161,6 +145,10 @@ DECLARE
     v_errors  jsonb := '{}';
     v_spec    jsonb;
     v_served  text[];
+    v_name    text;
+    v_refusal text;
+    v_kept    text[]; -- a refused declaration does not count as the removal of these handlers' schedules
+    v_until   timestamptz;
     d         @schema@.declared_schedules;
     t         timestamptz;
 BEGIN
@@ -169,13 +157,23 @@ BEGIN
     END IF;
     PERFORM pg_advisory_xact_lock(hashtextextended('holdfast declared schedules @schema@', 0));
     t := clock_timestamp();
+    v_until := t + (p_report ->> 'ttl_ms')::bigint * interval '1 ms';
     -- A starting pod may report before it has registered its handlers.
     INSERT INTO @schema@.declared_schedules (tenant_id, name)
     SELECT e.value ->> 'tenant', e.key FROM jsonb_each(p_report -> 'schedules') e
     WHERE EXISTS (SELECT FROM @schema@.registry g WHERE g.kind = 'handler' AND g.name = e.value ->> 'handler')
     ON CONFLICT DO NOTHING;
+    FOR v_name, v_spec IN SELECT * FROM jsonb_each(p_report -> 'schedules') LOOP
+        v_refusal := @schema@.reserve_schedule_name(v_until, v_name, v_spec, p_report -> 'slots');
+        CONTINUE WHEN v_refusal IS NULL;
+        v_errors := v_errors || jsonb_build_object(v_spec ->> 'handler', v_refusal);
+        p_report := p_report #- ARRAY['schedules', v_name];
+        v_kept := v_kept || ARRAY[v_spec ->> 'handler', v_spec ->> 'renamed_from'] || @schema@.schedule_owners(v_name);
+    END LOOP;
+    v_kept := ARRAY(SELECT unnest(v_kept) EXCEPT SELECT e.value ->> 'handler' FROM jsonb_each(p_report -> 'schedules') e);
     v_served := ARRAY(SELECT x.name FROM @schema@.declared_schedules x LEFT JOIN @schema@.schedules s USING (tenant_id, name)
-                      WHERE p_report -> 'slots' ? coalesce(p_report -> 'schedules' -> x.name ->> 'handler', s.handler, x.name));
+                      WHERE p_report -> 'slots' ? coalesce(p_report -> 'schedules' -> x.name ->> 'handler', s.handler, x.name)
+                        AND (p_report -> 'schedules' ? x.name OR (s.handler = ANY (v_kept)) IS NOT TRUE));
     FOR d IN SELECT * FROM @schema@.declared_schedules x WHERE x.name = ANY (v_served) OR x.holders ? v_process
              ORDER BY (x.tenant_id = p_report -> 'schedules' -> x.name ->> 'tenant') IS TRUE, x.name, x.tenant_id -- former ones first
     LOOP
@@ -190,8 +188,7 @@ BEGIN
                                   WHERE (x.name = d.name OR s.handler = v_spec ->> 'handler') AND s.declared_until IS NOT NULL);
             d.previous := coalesce(@schema@.take_former_state(d, v_spec ->> 'handler'), d.previous);
         END IF;
-        d := @schema@.follow_declaration(t, d, v_process, t + (p_report ->> 'ttl_ms')::bigint * interval '1 ms', v_spec,
-                                         d.name = ANY (v_served));
+        d := @schema@.follow_declaration(t, d, v_process, v_until, v_spec, d.name = ANY (v_served));
         UPDATE @schema@.declared_schedules x
         SET digest = d.digest, holders = d.holders, ends_at = d.ends_at, error = d.error, previous = d.previous
         WHERE x.tenant_id = d.tenant_id AND x.name = d.name;
@@ -199,9 +196,7 @@ BEGIN
             v_errors := v_errors || jsonb_build_object(coalesce(v_spec ->> 'handler', d.name), d.error);
         END IF;
     END LOOP;
-    RETURN (SELECT jsonb_strip_nulls(coalesce(jsonb_object_agg(e.value ->> 'handler', @schema@.note_name_conflict(
-                t, t + (p_report ->> 'ttl_ms')::bigint * interval '1 ms', e.key, e.value ->> 'handler')), '{}'))
-            FROM jsonb_each(p_report -> 'schedules') e) || v_errors;
+    RETURN v_errors;
 EXCEPTION WHEN lock_not_available OR deadlock_detected THEN
     RETURN '{}';
 END $$;

@@ -33,8 +33,9 @@ BEGIN
     FROM (SELECT tenant_id, name, x.time_zone, x.next_at, x.error, coalesce(x.skipped, 0) AS skipped,
                  coalesce(x.missed_firings, 0) AS missed_firings, 'the handler''s declaration is not applied: ' || d.error AS refusal
           FROM @schema@.schedules x
-          FULL JOIN (SELECT y.tenant_id, y.name, coalesce(y.error, y.conflict) AS error FROM @schema@.declared_schedules y
-                     WHERE (y.error IS NOT NULL OR y.conflict_until > now()) AND @schema@.held_until(y.holders) > now()) d
+          FULL JOIN (SELECT y.tenant_id, y.name, CASE WHEN y.conflict_until > now() THEN y.conflict ELSE y.error END AS error
+                     FROM @schema@.declared_schedules y
+                     WHERE y.conflict_until > now() OR (y.error IS NOT NULL AND @schema@.held_until(y.holders) > now())) d
               USING (tenant_id, name)) s
     LEFT JOIN zones z ON z.time_zone = s.time_zone
     CROSS JOIN LATERAL (SELECT coalesce(CASE WHEN s.next_at IS NULL THEN s.error ELSE coalesce(z.error, s.error) END, s.refusal)) AS e(error)

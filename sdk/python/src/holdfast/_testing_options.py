@@ -10,6 +10,7 @@ from .errors import HoldfastError
 _ACCEPTED = {
     "task": """timeout_ms retry_ms retry_max_ms rollback_on max_attempts on_failure
         schedule schedule_time_zone schedule_input schedule_tenant schedule_missed schedule_overlap schedule_name
+        schedule_renamed_from
         key_rate_limit key_rate_period_ms key_rate_burst debounce_max_ms batch_size batch_wait_ms
         max_in_flight max_concurrency rate_limit rate_period_ms rate_burst signals mask on_diverged""".split(),
     "tool": """capability max_attempts fixed_retention replays_errors lookup query approval approval_timeout_ms on_cancel

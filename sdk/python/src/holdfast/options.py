@@ -43,6 +43,8 @@ class TaskOptions(TypedDict, total=False):
     schedule_input: Any
     schedule_name: str
     """Required with `schedule`. Identifies the schedule in the installation, also when the task is renamed."""
+    schedule_renamed_from: str
+    """The former name of a renamed task, whose schedule it takes over."""
     schedule_tenant: str
     schedule_missed: Literal["latest", "all", "skip"]
     schedule_overlap: Literal["allow", "skip", "queue"]

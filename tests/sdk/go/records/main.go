@@ -34,6 +34,10 @@ var Report = holdfast.NewTask(app, "report", func(ctx *holdfast.Context, input L
 	return ctx.TaskID() + "." + input.Format, nil
 }, holdfast.TaskOpts{Schedule: "0 9 * * mon-fri", ScheduleName: "weekday-sales", ScheduleTimeZone: "Europe/Berlin", ScheduleInput: Layout{"pdf"}})
 
+var _ = holdfast.NewTask(app, "renamed", func(*holdfast.Context, struct{}) (string, error) {
+	return "", nil
+}, holdfast.TaskOpts{Schedule: "0 0 29 2 *", ScheduleName: "leap-day", ScheduleRenamedFrom: "former"})
+
 type row struct {
 	Total json.Number `json:"total"`
 	At    time.Time   `json:"at"`

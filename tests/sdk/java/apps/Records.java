@@ -72,6 +72,9 @@ public final class Records {
                 .scheduleInput(new Layout("pdf"));
         app.task(report, (ctx, input) -> ctx.taskId() + "." + input.format());
 
+        var renamed = Task.of("renamed", Void.class, Void.class).schedule("leap-day", "0 0 29 2 *");
+        app.task(renamed.scheduleRenamedFrom("former"), (ctx, input) -> null);
+
         app.task(Task.of("describe", Void.class, Object.class), (ctx, input) -> {
             ctx.signal("go", Object.class);
             var r = ctx.record();

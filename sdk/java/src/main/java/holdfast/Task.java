@@ -115,6 +115,11 @@ public final class Task<I, O> extends Definition<Task<I, O>> {
                 .option("schedule_time_zone", zone.normalized().equals(ZoneOffset.UTC) ? "UTC" : zone.getId());
     }
 
+    /** Takes over the schedule that this task had under its former name. */
+    public Task<I, O> scheduleRenamedFrom(String task) {
+        return with("schedule_renamed_from", task);
+    }
+
     /** Sets the input of each scheduled task. Default: an empty object. */
     public Task<I, O> scheduleInput(I input) {
         return with("schedule_input", Json.text(Values.object("the schedule's input", input, inputType())));
