@@ -87,6 +87,17 @@ static enum turn abandon(struct relay_lane *lane, struct shard *s, size_t n, con
     return aborted(lane, s, n, step, result, error);
 }
 
+// Precedes the transactions: an event that took longer than their timeout would never be published.
+static void encode(struct relay_lane *lane, struct relay_batch *b)
+{
+    b->messages = arena_array(lane->arena, b->n, sizeof *b->messages);
+    for (size_t i = 0; i < b->n; i++) {
+        STOP_POINT("relay.encoding");
+        b->messages[i] = relay_message_of(lane, b->shard, &b->rows[i]);
+        lane_alive(lane);
+    }
+}
+
 static enum turn begin(struct relay_lane *lane, const struct relay_batch *b)
 {
     struct broker_error error = {.text = ""};
@@ -106,14 +117,10 @@ static enum broker_result produce_rows(struct relay_lane *lane, const struct rel
                                        struct broker_error *error)
 {
     struct shard *s = b->shard;
-    struct broker_message *messages = arena_array(lane->arena, b->n, sizeof *messages);
-    for (size_t i = 0; i < b->n; i++) {
-        messages[i] = relay_message_of(lane, s, &b->rows[i]);
-    }
     enum broker_result result = BROKER_OK;
     for (size_t i = 0; i < b->n && result == BROKER_OK; i++) {
         int64_t seq = b->rows[i].seq;
-        result = broker_txn_produce(s->txn, &messages[i], (uint64_t)seq, error);
+        result = broker_txn_produce(s->txn, &b->messages[i], (uint64_t)seq, error);
         if (result == BROKER_REFUSED && !shard_omits(s, seq)) {
             shard_omit(s, seq);
             struct broker_message without = relay_message_of(lane, s, &b->rows[i]);
@@ -158,6 +165,11 @@ static enum turn commit(struct relay_lane *lane, const struct relay_batch *b, in
 void batches_publish(struct relay_lane *lane, struct relay_batch *batches, size_t n)
 {
     int timeout_ms = (int)lane->relay->outbox->config->relay.transaction_timeout_ms;
+    for (size_t i = 0; i < n; i++) {
+        if (batches[i].turn == TURN_WORKED) {
+            encode(lane, &batches[i]);
+        }
+    }
     for (size_t i = 0; i < n; i++) {
         if (batches[i].turn == TURN_WORKED) {
             batches[i].turn = begin(lane, &batches[i]);

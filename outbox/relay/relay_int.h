@@ -173,6 +173,7 @@ struct relay_batch {
     size_t n;
     enum turn turn;
     bool drained; // these are all the rows that the shard had
+    struct broker_message *messages; // the encoded rows; set by batches_publish()
 };
 
 bool relay_exactly_once(const struct relay *relay);

@@ -31,6 +31,19 @@ def test_events_are_published_once_in_order_and_deleted(house):
     assert free == [], "a graceful stop gives the shards back"
 
 
+def test_no_transaction_is_open_while_events_are_encoded(house):
+    runs(house, 4)
+    expected = outbox(house)
+    house.arm("relay.encoding", "hold")
+    pod = house.pod(ONLY_RELAY, "[relay]\nlanes = 1")
+    house.await_reached("relay.encoding")
+    assert not any(house.written("relay"))
+    house.disarm("relay.encoding", "hold")
+    drained(house)
+    published(house, expected)
+    pod.stop()
+
+
 def test_identities_name_what_was_published(house):
     runs(house, 4)
     expected = outbox(house)
