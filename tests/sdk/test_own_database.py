@@ -6,6 +6,7 @@ import re
 import runpy
 import sys
 import uuid
+from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime
 
 import psycopg
@@ -62,6 +63,30 @@ def test_django_sqlalchemy_and_sentry(lossy, versions):
 
 def test_node_postgres(lossy, node_project):
     node_tests(node_project, "tool:", lossy, file="database.test.mjs")
+
+
+@pytest.mark.parametrize(
+    "source",
+    [
+        "python/src/holdfast/_database/results.py",
+        "typescript/src/database/results.ts",
+        "go/internal/appdb/results.go",
+        "java/src/main/java/holdfast/internal/ToolResults.java",
+    ],
+)
+def test_a_second_creator_of_the_table_waits_for_no_tool(postgres, source):
+    [create] = re.findall(r"DO \$\$.*?\$\$", (ROOT / "sdk" / source).read_text(), re.S)
+    url = postgres.create_database(f"d{uuid.uuid4().hex}")
+    with psycopg.connect(url) as second, ThreadPoolExecutor() as threads, psycopg.connect(url) as first:
+        first.execute("SELECT pg_advisory_lock(hashtextextended('holdfast_tool_results', 0))")
+        waiting = "SELECT cardinality(pg_blocking_pids(%s))", [second.info.backend_pid]
+        created = threads.submit(second.execute, create)
+        wait_until(lambda: first.execute(*waiting).fetchone()[0], PATIENCE, "the second creator")
+        first.execute(create)
+        first.commit()
+        first.execute("INSERT INTO holdfast_tool_results (key, expires_at) VALUES ('k', now())")
+        first.execute("SELECT pg_advisory_unlock_all()")
+        assert created.result(PATIENCE).statusmessage == "DO"
 
 
 def test_the_lowest_declared_versions_are_the_tested_ones():

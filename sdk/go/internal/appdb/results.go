@@ -47,12 +47,13 @@ func SQLState(err error) string {
 
 // CreateTable needs no privilege if the table of results exists.
 func (s Session) CreateTable(ctx context.Context) error {
+	// Even with IF NOT EXISTS, a second CREATE INDEX would wait for every tool that has begun meanwhile.
 	return s.Exec(ctx, `DO $$ BEGIN
 		IF to_regclass('holdfast_tool_results') IS NULL THEN
 			PERFORM pg_advisory_xact_lock(hashtextextended('holdfast_tool_results', 0));
-			CREATE TABLE IF NOT EXISTS holdfast_tool_results (key text PRIMARY KEY, outcome text, result text, expires_at timestamptz NOT NULL);
-			CREATE INDEX IF NOT EXISTS holdfast_tool_results_expires_at ON holdfast_tool_results (expires_at);
-		END IF; END $$`)
+			CREATE TABLE holdfast_tool_results (key text PRIMARY KEY, outcome text, result text, expires_at timestamptz NOT NULL);
+			CREATE INDEX holdfast_tool_results_expires_at ON holdfast_tool_results (expires_at);
+		END IF; EXCEPTION WHEN duplicate_table THEN NULL; END $$`)
 }
 
 // Stored is the outcome of an earlier attempt: "succeeded", "rejected", or "" if its function committed by itself.

@@ -8,10 +8,12 @@ export type Reply = [verb: string, body: unknown];
 
 const BATCH = 1000;
 const CLEAN_MS = 60_000;
-const CREATE = `
-  SELECT pg_advisory_xact_lock(hashtextextended('holdfast_tool_results', 0));
-  CREATE TABLE IF NOT EXISTS holdfast_tool_results (key text PRIMARY KEY, outcome text, result text, expires_at timestamptz NOT NULL);
-  CREATE INDEX IF NOT EXISTS holdfast_tool_results_expires_at ON holdfast_tool_results (expires_at)`;
+// Even with IF NOT EXISTS, a second CREATE INDEX would wait for every tool that has begun meanwhile.
+const CREATE = `DO $$ BEGIN
+  PERFORM pg_advisory_xact_lock(hashtextextended('holdfast_tool_results', 0));
+  CREATE TABLE holdfast_tool_results (key text PRIMARY KEY, outcome text, result text, expires_at timestamptz NOT NULL);
+  CREATE INDEX holdfast_tool_results_expires_at ON holdfast_tool_results (expires_at);
+  EXCEPTION WHEN duplicate_table THEN NULL; END $$`;
 const LOCK = `
   SELECT set_config('idle_in_transaction_session_timeout', $2, true),
          CASE current_setting('synchronous_commit') WHEN 'off' THEN set_config('synchronous_commit', 'on', true) END

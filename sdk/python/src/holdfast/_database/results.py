@@ -18,6 +18,14 @@ _LOCK = """
     SELECT pg_try_advisory_xact_lock(hashtextextended('holdfast ' || CAST(%(key)s AS text), 0)),
            set_config('idle_in_transaction_session_timeout', %(idle)s, true),
            CASE current_setting('synchronous_commit') WHEN 'off' THEN set_config('synchronous_commit', 'on', true) END"""
+# If the table exists, the role needs no CREATE privilege.
+# Even with IF NOT EXISTS, a second CREATE INDEX would wait for every tool that has begun meanwhile.
+_CREATE = """DO $$ BEGIN IF to_regclass('holdfast_tool_results') IS NULL THEN
+    PERFORM pg_advisory_xact_lock(hashtextextended('holdfast_tool_results', 0));
+    CREATE TABLE holdfast_tool_results (key text PRIMARY KEY, outcome text, result text,
+                                        expires_at timestamptz NOT NULL);
+    CREATE INDEX holdfast_tool_results_expires_at ON holdfast_tool_results (expires_at);
+END IF; EXCEPTION WHEN duplicate_table THEN NULL; END $$"""
 
 
 def _ended() -> Fail:
@@ -39,14 +47,12 @@ class Results:
             return
         with self._database.begin() as (execute, _):
             if self._postgres:
-                if execute("SELECT to_regclass('holdfast_tool_results') IS NOT NULL", {})[0]:
-                    self.exists = True  # and the role needs no CREATE privilege
-                    return
-                execute("SELECT pg_advisory_xact_lock(hashtextextended('holdfast_tool_results', 0))", {})
-            columns = "key text PRIMARY KEY, outcome text, result text, expires_at timestamptz NOT NULL"
-            execute(f"CREATE TABLE IF NOT EXISTS holdfast_tool_results ({columns})", {})
-            index = "holdfast_tool_results_expires_at ON holdfast_tool_results (expires_at)"
-            execute(f"CREATE INDEX IF NOT EXISTS {index}", {})
+                execute(_CREATE, {})
+            else:
+                columns = "key text PRIMARY KEY, outcome text, result text, expires_at timestamptz NOT NULL"
+                execute(f"CREATE TABLE IF NOT EXISTS holdfast_tool_results ({columns})", {})
+                index = "holdfast_tool_results_expires_at ON holdfast_tool_results (expires_at)"
+                execute(f"CREATE INDEX IF NOT EXISTS {index}", {})
         self.exists = True
 
     def claim(self, execute: Execute, key: str, keep_ms: int, idle_ms: int) -> Reply | None:

@@ -16,13 +16,14 @@ record ToolResults(Connection connection) {
 
     /** Needs no privilege if the table exists. */
     Void createTable() throws SQLException {
+        // Even with IF NOT EXISTS, a second CREATE INDEX would wait for every tool that has begun meanwhile.
         execute("""
             DO $$ BEGIN IF to_regclass('holdfast_tool_results') IS NULL THEN
                 PERFORM pg_advisory_xact_lock(hashtextextended('holdfast_tool_results', 0));
-                CREATE TABLE IF NOT EXISTS holdfast_tool_results (
+                CREATE TABLE holdfast_tool_results (
                     key text PRIMARY KEY, outcome text, result text, expires_at timestamptz NOT NULL);
-                CREATE INDEX IF NOT EXISTS holdfast_tool_results_expires_at ON holdfast_tool_results (expires_at);
-            END IF; END $$\
+                CREATE INDEX holdfast_tool_results_expires_at ON holdfast_tool_results (expires_at);
+            END IF; EXCEPTION WHEN duplicate_table THEN NULL; END $$\
             """);
         return null;
     }
