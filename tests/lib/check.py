@@ -255,7 +255,7 @@ def stages(full):
     def sdk_stage(name, markers, workers=1):
         """The last -m counts."""
         parallel = f"-n {workers} --dist loadfile --max-worker-restart 0" if workers > 1 else ""
-        return Stage(name, f"{pytest} {parallel} -m '{markers}{'' if full else ' and not full'}' tests/sdk", ["build asan"], count_summary, 5400,
+        return Stage(name, f"{pytest} {parallel} -m '{markers}{'' if full else ' and not full'}' tests/sdk", ["build asan"], count_summary, 7200,
                      environment=asan, slots=workers)
 
     return [

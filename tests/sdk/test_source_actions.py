@@ -251,6 +251,7 @@ def test_a_pod_of_release_0_2_0_loses_nothing(build, postgres, kafka, tmp_path):
         letter = shop.letter("out_of_range")
         new = shop.start(handler | source)
         new.await_events("pod.running", PATIENCE)
+        shop.until("registry", "name = 'exec'")  # or the old pod rejects the tasks
         tasks = [shop.client.submit("exec", {"key": n}) for n in range(9)]
         for n in range(8):
             shop.send("paid", n, n)
