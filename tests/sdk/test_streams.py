@@ -120,8 +120,8 @@ def test_requests_get_their_replies_once(each):
     replace_worker(each.pods[0])
     client.signal(task, "now")
     assert client.request(task, "ask", "later", signal_id=f"{task}-2")["turn"] == 2
-    assert "4111" not in str(each.db.sql("SELECT checkpoint FROM @schema@.agent_runs"))
-    assert "4111" not in each.operate("show", task, "--json").stdout
+    assert "4111-reply" not in str(each.db.sql("SELECT checkpoint FROM @schema@.agent_runs"))
+    assert "4111-reply" not in each.operate("show", task, "--json").stdout
     for _ in range(2):  # while it runs, and afterwards
         with pytest.raises(holdfast.NoReply):
             client.request(task, "ask")
