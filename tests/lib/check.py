@@ -305,19 +305,32 @@ def has_room(running, todo, stage):
     return stage.slots + sum(other.slots for other in running if other.fills == stage.fills) <= (1 if stage.fills else SLOTS)
 
 
+def next_stage(running, todo, ready):
+    """Slots are given in order. Otherwise stages with one slot keep overtaking a long stage with two, which then ends last."""
+    slots_reserved = False
+    for stage in ready:
+        if (stage.fills or not slots_reserved) and has_room(running, todo, stage):
+            return stage
+        slots_reserved |= not (stage.fills or stage.alone)
+    return None
+
+
 def run(todo):
     running = []
     try:
         while todo or running:
+            ready = []
             for stage in list(todo):
                 needed = [other for other in ALL.values() if other.name in stage.after]
                 if any(other.state == "failed" for other in needed):
                     todo.remove(stage)
                     stage.skip("/".join(o.name for o in needed) + " failed")
-                elif all(other.state == "passed" for other in needed) and has_room(running, todo, stage):
-                    todo.remove(stage)
-                    stage.start()
-                    running.append(stage)
+                elif all(other.state == "passed" for other in needed):
+                    ready.append(stage)
+            if stage := next_stage(running, todo, ready):
+                todo.remove(stage)
+                stage.start()
+                running.append(stage)
             running = [stage for stage in running if not stage.poll()]
             time.sleep(0.1)
     finally:

@@ -1,9 +1,9 @@
-"""How the tests of a stage are counted."""
+"""How the tests of a stage are counted, and which stage starts next."""
 import os
 import sys
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
-from check import count_summary  # noqa: E402 (tests/lib is on the path now)
+from check import SLOTS, Stage, count_summary, next_stage  # noqa: E402 (tests/lib is on the path now)
 
 LAST_WORDS = "%3|1.2|FAIL|producer-67| Connect to ipv4#127.0.0.1:13149 failed: Connection refused (after 0ms)"
 
@@ -17,3 +17,13 @@ def test_the_closing_line_counts_and_not_what_a_client_says_after_it():
 def test_a_stage_without_a_closing_line_has_not_passed():
     assert count_summary(LAST_WORDS, 0) == (0, 1)
     assert count_summary("", 1) == (0, 1)
+
+
+def test_a_stage_that_waits_for_slots_is_not_overtaken():
+    busy, wide, narrow = Stage("busy", "", slots=SLOTS - 1), Stage("wide", "", slots=2), Stage("narrow", "")
+    alone, build = Stage("alone", "", alone=True), Stage("build", "", fills=True)
+    todo = [alone, wide, narrow]
+    assert next_stage([busy], todo, todo) is None
+    assert next_stage([busy], [*todo, build], [*todo, build]) is build
+    assert next_stage([], todo, todo) is wide
+    assert next_stage([], [alone], [alone]) is alone
