@@ -50,6 +50,7 @@ DECLARE
     v_keys    text[] := @schema@.request_keys(p_key, p_own_key);
     v_tasks   text[] := @schema@.control_tasks(p_tenant, p_task, p_run_id);
     v_bad     boolean[];
+    v_locked  integer[];
     v_outcome text[];
     v_first   text[];
     v_run     uuid[];
@@ -66,9 +67,9 @@ BEGIN
 
     -- Lock.
     v_timeout := @schema@.shorten_lock_wait(p_task_wait_ms);
-    PERFORM 1 FROM generate_series(1, v_n) AS g(n)
-    JOIN @schema@.agent_tasks k ON k.tenant_id = p_tenant[g.n] AND k.task_id = v_tasks[g.n]
-    ORDER BY k.tenant_id, k.task_id FOR NO KEY UPDATE OF k;
+    v_locked := ARRAY(SELECT g.n FROM generate_series(1, v_n) AS g(n)
+                      JOIN @schema@.agent_tasks k ON k.tenant_id = p_tenant[g.n] AND k.task_id = v_tasks[g.n]
+                      ORDER BY k.tenant_id, k.task_id FOR NO KEY UPDATE OF k);
     PERFORM set_config('lock_timeout', v_timeout, true) WHERE v_timeout IS NOT NULL;
     t := clock_timestamp();
     v_oldest := @schema@.oldest_record(t);
@@ -107,6 +108,8 @@ BEGIN
               WHEN b.run_id IS NULL AND (p_run_id[b.n] IS NULL OR b.active_run_id IS NULL) THEN 'missing'
               WHEN b.run_id IS NULL OR b.tenant_id <> p_tenant[b.n] OR b.task_id <> v_tasks[b.n]
                    OR b.run_id <> b.active_run_id THEN 'run_mismatch'
+              -- The task was created after the locks were requested, so another transaction may be giving it a run.
+              WHEN b.n <> ALL (v_locked) THEN 'missing'
               WHEN b.status IN ('pending', 'running') THEN 'task_active'
               WHEN @schema@.is_erased(b.run_id) THEN 'not_allowed'
               WHEN b.task_id ^@ 'batch:' AND @schema@.is_batch(b.run_id) AND NOT @schema@.batch_has_effects(b.run_id) THEN 'not_allowed'

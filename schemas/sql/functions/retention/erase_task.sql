@@ -77,7 +77,8 @@ BEGIN
     PERFORM FROM @schema@.agent_tasks k WHERE k.tenant_id = v_tenant AND k.task_id = ANY (v_tasks) ORDER BY k.task_id FOR NO KEY UPDATE;
     SELECT array_agg(r.run_id), array_agg(DISTINCT r.first_run_id),
            array_agg(r.run_id) FILTER (WHERE r.task_id = v_task)
-      INTO v_runs, v_chains, v_own FROM @schema@.agent_runs r WHERE r.tenant_id = v_tenant AND r.task_id = ANY (v_tasks);
+      INTO v_runs, v_chains, v_own FROM @schema@.agent_runs r
+     WHERE FOUND AND r.tenant_id = v_tenant AND r.task_id = ANY (v_tasks); -- a task created since then is not locked
     -- A spawner never receives the task's result. Its only copy is the input, in the operations that started the task.
     SELECT array_agg(o.operation_id), min(p.task_id) FILTER (WHERE NOT o.declaration @> '{"detached": true}')
       INTO v_spawns, v_parent FROM @schema@.child_runs c
