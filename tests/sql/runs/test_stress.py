@@ -5,6 +5,7 @@ import time
 import uuid
 
 import psycopg
+import pytest
 
 from database import Database, intent, item, lease
 
@@ -17,8 +18,9 @@ PASSING = ("40001", "55P03")
 class Worker(threading.Thread):
     """One pod of the worst kind: it forgets, repeats, comes late, and never asks whether it still may."""
 
-    def __init__(self, dsn, number, end):
+    def __init__(self, dsn, number, end, new_tasks):
         super().__init__()
+        self.new_tasks = new_tasks
         self.db, self.name, self.end = Database(dsn), f"w{number}", end
         self.random = random.Random(number)
         self.held, self.writes, self.failure, self.calls = [], [], None, 0
@@ -43,8 +45,13 @@ class Worker(threading.Thread):
     def ttl(self):
         return self.random.choice([1, 5, 50, 5000])
 
+    def tasks(self):
+        if not self.new_tasks:
+            return TASKS
+        return [f"s{int(time.monotonic() * 10) + n}" for n in range(4)]
+
     def some(self):
-        return self.random.sample(TASKS, self.random.randint(1, 4))
+        return self.random.sample(self.tasks(), self.random.randint(1, 4))
 
     def submit(self):
         self.db.submit(*({"task": t, "max_attempts": 4, "cancel_previous": self.random.random() < 0.2} for t in self.some()))
@@ -107,7 +114,7 @@ class Worker(threading.Thread):
 
     def signal(self):
         """What the signal verb will do, in the order of locks: run, then signal, then the wake rule."""
-        task = self.random.choice(TASKS)
+        task = self.random.choice(self.tasks())
         self.db.begin()
         try:
             for row in self.db.sql("SELECT run_id FROM @schema@.agent_runs WHERE run_id = (SELECT active_run_id FROM "
@@ -123,10 +130,11 @@ class Worker(threading.Thread):
         assert row.outcome == "ok"
 
 
-def test_everything_at_once(db, dsn):
+@pytest.mark.parametrize("new_tasks", [False, True])
+def test_everything_at_once(db, dsn, new_tasks):
     db.sql("INSERT INTO @schema@.service_leases (name, owner, epoch, expires_at) VALUES ('sweep', 's', 1, 'infinity')")
     end = time.monotonic() + SECONDS
-    workers = [Worker(dsn, number, end) for number in range(SESSIONS)]
+    workers = [Worker(dsn, number, end, new_tasks) for number in range(SESSIONS)]
     for worker in workers:
         worker.start()
     watcher, stranded = Database(dsn), []
@@ -166,7 +174,7 @@ def test_everything_at_once(db, dsn):
     for event in db.sql("SELECT e.*, r.created_at FROM @schema@.outbox_events e JOIN @schema@.agent_runs r USING (run_id) ORDER BY seq"):
         first.setdefault(event.run_id, event)
         final[event.run_id] = event
-    for task in TASKS:
+    for task in db.one("SELECT array_agg(task_id) FROM @schema@.agent_tasks"):
         runs = [r.run_id for r in db.sql("SELECT run_id FROM @schema@.agent_runs WHERE task_id = %s ORDER BY created_at", task)]
         runs = [r for r in runs if r in first]
         for earlier, later in zip(runs, runs[1:]):
