@@ -253,6 +253,8 @@ def test_a_history_above_its_limit_fails_by_name(site, task):
 
 @pytest.mark.full
 def test_a_value_that_outlasts_the_statement_timeout_is_stored(request):
-    with started(request, worker(request, "python", "large"), {"postgres.call_timeout_ms": 1000}) as site:
+    # Beside the other suites, the worker can need more than the default 30 s to convert two million items.
+    settings = {"postgres.call_timeout_ms": 1000, "worker.app.heartbeat_timeout_ms": 600_000}
+    with started(request, worker(request, "python", "large"), settings) as site:
         value = {"bytes": [7] * 2_000_000}
         assert site.web.submit("echo", value).result(5 * PATIENCE) == value

@@ -64,12 +64,13 @@ def flush():
 @app.task(max_attempts=1)
 def pooled(ctx):
     block(ctx.task_id, "started")
-    while worker.connected:
+    while worker is None or worker.connected:
         time.sleep(0.02)
     with ThreadPoolExecutor() as executor:
         return executor.submit(os.getpid).result()
 
 
+worker = None  # a task can start before connect() has returned
 if __name__ == "__main__":
     worker = app.connect()
     sys.stdin.read()
