@@ -124,7 +124,7 @@ def test_an_order_is_enqueued_and_written_once(build, postgres, kafka, tmp_path,
         return run("node", "--input-type=module", "-e", script + "m.pool.end()", cwd=project).strip()
 
     pod = cluster.start({"worker.app.command": f"DATABASE_URL={url} {command}"})
-    pod.await_events("pod.running", PATIENCE)
+    cluster.until("EXISTS (SELECT FROM @schema@.registry)")
     with psycopg.connect(url, autocommit=True) as db:
         db.execute("CREATE TABLE orders (sku text, units int); CREATE TABLE stock AS SELECT 'tea' sku, 10 units")
         with held_commit(url, "stock") as reached:

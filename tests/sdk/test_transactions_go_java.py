@@ -31,7 +31,8 @@ def cluster(request, build, postgres, kafka, tmp_path_factory):
         made.db.sql(TABLES)
         url = f"postgresql://127.0.0.1:{wire.port}/{made.database}?user=postgres&sslmode=disable"
         made.settings["worker.app.command"] = f"DRIVER={request.param} DATABASE_URL='{url}' {command}"
-        made.start().await_events("pod.running", PATIENCE)
+        made.start()
+        made.until("EXISTS (SELECT FROM @schema@.registry)")
         yield made
         made.finish()
 
