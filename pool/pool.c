@@ -100,6 +100,7 @@ static void make_shared(struct pool *p)
     p->dead_topic = topic_of(cfg, "dead-letters");
     p->wakeups_group = group_of(cfg, "wakeups");
     p->names = names_new(cfg);
+    atomic_init(&p->registering, cfg->pool.enabled);
     size_t tool_n;
     const struct plan_tool *tools = names_plan_tools(p->names, &tool_n);
     p->tools = memory_new(tool_n + 1, sizeof(*p->tools));
@@ -330,6 +331,7 @@ bool pool_ready(struct pool *p, struct text *why)
         const char *words;
     } reasons[] = {
         {atomic_load(&p->stopping), "the pod is stopping"},
+        {atomic_load(&p->registering), "the handlers are not registered yet"},
         {p->ingest_runs && !atomic_load(&p->ingest_ready), "the task topic is not being read"},
         {p->submit_runs && atomic_load(&p->submit_away), "PostgreSQL is not accepting submissions"},
         {dead_in_vain(p->dead) > 0,

@@ -61,6 +61,7 @@ struct pool {
     atomic_bool backlog_full; /* more runs due than ingest.max_due */
     atomic_bool ingest_ready; /* assigned and reading */
     atomic_bool heart_away;
+    atomic_bool registering; /* the database may lack this pod's limits and failure options */
     _Atomic size_t granted_leases; /* by capacity_grant(), and not yet revoked */
     struct forwarding forwarding;
     atomic_bool followups_announced;
@@ -103,8 +104,8 @@ int64_t pool_database_now_us(const struct pool *p);
 /* False while a run leased now could not be renewed or committed. Thread: any. */
 static inline bool pool_can_record(const struct pool *p)
 {
-    return !atomic_load(&p->heart_away) && commit_connected(p->commits[0]) &&
-           commit_connected(p->commits[1]);
+    return !atomic_load(&p->heart_away) && !atomic_load(&p->registering) &&
+           commit_connected(p->commits[0]) && commit_connected(p->commits[1]);
 }
 
 /* Updates the clock offsets, or keeps them if the query fails. Thread: the one that uses `fence`. */

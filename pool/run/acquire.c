@@ -412,6 +412,20 @@ static void look(struct acquire *a, struct hint *hints)
     metric_set(METRIC_QUEUE_LENGTH, LABELS("hints"), (double)hints_len(p->hints));
 }
 
+/* Runs depend on this pod's limits and failure options, so none is leased before they are stored. */
+static void register_names(struct pool *p, struct fence *f)
+{
+    while (!atomic_load(&p->stopping)) {
+        enum outcome o = names_register(p->names, f);
+        if (o == OUTCOME_OK) {
+            atomic_store(&p->registering, false);
+            return;
+        }
+        log_event(LOG_WARN, "acquire.failed", LOG_OUTCOME(o), LOG_TEXT("detail", fence_error(f)));
+        (void)!fence_again(f, CLOCK_SECOND);
+    }
+}
+
 void *acquire_run(void *pool)
 {
     struct pool *p = pool;
@@ -423,9 +437,7 @@ void *acquire_run(void *pool)
     while (!atomic_load(&p->stopping) && fence_connect(a.fence, CLOCK_SECOND) != OUTCOME_OK)
         log_event(LOG_WARN, "acquire.waits_for_database", LOG_TEXT("detail", fence_error(a.fence)));
     builds_announce(p, a.fence);
-    /* The first claim must see this pod's handler limits. After a failure, the sweep registers. */
-    if (!atomic_load(&p->stopping) && names_register(p->names, a.fence) != OUTCOME_OK)
-        log_event(LOG_WARN, "acquire.failed", LOG_TEXT("detail", fence_error(a.fence)));
+    register_names(p, a.fence);
     if (!atomic_load(&p->stopping))
         pool_read_clock(p, a.fence, a.arena);
     while (!atomic_load(&p->stopping))

@@ -1,0 +1,34 @@
+"""A pod executes nothing until the database has its handlers' options."""
+
+import contextlib
+
+from tests.lib.installation import FullPods
+from tests.lib.stack import wait_until
+
+CONFIG = """
+[ingest]
+enabled = false
+[handler.job]
+command = false
+on_failure = alert
+[handler.alert]
+command = true
+"""
+
+
+def test_a_failed_registration_loses_no_hook(build, postgres, kafka, tmp_path):
+    with FullPods(build, postgres, kafka, tmp_path) as site, contextlib.closing(site.db.another()) as holder:
+        [run] = site.db.submit(task="t", handler="job", max_attempts=1)
+        holder.begin()
+        holder.sql("LOCK @schema@.registry IN EXCLUSIVE MODE")
+        site.start_pod(site.admin_section() + CONFIG)
+        wait_until(
+            lambda: site.logs().count('"acquire.failed"') > 1 or site.run_status("t").status == "failed",
+            120,
+            "the pod registers again or gives up",
+        )
+        readiness = site.get("/readyz?verbose")
+        holder.end()
+        site.await_run(f"failure:{run.run_id}", "succeeded")
+        assert "handlers are not registered" in readiness
+        site.assert_clean_exit()
