@@ -8,7 +8,7 @@ enum { TIMEOUT_MS = 2000 };
 
 void pool_declare(const struct config *cfg)
 {
-    struct names *names = names_new(cfg);
+    struct names *names = names_new(cfg, false);
     struct fence *fence = NULL;
     enum outcome outcome = fence_open(cfg, "declare", TIMEOUT_MS, &fence);
     if (outcome == OUTCOME_OK)

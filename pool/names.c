@@ -71,12 +71,15 @@ struct json_node *flow_declaration(const struct config_handler *h, struct json_b
     return d;
 }
 
-static struct span handler_declaration(const struct config_handler *handler, struct arena *arena)
+static struct span handler_declaration(const struct config_handler *handler, bool served,
+                                       struct arena *arena)
 {
     struct json_builder *b = json_builder_new(arena);
     struct json_node *d = json_new_object(b);
     json_put_text(b, d, "kind", span_of(handler_kind_word(handler->kind)));
     json_put_integer(b, d, "timeout_ms", handler->timeout_ms);
+    if (!served)
+        json_put_bool(b, d, "served", false);
     if (handler->max_concurrency > 0)
         json_put_integer(b, d, "max_concurrency", handler->max_concurrency);
     if (handler->rate_limit > 0) {
@@ -126,7 +129,7 @@ static void declare(struct names *n, struct span kind, const char *name, struct 
     };
 }
 
-struct names *names_new(const struct config *cfg)
+struct names *names_new(const struct config *cfg, bool served)
 {
     struct names *n = memory_new(1, sizeof(*n));
     n->own = arena_new();
@@ -137,7 +140,7 @@ struct names *names_new(const struct config *cfg)
     n->tools = arena_array(n->own, cfg->n_tools + 1, sizeof(*n->tools));
     for (size_t i = 0; i < cfg->n_handlers; i++)
         declare(n, SPAN_LIT("handler"), cfg->handlers[i].name,
-                handler_declaration(&cfg->handlers[i], n->own));
+                handler_declaration(&cfg->handlers[i], served, n->own));
     for (size_t i = 0; i < cfg->n_tools; i++) {
         const struct config_tool *tool = &cfg->tools[i];
         struct span declaration = tool_declaration(tool, n->own);

@@ -9,7 +9,8 @@
 
 struct names;
 
-MUST_CHECK struct names *names_new(const struct config *cfg);
+/* `served` is false for a build that the pod does not execute yet. */
+MUST_CHECK struct names *names_new(const struct config *cfg, bool served);
 void names_free(struct names *n);
 
 /* The pod's tools as plans need them; live as long as names. */

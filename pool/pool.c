@@ -99,7 +99,7 @@ static void make_shared(struct pool *p)
     p->wakeups_topic = topic_of(cfg, "wakeups");
     p->dead_topic = topic_of(cfg, "dead-letters");
     p->wakeups_group = group_of(cfg, "wakeups");
-    p->names = names_new(cfg);
+    p->names = names_new(cfg, true);
     atomic_init(&p->registering, cfg->pool.enabled);
     size_t tool_n;
     const struct plan_tool *tools = names_plan_tools(p->names, &tool_n);

@@ -14,6 +14,13 @@ NAMED = "only_the_named_calls_that_wait_for_approval_are_withdrawn"
 PAUSED = "the_calls_and_children_of_a_paused_handler_wait_for_the_resume"
 
 ATTEMPTS = (
+    Mutant(
+        "attempts_own_options",
+        "attempts",
+        "an old build's own refund is repeated by the new build's rollback_on",
+        without("failure_options", "p_owner IS NOT NULL", "false"),
+        sql("workflow/test_mixed_options.py::test_a_failure_follows_the_pod_that_reports_it"),
+    ),
     guard(
         "key",
         "the next run starts beside a cancelled one",

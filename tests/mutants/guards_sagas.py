@@ -22,7 +22,7 @@ OWN = "a_refund_by_the_task_counts_for_one_charge"
 
 SAGAS = (
     guard("automatic", "a failed saga keeps its effects", "every_bad_ending_runs_the_undos_newest_first",
-          "rollback", "CASE WHEN u.undos THEN 'cancel_or_failure'", "CASE WHEN false THEN ''"),
+          "rollback", "CASE WHEN d.undos OR", "CASE WHEN"),
     guard("executing", "an undo overtakes its step", "the_undo_of_a_step_waits_for_the_holder_of_a_cancelled_run",
           "undos", "l.owner IS NOT NULL AND", "false AND"),
     guard("refused_call", "a charge that failed is refunded", "the_undo_of_a_call_waits_for_its_outcome",

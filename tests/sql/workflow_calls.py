@@ -10,9 +10,9 @@ def call(db, function, **query):
     return db.one(f"SELECT document FROM @iface@.{function}(%s)", Jsonb(query))
 
 
-def declare(db, handler="plan", **declaration):
+def declare(db, handler="plan", pod="pod", **declaration):
     db.sql(
-        "SELECT @iface@.register('{handler}', %s, %s, %s, 'pod')", [handler], [str(declaration)], [Jsonb(declaration)]
+        "SELECT @iface@.register('{handler}', %s, %s, %s, %s)", [handler], [str(declaration)], [Jsonb(declaration)], pod
     )
 
 

@@ -8,7 +8,7 @@
 -- Outcomes: registered (new, or with another digest than before), exists (seen_at moves).
 -- Errors: 22023 for unequal lengths, an unknown kind, an empty name, pod or digest, the same name twice, a limit that is
 -- no positive number; a name or a declaration beyond its length (limits.sql, control.max_body_bytes).
--- Locks: rows of registry, then of tool_limits and approval_rules, in key order. Tables: registry, tool_sets, tool_limits, approval_rules.
+-- Locks: rows of registry, then of tool_limits and approval_rules, in key order. Tables: those, tool_sets and pod_handlers.
 CREATE OR REPLACE FUNCTION @iface@.register(p_kind text[], p_names text[], p_digests text[], p_declarations jsonb[],
                                             p_pod text)
 RETURNS TABLE (item integer, outcome text)
@@ -73,6 +73,11 @@ BEGIN
     PERFORM @schema@.keep_approval_rules(array_agg(i.name), array_agg(i.declaration))
        FROM unnest(p_kind, p_names, p_declarations) i (kind, name, declaration)
       WHERE i.kind = 'tool' AND i.declaration ? 'approval' HAVING count(*) > 0;
+
+    -- "served": false marks a build that has connected while the pod still executes another.
+    PERFORM @schema@.keep_pod_handlers(t, p_pod, array_agg(i.name), array_agg(i.declaration))
+       FROM unnest(p_kind, p_names, p_declarations) i (kind, name, declaration)
+      WHERE i.kind = 'handler' AND i.declaration -> 'served' IS DISTINCT FROM 'false' HAVING count(*) > 0;
 
     PERFORM @schema@.keep_handler_limits(array_agg(i.name), array_agg(i.declaration)),
             @schema@.keep_flow_policies(array_agg(i.name), array_agg(i.declaration))

@@ -2,8 +2,7 @@
 CREATE OR REPLACE FUNCTION @schema@.default_attempts(p_handler text) RETURNS integer
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
-    RETURN coalesce((SELECT @schema@.declared(g.declaration, 'max_attempts') FROM @schema@.registry g
-                     WHERE g.kind = 'handler' AND g.name = p_handler), 3);
+    RETURN coalesce((SELECT min(n::integer) FROM unnest(@schema@.failure_option(p_handler, 'max_attempts', NULL)) n), 3);
 END $$;
 
 -- create_runs: new runs of tasks whose locks the caller holds, all in one transaction: run, data, lease, the task's

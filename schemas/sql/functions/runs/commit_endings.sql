@@ -7,6 +7,7 @@ LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     v_followups boolean;
     v_run_ids   uuid[];
+    v_owners    text[];
     v_stored    integer[]; -- the items whose ending the run's row cannot show
     v_events    @schema@.new_event[];
     v_body      jsonb;
@@ -34,8 +35,9 @@ BEGIN
     END IF;
     v_followups := @schema@.runs_ended(v_run_ids) IS TRUE;
     IF 'failed' = ANY (p_end) THEN
-        v_followups := @schema@.queue_failure_hooks(v_run_ids) OR v_followups;
-        v_followups := @schema@.start_declared_rollbacks(t, v_run_ids) OR v_followups;
+        v_owners := ARRAY(SELECT p_runs[k].owner FROM unnest(p_ended) k);
+        v_followups := @schema@.queue_failure_hooks(v_run_ids, v_owners) OR v_followups;
+        v_followups := @schema@.start_declared_rollbacks(t, v_run_ids, v_owners) OR v_followups;
     END IF;
     UPDATE @schema@.run_data d
     SET output = CASE WHEN p_end[k] = 'succeeded' THEN p_outputs[k] END, failure = CASE WHEN p_end[k] = 'failed' THEN p_outputs[k] END

@@ -6,8 +6,8 @@ LANGUAGE sql IMMUTABLE
 RETURN 'failure:' || p_run_id::text;
 
 -- queue_failure_hooks: for locked runs that have just ended. True if it queued any. A hook starts no hook, so hooks cannot loop.
--- A batch starts none either, because each of its members does.
-CREATE OR REPLACE FUNCTION @schema@.queue_failure_hooks(p_run_ids uuid[]) RETURNS boolean
+-- A batch starts none either, because each of its members does. p_owners are the lease owners that ended the runs, if any.
+CREATE OR REPLACE FUNCTION @schema@.queue_failure_hooks(p_run_ids uuid[], p_owners text[] DEFAULT NULL) RETURNS boolean
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     v_run    uuid;
@@ -17,7 +17,7 @@ BEGIN
         INSERT INTO @schema@.followups (kind, subject, tenant_id)
         SELECT 'failure_hook', d.run_id::text || ' ' || d.hook, d.tenant_id
         FROM (SELECT r.run_id, r.tenant_id,
-                     (SELECT g.declaration ->> 'on_failure' FROM @schema@.registry g WHERE g.kind = 'handler' AND g.name = r.handler) AS hook
+                     (@schema@.failure_option(r.handler, 'on_failure', p_owners[array_position(p_run_ids, r.run_id)]))[1] AS hook
               FROM @schema@.agent_runs r
               WHERE r.run_id = ANY (p_run_ids) AND r.status = 'failed' AND r.task_id !~ '^failure:[0-9a-f-]{36}$'
                 AND NOT (r.task_id ^@ 'batch:' AND @schema@.is_batch(r.run_id)) OFFSET 0) d

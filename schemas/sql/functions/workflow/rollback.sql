@@ -210,18 +210,17 @@ BEGIN
 END $$;
 
 -- start_declared_rollbacks: applies the rollback_on option to locked runs that have just ended. Registered undos imply
--- cancel_or_failure. True if it started any.
-CREATE OR REPLACE FUNCTION @schema@.start_declared_rollbacks(p_t timestamptz, p_run_ids uuid[]) RETURNS boolean
+-- cancel_or_failure. p_owners are the lease owners that ended the runs, if any. True if it started any.
+CREATE OR REPLACE FUNCTION @schema@.start_declared_rollbacks(p_t timestamptz, p_run_ids uuid[], p_owners text[] DEFAULT NULL) RETURNS boolean
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
     PERFORM @schema@.start_rollback(p_t, d.run_id, NULL, CASE WHEN d.undos THEN 'the task registered undos' ELSE 'rollback_on = ' || d.policy END)
-    FROM (SELECT r.run_id, r.status, u.undos,
-                 CASE WHEN u.undos THEN 'cancel_or_failure' ELSE (SELECT g.declaration ->> 'rollback_on' FROM @schema@.registry g
-                                                                  WHERE g.kind = 'handler' AND g.name = r.handler) END AS policy
-          FROM @schema@.agent_runs r, LATERAL (SELECT r.status <> 'succeeded' AND @schema@.has_undos(r.first_run_id) OFFSET 0) AS u(undos)
-          WHERE r.run_id = ANY (p_run_ids) OFFSET 0) d
-    WHERE CASE WHEN (d.status, d.policy) IN (('cancelled', 'cancel'), ('failed', 'failure'), ('cancelled', 'cancel_or_failure'),
-                                             ('failed', 'cancel_or_failure'))
+    FROM (SELECT r.run_id, u.undos,
+                 (SELECT o FROM unnest(@schema@.failure_option(r.handler, 'rollback_on', p_owners[array_position(p_run_ids, r.run_id)])) o
+                  WHERE o IN ('cancel_or_failure', CASE r.status WHEN 'failed' THEN 'failure' ELSE 'cancel' END) LIMIT 1) AS policy
+          FROM @schema@.agent_runs r, LATERAL (SELECT @schema@.has_undos(r.first_run_id) OFFSET 0) AS u(undos)
+          WHERE r.run_id = ANY (p_run_ids) AND r.status IN ('failed', 'cancelled') OFFSET 0) d
+    WHERE CASE WHEN d.undos OR d.policy IS NOT NULL
                THEN NOT @schema@.rolling_back(d.run_id) AND NOT @schema@.parent_relies_on(d.run_id)
                     AND NOT @schema@.follows_divergence(d.run_id) END;
     RETURN FOUND;
