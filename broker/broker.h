@@ -167,7 +167,8 @@ struct broker_consumer_options {
     int revoke_wait_ms;     /* 0: 500 */
     int commit_interval_ms; /* 0: 1000; stored offsets are committed by broker_poll that often */
     /* For topics whose records must not be missed: exports lag, reports records removed unread, and
-     * fails the consumer (broker_consumer_failed) when a topic is recreated. */
+     * fails the consumer (broker_consumer_failed) when a topic is recreated or a partition
+     * stalls. */
     bool monitored;
     struct broker_sampler *sampler; /* kept up to date by a monitored consumer; may be NULL */
     /* For hints, which a poll of the database backs up: fetches less often while idle, and so takes
@@ -210,7 +211,7 @@ void broker_resume(struct broker_consumer *consumer, const char *topic, int32_t 
 void broker_hold(struct broker_consumer *consumer, const char *topic, int32_t partition, bool held);
 /* Handed out and not done. Thread: any. */
 size_t broker_outstanding(struct broker_consumer *consumer);
-/* Not recoverable (fatal client error, recreated topic): close and open again. */
+/* Not recoverable (fatal client error, recreated topic, stall): close and open again. */
 bool broker_consumer_failed(struct broker_consumer *consumer);
 
 /* ---- Producer: idempotent, acks=all ---- */

@@ -37,6 +37,7 @@ struct broker {
     _Atomic size_t waiting; /* partitions, of all consumers */
     _Atomic int denied;     /* monitored consumers that may not join their group */
     _Atomic int denied_topics; /* monitored consumers that may not read one of their topics */
+    _Atomic int stalls;        /* consumers that failed because a partition had stalled */
     struct lock lock;       /* cluster_id */
     char cluster_id[128];
     atomic_bool has_abandoned_client; /* it points here, so the broker is never freed */

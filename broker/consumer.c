@@ -152,31 +152,73 @@ static void commit_now(struct broker_consumer *c)
     rd_kafka_queue_destroy(queue);
 }
 
-/* ---- Rebalance: on the polling thread, from within a poll or close ---- */
+/* ---- What is paused, as told to the client ---- */
 
-static void apply_pause(rd_kafka_t *rk, const char *topic, int32_t partition, bool paused)
+struct pause_change {
+    rd_kafka_topic_partition_list_t *paused, *resumed; /* NULL: none */
+};
+
+static void sort_out(void *opaque, const char *topic, int32_t partition, bool paused)
 {
-    rd_kafka_topic_partition_list_t *one = rd_kafka_topic_partition_list_new(1);
-
-    rd_kafka_topic_partition_list_add(one, topic, partition);
-    /* Errors name a partition that is not assigned any more: nothing to pause then. */
-    (void)(paused ? rd_kafka_pause_partitions(rk, one) : rd_kafka_resume_partitions(rk, one));
-    rd_kafka_topic_partition_list_destroy(one);
+    struct pause_change *change = opaque;
+    rd_kafka_topic_partition_list_t **list = paused ? &change->paused : &change->resumed;
+    if (!*list)
+        *list = rd_kafka_topic_partition_list_new(8);
+    rd_kafka_topic_partition_list_add(*list, topic, partition);
 }
+
+/* Needs: pause_lock. */
+static void tell_client(struct broker_consumer *c, const struct pause_change *change)
+{
+    if (change->paused) {
+        (void)rd_kafka_pause_partitions(c->rk, change->paused);
+        rd_kafka_topic_partition_list_destroy(change->paused);
+    }
+    if (change->resumed) {
+        if (c->monitor)
+            broker_monitor_resumed(c->monitor, change->resumed);
+        (void)rd_kafka_resume_partitions(c->rk, change->resumed);
+        rd_kafka_topic_partition_list_destroy(change->resumed);
+    }
+}
+
+static void count_waiting(struct broker_consumer *c, size_t waiting)
+{
+    atomic_fetch_add(&c->client.broker->waiting, waiting - c->waiting); /* wraps, and fits again */
+    c->waiting = waiting;
+}
+
+static void bound_memory(struct broker_consumer *c)
+{
+    struct pause_change change = {NULL, NULL};
+
+    LOCK_SCOPE(&c->pause_lock);
+    count_waiting(c, broker_offsets_bound(c->offsets, sort_out, &change));
+    tell_client(c, &change);
+}
+
+/* ---- Rebalance: on the polling thread, from within a poll or close ---- */
 
 static void assign(struct broker_consumer *c, rd_kafka_topic_partition_list_t *list)
 {
-    rd_kafka_error_t *error = rd_kafka_incremental_assign(c->rk, list);
+    struct pause_change change = {NULL, NULL};
 
+    /* The client remembers a pause from an earlier assignment. A resume after the assignment could
+     * make it discard the start of the partition. The copy receives the per-partition errors. */
+    rd_kafka_topic_partition_list_t *copy = rd_kafka_topic_partition_list_copy(list);
+    (void)rd_kafka_resume_partitions(c->rk, copy);
+    rd_kafka_topic_partition_list_destroy(copy);
+    rd_kafka_error_t *error = rd_kafka_incremental_assign(c->rk, list);
     if (error)
         rd_kafka_error_destroy(error); /* reported through on_error; the group rebalances again */
     LOCK_SCOPE(&c->pause_lock);
     for (int i = 0; i < list->cnt; i++) {
         const rd_kafka_topic_partition_t *p = &list->elems[i];
         struct broker_part *part = broker_offsets_assign(c->offsets, p->topic, p->partition);
-        /* Said either way: the client remembers a pause from an earlier assignment. */
-        apply_pause(c->rk, p->topic, p->partition, broker_offsets_is_paused(c->offsets, part));
+        if (broker_offsets_is_paused(c->offsets, part))
+            sort_out(&change, p->topic, p->partition, true);
     }
+    tell_client(c, &change);
 }
 
 static void take_over(struct broker_consumer *c, rd_kafka_topic_partition_list_t *list)
@@ -266,49 +308,6 @@ static void set_callbacks(rd_kafka_conf_t *conf)
     CHECK(!rd_kafka_conf_interceptor_add_on_new(conf, "holdfast", on_new, NULL));
     rd_kafka_conf_set_rebalance_cb(conf, on_rebalance);
     rd_kafka_conf_set_offset_commit_cb(conf, on_commit);
-}
-
-/* ---- What is paused, as told to the client ---- */
-
-struct pause_change {
-    rd_kafka_topic_partition_list_t *paused, *resumed; /* NULL: none */
-};
-
-static void sort_out(void *opaque, const char *topic, int32_t partition, bool paused)
-{
-    struct pause_change *change = opaque;
-    rd_kafka_topic_partition_list_t **list = paused ? &change->paused : &change->resumed;
-    if (!*list)
-        *list = rd_kafka_topic_partition_list_new(8);
-    rd_kafka_topic_partition_list_add(*list, topic, partition);
-}
-
-/* Needs: pause_lock. */
-static void tell_client(struct broker_consumer *c, const struct pause_change *change)
-{
-    if (change->paused) {
-        (void)rd_kafka_pause_partitions(c->rk, change->paused);
-        rd_kafka_topic_partition_list_destroy(change->paused);
-    }
-    if (change->resumed) {
-        (void)rd_kafka_resume_partitions(c->rk, change->resumed);
-        rd_kafka_topic_partition_list_destroy(change->resumed);
-    }
-}
-
-static void count_waiting(struct broker_consumer *c, size_t waiting)
-{
-    atomic_fetch_add(&c->client.broker->waiting, waiting - c->waiting); /* wraps, and fits again */
-    c->waiting = waiting;
-}
-
-static void bound_memory(struct broker_consumer *c)
-{
-    struct pause_change change = {NULL, NULL};
-
-    LOCK_SCOPE(&c->pause_lock);
-    count_waiting(c, broker_offsets_bound(c->offsets, sort_out, &change));
-    tell_client(c, &change);
 }
 
 /* ---- Open, close ---- */
@@ -538,6 +537,8 @@ struct broker_record *broker_poll(struct broker_consumer *consumer, int timeout_
             else
                 report(consumer, message);
             rd_kafka_message_destroy(message);
+        } else if (consumer->monitor) {
+            broker_monitor_drained(consumer->monitor);
         }
         if (record || woken || clock_mono_us() >= deadline)
             return record;
@@ -603,10 +604,13 @@ void broker_resume_all(struct broker_consumer *consumer)
 
 static void pause_one(struct broker_consumer *c, const char *topic, int32_t partition, bool paused)
 {
+    struct pause_change change = {NULL, NULL};
+
     LOCK_SCOPE(&c->pause_lock);
     struct broker_part *part = broker_offsets_find(c->offsets, topic, partition);
     if (part)
-        apply_pause(c->rk, topic, partition, broker_offsets_pause(c->offsets, part, paused));
+        sort_out(&change, topic, partition, broker_offsets_pause(c->offsets, part, paused));
+    tell_client(c, &change);
 }
 
 void broker_pause(struct broker_consumer *consumer, const char *topic, int32_t partition)

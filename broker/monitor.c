@@ -1,4 +1,4 @@
-/* Lag, lost records and recreated topics; see monitor_int.h. */
+/* Lag, stalls, lost records and recreated topics; see monitor_int.h. */
 #include "broker/monitor_int.h"
 
 #include <stdlib.h>
@@ -12,13 +12,15 @@
 #include "broker/offsets_int.h"
 #include "broker/sampler_int.h"
 
-enum { LAG_INTERVAL_MS = 5000, LAG_TIMEOUT_MS = 1000 };
+enum { LAG_INTERVAL_MS = 5000, LAG_TIMEOUT_MS = 1000, STALL_CHECKS = 6, STALL_DOUBLINGS_MAX = 6 };
 
 /* Offsets are negative while unknown. */
 struct partition {
     bool assigned, recreated;
     bool expects_offset; /* an offset was committed before the running verification began */
     bool verified;       /* `committed` was fetched during this assignment */
+    bool resumed;        /* since the last check for stalls */
+    int silent_checks;   /* since the last record; those at which one should have arrived */
     int64_t committed;
     int64_t next;      /* follows the last record received in this assignment */
     int64_t log_start; /* at this assignment's first fetch, until compared with `committed` */
@@ -39,6 +41,7 @@ struct broker_monitor {
     struct broker_sampler *sampler; /* may be NULL */
     struct broker_offsets *offsets;
     bool topic_denied;
+    atomic_bool drained; /* since the last check for stalls */
     pthread_t thread;
     struct lock lock; /* guards the fields below; never held during a request */
     struct condition changed;
@@ -98,6 +101,7 @@ void broker_monitor_assigned(struct broker_monitor *m, const rd_kafka_topic_part
         struct partition *p = partition_of(m, list->elems[i].topic, list->elems[i].partition);
         p->assigned = assigned;
         p->verified = false;
+        p->silent_checks = 0;
         p->next = p->log_start = OFFSET_NONE;
     }
 }
@@ -145,6 +149,7 @@ void broker_monitor_received(struct broker_monitor *m, const rd_kafka_message_t 
             condition_signal(&m->changed);
         }
     }
+    p->silent_checks = 0;
     p->next = message->offset + (message->err == RD_KAFKA_RESP_ERR__PARTITION_EOF ? 0 : 1);
 }
 
@@ -212,6 +217,54 @@ rd_kafka_topic_partition_list_t *broker_monitor_verify(struct broker_monitor *m,
     return safe;
 }
 
+/* ---- Stalls ---- */
+
+void broker_monitor_resumed(struct broker_monitor *m, const rd_kafka_topic_partition_list_t *list)
+{
+    LOCK_SCOPE(&m->lock);
+    for (int i = 0; i < list->cnt; i++)
+        partition_of(m, list->elems[i].topic, list->elems[i].partition)->resumed = true;
+}
+
+void broker_monitor_drained(struct broker_monitor *m)
+{
+    atomic_store(&m->drained, true);
+}
+
+/* Returns how many checks have found records that the partition could have delivered. */
+static int count_silence(struct broker_monitor *m, const rd_kafka_topic_partition_t *end)
+{
+    const struct broker_part *part = broker_offsets_find(m->offsets, end->topic, end->partition);
+    if (!part || broker_offsets_is_paused(m->offsets, part))
+        return 0;
+    LOCK_SCOPE(&m->lock);
+    struct partition *p = partition_of(m, end->topic, end->partition);
+    p->silent_checks += !p->resumed && p->next < end->offset;
+    p->resumed = false;
+    return p->silent_checks;
+}
+
+/* If a pause or resume races with a rebalance, librdkafka can discard either operation without an
+ * error, and never fetch the partition again. The limit doubles with each stall, so that a fetch
+ * that is only slow can finish. */
+static void check_stalls(struct broker_monitor *m, const rd_kafka_topic_partition_list_t *ends)
+{
+    if (!atomic_exchange(&m->drained, false) || m->topic_denied)
+        return;
+    int stalls = atomic_load(&m->client->broker->stalls);
+    int limit = STALL_CHECKS << (stalls < STALL_DOUBLINGS_MAX ? stalls : STALL_DOUBLINGS_MAX);
+    for (int i = 0; i < ends->cnt; i++) {
+        const rd_kafka_topic_partition_t *end = &ends->elems[i];
+        if (count_silence(m, end) < limit || atomic_exchange(&m->client->failed, true))
+            continue;
+        atomic_fetch_add(&m->client->broker->stalls, 1);
+        log_event(LOG_WARN, "kafka.partition_stalled", LOG_TEXT("topic", end->topic),
+                  LOG_INT("partition", end->partition),
+                  LOG_TEXT("detail", "the broker responds, but the partition delivers nothing; "
+                                     "reopening the consumer"));
+    }
+}
+
 /* ---- Lag ---- */
 
 /* A consumer without partitions has no other request that would show the end of an outage. */
@@ -241,6 +294,7 @@ static void measure_lag(struct broker_monitor *m)
         outage_end(OUTAGE_KAFKA);
     if (err)
         return;
+    check_stalls(m, ends);
     LOCK_SCOPE(&m->lock);
     for (size_t i = 0; i < m->topic_count && !atomic_load(&m->client->denied); i++) {
         const struct topic *t = &m->topics[i];

@@ -1,4 +1,4 @@
-/* Monitors the partitions of one consumer for lag, records removed unread, and recreated topics.
+/* Monitors a consumer's partitions for lag, stalls, records removed unread, and recreated topics.
  *
  * librdkafka 2.0 does not expose topic IDs, and keeps its fetch offset when a topic is recreated.
  * Kafka deletes a group's offsets with the topic, so a committed offset that has disappeared
@@ -28,6 +28,10 @@ void broker_monitor_assigned(struct broker_monitor *m, const rd_kafka_topic_part
                              bool assigned);
 /* Notes a record or end-of-partition event, before its offset can be committed. */
 void broker_monitor_received(struct broker_monitor *m, const rd_kafka_message_t *message);
+/* Notes that these partitions were paused until now. */
+void broker_monitor_resumed(struct broker_monitor *m, const rd_kafka_topic_partition_list_t *list);
+/* Notes a poll that returned nothing. */
+void broker_monitor_drained(struct broker_monitor *m);
 /* Notes the response to a successful commit. */
 void broker_monitor_committed(struct broker_monitor *m,
                               const rd_kafka_topic_partition_list_t *list);
