@@ -288,11 +288,10 @@ struct admin_reply admin_op_raise(struct admin *a, struct op_act item)
 }
 
 // Null if this login cannot read or decrypt it.
-static struct span plain_request(struct admin *a, struct span id)
+static struct span plain_request(struct admin *a, struct span id, const struct json_value *found)
 {
-    struct admin_reply found =
-        admin_query(a, &query_lookup, value_with_text(a->arena, NULL, "operation", id));
-    const struct json_value *body = json_get(found.value, "body");
+    const struct json_value *body =
+        json_bool(json_get(found, "is_operator")) ? json_get(found, "body") : NULL;
     struct seal *seal CLEANUP(seal_drop) = seal_new(a->cfg);
     struct span plain, why;
     return body != NULL && seal_open(seal, json_write(body, a->arena),
@@ -319,6 +318,9 @@ static bool undo_body(const struct json_value *story, bool cancel, struct admin 
                    "the tool's key_secret is missing or has changed");
         return false;
     }
+    struct admin_reply found =
+        admin_query(a, &query_lookup, value_with_text(a->arena, NULL, "operation", operation_id));
+    const struct config_tool *tool = config_tool(a->cfg, value_text(story, "tool_name").p);
     struct undo_source source = {
         .operation_id = hashed ? key : operation_id, // as the remote was told
         .key = key,
@@ -326,8 +328,10 @@ static bool undo_body(const struct json_value *story, bool cancel, struct admin 
         .task_id = json_text(json_get(story, "task_id")),
         .step_id = json_text(json_get(story, "step_id")),
         .remote_id = json_text(json_get(story, "remote_id")),
-        .request = plain_request(a, operation_id),
+        .request = plain_request(a, operation_id, found.value),
         .result = result == NULL ? SPAN_NULL : json_write(result, a->arena),
+        .null_is_result = json_bool(json_get(found.value, "has_result")) &&
+                          (tool == NULL || tool->kind == TOOL_WORKER),
     };
     struct span template =
         json_text(json_get(declaration, cancel ? "remote_cancel_request" : "compensate_request"));

@@ -11,7 +11,6 @@
 #include "base/log.h"
 #include "base/metric.h"
 #include "schemas/codec/canon.h"
-#include "schemas/messages/omitted.h"
 #include "schemas/messages/undo.h"
 #include "schemas/protect/tool_key.h"
 #include "schemas/messages/rate_key.h"
@@ -85,8 +84,6 @@ static bool make(struct undoing *u, const struct ledger_undo *due, struct ledger
                   LOG_SPAN("detail", due->sealed_why));
         return false;
     }
-    // A template that refers to an omitted result is refused, as for any absent value.
-    bool omitted = omitted_is_result(due->result.text) && request_of(effect, due->kind)[0] != '\0';
     const struct undo_source source = {
         .operation_id = effect->key_length > 0 ? key : due->operation_id, // as it was told
         .key = key,
@@ -96,7 +93,8 @@ static bool make(struct undoing *u, const struct ledger_undo *due, struct ledger
         .run_id = due->run_id,
         .remote_id = due->remote_id,
         .request = due->request_body.text,
-        .result = omitted ? SPAN_NULL : due->result.text,
+        .result = due->result.text,
+        .null_is_result = effect->kind == TOOL_WORKER,
     };
     struct span body, why = SPAN_NULL;
     if (!undo_request(span_of(request_of(effect, due->kind)), &source, arena, &body, &why)) {

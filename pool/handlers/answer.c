@@ -398,9 +398,8 @@ static bool add_undo(struct reading *r, const struct json_value *v, struct fence
 {
     struct span name = json_text(json_get(v, "tool"));
     const struct json_value *request = json_get(v, "request");
-    if (span_is_null(name) || (request != NULL && json_is(request, JSON_NULL)))
-        return refuse(r, "undo \"%.*s\" needs \"tool\", and a \"request\" that is not null",
-                      SPAN_ARG(undo.step));
+    if (span_is_null(name))
+        return refuse(r, "undo \"%.*s\" needs \"tool\"", SPAN_ARG(undo.step));
     const struct plan_tool *tool = tool_named(r->pool, name);
     if (tool == NULL)
         return refuse(r, "undo \"%.*s\": this pod declares no tool \"%.*s\"", SPAN_ARG(undo.step),

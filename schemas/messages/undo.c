@@ -2,6 +2,7 @@
 
 #include "schemas/codec/canon.h"
 #include "schemas/codec/json_ref.h"
+#include "schemas/messages/omitted.h"
 
 static const char default_template[] =
     "{\"operation_id\":{\"$ref\":\"/operation_id\"},\"key\":{\"$ref\":\"/key\"},"
@@ -53,17 +54,18 @@ static struct json_node *fill(void *opaque, const struct json_value *ref, struct
 }
 
 static void put_json(struct json_builder *b, struct json_node *o, const char *key, struct span text,
-                     struct arena *arena)
+                     bool keep_null, struct arena *arena)
 {
     const struct json_limits any_number = {.any_number = true};
     const struct json_value *value = NULL;
     struct json_error error;
     if (!span_is_null(text) && json_parse(text, &any_number, arena, &value, &error) &&
-        !json_is(value, JSON_NULL))
+        (keep_null || !json_is(value, JSON_NULL)))
         json_put_copy(b, o, key, value);
 }
 
-static const struct json_value *source_of(const struct undo_source *of, struct arena *arena)
+static const struct json_value *source_of(const struct undo_source *of, bool for_template,
+                                          struct arena *arena)
 {
     struct json_builder *b = json_builder_new(arena);
     struct json_node *o = json_new_object(b);
@@ -76,8 +78,10 @@ static const struct json_value *source_of(const struct undo_source *of, struct a
     json_put_text(b, o, "step_id", of->step_id);
     if (!span_is_null(of->remote_id))
         json_put_text(b, o, "remote_id", of->remote_id);
-    put_json(b, o, "request", of->request, arena);
-    put_json(b, o, "result", of->result, arena);
+    put_json(b, o, "request", of->request, true, arena);
+    /* A template that refers to an omitted result is refused, as for any absent value. */
+    if (!for_template || !omitted_is_result(of->result))
+        put_json(b, o, "result", of->result, of->null_is_result, arena);
     return json_seal(b, o);
 }
 
@@ -110,7 +114,8 @@ bool undo_request(struct span template, const struct undo_source *of, struct are
                   struct span *ret_body, struct span *ret_why)
 {
     bool given = template.n > 0;
-    struct filling f = {.arena = arena, .source = source_of(of, arena), .absent_is_null = !given};
+    struct filling f = {
+        .arena = arena, .source = source_of(of, given, arena), .absent_is_null = !given};
     struct span text = filled(given ? template : span_of(default_template), &f, ret_why);
     if (span_is_null(text))
         return false;

@@ -20,6 +20,7 @@ struct undo_source {
     struct uuid run_id;
     struct span remote_id;       /* null: not known */
     struct span request, result; /* JSON texts; null: not known */
+    bool null_is_result;         /* of a function; other tools also record null for a lost result */
 };
 
 /* The canonical request. False: *ret_why is a sentence with the place. */

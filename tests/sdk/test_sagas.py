@@ -9,6 +9,7 @@ import pytest
 from tests.lib.deployment import execute
 from tests.lib.stack import wait_until
 from tests.sdk import languages
+from tests.sdk.apps.sagas import VALUES
 from tests.sdk.cluster import PATIENCE, ROOT, Cluster, run
 
 DONE = ["reserve", "charge", "ship"]
@@ -37,6 +38,17 @@ class Shop(Cluster):
 
     def rolled_back(self, task):
         return self.until(task, "b.ended_at IS NOT NULL")
+
+    def operation(self, task, condition):
+        query = (
+            "SELECT o.* FROM @schema@.tool_operations o JOIN @schema@.agent_runs r USING (run_id) "
+            f"WHERE r.task_id = %s AND {condition}"
+        )
+        return wait_until(lambda: self.db.sql(query, task), PATIENCE, f"{task}: {condition}")[0]
+
+    def op(self, verb, operation, *words, code=0):
+        words = ("op", verb, operation.operation_id, *words)
+        return execute(self.command(*words, settings={"postgres.dsn": self.boss_dsn}), code)
 
     def retry(self, task):
         """Removes the faults, and returns the status of the task's second run."""
@@ -146,6 +158,61 @@ def test_a_refund_in_the_function_is_not_repeated_by_rollback_on(shop):
     shop.begin("twice", "twice")
     shop.rolled_back("twice")
     assert shop.effects("twice") == ["pay", "repay", "p1"]
+
+
+def test_a_call_without_arguments_or_result_is_compensated(shop):
+    shop.begin("locked", "locked", "refuse-ship")
+    shop.rolled_back("locked")
+    assert shop.effects("locked") == ["lock", "unlock"]
+
+
+@pytest.mark.parametrize("shop", ["python"], indirect=True)
+def test_a_compensation_receives_the_exact_result(shop):
+    for name in VALUES:
+        shop.begin(name, "produced")
+    for name in VALUES:
+        shop.rolled_back(name)
+        assert shop.effects(name) == ["True"], name
+
+
+@pytest.mark.parametrize("shop", [pytest.param("go", marks=pytest.mark.go)], indirect=True)
+def test_an_undo_with_a_null_request_is_sent(shop):
+    shop.begin("bare", "bare", "refuse-ship")
+    shop.rolled_back("bare")
+    assert shop.effects("bare") == ["reserve", "lock"]
+
+
+@pytest.mark.parametrize("shop", ["python"], indirect=True)
+def test_an_operator_compensates_a_call_that_returned_nothing(shop):
+    shop.begin("kept", "kept")
+    shop.until("kept", "r.status = 'succeeded'")
+    shop.op("compensate", shop.operation("kept", "true"))
+    shop.operation("kept", "o.tool_name = 'unlock' AND o.status = 'succeeded'")
+    assert shop.effects("kept") == ["lock", "unlock"]
+
+
+@pytest.mark.parametrize("shop", ["python"], indirect=True)
+def test_a_call_that_was_resolved_with_null_is_compensated(shop):
+    shop.begin("resolved", "locked", "lose-lock", "refuse-ship")
+    lost = shop.operation("resolved", "o.status = 'unknown'")
+    shop.op(
+        "resolve", lost, "--succeeded", f"--revision={lost.revision}", "--evidence=e", "--reason=r", "--result=null"
+    )
+    shop.rolled_back("resolved")
+    assert shop.effects("resolved") == ["lock", "unlock"]
+
+
+@pytest.mark.parametrize("shop", ["python"], indirect=True)
+def test_a_dropped_result_is_not_taken_for_null(shop):
+    limit = shop.db.one("SELECT max_body_bytes FROM @schema@.control")
+    shop.db.sql("UPDATE @schema@.control SET max_body_bytes = 150000")
+    try:
+        shop.begin("dropped-long", "produced")
+        refused = shop.operation("dropped-long", "o.undo_state = 'refused'")
+    finally:
+        shop.db.sql("UPDATE @schema@.control SET max_body_bytes = %s", limit)
+    assert '"/result" does not exist' in shop.op("compensate", refused, code=None).stderr
+    assert shop.effects("dropped-long") == []
 
 
 @pytest.mark.full_except("python")

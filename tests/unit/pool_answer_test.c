@@ -350,7 +350,6 @@ static void undos_become_operations_that_nothing_waits_for(void **state)
     refused(UNDOS "{}}", "must be an array");
     refused(UNDOS "[7]}", "needs \"id\"");
     refused(UNDOS "[{\"id\":\"u\",\"tool\":\"none\"}]}", "declares no tool \"none\"");
-    refused(UNDOS "[{\"id\":\"u\",\"tool\":\"card\",\"request\":null}]}", "not null");
     refused(UNDOS "[{\"id\":\"u\",\"tool\":\"card\",\"reqest\":1}]}", "did you mean");
 }
 

@@ -9,6 +9,7 @@
 
 #include "base/text.h"
 #include "schemas/codec/json_ref.h"
+#include "schemas/messages/omitted.h"
 #include "schemas/messages/undo.h"
 #include "schemas/protect/tool_key.h"
 
@@ -92,6 +93,18 @@ static void what_is_not_known_is_null(void **state)
                               &body, &why));
 }
 
+static void an_omitted_result_fills_no_template(void **state)
+{
+    (void)state;
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
+    struct undo_source large = effect;
+    large.result = SPAN_LIT(OMITTED_RESULT);
+    large.null_is_result = true;
+    struct span body, why;
+    assert_false(undo_request(SPAN_LIT("{\"a\":{\"$ref\":\"/result\"}}"), &large, arena, &body, &why));
+    assert_true(undo_request(SPAN_LIT(""), &large, arena, &body, &why));
+}
+
 /* RFC 4231, case 2: HMAC-SHA-256 of that text under "Jefe", in base 32 without padding. */
 static void a_key_is_hashed(void **state)
 {
@@ -125,6 +138,7 @@ int main(void)
         cmocka_unit_test(templates_are_filled_in),
         cmocka_unit_test(templates_are_checked),
         cmocka_unit_test(what_is_not_known_is_null),
+        cmocka_unit_test(an_omitted_result_fills_no_template),
         cmocka_unit_test(a_key_is_hashed),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

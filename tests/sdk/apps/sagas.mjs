@@ -70,4 +70,12 @@ app.task("cleanup", async (ctx) => {
   }
 });
 
+const unlock = app.tool("unlock", (op) => note(op.taskId, "unlock"));
+const lock = app.tool("lock", { compensate: unlock }, (op) => note(op.taskId, "lock"));
+
+app.task("locked", { rollbackOn: "failure" }, async (ctx) => {
+  await ctx.call("lock", lock);
+  await ctx.call("ship", ship, { id: ctx.taskId });
+});
+
 app.serve();

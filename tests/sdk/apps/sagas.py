@@ -116,3 +116,56 @@ async def signed(ctx):
     await ctx.call("charge", charge, ctx.task_id, undo=Undo(refund, ctx.task_id))
     await ctx.signal("go")
     await ctx.call("ship", ship, ctx.task_id)
+
+
+@app.tool
+def unlock(op, request, result):
+    note(op.task_id, "unlock")
+
+
+@app.tool(compensate=unlock)
+def lock(op):
+    note(op.task_id, "lock")
+    if fault(op.task_id, "lose-lock"):
+        raise ConnectionError
+
+
+@app.task(rollback_on="failure")
+async def locked(ctx):
+    await ctx.call("lock", lock)
+    await ctx.call("ship", ship, ctx.task_id)
+
+
+VALUES = {
+    "null": None,
+    "false": False,
+    "empty": "",
+    "list": [None],
+    "integer": 2**70 + 1,
+    "floats": [1.0, 1e300, 5e-324],
+    "text": "a\0\ud83d",
+    "reference": {"$ref": "/key"},
+    "long": "x" * 200_000,
+    "longer": "x" * 2_000_000,
+}
+
+
+@app.tool
+def compare(op, request, result):
+    note(op.task_id, str(repr(result) == repr(VALUES[request["name"]])))
+
+
+@app.tool(compensate=compare)
+def produce(op, name):
+    return VALUES[name]
+
+
+@app.task(rollback_on="failure")
+async def produced(ctx):
+    await ctx.call("produce", produce, ctx.task_id.removeprefix("dropped-"))
+    raise holdfast.Fail("out of stock")
+
+
+@app.task
+async def kept(ctx):
+    await ctx.call("lock", lock)

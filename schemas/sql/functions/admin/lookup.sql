@@ -4,8 +4,9 @@
 --   run       by "run", or else the latest of "tenant" and "task". With "follow", a run that has continued stands for its last link.
 --   request   by "tenant" and "key", or else the task's latest submission after "since" whose source begins with "source"
 --   purged    true if only a tombstone of the run or task remains
--- With "operation", the document is {body, result_schema}: that operation's stored request, or null unless the login is an operator,
--- and its tool's current schema. With "tool", it is {declaration}: what the pods last registered.
+-- With "operation", the document is {body, is_operator, has_result, result_schema}: that operation's stored request, or null unless the
+-- login is an operator, whether its result is known, and its tool's current schema.
+-- With "tool", it is {declaration}: what the pods last registered.
 -- run.superseded: an invalid submission came after the run's last change, and was meant for the run's handler.
 -- Errors: 25001. Locks: none.
 CREATE OR REPLACE FUNCTION @iface@.admin_lookup(p_query jsonb)
@@ -27,6 +28,9 @@ BEGIN
         SELECT jsonb_build_object('body', (SELECT o.request_body FROM @schema@.tool_operations o
                                             WHERE o.operation_id = p_query ->> 'operation'
                                               AND pg_has_role(session_user, '@role@operator', 'USAGE')),
+                   'is_operator', pg_has_role(session_user, '@role@operator', 'USAGE'),
+                   'has_result', (SELECT o.result IS NOT NULL AND NOT @schema@.result_was_dropped(o) FROM @schema@.tool_operations o
+                                   WHERE o.operation_id = p_query ->> 'operation'),
                    'result_schema', (SELECT g.declaration -> 'result_schema' FROM @schema@.tool_operations o, @schema@.registry g
                                       WHERE o.operation_id = p_query ->> 'operation' AND g.kind = 'tool' AND g.name = o.tool_name));
         RETURN;

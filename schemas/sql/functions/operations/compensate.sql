@@ -184,6 +184,15 @@ BEGIN
                 ON y.status IN ('pending', 'running') AND NOT @schema@.rollback_overrides(o.operation_id, y.created_at));
 END $$;
 
+-- result_was_dropped: whether the stored null stands for a result that did not fit, and that no operator has supplied since.
+CREATE OR REPLACE FUNCTION @schema@.result_was_dropped(o @schema@.tool_operations) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (SELECT bool_or(e.detail -> 'evidence' ? 'result_not_storable') AND NOT bool_or(e.detail @> '{"verb": "correct"}')
+            FROM @schema@.operation_evidence e WHERE e.operation_id = ANY (ARRAY[o.operation_id, o.adopted_from])
+              AND (o.result = 'null' OR o.result ? '$sealed')) IS TRUE;
+END $$;
+
 -- undo_due(p_limit, p_tools[], p_after_tool, p_after_operation) → rows       interface; worker, operator
 --
 -- What the policies of cancelled runs ask for and nobody has registered yet: operations whose run was cancelled while they
@@ -215,7 +224,7 @@ BEGIN
         status, remote_id, result, external_key, declaration, compensation_id IN
     SELECT o.operation_id, o.undo, o.tool_name, o.declaration ->> (o.undo || '_tool'), o.run_id, r.tenant_id, r.task_id,
            o.step_id, o.effect_version, o.request_digest, o.request_body, o.status, o.remote_id,
-           @schema@.result_for_pods(o.result, o.operation_id), o.external_key,
+           CASE WHEN NOT @schema@.result_was_dropped(o) THEN @schema@.result_for_pods(o.result, o.operation_id) END, o.external_key,
            o.declaration, @schema@.operation_key(r.tenant_id, r.run_id, o.step_id || '.' || o.undo, o.effect_version)
       FROM @schema@.tool_operations o JOIN @schema@.agent_runs r ON r.run_id = o.run_id
      WHERE o.undo_state = 'due'

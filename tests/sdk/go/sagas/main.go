@@ -118,7 +118,34 @@ func cleanup(ctx *holdfast.Context, _ none) (none, error) {
 	return none{}, errors.New("transient")
 }
 
+var (
+	unlock = holdfast.NewTool(app, "unlock", func(_ context.Context, op *holdfast.Operation, _ holdfast.Compensation[any, []string]) (none, error) {
+		return Order{op.TaskID}.note("unlock")
+	})
+	lock = holdfast.NewTool(app, "lock", func(_ context.Context, op *holdfast.Operation, _ any) ([]string, error) {
+		_, err := Order{op.TaskID}.note("lock")
+		return nil, err
+	}, holdfast.ToolOpts{Compensate: unlock})
+)
+
+func locked(ctx *holdfast.Context, _ none) (none, error) {
+	if _, err := holdfast.Call(ctx, "lock", lock, nil); err != nil {
+		return none{}, err
+	}
+	return holdfast.Call(ctx, "ship", ship, Order{ctx.TaskID()})
+}
+
+func bare(ctx *holdfast.Context, _ none) (none, error) {
+	o := Order{ctx.TaskID()}
+	if _, err := holdfast.Step(ctx, "reserve", o.reserve, holdfast.StepOpts{Undo: holdfast.UndoWith(lock, nil)}); err != nil {
+		return none{}, err
+	}
+	return holdfast.Call(ctx, "ship", ship, o)
+}
+
 func main() {
+	holdfast.NewTask(app, "bare", bare)
+	holdfast.NewTask(app, "locked", locked, holdfast.TaskOpts{RollbackOn: "failure"})
 	holdfast.NewTask(app, "order", order)
 	holdfast.NewTask(app, "polite", polite)
 	holdfast.NewTask(app, "parallel", parallel)

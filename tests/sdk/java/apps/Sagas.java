@@ -126,6 +126,19 @@ public final class Sagas {
         add(app, "parallel", Sagas::parallel);
         add(app, "manual", Sagas::manual);
         add(app, "cleanup", Sagas::cleanup);
+        Tool<Void, Void> lock = Tool.of("lock", Void.class, Void.class);
+        app.tool(lock, (op, none) -> {
+                    note(new Order(op.taskId()), "lock");
+                    return null;
+                })
+                .compensate(lock.compensation("unlock"), (op, call) -> {
+                    note(new Order(op.taskId()), "unlock");
+                    return null;
+                });
+        app.task(Task.of("locked", Void.class, Void.class).option("rollback_on", "failure"), (ctx, none) -> {
+            ctx.call("lock", lock, null);
+            return ctx.call("ship", SHIP, new Order(ctx.taskId()));
+        });
         app.serve();
     }
 }
