@@ -1,0 +1,37 @@
+"""While a deploy replaces cleanup code with rollback_on, each failed order is refunded once."""
+
+import collections
+
+import pytest
+
+from tests.sdk.cluster import PATIENCE, Cluster
+from tests.sdk.languages import worker
+
+pytestmark = pytest.mark.timeout(900)
+
+
+def test_two_live_builds_refund_each_order_once(request, build, postgres, kafka, tmp_path):
+    site = Cluster(build, postgres, kafka, tmp_path, worker(request, "python", "refunds"))
+    orders = []
+    try:
+        for name in ("old", "new"):
+            command = f"BUILD={name} {site.settings['worker.app.command']}"
+            # Every wait parks, so runs move between the pods.
+            settings = {"worker.app.command": command, "worker.app.build": name, "pool.live_ms": 0}
+            site.start(settings).await_events("worker.started", PATIENCE)
+        site.until("count(*) = 2 FROM @schema@.pod_handlers WHERE handler = 'order'")
+        for _ in range(20):
+            for _ in range(10):
+                orders.append(site.client.submit("order", {}).task_id)
+            site.until(
+                f"count(*) = {len(orders)} FROM @schema@.agent_runs WHERE handler = 'order' AND status = 'failed'"
+            )
+            site.until("NOT EXISTS (SELECT FROM @schema@.rollbacks WHERE ended_at IS NULL)")
+            effects = collections.Counter((tmp_path / f"{task}.effects").read_text() for task in orders)
+            if len(effects) > 1 and len(orders) >= 30:
+                break
+        assert set(effects) == {"pay\nrefund\n", "pay\nrepay\n"}, effects
+        rolled_back = effects["pay\nrepay\n"]
+        site.until(f"count(*) = {rolled_back} FROM @schema@.agent_runs WHERE handler = 'alert'")
+    finally:
+        site.finish()
