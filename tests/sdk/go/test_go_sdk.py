@@ -82,7 +82,8 @@ def install_from_git(folder, project):
         "GIT_ALLOW_PROTOCOL": "file:https",
         "GOPRIVATE": "git.invalid",
         "GOMODCACHE": str(folder / "modules"),
-        "GOPROXY": f"file://{run('go', 'env', 'GOMODCACHE').strip()}/cache/download",
+        # tidy also needs the test dependencies of dependencies, which no build has downloaded.
+        "GOPROXY": "file://{}/cache/download,{}".format(*run("go", "env", "GOMODCACHE", "GOPROXY").splitlines()),
         "GOSUMDB": "off",
         "GOFLAGS": "-modcacherw -buildvcs=false",
     }
