@@ -394,7 +394,7 @@ static bool read_intents(struct reading *r)
 
 /* Appends the registration of {"tool", "request"}. `undo` has its step and version. */
 static bool add_undo(struct reading *r, const struct json_value *v, struct fence_intent undo,
-                     struct span call)
+                     struct undo_position position)
 {
     struct span name = json_text(json_get(v, "tool"));
     const struct json_value *request = json_get(v, "request");
@@ -409,15 +409,51 @@ static bool add_undo(struct reading *r, const struct json_value *v, struct fence
     undo.tool = tool->name;
     undo.body.text = request != NULL ? canon_write(request, r->arena) : SPAN_LIT("{}");
     undo.digest = digest_canonical(undo.body.text, r->arena);
-    undos_register(&undo, call, r->arena);
+    undos_register(&undo, position, r->arena);
     r->d->intents[r->d->intent_n++] = undo;
+    return true;
+}
+
+static bool read_listed_undos(struct reading *r, const struct json_value *undos)
+{
+    static const struct span of_step[] = {{"tool", 4}, {"request", 7}, {"id", 2}, {"after", 5}, {"nth", 3}};
+    static const struct span of_call[] = {{"tool", 4}, {"request", 7}, {"call", 4}};
+    struct undo_position last = {0};
+    struct span last_id = SPAN_NULL;
+    for (struct json_iter it = json_iter(undos); json_next(&it);) {
+        const struct json_value *call = optional(it.value, "call"), *after = optional(it.value, "after");
+        struct span id = json_text(call != NULL ? call : json_get(it.value, "id"));
+        struct undo_position position = {json_text(call), json_text(after), 1};
+        if (span_is_null(id) || !identifier_valid(id, MESSAGE_MAX_STEP))
+            return refuse(r, "undo %zu needs \"id\" or \"call\": 1 to %d characters out of A-Z a-z 0-9 _ . : -",
+                          it.index, MESSAGE_MAX_STEP);
+        if (after != NULL && (span_is_null(position.after) ||
+                              (position.after.n > 0 && !identifier_valid(position.after, MESSAGE_MAX_STEP))))
+            return refuse(r, "undo %zu: \"after\" must be the id of an intent or undo, or empty", it.index);
+        const struct json_value *nth = optional(it.value, "nth");
+        if (nth != NULL && (after == NULL || !json_integer(nth, &position.nth) || position.nth < 1 || position.nth > 1000000))
+            return refuse(r, "undo %zu: \"nth\" needs \"after\", and is an integer from 1 to 1000000", it.index);
+        if (after != NULL) { /* consecutive ones share an operation, so that SQL follows no long chain */
+            if (!span_is_null(last_id) && span_eq(position.after, last_id))
+                position = (struct undo_position){.after = last.after, .nth = last.nth + position.nth};
+            last = position;
+            last_id = id;
+        }
+        struct fence_intent undo = {
+            .step = span_of(arena_printf(r->arena, "%.*s%s", SPAN_ARG(id), call != NULL ? ".undo" : "")),
+            .version = 1};
+        if (!known_fields(r, it.value, "undo", call != NULL ? of_call : of_step,
+                          call != NULL ? COUNT_OF(of_call) : COUNT_OF(of_step)) ||
+            !add_undo(r, it.value, undo, position))
+            return false;
+    }
     return true;
 }
 
 /* Follows the decision's own fields, so that its wait does not include the undos. */
 static bool read_undos(struct reading *r)
 {
-    static const struct span fields[] = {{"tool", 4}, {"request", 7}, {"id", 2}};
+    static const struct span fields[] = {{"tool", 4}, {"request", 7}};
     const struct json_value *undos = optional(r->line, "undos");
     struct decision *d = r->d;
     if (undos != NULL && (!json_is(undos, JSON_ARRAY) || json_count(undos) > INTENTS_MAX))
@@ -441,21 +477,12 @@ static bool read_undos(struct reading *r)
         struct fence_intent undo = {
             .step = span_of(arena_printf(r->arena, "%.*s.undo", SPAN_ARG(call->step))),
             .version = call->version};
-        if (!known_fields(r, v, "undo", fields, 2) || !add_undo(r, v, undo, call->step))
+        if (!known_fields(r, v, "undo", fields, COUNT_OF(fields)) ||
+            !add_undo(r, v, undo, (struct undo_position){.call = call->step}))
             return false;
         undos_drop_declared(call, r->arena);
     }
-    for (struct json_iter it = json_iter(undos); json_next(&it);) {
-        struct span id = json_text(json_get(it.value, "id"));
-        if (span_is_null(id) || !identifier_valid(id, MESSAGE_MAX_STEP))
-            return refuse(r, "undo %zu needs \"id\": 1 to %d characters out of A-Z a-z 0-9 _ . : -",
-                          it.index, MESSAGE_MAX_STEP);
-        struct fence_intent undo = {.step = arena_dup(r->arena, id), .version = 1};
-        if (!known_fields(r, it.value, "undo", fields, COUNT_OF(fields)) ||
-            !add_undo(r, it.value, undo, SPAN_NULL))
-            return false;
-    }
-    return true;
+    return read_listed_undos(r, undos);
 }
 
 /* ---- the decisions ---- */

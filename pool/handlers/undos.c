@@ -6,15 +6,19 @@
 #include "schemas/codec/json.h"
 #include "schemas/messages/intent.h"
 
-void undos_register(struct fence_intent *undo, struct span call, struct arena *arena)
+void undos_register(struct fence_intent *undo, struct undo_position position, struct arena *arena)
 {
     struct json_builder *b = json_builder_new(arena);
     struct json_node *declaration = json_new_object(b);
     json_put_bool(b, declaration, "declared", true);
     json_put_text(b, declaration, "compensate_tool", undo->tool);
     json_put_text(b, declaration, "compensate_request", SPAN_LIT("{\"$ref\":\"/request\"}"));
-    if (!span_is_null(call))
-        json_put_text(b, declaration, "call", call);
+    if (!span_is_null(position.call))
+        json_put_text(b, declaration, "call", position.call);
+    if (!span_is_null(position.after)) {
+        json_put_text(b, declaration, "after", position.after);
+        json_put_integer(b, declaration, "nth", position.nth);
+    }
     undo->declaration.text = json_build(b, declaration);
     undo->tool = SPAN_LIT(INTENT_UNDO_TOOL);
     undo->capability = SPAN_LIT("none");

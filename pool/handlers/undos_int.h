@@ -7,9 +7,15 @@
 #include "pool/run/session_int.h"
 #include "schemas/codec/json.h"
 
-/* Turns an intent for the undo's tool and request into the undo's registration. `call` is the step
- * of the call that it undoes, or the null span. */
-void undos_register(struct fence_intent *undo, struct span call, struct arena *arena);
+/* An undo's position in a rollback. With two null spans, it is that of its registration. */
+struct undo_position {
+    struct span call;  /* the step of the call that it undoes */
+    struct span after; /* the operation that preceded its work; empty if none did */
+    int64_t nth;       /* the work's number since that operation, from 1 */
+};
+
+/* Turns an intent for the undo's tool and request into the undo's registration. */
+void undos_register(struct fence_intent *undo, struct undo_position position, struct arena *arena);
 
 /* Removes the compensation from a call's declaration, because a registered undo replaces it. */
 void undos_drop_declared(struct fence_intent *call, struct arena *arena);

@@ -77,8 +77,10 @@ static void rewind_to(struct walk *w, struct names steps)
         before.v[before.n++] = w->entries[i].name;
     }
     qsort(before.v, before.n, sizeof(*before.v), compare);
-    for (; i < w->n; i++)
-        w->entries[i].kept &= has(before, w->entries[i].name);
+    /* An undo that new code added can be far behind its work, and must not be registered twice. */
+    for (struct journal_entry *e = w->entries + i; e < w->entries + w->n; e++)
+        e->kept &= has(before, e->name) || (is_kind(e->value, "undo") &&
+                                            has(before, json_text(json_get(e->value, "value"))));
 }
 
 /* Rewinds to the wait that received the nth signal of this name. */

@@ -95,6 +95,9 @@ func startEffect[T any](ctx *Context, kind, name string, intent *wire.Intent, er
 		}
 		action := r.create(b, kind, intent.ID)
 		r.addCall(action, intent, sent)
+		if intent.Undo != nil {
+			return action, r.attachUndo(b, action, *intent.Undo)
+		}
 		return action, nil
 	})
 }

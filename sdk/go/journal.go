@@ -51,6 +51,8 @@ type journal struct {
 	unsaved   []work
 	state     json.RawMessage // unsaved
 
+	inheritedUndos map[string]*record // a retry need not reach these starts
+
 	loaded   int
 	begun    bool
 	revision int64
@@ -61,7 +63,7 @@ func loadJournal(context *wire.Context) *journal {
 	j := &journal{
 		starts: map[string]*record{}, patches: map[string]*record{}, failed: map[string]bool{},
 		attempts: map[string]*wire.Entry{}, listening: map[string]bool{}, published: map[any]int{},
-		revision: context.Revision,
+		revision: context.Revision, inheritedUndos: map[string]*record{},
 	}
 	var records []*record
 	for i, row := range context.Journal {
@@ -112,6 +114,8 @@ func (j *journal) load(records []*record) {
 			j.patches[r.Name] = r
 			unfollowed = append(unfollowed, r)
 			continue
+		case r.Kind == "undo" && r.inherited:
+			j.inheritedUndos[r.Name] = r
 		case r.Type == "start":
 			j.starts[r.Name] = r
 		case r.Type == "attempt":

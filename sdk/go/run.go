@@ -54,6 +54,8 @@ type run struct {
 	waits        []*node          // sleeps and signal waits, oldest first
 	steps        steps
 	undoable     []*node // steps with an undo
+	lastEffect   string  // the name of the latest call, child or undo of a step
+	stepsSince   int     // since lastEffect
 	rollbacks    []*node
 	unanswered   bool // the function has received a failure, and started no step since
 	listener     listener
@@ -303,7 +305,7 @@ func (r *run) addCall(action *node, intent *wire.Intent, sent request) {
 			r.divergeHere(&recorded.Entry, sent.difference(&recorded.Entry))
 		}
 	}
-	action.intent, r.calls[action.name] = intent, action
+	action.intent, r.calls[action.name], r.lastEffect, r.stepsSince = intent, action, action.name, 0
 	r.track(action)
 }
 

@@ -64,6 +64,7 @@ func StartStep[T any](ctx *Context, name string, fn func(context.Context) (T, er
 	}
 	return begin[T](ctx, err, func(r *run, b *branch) (*node, error) {
 		s.action = r.create(b, "step", name)
+		r.stepsSince++
 		if s.opts.Undo != nil {
 			if err := r.registerUndo(b, s.action, s.opts.Undo.call); err != nil {
 				return nil, err

@@ -66,12 +66,55 @@ func (r *run) mayStartEffect(name, id string) error {
 	return nil
 }
 
+// beginUndo returns the action for the undo of a step or call, and its recorded start, if any.
+func (r *run) beginUndo(b *branch, of *node) (*node, *record, error) {
+	id := names.Operation(of.name + ".undo")
+	if err := r.mayStartEffect(id, id); err != nil {
+		return nil, nil, err
+	}
+	action := r.create(b, "undo", id)
+	if r.journal.starts[id] != nil {
+		return action, r.recordedStart(action), nil
+	}
+	return action, r.journal.inheritedUndos[id], nil
+}
+
 func (r *run) registerUndo(b *branch, step *node, undo wire.Undo) error {
-	undo.ID = names.Operation(step.name + ".undo")
-	if err := r.mayStartEffect(undo.ID, undo.ID); err != nil {
+	action, recorded, err := r.beginUndo(b, step)
+	if err != nil {
 		return err
 	}
-	start(r, r.create(b, "undo", undo.ID), step.name, work{undo: &undo})
-	r.undoable = append(r.undoable, step)
+	after, nth := r.lastEffect, r.stepsSince
+	r.lastEffect, r.stepsSince = action.name, 0
+	undo.ID, r.undoable = action.name, append(r.undoable, step)
+	finished := slices.ContainsFunc(r.journal.results, func(result *record) bool { return result.Name == step.name })
+	intent := &wire.Intent{Tool: undo.Tool, Request: undo.Request}
+	sent := requestOf(intent)
+	switch {
+	case recorded != nil && (finished || recorded.Digest == nil || r.masked() || sent.restore(intent, &recorded.Entry)):
+		return nil
+	case recorded != nil && !recorded.inherited: // the step would do something that the stored undo does not cover
+		r.divergeHere(&recorded.Entry, sent.difference(&recorded.Entry))
+	case finished:
+		undo.After, undo.Nth = &after, nth
+	}
+	entry := startEntry(action, step.name)
+	sent.describe(entry)
+	r.journal.add(work{entry: entry, undo: &undo})
+	return nil
+}
+
+// attachUndo records that the call has an undo, and registers it if the call was planned without one.
+func (r *run) attachUndo(b *branch, call *node, undo wire.Undo) error {
+	action, _, err := r.beginUndo(b, call)
+	if err != nil || action.recorded {
+		return err
+	}
+	unsaved := work{entry: startEntry(action, call.name)}
+	_, planned := r.operations[call.name]
+	if _, registered := r.operations[call.name+".undo"]; planned && !registered {
+		undo.Call, unsaved.undo = call.name, &undo
+	}
+	r.journal.add(unsaved)
 	return nil
 }

@@ -70,7 +70,7 @@ SAGAS = (
     guard("step_twice", "two executions of a step share one undo", "each_execution_of_a_step_is_reported_and_undone",
           "commit_intents", " AND i.tool <> 'holdfast.undo'", ""),
     guard("completed", "a failed fresh retry refunds a finished order", "only_an_operator_rolls_back_a_success_before_a_fresh_retry",
-          "rollback", "EXIT WHEN e.created_at < p_since;"),
+          "rollback", "CONTINUE WHEN e.created_at < p_since;"),
     guard("fresh", "a retry adopts what a fresh one was to repeat", FRESH,
           "fresh", "NOT @schema@.was_called_off(r.run_id)", "false"),
     guard("called_off", "a cancelled fresh retry still repeats effects", FRESH,

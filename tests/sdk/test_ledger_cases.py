@@ -7,16 +7,16 @@ import pytest
 
 from tests.sdk.cluster import ROOT
 from tests.sdk.languages import LANGUAGES
-from tests.sdk.programs.ledger_cases import CASES
+from tests.sdk.programs.ledger_cases import CASES, DEPLOYS
 from tests.sdk.programs.operators import in_runner, on_pod
 from tests.sdk.programs.recovery import call, deploy, log_of, seq, step, summary, wait
 
 pytestmark = pytest.mark.timeout(600)
 
 
-def check_table(operator):
+def take_turns(operator, table, between=None):
     """The cases take their turns together, so that they share the waits for a pod."""
-    cases = {re.sub(r"\W", "-", name): turns for name, turns in CASES.items()}
+    cases = {re.sub(r"\W", "-", name): turns for name, turns in table.items()}
     code, faults, wrong = {}, dict.fromkeys(cases, {}), {}
     for number, row in enumerate(itertools.zip_longest(*cases.values())):
         turns = {case: turn for case, turn in zip(cases, row, strict=True) if turn and case not in wrong}
@@ -24,6 +24,8 @@ def check_table(operator):
             code[case] = seq(*turn.code) if turn.code else code[case]
             faults[case] = faults[case] if turn.faults is None else turn.faults
             deploy(operator.folder, case, code[case], faults[case])
+        if number and between:
+            between()
         states = operator.act({case: turn.command for case, turn in turns.items()})
         for case in [case for case in cases if case not in wrong]:
             expected = [word for turn in cases[case][: number + 1] for word in turn.executed.split()]
@@ -31,6 +33,10 @@ def check_table(operator):
             if executed != expected or (case in turns and summary(states[case]) != turns[case].state):
                 wrong[case] = f"{case}, turn {number + 1}: executed {executed}, then {states.get(case)}"
     assert not wrong, "\n".join(wrong.values())
+
+
+def check_table(operator):
+    take_turns(operator, CASES)
     _, undo = log_of(operator.folder, "a-compensation-is-built-from-its-template")
     assert undo["request"]["value"] == ["templated", 1]
     pay, undo = log_of(operator.folder, "rollback_on-cancel")
@@ -41,6 +47,7 @@ def check_table(operator):
 def test_the_runner_agrees(request, language, tmp_path):
     with in_runner(request, language, tmp_path) as operator:
         check_table(operator)
+        take_turns(operator, DEPLOYS)
 
 
 @pytest.mark.full_except("python")
@@ -51,6 +58,13 @@ def test_a_pod_agrees(request, language, tmp_path):
         warned = {event["task_id"]: event["step"] for event in operator.cluster.pods[0].events("rollback.own_cleanup")}
         assert {"notify", "alert"} <= set(warned.values())
         assert not {"a-fallback-with-an-undo-is-no-cleanup", "a-function-rolls-back-and-continues"} & set(warned)
+
+
+@pytest.mark.full_except("python")
+@pytest.mark.parametrize("language", LANGUAGES)
+def test_a_pod_agrees_across_deploys(request, language, tmp_path):
+    with on_pod(request, language, tmp_path) as operator:
+        take_turns(operator, DEPLOYS, operator.replace_pod)
 
 
 # The declaration, a fault, and the commands after which the option would matter.

@@ -215,6 +215,17 @@ def test_a_dropped_result_is_not_taken_for_null(shop):
     assert shop.effects("dropped-long") == []
 
 
+def test_a_step_does_not_execute_under_the_undo_of_another_request(shop):
+    shop.file("drifting", "crash").touch()
+    with pytest.raises(Exception, match='(?i)recorded undo "reserve.undo" now has a different request.id'):
+        shop.client.submit("drifting", {}, task_id="drifting").result(PATIENCE)
+    assert (shop.effects("drifting"), shop.effects("drifting-b")) == (["reserve"], [])
+    shop.file("drifting-b", "refuse-ship").touch()
+    assert shop.retry("drifting") == "failed"
+    shop.rolled_back("drifting")
+    assert shop.effects("drifting") == shop.effects("drifting-b") == ["reserve", "release"]
+
+
 @pytest.mark.full_except("python")
 def test_a_crash_after_the_effect_of_a_step_loses_no_undo(shop):
     shop.begin("crashed", "order", "crash", max_attempts=1)

@@ -345,6 +345,13 @@ static void undos_become_operations_that_nothing_waits_for(void **state)
 
     refused(CALL "\"holdfast.undo\"}]}", "declares no tool");
     refused(CALL "\"holdfast.rollback\",\"undo\":{\"tool\":\"card\"}}]}", "cannot have an undo");
+#define UNDO "{\"decision\":\"continue\",\"undos\":[{\"tool\":\"card\","
+    refused(UNDO "\"call\":7}]}", "needs \"id\" or \"call\"");
+    refused(UNDO "\"call\":\"a\",\"id\":\"b\"}]}", "\"id\"");
+    refused(UNDO "\"id\":\"a\",\"after\":7}]}", "\"after\" must be");
+    refused(UNDO "\"id\":\"a\",\"after\":\"a/b\"}]}", "\"after\" must be");
+    refused(UNDO "\"id\":\"a\",\"nth\":1}]}", "\"nth\" needs");
+    refused(UNDO "\"id\":\"a\",\"after\":\"\",\"nth\":1000001}]}", "\"nth\" needs");
     refused(CALL "\"card\",\"undo\":\"payments\"}]}", "needs \"tool\"");
     refused(CHILD ",\"undo\":{}}]}", "unknown field \"undo\"");
     refused(UNDOS "{}}", "must be an array");

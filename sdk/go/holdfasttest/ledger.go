@@ -46,7 +46,8 @@ type Call struct {
 	held        bool // because it may repeat an earlier effect
 	detached    bool
 	registered  *wire.Undo // by the task
-	cleanedUp   bool       // a later step has the name of the tool that undoes it
+	nth         int        // orders the undos that new code has added after one effect
+	cleanedUp   bool       // the task's own code may have undone it
 	undo        *Call      // its compensation
 	// Decided by an operator after the compensation failed. A child is gone once it was rolled back.
 	gone, stands bool
@@ -74,6 +75,7 @@ func newCall(name, tool, runID string, version int) *Call {
 func (t *task) register(intent *wire.Intent) {
 	r, call := t.runner, t.planned(intent)
 	t.calls, t.named[call.Name] = append(t.calls, call), call
+	call.cleanedUp = call.cleanedUp || call.registered != nil && intent.Undo == nil
 	call.registered = cmp.Or(intent.Undo, call.registered) // new code may add one to an adopted call
 	if intent.Undo != nil && call.stands {                 // it replaces an undo that failed
 		call.undo, call.stands = nil, false
@@ -116,12 +118,20 @@ func (t *task) admit(call *Call) {
 	}
 }
 
-// withUndos returns the intents of a decision, after one for each undo of a step.
-func withUndos(d *wire.Decision) (intents []*wire.Intent) {
-	for _, undo := range d.Undos {
-		intents = append(intents, &wire.Intent{ID: undo.ID, Tool: undoTool, Request: undo.Request, Undo: undo})
+func (t *task) registerUndo(undo *wire.Undo) {
+	if undo.Call != "" {
+		t.named[undo.Call].registered = undo
+		return
 	}
-	return append(intents, d.Intents...)
+	t.register(&wire.Intent{ID: undo.ID, Tool: undoTool, Request: undo.Request, Undo: undo})
+	if late := t.named[undo.ID]; undo.After != nil {
+		late.created, late.nth = 0, undo.Nth
+		for _, call := range t.effects {
+			if call.Name == *undo.After {
+				late.created, late.nth = call.created, call.nth+undo.Nth
+			}
+		}
+	}
 }
 
 // started notes that the child exists.

@@ -173,7 +173,7 @@ func (t *task) rewind(steps []string, interrupted bool) {
 	if len(steps) == 0 && !interrupted {
 		return
 	}
-	entries, forgotten := inherited(t.journal), t.recordedNames()
+	entries, recorded, forgotten := inherited(t.journal), t.recordedNames(), t.recordedNames()
 	for _, entry := range entries {
 		if step, ok := entry.Value.(string); ok && entry.Kind == "undo" && slices.Contains(steps, entry.Name) {
 			steps = append(steps, step)
@@ -197,6 +197,8 @@ func (t *task) rewind(steps []string, interrupted bool) {
 	for _, entry := range entries {
 		if step, ok := entry.Value.(string); ok && entry.Kind == "undo" && forgotten[step] {
 			forgotten[entry.Name] = true
+		} else if entry.Kind == "undo" && recorded[step] {
+			delete(forgotten, entry.Name)
 		}
 	}
 	reset := &wire.Entry{Type: "reset", Names: slices.Sorted(maps.Keys(forgotten))}
@@ -233,7 +235,7 @@ func (t *task) planned(intent *wire.Intent) *Call {
 // conflicts reports whether the intent would repeat an earlier effect with another request.
 func (t *task) conflicts(intent *wire.Intent) bool {
 	call := t.planned(intent)
-	return call.Status == "prepared" && call.Tool != undoTool && slices.ContainsFunc(t.effects, func(earlier *Call) bool {
+	return call.Status == "prepared" && slices.ContainsFunc(t.effects, func(earlier *Call) bool {
 		return earlier.Name == call.Name && earlier.version == call.version && earlier.remains() && !earlier.sameRequest(call)
 	})
 }

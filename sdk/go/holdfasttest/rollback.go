@@ -4,6 +4,7 @@ package holdfasttest
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -68,7 +69,7 @@ func (t *task) advanceRollback() bool {
 			}
 		}
 	}
-	slices.SortFunc(pending, func(a, b *Call) int { return a.created - b.created })
+	slices.SortFunc(pending, func(a, b *Call) int { return cmp.Or(a.created-b.created, a.nth-b.nth) })
 	for i, call := range slices.Backward(pending) {
 		if call.registered != nil || t.runner.option(call, "compensate_tool") != "" {
 			owners[call].startUndo(call, pending[i+1:])

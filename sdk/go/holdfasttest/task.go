@@ -136,10 +136,9 @@ func (t *task) queued() bool {
 
 // refusal returns the failure with which the run ends instead of committing the decision, or nil.
 func (t *task) refusal(d *wire.Decision) json.RawMessage {
-	intents := withUndos(d)
-	if i := slices.IndexFunc(intents, t.conflicts); i >= 0 {
+	if i := slices.IndexFunc(d.Intents, t.conflicts); i >= 0 {
 		return jsonvalue.Must(holdfast.Failure{Reason: "intent_conflict", Detail: fmt.Sprintf(
-			"step %q already succeeded with a different request, so the new one was not sent", intents[i].ID)})
+			"step %q already succeeded with a different request, so the new one was not sent", d.Intents[i].ID)})
 	}
 	if failure, _ := jsonvalue.Decode[holdfast.Failure](d.Failure); failure.Reason == "replay_diverged" && t.options["on_diverged"] == "wait" {
 		t.runner.refuse("task", t.handler, "on_diverged", " ("+failure.Detail+")")
@@ -182,7 +181,10 @@ func (t *task) apply(d *wire.Decision) {
 	t.signals = slices.DeleteFunc(t.signals, func(s wire.Signal) bool { return t.consumed[s.ID] })
 	t.listen = d.Listen
 	t.matchEvents()
-	for _, intent := range withUndos(d) {
+	for _, undo := range d.Undos {
+		t.registerUndo(undo)
+	}
+	for _, intent := range d.Intents {
 		t.register(intent)
 	}
 	for _, name := range d.Withdraw {

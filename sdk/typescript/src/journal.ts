@@ -37,6 +37,8 @@ export class Journal {
   readonly starts = new Map<string, Loaded<StartEntry>>();
   /** The same for ctx.patched(), whose call may have been removed. */
   readonly patches = new Map<string, Loaded<StartEntry>>();
+  /** A retry need not reach these starts. */
+  readonly inheritedUndos = new Map<string, Loaded<StartEntry>>();
   /** Recorded results that it has not been given. */
   readonly results: Loaded<DoneEntry | MarkEntry>[] = [];
   readonly failed = new Set<string>();
@@ -90,7 +92,7 @@ export class Journal {
   private load(entries: Entry[]): void {
     const unfollowed: StartEntry[] = [];
     for (const stored of entries) {
-      const entry = { ...stored, index: ++this.loaded };
+      const entry: Loaded<Entry> = { ...stored, index: ++this.loaded };
       if (entry.type === "start" && entry.name.startsWith(PATCH)) {
         this.patches.set(entry.name, entry);
         unfollowed.push(entry);
@@ -98,7 +100,8 @@ export class Journal {
       }
       if (entry.type === "start" || entry.type === "done" || entry.type === "attempt")
         for (const patch of unfollowed.splice(0)) patch.next ??= entry.name;
-      if (entry.type === "start") this.starts.set(entry.name, entry);
+      if (entry.type === "start" && entry.kind === "undo" && entry.inherited) this.inheritedUndos.set(entry.name, entry);
+      else if (entry.type === "start") this.starts.set(entry.name, entry);
       else if (entry.type === "attempt") this.attempts.set(entry.name, entry);
       else if (entry.type === "listen") this.listening.add(entry.name);
       else if (entry.type === "memo") this.memos.set(entry.key, entry.value);

@@ -124,7 +124,7 @@ export interface Intent {
 export interface Batch {
   journal?: Entry[];
   intents?: Intent[];
-  undos?: { id: string; tool: string; request: unknown }[];
+  undos?: ({ tool: string; request: unknown } & ({ id: string; after?: string; nth?: number } | { call: string }))[];
   events?: { type: string; body: unknown }[];
   publish?: Publication[];
   consume?: string[];

@@ -45,7 +45,7 @@ import { isTaskTimeout, type Retry, type Step, Steps } from "./steps.js";
 import { type Defeat, Strands, tick } from "./strands.js";
 import { clearTimeout, performance, queueMicrotask, setImmediate, setTimeout } from "./timers.js";
 import { revive } from "./type-changes.js";
-import { registerUndo, type Undo } from "./undo.js";
+import { attachUndo, registerUndo, type Undo } from "./undo.js";
 
 type Send = (...message: Message) => void;
 interface Due {
@@ -91,6 +91,9 @@ export class Run {
   races = 0;
   /** Steps with an undo. */
   readonly undoable: Action[] = [];
+  /** The name of the latest call, child or undo of a step. */
+  lastEffect = "";
+  stepsSinceEffect = 0;
   readonly rollbacks: Action[] = [];
   /** The task's timeout, which also applies to steps that have none. */
   timeoutMs = 300_000;
@@ -112,7 +115,7 @@ export class Run {
   protected maxPollMs = 3_600_000;
   /** Microseconds. */
   protected asOf = 0;
-  protected readonly operations = new Map<string, LedgerRow>();
+  readonly operations = new Map<string, LedgerRow>();
   private clockMs = 0;
   private received = 0;
   /** The engine's own callbacks belong to no step or branch. */
@@ -326,7 +329,7 @@ export class Run {
     return action;
   }
 
-  private recordedStart(action: Action): Loaded<StartEntry> | undefined {
+  recordedStart(action: Action): Loaded<StartEntry> | undefined {
     const entry = this.journal.starts.get(action.name);
     this.journal.starts.delete(action.name);
     if (!entry) this.firstNew = Math.min(this.firstNew, action.index);
@@ -335,7 +338,7 @@ export class Run {
     return entry;
   }
 
-  private addStart({ name, kind }: Action, members: Partial<StartEntry>, along?: Batch): StartEntry {
+  addStart({ name, kind }: Action, members: Partial<StartEntry>, along?: Batch): StartEntry {
     const entry: StartEntry = { type: "start", name, kind, value: null, digest: null, ...members };
     if (!this.ending) this.journal.add(entry, along);
     return entry;
@@ -359,6 +362,7 @@ export class Run {
 
   addStep<T>(name: string, execute: Step["execute"], retry: Retry, timeoutMs?: number, undo?: Undo): Action<T> {
     const action = this.create<T>("step", name);
+    this.stepsSinceEffect++;
     if (undo) registerUndo(this, action, undo);
     if (this.unanswered && !this.journal.replaying && !this.ending)
       this.journal.add({ type: "response", name: action.name });
@@ -373,16 +377,18 @@ export class Run {
     const version = options.effect_version ?? 1;
     const entry = this.recordedStart(action);
     let { value } = request;
-    if (!entry) {
-      this.addStart(action, { ...request.record(), ...(version !== 1 && { version }) });
-    } else if (!this.context.masked) {
+    const start = entry ?? this.addStart(action, { ...request.record(), ...(version !== 1 && { version }) });
+    if (entry && !this.context.masked) {
       // In a retry, an unfinished call may change its request. The database refuses that if it had an effect.
       const mayChange = entry.inherited && (!entry.finished || version > (entry.version ?? 1));
       const recorded = request.asRecorded(entry);
       if (!recorded && !mayChange) this.diverge(entry, request.difference(entry));
       value = recorded ?? value;
     }
+    if (options.undo && !this.ending) options = { ...options, undo: attachUndo(this, action, request, start, options.undo) };
     if (this.ending) return action;
+    this.lastEffect = name;
+    this.stepsSinceEffect = 0;
     action.intent = { id: name, ...value, ...options };
     this.calls.add(action);
     this.track(action);
@@ -534,7 +540,7 @@ export class Run {
     });
   }
 
-  private diverge({ kind, name }: { kind: string; name: string }, problem = "was not reached", cause?: unknown): void {
+  diverge({ kind, name }: { kind: string; name: string }, problem = "was not reached", cause?: unknown): void {
     if (this.ending) return;
     const what = name.startsWith(PATCH) ? `patch "${name.slice(PATCH.length)}"` : `${kind} "${name}"`;
     let detail = `replay diverged: recorded ${what} ${problem}; the code changed or is not deterministic`;

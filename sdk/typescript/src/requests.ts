@@ -111,9 +111,13 @@ export class Request {
     return found.length && text.length <= MAX_DEFAULTS_BYTES ? { ...entry, defaults: text } : entry;
   }
 
-  /** Returns the recorded request, unless this one differs from it in more than defaults. */
-  asRecorded(entry: StartEntry): Json | undefined {
-    return this.match(entry) ?? this.withTags(false)?.match(entry) ?? this.withTags(true)?.match(entry);
+  /** Returns the recorded request, unless this one differs from it in more than defaults. With `exact`, those keep their values. */
+  asRecorded(entry: StartEntry, exact = false): Json | undefined {
+    return this.match(entry, exact) ?? this.withTags(false)?.match(entry, exact) ?? this.withTags(true)?.match(entry, exact);
+  }
+
+  hasGeneratedDefaults(): boolean {
+    return defaults(this.source, this.value).some(({ constant }) => !constant);
   }
 
   /** The setting preserveTypes may have changed since the request was recorded. */
@@ -127,21 +131,21 @@ export class Request {
     }
   }
 
-  private match(entry: StartEntry): Json | undefined {
+  private match(entry: StartEntry, exact: boolean): Json | undefined {
     let guesses = 0;
-    for (const candidate of this.candidates(entry)) {
+    for (const candidate of this.candidates(entry, exact)) {
       if (digestOf(candidate) === entry.digest) return candidate;
       if (++guesses > MAX_GUESSES) break;
     }
     return undefined;
   }
 
-  private *candidates(entry: StartEntry): Generator<Json> {
+  private *candidates(entry: StartEntry, exact: boolean): Generator<Json> {
     yield this.value;
     const recorded: [Path, unknown][] = JSON.parse(entry.defaults ?? "[]");
     const known = new Set(recorded.map(([path]) => JSON.stringify(path)));
     const found = defaults(this.source, this.value);
-    const replaced = found.filter(({ path, constant }) => !(constant && known.has(JSON.stringify(path))));
+    const replaced = found.filter(({ path, constant }) => !((constant || exact) && known.has(JSON.stringify(path))));
     yield edited(
       this.value,
       replaced.map(({ path }) => path),

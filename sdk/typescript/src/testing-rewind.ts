@@ -30,6 +30,7 @@ export function rewind(journal: JournalRow[], steps: string[], interrupted: bool
   const actions = entries.filter(({ type }) => type !== "response").map(({ name }) => name!);
   const first = actions.findIndex((name) => steps.includes(name) || undone.includes(name));
   const kept = new Set<string | undefined>(actions.slice(0, first < 0 ? undefined : first));
+  for (const { kind, name, value } of entries) if (kind === "undo" && kept.has(value as string)) kept.add(name);
   for (const entry of interrupted ? entries.reverse() : []) {
     if (entry.type !== "done" || (entry.kind === "step" && entry.error === undefined)) break;
     if (entry.error !== undefined) kept.delete(entry.name);

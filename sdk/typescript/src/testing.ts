@@ -81,13 +81,15 @@ interface Effect {
   call: Call;
   /** A sequence number. */
   created: number;
+  /** Orders the undos that new code has added after one effect. */
+  nth: number;
   runId: string;
   version: number;
   detached: boolean;
   intent: Intent;
   /** Because it may repeat an earlier effect. */
   held?: boolean;
-  /** A later step has the name of the tool that undoes it. */
+  /** The task's own code may have undone it. */
   cleanedUp?: boolean;
   /** An undo that the task has registered. */
   registered?: { tool: string; request?: unknown };
@@ -421,7 +423,7 @@ export class TestRun<Out = unknown> {
     const pending = family
       .flatMap((run) => run.effects.map((effect) => ({ run, effect })))
       .filter(({ effect }) => remains(effect) && !effect.undo);
-    for (const { run, effect } of pending.sort((a, b) => b.effect.created - a.effect.created)) {
+    for (const { run, effect } of pending.sort((a, b) => b.effect.created - a.effect.created || b.effect.nth - a.effect.nth)) {
       if (effect.registered || this.runner.optionsOf(effect.call).compensate_tool) {
         run.startUndo(effect, later);
         return true;
@@ -487,14 +489,23 @@ export class TestRun<Out = unknown> {
 
   /** Returns whether the intent would repeat an earlier effect with another request. */
   private conflicts(intent: Intent): boolean {
-    if (intent.tool === UNDO) return false;
     return !this.adoptable(intent) && this.namesakes(intent).some((effect) => remains(effect) && !answers(effect, intent));
+  }
+
+  private registerUndo(undo: NonNullable<Decision["undos"]>[number]): void {
+    const latest = (name: string) => this.effects.filter(({ call }) => call.name === name).at(-1);
+    if ("call" in undo) return void (latest(undo.call)!.registered = undo);
+    this.register({ ...undo, tool: UNDO, undo });
+    if (undo.after === undefined) return;
+    const { created = 0, nth = 0 } = latest(undo.after) ?? {};
+    Object.assign(latest(undo.id)!, { created, nth: nth + undo.nth! });
   }
 
   private register(intent: Intent): Call {
     const { runner, runId } = this;
     const { id: name, effect_version: version = 1, detached = false } = intent;
     const adopted = this.adoptable(intent);
+    if (adopted?.registered && !intent.undo) adopted.cleanedUp = true;
     if (adopted && intent.undo) adopted.registered = intent.undo; // new code may have added it
     if (adopted?.gone === false && intent.undo) adopted.undo = adopted.gone = undefined; // it replaces one that failed
     const call =
@@ -502,7 +513,7 @@ export class TestRun<Out = unknown> {
     this.calls.set(name, call);
     this.rollingBack ||= call.tool === ROLLBACK && call.status === "prepared";
     if (call.status !== "prepared" || call.tool === ROLLBACK) return call;
-    const effect: Effect = { call, created: runner.sequence++, runId, version, detached, intent, registered: intent.undo };
+    const effect: Effect = { call, created: runner.sequence++, nth: 0, runId, version, detached, intent, registered: intent.undo };
     this.effects.push(effect);
     if (call.tool === UNDO) call.status = "succeeded";
     else if ((effect.held = this.hasRival(effect))) call.approval = "pending";
@@ -605,8 +616,7 @@ export class TestRun<Out = unknown> {
   }
 
   private apply(decision: Decision): void {
-    const undos = (decision.undos ?? []).map((undo) => ({ ...undo, tool: UNDO, undo }));
-    const conflict = [...undos, ...(decision.intents ?? [])].find((intent) => this.conflicts(intent));
+    const conflict = decision.intents?.find((intent) => this.conflicts(intent));
     if (conflict) {
       const detail = `step "${conflict.id}" already succeeded with a different request, so the new one was not sent`;
       return this.end("failed", { reason: "intent_conflict", detail });
@@ -625,7 +635,7 @@ export class TestRun<Out = unknown> {
     for (const event of decision.events ?? []) this.events.push([event.type, event.body]);
     this.published.push(...(decision.publish ?? []).map(message));
     this.signals = this.signals.filter((signal) => !decision.consume?.includes(signal.signal_id));
-    for (const undo of undos) this.register(undo);
+    for (const undo of decision.undos ?? []) this.registerUndo(undo);
     this.awaitedCalls = (decision.intents ?? []).map((intent) => this.register(intent));
     for (const call of (decision.withdraw ?? []).map((name) => this.calls.get(name)))
       if (call?.approval === "pending") Object.assign(call, { status: "cancelled", approval: "withdrawn" });

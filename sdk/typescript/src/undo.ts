@@ -2,13 +2,17 @@
 import type { Action } from "./action.js";
 import type { Tool } from "./app.js";
 import { StepFailed } from "./errors.js";
-import { withIntegers } from "./json.js";
+import type { Loaded } from "./journal.js";
+import { parse, stringify, withIntegers } from "./json.js";
+import type { StartEntry } from "./protocol.js";
 import type { Run } from "./replay.js";
 import { operationName, Request } from "./requests.js";
-import { receiverOf } from "./type-changes.js";
+import { receiverOf, revive } from "./type-changes.js";
 import { plain } from "./values.js";
 
 const ROLLBACK_TOOL = "holdfast.rollback";
+/** The object from which each undo's request was made. */
+const sources = new WeakMap<Undo, unknown>();
 
 /** A tool call that undoes a step or call in a rollback. Make it with undo(). */
 export interface Undo {
@@ -18,15 +22,23 @@ export interface Undo {
 
 /**
  * Returns the option `undo` of a step or call; the arguments are as in ctx.call(). It is registered before the work
- * starts. The undo of a step must tolerate that the step had no effect.
+ * starts. The undo of a step must tolerate that the step had no effect. Throws TypeError if the tool's schema
+ * refuses the request.
  */
 export function undo<In>(tool: Tool<In, unknown>, request: NoInfer<In>): Undo;
 export function undo(tool: Tool<void, unknown> | string, request?: unknown): Undo;
-export function undo(tool: { name: string } | string, request: unknown = {}): Undo {
+export function undo(tool: Pick<Tool<unknown>, "name" | "input"> | string, request: unknown = {}): Undo {
   if (typeof tool === "function")
     throw new TypeError("an undo needs the result of app.tool(), or the name of a configured tool");
   const copy = plain("the request of an undo", request, false, receiverOf("request", tool));
-  return typeof tool === "string" ? { tool, request: withIntegers(copy) } : { tool: tool.name, request: copy };
+  try {
+    if (typeof tool !== "string") tool.input?.parse(revive(parse(stringify(copy))));
+  } catch (error) {
+    throw new TypeError(`the undo ${(tool as Tool).name} has an invalid request: ${error}`, { cause: error });
+  }
+  const made = typeof tool === "string" ? { tool, request: withIntegers(copy) } : { tool: tool.name, request: copy };
+  sources.set(made, request);
+  return made;
 }
 
 export function checkUndo(given: Undo | undefined): void {
@@ -34,10 +46,44 @@ export function checkUndo(given: Undo | undefined): void {
     throw new TypeError("the option undo takes the result of undo(tool, request), not a function or tool");
 }
 
-export function registerUndo(run: Run, step: Action, { tool, request }: Undo): void {
-  const id = operationName("the name of a step with an undo", `${step.name}.undo`);
-  run.start(run.create("undo", id), step.name, { undos: [{ id, tool, request }] });
+/** Returns the action for the undo of `work`, and its recorded start. */
+function begin(run: Run, work: Action): [Action, Loaded<StartEntry> | undefined] {
+  const action = run.create("undo", operationName("the name of an undo", `${work.name}.undo`));
+  const { starts, inheritedUndos } = run.journal;
+  return [action, starts.has(action.name) ? run.recordedStart(action) : inheritedUndos.get(action.name)];
+}
+
+export function registerUndo(run: Run, step: Action, given: Undo): void {
+  const [action, entry] = begin(run, step);
+  const position = { after: run.lastEffect, nth: run.stepsSinceEffect };
+  run.stepsSinceEffect = 0;
+  run.lastEffect = action.name;
   run.undoable.push(step);
+  const body = { tool: given.tool, request: given.request };
+  const sent = new Request(body, { request: sources.get(given) });
+  const finished = run.journal.results.some(({ name }) => name === step.name);
+  if (entry && (finished || !entry.digest || run.context.masked || sent.asRecorded(entry, true))) return;
+  // The step would do something that the stored undo does not cover.
+  if (entry && !entry.inherited) return run.diverge(entry, sent.difference(entry));
+  const undos = [{ id: action.name, ...body, ...(finished && position) }];
+  run.addStart(action, { value: step.name, ...sent.record() }, { undos });
+}
+
+/** Records that the call has an undo, and returns the one for its intent. `start` is the call's entry. */
+export function attachUndo(run: Run, call: Action, sent: Request, start: StartEntry, given: Undo): Undo {
+  const [action, entry] = begin(run, call);
+  const hasDefaults = sent.hasGeneratedDefaults();
+  // The call keeps its recorded defaults, but this undo may have been made from new ones.
+  if (hasDefaults && !run.context.masked && !sent.asRecorded(start, true) && sent.asRecorded(start)) {
+    if (!entry) run.diverge(start, "has generated defaults that its new undo cannot reproduce");
+    else if (entry.defaults) given = parse(entry.defaults) as Undo;
+  }
+  if (!action.recorded) {
+    const isLate = run.operations.has(call.name) && !run.operations.has(`${call.name}.undo`);
+    const members = { value: call.name, ...(hasDefaults && { defaults: stringify(given) }) };
+    run.addStart(action, members, isLate ? { undos: [{ call: call.name, ...given }] } : {});
+  }
+  return given;
 }
 
 export async function rollBack(run: Run): Promise<void> {

@@ -78,4 +78,10 @@ app.task("locked", { rollbackOn: "failure" }, async (ctx) => {
   await ctx.call("ship", ship, { id: ctx.taskId });
 });
 
+app.task("drifting", async (ctx) => {
+  const id = ctx.taskId + (fault(ctx.taskId, "effects") ? "-b" : "");
+  await ctx.step("reserve", () => reserve(id), { undo: undo(release, { id }) });
+  await ctx.call("ship", ship, { id });
+});
+
 app.serve();

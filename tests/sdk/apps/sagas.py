@@ -169,3 +169,11 @@ async def produced(ctx):
 @app.task
 async def kept(ctx):
     await ctx.call("lock", lock)
+
+
+@app.task
+async def drifting(ctx):
+    """Its ID changes on replay, as a random one would."""
+    id = ctx.task_id + "-b" * fault(ctx.task_id, "effects")
+    await ctx.step("reserve", reserve, id, undo=Undo(release, id))
+    await ctx.call("ship", ship, id)

@@ -598,3 +598,70 @@ CASES = {
         Turn("gone misdeclared", UNDONE),
     ],
 }
+
+# The pod is replaced between the turns of these cases, so that open runs meet the new code.
+BARE_RESERVE, BARE_CHARGE = step("reserve", 7), call("charge", "pay", 8)
+REFUNDED, RELEASED = "charge.undo.compensate", "reserve.undo.compensate"
+OWN_REFUND = call("give-back", "undo", 8)
+
+DEPLOYS = {
+    "an undo replaces cleanup code": [
+        Turn("start plain", "running", "charge", [BARE_CHARGE, wait(), attempt(MAIL, REFUND, FAIL)], NO_MAIL),
+        Turn("signal go", "failed call_failed, rolled back", f"mail! {REFUNDED}", [CHARGE, wait(), MAIL]),
+        Turn("retry", "running", "charge"),
+    ],
+    "added undos keep the order of their work": [
+        Turn(
+            "start plain",
+            "running",
+            "z y book x w",
+            [step("z"), step("y"), BOOK, step("x"), step("w", undo=True), wait()],
+        ),
+        Turn(
+            "signal go",
+            UNDONE,
+            "w.undo.compensate x.undo.compensate book.compensate y.undo.compensate z.undo.compensate",
+            [*(step(name, undo=True) for name in "zy"), BOOK, *(step(name, undo=True) for name in "xw"), wait(), FAIL],
+        ),
+    ],
+    "undos are added by two deploys": [
+        Turn("start plain", "running", "z y x", [*map(step, "zyx"), wait()]),
+        Turn("signal go", "running", "", [step("z"), step("y", undo=True), step("x"), wait(), wait()]),
+        Turn(
+            "signal go",
+            UNDONE,
+            "x.undo.compensate y.undo.compensate z.undo.compensate",
+            [*(step(name, undo=True) for name in "zyx"), wait(), wait(), FAIL],
+        ),
+    ],
+    "an added undo is not registered again by a retry": [
+        Turn("start plain", "running", "reserve pack", [BARE_RESERVE, PACK, wait()]),
+        Turn("signal go", "succeeded", "", [RESERVE, PACK, wait()]),
+        Turn("retry pack", UNDONE, f"pack {RELEASED}", [RESERVE, PACK, FAIL]),
+    ],
+    "an added undo does not repeat an earlier refund": [
+        Turn("start plain", "running", "charge give-back", [BARE_CHARGE, OWN_REFUND, wait()]),
+        Turn("signal go", UNDONE, "", [CHARGE, OWN_REFUND, wait(), FAIL]),
+    ],
+    "an added undo replaces the compensation of a call in flight": [
+        Turn("start plain", "running", "charge", [both(BARE_CHARGE, wait())], {"charge": "lost"}),
+        Turn("signal go", "running", "", [both(CHARGE, wait())]),
+        Turn("cancel", "cancelled"),
+        Turn("resolve charge", CANCELLED_UNDONE, REFUNDED),
+    ],
+    "the undo of finished work may change": [
+        Turn("start plain", "running", "reserve charge", [RESERVE, CHARGE, wait()]),
+        Turn("signal go", UNDONE, f"{REFUNDED} {RELEASED}", [step("reserve", 9, undo=True), CHARGE, wait(), FAIL]),
+    ],
+    "a retry finishes the runs of a build that had undos": [
+        Turn("start plain", "running", "reserve charge", [RESERVE, CHARGE, wait()]),
+        Turn("signal go", "failed replay_diverged", "", [BARE_RESERVE, BARE_CHARGE, wait(), MAIL]),
+        Turn("retry", "succeeded", "mail"),
+    ],
+    "cleanup code and the undo of another build do not both refund": [
+        Turn("start plain", "running", "charge", [CHARGE, wait()], NO_MAIL),
+        Turn("signal go", "failed replay_diverged", "", [BARE_CHARGE, wait(), attempt(MAIL, step("repay"), FAIL)]),
+        Turn("retry", FAILED, "mail! repay"),
+        Turn("gone charge", UNDONE),
+    ],
+}

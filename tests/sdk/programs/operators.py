@@ -9,6 +9,7 @@ retry_after_hook is a retry with --allow-after-hook.
 import contextlib
 import json
 import os
+import signal
 import subprocess
 
 from tests.lib.deployment import execute
@@ -103,6 +104,11 @@ class OnPod:
             return {}
         done = self.cli(*self.words(case, verb, argument), *["--reason", "test"] * (verb != "signal"))
         return {"refused": done.stderr} if done.returncode else {}
+
+    def replace_pod(self):
+        self.cluster.pods[-1].signal(signal.SIGTERM)
+        assert self.cluster.pods[-1].wait(PATIENCE) == 0
+        self.cluster.start().await_events("pod.running", PATIENCE)
 
     def cli(self, *words):
         return execute(self.cluster.command(*words, settings={"postgres.dsn": self.cluster.boss_dsn}), None)

@@ -39,7 +39,8 @@ BEGIN
     -- What is in flight may finish; what its tool wants done about that is remembered until it is registered (undo_due).
     UPDATE @schema@.tool_operations o SET undo = @schema@.undo_of(o.declaration), undo_state = 'due'
     WHERE o.run_id = ANY (h.run_ids) AND o.status IN ('dispatching', 'unknown') AND o.compensates IS NULL
-      AND @schema@.undo_of(o.declaration) IS NOT NULL;
+      AND CASE @schema@.undo_of(o.declaration) WHEN 'remote_cancel' THEN true
+               WHEN 'compensate' THEN NOT EXISTS (SELECT FROM @schema@.call_undo(o)) END; -- new code may have added one
     UPDATE @schema@.run_data d SET failure = u.detail
     FROM unnest(h.run_ids, h.details) AS u(run_id, detail) WHERE d.run_id = u.run_id;
 

@@ -29,11 +29,12 @@ LANGUAGE plpgsql STABLE AS $$
 DECLARE
     v_tool   text := o.declaration ->> 'compensate_tool';
     v_chains uuid[] := @schema@.covering_chains(o);
+    v_began  timestamptz := @schema@.effect_time(o);
 BEGIN
     RETURN EXISTS (SELECT FROM @schema@.runs_of_chains(v_chains) h
-                   WHERE (SELECT r.tool_steps ->> v_tool FROM @schema@.agent_runs r WHERE r.run_id = h.run_id)::timestamptz > o.created_at)
+                   WHERE (SELECT r.tool_steps ->> v_tool FROM @schema@.agent_runs r WHERE r.run_id = h.run_id)::timestamptz > v_began)
         OR EXISTS (SELECT FROM unnest(v_chains) AS c(id), @schema@.operations_of_chain(c.id) u
-                   WHERE CASE WHEN u.created_at > o.created_at AND u.compensates IS NULL AND u.adopted_from IS NULL
+                   WHERE CASE WHEN u.created_at > v_began AND u.compensates IS NULL AND u.adopted_from IS NULL
                                    AND u.tool_name NOT IN (v_tool, 'holdfast.undo') AND @schema@.action_stem(u.step_id) = v_tool
                               THEN @schema@.effect_remains(u) AND NOT EXISTS (SELECT FROM @schema@.call_undo(u)) END);
 END $$;
@@ -44,7 +45,7 @@ LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN QUERY
     SELECT u.* FROM unnest(@schema@.covering_chains(o)) AS c(id), @schema@.operations_of_chain(c.id) u
-    WHERE CASE WHEN u.tool_name = o.declaration ->> 'compensate_tool' AND u.created_at > o.created_at
+    WHERE CASE WHEN u.tool_name = o.declaration ->> 'compensate_tool' AND u.created_at > (SELECT @schema@.effect_time(o))
                     AND u.compensates IS NULL AND u.adopted_from IS NULL
                THEN @schema@.effect_remains(u) AND NOT EXISTS (SELECT FROM @schema@.call_undo(u)) END
     ORDER BY u.created_at, u.operation_id;
@@ -78,6 +79,9 @@ BEGIN
     IF @schema@.has_named_cleanup(o) THEN
         RETURN format('the task went on to a step or call named %s, which may have done the work of that tool; '
                       'check whether the effect remains', o.declaration ->> 'compensate_tool');
+    ELSIF EXISTS (SELECT FROM @schema@.undone_call(o) c, @schema@.later_names(c) x
+                  WHERE NOT EXISTS (SELECT FROM @schema@.tool_operations u WHERE u.run_id = x.run_id AND u.step_id = x.step_id || '.undo' OFFSET 0)) THEN
+        RETURN 'a retry continued with code that lacks this undo, and may have its own; check whether the effect remains';
     END IF;
     RETURN (SELECT format('the task called %s itself, as %s and with another request; check whether the effect remains',
                           u.tool_name, u.operation_id)

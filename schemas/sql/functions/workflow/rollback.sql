@@ -133,8 +133,10 @@ DECLARE
     e       @schema@.tool_operations;
     u       @schema@.tool_operations;
 BEGIN
-    FOR e IN SELECT * FROM @schema@.rollback_effects(p_chains) o ORDER BY o.created_at DESC, o.settled_at DESC, o.operation_id DESC LOOP
-        EXIT WHEN e.created_at < p_since;
+    FOR e IN SELECT * FROM @schema@.rollback_effects(p_chains) o
+             ORDER BY CASE WHEN o.declaration ? 'after' THEN @schema@.effect_time(o) ELSE o.created_at END DESC, o.settled_at DESC, o.operation_id DESC
+    LOOP
+        CONTINUE WHEN e.created_at < p_since;
         CONTINUE WHEN EXISTS (SELECT FROM @schema@.moved_names(e.operation_id) m -- a task outside this rollback builds on it
                               WHERE @schema@.sending_chain(m.operation_id) <> ALL (p_chains) AND @schema@.is_current_run(m.run_id));
         SELECT * INTO u FROM @schema@.call_undo(e) WHERE v_undos;

@@ -32,6 +32,33 @@ BEGIN
     ORDER BY coalesce(u.undo_state, 'stands') = 'stands', u.created_at DESC LIMIT 1;
 END $$;
 
+-- undone_call: for the undo of a call, that call in the same run.
+CREATE OR REPLACE FUNCTION @schema@.undone_call(o @schema@.tool_operations) RETURNS SETOF @schema@.tool_operations
+LANGUAGE sql STABLE AS $$
+    SELECT * FROM @schema@.tool_operations c WHERE c.run_id = o.run_id AND c.step_id = o.declaration ->> 'call' ORDER BY c.effect_version DESC LIMIT 1
+$$;
+
+-- effect_time: when the work of an operation began. New code and retries register an undo later than that.
+CREATE OR REPLACE FUNCTION @schema@.effect_time(o @schema@.tool_operations) RETURNS timestamptz
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_chain uuid;
+    p       @schema@.tool_operations;
+BEGIN
+    IF o.tool_name <> 'holdfast.undo' OR NOT o.declaration ?| '{call,after}' THEN
+        RETURN o.created_at;
+    ELSIF o.declaration ? 'call' THEN
+        RETURN (SELECT least(min(x.created_at), o.created_at) FROM @schema@.undone_call(o) c, @schema@.same_effect(c) x WHERE x.status = 'succeeded');
+    END IF;
+    v_chain := (SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = o.run_id);
+    SELECT * INTO p FROM @schema@.operations_of_chain(v_chain, o.declaration ->> 'after') x
+    WHERE x.adopted_from IS NULL AND x.created_at < o.created_at ORDER BY x.created_at DESC LIMIT 1;
+    RETURN (o.declaration ->> 'nth')::integer * interval '1 microsecond'
+           + CASE WHEN FOUND THEN @schema@.effect_time(p)
+                  WHEN o.declaration ->> 'after' <> '' THEN o.created_at
+                  ELSE (SELECT r.created_at FROM @schema@.agent_runs r WHERE r.run_id = v_chain) END;
+END $$;
+
 -- is_bookkeeping: the operation is no effect of its own, so a retry registers it again instead of adopting it.
 CREATE OR REPLACE FUNCTION @schema@.is_bookkeeping(o @schema@.tool_operations) RETURNS boolean
 LANGUAGE sql IMMUTABLE AS $$

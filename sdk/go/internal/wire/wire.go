@@ -111,8 +111,11 @@ type Intent struct {
 	Undo             *Undo           `json:"undo,omitempty"`
 }
 
-// Undo is the call that undoes a step or, without an ID, the intent that has it.
+// Undo is the call that undoes a step (with ID), an earlier call (with Call), or the intent that has it.
 type Undo struct {
+	Call    string          `json:"call,omitempty"`
+	After   *string         `json:"after,omitempty"` // for a finished step, the operation that preceded it
+	Nth     int             `json:"nth,omitempty"`   // the step's number since that operation
 	ID      string          `json:"id,omitempty"`
 	Tool    string          `json:"tool"`
 	Request json.RawMessage `json:"request"`

@@ -44,6 +44,14 @@ class Request(NamedTuple):
     """Equals the recorded digest if this is the recorded request."""
     value: str | None = None
     """The value of the start entry."""
+    regenerated: bool = False
+    """The body has a recorded default for which the function's object has another value."""
+
+
+def _has_changed(before: Object, after: Object) -> bool:
+    """Compare the fields that two results of _json.added() share."""
+    pairs = ((before[key], after[key]) for key in before.keys() & after.keys())
+    return any(_has_changed(a, b) if isinstance(a, dict) and isinstance(b, dict) else a != b for a, b in pairs)
 
 
 def _digest(body: Object) -> str:
@@ -118,7 +126,8 @@ def _request(
         note["typed"] = True
     if recorded and recorded.get("value") and (first := json.loads(recorded["value"]))["digest"] == note["digest"]:
         body = target | {field: _json.merged(explicit, first["defaults"])}
-        return Request(body, recorded["digest"] or _digest(former or body), recorded["value"])
+        regenerated = _has_changed(first["defaults"], note["defaults"])
+        return Request(body, recorded["digest"] or _digest(former or body), recorded["value"], regenerated)
     body = target | {field: payload}
     # The first digest does not cover secrets, so it must not overrule the second.
     differs = recorded and recorded["digest"] and recorded.get("value")

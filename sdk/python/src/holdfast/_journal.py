@@ -27,6 +27,7 @@ class Journal:
     def __init__(self, context: Object) -> None:
         self.starts: dict[str, Object] = {}  # recorded starts that the function has not reached
         self.patches: dict[str, Object] = {}  # the same for ctx.patched(), whose call may have been removed
+        self.inherited_undos: dict[str, Object] = {}  # a retry need not reach these starts
         self.results: deque[Object] = deque()  # recorded results that it has not been given
         self.failed: set[str] = set()
         self.attempts: dict[str, Object] = {}
@@ -77,7 +78,8 @@ class Journal:
             while unfollowed and kind in ("start", "done", "attempt"):
                 unfollowed.pop().setdefault("next", entry["name"])
             if kind == "start":
-                self.starts[entry["name"]] = entry
+                optional = entry["kind"] == "undo" and "inherited" in entry
+                (self.inherited_undos if optional else self.starts)[entry["name"]] = entry
             elif kind == "attempt":
                 self.attempts[entry["name"]] = entry
             elif kind == "listen":

@@ -13,9 +13,9 @@ import weakref
 from collections import Counter
 from collections.abc import Awaitable, Callable, Generator
 from datetime import datetime
-from typing import Any, Generic, Self, TypeVar, cast
+from typing import Any, Generic, NoReturn, Self, TypeVar, cast
 
-from . import _arguments, _inputs, _jobs, _json, _lingering, _loop, _memo, _sentry, errors
+from . import _arguments, _inputs, _jobs, _json, _lingering, _loop, _memo, _sentry, _undo, errors
 from ._actions import Action, Retry, Step
 from ._event_waits import EventWaits
 from ._foreign import awaits_external
@@ -94,6 +94,8 @@ class Run:
         self.races = 0
         self.memos = _memo.Calls()
         self.undoable: list[Action] = []  # steps with an undo
+        self.last_effect = ""  # the name of the latest call, child or undo of a step
+        self.steps_since_effect = 0
         self.rollbacks: list[Action] = []
         self._unanswered = False  # the function has received a failure, and started no step since
         self._failed_before = any(e["type"] == "reset" for row in context.get("journal") or () for e in row["entries"])
@@ -243,31 +245,31 @@ class Run:
         while self._unfollowed and not name.startswith(PATCH):
             self._unfollowed.pop()["next"] = name
         action = self.actions[name] = Action(name, kind, len(self.actions), scope)
+        self.steps_since_effect += kind == "step"
         self._changes += 1
         self._held_since = None
         self.activity.touch()
         return action
 
-    def _recorded_start(self, action: Action) -> Object | None:
+    def recorded_start(self, action: Action) -> Object | None:
         entry = self.journal.starts.pop(action.name, None)
         if entry is None:
             if self._first_new is None:
                 self._first_new = action.index
         elif entry["kind"] != action.kind:
-            self._diverge(entry, f"is now a {action.kind}")
-            raise asyncio.CancelledError
+            self.diverge_here(entry, f"is now a {action.kind}")
         action.recorded = entry is not None
         return entry
 
     @staticmethod
-    def _start_entry(action: Action, value: Any = None) -> Object:
+    def start_entry(action: Action, value: Any = None) -> Object:
         return {"type": "start", "name": action.name, "kind": action.kind, "value": value, "digest": None}
 
     def start(self, action: Action, value: Any = None, **along: object) -> Any:
         """Record that the action started, and return the `value` of its first execution."""
-        if entry := self._recorded_start(action):
+        if entry := self.recorded_start(action):
             return entry["value"]
-        self.journal.add(journal=self._start_entry(action, value), **along)
+        self.journal.add(journal=self.start_entry(action, value), **along)
         return value
 
     def set_state(self, value: object) -> None:
@@ -287,7 +289,7 @@ class Run:
                 action.value = True
             elif not self.journal.replaying:
                 action.value = True
-                self._unfollowed.append(self._start_entry(action, True))
+                self._unfollowed.append(self.start_entry(action, True))
                 self.journal.add(journal=self._unfollowed[-1])
         return bool(self.actions[name].value)
 
@@ -303,9 +305,9 @@ class Run:
     def add_call(self, action: Action, sent: _arguments.Request, source: Object, **options: Any) -> Handle[Any]:
         request = Request(sent.body, sent.body | source)
         value, version = request.value, options.get("effect_version", 1)
-        entry = self._recorded_start(action)
+        entry = self.recorded_start(action)
         if entry is None:
-            entry = self._start_entry(action, sent.value) | request.record(sent.value is None) | {"digest": sent.digest}
+            entry = self.start_entry(action, sent.value) | request.record(sent.value is None) | {"digest": sent.digest}
             if version != 1:
                 entry["version"] = version
             size = len(entry["fields"]) + len(entry.get("defaults", "")) + len(sent.value or "")
@@ -316,8 +318,10 @@ class Run:
             if not entry["value"] and (recorded := request.as_recorded(entry)):
                 value = recorded
             elif not may_change:
-                self._diverge(entry, request.difference(entry))
-                raise asyncio.CancelledError
+                self.diverge_here(entry, request.difference(entry))
+        if "undo" in options:
+            options["undo"] = _undo.attach(self, action, sent, options["undo"])
+        self.last_effect, self.steps_since_effect = action.name, 0
         action.intent, action.size = {"id": action.name, **value, **options}, request.size
         if "undo" in options:
             action.size += len(dumps(options["undo"]).encode())
@@ -467,6 +471,10 @@ class Run:
             self._ending = _divergence(self.divergence)
         self.activity.touch()
 
+    def diverge_here(self, entry: Object, problem: str) -> NoReturn:
+        self._diverge(entry, problem)
+        raise asyncio.CancelledError
+
     def _report_unawaited(self) -> None:
         for action in self.actions.values():
             if action.observed or action.detached:
@@ -486,6 +494,9 @@ class Run:
             )
 
     # Giving results to the function.
+
+    def has_operation(self, name: str) -> bool:
+        return name in self._operations
 
     def _status(self, name: str) -> str | None:
         operation = self._operations.get(name)

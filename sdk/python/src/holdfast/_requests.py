@@ -132,8 +132,9 @@ def _edited(request: Object, remove: list[Path], add: list[Any]) -> Object:
 class Request:
     """`value` is {"tool", "request"} or {"handler", "input"} as JSON; `source` has the objects that it was made from."""
 
-    def __init__(self, value: Object, source: Object) -> None:
-        self.value, self._source = value, source
+    def __init__(self, value: Object, source: Object, *, exact: bool = False) -> None:
+        """With `exact`, a generated default must also keep its value."""
+        self.value, self._source, self._exact = value, source, exact
         text = _canonical(value)
         self.digest, self.size = _digest(text), len(text)
 
@@ -159,7 +160,8 @@ class Request:
         recorded = json.loads(entry.get("defaults", "[]"))
         known = {tuple(path) for path, _ in recorded}
         found = _defaults(self._source, self.value, (), [])
-        yield _edited(self.value, [d.path for d in found if not (d.constant and d.path in known)], recorded)
+        replaced = [d.path for d in found if not ((d.constant or self._exact) and d.path in known)]
+        yield _edited(self.value, replaced, recorded)
         if recorded:
             return
         # The defaults of that time are not recorded, so guess which fields are new: the last ones first.

@@ -45,6 +45,7 @@ def rewind(journal: list[Object], steps: Collection[str], *, interrupted: bool =
     steps = {*steps, *(entry["value"] for entry in entries if entry.get("kind") == "undo" and entry["name"] in steps)}
     actions = (entry["name"] for entry in entries if entry["type"] != "response")
     kept = set(itertools.takewhile(lambda name: name not in steps, actions))
+    kept |= {entry["name"] for entry in entries if entry.get("kind") == "undo" and entry["value"] in kept}
     for entry in reversed(entries) if interrupted else ():
         if entry["type"] != "done" or (entry["kind"] == "step" and "error" not in entry):
             break

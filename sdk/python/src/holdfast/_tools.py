@@ -1,5 +1,6 @@
 """Execution of tool functions (docs/internals/worker-protocol.md, "Tool calls")."""
 
+import copy
 import inspect
 import logging
 import math
@@ -66,6 +67,14 @@ def _arguments(function: Callable[..., Any], signature: inspect.Signature, reque
         return arguments
     except (TypeError, ValueError) as error:
         raise _InvalidArguments(f"invalid request: {f'{name}: ' if name else ''}{problems(error)}") from None
+
+
+def check_undo(tool: Tool[..., Any], request: Object) -> None:
+    """Raise TypeError if the tool would refuse the request. A rollback would find that out only after the effect."""
+    try:
+        _arguments(tool.function, tool.signature, copy.deepcopy(request))  # a validator may change its input
+    except _InvalidArguments as error:
+        raise TypeError(f"the undo {tool.name} has an {error}") from None
 
 
 def _refuse(error: _InvalidArguments) -> tuple[str, Any]:

@@ -194,7 +194,7 @@ class Context(_Common):
         if "effect_version" in kwargs and not _takes_version(tool, args):
             options = _with_version({"effect_version": kwargs.pop("effect_version")})
         if undo := _undo.take(kwargs):
-            options["undo"] = undo
+            options["undo"] = undo.value
         key = operation_name("a call name", name)
         request = _arguments.for_call(name, tool, args, kwargs, self._run.journal.starts.get(key))
         action = self._run.create("call", key)

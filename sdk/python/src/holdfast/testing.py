@@ -97,7 +97,8 @@ class Call:
     _held: bool = False  # because it may repeat an earlier effect
     _registered: Object | None = None  # the tool and request of an undo that the task has registered
     _undo: "Call | None" = None  # its compensation
-    _cleaned_up: bool = False  # a later step has the name of the tool that undoes it
+    _nth: int = 0  # orders the undos that new code has added after one effect
+    _cleaned_up: bool = False  # the task's own code may have undone it
     _gone: bool | None = None  # decided by an operator, or for a child by a rollback
 
     def _target(self) -> tuple[str, str | None]:
@@ -384,7 +385,7 @@ class Run(Generic[Out]):
         if any(run._is_unsettled() or (run.status == "running" and run is not self) for run in family):
             return False
         pending = [(run, call) for run in family for call in run._effects if call._remains() and not call._undo]
-        for run, call in sorted(pending, key=lambda pair: -pair[1]._created):
+        for run, call in sorted(pending, key=lambda pair: (-pair[1]._created, -pair[1]._nth)):
             if call._registered or self._runner._options(call).get("compensate_tool"):
                 later = [other for _, other in pending if other._created > call._created and not other._registered]
                 run._start_undo(call, later)
@@ -468,8 +469,18 @@ class Run(Generic[Out]):
             for earlier in self._effects
         )
 
+    def _register_undo(self, undo: Object) -> None:
+        if "call" in undo:
+            self.calls[undo["call"]]._registered = undo
+            return
+        self._register(undo | {"tool": _UNDO, "undo": undo})
+        if "after" in undo:
+            created, nth = max(((c._created, c._nth) for c in self._effects if c.name == undo["after"]), default=(0, 0))
+            self._effects[-1]._created, self._effects[-1]._nth = created, nth + undo["nth"]
+
     def _register(self, intent: Object) -> None:
         call = self.calls[intent["id"]] = self._planned(intent)
+        call._cleaned_up |= bool(call._registered) and "undo" not in intent
         call._registered = intent.get("undo", call._registered)  # new code may add one to an adopted call
         if "undo" in intent and call._gone is False:  # it replaces an undo that failed
             call._undo = call._gone = None
@@ -582,7 +593,6 @@ class Run(Generic[Out]):
         return sum(run._began < self._began for run in holders) >= limit
 
     def _apply(self, decision: Object) -> None:
-        undos = [undo | {"tool": _UNDO, "undo": undo} for undo in decision.get("undos", ())]
         for intent in filter(self._conflict, decision.get("intents", [])):
             detail = f'step "{intent["id"]}" already succeeded with a different request, so the new one was not sent'
             return self._end("failed", {"reason": "intent_conflict", "detail": detail})
@@ -605,7 +615,9 @@ class Run(Generic[Out]):
         self._consumed.update(decision.get("consume", ()))
         self._listen = decision.get("listen", [])
         self._match_events()
-        for intent in undos + decision.get("intents", []):
+        for undo in decision.get("undos", ()):
+            self._register_undo(undo)
+        for intent in decision.get("intents", ()):
             self._register(intent)
         for name in decision.get("withdraw", ()):
             if (call := self.calls.get(name)) and call.approval == "pending":

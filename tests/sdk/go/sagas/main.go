@@ -143,7 +143,19 @@ func bare(ctx *holdfast.Context, _ none) (none, error) {
 	return holdfast.Call(ctx, "ship", ship, o)
 }
 
+func drifting(ctx *holdfast.Context, _ none) (none, error) {
+	o := Order{ctx.TaskID()}
+	if o.fault("effects") {
+		o.ID += "-b"
+	}
+	if _, err := holdfast.Step(ctx, "reserve", o.reserve, holdfast.StepOpts{Undo: holdfast.UndoWith(release, o)}); err != nil {
+		return none{}, err
+	}
+	return holdfast.Call(ctx, "ship", ship, o)
+}
+
 func main() {
+	holdfast.NewTask(app, "drifting", drifting)
 	holdfast.NewTask(app, "bare", bare)
 	holdfast.NewTask(app, "locked", locked, holdfast.TaskOpts{RollbackOn: "failure"})
 	holdfast.NewTask(app, "order", order)

@@ -103,6 +103,12 @@ public final class Sagas {
         ctx.call("ship", SHIP, order);
     }
 
+    static void drifting(Context ctx) {
+        var order = new Order(ctx.taskId() + (fault(new Order(ctx.taskId()), "effects") ? "-b" : ""));
+        ctx.step("reserve", Undo.of(RELEASE, order), () -> reserve(order));
+        ctx.call("ship", SHIP, order);
+    }
+
     private static void add(App app, String name, Consumer<Context> function) {
         app.task(Task.of(name, Void.class, Void.class), (ctx, none) -> {
             function.accept(ctx);
@@ -124,6 +130,7 @@ public final class Sagas {
         add(app, "order", Sagas::order);
         add(app, "polite", Sagas::polite);
         add(app, "parallel", Sagas::parallel);
+        add(app, "drifting", Sagas::drifting);
         add(app, "manual", Sagas::manual);
         add(app, "cleanup", Sagas::cleanup);
         Tool<Void, Void> lock = Tool.of("lock", Void.class, Void.class);

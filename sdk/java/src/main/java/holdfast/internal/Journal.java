@@ -30,6 +30,7 @@ final class Journal {
     final Map<String, ObjectNode> starts = new LinkedHashMap<>(); // that the function has not reached
     final Map<String, ObjectNode> patches =
             new LinkedHashMap<>(); // the same for patched(), which may have been removed
+    final Map<String, ObjectNode> inheritedUndos = new HashMap<>(); // starts that a retry need not reach
     final Deque<ObjectNode> results = new ArrayDeque<>(); // that it has not been given
     final Set<String> failed = new HashSet<>();
     final Map<String, ObjectNode> attempts = new HashMap<>();
@@ -99,7 +100,11 @@ final class Journal {
                 unfollowed.pop().putIfAbsent("next", entry.get("name"));
             }
             switch (entry.path("type").asText()) {
-                case "start" -> starts.put(name, entry);
+                case "start" -> {
+                    boolean optional = entry.has("inherited")
+                            && entry.path("kind").asText().equals("undo");
+                    (optional ? inheritedUndos : starts).put(name, entry);
+                }
                 case "attempt" -> attempts.put(name, entry);
                 case "listen" -> listening.add(name);
                 case "done" -> {

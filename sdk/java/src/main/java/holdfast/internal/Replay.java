@@ -34,6 +34,7 @@ final class Replay {
     final Map<String, Action<?>> waits = new LinkedHashMap<>(); // unfinished sleeps and signal waits
     final List<ObjectNode> unfollowedPatches = new ArrayList<>(); // unsaved entries that lack `next`
     final Undos undos;
+    final boolean masked;
     ObjectNode ending; // the decision, once the function has ended
     ObjectNode divergence;
     volatile boolean continuing; // the function has called continueAsNew
@@ -43,7 +44,6 @@ final class Replay {
 
     private final Run run;
     private final Journal journal;
-    private final boolean masked;
     private final boolean failedBefore;
     private final JsonNode earlier;
     private final Map<String, Integer> repeats = new HashMap<>();
@@ -215,7 +215,7 @@ final class Replay {
         return action;
     }
 
-    private ObjectNode recordedStart(Action<?> action) {
+    ObjectNode recordedStart(Action<?> action) {
         ObjectNode entry = journal.starts.remove(action.name);
         if (entry == null) {
             firstNew = Math.min(firstNew, action.index);
@@ -227,7 +227,7 @@ final class Replay {
         return entry;
     }
 
-    private static ObjectNode startEntry(Action<?> action, Object value) {
+    static ObjectNode startEntry(Action<?> action, Object value) {
         return Json.object("type", "start", "name", action.name, "kind", action.kind, "value", Json.node(value))
                 .putNull("digest");
     }
@@ -293,7 +293,13 @@ final class Replay {
         call.intent = Json.object("id", call.name).setAll(body);
         options.forEach((name, value) -> call.intent.set(name, Json.node(value)));
         calls.put(call.name, call);
+        undos.lastEffect = call.name;
+        undos.stepsSinceEffect = 0;
         track(call);
+    }
+
+    boolean hasOperation(String name) {
+        return operations.containsKey(name);
     }
 
     void addWait(Action<?> wait, Long until) {
@@ -596,7 +602,7 @@ final class Replay {
     }
 
     /** Ends the execution, because another pod may have the right code. Returns the error to throw. */
-    private Stopped diverge(JsonNode entry, String problem, JsonNode cause) {
+    Stopped diverge(JsonNode entry, String problem, JsonNode cause) {
         String name = Journal.name(entry);
         String what = name.startsWith(Journal.PATCH)
                 ? "patch \"" + name.substring(Journal.PATCH.length())

@@ -48,6 +48,7 @@ final class TaskStarter implements Starter {
         ObjectNode undo = options.undo() == null ? null : undoRequest(options.undo());
         return run.asBranch(branch -> {
             Action<T> step = run.replay.create(branch, "step", name);
+            run.replay.undos.stepsSinceEffect++;
             if (undo != null) {
                 run.replay.undos.register(branch, step, undo);
             }
@@ -107,6 +108,9 @@ final class TaskStarter implements Starter {
             Action<T> call = run.replay.create(branch, kind, key);
             call.type = type;
             run.replay.addCall(call, request, options);
+            if (options.get("undo") instanceof ObjectNode undo) {
+                run.replay.undos.attach(branch, call, undo);
+            }
             return call;
         });
     }

@@ -31,7 +31,8 @@ public final class Call {
     long settledSequence; // 0 until then
     long created; // a sequence number
     JsonNode intent;
-    boolean cleanedUp; // a later step has the name of the tool that undoes it
+    int nth; // orders the undos that new code has added after one effect
+    boolean cleanedUp; // the task's own code may have undone it
     boolean held; // because it may repeat an earlier effect
     boolean detached;
     JsonNode registered; // the tool and request of an undo that the task has registered; may be null

@@ -66,7 +66,6 @@ final class Effects {
     /** Returns whether the call would repeat an earlier effect with another request. */
     boolean conflicts(Call call) {
         return call.isOpen()
-                && !call.tool.equals(Call.UNDO)
                 && all.stream().anyMatch(old -> old.hasNameOf(call) && old.remains() && !old.hasRequestOf(call));
     }
 
@@ -244,7 +243,7 @@ final class Effects {
         List<Call> pending = family.stream()
                 .flatMap(member -> member.all.stream())
                 .filter(call -> call.remains() && call.undo == null)
-                .sorted(Comparator.comparingLong(call -> call.created))
+                .sorted(Comparator.<Call>comparingLong(call -> call.created).thenComparingInt(call -> call.nth))
                 .toList();
         for (int i = pending.size() - 1; i >= 0; i--) {
             Call call = pending.get(i);

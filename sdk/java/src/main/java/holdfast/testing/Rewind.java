@@ -39,6 +39,11 @@ final class Rewind {
                 .map(entry -> text(entry, "name"))
                 .takeWhile(name -> !from.contains(name))
                 .forEach(forgotten::remove);
+        Set<String> kept = recordedNames(journal);
+        kept.removeAll(forgotten);
+        entries.stream()
+                .filter(entry -> text(entry, "kind").equals("undo") && kept.contains(text(entry, "value")))
+                .forEach(entry -> forgotten.remove(text(entry, "name")));
         for (int i = entries.size() - 1; interrupted && i >= 0; i--) {
             JsonNode entry = entries.get(i);
             if (entry.has("error")) {

@@ -439,12 +439,20 @@ public final class TestRun<O> {
         }
     }
 
-    /** Returns the intents of a decision, after one for each undo of a step. */
-    private static List<JsonNode> withUndos(JsonNode next) {
-        Stream<JsonNode> undos = Json.items(next.path("undos"))
-                .map(undo -> Json.object(
-                        "id", undo.get("id"), "tool", Call.UNDO, "request", undo.get("request"), "undo", undo));
-        return Stream.concat(undos, Json.items(next.path("intents"))).toList();
+    private void registerUndo(JsonNode undo) {
+        if (undo.has("call")) {
+            calls.get(undo.get("call").asText()).registered = undo;
+            return;
+        }
+        register(Json.object("id", undo.get("id"), "tool", Call.UNDO, "request", undo.get("request"), "undo", undo));
+        if (undo.has("after")) {
+            Call late = calls.get(undo.get("id").asText());
+            Optional<Call> after = effects.all.stream()
+                    .filter(call -> call.name.equals(undo.get("after").asText()))
+                    .reduce((older, newer) -> newer);
+            late.created = after.map(call -> call.created).orElse(0L);
+            late.nth = after.map(call -> call.nth).orElse(0) + undo.get("nth").asInt();
+        }
     }
 
     void add(Call call) {
@@ -454,6 +462,7 @@ public final class TestRun<O> {
     private void register(JsonNode intent) {
         Call call = effects.planned(intent, runId);
         add(call);
+        call.cleanedUp |= call.registered != null && !intent.has("undo");
         call.registered = intent.has("undo") ? intent.get("undo") : call.registered; // also of an adopted call
         if (intent.has("undo") && call.stands) { // it replaces an undo that failed
             call.undo = null;
@@ -517,7 +526,7 @@ public final class TestRun<O> {
 
     /** Returns whether the run has ended instead of committing the decision. */
     private boolean refuses(JsonNode next) {
-        for (JsonNode intent : withUndos(next)) {
+        for (JsonNode intent : next.path("intents")) {
             if (effects.conflicts(effects.planned(intent, runId))) {
                 String detail = "step " + intent.get("id")
                         + " already succeeded with a different request, so the new one was not sent";
@@ -564,7 +573,8 @@ public final class TestRun<O> {
         next.path("consume").forEach(consumed::add);
         signals.removeIf(signal -> consumed.contains(signal.get("signal_id")));
         matchEvents();
-        withUndos(next).forEach(this::register);
+        next.path("undos").forEach(this::registerUndo);
+        next.path("intents").forEach(this::register);
         Json.items(next.path("withdraw"))
                 .map(name -> calls.get(name.asText()))
                 .filter(call -> call != null && (call.awaitsApproval() || runner.dispatcher.needsApproval(call)))
