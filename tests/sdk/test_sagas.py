@@ -148,6 +148,19 @@ def test_replay_reports_a_removed_undo_tool_and_retry_a_forgotten_signal(shop, t
     shop.until("signed", "r.status = 'succeeded'")
 
 
+@pytest.mark.parametrize("shop", ["python"], indirect=True)
+def test_replay_warns_of_a_compensation_that_open_runs_lack(shop, tmp_path):
+    for task in "early1", "early2":
+        shop.begin(task, "shipped")
+        shop.until(task, "r.wait_signal IS NOT NULL")
+    app = ROOT / "tests/sdk/apps/sagas.py"
+    (tmp_path / "app.py").write_text(app.read_text().replace("**options)(send)", 'compensate_tool="repay")(send)'))
+    changed = {"worker.app.command": shop.settings["worker.app.command"].replace(str(app), str(tmp_path / "app.py"))}
+    for settings, tools in ({}, []), (changed, ["ship"]):
+        checked = execute(shop.command("replay", settings=settings))
+        assert re.findall(r'compensation of tool "(\w+)"', checked.stderr) == tools
+
+
 def test_a_divergence_names_cleanup_code(shop):
     with pytest.raises(Exception, match="replay diverged.*an earlier attempt started this in response to an error"):
         shop.client.submit("cleanup", {}, task_id="cleanup").result(PATIENCE)

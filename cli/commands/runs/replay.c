@@ -29,6 +29,7 @@ struct replay {
     struct group *groups;
     size_t group_n;
     int64_t checked, diverged, others, progress_us;
+    bool *warned; // for each configured tool
 };
 
 static const char *keep(const struct replay *r, const struct json_value *object, const char *key)
@@ -101,6 +102,23 @@ static const struct json_value *failure_of(const struct json_value *context,
     return NULL;
 }
 
+// A call keeps the declaration that it was planned with.
+static void warn_of_new_compensation(struct replay *r, const char *name, const char *task)
+{
+    const struct config *cfg = r->admin->cfg;
+    const struct config_tool *tool = config_tool(cfg, name);
+    if (tool == NULL || tool->compensate_tool == NULL || tool->compensate_tool[0] == '\0')
+        return;
+    if (r->warned == NULL)
+        r->warned = arena_array(r->admin->arena, cfg->n_tools, sizeof(*r->warned));
+    if (!r->warned[tool - cfg->tools])
+        say_error("give the call an undo, which also applies to open runs",
+                  "warning: the compensation of tool \"%s\" does not apply to calls that were "
+                  "planned without it, as in task %s",
+                  name, task);
+    r->warned[tool - cfg->tools] = true;
+}
+
 // An undo is stored with its tool's name, so a rollback would wait for a tool that was renamed.
 static void check_undo_tools(struct replay *r, const struct json_value *context,
                              struct arena *arena)
@@ -108,6 +126,10 @@ static void check_undo_tools(struct replay *r, const struct json_value *context,
     const struct config *cfg = r->admin->cfg;
     for (struct json_iter it = json_iter(json_get(context, "undo_tools")); json_next(&it);) {
         const char *tool = field_text(it.value, "tool"), *of = field_text(it.value, "of");
+        if (json_get(it.value, "tool") == NULL) {
+            warn_of_new_compensation(r, of, field_text(context, "task_id"));
+            continue;
+        }
         bool is_ours = strcmp(of, "holdfast.undo") == 0 || config_tool(cfg, of) != NULL;
         if (!is_ours || config_tool(cfg, tool) != NULL)
             continue;

@@ -177,3 +177,9 @@ async def drifting(ctx):
     id = ctx.task_id + "-b" * fault(ctx.task_id, "effects")
     await ctx.step("reserve", reserve, id, undo=Undo(release, id))
     await ctx.call("ship", ship, id)
+
+
+@app.task
+async def shipped(ctx):
+    await order.function(ctx)
+    await ctx.signal("delivered")

@@ -67,14 +67,16 @@ BEGIN
 END $$;
 
 -- undo_tools: {"undo_tools": [{tool, of}]} with the tools that a rollback of the chain would call, and the tools whose calls they undo;
--- {} if there are none. Internal.
+-- {} if there are none. A call that nothing would undo has no `tool`. Internal.
 CREATE OR REPLACE FUNCTION @schema@.undo_tools(p_chain uuid) RETURNS jsonb
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN (SELECT jsonb_strip_nulls(jsonb_build_object('undo_tools',
-                       jsonb_agg(DISTINCT jsonb_build_object('tool', o.declaration ->> 'compensate_tool', 'of', o.tool_name))))
+                       jsonb_agg(DISTINCT jsonb_build_object('tool', nullif(o.declaration ->> 'compensate_tool', ''), 'of', o.tool_name))))
             FROM @schema@.operations_of_chain(p_chain) o
-            WHERE o.declaration ->> 'compensate_tool' <> '' AND o.status NOT IN ('cancelled', 'failed_final') AND o.adopted_from IS NULL
+            WHERE o.status NOT IN ('cancelled', 'failed_final') AND o.adopted_from IS NULL
+              AND (o.declaration ->> 'compensate_tool' <> ''
+                   OR NOT EXISTS (SELECT FROM @schema@.tool_operations u WHERE u.run_id = o.run_id AND u.step_id = o.step_id || '.undo' OFFSET 0))
               AND coalesce(o.undo_state, 'due') = 'due');
 END $$;
 
