@@ -1,4 +1,4 @@
-"""While a deploy replaces cleanup code with rollback_on, each failed order is refunded once."""
+"""While a deploy replaces cleanup code with rollback_on or an undo, each failed order is refunded once."""
 
 import collections
 
@@ -10,7 +10,8 @@ from tests.sdk.languages import worker
 pytestmark = pytest.mark.timeout(900)
 
 
-def test_two_live_builds_refund_each_order_once(request, build, postgres, kafka, tmp_path):
+@pytest.mark.parametrize("handler", ["order", "saga"])
+def test_two_live_builds_refund_each_order_once(handler, request, build, postgres, kafka, tmp_path):
     site = Cluster(build, postgres, kafka, tmp_path, worker(request, "python", "refunds"))
     orders = []
     try:
@@ -22,16 +23,16 @@ def test_two_live_builds_refund_each_order_once(request, build, postgres, kafka,
         site.until("count(*) = 2 FROM @schema@.pod_handlers WHERE handler = 'order'")
         for _ in range(20):
             for _ in range(10):
-                orders.append(site.client.submit("order", {}).task_id)
+                orders.append(site.client.submit(handler, {}).task_id)
             site.until(
-                f"count(*) = {len(orders)} FROM @schema@.agent_runs WHERE handler = 'order' AND status = 'failed'"
+                f"count(*) = {len(orders)} FROM @schema@.agent_runs WHERE handler = '{handler}' AND status = 'failed'"
             )
             site.until("NOT EXISTS (SELECT FROM @schema@.rollbacks WHERE ended_at IS NULL)")
             effects = collections.Counter((tmp_path / f"{task}.effects").read_text() for task in orders)
             if len(effects) > 1 and len(orders) >= 30:
                 break
         assert set(effects) == {"pay\nrefund\n", "pay\nrepay\n"}, effects
-        rolled_back = effects["pay\nrepay\n"]
-        site.until(f"count(*) = {rolled_back} FROM @schema@.agent_runs WHERE handler = 'alert'")
+        hooks = effects["pay\nrepay\n"] if handler == "order" else 0
+        site.until(f"count(*) = {hooks} FROM @schema@.agent_runs WHERE handler = 'alert'")
     finally:
         site.finish()

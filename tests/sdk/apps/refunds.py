@@ -48,3 +48,15 @@ async def order(ctx):
         if BUILD == "old":
             await ctx.call("refund", refund)
         raise
+
+
+@app.task
+async def saga(ctx):
+    """The new build has an undo instead."""
+    await ctx.call("pay", pay, **({"undo": holdfast.Undo(repay, None)} if BUILD == "new" else {}))
+    try:
+        await ctx.call("ship", ship)
+    except holdfast.CallFailed:
+        if BUILD == "old":
+            await ctx.step("give-back", note, ctx.task_id, "refund")
+        raise
