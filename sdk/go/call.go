@@ -98,6 +98,9 @@ func startEffect[T any](ctx *Context, kind, name string, intent *wire.Intent, er
 		if intent.Undo != nil {
 			return action, r.attachUndo(b, action, *intent.Undo)
 		}
+		if r.operations[intent.ID+".undo"].Tool == "holdfast.undo" { // an adoption registers an undo before its entry
+			r.divergeHere(startEntry(action, nil), "now has no undo")
+		}
 		return action, nil
 	})
 }

@@ -60,11 +60,16 @@ def test_a_pod_agrees(request, language, tmp_path):
         assert not {"a-fallback-with-an-undo-is-no-cleanup", "a-function-rolls-back-and-continues"} & set(warned)
 
 
-@pytest.mark.full_except("python")
 @pytest.mark.parametrize("language", LANGUAGES)
 def test_a_pod_agrees_across_deploys(request, language, tmp_path):
     with on_pod(request, language, tmp_path) as operator:
         take_turns(operator, DEPLOYS, operator.replace_pod)
+        # An adoption has no journal entry yet when another build gets the run, so the ledger must be checked too.
+        [refusal] = operator.db.sql(
+            "SELECT d.failure FROM @schema@.agent_runs r JOIN @schema@.run_data d USING (run_id) "
+            "WHERE r.task_id ^@ 'cleanup-code-and' AND r.prev_run_id IS NULL"
+        )
+        assert 'recorded call "charge" now has no undo' in refusal.failure["detail"]
 
 
 # The declaration, a fault, and the commands after which the option would matter.

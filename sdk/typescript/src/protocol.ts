@@ -62,6 +62,7 @@ export interface JournalRow {
 export interface LedgerRow {
   operation_id?: string;
   step_id: string;
+  tool_name?: string;
   settled_at?: string | null;
   status: string;
   result: unknown;

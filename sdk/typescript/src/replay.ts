@@ -386,6 +386,8 @@ export class Run {
       value = recorded ?? value;
     }
     if (options.undo && !this.ending) options = { ...options, undo: attachUndo(this, action, request, start, options.undo) };
+    else if (entry && this.operations.get(`${name}.undo`)?.tool_name === "holdfast.undo")
+      this.diverge(entry, "now has no undo"); // an adoption registers an undo before its entry
     if (this.ending) return action;
     this.lastEffect = name;
     this.stepsSinceEffect = 0;

@@ -41,6 +41,7 @@ type News struct {
 type Operation struct {
 	ID        string          `json:"operation_id"`
 	StepID    string          `json:"step_id"`
+	Tool      string          `json:"tool_name,omitempty"`
 	Status    string          `json:"status"`
 	Result    json.RawMessage `json:"result"`
 	SettledAt time.Time       `json:"settled_at,omitzero"`

@@ -321,6 +321,8 @@ class Run:
                 self.diverge_here(entry, request.difference(entry))
         if "undo" in options:
             options["undo"] = _undo.attach(self, action, sent, options["undo"])
+        elif entry and self._operations.get(action.name + ".undo", {}).get("tool_name") == "holdfast.undo":
+            self.diverge_here(entry, "now has no undo")  # an adoption registers an undo before its entry
         self.last_effect, self.steps_since_effect = action.name, 0
         action.intent, action.size = {"id": action.name, **value, **options}, request.size
         if "undo" in options:

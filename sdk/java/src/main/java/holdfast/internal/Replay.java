@@ -290,6 +290,10 @@ final class Replay {
             }
             body = recorded == null ? body : recorded;
         }
+        JsonNode undo = options.containsKey("undo") ? null : operations.get(call.name + ".undo");
+        if (undo != null && undo.path("tool_name").asText().equals("holdfast.undo")) {
+            throw diverge(entry, "now has no undo", null); // an adoption registers an undo before its entry
+        }
         call.intent = Json.object("id", call.name).setAll(body);
         options.forEach((name, value) -> call.intent.set(name, Json.node(value)));
         calls.put(call.name, call);
