@@ -46,7 +46,7 @@ SAGAS = (
     guard("own_refund", "a task's refund is repeated", OWN,
           "own_cleanup", "AND u.request_digest = p_digest", "AND false"),
     guard("earlier_refund", "a refund counts for a later charge", OWN,
-          "own_cleanup", " AND u.created_at > o.created_at"),
+          "own_cleanup", " AND u.created_at > (SELECT @schema@.effect_time(o))"),
     guard("other_refund", "a refund with another request is repeated", "another_refund_by_the_task_is_left_to_an_operator",
           "own_cleanup", "WHERE o.tool_name <> u.tool_name", "WHERE false"),
     guard("named_refund", "a refund in a step is repeated", "a_step_named_after_the_compensation_needs_an_operator",
