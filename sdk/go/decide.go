@@ -65,7 +65,9 @@ func earliest(a, b int64) int64 {
 }
 
 func (r *run) work() {
-	r.register()
+	if !r.lingers() { // a call may undo what that attempt has yet to do
+		r.register()
+	}
 	r.announceEventWaits()
 	due, wakeMS := r.dueSteps()
 	var signals []string
@@ -81,7 +83,7 @@ func (r *run) work() {
 	switch {
 	case idle && len(due) == 0 && len(r.calls) == 0 && len(signals) == 0 && wakeMS == 0:
 		r.fail(classify(invalidUse(errors.New("the branches of the task wait for each other")), nil))
-	case idle && len(due) == 0:
+	case idle && len(due) == 0 && len(r.unregistered) == 0:
 		r.park(inOrder(r.calls), signals, wakeMS)
 	case idle && r.draining:
 		r.commit(&wire.Decision{Decision: "continue", Keep: true})
@@ -191,7 +193,7 @@ func (r *run) end() {
 func (r *run) withdraw() (names []string) {
 	leaving := r.rollingBack() || r.ending != nil && r.ending.Decision != "fail"
 	for name, call := range r.calls {
-		if !call.withdrawn && call.unwantedCall(leaving) && len(names) < maxWaitedOperations {
+		if !call.withdrawn && r.unregistered[name] == nil && call.unwantedCall(leaving) && len(names) < maxWaitedOperations {
 			call.withdrawn, names = true, append(names, name)
 		}
 	}
@@ -245,7 +247,7 @@ func (r *run) succeed() {
 		r.ending = &wire.Decision{Decision: "continue_as_new", Input: r.nextInput}
 	}
 	for a := range r.steps.running {
-		r.stopAttempt(a) // a success does not wait for steps that it no longer needs
+		r.leaveBehind(a)
 	}
 }
 

@@ -2,7 +2,30 @@ package holdfast
 
 // This file tracks the code of a run that was told to stop and is still executing. Everything needs the run's lock.
 
-// abandon cancels an attempt whose function may go on, and holds back further steps until that has returned.
+import (
+	"slices"
+	"sync"
+)
+
+var warnedOutlived sync.Map // task names
+
+// leaveBehind ends an attempt when the task succeeds. It lingers only if it has an undo, which must not overtake it.
+func (r *run) leaveBehind(a *attempt) {
+	if slices.Contains(r.undoable, a.action) {
+		r.abandon(a)
+	} else {
+		a.leftBehind = r.stopAttempt(a)
+	}
+}
+
+func (r *run) warnOutlived(a *attempt) {
+	if _, warned := warnedOutlived.LoadOrStore(r.invocation.Name, true); !warned {
+		warn(a.ctx, "", "step %q kept executing after the task had returned, so no concurrency key covered it; "+
+			"to limit a step, use its timeout option instead of a race", a.action.name)
+	}
+}
+
+// abandon cancels an attempt whose function may go on, and holds back further work until that has returned.
 func (r *run) abandon(a *attempt) {
 	r.stopAttempt(a)
 	if a.returned {

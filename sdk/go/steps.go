@@ -95,7 +95,8 @@ type attempt struct {
 	timer  *time.Timer
 	began  time.Time
 
-	returned bool // its function has
+	returned   bool // its function has
+	leftBehind bool // the task has succeeded without waiting for it
 }
 
 type steps struct {
@@ -174,6 +175,8 @@ func (r *run) attemptEnded(a *attempt, value string, err error) {
 		switch {
 		case err != nil && a.opts.Timeout > 0 && errors.Is(a.ctx.Err(), context.DeadlineExceeded):
 			r.expire(a)
+		case a.leftBehind && err == nil:
+			r.warnOutlived(a)
 		case !r.stopAttempt(a):
 		case err != nil:
 			r.attemptFailed(a, outcome)

@@ -1,6 +1,7 @@
 """In every SDK: attempts do not overlap, a failure starts its hook, and a losing branch withdraws its approvals."""
 
 import json
+import time
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
@@ -87,6 +88,46 @@ def test_the_next_holder_of_a_key_starts_after_the_code_has_stopped(cluster, end
         assert not Path(f"/proc/{old}").exists()
         written = [Path(cluster.folder, f"{name}.notes").stat().st_mtime_ns for name in (ending, f"after-{ending}")]
         assert written == sorted(written)
+
+
+def final_notes(cluster, task_id):
+    time.sleep(0.1)  # code that still executes notes again meanwhile
+    unblock(cluster, task_id)
+    return notes(cluster, task_id)
+
+
+@pytest.mark.parametrize("response", ["rollback", "call"])
+def test_cleanup_waits_for_a_timed_out_step_beside_another_step(cluster, response):
+    cluster.client.submit("overdue", task_id=response).result(PATIENCE)
+    assert final_notes(cluster, response) == ["step", "released"]
+
+
+def test_an_undo_waits_for_a_step_that_a_successful_child_abandoned(cluster):
+    parent = begin(cluster, "parent", "child")
+    [child] = sql(cluster, "SELECT task_id FROM holdfast.agent_runs WHERE task_id ^@ 'child:'")
+    cluster.client.signal(child.task_id, "enough")
+    parent.result(PATIENCE)
+    assert final_notes(cluster, "child") == ["step", "released"]
+
+
+def test_a_success_does_not_wait_for_a_step_without_an_undo_but_warns(cluster):
+    [pod] = cluster.pods
+    raced = begin(cluster, "raced", "loser", {"id": "loser"})
+    cluster.client.signal("loser", "enough")
+    raced.result(PATIENCE)
+    unblock(cluster, "loser")
+
+    def levels():  # the text is encrypted
+        return [line["level"] for line in pod.events("worker.output") if line.get("task_id") == "loser"]
+
+    assert wait_until(levels, PATIENCE, "the warning") == ["warn"]
+
+
+@pytest.mark.parametrize("cluster", ["python"], indirect=True)
+@pytest.mark.parametrize("where", ["in-job", "in-step", "own-pool"])
+def test_the_next_attempt_waits_for_a_thread_that_wait_for_gave_up(cluster, where):
+    reason(cluster.client.submit("impatient", task_id=where))
+    assert len(final_notes(cluster, where)) == 2
 
 
 def calls(cluster, task_id):

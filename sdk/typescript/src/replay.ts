@@ -485,8 +485,7 @@ export class Run {
     } catch (error) {
       if (!this.closed && !this.ending) this.fail(error);
     }
-    // A success does not wait for steps that it no longer needs.
-    this.steps.cancel(this.ending?.decision !== "succeed" && this.ending?.decision !== "continue_as_new");
+    this.steps.cancel(this.ending?.decision === "succeed" || this.ending?.decision === "continue_as_new");
     this.touch();
   }
 
@@ -843,7 +842,7 @@ export class Run {
   }
 
   protected work(awaiting: boolean): void {
-    this.register();
+    if (!this.lingering.any) this.register(); // a call may undo what that attempt has yet to do
     this.events.register();
     const { steps } = this;
     for (const step of steps.running.keys()) if (step.action.abortable && !this.isWanted(step.action)) steps.requeue(step);
@@ -859,7 +858,7 @@ export class Run {
       if (this.fireRecordedTimer(times)) return;
       hold = idle && !due.length && this.holdForForeign(times);
     }
-    if (idle && !due.length && !hold) {
+    if (idle && !due.length && !hold && !this.unregistered.size) {
       const signals = waits.flatMap((action) => action.signal ?? []);
       this.park([...this.calls], signals, times);
     } else if (idle && this.draining) {
@@ -867,7 +866,7 @@ export class Run {
     } else if (this.journal.unsaved.length) {
       // Earlier results are durable before another step starts.
       if (awaiting || due.length || !this.unfollowed.length) this.commit();
-    } else if (idle && due.length && this.lingering.any) {
+    } else if (idle && (due.length || this.unregistered.size) && this.lingering.any) {
       this.commit({ decision: "continue", keep: true }); // the pod resumes it once that attempt has stopped
     } else {
       if (!this.draining && !this.lingering.any) for (const step of due) steps.start(step);
@@ -996,7 +995,7 @@ export class Run {
 
   /** Returns the calls of losing branches that the pod has not been told about. */
   private takeWithdrawals(): string[] {
-    const calls = [...this.calls].filter((call) => !call.withdrawn && this.isUnwantedCall(call));
+    const calls = [...this.calls].filter((call) => !call.withdrawn && !this.unregistered.has(call) && this.isUnwantedCall(call));
     calls.length = Math.min(calls.length, MAX_WAITED_OPERATIONS);
     for (const call of calls) call.withdrawn = true;
     return calls.map(({ name }) => name);

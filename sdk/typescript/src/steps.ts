@@ -33,9 +33,13 @@ export interface Step {
   startedAt?: number;
   /** Settles when the function of the last attempt has ended. */
   attempt?: Promise<void>;
+  /** The task has succeeded without waiting for that attempt. */
+  leftBehind?: boolean;
 }
 
 const DEFAULT_ATTEMPTS = 3;
+/** Task names. */
+const warned = new Set<string>();
 
 function backoffMs(retry: Retry, failures: number, error?: unknown): number {
   if (error instanceof RetryAfter) return error.delayMs;
@@ -116,6 +120,7 @@ export class Steps {
       };
       const receiver = { what: `the result of step "${step.action.name}"`, preserve: this.run.task?.preserveTypes };
       const result = stored(await step.caller.runInAsyncScope(() => this.inside(step, execute, write)), receiver);
+      if (step.leftBehind) this.inside(step, () => this.warnOutlived(step));
       if (signal.aborted) return;
       this.stop(step);
       this.run.stepFinished(step.action, { ...result, ...this.measured(step) });
@@ -126,8 +131,22 @@ export class Steps {
     }
   }
 
-  cancel(linger = true): void {
-    for (const step of this.running.keys()) this.abort(step, linger);
+  /** A success waits only for steps with an undo, which a later rollback must not overtake. */
+  cancel(succeeded = false): void {
+    for (const step of this.running.keys()) {
+      step.leftBehind = succeeded && !this.run.undoable.includes(step.action);
+      this.abort(step, !step.leftBehind);
+    }
+  }
+
+  private warnOutlived(step: Step): void {
+    const { handler, task_id } = this.run.context;
+    if (warned.has(handler)) return;
+    warned.add(handler);
+    warn(
+      `task ${task_id}: step "${step.action.name}" kept executing after the task had returned, so no concurrency key ` +
+        "covered it; to limit a step, use its timeout option instead of a race",
+    );
   }
 
   /** Aborts an attempt without counting a failure. The step starts again if something awaits it. */

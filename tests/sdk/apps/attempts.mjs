@@ -2,7 +2,7 @@
 import { once } from "node:events";
 import { appendFileSync, existsSync } from "node:fs";
 import { setTimeout } from "node:timers/promises";
-import { App } from "holdfast-sdk";
+import { App, undo } from "holdfast-sdk";
 
 const app = new App();
 
@@ -32,6 +32,25 @@ app.task("offer", async (ctx) => {
   const { key } = await ctx.race({ branch, direct, signal: ctx.signal("enough") });
   await direct;
   return key;
+});
+const release = app.tool("release", (op, { id }) => appendFileSync(`${process.env.D}/${id}.notes`, "released\n"));
+app.task("overdue", async (ctx) => {
+  const id = ctx.taskId;
+  const sibling = ctx.step("sibling", () => setTimeout(1200));
+  try {
+    await ctx.step("work", () => block(id, "step"), { retry: { attempts: 1 }, timeout: "400ms", undo: undo(release, { id }) });
+  } catch {
+    await (id === "rollback" ? ctx.rollback() : ctx.call("release", release, { id }));
+  }
+  await sibling;
+});
+const raced = app.task("raced", async (ctx, { id }) => {
+  const work = ctx.step("work", () => block(id, "step"), id === "child" ? { undo: undo(release, { id }) } : {});
+  await ctx.race({ work, enough: ctx.signal("enough") });
+});
+app.task("parent", async (ctx) => {
+  await ctx.child("raced", raced, { id: ctx.taskId });
+  await ctx.rollback();
 });
 if (process.argv[2] === "background") {
   const worker = await app.connect();

@@ -1,9 +1,11 @@
 """Code that cannot be interrupted, a failure hook and races over an approval. The other SDKs have the same tasks."""
 
+import asyncio
 import os
 import signal
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import holdfast
@@ -70,6 +72,46 @@ async def offer(ctx):
     winner, _ = await ctx.race(branch=buy(), direct=direct, signal=ctx.signal("enough"))
     await direct
     return winner
+
+
+@app.tool
+def release(op, id):
+    note(id, "released")
+
+
+@app.task
+async def overdue(ctx):
+    id = ctx.task_id
+    sibling = ctx.step("sibling", time.sleep, 1.2)
+    options = {"retry": holdfast.Retry(attempts=1), "timeout": "400ms", "undo": holdfast.Undo(release, id)}
+    try:
+        await ctx.step("work", block, id, "step", **options)
+    except holdfast.StepFailed:
+        await (ctx.rollback() if id == "rollback" else ctx.call("release", release, id))
+    await sibling
+
+
+@app.task
+async def raced(ctx, input):
+    id = input["id"]
+    options = {"undo": holdfast.Undo(release, id)} if id == "child" else {}
+    await ctx.race(work=ctx.step("work", block, id, "step", **options), enough=ctx.signal("enough"))
+
+
+@app.task
+async def parent(ctx):
+    await ctx.child("raced", raced, {"id": ctx.task_id})
+    await ctx.rollback()
+
+
+@app.task(max_attempts=2, retry_ms=10)
+async def impatient(ctx):
+    async def work():
+        pool = ThreadPoolExecutor() if ctx.task_id == "own-pool" else None
+        thread = asyncio.get_running_loop().run_in_executor(pool, block, ctx.task_id, time.time_ns())
+        await asyncio.wait_for(thread, 0.3)
+
+    await (work() if ctx.task_id == "in-job" else ctx.step("work", work, retry=holdfast.Retry(attempts=2, delay="1ms")))
 
 
 @app.task(on_failure=hook)

@@ -13,9 +13,20 @@ class Jobs(set[Future[Any]]):
     """The executor jobs of a task function or an attempt. Cancelling a coroutine does not stop its thread."""
 
     abandoned = False
+    given_up = False  # the code cancelled its own wait for one, as asyncio.wait_for() does
+
+    def wait_ended(self, wait: asyncio.Future[Any]) -> None:
+        self.given_up |= wait.cancelled()
 
 
 threads: contextvars.ContextVar[Jobs | None] = contextvars.ContextVar("holdfast_threads", default=None)
+
+
+def track(job: Future[Any]) -> None:
+    """Count the job as part of the calling code's attempt."""
+    if (jobs := threads.get()) is not None:
+        jobs.add(job)
+        job.add_done_callback(jobs.discard)
 
 
 def is_abandoned() -> bool:
@@ -45,6 +56,13 @@ class Lingering:
         jobs.abandoned = True
         self._work.add(task)
         task.add_done_callback(ended, context=contextvars.Context())
+
+    def add_given_up(self, jobs: Jobs) -> None:
+        """Wait for the threads of code that has ended, if it had cancelled its wait for one."""
+        if jobs.given_up:
+            jobs.abandoned = True
+            for job in list(jobs):
+                self._watch(job)
 
     def _watch(self, job: Future[Any]) -> None:
         loop = asyncio.get_running_loop()

@@ -14,6 +14,7 @@ import time
 from collections.abc import Callable
 from typing import Any
 
+from . import _lingering
 from ._foreign import Foreign, note_creator, self_contained
 from ._threads import Threads
 
@@ -116,7 +117,14 @@ class Loop(asyncio.SelectorEventLoop):
         return activity.foreign.add_timer(functools.partial(super().call_at, when, context=context), expire, context)
 
     def run_in_executor(self, executor: Any, func: Any, *args: Any) -> asyncio.Future[Any]:  # type: ignore[override]
-        future = super().run_in_executor(executor, func, *args)
+        jobs = _lingering.threads.get()
+        if executor is None or jobs is None:
+            future = super().run_in_executor(executor, func, *args)
+        else:
+            _lingering.track(job := executor.submit(func, *args))
+            future = asyncio.wrap_future(job, loop=self)
+        if jobs is not None:
+            future.add_done_callback(jobs.wait_ended)
         if activity := current.get():
             foreign = activity.foreign
             foreign.threads += 1

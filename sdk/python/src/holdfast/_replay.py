@@ -401,6 +401,7 @@ class Run:
             output = plain("the task's output", await body(self))
         except BaseException as error:  # SystemExit must not end the other runs
             if not self.closed and not self._ending:
+                self.lingering.add_given_up(self._threads)
                 self._fail(error)
         else:
             if skipped := self._skipped():
@@ -408,8 +409,7 @@ class Run:
             if self.next_input is not None:
                 self._ending = self._ending or {"decision": "continue_as_new", "input": self.next_input}
             self._ending = self._ending or {"decision": "succeed", "output": output}
-        # A success does not wait for the steps that it no longer needs.
-        self._steps.cancel(linger=not self._ending or self._ending["decision"] not in ("succeed", "continue_as_new"))
+        self._steps.cancel(succeeded=(self._ending or {}).get("decision") in ("succeed", "continue_as_new"))
         self.activity.touch()
 
     def _skipped(self) -> Object | None:
@@ -696,7 +696,8 @@ class Run:
         self._unregistered.clear()
 
     def _work(self) -> None:
-        self._register()
+        if not self.lingering:  # a call may undo what that attempt has yet to do
+            self._register()
         self._events.register(self._waits.values())
         now, steps = self.now_ms(), self._steps
         steps.abort_unwanted()
@@ -711,14 +712,14 @@ class Run:
                 return
             if idle and not due:
                 hold = self._hold_for_foreign(times)
-        if idle and not due and not hold:
+        if idle and not due and not hold and not self._unregistered:
             self._park(list(self._calls.values()), [a.signal for a in waits if a.signal], times)
         elif idle and self._draining:
             self._commit({"decision": "continue", "keep": True})
         elif self.journal.unsaved:
             if self._awaited or due or not self._unfollowed:
                 self._commit(None)  # earlier results are durable before another step starts
-        elif idle and due and self.lingering:
+        elif idle and (due or self._unregistered) and self.lingering:
             self._commit({"decision": "continue", "keep": True})  # the pod resumes it once that attempt has stopped
         else:
             for step in () if self._draining or self.lingering else due:
@@ -854,6 +855,7 @@ class Run:
         if not (self.races or leaving):
             return []
         calls = [a for a in self._calls.values() if a.unwanted_call(leaving) and not a.withdrawn]
+        calls = [a for a in calls if a.name not in self._unregistered]
         del calls[_MAX_WAITED_OPERATIONS:]
         for call in calls:
             call.withdrawn = True

@@ -14,6 +14,11 @@ if TYPE_CHECKING:
     from ._replay import Run
 
 log = logging.getLogger("holdfast")
+_OUTLIVED = (
+    'task %s: step "%s" kept executing after the task had returned, so no concurrency key covered it; '
+    "to limit a step, use its timeout option instead of a race"
+)
+_warned: set[str] = set()  # task names
 
 
 def is_task_timeout(failure: Any) -> bool:
@@ -53,9 +58,14 @@ class Steps:
     def _limit(self, step: Step) -> float:
         return (self._run.timeout_ms if step.timeout_ms is None else step.timeout_ms) / 1000
 
-    def cancel(self, *, linger: bool = True) -> None:
+    def cancel(self, *, succeeded: bool = False) -> None:
+        """A success waits only for steps with an undo, which a later rollback must not overtake."""
         for step in list(self.running):
+            linger = not succeeded or step.action in self._run.undoable
             self._cancel(step, linger=linger)
+            if not linger and step.threads and (handler := self._run.context["handler"]) not in _warned:
+                _warned.add(handler)
+                log.warning(_OUTLIVED, self._run.context["task_id"], step.action.name)
 
     def abort_unwanted(self) -> None:
         """The attempt does not count as a failure. The step starts again if something awaits it."""
@@ -120,10 +130,13 @@ class Steps:
         except BaseException as error:
             if step.task is task:
                 self._stop(step)
+                self._run.lingering.add_given_up(step.threads)
                 self._failed(step, error)
         else:
             if step.task is task:
                 self._stop(step)
+                if step.threads.given_up and step.action in self._run.undoable:
+                    self._run.lingering.add_given_up(step.threads)
                 self._run.step_finished(step.action, {"value": text} | self._measured(step), ends[-1] if ends else None)
 
     def _failed(self, step: Step, error: BaseException, **more: str) -> None:

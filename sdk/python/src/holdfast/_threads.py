@@ -1,6 +1,7 @@
 """The threads that run synchronous tasks, steps and tools."""
 
 import queue
+import socket
 import threading
 from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor
@@ -26,9 +27,8 @@ class Threads(ThreadPoolExecutor):  # asyncio accepts no other base class
 
     def submit(self, fn: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Future[Any]:
         future: Future[Any] = Future()
-        if (jobs := _lingering.threads.get()) is not None:
-            jobs.add(future)
-            future.add_done_callback(jobs.discard)
+        if fn is not socket.getaddrinfo:  # a slow DNS server is no reason to replace the worker
+            _lingering.track(future)
 
         connections = _django_connections.for_job()
 

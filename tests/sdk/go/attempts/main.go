@@ -36,8 +36,54 @@ func work(ctx *hf.Context, text any, opts ...hf.StepOpts) *hf.Future[int] {
 	return hf.StartStep(ctx, "work", func(context.Context) (int, error) { return block(ctx.TaskID(), text) }, opts...)
 }
 
+func sagas(app *hf.App) {
+	type item struct {
+		ID string `json:"id"`
+	}
+	release := hf.NewTool(app, "release", func(_ context.Context, _ *hf.Operation, it item) (int, error) {
+		file, err := os.OpenFile(os.Getenv("D")+"/"+it.ID+".notes", os.O_APPEND|os.O_WRONLY, 0)
+		if err != nil {
+			return 0, err
+		}
+		defer file.Close()
+		return fmt.Fprintln(file, "released")
+	})
+	hf.NewTask(app, "overdue", func(ctx *hf.Context, _ none) (int, error) {
+		it := item{ctx.TaskID()}
+		sibling := hf.StartStep(ctx, "sibling", func(context.Context) (int, error) {
+			time.Sleep(1200 * time.Millisecond)
+			return 0, nil
+		})
+		_, err := work(ctx, "step", hf.StepOpts{Attempts: 1, Timeout: 400 * time.Millisecond, Undo: hf.UndoWith(release, it)}).Wait()
+		if err != nil && it.ID == "rollback" {
+			err = ctx.Rollback()
+		} else if err != nil {
+			_, err = hf.Call(ctx, "release", release, it)
+		}
+		if err != nil {
+			return 0, err
+		}
+		return sibling.Wait()
+	})
+	raced := hf.NewTask(app, "raced", func(ctx *hf.Context, it item) (int, error) {
+		var opts hf.StepOpts
+		if it.ID == "child" {
+			opts.Undo = hf.UndoWith(release, it)
+		}
+		step := hf.StartStep(ctx, "work", func(context.Context) (int, error) { return block(it.ID, "step") }, opts)
+		return hf.Race(ctx, step, hf.StartSignal[any](ctx, "enough"))
+	})
+	hf.NewTask(app, "parent", func(ctx *hf.Context, _ none) (int, error) {
+		if _, err := hf.Child(ctx, "raced", raced, item{ctx.TaskID()}); err != nil {
+			return 0, err
+		}
+		return 0, ctx.Rollback()
+	})
+}
+
 func main() {
 	app := hf.NewApp()
+	sagas(app)
 	slow := hf.NewTool(app, "slow", func(_ context.Context, op *hf.Operation, _ none) (int, error) {
 		return block(op.TaskID, fmt.Sprint("call ", op.Attempt))
 	})

@@ -3,14 +3,17 @@ package apps;
 import com.fasterxml.jackson.core.type.TypeReference;
 import holdfast.App;
 import holdfast.FailedRun;
+import holdfast.StepFailedException;
 import holdfast.StepOptions;
 import holdfast.Task;
 import holdfast.Tool;
+import holdfast.Undo;
 import java.io.FileOutputStream;
 import java.io.IOException;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.nio.file.StandardOpenOption;
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;
@@ -19,6 +22,8 @@ import java.util.concurrent.locks.LockSupport;
 /** The tasks of apps/attempts.py. Like a JDBC call, {@code block} ignores interrupts. */
 public final class Attempts {
     record Order(String card) {}
+
+    record Item(String id) {}
 
     private static final long PID = ProcessHandle.current().pid();
 
@@ -38,8 +43,47 @@ public final class Attempts {
         }
     }
 
+    private static void sagas(App app) {
+        var release = Tool.of("release", Item.class, Void.class);
+        app.tool(release, (op, item) -> {
+            Files.writeString(Path.of(System.getenv("D"), item.id + ".notes"), "released\n", StandardOpenOption.APPEND);
+            return null;
+        });
+        app.task(Task.of("overdue", Void.class, Long.class), (ctx, none) -> {
+            var item = new Item(ctx.taskId());
+            var sibling = ctx.start().step("sibling", Long.class, () -> {
+                Thread.sleep(1200);
+                return PID;
+            });
+            var once = StepOptions.DEFAULT.attempts(1).timeout(Duration.ofMillis(400));
+            try {
+                ctx.step("work", Long.class, once.undo(Undo.of(release, item)), () -> block(item.id, "step"));
+            } catch (StepFailedException e) {
+                if (item.id.equals("rollback")) {
+                    ctx.rollback();
+                } else {
+                    ctx.call("release", release, item);
+                }
+            }
+            return sibling.get();
+        });
+        var raced = Task.of("raced", Item.class, Void.class);
+        app.task(raced, (ctx, item) -> {
+            var options = item.id.equals("child") ? StepOptions.DEFAULT.undo(Undo.of(release, item)) : StepOptions.DEFAULT;
+            var work = ctx.start().step("work", Long.class, options, () -> block(item.id, "step"));
+            ctx.race(work, ctx.start().signal("enough", Object.class));
+            return null;
+        });
+        app.task(Task.of("parent", Void.class, Void.class), (ctx, none) -> {
+            ctx.child("raced", raced, new Item(ctx.taskId()));
+            ctx.rollback();
+            return null;
+        });
+    }
+
     public static void main(String[] args) throws IOException {
         var app = new App();
+        sagas(app);
         var second = Duration.ofSeconds(1);
         var slow = Tool.of("slow", Void.class, Long.class);
         app.tool(slow, (op, none) -> block(op.taskId(), "call " + op.attempt()));

@@ -133,6 +133,10 @@ final class Replay {
                 && !operation.path("unsent").asBoolean();
     }
 
+    boolean isUnsent(Action<?> call) {
+        return unregistered.containsKey(call.name);
+    }
+
     boolean hasUnsentCalls() {
         return !unregistered.isEmpty();
     }

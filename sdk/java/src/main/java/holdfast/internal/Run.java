@@ -368,7 +368,9 @@ public final class Run {
             decide(Json.object("decision", "continue"));
             return;
         }
-        replay.register();
+        if (!lingers()) { // a call may undo what that attempt has yet to do
+            replay.register();
+        }
         events.register();
         long now = nowMs();
         long wakeMs = Long.MAX_VALUE;
@@ -387,7 +389,7 @@ public final class Run {
                 Optional.ofNullable(wait.signal).ifPresent(signals::add);
             }
         }
-        if (!steps.anyRunning() && due.isEmpty()) {
+        if (!steps.anyRunning() && due.isEmpty() && !replay.hasUnsentCalls()) {
             park(replay.calls.values(), signals, wakeMs);
         } else if (!steps.anyRunning() && draining) {
             commit(Json.object("decision", "continue", "keep", true));
@@ -481,7 +483,7 @@ public final class Run {
                 : !replay.ending.path("decision").asText().equals("fail");
         List<String> names = new ArrayList<>();
         for (Action<?> call : replay.calls.values()) {
-            if (!call.withdrawn && call.isUnwantedCall(leaving) && names.size() < MAX_WAITED_OPERATIONS) {
+            if (!call.withdrawn && !replay.isUnsent(call) && call.isUnwantedCall(leaving) && names.size() < MAX_WAITED_OPERATIONS) {
                 call.withdrawn = true;
                 names.add(call.name);
             }

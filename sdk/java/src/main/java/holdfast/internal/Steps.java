@@ -14,6 +14,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.Callable;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.Future;
 import java.util.concurrent.ThreadLocalRandom;
 import java.util.concurrent.TimeoutException;
@@ -22,6 +23,9 @@ import java.util.function.Consumer;
 /** Executes the steps of one run, with their timeouts and retries. Its methods need the run's lock. */
 final class Steps {
     private static final ThreadLocal<Consumer<Object>> CHUNKS = new ThreadLocal<>();
+    private static final Set<String> WARNED = ConcurrentHashMap.newKeySet(); // task names
+    private static final String OUTLIVED = "task %s: step \"%s\" kept executing after the task had returned, so no"
+            + " concurrency key covered it; to limit a step, use its timeout option instead of a race";
 
     private final Run run;
     final Map<String, Step> queued = new LinkedHashMap<>();
@@ -35,6 +39,7 @@ final class Steps {
         final Step step;
         final long startedAt = Threads.monotonicMs();
         boolean entered; // a thread that is cancelled earlier never runs
+        boolean leftBehind; // the task has succeeded without waiting for it
         Future<?> thread;
         Future<?> timer;
 
@@ -97,8 +102,9 @@ final class Steps {
     void cancel() {
         for (Attempt attempt : List.copyOf(running)) {
             stop(attempt);
-            // A success does not wait for steps that it no longer needs.
-            interrupt(attempt, !run.succeeded());
+            // A success waits only for steps with an undo, which a later rollback must not overtake.
+            attempt.leftBehind = run.succeeded() && attempt.step.options.undo() == null;
+            interrupt(attempt, !attempt.leftBehind);
         }
     }
 
@@ -167,6 +173,8 @@ final class Steps {
             run.update(() -> {
                 if (ended(attempt)) {
                     run.replay.stepFinished(action, measured(attempt).put("value", json));
+                } else if (attempt.leftBehind && WARNED.add(run.id("handler"))) {
+                    Logs.warn(OUTLIVED.formatted(run.taskId(), action.name), null);
                 }
             });
         } catch (Throwable thrown) {
