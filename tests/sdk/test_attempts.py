@@ -130,6 +130,18 @@ def test_the_next_attempt_waits_for_a_thread_that_wait_for_gave_up(cluster, wher
     assert len(final_notes(cluster, where)) == 2
 
 
+def test_a_retry_keeps_the_generated_defaults_of_the_input(request, cluster):
+    if request.node.callspec.params["cluster"] == "go":
+        pytest.skip("a missing field is zero")
+    first = cluster.client.submit("numbered", task_id="numbered").result(PATIENCE)
+    run(*cluster.command("retry", "numbered", "--from", "read"))
+    query = "SELECT 1 FROM holdfast.agent_runs WHERE task_id = 'numbered' AND status = 'succeeded'"
+    wait_until(lambda: len(sql(cluster, query)) == 2, PATIENCE, "the retry")
+    shown = json.loads(run(*cluster.command("show", "numbered", "--json")))
+    assert [each["output"] for each in shown["runs"]] == [first, first]
+    assert cluster.client.retry("numbered", fresh=True).result(PATIENCE) != first
+
+
 def calls(cluster, task_id):
     rows = sql(
         cluster,

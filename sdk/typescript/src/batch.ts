@@ -2,9 +2,11 @@
 import type { Schema, Task } from "./app.js";
 import type { Context } from "./context.js";
 import { Fail, describe } from "./errors.js";
+import { parseStable } from "./generated.js";
 import { plainOutput } from "./output.js";
 import { type WireRecord, kafkaRecord } from "./records.js";
 import { noteDefaults } from "./requests.js";
+import { scope } from "./scope.js";
 import { isObject } from "./values.js";
 
 /** One result for each input, in order, where an Error fails its input. Nothing: all inputs succeed with null. */
@@ -21,9 +23,7 @@ export function isBatch(input: unknown): input is { $batch: { input: unknown; re
 
 function parse(schema: Schema<unknown> | undefined, given: unknown): unknown {
   try {
-    const input = schema ? schema.parse(given) : given;
-    noteDefaults(given, input);
-    return input;
+    return schema ? schema.parse(given) : given;
   } catch (error) {
     return new Fail(String(error), { reason: "invalid_input" });
   }
@@ -47,7 +47,9 @@ export function batched<In, Out, Preserve extends boolean>(
   task: () => Task | undefined,
 ) {
   const execute = async (ctx: Context<Preserve>, given: unknown): Promise<unknown> => {
-    const inputs = (isBatch(given) ? given.$batch : [{ input: given }]).map((entry) => parse(schema, entry.input));
+    const sent = isBatch(given) ? given.$batch.map((entry) => entry.input) : [given];
+    const inputs = parseStable(scope.getStore()!.run!.journal, sent, (all) => all.map((one) => parse(schema, one)));
+    noteDefaults(sent, inputs);
     const valid = inputs.filter((input) => !(input instanceof Fail)) as In[];
     const records = isBatch(given) ? given.$batch.map(({ record }) => record && kafkaRecord(record)) : [ctx.record];
     ctx.records.push(...records.filter((_, index) => !(inputs[index] instanceof Fail)));

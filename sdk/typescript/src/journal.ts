@@ -29,7 +29,8 @@ function inherit(entries: Entry[]): Entry[] {
     .filter((e) => e.type === "start" || e.type === "done" || e.type === "lost" || e.type === "fired" || e.type === "memo")
     .filter((entry) => !reset.has(entry.name));
   const done = new Set(kept.filter((entry) => entry.type === "done").map((entry) => entry.name));
-  return kept.map((entry) => ({ ...entry, inherited: true, finished: done.has(entry.name) }));
+  const defaults = entries.filter(({ type }) => type === "defaults");
+  return [...defaults, ...kept.map((entry) => ({ ...entry, inherited: true, finished: done.has(entry.name) }))];
 }
 
 export class Journal {
@@ -50,6 +51,8 @@ export class Journal {
   /** The deadlines of foreign timers. */
   readonly timers = new Map<string, number>();
   readonly memos = new Map<string, string>();
+  /** Generated defaults, by the digest of their input. */
+  readonly defaults = new Map<string, string>();
   /** How often the function has failed in this run. */
   resets = 0;
   /** The parts of each item are committed together. */
@@ -105,6 +108,7 @@ export class Journal {
       else if (entry.type === "attempt") this.attempts.set(entry.name, entry);
       else if (entry.type === "listen") this.listening.add(entry.name);
       else if (entry.type === "memo") this.memos.set(entry.key, entry.value);
+      else if (entry.type === "defaults") this.defaults.set(entry.digest, entry.defaults);
       else if (entry.type === "reset") this.resets++;
       else if (entry.type === "timer") this.timers.set(entry.name, entry.until);
       else if (entry.type === "lost" && !entry.late) this.lost.add(entry.name);

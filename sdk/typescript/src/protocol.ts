@@ -48,6 +48,7 @@ export type Entry = { format?: number } & (
   | AttemptEntry
   | MarkEntry
   | { type: "listen"; name: string }
+  | { type: "defaults"; digest: string; defaults: string }
   | { type: "memo"; name: string; key: string; value: string }
   | { type: "response"; name: string }
   | { type: "timer"; name: string; until: number }

@@ -22,8 +22,8 @@ const MAX_NAME = 1000;
 const supplied = new WeakMap<object, string[]>();
 
 const sha256 = (text: string) => createHash("sha256").update(text).digest("hex");
-const digestOf = (request: Json) => sha256(sortedJson(request)).slice(0, 32);
-const isContainer = (value: unknown): value is Json => typeof value === "object" && value !== null;
+export const digestOf = (request: Json) => sha256(sortedJson(request)).slice(0, 32);
+export const isContainer = (value: unknown): value is Json => typeof value === "object" && value !== null;
 
 /** Returns the ledger's name for a call or child. A name that it cannot store is shortened and hashed. */
 export function operationName(what: string, name: string): string {

@@ -5,6 +5,7 @@ import { isBatch } from "./batch.js";
 import { Context } from "./context.js";
 import { continuable } from "./continuation.js";
 import { Fail } from "./errors.js";
+import { parseStable } from "./generated.js";
 import { around, stepMiddleware } from "./hooks.js";
 import { parse } from "./json.js";
 import { originOf } from "./logs.js";
@@ -31,7 +32,7 @@ export function runTask(task: Task, run: Run): unknown {
   try {
     if (!task.options.batch_size && isBatch(given) && run.context.task_id.startsWith("batch:"))
       throw new TypeError("the input is a batch; register the task with app.batch()");
-    if (task.input) input = task.input.parse(input);
+    if (task.input) input = parseStable(run.journal, given, (value) => task.input!.parse(value));
   } catch (error) {
     run.inputRejected = true;
     throw new Fail(String(error), { reason: "invalid_input" });

@@ -52,6 +52,7 @@ app.task("parent", async (ctx) => {
   await ctx.child("raced", raced, { id: ctx.taskId });
   await ctx.rollback();
 });
+app.task("numbered", { input: { parse: ({ id = crypto.randomUUID() }) => ({ id }) } }, (ctx, { id }) => ctx.step("read", () => id));
 if (process.argv[2] === "background") {
   const worker = await app.connect();
   process.once("SIGTERM", () => worker.stop().then(() => console.log("shutting down")));

@@ -6,6 +6,7 @@ import signal
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, field
 from pathlib import Path
 
 import holdfast
@@ -102,6 +103,16 @@ async def raced(ctx, input):
 async def parent(ctx):
     await ctx.child("raced", raced, {"id": ctx.task_id})
     await ctx.rollback()
+
+
+@dataclass
+class Numbered:
+    id: str = field(default_factory=lambda: os.urandom(8).hex())
+
+
+@app.task
+async def numbered(ctx, order: Numbered):
+    return await ctx.step("read", lambda: order.id)
 
 
 @app.task(max_attempts=2, retry_ms=10)

@@ -1,18 +1,20 @@
 // The counterpart of test_undo_requests.py.
 import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
 import { test } from "node:test";
 import { App, undo } from "holdfast-sdk";
 import { Runner } from "holdfast-sdk/testing";
 
-let ids = 0;
-const input = { parse: ({ id = ids++ }) => (Number.isInteger(id) ? { id } : assert.fail("id is no integer")) };
+// The default changes between executions, as with a deploy, so it is not recorded with the input.
+let executions = 0;
+const input = { parse: ({ id = executions }) => (Number.isInteger(id) ? { id } : assert.fail("id is no integer")) };
 
 async function start(task) {
   const app = new App();
   const shop = { charged: [], refunded: [] };
   shop.charge = app.tool("charge", (op, { id }) => shop.charged.push(id));
   shop.refund = app.tool("refund", { input }, (op, { id }) => shop.refunded.push(id));
-  app.task("task", { input }, (ctx, payment) => task(ctx, payment, shop));
+  app.task("task", { input }, (ctx, payment) => (executions++, task(ctx, payment, shop)));
   return { ...shop, order: await new Runner(app).start("task") };
 }
 
@@ -48,3 +50,27 @@ test("a step is not repeated with another generated ID", async () => {
   );
   await assert.rejects(order.result(), /now has a different request.id/);
 });
+
+const generators = {
+  random: randomUUID,
+  date: () => new Date(),
+  seconds: () => Math.floor(Date.now() / 1000),
+  later: () => new Date(Date.now() + 86_400_000).toISOString(),
+  nested: () => Object.freeze([{ id: process.hrtime.bigint() }]),
+};
+for (const [name, generate] of Object.entries(generators))
+  for (const kind of ["task", "batch"])
+    test(`a ${kind} keeps a generated default, but not a constant one: ${name}`, async (t) => {
+      const [app, seen] = [new App(), []];
+      const schema = { parse: ({ value = generate(), build = seen.length }) => Object.freeze({ value, build }) };
+      app[kind]("task", { input: schema, ...(kind === "batch" && { batchSize: 2 }) }, async (ctx, given) => {
+        seen.push(...[given].flat());
+        await ctx.step("pack", () => 0);
+      });
+      const order = await new Runner(app).start("task");
+      const { now } = Date;
+      t.mock.method(Date, "now", () => now() + 5000);
+      await order.retry({ fromStep: "pack" });
+      assert.ok(seen.length > 1);
+      assert.deepEqual(seen, seen.map((_, build) => ({ value: seen[0].value, build })));
+    });

@@ -17,6 +17,7 @@ import java.nio.file.StandardOpenOption;
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;
+import java.util.UUID;
 import java.util.concurrent.locks.LockSupport;
 
 /** The tasks of apps/attempts.py. Like a JDBC call, {@code block} ignores interrupts. */
@@ -24,6 +25,10 @@ public final class Attempts {
     record Order(String card) {}
 
     record Item(String id) {}
+
+    static class Numbered {
+        public String id = UUID.randomUUID().toString();
+    }
 
     private static final long PID = ProcessHandle.current().pid();
 
@@ -69,7 +74,8 @@ public final class Attempts {
         });
         var raced = Task.of("raced", Item.class, Void.class);
         app.task(raced, (ctx, item) -> {
-            var options = item.id.equals("child") ? StepOptions.DEFAULT.undo(Undo.of(release, item)) : StepOptions.DEFAULT;
+            var options =
+                    item.id.equals("child") ? StepOptions.DEFAULT.undo(Undo.of(release, item)) : StepOptions.DEFAULT;
             var work = ctx.start().step("work", Long.class, options, () -> block(item.id, "step"));
             ctx.race(work, ctx.start().signal("enough", Object.class));
             return null;
@@ -123,6 +129,9 @@ public final class Attempts {
             direct.get();
             return winner == branch ? "branch" : winner == direct ? "direct" : "signal";
         });
+        app.task(
+                Task.of("numbered", Numbered.class, String.class),
+                (ctx, order) -> ctx.step("read", String.class, () -> order.id));
         if (args.length == 0) {
             app.serve();
         }

@@ -52,6 +52,12 @@ final class Action<T> extends Pending<T> {
         return intent != null && (owner.lostRace() || leaving && outraced) && waiters.isEmpty() && !detached;
     }
 
+    <V> V decode(String text) {
+        return signal == null
+                ? Values.decode(text, type)
+                : GeneratedDefaults.decode(run, name + "@" + order.micros(), text, type);
+    }
+
     @Override
     T result() {
         if (failure != null) {
@@ -68,7 +74,7 @@ final class Action<T> extends Pending<T> {
             return value;
         }
         try {
-            value = request == null ? Values.decode(json, type) : request.apply(json);
+            value = request == null ? decode(json) : request.apply(json);
         } catch (IllegalArgumentException e) {
             if (signal == null) {
                 // The work is done, so this must not look like its failure. Another build may have the right type.

@@ -27,7 +27,8 @@ final class Batches {
         for (JsonNode entry : entries) {
             ObjectNode result = results.addObject();
             try {
-                inputs.add(Values.decode(entry.path("input"), task.inputType()));
+                String name = "input:" + results.size();
+                inputs.add(GeneratedDefaults.decode(run, name, Json.text(entry.path("input")), task.inputType()));
                 run.batchRecords.add(given.has(FIELD) ? entry.path("record") : run.kafkaRecord);
                 valid.add(result.putNull("output"));
             } catch (IllegalArgumentException e) {

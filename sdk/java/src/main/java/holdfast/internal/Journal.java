@@ -22,7 +22,7 @@ final class Journal {
     private static final int SMALL_ITEM_BYTES = 200;
     private static final Map<String, Integer> MAX_ITEMS =
             Map.of("events", 100, "publish", 100, "intents", 1000, "undos", 1000, "journal", 2000);
-    private static final Set<String> INHERITED = Set.of("start", "done");
+    private static final Set<String> INHERITED = Set.of("start", "done", "defaults");
 
     /** One item for each named list of a decision. They are committed together. */
     record Unsaved(int size, ObjectNode items) {}
@@ -34,6 +34,7 @@ final class Journal {
     final Deque<ObjectNode> results = new ArrayDeque<>(); // that it has not been given
     final Set<String> failed = new HashSet<>();
     final Map<String, ObjectNode> attempts = new HashMap<>();
+    final Map<String, String> defaults = new HashMap<>(); // generated ones, by digest
     final Set<String> listening = new HashSet<>(); // event waits that the pod has been told about in this run
     final Deque<Unsaved> unsaved = new ArrayDeque<>();
 
@@ -106,6 +107,10 @@ final class Journal {
                     (optional ? inheritedUndos : starts).put(name, entry);
                 }
                 case "attempt" -> attempts.put(name, entry);
+                case "defaults" ->
+                    defaults.put(
+                            entry.path("digest").asText(),
+                            entry.path("defaults").asText());
                 case "listen" -> listening.add(name);
                 case "done" -> {
                     results.add(entry);

@@ -114,7 +114,7 @@ public final class Run {
             if (json.has(Batches.FIELD) && taskId().startsWith("batch:")) {
                 throw new IllegalArgumentException("the input is a batch; register the task with App.batch");
             }
-            input = Values.decode(Json.stored(json), task.inputType());
+            input = GeneratedDefaults.decode(this, "input", Json.text(Json.stored(json)), task.inputType());
         } catch (IllegalArgumentException e) {
             asBranch(branch -> replay.inputRejected = true);
             throw Failures.refused("invalid_input", e);
@@ -483,7 +483,10 @@ public final class Run {
                 : !replay.ending.path("decision").asText().equals("fail");
         List<String> names = new ArrayList<>();
         for (Action<?> call : replay.calls.values()) {
-            if (!call.withdrawn && !replay.isUnsent(call) && call.isUnwantedCall(leaving) && names.size() < MAX_WAITED_OPERATIONS) {
+            if (!call.withdrawn
+                    && !replay.isUnsent(call)
+                    && call.isUnwantedCall(leaving)
+                    && names.size() < MAX_WAITED_OPERATIONS) {
                 call.withdrawn = true;
                 names.add(call.name);
             }

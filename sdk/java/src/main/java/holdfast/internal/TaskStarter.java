@@ -177,8 +177,8 @@ final class TaskStarter implements Starter {
 
     private <T> Handle<SignalRequest<T>> addRequest(String name, Type type, Duration timeout) {
         Action<SignalRequest<T>> wait = addSignal(name, type, timeout);
-        wait.request = json -> new Received<>(
-                run, wait.signalId, KafkaRecords.read(wait.signalRecord), Values.decode(json, wait.type));
+        wait.request =
+                json -> new Received<>(run, wait.signalId, KafkaRecords.read(wait.signalRecord), wait.decode(json));
         return wait;
     }
 

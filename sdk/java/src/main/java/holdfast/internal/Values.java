@@ -179,9 +179,13 @@ public final class Values {
             return null;
         } catch (IOException unknownField) {
             // A field that a getter computes is unknown to the reader too, but is not lost.
-            return missing(
-                    Tags.remove(sent), Json.parse(new String(write("the request", decoded, type, false), UTF_8)));
+            return missing(Tags.remove(sent), form(decoded, type));
         }
+    }
+
+    /** Returns the JSON of a decoded value, without checking that it can be read again. */
+    static JsonNode form(Object decoded, JavaType type) {
+        return Json.parse(new String(write("the request", decoded, type, false), UTF_8));
     }
 
     private static String missing(JsonNode sent, JsonNode kept) {

@@ -1,0 +1,82 @@
+// Keeps the random and time-based defaults of an input schema the same on every replay.
+import { types } from "node:util";
+import type { Journal } from "./journal.js";
+import { parseChecked } from "./json.js";
+import { digestOf, isContainer } from "./requests.js";
+import { revive } from "./type-changes.js";
+import { encode, sortedJson } from "./values.js";
+
+/** A transform may add cyclic data. */
+const MAX_DEPTH = 100;
+const DAY_MS = 86_400_000;
+
+/** Values by the JSON text of their path. */
+type Leaves = Map<string, unknown>;
+
+const isLeaf = (value: unknown) =>
+  typeof value === "string" || typeof value === "bigint" || Number.isFinite(types.isDate(value) ? value.getTime() : value);
+const isPlain = (value: object) => Array.isArray(value) || Object.getPrototypeOf(value) === Object.prototype;
+
+/** Returns the values that `parsed` has where `given` has none. */
+function added(given: unknown, parsed: unknown): Leaves {
+  const found: Leaves = new Map();
+  const [path, open] = [[] as string[], new Set<unknown>()];
+  const visit = (before: unknown, after: unknown): void => {
+    if (before == null && isLeaf(after)) return void found.set(JSON.stringify(path), after);
+    if (before === after || !isContainer(after) || after instanceof Error || ArrayBuffer.isView(after)) return;
+    if (open.has(after) || open.size > MAX_DEPTH || !(before == null ? isPlain(after) : isContainer(before))) return;
+    open.add(after);
+    for (const [key, member] of Object.entries(after)) {
+      path.push(key);
+      visit(isContainer(before) ? before[key] : undefined, member);
+      path.pop();
+    }
+    open.delete(after);
+  };
+  visit(given, parsed);
+  return found;
+}
+
+/** Parsing twice does not reveal a clock that counts seconds or days. */
+function isNow(value: unknown): boolean {
+  const near = (ms: number, within: number) => Math.abs(ms - Date.now()) < within;
+  if (typeof value !== "string") return near(Number(value), 100) || near(Number(value) * 1000, 2000);
+  return /^\d{4}-\d\d-\d\d/.test(value) && near(Date.parse(value), value.length === 10 ? 2 * DAY_MS : 100);
+}
+
+function generated(candidates: [string, unknown][], again: () => Leaves): [string, unknown][] {
+  if (!candidates.length) return [];
+  // Lets the clock advance, for a value such as "in 30 days".
+  if (candidates.some(([, value]) => !isNow(value) && /\d{13}|:\d\d\.\d{3}/.test(sortedJson(value))))
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1);
+  const second = again();
+  return candidates.filter(([path, value]) => isNow(value) || Object(second.get(path)).valueOf() !== Object(value).valueOf());
+}
+
+/** Returns `value` with `leaf` at the path. It copies only what the schema has frozen. */
+function withLeaf(value: unknown, [key, ...rest]: string[], leaf: unknown): unknown {
+  if (key === undefined || !isContainer(value)) return leaf;
+  const member = withLeaf(value[key], rest, leaf);
+  if (Reflect.set(value, key, member)) return value;
+  return Object.assign(Array.isArray(value) ? [] : Object.create(Object.getPrototypeOf(value)), value, { [key]: member });
+}
+
+/** Returns parse(given), with the generated values of the first execution. It may call `parse` twice. */
+export function parseStable<In, Out>(journal: Journal, given: In, parse: (given: In) => Out): Out {
+  let parsed = parse(given);
+  const leaves = added(given, parsed);
+  if (!leaves.size) return parsed;
+  const digest = digestOf({ given }); // a retried child may have another input
+  const kept: Leaves = new Map(revive(parseChecked(journal.defaults.get(digest) ?? "[]")) as [string, unknown][]);
+  const fresh = generated(
+    [...leaves].filter(([path]) => !kept.has(path)),
+    () => added(given, parse(given)),
+  );
+  if (fresh.length) {
+    const what = "the defaults of the input";
+    journal.add({ type: "defaults", digest, defaults: encode(what, [...kept, ...fresh], true, undefined, { what, preserve: true }) });
+  }
+  for (const [path, value] of kept)
+    if (typeof leaves.get(path) === typeof value) parsed = withLeaf(parsed, JSON.parse(path), value) as Out;
+  return parsed;
+}
