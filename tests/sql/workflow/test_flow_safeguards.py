@@ -153,6 +153,16 @@ def test_a_retried_parent_needs_permission_for_a_superseded_child(db, allowed):
     assert (len(claim(db)), reasons(db)) == ((1, []) if allowed else (0, ["superseded"]))
 
 
+@pytest.mark.parametrize("status", ["succeeded", "failed"])
+def test_a_task_can_spawn_the_next_one_of_its_own_key(db, status):
+    declare(db, ORDERED)
+    submit(db, "a0")
+    spawn(db, *claim(db), "a", detached=True)
+    drain(db)
+    finish(db, "a0", status)
+    assert [run.task_id[:6] for run in claim(db)] == ["child:"]
+
+
 def test_a_cancelled_run_keeps_its_key_while_its_call_is_in_progress(db):
     declare(db, ORDERED)
     submit(db, "a0", "a1")
