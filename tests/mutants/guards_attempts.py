@@ -75,6 +75,20 @@ ATTEMPTS = (
         "f.kind = 'failure_hook'",
         "false",
     ),
+    guard(
+        "child_key",
+        "the next holder of a key overlaps a cancelled child",
+        "a_parent_keeps_its_key_until_its_descendants_have_stopped",
+        "concurrency_keys",
+        " AND NOT @schema@.has_stopping_child(l.run_id)",
+    ),
+    guard(
+        "spawn_key",
+        "a spawned task keeps its parent's key",
+        "a_detached_or_queued_child_does_not_keep_the_key",
+        "endings",
+        """ OR x.declaration @> '{"detached": true}'""",
+    ),
     guard("withdraw_approved", "an approved call is withdrawn", NAMED, "withdraw_calls", " AND x.approval = 'pending'"),
     guard(
         "withdraw_wait",

@@ -7,7 +7,7 @@ import pytest
 from database import LEASE_ITEM, arrays, intent, item, lease
 from psycopg.types.json import Jsonb
 from retention_calls import call, publish
-from rollback_calls import child, effect
+from rollback_calls import child, effect, undo_all
 from workflow_calls import apply, claim, commit, declare, define, drain, due, miss_three, spawn
 
 
@@ -288,3 +288,56 @@ def test_a_child_that_is_retried_under_another_key_waits_for_its_cancelled_run(d
     assert claim(db) == []
     db.release(lease(first, "pod"))
     assert [run.prev_run_id for run in claim(db)] == [first.run_id]
+
+
+def register_undo(db, run):
+    commit(db, run, intents=[intent(run, "s.undo", tool="holdfast.undo", declaration={"compensate_tool": "release"})])
+
+
+def keyed_parent(db, **options):
+    declare(db, **options)
+    db.submit({"task": "a", "concurrency_key": "k"}, {"task": "b", "concurrency_key": "k"})
+    return claim(db)[0]
+
+
+@pytest.mark.parametrize("depth", [1, 2])
+def test_a_parent_keeps_its_key_until_its_descendants_have_stopped(db, depth):
+    run = keyed_parent(db)
+    for _ in range(depth):
+        spawn(db, run, "child")
+        [run] = claim(db)
+    db.cancel(task="a")
+    assert claim(db) == []
+    db.release(lease(run, "pod"))
+    assert [run.task_id for run in claim(db)] == ["b"]
+
+
+@pytest.mark.parametrize("options", [{"detached": True}, {"concurrency_key": "k"}])
+def test_a_detached_or_queued_child_does_not_keep_the_key(db, options):
+    spawn(db, keyed_parent(db), "child", **options)
+    drain(db)
+    db.cancel(task="a")
+    assert "b" in [run.task_id for run in claim(db)]
+
+
+@pytest.mark.parametrize("by_parent", [True, False])
+def test_a_parent_keeps_its_key_until_the_undos_of_its_child_are_sent(db, by_parent):
+    parent = keyed_parent(db, rollback_on="failure")
+    below = child(db, parent)
+    register_undo(db, below)
+    commit(db, below, finish="succeeded" if by_parent else "failed")
+    drain(db)
+    commit(db, parent, finish="failed" if by_parent else "succeeded")
+    assert claim(db) == []
+    assert undo_all(db) == ["s.undo"]
+    assert [run.task_id for run in claim(db)] == ["b"]
+
+
+def test_an_undo_waits_for_a_cancelled_child_that_has_none(db):
+    parent = keyed_parent(db)
+    register_undo(db, parent)
+    below = child(db, parent)
+    commit(db, parent, finish="failed")
+    assert undo_all(db) == []
+    db.release(lease(below, "pod"))
+    assert undo_all(db) == ["s.undo"]

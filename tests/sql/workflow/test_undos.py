@@ -120,6 +120,7 @@ def test_the_undo_of_a_call_waits_for_its_outcome(db, run, verdict, undone):
     charge = call_with_undo(db, run, "charge", None)
     sent(db, charge)
     cancel(db)
+    expire_leases(db)
     assert undo_all(db) == [] and endings(db) == []
     resolve(db, {"operation_id": charge, "revision": db.operation(charge).revision, "verdict": verdict})
     assert undo_all(db) == undone and len(endings(db)) == 1

@@ -1,6 +1,6 @@
 -- Concurrency keys. A run with a key is created parked, and holds a slot from its admission until it ends. Internal.
 -- A run that is cancelled while a pod executes it is `stopping`, and keeps the slot until its lease is released or expires.
--- So is a run whose undos are being sent: they would otherwise undo the next holder's work.
+-- So is a run whose undos are being sent: they would otherwise undo the next holder's work. Its children count as part of it.
 
 -- queue_by_key: parks runs that this transaction has just created, in array order. Items without a key are ignored.
 -- A run under flow control stays out of the queue, as if ended, until admit_due_keys() admits it.
@@ -67,6 +67,20 @@ BEGIN
     RETURN QUERY SELECT k.run_id FROM @schema@.keyed_runs k WHERE k.tenant_id = p_tenant AND k.key = p_key AND k.state = 'stopping';
 END $$;
 
+-- has_stopping_child: whether a descendant that ends with this run can still execute or send undos.
+-- One that is queued for a key does not count, because it may be waiting for this run's.
+CREATE OR REPLACE FUNCTION @schema@.has_stopping_child(p_run_id uuid) RETURNS boolean
+LANGUAGE plpgsql VOLATILE AS $$
+BEGIN
+    RETURN EXISTS (
+        SELECT FROM @schema@.attached_runs(p_run_id, true) n
+        WHERE n.run_id <> p_run_id
+          AND CASE WHEN (SELECT r.status IN ('pending', 'running') FROM @schema@.agent_runs r WHERE r.run_id = n.run_id)
+                   THEN (SELECT k.state = 'waiting' FROM @schema@.keyed_runs k WHERE k.run_id = n.run_id) IS NOT TRUE
+                   ELSE (SELECT l.owner IS NOT NULL AND l.expires_at > clock_timestamp() FROM @schema@.worker_leases l WHERE l.run_id = n.run_id)
+                        OR @schema@.sending_undos(n.run_id) END);
+END $$;
+
 -- admit_keys: applies the locked admit_key follow-ups p_ids. o_done: those that are finished. o_runs: the admitted runs.
 -- The follow-up of a key with a stopping run stays, so the end of that lease needs no other trigger.
 -- Locks: one advisory lock, so that two transactions never count the same free slot; leases; runs. Waits for none.
@@ -84,7 +98,7 @@ BEGIN
         UPDATE @schema@.keyed_runs k SET state = 'ended' WHERE k.run_id = ANY (ARRAY(
             SELECT l.run_id FROM @schema@.worker_leases l
             WHERE l.run_id = ANY (v_stopping) AND (l.owner IS NULL OR l.expires_at <= clock_timestamp())
-              AND NOT @schema@.sending_undos(l.run_id) FOR NO KEY UPDATE SKIP LOCKED));
+              AND NOT @schema@.sending_undos(l.run_id) AND NOT @schema@.has_stopping_child(l.run_id) FOR NO KEY UPDATE SKIP LOCKED));
     END IF;
     o_runs := ARRAY(SELECT @schema@.admissible(k.tenant_id, k.subject)
                     FROM (SELECT DISTINCT f.tenant_id, f.subject FROM @schema@.followups f WHERE f.id = ANY (p_ids)) k);

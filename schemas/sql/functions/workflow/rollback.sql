@@ -129,7 +129,7 @@ $$;
 CREATE OR REPLACE FUNCTION @schema@.rollback_calls(p_chains uuid[], p_since timestamptz DEFAULT NULL) RETURNS SETOF @schema@.tool_operations
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
-    v_undos boolean := EXISTS (SELECT FROM unnest(p_chains) AS c(id) WHERE @schema@.has_undos(c.id));
+    v_undos boolean := @schema@.any_has_undos(p_chains);
     e       @schema@.tool_operations;
     u       @schema@.tool_operations;
 BEGIN

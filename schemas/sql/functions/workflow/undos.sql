@@ -10,13 +10,19 @@ BEGIN
     RETURN EXISTS (SELECT FROM @schema@.operations_of_chain(p_chain) o WHERE o.tool_name = 'holdfast.undo');
 END $$;
 
--- sending_undos: the run has undos and an unfinished rollback of its own. A parent's rollback does not count, because it can be
+CREATE OR REPLACE FUNCTION @schema@.any_has_undos(p_chains uuid[]) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN EXISTS (SELECT FROM unnest(p_chains) AS c(id) WHERE @schema@.has_undos(c.id));
+END $$;
+
+-- sending_undos: the run has an unfinished rollback of its own that covers undos. A parent's rollback does not count, because it can be
 -- waiting for a sibling that needs this run's concurrency key.
 CREATE OR REPLACE FUNCTION @schema@.sending_undos(p_run_id uuid) RETURNS boolean
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN CASE WHEN (SELECT b.ended_at IS NULL FROM @schema@.rollbacks b WHERE b.run_id = p_run_id)
-                THEN @schema@.has_undos((SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id)) ELSE false END;
+                THEN @schema@.any_has_undos(@schema@.chain_family(p_run_id)) ELSE false END;
 END $$;
 
 -- call_undo: the undo of a call, if any: the one that a rollback has chosen, or else that of the latest run with this effect.
@@ -153,14 +159,15 @@ BEGIN
                              WHERE q.tool_name = 'holdfast.rollback' AND q.created_at >= o.created_at) ELSE false END;
 END $$;
 
--- executing_task: a task of these chains with an undo for a step, whose ended run may still be executing that step; or NULL.
+-- executing_task: if these chains have undos, a task of theirs whose ended run may still be executing; otherwise NULL.
+-- Code without an undo counts too, because it may use or recreate what an earlier undo removes.
 CREATE OR REPLACE FUNCTION @schema@.executing_task(p_chains uuid[]) RETURNS text
 LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_task text := (SELECT r.task_id FROM @schema@.runs_of_chains(p_chains) r
+                    WHERE r.status IN ('failed', 'cancelled')
+                      AND (SELECT l.owner IS NOT NULL AND l.expires_at > clock_timestamp()
+                           FROM @schema@.worker_leases l WHERE l.run_id = r.run_id) LIMIT 1);
 BEGIN
-    RETURN (SELECT r.task_id FROM @schema@.runs_of_chains(p_chains) r
-            WHERE CASE WHEN r.status IN ('failed', 'cancelled')
-                            AND (SELECT l.owner IS NOT NULL AND l.expires_at > clock_timestamp()
-                                 FROM @schema@.worker_leases l WHERE l.run_id = r.run_id)
-                       THEN EXISTS (SELECT FROM @schema@.operations_of_chain(r.first_run_id) o
-                                    WHERE o.tool_name = 'holdfast.undo' AND NOT o.declaration ? 'call') END LIMIT 1);
+    RETURN CASE WHEN v_task IS NULL THEN NULL WHEN @schema@.any_has_undos(p_chains) THEN v_task END;
 END $$;
