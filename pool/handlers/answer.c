@@ -474,6 +474,11 @@ static bool read_undos(struct reading *r)
             continue;
         if (intent_is_built_in(call->tool))
             return refuse(r, "intent %zu: a rollback cannot have an undo", it.index);
+        if (span_eq_text(call->capability, "safe_to_repeat"))
+            return refuse(r,
+                          "call \"%.*s\" cannot have an undo, because a safe_to_repeat tool can fail "
+                          "after it has acted; use another capability, or a step with an undo",
+                          SPAN_ARG(call->step));
         struct fence_intent undo = {
             .step = span_of(arena_printf(r->arena, "%.*s.undo", SPAN_ARG(call->step))),
             .version = call->version};

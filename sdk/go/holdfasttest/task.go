@@ -140,6 +140,12 @@ func (t *task) refusal(d *wire.Decision) json.RawMessage {
 		return jsonvalue.Must(holdfast.Failure{Reason: "intent_conflict", Detail: fmt.Sprintf(
 			"step %q already succeeded with a different request, so the new one was not sent", d.Intents[i].ID)})
 	}
+	for _, intent := range d.Intents {
+		if intent.Undo != nil && t.runner.option(&Call{Tool: intent.Tool}, "capability") == "safe_to_repeat" {
+			return jsonvalue.Must(holdfast.Failure{Reason: "decision_refused", Detail: fmt.Sprintf(
+				"call %q cannot have an undo, because a safe_to_repeat tool can fail after it has acted", intent.ID)})
+		}
+	}
 	if failure, _ := jsonvalue.Decode[holdfast.Failure](d.Failure); failure.Reason == "replay_diverged" && t.options["on_diverged"] == "wait" {
 		t.runner.refuse("task", t.handler, "on_diverged", " ("+failure.Detail+")")
 	}

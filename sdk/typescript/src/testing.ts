@@ -621,6 +621,11 @@ export class TestRun<Out = unknown> {
       const detail = `step "${conflict.id}" already succeeded with a different request, so the new one was not sent`;
       return this.end("failed", { reason: "intent_conflict", detail });
     }
+    const unsafe = decision.intents?.find(({ tool = "", undo }) => undo && this.runner.optionsOf({ tool }).capability === "safe_to_repeat");
+    if (unsafe) {
+      const detail = `call "${unsafe.id}" cannot have an undo, because a safe_to_repeat tool can fail after it has acted`;
+      return this.end("failed", { reason: "decision_refused", detail });
+    }
     const failure = decision.failure as Divergence | undefined;
     if (failure?.reason === "replay_diverged" && this.task.options.on_diverged === "wait")
       this.runner.refuse("task", this.task.name, "on_diverged", ` (${failure.detail})`);
@@ -913,7 +918,7 @@ export class Runner {
   }
 
   /** @internal */
-  optionsOf({ tool }: Call): Record<string, unknown> {
+  optionsOf({ tool }: Pick<Call, "tool">): Record<string, unknown> {
     return this.app.tools.get(tool)?.options ?? {};
   }
 

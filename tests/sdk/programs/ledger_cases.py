@@ -54,6 +54,7 @@ CASES = {
     "a safe call uses its attempts": [
         Turn("start plain", "failed call_failed", "read read", [call("read")], {"read": "lost"})
     ],
+    "a safe call cannot have an undo": [Turn("start plain", "failed decision_refused", "", [call("read", undo=True)])],
     "an accepted call is looked up": [
         Turn("start plain", "succeeded", "order", [call("order")], {"order": "accepted"})
     ],

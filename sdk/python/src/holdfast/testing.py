@@ -596,6 +596,11 @@ class Run(Generic[Out]):
         for intent in filter(self._conflict, decision.get("intents", [])):
             detail = f'step "{intent["id"]}" already succeeded with a different request, so the new one was not sent'
             return self._end("failed", {"reason": "intent_conflict", "detail": detail})
+        for intent in decision.get("intents", ()):
+            tool = self._runner._tools.get(intent.get("tool"))
+            if "undo" in intent and tool and tool.options.get("capability") == "safe_to_repeat":
+                problem = "cannot have an undo, because a safe_to_repeat tool can fail after it has acted"
+                return self._end("failed", {"reason": "decision_refused", "detail": f'call "{intent["id"]}" {problem}'})
         if decision.get("failure", {}).get("reason") == "replay_diverged":
             if self._task.options.get("on_diverged") == "wait":
                 self._runner._refuse("task", self._task.name, "on_diverged", decision["failure"]["detail"])

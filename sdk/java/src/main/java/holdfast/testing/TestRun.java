@@ -527,7 +527,14 @@ public final class TestRun<O> {
     /** Returns whether the run has ended instead of committing the decision. */
     private boolean refuses(JsonNode next) {
         for (JsonNode intent : next.path("intents")) {
-            if (effects.conflicts(effects.planned(intent, runId))) {
+            Call call = effects.planned(intent, runId);
+            if (intent.has("undo")
+                    && runner.dispatcher.option(call, "capability").equals("safe_to_repeat")) {
+                String detail = "call " + intent.get("id")
+                        + " cannot have an undo, because a safe_to_repeat tool can fail after it has acted";
+                end("failed", Json.object("reason", "decision_refused", "detail", detail));
+                return true;
+            } else if (effects.conflicts(call)) {
                 String detail = "step " + intent.get("id")
                         + " already succeeded with a different request, so the new one was not sent";
                 end("failed", Json.object("reason", "intent_conflict", "detail", detail));
