@@ -10,8 +10,10 @@ BEGIN
             SELECT r.run_id, r.diverged, r.prev_run_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id AND r.status = 'failed'
             UNION ALL
             SELECT r.run_id, r.diverged, r.prev_run_id FROM failed f
-            CROSS JOIN LATERAL (SELECT x.run_id FROM @schema@.child_runs x WHERE x.parent_run_id = f.run_id OFFSET 0) c
-            CROSS JOIN LATERAL (SELECT * FROM @schema@.agent_runs x WHERE x.run_id = c.run_id OFFSET 0) r WHERE r.status = 'failed')
+            CROSS JOIN LATERAL (SELECT x.run_id, x.operation_id FROM @schema@.child_runs x WHERE x.parent_run_id = f.run_id OFFSET 0) c
+            CROSS JOIN LATERAL (SELECT * FROM @schema@.agent_runs x WHERE x.run_id = c.run_id OFFSET 0) r
+            WHERE r.status = 'failed' AND (SELECT NOT o.detached AND NOT o.declaration @> '{"detached": true}'
+                                           FROM @schema@.tool_operations o WHERE o.operation_id = c.operation_id))
         SELECT FROM failed f
         WHERE f.diverged OR (f.prev_run_id IS NOT NULL AND EXISTS (
             SELECT FROM @schema@.refusals x WHERE x.run_id = f.run_id AND x.reason = 'intent_conflict' OFFSET 0)));
