@@ -168,6 +168,24 @@ enum outcome ledger_renew_claims(struct fence *lane, const struct ledger_record 
     return fence_call(lane, &renewal_call, &in, &group, arena, &rows, &rows_n);
 }
 
+#define LINGERING(parameter, member) DB_ITEM_AS(parameter, 0, struct ledger_lingering, member)
+static const struct db_param lingering_params[] = {
+    LINGERING("operation_ids", operation_id),
+    LINGERING("attempts", attempt),
+    LINGERING("ttl_ms", ttl_ms),
+};
+static const struct db_call lingering_call =
+    DB_CALL("report_lingering", lingering_params, renewal_columns, 0);
+
+enum outcome ledger_report_lingering(struct fence *lane, const struct ledger_lingering *calls,
+                                     size_t n, struct arena *arena)
+{
+    const struct db_group group = {.items = calls, .n = n};
+    struct claim_renewal *rows = NULL;
+    size_t rows_n = 0;
+    return fence_call(lane, &lingering_call, NULL, &group, arena, &rows, &rows_n);
+}
+
 // ---- events ----
 
 struct events_read_in {
@@ -403,6 +421,7 @@ enum outcome ledger_facts(struct fence *lane, struct arena *arena, struct server
 
 const struct db_call *const ledger_calls[] = {
     &renewal_call,
+    &lingering_call,
     &claim_operations,
     &claim_unknown,
     &record_calls[LEDGER_RESULT],

@@ -99,6 +99,16 @@ MUST_CHECK enum outcome ledger_record(struct fence *lane, enum ledger_verb verb,
 MUST_CHECK enum outcome ledger_renew_claims(struct fence *lane, const struct ledger_record *records,
                                             size_t n, int64_t ttl_ms, struct arena *arena);
 
+// A tool function that has outlasted its timeout counts as executing for ttl_ms; 0 ends that.
+struct ledger_lingering {
+    struct span operation_id;
+    int32_t attempt;
+    int64_t ttl_ms;
+};
+MUST_CHECK enum outcome ledger_report_lingering(struct fence *lane,
+                                                const struct ledger_lingering *calls, size_t n,
+                                                struct arena *arena);
+
 // ---- facts ----
 
 // An operation in doubt that this reconciler may ask the remote about.

@@ -20,8 +20,9 @@ enum { DRAIN_POLL_US = 10000 };
 struct invocation {
     struct worker_call call; /* first, so that a call converts to its invocation */
     struct dispatch *d;      /* after the timeout, a copy that waits for a late result */
+    struct lingering *lingering;
     int64_t started_us, deadline_us;
-    bool begun;
+    bool begun, returned;
 };
 
 static void add_evidence(struct invocation *in, struct evidence_output seen)
@@ -53,6 +54,7 @@ static void settle(const struct invocation *in)
 static void finish(struct invocation *in)
 {
     worker_finish(&in->call);
+    lingering_end(in->lingering, in->returned);
     settle(in);
     free(in);
 }
@@ -194,6 +196,7 @@ static void on_message(struct worker_call *call, struct span verb, struct span b
     struct invocation *in = (struct invocation *)call;
     const struct json_value *value;
     struct json_error error;
+    in->returned = true;
     transit_set(&in->d->transit, body.n);
     if (body.n > (size_t)in->d->declared->max_response_bytes ||
         span_eq_text(body, OMITTED_RESULT)) {
@@ -236,6 +239,7 @@ static void on_tick(struct worker_call *call, int64_t now_us)
     }
     in->deadline_us = must_end ? dispatch_until_us(in->d) + in->d->declared->timeout_ms * CLOCK_MS
                                : now_us + LATE_RESULT_US;
+    in->lingering = lingering_add(in->d);
     struct dispatch *copy = dispatch_copy(in->d);
     settle(in);
     in->d = copy;

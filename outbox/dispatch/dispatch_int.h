@@ -186,6 +186,15 @@ void renewal_remove(struct dispatch *d);
 // Renews those that are about to end. Returns when to call it again, as clock_mono_us().
 int64_t renewal_run(const struct outbox *outbox, struct fence *lane);
 
+// Tool functions that execute past their timeout. Call lingering_add() before settling the timeout,
+// and lingering_end() once; it takes ownership and accepts NULL. Threads: any.
+struct lingering *lingering_add(const struct dispatch *d);
+// Unless the function has `returned`, it counts as executing for another 30 s.
+void lingering_end(struct lingering *call, bool returned);
+// Reports those that have changed or are due for renewal. A failure is retried by a later call.
+// Thread: settle.
+void lingering_report(struct fence *lane);
+
 // Hands a claimed operation to thread dispatch. Thread: any.
 void dispatch_enqueue(struct dispatch *d);
 

@@ -440,6 +440,9 @@ void *settle_thread(void *argument)
     for (;;) {
         watch_connection(&s);
         size_t n = ration(&s, taken, gather(&s, taken));
+        if (!s.disconnected && !given_up(&s)) {
+            lingering_report(s.lane); // before a recorded timeout permits another attempt
+        }
         if (n > 0) {
             settle(&s, taken, n);
         }

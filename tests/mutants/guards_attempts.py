@@ -3,8 +3,8 @@
 from mutant import Mutant, sql, without
 
 
-def guard(name, harm, test, *edit):
-    return Mutant(f"attempts_{name}", "attempts", harm, without(*edit), sql(f"workflow/test_attempts.py::test_{test}"))
+def guard(name, harm, test, *edit, file="attempts"):
+    return Mutant(f"attempts_{name}", "attempts", harm, without(*edit), sql(f"workflow/test_{file}.py::test_{test}"))
 
 
 KEY = "a_cancelled_run_keeps_its_key_until_its_lease_ends"
@@ -88,6 +88,32 @@ ATTEMPTS = (
         "a_detached_or_queued_child_does_not_keep_the_key",
         "endings",
         """ OR x.declaration @> '{"detached": true}'""",
+    ),
+    guard(
+        "child_undos",
+        "a parent continues before its child's undos",
+        "a_parent_learns_of_a_failure_after_the_undos",
+        "children",
+        "@schema@.may_send_undos(r.run_id)",
+        "false",
+        file="undo_order",
+    ),
+    guard(
+        "next_undos",
+        "a new submission overtakes its task's undos",
+        "a_new_submission_waits_for_the_undos",
+        "stopping",
+        "AND NOT @schema@.may_send_undos(r.after_undos_of)",
+        file="undo_order",
+    ),
+    guard(
+        "late_tool",
+        "an undo overtakes a timed-out tool function",
+        "a_rollback_waits_for_every_timed_out_attempt",
+        "lingering_calls",
+        "l.expires_at > statement_timestamp()",
+        "false",
+        file="undo_order",
     ),
     guard("withdraw_approved", "an approved call is withdrawn", NAMED, "withdraw_calls", " AND x.approval = 'pending'"),
     guard(

@@ -23,7 +23,7 @@ CONTINUATION = (
     guard("slot", "another task takes the concurrency slot", "the_concurrency_slot_passes_to_the_next_run",
           "continue_runs", "keyed_runs k SET run_id = v_next", "keyed_runs k SET run_id = r.run_id"),
     guard("overlap", "a schedule overlaps its last task", "a_schedule_sees_the_overlap_after_the_first_link_is_purged",
-          "schedules", "@schema@.last_link(s.last_run_id)", "s.last_run_id"),
+          "schedules", "@schema@.last_link(p_run_id)", "p_run_id"),
     guard("keyed_event", "each link receives the same event", EVENTS,
           "event_waits", "OR s.consumed_at >= (SELECT", "OR false AND s.consumed_at >= (SELECT"),
     guard("tombstone", "a purge lets an event be delivered again", EVENTS,

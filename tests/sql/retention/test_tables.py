@@ -26,6 +26,7 @@ BOUNDED = {
     "one row per topic or partition": "intake_topics intake_partitions",
     "until the topic is read, or an hour": "held_timeouts forced_timeouts",
     "one row per handler and pod, for an hour before the handler's last registration": "pod_handlers",
+    "one row per timed-out tool function; each report deletes the expired ones": "lingering_calls",
     "one row per recent pod": "relay_pods pod_presence pod_reports",
     "one row per handler, tool or schedule": "registry handler_limits tool_limits tool_pauses approval_rules schedules",
     "one row per handler that has declared a schedule": "declared_schedules",

@@ -327,7 +327,11 @@ def test_a_parent_keeps_its_key_until_the_undos_of_its_child_are_sent(db, by_par
     register_undo(db, below)
     commit(db, below, finish="succeeded" if by_parent else "failed")
     drain(db)
-    commit(db, parent, finish="failed" if by_parent else "succeeded")
+    if by_parent:
+        commit(db, parent, finish="failed")
+    else:
+        db.cancel(task="a")
+        db.release(lease(parent, "pod"))
     assert claim(db) == []
     assert undo_all(db) == ["s.undo"]
     assert [run.task_id for run in claim(db)] == ["b"]

@@ -107,6 +107,10 @@ BEGIN
         RETURN NULL;
     ELSIF r.condition = 'parked' AND @schema@.explain_build(p_run) IS NOT NULL THEN
         RETURN @schema@.explain_build(p_run);
+    ELSIF r.condition = 'parked' AND r.status = 'pending' AND @schema@.awaited_undos(p_run) IS NOT NULL THEN
+        RETURN @schema@.wait_reason('compensation',
+            format('The run starts when the undos of the earlier run %s and its children have been sent.', @schema@.awaited_undos(p_run)),
+            'Inspect that run with holdfast show.');
     ELSIF v_limit IS NOT NULL THEN
         RETURN @schema@.wait_reason(v_limit ->> 'limit', upper(left(v_limit ->> 'detail', 1)) || substr(v_limit ->> 'detail', 2) || '.',
             CASE v_limit ->> 'limit' WHEN 'paused' THEN 'Resume it with holdfast handler resume ' || r.handler

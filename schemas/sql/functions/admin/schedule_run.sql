@@ -41,8 +41,7 @@ BEGIN
         RETURN;
     END IF;
     t := clock_timestamp();
-    IF s.overlap = 'skip' AND EXISTS (SELECT FROM @schema@.agent_runs r
-            WHERE r.run_id = ANY (ARRAY(SELECT @schema@.chain_of(@schema@.last_link(s.last_run_id)))) AND r.status IN ('pending', 'running')) THEN
+    IF s.overlap = 'skip' AND @schema@.firing_is_active(s.last_run_id) THEN
         RETURN QUERY SELECT jsonb_build_object('outcome', 'task_active', 'run_id', s.last_run_id,
                                                'detail', 'the last run is still active, and the schedule has overlap = skip');
         RETURN;

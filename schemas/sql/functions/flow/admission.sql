@@ -155,5 +155,6 @@ BEGIN
     SELECT ARRAY(SELECT unnest(v_runs) EXCEPT SELECT q.run_id FROM queued q) INTO v_runs;
     UPDATE @schema@.agent_runs r SET wait_mode = NULL, woke_reason = NULL, updated_at = t WHERE r.run_id = ANY (v_runs);
     PERFORM @schema@.requeue_pending(v_runs);
+    PERFORM @schema@.delay_starts(v_runs);
     RETURN v_runs;
 END $$;

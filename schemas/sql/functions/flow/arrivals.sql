@@ -13,7 +13,10 @@ BEGIN
            greatest(t, p_not_before[n]),
            CASE WHEN e.batch_size IS NOT NULL THEN e.key END, CASE WHEN e.rejoins THEN e.merged_into END, CASE WHEN e.rejoins THEN e.item END,
            e.batch_size, (e.rejoins AND e.inherited) IS TRUE, p_prev[n] IS NOT NULL,
-           CASE WHEN p_not_before[n] > t THEN 'delayed' WHEN e.rejoins THEN 'rejoining' ELSE 'new' END, p_tenants[n], p_handlers[n]
+           CASE WHEN p_not_before[n] > t THEN 'delayed' WHEN e.rejoins THEN 'rejoining'
+                WHEN @schema@.awaited_undos(p_run_ids[n]) IS NULL OR @schema@.is_ordered(p_handlers[n]) THEN 'new'
+                ELSE 'delayed' END, -- in the queue, it would reserve a token that other runs can use
+           p_tenants[n], p_handlers[n]
     FROM unnest(p_items) n
     LEFT JOIN LATERAL (SELECT x.*, x.merged_into IS NOT NULL AND (x.item IS NOT NULL OR NOT @schema@.is_batch(x.merged_into))
                               AND p_fresh[n] IS NOT TRUE AND @schema@.same_value(p_inputs[n],
@@ -44,16 +47,22 @@ BEGIN
     RETURN true;
 END $$;
 
--- release_delayed: runs whose not_before has come arrive now. Returns their number.
+-- release_delayed: runs whose not_before has come arrive now, unless they wait for undos. Returns how many it examined.
 CREATE OR REPLACE FUNCTION @schema@.release_delayed(t timestamptz, p_limit integer) RETURNS integer
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     v_ids uuid[] := ARRAY(SELECT f.run_id FROM @schema@.flow_runs f WHERE f.state = 'delayed' AND f.at <= t
                           ORDER BY f.at, f.position LIMIT p_limit);
     v_id  uuid;
+    v_at  timestamptz;
 BEGIN
     FOREACH v_id IN ARRAY v_ids LOOP
-        UPDATE @schema@.flow_runs f SET state = 'new', position = nextval('@schema@.flow_position_seq') WHERE f.run_id = v_id;
+        v_at := @schema@.next_undo_check(@schema@.awaited_undos(v_id));
+        IF v_at IS NULL THEN
+            UPDATE @schema@.flow_runs f SET state = 'new', position = nextval('@schema@.flow_position_seq') WHERE f.run_id = v_id;
+        ELSE
+            UPDATE @schema@.flow_runs f SET at = v_at WHERE f.run_id = v_id;
+        END IF;
     END LOOP;
     RETURN cardinality(v_ids);
 END $$;

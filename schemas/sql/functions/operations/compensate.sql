@@ -234,6 +234,7 @@ BEGIN
        AND (o.status <> 'dispatching' OR t > @schema@.sent_until(o))
        AND (o.undo <> 'remote_cancel' OR NOT EXISTS (SELECT FROM @schema@.later_names(o)))
        AND (o.undo <> 'compensate' OR NOT @schema@.is_in_use(o))
+       AND (o.undo <> 'compensate' OR NOT @schema@.is_lingering(o.operation_id))
        AND (p_tools IS NULL OR o.declaration ->> (o.undo || '_tool') = ANY (p_tools))
        AND (p_after_tool IS NULL OR (o.tool_name, o.operation_id) > (p_after_tool, p_after_operation))
      ORDER BY o.tool_name, o.operation_id LIMIT p_limit

@@ -66,6 +66,7 @@ BEGIN
     SELECT p_run_ids[n], CASE WHEN leased THEN p_owner END, leased::integer, CASE WHEN leased THEN p_until ELSE 'epoch' END, p_t
     FROM (SELECT n, p_attempts[n] IS NOT NULL AS leased FROM unnest(v_items) n) i;
     IF NOT p_new_tasks THEN
+        PERFORM @schema@.note_pending_undos(v_items, p_run_ids, p_tenants, p_tasks);
         UPDATE @schema@.agent_tasks k SET active_run_id = p_run_ids[n], updated_at = p_t FROM unnest(v_items) n
         WHERE k.tenant_id = p_tenants[n] AND k.task_id = p_tasks[n] AND k.active_run_id IS DISTINCT FROM p_run_ids[n];
     END IF;

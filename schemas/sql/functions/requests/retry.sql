@@ -164,7 +164,7 @@ BEGIN
         FROM unnest(h.run_ids, h.prevs) AS u(run_id, prev) LEFT JOIN @schema@.keyed_runs k ON k.run_id = u.prev;
         PERFORM @schema@.resume_runs(t, array_agg(p_new_run_id[k.n]), array_agg((v_detail[k.n] ->> 'resumed_from')::uuid))
         FROM unnest(v_new) AS k(n) WHERE p_resume[k.n] HAVING count(*) > 0;
-        PERFORM @schema@.delay_retries(h.run_ids);
+        PERFORM @schema@.delay_starts(h.run_ids);
         PERFORM @schema@.rewind_for_retry(h.prevs);
         PERFORM @schema@.rewind_journal(v_prev[k.n], ARRAY[p_from[k.n]]) FROM unnest(v_new) AS k(n) WHERE p_from[k.n] IS NOT NULL;
         PERFORM @schema@.append_rewind(v_prev[k.n], '{"type": "rewind", "chosen": true}') FROM unnest(v_new) AS k(n)

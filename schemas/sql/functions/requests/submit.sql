@@ -178,6 +178,7 @@ BEGIN
                                       array_agg(p_concurrency_limit[k.n] ORDER BY k.n))
         FROM unnest(v_new) AS k(n);
     END IF;
+    PERFORM @schema@.delay_starts(array_agg(p_run_id[n])) FROM unnest(v_new) n WHERE tasks.o_made[n] IS NULL HAVING count(*) > 0;
 
     -- Controls that came before their task.
     IF tasks.o_controls AND cardinality(v_new) > 0 THEN

@@ -149,7 +149,7 @@ BEGIN
     PERFORM @schema@.rewind_for_retry(n.prevs) WHERE v_actions && '{retry,resume}';
     PERFORM @schema@.resume_runs(t, n.run_ids, n.sources) WHERE 'resume' = ANY (v_actions);
     PERFORM @schema@.queue_by_key(n.run_ids, n.keys, n.limits);
-    PERFORM @schema@.delay_retries(n.run_ids) WHERE v_actions && '{retry,resume}';
+    PERFORM @schema@.delay_starts(n.run_ids) WHERE v_actions && '{retry,resume,restart}';
     UPDATE @schema@.agent_runs r SET below_retry = true WHERE r.run_id = ANY (n.below_retry);
     PERFORM @schema@.note_changed_child(q.operation_id) FROM @schema@.child_requests(v_started) q WHERE 'retry' = ANY (v_actions);
     IF n.below_retry IS NOT NULL THEN
@@ -192,10 +192,18 @@ BEGIN
 END $$;
 
 -- settle_children: p_results, parallel to p_ids, are the outputs or failures of children that have ended.
+-- A failure is held back until the child's undos have been sent, because the parent may go on to do the same work.
 CREATE OR REPLACE FUNCTION @schema@.settle_children(p_ids bigint[], p_results jsonb[], OUT o_done bigint[], OUT o_runs uuid[])
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
-    o_done := @schema@.lock_parents(p_ids);
+    WITH held AS (
+        UPDATE @schema@.followups f SET due_at = (SELECT @schema@.next_undo_check(c.run_id) FROM @schema@.child_runs c WHERE c.operation_id = f.subject)
+        WHERE f.id = ANY (p_ids)
+          AND (SELECT r.status <> 'succeeded' AND @schema@.may_send_undos(r.run_id) FROM @schema@.agent_runs r
+               WHERE r.run_id = (SELECT c.run_id FROM @schema@.child_runs c WHERE c.operation_id = f.subject))
+        RETURNING f.id)
+    SELECT ARRAY(SELECT u.id FROM unnest(p_ids) AS u(id) WHERE u.id NOT IN (SELECT h.id FROM held h)) INTO o_done;
+    o_done := @schema@.lock_parents(o_done);
     SELECT @schema@.settle_operations(clock_timestamp(), array_agg(q.operation_id),
                array_agg(CASE r.status WHEN 'succeeded' THEN 'succeeded' ELSE 'failed_final' END), NULL,
                array_agg(p_results[array_position(p_ids, q.id)]), NULL)

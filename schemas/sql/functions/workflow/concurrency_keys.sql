@@ -112,9 +112,7 @@ BEGIN
         woke_reason = NULL, updated_at = t
     WHERE r.run_id = ANY (o_runs);
     PERFORM @schema@.requeue_pending(o_runs);
-    -- The earlier run of a retried child may have another key.
-    PERFORM @schema@.delay_retries(array_agg(r.run_id)) FROM @schema@.agent_runs r
-    WHERE r.run_id = ANY (o_runs) AND r.run_id <> r.first_run_id HAVING count(*) > 0;
+    PERFORM @schema@.delay_starts(o_runs); -- the task's earlier run may have another key
     o_done := ARRAY(SELECT f.id FROM @schema@.followups f
                     WHERE f.id = ANY (p_ids) AND NOT EXISTS (SELECT FROM @schema@.admissible(f.tenant_id, f.subject))
                       AND (cardinality(v_stopping) = 0 OR NOT EXISTS (SELECT FROM @schema@.stopping_runs(f.tenant_id, f.subject))));

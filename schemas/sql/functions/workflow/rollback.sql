@@ -154,6 +154,7 @@ CREATE OR REPLACE FUNCTION @schema@.rollback_obstacle(p_chains uuid[]) RETURNS j
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     v_task text;
+    v_call text;
     x      record;
 BEGIN
     SELECT r.task_id INTO v_task FROM @schema@.runs_of_chains(p_chains) r
@@ -173,10 +174,16 @@ BEGIN
     WHERE CASE WHEN o.status IN ('prepared', 'dispatching', 'unknown')
                THEN o.tool_name <> 'holdfast.task' OR NOT (o.detached OR o.declaration @> '{"detached": true}')
                ELSE o.undo IS NOT NULL AND @schema@.is_to_be_undone(o) END;
+    IF x.open IS NULL AND (SELECT true FROM @schema@.lingering_calls l ORDER BY l.operation_id LIMIT 1) THEN
+        SELECT o.operation_id INTO v_call FROM @schema@.rollback_operations(p_chains) o
+        WHERE CASE WHEN @schema@.is_lingering(o.operation_id) THEN @schema@.is_part_of_undo(o) END LIMIT 1;
+    END IF;
     RETURN coalesce(@schema@.explain_gate(), CASE
         WHEN x.open IS NOT NULL THEN @schema@.explain_operations(x.open)
         WHEN x.failed IS NOT NULL THEN @schema@.wait_reason('compensation_failed', format('Operation %s could not be undone.', x.failed),
             'Check the remote system, then use holdfast op undone with --gone or --stands.')
+        WHEN v_call IS NOT NULL THEN @schema@.wait_reason('operation', format('An attempt of %s is still executing after its timeout.', v_call),
+            'Wait, or restart its worker.')
         WHEN x.due IS NOT NULL THEN @schema@.wait_reason('compensation', format('The compensation of %s is due.', x.due),
             format('If it is not sent, start a pod that has the tool %s and the encryption keys.',
                    (SELECT o.declaration ->> 'compensate_tool' FROM @schema@.tool_operations o WHERE o.operation_id = x.due))) END);

@@ -16,6 +16,15 @@ BEGIN
     END IF;
 END $$;
 
+-- firing_is_active: whether a schedule's run, or its retry or continuation, has not ended or has undos to send. Internal.
+CREATE OR REPLACE FUNCTION @schema@.firing_is_active(p_run_id uuid) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN EXISTS (SELECT FROM @schema@.agent_runs r
+                   WHERE r.run_id = ANY (ARRAY(SELECT @schema@.chain_of(@schema@.last_link(p_run_id))))
+                     AND (r.status IN ('pending', 'running') OR @schema@.may_send_undos(r.run_id)));
+END $$;
+
 -- fire_schedules: fires the due schedules among p_ids once each; arguments as for followups_apply(). Internal.
 -- The task ID holds the scheduled time, so no time fires twice even if the clock is set back.
 -- Locks: schedules (SKIP LOCKED).
@@ -42,9 +51,7 @@ BEGIN
         IF v_at > s.next_at THEN
             s.missed_firings := s.missed_firings + @schema@.cron_count(s.cron, s.time_zone, s.next_at, v_at);
         END IF;
-        v_overlaps := s.overlap = 'skip' AND NOT v_late AND EXISTS ( -- the last task may have been retried
-            SELECT FROM @schema@.agent_runs r
-            WHERE r.run_id = ANY (ARRAY(SELECT @schema@.chain_of(@schema@.last_link(s.last_run_id)))) AND r.status IN ('pending', 'running'));
+        v_overlaps := s.overlap = 'skip' AND NOT v_late AND @schema@.firing_is_active(s.last_run_id);
         INSERT INTO @schema@.agent_tasks (tenant_id, task_id, active_run_id)
         SELECT s.tenant_id, v_task, p_run_ids[n]
         WHERE NOT v_late AND NOT v_overlaps

@@ -1,4 +1,4 @@
--- A retry waits while a pod may still be executing a cancelled run of its chain. Internal.
+-- A run waits while a pod may still be executing a cancelled run of its chain, and for awaited_undos(). Internal.
 
 -- follows_executing_run: whether an earlier run of the chain has a valid lease.
 CREATE OR REPLACE FUNCTION @schema@.follows_executing_run(p_run_id uuid) RETURNS boolean
@@ -9,16 +9,22 @@ BEGIN
                      AND (SELECT l.owner IS NOT NULL AND l.expires_at > clock_timestamp() FROM @schema@.worker_leases l WHERE l.run_id = h.run_id));
 END $$;
 
--- delay_retries: parks those of these new runs that have to wait. For a run with a concurrency key, admissible() decides.
-CREATE OR REPLACE FUNCTION @schema@.delay_retries(p_run_ids uuid[]) RETURNS void
+-- delay_starts: parks those of these new runs that have to wait. One that is queued for a key is checked at its admission.
+CREATE OR REPLACE FUNCTION @schema@.delay_starts(p_run_ids uuid[]) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     v_ids uuid[] := ARRAY(SELECT r.run_id FROM @schema@.agent_runs r
-                          WHERE r.run_id = ANY (p_run_ids) AND r.wait_mode IS NULL AND @schema@.follows_executing_run(r.run_id));
+                          WHERE r.run_id = ANY (p_run_ids) AND (r.wait_mode IS NULL OR r.wait_until IS NOT NULL)
+                            AND ((r.prev_run_id IS NOT NULL AND @schema@.follows_executing_run(r.run_id))
+                                 OR @schema@.may_send_undos(r.after_undos_of)));
 BEGIN
-    WITH parked AS (UPDATE @schema@.agent_runs r SET wait_mode = 'none' WHERE r.run_id = ANY (v_ids) RETURNING r.run_id, r.tenant_id)
+    IF v_ids = '{}' THEN
+        RETURN;
+    END IF;
+    WITH parked AS (UPDATE @schema@.agent_runs r SET wait_mode = 'none', wait_until = NULL, delayed_start = r.wait_until
+                    WHERE r.run_id = ANY (v_ids) RETURNING r.run_id, r.tenant_id)
     INSERT INTO @schema@.followups (kind, subject, tenant_id) SELECT 'start_retry', p.run_id, p.tenant_id FROM parked p;
-    PERFORM @schema@.requeue_pending(v_ids) WHERE v_ids <> '{}';
+    PERFORM @schema@.requeue_pending(v_ids);
 END $$;
 
 -- start_retries: applies locked start_retry follow-ups. o_done: those that are finished. o_runs: the runs that are now ready.
@@ -29,8 +35,13 @@ BEGIN
     o_runs := ARRAY(SELECT f.subject::uuid FROM @schema@.followups f WHERE f.id = ANY (p_ids));
     o_runs := ARRAY(SELECT r.run_id FROM @schema@.agent_runs r
                     WHERE r.run_id = ANY (o_runs) AND r.status = 'pending' AND NOT @schema@.follows_executing_run(r.run_id)
-                    FOR NO KEY UPDATE SKIP LOCKED);
-    UPDATE @schema@.agent_runs r SET wait_mode = NULL, woke_reason = NULL, updated_at = clock_timestamp() WHERE r.run_id = ANY (o_runs);
+                      AND NOT @schema@.may_send_undos(r.after_undos_of) FOR NO KEY UPDATE SKIP LOCKED);
+    UPDATE @schema@.agent_runs r
+    SET (wait_mode, wait_until) = (SELECT 'none', r.delayed_start WHERE r.delayed_start > clock_timestamp()),
+        woke_reason = NULL, updated_at = clock_timestamp()
+    WHERE r.run_id = ANY (o_runs);
+    UPDATE @schema@.followups f SET due_at = coalesce(@schema@.next_undo_check(@schema@.awaited_undos(f.subject::uuid)), f.due_at)
+    WHERE f.id = ANY (p_ids);
     PERFORM @schema@.requeue_pending(o_runs);
     o_done := ARRAY(SELECT f.id FROM (SELECT x.id, x.subject::uuid AS run_id FROM @schema@.followups x WHERE x.id = ANY (p_ids) OFFSET 0) f
                     WHERE f.run_id = ANY (o_runs) OR (SELECT r.status = 'pending' FROM @schema@.agent_runs r WHERE r.run_id = f.run_id) IS NOT TRUE);

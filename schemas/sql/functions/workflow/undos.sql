@@ -38,6 +38,13 @@ BEGIN
     ORDER BY coalesce(u.undo_state, 'stands') = 'stands', u.created_at DESC LIMIT 1;
 END $$;
 
+-- is_part_of_undo: whether a call can be undone, or undoes another. A late attempt of it could reverse the work that follows.
+CREATE OR REPLACE FUNCTION @schema@.is_part_of_undo(o @schema@.tool_operations) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN o.compensates IS NOT NULL OR coalesce(o.declaration ->> 'compensate_tool', '') <> '' OR EXISTS (SELECT FROM @schema@.call_undo(o));
+END $$;
+
 -- undone_call: for the undo of a call, that call in the same run.
 CREATE OR REPLACE FUNCTION @schema@.undone_call(o @schema@.tool_operations) RETURNS SETOF @schema@.tool_operations
 LANGUAGE sql STABLE AS $$

@@ -1,0 +1,89 @@
+// Tells the ledger which tool functions are executing past their timeout, so that undos wait.
+#include "outbox/dispatch/dispatch_int.h"
+
+#include <stdlib.h>
+
+#include "base/clock.h"
+#include "base/memory.h"
+
+enum { BATCH = 256, TTL_MS = 30000, RENEW_MS = 5000 };
+
+struct lingering {
+    TAILQ_ENTRY(lingering) link;
+    char *operation_id;
+    int32_t attempt;
+    int64_t due_us; // 0: it has changed
+    bool ended, returned;
+};
+
+static struct lock lock = LOCK_INIT;
+static TAILQ_HEAD(, lingering) calls = TAILQ_HEAD_INITIALIZER(calls); // in order of due_us
+
+struct lingering *lingering_add(const struct dispatch *d)
+{
+    struct lingering *call = memory_new(1, sizeof(*call));
+    call->operation_id = memory_copy_bytes(d->claim.operation_id.p, d->claim.operation_id.n);
+    call->attempt = d->claim.attempt;
+    LOCK_SCOPE(&lock);
+    TAILQ_INSERT_HEAD(&calls, call, link);
+    return call;
+}
+
+void lingering_end(struct lingering *call, bool returned)
+{
+    if (call == NULL)
+        return;
+    LOCK_SCOPE(&lock);
+    call->ended = true;
+    call->returned = returned;
+    call->due_us = 0;
+    TAILQ_REMOVE(&calls, call, link);
+    TAILQ_INSERT_HEAD(&calls, call, link);
+}
+
+static bool is_due(int64_t now_us)
+{
+    LOCK_SCOPE(&lock);
+    return !TAILQ_EMPTY(&calls) && TAILQ_FIRST(&calls)->due_us <= now_us;
+}
+
+static size_t take_due(int64_t now_us, struct arena *arena, struct ledger_lingering *reports)
+{
+    LOCK_SCOPE(&lock);
+    size_t n = 0;
+    for (struct lingering *call = TAILQ_FIRST(&calls), *next;
+         call != NULL && call->due_us <= now_us && n < BATCH; call = next) {
+        next = TAILQ_NEXT(call, link);
+        reports[n++] = (struct ledger_lingering){arena_dup(arena, span_of(call->operation_id)),
+                                                 call->attempt, call->returned ? 0 : TTL_MS};
+        TAILQ_REMOVE(&calls, call, link);
+        if (call->ended) {
+            free(call->operation_id);
+            free(call);
+        } else {
+            call->due_us = now_us + RENEW_MS * CLOCK_MS;
+            TAILQ_INSERT_TAIL(&calls, call, link);
+        }
+    }
+    return n;
+}
+
+static void make_all_due(void)
+{
+    LOCK_SCOPE(&lock);
+    for (struct lingering *call = TAILQ_FIRST(&calls); call != NULL; call = TAILQ_NEXT(call, link))
+        call->due_us = 0;
+}
+
+void lingering_report(struct fence *lane)
+{
+    for (int64_t now_us = clock_mono_us(); is_due(now_us);) {
+        struct arena *arena CLEANUP(arena_drop) = arena_new();
+        struct ledger_lingering reports[BATCH];
+        size_t n = take_due(now_us, arena, reports);
+        if (ledger_report_lingering(lane, reports, n, arena) != OUTCOME_OK) {
+            make_all_due(); // the rows of those that have ended expire
+            return;
+        }
+    }
+}

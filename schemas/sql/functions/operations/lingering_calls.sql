@@ -1,0 +1,34 @@
+-- A tool function can execute past its timeout while another attempt settles the call. It could then recreate what an undo has removed.
+
+-- report_lingering: each attempt counts as executing for p_ttl_ms from now; 0 ends that.                interface; worker
+-- Returns how many it has recorded as executing. Errors: 22023, 25001. Locks: rows of lingering_calls.
+CREATE OR REPLACE FUNCTION @iface@.report_lingering(p_operation_ids text[], p_attempts integer[], p_ttl_ms bigint[])
+RETURNS TABLE (renewed integer)
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pg_catalog, @schema@, pg_temp
+SET lock_timeout = '2s'
+AS $$
+DECLARE
+    t timestamptz := clock_timestamp();
+BEGIN
+    PERFORM @schema@.batch_check('report_lingering', ARRAY[cardinality(p_operation_ids), cardinality(p_attempts), cardinality(p_ttl_ms)]);
+    renewed := 0;
+    FOR n IN 1 .. cardinality(p_operation_ids) LOOP
+        IF (length(p_operation_ids[n]) <= 200 AND p_attempts[n] > 0 AND p_ttl_ms[n] BETWEEN 0 AND 600000) IS NOT TRUE THEN
+            RAISE EXCEPTION 'report_lingering: an operation, an attempt and 0 to 600000 ms are required' USING ERRCODE = '22023';
+        END IF;
+        INSERT INTO @schema@.lingering_calls VALUES (p_operation_ids[n], p_attempts[n], t + p_ttl_ms[n] * interval '1 millisecond')
+        ON CONFLICT (operation_id, attempt) DO UPDATE SET expires_at = excluded.expires_at;
+        renewed := renewed + (p_ttl_ms[n] > 0)::integer;
+    END LOOP;
+    DELETE FROM @schema@.lingering_calls l
+    WHERE l.ctid = ANY (ARRAY(SELECT x.ctid FROM @schema@.lingering_calls x WHERE x.expires_at <= t FOR UPDATE SKIP LOCKED));
+    RETURN NEXT;
+END $$;
+
+-- is_lingering: whether such an attempt of the operation is executing. Internal.
+CREATE OR REPLACE FUNCTION @schema@.is_lingering(p_operation_id text) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN EXISTS (SELECT FROM @schema@.lingering_calls l WHERE l.operation_id = p_operation_id AND l.expires_at > statement_timestamp());
+END $$;
