@@ -14,6 +14,8 @@ export interface Scope {
   /** The enclosing calls of functions that an agent adapter records. */
   memos?: { noteAction(): void }[];
   writeChunk?: (value: unknown) => void;
+  /** In a step with an undo: the unfinished branches of each rejected Promise.all(). */
+  leftRunning?: Set<Promise<unknown>>;
 }
 
 export const scope = new AsyncLocalStorage<Scope>();

@@ -5,6 +5,7 @@ import { describe, Fail, RetryAfter, unwrap, warn } from "./errors.js";
 import { stringify } from "./json.js";
 import { encodeLive } from "./live.js";
 import { originOf } from "./logs.js";
+import { withBranches } from "./promise-all.js";
 import type { AttemptEntry, Result } from "./protocol.js";
 import type { Run } from "./replay.js";
 import { scope } from "./scope.js";
@@ -112,7 +113,8 @@ export class Steps {
     this.queued.delete(step.action.name);
     this.running.set(step, { controller, timer });
     try {
-      const execute = async () => await step.execute(signal);
+      const call = async () => await step.execute(signal);
+      const execute = this.run.undoable.includes(step.action) ? () => withBranches(call) : call;
       // The function may leave work behind that outlives its attempt.
       const write = (value: unknown) => {
         const text = encodeLive("the chunk", value, true);

@@ -74,3 +74,15 @@ for (const [name, generate] of Object.entries(generators))
       assert.ok(seen.length > 1);
       assert.deepEqual(seen, seen.map((_, build) => ({ value: seen[0].value, build })));
     });
+
+test("an undo follows every branch of a rejected Promise.all()", async () => {
+  const pause = () => new Promise((resolve) => setTimeout(resolve, 100));
+  const { order, refunded } = await start((ctx, payment, { refund, refunded }) => {
+    const query = { then: (resolve) => pause().then(() => resolve(refunded.push("query"))) };
+    const nested = () => Promise.all([query, Promise.reject(new Error("later"))]);
+    const reserve = () => Promise.all([pause().then(nested), Promise.reject(new Error("no stock"))]);
+    return ctx.step("reserve", reserve, { retry: { attempts: 1 }, undo: undo(refund, { id: 7 }) });
+  });
+  await assert.rejects(order.result(), /no stock/);
+  assert.deepEqual(refunded, ["query", 7]);
+});
