@@ -10,7 +10,7 @@ import threading
 from collections.abc import Awaitable, Callable, Iterator
 from typing import Any
 
-from . import _django_connections, _loop, _slots
+from . import _django_connections, _loop, _offloaded, _slots
 from .errors import Fail
 from .hooks import executing
 
@@ -23,6 +23,7 @@ _PRIORITIES = {"task": _slots.NEW_RUN, "step": _slots.STARTED_RUN, "tool": _slot
 async def invoke(function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
     """Call it inside Hooks.around()."""
     hooks, invocation = executing.get()
+    _offloaded.track_anyio()
     try:
         if inspect.iscoroutinefunction(function):
             return await function(*args, **kwargs)

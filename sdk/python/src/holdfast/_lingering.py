@@ -10,7 +10,7 @@ _Work = asyncio.Future[Any] | Future[Any]
 
 
 class Jobs(set[Future[Any]]):
-    """The executor jobs of a task function or an attempt. Cancelling a coroutine does not stop its thread."""
+    """The threads and processes of a task function or an attempt. Cancelling a coroutine does not stop them."""
 
     abandoned = False
     given_up = False  # the code cancelled its own wait for one, as asyncio.wait_for() does

@@ -14,7 +14,7 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from . import _lingering
+from . import _lingering, _offloaded
 from ._foreign import Foreign, note_creator, self_contained
 from ._threads import Threads
 
@@ -134,6 +134,11 @@ class Loop(asyncio.SelectorEventLoop):
 
             future.add_done_callback(finished)
         return future
+
+    async def _make_subprocess_transport(self, *args: Any, **options: Any) -> Any:
+        transport = await super()._make_subprocess_transport(*args, **options)  # type: ignore[misc]
+        _offloaded.track_process(transport)
+        return transport
 
     # Transports and sock_*() register through these two, not through the public methods.
 

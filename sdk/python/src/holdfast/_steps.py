@@ -6,7 +6,7 @@ import time
 import weakref
 from typing import TYPE_CHECKING, Any
 
-from . import _jobs, _lingering, _live, _logs, _loop, _sentry, errors
+from . import _jobs, _lingering, _live, _logs, _loop, _offloaded, _sentry, errors
 from ._actions import Step, backoff_ms
 from ._values import Object, Receiver, dumps, encode_result
 
@@ -120,7 +120,7 @@ class Steps:
         _jobs.while_queued.set((restart_timeout, self._limit(step) / 3))
         _live.writer.set(writer := _live.ChunkWriter(send_chunk))
         try:
-            value = await step.execute()
+            value = await (_execute_whole(step) if step.action in self._run.undoable else step.execute())
             writer.flush()
             try:
                 receiver = Receiver(f'the result of step "{step.action.name}"', self._run.preserve_types)
@@ -154,3 +154,14 @@ class Steps:
         summary = {"reason": failure["reason"], "detail": failure["detail"][:1000]}  # the log has the traceback
         run.journal.add(journal=entry | {"ms": measured["ms"], "error": dumps(summary)})
         self.queued[name] = step
+
+
+async def _execute_whole(step: Step) -> Any:
+    """A step with an undo leaves no work running when it fails, because the undo would overtake it."""
+    jobs = step.threads
+    try:
+        return await step.execute()
+    except Exception:
+        jobs.given_up = True
+        await _offloaded.finish_gathered()
+        raise
