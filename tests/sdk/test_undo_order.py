@@ -5,7 +5,7 @@ import time
 import pytest
 
 from tests.sdk.cluster import PATIENCE, ROOT, python_worker
-from tests.sdk.test_sagas import Shop
+from tests.sdk.saga_shop import Shop
 
 
 @pytest.fixture(scope="module")
