@@ -379,8 +379,10 @@ static void stop_rooms(struct pod *pod, const char *why)
     lock_drop(&pod->lock);
     startup_release();
     int64_t deadline = clock_deadline_us(pod->cfg->pool.grace_ms * CLOCK_MS);
-    if (outbox != NULL)
+    if (outbox != NULL) {
+        outbox_drain(outbox);
         outbox_on_run_due(outbox, NULL, NULL, NULL);
+    }
     pool_stop(pool, pod->cfg->pool.grace_ms);
     int64_t left_ms = (deadline - clock_mono_us()) / CLOCK_MS;
     console_accept(pod->console, NULL, NULL);

@@ -203,6 +203,11 @@ static void stop_dispatcher(struct outbox *outbox, int64_t grace_ms)
     broker_producer_watch(outbox->producer, NULL, NULL);
 }
 
+void outbox_drain(struct outbox *outbox)
+{
+    atomic_store(&outbox->draining, true);
+}
+
 void outbox_stop(struct outbox *outbox, int64_t grace_ms)
 {
     if (outbox == NULL) {

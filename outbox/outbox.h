@@ -98,6 +98,10 @@ MUST_CHECK enum outcome outbox_complete(struct outbox *outbox, struct span body,
 // Thread: any.
 void outbox_health(struct outbox *outbox, struct outbox_health *ret);
 
+// Leaves the calls in the ledger to other pods. One claimed late in the grace period would be cut off
+// with an unknown outcome. Does not block. Thread: any.
+void outbox_drain(struct outbox *outbox);
+
 // Stops claiming; waits up to grace_ms for what is in flight; what was not sent is recorded as not
 // sent, what may have been sent as unknown; the relay finishes its batch and gives its shards back.
 // Frees the outbox. NULL is fine.

@@ -62,6 +62,7 @@ struct outbox {
     atomic_bool backlog;           // the last look was cut off by its limit
     struct lock acks_lock;
     struct claim_ack *acks;        // claims that wait for Kafka's acknowledgement
+    atomic_bool draining; // ends only the claim thread
     atomic_bool stop_claiming;
     atomic_bool stop_dispatching;
     _Atomic int64_t grace_until_us; // dispatch waits for answers until then

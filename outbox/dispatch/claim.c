@@ -271,7 +271,7 @@ void *claim_thread(void *argument)
     struct claimer c = {.outbox = argument, .arena = arena_new()};
     struct outbox *outbox = c.outbox;
     CHECK(open_lane(&c)); // connects to nothing yet
-    while (!atomic_load(&outbox->stop_claiming)) {
+    while (!atomic_load(&outbox->draining) && !atomic_load(&outbox->stop_claiming)) {
         arena_reset(c.arena);
         letters_again(outbox);
         claim_hints(&c, poll_ms(&c));
