@@ -136,7 +136,7 @@ void calls_tick(struct worker_process *p, int64_t now_us)
 void calls_lose(struct worker_process *p, const struct worker_call_ops *ops, uint64_t bytes_read,
                 const char *detail)
 {
-    struct worker_loss loss = {.detail = detail};
+    struct worker_loss loss = {.detail = detail, .alive = ops != NULL || worker_listens(p->worker)};
     size_t active = p->active.n, isolated = count_isolated(p);
     struct worker_call *const heads[] = {p->active.first, p->queued.first};
     for (size_t i = 0; i < COUNT_OF(heads); i++)

@@ -80,7 +80,8 @@ void replace_tick(struct worker_process *p)
     bool pod_ends = stuck > 0 && replace_count_stuck(p, STUCK_END) > 0;
     if (stuck > 0 && (p->on_demand || p->worker->extra == EXTRA_FAILS))
         p->draining = true; /* new calls wait until it has restarted */
-    if ((p->draining || pod_ends) && stuck == p->active.n) {
+    if (((p->draining || pod_ends) && stuck == p->active.n) ||
+        (pod_ends && replace_count_stuck(p, STUCK_END_NOW) > 0)) {
         log_event(LOG_INFO, "worker.retired", LOG_TEXT("worker", p->worker->config->name),
                   LOG_INT("pid", p->os.pid), LOG_INT("attempts_ended", stuck));
         end(p);

@@ -19,6 +19,7 @@ struct worker_call;
 struct worker_loss {
     const char *detail;
     bool delivered; /* the process may have read the call */
+    bool alive;     /* the process may continue to execute it */
     size_t calls;   /* that may have ended the process, this one included; 0: it was stopping */
 };
 
@@ -38,6 +39,7 @@ enum worker_stuck {
     STUCK_NO,
     STUCK_REPLACE, /* start a successor, let the other calls finish, then end the process */
     STUCK_END,     /* the same without a successor, because the pod is shutting down */
+    STUCK_END_NOW, /* end a process that the pod has started, with its other calls */
 };
 
 /* One step or tool call. The caller allocates it zeroed and keeps it until worker_finish(). */

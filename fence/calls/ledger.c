@@ -174,16 +174,25 @@ static const struct db_param lingering_params[] = {
     LINGERING("attempts", attempt),
     LINGERING("ttl_ms", ttl_ms),
 };
+struct overdue_row {
+    int32_t item;
+};
+static const struct db_column overdue_columns[] = {DB_COLUMN(struct overdue_row, item)};
 static const struct db_call lingering_call =
-    DB_CALL("report_lingering", lingering_params, renewal_columns, 0);
+    DB_CALL("report_lingering", lingering_params, overdue_columns, 0);
 
-enum outcome ledger_report_lingering(struct fence *lane, const struct ledger_lingering *calls,
+enum outcome ledger_report_lingering(struct fence *lane, struct ledger_lingering *calls,
                                      size_t n, struct arena *arena)
 {
     const struct db_group group = {.items = calls, .n = n};
-    struct claim_renewal *rows = NULL;
+    struct overdue_row *rows = NULL;
     size_t rows_n = 0;
-    return fence_call(lane, &lingering_call, NULL, &group, arena, &rows, &rows_n);
+    enum outcome outcome = fence_call(lane, &lingering_call, NULL, &group, arena, &rows, &rows_n);
+    for (size_t i = 0; outcome == OUTCOME_OK && i < rows_n; i++) {
+        CHECK(rows[i].item >= 1 && (size_t)rows[i].item <= n);
+        calls[rows[i].item - 1].overdue = true;
+    }
+    return outcome;
 }
 
 // ---- events ----

@@ -104,9 +104,10 @@ struct ledger_lingering {
     struct span operation_id;
     int32_t attempt;
     int64_t ttl_ms;
+    bool overdue; // set by the report: it must be stopped, because an undo depends on it
 };
 MUST_CHECK enum outcome ledger_report_lingering(struct fence *lane,
-                                                const struct ledger_lingering *calls, size_t n,
+                                                struct ledger_lingering *calls, size_t n,
                                                 struct arena *arena);
 
 // ---- facts ----

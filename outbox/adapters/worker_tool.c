@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/log.h"
 #include "base/memory.h"
 #include "base/metric.h"
 #include "base/transit.h"
@@ -13,7 +14,7 @@
 #include "schemas/protect/mask.h"
 #include "worker/worker.h"
 
-#define LATE_RESULT_US (600 * CLOCK_SECOND)
+#define LATE_RESULT_US (630 * CLOCK_SECOND) /* after report_lingering() has named overdue calls */
 #define CATCH_UP_US (3 * CLOCK_SECOND)
 enum { DRAIN_POLL_US = 10000 };
 
@@ -22,7 +23,8 @@ struct invocation {
     struct dispatch *d;      /* after the timeout, a copy that waits for a late result */
     struct lingering *lingering;
     int64_t started_us, deadline_us;
-    bool begun, returned;
+    int64_t remaining_ms; /* for which it may execute after finish() */
+    bool begun, reported;
 };
 
 static void add_evidence(struct invocation *in, struct evidence_output seen)
@@ -54,7 +56,7 @@ static void settle(const struct invocation *in)
 static void finish(struct invocation *in)
 {
     worker_finish(&in->call);
-    lingering_end(in->lingering, in->returned);
+    lingering_end(in->lingering, in->remaining_ms);
     settle(in);
     free(in);
 }
@@ -196,7 +198,6 @@ static void on_message(struct worker_call *call, struct span verb, struct span b
     struct invocation *in = (struct invocation *)call;
     const struct json_value *value;
     struct json_error error;
-    in->returned = true;
     transit_set(&in->d->transit, body.n);
     if (body.n > (size_t)in->d->declared->max_response_bytes ||
         span_eq_text(body, OMITTED_RESULT)) {
@@ -211,6 +212,25 @@ static void on_message(struct worker_call *call, struct span verb, struct span b
     finish(in);
 }
 
+/* Returns whether to keep waiting for a function that an undo depends on. */
+static bool await_overdue(struct invocation *in)
+{
+    struct worker_call *call = &in->call;
+    bool connected = worker_is_connected(call);
+    if (connected && (worker_abandons(call) || worker_draining(call)))
+        return false;
+    if (!connected)
+        call->stuck = STUCK_REPLACE;
+    if (!in->reported)
+        log_event(LOG_WARN, "tool.stuck", LOG_SPAN("operation_id", in->d->claim.operation_id),
+                  LOG_SPAN("task_id", in->d->claim.task_id),
+                  LOG_TEXT("detail",
+                           connected ? "undos wait for its function; restart the application"
+                                     : "undos wait for its function, so the worker is replaced"));
+    in->reported = true;
+    return true;
+}
+
 static void on_tick(struct worker_call *call, int64_t now_us)
 {
     struct invocation *in = (struct invocation *)call;
@@ -221,6 +241,8 @@ static void on_tick(struct worker_call *call, int64_t now_us)
     }
     /* The ledger will trust "not found" and send the call again, so this attempt must be over. */
     bool must_end = in->d->declared->absent_is_final_after_ms > 0;
+    if (!must_end && lingering_overdue(in->lingering) && await_overdue(in))
+        return;
     /* A silent process may not have read the call. Its not_sent counts after the claim has expired,
      * but not after a recorded timeout. */
     if (!must_end && worker_silent(call) && in->deadline_us < now_us + CATCH_UP_US)
@@ -234,6 +256,7 @@ static void on_tick(struct worker_call *call, int64_t now_us)
     }
     judge_fault(in, "timeout", "the function did not return within the tool's timeout", true);
     if (in->d->is_copy) {
+        in->remaining_ms = LINGERING_TTL_MS;
         finish(in);
         return;
     }
@@ -249,6 +272,15 @@ static void on_lost(struct worker_call *call, const struct worker_loss *loss)
 {
     struct invocation *in = (struct invocation *)call;
     judge_fault(in, "worker_lost", loss->detail, loss->delivered);
+    if (loss->delivered && loss->alive) {
+        in->remaining_ms = LINGERING_TTL_MS;
+        /* A connected process outlives its pod, so its function has the rest of its timeout. */
+        int64_t left_us = in->deadline_us - clock_mono_us();
+        if (worker_is_connected(call) && atomic_load(&in->d->outbox->draining) && left_us > 0)
+            in->remaining_ms += left_us / CLOCK_MS;
+        if (in->lingering == NULL)
+            in->lingering = lingering_add(in->d);
+    }
     finish(in);
 }
 

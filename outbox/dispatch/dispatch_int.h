@@ -189,8 +189,11 @@ int64_t renewal_run(const struct outbox *outbox, struct fence *lane);
 // Tool functions that execute past their timeout. Call lingering_add() before settling the timeout,
 // and lingering_end() once; it takes ownership and accepts NULL. Threads: any.
 struct lingering *lingering_add(const struct dispatch *d);
-// Unless the function has `returned`, it counts as executing for another 30 s.
-void lingering_end(struct lingering *call, bool returned);
+enum { LINGERING_TTL_MS = 30000 }; // longer than a stopping pod takes to end its workers
+// The function counts as executing for another `ttl_ms`, up to ten minutes.
+void lingering_end(struct lingering *call, int64_t ttl_ms);
+// Whether the ledger wants the function stopped. Accepts NULL.
+bool lingering_overdue(const struct lingering *call);
 // Reports those that have changed or are due for renewal. A failure is retried by a later call.
 // Thread: settle.
 void lingering_report(struct fence *lane);

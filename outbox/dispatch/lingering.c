@@ -6,14 +6,16 @@
 #include "base/clock.h"
 #include "base/memory.h"
 
-enum { BATCH = 256, TTL_MS = 30000, RENEW_MS = 5000 };
+enum { BATCH = 256, MAX_TTL_MS = 600000, RENEW_MS = 5000 };
 
 struct lingering {
     TAILQ_ENTRY(lingering) link;
     char *operation_id;
     int32_t attempt;
     int64_t due_us; // 0: it has changed
-    bool ended, returned;
+    int64_t ttl_ms;
+    bool ended;
+    atomic_bool overdue;
 };
 
 static struct lock lock = LOCK_INIT;
@@ -24,18 +26,24 @@ struct lingering *lingering_add(const struct dispatch *d)
     struct lingering *call = memory_new(1, sizeof(*call));
     call->operation_id = memory_copy_bytes(d->claim.operation_id.p, d->claim.operation_id.n);
     call->attempt = d->claim.attempt;
+    call->ttl_ms = LINGERING_TTL_MS;
     LOCK_SCOPE(&lock);
     TAILQ_INSERT_HEAD(&calls, call, link);
     return call;
 }
 
-void lingering_end(struct lingering *call, bool returned)
+bool lingering_overdue(const struct lingering *call)
+{
+    return call != NULL && atomic_load(&call->overdue);
+}
+
+void lingering_end(struct lingering *call, int64_t ttl_ms)
 {
     if (call == NULL)
         return;
     LOCK_SCOPE(&lock);
     call->ended = true;
-    call->returned = returned;
+    call->ttl_ms = ttl_ms < MAX_TTL_MS ? ttl_ms : MAX_TTL_MS;
     call->due_us = 0;
     TAILQ_REMOVE(&calls, call, link);
     TAILQ_INSERT_HEAD(&calls, call, link);
@@ -47,15 +55,17 @@ static bool is_due(int64_t now_us)
     return !TAILQ_EMPTY(&calls) && TAILQ_FIRST(&calls)->due_us <= now_us;
 }
 
-static size_t take_due(int64_t now_us, struct arena *arena, struct ledger_lingering *reports)
+static size_t take_due(int64_t now_us, struct arena *arena, struct ledger_lingering *reports,
+                       struct lingering **kept)
 {
     LOCK_SCOPE(&lock);
     size_t n = 0;
     for (struct lingering *call = TAILQ_FIRST(&calls), *next;
          call != NULL && call->due_us <= now_us && n < BATCH; call = next) {
         next = TAILQ_NEXT(call, link);
+        kept[n] = call->ended ? NULL : call;
         reports[n++] = (struct ledger_lingering){arena_dup(arena, span_of(call->operation_id)),
-                                                 call->attempt, call->returned ? 0 : TTL_MS};
+                                                 call->attempt, call->ttl_ms, false};
         TAILQ_REMOVE(&calls, call, link);
         if (call->ended) {
             free(call->operation_id);
@@ -80,10 +90,14 @@ void lingering_report(struct fence *lane)
     for (int64_t now_us = clock_mono_us(); is_due(now_us);) {
         struct arena *arena CLEANUP(arena_drop) = arena_new();
         struct ledger_lingering reports[BATCH];
-        size_t n = take_due(now_us, arena, reports);
+        struct lingering *kept[BATCH]; // only this thread frees them
+        size_t n = take_due(now_us, arena, reports, kept);
         if (ledger_report_lingering(lane, reports, n, arena) != OUTCOME_OK) {
             make_all_due(); // the rows of those that have ended expire
             return;
         }
+        for (size_t i = 0; i < n; i++)
+            if (kept[i] != NULL && reports[i].overdue)
+                atomic_store(&kept[i]->overdue, true);
     }
 }

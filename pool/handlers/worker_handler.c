@@ -17,7 +17,7 @@
 
 /* At shutdown: when a stuck attempt's process is ended, and when its run is released regardless. */
 #define SHUTDOWN_STUCK_US (500 * CLOCK_MS)
-#define SHUTDOWN_WAIT_US (2 * CLOCK_SECOND)
+#define SHUTDOWN_WAIT_US (1500 * CLOCK_MS) /* ending the process must also fit in DRAIN_US */
 #define CONNECTED_REPORT_US (5 * CLOCK_SECOND)
 
 enum save_state { SAVE_NONE, SAVE_WAITING, SAVE_COMMITTING };
@@ -118,7 +118,11 @@ static void await_stop(struct step *step, int64_t now_us)
     bool connected = worker_is_connected(&step->call);
     bool pod_ends = atomic_load(&step->pool->stopping);
     if (pod_ends && session_stopped(s) >= SESSION_DRAIN && waited_us >= SHUTDOWN_WAIT_US) {
-        if (connected && !worker_abandons(&step->call))
+        if (!connected) {
+            step->call.stuck = STUCK_END_NOW; /* on_lost() then releases the run */
+            return;
+        }
+        if (!worker_abandons(&step->call))
             let_lease_expire(step);
         hand_back(step);
         return;

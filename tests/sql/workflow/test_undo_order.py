@@ -118,7 +118,17 @@ def test_the_divergence_of_a_spawned_task_prevents_no_rollback(db, run, detached
 
 
 def linger(db, operation, ttl_ms, attempt=1):
-    db.sql("SELECT @iface@.report_lingering(%s, %s::integer[], %s::bigint[])", [operation], [attempt], [ttl_ms])
+    """Returns whether the attempt is overdue."""
+    query = "SELECT @iface@.report_lingering(%s, %s::integer[], %s::bigint[])"
+    return bool(db.sql(query, [operation], [attempt], [ttl_ms]))
+
+
+def test_only_an_old_attempt_of_a_call_with_an_undo_is_overdue(db, run):
+    operations = [effect(db, run, name, {}) for name in ("s", "irreversible")]
+    register_undo(db, run, call="s")
+    assert [linger(db, operation, 60000) for operation in operations] == [False, False]
+    db.sql("UPDATE @schema@.lingering_calls SET since = since - interval '10 min'")
+    assert [linger(db, operation, 60000) for operation in operations] == [True, False]
 
 
 @pytest.mark.parametrize("ending", ["return", "expiry"])

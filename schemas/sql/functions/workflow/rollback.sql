@@ -182,7 +182,7 @@ BEGIN
         WHEN x.open IS NOT NULL THEN @schema@.explain_operations(x.open)
         WHEN x.failed IS NOT NULL THEN @schema@.wait_reason('compensation_failed', format('Operation %s could not be undone.', x.failed),
             'Check the remote system, then use holdfast op undone with --gone or --stands.')
-        WHEN v_call IS NOT NULL THEN @schema@.wait_reason('operation', format('An attempt of %s is still executing after its timeout.', v_call),
+        WHEN v_call IS NOT NULL THEN @schema@.wait_reason('operation', format('An attempt of %s may still be executing.', v_call),
             'Wait, or restart its worker.')
         WHEN x.due IS NOT NULL THEN @schema@.wait_reason('compensation', format('The compensation of %s is due.', x.due),
             format('If it is not sent, start a pod that has the tool %s and the encryption keys.',

@@ -1,0 +1,67 @@
+"""A deploy does not cut off new calls, and no attempt or undo overtakes the code of an ending process."""
+
+import signal
+import time
+
+import pytest
+
+from tests.lib.stack import wait_until
+from tests.sdk.cluster import APPS, PATIENCE, python_worker
+from tests.sdk.saga_shop import Shop
+
+
+@pytest.fixture
+def shop(build, postgres, kafka, tmp_path, python_site):
+    made = Shop(build, postgres, kafka, tmp_path, python_worker(python_site, APPS / "shutdown_order.py"))
+    yield made
+    made.finish()
+
+
+def start_sagas(shop, tasks, settings=None):
+    pod = shop.start(settings)
+    for task in tasks:
+        shop.begin(task, "saga")
+    wait_until(lambda: all(map(shop.effects, tasks)), PATIENCE, "the first attempts")
+    return pod
+
+
+def test_a_stopping_pod_claims_no_call(shop):
+    old = start_sagas(shop, ["step"], {"pool.grace_ms": 300000})
+    old.signal(signal.SIGTERM)
+    old.await_events("pod.signal", PATIENCE)
+    shop.start({"dispatch.enabled": "false"})
+    shop.begin("payment", "payment")
+    shop.operation("payment", "true")
+    time.sleep(1)  # ten dispatch intervals
+    old.kill()
+    assert shop.operation("payment", "true").attempts == 0
+
+
+def test_a_step_is_handed_over_after_its_process_has_ended_although_a_call_is_in_flight(shop):
+    old = start_sagas(shop, ["step", "call"], {"pool.grace_ms": 100})
+    shop.start().await_events("pod.running", PATIENCE)
+    old.signal(signal.SIGTERM)
+    for task in ("step", "call"):
+        shop.rolled_back(task)
+        assert shop.effects(task) == ["reserve", "reserve", "release"]
+
+
+def test_an_undo_waits_for_a_call_that_a_shutdown_has_abandoned(shop):
+    old = start_sagas(shop, ["call"], {"pool.grace_ms": 100})
+    shop.start().await_events("pod.running", PATIENCE)
+    old.signal(signal.SIGTERM)
+    shop.until("call", "r.status = 'failed'")
+    assert old.wait(PATIENCE) == 0
+    assert shop.db.sql(
+        "UPDATE @schema@.lingering_calls SET expires_at = now() WHERE expires_at > now() RETURNING attempt"
+    )
+    shop.rolled_back("call")
+    assert shop.effects("call")[-1] == "release"
+
+
+def test_a_tool_function_that_never_returns_is_ended_before_its_undo(shop):
+    start_sagas(shop, ["timeout"])
+    shop.until("timeout", "r.status = 'failed'")
+    shop.db.sql("UPDATE @schema@.lingering_calls SET since = since - interval '10 min'")
+    shop.rolled_back("timeout")
+    assert shop.effects("timeout")[-2:] == ["reserve-overlaps", "release"]
