@@ -58,3 +58,8 @@ void ending_begin(int64_t grace_us)
     if (thread_start(&watchman, "ending", watch, &last_us))
         pthread_detach(watchman);
 }
+
+bool ending_has_begun(void)
+{
+    return ending_cap(CLOCK_FOREVER) != CLOCK_FOREVER;
+}

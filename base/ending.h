@@ -19,6 +19,7 @@
 
 /* The process is asked to end: the instant is ENDING_US after the grace period. Once. */
 void ending_begin(int64_t grace_us);
+bool ending_has_begun(void);
 
 /* Has the kernel kill the process one second after the forced end. That end writes to the log
  * first, so it cannot happen while the log is blocked. Call it before logging the request. */

@@ -297,11 +297,21 @@ bool supervised_failed(const struct supervised *c)
     return c->exited && peek_exit(c).si_status != 0;
 }
 
+bool supervised_terminated(const struct supervised *c)
+{
+    siginfo_t info = peek_exit(c);
+    return info.si_code == CLD_KILLED && info.si_status == SIGTERM;
+}
+
 static void await_exit(const struct supervised *c, int64_t until_us)
 {
     struct pollfd end = {.fd = c->exit_fd, .events = POLLIN};
     if (c->pid == 0)
         return;
+    /* The program behind a shell that has gone is still cleaning up. */
+    if (supervised_running(c) && c->waits_for_output && !c->output_closed &&
+        supervised_terminated(c))
+        (void)poll(&(struct pollfd){.fd = c->child.out}, 1, clock_poll_ms(until_us));
     while (supervised_running(c) && !c->exited && !has_exited(c) && clock_mono_us() < until_us)
         if (poll(&end, 1, end.fd >= 0 ? clock_poll_ms(until_us) : 1) > 0)
             return;

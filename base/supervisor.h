@@ -140,6 +140,8 @@ static inline bool supervised_running(const struct supervised *c)
 
 /* True if the process has exited with an error or a signal, while its group still runs. */
 bool supervised_failed(const struct supervised *c);
+/* The same for an end by SIGTERM. */
+bool supervised_terminated(const struct supervised *c);
 /* Writes what the pipe takes of `input`, and the rest later. SIGPIPE must be blocked. */
 void supervised_flush(struct supervised *c);
 /* For an owner that writes to child.in itself: the next wait ends once the pipe has room. */

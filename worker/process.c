@@ -2,6 +2,7 @@
 #include <errno.h>
 
 #include "base/clock.h"
+#include "base/ending.h"
 #include "base/log.h"
 #include "base/process.h"
 #include "base/shell.h"
@@ -31,7 +32,8 @@ void worker_process_reset(struct worker_process *p)
     p->throttled = false;
     kept_clear(p);
     p->kill_reason = NULL;
-    p->trial_us = 0;
+    p->trial_us = p->drain_us = 0;
+    p->os.input_complete = p->os.waits_for_output = false;
     p->heartbeat = (struct heartbeat){0};
 }
 
@@ -142,8 +144,11 @@ static void route(struct supervised *os, struct span line)
         fail(p, "sent a line that is not \"ID VERB JSON\"");
     } else if (m.id == 0 && span_eq_text(m.verb, "hello")) {
         (worker_listens(p->worker) ? connection_greet : greet)(p, m.body);
-    } else if (m.id == 0 && span_eq_text(m.verb, "drain") && worker_listens(p->worker)) {
-        connection_drain(p, m.body);
+    } else if (m.id == 0 && span_eq_text(m.verb, "drain")) {
+        if (worker_listens(p->worker))
+            connection_drain(p, m.body);
+        else
+            drain_start(p);
     } else {
         struct worker_call *call = calls_find(p, m.id);
         if (p->ready)
@@ -161,7 +166,8 @@ static void on_too_long(struct supervised *os)
 static void on_closed(struct supervised *os)
 {
     struct worker_process *p = (struct worker_process *)os;
-    if (os->output_closed || !worker_listens(p->worker)) /* a socket may still hold replies */
+    /* A socket may still hold replies. */
+    if (worker_listens(p->worker) ? os->output_closed : !drain_on_closed(p))
         fail(p, NULL);
 }
 
@@ -201,7 +207,9 @@ void worker_process_tick(struct worker_process *p, int64_t now_us)
     }
     if (p->worker->extra == EXTRA_FAILS && now_us >= p->worker->extra_retry_us)
         p->worker->extra = EXTRA_UNTRIED;
-    replace_tick(p);
+    drain_tick(p, now_us);
+    if (!p->os.input_complete)
+        replace_tick(p);
     if (p->spare)
         return;
     if (p->active.n + p->queued.n > 0)
@@ -211,7 +219,8 @@ void worker_process_tick(struct worker_process *p, int64_t now_us)
         fail(p, p->kill_reason);
     } else if (!supervised_running(&p->os)) {
         /* The isolation process starts last, so that it cannot take the others' port. */
-        bool wanted = !p->on_demand || (p->queued.n > 0 && atomic_load(&p->worker->running));
+        bool wanted = p->on_demand ? p->queued.n > 0 && atomic_load(&p->worker->running)
+                                   : !ending_has_begun();
         if (now_us >= p->restart_us && wanted)
             spawn(p, now_us);
     } else if (ready && p->on_demand && now_us - p->used_us > IDLE_US) {

@@ -9,7 +9,6 @@
 
 #define TICK_US (100 * CLOCK_MS)
 #define THROTTLED_US (10 * CLOCK_MS)
-#define EXIT_GRACE_US CLOCK_SECOND
 #define ABSENT_US (5 * CLOCK_SECOND) /* a restart of the application keeps its build live */
 
 void workers_post(struct workers *all, void (*fn)(void *), void *argument)
@@ -312,13 +311,8 @@ static int64_t announce_end(struct workers *all, int64_t grace_us)
     /* The ledger relies on the prompt end of a tool function that the pod has given up. */
     if (all->abandoned || grace_us < EXIT_GRACE_US)
         grace_us = EXIT_GRACE_US;
-    struct text body CLEANUP(text_free) = TEXT_EMPTY;
-    text_addf(&body, "{\"grace_ms\":%lld}", (long long)(grace_us / CLOCK_MS));
-    for (struct worker_process *p = all->processes; p < all->processes + all->process_n; p++)
-        if (p->ready && p->worker->protocol >= 3 && all->purpose == WORKERS_SERVE) {
-            calls_write(p, 0, "shutdown", text_span(&body));
-            supervised_flush(&p->os);
-        }
+    for (size_t i = 0; all->purpose == WORKERS_SERVE && i < all->process_n; i++)
+        drain_announce(&all->processes[i], grace_us);
     for (size_t i = 0; i < all->n; i++)
         listen_close(&all->workers[i]);
     return grace_us;

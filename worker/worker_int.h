@@ -13,6 +13,7 @@ enum { SPARE_PROCESSES = 4 };
 enum { MAX_CONNECTIONS = 128 };
 /* Limits the durations in messages from a worker. */
 #define MAX_DELAY_MS (INT64_C(366) * 86400000)
+#define EXIT_GRACE_US CLOCK_SECOND /* the least time for stop hooks */
 
 struct call_list {
     struct worker_call *first, *last;
@@ -112,6 +113,7 @@ struct worker_process {
     bool throttled;        /* the pod does not read from it */
     /* Monotonic times. */
     int64_t restart_us, used_us;
+    int64_t drain_us;        /* if not 0, it has asked to stop and is ended then */
     int64_t trial_us;        /* if not 0, an extra process becomes ready by surviving until then */
     const char *kill_reason; /* set by worker_kill() */
     struct call_list queued, active;
@@ -167,6 +169,14 @@ void worker_process_init(struct worker_process *p, struct supervisor *supervisor
 void worker_process_tick(struct worker_process *p, int64_t now_us);
 /* Ends the process without a failure. Its remaining calls are lost. */
 void worker_process_close(struct worker_process *p);
+
+/* drain.c */
+void drain_start(struct worker_process *p);
+/* After an exit or the close of a pipe. Returns false if that is a crash. */
+bool drain_on_closed(struct worker_process *p);
+/* Tells a process how long its stop hooks may take. */
+void drain_announce(struct worker_process *p, int64_t grace_us);
+void drain_tick(struct worker_process *p, int64_t now_us);
 
 /* replace.c */
 size_t replace_count_stuck(const struct worker_process *p, enum worker_stuck at_least);

@@ -23,7 +23,8 @@ const (
 	refusedDelay = 10 * time.Second
 	welcomeTime  = 5 * time.Second
 	lingerTime   = time.Minute
-	stuckStatus  = 75 // EX_TEMPFAIL
+	maxGrace     = time.Hour // a pod enforces its grace period on a process that it started
+	stuckStatus  = 75        // EX_TEMPFAIL
 )
 
 // Worker is an app that is served in the background. It is safe for concurrent use.
@@ -81,6 +82,8 @@ func (w *Worker) Stop(ctx context.Context) error {
 	timeout := time.Duration(w.grace.Load())
 	if deadline, ok := ctx.Deadline(); ok {
 		timeout = max(time.Until(deadline), 0)
+	} else if w.piped {
+		timeout = maxGrace
 	}
 	w.mu.Lock()
 	w.stopping, w.problem = true, "stopped"

@@ -44,15 +44,19 @@ func (a *App) serveForeground() error {
 		return err
 	}
 	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, syscall.SIGTERM)
+	defer signal.Stop(signals)
 	if !w.piped {
-		signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT)
+		signal.Notify(signals, syscall.SIGINT)
 	}
 	select {
 	case <-signals:
 	case <-w.ended:
 		err = w.fatal
 	}
-	signal.Stop(signals)             // a second one ends the process at once
+	if !w.piped {
+		signal.Stop(signals) // a second one ends the process at once
+	}
 	_ = w.Stop(context.Background()) // what is still running ends with the process
 	return err
 }
@@ -114,7 +118,7 @@ func (a *App) launch(socket string, foreground bool) (*Worker, error) {
 			return
 		}
 		w.fatal = w.servePipes(os.NewFile(inputFD, "pod input"), os.NewFile(outputFD, "pod output"))
-		if !foreground {
+		if running := w.use(nil); running && !foreground {
 			_ = syscall.Kill(os.Getpid(), syscall.SIGTERM) // the pod has stopped this process
 		}
 	}()
@@ -155,8 +159,12 @@ func (a *App) hello(build string) (json.RawMessage, error) {
 
 func (w *Worker) servePipes(input io.Reader, output io.Writer) error {
 	defer w.runStopHooks()
+	router := w.newRouter()
+	if !w.use(router) {
+		return nil
+	}
 	w.setProblem("")
-	return w.newRouter().serve(input, output)
+	return router.serve(input, output)
 }
 
 func (w *Worker) runStopHooks() {

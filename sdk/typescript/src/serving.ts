@@ -186,8 +186,42 @@ class Connection implements Worker {
   }
 }
 
-/** If a pod started this process, serves it and exits when it closes the input pipe. The caller sends `hello`. */
-function claimPipes(app: App): Router | undefined {
+/** Serves the pod that started this process. When that closes the input, it exits unless stop() is waiting. */
+class Pipes implements Worker {
+  readonly router: Router;
+  private readonly ended: Promise<unknown>;
+  private stopped?: Promise<void>;
+
+  constructor(private readonly app: App) {
+    const input = new Socket({ fd: INPUT_FD, readable: true, writable: false });
+    this.router = route(app, input, new Socket({ fd: OUTPUT_FD, readable: false, writable: true }), () => {});
+    this.ended = new Promise((resolve) => input.on("end", resolve));
+    input.on("end", () => {
+      this.stopped ??= runStopHooks(app.stopHooks).then(() => process.exit());
+    });
+  }
+
+  get connected(): boolean {
+    return !this.stopped;
+  }
+
+  get problem(): string | undefined {
+    return this.stopped && "stopped";
+  }
+
+  drain(): void {
+    if (!this.stopped) this.router.send("0", "drain", {});
+  }
+
+  stop(timeout?: Duration): Promise<void> {
+    const ms = timeout === undefined ? Infinity : milliseconds(timeout); // the pod enforces its grace period
+    this.drain();
+    return (this.stopped ??= within(ms, this.ended).then(() => runStopHooks(this.app.stopHooks)));
+  }
+}
+
+/** Returns the pipes if a pod started this process. The caller sends `hello`. */
+function claimPipes(app: App): Pipes | undefined {
   if (process.env.HOLDFAST_WORKER_PROTOCOL === undefined) return undefined;
   delete process.env.HOLDFAST_WORKER_PROTOCOL;
   if (Number(process.env.HOLDFAST_WORKER_PROTOCOL_MAX ?? 1) < PROTOCOL) {
@@ -196,17 +230,18 @@ function claimPipes(app: App): Router | undefined {
   }
   captureOutput();
   tolerateRejections(true);
-  const input = new Socket({ fd: INPUT_FD, readable: true, writable: false });
-  input.on("end", () => void runStopHooks(app.stopHooks).then(() => process.exit()));
-  return route(app, input, new Socket({ fd: OUTPUT_FD, readable: false, writable: true }), () => {});
+  return new Pipes(app);
 }
 
-async function serveInForeground(app: App, options: ConnectOptions, piped?: Router): Promise<void> {
+async function serveInForeground(app: App, options: ConnectOptions, piped?: Pipes): Promise<void> {
   await app.start().catch((error: unknown) => {
     console.error("a start hook failed:", error);
     process.exit(1);
   });
-  if (piped) return piped.send("0", "hello", hello(app));
+  if (piped) {
+    process.on("SIGTERM", () => piped.drain());
+    return piped.router.send("0", "hello", hello(app));
+  }
   const connection = new Connection(app, options, true);
   await Promise.race([connection.ended, once(process, "SIGTERM"), once(process, "SIGINT")]);
   await connection.stop();
@@ -222,8 +257,8 @@ export async function connect(app: App, options: ConnectOptions): Promise<Worker
   const piped = claimPipes(app);
   await app.start();
   if (piped) {
-    piped.send("0", "hello", hello(app));
-    return { connected: true, problem: undefined, stop: () => runStopHooks(app.stopHooks.splice(0)) };
+    piped.router.send("0", "hello", hello(app));
+    return piped;
   }
   const connection = new Connection(app, options, false);
   await within(WELCOME_MS, connection.answered); // from then on, the pod knows the names of the tasks

@@ -1,6 +1,7 @@
 """An application with a port, a crash and slow hooks. Environment variables select its variants."""
 
 import asyncio
+import multiprocessing
 import os
 import socket
 import sys
@@ -33,6 +34,19 @@ async def render(ctx, options):
 @app.task(max_attempts=1)
 def crash(ctx):
     os._exit(1)
+
+
+@app.task
+def forks(ctx):
+    def terminate_after(seconds):
+        child = multiprocessing.get_context("fork").Process(target=time.sleep, args=[20])
+        child.start()
+        time.sleep(seconds)
+        child.terminate()
+        child.join()
+        return child.exitcode
+
+    return [terminate_after(0), terminate_after(0.2)]
 
 
 @app.tool(timeout="3s")

@@ -2,6 +2,7 @@
 
 import asyncio
 import atexit
+import contextlib
 import functools
 import importlib
 import logging
@@ -13,12 +14,13 @@ import time
 from pathlib import Path
 from typing import Self
 
-from . import _link, _logs, _loop, _stack, _worker
+from . import _link, _logs, _loop, _os_signals, _stack, _worker
 from ._values import Duration, Object, milliseconds
 from .app import App
 
 log = logging.getLogger("holdfast")
 _RETRY_SECONDS, _REFUSED_SECONDS, _WELCOME_SECONDS, _LINGER_SECONDS = 0.25, 10, 5, 60
+_MAX_GRACE_MS = 3_600_000  # a pod enforces its grace period on a process that it started
 _SIGNALS = (signal.SIGTERM, signal.SIGINT)
 _first: "Worker | None" = None  # only it may use the pipes
 
@@ -52,7 +54,7 @@ class Worker:
         self._pid = os.getpid()
         self._loop: asyncio.AbstractEventLoop | None = None
         self._link: _link.Link | None = None
-        self._grace_ms = 10_000
+        self._grace_ms = _MAX_GRACE_MS if piped else 10_000
         self._foreground = self._refused = self._stopping = self._stuck = False
         self._error: BaseException | None = None
         self._over = asyncio.Event()
@@ -94,10 +96,15 @@ class Worker:
         asyncio.get_running_loop().call_later(timeout_ms / 1000 + 1 if self._link else 0, self._over.set)
 
     def _on_signal(self) -> None:
-        for number in _SIGNALS:  # a second one ends the process at once
-            asyncio.get_running_loop().remove_signal_handler(number)
-            signal.signal(number, signal.SIG_DFL)
+        if not self._piped:  # a second one ends the process at once
+            for number in _SIGNALS:
+                signal.signal(number, signal.SIG_DFL)
         self._drain(self._grace_ms)
+
+    def _stop_signals(self) -> tuple[int, ...]:
+        if not self._piped:
+            return _SIGNALS
+        return (signal.SIGTERM,) if signal.getsignal(signal.SIGTERM) == signal.SIG_DFL else ()
 
     def _on_stuck(self) -> None:
         self._stuck = True
@@ -159,18 +166,17 @@ class Worker:
 
     async def _serve_pipes(self, hello: Object) -> None:
         _logs.keep_levels()
+        self._link = await _link.over_pipes(self._app)
         self.problem = None
         self._answered.set()
-        await (await _link.over_pipes(self._app)).serve(hello, self._on_status)
+        await self._link.serve(hello, self._on_status)
 
     async def _run(self) -> None:
         self._loop = asyncio.get_running_loop()
-        async with self._app.hooks.running():
+        async with contextlib.AsyncExitStack() as stack, self._app.hooks.running():
             hello = _worker.hello(self._app) | {"started_ms": int(time.time() * 1000)}
             self._started.set()
-            if not self._piped and threading.current_thread() is threading.main_thread():
-                for number in _SIGNALS:
-                    self._loop.add_signal_handler(number, self._on_signal)
+            stack.enter_context(_os_signals.handled(self._stop_signals(), self._on_signal))
             serving = asyncio.create_task((self._serve_pipes if self._piped else self._stay_connected)(hello))
             serving.add_done_callback(lambda _: self._over.set())
             await self._over.wait()

@@ -18,6 +18,7 @@ public final class Serving implements holdfast.Worker {
     private static final long REFUSED_MS = 10_000;
     private static final long WELCOME_MS = 5000;
     private static final long LINGER_MS = 60_000;
+    private static final long MAX_GRACE_MS = 3_600_000; // a pod enforces its own on a process that it started
     private static final int STUCK_STATUS = 75; // EX_TEMPFAIL
 
     private final Registry registry;
@@ -56,7 +57,7 @@ public final class Serving implements holdfast.Worker {
             return 1;
         }
         if (PodPipes.offered()) {
-            return serving.servePipes();
+            return serving.servePipes(true);
         }
         Runtime.getRuntime().addShutdownHook(new Thread(serving::close, "holdfast-stop"));
         serving.stayConnected(true);
@@ -74,8 +75,7 @@ public final class Serving implements holdfast.Worker {
         } catch (Exception e) {
             throw new IllegalStateException("a start hook failed", e);
         }
-        Runnable job =
-                PodPipes.offered() ? () -> System.exit(serving.servePipes()) : () -> serving.stayConnected(false);
+        Runnable job = PodPipes.offered() ? serving::servePipesAndExit : () -> serving.stayConnected(false);
         var thread = new Thread(job, "holdfast-worker");
         thread.setDaemon(true);
         thread.start();
@@ -131,17 +131,30 @@ public final class Serving implements holdfast.Worker {
         }
     }
 
-    private int servePipes() {
-        problem = null;
-        answered.countDown();
+    private void servePipesAndExit() {
+        int status = servePipes(false);
+        if (!isStopping()) {
+            System.exit(status);
+        }
+    }
+
+    private int servePipes(boolean foreground) {
+        graceMs = MAX_GRACE_MS;
         try {
-            new Transport(registry, new PodPipes(), hello).run(this::onStatus);
+            transport = new Transport(registry, new PodPipes(), hello);
+            if (foreground) {
+                Sigterm.handle(() -> transport.send(0, "drain", Json.object()));
+            }
+            problem = null;
+            answered.countDown();
+            transport.run(this::onStatus);
             return 0;
         } catch (Throwable e) {
             Logs.warn("the worker cannot continue", e);
             return 1;
         } finally {
             runStopHooks();
+            ended.countDown();
         }
     }
 

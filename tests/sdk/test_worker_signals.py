@@ -1,0 +1,87 @@
+"""SIGTERM to a worker that the pod started cuts off no call, and still ends that worker's own children."""
+
+import os
+import signal
+
+import pytest
+
+from tests.lib.stack import wait_until
+from tests.sdk.cluster import PATIENCE, Cluster, worker_pid
+from tests.sdk.connecting import Listening, begin, notes, unblock
+from tests.sdk.languages import LANGUAGES, command, worker
+
+pytestmark = pytest.mark.timeout(600)
+
+
+@pytest.fixture
+def start(request, build, postgres, kafka, tmp_path):
+    def start(line, grace_ms=300000):
+        cluster = Cluster(build, postgres, kafka, tmp_path, line)
+        request.addfinalizer(cluster.finish)
+        settings = {"pool.grace_ms": grace_ms, "tool.slow.kind": "worker", "tool.slow.timeout_ms": 120000}
+        return cluster, cluster.start(settings)
+
+    return start
+
+
+def signal_during_work(cluster, pod, task_id, *others):
+    work = begin(cluster, "neighbour", task_id)
+    wait_until(lambda: {"call 1", "step"} == set(notes(cluster, task_id)), PATIENCE, "the call and the step")
+    pid = worker_pid(pod)
+    os.killpg(os.getpgid(pid), signal.SIGTERM)
+    for other in others:
+        other.signal(signal.SIGTERM)
+    wait_until(lambda: any(event["pid"] == pid for event in pod.events("worker.draining")), PATIENCE, "the drain")
+    return work, pid
+
+
+@pytest.mark.parametrize("language", LANGUAGES)
+def test_a_signalled_worker_finishes_its_work_and_is_restarted(request, start, language):
+    cluster, pod = start(worker(request, language, "attempts"))
+    work, pid = signal_during_work(cluster, pod, "work")
+    os.kill(pid, signal.SIGTERM)  # launchers forward the signal
+    unblock(cluster, "work")
+    assert work.result(PATIENCE) == [pid, pid]
+    wait_until(lambda: worker_pid(pod) != pid, PATIENCE, "a new process")
+    assert not pod.events("worker.ended")
+
+
+def test_a_signal_to_the_whole_service_ends_only_the_shell_at_once(request, start):
+    cluster, pod = start(worker(request, "python", "hosted").removeprefix("exec ") + "; exit $?")
+    signal_during_work(cluster, pod, "work", pod)
+    unblock(cluster, "work")
+    assert pod.wait(PATIENCE) == 0
+    assert [row.status for row in cluster.db.sql("SELECT status FROM @schema@.tool_operations")] == ["succeeded"]
+    assert notes(cluster, "hook") == ["flushed"]
+    assert len(pod.events("worker.started")) == 1
+
+
+@pytest.mark.full_except("python")
+@pytest.mark.parametrize("language", LANGUAGES)
+def test_the_stop_of_a_background_worker_waits_for_its_work(request, start, language, tmp_path):
+    os.mkfifo(tmp_path / "input")  # on which the application waits, until the pod ends it
+    line = worker(request, language, "attempts").replace(" -m holdfast", "")
+    cluster, pod = start(f"{line} background <>{tmp_path}/input", 5000)
+    work, pid = signal_during_work(cluster, pod, "work")
+    assert "shutting down" not in str(pod.events("worker.output"))
+    unblock(cluster, "work")
+    assert work.result(PATIENCE) == [pid, pid]
+    wait_until(lambda: "shutting down" in str(pod.events("worker.output")), PATIENCE, "the return of stop()")
+
+
+def test_the_grace_period_limits_the_drain(request, start):
+    cluster, pod = start(worker(request, "python", "attempts"), 100)
+    work, pid = begin(cluster, "long", "work"), worker_pid(pod)
+    os.kill(pid, signal.SIGTERM)
+    assert "pool.grace_ms" in pod.await_events("worker.ended", PATIENCE)[0]["detail"]
+    unblock(cluster, "work")
+    assert work.result(PATIENCE) != pid
+
+
+def test_a_task_can_terminate_its_forked_children(request, build, postgres, kafka, tmp_path):
+    cluster = Listening(build, postgres, kafka, tmp_path)
+    request.addfinalizer(cluster.finish)
+    cluster.start()
+    with cluster.application(command(request, "python", "hosted")) as app:
+        assert cluster.client.submit("forks").result(PATIENCE) == [-signal.SIGTERM] * 2
+        assert cluster.client.submit("pid").result(PATIENCE) == app.pid
