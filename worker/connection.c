@@ -179,7 +179,8 @@ void connection_tick(struct worker_process *p, int64_t now_us)
     } else if (is_hung(p, now_us)) {
         evict(p, "the worker process did not respond within stop_timeout_ms");
     } else if (stuck > 0 && stuck == p->active.n) {
-        evict(p, "an attempt did not stop within stop_timeout_ms");
+        evict(p, "a task or tool function did not stop; see attempt.stuck or tool.stuck in the "
+                 "pod's log");
     } else if (stuck > 0 && p->peer.leave_us == 0) {
         p->peer.leave_us = CLOCK_FOREVER; /* its other calls finish first */
         p->draining = p->worker->all->peers_changed = true;

@@ -138,6 +138,8 @@ bool worker_abandons(const struct worker_call *call);
 bool worker_overdue(const struct worker_call *call, int64_t now_us);
 /* Has such a process log a warning. */
 void worker_warn(struct worker_call *call, const char *detail);
+/* Ends the process of a tool function that does not return, once its other calls have finished. */
+void worker_end_tool(struct worker_call *call);
 /* Kills the process, which the pod has started, of a call that has begun. Its calls are lost after
  * this round of ticks. `why` is static and continues "worker NAME ". */
 void worker_kill(struct worker_call *call, const char *why);

@@ -24,7 +24,7 @@ struct invocation {
     struct lingering *lingering;
     int64_t started_us, deadline_us;
     int64_t remaining_ms; /* for which it may execute after finish() */
-    bool begun, reported;
+    bool begun;
 };
 
 static void add_evidence(struct invocation *in, struct evidence_output seen)
@@ -216,18 +216,15 @@ static void on_message(struct worker_call *call, struct span verb, struct span b
 static bool await_overdue(struct invocation *in)
 {
     struct worker_call *call = &in->call;
-    bool connected = worker_is_connected(call);
-    if (connected && (worker_abandons(call) || worker_draining(call)))
+    if (worker_is_connected(call) && worker_abandons(call))
         return false;
-    if (!connected)
-        call->stuck = STUCK_REPLACE;
-    if (!in->reported)
-        log_event(LOG_WARN, "tool.stuck", LOG_SPAN("operation_id", in->d->claim.operation_id),
-                  LOG_SPAN("task_id", in->d->claim.task_id),
-                  LOG_TEXT("detail",
-                           connected ? "undos wait for its function; restart the application"
-                                     : "undos wait for its function, so the worker is replaced"));
-    in->reported = true;
+    if (call->stuck != STUCK_REPLACE) {
+        log_event(
+            LOG_WARN, "tool.stuck", LOG_SPAN("operation_id", in->d->claim.operation_id),
+            LOG_SPAN("task_id", in->d->claim.task_id),
+            LOG_TEXT("detail", "undos wait for its function, so the worker process must end"));
+        worker_end_tool(call);
+    }
     return true;
 }
 

@@ -44,6 +44,7 @@ func (w *worker) serve(input io.Reader, output io.Writer) error {
 		}
 		id, verb := string(parts[0]), string(parts[1])
 		if id == "0" && verb != "ping" {
+			w.toolStuck = w.toolStuck || verb == "tool_stuck"
 			w.onStatus(verb, parts[2])
 		} else if err := w.receive(id, verb, parts[2]); err != nil {
 			w.refuse(id, verb, err)
@@ -58,6 +59,7 @@ type worker struct {
 	pending   chan struct{} // output is waiting
 	onStatus  func(verb string, body []byte)
 	closed    atomic.Bool
+	toolStuck bool     // belongs to the serving goroutine
 	executing sync.Map // by ID: false for a tool, true for an invocation that has not stopped
 
 	mu     sync.Mutex

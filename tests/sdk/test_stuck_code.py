@@ -3,6 +3,7 @@
 import contextlib
 import os
 import signal
+import subprocess
 import time
 from pathlib import Path
 
@@ -116,3 +117,58 @@ def test_abandoned_code_ends_no_process_and_its_run_fails(request, cluster):
         with pytest.raises(holdfast.TaskFailed, match="timeout"):
             begin(cluster, "job", "job", {}).result(PATIENCE)
         assert app.alive()
+
+
+def resolve_call(cluster):
+    def resolve(call):
+        words = (
+            f"op resolve {call.operation_id} --succeeded --result 1 -r test --evidence seen --revision {call.revision}"
+        )
+        argv = cluster.command(*words.split(), settings={"postgres.dsn": cluster.boss_dsn})
+        return subprocess.run(argv, check=False).returncode == 0  # the pod may have changed the revision
+
+    query = "SELECT operation_id, revision FROM holdfast.tool_operations WHERE status = 'unknown'"
+    wait_until(lambda: any(map(resolve, cluster.db.sql(query))), PATIENCE, "the unknown call")
+    wait_until(lambda: cluster.db.sql("SELECT 1 FROM holdfast.rollbacks"), PATIENCE, "the rollback")
+
+
+def await_undo(cluster, task_id):
+    """Skips the time for which the ledger waits after the function has been lost."""
+
+    def released():
+        cluster.db.sql("UPDATE holdfast.lingering_calls SET expires_at = now()")
+        return "released" in notes(cluster, task_id)
+
+    assert notes(cluster, task_id) == ["call 1"]
+    wait_until(released, PATIENCE, "the undo")
+    assert notes(cluster, task_id) == ["call 1", "released"]
+
+
+@pytest.mark.full_except("python")
+@pytest.mark.parametrize("language", LANGUAGES)
+def test_a_tool_function_that_holds_up_an_undo_ends_its_process(request, cluster, language):
+    words = command(request, language, "attempts")
+    cluster.start({"tool.slow.kind": "worker", "tool.slow.timeout_ms": 1000})
+    with cluster.application(words) as first:
+        begin(cluster, "undone", "order")
+        resolve_call(cluster)
+        with cluster.application(words):
+            cluster.db.sql("UPDATE holdfast.lingering_calls SET since = since - interval '10 min'")
+            assert first.wait(PATIENCE) == STUCK_STATUS
+            await_undo(cluster, "order")
+
+
+def test_an_undo_waits_for_the_timeout_of_a_tool_function_whose_pod_has_stopped(request, cluster):
+    words = command(request, "python", "attempts")
+    pod = cluster.start({"tool.slow.kind": "worker", "tool.slow.timeout_ms": 300000, "pool.grace_ms": 100})
+    with cluster.application(words) as first:
+        begin(cluster, "undone", "order")
+        pod.signal(signal.SIGTERM)
+        assert pod.wait(PATIENCE) == 0
+        assert cluster.db.sql("SELECT 1 FROM holdfast.lingering_calls WHERE expires_at > now() + interval '3 min'")
+        cluster.start()
+        with cluster.application(words):
+            resolve_call(cluster)
+            time.sleep(1)  # ten dispatch intervals
+            first.kill()
+            await_undo(cluster, "order")

@@ -61,6 +61,7 @@ export interface Status {
 
 /** Routes the messages of one connection to runs and tools. */
 export class Router {
+  private toolStuck = false;
   private readonly calls = new Set<{ start_before_ms: number }>();
   private readonly stopping = new Set<string>();
   private busyUntil = 0;
@@ -78,9 +79,9 @@ export class Router {
     return this.calls.size + this.stopping.size > 0;
   }
 
-  /** After close(): whether a task or step is still running. */
+  /** After close(): whether a task or step is still running, or a tool after `tool_stuck`. */
   get inTask(): boolean {
-    return this.stopping.size > 0;
+    return this.toolStuck ? this.executing : this.stopping.size > 0;
   }
 
   /** Stops every function, and enters no more tools. */
@@ -134,6 +135,7 @@ export class Router {
       this.evict();
       this.evictLosers();
     } else if (id === "0") {
+      this.toolStuck ||= verb === "tool_stuck";
       this.onStatus(verb, body);
     }
   }

@@ -34,6 +34,10 @@ app.task("offer", async (ctx) => {
   return key;
 });
 const release = app.tool("release", (op, { id }) => appendFileSync(`${process.env.D}/${id}.notes`, "released\n"));
+app.task("undone", async (ctx) => {
+  await ctx.call("slow", slow, {}, { undo: undo(release, { id: ctx.taskId }) });
+  await ctx.rollback();
+});
 app.task("overdue", async (ctx) => {
   const id = ctx.taskId;
   const sibling = ctx.step("sibling", () => setTimeout(1200));

@@ -81,6 +81,12 @@ def release(op, id):
 
 
 @app.task
+async def undone(ctx):
+    await ctx.call("slow", slow, undo=holdfast.Undo(release, ctx.task_id))
+    await ctx.rollback()
+
+
+@app.task
 async def overdue(ctx):
     id = ctx.task_id
     sibling = ctx.step("sibling", time.sleep, 1.2)

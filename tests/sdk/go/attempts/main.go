@@ -36,7 +36,7 @@ func work(ctx *hf.Context, text any, opts ...hf.StepOpts) *hf.Future[int] {
 	return hf.StartStep(ctx, "work", func(context.Context) (int, error) { return block(ctx.TaskID(), text) }, opts...)
 }
 
-func sagas(app *hf.App) {
+func sagas(app *hf.App, slow *hf.Tool[none, int]) {
 	type item struct {
 		ID string `json:"id"`
 	}
@@ -47,6 +47,12 @@ func sagas(app *hf.App) {
 		}
 		defer file.Close()
 		return fmt.Fprintln(file, "released")
+	})
+	hf.NewTask(app, "undone", func(ctx *hf.Context, _ none) (int, error) {
+		if _, err := hf.Call(ctx, "slow", slow, none{}, hf.CallOpts{Undo: hf.UndoWith(release, item{ctx.TaskID()})}); err != nil {
+			return 0, err
+		}
+		return 0, ctx.Rollback()
 	})
 	hf.NewTask(app, "overdue", func(ctx *hf.Context, _ none) (int, error) {
 		it := item{ctx.TaskID()}
@@ -83,10 +89,10 @@ func sagas(app *hf.App) {
 
 func main() {
 	app := hf.NewApp()
-	sagas(app)
 	slow := hf.NewTool(app, "slow", func(_ context.Context, op *hf.Operation, _ none) (int, error) {
 		return block(op.TaskID, fmt.Sprint("call ", op.Attempt))
 	})
+	sagas(app, slow)
 	pay := hf.NewTool(app, "pay", func(context.Context, *hf.Operation, none) (int, error) { return 1, nil },
 		hf.ToolOpts{Options: object{"approval": "required"}})
 	hook := hf.NewTask(app, "hook", func(_ *hf.Context, failed hf.FailedRun[object]) ([]any, error) {

@@ -48,10 +48,15 @@ public final class Attempts {
         }
     }
 
-    private static void sagas(App app) {
+    private static void sagas(App app, Tool<Void, Long> slow) {
         var release = Tool.of("release", Item.class, Void.class);
         app.tool(release, (op, item) -> {
             Files.writeString(Path.of(System.getenv("D"), item.id + ".notes"), "released\n", StandardOpenOption.APPEND);
+            return null;
+        });
+        app.task(Task.of("undone", Void.class, Void.class), (ctx, none) -> {
+            ctx.call("slow", slow, null, Undo.of(release, new Item(ctx.taskId())));
+            ctx.rollback();
             return null;
         });
         app.task(Task.of("overdue", Void.class, Long.class), (ctx, none) -> {
@@ -89,10 +94,10 @@ public final class Attempts {
 
     public static void main(String[] args) throws IOException {
         var app = new App();
-        sagas(app);
         var second = Duration.ofSeconds(1);
         var slow = Tool.of("slow", Void.class, Long.class);
         app.tool(slow, (op, none) -> block(op.taskId(), "call " + op.attempt()));
+        sagas(app, slow);
         var pay = Tool.of("pay", Void.class, Integer.class).requireApproval();
         app.tool(pay, (op, none) -> 1);
         var hook = Task.of("hook", new TypeReference<FailedRun<Order>>() {}, Object.class);
