@@ -82,6 +82,11 @@ static size_t count_isolated(const struct worker_process *p)
     return n;
 }
 
+size_t worker_count_suspects(const struct worker_call *call)
+{
+    return call->isolation > 0 ? count_isolated(call->process) : call->process->active.n;
+}
+
 static bool has_room(const struct worker_process *p, const struct worker_call *isolated)
 {
     size_t n = count_isolated(p);
@@ -137,13 +142,14 @@ void calls_lose(struct worker_process *p, const struct worker_call_ops *ops, uin
                 const char *detail)
 {
     struct worker_loss loss = {.detail = detail, .alive = ops != NULL || worker_listens(p->worker)};
+    loss.stopping = p->peer.leave_us != 0;
     size_t active = p->active.n, isolated = count_isolated(p);
     struct worker_call *const heads[] = {p->active.first, p->queued.first};
     for (size_t i = 0; i < COUNT_OF(heads); i++)
         for (struct worker_call *call = heads[i], *next; call != NULL; call = next) {
             next = call->next;
             loss.delivered = call->id != 0 && call->offset < bytes_read;
-            loss.calls = p->peer.leave_us != 0 ? 0 : call->isolation > 0 ? isolated : active;
+            loss.calls = call->isolation > 0 ? isolated : active;
             if (ops == NULL || call->ops == ops)
                 call->ops->lost(call, &loss);
         }

@@ -20,7 +20,8 @@ struct worker_loss {
     const char *detail;
     bool delivered; /* the process may have read the call */
     bool alive;     /* the process may continue to execute it */
-    size_t calls;   /* that may have ended the process, this one included; 0: it was stopping */
+    bool stopping;  /* a connected process was shutting down */
+    size_t calls;   /* that may have ended the process, this one included */
 };
 
 /* Any callback may call worker_finish() on its own call; lost() must. */
@@ -136,6 +137,8 @@ bool worker_is_connected(const struct worker_call *call);
 bool worker_abandons(const struct worker_call *call);
 /* Whether such a process is stopping and has used its time for finishing calls. */
 bool worker_overdue(const struct worker_call *call, int64_t now_us);
+/* What worker_loss.calls would be now. */
+size_t worker_count_suspects(const struct worker_call *call);
 /* Has such a process log a warning. */
 void worker_warn(struct worker_call *call, const char *detail);
 /* Ends the process of a tool function that does not return, once its other calls have finished. */

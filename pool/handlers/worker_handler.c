@@ -146,6 +146,16 @@ static void fail(struct step *step, const char *reason, struct span detail)
     finish(step, SESSION_FAILED);
 }
 
+/* Its application is shutting down, and any of `suspects` calls may be the cause. */
+static void interrupt(struct step *step, size_t suspects)
+{
+    if (isolation_note_shutdown(step->pool->isolation, step->session->run_id, suspects))
+        fail(step, "process_ended",
+             SPAN_LIT("the application keeps shutting down during this run"));
+    else
+        finish(step, SESSION_REPEAT);
+}
+
 static void restart_timeout(struct step *step)
 {
     step->deadline_us = clock_deadline_us(step->session->config->timeout_ms * CLOCK_MS);
@@ -384,6 +394,7 @@ static void on_message(struct worker_call *call, struct span verb, struct span b
         isolation_clear(step->pool->isolation, step->session->run_id);
         finish(step, SESSION_ANSWERED);
     } else {
+        isolation_note_save(step->pool->isolation, step->session->run_id);
         step->save = SAVE_WAITING;
         try_save(step);
     }
@@ -405,7 +416,7 @@ static void on_tick(struct worker_call *call, int64_t now_us)
     else if (step->save == SAVE_WAITING)
         try_save(step);
     else if (worker_overdue(call, now_us))
-        finish(step, SESSION_REPEAT);
+        interrupt(step, worker_count_suspects(call));
     else if (worker_silent(call))
         restart_timeout(step);
     else if (now_us >= step->deadline_us)
@@ -418,6 +429,8 @@ static void on_lost(struct worker_call *call, const struct worker_loss *loss)
     step->started = false;
     if (step->stopping)
         hand_back(step);
+    else if (loss->delivered && loss->stopping)
+        interrupt(step, loss->calls);
     else if (loss->delivered && loss->calls > 0 &&
              isolation_note_crash(step->pool->isolation, step->session->run_id, loss->calls))
         fail(step, "process_ended", span_of(loss->detail));

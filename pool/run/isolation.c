@@ -11,11 +11,13 @@
 /* How long a run that is retried after a pod crash keeps suspects from starting beside it. */
 #define ISOLATION_US (500 * CLOCK_MS)
 #define STALL_US (15 * CLOCK_SECOND)
-enum { SUSPECTS_MAX = 4096, GROUP_SPLIT = 4 };
+enum { SUSPECTS_MAX = 4096, GROUP_SPLIT = 4, SHUTDOWNS_MAX = 10 };
 
 struct suspect {
     struct uuid run_id;
-    size_t group_size; /* 0 after the first crash, which is often no run's fault */
+    size_t group_size;  /* 0 after the first crash, which is often no run's fault */
+    unsigned shutdowns; /* since its last save */
+    bool crashed;
 };
 
 struct isolation {
@@ -90,18 +92,38 @@ void isolation_note_waiting(const struct isolation *i, int64_t now_us)
                                       "keeps it busy; see worker.ended in the log");
 }
 
+static struct suspect *add_suspect(struct isolation *i, struct uuid run_id)
+{
+    struct suspect *known = find_suspect(i, run_id);
+    if (known != NULL)
+        return known;
+    if (i->suspect_n == SUSPECTS_MAX) /* runs that moved to another pod are never cleared */
+        memmove(i->suspects, i->suspects + 1, --i->suspect_n * sizeof(i->suspects[0]));
+    i->suspects[i->suspect_n] = (struct suspect){.run_id = run_id};
+    return &i->suspects[i->suspect_n++];
+}
+
 bool isolation_note_crash(struct isolation *i, struct uuid run_id, size_t runs)
 {
     note_progress(i);
-    struct suspect *known = find_suspect(i, run_id);
-    if (known != NULL) {
-        known->group_size = (runs + GROUP_SPLIT - 1) / GROUP_SPLIT;
-    } else {
-        if (i->suspect_n == SUSPECTS_MAX) /* runs that moved to another pod are never cleared */
-            memmove(i->suspects, i->suspects + 1, --i->suspect_n * sizeof(i->suspects[0]));
-        i->suspects[i->suspect_n++] = (struct suspect){.run_id = run_id};
-    }
+    struct suspect *s = add_suspect(i, run_id);
+    if (s->crashed)
+        s->group_size = (runs + GROUP_SPLIT - 1) / GROUP_SPLIT;
+    s->crashed = true;
     return runs == 1;
+}
+
+bool isolation_note_shutdown(struct isolation *i, struct uuid run_id, size_t runs)
+{
+    return ++add_suspect(i, run_id)->shutdowns >= SHUTDOWNS_MAX &&
+           isolation_note_crash(i, run_id, runs);
+}
+
+void isolation_note_save(struct isolation *i, struct uuid run_id)
+{
+    struct suspect *known = find_suspect(i, run_id);
+    if (known != NULL)
+        known->shutdowns = 0;
 }
 
 size_t isolation_group_size(struct isolation *i, struct uuid run_id)

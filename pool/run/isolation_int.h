@@ -33,6 +33,11 @@ void isolation_extend(struct isolation *i);
 /* Records that the run was one of `runs` in a process that crashed. Returns true if it was alone,
  * and so must be charged an attempt. */
 MUST_CHECK bool isolation_note_crash(struct isolation *i, struct uuid run_id, size_t runs);
+/* The same for a graceful shutdown that interrupted the run. Task code can cause one, as with
+ * Java's System.exit(), so it counts as a crash from the tenth time without isolation_note_save().
+ */
+MUST_CHECK bool isolation_note_shutdown(struct isolation *i, struct uuid run_id, size_t runs);
+void isolation_note_save(struct isolation *i, struct uuid run_id);
 
 /* The most runs that may share a process with this one, itself included; 0 means no limit. */
 size_t isolation_group_size(struct isolation *i, struct uuid run_id);

@@ -1,10 +1,11 @@
-"""SIGTERM to a worker that the pod started cuts off no call, and still ends that worker's own children."""
+"""SIGTERM to a worker cuts off no call, hides no crash loop, and still ends that worker's own children."""
 
 import os
 import signal
 
 import pytest
 
+import holdfast
 from tests.lib.stack import wait_until
 from tests.sdk.cluster import PATIENCE, Cluster, worker_pid
 from tests.sdk.connecting import Listening, begin, notes, unblock
@@ -61,12 +62,13 @@ def test_a_signal_to_the_whole_service_ends_only_the_shell_at_once(request, star
 def test_the_stop_of_a_background_worker_waits_for_its_work(request, start, language, tmp_path):
     os.mkfifo(tmp_path / "input")  # on which the application waits, until the pod ends it
     line = worker(request, language, "attempts").replace(" -m holdfast", "")
-    cluster, pod = start(f"{line} background <>{tmp_path}/input", 5000)
+    cluster, pod = start(f"{line} background <>{tmp_path}/input")
     work, pid = signal_during_work(cluster, pod, "work")
     assert "shutting down" not in str(pod.events("worker.output"))
     unblock(cluster, "work")
     assert work.result(PATIENCE) == [pid, pid]
     wait_until(lambda: "shutting down" in str(pod.events("worker.output")), PATIENCE, "the return of stop()")
+    pod.kill()  # this application would outlast the grace period
 
 
 def test_the_grace_period_limits_the_drain(request, start):
@@ -78,10 +80,27 @@ def test_the_grace_period_limits_the_drain(request, start):
     assert work.result(PATIENCE) != pid
 
 
-def test_a_task_can_terminate_its_forked_children(request, build, postgres, kafka, tmp_path):
-    cluster = Listening(build, postgres, kafka, tmp_path)
-    request.addfinalizer(cluster.finish)
-    cluster.start()
+@pytest.fixture
+def cluster(request, build, postgres, kafka, tmp_path):
+    made = Listening(build, postgres, kafka, tmp_path)
+    request.addfinalizer(made.finish)
+    made.start({"pool.grace_ms": 100})
+    return made
+
+
+@pytest.mark.full_except("python")
+@pytest.mark.parametrize("language", ["python", pytest.param("java", marks=pytest.mark.java)])
+def test_a_run_that_always_shuts_its_application_down_fails(request, cluster, language):
+    words, work = command(request, language, "attempts"), None
+    for _ in range(10):
+        with cluster.application(words, until=None if work else "worker.serving") as app:
+            work = work or cluster.client.submit("quits")
+            assert app.wait(PATIENCE) is not None
+    with pytest.raises(holdfast.TaskFailed, match="keeps shutting down"):
+        work.result(PATIENCE)
+
+
+def test_a_task_can_terminate_its_forked_children(request, cluster):
     with cluster.application(command(request, "python", "hosted")) as app:
         assert cluster.client.submit("forks").result(PATIENCE) == [-signal.SIGTERM] * 2
         assert cluster.client.submit("pid").result(PATIENCE) == app.pid

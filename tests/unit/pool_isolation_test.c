@@ -27,6 +27,23 @@ static void groups_shrink_until_one_run_is_charged(void **state)
     isolation_free(i);
 }
 
+static void only_the_tenth_shutdown_without_progress_is_a_crash(void **state)
+{
+    (void)state;
+    struct isolation *i = isolation_new();
+    const struct uuid run = {{1}};
+    for (int round = 0; round < 2; round++) {
+        isolation_note_save(i, run);
+        for (int n = 1; n < 10; n++)
+            assert_false(isolation_note_shutdown(i, run, 1));
+    }
+    assert_true(isolation_note_shutdown(i, run, 1));
+    assert_int_equal(isolation_group_size(i, run), 0);
+    assert_false(isolation_note_shutdown(i, run, 8));
+    assert_int_equal(isolation_group_size(i, run), 2);
+    isolation_free(i);
+}
+
 static void the_last_retry_to_leave_admits_suspects(void **state)
 {
     (void)state;
@@ -48,6 +65,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(groups_shrink_until_one_run_is_charged),
+        cmocka_unit_test(only_the_tenth_shutdown_without_progress_is_a_crash),
         cmocka_unit_test(the_last_retry_to_leave_admits_suspects),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -64,6 +64,12 @@ async def long(ctx):
     return await ctx.step("work", block, ctx.task_id, "step")
 
 
+@app.task(max_attempts=1)
+async def quits(ctx):
+    os.kill(os.getpid(), signal.SIGTERM)
+    await asyncio.sleep(600)
+
+
 @app.task
 async def offer(ctx):
     async def buy():

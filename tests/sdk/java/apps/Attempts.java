@@ -137,6 +137,10 @@ public final class Attempts {
         app.task(
                 Task.of("numbered", Numbered.class, String.class),
                 (ctx, order) -> ctx.step("read", String.class, () -> order.id));
+        app.task(Task.of("quits", Void.class, Void.class).maxAttempts(1), (ctx, none) -> {
+            System.exit(1);
+            return null;
+        });
         if (args.length == 0) {
             app.serve();
         }
