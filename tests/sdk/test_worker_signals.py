@@ -1,5 +1,6 @@
 """SIGTERM to a worker cuts off no call, hides no crash loop, and still ends that worker's own children."""
 
+import contextlib
 import os
 import signal
 
@@ -60,15 +61,17 @@ def test_a_signal_to_the_whole_service_ends_only_the_shell_at_once(request, star
 @pytest.mark.full_except("python")
 @pytest.mark.parametrize("language", LANGUAGES)
 def test_the_stop_of_a_background_worker_waits_for_its_work(request, start, language, tmp_path):
-    os.mkfifo(tmp_path / "input")  # on which the application waits, until the pod ends it
+    os.mkfifo(tmp_path / "input")  # on which the application waits
     line = worker(request, language, "attempts").replace(" -m holdfast", "")
     cluster, pod = start(f"{line} background <>{tmp_path}/input")
     work, pid = signal_during_work(cluster, pod, "work")
     assert "shutting down" not in str(pod.events("worker.output"))
     unblock(cluster, "work")
-    assert work.result(PATIENCE) == [pid, pid]
     wait_until(lambda: "shutting down" in str(pod.events("worker.output")), PATIENCE, "the return of stop()")
-    pod.kill()  # this application would outlast the grace period
+    with contextlib.suppress(ProcessLookupError):  # only the JVM exits by itself
+        os.kill(pid, signal.SIGKILL)
+    assert work.result(PATIENCE) == [pid, pid]
+    pod.kill()  # the new process would outlast the grace period
 
 
 def test_the_grace_period_limits_the_drain(request, start):
