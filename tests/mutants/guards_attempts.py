@@ -92,7 +92,7 @@ ATTEMPTS = (
     guard(
         "child_undos",
         "a parent continues before its child's undos",
-        "a_parent_learns_of_a_failure_after_the_undos",
+        "a_parent_learns_of_a_failure_after_the_undos_below_it",
         "children",
         "@schema@.may_send_undos(r.run_id)",
         "false",
@@ -101,7 +101,7 @@ ATTEMPTS = (
     guard(
         "next_undos",
         "a new submission overtakes its task's undos",
-        "a_new_submission_waits_for_the_undos",
+        "a_new_submission_waits_for_the_undos_of_its_task",
         "stopping",
         "AND NOT @schema@.may_send_undos(r.after_undos_of)",
         file="undo_order",

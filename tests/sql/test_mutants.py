@@ -31,3 +31,9 @@ def test_each_experiment_has_a_guard_that_it_must_notice():
     scenes = {path.stem for path in (ROOT / "tests" / "scenario").glob("[A-O]_*.scn")} | {"stale_worker_pack"}
     tried = {name for mutant in MUTANTS for kind, name in mutant.tests if kind == "scene"}
     assert scenes and not scenes - tried, sorted(scenes - tried)
+
+
+def test_the_tests_that_they_name_exist():
+    for kind, name in {test for mutant in MUTANTS for test in mutant.tests if "::" in test[1]}:
+        file, *_, function = name.split("[")[0].split("::")
+        assert f"def {function}(" in (ROOT / "tests" / kind / file).read_text(encoding="utf-8"), name
