@@ -1,5 +1,6 @@
 // Keeps the random and time-based defaults of an input schema the same on every replay.
-import { types } from "node:util";
+import { isDeepStrictEqual, types } from "node:util";
+import { warn } from "./errors.js";
 import type { Journal } from "./journal.js";
 import { parseChecked } from "./json.js";
 import { digestOf, isContainer } from "./requests.js";
@@ -9,6 +10,8 @@ import { encode, sortedJson } from "./values.js";
 /** A transform may add cyclic data. */
 const MAX_DEPTH = 100;
 const DAY_MS = 86_400_000;
+const MAX_DATE_LENGTH = 100;
+const warned = new Set<unknown>();
 
 /** Values by the JSON text of their path. */
 type Leaves = Map<string, unknown>;
@@ -16,13 +19,14 @@ type Leaves = Map<string, unknown>;
 const isLeaf = (value: unknown) =>
   typeof value === "string" || typeof value === "bigint" || Number.isFinite(types.isDate(value) ? value.getTime() : value);
 const isPlain = (value: object) => Array.isArray(value) || Object.getPrototypeOf(value) === Object.prototype;
+const isInstance = (value: unknown): value is object => isContainer(value) && !isPlain(value) && !types.isDate(value) && !(value instanceof Error);
 
 /** Returns the values that `parsed` has where `given` has none. */
 function added(given: unknown, parsed: unknown): Leaves {
   const found: Leaves = new Map();
   const [path, open] = [[] as string[], new Set<unknown>()];
   const visit = (before: unknown, after: unknown): void => {
-    if (before == null && isLeaf(after)) return void found.set(JSON.stringify(path), after);
+    if (before == null && (isLeaf(after) || isInstance(after))) return void found.set(JSON.stringify(path), after);
     if (before === after || !isContainer(after) || after instanceof Error || ArrayBuffer.isView(after)) return;
     if (open.has(after) || open.size > MAX_DEPTH || !(before == null ? isPlain(after) : isContainer(before))) return;
     open.add(after);
@@ -37,19 +41,41 @@ function added(given: unknown, parsed: unknown): Leaves {
   return found;
 }
 
+/** Whether a date in any locale's order has the year and day of today, in some time zone. */
+function isToday(text: string): boolean {
+  const numbers = text.length > MAX_DATE_LENGTH ? undefined : text.match(/\d+/g)?.map(Number);
+  return [-DAY_MS, 0, DAY_MS].some((offset) => {
+    const day = new Date(Date.now() + offset);
+    return numbers?.includes(day.getUTCFullYear()) && numbers.includes(day.getUTCDate());
+  });
+}
+
 /** Parsing twice does not reveal a clock that counts seconds or days. */
 function isNow(value: unknown): boolean {
   const near = (ms: number, within: number) => Math.abs(ms - Date.now()) < within;
   if (typeof value !== "string") return near(Number(value), 100) || near(Number(value) * 1000, 2000);
-  return /^\d{4}-\d\d-\d\d/.test(value) && near(Date.parse(value), value.length === 10 ? 2 * DAY_MS : 100);
+  if (!/^\d{4}-\d\d-\d\d/.test(value)) return isToday(value);
+  return near(Date.parse(value), value.length === 10 ? 2 * DAY_MS : 100);
 }
 
-function generated(candidates: [string, unknown][], again: () => Leaves): [string, unknown][] {
-  if (!candidates.length) return [];
+/** An instance cannot be rebuilt from the journal. Tasks of 0.3.0 may have one, so it is not refused. */
+function warnOfInstance(path: string, value: object): void {
+  warned.add(value.constructor);
+  warn(
+    `holdfast: the input's schema generates another ${value.constructor?.name ?? "object"} at ${path} for each replay and retry;` +
+      " generate a string, number or Date instead, and convert it in the task",
+  );
+}
+
+function generated(all: [string, unknown][], again: () => Leaves): [string, unknown][] {
+  if (!all.length) return [];
+  const candidates = all.filter(([, value]) => isLeaf(value));
   // Lets the clock advance, for a value such as "in 30 days".
   if (candidates.some(([, value]) => !isNow(value) && /\d{13}|:\d\d\.\d{3}/.test(sortedJson(value))))
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1);
   const second = again();
+  for (const [path, value] of all)
+    if (isInstance(value) && !warned.has(value.constructor) && !isDeepStrictEqual(value, second.get(path))) warnOfInstance(path, value);
   return candidates.filter(([path, value]) => isNow(value) || Object(second.get(path)).valueOf() !== Object(value).valueOf());
 }
 
@@ -77,6 +103,6 @@ export function parseStable<In, Out>(journal: Journal, given: In, parse: (given:
     journal.add({ type: "defaults", digest, defaults: encode(what, [...kept, ...fresh], true, undefined, { what, preserve: true }) });
   }
   for (const [path, value] of kept)
-    if (typeof leaves.get(path) === typeof value) parsed = withLeaf(parsed, JSON.parse(path), value) as Out;
+    if (isLeaf(leaves.get(path)) && typeof leaves.get(path) === typeof value) parsed = withLeaf(parsed, JSON.parse(path), value) as Out;
   return parsed;
 }

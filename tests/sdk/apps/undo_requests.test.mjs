@@ -56,6 +56,8 @@ const generators = {
   date: () => new Date(),
   seconds: () => Math.floor(Date.now() / 1000),
   later: () => new Date(Date.now() + 86_400_000).toISOString(),
+  locale: () => new Date(Date.now()).toLocaleString("de-DE"),
+  http: () => new Date(Date.now()).toUTCString(),
   nested: () => Object.freeze([{ id: process.hrtime.bigint() }]),
 };
 for (const [name, generate] of Object.entries(generators))
@@ -74,6 +76,17 @@ for (const [name, generate] of Object.entries(generators))
       assert.ok(seen.length > 1);
       assert.deepEqual(seen, seen.map((_, build) => ({ value: seen[0].value, build })));
     });
+
+test("a generated instance causes one warning, and a constant one none", async (t) => {
+  const [app, warn] = [new App(), t.mock.method(console, "warn", () => {})];
+  const schema = { parse: () => ({ tags: new Set(["a"]), id: Buffer.from(randomUUID()) }) };
+  app.task("task", { input: schema }, (ctx, { id }) => ctx.step("read", () => id.length));
+  const order = await new Runner(app).start("task");
+  await order.retry({ fromStep: "read" });
+  assert.equal(await order.result(), 36);
+  assert.equal(warn.mock.callCount(), 1);
+  assert.match(warn.mock.calls[0].arguments[1], /another Buffer at \["id"\]/);
+});
 
 test("an undo follows every branch of a rejected Promise.all()", async () => {
   const pause = () => new Promise((resolve) => setTimeout(resolve, 100));
