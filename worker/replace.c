@@ -23,13 +23,6 @@ bool worker_draining(const struct worker_call *call)
            (call->process->draining || call->process->worker->all->holding);
 }
 
-void worker_end_tool(struct worker_call *call)
-{
-    call->stuck = STUCK_REPLACE;
-    if (worker_is_connected(call) && call->process->ready)
-        connection_tell(call->process, "tool_stuck", "");
-}
-
 static void start_successor(struct worker_process *p)
 {
     struct worker *w = p->worker;

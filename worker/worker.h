@@ -141,8 +141,6 @@ bool worker_overdue(const struct worker_call *call, int64_t now_us);
 size_t worker_count_suspects(const struct worker_call *call);
 /* Has such a process log a warning. */
 void worker_warn(struct worker_call *call, const char *detail);
-/* Ends the process of a tool function that does not return, once its other calls have finished. */
-void worker_end_tool(struct worker_call *call);
 /* Kills the process, which the pod has started, of a call that has begun. Its calls are lost after
  * this round of ticks. `why` is static and continues "worker NAME ". */
 void worker_kill(struct worker_call *call, const char *why);

@@ -25,6 +25,7 @@ struct invocation {
     int64_t started_us, deadline_us;
     int64_t remaining_ms; /* for which it may execute after finish() */
     bool begun;
+    bool must_stop; /* its connected process ends if the function outlives the connection */
 };
 
 static void add_evidence(struct invocation *in, struct evidence_output seen)
@@ -114,6 +115,21 @@ static void expire(struct invocation *in)
     finish(in);
 }
 
+static bool is_part_of_undo(const struct dispatch *d, struct arena *scratch)
+{
+    const struct json_value *declaration;
+    struct json_error error;
+    return d->claim.part_of_undo || d->declared->compensate_tool[0] != '\0' ||
+           (json_parse(d->claim.declaration.text, NULL, scratch, &declaration, &error) &&
+            json_bool(json_get(declaration, "part_of_undo")));
+}
+
+static void require_stop(struct invocation *in)
+{
+    in->must_stop = true;
+    worker_send(&in->call, "must_stop", SPAN_LIT("{}"));
+}
+
 static void on_begin(struct worker_call *call)
 {
     struct invocation *in = (struct invocation *)call;
@@ -154,6 +170,8 @@ static void on_begin(struct worker_call *call)
     json_put_integer(b, o, "start_before_ms", (wall_us + left_us) / CLOCK_MS);
     in->begun = true;
     worker_send(call, "invoke", json_build(b, o));
+    if (worker_is_connected(call) && !worker_abandons(call) && is_part_of_undo(d, scratch))
+        require_stop(in);
 }
 
 static void judge_report(struct invocation *in, struct span verb, struct span body,
@@ -223,9 +241,24 @@ static bool await_overdue(struct invocation *in)
             LOG_WARN, "tool.stuck", LOG_SPAN("operation_id", in->d->claim.operation_id),
             LOG_SPAN("task_id", in->d->claim.task_id),
             LOG_TEXT("detail", "undos wait for its function, so the worker process must end"));
-        worker_end_tool(call);
+        call->stuck = STUCK_REPLACE;
+        if (worker_is_connected(call) && !in->must_stop) /* a deploy has added the undo */
+            require_stop(in);
     }
     return true;
+}
+
+static void linger(struct invocation *in)
+{
+    if (in->lingering == NULL)
+        in->lingering = lingering_add(in->d);
+}
+
+/* Whether the claim could expire before the connected process has ended, if the pod died now. */
+static bool may_outlive_claim(const struct dispatch *d, int64_t now_us)
+{
+    const struct config *cfg = d->outbox->config;
+    return dispatch_until_us(d) - now_us < (cfg->lease.ttl_ms - cfg->lease.heartbeat_ms) * CLOCK_MS;
 }
 
 static void on_tick(struct worker_call *call, int64_t now_us)
@@ -236,6 +269,8 @@ static void on_tick(struct worker_call *call, int64_t now_us)
             expire(in);
         return;
     }
+    if (in->must_stop && may_outlive_claim(in->d, now_us))
+        linger(in);
     /* The ledger will trust "not found" and send the call again, so this attempt must be over. */
     bool must_end = in->d->declared->absent_is_final_after_ms > 0;
     if (!must_end && lingering_overdue(in->lingering) && await_overdue(in))
@@ -259,7 +294,7 @@ static void on_tick(struct worker_call *call, int64_t now_us)
     }
     in->deadline_us = must_end ? dispatch_until_us(in->d) + in->d->declared->timeout_ms * CLOCK_MS
                                : now_us + LATE_RESULT_US;
-    in->lingering = lingering_add(in->d);
+    linger(in);
     struct dispatch *copy = dispatch_copy(in->d);
     settle(in);
     in->d = copy;
@@ -271,12 +306,12 @@ static void on_lost(struct worker_call *call, const struct worker_loss *loss)
     judge_fault(in, "worker_lost", loss->detail, loss->delivered);
     if (loss->delivered && loss->alive) {
         in->remaining_ms = LINGERING_TTL_MS;
-        /* A connected process outlives its pod, so its function has the rest of its timeout. */
-        int64_t left_us = in->deadline_us - clock_mono_us();
+        /* A connected process outlives its pod, so its function goes on for a while. */
+        int64_t left_us = in->must_stop ? in->d->outbox->config->lease.ttl_ms * CLOCK_MS
+                                        : in->deadline_us - clock_mono_us();
         if (worker_is_connected(call) && atomic_load(&in->d->outbox->draining) && left_us > 0)
             in->remaining_ms += left_us / CLOCK_MS;
-        if (in->lingering == NULL)
-            in->lingering = lingering_add(in->d);
+        linger(in);
     }
     finish(in);
 }

@@ -1,4 +1,4 @@
-// Tells the ledger which tool functions are executing past their timeout, so that undos wait.
+// Tells the ledger which tool functions may execute past their claim, so that undos wait.
 #include "outbox/dispatch/dispatch_int.h"
 
 #include <stdlib.h>
@@ -26,7 +26,8 @@ struct lingering *lingering_add(const struct dispatch *d)
     struct lingering *call = memory_new(1, sizeof(*call));
     call->operation_id = memory_copy_bytes(d->claim.operation_id.p, d->claim.operation_id.n);
     call->attempt = d->claim.attempt;
-    call->ttl_ms = LINGERING_TTL_MS;
+    int64_t lease_ms = d->outbox->config->lease.ttl_ms; // a connected worker ends within it
+    call->ttl_ms = lease_ms > LINGERING_TTL_MS ? lease_ms : LINGERING_TTL_MS;
     LOCK_SCOPE(&lock);
     TAILQ_INSERT_HEAD(&calls, call, link);
     return call;

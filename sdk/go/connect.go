@@ -251,7 +251,7 @@ func (w *worker) staysInTask(until time.Time) bool {
 	for ; ; time.Sleep(50 * time.Millisecond) {
 		inTask := false
 		for _, isTask := range w.executing.Range {
-			inTask = inTask || isTask.(bool) || w.toolStuck
+			inTask = inTask || isTask.(bool)
 		}
 		if !inTask || time.Now().After(until) {
 			return inTask

@@ -44,7 +44,6 @@ func (w *worker) serve(input io.Reader, output io.Writer) error {
 		}
 		id, verb := string(parts[0]), string(parts[1])
 		if id == "0" && verb != "ping" {
-			w.toolStuck = w.toolStuck || verb == "tool_stuck"
 			w.onStatus(verb, parts[2])
 		} else if err := w.receive(id, verb, parts[2]); err != nil {
 			w.refuse(id, verb, err)
@@ -59,8 +58,7 @@ type worker struct {
 	pending   chan struct{} // output is waiting
 	onStatus  func(verb string, body []byte)
 	closed    atomic.Bool
-	toolStuck bool     // belongs to the serving goroutine
-	executing sync.Map // by ID: false for a tool, true for an invocation that has not stopped
+	executing sync.Map // by ID: true for an invocation that has not stopped; false for a tool, until must_stop
 
 	mu     sync.Mutex
 	output []byte
@@ -131,6 +129,9 @@ func (w *worker) receive(id, verb string, body []byte) error {
 		return nil
 	case "forget":
 		w.forget(body)
+		return nil
+	case "must_stop":
+		w.executing.CompareAndSwap(id, false, true)
 		return nil
 	case "invoke", "lookup":
 		call := new(wire.Call)

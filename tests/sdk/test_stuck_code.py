@@ -160,6 +160,7 @@ def test_a_tool_function_that_holds_up_an_undo_ends_its_process(request, cluster
 
 def test_an_undo_waits_for_the_timeout_of_a_tool_function_whose_pod_has_stopped(request, cluster):
     words = command(request, "python", "attempts")
+    cluster.settings["worker.app.on_stuck"] = "abandon"
     pod = cluster.start({"tool.slow.kind": "worker", "tool.slow.timeout_ms": 300000, "pool.grace_ms": 100})
     with cluster.application(words) as first:
         begin(cluster, "undone", "order")
@@ -172,3 +173,33 @@ def test_an_undo_waits_for_the_timeout_of_a_tool_function_whose_pod_has_stopped(
             time.sleep(1)  # ten dispatch intervals
             first.kill()
             await_undo(cluster, "order")
+
+
+@pytest.mark.full_except("python-SIGKILL-1000")
+@pytest.mark.parametrize(("end", "live_ms"), [("SIGKILL", 1000), ("SIGTERM", 0)])  # claimed by the commit, or later
+@pytest.mark.parametrize("language", LANGUAGES)
+def test_a_tool_function_that_loses_its_pod_ends_before_its_undo(request, cluster, language, end, live_ms):
+    words = command(request, language, "attempts")
+    cluster.settings |= {"tool.slow.kind": "worker", "tool.slow.timeout_ms": 5000, "dispatch.claim_ttl_ms": 6000}
+    pod = cluster.start({"pool.grace_ms": 100, "pool.live_ms": live_ms})
+    with cluster.application(words) as first:
+        begin(cluster, "undone", "order")
+        wait_until(lambda: cluster.db.sql("SELECT 1 FROM holdfast.lingering_calls"), PATIENCE, "the report")
+        assert cluster.db.sql("SELECT 1 FROM holdfast.tool_operations WHERE status = 'dispatching'")
+        pod.signal(signal.Signals[end])
+        assert first.wait(PATIENCE) == STUCK_STATUS
+        assert cluster.db.sql("SELECT 1 FROM holdfast.lingering_calls WHERE expires_at > now()")
+    cluster.start()
+    with cluster.application(words):
+        resolve_call(cluster)
+        await_undo(cluster, "order")
+
+
+def test_a_tool_function_without_an_undo_outlives_its_pod(request, cluster):
+    pod = cluster.start({"lease.ttl_ms": 6000, "lease.heartbeat_timeout_ms": 2000})
+    with cluster.application(command(request, "python", "attempts")) as app:
+        begin(cluster, "called", "order")
+        pod.signal(signal.SIGKILL)
+        time.sleep(4)  # beyond the time for which a step may go on
+        assert app.alive()
+        unblock(cluster, "order")

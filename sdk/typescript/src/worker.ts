@@ -61,8 +61,7 @@ export interface Status {
 
 /** Routes the messages of one connection to runs and tools. */
 export class Router {
-  private toolStuck = false;
-  private readonly calls = new Set<{ start_before_ms: number }>();
+  private readonly calls = new Map<string, { start_before_ms: number }>();
   private readonly stopping = new Set<string>();
   private busyUntil = 0;
   private readonly active = new Map<string, Run>();
@@ -79,14 +78,14 @@ export class Router {
     return this.calls.size + this.stopping.size > 0;
   }
 
-  /** After close(): whether a task or step is still running, or a tool after `tool_stuck`. */
+  /** After close(): whether a task or step is still running, or a tool after `must_stop`. */
   get inTask(): boolean {
-    return this.toolStuck ? this.executing : this.stopping.size > 0;
+    return this.stopping.size > 0;
   }
 
   /** Stops every function, and enters no more tools. */
   close(): void {
-    for (const call of this.calls) call.start_before_ms = 0;
+    for (const call of this.calls.values()) call.start_before_ms = 0;
     for (const [id, run] of this.active) run.stop(this.stopReport(id));
     for (const { run } of this.parked.values()) run.close();
   }
@@ -119,12 +118,15 @@ export class Router {
       this.active.get(id)?.stop(this.stopReport(id));
       this.active.delete(id);
     } else if (TOOL_VERBS.includes(verb)) {
-      this.calls.add(body);
+      this.calls.set(id, body);
       const answered = scope.run({ origin: originOf(body) }, answer, this.app.tools.get(body.tool)!, verb, body);
       void answered.then(([reply, report]) => {
-        this.calls.delete(body);
+        this.calls.delete(id);
+        this.stopping.delete(id);
         this.send(id, reply, report);
       });
+    } else if (verb === "must_stop") {
+      if (this.calls.has(id)) this.stopping.add(id);
     } else if (verb === "check") {
       void check(this.app, body.context).then((failure) => this.send(id, "checked", { failure: failure ?? null }));
     } else if (verb === "forget") {
@@ -135,7 +137,6 @@ export class Router {
       this.evict();
       this.evictLosers();
     } else if (id === "0") {
-      this.toolStuck ||= verb === "tool_stuck";
       this.onStatus(verb, body);
     }
   }

@@ -87,6 +87,11 @@ def release(op, id):
 
 
 @app.task
+async def called(ctx):
+    await ctx.call("slow", slow)
+
+
+@app.task
 async def undone(ctx):
     await ctx.call("slow", slow, undo=holdfast.Undo(release, ctx.task_id))
     await ctx.rollback()

@@ -167,3 +167,9 @@ def test_a_compensation_on_cancel_waits_for_a_timed_out_attempt(db, run):
     assert undo_all(db) == []
     linger(db, operation, 0)
     assert undo_all(db) == ["s"]
+
+
+def test_a_claim_marks_only_a_call_with_an_undo(db, run):
+    operations = [effect(db, run, name, {}, verdict=None) for name in ("s", "irreversible")]
+    register_undo(db, run, call="s")
+    assert [db.dispatch("d1", one)[0].declaration for one in operations] == [{"part_of_undo": True}, {}]

@@ -35,7 +35,7 @@ class Link:
         self._reader, self._output = reader, output
         self._loop = asyncio.get_running_loop()
         self._lines: list[str] = []
-        self.closed = self._tool_stuck = False
+        self.closed = False
         self.on_stuck: Callable[[], None] = lambda: None
         self.unwatched_fd: int | None = None
         self.worker = _worker.Worker(app, self.send)
@@ -65,7 +65,6 @@ class Link:
                 if call_id == b"0" and verb != b"ping":
                     status = _json.parse(body.decode())
                     self._watch(status.get("exit_ms", 0))
-                    self._tool_stuck |= verb == b"tool_stuck"
                     on_status(verb.decode(), status)
                 else:
                     self.worker.receive(int(call_id), verb.decode(), _json.parse(body.decode()))
@@ -82,7 +81,7 @@ class Link:
         _watchdog.watch(fd, exit_ms, self, _sockets)
 
     def in_task(self) -> bool:
-        return self.worker.is_in_task() or (self._tool_stuck and self.worker.is_executing())
+        return self.worker.is_in_task()
 
     def shut_down(self) -> None:
         self.on_stuck()

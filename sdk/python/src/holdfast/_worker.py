@@ -61,7 +61,7 @@ class Worker:
         self._send = send
         self._active: dict[int, Run] = {}
         self._parked: OrderedDict[str, tuple[Run, float]] = OrderedDict()
-        self._tools: dict[asyncio.Task[None], Object] = {}
+        self._tools: dict[int, tuple[asyncio.Task[None], Object]] = {}
         self._stopping: set[int] = set()
 
     def receive(self, call_id: int, verb: str, body: Object) -> None:
@@ -77,8 +77,11 @@ class Worker:
             self._report_stop(call_id, run)
         elif verb in _tools.VERBS or verb == "check":
             task = asyncio.create_task(self._invoke(call_id, verb, body))
-            self._tools[task] = body
-            task.add_done_callback(self._tools.pop)
+            self._tools[call_id] = task, body
+            task.add_done_callback(lambda _: self._tools.pop(call_id))
+        elif verb == "must_stop" and call_id in self._tools:
+            self._stopping.add(call_id)
+            self._tools[call_id][0].add_done_callback(lambda _: self._stopping.discard(call_id))
         elif verb == "forget" and body["run_id"] in self._parked:
             self._parked.pop(body["run_id"])[0].close()
         elif verb == "ping":
@@ -87,7 +90,7 @@ class Worker:
 
     def close(self) -> None:
         """Stop every function, and enter no more tools."""
-        for call in self._tools.values():
+        for _, call in self._tools.values():
             call["start_before_ms"] = 0
         for call_id in list(self._active):
             self.receive(call_id, "stop", {})

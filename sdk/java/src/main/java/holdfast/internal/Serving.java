@@ -33,7 +33,6 @@ public final class Serving implements holdfast.Worker {
     private JsonNode hello;
     private long exitMs;
     private boolean refused;
-    private boolean toolStuck;
 
     private Serving(Registry registry, Path socket) {
         this.registry = registry;
@@ -162,7 +161,6 @@ public final class Serving implements holdfast.Worker {
     private void stayConnected(boolean foreground) {
         do {
             refused = false;
-            toolStuck = false;
             Path path = socket != null ? socket : PodSocket.find();
             if (path == null) {
                 report(
@@ -202,7 +200,7 @@ public final class Serving implements holdfast.Worker {
     private void awaitFunctions(Worker worker) {
         for (long since = Threads.monotonicMs(); worker.isExecuting(); await(ended, 50)) {
             long waitedMs = Threads.monotonicMs() - since;
-            boolean stuck = exitMs > 0 && waitedMs >= exitMs / 2 && (toolStuck || worker.isInTask());
+            boolean stuck = exitMs > 0 && waitedMs >= exitMs / 2 && worker.isInTask();
             if (stuck && transport != null) {
                 String why = "exiting, because task code did not stop after the connection to the pod ended"
                         + " and would overlap its next attempt; see worker.NAME.on_stuck";
@@ -226,7 +224,6 @@ public final class Serving implements holdfast.Worker {
             case "welcome" -> report(Level.DEBUG, detail);
             case "standby" -> report(Level.WARNING, detail);
             case "refused" -> report(Level.ERROR, detail);
-            case "tool_stuck" -> toolStuck = true;
             case "warning" -> Logs.warn(detail, null);
             case "serving" -> {
                 problem = null;

@@ -29,7 +29,7 @@ final class Worker {
     private final Map<String, Parked> parked = new LinkedHashMap<>(); // oldest first; guarded by itself
     private final Queue<Run> replaced = new java.util.concurrent.ConcurrentLinkedQueue<>();
     private final Set<Long> executing = ConcurrentHashMap.newKeySet(); // invocations that have not stopped
-    private final Set<Long> calling = ConcurrentHashMap.newKeySet();
+    private final Map<Long, Boolean> calling = new ConcurrentHashMap<>(); // true after must_stop
     private int parkedThreads;
 
     Worker(Registry registry, Sender pod) {
@@ -43,7 +43,7 @@ final class Worker {
         switch (verb) {
             case "start" -> start(id, body);
             case "invoke", "lookup" -> {
-                calling.add(id);
+                calling.put(id, false);
                 Threads.start(() -> {
                     Message reply =
                             tools.answer(registry.tools.get(body.get("tool").asText()), verb, body);
@@ -51,6 +51,7 @@ final class Worker {
                     pod.send(id, reply.verb(), reply.body());
                 });
             }
+            case "must_stop" -> calling.replace(id, true);
             case "check" ->
                 Threads.start(() -> pod.send(
                         id, "checked", Json.object("failure", Json.node(Checks.check(registry, body.get("context"))))));
@@ -97,7 +98,7 @@ final class Worker {
     }
 
     boolean isInTask() {
-        return !executing.isEmpty();
+        return !executing.isEmpty() || calling.containsValue(true);
     }
 
     private void start(long id, JsonNode start) {
