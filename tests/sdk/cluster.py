@@ -83,9 +83,8 @@ def replace_worker(pod):
 
 def node_tests(project, pattern, env=None, cwd=None, file="client.test.mjs"):
     """Runs the tests whose names start with `pattern`. The process must also exit by itself."""
-    printed = run(
-        "node", f"--test-name-pattern=^{pattern}", project / file, cwd=cwd or project, env=os.environ | (env or {})
-    )
+    options = {"cwd": cwd or project, "env": os.environ | (env or {}), "timeout": 540}
+    printed = run("node", f"--test-name-pattern=^{pattern}", project / file, **options)
     assert "# pass 0" not in printed, printed
 
 
