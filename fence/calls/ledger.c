@@ -74,6 +74,26 @@ enum outcome ledger_claim(struct fence *lane, enum ledger_kind kind,
     return outcome;
 }
 
+struct released_row {
+    int32_t released;
+};
+static const struct db_param release_params[] = {CLAIM(owner), CLAIM(operation_ids)};
+static const struct db_column release_columns[] = {DB_COLUMN(struct released_row, released)};
+static const struct db_call release_call =
+    DB_CALL("release_claims", release_params, release_columns, 0);
+
+enum outcome ledger_release_claims(struct fence *lane, struct span owner,
+                                   struct db_texts operation_ids, struct arena *arena)
+{
+    if (operation_ids.n == 0) {
+        return OUTCOME_OK;
+    }
+    const struct ledger_claim in = {.owner = owner, .operation_ids = operation_ids};
+    struct released_row *rows = NULL;
+    size_t rows_n = 0;
+    return fence_call(lane, &release_call, &in, NULL, arena, &rows, &rows_n);
+}
+
 // ---- records ----
 
 #define RECORD(parameter, member) DB_ITEM_AS(parameter, 0, struct ledger_record, member)
@@ -430,6 +450,7 @@ enum outcome ledger_facts(struct fence *lane, struct arena *arena, struct server
 
 const struct db_call *const ledger_calls[] = {
     &renewal_call,
+    &release_call,
     &lingering_call,
     &claim_operations,
     &claim_unknown,

@@ -59,6 +59,11 @@ MUST_CHECK enum outcome ledger_claim(struct fence *lane, enum ledger_kind kind,
                                      const struct ledger_claim *claim, struct arena *arena,
                                      struct ledger_claimed **ret_rows, size_t *ret_n);
 
+// Records as not sent those of the operations that `owner` claimed in a statement whose response was
+// lost. Whatever the outcome, the caller must never send them under this owner. Safe to repeat.
+MUST_CHECK enum outcome ledger_release_claims(struct fence *lane, struct span owner,
+                                              struct db_texts operation_ids, struct arena *arena);
+
 // ---- records ----
 
 // One answer to one claim; which members count depends on the call.

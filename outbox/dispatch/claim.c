@@ -32,6 +32,11 @@ bool claim_is_extended(const struct outbox *outbox, const struct tool *tool)
     return tool->config->timeout_ms >= outbox->config->dispatch.claim_ttl_ms;
 }
 
+static int64_t least(int64_t a, int64_t b)
+{
+    return a < b ? a : b;
+}
+
 // ---- one claim ----
 
 static bool any_busy(const struct ledger_claimed *rows, size_t n)
@@ -49,39 +54,70 @@ static void note_answer(struct claimer *c, const struct ledger_claimed *rows, si
     outbox_note_gate(c->outbox, n > 0 && rows[0].outcome == OUTCOME_GATE_CLOSED);
 }
 
+struct claim_retry {
+    bool in_doubt;   // a response was lost
+    int64_t stop_us; // the pod is stopping
+    int64_t over_us; // a reachable database has been failing for as long as a claim lasts
+};
+
+// Pauses before the next try. False: there is none.
+static bool may_retry(struct claimer *c, const struct ledger_claim *claim, enum outcome outcome,
+                      struct claim_retry *retry)
+{
+    bool lost = outcome_class(outcome) == CLASS_UNKNOWN;
+    retry->in_doubt |= lost;
+    if (!retry->in_doubt) {
+        return false;
+    }
+    if (lost || outcome == OUTCOME_DB_DOWN || outcome == OUTCOME_NOT_PRIMARY) {
+        retry->over_us = clock_deadline_us(claim->ttl_ms * CLOCK_MS);
+    }
+    if (retry->stop_us == CLOCK_FOREVER && atomic_load(&c->outbox->stop_claiming)) {
+        retry->stop_us = ending_cap(clock_deadline_us(LAST_TRIES_MS * CLOCK_MS));
+    }
+    if (clock_mono_us() > least(retry->stop_us, retry->over_us)) {
+        return false;
+    }
+    bool broken = outcome_class(outcome) == CLASS_BUG;
+    (void)!fence_again(c->lane, broken ? CLOCK_SECOND : ASK_AGAIN_MS * CLOCK_MS);
+    return true;
+}
+
+// Gives back what the lost response had claimed and the repeated one no longer grants.
+static void release_ungranted(struct claimer *c, const struct ledger_claim *claim,
+                              const struct ledger_claimed *rows, size_t n, struct claim_retry *retry)
+{
+    struct span *ids = arena_array(c->arena, n + 1, sizeof *ids);
+    struct db_texts ungranted = {.v = ids};
+    for (size_t i = 0; i < n; i++) {
+        if (rows[i].outcome == OUTCOME_TOKEN_USED || rows[i].outcome == OUTCOME_BUSY) {
+            ids[ungranted.n++] = rows[i].operation_id;
+        }
+    }
+    enum outcome outcome;
+    do {
+        outcome = ledger_release_claims(c->lane, claim->owner, ungranted, c->arena);
+    } while (outcome != OUTCOME_OK && may_retry(c, claim, outcome, retry));
+}
+
 // A claim whose answer was lost may have taken operations: the same token is asked until it is
 // answered, or those operations would become unknown without ever having been sent.
 static enum outcome ask_until_answered(struct claimer *c, enum ledger_kind kind,
                                        const struct ledger_claim *claim,
                                        struct ledger_claimed **ret_rows, size_t *ret_n)
 {
-    bool in_doubt = false;
+    struct claim_retry retry = {.stop_us = CLOCK_FOREVER, .over_us = CLOCK_FOREVER};
     int busy_tries = 0;
-    int64_t stop_us = CLOCK_FOREVER;
-    int64_t over_us = CLOCK_FOREVER; // whatever it claimed has run out
-    for (;;) {
-        enum outcome outcome = ledger_claim(c->lane, kind, claim, c->arena, ret_rows, ret_n);
+    enum outcome outcome;
+    do {
+        outcome = ledger_claim(c->lane, kind, claim, c->arena, ret_rows, ret_n);
         atomic_store(&c->outbox->ledger_connected, outcome == OUTCOME_OK);
-        if (outcome == OUTCOME_OK &&
-            !(in_doubt && any_busy(*ret_rows, *ret_n) && ++busy_tries < BUSY_TRIES)) {
-            return outcome;
-        }
-        if (outcome_class(outcome) == CLASS_UNKNOWN) { // this call may be the one that claimed
-            in_doubt = true;
-            over_us = clock_deadline_us(claim->ttl_ms * CLOCK_MS);
-        }
-        if (!in_doubt) {
-            return outcome;
-        }
-        if (stop_us == CLOCK_FOREVER && atomic_load(&c->outbox->stop_claiming)) {
-            stop_us = ending_cap(clock_deadline_us(LAST_TRIES_MS * CLOCK_MS));
-        }
-        if (clock_mono_us() > (stop_us < over_us ? stop_us : over_us)) {
-            return outcome;
-        }
-        bool broken = outcome_class(outcome) == CLASS_BUG;
-        (void)!fence_again(c->lane, broken ? CLOCK_SECOND : ASK_AGAIN_MS * CLOCK_MS);
+    } while ((outcome != OUTCOME_OK || (any_busy(*ret_rows, *ret_n) && ++busy_tries < BUSY_TRIES)) &&
+             may_retry(c, claim, outcome, &retry));
+    if (outcome == OUTCOME_OK && retry.in_doubt) {
+        release_ungranted(c, claim, *ret_rows, *ret_n, &retry);
     }
+    return outcome;
 }
 
 void claim_set_out(struct outbox *outbox, struct span owner, const struct ledger_claimed *row,
@@ -166,11 +202,6 @@ static bool look(struct claimer *c, enum ledger_kind kind, struct tool *const *t
     c->missed |= more || c->told != OUTCOME_OK;
     claim_unreserve(c->outbox, tools, n, limit);
     return more;
-}
-
-static int64_t least(int64_t a, int64_t b)
-{
-    return a < b ? a : b;
 }
 
 // Tools with room for a whole batch share one call; one with less room gets a call of its own, cut

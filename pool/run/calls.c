@@ -15,12 +15,31 @@ void calls_reserve(struct pool *p, struct commit_request *r)
             may_claim ? p->told.reserve(p->told.opaque, d->intents[i].tool) : 0;
 }
 
+static struct span claim_owner(const struct commit_request *r)
+{
+    char id[UUID_TEXT_SIZE];
+    return span_of(
+        arena_printf(r->arena, "%.*s/%s", SPAN_ARG(r->dispatcher), uuid_format(r->commit_id, id)));
+}
+
+enum outcome calls_release_ungranted(struct fence *lane, const struct commit_request *r)
+{
+    struct span *ids = arena_array(r->arena, r->decision.intent_n + 1, sizeof(*ids));
+    struct db_texts ungranted = {.v = ids};
+    size_t next = 0;
+    for (size_t i = 0; i < r->decision.intent_n; i++) {
+        const struct fence_intent *intent = &r->decision.intents[i];
+        if (next < r->claimed.n && span_eq(r->claimed.v[next], intent->operation_id))
+            next++;
+        else if (intent->claim_ms > 0)
+            ids[ungranted.n++] = intent->operation_id;
+    }
+    return ledger_release_claims(lane, claim_owner(r), ungranted, r->arena);
+}
+
 static void send_call(struct pool *p, const struct session *s, const struct commit_request *r,
                       const struct fence_intent *intent)
 {
-    char id[UUID_TEXT_SIZE];
-    const char *owner =
-        arena_printf(r->arena, "%.*s/%s", SPAN_ARG(r->dispatcher), uuid_format(r->commit_id, id));
     const struct ledger_claimed claim = {
         .outcome = OUTCOME_CLAIMED,
         .operation_id = intent->operation_id,
@@ -45,7 +64,7 @@ static void send_call(struct pool *p, const struct session *s, const struct comm
         .timeline = r->timeline,
         .part_of_undo = intent->has_undo || !span_is_null(intent->compensates),
     };
-    p->told.send(p->told.opaque, span_of(owner), &claim, r->asked_us);
+    p->told.send(p->told.opaque, claim_owner(r), &claim, r->asked_us);
 }
 
 void calls_send(struct pool *p, const struct session *s, const struct commit_request *r)

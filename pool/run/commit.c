@@ -16,8 +16,10 @@
 #include "base/stop_point.h"
 #include "fence/calls/builds.h"
 #include "fence/prefilter.h"
+#include "pool/run/calls_int.h"
 
 #define GROUP_WAIT_US CLOCK_MS
+#define RELEASE_TRIES 3
 
 struct commit_lane {
     const char *name;
@@ -121,10 +123,11 @@ static enum outcome write_once(struct commit_lane *lane, struct commit_request *
     metric_observe(METRIC_COMMIT_BATCH_SECONDS, NO_LABELS,
                    (double)(clock_mono_us() - start_us) / (double)CLOCK_SECOND);
     metric_observe(METRIC_COMMIT_BATCH_ITEMS, NO_LABELS, (double)n);
-    if (o != OUTCOME_OK)
-        return o;
-    for (size_t i = 0; i < n; i++)
-        keep_answer(requests[i], &rows[i]);
+    for (size_t i = 0; i < n; i++) {
+        requests[i]->in_doubt |= outcome_class(o) == CLASS_UNKNOWN;
+        if (o == OUTCOME_OK)
+            keep_answer(requests[i], &rows[i]);
+    }
     return o;
 }
 
@@ -202,6 +205,18 @@ static void set_aside(struct commit_lane *lane, struct commit_request *r, enum o
     aside_add(&lane->aside, r);
 }
 
+/* Only this pod knows that it never sent these calls. If it cannot say so, they become unknown. */
+static void release_ungranted(struct commit_lane *lane, const struct commit_request *r)
+{
+    /* A row that stays locked must not stop the lane for good. */
+    for (int refusals = 0; refusals < RELEASE_TRIES;) {
+        enum outcome o = calls_release_ungranted(lane->fence, r);
+        refusals += next_after(lane, o) == SPLIT;
+        if (o == OUTCOME_OK || !wait_for_database(lane, o))
+            return;
+    }
+}
+
 /* Offers these requests until each has its answer or is set aside. After an unknown outcome the
  * very same statement is offered again: its commit_ids let the database tell whose write it was. A
  * poisonous item is found by halves. */
@@ -215,6 +230,9 @@ static void offer(struct commit_lane *lane, struct commit_request **requests, si
         STOP_POINT("commit.after_write");
         switch (next_after(lane, o)) {
         case ANSWERED:
+            for (size_t i = 0; i < n; i++)
+                if (requests[i]->in_doubt)
+                    release_ungranted(lane, requests[i]);
             note_answer(lane);
             for (size_t i = 0; i < n; i++)
                 if (requests[i]->was_aside)

@@ -41,6 +41,7 @@ struct commit_request {
     struct span current_owner, detail, code, woke_reason;
     struct json_span stored; /* checkpoint, on revision_conflict */
     bool due;
+    bool in_doubt; /* an earlier response was lost */
     bool followups;
     bool live;
     struct db_texts adopted, claimed;

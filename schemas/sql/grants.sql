@@ -38,6 +38,7 @@ DECLARE
 
         "claim_operations": "w", "claim_unknown": "w", "claim_queries": "w", "record_query": "w",
         "record_result": "w", "record_not_sent": "w", "record_unknown": "w", "expire_claims": "w", "renew_claims": "w",
+        "release_claims": "w",
         "report_lingering": "w",
         "tool_pause": "o", "tool_hold": "w", "tool_pauses": "wov", "rate_limited_since": "w",
         "tool_key_hold": "w", "tenant_pause": "o", "admin_queues": "wov", "admin_outages": "wov",

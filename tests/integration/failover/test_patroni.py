@@ -14,8 +14,6 @@ from tests.lib.patroni import Cluster
 
 pytestmark = pytest.mark.timeout(600)
 RESUME_S = float(os.environ.get("HOLDFAST_RESUME_S", "60"))
-# A call in flight during a long outage outlives its claim, and a tool without idempotency would then need an operator.
-LONG_CLAIMS = "[dispatch]\nclaim_ttl_ms = 300000\n"
 # Such a run was stored, leased, had its tool called and finished on the new primary.
 FIRST_NEW_RUN = """SELECT extract(epoch FROM min(updated_at))::float8 FROM holdfast.agent_runs
                     WHERE status = 'succeeded' AND created_at > to_timestamp(%s)"""
@@ -30,7 +28,7 @@ def test_work_resumes_after_switchover_and_kill(build, kafka, tmp_path):
         concurrent.futures.ThreadPoolExecutor() as threads,
     ):
         cluster.start()
-        site.install(cluster.dsn("postgres"), "strict", LONG_CLAIMS)
+        site.install(cluster.dsn("postgres"), "strict")
         pods = [site.pod(name) for name in ("p1", "p2")]
 
         def submit():

@@ -10,13 +10,18 @@ from confluent_kafka import Producer
 from tests.lib.deployment import Deployment, execute
 from tests.lib.pod import Pod
 from tests.lib.remote_client import Remote
-from tests.lib.stack import wait_until
+from tests.lib.stack import StackError, wait_until
 
 SECTIONS = """
 [tool.pay]
 kind = http
 url = {url}/pay
 allow_private = true
+"""
+UNFINISHED = """
+SELECT json_agg((r.task_id, r.status, o.status, e.kind, e.detail)::text ORDER BY r.task_id, e.at)
+  FROM holdfast.agent_runs r LEFT JOIN holdfast.tool_operations o USING (run_id)
+       LEFT JOIN holdfast.operation_evidence e USING (operation_id) WHERE r.status <> 'succeeded'
 """
 
 
@@ -48,9 +53,9 @@ class Unattended(contextlib.ExitStack):
     def wait(self, sql, *parameters):
         return wait_until(lambda: self.value(sql, *parameters), 120, sql, every=0.25)
 
-    def pod(self, name):
+    def pod(self, name, dsn=None):
         secret = self.folder / "dsn"
-        secret.write_text(self.dsn.replace("//postgres@", "//pod@"))
+        secret.write_text((dsn or self.dsn).replace("//postgres@", "//pod@"))
         pod = Pod(name, str(self.folder / f"{name}.log"))
         self.callback(pod.kill)
         pod.launch(
@@ -72,7 +77,10 @@ class Unattended(contextlib.ExitStack):
         assert self.producer.flush(60) == 0
 
     def drain(self):
-        self.wait("SELECT count(*) = %s FROM holdfast.agent_runs WHERE status = 'succeeded'", self.submitted)
+        try:
+            self.wait("SELECT count(*) = %s FROM holdfast.agent_runs WHERE status = 'succeeded'", self.submitted)
+        except StackError as error:
+            raise StackError(f"unfinished runs: {self.value(UNFINISHED)}") from error
         self.wait("SELECT count(*) = 0 FROM holdfast.outbox_events")
 
     def assert_exactly_once(self):

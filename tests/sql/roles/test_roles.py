@@ -26,7 +26,7 @@ OPERATOR = {"submit", "legacy_digests", "cancel", "retry", "signal", "converge",
             "cancel_operation", "raise_capability", "close_undo", "operation_story", "relay_position", "gate_status", "gate_close", "gate_open", "audit_runs", "audit_operations", "audit_pods", "audit_adopt", "known",
             "server_facts", "stats", "backlog", "handler_backlog", "story", "sealed_keys", "sealed_values", "sealed_replace"}
 VIEWER = {"operation_story", "audit_runs", "audit_operations", "audit_pods", "relay_position", "gate_status", "known", "server_facts", "stats", "backlog", "handler_backlog", "story", "sealed_keys"}
-WORKER |= {"step_history", "commit_step", "run_updates", "take_notices"}
+WORKER |= {"step_history", "commit_step", "run_updates", "take_notices", "release_claims"}
 WORKER |= {"followups_due", "followups_apply", "flow_due", "flow_apply"}
 TABLES += ["flow_policies", "flow_runs", "flow_keys", "flow_endings"]
 WORKER |= {"handler_limits"}
