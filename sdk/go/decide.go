@@ -342,7 +342,7 @@ func (r *run) skipped() (first *record) {
 func (r *run) missingPatch() (first *record) {
 	for _, patch := range r.journal.patches {
 		next := r.named[patch.Next]
-		if next == nil || r.firstNew >= 0 && r.firstNew < next.index && !patch.inherited {
+		if next == nil || r.firstNew >= 0 && r.firstNew < next.index && !patch.Inherited {
 			first = earlier(first, patch)
 		}
 	}

@@ -23,9 +23,8 @@ const (
 // record is a journal entry that was loaded.
 type record struct {
 	wire.Entry
-	index     int
-	inherited bool // from an earlier run of the task
-	finished  bool // that run has a result for it
+	index    int
+	finished bool // an earlier run has a result for it
 }
 
 // work is a part of a decision that is committed as a whole.
@@ -99,7 +98,7 @@ func inherit(records []*record) []*record {
 	})
 	for _, r := range slices.Backward(records) {
 		done[r.Name] = done[r.Name] || r.Type == "done"
-		r.inherited, r.finished = true, done[r.Name]
+		r.Inherited, r.finished = true, done[r.Name]
 	}
 	return records
 }
@@ -114,7 +113,7 @@ func (j *journal) load(records []*record) {
 			j.patches[r.Name] = r
 			unfollowed = append(unfollowed, r)
 			continue
-		case r.Kind == "undo" && r.inherited:
+		case r.Kind == "undo" && r.Inherited:
 			j.inheritedUndos[r.Name] = r
 		case r.Type == "start":
 			j.starts[r.Name] = r

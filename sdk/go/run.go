@@ -301,7 +301,7 @@ func (r *run) addCall(action *node, intent *wire.Intent, sent request) {
 		r.journal.add(work{entry: entry})
 	} else if !r.masked() && !sent.restore(intent, &recorded.Entry) {
 		// In a retry, an unfinished call may change its request. The database refuses that if it had an effect.
-		if !recorded.inherited || recorded.finished && version <= cmp.Or(recorded.Version, 1) {
+		if !recorded.Inherited || recorded.finished && version <= cmp.Or(recorded.Version, 1) {
 			r.divergeHere(&recorded.Entry, sent.difference(&recorded.Entry))
 		}
 	}

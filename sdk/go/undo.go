@@ -93,7 +93,7 @@ func (r *run) registerUndo(b *branch, step *node, undo wire.Undo) error {
 	switch {
 	case recorded != nil && (finished || recorded.Digest == nil || r.masked() || sent.restore(intent, &recorded.Entry)):
 		return nil
-	case recorded != nil && !recorded.inherited: // the step would do something that the stored undo does not cover
+	case recorded != nil && !recorded.Inherited: // the step would do something that the stored undo does not cover
 		r.divergeHere(&recorded.Entry, sent.difference(&recorded.Entry))
 	case finished:
 		undo.After, undo.Nth = &after, nth

@@ -24,7 +24,7 @@ SDK = (
     *each("changed_request", "a call whose request has changed is not a divergence", TABLE,
           python=("_replay.py", "elif not may_change:", "elif False:"),
           typescript=("replay.ts", "if (!recorded && !mayChange)", "if (!recorded && !mayChange && !entry.inherited)"),
-          go=("run.go", "if !recorded.inherited || recorded.finished &&", "if !recorded.inherited || false &&"),
+          go=("run.go", "if !recorded.Inherited || recorded.finished &&", "if !recorded.Inherited || false &&"),
           java=("Replay.java", "if (recorded == null && !mayChange) {", "if (false) {")),
     *each("ends_early", "a run succeeds although its code has skipped a recorded effect", TABLE,
           python=("_replay.py", "                self._diverge(skipped)\n", "                pass\n"),

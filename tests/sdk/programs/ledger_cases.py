@@ -640,6 +640,10 @@ DEPLOYS = {
         Turn("signal go", "succeeded", "", [RESERVE, PACK, wait()]),
         Turn("retry pack", UNDONE, f"pack {RELEASED}", [RESERVE, PACK, FAIL]),
     ],
+    "a retry adds undos to the calls that it adopts": [
+        Turn("start plain", "failed call_failed", "charge mail!", [BARE_CHARGE, MAIL], NO_MAIL),
+        Turn("retry", "failed call_failed, rolled back", f"mail! {REFUNDED}", [CHARGE, MAIL]),
+    ],
     "an added undo does not repeat an earlier refund": [
         Turn("start plain", "running", "charge give-back", [BARE_CHARGE, OWN_REFUND, wait()]),
         Turn("signal go", UNDONE, "", [CHARGE, OWN_REFUND, wait(), FAIL]),

@@ -91,6 +91,8 @@ type Entry struct {
 	SignalID string   `json:"signal_id,omitempty"`
 	Record   *Record  `json:"record,omitempty"`
 	Names    []string `json:"names,omitzero"`
+
+	Inherited bool `json:"inherited,omitempty"` // from an earlier run of the task, or marked so by the pod
 }
 
 // Null is the JSON value null.
