@@ -367,7 +367,6 @@ struct fence_intent {
     struct span compensates;
     int64_t claim_ms; /* claim it for this long if it may be sent now; 0: do not */
     bool sent;        /* for the caller: it was claimed and passed to the dispatcher */
-    bool has_undo;    /* for the caller */
 };
 struct fence_wait {
     int32_t item;

@@ -52,7 +52,7 @@ struct ledger_claimed {
     struct span traceparent, tracestate;
     int64_t timeline;
     struct span sealed_why; // not NULL: request_body is still sealed
-    bool part_of_undo;      // for a commit's claim; ledger_claim() returns it in the declaration
+    bool is_undo;           // for a commit's claim; ledger_claim() returns it in the declaration
 };
 
 MUST_CHECK enum outcome ledger_claim(struct fence *lane, enum ledger_kind kind,

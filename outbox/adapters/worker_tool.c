@@ -115,13 +115,15 @@ static void expire(struct invocation *in)
     finish(in);
 }
 
-static bool is_part_of_undo(const struct dispatch *d, struct arena *scratch)
+/* Any call with an effect counts, because a deploy can add its undo after this pod has gone. */
+static bool may_be_part_of_undo(const struct dispatch *d, struct arena *scratch)
 {
     const struct json_value *declaration;
     struct json_error error;
-    return d->claim.part_of_undo || d->declared->compensate_tool[0] != '\0' ||
+    return !span_eq_text(d->claim.capability, "safe_to_repeat") || d->claim.is_undo ||
+           d->declared->compensate_tool[0] != '\0' ||
            (json_parse(d->claim.declaration.text, NULL, scratch, &declaration, &error) &&
-            json_bool(json_get(declaration, "part_of_undo")));
+            json_bool(json_get(declaration, "is_undo")));
 }
 
 static void require_stop(struct invocation *in)
@@ -170,7 +172,7 @@ static void on_begin(struct worker_call *call)
     json_put_integer(b, o, "start_before_ms", (wall_us + left_us) / CLOCK_MS);
     in->begun = true;
     worker_send(call, "invoke", json_build(b, o));
-    if (worker_is_connected(call) && !worker_abandons(call) && is_part_of_undo(d, scratch))
+    if (worker_is_connected(call) && !worker_abandons(call) && may_be_part_of_undo(d, scratch))
         require_stop(in);
 }
 

@@ -486,7 +486,6 @@ static bool read_undos(struct reading *r)
             !add_undo(r, v, undo, (struct undo_position){.call = call->step}))
             return false;
         undos_drop_declared(call, r->arena);
-        call->has_undo = true;
     }
     return read_listed_undos(r, undos);
 }

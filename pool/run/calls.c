@@ -62,7 +62,7 @@ static void send_call(struct pool *p, const struct session *s, const struct comm
         .traceparent = s->run_traceparent,
         .tracestate = s->tracestate,
         .timeline = r->timeline,
-        .part_of_undo = intent->has_undo || !span_is_null(intent->compensates),
+        .is_undo = !span_is_null(intent->compensates),
     };
     p->told.send(p->told.opaque, claim_owner(r), &claim, r->asked_us);
 }

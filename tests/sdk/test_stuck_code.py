@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import shutil
 import signal
 import subprocess
 import time
@@ -195,7 +196,40 @@ def test_a_tool_function_that_loses_its_pod_ends_before_its_undo(request, cluste
         await_undo(cluster, "order")
 
 
-def test_a_tool_function_without_an_undo_outlives_its_pod(request, cluster):
+SAGA = """
+import os, holdfast
+from attempts import app, release, slow
+
+@app.task
+async def order(ctx):
+    undo = {"undo": holdfast.Undo(release, ctx.task_id)} if "UNDO" in os.environ else {}
+    await ctx.call("slow", slow, **undo)
+    await ctx.rollback()
+"""
+
+
+def test_a_tool_function_that_loses_its_pod_ends_before_an_undo_that_is_deployed_later(request, cluster):
+    *python, original = command(request, "python", "attempts")
+    shutil.copy(original, cluster.folder)
+    words = [*python, Path(cluster.folder, "saga.py")]
+    words[-1].write_text(SAGA)
+    cluster.settings |= {"tool.slow.kind": "worker", "tool.slow.timeout_ms": 1000}
+    pod = cluster.start({"pool.grace_ms": 100})
+    with cluster.application(words):
+        begin(cluster, "order", "order")
+        wait_until(lambda: cluster.db.sql("SELECT 1 FROM holdfast.lingering_calls"), PATIENCE, "the report")
+        pod.signal(signal.SIGKILL)
+        pod.wait(PATIENCE)
+        cluster.start()
+        with cluster.application(words, UNDO="1"):
+            resolve_call(cluster)
+            wait_until(lambda: "released" in notes(cluster, "order"), PATIENCE, "the undo")
+            time.sleep(0.5)  # a function that still executes would write again
+            assert notes(cluster, "order") == ["call 1", "released"]
+
+
+def test_a_tool_function_that_is_safe_to_repeat_outlives_its_pod(request, cluster):
+    cluster.settings |= {"tool.slow.kind": "worker", "tool.slow.capability": "safe_to_repeat"}
     pod = cluster.start({"lease.ttl_ms": 6000, "lease.heartbeat_timeout_ms": 2000})
     with cluster.application(command(request, "python", "attempts")) as app:
         begin(cluster, "called", "order")

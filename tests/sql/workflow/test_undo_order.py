@@ -7,8 +7,8 @@ import pytest
 from database import intent, lease
 from retention_calls import call, start
 from rollback_calls import child, effect, end, endings, report, undo_all
-from verbs import answered, undo_due
-from workflow_calls import apply, claim, commit, declare, due, miss_three
+from verbs import answered, compensate, undo_due
+from workflow_calls import apply, claim, commit, declare, drain, due, miss_three
 
 
 @pytest.fixture
@@ -169,7 +169,14 @@ def test_a_compensation_on_cancel_waits_for_a_timed_out_attempt(db, run):
     assert undo_all(db) == ["s"]
 
 
-def test_a_claim_marks_only_a_call_with_an_undo(db, run):
-    operations = [effect(db, run, name, {}, verdict=None) for name in ("s", "irreversible")]
+def test_a_claim_marks_only_a_call_that_undoes_another(db, run):
+    operation = effect(db, run, "s", {}, verdict=None)
+    [claimed] = db.dispatch("d1", operation)
+    assert claimed.declaration == {}
+    answered(db, claimed, "succeeded")
     register_undo(db, run, call="s")
-    assert [db.dispatch("d1", one)[0].declaration for one in operations] == [{"part_of_undo": True}, {}]
+    end(db, run)
+    drain(db)
+    [undo] = undo_due(db)
+    [made] = compensate(db, {"operation_id": undo.operation_id, "tool": undo.undo_tool, "by": "on_cancel"})
+    assert db.dispatch("d1", made.operation_id)[0].declaration["is_undo"] is True

@@ -4,7 +4,7 @@
 -- the others run, tool and digest, so that a hint that names something else can be told from one that is late.
 -- ttl_ms is what is left of the claim at t: a session that reckons it from before it first asked is on the safe side,
 -- for a repeated call too.
--- A call that has an undo, or is one, is marked in the returned declaration, because the columns are a released interface.
+-- A call that undoes another is marked in the returned declaration, because the columns are a released interface.
 -- Locks: none. Tables: tool_operations, agent_runs, run_data, worker_leases.
 CREATE OR REPLACE FUNCTION @schema@.claim_answer(p_ids text[], p_outcomes text[], t timestamptz)
 RETURNS TABLE (
@@ -23,9 +23,7 @@ BEGIN
     SELECT i.ord::integer, i.outcome, i.id, coalesce(o.run_id, k.run_id), r.tenant_id, r.task_id, o.step_id,
            o.effect_version, coalesce(o.tool_name, k.tool_name), coalesce(o.request_digest, k.request_digest), o.request_body, o.external_key,
            o.capability,
-           CASE WHEN o.compensates IS NOT NULL
-                     OR (SELECT true FROM @schema@.tool_operations u WHERE u.run_id = o.run_id AND u.step_id = o.step_id || '.undo' LIMIT 1)
-                THEN o.declaration || '{"part_of_undo": true}' ELSE o.declaration END,
+           CASE WHEN o.compensates IS NOT NULL THEN o.declaration || '{"is_undo": true}' ELSE o.declaration END,
            o.claimed_revision, o.claimed_attempt, o.attempts_not_sent, l.epoch,
            o.dispatch_until,
            CASE WHEN o.operation_id IS NOT NULL
