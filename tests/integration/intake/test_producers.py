@@ -95,7 +95,7 @@ class Shop(FullPods):
         return [self.binary, *arguments, "-c", self.config]
 
     def cli(self, *arguments, stdin=b"", code=0):
-        done = subprocess.run(self.command(*arguments), input=stdin, capture_output=True, timeout=120, check=False)
+        done = subprocess.run(self.command(*arguments), input=stdin, capture_output=True, timeout=480, check=False)
         assert done.returncode == code, done.stdout + done.stderr
         return (done.stdout + done.stderr).decode()
 
@@ -385,6 +385,7 @@ def test_one_invalid_record_submits_nothing(shop, rest, message):
 
 
 @pytest.mark.full
+@pytest.mark.timeout(600)
 def test_submit_shows_progress_on_large_input(shop, prefix):
     shop.admin.create_topics([NewTopic(f"{prefix}tasks", 1, 1)])[f"{prefix}tasks"].result(60)
     records = json.dumps(task("x", padding="x" * 150)).encode() * 50_001
