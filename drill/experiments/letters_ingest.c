@@ -17,8 +17,7 @@ enum {
 
 struct ingest {
     struct letter *l;
-    int sent;    // distinct submissions
-    int records; // of them, repeated ones included
+    int sent; // distinct submissions
     const char *group;
 };
 
@@ -32,8 +31,6 @@ static bool send(struct ingest *in, int n)
         for (int twice = 0; twice <= (in->sent % 10 == 0); twice++)
             if (!submit(l, task, "plan", key, "{\"steps\":[]}"))
                 return false;
-            else
-                in->records++;
         in->sent++;
         if (l->drill->interrupted)
             return letter_unreached(l, "the drill was interrupted");
@@ -127,7 +124,7 @@ static bool killed(struct ingest *in, struct drill_pod *pods[2])
         int64_t durable =
             ask_number(d, "select count(*) from agent_runs where task_id like '%s-r%%'", l->id);
         int64_t behind = lag(in, in->group);
-        reached += behind > in->records - durable; // at least one is durable and not committed
+        reached += behind > 2 * (in->sent - durable); // a submission has at most two records
         letter_step(l, "all pods dead: %lld of %d durable, %lld records not committed",
                     (long long)durable, in->sent, (long long)behind);
         if (!pod_up(l, &pods[0], (const char *const[]){NULL}) ||
