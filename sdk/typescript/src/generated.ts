@@ -5,7 +5,7 @@ import type { Journal } from "./journal.js";
 import { parseChecked } from "./json.js";
 import { digestOf, isContainer } from "./requests.js";
 import { revive } from "./type-changes.js";
-import { encode, sortedJson } from "./values.js";
+import { encode } from "./values.js";
 
 /** A transform may add cyclic data. */
 const MAX_DEPTH = 100;
@@ -58,6 +58,22 @@ function isNow(value: unknown): boolean {
   return near(Date.parse(value), value.length === 10 ? 2 * DAY_MS : 100);
 }
 
+/** Returns the result, and whether it used the clock. A default such as "30 days from today" shows in no other way. */
+function watchingClock<T>(compute: () => T): [T, boolean] {
+  const original = Date;
+  let read = false;
+  const watched = new Proxy(original, {
+    get: (target, key) => ((read ||= key === "now"), Reflect.get(target, key)),
+    construct: (target, values, derived) => ((read ||= !values.length), Reflect.construct(target, values, derived)),
+  });
+  Reflect.set(globalThis, "Date", watched);
+  try {
+    return [compute(), read];
+  } finally {
+    Reflect.set(globalThis, "Date", original);
+  }
+}
+
 /** An instance cannot be rebuilt from the journal. Tasks of 0.3.0 may have one, so it is not refused. */
 function warnOfInstance(path: string, value: object): void {
   warned.add(value.constructor);
@@ -70,13 +86,11 @@ function warnOfInstance(path: string, value: object): void {
 function generated(all: [string, unknown][], again: () => Leaves): [string, unknown][] {
   if (!all.length) return [];
   const candidates = all.filter(([, value]) => isLeaf(value));
-  // Lets the clock advance, for a value such as "in 30 days".
-  if (candidates.some(([, value]) => !isNow(value) && /\d{13}|:\d\d\.\d{3}/.test(sortedJson(value))))
-    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1);
-  const second = again();
+  const [second, readClock] = watchingClock(again);
+  const isTime = (value: unknown) => isNow(value) || (readClock && /\d{4}|\d\D+\d/.test(String(value)));
   for (const [path, value] of all)
     if (isInstance(value) && !warned.has(value.constructor) && !isDeepStrictEqual(value, second.get(path))) warnOfInstance(path, value);
-  return candidates.filter(([path, value]) => isNow(value) || Object(second.get(path)).valueOf() !== Object(value).valueOf());
+  return candidates.filter(([path, value]) => isTime(value) || Object(second.get(path)).valueOf() !== Object(value).valueOf());
 }
 
 /** Returns `value` with `leaf` at the path. It copies only what the schema has frozen. */

@@ -56,6 +56,10 @@ const generators = {
   date: () => new Date(),
   seconds: () => Math.floor(Date.now() / 1000),
   later: () => new Date(Date.now() + 86_400_000).toISOString(),
+  due: () => new Date(Date.now() + 30 * 86_400_000).toISOString().slice(0, 10),
+  midnight: () => new Date(new Date(Date.now() + 7 * 86_400_000).setHours(0, 0, 0, 0)),
+  expiry: () => Math.floor(Date.now() / 1000) + 3600,
+  month: () => new Date(Date.now()).toISOString().slice(0, 7),
   locale: () => new Date(Date.now()).toLocaleString("de-DE"),
   http: () => new Date(Date.now()).toUTCString(),
   nested: () => Object.freeze([{ id: process.hrtime.bigint() }]),
@@ -71,11 +75,20 @@ for (const [name, generate] of Object.entries(generators))
       });
       const order = await new Runner(app).start("task");
       const { now } = Date;
-      t.mock.method(Date, "now", () => now() + 5000);
+      t.mock.method(Date, "now", () => now() + 40 * 86_400_000);
       await order.retry({ fromStep: "pack" });
       assert.ok(seen.length > 1);
       assert.deepEqual(seen, seen.map((_, build) => ({ value: seen[0].value, build })));
     });
+
+test("a constant default that looks like a date follows the code", async () => {
+  const [app, seen] = [new App(), []];
+  app.task("task", { input: { parse: ({ version = `2020-01-0${seen.length + 1}` }) => ({ version }) } }, (ctx, { version }) =>
+    ctx.step("read", () => seen.push(version)),
+  );
+  await (await new Runner(app).start("task")).retry({ fromStep: "read" });
+  assert.deepEqual(seen, ["2020-01-01", "2020-01-02"]);
+});
 
 test("a generated instance causes one warning, and a constant one none", async (t) => {
   const [app, warn] = [new App(), t.mock.method(console, "warn", () => {})];
