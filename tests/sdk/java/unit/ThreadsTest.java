@@ -108,6 +108,19 @@ class ThreadsTest {
     }
 
     @Test
+    void aChainOfCausesThatIsDeeperThanTheStackIsAnOrdinaryFailure() {
+        Callable<Object> deep = () -> {
+            var error = new IllegalStateException("deep");
+            for (int i = 0; i < 20_000; i++) {
+                error = new IllegalStateException("deep", error);
+            }
+            throw error;
+        };
+        assertFails(start(ctx -> ctx.step("work", Object.class, deep)), "step_failed", "deep");
+        assertFails(start(ctx -> deep.call()), "exception", "deep");
+    }
+
+    @Test
     void branchesThatWaitForEachOtherFail() {
         var run = start(ctx -> {
             var self = new AtomicReference<Handle<Object>>();

@@ -19,6 +19,7 @@ import java.util.stream.Stream;
 
 /** Turns exceptions into the failure objects that holdfast stores. */
 public final class Failures {
+    static final int CAUSES_READ = 100;
     private static final int MAX_CAUSES = 4;
     private static final int MAX_TRACEBACK = 3400;
 
@@ -44,7 +45,7 @@ public final class Failures {
     /** Returns the exception and its causes, which may form a cycle. */
     static List<Throwable> causes(Throwable error) {
         return Stream.iterate(error, Objects::nonNull, Throwable::getCause)
-                .limit(100)
+                .limit(CAUSES_READ)
                 .toList();
     }
 

@@ -128,7 +128,7 @@ public final class Logs {
     /** Logs for the SDK itself, also during a replay. {@code error} may be null. */
     public static void warn(String text, Throwable error) {
         if (pod == null) {
-            System.getLogger("holdfast").log(System.Logger.Level.WARNING, text, error);
+            System.getLogger("holdfast").log(System.Logger.Level.WARNING, text, printable(error));
         } else {
             emit(ORIGIN.get(), text, "warn", "holdfast", error);
         }
@@ -153,7 +153,7 @@ public final class Logs {
         if (error != null) {
             var trace = new StringWriter();
             try {
-                error.printStackTrace(new PrintWriter(trace));
+                printable(error).printStackTrace(new PrintWriter(trace));
             } catch (RuntimeException brokenOverride) {
                 trace.write(error.getClass().getName());
             }
@@ -163,6 +163,16 @@ public final class Logs {
             record.setAll(origin.fields);
         }
         pod.writeBytes(("\u001e" + Json.text(record) + "\n").getBytes(UTF_8));
+    }
+
+    /** Printing a stack trace recurses once for each cause, so a long chain would overflow the stack. */
+    private static Throwable printable(Throwable error) {
+        if (Failures.causes(error).stream().distinct().count() < Failures.CAUSES_READ) {
+            return error;
+        }
+        var outermost = new Throwable(error.getClass().getName() + ", with too many causes to print");
+        outermost.setStackTrace(error.getStackTrace());
+        return outermost;
     }
 
     private static String shortened(String text) {
