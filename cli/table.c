@@ -197,6 +197,7 @@ const struct command command_table[] = {
      "time and newest first. A call whose tool declares no compensation is kept. The rollback\n"
      "waits for unknown calls and failed compensations. Needs --reason.",
      OPTIONS(OPTION_TENANT, OPTION_RECORD_REASON, OPTION_BY,
+             {"resend", 0, NULL, "send a failed compensation again, and continue the rollback"},
              {"dry-run", 0, NULL, "only list the calls"}),
      EXAMPLES_AND_JSON({"holdfast rollback order-7 --dry-run", "preview"},
                        {"holdfast rollback order-7 --reason 'out of stock'", "start the rollback"})},

@@ -81,6 +81,8 @@ OPTION(pool, grace_ms, INT, "10000", 0, 3600000, "ms", 0,
 OPTION(pool, lease_on_submit, BOOL, "true", 0, 0, "", 0, "Start a new task in the transaction that stores it, if its handler has a free slot and no queue")
 OPTION(pool, live_ms, INT, "1000", 0, 60000, "ms", 0,
        "Time for which a waiting run keeps its lease before it parks. 0: it parks at once, and its calls are claimed separately")
+OPTION(pool, undo_delay_ms, INT, "30000", 0, 3600000, "ms", 0,
+       "Time that a task's undos wait after a step was interrupted, so that its request cannot arrive after them")
 OPTION(pool, batch, INT, "256", 1, 1000, "", 0, "Maximum number of runs in one commit, acquire or renew statement")
 
 OPTION(ingest, enabled, BOOL, "true", 0, 0, "", 0, "Consume the tasks topic on this pod")

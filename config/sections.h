@@ -56,6 +56,7 @@ struct config_pool {
     int64_t max_running;
     bool lease_on_submit;
     int64_t live_ms;
+    int64_t undo_delay_ms;
     int64_t max_context_bytes;
     int64_t grace_ms;
     int64_t batch;

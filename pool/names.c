@@ -71,7 +71,10 @@ struct json_node *flow_declaration(const struct config_handler *h, struct json_b
     return d;
 }
 
-static struct span handler_declaration(const struct config_handler *handler, bool served,
+enum { DEFAULT_UNDO_DELAY_MS = 30000 }; /* interrupted_task() has it too */
+
+static struct span handler_declaration(const struct config *cfg,
+                                       const struct config_handler *handler, bool served,
                                        struct arena *arena)
 {
     struct json_builder *b = json_builder_new(arena);
@@ -97,6 +100,8 @@ static struct span handler_declaration(const struct config_handler *handler, boo
         json_put_integer(b, d, "max_attempts", handler->max_attempts);
     if (handler->on_failure[0] != '\0')
         json_put_text(b, d, "on_failure", span_of(handler->on_failure));
+    if (cfg->pool.undo_delay_ms != DEFAULT_UNDO_DELAY_MS)
+        json_put_integer(b, d, "undo_delay_ms", cfg->pool.undo_delay_ms);
     static const char *const endings[] = {[ROLLBACK_ON_CANCEL] = "cancel",
                                           [ROLLBACK_ON_FAILURE] = "failure",
                                           [ROLLBACK_ON_CANCEL_OR_FAILURE] = "cancel_or_failure"};
@@ -140,7 +145,7 @@ struct names *names_new(const struct config *cfg, bool served)
     n->tools = arena_array(n->own, cfg->n_tools + 1, sizeof(*n->tools));
     for (size_t i = 0; i < cfg->n_handlers; i++)
         declare(n, SPAN_LIT("handler"), cfg->handlers[i].name,
-                handler_declaration(&cfg->handlers[i], served, n->own));
+                handler_declaration(cfg, &cfg->handlers[i], served, n->own));
     for (size_t i = 0; i < cfg->n_tools; i++) {
         const struct config_tool *tool = &cfg->tools[i];
         struct span declaration = tool_declaration(tool, n->own);

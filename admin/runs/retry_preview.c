@@ -104,6 +104,8 @@ static struct fate fate_of(const struct action *action, bool fresh, bool resumes
         return (struct fate){true, "stays undone, because the task continued after its rollback"};
     if (action->forgotten_undo && span_eq_text(state, "remains"))
         return (struct fate){false, "is registered again; a rollback undoes both executions"};
+    if (action->call == NULL && span_eq_text(action->kind, "undo"))
+        return (struct fate){!fresh && !action->forgotten_undo, "is sent only by a rollback"};
     if (action->call == NULL && action->recorded && !fresh)
         return (struct fate){true, "its record is kept"};
     if (span_starts_with(action->name, SPAN_LIT("$publish:")) && !fresh)
@@ -116,7 +118,8 @@ static struct fate fate_of(const struct action *action, bool fresh, bool resumes
         return (struct fate){false, "has succeeded, so its effect happens twice"};
     if (span_eq_text(state, "remains"))
         return (struct fate){true, action->recorded || resumes
-                                       ? "is adopted; a changed request would be refused"
+                                       ? "is adopted if the code still makes it; a changed request "
+                                         "would be refused"
                                    : json_bool(json_get(action->call, "repeatable"))
                                        ? "is adopted if made again with this name and request; "
                                          "under another name it is sent"
@@ -173,6 +176,22 @@ static struct span with_cleanup_warning(struct span warning, struct actions acti
                 "undid earlier work such as \"%s\", that work is not repeated without --fresh",
                 SPAN_ARG(warning), warning.n > 0 ? ". " : "", x->name.p, failed->name.p,
                 kept->name.p));
+    }
+    return warning;
+}
+
+// Without this, an operator would learn only from the next failure that nothing was tried again.
+static struct span with_failure_warning(struct span warning, struct actions actions,
+                                        struct arena *arena)
+{
+    for (const struct action *x = actions.v + actions.n; x > actions.v;) {
+        x--;
+        if (x->failed && x->recorded && !span_eq_text(x->kind, "signal"))
+            return span_of(arena_printf(
+                arena,
+                "%.*s%sthe task responded to the failure of \"%s\", so the retry replays it; "
+                "use --from to try that work again",
+                SPAN_ARG(warning), warning.n > 0 ? ". " : "", x->name.p));
     }
     return warning;
 }
@@ -302,6 +321,8 @@ struct admin_reply admin_retry_preview(struct admin *a, const struct json_value 
         warning = span_is_null(from) && !span_is_null(skipped.cleanup)
                       ? skipped_cleanup_text(skipped, a->arena)
                       : with_cleanup_warning(warning, actions, a->arena);
+    if (!fresh && span_is_null(from) && json_bool(json_get(facts, "failed_by_call")))
+        warning = with_failure_warning(warning, actions, a->arena);
     json_put_text(b, preview, "warning", warning);
     put_actions(b, preview, actions, fresh, resume);
     return admin_reply(OUTCOME_OK, b, preview, SPAN_NULL);

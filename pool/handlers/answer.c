@@ -7,6 +7,7 @@
 #include "base/transit.h"
 #include "pool/handlers/event_names_int.h"
 #include "pool/handlers/exec_int.h"
+#include "pool/handlers/failure_notes_int.h"
 #include "pool/handlers/open_waits_int.h"
 #include "pool/handlers/signals_int.h"
 #include "pool/handlers/undos_int.h"
@@ -761,9 +762,12 @@ bool answer_read(const struct pool *p, struct session *s, struct arena *arena,
     }
     bool fine = read_decision(&r) && check_sizes(&r);
     text_free(&r.listen);
-    if (!fine)
+    if (!fine) {
         *ret_why = r.why;
-    else if (s->config != NULL && s->config->kind == HANDLER_WORKER)
+        return false;
+    }
+    failure_notes_add(ret, optional(r.line, "journal"), arena);
+    if (s->config != NULL && s->config->kind == HANDLER_WORKER)
         undos_warn_of_cleanup(s, ret, optional(r.line, "journal"));
-    return fine;
+    return true;
 }

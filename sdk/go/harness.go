@@ -107,3 +107,10 @@ func (h harness) Scratch() any {
 	app.middleware = h.app.middleware
 	return app
 }
+
+// Stopped implements wire.Execution.
+func (r *run) Stopped() <-chan struct{} {
+	stopped := make(chan struct{})
+	r.update(func() { r.whenStopped(func() { close(stopped) }) })
+	return stopped
+}

@@ -36,6 +36,7 @@ class Cluster(FullPods):
             "dispatch.interval_ms": 100,
             "sweep.interval_ms": 100,
             "lease.heartbeat_ms": 500,
+            "pool.undo_delay_ms": 0,
             # A stall of the machine must not repeat a step or fail a command.
             "lease.heartbeat_timeout_ms": 50000,
             "lease.ttl_ms": 120000,

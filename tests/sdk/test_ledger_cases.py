@@ -7,9 +7,9 @@ import pytest
 
 from tests.sdk.cluster import ROOT
 from tests.sdk.languages import LANGUAGES
-from tests.sdk.programs.ledger_cases import CASES, DEPLOYS
+from tests.sdk.programs.ledger_cases import CASES, DEPLOYS, RELEASED, RESERVE, UNDONE, Turn
 from tests.sdk.programs.operators import in_runner, on_pod
-from tests.sdk.programs.recovery import call, deploy, log_of, seq, step, summary, wait
+from tests.sdk.programs.recovery import DECLARATIONS, FAIL, call, deploy, log_of, seq, step, summary, wait
 
 pytestmark = pytest.mark.timeout(600)
 
@@ -70,6 +70,14 @@ def test_a_pod_agrees_across_deploys(request, language, tmp_path):
             "WHERE r.task_id ^@ 'cleanup-code-and' AND r.prev_run_id IS NULL"
         )
         assert 'recorded call "charge" now has no undo' in refusal.failure["detail"]
+
+
+@pytest.mark.parametrize("language", LANGUAGES)
+def test_the_runner_repeats_an_undo_beyond_the_attempts_of_its_tool(request, language, tmp_path):
+    tools = DECLARATIONS["tools"] | {"undo": {"capability": "safe_to_repeat", "max_attempts": 1}}
+    turn = Turn("start plain", UNDONE, f"reserve {RELEASED} {RELEASED}", [RESERVE, FAIL], {RELEASED: "lost_once"})
+    with in_runner(request, language, tmp_path, DECLARATIONS | {"tools": tools}) as operator:
+        take_turns(operator, {"outage": [turn]})
 
 
 # The declaration, a fault, and the commands after which the option would matter.

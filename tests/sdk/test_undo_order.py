@@ -4,13 +4,17 @@ import time
 
 import pytest
 
+from tests.lib.deployment import execute
+from tests.lib.stack import wait_until
 from tests.sdk.cluster import PATIENCE, ROOT, python_worker
 from tests.sdk.saga_shop import Shop
+
+APP = ROOT / "tests/sdk/apps/undo_order.py"
 
 
 @pytest.fixture(scope="module")
 def shop(build, postgres, kafka, tmp_path_factory, python_site):
-    worker = python_worker(python_site, ROOT / "tests/sdk/apps/undo_order.py")
+    worker = python_worker(python_site, APP)
     made = Shop(build, postgres, kafka, tmp_path_factory.mktemp("order"), worker)
     made.settings["worker.app.stop_timeout_ms"] = 120000
     for pod in (made.start(), made.start()):
@@ -63,3 +67,33 @@ def test_an_undo_follows_the_threads_processes_and_gathered_tasks_of_its_step(sh
     for task in tasks:
         shop.rolled_back(task)
     assert {task: shop.effects(task) for task in tasks} == {task: ["late", "release"] for task in tasks}
+
+
+def test_an_undo_outlasts_an_outage_and_is_resent_after_a_refusal(shop):
+    shop.begin("locked", "locked", "refuse")
+    assert shop.operation("locked", "o.status = 'failed_final'").attempts == 3
+    shop.file("locked", "refuse").unlink()
+    words = ("rollback", "locked", "--resend", "--reason", "allowed again")
+    wait_until(lambda: execute(shop.command(*words, settings={"postgres.dsn": shop.boss_dsn})), PATIENCE, "the resend")
+    shop.rolled_back("locked")
+    assert shop.effects("locked") == ["reserve", "lock", "unlock", "release"]
+
+
+def test_an_undo_waits_for_the_request_of_an_interrupted_step(build, postgres, kafka, tmp_path, python_site):
+    shop = Shop(build, postgres, kafka, tmp_path, python_worker(python_site, APP))
+    tasks = ["timeout", "error", "cancel"]
+    try:
+        shop.start({"pool.undo_delay_ms": 3600000})
+        for task in tasks:
+            shop.begin(task, "requested")
+        wait_until(lambda: shop.effects("cancel"), PATIENCE, "the request")
+        shop.client.cancel("cancel")
+        for task in tasks:
+            shop.until(task, "@schema@.rollback_report(r.run_id) #>> '{waiting,message}' ~ 'was interrupted'")
+        assert [shop.effects(task) for task in tasks] == [["request"]] * 3
+        shop.db.sql("UPDATE @schema@.agent_runs SET interrupted_at = interrupted_at - interval '1 hour'")
+        for task in tasks:
+            shop.rolled_back(task)
+        assert [shop.effects(task) for task in tasks] == [["request", "release"]] * 3
+    finally:
+        shop.finish()

@@ -11,6 +11,7 @@ def call(db, function, **query):
 
 
 def declare(db, handler="plan", pod="pod", **declaration):
+    declaration.setdefault("undo_delay_ms", 0)
     db.sql(
         "SELECT @iface@.register('{handler}', %s, %s, %s, %s)", [handler], [str(declaration)], [Jsonb(declaration)], pod
     )

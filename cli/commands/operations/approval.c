@@ -30,7 +30,8 @@ static void print_approval(const struct invocation *inv, const struct json_value
                json_bool(json_get(it.value, "same_request")) ? "the same" : "another");
     if (json_is(json_get(item, "earlier_effects"), JSON_ARRAY))
         puts("  It may repeat an effect of an earlier run: adopt --from that, approve --anyway, or "
-             "deny.\n  If that effect undid earlier work, as a refund does, cancel the task and "
+             "deny.\n  Approve an unrelated call, such as another email. If that effect undid "
+             "earlier work, as a\n  refund does, cancel the task, which sends its undos, and "
              "retry with --fresh.");
     if (json_bool(json_get(item, "may_have_been_sent")))
         puts("  It may have been approved and sent before a failover; see holdfast op show.");

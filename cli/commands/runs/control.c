@@ -44,6 +44,8 @@ static struct span record_of(const struct invocation *inv, const char *type, con
         json_put_text(b, o, "from", span_of(invocation_value(inv, "from")));
     if (invocation_flag(inv, "rollback"))
         json_put_bool(b, o, "rollback", true);
+    if (invocation_flag(inv, "resend"))
+        json_put_bool(b, o, "resend", true);
     if (invocation_flag(inv, "dry-run"))
         json_put_bool(b, o, "dry_run", true);
     if (invocation_flag(inv, "allow-superseded"))

@@ -188,6 +188,8 @@ static void add_operations(struct text *t, const struct json_value *run, struct 
             text_addf(t, ", approval %s", text_of(o, "approval").p);
         if (has(o, "adopted_from"))
             text_addf(t, ", result reused from %.*s", SPAN_ARG(text_of(o, "adopted_from")));
+        else if (span_eq_text(text_of(o, "tool_name"), "holdfast.undo"))
+            text_add_str(t, ", which means that the undo is registered");
         else if (sent == 0)
             text_add_str(t, ", never sent");
         else

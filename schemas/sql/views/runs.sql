@@ -111,7 +111,9 @@ SELECT o.operation_id, r.tenant_id, r.task_id, o.run_id, o.tool_name, o.undo,
        CASE u.status WHEN 'succeeded' THEN 'accepted' ELSE u.status END, u.operation_id, o.revision, u.updated_at
 FROM @schema@.tool_operations u JOIN @schema@.tool_operations o ON o.operation_id = u.compensates
 JOIN @schema@.agent_runs r ON r.run_id = o.run_id
-WHERE u.detached AND u.compensates IS NOT NULL AND o.undo_state = 'registered' AND u.step_id = o.step_id || '.' || o.undo
+WHERE u.detached AND u.compensates IS NOT NULL AND o.undo_state = 'registered' AND starts_with(u.step_id, o.step_id || '.' || o.undo)
+  AND NOT EXISTS (SELECT FROM @schema@.tool_operations n -- it was resent
+                  WHERE n.compensates = o.operation_id AND n.detached AND n.created_at > u.created_at)
   AND o.status NOT IN ('failed_final', 'cancelled')
   AND (u.status IN ('failed_final', 'cancelled')
        OR (u.status = 'succeeded' AND u.step_id LIKE '%.remote_cancel' AND o.status = 'succeeded'));

@@ -6,6 +6,9 @@ import (
 	"bytes"
 	"slices"
 	"strings"
+
+	"holdfast.local/holdfast"
+	"holdfast.local/holdfast/internal/jsonvalue"
 )
 
 func stem(name string) string { return name[:strings.IndexAny(name+":", ":#")] }
@@ -48,4 +51,24 @@ func (t *task) repeatsUndo(call *Call) bool {
 		undo, _ := failed.compensation(old)
 		return old.Tool != call.Tool || old.registered != nil && bytes.Equal(undo.Request, call.Request)
 	})
+}
+
+func (t *task) failedCalls() (n int) {
+	for _, call := range t.calls {
+		if call.Status == "failed_final" {
+			n++
+		}
+	}
+	return n
+}
+
+// noteFailureReports marks the calls with which a run that has just ended responded to the failure that ended it.
+func (t *task) noteFailureReports() {
+	failure, _ := jsonvalue.Decode[holdfast.Failure](t.outcome)
+	byCall := t.status == "failed" && (failure.Reason == "call_failed" || failure.Reason == "child_failed") && t.hasUndos()
+	failures := t.failedCalls()
+	for _, call := range t.effects {
+		call.reportsFailure = call.reportsFailure || byCall && failures > 0 && call.failuresBefore == failures
+		call.failuresBefore = 0
+	}
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"holdfast.local/holdfast/internal/jsonvalue"
@@ -33,22 +34,24 @@ type Call struct {
 	// Approval is "" if the tool needs none, or else "pending", "approved", "denied", "expired" or "withdrawn".
 	Approval string
 
-	child       *task
-	lookupMS    int64
-	lookupsLeft int
-	approvalMS  int64
-	settledAt   time.Time
-	sequence    int
-	created     int // a sequence number
-	runID       string
-	version     int
-	intent      *wire.Intent
-	held        bool // because it may repeat an earlier effect
-	detached    bool
-	registered  *wire.Undo // by the task
-	nth         int        // orders the undos that new code has added after one effect
-	cleanedUp   bool       // the task's own code may have undone it
-	undo        *Call      // its compensation
+	child          *task
+	lookupMS       int64
+	lookupsLeft    int
+	approvalMS     int64
+	settledAt      time.Time
+	sequence       int
+	created        int // a sequence number
+	runID          string
+	version        int
+	intent         *wire.Intent
+	held           bool // because it may repeat an earlier effect
+	detached       bool
+	registered     *wire.Undo // by the task
+	nth            int        // orders the undos that new code has added after one effect
+	cleanedUp      bool       // the task's own code may have undone it
+	failuresBefore int        // how many calls of its run had failed when it was made
+	reportsFailure bool       // it followed the failure that ended its run, which had undos
+	undo           *Call      // its compensation
 	// Decided by an operator after the compensation failed. A child is gone once it was rolled back.
 	gone, stands bool
 }
@@ -86,6 +89,7 @@ func (t *task) register(intent *wire.Intent) {
 	}
 	r.sequence++
 	call.created, call.intent, t.effects = r.sequence, intent, append(t.effects, call)
+	call.failuresBefore = t.failedCalls()
 	switch {
 	case call.Tool == undoTool:
 		call.Status = "succeeded"
@@ -245,7 +249,7 @@ sending:
 			inDoubt = !safe
 			if !repeatable {
 				break sending
-			} else if safe && int64(attempt) >= number(options, "max_attempts", 5) {
+			} else if safe && int64(attempt) >= number(options, "max_attempts", 5) && !strings.HasSuffix(call.Name, ".undo.compensate") {
 				call.Status, call.Result = "failed_final", fmt.Appendf(nil, `{"error":"attempts_exhausted","attempts":%d}`, attempt)
 			} else if r.lookupOf(call.Tool) != nil { // a lookup precedes each repeat
 				t.lookUp(call)

@@ -85,7 +85,7 @@ func (t *task) advanceRollback() bool {
 		}
 		member.rolledBack = member.rolledBack || member == t || len(member.undoneNames()) > 0
 	}
-	t.rollingBack = false
+	t.rollingBack, t.hasSucceeded = false, false
 	for _, call := range t.calls {
 		if call.Tool == rollbackTool && call.open() {
 			call.Status = "succeeded"

@@ -54,6 +54,7 @@ type task struct {
 	afterHook                            bool
 	diverged                             bool
 	rolledBack                           bool
+	hasSucceeded                         bool // and has not been rolled back since
 	outcome                              json.RawMessage
 	calls                                []*Call
 	named                                map[string]*Call
@@ -95,6 +96,7 @@ func (t *task) end(status string, outcome json.RawMessage) {
 		t.diverged = failure.Reason == "replay_diverged" || failure.Reason == "intent_conflict" ||
 			slices.ContainsFunc(t.calls, func(c *Call) bool { return c.child != nil && c.Status == "failed_final" && c.child.diverged })
 	}
+	t.noteFailureReports()
 	for _, call := range t.calls {
 		if call.Status == "prepared" && (call.Tool == rollbackTool || slices.Contains(t.effects, call)) {
 			if call.Status = "cancelled"; call.Approval != "" {
@@ -109,7 +111,8 @@ func (t *task) end(status string, outcome json.RawMessage) {
 	}
 	cause := map[string]string{"cancelled": "cancel", "failed": "failure"}[status]
 	wanted := strings.Contains(fmt.Sprint(t.options["rollback_on"]), cause) || t.hasUndos()
-	t.rollingBack = t.rollingBack || cause != "" && wanted && !t.diverged
+	t.hasSucceeded = t.hasSucceeded || status == "succeeded" && t.parent == nil
+	t.rollingBack = t.rollingBack || cause != "" && wanted && !t.diverged && !t.hasSucceeded
 	if hook := t.options["on_failure"]; hook != nil && status == "failed" && !strings.HasPrefix(t.id, "failure:") {
 		failed := map[string]any{"task_id": t.id, "run_id": t.runID, "handler": t.handler, "input": t.input, "failure": t.outcome}
 		t.hook = t.runner.create(fmt.Sprint(hook), jsonvalue.Must(failed), "failure:"+t.runID, 0)
@@ -345,6 +348,12 @@ func (t *task) execute() {
 		select {
 		case <-execution.Stop(): // the function's deferred calls must not race with the test
 		case <-time.After(grace):
+		}
+		if t.hasUndos() { // an undo must not overtake a step that is still executing
+			select {
+			case <-execution.Stopped():
+			case <-time.After(grace):
+			}
 		}
 	}()
 	for t.status == running {

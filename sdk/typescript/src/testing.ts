@@ -27,7 +27,10 @@ import { runTask } from "./worker.js";
 /** Built-in tools. */
 const UNDO = "holdfast.undo";
 const ROLLBACK = "holdfast.rollback";
+const SENT_UNDO = ".undo.compensate";
 const MAX_SENDS = 10;
+/** The default of worker.NAME.stop_timeout_ms. */
+const STOP_MS = 5000;
 /** The default of tool.NAME.max_attempts. */
 const SAFE_ATTEMPTS = 5;
 /** The default of tool.NAME.max_response_bytes. */
@@ -89,6 +92,10 @@ interface Effect {
   intent: Intent;
   /** Because it may repeat an earlier effect. */
   held?: boolean;
+  /** How many calls of its run had failed when it was made. */
+  failuresBefore?: number;
+  /** It followed the failure that ended its run, which had undos. */
+  reportsFailure?: boolean;
   /** The task's own code may have undone it. */
   cleanedUp?: boolean;
   /** An undo that the task has registered. */
@@ -161,6 +168,8 @@ export class TestRun<Out = unknown> {
   /** @internal A sequence number. */
   began: number;
   private rollingBack = false;
+  /** And has not been rolled back since. */
+  private hasSucceeded = false;
   private diverged = false;
   private outcome: unknown;
   private failures = 0;
@@ -363,6 +372,10 @@ export class TestRun<Out = unknown> {
     if (name !== undefined) this.end("failed", { reason: "skipped_cleanup", detail });
   }
 
+  private failedCalls(): number {
+    return [...this.calls.values()].filter(({ status }) => status === "failed_final").length;
+  }
+
   private end(status: TestRun["status"], outcome: unknown): void {
     if (this.status !== "running") return;
     this.status = status;
@@ -372,6 +385,12 @@ export class TestRun<Out = unknown> {
       this.diverged =
         ["replay_diverged", "intent_conflict"].includes((outcome as Divergence).reason) ||
         [...this.calls.values()].some((call) => call.status === "failed_final" && call.child?.diverged);
+    const byCall = status === "failed" && ["call_failed", "child_failed"].includes((outcome as Divergence).reason);
+    const failures = byCall && this.effects.some((effect) => effect.registered) ? this.failedCalls() : 0;
+    for (const effect of this.effects) {
+      effect.reportsFailure ||= failures > 0 && effect.failuresBefore === failures;
+      effect.failuresBefore = 0;
+    }
     for (const call of this.calls.values()) {
       if (this.effects.some(({ undo }) => undo === call)) continue;
       if (call.child && isOpen(call)) call.child.diverged ||= this.diverged;
@@ -383,7 +402,8 @@ export class TestRun<Out = unknown> {
     }
     const causes = String(this.task.options.rollback_on).split("_or_");
     const wanted = causes.includes(status === "failed" ? "failure" : "cancel") || this.effects.some((effect) => effect.registered);
-    this.rollingBack ||= wanted && status !== "succeeded" && !this.diverged;
+    this.hasSucceeded ||= status === "succeeded" && !this.parent;
+    this.rollingBack ||= wanted && status !== "succeeded" && !this.diverged && !this.hasSucceeded;
     const { taskId: task_id, runId: run_id, task, input } = this;
     if (task.options.on_failure && status === "failed" && !task_id.startsWith("failure:")) {
       const failed = { task_id, run_id, handler: task.name, input, failure: this.outcome };
@@ -436,7 +456,7 @@ export class TestRun<Out = unknown> {
       if (!run.hasRequestedRollback()) run.rewind(undone); // otherwise the retry does it
       run.rolledBack ||= run === this || undone.length > 0;
     }
-    this.rollingBack = false;
+    this.rollingBack = this.hasSucceeded = false;
     for (const call of this.calls.values()) if (call.tool === ROLLBACK && isOpen(call)) call.status = "succeeded";
     return true;
   }
@@ -514,6 +534,7 @@ export class TestRun<Out = unknown> {
     this.rollingBack ||= call.tool === ROLLBACK && call.status === "prepared";
     if (call.status !== "prepared" || call.tool === ROLLBACK) return call;
     const effect: Effect = { call, created: runner.sequence++, nth: 0, runId, version, detached, intent, registered: intent.undo };
+    effect.failuresBefore = this.failedCalls();
     this.effects.push(effect);
     if (call.tool === UNDO) call.status = "succeeded";
     else if ((effect.held = this.hasRival(effect))) call.approval = "pending";
@@ -531,6 +552,7 @@ export class TestRun<Out = unknown> {
     return this.effects.some((old) => {
       const { name } = old.call;
       if (this.calls.has(name) || old.call.tool !== call.tool || old.intent.handler !== intent.handler) return false;
+      if (old.reportsFailure && !answers(old, intent)) return false;
       const below = this.below(old);
       const beside = this.beside(old.call, call);
       const distinct = beside.some((other) => !answers(old, intent) || isDeepStrictEqual(other.request, call.request));
@@ -780,6 +802,11 @@ export class TestRun<Out = unknown> {
       clearTimeout(timer);
       clearTimeout(deadline);
       run.close();
+      // An undo must not overtake code that is still executing.
+      if (run.lingering.any && this.effects.some((effect) => effect.registered)) {
+        await new Promise<void>((resolve) => ((timer = setTimeout(resolve, STOP_MS)), run.lingering.whenOver(resolve)));
+        clearTimeout(timer);
+      }
     }
   }
 
@@ -1039,7 +1066,7 @@ export class Runner {
       if (verb === "accepted" && !executed) return this.scheduleLookup(call, body);
       if (executed || verb === "unknown" || (repeatable && this.crashes())) {
         inDoubt = options.capability !== "safe_to_repeat";
-        if (!inDoubt && attempt >= Number(options.max_attempts ?? SAFE_ATTEMPTS)) {
+        if (!inDoubt && attempt >= Number(options.max_attempts ?? SAFE_ATTEMPTS) && !call.name.endsWith(SENT_UNDO)) {
           call.status = "failed_final";
           call.result = { error: "attempts_exhausted", attempts: attempt };
           return;

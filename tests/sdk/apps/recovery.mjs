@@ -43,7 +43,11 @@ async function run(ctx, id, node, seen) {
     const call = ctx.call(name, name, { case: id, value: node.value });
     if (node.raced) await ctx.race({ call, late: ctx.signal("late") });
   } else if (op === "try") {
-    await inner(node.body).catch((error) => (error instanceof ActionFailed ? inner(node.handler) : Promise.reject(error)));
+    await inner(node.body).catch(async (error) => {
+      if (!(error instanceof ActionFailed)) throw error;
+      await inner(node.handler);
+      if (node.rethrow) throw error;
+    });
   } else if (op === "step") {
     seen.push(await ctx.step(name, () => work(id, name), options));
   } else if (op === "call") {

@@ -61,6 +61,8 @@ async def run(ctx, case, node, seen):
             await run(ctx, case, node["body"], seen)
         except holdfast.ActionFailed:
             await run(ctx, case, node["handler"], seen)
+            if node.get("rethrow"):
+                raise
     elif op == "step":
         seen.append(await ctx.step(name, work, case, name, **undo))
     elif op == "call":

@@ -77,3 +77,34 @@ async def offloaded(ctx):
     order = ctx.task_id
     timeout = "5m" if order == "gather" else "1s"
     await ctx.step("work", offload, order, timeout=timeout, retry=holdfast.Retry(attempts=1), undo=Undo(release, order))
+
+
+@app.tool(capability="safe_to_repeat", max_attempts=1)
+def unlock(op, order):
+    if op.attempt < 3:
+        raise ConnectionError("the service is down")
+    if Path(os.environ["D"], f"{order}.refuse").exists():
+        raise holdfast.Rejected("not allowed")
+    note(order, "unlock")
+
+
+@app.task
+async def locked(ctx):
+    order = ctx.task_id
+    await ctx.step("reserve", note, order, "reserve", undo=Undo(release, order))
+    await ctx.step("lock", note, order, "lock", undo=Undo(unlock, order))
+    raise holdfast.Fail("no carrier")
+
+
+async def request(order):
+    note(order, "request")
+    if order == "error":
+        raise ConnectionError("no response")
+    await asyncio.Event().wait()
+
+
+@app.task(timeout="1h")
+async def requested(ctx):
+    order = ctx.task_id
+    timeout = "100ms" if order == "timeout" else "1h"
+    await ctx.step("work", request, order, timeout=timeout, retry=holdfast.Retry(attempts=1), undo=Undo(release, order))

@@ -39,6 +39,9 @@ NO_MAIL, FIXED = {"mail": "rejected"}, {}
 FAILED, UNDONE, CANCELLED_UNDONE = "failed gave_up", "failed gave_up, rolled back", "cancelled, rolled back"
 CLEANUP, SKIPPED = attempt(MAIL, PACK, FAIL), "failed skipped_cleanup, rolled back"
 
+SORRY, BY_CALL = call("sorry", "mail", 2), "failed call_failed, rolled back"
+REPORTING = [CHARGE, attempt(BOOK, SORRY) | {"rethrow": True}, MAIL]
+
 CASES = {
     # Outcomes of calls
     "an unknown outcome waits for an operator": [
@@ -392,6 +395,13 @@ CASES = {
         Turn("retry reserve", "succeeded", "reserve", [step("reserve", 9, undo=True)]),
         Turn("rollback", "succeeded, rolled back", "reserve.undo.compensate " * 3),
     ],
+    "the failed retry of a success undoes nothing": [
+        Turn("start plain", "succeeded", "charge pack", [CHARGE, PACK]),
+        Turn("retry pack", FAILED, "pack", [CHARGE, PACK, FAIL]),
+        Turn("retry", FAILED),
+        Turn("rollback", UNDONE, "charge.undo.compensate"),
+        Turn("retry", UNDONE, "charge pack charge.undo.compensate"),
+    ],
     "a retry renews the undo of an effect that stands": [
         Turn(
             "start plain",
@@ -452,6 +462,24 @@ CASES = {
     "a notification does not stop the undos": [
         Turn("start plain", "running", "charge", [CHARGE, wait(), attempt(MAIL, step("alert"), FAIL)], NO_MAIL),
         Turn("signal go", UNDONE, "mail! alert charge.undo.compensate"),
+    ],
+    "the report of a failure holds no other call of its tool": [
+        Turn("start plain", BY_CALL, "charge book! sorry charge.undo.compensate", REPORTING, {"book": "rejected"}),
+        Turn("retry", "succeeded", "charge book mail", faults=FIXED),
+    ],
+    "the report of a failure holds the same request": [
+        Turn("start plain", BY_CALL, "charge book! sorry charge.undo.compensate", REPORTING, {"book": "rejected"}),
+        Turn("retry", "running", "charge book", [CHARGE, BOOK, call("mail", value=2)], FIXED),
+    ],
+    "a call after an ignored failure is no report": [
+        Turn(
+            "start plain",
+            UNDONE,
+            "charge book! sorry charge.undo.compensate",
+            [CHARGE, attempt(BOOK), SORRY, FAIL],
+            {"book": "rejected"},
+        ),
+        Turn("retry", "running", "charge book", [CHARGE, BOOK, MAIL], FIXED),
     ],
     "a fallback with an undo is no cleanup": [
         Turn(
@@ -638,7 +666,8 @@ DEPLOYS = {
     "an added undo is not registered again by a retry": [
         Turn("start plain", "running", "reserve pack", [BARE_RESERVE, PACK, wait()]),
         Turn("signal go", "succeeded", "", [RESERVE, PACK, wait()]),
-        Turn("retry pack", UNDONE, f"pack {RELEASED}", [RESERVE, PACK, FAIL]),
+        Turn("retry pack", FAILED, "pack", [RESERVE, PACK, FAIL]),
+        Turn("rollback", UNDONE, RELEASED),
     ],
     "a retry adds undos to the calls that it adopts": [
         Turn("start plain", "failed call_failed", "charge mail!", [BARE_CHARGE, MAIL], NO_MAIL),

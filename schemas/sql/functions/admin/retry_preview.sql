@@ -27,7 +27,7 @@ BEGIN
                                    WHEN @schema@.is_erased(r.run_id) THEN 'not_allowed'
                                    WHEN @schema@.is_batch(r.run_id) AND NOT @schema@.batch_has_effects(r.run_id) THEN 'not_allowed'
                                    WHEN d.rolling_back OR d.doubt IS NOT NULL THEN 'unsettled_operations' ELSE 'created' END,
-                   'rolling_back', d.rolling_back, 'unsettled', coalesce(d.doubt, '{}'),
+                   'failed_by_call', r.failed_by_call, 'rolling_back', d.rolling_back, 'unsettled', coalesce(d.doubt, '{}'),
                    'superseded', @schema@.superseded_refusal(r.run_id, false),
                    'superseded_if_repeated', @schema@.superseded_refusal(r.run_id, true),
                    'warning', @schema@.child_retry_warning(r.run_id),

@@ -12,9 +12,10 @@ END $$;
 --
 -- Starts the rollback of {tenant, task}, or of {run}, which must be the last of its retry chain. With {cancel: true, request_id,
 -- source}, an active run is cancelled in the same transaction, and one that has succeeded is left alone. {by, reason} are
--- recorded. {dry_run: true} changes nothing. Returns {outcome, detail, run_id, task_id, status, rollback}.
+-- recorded. {resend: true} instead sends the failed compensations of the run's rollback again. {dry_run: true} changes nothing.
+-- Returns {outcome, detail, run_id, task_id, status, rollback}.
 -- Outcomes: ok; cancelled; exists (it is in progress, or has ended and nothing is left); missing; run_mismatch; task_active;
---           already_terminal; not_allowed (erased, or a child whose parent has its result); those of cancel().
+--           already_terminal; not_allowed (erased, a child whose parent has its result, or nothing to resend); those of cancel().
 -- Errors: 22023, 25001, 55P03. Locks: task, run; then as cancel().
 CREATE OR REPLACE FUNCTION @iface@.admin_rollback(p_query jsonb)
 RETURNS TABLE (document jsonb)
@@ -29,6 +30,7 @@ DECLARE
     v_task   text := p_query ->> 'task';
     v_run    uuid := p_query ->> 'run';
     v_cancel boolean := p_query @> '{"cancel": true}';
+    v_resend boolean := p_query @> '{"resend": true}';
     v_answer text[]; -- outcome and detail
     r        record;
 BEGIN
@@ -49,6 +51,9 @@ BEGIN
             THEN ARRAY['not_allowed', 'the run has continued as new, which makes its effects final']
         WHEN @schema@.last_of_chain(r.first_run_id) <> v_run
             THEN ARRAY['run_mismatch', 'the run was retried; roll back run ' || @schema@.last_of_chain(r.first_run_id)]
+        WHEN v_resend THEN CASE WHEN (SELECT b.ended_at IS NULL FROM @schema@.rollbacks b WHERE b.run_id = v_run)
+                                     AND @schema@.failed_compensations(@schema@.rollback_chains(v_run)) <> '{}' THEN ARRAY['ok', NULL]
+                                ELSE ARRAY['not_allowed', 'the run has no rollback that waits for a failed compensation'] END
         WHEN r.active AND NOT v_cancel THEN ARRAY['task_active', 'the run has not ended; cancel it with the rollback option']
         WHEN r.status = 'succeeded' AND v_cancel
             THEN ARRAY['already_terminal', 'the run has succeeded; holdfast rollback undoes it all the same']
@@ -62,13 +67,15 @@ BEGIN
         ELSE ARRAY[CASE WHEN r.active THEN 'cancelled' ELSE 'ok' END, NULL] END;
 
     IF v_answer[1] IN ('ok', 'cancelled') AND NOT p_query @> '{"dry_run": true}' THEN
-        IF r.active THEN
+        IF v_resend THEN
+            PERFORM @schema@.resend_compensations(v_run, p_query ->> 'by', p_query ->> 'reason');
+        ELSIF r.active THEN
             SELECT ARRAY[c.outcome, NULL], c.status INTO v_answer, r.status
             FROM @iface@.cancel(ARRAY[v_tenant], ARRAY[v_task], ARRAY[p_query ->> 'request_id'], '{true}', ARRAY['rollback:' || v_task],
                      ARRAY[p_query ->> 'source'], ARRAY[p_query ->> 'by'], ARRAY[v_run], ARRAY[p_query ->> 'reason'], '{NULL}') c;
         END IF;
         -- The cancellation may have started it, through the handler's rollback_on.
-        IF v_answer[1] IN ('ok', 'cancelled') AND NOT @schema@.rolling_back(v_run) THEN
+        IF v_answer[1] IN ('ok', 'cancelled') AND NOT v_resend AND NOT @schema@.rolling_back(v_run) THEN
             PERFORM @schema@.start_rollback(clock_timestamp(), v_run, p_query ->> 'by', p_query ->> 'reason');
         END IF;
     END IF;

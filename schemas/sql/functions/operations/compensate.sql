@@ -9,7 +9,7 @@
 --   p_body … p_declaration   the request, and that tool's declaration, as in an intent of commit
 --   p_external_key   NULL: its operation_id; or the same with the first run of the submission
 -- Its identity: step `<step>.compensate` or `<step>.remote_cancel` of the same run, with the effect_version of what it
--- undoes. It can be registered once.
+-- undoes. It can be registered once, and again after resend_compensations().
 --
 -- Outcomes: registered; exists (the same was registered before; status says how it stands); missing; not_allowed (detail:
 --           the run has not ended, its state has nothing to undo, its claim may still send what is to be cancelled, a person
@@ -100,8 +100,8 @@ BEGIN
               LEFT JOIN @schema@.tool_operations o ON o.operation_id = i.operation_id
               LEFT JOIN @schema@.agent_runs r ON r.run_id = o.run_id
              CROSS JOIN LATERAL (SELECT @schema@.counted_on_by(o) OFFSET 0) AS u(run_id)
-             CROSS JOIN LATERAL (SELECT o.step_id || '.' || i.kind, @schema@.operation_key(
-                                     r.tenant_id, r.run_id, o.step_id || '.' || i.kind, o.effect_version) OFFSET 0) AS n(step, name)
+             CROSS JOIN LATERAL (SELECT s.step, @schema@.operation_key(r.tenant_id, r.run_id, s.step, o.effect_version)
+                                   FROM @schema@.compensation_step(o, i.kind) AS s(step) OFFSET 0) AS n(step, name)
               LEFT JOIN @schema@.tool_operations e ON e.operation_id = n.name) d;
 
     INSERT INTO @schema@.operation_evidence (at, operation_id, epoch, kind, detail)
@@ -118,7 +118,10 @@ BEGIN
         request_body, status, capability, declaration, retention_ms, external_key, compensates, detached, created_at,
         updated_at, priority)
     SELECT v_names[i.ord], o.run_id, v_steps[i.ord], o.effect_version, i.tool, i.digest, i.body, 'prepared',
-           coalesce(i.capability, 'none'), coalesce(i.declaration, '{}'),
+           coalesce(i.capability, 'none'),
+           -- The outage that failed a task often fails its undo too, and no code could handle that failure.
+           coalesce(i.declaration, '{}') || CASE WHEN o.tool_name = 'holdfast.undo' AND i.capability = 'safe_to_repeat'
+                                                 THEN '{"max_attempts": 1000}' ELSE '{}' END::jsonb,
            trunc(@schema@.declared(i.declaration, 'retention_ms'))::bigint, coalesce(i.external_key, v_names[i.ord]),
            o.operation_id, true, t, t, coalesce(o.priority, 0) -- detached: its run has ended
       FROM unnest(p_operation_ids, p_tool, p_body, p_digest, p_capability, p_declaration, p_external_key, v_outcomes)
@@ -225,7 +228,7 @@ BEGIN
     SELECT o.operation_id, o.undo, o.tool_name, o.declaration ->> (o.undo || '_tool'), o.run_id, r.tenant_id, r.task_id,
            o.step_id, o.effect_version, o.request_digest, o.request_body, o.status, o.remote_id,
            CASE WHEN NOT @schema@.result_was_dropped(o) THEN @schema@.result_for_pods(o.result, o.operation_id) END, o.external_key,
-           o.declaration, @schema@.operation_key(r.tenant_id, r.run_id, o.step_id || '.' || o.undo, o.effect_version)
+           o.declaration, @schema@.operation_key(r.tenant_id, r.run_id, @schema@.compensation_step(o, o.undo), o.effect_version)
       FROM @schema@.tool_operations o JOIN @schema@.agent_runs r ON r.run_id = o.run_id
      WHERE o.undo_state = 'due'
        AND ((o.undo = 'remote_cancel' AND o.status IN ('dispatching', 'unknown'))

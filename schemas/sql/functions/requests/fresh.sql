@@ -38,3 +38,19 @@ BEGIN
             SELECT max((SELECT min(f.created_at) FROM runs f WHERE f.fresh AND f.created_at > s.created_at))
             FROM runs s WHERE s.status = 'succeeded');
 END $$;
+
+-- builds_on_success: whether the run is a retry that has inherited the effects of a successful run, as with retry --from.
+-- Its failure is no reason to undo those. A child is left to its parent.
+CREATE OR REPLACE FUNCTION @schema@.builds_on_success(p_run_id uuid) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_chain uuid := (SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id);
+BEGIN
+    IF v_chain = p_run_id OR EXISTS (SELECT FROM @schema@.parent_operations(v_chain)) THEN
+        RETURN false;
+    END IF;
+    RETURN (SELECT r.status = 'succeeded' AND (b.b).requested_by IS NULL
+            FROM @schema@.runs_of_chains(ARRAY[v_chain]) r,
+                 LATERAL (SELECT (SELECT x FROM @schema@.rollbacks x WHERE x.run_id = r.run_id) OFFSET 0) AS b(b)
+            WHERE r.status = 'succeeded' OR r.fresh OR (b.b).run_id IS NOT NULL ORDER BY r.created_at DESC LIMIT 1) IS TRUE;
+END $$;

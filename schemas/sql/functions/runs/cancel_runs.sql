@@ -28,6 +28,7 @@ BEGIN
 
     UPDATE @schema@.agent_runs r
     SET status = 'cancelled', revision = r.revision + 1, updated_at = p_t,
+        interrupted_at = CASE WHEN r.status = 'running' AND r.wait_mode IS NULL THEN p_t ELSE r.interrupted_at END,
         wait_mode = NULL, wait_operations = NULL, wait_signal = NULL, wait_until = NULL, woke_reason = NULL
     WHERE r.run_id = ANY (h.run_ids);
     DELETE FROM @schema@.ready y WHERE y.run_id = ANY (h.run_ids);
@@ -55,10 +56,10 @@ END $$;
 -- or the remote accepted to cancel it, which proves nothing.
 CREATE OR REPLACE FUNCTION @schema@.undo_is_open(o @schema@.tool_operations) RETURNS boolean
 LANGUAGE sql STABLE
-RETURN coalesce(o.undo_state = 'refused' OR (o.undo_state = 'registered' AND EXISTS (
-    SELECT FROM @schema@.tool_operations u
-     WHERE u.compensates = o.operation_id AND u.step_id = o.step_id || '.' || o.undo
-       AND (u.status IN ('failed_final', 'cancelled') OR (u.status = 'succeeded' AND o.undo = 'remote_cancel')) OFFSET 0)), false);
+RETURN coalesce(o.undo_state = 'refused' OR (o.undo_state = 'registered' AND (
+    SELECT bool_and(u.status IN ('failed_final', 'cancelled') OR (u.status = 'succeeded' AND o.undo = 'remote_cancel'))
+      FROM @schema@.tool_operations u
+     WHERE u.compensates = o.operation_id AND u.detached AND starts_with(u.step_id, o.step_id || '.' || o.undo))), false);
 
 -- is_to_be_undone(o): an effect that is to be compensated since its run was cancelled, and nothing has registered that yet; or
 -- that a person has to decide about. Nobody may count on it, nor do it again beside it.

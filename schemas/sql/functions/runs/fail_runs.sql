@@ -27,6 +27,7 @@ BEGIN
 
     UPDATE @schema@.agent_runs r
     SET status = 'failed', revision = r.revision + 1, updated_at = p_t,
+        interrupted_at = CASE WHEN r.wait_mode IS NULL THEN p_t ELSE r.interrupted_at END,
         wait_mode = NULL, wait_operations = NULL, wait_signal = NULL, wait_until = NULL, woke_reason = NULL
     WHERE r.run_id = ANY (p_run_ids);
     UPDATE @schema@.worker_leases l

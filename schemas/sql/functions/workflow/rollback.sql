@@ -167,6 +167,11 @@ BEGIN
     IF v_task IS NOT NULL THEN
         RETURN @schema@.wait_reason('step', format('A step of task %s may still be executing.', v_task));
     END IF;
+    v_task := @schema@.interrupted_task(p_chains);
+    IF v_task IS NOT NULL THEN
+        RETURN @schema@.wait_reason('step', format('A step of task %s was interrupted, and its request may still arrive.', v_task),
+                                    'The undos are sent after pool.undo_delay_ms.');
+    END IF;
     SELECT array_agg(o.operation_id) FILTER (WHERE o.status <> 'succeeded') AS open,
            min(o.operation_id) FILTER (WHERE o.status = 'succeeded' AND @schema@.undo_is_open(o)) AS failed,
            min(o.operation_id) FILTER (WHERE o.status = 'succeeded') AS due
@@ -181,7 +186,9 @@ BEGIN
     RETURN coalesce(@schema@.explain_gate(), CASE
         WHEN x.open IS NOT NULL THEN @schema@.explain_operations(x.open)
         WHEN x.failed IS NOT NULL THEN @schema@.wait_reason('compensation_failed', format('Operation %s could not be undone.', x.failed),
-            'Check the remote system, then use holdfast op undone with --gone or --stands.')
+            concat('Check the remote system, then use holdfast op undone with --gone or --stands.',
+                   CASE WHEN x.failed = ANY (@schema@.failed_compensations(p_chains))
+                        THEN ' To send the compensation again, use holdfast rollback --resend.' END))
         WHEN v_call IS NOT NULL THEN @schema@.wait_reason('operation', format('An attempt of %s may still be executing.', v_call),
             'Wait, or restart its worker.')
         WHEN x.due IS NOT NULL THEN @schema@.wait_reason('compensation', format('The compensation of %s is due.', x.due),
@@ -231,7 +238,7 @@ BEGIN
           WHERE r.run_id = ANY (p_run_ids) AND r.status IN ('failed', 'cancelled') OFFSET 0) d
     WHERE CASE WHEN d.undos OR d.policy IS NOT NULL
                THEN NOT @schema@.rolling_back(d.run_id) AND NOT @schema@.parent_relies_on(d.run_id)
-                    AND NOT @schema@.follows_divergence(d.run_id) END;
+                    AND NOT @schema@.follows_divergence(d.run_id) AND NOT @schema@.builds_on_success(d.run_id) END;
     RETURN FOUND;
 END $$;
 

@@ -30,6 +30,8 @@ type Execution interface {
 	Saved(drain bool)
 	// Stop returns a channel that is closed once the function's goroutines have ended.
 	Stop() <-chan struct{}
+	// Stopped returns a channel that is closed once its steps have ended too. Call it after Stop.
+	Stopped() <-chan struct{}
 }
 
 // Open returns the harness of a *holdfast.App. Package holdfast sets it.

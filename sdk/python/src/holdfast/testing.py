@@ -5,6 +5,7 @@ so code that is not deterministic fails here first.
 """
 
 import asyncio
+import contextlib
 import copy
 import functools
 import itertools
@@ -48,6 +49,8 @@ Out = TypeVar("Out")
 _OPEN = ("prepared", "dispatching", "unknown")
 _UNDO, _ROLLBACK = "holdfast.undo", "holdfast.rollback"  # built-in tools
 _MAX_SENDS = 10
+_SENT_UNDO = ".undo.compensate"
+_STOP_SECONDS = 5  # the default of worker.NAME.stop_timeout_ms
 _SAFE_ATTEMPTS = 5  # the default of tool.NAME.max_attempts
 _RESPONSE_BYTES = 16 * 1024 * 1024  # the default of tool.NAME.max_response_bytes
 _RETRY_MS, _RETRY_MAX_MS = 1000, 60_000  # the defaults of handler.NAME
@@ -98,6 +101,8 @@ class Call:
     _registered: Object | None = None  # the tool and request of an undo that the task has registered
     _undo: "Call | None" = None  # its compensation
     _nth: int = 0  # orders the undos that new code has added after one effect
+    _failures_before: int = 0  # how many calls of its run had failed when it was made
+    _reports_failure: bool = False  # it followed the failure that ended its run, which had undos
     _cleaned_up: bool = False  # the task's own code may have undone it
     _gone: bool | None = None  # decided by an operator, or for a child by a rollback
 
@@ -159,6 +164,7 @@ class Run(Generic[Out]):
         self._parent: tuple[Run[Any], Call] | None = None
         self._hook_of: Run[Any] | None = None
         self._rolling_back = False
+        self._has_succeeded = False  # and has not been rolled back since
         self._key: tuple[str | None, int] = None, 1  # the concurrency key and its limit
         self._executing = False
         self._begin()
@@ -329,6 +335,11 @@ class Run(Generic[Out]):
             children = [call.child for call in self.calls.values() if call.child and call.status == "failed_final"]
             diverged = outcome.get("reason") in ("replay_diverged", "intent_conflict")
             self._diverged = diverged or any(child._diverged for child in children)
+        by_call = status == "failed" and outcome.get("reason") in ("call_failed", "child_failed")
+        failures = self._failed_calls() if by_call and any(call._registered for call in self._effects) else 0
+        for call in self._effects:
+            call._reports_failure |= 0 < call._failures_before == failures
+            call._failures_before = 0
         for call in self.calls.values():
             if call.status == "prepared" and not any(effect._undo is call for effect in self._effects):
                 call.status, call.approval = "cancelled", call.approval and "withdrawn"
@@ -342,13 +353,17 @@ class Run(Generic[Out]):
         wanted = (
             any(call._registered for call in self._effects) or ("failure" if status == "failed" else "cancel") in causes
         )
-        self._rolling_back |= wanted and status != "succeeded" and not self._diverged
+        self._has_succeeded |= status == "succeeded" and not self._parent
+        self._rolling_back |= wanted and status != "succeeded" and not self._diverged and not self._has_succeeded
         hook = self._task.options.get("on_failure")
         if hook and status == "failed" and not self.task_id.startswith("failure:"):
             failed = {"task_id": self.task_id, "run_id": self._run_id, "handler": self._task.name}
             failed |= {"input": self._input, "failure": self._outcome}
             self.failure_hook = self._runner._create(hook, failed, f"failure:{self._run_id}", None)
             self.failure_hook._hook_of = self
+
+    def _failed_calls(self) -> int:
+        return sum(call.status == "failed_final" for call in self.calls.values())
 
     def _root(self) -> "Run[Any]":
         return self._parent[0]._root() if self._parent else self
@@ -398,7 +413,7 @@ class Run(Generic[Out]):
             if not run._has_requested_rollback():  # otherwise the retry does it
                 run._rewind(undone)
             run.rolled_back |= run is self or bool(undone)
-        self._rolling_back = False
+        self._rolling_back = self._has_succeeded = False
         for call in self.calls.values():
             if call.tool == _ROLLBACK and call.status == "prepared":
                 call.status = "succeeded"
@@ -489,7 +504,7 @@ class Run(Generic[Out]):
         if call.tool == _ROLLBACK:
             self._rolling_back = True
             return
-        call._created, call._intent = next(self._runner._sequence), intent
+        call._created, call._intent, call._failures_before = next(self._runner._sequence), intent, self._failed_calls()
         self._effects.append(call)
         if call.tool == _UNDO:
             call.status = "succeeded"
@@ -511,6 +526,7 @@ class Run(Generic[Out]):
             distinct = any(old.request != call.request or other.request == call.request for other in beside)
             newer = (other for other in self._effects if other.name == old.name and other._version > old._version)
             replaced = any(other.status == "succeeded" for other in newer)
+            distinct |= old._reports_failure and old.request != call.request
             if old._stands() and not distinct and not replaced:
                 return True
         return False
@@ -758,6 +774,11 @@ class Run(Generic[Out]):
             if timer:
                 timer.cancel()
             run.close()
+            if run.lingering and any(call._registered for call in self._effects):  # an undo must not overtake it
+                stopped = asyncio.Event()
+                run.lingering.when_over(stopped.set)
+                with contextlib.suppress(TimeoutError):
+                    await asyncio.wait_for(stopped.wait(), _STOP_SECONDS)
 
     async def _progress(self) -> bool:
         """Do what is possible without time passing. Return whether there was anything."""
@@ -1011,7 +1032,8 @@ class Runner:
                 return
             if executed or verb == "unknown" or (repeatable and self._crashes()):
                 in_doubt = capability != "safe_to_repeat"
-                if not in_doubt and attempt >= tool.options.get("max_attempts", _SAFE_ATTEMPTS):
+                is_last = attempt >= tool.options.get("max_attempts", _SAFE_ATTEMPTS)
+                if not in_doubt and is_last and not call.name.endswith(_SENT_UNDO):
                     call.status, call.result = "failed_final", {"error": "attempts_exhausted", "attempts": attempt}
                     return
                 if repeatable and tool.lookup_function:  # a lookup precedes each repeat

@@ -23,6 +23,7 @@ type (
 		Op, Name, Tool, Task string
 		Value, Version       int
 		Keyed, Raced, Undo   bool
+		Rethrow              bool
 		Items                []node
 		Body, Handler        *node
 	}
@@ -128,7 +129,9 @@ func (in *interpreter) run(n node) (err error) {
 		}
 	case "try":
 		if err = in.run(*n.Body); errors.As(err, new(*hf.ActionError)) {
-			err = in.run(*n.Handler)
+			if own := in.run(*n.Handler); own != nil || !n.Rethrow {
+				err = own
+			}
 		}
 	case "step":
 		err = in.see(hf.Step(ctx, n.Name, func(context.Context) (string, error) {

@@ -132,6 +132,9 @@ public final class Recovery {
                     run(node.get("body"));
                 } catch (ActionFailedException e) {
                     run(node.get("handler"));
+                    if (node.has("rethrow")) {
+                        throw e;
+                    }
                 }
             }
             case "step" ->

@@ -246,6 +246,13 @@ public final class Run {
         unwound.await(5, TimeUnit.SECONDS);
     }
 
+    /** Waits a moment for interrupted steps. Call it after {@link #close}. */
+    public void awaitStopped() throws InterruptedException {
+        var ended = new CountDownLatch(1);
+        update(() -> whenStopped(ended::countDown));
+        ended.await(5, TimeUnit.SECONDS);
+    }
+
     private void shut() {
         if (!closed) {
             closed = true;

@@ -77,6 +77,7 @@ final class Dispatcher {
                 if (!repeatable) {
                     break;
                 } else if (safe
+                        && !call.name.endsWith(".undo.compensate")
                         && attempt >= ((Number) tool.options.getOrDefault("max_attempts", SAFE_ATTEMPTS)).longValue()) {
                     call.settle(false, Json.object("error", "attempts_exhausted", "attempts", attempt));
                 } else if (tool.hasLookup()) {

@@ -29,6 +29,7 @@ final class Effects {
     boolean rollingBack;
     boolean diverged;
     boolean rolledBack; // the latest run
+    boolean hasSucceeded; // and has not been rolled back since
 
     private final Runner runner;
     private final TestRun<?> run;
@@ -203,8 +204,23 @@ final class Effects {
         return old.tool.equals(call.tool) && old.intent.path("handler").equals(call.intent.path("handler"));
     }
 
+    long failedCalls() {
+        return run.calls().values().stream()
+                .filter(call -> call.status.equals("failed_final"))
+                .count();
+    }
+
+    /** Marks the calls with which a run that has just ended responded to the failure that ended it. */
+    void noteFailureReports(String reason) {
+        long failures = List.of("call_failed", "child_failed").contains(reason) && hasUndos() ? failedCalls() : 0;
+        for (Call call : all) {
+            call.reportsFailure |= failures > 0 && call.failuresBefore == failures;
+            call.failuresBefore = 0;
+        }
+    }
+
     private boolean isRival(Call old, Call call) {
-        if (!sameTarget(old, call)) {
+        if (!sameTarget(old, call) || old.reportsFailure && !old.hasRequestOf(call)) {
             return false;
         }
         boolean distinct =
@@ -257,6 +273,7 @@ final class Effects {
             family.get(i).forgetUndone();
         }
         rolledBack = true;
+        hasSucceeded = false;
         rollingBack = false;
         requests().stream().filter(Call::isOpen).forEach(call -> call.settle(true, NullNode.instance));
         return true;

@@ -415,6 +415,8 @@ public final class TestRun<O> {
                                     && call.status.equals("failed_final")
                                     && call.child.effects.diverged);
         }
+        effects.noteFailureReports(
+                status.equals("failed") ? result.path("reason").asText() : "");
         for (Call call : calls.values()) {
             if (call.status.equals("prepared") && (call.tool.equals(Call.ROLLBACK) || effects.all.contains(call))) {
                 call.cancel();
@@ -429,7 +431,8 @@ public final class TestRun<O> {
         }
         String causes = task.options().getOrDefault("rollback_on", "never").toString();
         boolean wanted = causes.contains(status.equals("failed") ? "failure" : "cancel") || effects.hasUndos();
-        effects.rollingBack |= wanted && !status.equals("succeeded") && !effects.diverged;
+        effects.hasSucceeded |= status.equals("succeeded") && effects.startedBy == null;
+        effects.rollingBack |= wanted && !status.equals("succeeded") && !effects.diverged && !effects.hasSucceeded;
         if (task.options().get("on_failure") instanceof String name
                 && status.equals("failed")
                 && !taskId.startsWith("failure:")) {
@@ -473,6 +476,7 @@ public final class TestRun<O> {
             return;
         }
         call.created = ++runner.sequence;
+        call.failuresBefore = effects.failedCalls();
         effects.all.add(call);
         if (call.tool.equals(Call.UNDO)) {
             call.status = "succeeded";
@@ -755,6 +759,9 @@ public final class TestRun<O> {
         } finally {
             run.close();
             run.awaitUnwound();
+            if (effects.hasUndos()) { // an undo must not overtake a step that is still executing
+                run.awaitStopped();
+            }
         }
     }
 

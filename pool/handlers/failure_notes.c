@@ -1,0 +1,75 @@
+/* Classifies the failures of steps and attempts for the rules of a rollback. */
+#include "pool/handlers/failure_notes_int.h"
+
+#include <string.h>
+
+/* Returns the error of an entry for a step that was not ended on purpose, or NULL. */
+static const struct json_value *unexpected_error(const struct json_value *entry,
+                                                 struct arena *arena)
+{
+    struct span text = json_text(json_get(entry, "error"));
+    const struct json_value *error;
+    struct json_error invalid;
+    if (text.n == 0 ||
+        !(span_eq_text(json_text(json_get(entry, "kind")), "step") ||
+          span_eq_text(json_text(json_get(entry, "type")), "attempt")) ||
+        !json_parse(text, NULL, arena, &error, &invalid))
+        return NULL;
+    struct span reason = json_text(json_get(error, "reason"));
+    return span_eq_text(reason, "exception") || span_eq_text(reason, "timeout") ? error : NULL;
+}
+
+static const char *failure_class(const struct decision *d, struct arena *arena)
+{
+    if (d->output.text.n == 0 || (!span_eq_text(d->finish, "failed") && d->retry_ms.is_null))
+        return NULL;
+    struct span reason = decision_failure_field(d->output.text, "reason", arena);
+    if (span_eq_text(reason, "timeout") || span_eq_text(reason, "process_ended"))
+        return "interrupted";
+    if (span_eq_text(reason, "call_failed") || span_eq_text(reason, "child_failed"))
+        return "call";
+    return NULL;
+}
+
+void failure_notes_add(struct decision *d, const struct json_value *entries, struct arena *arena)
+{
+    struct json_builder *b = NULL;
+    struct json_node *steps = NULL;
+    for (struct json_iter it = json_iter(entries); json_next(&it);) {
+        struct span name = json_text(json_get(it.value, "name"));
+        if (name.n == 0 || unexpected_error(it.value, arena) == NULL)
+            continue;
+        if (b == NULL) {
+            b = json_builder_new(arena);
+            steps = json_new_array(b);
+        }
+        json_push(b, steps, json_new_text(b, name));
+    }
+    const char *failure = failure_class(d, arena);
+    if (b == NULL && failure == NULL)
+        return;
+    b = b != NULL ? b : json_builder_new(arena);
+    const struct json_value *earlier;
+    struct json_error invalid;
+    CHECK(json_parse(d->mailbox.text.n > 0 ? d->mailbox.text : SPAN_LIT("{}"), NULL, arena,
+                     &earlier, &invalid));
+    struct json_node *notes = json_new_copy(b, earlier);
+    if (steps != NULL)
+        json_put_node(b, notes, "failed_steps", steps);
+    if (failure != NULL)
+        json_put_text(b, notes, "failure", span_of(failure));
+    d->mailbox.text = json_build(b, notes);
+}
+
+bool failure_notes_timed_out(const struct json_value *entries, struct arena *arena)
+{
+    static const char *const words[] = {"timeout", "timed out", "timedout", "deadline"};
+    for (struct json_iter it = json_iter(entries); json_next(&it);) {
+        const struct json_value *error = unexpected_error(it.value, arena);
+        const char *detail = arena_dup_text(arena, json_text(json_get(error, "detail")));
+        for (size_t i = 0; detail != NULL && i < COUNT_OF(words); i++)
+            if (strcasestr(detail, words[i]) != NULL)
+                return true;
+    }
+    return false;
+}
