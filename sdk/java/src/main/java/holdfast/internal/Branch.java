@@ -11,6 +11,7 @@ final class Branch<T> extends Pending<T> {
     final Callable<? extends T> function;
     final Condition turn;
     Thread thread;
+    AwaitedWork work;
     boolean started;
     boolean defeated; // in a race
     boolean stopped; // it must unwind

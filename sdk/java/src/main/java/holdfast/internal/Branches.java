@@ -159,7 +159,7 @@ final class Branches {
         }
         if (current != null && current.thread != null && current != caller()) {
             // It may ignore the interrupt, or wait for a lock that another branch releases only by unwinding.
-            current.thread.interrupt();
+            current.work.interrupt();
             current.loose = true;
             current = null;
         }
@@ -234,13 +234,14 @@ final class Branches {
     private <T> void execute(Branch<T> branch) {
         boolean stopped = run.locked(() -> {
             branch.thread = Thread.currentThread();
+            branch.work = new AwaitedWork();
             return branch.stopped;
         });
         var origin = new Logs.Origin(run.identity, null, run.replay::isRepeating);
         T value = null;
         Throwable error = null;
         try {
-            value = stopped ? null : branch.function.call();
+            value = stopped ? null : branch.work.call(branch.function);
         } catch (Throwable e) {
             error = e;
         }

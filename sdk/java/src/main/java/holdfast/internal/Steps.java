@@ -38,9 +38,8 @@ final class Steps {
     private static final class Attempt {
         final Step step;
         final long startedAt = Threads.monotonicMs();
-        boolean entered; // a thread that is cancelled earlier never runs
+        AwaitedWork work; // null until its thread has entered it
         boolean leftBehind; // the task has succeeded without waiting for it
-        Future<?> thread;
         Future<?> timer;
 
         Attempt(Step step) {
@@ -96,7 +95,7 @@ final class Steps {
         running.add(attempt);
         long limitMs = step.options.timeout() == null ? run.timeoutMs : Names.millis(step.options.timeout());
         attempt.timer = run.after(limitMs, () -> expire(attempt));
-        attempt.thread = Threads.start(() -> execute(attempt));
+        Threads.start(() -> execute(attempt));
     }
 
     void cancel() {
@@ -117,9 +116,11 @@ final class Steps {
     }
 
     private void interrupt(Attempt attempt, boolean linger) {
-        attempt.thread.cancel(true); // the function may ignore it
-        if (linger && attempt.entered) {
-            lingering.add(attempt);
+        if (attempt.work != null) {
+            attempt.work.interruptAfterFutures(); // the function may ignore it
+            if (linger) {
+                lingering.add(attempt);
+            }
         }
     }
 
@@ -155,8 +156,8 @@ final class Steps {
     }
 
     private boolean enter(Attempt attempt) {
-        attempt.entered = running.contains(attempt);
-        return attempt.entered;
+        attempt.work = running.contains(attempt) ? new AwaitedWork() : null;
+        return attempt.work != null;
     }
 
     /** Runs on the attempt's thread, without the lock. */
@@ -168,8 +169,9 @@ final class Steps {
         var origin = new Logs.Origin(run.identity, action.name, () -> false);
         CHUNKS.set(value -> writeChunk(attempt, value));
         try {
-            String json =
-                    encode(run.around(Invocation.Kind.STEP, action.name, attempt.step.function::call), action.type);
+            Object result =
+                    attempt.work.call(() -> run.around(Invocation.Kind.STEP, action.name, attempt.step.function::call));
+            String json = encode(result, action.type);
             run.update(() -> {
                 if (ended(attempt)) {
                     run.replay.stepFinished(action, measured(attempt).put("value", json));

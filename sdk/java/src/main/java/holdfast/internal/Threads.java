@@ -1,7 +1,6 @@
 package holdfast.internal;
 
 import java.util.concurrent.Future;
-import java.util.concurrent.FutureTask;
 import java.util.concurrent.ScheduledThreadPoolExecutor;
 import java.util.concurrent.ThreadFactory;
 import java.util.concurrent.TimeUnit;
@@ -24,12 +23,10 @@ final class Threads {
     }
 
     /** Runs the job on a new thread. A pool would pass thread-local values from one tenant's run to another's. */
-    static Future<?> start(Runnable job) {
-        var future = new FutureTask<Void>(guarded(job), null);
-        Thread thread = FACTORY.newThread(future);
+    static void start(Runnable job) {
+        Thread thread = FACTORY.newThread(guarded(job));
         thread.setContextClassLoader(LOADER);
         thread.start();
-        return future;
     }
 
     static Future<?> after(long ms, Runnable job) {
