@@ -219,10 +219,36 @@ bool supervised_attach(struct supervised *c, int fd)
     return ends.out >= 0;
 }
 
+/* Does not reap. si_pid is 0 while the process runs. */
+static siginfo_t peek_exit(const struct supervised *c)
+{
+    siginfo_t info = {0};
+    (void)waitid(P_PID, (id_t)c->pid, &info, WEXITED | WNOHANG | WNOWAIT);
+    return info;
+}
+
+static bool has_exited(const struct supervised *c)
+{
+    return c->pid > 0 && peek_exit(c).si_pid != 0;
+}
+
+void supervised_find_groups(struct supervised *c)
+{
+    if (c->work_since_us != 0 && !c->exited && !has_exited(c))
+        process_groups_add_descendants(&c->groups, &c->child, c->work_since_us);
+}
+
+static void signal_groups(struct supervised *c, int signal_number)
+{
+    supervised_find_groups(c);
+    child_kill(&c->child, signal_number);
+    process_groups_signal(&c->groups, signal_number);
+}
+
 void supervised_terminate(struct supervised *c, int64_t grace_us)
 {
     if (c->terminated_us == 0) {
-        child_kill(&c->child, SIGTERM);
+        signal_groups(c, SIGTERM);
         c->terminated_us = clock_mono_us();
         c->deadline_us = CLOCK_FOREVER;
         /* A shell dies at once. The program that it started holds stdout while it cleans up. */
@@ -234,7 +260,7 @@ void supervised_terminate(struct supervised *c, int64_t grace_us)
 
 void supervised_kill(struct supervised *c)
 {
-    child_kill(&c->child, SIGKILL);
+    signal_groups(c, SIGKILL);
     c->state = SUPERVISED_KILLED;
     c->reap_interval_us = REAP_FIRST_US;
     read_errors(c, true);
@@ -249,6 +275,7 @@ static void release(struct supervised *c)
     if (c->child.pid > 0)
         c->status = SIGKILL;
     child_leave(&c->child);
+    process_groups_free(&c->groups);
     close_fd(c, SUPERVISED_EXIT);
     line_stream_free(&c->output);
     line_stream_free(&c->errors);
@@ -277,19 +304,6 @@ static void reap(struct supervised *c)
     release(c);
     if (c->ops->ended != NULL)
         c->ops->ended(c);
-}
-
-/* Does not reap. si_pid is 0 while the process runs. */
-static siginfo_t peek_exit(const struct supervised *c)
-{
-    siginfo_t info = {0};
-    (void)waitid(P_PID, (id_t)c->pid, &info, WEXITED | WNOHANG | WNOWAIT);
-    return info;
-}
-
-static bool has_exited(const struct supervised *c)
-{
-    return c->pid > 0 && peek_exit(c).si_pid != 0;
 }
 
 bool supervised_failed(const struct supervised *c)
@@ -325,7 +339,7 @@ size_t supervised_end(struct supervised *c, int64_t grace_us, int64_t kill_wait_
         supervised_kill(c);
     } else if (supervised_running(c)) {
         await_exit(c, clock_deadline_us(grace_us));
-        child_kill(&c->child, SIGKILL);
+        signal_groups(c, SIGKILL);
         /* Input left in the pipe is certain to stay unread only once the pipe has no reader. */
         struct pollfd no_reader = {.fd = c->child.in};
         bool certain = no_reader.fd >= 0 && poll(&no_reader, 1, (int)(kill_wait_us / CLOCK_MS)) > 0;
@@ -464,8 +478,8 @@ static void await_exits(struct supervisor *s, int signal_number, int64_t grace_u
     int64_t until_us = clock_deadline_us(grace_us);
     struct supervised *c;
     for (c = LIST_FIRST(&s->processes); c != NULL; c = LIST_NEXT(c, link)) {
+        signal_groups(c, signal_number);
         supervised_close_input(c);
-        child_kill(&c->child, signal_number);
     }
     for (c = LIST_FIRST(&s->processes); c != NULL; c = LIST_NEXT(c, link))
         await_exit(c, until_us);

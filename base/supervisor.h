@@ -12,6 +12,7 @@
 #include "base/child.h"
 #include "base/line_stream.h"
 #include "base/lock.h"
+#include "base/process_groups.h"
 
 struct supervised;
 
@@ -58,6 +59,10 @@ struct supervised {
     struct text input;     /* append to it, then call supervised_flush() */
     bool input_complete;   /* close standard input once `input` is written */
     bool waits_for_output; /* an exit ends the process group only once standard output is closed */
+    /* When its unfinished work began, or 0. Ending the process then also ends the process groups
+     * that it has started since, because they would go on beside the next attempt. */
+    int64_t work_since_us;
+    struct process_groups groups; /* those found so far */
 
     /* Read-only. */
     enum supervised_state state;
@@ -149,6 +154,8 @@ void supervised_await_writable(struct supervised *c);
 void supervised_close_input(struct supervised *c);
 /* Suspends output() and the deadline. Resuming passes on buffered lines at once. */
 void supervised_pause(struct supervised *c, bool paused);
+/* Updates `groups`. Call it before anything that may make the process exit and orphan them. */
+void supervised_find_groups(struct supervised *c);
 /* Sends SIGTERM, and SIGKILL after the grace. Later calls can only shorten the grace. */
 void supervised_terminate(struct supervised *c, int64_t grace_us);
 /* Sends SIGKILL to the group and does not wait. Only stuck() and ended() follow, in a later call.

@@ -1,6 +1,7 @@
 /* The calls that a worker process has or is about to receive. */
 #include <inttypes.h>
 
+#include "base/clock.h"
 #include "worker/worker_int.h"
 
 static void append(struct call_list *list, struct worker_call *call)
@@ -53,6 +54,7 @@ void worker_finish(struct worker_call *call)
     detach(call->id == 0 ? &p->queued : &p->active, call);
     if (call->id == 0)
         return;
+    p->os.work_since_us = p->active.first != NULL ? p->active.first->began_us : 0;
     struct worker_call **link = &p->buckets[call->id % CALL_BUCKETS];
     while (*link != call)
         link = &(*link)->same_bucket;
@@ -114,6 +116,8 @@ void calls_begin(struct worker_process *p)
         append(&p->active, call);
         call->id = ++p->last_id;
         call->offset = p->input_total;
+        call->began_us = clock_mono_us();
+        p->os.work_since_us = p->active.first->began_us;
         call->same_bucket = p->buckets[call->id % CALL_BUCKETS];
         p->buckets[call->id % CALL_BUCKETS] = call;
         call->ops->begin(call);

@@ -9,12 +9,13 @@
 const char **worker_environment(const struct worker_process *p, struct arena *arena)
 {
     size_t n = 0;
-    const char **environment = environment_inherited(p->worker->config->env, 3, arena, &n);
+    const char **environment = environment_inherited(p->worker->config->env, 4, arena, &n);
     const char *role = p->worker->all->purpose != WORKERS_SERVE ? "replay"
                        : p->on_demand                           ? "isolation"
                                                                 : "serve";
     environment[n++] = arena_printf(arena, "HOLDFAST_WORKER_PROTOCOL=%d", WORKER_PROTOCOL);
     environment[n++] = arena_printf(arena, "HOLDFAST_WORKER_PROTOCOL_MAX=%d", WORKER_PROTOCOL_MAX);
+    environment[n++] = p->id_variable;
     environment[n] = arena_printf(arena, "HOLDFAST_WORKER_ROLE=%s", role);
     return environment;
 }

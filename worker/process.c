@@ -1,5 +1,6 @@
 /* The life of one worker process: start, messages and restart. */
 #include <errno.h>
+#include <stdio.h>
 
 #include "base/clock.h"
 #include "base/ending.h"
@@ -54,6 +55,7 @@ static void forgo_extras(struct worker *w)
 void worker_process_close(struct worker_process *p)
 {
     p->ready = false;
+    subprocesses_mark(p);
     if (supervised_running(&p->os)) {
         supervised_close_input(&p->os);
         (void)supervised_end(&p->os, p->greeted ? KILL_WAIT_US : 0, KILL_WAIT_US);
@@ -74,6 +76,7 @@ static void fail(struct worker_process *p, const char *why)
     if (is_extra(p) && !p->ready)
         forgo_extras(p->worker);
     p->ready = false;
+    subprocesses_mark(p);
     size_t unread = supervised_end(&p->os, why == NULL ? KILL_WAIT_US : 0, KILL_WAIT_US);
     if (p->port_conflict && !p->redirected && ports_redirect(p->worker->all)) {
         log_event(LOG_WARN, "worker.port_in_use", LOG_TEXT("worker", p->worker->config->name),
@@ -107,6 +110,9 @@ static void spawn(struct worker_process *p, int64_t now_us)
 {
     const struct config_worker *config = p->worker->config;
     struct arena *arena CLEANUP(arena_drop) = arena_new();
+    char id[UUID_TEXT_SIZE];
+    snprintf(p->id_variable, sizeof(p->id_variable), "HOLDFAST_WORKER_PROCESS=%s",
+             uuid_format(uuid_v4(), id));
     const char **environment = worker_environment(p, arena);
     /* The protocol moves to descriptors 3 and 4, which leaves standard output to the user. */
     const char *line = arena_printf(arena, "exec 3<&0 4>&1 </dev/null >&2\n%s",
@@ -207,6 +213,7 @@ void worker_process_tick(struct worker_process *p, int64_t now_us)
     }
     if (p->worker->extra == EXTRA_FAILS && now_us >= p->worker->extra_retry_us)
         p->worker->extra = EXTRA_UNTRIED;
+    subprocesses_tick(p, now_us);
     drain_tick(p, now_us);
     if (!p->os.input_complete)
         replace_tick(p);

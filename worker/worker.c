@@ -132,6 +132,7 @@ void workers_abort(struct workers *all, const struct worker_call_ops *ops)
     supervisor_run_posted(&all->supervisor);
     for (size_t i = 0; i < all->process_n; i++) {
         all->abandoned |= all->processes[i].active.n > 0;
+        subprocesses_mark(&all->processes[i]);
         calls_lose(&all->processes[i], ops, UINT64_MAX, "the pod shut down");
     }
 }

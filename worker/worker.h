@@ -59,6 +59,7 @@ struct worker_call {
     struct worker_call *previous, *next, *same_bucket;
     uint64_t id;     /* 0 before begin() */
     uint64_t offset; /* of its first message in the process's input */
+    int64_t began_us;
 };
 
 enum workers_purpose {
@@ -144,6 +145,10 @@ void worker_warn(struct worker_call *call, const char *detail);
 /* Kills the process, which the pod has started, of a call that has begun. Its calls are lost after
  * this round of ticks. `why` is static and continues "worker NAME ". */
 void worker_kill(struct worker_call *call, const char *why);
+/* For a call whose code was interrupted. Such code often kills a shell but not the shell's
+ * commands, so this kills the orphans that have started since the call began, now and for a short
+ * time. */
+void worker_kill_orphans(const struct worker_call *call);
 /* Stops callbacks for this call. May be repeated. */
 void worker_finish(struct worker_call *call);
 

@@ -101,6 +101,7 @@ struct worker_process {
     struct worker_process *replaces; /* while it starts as a successor */
     struct worker_peer peer;
     struct heartbeat heartbeat;
+    char id_variable[64]; /* in its environment, by which its orphans are found */
     bool ready;
     bool port_conflict;       /* it has printed that a port is in use */
     bool redirected;          /* it was started after ports_redirect() */
@@ -113,15 +114,20 @@ struct worker_process {
     bool throttled;        /* the pod does not read from it */
     /* Monotonic times. */
     int64_t restart_us, used_us;
-    int64_t drain_us;        /* if not 0, it has asked to stop and is ended then */
-    int64_t trial_us;        /* if not 0, an extra process becomes ready by surviving until then */
-    const char *kill_reason; /* set by worker_kill() */
+    int64_t drain_us; /* if not 0, it has asked to stop and is ended then */
+    int64_t trial_us; /* if not 0, an extra process becomes ready by surviving until then */
+    int64_t orphans_since_us, orphans_until_us; /* see worker_kill_orphans() */
+    const char *kill_reason;                    /* set by worker_kill() */
     struct call_list queued, active;
     struct worker_call *buckets[CALL_BUCKETS]; /* active calls by ID */
 };
 
 /* worker.c. Takes `cfg` and makes it the latest. */
 void workers_keep_config(struct workers *all, struct config *cfg);
+
+/* subprocesses.c. Marks those of the unfinished calls, so that they end with the process. */
+void subprocesses_mark(struct worker_process *p);
+void subprocesses_tick(struct worker_process *p, int64_t now_us);
 
 /* kept.c */
 void kept_clear(struct worker_process *p);

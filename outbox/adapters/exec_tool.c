@@ -79,6 +79,7 @@ static void start(void *argument)
     } else if (!spawn(p)) {
         finish(p, &(struct program_end){.exit_code = -1, .detail = strerror(errno)});
     } else {
+        p->process.work_since_us = p->started_us;
         p->process.deadline_us = p->started_us + p->tool->timeout_ms * CLOCK_MS;
         text_add_span(&p->process.input, p->d->body);
         p->process.input_complete = true;

@@ -231,6 +231,7 @@ static void begin(void *argument)
     struct session *s = c->session;
     struct arena *arena CLEANUP(arena_drop) = arena_new();
     const char *const argv[] = {"/bin/sh", "-c", shell_command(s->config->command, arena), NULL};
+    int64_t began_us = clock_mono_us();
     c->process.ops = &ops;
     if (!runner_may_start(s)) {
         finish(c);
@@ -239,6 +240,7 @@ static void begin(void *argument)
         runner_set_unavailable(s, SKIP_US, span_of(why));
         finish(c);
     } else {
+        c->process.work_since_us = began_us;
         c->process.deadline_us = clock_deadline_us(s->config->timeout_ms * CLOCK_MS);
         text_add_span(&c->process.input, s->input.n > 0 ? s->input : SPAN_LIT("{}"));
         text_add_char(&c->process.input, '\n');

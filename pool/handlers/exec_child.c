@@ -65,6 +65,7 @@ static struct session *take_session(struct exec_child *c)
     c->session = NULL;
     c->told = false;
     c->process.deadline_us = CLOCK_FOREVER;
+    c->process.work_since_us = 0;
     s->child = NULL;
     s->handler_us = clock_mono_us() - c->began_us + 1;
     return s;
@@ -230,6 +231,8 @@ void child_begin(struct exec_child *c, struct session *s)
     c->unread_bytes = c->process.input.n - before;
     c->input_limit = c->unread_bytes + REPLIES_MAX_BYTES;
     c->began_us = clock_mono_us();
+    /* A new process may have begun without reading its step. */
+    c->process.work_since_us = c->steps == 0 ? 1 : c->began_us;
     restart_clock(c);
     supervised_flush(&c->process);
 }

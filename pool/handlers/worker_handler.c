@@ -7,6 +7,7 @@
 #include "base/memory.h"
 #include "base/transit.h"
 #include "pool/handlers/exec_int.h"
+#include "pool/handlers/failure_notes_int.h"
 #include "pool/handlers/handler_int.h"
 #include "pool/handlers/signals_int.h"
 #include "pool/run/resume_int.h"
@@ -49,6 +50,8 @@ static void unreference(struct step *step)
 static void hand_back(struct step *step)
 {
     struct session *s = step->session;
+    if (step->stopping)
+        worker_kill_orphans(&step->call);
     worker_finish(&step->call);
     step->stopping = false;
     if (step->save == SAVE_COMMITTING)
@@ -358,6 +361,18 @@ static size_t kept_bytes(const struct session *s, struct span decision)
     return bytes;
 }
 
+static bool reports_timeout(struct span decision)
+{
+    static const char error[] = "\"error\":"; /* spares most decisions a second parse */
+    if (memmem(decision.p, decision.n, error, strlen(error)) == NULL)
+        return false;
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
+    const struct json_value *fields;
+    struct json_error invalid;
+    return json_parse(decision, NULL, arena, &fields, &invalid) &&
+           failure_notes_timed_out(json_get(fields, "journal"), arena);
+}
+
 static void on_message(struct worker_call *call, struct span verb, struct span body)
 {
     struct step *step = (struct step *)call;
@@ -387,6 +402,8 @@ static void on_message(struct worker_call *call, struct span verb, struct span b
         fail(step, "output_refused", SPAN_LIT("expected one \"save\" or \"decide\" message"));
         return;
     }
+    if (reports_timeout(body))
+        worker_kill_orphans(call);
     step->session->answer = arena_dup(session_step(step->session), body);
     transit_set(&step->session->live.transit, body.n);
     if (decided) {
