@@ -12,7 +12,7 @@
 #include "base/clock.h"
 #include "base/memory.h"
 
-enum { MAX_DEPTH = 64, PATH_SIZE = 64, STAT_SIZE = 1024 };
+enum { MAX_DEPTH = 64, NAME_SIZE = 64, STAT_SIZE = 1024 };
 enum stat_field { STAT_PARENT = 4, STAT_START_TIME = 22, STAT_IGNORED_SIGNALS = 33 };
 
 struct process_group {
@@ -36,7 +36,7 @@ static int64_t ticks_at(int64_t mono_us)
 
 static FILE *open_of(pid_t pid, const char *name)
 {
-    char path[PATH_SIZE];
+    char path[2 * NAME_SIZE];
     snprintf(path, sizeof(path), "/proc/%d/%s", (int)pid, name);
     return fopen(path, "re");
 }
@@ -90,7 +90,7 @@ static void visit(const struct search *s, pid_t pid, int depth)
         return;
     if (group != s->own_group)
         add(s->groups, group);
-    char name[PATH_SIZE];
+    char name[NAME_SIZE];
     snprintf(name, sizeof(name), "/proc/%d/task", (int)pid);
     DIR *threads = depth < MAX_DEPTH ? opendir(name) : NULL;
     char *word CLEANUP(memory_drop) = NULL;
