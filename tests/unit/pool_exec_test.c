@@ -52,6 +52,8 @@ static void trace_until_told(pid_t handler, const char *folder)
     char told[256];
     (void)snprintf(told, sizeof(told), "%s/let-go", folder);
     (void)setsid(); /* out of the group that is killed */
+    if (fork() != 0) /* only a daemon outlives the handler */
+        _exit(0);
     bool traces = ptrace(PTRACE_SEIZE, handler, NULL, NULL) == 0;
     (void)snprintf(told, sizeof(told), "%s/%s", folder, traces ? "traced" : "not-traced");
     (void)fclose(fopen(told, "w"));
@@ -70,6 +72,7 @@ __attribute__((noreturn)) static void be_stuck(const char *folder)
     (void)prctl(PR_SET_PTRACER, PR_SET_PTRACER_ANY, 0, 0, 0);
     if (fork() == 0)
         trace_until_told(handler, folder);
+    (void)wait(NULL);
     for (;;)
         (void)pause();
 }
