@@ -17,9 +17,12 @@ import java.net.http.HttpResponse;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
+import java.util.List;
 import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Executors;
+import java.util.concurrent.ForkJoinPool;
+import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicBoolean;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
@@ -79,6 +82,52 @@ class AwaitedWorkTest {
     void aCompletableFuture() {
         assertEquals(true, finishedBeforeNextAttempt(() -> CompletableFuture.supplyAsync(this::job)
                 .get()));
+    }
+
+    @Test
+    void aThread() {
+        assertEquals(true, finishedBeforeNextAttempt(() -> {
+            var thread = new Thread(this::job);
+            thread.start();
+            thread.join();
+            return null;
+        }));
+    }
+
+    @Test
+    void theEndOfAnExecutor() {
+        var pool = Executors.newSingleThreadExecutor();
+        assertEquals(true, finishedBeforeNextAttempt(() -> {
+            pool.submit(this::job);
+            pool.shutdown();
+            return pool.awaitTermination(1, TimeUnit.MINUTES);
+        }));
+    }
+
+    @Test
+    void aJobOfAForkJoinPool() {
+        var pool = new ForkJoinPool(1);
+        try {
+            assertEquals(
+                    true, finishedBeforeNextAttempt(() -> pool.submit(this::job).get()));
+        } finally {
+            pool.shutdown();
+        }
+    }
+
+    @Test
+    void aCancelledJobThatIgnoresTheInterrupt() {
+        var pool = Executors.newFixedThreadPool(2);
+        Callable<Object> reads = () -> program(2).getInputStream().readAllBytes();
+        Callable<Object> sleeps = () -> {
+            Thread.sleep(Long.MAX_VALUE);
+            return null;
+        };
+        try {
+            assertEquals(true, finishedBeforeNextAttempt(() -> pool.invokeAll(List.of(sleeps, reads))));
+        } finally {
+            pool.shutdown();
+        }
     }
 
     @Test

@@ -117,7 +117,7 @@ final class Steps {
 
     private void interrupt(Attempt attempt, boolean linger) {
         if (attempt.work != null) {
-            attempt.work.interruptAfterFutures(); // the function may ignore it
+            attempt.work.interruptAfterJoins(); // the function may ignore it
             if (linger) {
                 lingering.add(attempt);
             }
