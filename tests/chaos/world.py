@@ -184,7 +184,7 @@ class World:
             "key.k1": {"file": os.path.join(self.dir, "key")},
             "encryption": {"write_key": "k1"},
             "lease": {"ttl_ms": str(TTL_MS), "heartbeat_ms": "400", "heartbeat_timeout_ms": "500"},
-            "pool": {"grace_ms": str(GRACE_MS), "workers": "2"},
+            "pool": {"grace_ms": str(GRACE_MS), "workers": "2", "undo_delay_ms": "1000"},
             "sweep": {"interval_ms": "300", "ttl_ms": "1500"},
             "dispatch": {"claim_ttl_ms": "2500", "interval_ms": "300", "retry_ms": "200", "retry_max_ms": "2000",
                          "completions": "true"},

@@ -30,6 +30,12 @@ def interrupt(db, run, how):
     if how == "cancel":
         db.cancel(task="t")
         db.release(lease(run, "pod"))
+    elif how in ("takeover", "release"):
+        if how == "release":
+            db.release(lease(run, "pod"))
+        else:
+            db.sql("UPDATE @schema@.worker_leases SET expires_at = clock_timestamp()")
+        fail(db, *db.acquire("pod", run.run_id))
     elif how == "step":
         fail(db, run, failed_steps=["other", "s"])
     elif how == "attempt":
@@ -47,7 +53,7 @@ def go_back(db, seconds):
     db.sql(f"UPDATE @schema@.agent_runs SET {moved}")
 
 
-@pytest.mark.parametrize("how", ["cancel", "deadline", "crash loop", "step", "attempt"])
+@pytest.mark.parametrize("how", ["cancel", "deadline", "crash loop", "takeover", "release", "step", "attempt"])
 def test_undos_wait_for_the_request_of_an_interrupted_step(db, run, how):
     register_undo(db, run)
     interrupt(db, run, how)

@@ -62,6 +62,8 @@ BEGIN
     IF v_parked IS NOT NULL THEN
         PERFORM @schema@.park_runs(v_parked, t);
     END IF;
+    -- A step may have been cut off.
+    UPDATE @schema@.agent_runs r SET interrupted_at = t WHERE r.run_id = ANY (v_ready) AND r.wait_mode IS NULL;
     IF p_graceful THEN
         UPDATE @schema@.agent_runs r SET attempts = 0, updated_at = t WHERE r.run_id = ANY (v_ready);
     END IF;

@@ -20,6 +20,7 @@ DECLARE
     v_epochs  bigint[];
     v_limited boolean;
     v_waiting uuid[];
+    v_lapsed  uuid[];
     v_fail    uuid[];
     v_free    uuid[];
     v_reasons text[];
@@ -31,10 +32,11 @@ BEGIN
            array_agg((extract(epoch FROM p_t - d.lapsed_at) * 1000)::bigint),
            array_agg(d.outcome = 'acquired' AND d.status = 'pending'),
            array_agg(d.run_id) FILTER (WHERE d.outcome = 'acquired'),
+           array_agg(d.run_id) FILTER (WHERE d.lapsed_at IS NOT NULL),
            array_agg(d.run_id) FILTER (WHERE d.outcome = ANY (v_ends)),
            array_agg(d.outcome) FILTER (WHERE d.outcome = ANY (v_ends)),
            bool_or(d.attempts > 0 OR d.ord > p_slots[array_position(p_handlers, d.handler)]) FILTER (WHERE d.outcome = 'acquired')
-    INTO o_outcomes, o_takeovers, o_takeover_ms, o_started, v_take, v_fail, v_reasons, v_limited
+    INTO o_outcomes, o_takeovers, o_takeover_ms, o_started, v_take, v_lapsed, v_fail, v_reasons, v_limited
     FROM (SELECT i.ord, i.run_id, r.status, r.handler, r.attempts,
                  CASE WHEN l.ran_out THEN l.lapsed_at WHEN l.owner IS NOT NULL THEN l.expires_at END AS lapsed_at,
                  CASE WHEN r.run_id IS NULL OR l.run_id IS NULL THEN 'missing'
@@ -127,6 +129,7 @@ BEGIN
     -- The last write of the term before is kept beside its number: the answer to its COMMIT may have been lost.
     UPDATE @schema@.agent_runs r
     SET status = 'running', revision = r.revision + (r.status = 'pending')::integer,
+        interrupted_at = CASE WHEN r.run_id = ANY (v_lapsed) AND r.wait_mode IS NULL THEN p_t ELSE r.interrupted_at END,
         attempts = r.attempts + ((r.run_id = ANY (v_waiting)) IS NOT TRUE)::integer,
         started_at = CASE WHEN r.inline_created AND l.epoch = 1 AND r.revision = 0 THEN p_t ELSE r.started_at END,
         started_by = CASE WHEN r.inline_created AND l.epoch = 1 AND r.revision = 0 THEN p_owner ELSE r.started_by END,
