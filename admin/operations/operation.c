@@ -375,6 +375,12 @@ struct admin_reply admin_op_compensate(struct admin *a, struct op_act asked, str
         return a->failure;
     if (!admin_call(a, &op_compensate, NULL, &group, a->arena, &r, NULL))
         return admin_audit_end(a, a->failure);
+    if (r->outcome == OUTCOME_MISSING && r->operation_id.n > 0) { // a resend has another ID
+        item.body.text = seal_value(
+            seal, body, seal_operation_place(r->operation_id, "request", a->arena), a->arena);
+        if (!admin_call(a, &op_compensate, NULL, &group, a->arena, &r, NULL))
+            return admin_audit_end(a, a->failure);
+    }
     const struct op_answer answer = {.outcome = r->outcome,
                                      .operation_id = r->operation_id,
                                      .status = r->status,

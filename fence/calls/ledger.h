@@ -179,6 +179,7 @@ struct ledger_undo {
     struct json_span result;
     struct span external_key;
     struct json_span declaration;
+    struct span compensation_id;
     struct span sealed_why; // not NULL: request_body or result is still sealed
 };
 // What to list: after_tool and after_operation are those of the row before, or NULL.
@@ -199,6 +200,7 @@ struct ledger_undo_act {
     struct json_span declaration;
     struct span external_key; // NULL: its operation_id
     struct span by;           // undo_refused: why
+    struct span compensation_id; // the operation for which `body` is encrypted
 };
 struct ledger_undone {
     int32_t item;

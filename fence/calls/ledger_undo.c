@@ -9,6 +9,7 @@ static const struct db_column due_columns[] = {
     DUE(operation_id), DUE(kind),    DUE(tool_name),    DUE(undo_tool),    DUE(run_id),
     DUE(tenant_id),    DUE(task_id), DUE(step_id),      DUE(request_body), DUE(status),
     DUE(remote_id),    DUE(result),  DUE(external_key), DUE(declaration),
+    DUE(compensation_id),
 };
 static const struct db_call undo_due = DB_CALL("undo_due", due_params, due_columns, DB_READ);
 
@@ -54,7 +55,7 @@ enum outcome ledger_compensate(struct fence *lane, const struct ledger_undo_act 
         sealed[i] = acts[i];
         sealed[i].body.text =
             seal_value(fence_seal(lane), acts[i].body.text,
-                       seal_undo_place(acts[i].operation_id, acts[i].kind, arena), arena);
+                       seal_operation_place(acts[i].compensation_id, "request", arena), arena);
     }
     const struct db_group group = {.items = sealed, .n = n};
     return fence_call(lane, &op_compensate, NULL, &group, arena, ret_rows, ret_n);

@@ -66,6 +66,7 @@ static bool make(struct undoing *u, const struct ledger_undo *due, struct ledger
     *ret = (struct ledger_undo_act){.operation_id = due->operation_id,
                                     .kind = due->kind,
                                     .tool = due->undo_tool,
+                                    .compensation_id = due->compensation_id,
                                     .external_key = SPAN_NULL,
                                     .by = SPAN_LIT("on_cancel")};
     if (by == NULL) {

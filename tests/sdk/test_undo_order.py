@@ -1,5 +1,6 @@
 """On two pods, an undo neither overtakes its work nor is overtaken by later work."""
 
+import os
 import time
 
 import pytest
@@ -15,7 +16,10 @@ APP = ROOT / "tests/sdk/apps/undo_order.py"
 @pytest.fixture(scope="module")
 def shop(build, postgres, kafka, tmp_path_factory, python_site):
     worker = python_worker(python_site, APP)
-    made = Shop(build, postgres, kafka, tmp_path_factory.mktemp("order"), worker)
+    folder = tmp_path_factory.mktemp("order")
+    made = Shop(build, postgres, kafka, folder, worker)
+    (folder / "key").write_text(os.urandom(32).hex())
+    made.settings |= {"key.k1.file": folder / "key", "encryption.write_key": "k1"}
     made.settings["worker.app.stop_timeout_ms"] = 120000
     for pod in (made.start(), made.start()):
         pod.await_events("worker.started", PATIENCE)
@@ -77,6 +81,21 @@ def test_an_undo_outlasts_an_outage_and_is_resent_after_a_refusal(shop):
     wait_until(lambda: execute(shop.command(*words, settings={"postgres.dsn": shop.boss_dsn})), PATIENCE, "the resend")
     shop.rolled_back("locked")
     assert shop.effects("locked") == ["reserve", "lock", "unlock", "release"]
+
+
+def test_an_operator_can_register_a_resent_undo(shop):
+    shop.begin("by-hand", "locked", "refuse")
+    failed = shop.operation("by-hand", "o.status = 'failed_final'")
+    shop.file("by-hand", "refuse").unlink()
+    # The state after a pod has left the resend to an operator.
+    shop.db.sql(
+        f"UPDATE @schema@.tool_operations SET undo_state = 'refused' WHERE operation_id = '{failed.compensates}'"
+    )
+    execute(
+        shop.command("op", "compensate", failed.compensates, "--reason", "x", settings={"postgres.dsn": shop.boss_dsn})
+    )
+    shop.rolled_back("by-hand")
+    assert shop.effects("by-hand") == ["reserve", "lock", "unlock", "release"]
 
 
 def test_an_undo_waits_for_the_request_of_an_interrupted_step(build, postgres, kafka, tmp_path, python_site):

@@ -108,6 +108,21 @@ def test_a_failed_undo_can_be_resent(db, run, owner):
     assert (failed_undos(db), [(one["total"], one["undone"]) for one in endings(db)]) == ([], [(2, 2)])
 
 
+def test_a_resent_compensation_must_be_encrypted_for_its_own_operation(db, run):
+    paid = effect(db, run, "pay")
+    end(db, run)
+    rollback(db)
+    drain(db)
+    [first] = undo_due(db)
+    undo_next(db, "failed_final")
+    rollback(db, resend=True)
+    [second] = undo_due(db)
+    for due, outcome in (first, "missing"), (second, "registered"):
+        body = {"$sealed": "v1.k.0.0", "place": f"operation/{due.compensation_id}/request"}
+        [made] = compensate(db, {"operation_id": paid, "tool": "refund", "by": "on_cancel", "body": body})
+        assert (made.outcome, made.operation_id) == (outcome, second.compensation_id)
+
+
 def test_registering_a_resent_compensation_twice_sends_it_once(db, run):
     paid = effect(db, run, "pay")
     end(db, run)

@@ -9,7 +9,8 @@
 --   p_body … p_declaration   the request, and that tool's declaration, as in an intent of commit
 --   p_external_key   NULL: its operation_id; or the same with the first run of the submission
 -- Its identity: step `<step>.compensate` or `<step>.remote_cancel` of the same run, with the effect_version of what it
--- undoes. It can be registered once, and again after resend_compensations().
+-- undoes. It can be registered once, and again after resend_compensations(). That has another operation_id; if p_body is
+-- encrypted for the earlier one, as by a pod of release 0.3.0, the outcome is missing and nothing changes.
 --
 -- Outcomes: registered; exists (the same was registered before; status says how it stands); missing; not_allowed (detail:
 --           the run has not ended, its state has nothing to undo, its claim may still send what is to be cancelled, a person
@@ -51,10 +52,12 @@ BEGIN
     SELECT array_agg(d.name ORDER BY d.ord), array_agg(d.step ORDER BY d.ord),
            array_agg(CASE WHEN d.target IS NULL THEN 'missing'
                           WHEN d.why IS NOT NULL THEN 'not_allowed'
-                          WHEN d.known THEN 'exists' ELSE 'registered' END ORDER BY d.ord),
+                          WHEN d.known THEN 'exists' WHEN d.misplaced THEN 'missing' ELSE 'registered' END ORDER BY d.ord),
            array_agg(d.why ORDER BY d.ord)
       INTO v_names, v_steps, v_outcomes, v_details
-      FROM (SELECT i.ord, o.operation_id AS target, n.name, n.step, e.operation_id IS NOT NULL AS known, CASE
+      FROM (SELECT i.ord, o.operation_id AS target, n.name, n.step, e.operation_id IS NOT NULL AS known,
+                   n.step <> o.step_id || '.' || i.kind AND i.body ? '$sealed'
+                       AND i.body ->> 'place' <> 'operation/' || n.name || '/request' AS misplaced, CASE
                WHEN e.operation_id IS NOT NULL THEN CASE
                    WHEN e.compensates IS DISTINCT FROM o.operation_id OR e.tool_name IS DISTINCT FROM i.tool
                         OR e.request_digest IS DISTINCT FROM i.digest
