@@ -118,6 +118,14 @@ export function rollbackChoice(run) {
 /** @param {Task} task @param {Run} run */
 export function rollbackAction(task, run) {
   const url = path`/runs/${run.run_id}/rollback`;
+  if (run.rollback && !run.rollback.ended_at && run.rollback.calls.some(({ state }) => state === "failed"))
+    return action("Resend", () => ({
+      title: `Resend the failed compensation of ${task.task_id}`,
+      text: "This sends the same request under a new key, and continues the rollback.",
+      confirm: "Resend",
+      danger: true,
+      run: (values) => post(url, { ...values, resend: true }).then(() => "The rollback continues."),
+    }));
   const done = run.rollback && !(run.rollback.ended_at && run.rollback.undone + run.rollback.kept < run.rollback.total);
   if (done || !task.runs.some(({ operations }) => operations.length > 0)) return null;
   return action("Roll back", () => {

@@ -155,6 +155,21 @@ describe("repairs", () => {
     assert.deepEqual([...new Set(effects())].slice(3), ["undo ship SHIP", "undo pay PAY", "undo reserve RESERVE"]);
   });
 
+  it("resends a compensation that was refused", async () => {
+    await start("order-4", "order", (run) => run.waits_for?.signal);
+    write("refuse-pay", "");
+    await press("Cancel run");
+    await page.getByLabel("Roll back").check();
+    await confirm();
+    await see("The rollback is waiting: 1 of 3 calls undone.");
+    fs.rmSync(stack.path("refuse-pay"));
+    await press("Resend");
+    await inspect(page, "resend");
+    await confirm();
+    await see("Rolled back: 3 of 3 calls undone.");
+    assert.deepEqual(effects().slice(3), ["undo ship SHIP", "undo pay PAY", "undo reserve RESERVE"]);
+  });
+
   it("refuses a result of the wrong type, and corrects a wrong one", async () => {
     await start("order-3", "doubt", (run) => run.operations[0]?.status === "unknown");
     await page.getByRole("link", { name: "Review the evidence" }).click();

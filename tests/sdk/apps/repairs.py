@@ -24,6 +24,8 @@ def note(op, what):
 
 @app.tool(capability="idempotency_key", retention="1h", timeout="5s")
 async def undo(op, request, result):
+    if (FOLDER / f"refuse-{request['what']}").exists():
+        raise holdfast.Rejected("closed")
     note(op, f"undo {request['what']} {result['id']}")
     while (FOLDER / f"hold-{request['what']}").exists():
         await asyncio.sleep(0.05)
