@@ -68,7 +68,10 @@ func (t *task) noteFailureReports() {
 	byCall := t.status == "failed" && (failure.Reason == "call_failed" || failure.Reason == "child_failed") && t.hasUndos()
 	failures := t.failedCalls()
 	for _, call := range t.effects {
-		call.reportsFailure = call.reportsFailure || byCall && failures > 0 && call.failuresBefore == failures
+		isFallback := slices.ContainsFunc(t.effects, func(c *Call) bool {
+			return c.Status == "failed_final" && t.named[c.Name] == c && c.Tool == call.Tool && c.intent.Handler == call.intent.Handler
+		})
+		call.reportsFailure = call.reportsFailure || byCall && failures > 0 && call.failuresBefore == failures && !isFallback
 		call.failuresBefore = 0
 	}
 }

@@ -387,8 +387,10 @@ export class TestRun<Out = unknown> {
         [...this.calls.values()].some((call) => call.status === "failed_final" && call.child?.diverged);
     const byCall = status === "failed" && ["call_failed", "child_failed"].includes((outcome as Divergence).reason);
     const failures = byCall && this.effects.some((effect) => effect.registered) ? this.failedCalls() : 0;
+    const refused = this.effects.filter(({ call }) => call.status === "failed_final" && this.calls.get(call.name) === call);
     for (const effect of this.effects) {
-      effect.reportsFailure ||= failures > 0 && effect.failuresBefore === failures;
+      const isFallback = refused.some(({ call, intent }) => call.tool === effect.call.tool && intent.handler === effect.intent.handler);
+      effect.reportsFailure ||= failures > 0 && effect.failuresBefore === failures && !isFallback;
       effect.failuresBefore = 0;
     }
     for (const call of this.calls.values()) {

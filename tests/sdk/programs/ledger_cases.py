@@ -471,6 +471,16 @@ CASES = {
         Turn("start plain", BY_CALL, "charge book! sorry charge.undo.compensate", REPORTING, {"book": "rejected"}),
         Turn("retry", "running", "charge book", [CHARGE, BOOK, call("mail", value=2)], FIXED),
     ],
+    "a call of the tool that has failed is no report": [
+        Turn(
+            "start plain",
+            BY_CALL,
+            "charge mail! next charge.undo.compensate",
+            [CHARGE, attempt(MAIL, call("next", "mail", 2)) | {"rethrow": True}],
+            NO_MAIL,
+        ),
+        Turn("retry", "running", "charge mail", [CHARGE, MAIL, call("renamed", "mail", 3)], FIXED),
+    ],
     "a call after an ignored failure is no report": [
         Turn(
             "start plain",

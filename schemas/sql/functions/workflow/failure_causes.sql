@@ -37,7 +37,8 @@ BEGIN
 END $$;
 
 -- reports_failure: whether a task with undos made this call between the failure of another call and its own end by that failure.
--- Such a call, like an email that a payment was declined, is not part of the work that a retry could repeat.
+-- Such a call, like an email that a payment was declined, is not part of the work that a retry could repeat. A call of a tool
+-- that has failed is a fallback or the next item of a loop, and no report.
 CREATE OR REPLACE FUNCTION @schema@.reports_failure(o @schema@.tool_operations) RETURNS boolean
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
@@ -47,6 +48,7 @@ BEGIN
         RETURN false;
     END IF;
     RETURN (SELECT o.created_at > max(coalesce(f.settled_at, f.updated_at))
+                   AND bool_and(@schema@.call_target(f.tool_name, f.declaration) <> @schema@.call_target(o.tool_name, o.declaration))
             FROM (SELECT * FROM @schema@.tool_operations x WHERE x.run_id = o.run_id OFFSET 0) f
             WHERE f.status = 'failed_final' AND f.compensates IS NULL) IS TRUE;
 END $$;

@@ -337,8 +337,9 @@ class Run(Generic[Out]):
             self._diverged = diverged or any(child._diverged for child in children)
         by_call = status == "failed" and outcome.get("reason") in ("call_failed", "child_failed")
         failures = self._failed_calls() if by_call and any(call._registered for call in self._effects) else 0
+        failed_targets = {call._target() for call in self.calls.values() if call.status == "failed_final"}
         for call in self._effects:
-            call._reports_failure |= 0 < call._failures_before == failures
+            call._reports_failure |= 0 < call._failures_before == failures and call._target() not in failed_targets
             call._failures_before = 0
         for call in self.calls.values():
             if call.status == "prepared" and not any(effect._undo is call for effect in self._effects):

@@ -214,7 +214,11 @@ final class Effects {
     void noteFailureReports(String reason) {
         long failures = List.of("call_failed", "child_failed").contains(reason) && hasUndos() ? failedCalls() : 0;
         for (Call call : all) {
-            call.reportsFailure |= failures > 0 && call.failuresBefore == failures;
+            boolean isFallback = all.stream()
+                    .anyMatch(other -> other.status.equals("failed_final")
+                            && run.calls().get(other.name) == other
+                            && sameTarget(other, call));
+            call.reportsFailure |= failures > 0 && call.failuresBefore == failures && !isFallback;
             call.failuresBefore = 0;
         }
     }
