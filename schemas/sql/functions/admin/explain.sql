@@ -90,7 +90,7 @@ BEGIN
             format('Step %s could not be delivered to tool %s and will be retried.', o.step_id, o.tool_name),
             'The error is in holdfast op show ' || o.operation_id)
         ELSE @schema@.wait_reason('operation', format('Step %s is queued for tool %s.', o.step_id, o.tool_name),
-            'If it is not sent, check the tool''s max_in_flight and rate_per_s.') END);
+            'If it is not sent, check that its worker is up, then its max_in_flight and rate_per_s.') END);
 END $$;
 
 -- {reason, message, advice}; NULL if the run is executing or has ended.
