@@ -7,6 +7,11 @@ def guard(name, harm, test, *edit):
     return Mutant(f"saga_{name}", "compensation", harm, without(*edit), sql(f"workflow/test_undos.py::test_{test}"))
 
 
+def recovery(name, harm, test, *edit):
+    tests = sql(f"workflow/test_undo_recovery.py::test_{test}")
+    return Mutant(f"saga_{name}", "compensation", harm, without(*edit), tests)
+
+
 def journal(name, harm, text, replacement):
     edits = (("schemas/messages/journal.c", text, replacement),)
     return Mutant(f"saga_{name}", "compensation", harm, edits, unit("schemas_repair_test"))
@@ -19,6 +24,7 @@ ONCE = "a_call_with_an_undo_is_refunded_once"
 KEPT = "a_retry_that_keeps_a_rollback_replays_what_it_undid"
 FRESH = "a_retry_continues_a_fresh_one_unless_that_was_cancelled"
 OWN = "a_refund_by_the_task_counts_for_one_charge"
+INTERRUPTED = "undos_wait_for_the_request_of_an_interrupted_step"
 
 SAGAS = (
     guard("automatic", "a failed saga keeps its effects", "every_bad_ending_runs_the_undos_newest_first",
@@ -75,6 +81,17 @@ SAGAS = (
           "fresh", "NOT @schema@.was_called_off(r.run_id)", "false"),
     guard("called_off", "a cancelled fresh retry still repeats effects", FRESH,
           "fresh", "NOT @schema@.was_called_off(r.run_id)", "true"),
+    recovery("delay", "an undo overtakes the request of a failed step", INTERRUPTED,
+             "failure_causes", "SET interrupted_at = p_t", "SET interrupted_at = NULL"),
+    recovery("delay_takeover", "an undo overtakes the request of a dead pod", INTERRUPTED,
+             "take_runs", "r.run_id = ANY (v_lapsed)", "false"),
+    recovery("delay_release", "an undo overtakes the request of a stopping pod", INTERRUPTED,
+             "release", "SET interrupted_at = t", "SET interrupted_at = NULL"),
+    recovery("resend", "a resent undo is taken for the one that failed", "a_failed_undo_can_be_resent",
+             "resend_compensations", "WHEN n > 1", "WHEN false"),
+    recovery("after_success", "a failed retry refunds a finished order",
+             "the_retry_of_a_success_is_rolled_back_only_by_an_operator",
+             "rollback", " AND NOT @schema@.builds_on_success(d.run_id)"),
     Mutant("saga_overlap", "compensation", "a retry executes beside the cancelled run",
            without("stopping", "l.owner IS NOT NULL AND", "false AND"),
            sql("workflow/test_attempts.py::test_a_retry_waits_until_the_cancelled_run_has_stopped")),
