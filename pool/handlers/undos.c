@@ -98,15 +98,14 @@ static struct span find_cleanup(const struct json_value *entries, bool *failed)
     return SPAN_NULL;
 }
 
-/* Whether the decision registers an undo that has this name, or is for the work of this name. */
-static bool registers_undo(const struct decision *d, struct span name)
+/* Whether the entries start an undo that has this name, or is for the work of this name. */
+static bool starts_undo(const struct json_value *entries, struct span name)
 {
-    for (size_t i = 0; i < d->intent_n; i++) {
-        struct span step = d->intents[i].step;
-        if (span_eq_text(d->intents[i].tool, INTENT_UNDO_TOOL) && span_starts_with(step, name) &&
-            (step.n == name.n || step.n == name.n + strlen(".undo")))
+    for (struct json_iter it = json_iter(entries); json_next(&it);)
+        if (span_eq_text(json_text(json_get(it.value, "kind")), "undo") &&
+            (span_eq(json_text(json_get(it.value, "name")), name) ||
+             span_eq(json_text(json_get(it.value, "value")), name)))
             return true;
-    }
     return false;
 }
 
@@ -129,7 +128,7 @@ void undos_warn_of_cleanup(struct session *s, const struct decision *d,
     if (!s->has_undos && s->config->rollback_on == ROLLBACK_NEVER)
         return;
     struct span name = find_cleanup(entries, &s->action_failed);
-    if (!span_is_null(name) && !registers_undo(d, name))
+    if (!span_is_null(name) && !starts_undo(entries, name))
         log_event(LOG_WARN, "rollback.own_cleanup", LOG_SPAN("handler", s->handler),
                   LOG_SPAN("task_id", s->task), LOG_SPAN("step", name),
                   LOG_TEXT("detail",

@@ -8,6 +8,7 @@ import pytest
 from tests.sdk.cluster import ROOT
 from tests.sdk.languages import LANGUAGES
 from tests.sdk.programs.ledger_cases import CASES, DEPLOYS, RELEASED, RESERVE, UNDONE, Turn
+from tests.sdk.programs.long_names import with_long_names
 from tests.sdk.programs.operators import in_runner, on_pod
 from tests.sdk.programs.recovery import DECLARATIONS, FAIL, call, deploy, log_of, seq, step, summary, wait
 
@@ -48,6 +49,7 @@ def test_the_runner_agrees(request, language, tmp_path):
     with in_runner(request, language, tmp_path) as operator:
         check_table(operator)
         take_turns(operator, DEPLOYS)
+        take_turns(operator, with_long_names(CASES | DEPLOYS))
 
 
 @pytest.mark.full_except("python")
@@ -58,6 +60,15 @@ def test_a_pod_agrees(request, language, tmp_path):
         warned = {event["task_id"]: event["step"] for event in operator.cluster.pods[0].events("rollback.own_cleanup")}
         assert {"notify", "alert"} <= set(warned.values())
         assert not {"a-fallback-with-an-undo-is-no-cleanup", "a-function-rolls-back-and-continues"} & set(warned)
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("language", LANGUAGES)
+def test_a_pod_agrees_with_long_names(request, language, tmp_path):
+    with on_pod(request, language, tmp_path) as operator:
+        take_turns(operator, with_long_names(CASES))
+    with on_pod(request, language, tmp_path / "deploys") as operator:
+        take_turns(operator, with_long_names(DEPLOYS), operator.replace_pod)
 
 
 @pytest.mark.parametrize("language", LANGUAGES)

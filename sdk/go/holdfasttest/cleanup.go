@@ -9,6 +9,7 @@ import (
 
 	"holdfast.local/holdfast"
 	"holdfast.local/holdfast/internal/jsonvalue"
+	"holdfast.local/holdfast/internal/names"
 )
 
 func stem(name string) string { return name[:strings.IndexAny(name+":", ":#")] }
@@ -37,7 +38,7 @@ func (t *task) undoneBy(tool string) (effects []*Call) {
 }
 
 func (t *task) noteStep(name string) {
-	if t.named[name+".undo"] == nil {
+	if t.named[names.Operation(name+".undo")] == nil {
 		for _, call := range t.root().undoneBy(stem(name)) {
 			call.cleanedUp = true
 		}

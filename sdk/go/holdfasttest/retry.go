@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"holdfast.local/holdfast/internal/jsonvalue"
+	"holdfast.local/holdfast/internal/names"
 	"holdfast.local/holdfast/internal/wire"
 )
 
@@ -87,13 +88,13 @@ func (t *task) skippedCleanup() string {
 			break
 		}
 	}
-	kept, standing, undoable := map[string]bool{}, map[string]bool{}, map[string]bool{}
+	kept, standing, undos := map[string]bool{}, map[string]bool{}, map[string]bool{}
 	for _, e := range inherited(t.journal) {
 		kept[e.Name] = e.Type != "response"
 	}
 	for _, call := range t.effects {
 		if call.Tool == undoTool {
-			undoable[strings.TrimSuffix(call.Name, ".undo")] = true
+			undos[call.Name] = true
 		} else if call.remains() && t.runner.option(call, "capability") != "safe_to_repeat" {
 			standing[call.Name] = true
 		}
@@ -101,7 +102,7 @@ func (t *task) skippedCleanup() string {
 	var builds, failed bool
 	for _, e := range entries {
 		isStep := e.Type == "response" || e.Kind == "step" && e.Error == ""
-		isWork := strings.HasPrefix(e.Name, "$publish:") || isStep && !strings.HasPrefix(e.Name, "$") && !undoable[e.Name]
+		isWork := strings.HasPrefix(e.Name, "$publish:") || isStep && !strings.HasPrefix(e.Name, "$") && !undos[names.Operation(e.Name+".undo")]
 		if isWork && failed && !kept[e.Name] {
 			return e.Name
 		}
@@ -124,7 +125,7 @@ func (t *task) beforeKeptRollback(steps []string, latest map[string]*Call) map[s
 	entries := slices.DeleteFunc(inherited(t.journal), func(e *wire.Entry) bool { return e.Type == "response" })
 	requestEnd, keptEnd, forgotten := 0, 0, false
 	for i, e := range entries {
-		succeeded, call, undo := e.Type == "done" && e.Error == "", latest[e.Name], latest[e.Name+".undo"]
+		succeeded, call, undo := e.Type == "done" && e.Error == "", latest[e.Name], latest[names.Operation(e.Name+".undo")]
 		forgotten = forgotten || slices.Contains(steps, e.Name)
 		if strings.HasPrefix(e.Name, rollbackTool+":") {
 			if succeeded && !forgotten {
@@ -142,14 +143,14 @@ func (t *task) beforeKeptRollback(steps []string, latest map[string]*Call) map[s
 }
 
 func (t *task) recordedNames() map[string]bool {
-	names := map[string]bool{}
+	recorded := map[string]bool{}
 	for _, row := range t.journal {
 		for _, entry := range row.Entries {
-			names[entry.Name] = true
+			recorded[entry.Name] = true
 		}
 	}
-	delete(names, "")
-	return names
+	delete(recorded, "")
+	return recorded
 }
 
 // inherited returns the entries that a retry of the last run keeps, and that run's marks of a response to a failure.

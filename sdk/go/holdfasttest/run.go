@@ -1,6 +1,7 @@
 package holdfasttest
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -93,7 +94,7 @@ func (t *task) Published() []Message { return slices.Clone(t.published) }
 func (t *task) Calls() []*Call { return slices.Clone(t.calls) }
 
 // Call returns the call or child with this name, or nil.
-func (t *task) Call(name string) *Call { return t.named[names.Operation(name)] }
+func (t *task) Call(name string) *Call { return cmp.Or(t.named[name], t.named[names.Operation(name)]) }
 
 // Signal sends a signal, as a client would.
 func (t *task) Signal(name string, payload any) {

@@ -29,6 +29,10 @@ export const isContainer = (value: unknown): value is Json => typeof value === "
 export function operationName(what: string, name: string): string {
   if (typeof name !== "string" || !name || name.length > MAX_NAME)
     throw new RangeError(`${what} must be a string of 1 to ${MAX_NAME} characters, not "${String(name).slice(0, 80)}"`);
+  return storedName(name);
+}
+
+export function storedName(name: string): string {
   if (/^[\w.:-]{1,64}$/.test(name)) return name;
   return `${name.replace(/[^\w.:-]/gu, "_").slice(0, 39)}-${sha256(name).slice(0, 24)}`;
 }

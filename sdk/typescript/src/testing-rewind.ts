@@ -1,5 +1,6 @@
 // The test runner's model of how the pod rewinds a journal for a retry (schemas/messages/journal.c).
 import type { JournalRow } from "./protocol.js";
+import { storedName } from "./requests.js";
 
 type Entry = { type: string; name?: string; kind?: string; value?: unknown; error?: unknown; names?: string[] };
 
@@ -51,7 +52,7 @@ export function beforeKeptRollback(journal: JournalRow[], steps: string[], stand
     const succeeded = type === "done" && error === undefined;
     forgotten ||= steps.includes(name);
     if (succeeded && !forgotten && name.startsWith("holdfast.rollback:")) requestEnd = i + 1;
-    else if (kind === "step" ? succeeded && stands.get(`${name}.undo`) !== false : stands.get(name)) keptEnd = requestEnd;
+    else if (kind === "step" ? succeeded && stands.get(storedName(`${name}.undo`)) !== false : stands.get(name)) keptEnd = requestEnd;
   }
   return new Set(entries.slice(0, keptEnd).map(({ name }) => name!));
 }

@@ -14,7 +14,7 @@ import { check, type History } from "./replay-check.js";
 import { Run } from "./replay.js";
 import { inStoredOrder, type Json, type Known, parse, stringify, withSortedKeys } from "./json.js";
 import { REPLY } from "./live.js";
-import { operationName } from "./requests.js";
+import { operationName, storedName } from "./requests.js";
 import { NoReply } from "./streams.js";
 import { compensationRequest, type Kind, NotModelled, unaccepted } from "./testing-options.js";
 import { beforeKeptRollback, recordedNames, rewind, skippedCleanup } from "./testing-rewind.js";
@@ -256,7 +256,7 @@ export class TestRun<Out = unknown> {
 
   /** Decides an unknown outcome, as an operator would. */
   async resolve(name: string, result?: unknown, { succeeded = true } = {}): Promise<void> {
-    const call = this.calls.get(operationName("a call name", name));
+    const call = this.calls.get(name) ?? this.calls.get(operationName("a call name", name));
     if (call?.status !== "unknown") throw new RangeError(`call "${name}" is ${call?.status}, not unknown`);
     call.status = succeeded ? "succeeded" : "failed_final";
     call.result = plain("the result", result);
@@ -277,7 +277,7 @@ export class TestRun<Out = unknown> {
   }
 
   private pending(name: string): Call {
-    const call = this.calls.get(operationName("a call name", name));
+    const call = this.calls.get(name) ?? this.calls.get(operationName("a call name", name));
     if (call?.approval !== "pending") throw new RangeError(`call "${name}" is not waiting for approval`);
     return call;
   }
@@ -656,7 +656,7 @@ export class TestRun<Out = unknown> {
     this.journal.push({ run_id: this.runId, revision: this.journal.length + 1, entries: decision.journal ?? [] });
     if (decision.checkpoint) this.state = inStoredOrder(decision.checkpoint.$state);
     for (const entry of decision.journal ?? []) {
-      if (entry.type === "done" && entry.kind === "step" && !this.calls.has(`${entry.name}.undo`))
+      if (entry.type === "done" && entry.kind === "step" && !this.calls.has(storedName(`${entry.name}.undo`)))
         for (const effect of this.root().undoneBy(stem(entry.name))) effect.cleanedUp = true;
       if (entry.type === "done") this.streaming.delete(entry.name);
       else if (entry.type === "attempt") this.reset(entry.name);

@@ -1,5 +1,7 @@
 """Undos after an interrupted step, undos that fail, and the retry of a success."""
 
+import hashlib
+
 import pytest
 from database import intent, item, lease
 from retention_calls import start
@@ -62,6 +64,19 @@ def test_undos_wait_for_the_request_of_an_interrupted_step(db, run, how):
     assert "was interrupted" in report(db, run)["waiting"]["message"]
     go_back(db, 15)
     assert undo_all(db) == ["s.undo"]
+
+
+@pytest.mark.parametrize(
+    ("step", "undo"),
+    [("s#2", "s_2.undo"), ("für 🛒", "f_r__.undo"), ("s" * 60, "s" * 39), ("s" * 59, None), ("s\n", "s_.undo")],
+)
+def test_undos_wait_for_a_step_with_any_name(db, run, step, undo):
+    name = f"{undo}-{hashlib.sha256(f'{step}.undo'.encode()).hexdigest()[:24]}" if undo else f"{step}.undo"
+    commit(db, run, intents=[intent(run, name, tool="holdfast.undo", declaration={"compensate_tool": "release"})])
+    fail(db, run, failed_steps=[step])
+    assert undo_all(db) == []
+    go_back(db, 30)
+    assert undo_all(db) == [name]
 
 
 @pytest.mark.parametrize("ending", ["failure", "cancelled while waiting"])

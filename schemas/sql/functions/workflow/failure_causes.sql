@@ -8,7 +8,8 @@ DECLARE
     v_chain uuid := (SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id);
 BEGIN
     IF p_notes ->> 'failure' = 'interrupted' OR EXISTS (
-           SELECT FROM jsonb_array_elements_text(p_notes -> 'failed_steps') AS s(name), @schema@.operations_of_chain(v_chain, s.name || '.undo')) THEN
+           SELECT FROM jsonb_array_elements_text(p_notes -> 'failed_steps') AS s(name),
+                       @schema@.operations_of_chain(v_chain, @schema@.step_undo_name(s.name))) THEN
         UPDATE @schema@.agent_runs r SET interrupted_at = p_t WHERE r.run_id = p_run_id;
     END IF;
     IF p_notes ->> 'failure' = 'call' THEN

@@ -11,7 +11,8 @@ LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
     UPDATE @schema@.agent_runs r SET tool_steps = coalesce(r.tool_steps, '{}') || n.times
     FROM (SELECT jsonb_object_agg(@schema@.action_stem(s.name), p_t) FROM jsonb_array_elements_text(p_steps) AS s(name)
-          WHERE NOT EXISTS (SELECT FROM @schema@.tool_operations u WHERE u.run_id = p_run_id AND u.step_id = s.name || '.undo' OFFSET 0)) AS n(times)
+          WHERE NOT EXISTS (SELECT FROM @schema@.tool_operations u
+                            WHERE u.run_id = p_run_id AND u.step_id = @schema@.step_undo_name(s.name) OFFSET 0)) AS n(times)
     WHERE r.run_id = p_run_id AND n.times IS NOT NULL;
 END $$;
 

@@ -4,6 +4,13 @@
 -- CALL.undo, has the call's step in its declaration, and takes the call's place in a rollback.
 -- A request is an operation on holdfast.rollback. It stays `prepared` until the rollback has ended.
 
+-- step_undo_name: the step_id under which an SDK registers the undo of this step. A name that is no identifier is shortened and hashed.
+CREATE OR REPLACE FUNCTION @schema@.step_undo_name(p_step text) RETURNS text
+LANGUAGE sql STABLE
+RETURN CASE WHEN p_step ~ '^[A-Za-z0-9_.:-]{1,59}$' THEN p_step || '.undo'
+            ELSE left(regexp_replace(p_step || '.undo', '[^A-Za-z0-9_.:-]', '_', 'g'), 39)
+                 || '-' || left(encode(sha256(convert_to(p_step || '.undo', 'UTF8')), 'hex'), 24) END;
+
 CREATE OR REPLACE FUNCTION @schema@.has_undos(p_chain uuid) RETURNS boolean
 LANGUAGE plpgsql STABLE AS $$
 BEGIN

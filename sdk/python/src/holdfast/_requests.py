@@ -39,6 +39,10 @@ def operation_name(what: str, name: str) -> str:
     """Return the ledger's name for a call or child. A name that it cannot store is shortened and hashed."""
     if not isinstance(name, str) or not 0 < len(name) <= _MAX_NAME:
         raise ValueError(f"{what} must be a string of 1 to {_MAX_NAME} characters, not {name!r:.80}")
+    return stored_name(name)
+
+
+def stored_name(name: str) -> str:
     if _OPERATION_NAME.fullmatch(name):
         return name
     suffix = hashlib.sha256(name.encode(errors="surrogatepass")).hexdigest()[:24]

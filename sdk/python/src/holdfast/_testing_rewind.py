@@ -3,6 +3,7 @@
 import itertools
 from collections.abc import Collection, Mapping
 
+from ._requests import stored_name
 from ._values import Object
 
 
@@ -29,9 +30,10 @@ def before_kept_rollback(journal: list[Object], steps: Collection[str], stands: 
     for i, entry in enumerate(entries):
         name, succeeded = entry["name"], entry["type"] == "done" and "error" not in entry
         forgotten |= name in steps
+        undo = stored_name(name + ".undo")
         if succeeded and not forgotten and name.startswith("holdfast.rollback:"):
             request_end = i + 1
-        elif succeeded and stands.get(name + ".undo", True) if entry.get("kind") == "step" else stands.get(name):
+        elif succeeded and stands.get(undo, True) if entry.get("kind") == "step" else stands.get(name):
             kept_end = request_end
     return {entry["name"] for entry in entries[:kept_end]}
 

@@ -23,7 +23,7 @@ from typing import Any, Generic, TypeVar, cast, overload
 from . import _django_connections, _live, _loop, _publish, _replay, _replay_check, _testing_options, _tools, _worker
 from ._event_waits import EventKey, signal_name
 from ._json import stored
-from ._requests import operation_name
+from ._requests import operation_name, stored_name
 from ._testing_options import NotModelled as NotModelled
 from ._testing_rewind import before_kept_rollback, rewind, skipped_cleanup
 from ._type_changes import TypeChangeWarning as TypeChangeWarning
@@ -236,7 +236,7 @@ class Run(Generic[Out]):
 
     def resolve(self, name: str, result: object = None, *, succeeded: bool = True) -> None:
         """Decide an unknown outcome, as an operator would."""
-        call = self.calls[operation_name("a call name", name)]
+        call = self.calls.get(name) or self.calls[operation_name("a call name", name)]
         if call.status != "unknown":
             raise ValueError(f'call "{name}" is {call.status}, not unknown')
         call.status, call.result = "succeeded" if succeeded else "failed_final", plain("the result", result)
@@ -255,7 +255,7 @@ class Run(Generic[Out]):
         self._runner._settle()
 
     def _pending(self, name: str) -> Call:
-        call = self.calls.get(operation_name("a call name", name))
+        call = self.calls.get(name) or self.calls.get(operation_name("a call name", name))
         if call is None or call.approval != "pending":
             raise ValueError(f'call "{name}" is not waiting for approval')
         return call
@@ -385,7 +385,7 @@ class Run(Generic[Out]):
 
     def _note_steps(self, entries: list[Object]) -> None:
         for name in (entry["name"] for entry in entries if entry.get("kind") == "step"):
-            for call in () if f"{name}.undo" in self.calls else self._root()._undone_by(_stem(name)):
+            for call in () if stored_name(f"{name}.undo") in self.calls else self._root()._undone_by(_stem(name)):
                 call._cleaned_up = True
 
     def _family(self) -> list["Run[Any]"]:

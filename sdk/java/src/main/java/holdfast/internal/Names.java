@@ -42,10 +42,19 @@ public final class Names {
 
     /** Returns the ledger's name for a call or child. A name that it cannot store is shortened and hashed. */
     public static String operation(String name) {
-        if (IDENTIFIER.matcher(bounded("the name of a call or child", name)).matches()) {
+        return shortened(stored("the name of a call or child", name));
+    }
+
+    /** Returns the ledger's name for the undo that a step would have. */
+    public static String undoOf(String step) {
+        return shortened(step + ".undo");
+    }
+
+    private static String shortened(String name) {
+        if (IDENTIFIER.matcher(name).matches()) {
             return name;
         }
-        String readable = stored("the name of a call or child", name).replaceAll("[^A-Za-z0-9_.:-]", "_");
+        String readable = name.replaceAll("[^A-Za-z0-9_.:-]", "_");
         String hash = Json.sha256(name.getBytes(UTF_8)).substring(0, 24);
         return readable.substring(0, Math.min(39, readable.length())) + "-" + hash;
     }

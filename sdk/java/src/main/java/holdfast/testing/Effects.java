@@ -5,6 +5,7 @@ import com.fasterxml.jackson.databind.node.ArrayNode;
 import com.fasterxml.jackson.databind.node.NullNode;
 import com.fasterxml.jackson.databind.node.ObjectNode;
 import holdfast.internal.Json;
+import holdfast.internal.Names;
 import java.util.ArrayList;
 import java.util.Comparator;
 import java.util.HashMap;
@@ -115,7 +116,7 @@ final class Effects {
     void noteSteps(JsonNode entries) {
         for (JsonNode entry : entries) {
             String name = entry.path("name").asText();
-            if (entry.path("kind").asText().equals("step") && !run.calls().containsKey(name + ".undo")) {
+            if (entry.path("kind").asText().equals("step") && !run.calls().containsKey(Names.undoOf(name))) {
                 root().undoneBy(stem(name)).forEach(call -> call.cleanedUp = true);
             }
         }

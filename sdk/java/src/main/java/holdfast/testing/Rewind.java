@@ -2,6 +2,7 @@ package holdfast.testing;
 
 import com.fasterxml.jackson.databind.JsonNode;
 import holdfast.internal.Json;
+import holdfast.internal.Names;
 import java.util.ArrayList;
 import java.util.HashSet;
 import java.util.List;
@@ -76,7 +77,7 @@ final class Rewind {
                     && steps.stream().noneMatch(names::contains)) {
                 requestEnd = names.size();
             } else if (text(entry, "kind").equals("step")
-                    ? succeeded && stands.getOrDefault(name + ".undo", true)
+                    ? succeeded && stands.getOrDefault(Names.undoOf(name), true)
                     : stands.getOrDefault(name, false)) {
                 keptEnd = requestEnd;
             }

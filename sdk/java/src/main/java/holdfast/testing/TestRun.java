@@ -230,7 +230,7 @@ public final class TestRun<O> {
     }
 
     private void resolve(String name, boolean succeeded, JsonNode result) {
-        Call call = calls.get(Names.operation(name));
+        Call call = calls.getOrDefault(name, calls.get(Names.operation(name)));
         if (call == null || !call.status.equals("unknown")) {
             throw new IllegalStateException(
                     "call \"" + name + "\" is " + (call == null ? "not planned" : call.status) + ", not unknown");
@@ -254,7 +254,7 @@ public final class TestRun<O> {
     }
 
     private Call pending(String name) {
-        Call call = calls.get(Names.operation(name));
+        Call call = calls.getOrDefault(name, calls.get(Names.operation(name)));
         if (call == null || !call.awaitsApproval()) {
             throw new IllegalStateException("call \"" + name + "\" does not wait for approval");
         }
