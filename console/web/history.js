@@ -43,6 +43,8 @@ const EVIDENCE = {
   left_over: "Accepted as left over",
   approval_expired: "Approval timed out",
   undone_by: "Compensation registered",
+  step_interrupted: "An attempt of the step stopped without a result",
+  step_ended: "The step ended",
   rollback: "Chosen by a rollback",
   lost_history: "May have been sent before a failover",
 };

@@ -63,7 +63,7 @@ export function rollbackCard(task, { rollback }) {
   const stuck = waiting && ["unknown_operation", "compensation_failed", "gate"].includes(waiting.reason);
   const rows = table(rollback.calls, {
     Step: (call) => link(operationUrl(call), call.step_id),
-    State: (call) => [badge(...STATES[call.state]), " ", small(keptBecause(call))],
+    State: (call) => [badge(...STATES[call.state]), " ", small(keptBecause(call) ?? (call.unconfirmed ? "unconfirmed" : null))],
     Tool: (call) => call.tool_name,
     "Undone by": (call) => call.compensate_tool,
     Task: ({ task_id }) => (task_id === task.task_id ? "this task" : link(taskUrl({ ...task, task_id }), "child")),
@@ -71,7 +71,18 @@ export function rollbackCard(task, { rollback }) {
   const progress = `${count(undone)} of ${plural(total, "call")} undone`;
   const title = `${ended_at ? "Rolled back" : stuck ? "The rollback is waiting" : "Rolling back"}: ${progress}.`;
   const text = waiting ? `${waiting.message} ${waiting.advice ?? ""}` : [by && `Requested by ${by}`, reason].filter(Boolean).join(": ");
-  return [notice(stuck ? "warn" : "info", title, text), earlierLinks(rollback), total > 0 && card("Rollback", [rows, olderCalls(rollback)])];
+  return [
+    notice(stuck ? "warn" : "info", title, text),
+    unconfirmedSteps(rollback),
+    earlierLinks(rollback),
+    total > 0 && card("Rollback", [rows, olderCalls(rollback)]),
+  ];
+}
+
+/** @param {RollbackSummary} rollback */
+function unconfirmedSteps({ unconfirmed }) {
+  const advice = "A request of an interrupted step can take effect after its undo, so check that service.";
+  return unconfirmed ? notice("warn", `${plural(unconfirmed, "undo")} unconfirmed.`, advice) : null;
 }
 
 /** @param {RollbackSummary} rollback */

@@ -150,9 +150,10 @@ interface Step extends Record<"name" | "at" | "status", string> {
 interface RollbackCall extends Record<"operation_id" | "task_id" | "step_id" | "tool_name", string> {
   compensate_tool: string | null;
   state: "unsettled" | "pending" | "undoing" | "failed" | "undone" | "kept";
+  unconfirmed?: boolean;
 }
 
-type RollbackSummary = Record<"total" | "undone" | "kept", number> & { calls: RollbackCall[]; earlier_links?: number };
+type RollbackSummary = Record<"total" | "undone" | "kept", number> & { calls: RollbackCall[]; earlier_links?: number; unconfirmed?: number };
 type Rollback = RollbackSummary & Record<"by" | "reason" | "ended_at", string | null> & Pick<Run, "waiting">;
 type PreviewItem = Record<"name" | "kind" | "note", string>;
 type RetryPreview = Record<"reused" | "repeated", PreviewItem[]> &

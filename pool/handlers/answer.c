@@ -766,8 +766,8 @@ bool answer_read(const struct pool *p, struct session *s, struct arena *arena,
         *ret_why = r.why;
         return false;
     }
-    failure_notes_add(ret, optional(r.line, "journal"), arena);
+    failure_notes_add(ret, optional(r.line, "journal"), undos_in_sdk_task(s, ret), arena);
     if (s->config != NULL && s->config->kind == HANDLER_WORKER)
-        undos_warn_of_cleanup(s, ret, optional(r.line, "journal"));
+        undos_warn_of_cleanup(s, optional(r.line, "journal"));
     return true;
 }

@@ -19,7 +19,18 @@ static const struct json_value *unexpected_error(const struct json_value *entry,
     return span_eq_text(reason, "exception") || span_eq_text(reason, "timeout") ? error : NULL;
 }
 
-static const char *failure_class(const struct decision *d, struct arena *arena)
+/* An SDK resets a failure unless the function has responded to it with work. */
+static bool resets_failure(const struct json_value *entries)
+{
+    for (struct json_iter it = json_iter(entries); json_next(&it);)
+        if (span_eq_text(json_text(json_get(it.value, "type")), "reset") &&
+            json_count(json_get(it.value, "names")) > 0)
+            return true;
+    return false;
+}
+
+static const char *failure_class(const struct decision *d, const struct json_value *entries,
+                                 struct arena *arena)
 {
     if (d->output.text.n == 0 || (!span_eq_text(d->finish, "failed") && d->retry_ms.is_null))
         return NULL;
@@ -27,35 +38,58 @@ static const char *failure_class(const struct decision *d, struct arena *arena)
     if (span_eq_text(reason, "timeout") || span_eq_text(reason, "process_ended"))
         return "interrupted";
     if (span_eq_text(reason, "call_failed") || span_eq_text(reason, "child_failed"))
-        return "call";
+        return resets_failure(entries) ? "call" : "handled_call";
     return NULL;
 }
 
-void failure_notes_add(struct decision *d, const struct json_value *entries, struct arena *arena)
+/* Most decisions have no notes, so each part is created on first use. */
+struct notes {
+    struct arena *arena;
+    struct json_builder *b;
+    struct json_node *failed_steps, *ended_steps;
+};
+
+static struct json_builder *builder(struct notes *n)
 {
-    struct json_builder *b = NULL;
-    struct json_node *steps = NULL;
+    if (n->b == NULL)
+        n->b = json_builder_new(n->arena);
+    return n->b;
+}
+
+static void add_step(struct notes *n, struct json_node **steps, struct span name)
+{
+    if (*steps == NULL)
+        *steps = json_new_array(builder(n));
+    json_push(n->b, *steps, json_new_text(n->b, name));
+}
+
+void failure_notes_add(struct decision *d, const struct json_value *entries, bool has_undos,
+                       struct arena *arena)
+{
+    struct notes n = {.arena = arena};
     for (struct json_iter it = json_iter(entries); json_next(&it);) {
         struct span name = json_text(json_get(it.value, "name"));
-        if (name.n == 0 || unexpected_error(it.value, arena) == NULL)
-            continue;
-        if (b == NULL) {
-            b = json_builder_new(arena);
-            steps = json_new_array(b);
-        }
-        json_push(b, steps, json_new_text(b, name));
+        if (name.n > 0 && unexpected_error(it.value, arena) != NULL)
+            add_step(&n, &n.failed_steps, name);
+        if (has_undos && name.n > 0 && span_eq_text(json_text(json_get(it.value, "kind")), "step"))
+            add_step(&n, &n.ended_steps, name);
     }
-    const char *failure = failure_class(d, arena);
-    if (b == NULL && failure == NULL)
+    const char *failure = failure_class(d, entries, arena);
+    bool function_ended = has_undos && (d->finish.n > 0 || !d->retry_ms.is_null);
+    if (n.b == NULL && failure == NULL && !function_ended)
         return;
-    b = b != NULL ? b : json_builder_new(arena);
+    struct json_builder *b = builder(&n);
     const struct json_value *earlier;
     struct json_error invalid;
     CHECK(json_parse(d->mailbox.text.n > 0 ? d->mailbox.text : SPAN_LIT("{}"), NULL, arena,
                      &earlier, &invalid));
     struct json_node *notes = json_new_copy(b, earlier);
-    if (steps != NULL)
-        json_put_node(b, notes, "failed_steps", steps);
+    if (n.failed_steps != NULL)
+        json_put_node(b, notes, "failed_steps", n.failed_steps);
+    if (n.ended_steps != NULL)
+        json_put_node(b, notes, "ended_steps", n.ended_steps);
+    if (function_ended)
+        json_put_bool(b, notes, "function_ended", true);
     if (failure != NULL)
         json_put_text(b, notes, "failure", span_of(failure));
     d->mailbox.text = json_build(b, notes);

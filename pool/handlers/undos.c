@@ -109,22 +109,27 @@ static bool starts_undo(const struct json_value *entries, struct span name)
     return false;
 }
 
-static void note_undos(struct session *s, const struct decision *d)
+static bool mentions(struct span text, const char *word)
 {
-    static const char tool[] = "\"" INTENT_UNDO_TOOL "\"";
-    if (!s->undos_checked)
+    return text.n > 0 && memmem(text.p, text.n, word, strlen(word)) != NULL;
+}
+
+bool undos_in_sdk_task(struct session *s, const struct decision *d)
+{
+    if (s->config == NULL || s->config->kind != HANDLER_WORKER)
+        return false;
+    if (!s->undos_checked) /* a retry has the undos of earlier steps only in its journal */
         s->has_undos = (s->history != NULL && s->history->has_undos) ||
-                       (s->operations.n > 0 &&
-                        memmem(s->operations.p, s->operations.n, tool, strlen(tool)) != NULL);
+                       mentions(s->operations, "\"" INTENT_UNDO_TOOL "\"") ||
+                       (!s->prev_run_id.is_null && mentions(s->journal, "\"undo\""));
     s->undos_checked = true;
     for (size_t i = 0; i < d->intent_n; i++)
         s->has_undos |= span_eq_text(d->intents[i].tool, INTENT_UNDO_TOOL);
+    return s->has_undos;
 }
 
-void undos_warn_of_cleanup(struct session *s, const struct decision *d,
-                           const struct json_value *entries)
+void undos_warn_of_cleanup(struct session *s, const struct json_value *entries)
 {
-    note_undos(s, d);
     if (!s->has_undos && s->config->rollback_on == ROLLBACK_NEVER)
         return;
     struct span name = find_cleanup(entries, &s->action_failed);

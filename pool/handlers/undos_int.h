@@ -25,9 +25,12 @@ void undos_drop_declared(struct fence_intent *call, struct arena *arena);
 struct span undos_note_steps(const struct config *cfg, const struct json_value *entries,
                              struct span mailbox, struct arena *arena);
 
-/* For an SDK task with undos or rollback_on: logs work in the decision's journal entries that
- * follows a failure and has no undo. The session's holder calls it for every decision. */
-void undos_warn_of_cleanup(struct session *s, const struct decision *d,
-                           const struct json_value *entries);
+/* Whether the session is of an SDK task that has registered an undo, at the latest in `d`.
+ * The session's holder calls it for every decision. */
+bool undos_in_sdk_task(struct session *s, const struct decision *d);
+
+/* For an SDK task with undos or rollback_on: logs work in a decision's journal entries that follows
+ * a failure and has no undo. Call undos_in_sdk_task() first. */
+void undos_warn_of_cleanup(struct session *s, const struct json_value *entries);
 
 #endif

@@ -100,19 +100,24 @@ def test_an_operator_can_register_a_resent_undo(shop):
 
 def test_an_undo_waits_for_the_request_of_an_interrupted_step(build, postgres, kafka, tmp_path, python_site):
     shop = Shop(build, postgres, kafka, tmp_path, python_worker(python_site, APP))
-    tasks = ["timeout", "error", "cancel"]
+    tasks = ["timeout", "error", "cancel", "sibling", "repeated"]
     try:
         shop.start({"pool.undo_delay_ms": 3600000})
         for task in tasks:
             shop.begin(task, "requested")
-        wait_until(lambda: shop.effects("cancel"), PATIENCE, "the request")
+        wait_until(lambda: "request" in shop.effects("cancel"), PATIENCE, "the request")
         shop.client.cancel("cancel")
         for task in tasks:
             shop.until(task, "@schema@.rollback_report(r.run_id) #>> '{waiting,message}' ~ 'was interrupted'")
-        assert [shop.effects(task) for task in tasks] == [["request"]] * 3
-        shop.db.sql("UPDATE @schema@.agent_runs SET interrupted_at = interrupted_at - interval '1 hour'")
-        for task in tasks:
+        assert [shop.effects(task) for task in tasks] == [["first", "request"]] * len(tasks)
+        shop.begin("refused", "requested")
+        shop.rolled_back("refused")
+        shop.db.sql("UPDATE @schema@.registry SET declaration['undo_delay_ms'] = '0' WHERE name = 'requested'")
+        for task in [*tasks, "refused"]:
             shop.rolled_back(task)
-        assert [shop.effects(task) for task in tasks] == [["request", "release"]] * 3
+            assert shop.effects(task) == ["first", "request", "release", "release"]
+            shown = execute(shop.command("show", task, settings={"postgres.dsn": shop.boss_dsn})).stdout
+            flagged = [line.split(".")[0].strip() for line in shown.splitlines() if line.endswith("undone, unconfirmed")]
+            assert flagged == {"refused": [], "repeated": ["work_2"]}.get(task, ["work"]), shown
     finally:
         shop.finish()

@@ -87,11 +87,17 @@ static void rollback_calls_text(const struct json_value *rollback, struct text *
         add_name(t, it.value, "step_id");
         text_addf(t, " (tool %s) of task ", field_text(it.value, "tool_name"));
         add_name(t, it.value, "task_id");
-        text_addf(t, ": %s\n", state_text(it.value));
+        text_addf(t, ": %s%s\n", state_text(it.value),
+                  json_bool(json_get(it.value, "unconfirmed")) ? ", unconfirmed" : "");
     }
     long long more = field_integer(rollback, "total") - (long long)json_count(calls);
     if (more > 0)
         text_addf(t, "    and %lld older calls\n", more);
+    if (field_integer(rollback, "unconfirmed") > 0)
+        text_addf(t,
+                  "    unconfirmed: %lld; a request of an interrupted step can take effect after "
+                  "its undo, so check that service\n",
+                  field_integer(rollback, "unconfirmed"));
     if (field_integer(rollback, "earlier_links") > 0)
         text_addf(t, "    not undone: the calls of %lld runs that continued as new\n",
                   field_integer(rollback, "earlier_links"));

@@ -39,7 +39,7 @@ export type ResultEvent = Envelope &
         operation: OperationState;
       }
     | { type: "operation.approval_requested" | "operation.approved"; operation: OperationState }
-    | { type: "submission.rolled_back"; rollback: { total: number; undone: number; kept: number; calls: unknown[] } }
+    | { type: "submission.rolled_back"; rollback: { total: number; undone: number; kept: number; unconfirmed?: number; calls: unknown[] } }
     | { type: "emitted"; name: string; data: unknown }
   );
 

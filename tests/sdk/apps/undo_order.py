@@ -98,13 +98,26 @@ async def locked(ctx):
 
 async def request(order):
     note(order, "request")
-    if order == "error":
+    if order in ("error", "repeated"):
         raise ConnectionError("no response")
+    if order == "refused":
+        raise holdfast.Fail("sold out")
     await asyncio.Event().wait()
+
+
+async def refuse_after_request(order):
+    while "request" not in Path(os.environ["D"], f"{order}.effects").read_text():
+        await asyncio.sleep(0.02)
+    raise holdfast.Fail("no carrier")
 
 
 @app.task(timeout="1h")
 async def requested(ctx):
     order = ctx.task_id
     timeout = "100ms" if order == "timeout" else "1h"
-    await ctx.step("work", request, order, timeout=timeout, retry=holdfast.Retry(attempts=1), undo=Undo(release, order))
+    undo = Undo(release, order)
+    await ctx.step("work" if order == "repeated" else "first", note, order, "first", undo=undo)
+    steps = [ctx.step("work", request, order, timeout=timeout, retry=holdfast.Retry(attempts=1), undo=undo)]
+    if order == "sibling":
+        steps.append(ctx.step("ship", refuse_after_request, order))
+    await asyncio.gather(*steps)

@@ -22,6 +22,11 @@ def register_undo(db, run, step="s", **declaration):
     return one["operation_id"]
 
 
+def save(db, run, **notes):
+    [done] = db.commit(item(run, "pod", mailbox=notes), dispatcher="d1")
+    run.revision = done.revision
+
+
 def fail(db, run, **notes):
     [done] = db.commit(item(run, "pod", finish="failed", mailbox=notes), dispatcher="d1")
     assert done.outcome == "ok", done
@@ -40,6 +45,8 @@ def interrupt(db, run, how):
         fail(db, *db.acquire("pod", run.run_id))
     elif how == "step":
         fail(db, run, failed_steps=["other", "s"])
+    elif how == "other branch":
+        fail(db, run, function_ended=True)
     elif how == "attempt":
         fail(db, run, failure="interrupted")
     else:
@@ -51,11 +58,21 @@ def interrupt(db, run, how):
 
 
 def go_back(db, seconds):
-    moved = ", ".join(f"{column} = {column} - interval '{seconds} s'" for column in ("interrupted_at", "updated_at"))
-    db.sql(f"UPDATE @schema@.agent_runs SET {moved}")
+    columns = ("interrupted_at", "step_interrupted_at", "updated_at")
+    db.sql("UPDATE @schema@.agent_runs SET " + ", ".join(f"{c} = {c} - interval '{seconds} s'" for c in columns))
 
 
-@pytest.mark.parametrize("how", ["cancel", "deadline", "crash loop", "takeover", "release", "step", "attempt"])
+def unconfirmed(db, run):
+    summary = report(db, run)
+    steps = [call["step_id"] for call in summary["calls"] if call.get("unconfirmed")]
+    assert summary.get("unconfirmed") == (len(steps) or None)
+    return steps
+
+
+INTERRUPTIONS = ["cancel", "deadline", "crash loop", "takeover", "release", "step", "other branch", "attempt"]
+
+
+@pytest.mark.parametrize("how", INTERRUPTIONS)
 def test_undos_wait_for_the_request_of_an_interrupted_step(db, run, how):
     register_undo(db, run)
     interrupt(db, run, how)
@@ -64,6 +81,32 @@ def test_undos_wait_for_the_request_of_an_interrupted_step(db, run, how):
     assert "was interrupted" in report(db, run)["waiting"]["message"]
     go_back(db, 15)
     assert undo_all(db) == ["s.undo"]
+
+
+@pytest.mark.parametrize("how", INTERRUPTIONS)
+def test_only_the_undo_of_the_interrupted_step_is_unconfirmed(db, run, how):
+    register_undo(db, run, "other")
+    save(db, run, ended_steps=["other"])
+    register_undo(db, run, "added", after="other.undo", nth=1)
+    register_undo(db, run)
+    interrupt(db, run, how)
+    assert unconfirmed(db, run) == ["s.undo"]
+
+
+@pytest.mark.parametrize("how", ["step", "other branch", "release"])
+def test_a_later_attempt_does_not_confirm_an_interrupted_step(db, run, how):
+    register_undo(db, run)
+    if how == "release":
+        db.release(lease(run, "pod"))
+        [run] = db.acquire("pod", run.run_id)
+    else:
+        save(db, run, **{"failed_steps": ["s"]} if how == "step" else {"function_ended": True})
+    register_undo(db, run, "next")
+    save(db, run, ended_steps=["s", "next"])
+    go_back(db, 30)
+    fail(db, run, function_ended=True)
+    assert undo_all(db) == ["next.undo", "s.undo"]
+    assert (unconfirmed(db, run), [one["unconfirmed"] for one in endings(db)]) == (["s.undo"], [1])
 
 
 @pytest.mark.parametrize(
@@ -83,11 +126,11 @@ def test_undos_wait_for_a_step_with_any_name(db, run, step, undo):
 def test_undos_do_not_wait_if_their_steps_have_ended_normally(db, run, ending):
     register_undo(db, run)
     if ending == "failure":
-        fail(db, run, failed_steps=["other"])
+        fail(db, run, failed_steps=["other"], ended_steps=["s"], function_ended=True)
     else:
         commit(db, run, wait_mode="none", wait_signal="go", release=True)
         db.cancel(task="t")
-    assert undo_all(db) == ["s.undo"]
+    assert (undo_all(db), unconfirmed(db, run)) == (["s.undo"], [])
 
 
 def test_the_undos_of_calls_do_not_wait(db, run):

@@ -16,7 +16,7 @@
 --   p_open_waits              the sleeps and signal waits that an SDK's journal entries start and end; see track_waits()
 --   p_mailbox                 {"received": {name: n}} consumes the n oldest signals of each name; for "kept" and "offered", see
 --                             rewind_signals() and close_mailboxes(). "rollback" sets the kept_rollback of a retry.
---                             For "tool_steps", see note_tool_steps(). For "failure" and "failed_steps", see note_failures().
+--                             For "tool_steps", see note_tool_steps(). For the other fields, see note_steps() and note_failure().
 --   p_withdraw                the step IDs of calls to cancel if they still wait for approval, separated by spaces
 --   p_next                    with p_finish = succeeded: {run_id, input, checkpoint} of the run that continues this one
 --   p_large                   the run's history has passed half of its limit
@@ -297,8 +297,10 @@ BEGIN
         FROM unnest(v_ok) AS k(n) WHERE r.run_id = p_run_ids[k.n] AND p_mailbox[k.n] ? 'rollback';
         PERFORM @schema@.note_tool_steps(t, p_run_ids[k.n], p_mailbox[k.n] -> 'tool_steps')
         FROM unnest(v_ok) AS k(n) WHERE p_mailbox[k.n] ? 'tool_steps';
-        PERFORM @schema@.note_failures(t, p_run_ids[k.n], p_mailbox[k.n])
-        FROM unnest(v_ok) AS k(n) WHERE p_mailbox[k.n] ?| '{failure,failed_steps}';
+        PERFORM @schema@.note_steps(t, p_run_ids[k.n], p_mailbox[k.n])
+        FROM unnest(v_ok) AS k(n) WHERE p_mailbox[k.n] ?| '{failed_steps,ended_steps,function_ended}';
+        PERFORM @schema@.note_failure(t, p_run_ids[k.n], p_mailbox[k.n] ->> 'failure')
+        FROM unnest(v_ok) AS k(n) WHERE p_mailbox[k.n] ? 'failure';
     END IF;
     IF cardinality(p_e_item) > 0 THEN
         PERFORM @schema@.emit_events(t, ARRAY(

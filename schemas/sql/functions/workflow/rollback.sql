@@ -205,11 +205,14 @@ BEGIN
                        'calls', coalesce(jsonb_agg(jsonb_build_object('operation_id', s.operation_id, 'step_id', s.step_id,
                            'tool_name', s.tool_name, 'state', s.state, 'compensate_tool', s.compensate_tool,
                            'task_id', (SELECT r.task_id FROM @schema@.agent_runs r WHERE r.run_id = s.run_id))
+                           || CASE WHEN s.unconfirmed THEN '{"unconfirmed": true}' ELSE '{}' END::jsonb
                            ORDER BY s.n) FILTER (WHERE s.n <= 200), '[]'))
+                   || jsonb_strip_nulls(jsonb_build_object('unconfirmed', sum(1) FILTER (WHERE s.unconfirmed)))
                    || (SELECT jsonb_strip_nulls(jsonb_build_object('earlier_links', sum(k.link - 1)))
                        FROM @schema@.run_links k WHERE k.run_id = ANY (@schema@.chain_family(p_run_id)))
             FROM (SELECT o.operation_id, o.run_id, o.step_id, o.tool_name, @schema@.rollback_state(o) AS state,
-                         nullif(o.declaration ->> 'compensate_tool', '') AS compensate_tool, row_number() OVER () AS n
+                         nullif(o.declaration ->> 'compensate_tool', '') AS compensate_tool, @schema@.is_unconfirmed(o) AS unconfirmed,
+                         row_number() OVER () AS n
                   FROM @schema@.rollback_calls(@schema@.rollback_chains(p_run_id), p_since) o OFFSET 0) s);
 END $$;
 
