@@ -10,6 +10,7 @@ import (
 	"holdfast.local/holdfast"
 	"holdfast.local/holdfast/internal/jsonvalue"
 	"holdfast.local/holdfast/internal/names"
+	"holdfast.local/holdfast/internal/wire"
 )
 
 func stem(name string) string { return name[:strings.IndexAny(name+":", ":#")] }
@@ -67,12 +68,13 @@ func (t *task) failedCalls() (n int) {
 func (t *task) noteFailureReports() {
 	failure, _ := jsonvalue.Decode[holdfast.Failure](t.outcome)
 	byCall := t.status == "failed" && (failure.Reason == "call_failed" || failure.Reason == "child_failed") && t.hasUndos()
+	handled := byCall && !slices.ContainsFunc(t.journal[len(t.journal)-1].Entries, func(e *wire.Entry) bool { return len(e.Names) > 0 })
 	failures := t.failedCalls()
 	for _, call := range t.effects {
 		isFallback := slices.ContainsFunc(t.effects, func(c *Call) bool {
 			return c.Status == "failed_final" && t.named[c.Name] == c && c.Tool == call.Tool && c.intent.Handler == call.intent.Handler
 		})
-		call.reportsFailure = call.reportsFailure || byCall && failures > 0 && call.failuresBefore == failures && !isFallback
+		call.reportsFailure = call.reportsFailure || handled && failures > 0 && call.failuresBefore == failures && !isFallback
 		call.failuresBefore = 0
 	}
 }

@@ -386,7 +386,8 @@ export class TestRun<Out = unknown> {
         ["replay_diverged", "intent_conflict"].includes((outcome as Divergence).reason) ||
         [...this.calls.values()].some((call) => call.status === "failed_final" && call.child?.diverged);
     const byCall = status === "failed" && ["call_failed", "child_failed"].includes((outcome as Divergence).reason);
-    const failures = byCall && this.effects.some((effect) => effect.registered) ? this.failedCalls() : 0;
+    const handled = byCall && !this.journal.at(-1)?.entries.some((entry) => entry.type === "reset" && entry.names.length > 0);
+    const failures = handled && this.effects.some((effect) => effect.registered) ? this.failedCalls() : 0;
     const refused = this.effects.filter(({ call }) => call.status === "failed_final" && this.calls.get(call.name) === call);
     for (const effect of this.effects) {
       const isFallback = refused.some(({ call, intent }) => call.tool === effect.call.tool && intent.handler === effect.intent.handler);
@@ -554,7 +555,7 @@ export class TestRun<Out = unknown> {
     return this.effects.some((old) => {
       const { name } = old.call;
       if (this.calls.has(name) || old.call.tool !== call.tool || old.intent.handler !== intent.handler) return false;
-      if (old.reportsFailure && !answers(old, intent)) return false;
+      if (old.reportsFailure && !answers(old, intent) && stem(name) !== stem(call.name)) return false;
       const below = this.below(old);
       const beside = this.beside(old.call, call);
       const distinct = beside.some((other) => !answers(old, intent) || isDeepStrictEqual(other.request, call.request));

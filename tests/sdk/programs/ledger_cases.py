@@ -41,6 +41,7 @@ CLEANUP, SKIPPED = attempt(MAIL, PACK, FAIL), "failed skipped_cleanup, rolled ba
 
 SORRY, BY_CALL = call("sorry", "mail", 2), "failed call_failed, rolled back"
 REPORTING = [CHARGE, attempt(BOOK, SORRY) | {"rethrow": True}, MAIL]
+PARALLEL_REPORTING = [CHARGE, attempt(both(BOOK, wait()), SORRY) | {"rethrow": True}, MAIL]
 
 CASES = {
     # Outcomes of calls
@@ -480,6 +481,21 @@ CASES = {
             NO_MAIL,
         ),
         Turn("retry", "running", "charge mail", [CHARGE, MAIL, call("renamed", "mail", 3)], FIXED),
+    ],
+    "a call of another branch is no report": [
+        Turn("start plain", "running", "charge book!", [CHARGE, both(BOOK, seq(wait(), SORRY))], {"book": "rejected"}),
+        Turn("signal go", BY_CALL, "sorry charge.undo.compensate"),
+        Turn("retry", "running", "charge book", [CHARGE, BOOK, MAIL], FIXED),
+    ],
+    "a report holds its own name with another key": [
+        Turn("start plain", BY_CALL, "charge book! sorry charge.undo.compensate", REPORTING, {"book": "rejected"}),
+        Turn("retry", "running", "charge book", [CHARGE, BOOK, call("sorry:2", "mail", 3)], FIXED),
+    ],
+    "the report of a parallel failure holds no other call": [
+        Turn("start plain", "running", "charge book!", PARALLEL_REPORTING, {"book": "rejected"}),
+        Turn("signal go", BY_CALL, "sorry charge.undo.compensate"),
+        Turn("retry", "running", "charge book", faults=FIXED),
+        Turn("signal go", "succeeded", "mail"),
     ],
     "a call after an ignored failure is no report": [
         Turn(

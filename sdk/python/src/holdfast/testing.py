@@ -336,7 +336,8 @@ class Run(Generic[Out]):
             diverged = outcome.get("reason") in ("replay_diverged", "intent_conflict")
             self._diverged = diverged or any(child._diverged for child in children)
         by_call = status == "failed" and outcome.get("reason") in ("call_failed", "child_failed")
-        failures = self._failed_calls() if by_call and any(call._registered for call in self._effects) else 0
+        handled = by_call and not any(entry.get("names") for entry in self._journal[-1]["entries"])
+        failures = self._failed_calls() if handled and any(call._registered for call in self._effects) else 0
         failed_targets = {call._target() for call in self.calls.values() if call.status == "failed_final"}
         for call in self._effects:
             call._reports_failure |= 0 < call._failures_before == failures and call._target() not in failed_targets
@@ -527,7 +528,7 @@ class Run(Generic[Out]):
             distinct = any(old.request != call.request or other.request == call.request for other in beside)
             newer = (other for other in self._effects if other.name == old.name and other._version > old._version)
             replaced = any(other.status == "succeeded" for other in newer)
-            distinct |= old._reports_failure and old.request != call.request
+            distinct |= old._reports_failure and old.request != call.request and _stem(old.name) != _stem(call.name)
             if old._stands() and not distinct and not replaced:
                 return True
         return False

@@ -212,8 +212,10 @@ final class Effects {
     }
 
     /** Marks the calls with which a run that has just ended responded to the failure that ended it. */
-    void noteFailureReports(String reason) {
-        long failures = List.of("call_failed", "child_failed").contains(reason) && hasUndos() ? failedCalls() : 0;
+    void noteFailureReports(String reason, List<JsonNode> journal) {
+        boolean handled = List.of("call_failed", "child_failed").contains(reason)
+                && journal.get(journal.size() - 1).findValues("names").stream().allMatch(JsonNode::isEmpty);
+        long failures = handled && hasUndos() ? failedCalls() : 0;
         for (Call call : all) {
             boolean isFallback = all.stream()
                     .anyMatch(other -> other.status.equals("failed_final")
@@ -225,7 +227,10 @@ final class Effects {
     }
 
     private boolean isRival(Call old, Call call) {
-        if (!sameTarget(old, call) || old.reportsFailure && !old.hasRequestOf(call)) {
+        if (!sameTarget(old, call)
+                || old.reportsFailure
+                        && !old.hasRequestOf(call)
+                        && !stem(old.name).equals(stem(call.name))) {
             return false;
         }
         boolean distinct =

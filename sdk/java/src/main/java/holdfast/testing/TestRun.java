@@ -416,7 +416,7 @@ public final class TestRun<O> {
                                     && call.child.effects.diverged);
         }
         effects.noteFailureReports(
-                status.equals("failed") ? result.path("reason").asText() : "");
+                status.equals("failed") ? result.path("reason").asText() : "", journal);
         for (Call call : calls.values()) {
             if (call.status.equals("prepared") && (call.tool.equals(Call.ROLLBACK) || effects.all.contains(call))) {
                 call.cancel();
