@@ -41,4 +41,10 @@ func TestACallWaitsForApproval(t *testing.T) {
 	if _, err := holdfasttest.Start(runner, task, none{}).Result(); !errors.Is(err, holdfasttest.ErrBlocked) || !strings.Contains(err.Error(), "needs approval") {
 		t.Error(err)
 	}
+	parent := hf.NewTask(app, "parent", func(ctx *hf.Context, _ none) (any, error) { return hf.Child(ctx, "kid", task, none{}) })
+	runner = newRunner(app)
+	runner.RequireApproval(echo)
+	if _, err := holdfasttest.Start(runner, parent, none{}).Result(); err == nil || !strings.Contains(err.Error(), `"kid" (waits for "c" (needs approval))`) {
+		t.Error(err)
+	}
 }

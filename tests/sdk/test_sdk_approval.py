@@ -28,6 +28,21 @@ def test_in_the_runner_a_call_waits_for_its_decision_at_every_crash_point():
             denied.approve("pay")
 
 
+def test_a_blocked_run_names_the_wait_of_its_child():
+    nested = holdfast.App()
+
+    @nested.task
+    async def kid(ctx):
+        await ctx.signal("go")
+
+    @nested.task
+    async def parent(ctx):
+        await ctx.child("kid", kid)
+
+    with pytest.raises(Blocked, match=r'"kid" \(waits for signal "go"\)'):
+        Runner(nested).start(parent).result()
+
+
 def test_in_the_runner_a_call_times_out_blocks_or_is_withdrawn():
     runner = Runner(app, tools={"wire": lambda op, cents: 0}, require_approval=["wire"])
     assert runner.start("order", {"cents": 1}).result()["reason"] == "approval_timeout"

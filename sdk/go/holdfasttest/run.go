@@ -56,6 +56,10 @@ func (r *Run[Out]) Result() (output Out, err error) {
 }
 
 func (t *task) blocked() error {
+	return fmt.Errorf("%w: %s waits for %s", ErrBlocked, t.id, t.waits())
+}
+
+func (t *task) waits() string {
 	var waits []string
 	for _, name := range t.awaitedSignals {
 		waits = append(waits, fmt.Sprintf("signal %q", name))
@@ -64,10 +68,14 @@ func (t *task) blocked() error {
 		state := t.named[name].Status
 		if t.named[name].Approval == "pending" {
 			state = "needs approval"
+		} else if child := t.named[name].child; child != nil && child.status == "running" {
+			if below := child.waits(); below != "" {
+				state = "waits for " + below
+			}
 		}
 		waits = append(waits, fmt.Sprintf("%q (%s)", name, state))
 	}
-	return fmt.Errorf("%w: %s waits for %s", ErrBlocked, t.id, strings.Join(waits, ", "))
+	return strings.Join(waits, ", ")
 }
 
 // TaskID returns the task's ID.

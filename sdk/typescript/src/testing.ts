@@ -214,11 +214,7 @@ export class TestRun<Out = unknown> {
     this.runner.renewLookups();
     while (this.status === "running") {
       if (await this.runner.skip(Infinity)) continue;
-      const waits = [
-        ...this.awaitedSignals.map((name) => `signal "${name}"`),
-        ...this.awaitedCalls.map((call) => `"${call.name}" (${call.approval === "pending" ? "needs approval" : call.status})`),
-      ];
-      throw new Blocked(`${this.taskId} waits for ${waits.join(", ")}`);
+      throw new Blocked(`${this.taskId} waits for ${this.waits()}`);
     }
     if (this.status !== "succeeded") throw new TaskFailed(this.taskId, this.status, this.outcome);
     return revive(this.outcome) as Out;
@@ -370,6 +366,14 @@ export class TestRun<Out = unknown> {
     const name = skippedCleanup(this.journal, standing);
     const detail = `"${name}" followed a failure and may have undone earlier work; retry from a step`;
     if (name !== undefined) this.end("failed", { reason: "skipped_cleanup", detail });
+  }
+
+  private waits(): string {
+    const calls = this.awaitedCalls.map(({ name, child, approval, status }) => {
+      const below = child?.status === "running" && child.waits();
+      return `"${name}" (${below ? `waits for ${below}` : approval === "pending" ? "needs approval" : status})`;
+    });
+    return [...this.awaitedSignals.map((name) => `signal "${name}"`), ...calls].join(", ");
   }
 
   private failedCalls(): number {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Client } from "holdfast-sdk";
+import { App, Client } from "holdfast-sdk";
 import { eachCrash, Runner } from "holdfast-sdk/testing";
 import { app } from "./approval.mjs";
 
@@ -15,6 +15,13 @@ test("runner: a call waits for its decision at every crash point", async () => {
     assert.deepEqual(await denied.result(), { reason: "approval_denied", detail: "too much" });
     await assert.rejects(denied.approve("pay"), /not waiting for approval/);
   }
+});
+
+test("runner: a blocked run names the wait of its child", async () => {
+  const nested = new App();
+  nested.task("kid", (ctx) => ctx.signal("go"));
+  nested.task("parent", (ctx) => ctx.child("kid", "kid"));
+  await assert.rejects((await new Runner(nested).start("parent")).result(), /"kid" \(waits for signal "go"\)/);
 });
 
 test("runner: a call times out, blocks or is withdrawn", async () => {

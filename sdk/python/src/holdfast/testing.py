@@ -132,6 +132,8 @@ def _stem(name: str) -> str:
 
 
 def _state(call: Call) -> str:
+    if call.child and call.child.status == "running" and (waits := call.child._waits()):
+        return f"waits for {waits}"
     return "needs approval" if call.approval == "pending" else call.status
 
 
@@ -196,12 +198,15 @@ class Run(Generic[Out]):
         self._runner._renew_lookups()
         while self.status == "running":
             if not self._runner._skip(math.inf):
-                waits = [f'signal "{name}"' for name in self._awaited_signals]
-                waits += [f'"{name}" ({_state(self.calls[name])})' for name in self._awaited_calls]
-                raise Blocked(f"{self.task_id} waits for {', '.join(waits)}")
+                raise Blocked(f"{self.task_id} waits for {self._waits()}")
         if self.status != "succeeded":
             raise TaskFailed(self.task_id, self.status, self._outcome)
         return cast(Out, convert_result(self._task.function, self._outcome))
+
+    def _waits(self) -> str:
+        waits = [f'signal "{name}"' for name in self._awaited_signals]
+        waits += [f'"{name}" ({_state(self.calls[name])})' for name in self._awaited_calls]
+        return ", ".join(waits)
 
     def signal(self, name: str, payload: object = None, *, record: KafkaRecord | None = None) -> None:
         self._signal(name, payload, str(uuid.uuid4()), record)

@@ -97,6 +97,15 @@ class RunnerTest {
     }
 
     @Test
+    void aBlockedRunNamesTheWaitOfItsChild() {
+        var parent = Task.of("parent", Void.class, Object.class);
+        var app = app(ctx -> ctx.call("pay", ECHO, "x")).task(parent, (ctx, none) -> ctx.child("kid", TASK, null));
+        var run = new Runner(app).loseResponse("pay").start(parent, null);
+        String message = assertThrows(BlockedException.class, run::result).getMessage();
+        assertContains(message, "\"kid\" (waits for \"pay\" (unknown))");
+    }
+
+    @Test
     void anUnknownOutcomeBlocksUntilItIsResolved() {
         var run = new Runner(app(ctx -> ctx.call("pay", ECHO, "x")))
                 .loseResponse("pay")

@@ -169,12 +169,20 @@ public final class TestRun<O> {
         runner.renewLookups();
         while (waiting.getAsBoolean()) {
             if (!runner.skip(Long.MAX_VALUE)) {
-                Stream<String> names = Json.items(decision.path("signals")).map(name -> "signal " + name);
-                throw new BlockedException(taskId + " waits for "
-                        + Stream.concat(names, awaitedCalls().map(Call::toString))
-                                .collect(Collectors.joining(", ")));
+                throw new BlockedException(taskId + " waits for " + waits());
             }
         }
+    }
+
+    private String waits() {
+        Stream<String> names = Json.items(decision.path("signals")).map(name -> "signal " + name);
+        return Stream.concat(names, awaitedCalls().map(TestRun::describeWait)).collect(Collectors.joining(", "));
+    }
+
+    private static String describeWait(Call call) {
+        TestRun<?> child = call.child;
+        String below = child != null && child.isRunning() && child.decision != null ? child.waits() : "";
+        return below.isEmpty() ? call.toString() : '"' + call.name + "\" (waits for " + below + ")";
     }
 
     /**
