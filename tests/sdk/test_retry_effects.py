@@ -128,6 +128,7 @@ def test_a_renamed_call_adopts_the_earlier_charge(site, way):
     [earlier] = held["earlier_effects"]
     assert (earlier["step_id"], earlier["same_request"]) == ("charge", True)
     assert f"held for  {earlier['operation_id']} (the same request)" in site.cli("approval", "list").stdout
+    assert "1 of these calls are held" in site.cli("bulk", "approve", "--dry-run").stderr
     assert "may repeat" in site.cli("show", way).stdout
     if way == "cli":
         words = "--from", earlier["operation_id"], "--digest", held["request_digest"], "--reason", "renamed"

@@ -128,7 +128,7 @@ struct selection {
     struct {
         struct span operation, digest;
     } calls[BULK_MAX];
-    size_t n;
+    size_t n, held;
     const char *code; // the number of calls, and a digest of their IDs and requests
 };
 
@@ -149,6 +149,7 @@ static struct admin_reply select_calls(const struct invocation *inv, struct admi
              s->n < limit && json_next(&it); s->n++) {
             s->calls[s->n].operation = arena_dup(a->arena, value_text(it.value, "operation_id"));
             s->calls[s->n].digest = arena_dup(a->arena, value_text(it.value, "request_digest"));
+            s->held += json_is(json_get(it.value, "earlier_effects"), JSON_ARRAY);
             text_addf(&names, "%.*s %.*s\n", SPAN_ARG(s->calls[s->n].operation),
                       SPAN_ARG(s->calls[s->n].digest));
             if (invocation_flag(inv, "dry-run") && invocation_flag(inv, "json"))
@@ -221,6 +222,11 @@ static int decide_in_bulk(struct invocation *inv, enum approval_decision decisio
         return session_finish(inv, reply, NULL);
     if (dry_run) {
         (void)fflush(stdout);
+        if (decision == DECIDE_APPROVE && s->held > 0)
+            (void)fprintf(stderr,
+                          "warning: %zu of these calls are held and will be refused; decide each "
+                          "with holdfast approval\n",
+                          s->held);
         (void)fprintf(stderr, "dry run: to decide %s %zu calls, add --expect %s\n",
                       s->n == BULK_MAX ? "the oldest" : "these", s->n, s->code);
         return EXIT_HOLDS;
