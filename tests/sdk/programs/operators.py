@@ -96,7 +96,14 @@ class OnPod:
             wait_until(lambda: not any(self.db.sql(BUSY) for _ in range(3)), PATIENCE, "the pod is idle")
         except Exception as error:
             raise AssertionError(f"{error}: {self.db.sql(BUSY)}\n{self.cluster.pods[0].tail()}") from None
-        return {case: vars(self.db.sql(STATE, case)[0]) | refusal for case, refusal in refusals.items()}
+        return {case: self.state(case) | refusal for case, refusal in refusals.items()}
+
+    def state(self, case):
+        state = vars(self.db.sql(STATE, case)[0])
+        if state["status"] == "failed" and "$sealed" in state["failure"]:
+            runs = json.loads(self.cli("show", case, "--json").stdout)["runs"]
+            state["failure"] = next(run["failure"] for run in runs if run["run_id"] == state["run_id"])
+        return state
 
     def ask(self, case, verb, argument):
         if verb == "start":
@@ -174,12 +181,12 @@ class OnPod:
 
 
 @contextlib.contextmanager
-def on_pod(request, language, folder):
+def on_pod(request, language, folder, settings=()):
     folder.mkdir(exist_ok=True)
     (folder / "declarations.json").write_text(json.dumps(DECLARATIONS))
     servers = map(request.getfixturevalue, ("build", "postgres", "kafka"))
     cluster = Cluster(*servers, folder, worker(request, language, "recovery"))
-    cluster.settings |= {"dispatch.retry_max_ms": 200, "pool.live_ms": 0}
+    cluster.settings |= {"dispatch.retry_max_ms": 200, "pool.live_ms": 0} | dict(settings)
     try:
         cluster.start().await_events("pod.running", PATIENCE)
         yield OnPod(cluster, folder)
