@@ -117,7 +117,9 @@ def test_an_undo_waits_for_the_request_of_an_interrupted_step(build, postgres, k
             shop.rolled_back(task)
             assert shop.effects(task) == ["first", "request", "release", "release"]
             shown = execute(shop.command("show", task, settings={"postgres.dsn": shop.boss_dsn})).stdout
-            flagged = [line.split(".")[0].strip() for line in shown.splitlines() if line.endswith("undone, unconfirmed")]
+            flagged = [
+                line.split(".")[0].strip() for line in shown.splitlines() if line.endswith("undone, unconfirmed")
+            ]
             assert flagged == {"refused": [], "repeated": ["work_2"]}.get(task, ["work"]), shown
     finally:
         shop.finish()
