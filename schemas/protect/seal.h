@@ -86,10 +86,11 @@ enum seal_act {
     SEAL_ACT_RESEAL, /* seals what is not sealed with the key in force */
 };
 
-/* The document with the values of these members opened, or sealed: result (of an operation),
- * checkpoint, output, failure (of a run), payload (of a signal), record (of a request), and body,
- * completion, seen, detail, headers (of evidence); and the whole, if it is sealed, as a step's own
- * event. It does not look inside such a value. Not SEAL_OPENED: *ret_why; *ret is set only on SEAL_OPENED. */
+/* The document with the values of these members opened, or sealed: result and undo_request
+ * (of an operation), checkpoint, output, failure (of a run), payload (of a signal), record (of a
+ * request), and body, completion, seen, detail, headers (of evidence); and the whole, if it is
+ * sealed, as a step's own event. It does not look inside such a value. Not SEAL_OPENED: *ret_why;
+ * *ret is set only on SEAL_OPENED. */
 MUST_CHECK enum seal_result seal_document(const struct seal *seal, enum seal_act act,
                                           struct span json, const struct seal_scope *scope,
                                           struct arena *arena, struct span *ret,

@@ -28,6 +28,7 @@ static const struct {
     {{"seen", 4}, OF_EVIDENCE, "evidence"},  {{"entries", 7}, OF_RUN, "journal"},
     {{"last_failure", 12}, OF_RUN, "output"},
     {{"kafka_record", 12}, OF_SIGNAL_RECORD, ""},
+    {{"undo_request", 12}, OF_OPERATION, "request"},
 };
 
 /* Members of a document that hold what users or remotes wrote, and are never sealed. */

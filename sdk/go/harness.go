@@ -14,7 +14,20 @@ import (
 const checkTimeout = 30 * time.Second
 
 // check replays a history without executing a step or tool. It returns the divergence, or nil.
-func (a *App) check(history *wire.Context) json.RawMessage { return a.rehearse(history, nil) }
+func (a *App) check(history *wire.Context) json.RawMessage {
+	if failure := a.rehearse(history, nil); failure != nil {
+		return failure
+	}
+	for _, undo := range history.Undos {
+		if tool := a.tools[undo.Tool]; tool != nil {
+			if _, err := tool.invoke(undo.Request); err != nil { // only decodes the request
+				detail := fmt.Sprintf("its tool no longer accepts the stored undo %q: %s", undo.Name, storable(err.Error(), 1000))
+				return jsonvalue.Must(Failure{Reason: reasonDiverged, Step: undo.Name, Detail: detail})
+			}
+		}
+	}
+	return nil
+}
 
 // rehearsal receives what the function of a checked run has produced.
 type rehearsal struct {

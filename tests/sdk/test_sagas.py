@@ -1,5 +1,6 @@
 """Registered undos, requested rollbacks and hand-written sagas: every SDK, on a pod that encrypts."""
 
+import json
 import os
 import re
 
@@ -104,6 +105,22 @@ def test_replay_reports_a_removed_undo_tool_and_retry_a_forgotten_signal(shop, t
     shop.until("signed", "r.wait_signal IS NOT NULL")
     run(*shop.command("signal", "signed", "go"))
     shop.until("signed", "r.status = 'succeeded'")
+
+
+def test_replay_reports_a_stored_undo_that_its_tool_refuses(shop, tmp_path):
+    shop.begin("stored", "order", "hold")
+    undo = shop.operation("stored", "o.step_id = 'reserve.undo'")
+    for settings, requests in ({}, [["stored"]]), ({"privacy.mask": "/id"}, []):
+        assert "Divergent: 0" in run(*shop.command("replay", "--export", tmp_path, settings=settings))
+        history = json.loads((tmp_path / f"{undo.run_id}.json").read_text())
+        assert [[*one["undo_request"].values()] for one in history.get("undos", ())] == requests
+    store = "UPDATE @schema@.tool_operations SET request_body = %s WHERE operation_id = %s"
+    shop.db.sql(store, json.dumps({"id": {"of": "an earlier build"}}), undo.operation_id)
+    checked = execute(shop.command("replay"), 1)
+    assert 'its tool no longer accepts the stored undo "reserve.undo"' in checked.stdout
+    assert shop.effects("stored") in ([], ["reserve"])
+    shop.file("stored", "hold").unlink()
+    shop.until("stored", "r.status = 'succeeded'")
 
 
 @pytest.mark.parametrize("shop", ["python"], indirect=True)

@@ -4,13 +4,14 @@ import type { App } from "./app.js";
 import type { Divergence, StepContext } from "./protocol.js";
 import { Run } from "./replay.js";
 import { clearTimeout, setTimeout } from "./timers.js";
+import { requestOf } from "./tools.js";
 import { runTask } from "./worker.js";
 
 const TIMEOUT_MS = 30_000;
 
 /** What a replay needs of a step context. With `masked`, requests are not compared. */
 export type History = Pick<StepContext, "tenant_id" | "task_id" | "run_id" | "handler" | "input"> &
-  Partial<StepContext>;
+  Partial<StepContext> & { undos?: { name: string; tool: string; undo_request: unknown }[] };
 
 /** Stops where a real run would start new work or commit. */
 class DryRun extends Run {
@@ -35,6 +36,18 @@ class DryRun extends Run {
   }
 }
 
+function refusedUndo(app: App, { undos = [] }: History): Divergence | undefined {
+  for (const { name, tool, undo_request: request } of undos) {
+    try {
+      if (app.tools.has(tool)) requestOf(app.tools.get(tool)!, { request });
+    } catch (error) {
+      const detail = `its tool no longer accepts the stored undo "${name}": ${(error as Error).message}`;
+      return { reason: "replay_diverged", step: name, detail };
+    }
+  }
+  return undefined;
+}
+
 /** Resolves to undefined if the app can replay the run, otherwise to the `replay_diverged` failure. */
 export async function check(app: App, history: History): Promise<Divergence | undefined> {
   const failure = (detail: string): Divergence => ({ reason: "replay_diverged", step: null, detail });
@@ -49,7 +62,7 @@ export async function check(app: App, history: History): Promise<Divergence | un
   try {
     return await new Promise((resolve) => {
       timer = setTimeout(() => resolve(failure(`the replay did not finish within ${TIMEOUT_MS / 1000} s`)), TIMEOUT_MS);
-      run.resume(context, () => resolve(run.divergence));
+      run.resume(context, () => resolve(run.divergence ?? refusedUndo(app, history)));
     });
   } finally {
     clearTimeout(timer);

@@ -52,7 +52,7 @@ function refuse(error: InvalidArguments): Reply {
   return ["incompatible", { ...describe(new Rejected(error.message)), ...(error instanceof Deferred && { deferred: true }) }];
 }
 
-function requestOf(tool: Tool, call: Call): never {
+export function requestOf(tool: Tool, call: Pick<Call, "request">): never {
   try {
     const request = unescape(call.request, false);
     if (isObject(request) && "result" in request) request.result = unmarked(request.result); // of a call to compensate

@@ -7,8 +7,13 @@ const app = new App();
 const fault = (id, name) => existsSync(`${process.env.D}/${id}.${name}`);
 const note = (id, what) => appendFileSync(`${process.env.D}/${id}.effects`, `${what}\n`);
 
+function parse(request) {
+  if (typeof request.id !== "string") throw new TypeError("the ID is no string");
+  return request;
+}
+
 const [release, charge, refund, ship, apologize] = ["release", "charge", "refund", "ship", "apologize"].map((name) =>
-  app.tool(name, (op, { id }) => {
+  app.tool(name, { input: { parse } }, (op, { id }) => {
     if (fault(id, `refuse-${name}`)) throw new Rejected("refused");
     note(id, name);
   }),

@@ -20,7 +20,7 @@ def note(id, what):
 
 
 def tool(name, **options):
-    def send(op, id):
+    def send(op, id: str):
         if fault(id, f"refuse-{name}"):
             raise holdfast.Rejected("refused")
         note(id, name)

@@ -80,6 +80,19 @@ BEGIN
               AND coalesce(o.undo_state, 'due') = 'due');
 END $$;
 
+-- stored_undos: the oldest 200 unsent undos of a chain whose stored requests have up to 64 kB. Internal.
+CREATE OR REPLACE FUNCTION @schema@.stored_undos(p_chain uuid) RETURNS jsonb
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (SELECT coalesce(jsonb_agg(jsonb_build_object('operation_id', u.operation_id, 'name', u.step_id,
+                                                         'tool', u.declaration ->> 'compensate_tool', 'undo_request', u.request_body)), '[]')
+            FROM (SELECT o.* FROM @schema@.operations_of_chain(p_chain) o
+                  WHERE CASE WHEN o.tool_name = 'holdfast.undo' AND o.adopted_from IS NULL AND coalesce(o.undo_state, 'due') = 'due'
+                             THEN @schema@.body_bytes(o.request_body) <= 65536
+                                  AND NOT EXISTS (SELECT FROM @schema@.undone_call(o) c WHERE c.status IN ('cancelled', 'failed_final')) END
+                  ORDER BY o.created_at, o.step_id LIMIT 200) u);
+END $$;
+
 -- admin_histories(p_query) → first_run_id, input, context, kafka_record               interface; worker, operator
 --
 -- One row for each of the first IDs in the array p_query, until 8 MB are returned; each from one snapshot. context is a step
@@ -108,7 +121,8 @@ BEGIN
                    'journal', (SELECT coalesce(jsonb_agg(jsonb_build_object('run_id', j.run_id, 'revision', j.revision, 'entries', j.entries)
                                                          ORDER BY j.depth DESC, j.revision), '[]')
                                  FROM @schema@.journal_of(r.run_id, NULL, r.revision) j),
-                   'earlier', CASE WHEN r.prev_run_id IS NULL THEN '[]' ELSE @schema@.earlier_runs(r.run_id, r.first_run_id) END)
+                   'earlier', CASE WHEN r.prev_run_id IS NULL THEN '[]' ELSE @schema@.earlier_runs(r.run_id, r.first_run_id) END,
+                   'undos', @schema@.stored_undos(r.first_run_id))
                    || @schema@.undo_tools(r.first_run_id) END
           INTO first_run_id, input, kafka_record, context
           FROM @schema@.agent_runs r LEFT JOIN @schema@.run_data d ON d.run_id = r.run_id

@@ -24,7 +24,15 @@ type Context struct {
 	Traceparent string          `json:"traceparent,omitempty"`
 	Masked      bool            `json:"masked,omitempty"`
 	Earlier     []News          `json:"earlier,omitempty"`
+	Undos       []StoredUndo    `json:"undos,omitempty"`
 	News
+}
+
+// StoredUndo is an undo that a rollback of a checked run would send.
+type StoredUndo struct {
+	Name    string          `json:"name"`
+	Tool    string          `json:"tool"`
+	Request json.RawMessage `json:"undo_request"`
 }
 
 // Live reports whether the run has kept its lease since its last decision.

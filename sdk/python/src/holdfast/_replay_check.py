@@ -3,7 +3,7 @@
 import asyncio
 import functools
 
-from . import _loop, _worker
+from . import _loop, _tools, _worker
 from ._actions import Action
 from ._replay import Run
 from ._values import Object
@@ -44,6 +44,16 @@ def _failure(step: str | None, detail: str) -> Object:
     return {"reason": "replay_diverged", "step": step, "detail": detail}
 
 
+def _refused_undo(app: App, context: Object) -> Object | None:
+    for undo in context.get("undos", ()):
+        try:
+            if undo["tool"] in app.tools:
+                _tools.check_undo(app.tools[undo["tool"]], undo["undo_request"])
+        except Exception as error:  # a validator may raise anything
+            return _failure(undo["name"], f'its tool no longer accepts the stored undo "{undo["name"]}": {error}')
+    return None
+
+
 async def check_async(app: App, context: Object) -> Object | None:
     """Like check(), for callers on a `_loop.Loop`."""
     if context["handler"] not in app.tasks:
@@ -61,7 +71,7 @@ async def check_async(app: App, context: Object) -> Object | None:
         return _failure(None, f"the replay did not finish within {_TIMEOUT_SECONDS} s")
     finally:
         run.close()
-    return run.divergence
+    return run.divergence or _refused_undo(app, context)
 
 
 def check(app: App, context: Object) -> Object | None:

@@ -27,9 +27,10 @@ public final class Checks {
         var run = new Run(registry, context, Run.Mode.CHECK);
         try {
             run.resume(context, TIMEOUT_SECONDS * 1000L, 0, message -> stopped.countDown());
-            return stopped.await(TIMEOUT_SECONDS, TimeUnit.SECONDS)
-                    ? run.divergence()
-                    : failure("the replay did not finish within " + TIMEOUT_SECONDS + " s");
+            if (!stopped.await(TIMEOUT_SECONDS, TimeUnit.SECONDS)) {
+                return failure("the replay did not finish within " + TIMEOUT_SECONDS + " s");
+            }
+            return run.divergence() != null ? run.divergence() : refusedUndo(registry, history);
         } catch (InterruptedException e) {
             Thread.currentThread().interrupt();
             return failure("the replay was interrupted");
@@ -38,7 +39,24 @@ public final class Checks {
         }
     }
 
-    private static JsonNode failure(String detail) {
+    private static JsonNode refusedUndo(Registry registry, JsonNode history) {
+        for (JsonNode undo : history.path("undos")) {
+            Registry.ToolEntry<?, ?> entry =
+                    registry.tools.get(undo.path("tool").asText());
+            try {
+                if (entry != null) {
+                    Values.decode(Json.unescape(undo.get("undo_request")), entry.tool.inputType());
+                }
+            } catch (RuntimeException | LinkageError e) {
+                JsonNode name = undo.get("name");
+                return failure("its tool no longer accepts the stored undo " + name + ": " + e.getMessage())
+                        .set("step", name);
+            }
+        }
+        return null;
+    }
+
+    private static ObjectNode failure(String detail) {
         return Json.object("reason", "replay_diverged", "detail", detail).putNull("step");
     }
 }
