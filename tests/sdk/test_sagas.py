@@ -67,6 +67,15 @@ def test_the_undo_of_a_cancelled_step_follows_its_effect(shop):
     assert shop.effects("cancelled") == ["reserve", "reserved", "release"]
 
 
+def test_the_undo_of_a_step_that_a_failure_has_stopped_is_unconfirmed(shop):
+    shop.begin("abandoned", "parallel", "hold", "refuse-ship")
+    shop.begin("reserved", "order", "refuse-ship")
+    for task, unconfirmed in ("abandoned", 1), ("reserved", None):
+        ended = shop.rolled_back(task)
+        assert shop.db.one("SELECT @schema@.rollback_report(%s)", ended.run_id).get("unconfirmed") == unconfirmed
+        assert (ended.step_interrupted_at is None) == (unconfirmed is None)
+
+
 def test_a_retry_does_not_forget_a_step_that_responded_to_the_failure(shop):
     shop.begin("manual", "manual", "refuse-ship")
     shop.begin("interrupted", "manual", "refuse-ship", "hold-release")

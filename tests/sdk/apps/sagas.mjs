@@ -47,6 +47,7 @@ app.task("polite", async (ctx) => {
 
 app.task("parallel", async (ctx) => {
   void ctx.step("reserve", () => reserve(ctx.taskId), { undo: undo(release, { id: ctx.taskId }) });
+  if (fault(ctx.taskId, "refuse-ship")) await ctx.call("ship", ship, { id: ctx.taskId });
   await ctx.rollback();
 });
 

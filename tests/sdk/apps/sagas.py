@@ -60,8 +60,10 @@ async def polite(ctx: holdfast.Context) -> None:
 
 @app.task
 def parallel(ctx: holdfast.SyncContext) -> None:
-    """Requests the rollback while a step is unfinished."""
+    """Fails or requests the rollback while a step is unfinished."""
     ctx.start.step("reserve", reserve, ctx.task_id, undo=Undo(release, ctx.task_id))
+    if fault(ctx.task_id, "refuse-ship"):
+        ctx.call("ship", ship, ctx.task_id)
     ctx.rollback()
 
 

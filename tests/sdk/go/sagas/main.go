@@ -90,6 +90,9 @@ func polite(ctx *holdfast.Context, _ none) (none, error) {
 func parallel(ctx *holdfast.Context, _ none) (none, error) {
 	o := Order{ctx.TaskID()}
 	holdfast.StartStep(ctx, "reserve", o.reserve, holdfast.StepOpts{Undo: holdfast.UndoWith(release, o)})
+	if o.fault("refuse-ship") {
+		return holdfast.Call(ctx, "ship", ship, o)
+	}
 	return none{}, ctx.Rollback()
 }
 

@@ -77,6 +77,9 @@ public final class Sagas {
     static void parallel(Context ctx) {
         var order = new Order(ctx.taskId());
         ctx.start().step("reserve", StepOptions.DEFAULT.undo(Undo.of(RELEASE, order)), () -> reserve(order));
+        if (fault(order, "refuse-ship")) {
+            ctx.call("ship", SHIP, order);
+        }
         ctx.rollback();
     }
 
