@@ -230,7 +230,7 @@ def test_dead_letters_of_sources_are_replayed(shop, key, tmp_path):
 @pytest.mark.full
 def test_a_pod_of_release_0_2_0_loses_nothing(build, postgres, kafka, tmp_path):
     shop = Shop(build, postgres, kafka, tmp_path, "")
-    del shop.settings["worker.app.command"]
+    del shop.settings["worker.app.command"], shop.settings["pool.undo_delay_ms"]
     topic = shop.topic("shop")
     shop.admin.create_topics([NewTopic(topic, 4, 1)])[topic].result(PATIENCE)
     (tmp_path / "handler.py").write_text(HANDLER)
