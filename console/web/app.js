@@ -14,6 +14,7 @@ const REFRESH_MS = 2000;
 /** @type {{hash: string, path: string, loadedAt?: number} | null} */
 let shown = null;
 let latestLoad = 0;
+let loadingHash = "";
 let timer = 0;
 let focusSearch = false;
 
@@ -51,6 +52,7 @@ function enterTenant() {
 async function load() {
   await loadSession();
   enterTenant();
+  loadingHash = location.hash;
   const { section, id, path, query } = currentLocation();
   const page = id ? section?.item : section?.index;
   if (!page) throw new Problem(404, "There is no page at this address.");
@@ -89,7 +91,8 @@ async function refresh() {
   try {
     const [status, view] = await load();
     const dependencies = await dependencyBanners(status);
-    if (thisLoad !== latestLoad) return;
+    // The address changes before hashchange fires. This view would then pass for the new page.
+    if (thisLoad !== latestLoad || loadingHash !== location.hash) return;
     const gateClosed = status && !status.gate.open && currentLocation().path !== "/gate";
     patch(byId("alerts"), [
       gateClosed && notice("bad", "The failover gate is closed, so no work starts.", link("#/gate", "Review the gate")),

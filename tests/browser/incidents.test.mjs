@@ -102,6 +102,19 @@ describe("incidents", () => {
     }
   });
 
+  it("does not take the response for one address as the page of the next", async () => {
+    await open("/runs?status=running", "Runs");
+    const moveDuringRequest = async (route) => {
+      await page.evaluate(() => history.replaceState(null, "", "#/runs?tennant=us"));
+      await route.continue();
+    };
+    await page.route(/\/runs\?.*status=running/, moveDuringRequest, { times: 1 });
+    await page.waitForURL(/tennant/);
+    await page.waitForTimeout(500); // lets the response arrive before the event
+    await page.evaluate(() => dispatchEvent(new Event("hashchange")));
+    await page.getByRole("heading", { level: 1, name: "Cannot load this page" }).waitFor();
+  });
+
   it("exports unknown operations, and resolves them from a statement and by filter", async () => {
     const plan = (to) => ({ task_id: to, handler: "plan", input: { steps: [{ id: "send", tool: "mailer", request: { to } }] } });
     submit(["ann", "bob", "eve"].map(plan));
