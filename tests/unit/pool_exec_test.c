@@ -2,6 +2,7 @@
  * answered when the write cannot be confirmed is part of it; the rest of saving is tested on a real
  * stack. */
 #include <setjmp.h>
+#include <signal.h>
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -51,9 +52,12 @@ static void trace_until_told(pid_t handler, const char *folder)
 {
     char told[256];
     (void)snprintf(told, sizeof(told), "%s/let-go", folder);
-    (void)setsid(); /* out of the group that is killed */
-    if (fork() != 0) /* only a daemon outlives the handler */
+    pid_t parent = setsid(); /* out of the group that is killed */
+    if (fork() != 0)         /* only a daemon outlives the handler */
         _exit(0);
+    /* A traced handler stops at SIGCHLD, and the unreaped parent would lead the pod to us. */
+    while (kill(parent, 0) == 0)
+        (void)nanosleep(&(struct timespec){0, 2000000}, NULL);
     bool traces = ptrace(PTRACE_SEIZE, handler, NULL, NULL) == 0;
     (void)snprintf(told, sizeof(told), "%s/%s", folder, traces ? "traced" : "not-traced");
     (void)fclose(fopen(told, "w"));
