@@ -129,6 +129,13 @@ def count_faults(text, code):
     return passed, failed or int(code != 0 or not passed)
 
 
+def failure_lines(text):
+    """The end of a log. ctest -V mixes the output of its programs, so there it is the end of each program that failed."""
+    lines = text.splitlines()
+    failed = re.findall(r"^\s+(\d+) - \S+ \(.+\)", text.partition("The following tests FAILED:")[2], re.M)
+    return [line for number in failed for line in [own for own in lines if own.startswith(f"{number}: ")][-TAIL:]] or lines[-TAIL:]
+
+
 def durations(log, file):
     """(seconds, test) pairs from pytest's --durations-file, or else from the log of ctest or the scenario runner."""
     if file.exists():
@@ -207,7 +214,7 @@ class Stage:
                 print("   | " + line, flush=True)
         if self.failed:
             print(f"-- {self.name} ended with {code}; the end of {os.path.relpath(self.log, ROOT)}:")
-            print("\n".join("   | " + line for line in text.splitlines()[-TAIL:]), flush=True)
+            print("\n".join("   | " + line for line in failure_lines(text)), flush=True)
 
     def skip(self, reason):
         self.state, self.failed = "failed", 1

@@ -3,7 +3,7 @@ import os
 import sys
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
-from check import SLOTS, Stage, count_summary, next_stage  # noqa: E402 (tests/lib is on the path now)
+from check import SLOTS, TAIL, Stage, count_summary, failure_lines, next_stage  # noqa: E402 (tests/lib is on the path now)
 
 LAST_WORDS = "%3|1.2|FAIL|producer-67| Connect to ipv4#127.0.0.1:13149 failed: Connection refused (after 0ms)"
 
@@ -27,3 +27,9 @@ def test_a_stage_that_waits_for_slots_is_not_overtaken():
     assert next_stage([busy], [*todo, build], [*todo, build]) is build
     assert next_stage([], todo, todo) is wide
     assert next_stage([], [alone], [alone]) is alone
+
+
+def test_a_failed_unit_test_shows_its_own_output():
+    log = "49: ERROR: phase 2\n" + "4: [ OK ] other\n" * TAIL
+    assert failure_lines(log + "The following tests FAILED:\n\t 49 - pool_exec_test (Subprocess aborted)\n") == ["49: ERROR: phase 2"]
+    assert failure_lines(log) == ["4: [ OK ] other"] * TAIL
