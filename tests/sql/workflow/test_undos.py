@@ -218,6 +218,40 @@ def test_a_requested_rollback_outlives_the_run(db, run):
     assert undo_all(db) == ["reserve"] and len(endings(db)) == 1
 
 
+@pytest.mark.parametrize("in_progress", [False, True])
+def test_cancelling_with_a_rollback_ends_a_run_that_has_requested_one(db, run, in_progress):
+    request(db, run)
+    if not in_progress:
+        assert undo_all(db) == []
+    answer = rollback(db, cancel=True)
+    assert (answer["outcome"], answer["status"]) == ("cancelled", "cancelled")
+
+
+def test_a_rollback_after_a_requested_one_waits_for_a_call_in_flight(db, run):
+    request(db, run)
+    assert undo_all(db) == []
+    fallback = intent(run, "fallback", declaration={"compensate_tool": "refund"})
+    commit(db, run, intents=[fallback])
+    [attempt] = db.dispatch("d1", fallback["operation_id"])
+    cancel(db)
+    assert rollback(db)["outcome"] == "ok"
+    answered(db, attempt)
+    assert undo_all(db) == ["fallback"]
+    assert rollback(db)["outcome"] == "exists"
+
+
+def test_an_operator_takes_back_a_success_that_followed_a_requested_rollback(db, run):
+    request(db, run)
+    assert undo_all(db) == []
+    end(db, run, "succeeded")
+    assert rollback(db)["outcome"] == "ok"
+    assert undo_all(db) == []
+    again = retry(db)
+    call_with_undo(db, again, "charge")
+    end(db, again)
+    assert undo_all(db) == ["charge.undo"]
+
+
 def test_a_retry_can_roll_back_what_it_has_adopted(db, run):
     request(db, run)
     assert undo_all(db) == []

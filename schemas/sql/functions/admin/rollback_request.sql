@@ -8,6 +8,20 @@ BEGIN
             FROM @schema@.rollbacks b WHERE b.run_id = p_run_id);
 END $$;
 
+-- is_rolled_back: whether another rollback of an ended run would change nothing. One that ended while the run was active does not
+-- count, because the function went on. Internal.
+CREATE OR REPLACE FUNCTION @schema@.is_rolled_back(p_run_id uuid) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    IF (SELECT b.ended_at >= (SELECT r.updated_at FROM @schema@.agent_runs r WHERE r.run_id = p_run_id)
+        FROM @schema@.rollbacks b WHERE b.run_id = p_run_id) IS NOT TRUE THEN
+        RETURN false;
+    END IF;
+    RETURN NOT EXISTS (SELECT FROM @schema@.runs_of_chains(@schema@.chain_family(p_run_id)) r WHERE r.status IN ('pending', 'running'))
+       AND NOT EXISTS (SELECT FROM @schema@.rollback_calls(@schema@.chain_family(p_run_id)) o
+                       WHERE @schema@.rollback_state(o) IN ('pending', 'unsettled'));
+END $$;
+
 -- admin_rollback(p_query) → document                                    interface; operator
 --
 -- Starts the rollback of {tenant, task}, or of {run}, which must be the last of its retry chain. With {cancel: true, request_id,
@@ -59,10 +73,7 @@ BEGIN
             THEN ARRAY['already_terminal', 'the run has succeeded; holdfast rollback undoes it all the same']
         WHEN @schema@.is_erased(v_run) THEN ARRAY['not_allowed', 'the payloads of the run were erased']
         WHEN NOT r.active AND @schema@.rolling_back(v_run) THEN ARRAY['exists', 'a rollback is already in progress']
-        WHEN EXISTS (SELECT FROM @schema@.rollbacks b WHERE b.run_id = v_run)
-             AND NOT EXISTS (SELECT FROM @schema@.rollback_calls(@schema@.chain_family(v_run)) o
-                             WHERE @schema@.rollback_state(o) = 'pending')
-            THEN ARRAY['exists', 'the run is already rolled back']
+        WHEN NOT r.active AND @schema@.is_rolled_back(v_run) THEN ARRAY['exists', 'the run is already rolled back']
         WHEN @schema@.parent_relies_on(v_run) THEN ARRAY['not_allowed', 'the parent task relies on this child; roll back the parent']
         ELSE ARRAY[CASE WHEN r.active THEN 'cancelled' ELSE 'ok' END, NULL] END;
 
