@@ -409,6 +409,16 @@ def test_only_an_operator_rolls_back_a_success_before_a_fresh_retry(db, run, end
     assert undo_all(db) == ["first"] * (ending == "succeeded")
 
 
+def test_cancelling_with_a_rollback_undoes_what_its_dry_run_lists(db, run):
+    effect(db, run, "first")
+    end(db, run, "succeeded")
+    call_with_undo(db, fresh(db), "second")
+    listed = [one["step_id"] for one in rollback(db, cancel=True, dry_run=True)["rollback"]["calls"]]
+    assert rollback(db, cancel=True)["outcome"] == "cancelled"
+    expire_leases(db)
+    assert undo_all(db) == listed == ["second.undo", "first"]
+
+
 @pytest.mark.parametrize("cancelled", [False, True])
 def test_a_retry_continues_a_fresh_one_unless_that_was_cancelled(db, run, cancelled):
     ship = effect(db, run, "ship")

@@ -85,9 +85,10 @@ BEGIN
             FROM @iface@.cancel(ARRAY[v_tenant], ARRAY[v_task], ARRAY[p_query ->> 'request_id'], '{true}', ARRAY['rollback:' || v_task],
                      ARRAY[p_query ->> 'source'], ARRAY[p_query ->> 'by'], ARRAY[v_run], ARRAY[p_query ->> 'reason'], '{NULL}') c;
         END IF;
-        -- The cancellation may have started it, through the handler's rollback_on.
         IF v_answer[1] IN ('ok', 'cancelled') AND NOT v_resend AND NOT @schema@.rolling_back(v_run) THEN
             PERFORM @schema@.start_rollback(clock_timestamp(), v_run, p_query ->> 'by', p_query ->> 'reason');
+        ELSIF v_answer[1] = 'cancelled' THEN -- the cancellation or the function has started one, which may cover less than an operator's
+            UPDATE @schema@.rollbacks b SET since = NULL WHERE b.run_id = v_run AND b.ended_at IS NULL;
         END IF;
     END IF;
     RETURN QUERY
