@@ -142,8 +142,12 @@ void resume_or_park(struct pool *p, struct session *s, struct fence_update *upda
                     struct arena *arena)
 {
     struct fence_acquired *row = &update->row;
-    if (row->outcome == OUTCOME_TERMINAL || row->outcome == OUTCOME_LOST) {
+    if (row->outcome == OUTCOME_LOST) {
         step_end(p, s);
+        return;
+    }
+    if (row->outcome == OUTCOME_TERMINAL) {
+        step_release(p, s); /* its undos, retry and concurrency key wait for the lease */
         return;
     }
     if (resume_at_once(p, s, update))

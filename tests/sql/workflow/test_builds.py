@@ -3,6 +3,7 @@
 import uuid
 
 from retention_calls import call
+from workflow_calls import claim, drain
 
 
 def pod(db, build, waits=(), owner=None, ttl_ms=60000):
@@ -30,6 +31,17 @@ def test_a_run_is_left_to_other_builds_while_one_is_live(db):
     assert needed(db) == {"old": 0, "new": 1}
     pod(db, "new", owner=new, ttl_ms=0)
     assert give_back(db, old) == "no_build"
+
+
+def test_a_cancelled_run_that_is_given_back_frees_its_key(db):
+    old = pod(db, "old")
+    db.submit({"task": "t", "concurrency_key": "k"}, {"task": "next", "concurrency_key": "k"})
+    drain(db)
+    [run] = db.claim(old)
+    db.cancel(task="t")
+    for owner, waiting in ("other", []), (old, ["next"]):
+        assert call(db, "give_back_run", run=str(run.run_id), owner=owner, epoch=run.epoch)["outcome"] == "not_holder"
+        assert [one.task_id for one in claim(db)] == waiting
 
 
 def test_a_waiting_run_resumes_only_for_a_new_build(db):

@@ -23,7 +23,7 @@ RETURN CASE WHEN p_build IS NULL OR p_build = 'unknown' OR p_build = ANY (p_buil
 --   released    ready for another live build, and the attempt does not count; also if the lease was given back before
 --   waiting     parked until a new build appears or the run's deadline passes
 --   no_build    no live build can take it; the caller keeps the lease and fails the attempt
---   not_holder
+--   not_holder  also if the run has ended, whose lease is then released
 -- Errors: 25001, 55P03. Locks: lease, run.
 CREATE OR REPLACE FUNCTION @iface@.give_back_run(p_query jsonb)
 RETURNS TABLE (document jsonb)
@@ -47,6 +47,9 @@ BEGIN
     t := clock_timestamp();
     IF (l.epoch = (p_query ->> 'epoch')::bigint AND l.owner = p_query ->> 'owner' AND l.expires_at > t
         AND r.status = 'running') IS NOT TRUE THEN
+        -- The run was cancelled meanwhile. Its undos, retry and concurrency key wait for the lease.
+        UPDATE @schema@.worker_leases x SET owner = NULL, expires_at = t, updated_at = t
+         WHERE x.run_id = v_run AND x.epoch = (p_query ->> 'epoch')::bigint AND x.owner = p_query ->> 'owner' AND x.expires_at > t;
         RETURN QUERY SELECT jsonb_build_object('outcome', CASE
             WHEN l.epoch = (p_query ->> 'epoch')::bigint AND l.owner IS NULL AND NOT l.ran_out THEN 'released' ELSE 'not_holder' END);
         RETURN;
