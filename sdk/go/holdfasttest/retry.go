@@ -268,7 +268,7 @@ func (t *task) skipsCleanup(call *Call) (skips bool) {
 				return false
 			}
 			failed = failed || old.undone() || old.Name == call.Name && old.Status == "failed_final"
-			if !old.remains() || old.Tool == undoTool || old.Tool == rollbackTool || t.runner.option(old, "capability") == "safe_to_repeat" {
+			if !old.remains() || old.Tool == undoTool || !slices.Contains(t.effects, old) || t.runner.option(old, "capability") == "safe_to_repeat" {
 				continue
 			}
 			reached := t.named[old.Name] != nil

@@ -14,6 +14,9 @@ import (
 
 // Rollback cancels the run if it is active, and undoes its effects, like "holdfast rollback".
 func (t *task) Rollback() {
+	if t.parent != nil && slices.ContainsFunc(t.parent.effects, func(c *Call) bool { return c.child == t && c.remains() && !c.detached }) {
+		panic("holdfasttest: the parent task relies on this child; roll back the parent")
+	}
 	t.end("cancelled", cancelled)
 	t.rollingBack = true
 	t.runner.settle()
@@ -51,11 +54,16 @@ func (t *task) family() []*task {
 	return family
 }
 
+func (t *task) sendingUndos() bool {
+	return t.rollingBack && slices.ContainsFunc(t.family(), (*task).hasUndos)
+}
+
 // advanceRollback starts the next compensation, or ends the rollback. It returns false if it has to wait.
 func (t *task) advanceRollback() bool {
 	family := t.family()
-	for _, child := range family[1:] {
-		child.rollingBack = child.rollingBack && child.status == running // this rollback covers one that has ended
+	t.rolledBack = false
+	for _, child := range family[1:] { // this rollback takes over the compensations of one that has ended
+		child.rollingBack = child.rollingBack && child.status == running || child.sendingUndos()
 	}
 	var pending []*Call
 	owners := map[*Call]*task{}

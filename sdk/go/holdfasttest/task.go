@@ -130,7 +130,7 @@ func (t *task) queued() bool {
 	}
 	ahead := 0
 	for _, other := range t.runner.tasks {
-		if other.key == t.key && other.status == running && other.began < t.began {
+		if other.key == t.key && other.began < t.began && (other.status == running || other.sendingUndos()) {
 			ahead++
 		}
 	}
@@ -280,9 +280,9 @@ func (t *task) stamp() {
 func (t *task) progress() (changed bool) {
 	for i := 0; i < len(t.calls); i++ { // compensations are added meanwhile
 		call := t.calls[i]
-		before := call.Status
+		before, status := call.Status, t.status
 		t.advance(call)
-		changed = changed || call.Status != before
+		changed = changed || call.Status != before || t.status != status
 	}
 	t.stamp()
 	if !t.executing && t.due() {

@@ -285,6 +285,8 @@ export class TestRun<Out = unknown> {
 
   /** Cancels the run if it is active, and undoes its effects, like `holdfast rollback`. */
   async rollback(): Promise<void> {
+    if (this.parent?.run.effects.some((effect) => effect.call.child === this && remains(effect) && !effect.detached))
+      throw new RangeError("the parent task relies on this child; roll back the parent");
     this.end("cancelled", { reason: "cancelled" });
     this.rollingBack = true;
     await this.runner.settle();
@@ -441,10 +443,22 @@ export class TestRun<Out = unknown> {
     return [this, ...[...children].flatMap((child) => child.family())];
   }
 
+  /** @internal */
+  isSendingUndos(): boolean {
+    return this.rollingBack && this.family().some((run) => run.effects.some((effect) => effect.registered));
+  }
+
+  /** Returns whether its parent may continue. The response to a failure must not overtake an undo. */
+  private hasResult(): boolean {
+    return this.status === "succeeded" || (this.status !== "running" && !this.family().some((run) => run.isSendingUndos()));
+  }
+
   /** Starts the next compensation, or ends the rollback. Returns false if it has to wait. */
   private advanceRollback(): boolean {
     const family = this.family();
-    for (const child of family.slice(1)) child.rollingBack &&= child.status === "running"; // this one covers the others
+    this.rolledBack = false;
+    // This rollback takes over the compensations of a child that has ended.
+    for (const child of family.slice(1)) child.rollingBack &&= child.status === "running" || child.isSendingUndos();
     if (family.some((run) => run.isUnsettled() || (run.status === "running" && run !== this))) return false;
     const later: Effect[] = [];
     const pending = family
@@ -819,7 +833,7 @@ export class TestRun<Out = unknown> {
 
   /** @internal Does what is possible without time passing. Returns whether there was anything. */
   async progress(): Promise<boolean> {
-    const open = [...this.calls.values()].filter(isOpen);
+    const [before, open] = [this.status, [...this.calls.values()].filter(isOpen)];
     const held = this.effects.filter(({ held, call }) => held && call.status === "prepared");
     const released = held.filter((effect) => effect.call.approval === "approved" || !this.hasRival(effect));
     for (const effect of released) this.admit(effect);
@@ -835,7 +849,7 @@ export class TestRun<Out = unknown> {
       }
       if (call.status === "unknown" && (await this.runner.lookUp(this, call)) && this.status === "cancelled")
         this.compensate(call);
-      if (call.child && call.status === "dispatching" && call.child.status !== "running") {
+      if (call.child && call.status === "dispatching" && call.child.hasResult()) {
         call.status = call.child.status === "succeeded" ? "succeeded" : "failed_final";
         call.result = call.child.outcome;
       }
@@ -846,7 +860,8 @@ export class TestRun<Out = unknown> {
       !this.awaitedCalls.every(isOpen) ||
       this.signals.some((signal) => this.awaitedSignals.includes(signal.name));
     if (this.rollingBack && this.advanceRollback()) return true;
-    if (this.status !== "running" || this.executing || !due || this.runner.isQueued(this)) return released.length > 0 || !open.every(isOpen);
+    const changed = this.status !== before || released.length > 0 || !open.every(isOpen);
+    if (this.status !== "running" || this.executing || !due || this.runner.isQueued(this)) return changed;
     await this.execute();
     return true;
   }
@@ -947,8 +962,8 @@ export class Runner {
   /** @internal Returns whether earlier runs hold its concurrency key. */
   isQueued({ concurrency, began }: TestRun): boolean {
     if (!concurrency) return false;
-    const holders = this.runs.filter((run) => run.concurrency?.key === concurrency.key && run.status === "running");
-    return holders.filter((run) => run.began < began).length >= concurrency.limit;
+    const earlier = this.runs.filter((run) => run.concurrency?.key === concurrency.key && run.began < began);
+    return earlier.filter((run) => run.status === "running" || run.isSendingUndos()).length >= concurrency.limit;
   }
 
   /** @internal */

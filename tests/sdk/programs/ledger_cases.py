@@ -35,7 +35,7 @@ class Turn:
 PAY, BOOK, MAIL, QUOTE, PACK = call("pay"), call("book"), call("mail"), step("quote"), step("pack")
 RESERVE, CHARGE = step("reserve", 7, undo=True), call("charge", "pay", 8, undo=True)
 REFUND = call("refund", "book")
-NO_MAIL, FIXED = {"mail": "rejected"}, {}
+NO_MAIL, NO_BOOK, FIXED = {"mail": "rejected"}, {"book": "rejected"}, {}
 FAILED, UNDONE, CANCELLED_UNDONE = "failed gave_up", "failed gave_up, rolled back", "cancelled, rolled back"
 CLEANUP, SKIPPED = attempt(MAIL, PACK, FAIL), "failed skipped_cleanup, rolled back"
 
@@ -336,6 +336,65 @@ CASES = {
         Turn("rollback", UNDONE, "reserve.undo.compensate"),
         Turn("retry", "succeeded", "reserve", [child("a", RESERVE)]),
     ],
+    "a parent responds to a failure after the child's undos": [
+        Turn(
+            "start plain",
+            "running",
+            "reserve reserve.undo.compensate!",
+            [attempt(child("a", child("b", RESERVE, FAIL)), MAIL)],
+            {"reserve.undo.compensate": "rejected"},
+        ),
+        Turn("gone a/b/reserve.undo", "succeeded", "mail"),
+    ],
+    "a cancelled parent waits for the child's undos": [
+        Turn("start plain", "running", "charge reserve", [CHARGE, child("a", RESERVE, wait())]),
+        Turn("cancel", "cancelled", "reserve.undo.compensate", faults={"reserve.undo.compensate": "lost"}),
+        Turn("retry", "refused: cancelled"),
+        Turn("resolve a/reserve.undo.compensate", CANCELLED_UNDONE, "charge.undo.compensate"),
+    ],
+    "a child keeps its key until its undos are sent": [
+        Turn(
+            "start plain",
+            "running",
+            "reserve reserve.undo.compensate",
+            [both(attempt(child("a", RESERVE, FAIL, keyed=True)), seq(wait(), child("b", MAIL, keyed=True)))],
+            {"reserve.undo.compensate": "lost"},
+        ),
+        Turn("signal go", "running"),
+        Turn("resolve a/reserve.undo.compensate", "succeeded", "mail"),
+    ],
+    "a child is not rolled back under its parent": [
+        Turn("start plain", "succeeded", "reserve", [child("a", RESERVE)]),
+        Turn("rollback a/", "refused: succeeded"),
+    ],
+    "a retried parent waits for a child's unknown outcome": [
+        Turn("start plain", "running", "mail", [child("a", MAIL), PAY], {"mail": "lost"}),
+        Turn("cancel", "cancelled"),
+        Turn("retry", "running"),
+        Turn("resolve a/mail", "succeeded", "pay"),
+    ],
+    "a child's large result fails each retry": [
+        Turn("start plain", "failed child_failed", "small", [child("a", call("small"))], {"small": "large"}),
+        Turn("retry", "failed child_failed"),
+    ],
+    "a compensation is no skipped cleanup": [
+        Turn("start plain", BY_CALL, "mail charge book! charge.undo.compensate", [MAIL, CHARGE, BOOK], NO_BOOK),
+        Turn("retry", "succeeded", "charge book", faults=FIXED),
+    ],
+    "a function that has rolled back can be cancelled with a rollback": [
+        Turn("start plain", "running, rolled back", "pay pay.compensate", [PAY, ROLLBACK, wait(), BOOK]),
+        Turn("rollback", CANCELLED_UNDONE),
+    ],
+    "a second rollback has not ended with the first": [
+        Turn(
+            "start plain",
+            FAILED,
+            "pay pay.compensate reserve reserve.undo.compensate",
+            [PAY, ROLLBACK, RESERVE, FAIL],
+            {"reserve.undo.compensate": "lost"},
+        ),
+        Turn("resolve reserve.undo.compensate", UNDONE),
+    ],
     "a function rolls back and continues": [
         Turn(
             "start plain",
@@ -465,11 +524,11 @@ CASES = {
         Turn("signal go", UNDONE, "mail! alert charge.undo.compensate"),
     ],
     "the report of a failure holds no other call of its tool": [
-        Turn("start plain", BY_CALL, "charge book! sorry charge.undo.compensate", REPORTING, {"book": "rejected"}),
+        Turn("start plain", BY_CALL, "charge book! sorry charge.undo.compensate", REPORTING, NO_BOOK),
         Turn("retry", "succeeded", "charge book mail", faults=FIXED),
     ],
     "the report of a failure holds the same request": [
-        Turn("start plain", BY_CALL, "charge book! sorry charge.undo.compensate", REPORTING, {"book": "rejected"}),
+        Turn("start plain", BY_CALL, "charge book! sorry charge.undo.compensate", REPORTING, NO_BOOK),
         Turn("retry", "running", "charge book", [CHARGE, BOOK, call("mail", value=2)], FIXED),
     ],
     "a call of the tool that has failed is no report": [
@@ -483,16 +542,16 @@ CASES = {
         Turn("retry", "running", "charge mail", [CHARGE, MAIL, call("renamed", "mail", 3)], FIXED),
     ],
     "a call of another branch is no report": [
-        Turn("start plain", "running", "charge book!", [CHARGE, both(BOOK, seq(wait(), SORRY))], {"book": "rejected"}),
+        Turn("start plain", "running", "charge book!", [CHARGE, both(BOOK, seq(wait(), SORRY))], NO_BOOK),
         Turn("signal go", BY_CALL, "sorry charge.undo.compensate"),
         Turn("retry", "running", "charge book", [CHARGE, BOOK, MAIL], FIXED),
     ],
     "a report holds its own name with another key": [
-        Turn("start plain", BY_CALL, "charge book! sorry charge.undo.compensate", REPORTING, {"book": "rejected"}),
+        Turn("start plain", BY_CALL, "charge book! sorry charge.undo.compensate", REPORTING, NO_BOOK),
         Turn("retry", "running", "charge book", [CHARGE, BOOK, call("sorry:2", "mail", 3)], FIXED),
     ],
     "the report of a parallel failure holds no other call": [
-        Turn("start plain", "running", "charge book!", PARALLEL_REPORTING, {"book": "rejected"}),
+        Turn("start plain", "running", "charge book!", PARALLEL_REPORTING, NO_BOOK),
         Turn("signal go", BY_CALL, "sorry charge.undo.compensate"),
         Turn("retry", "running", "charge book", faults=FIXED),
         Turn("signal go", "succeeded", "mail"),
@@ -503,7 +562,7 @@ CASES = {
             UNDONE,
             "charge book! sorry charge.undo.compensate",
             [CHARGE, attempt(BOOK), SORRY, FAIL],
-            {"book": "rejected"},
+            NO_BOOK,
         ),
         Turn("retry", "running", "charge book", [CHARGE, BOOK, MAIL], FIXED),
     ],

@@ -2,8 +2,9 @@
 
 act() takes a command for each of several cases, and returns their states once nothing more happens. A command is a
 verb and an argument: start TASK, retry [STEP], cancel, rollback, signal NAME, or one of resolve, resolve_failed, approve,
-deny, gone and stands with a call's name. CHILD/NAME is a call of a child. A pod also takes adopt NAME OPERATION.
-retry_after_hook is a retry with --allow-after-hook.
+deny, gone and stands with a call's name. CHILD/NAME is a call of a child, and CHILD/ the child.
+retry_after_hook is a retry with --allow-after-hook. A pod also takes fresh, resend, adopt NAME OPERATION,
+compensate NAME, and correct NAME, which records that a resolved call failed after all.
 """
 
 import contextlib
@@ -67,6 +68,13 @@ BUSY = """
     UNION ALL
     SELECT f.kind || ' ' || f.subject FROM @schema@.followups f
     WHERE CASE f.kind WHEN 'rollback' THEN @schema@.rollback_report(f.subject::uuid) -> 'waiting' = 'null'
+                      WHEN 'settle_child' THEN NOT EXISTS (SELECT FROM @schema@.child_runs c
+                                                           WHERE c.operation_id = f.subject AND @schema@.may_send_undos(c.run_id))
+                      WHEN 'admit_key' THEN NOT EXISTS (SELECT FROM @schema@.keyed_runs k
+                                                        WHERE k.key = f.subject AND @schema@.sending_undos(k.run_id))
+                      WHEN 'start_child' THEN (SELECT @schema@.in_doubt_before(q.last_run_id) IS NULL
+                                                      AND NOT @schema@.rolling_back(q.last_run_id)
+                                               FROM @schema@.child_requests(ARRAY[f.id]) q)
                       ELSE true END"""
 STATE = """
     SELECT r.status, d.output, d.failure, r.run_id::text,
@@ -83,6 +91,11 @@ OPERATIONS = """
            o.approval = 'pending' AND o.status = 'prepared' AS pending, @schema@.undo_is_open(o) AS undo_failed
     FROM @schema@.agent_tasks t JOIN @schema@.agent_runs r USING (tenant_id, task_id)
     JOIN @schema@.tool_operations o USING (run_id) WHERE t.task_id = %s ORDER BY o.created_at, o.operation_id"""
+WITH_OPTION = {
+    "retry_after_hook": ("retry", "--allow-after-hook"),
+    "fresh": ("retry", "--fresh"),
+    "resend": ("rollback", "--resend"),
+}
 
 
 class OnPod:
@@ -162,20 +175,27 @@ class OnPod:
             task = [o.remote_id for o in self.db.sql(OPERATIONS, task) if o.step_id == child and o.remote_id][-1]
         if verb == "rollback" and self.db.sql(STATE, task)[0].status == "running":
             return ["cancel", task, "--rollback"]
-        if verb == "retry_after_hook":
-            return ["retry", task, "--allow-after-hook"]
+        if verb in WITH_OPTION:
+            return [WITH_OPTION[verb][0], task, WITH_OPTION[verb][1]]
         if verb in ("retry", "cancel", "rollback", "signal"):
             return [verb, task, *["--from"] * (verb == "retry" and name != ""), *name.split()]
         [call] = self.db.sql(OPERATION, task, name, verb in ("gone", "stands"))
+        if verb == "compensate":
+            return ["op", verb, call.operation_id, "--request", json.dumps(call.request_body)]
         if verb in ("approve", "deny", "adopt"):
             options = {"approve": ["--anyway"], "adopt": ["--from", earlier]}.get(verb, [])
             return ["approval", verb, call.operation_id, "--digest", call.request_digest, *options]
         return [
-            *["op", "undone" if verb in ("gone", "stands") else "resolve", call.operation_id],
+            *[
+                "op",
+                {"gone": "undone", "stands": "undone", "correct": "correct"}.get(verb, "resolve"),
+                call.operation_id,
+            ],
             *["--revision", str(call.revision), "--evidence", "log"],
             *{
                 "resolve": ["--succeeded", "--result", json.dumps(call.external_key)],
                 "resolve_failed": ["--failed"],
+                "correct": ["--failed"],
             }.get(verb, [f"--{verb}"]),
         ]
 

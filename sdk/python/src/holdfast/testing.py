@@ -271,6 +271,8 @@ class Run(Generic[Out]):
 
     def rollback(self) -> None:
         """Cancel the run if it is active, and undo its effects, like `holdfast rollback`."""
+        if self._parent and any(c.child is self and c._remains() and not c._detached for c in self._parent[0]._effects):
+            raise ValueError("the parent task relies on this child; roll back the parent")
         self._end("cancelled", {"reason": "cancelled"})
         self._rolling_back = True
         self._runner._settle()
@@ -401,9 +403,9 @@ class Run(Generic[Out]):
 
     def _advance_rollback(self) -> bool:
         """Start the next compensation, or end the rollback. Return False if it has to wait."""
-        family = self._family()
-        for child in family[1:]:
-            child._rolling_back &= child.status == "running"  # this rollback covers one that has ended
+        family, self.rolled_back = self._family(), False
+        for child in family[1:]:  # this rollback takes over the compensations of one that has ended
+            child._rolling_back &= child.status == "running" or child._is_sending_undos()
         if any(run._is_unsettled() or (run.status == "running" and run is not self) for run in family):
             return False
         pending = [(run, call) for run in family for call in run._effects if call._remains() and not call._undo]
@@ -544,9 +546,9 @@ class Run(Generic[Out]):
             return False
         for calls in self._earlier_calls:
             kept = failed = False
-            for old in calls.values():
+            for old in (effect for effect in self._effects if calls.get(effect.name) is effect):
                 failed |= old._is_undone() or (old.name == call.name and old.status == "failed_final")
-                if old.tool in (_UNDO, _ROLLBACK) or self._runner._options(old).get("capability") == "safe_to_repeat":
+                if old.tool == _UNDO or self._runner._options(old).get("capability") == "safe_to_repeat":
                     continue
                 if kept and failed and old._remains() and old.name not in self.calls:
                     return True
@@ -608,12 +610,21 @@ class Run(Generic[Out]):
             child._restart([])
         call.status = "succeeded" if call._detached else "dispatching"
 
+    def _is_sending_undos(self) -> bool:
+        return self._rolling_back and any(call._registered for run in self._family() for call in run._effects)
+
+    def _has_result(self) -> bool:
+        """Return whether its parent may continue. The response to a failure must not overtake an undo."""
+        if self.status in ("running", "succeeded"):
+            return self.status == "succeeded"
+        return not any(run._is_sending_undos() for run in self._family())
+
     def _is_queued(self) -> bool:
         key, limit = self._key
         if key is None:
             return False
-        holders = [run for run in self._runner._runs if run._key[0] == key and run.status == "running"]
-        return sum(run._began < self._began for run in holders) >= limit
+        earlier = [run for run in self._runner._runs if run._key[0] == key and run._began < self._began]
+        return sum(run.status == "running" or run._is_sending_undos() for run in earlier) >= limit
 
     def _apply(self, decision: Object) -> None:
         for intent in filter(self._conflict, decision.get("intents", [])):
@@ -789,7 +800,7 @@ class Run(Generic[Out]):
 
     async def _progress(self) -> bool:
         """Do what is possible without time passing. Return whether there was anything."""
-        before = [call.status for call in self.calls.values()]
+        before = self._statuses()
         for call in list(self.calls.values()):
             if call._held and call.status == "prepared" and (call.approval == "approved" or not self._has_rival(call)):
                 self._admit(call)
@@ -806,7 +817,7 @@ class Run(Generic[Out]):
             elif call.status == "unknown" and call._lookup_ms <= self._runner._now_ms:
                 if await self._runner._look_up(self, call) and self.status == "cancelled":
                     self._compensate(call)
-            elif call.child and call.status in _OPEN and call.child.status != "running":
+            elif call.child and call.status == "dispatching" and call.child._has_result():
                 call.status, call.result = (
                     "succeeded" if call.child.status == "succeeded" else "failed_final",
                     call.child._outcome,
@@ -817,7 +828,10 @@ class Run(Generic[Out]):
             return True
         if self._rolling_back and self._advance_rollback():
             return True
-        return before != [call.status for call in self.calls.values()]
+        return before != self._statuses()
+
+    def _statuses(self) -> list[str]:
+        return [self.status, *(call.status for call in self.calls.values())]
 
 
 class _Execution(_replay.Run):

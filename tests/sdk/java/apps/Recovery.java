@@ -171,7 +171,7 @@ public final class Recovery {
     }
 
     private static void obey(String id, JsonNode command) throws IOException {
-        String[] path = command.get("argument").asText().split("/");
+        String[] path = command.get("argument").asText().split("/", -1);
         String name = path[path.length - 1];
         TestRun<?> target = RUNS.get(id);
         for (int i = 0; i < path.length - 1; i++) {

@@ -165,7 +165,8 @@ final class Effects {
                 }
                 failed |= old.isUndone() || old.name.equals(call.name) && old.status.equals("failed_final");
                 if (old.remains()
-                        && !List.of(Call.UNDO, Call.ROLLBACK).contains(old.tool)
+                        && all.contains(old)
+                        && !old.tool.equals(Call.UNDO)
                         && !runner.dispatcher.option(old, "capability").equals("safe_to_repeat")) {
                     boolean reached = run.calls().containsKey(old.name);
                     skips |= kept && failed && !reached;
@@ -257,11 +258,29 @@ final class Effects {
         return family;
     }
 
+    boolean parentReliesOn() {
+        return startedBy != null
+                && startedBy.owner.effects.all.stream()
+                        .anyMatch(call -> call.child == run && call.remains() && !call.detached);
+    }
+
+    boolean isSendingUndos() {
+        return rollingBack && family().stream().anyMatch(Effects::hasUndos);
+    }
+
+    /** Returns whether the task's parent may continue. The response to a failure must not overtake an undo. */
+    boolean hasResult() {
+        return run.status().equals("succeeded")
+                || !run.isRunning() && family().stream().noneMatch(Effects::isSendingUndos);
+    }
+
     /** Starts the next compensation, or ends the rollback. Returns false if it has to wait. */
     boolean advanceRollback() {
         List<Effects> family = family();
+        rolledBack = false;
         for (Effects child : family.subList(1, family.size())) {
-            child.rollingBack &= child.run.isRunning(); // this rollback covers one that has ended
+            // This rollback takes over the compensations of a child that has ended.
+            child.rollingBack &= child.run.isRunning() || child.isSendingUndos();
         }
         if (family.stream().anyMatch(member -> member.isUnsettled() || member.run.isRunning() && member != this)) {
             return false;

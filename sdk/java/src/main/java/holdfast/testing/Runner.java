@@ -223,8 +223,8 @@ public final class Runner {
     boolean isQueued(TestRun<?> run) {
         return run.key != null
                 && runs.stream()
-                                .filter(other ->
-                                        run.key.equals(other.key) && other.isRunning() && other.began < run.began)
+                                .filter(other -> run.key.equals(other.key) && other.began < run.began)
+                                .filter(other -> other.isRunning() || other.effects.isSendingUndos())
                                 .count()
                         >= run.keyLimit;
     }

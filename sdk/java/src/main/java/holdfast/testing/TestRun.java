@@ -276,6 +276,9 @@ public final class TestRun<O> {
 
     /** Cancels the run if it is active, and undoes its effects, like {@code holdfast rollback}. */
     public void rollback() {
+        if (effects.parentReliesOn()) {
+            throw new IllegalStateException("the parent task relies on this child; roll back the parent");
+        }
         end("cancelled", Json.object("reason", "cancelled"));
         effects.rollingBack = true;
         runner.settle();
@@ -694,12 +697,13 @@ public final class TestRun<O> {
             } else if (before.equals("unknown") && call.lookupMs <= runner.nowMs) {
                 runner.dispatcher.lookUp(identity(), call);
                 effects.compensate(call);
-            } else if (call.child != null && call.isOpen() && !call.child.isRunning()) {
+            } else if (call.child != null && call.isOpen() && call.child.effects.hasResult()) {
                 call.settle(call.child.status.equals("succeeded"), call.child.outcome);
             }
             if (Values.OMITTED.equals(call.result)) {
                 String detail =
                         "call " + call.name + " succeeded, but its result exceeds the tool's max_response_bytes";
+                changed |= isRunning();
                 end("failed", Json.object("reason", "result_too_large", "detail", detail));
             }
             changed |= !call.status.equals(before);
