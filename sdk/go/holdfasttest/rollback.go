@@ -54,8 +54,15 @@ func (t *task) family() []*task {
 	return family
 }
 
+// sendingUndos reports whether new work waits for its rollback. It does not wait for a blocked one that has no undos.
 func (t *task) sendingUndos() bool {
-	return t.rollingBack && slices.ContainsFunc(t.family(), (*task).hasUndos)
+	return t.rollingBack &&
+		(slices.ContainsFunc(t.family(), (*task).hasUndos) || !slices.ContainsFunc(t.family(), (*task).blocked))
+}
+
+func (t *task) blocked() bool {
+	return slices.ContainsFunc(t.calls, func(c *Call) bool { return c.Status == "unknown" || c.Approval == "pending" }) ||
+		slices.ContainsFunc(t.effects, (*Call).undoFailed)
 }
 
 // advanceRollback starts the next compensation, or ends the rollback. It returns false if it has to wait.

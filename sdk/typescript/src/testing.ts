@@ -443,9 +443,15 @@ export class TestRun<Out = unknown> {
     return [this, ...[...children].flatMap((child) => child.family())];
   }
 
-  /** @internal */
+  /** @internal Returns whether new work waits for its rollback. It does not wait for a blocked one that has no undos. */
   isSendingUndos(): boolean {
-    return this.rollingBack && this.family().some((run) => run.effects.some((effect) => effect.registered));
+    if (!this.rollingBack) return false;
+    const family = this.family();
+    return family.some((run) => run.effects.some((effect) => effect.registered)) || !family.some((run) => run.isBlocked());
+  }
+
+  private isBlocked(): boolean {
+    return [...this.calls.values()].some((call) => call.status === "unknown" || call.approval === "pending") || this.effects.some(undoFailed);
   }
 
   /** Returns whether its parent may continue. The response to a failure must not overtake an undo. */

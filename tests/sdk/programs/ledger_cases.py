@@ -685,6 +685,26 @@ CASES = {
         ),
         Turn("retry", "succeeded", "book", [PAY, child("a", BOOK, task="failure")]),
     ],
+    "a fallback follows the compensations of a child": [
+        Turn(
+            "start plain",
+            "succeeded",
+            "pay book book.compensate pay.compensate mail",
+            [attempt(child("a", PAY, BOOK, FAIL, task="failure"), MAIL)],
+        )
+    ],
+    **{
+        f"a fallback does not wait for a compensation that is {fault}": [
+            Turn(
+                "start plain",
+                "succeeded",
+                f"pay book book.compensate{mark} mail",
+                [attempt(child("a", PAY, BOOK, FAIL, task="failure"), MAIL)],
+                {"book.compensate": fault},
+            )
+        ]
+        for fault, mark in (("rejected", "!"), ("lost", ""))
+    },
     "a failed compensation waits until its effect is gone": [
         Turn("start failure", FAILED, "book pay pay.compensate!", [BOOK, PAY, FAIL], {"pay.compensate": "rejected"}),
         Turn("retry", f"refused: {FAILED}"),

@@ -6,7 +6,7 @@ import flow_calls
 import pytest
 from database import intent, lease
 from retention_calls import call, start
-from rollback_calls import child, effect, end, endings, report, undo_all
+from rollback_calls import child, effect, end, endings, report, rollback, undo_all, undo_next
 from verbs import answered, compensate, undo_due
 from workflow_calls import apply, claim, commit, declare, drain, due, miss_three
 
@@ -59,6 +59,22 @@ def test_a_new_submission_waits_for_the_undos_of_its_task(db, run, ending, optio
     assert waiting["reason"] == "compensation" and str(run.run_id) in waiting["message"]
     db.release(lease(holder, "pod"))
     assert undo_all(db) == ["s.undo"]
+    assert ids(claim(db)) == [second.run_id]
+
+
+@pytest.mark.parametrize("ending", ["finished", "refused", "stalled"])
+def test_a_new_submission_waits_for_compensations_only_while_they_advance(db, run, ending):
+    effect(db, run, "reserve")
+    effect(db, run, "pay")
+    end(db, run)
+    rollback(db)
+    [second] = db.submit(task="t")
+    assert (undo_next(db), claim(db)) == ("pay", [])
+    if ending == "stalled":
+        db.sql("UPDATE @schema@.rollbacks SET advanced_at = advanced_at - interval '1 minute'")
+    else:
+        undo_next(db, "succeeded" if ending == "finished" else "failed_final")
+    drain(db)
     assert ids(claim(db)) == [second.run_id]
 
 

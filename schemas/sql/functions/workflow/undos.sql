@@ -23,13 +23,27 @@ BEGIN
     RETURN EXISTS (SELECT FROM unnest(p_chains) AS c(id) WHERE @schema@.has_undos(c.id));
 END $$;
 
--- sending_undos: the run has an unfinished rollback of its own that covers undos. A parent's rollback does not count, because it can be
--- waiting for a sibling that needs this run's concurrency key.
+-- sending_undos: the run has an unfinished rollback of its own. A parent's rollback does not count, because it can be waiting for a
+-- sibling that needs this run's concurrency key. One without undos counts only while it advances by itself: release 0.3.0 waited for
+-- none, so a program may rely on continuing beside one that is blocked.
 CREATE OR REPLACE FUNCTION @schema@.sending_undos(p_run_id uuid) RETURNS boolean
 LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_advanced timestamptz := (SELECT b.advanced_at FROM @schema@.rollbacks b WHERE b.run_id = p_run_id AND b.ended_at IS NULL);
+    v_chains   uuid[];
 BEGIN
-    RETURN CASE WHEN (SELECT b.ended_at IS NULL FROM @schema@.rollbacks b WHERE b.run_id = p_run_id)
-                THEN @schema@.any_has_undos(@schema@.chain_family(p_run_id)) ELSE false END;
+    IF v_advanced IS NULL THEN
+        RETURN false;
+    END IF;
+    v_chains := @schema@.chain_family(p_run_id);
+    IF @schema@.any_has_undos(v_chains) THEN
+        RETURN true;
+    END IF;
+    RETURN v_advanced > statement_timestamp() - interval '1 minute'
+           AND NOT EXISTS (SELECT FROM @schema@.rollback_operations(v_chains) o
+                           WHERE CASE o.status WHEN 'prepared' THEN o.approval = 'pending'
+                                               WHEN 'unknown' THEN o.capability NOT IN ('idempotency_key', 'safe_to_repeat')
+                                               ELSE o.undo_state IS NOT NULL AND @schema@.undo_is_open(o) END);
 END $$;
 
 -- call_undo: the undo of a call, if any: the one that a rollback has chosen, or else that of the latest run with this effect.

@@ -611,7 +611,15 @@ class Run(Generic[Out]):
         call.status = "succeeded" if call._detached else "dispatching"
 
     def _is_sending_undos(self) -> bool:
-        return self._rolling_back and any(call._registered for run in self._family() for call in run._effects)
+        """Return whether new work waits for its rollback. It does not wait for a blocked one that has no undos."""
+        family = self._family() if self._rolling_back else []
+        if any(call._registered for run in family for call in run._effects):
+            return True
+        return self._rolling_back and not any(run._is_blocked() for run in family)
+
+    def _is_blocked(self) -> bool:
+        waits = any(call.status == "unknown" or call.approval == "pending" for call in self.calls.values())
+        return waits or any(call._undo_failed() for call in self._effects)
 
     def _has_result(self) -> bool:
         """Return whether its parent may continue. The response to a failure must not overtake an undo."""

@@ -264,8 +264,16 @@ final class Effects {
                         .anyMatch(call -> call.child == run && call.remains() && !call.detached);
     }
 
+    /** Returns whether new work waits for the rollback. It does not wait for a blocked one that has no undos. */
     boolean isSendingUndos() {
-        return rollingBack && family().stream().anyMatch(Effects::hasUndos);
+        return rollingBack
+                && (family().stream().anyMatch(Effects::hasUndos)
+                        || family().stream().noneMatch(Effects::isBlocked));
+    }
+
+    private boolean isBlocked() {
+        return run.calls().values().stream().anyMatch(call -> call.status.equals("unknown") || call.awaitsApproval())
+                || all.stream().anyMatch(Call::undoFailed);
     }
 
     /** Returns whether the task's parent may continue. The response to a failure must not overtake an undo. */
