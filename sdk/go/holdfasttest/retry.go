@@ -56,6 +56,9 @@ func (t *task) unsettled() bool {
 
 func (t *task) restart(steps []string) {
 	isPlain := len(steps) == 0
+	for _, call := range t.effects {
+		call.reportsFailure = call.reportsFailure && isPlain // a corrected step can rename it
+	}
 	t.earlierCalls, t.replayed = append(t.earlierCalls, t.calls), map[string]*Call{}
 	if t.hasRequestedRollback() {
 		latest := map[string]*Call{}

@@ -57,10 +57,10 @@ func (t *task) family() []*task {
 // sendingUndos reports whether new work waits for its rollback. It does not wait for a blocked one that has no undos.
 func (t *task) sendingUndos() bool {
 	return t.rollingBack &&
-		(slices.ContainsFunc(t.family(), (*task).hasUndos) || !slices.ContainsFunc(t.family(), (*task).blocked))
+		(slices.ContainsFunc(t.family(), (*task).hasUndos) || !slices.ContainsFunc(t.family(), (*task).rollbackBlocked))
 }
 
-func (t *task) blocked() bool {
+func (t *task) rollbackBlocked() bool {
 	return slices.ContainsFunc(t.calls, func(c *Call) bool { return c.Status == "unknown" || c.Approval == "pending" }) ||
 		slices.ContainsFunc(t.effects, (*Call).undoFailed)
 }

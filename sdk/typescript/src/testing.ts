@@ -348,6 +348,7 @@ export class TestRun<Out = unknown> {
   }
 
   private restart(steps: string[]): void {
+    for (const effect of this.effects) effect.reportsFailure &&= !steps.length; // a corrected step can rename it
     this.earlierCalls.push(new Map(this.calls));
     this.rewind([...steps, ...this.requestedRewind(steps)], this.status === "cancelled");
     this.rolledBack = this.diverged = false;
@@ -839,7 +840,8 @@ export class TestRun<Out = unknown> {
 
   /** @internal Does what is possible without time passing. Returns whether there was anything. */
   async progress(): Promise<boolean> {
-    const [before, open] = [this.status, [...this.calls.values()].filter(isOpen)];
+    const statuses = () => [this.status, ...[...this.calls.values()].map((call) => call.status)];
+    const before = statuses();
     const held = this.effects.filter(({ held, call }) => held && call.status === "prepared");
     const released = held.filter((effect) => effect.call.approval === "approved" || !this.hasRival(effect));
     for (const effect of released) this.admit(effect);
@@ -866,7 +868,7 @@ export class TestRun<Out = unknown> {
       !this.awaitedCalls.every(isOpen) ||
       this.signals.some((signal) => this.awaitedSignals.includes(signal.name));
     if (this.rollingBack && this.advanceRollback()) return true;
-    const changed = this.status !== before || released.length > 0 || !open.every(isOpen);
+    const changed = released.length > 0 || !isDeepStrictEqual(before, statuses());
     if (this.status !== "running" || this.executing || !due || this.runner.isQueued(this)) return changed;
     await this.execute();
     return true;

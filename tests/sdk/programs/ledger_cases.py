@@ -527,6 +527,10 @@ CASES = {
         Turn("start plain", BY_CALL, "charge book! sorry charge.undo.compensate", REPORTING, NO_BOOK),
         Turn("retry", "succeeded", "charge book mail", faults=FIXED),
     ],
+    "a retry from a step may rename the report of a failure": [
+        Turn("start plain", BY_CALL, "quote charge book! sorry charge.undo.compensate", [QUOTE, *REPORTING], NO_BOOK),
+        Turn("retry quote", "running", "quote charge book", faults=FIXED),
+    ],
     "the report of a failure holds the same request": [
         Turn("start plain", BY_CALL, "charge book! sorry charge.undo.compensate", REPORTING, NO_BOOK),
         Turn("retry", "running", "charge book", [CHARGE, BOOK, call("mail", value=2)], FIXED),

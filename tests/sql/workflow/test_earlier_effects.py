@@ -492,6 +492,25 @@ def test_a_handler_without_a_journal_does_not_repeat_the_work_that_it_replaced(d
     assert is_held(db, again) and adopt(db, again, train) != "ok"
 
 
+@pytest.mark.parametrize(("build", "held"), [("old", False), ("new", True)])
+def test_new_code_may_have_renamed_the_report_of_a_failure(db, build, held):
+    def serve(build):
+        worker = {"worker": "app", "build": build, "handlers": ["plan"], "tools": [], "waits": []}
+        call(db, "build_report", pod="pod", token=str(uuid.uuid4()), ttl_ms=60000, workers=[worker])
+
+    serve("old")
+    first = start(db)
+    plan(db, first, "s.undo", tool="holdfast.undo", **UNDOABLE)
+    send(db, plan(db, first, "ship", tool="ship")[0], "failed_final")
+    effects(db, first, "sorry", tool="mail")
+    db.commit(item(first, "pod", finish="failed", mailbox={"failure": "handled_call"}), dispatcher="d1")
+    undo_all(db)
+    serve(build)
+    db.retry(task="t")
+    [run] = claim(db)
+    assert is_held(db, plan(db, run, "receipt", tool="mail")[0]) == held
+
+
 def deploy(db, *tools):
     n = len(tools)
     db.sql("SELECT @iface@.register(%s, %s, %s, %s::jsonb[], 'pod')", ["tool"] * n, list(tools), ["d"] * n, ["{}"] * n)

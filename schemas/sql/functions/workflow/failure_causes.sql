@@ -29,3 +29,14 @@ BEGIN
             FROM (SELECT * FROM @schema@.tool_operations x WHERE x.run_id = o.run_id OFFSET 0) f
             WHERE f.status = 'failed_final' AND f.compensates IS NULL) IS TRUE;
 END $$;
+
+-- keeps_names: whether the retry p_run_id would give the call o its old name if it made that call again. New code or a corrected step
+-- can rename it, and a call in `finally` looks like a report.
+CREATE OR REPLACE FUNCTION @schema@.keeps_names(o @schema@.tool_operations, p_run_id uuid, p_first_run_id uuid) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (@schema@.run_build(o.run_id, o.created_at, NULL) = @schema@.run_build(p_run_id, 'infinity', NULL)) IS TRUE
+           AND NOT EXISTS (SELECT FROM @schema@.chain_of(p_first_run_id) AS h(run_id)
+                           CROSS JOIN LATERAL (SELECT * FROM @schema@.run_events x WHERE x.run_id = h.run_id OFFSET 0) e
+                           WHERE e.kind = 'created' AND e.at > o.created_at AND e.detail ? 'from');
+END $$;

@@ -308,6 +308,8 @@ class Run(Generic[Out]):
 
     def _restart(self, steps: list[str]) -> None:
         is_plain = not steps
+        for call in self._effects:
+            call._reports_failure &= is_plain  # a corrected step can rename it
         self._earlier_calls.append(self.calls)
         latest = {name: call for calls in self._earlier_calls for name, call in calls.items()}
         if self._has_requested_rollback():

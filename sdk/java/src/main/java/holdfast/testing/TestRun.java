@@ -337,6 +337,7 @@ public final class TestRun<O> {
     }
 
     private void restart(List<String> steps) {
+        effects.all.forEach(call -> call.reportsFailure &= steps.isEmpty()); // a corrected step can rename it
         effects.earlierCalls.add(new LinkedHashMap<>(calls));
         rewind(
                 Stream.concat(steps.stream(), effects.requestedRewind(journal, steps).stream())
