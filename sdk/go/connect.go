@@ -234,6 +234,10 @@ func (w *Worker) connectOnce(path string, foreground bool) error {
 // exitIfStuck returns once no task code is running. The application gets half of exitTime to finish its requests.
 func (w *Worker) exitIfStuck(router *worker, foreground bool) {
 	start := time.Now()
+	if !router.staysInTask(start.Add(w.exitTime / 4)) {
+		return
+	}
+	defer endSubprocessesAtExit()()
 	if !router.staysInTask(start.Add(w.exitTime / 2)) {
 		return
 	}

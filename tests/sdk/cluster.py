@@ -71,6 +71,13 @@ class Cluster(FullPods):
             self.close()
 
 
+def is_running(pid):
+    try:
+        return "\nState:\tZ" not in Path(f"/proc/{pid}/status").read_text()
+    except OSError:
+        return False
+
+
 def worker_pid(pod):
     return [event["pid"] for event in pod.await_events("worker.started", PATIENCE) if not event["isolation"]][-1]
 

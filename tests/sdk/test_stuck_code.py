@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -12,7 +13,7 @@ import pytest
 
 import holdfast
 from tests.lib.stack import wait_until
-from tests.sdk.cluster import PATIENCE
+from tests.sdk.cluster import PATIENCE, ROOT, is_running
 from tests.sdk.connecting import Listening, begin, notes, unblock
 from tests.sdk.languages import LANGUAGES, command
 
@@ -37,12 +38,26 @@ def await_next_attempt(cluster, task_id, first):
     unblock(cluster, task_id)
 
 
+@contextlib.contextmanager
+def with_subprocess(cluster, words):
+    """Yields an application that has a child and a grandchild, and a function that tells whether the latter runs."""
+    mark = Path(cluster.folder, "subprocess.pid")
+    script = f"""timeout 600 sh -c 'echo $$ >{mark}; exec sleep 600' & exec "$@" """
+    with cluster.application(["sh", "-c", script, "sh", *words]) as app:
+        pid = int(wait_until(mark.read_text, PATIENCE, "the subprocess"))
+        try:
+            yield app, lambda: is_running(pid)
+        finally:
+            if is_running(pid):
+                os.kill(pid, signal.SIGKILL)
+
+
 @pytest.mark.full_except("python-SIGKILL")
 @pytest.mark.parametrize("end", ["SIGKILL", "SIGTERM"])
 @pytest.mark.parametrize("language", LANGUAGES)
 def test_a_process_that_loses_its_pod_exits_before_the_next_attempt(request, cluster, language, end):
     words, pod = command(request, language, "attempts"), cluster.start({"pool.grace_ms": 100})
-    with cluster.application(words) as first, contextlib.ExitStack() as others:
+    with with_subprocess(cluster, words) as (first, subprocess_runs), contextlib.ExitStack() as others:
         work = begin(cluster, "long", "orphan")
         idle = others.enter_context(cluster.application(words))
         cluster.socket = cluster.socket.with_name("other.sock")
@@ -52,6 +67,34 @@ def test_a_process_that_loses_its_pod_exits_before_the_next_attempt(request, clu
             await_next_attempt(cluster, "orphan", first)
             assert (work.result(PATIENCE), first.wait(PATIENCE)) == (second.pid, STUCK_STATUS)
             assert idle.alive()
+            wait_until(lambda: not subprocess_runs(), 10, "the end of the subprocess")
+
+
+@pytest.mark.full_except("python")
+@pytest.mark.parametrize("language", LANGUAGES)
+def test_a_process_whose_code_stops_in_time_keeps_its_subprocesses(request, cluster, language):
+    def is_watched():
+        found = False
+        for path in Path("/proc").glob("[0-9]*/cmdline"):
+            with contextlib.suppress(OSError):
+                found |= path.read_bytes().endswith(b"\0holdfast\0%d\0" % app.pid)
+        return found
+
+    pod = cluster.start({"lease.ttl_ms": 20000})
+    with with_subprocess(cluster, command(request, language, "attempts")) as (app, subprocess_runs):
+        begin(cluster, "long", "late")
+        pod.signal(signal.SIGKILL)
+        wait_until(is_watched, PATIENCE, "the shell that would end them")
+        unblock(cluster, "late")
+        wait_until(lambda: not is_watched(), PATIENCE, "the end of that shell")
+        assert subprocess_runs()
+
+
+def test_every_sdk_ends_subprocesses_with_the_same_script():
+    files = ["python/src/holdfast/_watchdog.py", "typescript/src/watchdog.ts", "go/subprocesses.go"]
+    files += ["java/src/main/java/holdfast/internal/Subprocesses.java"]
+    scripts = [re.search(r"trap .*\$last; do .*?done", (ROOT / "sdk" / f).read_text(), re.DOTALL)[0] for f in files]
+    assert len({tuple(script.split()) for script in scripts}) == 1
 
 
 def test_a_stuck_process_finishes_its_other_work_and_exits(request, cluster):
@@ -73,11 +116,12 @@ def test_a_stuck_process_finishes_its_other_work_and_exits(request, cluster):
 def test_a_process_whose_event_loop_stays_blocked_exits(request, cluster, language, app):
     words = command(request, language, app)
     cluster.start({"worker.app.stop_timeout_ms": 4000})
-    with cluster.application(words) as first:
+    with with_subprocess(cluster, words) as (first, subprocess_runs):
         work = begin(cluster, "render", "render", {"timeout": "1s"})
         with cluster.application(words) as second:
             await_next_attempt(cluster, "render", first)
             assert work.result(PATIENCE) == second.pid
+            wait_until(lambda: not subprocess_runs(), 10, "the end of the subprocess")
 
 
 @contextlib.contextmanager

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from tests.lib.stack import wait_until
-from tests.sdk.cluster import APPS, PATIENCE, Cluster, python_worker, replace_worker
+from tests.sdk.cluster import APPS, PATIENCE, Cluster, is_running, python_worker, replace_worker
 
 pytestmark = pytest.mark.timeout(600)
 
@@ -51,13 +51,6 @@ def cluster(build, postgres, kafka, tmp_path_factory, python_site):
     made.start().await_events("worker.started", PATIENCE)
     yield made
     made.finish()
-
-
-def is_running(pid):
-    try:
-        return "\nState:\tZ" not in Path(f"/proc/{pid}/status").read_text()
-    except OSError:
-        return False
 
 
 def await_program(cluster, name):

@@ -11,11 +11,27 @@ const WHY =
   "holdfast: exiting, because task code did not stop after the connection to the pod ended" +
   " and would overlap its next attempt; see worker.NAME.on_stuck";
 
+/** Kills the descendants of a process once that has ended. Every SDK has this script. */
+const END_SUBPROCESSES = `
+trap '' HUP INT TERM
+children() { cat /proc/"$1"/task/*/children; }
+end() {
+    [ "$1" != $$ ] && kill -STOP "$1" || return
+    for pid in $(children "$1"); do end "$pid"; done
+    kill -KILL "$1"
+}
+while now=$(children "$1"); [ -n "$(head -c1 /proc/"$1"/cmdline)" ]; do
+    before=$last last=$now
+    sleep 0.02
+done
+for pid in $before $last; do end "$pid"; done
+`;
+
 // A step that blocks the event loop hides the end of the connection, so a thread tests it with empty writes.
 // It is given as text, which survives bundling.
 const THREAD = `
   const { writeSync } = require("node:fs");
-  const { parentPort, workerData: { fd, delayMs, why } } = require("node:worker_threads");
+  const { parentPort, workerData: { fd, delayMs, why, script } } = require("node:worker_threads");
   const kill = () => {
     try { writeSync(2, why); } catch {}
     process.kill(process.pid, "SIGKILL");
@@ -24,11 +40,23 @@ const THREAD = `
     wasi.initialize({ exports: { memory: new WebAssembly.Memory({ initial: 1 }) } });
     wasi.wasiImport.proc_exit(${STUCK_STATUS});
   };
-  const lost = () => { clearInterval(probe); setTimeout(kill, delayMs); parentPort.postMessage("lost"); };
+  let timers, shell;
+  const startShell = () => {
+    try {
+      const words = ["-c", script, "holdfast", String(process.pid)];
+      shell = require("node:child_process").spawn("/bin/sh", words, { stdio: "ignore" }).on("error", () => {});
+    } catch {}
+  };
+  const lost = () => {
+    clearInterval(probe);
+    timers ??= [setTimeout(startShell, delayMs / 4), setTimeout(kill, delayMs)];
+    parentPort.postMessage("lost");
+  };
+  const stopped = () => { timers.forEach(clearTimeout); shell?.kill("SIGKILL"); parentPort.close(); };
   const probe = setInterval(() => {
     try { writeSync(fd, ""); } catch (error) { if (error.code === "EPIPE") lost(); }
   }, 500);
-  parentPort.once("message", lost);`;
+  parentPort.on("message", (word) => (word === "lost" ? lost() : stopped()));`;
 
 /**
  * Emits "lost" when the connection has ended. Its descriptor stays open until task code has stopped, because the pod
@@ -56,10 +84,11 @@ export class WatchedSocket extends Socket {
 
 async function watch(socket: Socket, exitMs: number, inTask: () => boolean, shutDown: () => void): Promise<void> {
   const fd = (socket as Handled)._handle?.fd;
-  const workerData = { fd, delayMs: exitMs + 1000, why: `${WHY}\n` };
+  const workerData = { fd, delayMs: exitMs + 1000, why: `${WHY}\n`, script: END_SUBPROCESSES };
   const thread = new Worker(THREAD, { eval: true, execArgv: [], env: {}, workerData });
   thread.on("message", () => socket.destroy());
   thread.on("error", (error) => warn("holdfast: the watchdog thread failed:", error)).unref();
+  const ended = new Promise((resolve) => thread.once("exit", resolve));
   await new Promise((resolve) => socket.once("lost", resolve));
   thread.postMessage("lost");
   const start = performance.now();
@@ -73,5 +102,7 @@ async function watch(socket: Socket, exitMs: number, inTask: () => boolean, shut
     shutDown();
     if (await goesOn(exitMs)) process.exit(STUCK_STATUS);
   }
-  await thread.terminate();
+  thread.ref();
+  thread.postMessage("stopped");
+  await ended;
 }

@@ -19,6 +19,22 @@ _WHY = (
     " and would overlap its next attempt; see worker.NAME.on_stuck"
 )
 
+# Kills the descendants of a process once that has ended. Every SDK has this script.
+_END_SUBPROCESSES = """
+trap '' HUP INT TERM
+children() { cat /proc/"$1"/task/*/children; }
+end() {
+    [ "$1" != $$ ] && kill -STOP "$1" || return
+    for pid in $(children "$1"); do end "$pid"; done
+    kill -KILL "$1"
+}
+while now=$(children "$1"); [ -n "$(head -c1 /proc/"$1"/cmdline)" ]; do
+    before=$last last=$now
+    sleep 0.02
+done
+for pid in $before $last; do end "$pid"; done
+"""
+
 # No thread runs while native code holds the GIL. A timer of faulthandler would, but it cannot see the connection,
 # and would also end a long computation whose lease is valid. Standard input closes when the parent ends.
 _CHILD = """
@@ -30,7 +46,14 @@ hangup.register(0, select.POLLHUP)
 hangup.register(fd, select.POLLRDHUP)
 hangup.poll()
 hangup.unregister(fd)
-if not hangup.poll(delay_ms) and os.getppid() == parent:
+if not hangup.poll(delay_ms // 4) and parent != 1 and os.fork() == 0:
+    try:
+        os.close(fd)
+        os.dup2(os.open(os.devnull, os.O_WRONLY), 2)
+        os.execv("/bin/sh", ["sh", "-c", sys.argv[6], "holdfast", str(parent)])
+    finally:
+        os._exit(1)
+if not hangup.poll(delay_ms - delay_ms // 4) and os.getppid() == parent:
     try:
         if select.select([], [2], [], 0)[1]:
             print(sys.argv[5], file=sys.stderr)
@@ -62,6 +85,11 @@ def _fatal_signal() -> int:
     return signal.SIGRTMAX
 
 
+def _kill_group(leader: int) -> None:
+    with contextlib.suppress(OSError):  # it has ended
+        os.killpg(leader, signal.SIGKILL)
+
+
 @contextlib.contextmanager
 def _child(fd: int, delay_ms: int, private: set[int]) -> Iterator[None]:
     with contextlib.ExitStack() as stack:
@@ -70,13 +98,13 @@ def _child(fd: int, delay_ms: int, private: set[int]) -> Iterator[None]:
             if not os.path.basename(python).startswith(("python", "pypy")):  # embedded, as in uWSGI
                 python = os.path.join(sys.base_exec_prefix, "bin", "python3")
             numbers = [f"{number:d}" for number in (fd, os.getpid(), _fatal_signal(), delay_ms)]
-            command = [python, "-I", "-S", "-c", _CHILD, *numbers, _WHY]
+            command = [python, "-I", "-S", "-c", _CHILD, *numbers, _WHY, _END_SUBPROCESSES]
             child = subprocess.Popen(command, stdin=subprocess.PIPE, pass_fds=[fd], start_new_session=True)
         except Exception as error:
             log.warning("holdfast: on_stuck cannot end code that holds the GIL; its watchdog did not start: %s", error)
         else:
             stack.enter_context(child)
-            stack.callback(child.kill)
+            stack.callback(_kill_group, child.pid)
             assert child.stdin is not None
             private.add(child.stdin.fileno())
             stack.callback(private.discard, child.stdin.fileno())

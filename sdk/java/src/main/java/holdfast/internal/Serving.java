@@ -193,13 +193,18 @@ public final class Serving implements holdfast.Worker {
         if (!refused) {
             report(Level.WARNING, "lost the pod; reconnecting once the running functions have stopped");
         }
-        awaitFunctions(transport.worker);
+        try (var subprocesses = new Subprocesses()) {
+            awaitFunctions(transport.worker, subprocesses);
+        }
         transport = null;
     }
 
-    private void awaitFunctions(Worker worker) {
+    private void awaitFunctions(Worker worker, Subprocesses subprocesses) {
         for (long since = Threads.monotonicMs(); worker.isExecuting(); await(ended, 50)) {
             long waitedMs = Threads.monotonicMs() - since;
+            if (exitMs > 0 && waitedMs >= exitMs / 4 && worker.isInTask()) {
+                subprocesses.endAtExit();
+            }
             boolean stuck = exitMs > 0 && waitedMs >= exitMs / 2 && worker.isInTask();
             if (stuck && transport != null) {
                 String why = "exiting, because task code did not stop after the connection to the pod ended"
