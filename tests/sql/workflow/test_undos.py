@@ -204,6 +204,19 @@ def test_a_requested_rollback_covers_only_earlier_work(db, run):
     assert rewound(db, run, "followed") == {"holdfast.rollback:1"}
 
 
+@pytest.mark.parametrize("later", ["retry", "same run"])
+def test_the_report_of_an_ended_rollback_leaves_out_later_work(db, run, later):
+    call_with_undo(db, run, "charge")
+    if later == "retry":
+        end(db, run)
+    else:
+        request(db, run)
+    assert undo_all(db) == ["charge.undo"]
+    ended = report(db, run)
+    call_with_undo(db, retry(db) if later == "retry" else run, "other")
+    assert report(db, run) == ended and (ended["total"], ended["undone"]) == (1, 1)
+
+
 def test_a_requested_rollback_outlives_the_run(db, run):
     effect(db, run, "reserve")
     pay = effect(db, run, "pay")

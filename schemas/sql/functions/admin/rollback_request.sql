@@ -2,7 +2,7 @@
 CREATE OR REPLACE FUNCTION @schema@.rollback_report(p_run_id uuid) RETURNS jsonb
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
-    RETURN (SELECT @schema@.rollback_summary(b.run_id, b.since) || jsonb_build_object(
+    RETURN (SELECT @schema@.rollback_summary(b.run_id, b.since, b.ended_at) || jsonb_build_object(
                        'by', b.requested_by, 'reason', b.reason, 'started_at', b.started_at, 'ended_at', b.ended_at,
                        'waiting', CASE WHEN b.ended_at IS NULL THEN @schema@.rollback_obstacle(@schema@.rollback_chains(b.run_id)) END)
             FROM @schema@.rollbacks b WHERE b.run_id = p_run_id);

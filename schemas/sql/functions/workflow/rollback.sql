@@ -197,7 +197,10 @@ BEGIN
 END $$;
 
 -- rollback_summary: the rollback of a run as operators and events show it, or what one would do. Lists the newest 200 calls.
-CREATE OR REPLACE FUNCTION @schema@.rollback_summary(p_run_id uuid, p_since timestamptz DEFAULT NULL) RETURNS jsonb
+-- p_until: the end of the rollback. Later work belongs to a retry, or to a function that has continued.
+DROP FUNCTION IF EXISTS @schema@.rollback_summary(uuid, timestamptz);
+CREATE OR REPLACE FUNCTION @schema@.rollback_summary(p_run_id uuid, p_since timestamptz DEFAULT NULL, p_until timestamptz DEFAULT NULL)
+RETURNS jsonb
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
     RETURN (SELECT jsonb_build_object('total', count(*), 'undone', count(*) FILTER (WHERE s.state = 'undone'),
@@ -213,7 +216,8 @@ BEGIN
             FROM (SELECT o.operation_id, o.run_id, o.step_id, o.tool_name, @schema@.rollback_state(o) AS state,
                          nullif(o.declaration ->> 'compensate_tool', '') AS compensate_tool, @schema@.is_unconfirmed(o) AS unconfirmed,
                          row_number() OVER () AS n
-                  FROM @schema@.rollback_calls(@schema@.rollback_chains(p_run_id), p_since) o OFFSET 0) s);
+                  FROM @schema@.rollback_calls(@schema@.rollback_chains(p_run_id), p_since) o
+                  WHERE p_until IS NULL OR @schema@.effect_time(o) <= p_until OFFSET 0) s);
 END $$;
 
 -- start_rollback: the caller holds the lock of the run, which has ended, and has checked that it is not rolling back.
