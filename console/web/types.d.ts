@@ -73,7 +73,7 @@ interface RunState {
 }
 
 type ErrorSummary = { reason: string | null; step: string | null; message: string };
-type RunSummary = RunState & TaskReference & { is_last: boolean; rollback: "in_progress" | "ended" | "child" | null; ended_at: string | null; error: ErrorSummary | null };
+type RunSummary = RunState & TaskReference & { is_last: boolean; rollback: "in_progress" | "ended" | "recovered" | "child" | null; ended_at: string | null; error: ErrorSummary | null };
 type FailureGroup = Record<"group" | "handler" | "first_at" | "last_at", string> & {
   error: ErrorSummary | null;
   count: number;

@@ -37,9 +37,10 @@ static void print_run(const struct invocation *inv, const struct json_value *run
         (void)fputs("  (has a newer run)", stdout);
     const char *rollback = field_text(run, "rollback");
     if (*rollback != '\0')
-        printf("  (%s)", strcmp(rollback, "ended") == 0   ? "rolled back"
-                         : strcmp(rollback, "child") == 0 ? "a child was rolled back"
-                                                          : "being rolled back");
+        printf("  (%s)", strcmp(rollback, "ended") == 0       ? "rolled back"
+                         : strcmp(rollback, "child") == 0     ? "a child was rolled back"
+                         : strcmp(rollback, "recovered") == 0 ? "succeeded after a rollback"
+                                                              : "being rolled back");
     if (!span_eq_text(value_text(run, "outcome"), "created"))
         print_field("  refused: ", run, "outcome");
     print_field("  warning: ", run, "warning");

@@ -14,7 +14,12 @@ const STATUSES = {
   Cancelled: "cancelled",
 };
 
-const ROLLBACKS = { in_progress: "being rolled back", ended: "rolled back", child: "a child was rolled back" };
+const ROLLBACKS = {
+  in_progress: "being rolled back",
+  ended: "rolled back",
+  recovered: "succeeded after a rollback",
+  child: "a child was rolled back",
+};
 
 /** The IDs of the ticked runs. They belong to one URL. */
 const ticked = { hash: "", ids: new Set() };

@@ -22,7 +22,7 @@ type RunInfo struct {
 	Labels    map[string]string `json:"labels"`
 	CreatedAt time.Time         `json:"created_at"`
 	EndedAt   time.Time         `json:"ended_at,omitzero"`
-	Rollback  string            `json:"rollback,omitempty"` // "", "in_progress", "ended", or "child" if only a child task was rolled back
+	Rollback  string            `json:"rollback,omitempty"` // "", "in_progress", "ended", "recovered" if it succeeded afterwards, or "child" if only a child task was rolled back
 }
 
 // Status returns the task's latest run, or [ErrTaskNotFound] if no pod has stored it within two seconds. It needs the API.

@@ -48,8 +48,8 @@ export interface RunInfo {
   labels: Record<string, string>;
   createdAt: Date;
   endedAt?: Date;
-  /** "child": only a child task was rolled back. */
-  rollback?: "in_progress" | "ended" | "child";
+  /** "recovered": the task succeeded afterwards. "child": only a child task was rolled back. */
+  rollback?: "in_progress" | "ended" | "recovered" | "child";
 }
 
 export interface RunFilter {

@@ -217,6 +217,24 @@ def test_the_report_of_an_ended_rollback_leaves_out_later_work(db, run, later):
     assert report(db, run) == ended and (ended["total"], ended["undone"]) == (1, 1)
 
 
+@pytest.mark.parametrize("nested", [False, True])
+def test_a_list_tells_a_success_after_a_rollback_from_one_that_was_undone(db, run, nested):
+    def listed():
+        return call(db, "admin_runs", task=own.task_id)["items"][0]["rollback"]
+
+    own = child(db, run) if nested else run
+    call_with_undo(db, own, "first")
+    request(db, own)
+    undo_all(db)
+    call_with_undo(db, own, "second")
+    end(db, own, "succeeded")
+    assert listed() == "recovered"
+    if nested:
+        end(db, run)
+    rollback(db)
+    assert (undo_all(db), listed(), report(db, own)["undone"]) == (["second.undo"], "ended", 2)
+
+
 def test_a_requested_rollback_outlives_the_run(db, run):
     effect(db, run, "reserve")
     pay = effect(db, run, "pay")

@@ -86,8 +86,8 @@ BEGIN
     RETURN v_failure;
 END $$;
 
--- listed_rollback: in_progress or ended if the run has a rollback; child if only a child that failed or was cancelled has one, which a
--- retry of the run would repeat; otherwise NULL.
+-- listed_rollback: in_progress or ended if the run has a rollback; recovered if it succeeded after one, so that its result stands;
+-- child if only a child that failed or was cancelled has one, which a retry of the run would repeat; otherwise NULL.
 CREATE OR REPLACE FUNCTION @schema@.listed_rollback(p_run_id uuid, p_status text) RETURNS text
 LANGUAGE plpgsql STABLE SET plan_cache_mode = force_generic_plan AS $$
 BEGIN
@@ -95,7 +95,9 @@ BEGIN
         RETURN NULL;
     END IF;
     RETURN coalesce(
-        (SELECT CASE WHEN b.ended_at IS NULL THEN 'in_progress' ELSE 'ended' END FROM @schema@.rollbacks b WHERE b.run_id = p_run_id),
+        (SELECT CASE WHEN b.ended_at IS NULL THEN 'in_progress'
+                     WHEN p_status = 'succeeded' AND b.reason = 'the task requested it' AND b.requested_by IS NULL THEN 'recovered'
+                     ELSE 'ended' END FROM @schema@.rollbacks b WHERE b.run_id = p_run_id),
         (SELECT 'child' FROM @schema@.child_runs c
           CROSS JOIN LATERAL (SELECT x.first_run_id, x.status FROM @schema@.agent_runs x WHERE x.run_id = c.run_id OFFSET 0) r
           WHERE p_status <> 'succeeded' AND c.parent_run_id = p_run_id

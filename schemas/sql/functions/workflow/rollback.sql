@@ -287,8 +287,10 @@ BEGIN
     LOOP
         PERFORM @schema@.rewind_journal(c.run_id, c.steps) -- otherwise, see requested_rewind()
         WHERE NOT EXISTS (SELECT FROM @schema@.operations_of_chain(c.first_run_id) o WHERE o.tool_name = 'holdfast.rollback');
-        INSERT INTO @schema@.rollbacks (run_id, reason, started_at, advanced_at, ended_at)
-        VALUES (c.run_id, 'its parent was rolled back', p_t, p_t, p_t) ON CONFLICT DO NOTHING;
+        INSERT INTO @schema@.rollbacks AS b (run_id, reason, started_at, advanced_at, ended_at)
+        VALUES (c.run_id, 'its parent was rolled back', p_t, p_t, p_t)
+        ON CONFLICT (run_id) DO UPDATE SET reason = excluded.reason, ended_at = p_t
+        WHERE b.reason = 'the task requested it' AND b.requested_by IS NULL AND b.ended_at IS NOT NULL;
     END LOOP;
     UPDATE @schema@.rollbacks b SET ended_at = p_t WHERE b.run_id = p_run_id;
     -- Not "run.*": clients take the latest such event of a task for its result.

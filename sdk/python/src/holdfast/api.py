@@ -48,7 +48,8 @@ class RunInfo:
     labels: dict[str, str]
     created_at: datetime
     ended_at: datetime | None
-    rollback: Literal["in_progress", "ended", "child"] | None = None  # "child": only a child task was rolled back
+    # "recovered": the task succeeded afterwards. "child": only a child task was rolled back.
+    rollback: Literal["in_progress", "ended", "recovered", "child"] | None = None
 
 
 @dataclass(frozen=True)

@@ -13,7 +13,8 @@ import java.util.TreeMap;
  * @param handler the task's name
  * @param status "pending", "running", "succeeded", "failed" or "cancelled"
  * @param endedAt null while the run is active
- * @param rollback null, "in_progress", "ended", or "child" if only a child task was rolled back
+ * @param rollback null, "in_progress", "ended", "recovered" if the task succeeded afterwards, or "child" if only a
+ *     child task was rolled back
  */
 public record RunInfo(
         String taskId,
