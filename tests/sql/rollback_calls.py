@@ -2,7 +2,7 @@
 
 from database import intent
 from retention_calls import call
-from verbs import answered, compensate, undo_due
+from verbs import answered, compensate, undo_due, undo_refused
 from workflow_calls import claim, commit, drain
 
 UNDOABLE = {"compensate_tool": "refund"}
@@ -49,6 +49,15 @@ def undo_next(db, verdict="succeeded"):
 
 def undo_all(db):
     return list(iter(lambda: undo_next(db), None))
+
+
+def try_to_compensate(db):
+    drain(db)
+    [due] = undo_due(db)
+    [made] = compensate(db, {"operation_id": due.operation_id, "tool": due.undo_tool, "by": "on_cancel"})
+    assert made.outcome == "not_allowed"
+    undo_refused(db, {"operation_id": due.operation_id})
+    return made.detail
 
 
 def report(db, run):

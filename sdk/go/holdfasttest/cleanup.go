@@ -55,6 +55,41 @@ func (t *task) repeatsUndo(call *Call) bool {
 	})
 }
 
+// undoWasAdded reports whether a retry has added an undo to this work of an earlier run.
+func (t *task) undoWasAdded(call *Call) bool {
+	isUndo := func(e *wire.Entry) bool { return e.Kind == "undo" && (e.Name == call.Name || e.Value == call.Name) }
+	first := t.runID
+	if i := slices.IndexFunc(t.journal, func(row wire.Row) bool { return slices.ContainsFunc(row.Entries, isUndo) }); i >= 0 {
+		first = t.journal[i].RunID
+	}
+	for _, row := range t.journal {
+		if call.registered == nil || row.RunID == first {
+			break
+		} else if call.registered.After != nil || row.RunID == call.runID {
+			return true
+		}
+	}
+	return false
+}
+
+// skipsWork reports whether a retry has diverged, or has forgotten work of an earlier run and not done it again.
+func (t *task) skipsWork() bool {
+	forgotten := map[string]bool{}
+	for _, row := range t.journal {
+		for _, e := range row.Entries {
+			delete(forgotten, e.Name)
+			isWork := e.Type == "response" || slices.Contains([]string{"step", "call", "child", "event"}, e.Kind)
+			if isWork && e.Error == "" && row.RunID != t.runID {
+				forgotten[e.Name] = true
+			}
+		}
+	}
+	for _, e := range inherited(t.journal) {
+		delete(forgotten, e.Name)
+	}
+	return t.diverged || len(forgotten) > 0
+}
+
 func (t *task) failedCalls() (n int) {
 	for _, call := range t.calls {
 		if call.Status == "failed_final" {

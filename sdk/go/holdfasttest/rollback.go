@@ -5,6 +5,7 @@ package holdfasttest
 import (
 	"bytes"
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -131,6 +132,8 @@ func (t *task) startUndo(call *Call, later []*Call) {
 	undo, err := t.compensation(call)
 	if call.cleanedUp || slices.ContainsFunc(later, func(c *Call) bool { return stem(c.Name) == undo.Tool && c.Tool != undo.Tool }) {
 		err = fmt.Errorf("the task went on to a step or call named %s", undo.Tool)
+	} else if t.undoWasAdded(call) && slices.ContainsFunc(t.root().family(), (*task).skipsWork) {
+		err = errors.New("an earlier run lacked this undo, and may have undone the effect itself")
 	}
 	failure := slices.IndexFunc(t.calls, func(other *Call) bool { return other.Status == "failed_final" })
 	for _, own := range later {

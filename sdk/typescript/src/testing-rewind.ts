@@ -74,3 +74,20 @@ export function skippedCleanup(journal: JournalRow[], standing: string[]): strin
   }
   return undefined;
 }
+
+/** Returns the runs before `runId` that precede the first undo with this name, or of this call. */
+export function runsWithoutUndo(journal: JournalRow[], name: string, runId: string): string[] {
+  const isUndo = (entry: Entry) => entry.kind === "undo" && (entry.name === name || entry.value === name);
+  const runs = [...journal.map((row) => row.run_id), runId];
+  return runs.slice(0, runs.indexOf(journal.find((row) => row.entries.some(isUndo))?.run_id ?? runId));
+}
+
+/** Returns whether the retry `runId` has forgotten work of an earlier run, and has not done it again. */
+export function hasForgottenWork(journal: JournalRow[], runId: string): boolean {
+  const forgotten = new Map<string | undefined, boolean>();
+  for (const row of journal)
+    for (const { type, name, kind = type, error } of row.entries as Entry[])
+      forgotten.set(name, row.run_id !== runId && error === undefined && ["step", "call", "child", "event", "response"].includes(kind));
+  for (const { name } of inherited(journal)) forgotten.delete(name);
+  return [...forgotten.values()].includes(true);
+}

@@ -17,7 +17,7 @@ import { REPLY } from "./live.js";
 import { operationName, storedName } from "./requests.js";
 import { NoReply } from "./streams.js";
 import { compensationRequest, type Kind, NotModelled, unaccepted } from "./testing-options.js";
-import { beforeKeptRollback, recordedNames, rewind, skippedCleanup } from "./testing-rewind.js";
+import { beforeKeptRollback, hasForgottenWork, recordedNames, rewind, runsWithoutUndo, skippedCleanup } from "./testing-rewind.js";
 import { clearTimeout, setTimeout } from "./timers.js";
 import { OMITTED, runLookup, runTool } from "./tools.js";
 import { revive } from "./type-changes.js";
@@ -99,7 +99,7 @@ interface Effect {
   /** The task's own code may have undone it. */
   cleanedUp?: boolean;
   /** An undo that the task has registered. */
-  registered?: { tool: string; request?: unknown };
+  registered?: { tool: string; request?: unknown; after?: string };
   undo?: Call;
   /** Decided by an operator, or for a child by a rollback. */
   gone?: boolean;
@@ -510,6 +510,10 @@ export class TestRun<Out = unknown> {
       if (same) return void (effect.gone = same.gone = true);
       if (effect.cleanedUp || later.some((other) => stem(other.call.name) === undo.tool && other.call.tool !== undo.tool))
         throw new RangeError(`the task went on to a step or call named ${undo.tool}`);
+      const earlier = registered ? runsWithoutUndo(this.journal, call.name, this.runId) : [];
+      const added = registered?.after === undefined ? earlier.includes(runId) : earlier.length > 0;
+      if (added && this.root().family().some((run) => run.diverged || hasForgottenWork(run.journal, run.runId)))
+        throw new RangeError("an earlier run lacked this undo, and may have undone the effect itself");
       const calls = [...this.calls.values()];
       const failure = calls.findIndex((other) => other.status === "failed_final");
       const responded = failure >= 0 && own.some((other) => calls.indexOf(other.call) > failure);

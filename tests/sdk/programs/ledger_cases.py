@@ -782,6 +782,35 @@ DEPLOYS = {
         Turn("start plain", "failed call_failed", "charge mail!", [BARE_CHARGE, MAIL], NO_MAIL),
         Turn("retry", "failed call_failed, rolled back", f"mail! {REFUNDED}", [CHARGE, MAIL]),
     ],
+    "an added undo waits if the retry forgets a cleanup step": [
+        Turn("start plain", FAILED, "charge mail! pack", [BARE_CHARGE, CLEANUP], NO_MAIL),
+        Turn("retry mail", "failed call_failed", "mail!", [CHARGE, MAIL]),
+        Turn("gone charge", BY_CALL),
+    ],
+    "an added undo waits if the retry diverges at cleanup": [
+        Turn("start plain", FAILED, "charge mail! pack", [BARE_CHARGE, CLEANUP], NO_MAIL),
+        Turn("retry", "failed replay_diverged", "", [CHARGE, MAIL]),
+        Turn("rollback", "failed replay_diverged"),
+        Turn("gone charge", "failed replay_diverged, rolled back"),
+    ],
+    "the added undo of a step waits if the retry forgets a cleanup call": [
+        Turn("start plain", FAILED, "reserve pack sorry", [BARE_RESERVE, PACK, SORRY, FAIL]),
+        Turn("retry pack", FAILED, "pack", [RESERVE, PACK, FAIL]),
+        Turn("gone reserve.undo", UNDONE),
+    ],
+    "a child's added undo waits if its parent forgets cleanup": [
+        Turn("start plain", FAILED, "charge pack", [attempt(child("a", BARE_CHARGE, FAIL), PACK, FAIL)]),
+        Turn("retry a", "running", "", [child("a", CHARGE, FAIL)]),
+        Turn("gone a/charge", "failed child_failed"),
+    ],
+    "an added undo is sent if the retry keeps or repeats all work": [
+        Turn("start plain", FAILED, "charge quote pack", [BARE_CHARGE, QUOTE, PACK, FAIL]),
+        Turn("retry pack", UNDONE, f"pack {REFUNDED}", [CHARGE, QUOTE, PACK, FAIL]),
+    ],
+    "the undo of a repeated step does not wait for earlier cleanup": [
+        Turn("start plain", FAILED, "reserve mail! pack", [BARE_RESERVE, CLEANUP], NO_MAIL),
+        Turn("retry reserve", BY_CALL, f"reserve mail! {RELEASED}", [RESERVE, MAIL]),
+    ],
     "an added undo does not repeat an earlier refund": [
         Turn("start plain", "running", "charge give-back", [BARE_CHARGE, OWN_REFUND, wait()]),
         Turn("signal go", UNDONE, "", [CHARGE, OWN_REFUND, wait(), FAIL]),

@@ -5,8 +5,20 @@ import random
 import pytest
 from database import intent, item
 from retention_calls import call, start
-from rollback_calls import UNDOABLE, child, effect, end, endings, report, retry, rollback, undo_all, undo_next
-from verbs import answered, close_undo, compensate, resolve, sent, undo_due, undo_refused
+from rollback_calls import (
+    UNDOABLE,
+    child,
+    effect,
+    end,
+    endings,
+    report,
+    retry,
+    rollback,
+    try_to_compensate,
+    undo_all,
+    undo_next,
+)
+from verbs import answered, close_undo, compensate, resolve, sent, undo_due
 from workflow_calls import claim, commit, declare, drain
 
 
@@ -300,15 +312,6 @@ def refund(db, run, name, digest):
     if db.operation(one["operation_id"]).status == "prepared":
         answered(db, db.dispatch("d1", one["operation_id"])[0])
     return one["operation_id"]
-
-
-def try_to_compensate(db):
-    drain(db)
-    [due] = undo_due(db)
-    [made] = compensate(db, {"operation_id": due.operation_id, "tool": due.undo_tool, "by": "on_cancel"})
-    assert made.outcome == "not_allowed"
-    undo_refused(db, {"operation_id": due.operation_id})
-    return made.detail
 
 
 def test_a_refund_by_the_task_counts_for_one_charge(db, run):

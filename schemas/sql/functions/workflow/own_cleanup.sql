@@ -16,12 +16,19 @@ BEGIN
     WHERE r.run_id = p_run_id AND n.times IS NOT NULL;
 END $$;
 
--- covering_chains: the chains of the rollback that has chosen an effect.
+-- choosing_rollback: the run whose rollback has chosen an effect, or NULL.
+CREATE OR REPLACE FUNCTION @schema@.choosing_rollback(o @schema@.tool_operations) RETURNS uuid
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (SELECT e.detail ->> 'rollback_of' FROM @schema@.operation_evidence e
+            WHERE e.operation_id = o.operation_id AND e.kind = 'rollback' ORDER BY e.at DESC LIMIT 1)::uuid;
+END $$;
+
+-- covering_chains: the chains of that rollback.
 CREATE OR REPLACE FUNCTION @schema@.covering_chains(o @schema@.tool_operations) RETURNS uuid[]
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
-    RETURN @schema@.chain_family((SELECT e.detail ->> 'rollback_of' FROM @schema@.operation_evidence e
-                                  WHERE e.operation_id = o.operation_id AND e.kind = 'rollback' ORDER BY e.at DESC LIMIT 1)::uuid);
+    RETURN @schema@.chain_family(@schema@.choosing_rollback(o));
 END $$;
 
 -- has_named_cleanup: whether a step, child or call of another tool has followed the effect under the name of its compensating tool.
@@ -76,6 +83,8 @@ END $$;
 -- only a call that follows a failed call counts there.
 CREATE OR REPLACE FUNCTION @schema@.compensation_doubt(o @schema@.tool_operations) RETURNS text
 LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_removed text := @schema@.removed_cleanup(o);
 BEGIN
     IF @schema@.has_named_cleanup(o) THEN
         RETURN format('the task went on to a step or call named %s, which may have done the work of that tool; '
@@ -83,6 +92,8 @@ BEGIN
     ELSIF EXISTS (SELECT FROM @schema@.undone_call(o) c, @schema@.later_names(c) x
                   WHERE NOT EXISTS (SELECT FROM @schema@.tool_operations u WHERE u.run_id = x.run_id AND u.step_id = x.step_id || '.undo' OFFSET 0)) THEN
         RETURN 'a retry continued with code that lacks this undo, and may have its own; check whether the effect remains';
+    ELSIF v_removed IS NOT NULL THEN
+        RETURN format('an earlier run did not rely on this rollback, and %s may have undone the effect; check whether it remains', v_removed);
     END IF;
     RETURN (SELECT format('the task called %s itself, as %s and with another request; check whether the effect remains',
                           u.tool_name, u.operation_id)

@@ -54,16 +54,22 @@ LANGUAGE sql STABLE AS $$
     WHERE NOT o.detached AND NOT o.declaration @> '{"detached": true}'
 $$;
 
+-- chain_ancestry: the chain of a run and all chains above it.
+CREATE OR REPLACE FUNCTION @schema@.chain_ancestry(p_run_id uuid) RETURNS SETOF uuid
+LANGUAGE sql STABLE AS $$
+    WITH RECURSIVE above(chain) AS (
+        SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id
+        UNION
+        SELECT (SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = o.run_id)
+        FROM above a, @schema@.parent_operations(a.chain) o)
+    SELECT a.chain FROM above a
+$$;
+
 -- rolling_back: whether an unfinished rollback covers the run: that of its chain, or of a parent's.
 CREATE OR REPLACE FUNCTION @schema@.rolling_back(p_run_id uuid) RETURNS boolean
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
-    RETURN EXISTS (WITH RECURSIVE above(chain) AS (
-                       SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id
-                       UNION
-                       SELECT (SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = o.run_id)
-                       FROM above a, @schema@.parent_operations(a.chain) o)
-                   SELECT FROM above a, @schema@.chain_of(a.chain) AS h(run_id)
+    RETURN EXISTS (SELECT FROM @schema@.chain_ancestry(p_run_id) AS a(chain), @schema@.chain_of(a.chain) AS h(run_id)
                    WHERE CASE WHEN (SELECT b.ended_at IS NULL FROM @schema@.rollbacks b WHERE b.run_id = h.run_id)
                               THEN @schema@.rollback_limit(a.chain) = 'infinity' OR @schema@.rollback_chains(h.run_id)
                                    @> ARRAY(SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id) END);

@@ -6,6 +6,8 @@ from collections.abc import Collection, Mapping
 from ._requests import stored_name
 from ._values import Object
 
+_WORK = ("step", "call", "child", "event", "response")
+
 
 def _inherited(journal: list[Object]) -> list[Object]:
     """Return the entries that a retry of the last run keeps, and that run's marks of a response to a failure."""
@@ -75,6 +77,21 @@ def skipped_cleanup(journal: list[Object], standing: Collection[str]) -> str | N
         builds |= (is_work and name in kept) or name in standing
         failed |= builds and "error" in entry and name not in kept
     return None
+
+
+def runs_without_undo(journal: list[Object], name: str, run_id: str) -> set[str]:
+    """Return the runs before `run_id` that precede the first undo with this name, or of this call."""
+    undos = ((row, entry) for row in journal for entry in row["entries"] if entry.get("kind") == "undo")
+    first = next((row["run_id"] for row, entry in undos if name in (entry["name"], entry["value"])), run_id)
+    return set(itertools.takewhile(lambda run: run != first, (row["run_id"] for row in journal)))
+
+
+def has_forgotten_work(journal: list[Object], run_id: str) -> bool:
+    """Return whether the retry `run_id` has forgotten work of an earlier run, and has not done it again."""
+    latest = {entry["name"]: (row["run_id"], entry) for row in journal for entry in _named(row)}
+    kept = {entry["name"] for entry in _inherited(journal)}
+    forgotten = (entry for name, (run, entry) in latest.items() if run != run_id and name not in kept)
+    return any("error" not in entry and entry.get("kind", entry["type"]) in _WORK for entry in forgotten)
 
 
 def _named(row: Object) -> list[Object]:

@@ -25,7 +25,7 @@ from ._event_waits import EventKey, signal_name
 from ._json import stored
 from ._requests import operation_name, stored_name
 from ._testing_options import NotModelled as NotModelled
-from ._testing_rewind import before_kept_rollback, rewind, skipped_cleanup
+from ._testing_rewind import before_kept_rollback, has_forgotten_work, rewind, runs_without_undo, skipped_cleanup
 from ._type_changes import TypeChangeWarning as TypeChangeWarning
 from ._values import (
     Duration,
@@ -457,6 +457,11 @@ class Run(Generic[Out]):
                 return
             if call._cleaned_up or any(_stem(other.name) == tool != other.tool for other in later):
                 raise LookupError(f"the task went on to a step or call named {tool}")
+            earlier = runs_without_undo(self._journal, call.name, self._run_id) if registered else set()
+            if (earlier if "after" in registered else run_id in earlier) and any(
+                run._diverged or has_forgotten_work(run._journal, run._run_id) for run in self._root()._family()
+            ):
+                raise LookupError("an earlier run lacked this undo, and may have undone the effect itself")
             after_failure = itertools.dropwhile(lambda other: other.status != "failed_final", self.calls.values())
             if any(other in own for other in after_failure) if registered else own and tool != call.tool:
                 raise LookupError(f"the task called {tool} itself, with another request")

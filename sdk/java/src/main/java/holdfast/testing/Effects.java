@@ -397,6 +397,9 @@ final class Effects {
         }
         if (call.cleanedUp || later.stream().anyMatch(own -> stem(own.name).equals(tool) && !own.tool.equals(tool))) {
             undo.settle(false, Json.object("detail", "the task went on to a step or call named " + tool));
+        } else if (call.owner.undoWasAdded(call) && root().family().stream().anyMatch(task -> task.run.skipsWork())) {
+            String detail = "an earlier run lacked this undo, and may have undone the effect itself";
+            undo.settle(false, Json.object("detail", detail));
         }
         for (Call own : later) {
             if (own.hasRequestOf(undo)) {

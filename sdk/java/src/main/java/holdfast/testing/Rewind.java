@@ -14,8 +14,43 @@ import java.util.TreeSet;
 /** The model of how the pod rewinds a journal for a retry (schemas/messages/journal.c). */
 final class Rewind {
     private static final Set<String> INHERITABLE = Set.of("start", "done", "lost", "fired");
+    private static final Set<String> WORK = Set.of("step", "call", "child", "event", "response");
 
     private Rewind() {}
+
+    /** Returns whether the retry, or one before it, has added an undo to this work of an earlier run. */
+    static boolean undoWasAdded(List<JsonNode> journal, Call call, String runId) {
+        Set<String> withUndo = new HashSet<>(Set.of(runId));
+        for (JsonNode row : journal) {
+            for (JsonNode entry : row.get("entries")) {
+                if (text(entry, "kind").equals("undo")
+                        && List.of(text(entry, "name"), text(entry, "value")).contains(call.name)) {
+                    withUndo.add(text(row, "run_id"));
+                }
+            }
+        }
+        return call.registered != null
+                && journal.stream()
+                        .map(row -> text(row, "run_id"))
+                        .takeWhile(run -> !withUndo.contains(run))
+                        .anyMatch(run -> call.registered.has("after") || run.equals(call.runId));
+    }
+
+    /** Returns whether the retry has forgotten work of an earlier run, and has not done it again. */
+    static boolean hasForgottenWork(List<JsonNode> journal, String runId) {
+        Set<String> forgotten = new HashSet<>();
+        for (JsonNode row : journal) {
+            for (JsonNode entry : row.get("entries")) {
+                forgotten.remove(text(entry, "name"));
+                boolean isWork = WORK.contains(text(entry, entry.has("kind") ? "kind" : "type"));
+                if (isWork && !entry.has("error") && !text(row, "run_id").equals(runId)) {
+                    forgotten.add(text(entry, "name"));
+                }
+            }
+        }
+        inherited(journal).forEach(entry -> forgotten.remove(text(entry, "name")));
+        return !forgotten.isEmpty();
+    }
 
     static Set<String> recordedNames(List<JsonNode> journal) {
         Set<String> names = new TreeSet<>();

@@ -454,6 +454,14 @@ public final class TestRun<O> {
         }
     }
 
+    boolean undoWasAdded(Call call) {
+        return Rewind.undoWasAdded(journal, call, runId);
+    }
+
+    boolean skipsWork() {
+        return effects.diverged || Rewind.hasForgottenWork(journal, runId);
+    }
+
     private void registerUndo(JsonNode undo) {
         if (undo.has("call")) {
             calls.get(undo.get("call").asText()).registered = undo;
