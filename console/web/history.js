@@ -30,6 +30,7 @@ const EVIDENCE = {
   response: "Response received",
   unknown: "Outcome unknown",
   expired: "No response before the claim expired",
+  abandoned: "The tool function did not return, and is no longer waited for",
   late: "Response arrived late",
   query: "Status queried",
   converged: "Outcome confirmed",

@@ -4,10 +4,11 @@ from datetime import UTC, datetime, timedelta
 
 import flow_calls
 import pytest
+import verbs
 from database import intent, lease
 from retention_calls import call, start
-from rollback_calls import child, effect, end, endings, report, rollback, undo_all, undo_next
-from verbs import answered, compensate, undo_due
+from rollback_calls import child, effect, end, endings, report, rollback, try_to_compensate, undo_all, undo_next
+from verbs import answered, compensate, said, undo_due
 from workflow_calls import apply, claim, commit, declare, drain, due, miss_three
 
 
@@ -145,6 +146,39 @@ def test_only_an_old_attempt_of_a_call_with_an_undo_is_overdue(db, run):
     assert [linger(db, operation, 60000) for operation in operations] == [False, False]
     db.sql("UPDATE @schema@.lingering_calls SET since = since - interval '10 min'")
     assert [linger(db, operation, 60000) for operation in operations] == [True, False]
+
+
+@pytest.mark.parametrize("added", [False, True])
+def test_an_undo_that_is_added_after_an_attempt_was_abandoned_needs_an_operator(db, run, added):
+    operation = effect(db, run, "s", {})
+    if not added:
+        register_undo(db, run, call="s")
+    linger(db, operation, 60000)
+    db.sql("UPDATE @schema@.lingering_calls SET since = since - interval '10 min'")
+    linger(db, operation, 60000)
+    db.sql("UPDATE @schema@.lingering_calls SET expires_at = now()")
+    if added:
+        register_undo(db, run, call="s")
+    end(db, run)
+    if added:
+        assert "may still be executing" in try_to_compensate(db)
+    assert undo_all(db) == ([] if added else ["s.undo"])
+
+
+@pytest.mark.parametrize("repeated", [False, True])
+def test_an_undo_that_is_added_to_a_repeated_safe_call_needs_an_operator(db, run, repeated):
+    one = intent(run, "s", capability="safe_to_repeat", declaration={"max_attempts": 3})
+    commit(db, run, intents=[one])
+    [claimed] = db.dispatch("d1", one["operation_id"])
+    if repeated:
+        said(db, "record_unknown", claimed)
+        [claimed] = verbs.claim(db, one["operation_id"], verb="claim_unknown")
+    answered(db, claimed, "succeeded")
+    register_undo(db, run, call="s")
+    end(db, run)
+    if repeated:
+        assert "may still be executing" in try_to_compensate(db)
+    assert undo_all(db) == ([] if repeated else ["s.undo"])
 
 
 @pytest.mark.parametrize("ending", ["return", "expiry"])

@@ -2,7 +2,8 @@
 
 -- report_lingering: each attempt counts as executing for p_ttl_ms from now; 0 ends that.                interface; worker
 -- Returns the overdue items: after ten minutes, these must be stopped for the sake of an undo. An unsettled call that has only its
--- tool's compensation is left to execute, as in 0.3.0.
+-- tool's compensation is left to execute, as in 0.3.0. The pod stops reporting the other attempts of that age, so they
+-- get the evidence "abandoned".
 -- Errors: 22023, 25001. Locks: rows of lingering_calls.
 CREATE OR REPLACE FUNCTION @iface@.report_lingering(p_operation_ids text[], p_attempts integer[], p_ttl_ms bigint[])
 RETURNS TABLE (item integer)
@@ -25,6 +26,9 @@ BEGIN
         RETURN QUERY SELECT n FROM @schema@.tool_operations o
         WHERE o.operation_id = p_operation_ids[n]
           AND CASE WHEN o.status = 'succeeded' THEN @schema@.is_part_of_undo(o) ELSE EXISTS (SELECT FROM @schema@.call_undo(o)) END;
+        CONTINUE WHEN FOUND OR @schema@.has_evidence(p_operation_ids[n], 'abandoned');
+        INSERT INTO @schema@.operation_evidence (at, operation_id, attempt, kind)
+        SELECT t, o.operation_id, p_attempts[n], 'abandoned' FROM @schema@.tool_operations o WHERE o.operation_id = p_operation_ids[n];
     END LOOP;
     DELETE FROM @schema@.lingering_calls l
     WHERE l.ctid = ANY (ARRAY(SELECT x.ctid FROM @schema@.lingering_calls x WHERE x.expires_at <= t FOR UPDATE SKIP LOCKED));
@@ -35,4 +39,13 @@ CREATE OR REPLACE FUNCTION @schema@.is_lingering(p_operation_id text) RETURNS bo
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN EXISTS (SELECT FROM @schema@.lingering_calls l WHERE l.operation_id = p_operation_id AND l.expires_at > statement_timestamp());
+END $$;
+
+-- has_untracked_attempt: for an undo that a deploy has added, whether an attempt of its call may be executing unreported. Internal.
+CREATE OR REPLACE FUNCTION @schema@.has_untracked_attempt(o @schema@.tool_operations) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN EXISTS (SELECT FROM @schema@.undone_call(o) c, @schema@.same_effect(c) x
+                   WHERE (x.capability = 'safe_to_repeat' AND x.attempts - x.attempts_not_sent > 1)
+                      OR @schema@.has_evidence(x.operation_id, 'abandoned'));
 END $$;

@@ -94,6 +94,8 @@ BEGIN
         RETURN 'a retry continued with code that lacks this undo, and may have its own; check whether the effect remains';
     ELSIF v_removed IS NOT NULL THEN
         RETURN format('an earlier run did not rely on this rollback, and %s may have undone the effect; check whether it remains', v_removed);
+    ELSIF @schema@.has_untracked_attempt(o) THEN
+        RETURN 'an attempt from before this undo was deployed may still be executing; restart its worker, then use holdfast op compensate';
     END IF;
     RETURN (SELECT format('the task called %s itself, as %s and with another request; check whether the effect remains',
                           u.tool_name, u.operation_id)
