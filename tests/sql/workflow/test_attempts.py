@@ -142,6 +142,34 @@ def test_a_hook_does_not_repeat_the_rollback(db, nested):
     assert db.one("SELECT @schema@.held_for(%s) #>> '{0,operation_id}'", refund["operation_id"]) == charge
 
 
+@pytest.mark.parametrize(
+    ("had_hook", "adopted", "held"), [(False, False, True), (False, True, False), (True, False, False)]
+)
+def test_a_hook_does_not_repeat_the_cleanup_that_it_has_replaced(db, had_hook, adopted, held):
+    declare(db, **{"on_failure": "alert"} if had_hook else {})
+    declare(db, "alert")
+    db.submit({"task": "t"})
+    [run] = claim(db)
+    effect(db, run, "repay", {})
+    commit(db, run, finish="failed", output={})
+    start_hooks(db)
+    claim(db)
+    declare(db, on_failure="alert")
+    db.retry(task="t", allow_after_hook=True)
+    [run] = claim(db)
+    if adopted:
+        effect(db, run, "repay", {})
+    commit(db, run, finish="failed", output={})
+    start_hooks(db)
+    [hook] = claim(db)
+    operation = effect(db, hook, "again", {}, verdict=None)
+    db.sql("SELECT @schema@.review_held_calls()")
+    reason = db.one(
+        "SELECT @schema@.explain_approval(o) FROM @schema@.tool_operations o WHERE operation_id = %s", operation
+    )
+    assert "without the hook" in reason["message"] if held else reason is None
+
+
 @pytest.mark.parametrize("option", ["fresh", "allow_after_hook"])
 @pytest.mark.parametrize("nested", [False, True])
 def test_a_retry_does_not_build_on_work_that_a_hook_may_undo(db, nested, option):

@@ -105,3 +105,19 @@ BEGIN
                                @schema@.skipped_work(c.id, v_began, v_added OR b.reason <> 'rollback_on = cancel') AS w(work)
             WHERE w.work IS NOT NULL LIMIT 1);
 END $$;
+
+-- cleanup_before_hook: for a call of a failure hook, the calls of its tool that the failed retry has left out, if a run that failed
+-- without a hook made them. The hook may have replaced that code.
+CREATE OR REPLACE FUNCTION @schema@.cleanup_before_hook(p_failed uuid, p_tool text) RETURNS SETOF @schema@.tool_operations
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    r @schema@.agent_runs := (SELECT x FROM @schema@.agent_runs x WHERE x.run_id = p_failed);
+BEGIN
+    RETURN QUERY
+    SELECT o.* FROM @schema@.operations_of_chain(r.first_run_id) o
+    WHERE CASE WHEN o.run_id <> p_failed AND o.tool_name = p_tool AND o.adopted_from IS NULL AND o.compensates IS NULL
+                    AND o.created_at >= (SELECT @schema@.fresh_since(r.first_run_id))
+               THEN (SELECT e.status = 'failed' AND e.has_hook IS NOT TRUE FROM @schema@.agent_runs e WHERE e.run_id = o.run_id)
+                    AND p_tool NOT LIKE 'holdfast.%' AND @schema@.effect_remains(o)
+                    AND (r.diverged OR @schema@.is_unadopted(o, p_failed, r.first_run_id)) END; -- a replay adopts before it diverges
+END $$;
