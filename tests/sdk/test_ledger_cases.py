@@ -85,6 +85,19 @@ def test_a_pod_agrees_across_deploys(request, language, tmp_path):
         assert 'recorded call "charge" now has no undo' in refusal.failure["detail"]
 
 
+def test_an_operator_learns_why_an_undo_waits_and_sends_it(request, tmp_path):
+    with on_pod(request, "python", tmp_path) as operator:
+        take_turns(operator, {"order": DEPLOYS["an added undo waits if the retry forgets a cleanup step"][:2]})
+        shown = " ".join(operator.cli("show", "order").stdout.split())
+        assert '"pack" may have undone' in shown and "holdfast op compensate" in shown
+        undo = re.search(r"Operation (\S+) could not be undone", shown)[1]
+        sent = operator.cli("op", "compensate", undo, "--reason", "the charge stands")
+        assert sent.returncode == 0, sent.stderr
+        operator.act({})
+        assert operator.state("order")["rolled_back"]
+        assert [line["name"] for line in log_of(tmp_path, "order")][4:] == ["charge.undo.compensate"]
+
+
 @pytest.mark.parametrize("language", LANGUAGES)
 def test_the_runner_repeats_an_undo_beyond_the_attempts_of_its_tool(request, language, tmp_path):
     tools = DECLARATIONS["tools"] | {"undo": {"capability": "safe_to_repeat", "max_attempts": 1}}

@@ -155,6 +155,22 @@ BEGIN
     END LOOP;
 END $$;
 
+-- explain_failed_undo: {reason, message, advice} for an effect whose compensation has failed, or was not registered.
+CREATE OR REPLACE FUNCTION @schema@.explain_failed_undo(p_operation_id text) RETURNS jsonb
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    o @schema@.tool_operations := (SELECT x FROM @schema@.tool_operations x WHERE x.operation_id = p_operation_id);
+BEGIN
+    RETURN @schema@.wait_reason('compensation_failed',
+        format('Operation %s could not be undone%s.', p_operation_id,
+               (SELECT ': ' || (e.detail ->> 'why') FROM @schema@.operation_evidence e
+                WHERE e.operation_id = p_operation_id AND e.kind = 'undo_refused' AND o.undo_state = 'refused' ORDER BY e.at DESC LIMIT 1)),
+        concat('Check the remote system, then use holdfast op undone with --gone or --stands.',
+               CASE WHEN o.undo <> 'compensate' THEN NULL
+                    WHEN o.undo_state = 'refused' THEN ' To send the compensation, use holdfast op compensate.'
+                    ELSE ' To send the compensation again, use holdfast rollback --resend.' END));
+END $$;
+
 -- rollback_obstacle: {reason, message, advice} if the rollback of these chains must wait, or else NULL.
 CREATE OR REPLACE FUNCTION @schema@.rollback_obstacle(p_chains uuid[]) RETURNS jsonb
 LANGUAGE plpgsql VOLATILE AS $$
@@ -191,10 +207,7 @@ BEGIN
     END IF;
     RETURN coalesce(@schema@.explain_gate(), CASE
         WHEN x.open IS NOT NULL THEN @schema@.explain_operations(x.open)
-        WHEN x.failed IS NOT NULL THEN @schema@.wait_reason('compensation_failed', format('Operation %s could not be undone.', x.failed),
-            concat('Check the remote system, then use holdfast op undone with --gone or --stands.',
-                   CASE WHEN x.failed = ANY (@schema@.failed_compensations(p_chains))
-                        THEN ' To send the compensation again, use holdfast rollback --resend.' END))
+        WHEN x.failed IS NOT NULL THEN @schema@.explain_failed_undo(x.failed)
         WHEN v_call IS NOT NULL THEN @schema@.wait_reason('operation', format('An attempt of %s may still be executing.', v_call),
             'Wait, or restart its worker.')
         WHEN x.due IS NOT NULL THEN @schema@.wait_reason('compensation', format('The compensation of %s is due.', x.due),
