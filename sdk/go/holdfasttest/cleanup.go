@@ -4,6 +4,7 @@ package holdfasttest
 
 import (
 	"bytes"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -14,6 +15,10 @@ import (
 )
 
 func stem(name string) string { return name[:strings.IndexAny(name+":", ":#")] }
+
+var variablePart = regexp.MustCompile(`(:|[A-Za-z]*[0-9]).*`)
+
+func literalPrefix(name string) string { return variablePart.ReplaceAllString(name, "") }
 
 func (t *task) root() *task {
 	if t.parent == nil {

@@ -251,7 +251,7 @@ func (t *task) hasRival(call *Call) bool {
 	}
 	return t.repeatsUndo(call) || t.hasMoved(call, t, call) || t.skipsCleanup(call) || len(t.earlierCalls) > 0 && slices.ContainsFunc(t.effects, func(old *Call) bool {
 		if t.named[old.Name] != nil || old.Tool != call.Tool || old.intent.Handler != call.intent.Handler ||
-			old.reportsFailure && !old.sameRequest(call) && stem(old.Name) != stem(call.Name) {
+			old.reportsFailure && !old.sameRequest(call) && literalPrefix(old.Name) != literalPrefix(call.Name) {
 			return false
 		}
 		distinct := slices.ContainsFunc(t.beside(old, call), func(c *Call) bool { return !old.sameRequest(call) || c.sameRequest(call) })

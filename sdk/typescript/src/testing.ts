@@ -107,6 +107,7 @@ interface Effect {
 
 const isUndone = ({ gone, undo }: Effect) => Boolean(gone) || undo?.status === "succeeded";
 const stem = (name: string) => name.split(/[:#]/)[0]!;
+const literalPrefix = (name: string) => name.split(/:|[A-Za-z]*[0-9]/)[0]!;
 const remains = (effect: Effect) => effect.call.status === "succeeded" && !isUndone(effect);
 const undoFailed = ({ gone, undo }: Effect) => gone === undefined && ["failed_final", "cancelled"].includes(undo?.status ?? "");
 const toolOf = (intent: Intent) => intent.tool ?? "holdfast.task";
@@ -584,7 +585,7 @@ export class TestRun<Out = unknown> {
     return this.effects.some((old) => {
       const { name } = old.call;
       if (this.calls.has(name) || old.call.tool !== call.tool || old.intent.handler !== intent.handler) return false;
-      if (old.reportsFailure && !answers(old, intent) && stem(name) !== stem(call.name)) return false;
+      if (old.reportsFailure && !answers(old, intent) && literalPrefix(name) !== literalPrefix(call.name)) return false;
       const below = this.below(old);
       const beside = this.beside(old.call, call);
       const distinct = beside.some((other) => !answers(old, intent) || isDeepStrictEqual(other.request, call.request));

@@ -554,6 +554,16 @@ CASES = {
         Turn("start plain", BY_CALL, "charge book! sorry charge.undo.compensate", REPORTING, NO_BOOK),
         Turn("retry", "running", "charge book", [CHARGE, BOOK, call("sorry:2", "mail", 3)], FIXED),
     ],
+    "a report holds its own name with another ID": [
+        Turn(
+            "start plain",
+            BY_CALL,
+            "charge book! fee-a17 charge.undo.compensate",
+            [CHARGE, attempt(BOOK, call("fee-a17", "mail", 2)) | {"rethrow": True}],
+            NO_BOOK,
+        ),
+        Turn("retry", "running", "charge book", [CHARGE, BOOK, call("fee-9c2", "mail", 3)], FIXED),
+    ],
     "the report of a parallel failure holds no other call": [
         Turn("start plain", "running", "charge book!", PARALLEL_REPORTING, NO_BOOK),
         Turn("signal go", BY_CALL, "sorry charge.undo.compensate"),

@@ -30,6 +30,11 @@ BEGIN
             WHERE f.status = 'failed_final' AND f.compensates IS NULL) IS TRUE;
 END $$;
 
+-- literal_prefix: a name up to its key or its first word with a digit. Work that a rollback repeats can give the rest another value.
+CREATE OR REPLACE FUNCTION @schema@.literal_prefix(p_name text) RETURNS text
+LANGUAGE sql IMMUTABLE
+RETURN regexp_replace(p_name, '(:|[A-Za-z]*[0-9]).*', '');
+
 -- keeps_names: whether the retry p_run_id would give the call o its old name if it made that call again. New code or a corrected step
 -- can rename it, and a call in `finally` looks like a report.
 CREATE OR REPLACE FUNCTION @schema@.keeps_names(o @schema@.tool_operations, p_run_id uuid, p_first_run_id uuid) RETURNS boolean

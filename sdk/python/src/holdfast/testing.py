@@ -11,6 +11,7 @@ import functools
 import itertools
 import json
 import math
+import re
 import os
 import time
 import uuid
@@ -129,6 +130,10 @@ class Call:
 
 def _stem(name: str) -> str:
     return name.partition(":")[0].partition("#")[0]
+
+
+def _literal_prefix(name: str) -> str:
+    return re.split(":|[A-Za-z]*[0-9]", name)[0]
 
 
 def _state(call: Call) -> str:
@@ -542,7 +547,8 @@ class Run(Generic[Out]):
             distinct = any(old.request != call.request or other.request == call.request for other in beside)
             newer = (other for other in self._effects if other.name == old.name and other._version > old._version)
             replaced = any(other.status == "succeeded" for other in newer)
-            distinct |= old._reports_failure and old.request != call.request and _stem(old.name) != _stem(call.name)
+            differs = old.request != call.request and _literal_prefix(old.name) != _literal_prefix(call.name)
+            distinct |= old._reports_failure and differs
             if old._stands() and not distinct and not replaced:
                 return True
         return False

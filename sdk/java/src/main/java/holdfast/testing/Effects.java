@@ -99,6 +99,10 @@ final class Effects {
         return name.split("[:#]", 2)[0];
     }
 
+    private static String literalPrefix(String name) {
+        return name.split(":|[A-Za-z]*[0-9]", 2)[0];
+    }
+
     private String undoTool(Call call) {
         return call.registered == null
                 ? runner.dispatcher.option(call, "compensate_tool")
@@ -231,7 +235,7 @@ final class Effects {
         if (!sameTarget(old, call)
                 || old.reportsFailure
                         && !old.hasRequestOf(call)
-                        && !stem(old.name).equals(stem(call.name))) {
+                        && !literalPrefix(old.name).equals(literalPrefix(call.name))) {
             return false;
         }
         boolean distinct =
