@@ -45,6 +45,7 @@ const EVIDENCE = {
   approval_expired: "Approval timed out",
   undone_by: "Compensation registered",
   step_interrupted: "An attempt of the step stopped without a result",
+  step_forgotten: "A retry does not build on the step",
   step_ended: "The step ended",
   rollback: "Chosen by a rollback",
   lost_history: "May have been sent before a failover",

@@ -767,6 +767,7 @@ bool answer_read(const struct pool *p, struct session *s, struct arena *arena,
         return false;
     }
     failure_notes_add(ret, optional(r.line, "journal"), undos_in_sdk_task(s, ret), arena);
+    undos_note_forgotten(s, ret, arena);
     if (s->config != NULL && s->config->kind == HANDLER_WORKER)
         undos_warn_of_cleanup(s, optional(r.line, "journal"));
     return true;

@@ -5,6 +5,7 @@
 #include "pool/run/history_int.h"
 #include "schemas/codec/json.h"
 #include "schemas/messages/intent.h"
+#include "schemas/messages/journal.h"
 
 void undos_register(struct fence_intent *undo, struct undo_position position, struct arena *arena)
 {
@@ -55,6 +56,17 @@ static bool is_tool_step(const struct config *cfg, const struct json_value *entr
     return config_tool(cfg, stem) != NULL;
 }
 
+static struct span with_note(struct span mailbox, const char *field, struct json_node *note,
+                             struct json_builder *b, struct arena *arena)
+{
+    const struct json_value *fields;
+    struct json_error error;
+    CHECK(json_parse(mailbox.n > 0 ? mailbox : SPAN_LIT("{}"), NULL, arena, &fields, &error));
+    struct json_node *all = json_new_copy(b, fields);
+    json_put_node(b, all, field, note);
+    return json_build(b, all);
+}
+
 struct span undos_note_steps(const struct config *cfg, const struct json_value *entries,
                              struct span mailbox, struct arena *arena)
 {
@@ -69,14 +81,7 @@ struct span undos_note_steps(const struct config *cfg, const struct json_value *
         }
         json_push(b, steps, json_new_copy(b, json_get(it.value, "name")));
     }
-    if (b == NULL)
-        return mailbox;
-    const struct json_value *fields;
-    struct json_error error;
-    CHECK(json_parse(mailbox.n > 0 ? mailbox : SPAN_LIT("{}"), NULL, arena, &fields, &error));
-    struct json_node *all = json_new_copy(b, fields);
-    json_put_node(b, all, "tool_steps", steps);
-    return json_build(b, all);
+    return b == NULL ? mailbox : with_note(mailbox, "tool_steps", steps, b, arena);
 }
 
 static struct span find_cleanup(const struct json_value *entries, bool *failed)
@@ -126,6 +131,17 @@ bool undos_in_sdk_task(struct session *s, const struct decision *d)
     for (size_t i = 0; i < d->intent_n; i++)
         s->has_undos |= span_eq_text(d->intents[i].tool, INTENT_UNDO_TOOL);
     return s->has_undos;
+}
+
+void undos_note_forgotten(struct session *s, struct decision *d, struct arena *arena)
+{
+    if (!s->has_undos || s->prev_run_id.is_null || s->forgotten_noted)
+        return;
+    s->forgotten_noted = true;
+    struct json_builder *b = json_builder_new(arena);
+    struct json_node *names = journal_forgotten_undos(s->journal, b, arena);
+    if (names != NULL)
+        d->mailbox.text = with_note(d->mailbox.text, "forgotten_undos", names, b, arena);
 }
 
 void undos_warn_of_cleanup(struct session *s, const struct json_value *entries)

@@ -29,6 +29,10 @@ struct span undos_note_steps(const struct config *cfg, const struct json_value *
  * The session's holder calls it for every decision. */
 bool undos_in_sdk_task(struct session *s, const struct decision *d);
 
+/* Adds "forgotten_undos" to the mailbox of a session's first decision, if its run is a retry that
+ * has forgotten work with an undo. Call undos_in_sdk_task() first. */
+void undos_note_forgotten(struct session *s, struct decision *d, struct arena *arena);
+
 /* For an SDK task with undos or rollback_on: logs work in a decision's journal entries that follows
  * a failure and has no undo. Call undos_in_sdk_task() first. */
 void undos_warn_of_cleanup(struct session *s, const struct json_value *entries);

@@ -369,6 +369,34 @@ struct journal_entry *journal_sdk_entries(const struct json_value *rows, struct 
     return w.entries;
 }
 
+struct json_node *journal_forgotten_undos(struct span rows, struct json_builder *b,
+                                          struct arena *arena)
+{
+    const struct json_limits limits = {.any_number = true};
+    const struct json_value *parsed;
+    struct json_error error;
+    if (span_is_null(rows) || !json_parse(rows, &limits, arena, &parsed, &error))
+        return NULL;
+    size_t n = 0;
+    const struct journal_entry *entries = journal_sdk_entries(parsed, arena, &n);
+    struct names kept = {arena_array(arena, n + 1, sizeof(*kept.v)), 0};
+    for (size_t i = 0; i < n; i++)
+        if (entries[i].kept)
+            kept.v[kept.n++] = entries[i].name;
+    qsort(kept.v, kept.n, sizeof(*kept.v), compare);
+    struct json_node *forgotten = NULL;
+    for (struct json_iter row = json_iter(parsed); json_next(&row);)
+        for (struct json_iter it = json_iter(json_get(row.value, "entries")); json_next(&it);) {
+            struct span name = json_text(json_get(it.value, "name"));
+            if (!is_kind(it.value, "undo") || name.n == 0 || has(kept, name) ||
+                has(kept, json_text(json_get(it.value, "value"))))
+                continue;
+            forgotten = forgotten != NULL ? forgotten : json_new_array(b);
+            json_push(b, forgotten, json_new_text(b, name));
+        }
+    return forgotten;
+}
+
 /* The row's entries without a rewind, followed by a reset that names all forgotten actions. */
 static struct json_node *reset_entries(const struct walk *w, const struct json_value *row,
                                        struct json_builder *b)

@@ -37,6 +37,11 @@ struct span journal_for_sdk(struct span rows, struct arena *arena);
 struct journal_entry *journal_sdk_entries(const struct json_value *rows, struct arena *arena,
                                           size_t *ret_n);
 
+/* An array of the names of the undos that a retry has forgotten together with their work, for rows
+ * that journal_for_sdk() has returned; NULL if there are none. */
+struct json_node *journal_forgotten_undos(struct span rows, struct json_builder *b,
+                                          struct arena *arena);
+
 /* A retry would build on `kept`, and forget `cleanup`, which followed the failure of `failed`. */
 struct skipped_cleanup {
     struct span kept, failed, cleanup; /* all null if the retry may continue */

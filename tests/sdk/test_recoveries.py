@@ -41,6 +41,8 @@ class Saga:
         elif part["op"] == "call":
             renamed, moved = part | {"name": part["name"] + "x"}, child(f"c{part['name']}", part)
             self.parts[at : at + 1] = self.rng.choice([[renamed], [moved], [moved], [] if at else [part]])
+        elif part["op"] == "step":
+            self.parts[at : at + 1] = self.rng.choice([[part | {"name": part["name"] + "x"}], [] if at else [part]])
 
     def command(self):
         for kind, path in self.pod.decisions(self.case):
@@ -63,7 +65,7 @@ class Saga:
             if line["fault"] == "rejected" or line["name"] == "first":
                 continue
             if not (request := line.get("request")):
-                steps.append(int(line["name"][1:]))
+                steps.append(int(line["name"].strip("ex")))
                 continue
             value = request.get("request", request)["value"]
             if not line["name"].endswith(".compensate"):
@@ -88,6 +90,32 @@ class Saga:
             assert tools <= {"mail"} and steps == 0
         elif state["status"] == "succeeded":
             assert {key for key in state["output"] if "/" in key} <= keys, "the result rests on an undone effect"
+            executed = {line["key"] for line in log_of(self.pod.folder, self.case) if line["name"] != "first"}
+            used = {key for key in state["output"] if "/" not in key} & executed
+            assert steps == len(used) + len(self.pod.left_over_steps(self.case)), "a step is orphaned"
+
+
+@pytest.mark.parametrize("encrypted", [False, True])
+def test_a_step_that_a_retry_leaves_out_is_left_over(request, encrypted, tmp_path):
+    (tmp_path / "key").write_text("5a" * 32)
+    settings = {"key.k1.file": tmp_path / "key", "encryption.write_key": "k1"} if encrypted else {}
+    kept, old, new = (step(name, undo=True) for name in ("kept", "old", "new"))
+    cases = {
+        "renamed": ("retry old", [kept, new], ["old.undo"]),
+        "removed": ("retry old", [kept], ["old.undo"]),
+        "fresh": ("fresh", [new], ["kept.undo", "old.undo"]),
+        "unchanged": ("retry", [kept, old], []),
+        "without-undo": ("retry", [kept, step("old")], []),
+    }
+    with on_pod(request, "python", tmp_path, settings) as pod:
+        for case in cases:
+            deploy(tmp_path, case, seq(kept, old), {})
+        pod.act(dict.fromkeys(cases, "start plain"))
+        for case, (_, code, _) in cases.items():
+            deploy(tmp_path, case, seq(*code), {})
+        for commands in ({case: row[0] for case, row in cases.items()}, dict.fromkeys(cases, "retry")):
+            assert {state["status"] for state in pod.act(commands).values()} == {"succeeded"}
+            assert {case: pod.left_over_steps(case) for case in cases} == {case: row[2] for case, row in cases.items()}
 
 
 def test_no_effect_is_doubled_or_orphaned(request, tmp_path):

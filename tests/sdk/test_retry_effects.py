@@ -53,6 +53,12 @@ async def guarded(ctx):
     await ctx.step("mail", note, ctx.task_id, "mail")
     await ctx.step("depot", depot, ctx)
 
+@app.task
+async def reserving(ctx):
+    if not is_fixed(ctx) and ctx.patched("stock"):
+        await ctx.step("reserve", note, ctx.task_id, "reserve", undo=holdfast.Undo(refund, {}, ""))
+    await ctx.signal("go")
+
 @app.task(rollback_on="failure")
 async def incompatible(ctx):
     await ctx.call("charge", charge)
@@ -171,6 +177,19 @@ def test_a_bulk_retry_takes_a_rolled_back_run_only_if_asked(site):
     site.cli(*words, "--rolled-back")
     site.cli("wait", "bulk-undone")
     assert site.effects("bulk-undone") == ["charge", "refund", "charge"]
+
+
+def test_a_step_with_an_undo_that_only_a_bad_build_had_is_left_over(site):
+    site.client.submit("reserving", task_id="stock")
+    site.until("stock", "r.wait_signal = 'go'")
+    Path(site.folder, "stock.fixed").touch()
+    replace_worker(site.pod)
+    site.client.signal("stock", "go")
+    first = site.until("stock", "r.status = 'failed'")
+    site.cli("retry", "stock")
+    site.cli("wait", "stock")
+    assert f"has not adopted\n    default/{first.run_id}/reserve.undo/1" in site.cli("show", "stock").stdout
+    assert site.effects("stock") == ["reserve"]
 
 
 def test_replay_predicts_the_retries_after_a_deploy(site):

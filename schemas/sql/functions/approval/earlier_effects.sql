@@ -46,12 +46,15 @@ BEGIN
     RETURN @schema@.effect_remains(o) OR (v_child AND @schema@.child_has_effects(o.operation_id));
 END $$;
 
--- is_repeated_step: whether the operation is the unsent undo of a step that a later run has executed again.
-CREATE OR REPLACE FUNCTION @schema@.is_repeated_step(o @schema@.tool_operations, p_first_run_id uuid) RETURNS boolean
+-- is_forgotten_step: whether the operation is the unsent undo of a step that a later run has executed again, or has left out.
+DROP FUNCTION IF EXISTS @schema@.is_repeated_step;
+CREATE OR REPLACE FUNCTION @schema@.is_forgotten_step(o @schema@.tool_operations, p_first_run_id uuid) RETURNS boolean
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN o.tool_name = 'holdfast.undo' AND @schema@.effect_remains(o)
-           AND EXISTS (SELECT FROM @schema@.operations_of_chain(p_first_run_id, o.step_id) x WHERE x.adopted_from IS NULL AND x.created_at > o.created_at);
+           AND (@schema@.has_evidence(o.operation_id, 'step_forgotten') OR o.created_at < @schema@.fresh_since(p_first_run_id)
+                OR EXISTS (SELECT FROM @schema@.operations_of_chain(p_first_run_id, o.step_id) x
+                           WHERE x.adopted_from IS NULL AND x.created_at > o.created_at));
 END $$;
 
 -- effect_summary: an earlier effect as operators and events show it.
@@ -76,7 +79,7 @@ BEGIN
                                WHERE n.run_id = p_run_id AND n.step_id = x.step_id AND n.adopted_from = x.operation_id OFFSET 0)
              ORDER BY x.created_at, x.operation_id
     LOOP
-        CONTINUE WHEN NOT @schema@.is_unadopted(o, p_run_id, p_first_run_id) AND NOT @schema@.is_repeated_step(o, p_first_run_id);
+        CONTINUE WHEN NOT @schema@.is_unadopted(o, p_run_id, p_first_run_id) AND NOT @schema@.is_forgotten_step(o, p_first_run_id);
         IF cardinality(v_found) = 100 THEN
             RETURN jsonb_build_object('left_over', v_found, 'left_over_truncated', true);
         END IF;

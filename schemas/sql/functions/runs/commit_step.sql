@@ -298,7 +298,7 @@ BEGIN
         PERFORM @schema@.note_tool_steps(t, p_run_ids[k.n], p_mailbox[k.n] -> 'tool_steps')
         FROM unnest(v_ok) AS k(n) WHERE p_mailbox[k.n] ? 'tool_steps';
         PERFORM @schema@.note_steps(t, p_run_ids[k.n], p_mailbox[k.n])
-        FROM unnest(v_ok) AS k(n) WHERE p_mailbox[k.n] ?| '{failed_steps,ended_steps,function_ended}';
+        FROM unnest(v_ok) AS k(n) WHERE p_mailbox[k.n] ?| '{failed_steps,ended_steps,function_ended,forgotten_undos}';
         PERFORM @schema@.note_failure(t, p_run_ids[k.n], p_mailbox[k.n] ->> 'failure')
         FROM unnest(v_ok) AS k(n) WHERE p_mailbox[k.n] ? 'failure';
     END IF;

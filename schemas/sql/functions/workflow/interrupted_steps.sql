@@ -54,11 +54,19 @@ END $$;
 
 -- note_steps: for a locked SDK run that has committed. In p_notes, "failed_steps" names the steps with an attempt that raised an unexpected
 -- error or timed out, and "ended_steps" those with an outcome. "function_ended" means that the SDK has stopped all other steps.
+-- "forgotten_undos" names the undos of earlier runs whose work this retry does not build on; they get the evidence "step_forgotten".
 CREATE OR REPLACE FUNCTION @schema@.note_steps(p_t timestamptz, p_run_id uuid, p_notes jsonb) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     v_chain uuid := (SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id);
 BEGIN
+    IF p_notes ? 'forgotten_undos' THEN
+        INSERT INTO @schema@.operation_evidence (at, operation_id, kind)
+        SELECT p_t, o.operation_id, 'step_forgotten'
+        FROM (SELECT DISTINCT jsonb_array_elements_text(p_notes -> 'forgotten_undos')) AS s(name), @schema@.operations_of_chain(v_chain, s.name) o
+        WHERE CASE WHEN o.tool_name = 'holdfast.undo' AND o.run_id <> p_run_id AND NOT o.declaration ? 'call'
+                   THEN @schema@.effect_remains(o) AND NOT @schema@.has_evidence(o.operation_id, 'step_forgotten') END;
+    END IF;
     IF p_notes ? 'failed_steps' THEN
         PERFORM @schema@.interrupt_steps(p_t, p_run_id, v_chain, p_notes -> 'failed_steps');
     END IF;
