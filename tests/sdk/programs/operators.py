@@ -171,7 +171,9 @@ class OnPod:
     def left_over_steps(self, task):
         """Return the undos of the steps that `show` calls left over."""
         runs = json.loads(self.cli("show", task, "--json").stdout)["runs"]
-        return [one["step_id"] for run in runs for one in run.get("left_over", ()) if one["tool_name"] == "holdfast.undo"]
+        return [
+            one["step_id"] for run in runs for one in run.get("left_over", ()) if one["tool_name"] == "holdfast.undo"
+        ]
 
     def words(self, task, verb, argument):
         path, _, earlier = argument.partition(" ")

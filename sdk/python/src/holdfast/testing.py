@@ -11,8 +11,8 @@ import functools
 import itertools
 import json
 import math
-import re
 import os
+import re
 import time
 import uuid
 from collections.abc import Callable, Collection, Iterator, Mapping
