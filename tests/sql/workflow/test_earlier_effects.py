@@ -492,6 +492,18 @@ def test_a_handler_without_a_journal_does_not_repeat_the_work_that_it_replaced(d
     assert is_held(db, again) and adopt(db, again, train) != "ok"
 
 
+@pytest.mark.parametrize("how", ["skipped", "finished", "resumed"])
+def test_an_unfinished_step_with_an_undo_is_left_over_if_the_retry_skips_it(db, how):
+    first = start(db)
+    plan(db, first, "s.undo", tool="holdfast.undo", **UNDOABLE)
+    commit(db, first, finish="succeeded", checkpoint={"at": 1})
+    db.retry(task="t", resume=how == "resumed")
+    [run] = claim(db)
+    notes = {"ended_steps": ["s"]} if how == "finished" else None
+    db.commit(item(run, "pod", finish="succeeded", mailbox=notes), dispatcher="d1")
+    assert left_over(db, run) == ["s.undo"] * (how == "skipped")
+
+
 @pytest.mark.parametrize(("build", "held"), [("old", False), ("new", True)])
 def test_new_code_may_have_renamed_the_report_of_a_failure(db, build, held):
     def serve(build):

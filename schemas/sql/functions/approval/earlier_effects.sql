@@ -47,12 +47,14 @@ BEGIN
 END $$;
 
 -- is_forgotten_step: whether the operation is the unsent undo of a step that a later run has executed again, or has left out.
+-- A retry need not reach a step without an outcome, although that may have acted.
 DROP FUNCTION IF EXISTS @schema@.is_repeated_step;
 CREATE OR REPLACE FUNCTION @schema@.is_forgotten_step(o @schema@.tool_operations, p_first_run_id uuid) RETURNS boolean
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN o.tool_name = 'holdfast.undo' AND @schema@.effect_remains(o)
            AND (@schema@.has_evidence(o.operation_id, 'step_forgotten') OR o.created_at < @schema@.fresh_since(p_first_run_id)
+                OR (@schema@.is_step_undo(o) AND NOT @schema@.has_evidence(o.operation_id, 'step_ended'))
                 OR EXISTS (SELECT FROM @schema@.operations_of_chain(p_first_run_id, o.step_id) x
                            WHERE x.adopted_from IS NULL AND x.created_at > o.created_at));
 END $$;
