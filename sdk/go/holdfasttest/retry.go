@@ -227,7 +227,7 @@ func (t *task) planned(intent *wire.Intent) *Call {
 	for _, earlier := range slices.Backward(t.effects) {
 		if earlier.Name != call.Name || call.Tool == undoTool {
 			continue
-		} else if earlier.remains() && earlier.sameRequest(call) {
+		} else if earlier.remains() && earlier.sameRequest(call) && earlier.detached == call.detached {
 			return earlier
 		} else if earlier.Status == "succeeded" && earlier.version > 1 { // it has replaced the lower versions
 			break

@@ -530,7 +530,7 @@ export class TestRun<Out = unknown> {
   /** Returns the earlier effect that answers the intent. */
   private adoptable(intent: Intent): Effect | undefined {
     for (const effect of this.effects.filter(({ call }) => call.name === intent.id && call.tool !== UNDO).reverse()) {
-      if (remains(effect) && answers(effect, intent)) return effect;
+      if (remains(effect) && answers(effect, intent) && effect.detached === Boolean(intent.detached)) return effect;
       if (effect.call.status === "succeeded" && effect.version > 1) break; // it has replaced the lower versions
     }
     return undefined;

@@ -209,6 +209,12 @@ CASES = {
         Turn("retry quote", "running", "quote", [QUOTE, call("payment", "pay")]),
         Turn("approve payment", "succeeded", "payment"),
     ],
+    "a spawned task that becomes a child is awaited": [
+        Turn("start plain", FAILED, "quote", [QUOTE, child("a", wait(), PAY, op="spawn"), FAIL]),
+        Turn("retry quote", "running", "quote", [QUOTE, child("a", wait(), PAY), MAIL]),
+        Turn("signal a/go", "succeeded", "pay mail"),
+        Turn("retry quote", "succeeded", "quote", [QUOTE, child("a", wait(), PAY, op="spawn"), MAIL]),
+    ],
     "a renamed child is held": [
         Turn("start plain", "failed child_failed", "quote pay", [QUOTE, child("a", PAY, FAIL)]),
         Turn("retry quote", "running", "quote", [QUOTE, child("b", PAY)]),

@@ -68,6 +68,11 @@ BEGIN
     IF NOT r.fresh AND i.tool <> 'holdfast.undo' THEN -- each execution of a step has its own undo
         i.adopted := coalesce(@schema@.replayed_operation(r.first_run_id, r.kept_rollback, i.step, i.tool, i.digest),
                               @schema@.adoptable(r.run_id, r.first_run_id, i.step, i.tool, i.digest));
+        IF i.tool = 'holdfast.task' AND i.adopted IS NOT NULL THEN
+            -- The result of a detached child is not its output. After such a change, start_children() finds the same task.
+            i.adopted := (SELECT o.operation_id FROM @schema@.tool_operations o WHERE o.operation_id = i.adopted
+                          AND (o.declaration @> '{"detached": true}') = coalesce(i.declaration @> '{"detached": true}', false));
+        END IF;
         IF i.adopted IS NOT NULL AND NOT i.registered THEN
             RETURN i;
         END IF;

@@ -485,15 +485,16 @@ class Run(Generic[Out]):
         """Return the earlier effect that answers the intent, or else a new call."""
         name, version = intent["id"], intent.get("effect_version", 1)
         tool, request = intent.get("tool", "holdfast.task"), intent.get("request", intent.get("input"))
+        detached = intent.get("detached", False)
         if name in self._replayed:
             return self._replayed[name]
         for earlier in reversed([call for call in self._effects if call.name == name and tool != _UNDO]):
-            if earlier._remains() and (earlier.tool, earlier.request) == (tool, request):
+            if earlier._remains() and (earlier.tool, earlier.request, earlier._detached) == (tool, request, detached):
                 return earlier
             if earlier.status == "succeeded" and earlier._version > 1:  # it has replaced the lower versions
                 break
         key = f"default/{self._run_id}/{name}/{version}"
-        return Call(name, tool, request, key, _version=version, _detached=intent.get("detached", False))
+        return Call(name, tool, request, key, _version=version, _detached=detached)
 
     def _conflict(self, intent: Object) -> bool:
         """Return whether the intent would repeat an earlier effect with another request."""

@@ -56,7 +56,10 @@ final class Effects {
         }
         for (int i = all.size() - 1; i >= 0; i--) {
             Call earlier = all.get(i);
-            if (earlier.name.equals(call.name) && earlier.remains() && earlier.hasRequestOf(call)) {
+            if (earlier.name.equals(call.name)
+                    && earlier.remains()
+                    && earlier.hasRequestOf(call)
+                    && earlier.detached == call.detached) {
                 return earlier;
             } else if (earlier.name.equals(call.name) && earlier.status.equals("succeeded") && earlier.version > 1) {
                 break; // it has replaced the lower versions
