@@ -3,6 +3,7 @@
 import itertools
 import os
 import re
+from dataclasses import replace
 
 import pytest
 
@@ -70,6 +71,14 @@ def test_a_pod_agrees_with_long_names_encryption_and_live_runs(request, tmp_path
     with on_pod(request, "python", tmp_path, settings) as operator:
         cases = CASES | DEPLOYS
         del cases["the hook starts once for each failed run"]  # SQL cannot see that an encrypted journal has no work
+        for name in (  # or that it has no cleanup, so these undos wait for an operator
+            "an undo that new code adds to an adopted call is sent",
+            "a retry adds undos to the calls that it adopts",
+            "an added undo is sent if the retry keeps or repeats all work",
+        ):
+            first, retry = cases[name]
+            state, executed = retry.state.removesuffix(", rolled back"), retry.executed.rpartition(" ")[0]
+            cases[name] = [first, replace(retry, state=state, executed=executed)]
         take_turns(operator, with_long_names(cases), operator.replace_pod)
 
 
