@@ -19,18 +19,7 @@ static const struct json_value *unexpected_error(const struct json_value *entry,
     return span_eq_text(reason, "exception") || span_eq_text(reason, "timeout") ? error : NULL;
 }
 
-/* An SDK resets a failure unless the function has responded to it with work. */
-static bool resets_failure(const struct json_value *entries)
-{
-    for (struct json_iter it = json_iter(entries); json_next(&it);)
-        if (span_eq_text(json_text(json_get(it.value, "type")), "reset") &&
-            json_count(json_get(it.value, "names")) > 0)
-            return true;
-    return false;
-}
-
-static const char *failure_class(const struct decision *d, const struct json_value *entries,
-                                 struct arena *arena)
+static const char *failure_class(const struct decision *d, struct arena *arena)
 {
     if (d->output.text.n == 0 || (!span_eq_text(d->finish, "failed") && d->retry_ms.is_null))
         return NULL;
@@ -38,7 +27,7 @@ static const char *failure_class(const struct decision *d, const struct json_val
     if (span_eq_text(reason, "timeout") || span_eq_text(reason, "process_ended"))
         return "interrupted";
     if (span_eq_text(reason, "call_failed") || span_eq_text(reason, "child_failed"))
-        return resets_failure(entries) ? "call" : "handled_call";
+        return "call";
     return NULL;
 }
 
@@ -74,7 +63,7 @@ void failure_notes_add(struct decision *d, const struct json_value *entries, boo
         if (has_undos && name.n > 0 && span_eq_text(json_text(json_get(it.value, "kind")), "step"))
             add_step(&n, &n.ended_steps, name);
     }
-    const char *failure = failure_class(d, entries, arena);
+    const char *failure = failure_class(d, arena);
     bool function_ended = has_undos && (d->finish.n > 0 || !d->retry_ms.is_null);
     if (n.b == NULL && failure == NULL && !function_ended)
         return;

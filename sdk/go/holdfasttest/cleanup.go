@@ -4,21 +4,14 @@ package holdfasttest
 
 import (
 	"bytes"
-	"regexp"
 	"slices"
 	"strings"
 
-	"holdfast.local/holdfast"
-	"holdfast.local/holdfast/internal/jsonvalue"
 	"holdfast.local/holdfast/internal/names"
 	"holdfast.local/holdfast/internal/wire"
 )
 
 func stem(name string) string { return name[:strings.IndexAny(name+":", ":#")] }
-
-var variablePart = regexp.MustCompile(`(:|[A-Za-z]*[0-9]).*`)
-
-func literalPrefix(name string) string { return variablePart.ReplaceAllString(name, "") }
 
 func (t *task) root() *task {
 	if t.parent == nil {
@@ -93,28 +86,4 @@ func (t *task) skipsWork() bool {
 		delete(forgotten, e.Name)
 	}
 	return t.diverged || len(forgotten) > 0
-}
-
-func (t *task) failedCalls() (n int) {
-	for _, call := range t.calls {
-		if call.Status == "failed_final" {
-			n++
-		}
-	}
-	return n
-}
-
-// noteFailureReports marks the calls with which a run that has just ended responded to the failure that ended it.
-func (t *task) noteFailureReports() {
-	failure, _ := jsonvalue.Decode[holdfast.Failure](t.outcome)
-	byCall := t.status == "failed" && (failure.Reason == "call_failed" || failure.Reason == "child_failed") && t.hasUndos()
-	handled := byCall && !slices.ContainsFunc(t.journal[len(t.journal)-1].Entries, func(e *wire.Entry) bool { return len(e.Names) > 0 })
-	failures := t.failedCalls()
-	for _, call := range t.effects {
-		isFallback := slices.ContainsFunc(t.effects, func(c *Call) bool {
-			return c.Status == "failed_final" && t.named[c.Name] == c && c.Tool == call.Tool && c.intent.Handler == call.intent.Handler
-		})
-		call.reportsFailure = call.reportsFailure || handled && failures > 0 && call.failuresBefore == failures && !isFallback
-		call.failuresBefore = 0
-	}
 }

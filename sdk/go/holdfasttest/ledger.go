@@ -49,8 +49,6 @@ type Call struct {
 	registered     *wire.Undo // by the task
 	nth            int        // orders the undos that new code has added after one effect
 	cleanedUp      bool       // the task's own code may have undone it
-	failuresBefore int        // how many calls of its run had failed when it was made
-	reportsFailure bool       // it followed the failure that ended its run, which had undos
 	undo           *Call      // its compensation
 	// Decided by an operator after the compensation failed. A child is gone once it was rolled back.
 	gone, stands bool
@@ -89,7 +87,6 @@ func (t *task) register(intent *wire.Intent) {
 	}
 	r.sequence++
 	call.created, call.intent, t.effects = r.sequence, intent, append(t.effects, call)
-	call.failuresBefore = t.failedCalls()
 	switch {
 	case call.Tool == undoTool:
 		call.Status = "succeeded"

@@ -56,9 +56,6 @@ func (t *task) unsettled() bool {
 
 func (t *task) restart(steps []string) {
 	isPlain := len(steps) == 0
-	for _, call := range t.effects {
-		call.reportsFailure = call.reportsFailure && isPlain // a corrected step can rename it
-	}
 	t.earlierCalls, t.replayed = append(t.earlierCalls, t.calls), map[string]*Call{}
 	if t.hasRequestedRollback() {
 		latest := map[string]*Call{}
@@ -250,8 +247,7 @@ func (t *task) hasRival(call *Call) bool {
 		return false
 	}
 	return t.repeatsUndo(call) || t.hasMoved(call, t, call) || t.skipsCleanup(call) || len(t.earlierCalls) > 0 && slices.ContainsFunc(t.effects, func(old *Call) bool {
-		if t.named[old.Name] != nil || old.Tool != call.Tool || old.intent.Handler != call.intent.Handler ||
-			old.reportsFailure && !old.sameRequest(call) && literalPrefix(old.Name) != literalPrefix(call.Name) {
+		if t.named[old.Name] != nil || old.Tool != call.Tool || old.intent.Handler != call.intent.Handler {
 			return false
 		}
 		distinct := slices.ContainsFunc(t.beside(old, call), func(c *Call) bool { return !old.sameRequest(call) || c.sameRequest(call) })

@@ -96,7 +96,6 @@ func (t *task) end(status string, outcome json.RawMessage) {
 		t.diverged = failure.Reason == "replay_diverged" || failure.Reason == "intent_conflict" ||
 			slices.ContainsFunc(t.calls, func(c *Call) bool { return c.child != nil && c.Status == "failed_final" && c.child.diverged })
 	}
-	t.noteFailureReports()
 	for _, call := range t.calls {
 		if call.Status == "prepared" && (call.Tool == rollbackTool || slices.Contains(t.effects, call)) {
 			if call.Status = "cancelled"; call.Approval != "" {

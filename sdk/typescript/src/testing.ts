@@ -92,10 +92,6 @@ interface Effect {
   intent: Intent;
   /** Because it may repeat an earlier effect. */
   held?: boolean;
-  /** How many calls of its run had failed when it was made. */
-  failuresBefore?: number;
-  /** It followed the failure that ended its run, which had undos. */
-  reportsFailure?: boolean;
   /** The task's own code may have undone it. */
   cleanedUp?: boolean;
   /** An undo that the task has registered. */
@@ -107,7 +103,6 @@ interface Effect {
 
 const isUndone = ({ gone, undo }: Effect) => Boolean(gone) || undo?.status === "succeeded";
 const stem = (name: string) => name.split(/[:#]/)[0]!;
-const literalPrefix = (name: string) => name.split(/:|[A-Za-z]*[0-9]/)[0]!;
 const remains = (effect: Effect) => effect.call.status === "succeeded" && !isUndone(effect);
 const undoFailed = ({ gone, undo }: Effect) => gone === undefined && ["failed_final", "cancelled"].includes(undo?.status ?? "");
 const toolOf = (intent: Intent) => intent.tool ?? "holdfast.task";
@@ -349,7 +344,6 @@ export class TestRun<Out = unknown> {
   }
 
   private restart(steps: string[]): void {
-    for (const effect of this.effects) effect.reportsFailure &&= !steps.length; // a corrected step can rename it
     this.earlierCalls.push(new Map(this.calls));
     this.rewind([...steps, ...this.requestedRewind(steps)], this.status === "cancelled");
     this.rolledBack = this.diverged = false;
@@ -380,10 +374,6 @@ export class TestRun<Out = unknown> {
     return [...this.awaitedSignals.map((name) => `signal "${name}"`), ...calls].join(", ");
   }
 
-  private failedCalls(): number {
-    return [...this.calls.values()].filter(({ status }) => status === "failed_final").length;
-  }
-
   private end(status: TestRun["status"], outcome: unknown): void {
     if (this.status !== "running") return;
     this.status = status;
@@ -393,15 +383,6 @@ export class TestRun<Out = unknown> {
       this.diverged =
         ["replay_diverged", "intent_conflict"].includes((outcome as Divergence).reason) ||
         [...this.calls.values()].some((call) => call.status === "failed_final" && call.child?.diverged);
-    const byCall = status === "failed" && ["call_failed", "child_failed"].includes((outcome as Divergence).reason);
-    const handled = byCall && !this.journal.at(-1)?.entries.some((entry) => entry.type === "reset" && entry.names.length > 0);
-    const failures = handled && this.effects.some((effect) => effect.registered) ? this.failedCalls() : 0;
-    const refused = this.effects.filter(({ call }) => call.status === "failed_final" && this.calls.get(call.name) === call);
-    for (const effect of this.effects) {
-      const isFallback = refused.some(({ call, intent }) => call.tool === effect.call.tool && intent.handler === effect.intent.handler);
-      effect.reportsFailure ||= failures > 0 && effect.failuresBefore === failures && !isFallback;
-      effect.failuresBefore = 0;
-    }
     for (const call of this.calls.values()) {
       if (this.effects.some(({ undo }) => undo === call)) continue;
       if (call.child && isOpen(call)) call.child.diverged ||= this.diverged;
@@ -567,7 +548,6 @@ export class TestRun<Out = unknown> {
     this.rollingBack ||= call.tool === ROLLBACK && call.status === "prepared";
     if (call.status !== "prepared" || call.tool === ROLLBACK) return call;
     const effect: Effect = { call, created: runner.sequence++, nth: 0, runId, version, detached, intent, registered: intent.undo };
-    effect.failuresBefore = this.failedCalls();
     this.effects.push(effect);
     if (call.tool === UNDO) call.status = "succeeded";
     else if ((effect.held = this.hasRival(effect))) call.approval = "pending";
@@ -585,7 +565,6 @@ export class TestRun<Out = unknown> {
     return this.effects.some((old) => {
       const { name } = old.call;
       if (this.calls.has(name) || old.call.tool !== call.tool || old.intent.handler !== intent.handler) return false;
-      if (old.reportsFailure && !answers(old, intent) && literalPrefix(name) !== literalPrefix(call.name)) return false;
       const below = this.below(old);
       const beside = this.beside(old.call, call);
       const distinct = beside.some((other) => !answers(old, intent) || isDeepStrictEqual(other.request, call.request));

@@ -41,7 +41,6 @@ CLEANUP, SKIPPED = attempt(MAIL, PACK, FAIL), "failed skipped_cleanup, rolled ba
 
 SORRY, BY_CALL = call("sorry", "mail", 2), "failed call_failed, rolled back"
 REPORTING = [CHARGE, attempt(BOOK, SORRY) | {"rethrow": True}, MAIL]
-PARALLEL_REPORTING = [CHARGE, attempt(both(BOOK, wait()), SORRY) | {"rethrow": True}, MAIL]
 
 CASES = {
     # Outcomes of calls
@@ -529,61 +528,18 @@ CASES = {
         Turn("start plain", "running", "charge", [CHARGE, wait(), attempt(MAIL, step("alert"), FAIL)], NO_MAIL),
         Turn("signal go", UNDONE, "mail! alert charge.undo.compensate"),
     ],
-    "the report of a failure holds no other call of its tool": [
+    "a call that followed a failure holds another call of its tool": [  # in `finally`, it can be the same work
         Turn("start plain", BY_CALL, "charge book! sorry charge.undo.compensate", REPORTING, NO_BOOK),
-        Turn("retry", "succeeded", "charge book mail", faults=FIXED),
+        Turn("retry", "running", "charge book", faults=FIXED),
+        Turn("approve mail", "succeeded", "mail"),
     ],
-    "a retry from a step may rename the report of a failure": [
-        Turn("start plain", BY_CALL, "quote charge book! sorry charge.undo.compensate", [QUOTE, *REPORTING], NO_BOOK),
-        Turn("retry quote", "running", "quote charge book", faults=FIXED),
+    "the report of a failure holds no call of another tool": [
+        Turn("start plain", BY_CALL, "charge book! sorry charge.undo.compensate", [*REPORTING[:2], PAY], NO_BOOK),
+        Turn("retry", "succeeded", "charge book pay", faults=FIXED),
     ],
-    "the report of a failure holds the same request": [
-        Turn("start plain", BY_CALL, "charge book! sorry charge.undo.compensate", REPORTING, NO_BOOK),
-        Turn("retry", "running", "charge book", [CHARGE, BOOK, call("mail", value=2)], FIXED),
-    ],
-    "a call of the tool that has failed is no report": [
-        Turn(
-            "start plain",
-            BY_CALL,
-            "charge mail! next charge.undo.compensate",
-            [CHARGE, attempt(MAIL, call("next", "mail", 2)) | {"rethrow": True}],
-            NO_MAIL,
-        ),
-        Turn("retry", "running", "charge mail", [CHARGE, MAIL, call("renamed", "mail", 3)], FIXED),
-    ],
-    "a call of another branch is no report": [
+    "a call of another branch holds a call of its tool": [
         Turn("start plain", "running", "charge book!", [CHARGE, both(BOOK, seq(wait(), SORRY))], NO_BOOK),
         Turn("signal go", BY_CALL, "sorry charge.undo.compensate"),
-        Turn("retry", "running", "charge book", [CHARGE, BOOK, MAIL], FIXED),
-    ],
-    "a report holds its own name with another key": [
-        Turn("start plain", BY_CALL, "charge book! sorry charge.undo.compensate", REPORTING, NO_BOOK),
-        Turn("retry", "running", "charge book", [CHARGE, BOOK, call("sorry:2", "mail", 3)], FIXED),
-    ],
-    "a report holds its own name with another ID": [
-        Turn(
-            "start plain",
-            BY_CALL,
-            "charge book! fee-a17 charge.undo.compensate",
-            [CHARGE, attempt(BOOK, call("fee-a17", "mail", 2)) | {"rethrow": True}],
-            NO_BOOK,
-        ),
-        Turn("retry", "running", "charge book", [CHARGE, BOOK, call("fee-9c2", "mail", 3)], FIXED),
-    ],
-    "the report of a parallel failure holds no other call": [
-        Turn("start plain", "running", "charge book!", PARALLEL_REPORTING, NO_BOOK),
-        Turn("signal go", BY_CALL, "sorry charge.undo.compensate"),
-        Turn("retry", "running", "charge book", faults=FIXED),
-        Turn("signal go", "succeeded", "mail"),
-    ],
-    "a call after an ignored failure is no report": [
-        Turn(
-            "start plain",
-            UNDONE,
-            "charge book! sorry charge.undo.compensate",
-            [CHARGE, attempt(BOOK), SORRY, FAIL],
-            NO_BOOK,
-        ),
         Turn("retry", "running", "charge book", [CHARGE, BOOK, MAIL], FIXED),
     ],
     "a fallback with an undo is no cleanup": [

@@ -504,23 +504,16 @@ def test_an_unfinished_step_with_an_undo_is_left_over_if_the_retry_skips_it(db, 
     assert left_over(db, run) == ["s.undo"] * (how == "skipped")
 
 
-@pytest.mark.parametrize(("build", "held"), [("old", False), ("new", True)])
-def test_new_code_may_have_renamed_the_report_of_a_failure(db, build, held):
-    def serve(build):
-        worker = {"worker": "app", "build": build, "handlers": ["plan"], "tools": [], "waits": []}
-        call(db, "build_report", pod="pod", token=str(uuid.uuid4()), ttl_ms=60000, workers=[worker])
-
-    serve("old")
+def test_a_retry_may_have_renamed_a_call_that_followed_the_failure(db):
     first = start(db)
     plan(db, first, "s.undo", tool="holdfast.undo", **UNDOABLE)
     send(db, plan(db, first, "ship", tool="ship")[0], "failed_final")
     effects(db, first, "sorry", tool="mail")
-    db.commit(item(first, "pod", finish="failed", mailbox={"failure": "handled_call"}), dispatcher="d1")
+    db.commit(item(first, "pod", finish="failed", mailbox={"failure": "call"}), dispatcher="d1")
     undo_all(db)
-    serve(build)
     db.retry(task="t")
     [run] = claim(db)
-    assert is_held(db, plan(db, run, "receipt", tool="mail")[0]) == held
+    assert is_held(db, plan(db, run, "receipt", tool="mail")[0])
 
 
 def deploy(db, *tools):

@@ -93,8 +93,7 @@ END $$;
 -- rival_effects: up to p_limit unadopted effects that the call p_step of a retry may repeat, those with its request first.
 -- With a NULL step, those that any call of the target may repeat. p_planned: steps that the run is about to register.
 -- An effect is no rival if the run has reached its step, if one earlier run made both calls, if it precedes a fresh retry, if a
--- higher version has replaced it, if an operator has accepted it as left over, or if it reports a failure, has another
--- request and another literal_prefix(), and cannot have been renamed.
+-- higher version has replaced it, or if an operator has accepted it as left over.
 CREATE OR REPLACE FUNCTION @schema@.rival_effects(p_run_id uuid, p_target text, p_step text, p_digest text, p_planned text[],
     p_limit integer) RETURNS SETOF @schema@.tool_operations
 LANGUAGE plpgsql STABLE AS $$
@@ -125,8 +124,6 @@ BEGIN
                                  OR (x.effect_version > o.effect_version AND x.status = 'succeeded' AND x.adopted_from IS NULL))
                    OR EXISTS (SELECT FROM @schema@.operation_evidence e WHERE e.operation_id = o.operation_id AND e.kind = 'left_over')
                    OR @schema@.effect_steps(o.operation_id) && p_planned
-                   OR (o.request_digest <> p_digest AND @schema@.literal_prefix(o.step_id) <> @schema@.literal_prefix(p_step)
-                       AND @schema@.reports_failure(o) AND @schema@.keeps_names(o, p_run_id, v_first)) IS TRUE
                    OR NOT @schema@.is_unadopted(o, p_run_id, v_first);
         RETURN NEXT o;
         p_limit := p_limit - 1;

@@ -12,7 +12,6 @@ import itertools
 import json
 import math
 import os
-import re
 import time
 import uuid
 from collections.abc import Callable, Collection, Iterator, Mapping
@@ -102,8 +101,6 @@ class Call:
     _registered: Object | None = None  # the tool and request of an undo that the task has registered
     _undo: "Call | None" = None  # its compensation
     _nth: int = 0  # orders the undos that new code has added after one effect
-    _failures_before: int = 0  # how many calls of its run had failed when it was made
-    _reports_failure: bool = False  # it followed the failure that ended its run, which had undos
     _cleaned_up: bool = False  # the task's own code may have undone it
     _gone: bool | None = None  # decided by an operator, or for a child by a rollback
 
@@ -130,10 +127,6 @@ class Call:
 
 def _stem(name: str) -> str:
     return name.partition(":")[0].partition("#")[0]
-
-
-def _literal_prefix(name: str) -> str:
-    return re.split(":|[A-Za-z]*[0-9]", name)[0]
 
 
 def _state(call: Call) -> str:
@@ -313,8 +306,6 @@ class Run(Generic[Out]):
 
     def _restart(self, steps: list[str]) -> None:
         is_plain = not steps
-        for call in self._effects:
-            call._reports_failure &= is_plain  # a corrected step can rename it
         self._earlier_calls.append(self.calls)
         latest = {name: call for calls in self._earlier_calls for name, call in calls.items()}
         if self._has_requested_rollback():
@@ -349,13 +340,6 @@ class Run(Generic[Out]):
             children = [call.child for call in self.calls.values() if call.child and call.status == "failed_final"]
             diverged = outcome.get("reason") in ("replay_diverged", "intent_conflict")
             self._diverged = diverged or any(child._diverged for child in children)
-        by_call = status == "failed" and outcome.get("reason") in ("call_failed", "child_failed")
-        handled = by_call and not any(entry.get("names") for entry in self._journal[-1]["entries"])
-        failures = self._failed_calls() if handled and any(call._registered for call in self._effects) else 0
-        failed_targets = {call._target() for call in self.calls.values() if call.status == "failed_final"}
-        for call in self._effects:
-            call._reports_failure |= 0 < call._failures_before == failures and call._target() not in failed_targets
-            call._failures_before = 0
         for call in self.calls.values():
             if call.status == "prepared" and not any(effect._undo is call for effect in self._effects):
                 call.status, call.approval = "cancelled", call.approval and "withdrawn"
@@ -377,9 +361,6 @@ class Run(Generic[Out]):
             failed |= {"input": self._input, "failure": self._outcome}
             self.failure_hook = self._runner._create(hook, failed, f"failure:{self._run_id}", None)
             self.failure_hook._hook_of = self
-
-    def _failed_calls(self) -> int:
-        return sum(call.status == "failed_final" for call in self.calls.values())
 
     def _root(self) -> "Run[Any]":
         return self._parent[0]._root() if self._parent else self
@@ -526,7 +507,7 @@ class Run(Generic[Out]):
         if call.tool == _ROLLBACK:
             self._rolling_back = True
             return
-        call._created, call._intent, call._failures_before = next(self._runner._sequence), intent, self._failed_calls()
+        call._created, call._intent = next(self._runner._sequence), intent
         self._effects.append(call)
         if call.tool == _UNDO:
             call.status = "succeeded"
@@ -548,8 +529,6 @@ class Run(Generic[Out]):
             distinct = any(old.request != call.request or other.request == call.request for other in beside)
             newer = (other for other in self._effects if other.name == old.name and other._version > old._version)
             replaced = any(other.status == "succeeded" for other in newer)
-            differs = old.request != call.request and _literal_prefix(old.name) != _literal_prefix(call.name)
-            distinct |= old._reports_failure and differs
             if old._stands() and not distinct and not replaced:
                 return True
         return False

@@ -32,8 +32,6 @@ public final class Call {
     long created; // a sequence number
     JsonNode intent;
     int nth; // orders the undos that new code has added after one effect
-    long failuresBefore; // how many calls of its run had failed when it was made
-    boolean reportsFailure; // it followed the failure that ended its run, which had undos
     boolean cleanedUp; // the task's own code may have undone it
     boolean held; // because it may repeat an earlier effect
     boolean detached;

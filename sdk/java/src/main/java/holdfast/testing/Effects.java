@@ -102,10 +102,6 @@ final class Effects {
         return name.split("[:#]", 2)[0];
     }
 
-    private static String literalPrefix(String name) {
-        return name.split(":|[A-Za-z]*[0-9]", 2)[0];
-    }
-
     private String undoTool(Call call) {
         return call.registered == null
                 ? runner.dispatcher.option(call, "compensate_tool")
@@ -213,32 +209,8 @@ final class Effects {
         return old.tool.equals(call.tool) && old.intent.path("handler").equals(call.intent.path("handler"));
     }
 
-    long failedCalls() {
-        return run.calls().values().stream()
-                .filter(call -> call.status.equals("failed_final"))
-                .count();
-    }
-
-    /** Marks the calls with which a run that has just ended responded to the failure that ended it. */
-    void noteFailureReports(String reason, List<JsonNode> journal) {
-        boolean handled = List.of("call_failed", "child_failed").contains(reason)
-                && journal.get(journal.size() - 1).findValues("names").stream().allMatch(JsonNode::isEmpty);
-        long failures = handled && hasUndos() ? failedCalls() : 0;
-        for (Call call : all) {
-            boolean isFallback = all.stream()
-                    .anyMatch(other -> other.status.equals("failed_final")
-                            && run.calls().get(other.name) == other
-                            && sameTarget(other, call));
-            call.reportsFailure |= failures > 0 && call.failuresBefore == failures && !isFallback;
-            call.failuresBefore = 0;
-        }
-    }
-
     private boolean isRival(Call old, Call call) {
-        if (!sameTarget(old, call)
-                || old.reportsFailure
-                        && !old.hasRequestOf(call)
-                        && !literalPrefix(old.name).equals(literalPrefix(call.name))) {
+        if (!sameTarget(old, call)) {
             return false;
         }
         boolean distinct =

@@ -337,7 +337,6 @@ public final class TestRun<O> {
     }
 
     private void restart(List<String> steps) {
-        effects.all.forEach(call -> call.reportsFailure &= steps.isEmpty()); // a corrected step can rename it
         effects.earlierCalls.add(new LinkedHashMap<>(calls));
         rewind(
                 Stream.concat(steps.stream(), effects.requestedRewind(journal, steps).stream())
@@ -427,8 +426,6 @@ public final class TestRun<O> {
                                     && call.status.equals("failed_final")
                                     && call.child.effects.diverged);
         }
-        effects.noteFailureReports(
-                status.equals("failed") ? result.path("reason").asText() : "", journal);
         for (Call call : calls.values()) {
             if (call.status.equals("prepared") && (call.tool.equals(Call.ROLLBACK) || effects.all.contains(call))) {
                 call.cancel();
@@ -496,7 +493,6 @@ public final class TestRun<O> {
             return;
         }
         call.created = ++runner.sequence;
-        call.failuresBefore = effects.failedCalls();
         effects.all.add(call);
         if (call.tool.equals(Call.UNDO)) {
             call.status = "succeeded";
