@@ -384,6 +384,7 @@ const struct command command_table[] = {
      "Needs --reason, and the --expect code of a dry run, which lists the oldest 10,000 requests.\n"
      "Refused calls are listed, and the exit code is then 1.",
      OPTIONS(OPTIONS_APPROVALS, {"dry-run", 0, NULL, "list the requests and change nothing"},
+             {"anyway", 0, NULL, "with --tool: also send calls that are held for another request"},
              OPTION_EXPECT, OPTION_RECORD_REASON, OPTION_BY),
      EXAMPLES_AND_JSON({"holdfast bulk approve --tool payments --dry-run", "review the requests"})},
     {"bulk deny", "", 0, 0, command_bulk_deny, "deny the calls that a dry run listed (operator)",

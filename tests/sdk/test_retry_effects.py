@@ -44,6 +44,16 @@ async def order(ctx):
     await ctx.step("depot", depot, ctx)
     return paid
 
+@app.tool
+def mail(op, text: str):
+    note(op.task_id, text)
+
+@app.task
+async def mailing(ctx):
+    name = await ctx.step("name", lambda: "receipt" if is_fixed(ctx) else "sorry")
+    await ctx.call(name, mail, "hello" if ctx.task_id == "same" else name)
+    await ctx.step("depot", depot, ctx)
+
 @app.task
 async def guarded(ctx):
     await ctx.call("charge", charge)
@@ -88,8 +98,8 @@ class Site(Cluster):
             self.until(task, "r.status = 'failed'")
             Path(self.folder, f"{task}.fixed").touch()
 
-    def hold(self, task):
-        self.fail("order", task)
+    def hold(self, task, handler="order"):
+        self.fail(handler, task)
         self.cli("retry", task, "--from", "name")
         wait_until(lambda: self.client.approvals(task_id=task), PATIENCE, "a held call")
         return json.loads(self.cli("approval", "list", "--task", task, "--json").stdout)
@@ -160,6 +170,22 @@ def test_a_call_that_is_sent_anyway_leaves_the_earlier_charge_over(site):
     assert f"has not adopted\n    {earlier} (tool charge)" in site.cli("show", "twice").stdout
     preview = site.cli("retry", "twice", "--from", "name", "--dry-run").stdout
     assert "under another name it is held" in preview
+
+
+def test_a_bulk_approval_sends_held_calls_unless_the_request_is_the_same(site):
+    for task in ("other", "same"):
+        site.hold(task, "mailing")
+    assert "needs --tool" in site.cli("bulk", "approve", "--anyway", "--dry-run", code=2).stderr
+    words = "bulk", "approve", "--tool", "mail", "--reason", "receipts"
+    preview = site.cli(*words, "--anyway", "--dry-run").stderr
+    assert "1 of these calls are held" in preview
+    words += "--expect", preview.split()[-1]
+    assert "0 approved, 2 refused" in site.cli(*words, code=1).stderr
+    assert "has the same request" in site.cli(*words, "--anyway", code=1).stdout
+    site.cli("wait", "other")
+    assert len(site.client.approvals(task_id="same")) == 1
+    site.cli("cancel", "same")
+    assert (site.effects("other"), site.effects("same")) == (["sorry", "receipt"], ["hello"])
 
 
 def test_a_bulk_retry_takes_a_rolled_back_run_only_if_asked(site):

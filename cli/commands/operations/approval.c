@@ -127,10 +127,20 @@ int command_approval_lift(struct invocation *inv)
 struct selection {
     struct {
         struct span operation, digest;
+        bool anyway;
     } calls[BULK_MAX];
     size_t n, held;
     const char *code; // the number of calls, and a digest of their IDs and requests
 };
+
+// Such a call is probably a duplicate, so it needs a decision of its own.
+static bool repeats_request(const struct json_value *earlier_effects)
+{
+    for (struct json_iter it = json_iter(earlier_effects); json_next(&it);)
+        if (json_bool(json_get(it.value, "same_request")))
+            return true;
+    return false;
+}
 
 // Selects the oldest `limit` calls, and prints them in a dry run.
 static struct admin_reply select_calls(const struct invocation *inv, struct admin *a,
@@ -149,7 +159,9 @@ static struct admin_reply select_calls(const struct invocation *inv, struct admi
              s->n < limit && json_next(&it); s->n++) {
             s->calls[s->n].operation = arena_dup(a->arena, value_text(it.value, "operation_id"));
             s->calls[s->n].digest = arena_dup(a->arena, value_text(it.value, "request_digest"));
-            s->held += json_is(json_get(it.value, "earlier_effects"), JSON_ARRAY);
+            const struct json_value *earlier = json_get(it.value, "earlier_effects");
+            s->calls[s->n].anyway = invocation_flag(inv, "anyway") && !repeats_request(earlier);
+            s->held += json_is(earlier, JSON_ARRAY) && !s->calls[s->n].anyway;
             text_addf(&names, "%.*s %.*s\n", SPAN_ARG(s->calls[s->n].operation),
                       SPAN_ARG(s->calls[s->n].digest));
             if (invocation_flag(inv, "dry-run") && invocation_flag(inv, "json"))
@@ -172,9 +184,12 @@ static int decide_calls(const struct invocation *inv, const struct admin *a,
     struct arena *arena = pager.admin.arena;
     size_t done = 0;
     for (size_t i = 0; i < s->n; i++, arena_reset(arena)) {
-        struct admin_reply reply = admin_decide_approval(
-            &pager.admin, decision, s->calls[i].operation,
-            value_with_text(arena, NULL, "request_digest", s->calls[i].digest));
+        const struct json_value *request =
+            value_with_text(arena, NULL, "request_digest", s->calls[i].digest);
+        if (s->calls[i].anyway)
+            request = value_with_true(arena, request, "anyway");
+        struct admin_reply reply =
+            admin_decide_approval(&pager.admin, decision, s->calls[i].operation, request);
         if (reply.error != NULL && outcome_class(reply.outcome) != CLASS_REFUSED) {
             say_error(NULL, "stopped after deciding %zu of %zu calls", done, s->n);
             return session_finish(inv, reply, NULL);
@@ -185,9 +200,10 @@ static int decide_calls(const struct invocation *inv, const struct admin *a,
         }
         const struct json_value *item =
             value_with_text(arena, NULL, "operation_id", s->calls[i].operation);
-        item = value_with_text(
-            arena, item, "refused",
-            span_of(reply.error != NULL ? reply.error : field_text(reply.value, "detail")));
+        const char *why = reply.error != NULL ? reply.error : field_text(reply.value, "detail");
+        if (invocation_flag(inv, "anyway") && !s->calls[i].anyway)
+            why = "an earlier effect has the same request; decide with holdfast approval";
+        item = value_with_text(arena, item, "refused", span_of(why));
         if (invocation_flag(inv, "json"))
             session_print_item(NULL, item, SPAN_NULL);
         else
@@ -225,8 +241,8 @@ static int decide_in_bulk(struct invocation *inv, enum approval_decision decisio
         if (decision == DECIDE_APPROVE && s->held > 0)
             (void)fprintf(stderr,
                           "warning: %zu of these calls are held and will be refused; decide each "
-                          "with holdfast approval\n",
-                          s->held);
+                          "with holdfast approval%s\n",
+                          s->held, invocation_flag(inv, "anyway") ? "" : ", or see --anyway");
         (void)fprintf(stderr, "dry run: to decide %s %zu calls, add --expect %s\n",
                       s->n == BULK_MAX ? "the oldest" : "these", s->n, s->code);
         return EXIT_HOLDS;
@@ -239,6 +255,8 @@ static int decide_in_bulk(struct invocation *inv, enum approval_decision decisio
 
 int command_bulk_approve(struct invocation *inv)
 {
+    if (invocation_flag(inv, "anyway") && span_of(invocation_value(inv, "tool")).n == 0)
+        return say_usage(inv, "--anyway needs --tool, because a held call may repeat an effect");
     return decide_in_bulk(inv, DECIDE_APPROVE);
 }
 
