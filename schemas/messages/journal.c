@@ -3,10 +3,19 @@
 #include <stdlib.h>
 #include <string.h>
 
+/* The ledger keeps an undo whose entry a retry has forgotten. */
+struct forgotten_undo {
+    struct span step; /* first, for compare() */
+    struct span name;
+    bool sent;
+};
+
 struct walk {
     struct arena *arena;
     struct journal_entry *entries;
     size_t n;
+    struct forgotten_undo *undos; /* sorted by step when a run begins */
+    size_t undo_n;
     struct span run;
     const struct json_value *reset;     /* the names of the run's last entry, if that is a reset */
     const struct json_value *requested; /* the run's rewind that has "undone" */
@@ -107,15 +116,21 @@ static void forget_undos_of_forgotten_steps(struct walk *w)
             e->kept = false;
 }
 
-/* Adds the steps of the named undos. An undo that new code registered during a replay follows its
- * step in the journal. */
-static struct names with_undone_steps(const struct walk *w, struct names names)
+/* Adds the steps of the named undos, which have been sent. An undo that new code registered during
+ * a replay follows its step in the journal, and one that new code removed has no entry. */
+static struct names with_undone_steps(struct walk *w, struct names names)
 {
     struct names all = {arena_array(w->arena, names.n + w->n + 1, sizeof(*all.v)), names.n};
     memcpy(all.v, names.v, names.n * sizeof(*all.v));
-    for (size_t i = 0; i < w->n; i++)
-        if (is_kind(w->entries[i].value, "undo") && has(names, w->entries[i].name))
-            all.v[all.n++] = json_text(json_get(w->entries[i].value, "value"));
+    for (struct journal_entry *e = w->entries; e < w->entries + w->n; e++)
+        if (is_kind(e->value, "undo") && has(names, e->name)) {
+            all.v[all.n++] = json_text(json_get(e->value, "value"));
+            e->sent = true;
+        } else if (e->earlier_undo.n > 0 && has(names, e->earlier_undo)) {
+            all.v[all.n++] = e->name;
+        }
+    for (size_t i = 0; i < w->undo_n; i++)
+        w->undos[i].sent |= has(names, w->undos[i].name);
     qsort(all.v, all.n, sizeof(*all.v), compare);
     return all;
 }
@@ -265,9 +280,34 @@ static void find_skipped_cleanup(struct walk *w, struct names standing)
     }
 }
 
+static void collect_unsent_undos(struct walk *w)
+{
+    size_t n = 0;
+    for (size_t i = 0; i < w->undo_n; i++)
+        if (!w->undos[i].sent)
+            w->undos[n++] = w->undos[i];
+    for (const struct journal_entry *e = w->entries; e < w->entries + w->n; e++)
+        if (!e->kept && !e->sent && is_kind(e->value, "undo"))
+            w->undos[n++] = (struct forgotten_undo){json_text(json_get(e->value, "value")), e->name, false};
+    w->undo_n = n;
+    qsort(w->undos, n, sizeof(*w->undos), compare);
+}
+
+static void add_entry(struct walk *w, const struct json_value *value, struct span name)
+{
+    struct journal_entry *e = &w->entries[w->n++];
+    *e = (struct journal_entry){.value = value, .name = name, .kept = is_inheritable(value)};
+    if (w->undo_n > 0 && journal_keeps_rollback(e))
+        w->undo_n = 0;
+    const struct forgotten_undo *undo = bsearch(&name, w->undos, w->undo_n, sizeof(*undo), compare);
+    if (undo != NULL && is_kind(value, "step"))
+        e->earlier_undo = undo->name;
+}
+
 static void next_run(struct walk *w, struct span run)
 {
     apply_reset(w);
+    collect_unsent_undos(w);
     size_t kept = 0;
     for (size_t i = 0; i < w->n; i++)
         if (w->entries[i].kept)
@@ -308,7 +348,7 @@ static bool read_row(struct walk *w, const struct json_value *row)
                 w->skipped = (struct skipped_cleanup){0};
         } else if (!span_is_null(name)) {
             w->skipped = (struct skipped_cleanup){0};
-            w->entries[w->n++] = (struct journal_entry){it.value, name, is_inheritable(it.value)};
+            add_entry(w, it.value, name);
         }
         w->reset = is_type(it.value, "reset") ? json_get(it.value, "names") : NULL;
     }
@@ -321,6 +361,7 @@ static struct walk walk_for(const struct json_value *rows, struct arena *arena)
     for (struct json_iter it = json_iter(rows); json_next(&it);)
         n += json_count(json_get(it.value, "entries"));
     return (struct walk){.arena = arena,
+                         .undos = arena_array(arena, n, sizeof(struct forgotten_undo)),
                          .entries = arena_array(arena, n, sizeof(struct journal_entry))};
 }
 

@@ -19,6 +19,8 @@ struct journal_entry {
     const struct json_value *value;
     struct span name;
     bool kept; /* by a retry of the last run */
+    bool sent; /* an undo that a rollback has sent */
+    struct span earlier_undo; /* of a step: the undo of an earlier execution, if still unsent then */
 };
 
 /* Whether the entry is the result of a rollback request, and the retry keeps it. */

@@ -37,7 +37,15 @@ func (t *task) undoneBy(tool string) (effects []*Call) {
 }
 
 func (t *task) noteStep(name string) {
-	if t.named[names.Operation(name+".undo")] == nil {
+	undo := names.Operation(name + ".undo")
+	for _, call := range t.effects {
+		if call.Name == undo && call.remains() {
+			call.step = name
+		} else if call.Name == undo {
+			call.step = ""
+		}
+	}
+	if t.named[undo] == nil {
 		for _, call := range t.root().undoneBy(stem(name)) {
 			call.cleanedUp = true
 		}

@@ -48,6 +48,7 @@ type Call struct {
 	detached       bool
 	registered     *wire.Undo // by the task
 	nth            int        // orders the undos that new code has added after one effect
+	step string // of an undo: its step, if that last executed before the undo was sent
 	cleanedUp      bool       // the task's own code may have undone it
 	undo           *Call      // its compensation
 	// Decided by an operator after the compensation failed. A child is gone once it was rolled back.

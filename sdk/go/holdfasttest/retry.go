@@ -66,7 +66,7 @@ func (t *task) restart(steps []string) {
 		for name, call := range latest {
 			if kept[name] && call.Status == "succeeded" {
 				t.replayed[name] = call
-			} else if !kept[name] && (call.Tool == rollbackTool || call.undone()) {
+			} else if !kept[name] && !kept[call.step] && (call.Tool == rollbackTool || call.undone()) {
 				steps = append(steps, name)
 			}
 		}
@@ -173,6 +173,11 @@ func inherited(journal []wire.Row) (kept []*wire.Entry) {
 func (t *task) rewind(steps []string, interrupted bool) {
 	if len(steps) == 0 && !interrupted {
 		return
+	}
+	for _, call := range t.effects {
+		if call.step != "" && slices.Contains(steps, call.Name) {
+			steps = append(steps, call.step)
+		}
 	}
 	entries, recorded, forgotten := inherited(t.journal), t.recordedNames(), t.recordedNames()
 	for _, entry := range entries {

@@ -92,6 +92,8 @@ interface Effect {
   intent: Intent;
   /** Because it may repeat an earlier effect. */
   held?: boolean;
+  /** Of an undo: its step, if that last executed before the undo was sent. */
+  step?: string;
   /** The task's own code may have undone it. */
   cleanedUp?: boolean;
   /** An undo that the task has registered. */
@@ -318,7 +320,8 @@ export class TestRun<Out = unknown> {
 
   private rewind(steps: string[], interrupted = false): void {
     if (!steps.length && !interrupted) return;
-    const entries = [rewind(this.journal, steps, interrupted)];
+    const undone = this.effects.flatMap(({ call, step }) => (step && steps.includes(call.name) ? step : []));
+    const entries = [rewind(this.journal, [...steps, ...undone], interrupted)];
     this.journal.push({ run_id: this.runId, revision: this.journal.length + 1, entries });
   }
 
@@ -340,6 +343,7 @@ export class TestRun<Out = unknown> {
     const undone = new Set(this.effects.filter(isUndone).map(({ call }) => call));
     this.replayed.clear();
     for (const call of latest) if (kept.has(call.name) && call.status === "succeeded") this.replayed.set(call.name, call);
+    for (const { call, step } of this.effects) if (step && kept.has(step)) kept.add(call.name);
     return latest.filter((c) => !kept.has(c.name) && (c.tool === ROLLBACK || undone.has(c))).map(({ name }) => name);
   }
 
@@ -402,6 +406,12 @@ export class TestRun<Out = unknown> {
       this.failureHook = this.runner.create(String(task.options.on_failure), failed, `failure:${run_id}`);
       this.failureHook.hookOf = this;
     }
+  }
+
+  private noteStep(name: string): void {
+    const undo = storedName(`${name}.undo`);
+    for (const effect of this.effects) if (effect.call.name === undo) effect.step = remains(effect) ? name : undefined;
+    if (!this.calls.has(undo)) for (const effect of this.root().undoneBy(stem(name))) effect.cleanedUp = true;
   }
 
   private root(): TestRun {
@@ -666,8 +676,7 @@ export class TestRun<Out = unknown> {
     this.journal.push({ run_id: this.runId, revision: this.journal.length + 1, entries: decision.journal ?? [] });
     if (decision.checkpoint) this.state = inStoredOrder(decision.checkpoint.$state);
     for (const entry of decision.journal ?? []) {
-      if (entry.type === "done" && entry.kind === "step" && !this.calls.has(storedName(`${entry.name}.undo`)))
-        for (const effect of this.root().undoneBy(stem(entry.name))) effect.cleanedUp = true;
+      if (entry.type === "done" && entry.kind === "step") this.noteStep(entry.name);
       if (entry.type === "done") this.streaming.delete(entry.name);
       else if (entry.type === "attempt") this.reset(entry.name);
     }

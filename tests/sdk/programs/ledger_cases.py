@@ -460,6 +460,36 @@ CASES = {
         Turn("retry reserve", "succeeded", "reserve", [step("reserve", 9, undo=True)]),
         Turn("rollback", "succeeded, rolled back", "reserve.undo.compensate " * 3),
     ],
+    "a step is repeated once after the undo that it no longer has": [
+        Turn("start plain", "succeeded", "reserve", [RESERVE]),
+        Turn("retry reserve", "succeeded", "reserve", [step("reserve")]),
+        Turn("rollback", "succeeded, rolled back", "reserve.undo.compensate"),
+        Turn("retry", UNDONE, "reserve", [step("reserve"), FAIL]),
+        Turn("retry", "succeeded", "", [step("reserve")]),
+    ],
+    "a step is repeated after the function has requested that undo": [
+        Turn("start plain", "succeeded", "reserve", [RESERVE]),
+        Turn("retry reserve", UNDONE, "reserve reserve.undo.compensate", [step("reserve"), ROLLBACK, FAIL]),
+        Turn("retry", "succeeded", "reserve", [step("reserve")]),
+        Turn("retry", "succeeded"),
+    ],
+    "a step is not repeated if its replacement follows that undo": [
+        Turn("start plain", "succeeded", "reserve", [RESERVE]),
+        Turn("retry reserve", "succeeded, rolled back", "reserve reserve.undo.compensate pack", [step("reserve"), ROLLBACK, PACK]),
+        Turn("retry", "succeeded"),
+    ],
+    "a step that stands is not repeated for an earlier rollback": [
+        Turn("start plain", UNDONE, "reserve reserve.undo.compensate", [RESERVE, FAIL]),
+        Turn("retry", FAILED, "reserve reserve.undo.compensate!", faults={"reserve.undo.compensate": "rejected"}),
+        Turn("stands reserve.undo", UNDONE),
+        Turn("retry", "succeeded", "", [RESERVE]),
+    ],
+    "a child that stands is not repeated for an earlier rollback": [
+        Turn("start failure", UNDONE, "reserve pack reserve.undo.compensate", [child("a", RESERVE), PACK, FAIL]),
+        Turn("retry", FAILED, "reserve pack reserve.undo.compensate!", faults={"reserve.undo.compensate": "rejected"}),
+        Turn("stands a/reserve.undo", UNDONE),
+        Turn("retry", "succeeded", "", [child("a", RESERVE), PACK]),
+    ],
     "the failed retry of a success undoes nothing": [
         Turn("start plain", "succeeded", "charge pack", [CHARGE, PACK]),
         Turn("retry pack", FAILED, "pack", [CHARGE, PACK, FAIL]),

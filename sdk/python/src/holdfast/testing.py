@@ -101,6 +101,7 @@ class Call:
     _registered: Object | None = None  # the tool and request of an undo that the task has registered
     _undo: "Call | None" = None  # its compensation
     _nth: int = 0  # orders the undos that new code has added after one effect
+    _step: str | None = None  # of an undo: its step, if that last executed before the undo was sent
     _cleaned_up: bool = False  # the task's own code may have undone it
     _gone: bool | None = None  # decided by an operator, or for a child by a rollback
 
@@ -311,6 +312,7 @@ class Run(Generic[Out]):
         if self._has_requested_rollback():
             kept = before_kept_rollback(self._journal, steps, {call.name: call._stands() for call in self._effects})
             self._replayed = {n: call for n, call in latest.items() if n in kept and call.status == "succeeded"}
+            kept |= {call.name for call in self._effects if call._step in kept}
             steps = steps + [n for n, c in latest.items() if n not in kept and (c.tool == _ROLLBACK or c._is_undone())]
         self._rewind(steps, interrupted=self.status == "cancelled")
         self._begin()
@@ -327,6 +329,7 @@ class Run(Generic[Out]):
     def _rewind(self, steps: list[str], *, interrupted: bool = False) -> None:
         if steps or interrupted:
             self._revision += 1
+            steps = steps + [call._step for call in self._effects if call._step and call.name in steps]
             entries = [rewind(self._journal, steps, interrupted=interrupted)]
             self._journal.append({"run_id": self._run_id, "revision": self._revision, "entries": entries})
 
@@ -381,7 +384,10 @@ class Run(Generic[Out]):
 
     def _note_steps(self, entries: list[Object]) -> None:
         for name in (entry["name"] for entry in entries if entry.get("kind") == "step"):
-            for call in () if stored_name(f"{name}.undo") in self.calls else self._root()._undone_by(_stem(name)):
+            undo = stored_name(f"{name}.undo")
+            for call in (call for call in self._effects if call.name == undo):
+                call._step = name if call._remains() else None
+            for call in () if undo in self.calls else self._root()._undone_by(_stem(name)):
                 call._cleaned_up = True
 
     def _family(self) -> list["Run[Any]"]:

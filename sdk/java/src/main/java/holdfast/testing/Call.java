@@ -32,6 +32,7 @@ public final class Call {
     long created; // a sequence number
     JsonNode intent;
     int nth; // orders the undos that new code has added after one effect
+    String step = ""; // of an undo: its step, if that last executed before the undo was sent
     boolean cleanedUp; // the task's own code may have undone it
     boolean held; // because it may repeat an earlier effect
     boolean detached;

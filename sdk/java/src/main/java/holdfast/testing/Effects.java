@@ -119,7 +119,12 @@ final class Effects {
     void noteSteps(JsonNode entries) {
         for (JsonNode entry : entries) {
             String name = entry.path("name").asText();
-            if (entry.path("kind").asText().equals("step") && !run.calls().containsKey(Names.undoOf(name))) {
+            if (!entry.path("kind").asText().equals("step")) {
+                continue;
+            }
+            String undo = Names.undoOf(name);
+            all.stream().filter(call -> call.name.equals(undo)).forEach(call -> call.step = call.remains() ? name : "");
+            if (!run.calls().containsKey(undo)) {
                 root().undoneBy(stem(name)).forEach(call -> call.cleanedUp = true);
             }
         }
@@ -318,6 +323,7 @@ final class Effects {
         earlierCalls.forEach(replayed::putAll);
         List<String> steps = replayed.values().stream()
                 .filter(call -> !kept.contains(call.name) && (call.tool.equals(Call.ROLLBACK) || call.isUndone()))
+                .filter(call -> !kept.contains(call.step))
                 .map(call -> call.name)
                 .toList();
         replayed.values().removeIf(call -> !kept.contains(call.name) || !call.status.equals("succeeded"));

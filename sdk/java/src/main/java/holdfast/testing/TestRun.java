@@ -352,7 +352,9 @@ public final class TestRun<O> {
 
     void rewind(List<String> steps, boolean interrupted) {
         if (interrupted || !steps.isEmpty()) {
-            JsonNode reset = Rewind.reset(journal, steps, interrupted);
+            List<String> from = new ArrayList<>(steps);
+            effects.all.stream().filter(call -> steps.contains(call.name)).forEach(call -> from.add(call.step));
+            JsonNode reset = Rewind.reset(journal, from, interrupted);
             journal.add(Json.object("run_id", runId, "revision", ++revision, "entries", List.of(reset)));
         }
     }
