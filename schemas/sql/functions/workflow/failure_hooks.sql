@@ -49,6 +49,7 @@ LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     t timestamptz := clock_timestamp();
     n record;
+    v_refused uuid[];
 BEGIN
     o_done := ARRAY(SELECT u.id FROM unnest(p_ids, p_run_ids, p_places) AS u(id, run_id, place)
                     WHERE u.place = 'run/' || u.run_id || '/input');
@@ -67,13 +68,17 @@ BEGIN
     SELECT array_agg(h.run_id) AS run_ids, array_agg(h.tenant_id) AS tenants, array_agg(h.task_id) AS tasks,
            array_agg(h.handler) AS handlers, array_agg(h.priority) AS priorities, array_agg(h.input) AS inputs,
            array_agg(h.labels) AS labels, array_agg(h.traceparent) AS traceparents, array_agg(h.tracestate) AS tracestates,
-           array_agg(jsonb_build_object('failed_run_id', h.failed)) AS details
+           array_agg(jsonb_build_object('failed_run_id', h.failed)) AS details, array_agg(h.failed) AS failed
     INTO n FROM hooks h WHERE h.run_id IN (SELECT c.active_run_id FROM created c);
     IF n.run_ids IS NOT NULL THEN
         PERFORM @schema@.create_runs(t, n.run_ids, n.tenants, n.tasks, n.handlers, n.priorities, NULL, NULL, NULL, NULL, NULL, NULL,
                                      n.inputs, n.labels, n.traceparents, n.tracestates, n.details);
         UPDATE @schema@.agent_runs r SET below_retry = true WHERE r.run_id = ANY (n.run_ids); -- its calls can be held: see hook_rivals()
         PERFORM @schema@.apply_waiting(t, n.tenants, n.tasks, n.run_ids);
+        v_refused := ARRAY(SELECT u.hook FROM unnest(n.run_ids, n.failed) AS u(hook, failed)
+                           WHERE (SELECT r.status = 'pending' FROM @schema@.agent_runs r WHERE r.run_id = u.hook)
+                             AND @schema@.hook_replaces_cleanup(u.failed));
+        PERFORM @schema@.fail_runs(t, v_refused, array_fill('earlier_cleanup'::text, ARRAY[cardinality(v_refused)]));
     END IF;
     o_runs := n.run_ids;
 END $$;

@@ -125,7 +125,7 @@ END $$;
 
 -- hook_rivals: for a call of a failure hook, the effects and undos of the failed run that name its tool for a rollback. The rollback
 -- would repeat the call, and without one a retry would adopt an effect that is gone. If one tool does both the work and its undo,
--- only the undo's request counts. Also returns cleanup_before_hook().
+-- only the undo's request counts.
 CREATE OR REPLACE FUNCTION @schema@.hook_rivals(p_run_id uuid, p_tool text, p_digest text) RETURNS SETOF @schema@.tool_operations
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
@@ -136,7 +136,6 @@ BEGIN
     IF v_failed IS NULL THEN
         RETURN;
     END IF;
-    RETURN QUERY SELECT * FROM @schema@.cleanup_before_hook(v_failed, p_tool);
     FOR e IN SELECT * FROM @schema@.rollback_effects(@schema@.chain_family(v_failed)) LOOP
         SELECT * INTO u FROM @schema@.call_undo(e);
         IF FOUND THEN

@@ -1,4 +1,4 @@
--- Finds cleanup that an earlier run did, and that a deploy has since replaced with an undo or rollback_on. Internal.
+-- Finds cleanup that an earlier run did, and that a deploy has since replaced with an undo, rollback_on or a failure hook. Internal.
 
 -- forgotten_work: a step, call, child or message that one of p_runs recorded, and that a retry has forgotten and not done again; or NULL.
 -- The journal of the chain must not be encrypted. See schemas/messages/journal.h for the rewinds.
@@ -56,6 +56,15 @@ BEGIN
     RETURN (SELECT '"' || x.step_id || '"' FROM @schema@.unreached_effects(r, '{}') x WHERE x.created_at > p_since LIMIT 1);
 END $$;
 
+-- skipped_in_family: the skipped_work() of a run's chain, or of one above or below it.
+CREATE OR REPLACE FUNCTION @schema@.skipped_in_family(p_run_id uuid, p_since timestamptz, p_unverified boolean) RETURNS text
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (SELECT w.work FROM (SELECT unnest(@schema@.chain_family(p_run_id)) UNION SELECT @schema@.chain_ancestry(p_run_id)) AS c(id),
+                               @schema@.skipped_work(c.id, p_since, p_unverified) AS w(work)
+            WHERE w.work IS NOT NULL LIMIT 1);
+END $$;
+
 -- undo_was_added: whether the operation is an undo that a retry has added to the work of an earlier run.
 CREATE OR REPLACE FUNCTION @schema@.undo_was_added(o @schema@.tool_operations, p_began timestamptz) RETURNS boolean
 LANGUAGE plpgsql STABLE AS $$
@@ -101,23 +110,23 @@ BEGIN
         RETURN NULL;
     END IF;
     -- With rollback_on = cancel, a failure without a rollback does not show that the option is new.
-    RETURN (SELECT w.work FROM (SELECT unnest(@schema@.chain_family(v_run)) UNION SELECT @schema@.chain_ancestry(v_run)) AS c(id),
-                               @schema@.skipped_work(c.id, v_began, v_added OR b.reason <> 'rollback_on = cancel') AS w(work)
-            WHERE w.work IS NOT NULL LIMIT 1);
+    RETURN @schema@.skipped_in_family(v_run, v_began, v_added OR b.reason <> 'rollback_on = cancel');
 END $$;
 
--- cleanup_before_hook: for a call of a failure hook, the calls of its tool that the failed retry has left out, if a run that failed
--- without a hook made them. The hook may have replaced that code.
-CREATE OR REPLACE FUNCTION @schema@.cleanup_before_hook(p_failed uuid, p_tool text) RETURNS SETOF @schema@.tool_operations
+-- hook_replaces_cleanup: whether a failed retry or a related task has left out work, after an earlier run failed without a hook.
+-- That work may be the cleanup that the hook now does.
+DROP FUNCTION IF EXISTS @schema@.cleanup_before_hook;
+CREATE OR REPLACE FUNCTION @schema@.hook_replaces_cleanup(p_failed uuid) RETURNS boolean
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
-    r @schema@.agent_runs := (SELECT x FROM @schema@.agent_runs x WHERE x.run_id = p_failed);
+    v_chain uuid := (SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = p_failed);
+    v_since timestamptz;
 BEGIN
-    RETURN QUERY
-    SELECT o.* FROM @schema@.operations_of_chain(r.first_run_id) o
-    WHERE CASE WHEN o.run_id <> p_failed AND o.tool_name = p_tool AND o.adopted_from IS NULL AND o.compensates IS NULL
-                    AND o.created_at >= (SELECT @schema@.fresh_since(r.first_run_id))
-               THEN (SELECT e.status = 'failed' AND e.has_hook IS NOT TRUE FROM @schema@.agent_runs e WHERE e.run_id = o.run_id)
-                    AND p_tool NOT LIKE 'holdfast.%' AND @schema@.effect_remains(o)
-                    AND (r.diverged OR @schema@.is_unadopted(o, p_failed, r.first_run_id)) END; -- a replay adopts before it diverges
+    SELECT min(r.created_at) INTO v_since FROM @schema@.runs_of_chains(ARRAY[v_chain]) r
+    WHERE CASE WHEN r.status = 'failed' AND r.has_hook IS NOT TRUE
+               THEN r.created_at >= (SELECT @schema@.fresh_since(v_chain)) AND @schema@.has_begun_work(v_chain, r.run_id) END;
+    IF v_since IS NULL THEN
+        RETURN false;
+    END IF;
+    RETURN @schema@.skipped_in_family(p_failed, v_since, true) IS NOT NULL;
 END $$;
