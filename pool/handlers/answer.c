@@ -768,7 +768,10 @@ bool answer_read(const struct pool *p, struct session *s, struct arena *arena,
     }
     failure_notes_add(ret, optional(r.line, "journal"), undos_in_sdk_task(s, ret), arena);
     undos_note_forgotten(s, ret, arena);
-    if (s->config != NULL && s->config->kind == HANDLER_WORKER)
+    if (s->config != NULL && s->config->kind == HANDLER_WORKER) {
         undos_warn_of_cleanup(s, optional(r.line, "journal"));
+        if (p->cfg->n_keys > 0)
+            undos_note_skipped(s, ret, optional(r.line, "journal"), arena);
+    }
     return true;
 }

@@ -6,6 +6,7 @@
 #include "schemas/codec/json.h"
 #include "schemas/messages/intent.h"
 #include "schemas/messages/journal.h"
+#include "schemas/messages/skipped_work.h"
 
 void undos_register(struct fence_intent *undo, struct undo_position position, struct arena *arena)
 {
@@ -142,6 +143,23 @@ void undos_note_forgotten(struct session *s, struct decision *d, struct arena *a
     struct json_node *names = journal_forgotten_undos(s->journal, b, arena);
     if (names != NULL)
         d->mailbox.text = with_note(d->mailbox.text, "forgotten_undos", names, b, arena);
+}
+
+void undos_note_skipped(struct session *s, struct decision *d, const struct json_value *entries,
+                        struct arena *arena)
+{
+    if (s->prev_run_id.is_null)
+        return;
+    char run_id[UUID_TEXT_SIZE];
+    if (s->skipped == NULL && session_since_epoch(s) == 0)
+        s->skipped = skipped_work_new(s->journal, span_of(uuid_format(s->run_id, run_id)));
+    else if (s->skipped == NULL && s->history != NULL && s->history->skipped != NULL)
+        s->skipped = skipped_work_copy(s->history->skipped, s->journal);
+    if (s->skipped == NULL)
+        return;
+    struct json_builder *b = json_builder_new(arena);
+    struct json_node *skips = json_new_bool(b, skipped_work_update(s->skipped, entries));
+    d->mailbox.text = with_note(d->mailbox.text, "skips_work", skips, b, arena);
 }
 
 void undos_warn_of_cleanup(struct session *s, const struct json_value *entries)

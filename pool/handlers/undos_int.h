@@ -33,6 +33,11 @@ bool undos_in_sdk_task(struct session *s, const struct decision *d);
  * has forgotten work with an undo. Call undos_in_sdk_task() first. */
 void undos_note_forgotten(struct session *s, struct decision *d, struct arena *arena);
 
+/* Adds "skips_work" to the mailbox of an SDK retry's decision, whose journal has these entries.
+ * The database needs it if it cannot read the journal. */
+void undos_note_skipped(struct session *s, struct decision *d, const struct json_value *entries,
+                        struct arena *arena);
+
 /* For an SDK task with undos or rollback_on: logs work in a decision's journal entries that follows
  * a failure and has no undo. Call undos_in_sdk_task() first. */
 void undos_warn_of_cleanup(struct session *s, const struct json_value *entries);

@@ -71,6 +71,7 @@ struct session {
     bool traced;        /* the span of its step has ended */
     struct commit_request commit;
     bool action_failed, undos_checked, has_undos, forgotten_noted; /* see pool/handlers/undos_int.h */
+    struct skipped_work *skipped; /* owned; see undos_note_skipped() */
     bool no_build; /* no other live build can take the run */
     struct history *history; /* NULL unless the history was loaded separately */
     void *pool;             /* for callbacks */

@@ -3,13 +3,12 @@
 import itertools
 import os
 import re
-from dataclasses import replace
 
 import pytest
 
 from tests.sdk.cluster import ROOT
 from tests.sdk.languages import LANGUAGES
-from tests.sdk.programs.ledger_cases import CASES, DEPLOYS, RELEASED, RESERVE, UNDONE, Turn
+from tests.sdk.programs.ledger_cases import BARE_CHARGE, CASES, CHARGE, DEPLOYS, FAILED, PACK, QUOTE, REFUNDED, RELEASED, RESERVE, UNDONE, Turn
 from tests.sdk.programs.long_names import with_long_names
 from tests.sdk.programs.operators import in_runner, on_pod
 from tests.sdk.programs.recovery import DECLARATIONS, FAIL, call, deploy, log_of, seq, step, summary, wait
@@ -64,21 +63,29 @@ def test_a_pod_agrees(request, language, tmp_path):
         assert not {"a-fallback-with-an-undo-is-no-cleanup", "a-function-rolls-back-and-continues"} & set(warned)
 
 
+def encrypted(folder):
+    (folder / "key").write_text(os.urandom(32).hex())
+    return {"key.k1.file": folder / "key", "encryption.write_key": "k1"}
+
+
+@pytest.mark.parametrize("live_ms", [0, 300])
+def test_encryption_does_not_change_which_added_undos_wait(request, live_ms, tmp_path):
+    calls = [call(f"mail{n}", "mail") for n in range(20)]  # later leases load only the changes
+    names = " ".join(one["name"] for one in calls)
+    first = Turn("start plain", FAILED, "charge quote pack", [BARE_CHARGE, QUOTE, PACK, FAIL])
+    cases = {name: turns for name, turns in DEPLOYS.items() if turns[1].command.startswith("retry")} | {
+        "repeated": [first, Turn("retry quote", UNDONE, f"quote {names} pack {REFUNDED}", [CHARGE, QUOTE, *calls, PACK, FAIL])],
+        "left out": [first, Turn("retry quote", FAILED, f"quote {names}", [CHARGE, QUOTE, *calls, FAIL])],
+    }
+    with on_pod(request, "python", tmp_path, encrypted(tmp_path) | {"pool.live_ms": live_ms}) as operator:
+        take_turns(operator, cases)
+
+
 @pytest.mark.full
 def test_a_pod_agrees_with_long_names_encryption_and_live_runs(request, tmp_path):
-    (tmp_path / "key").write_text(os.urandom(32).hex())
-    settings = {"key.k1.file": tmp_path / "key", "encryption.write_key": "k1", "pool.live_ms": 300}
-    with on_pod(request, "python", tmp_path, settings) as operator:
+    with on_pod(request, "python", tmp_path, encrypted(tmp_path) | {"pool.live_ms": 300}) as operator:
         cases = CASES | DEPLOYS
         del cases["the hook starts once for each failed run"]  # SQL cannot see that an encrypted journal has no work
-        for name in (  # or that it has no cleanup, so these undos wait for an operator
-            "an undo that new code adds to an adopted call is sent",
-            "a retry adds undos to the calls that it adopts",
-            "an added undo is sent if the retry keeps or repeats all work",
-        ):
-            first, retry = cases[name]
-            state, executed = retry.state.removesuffix(", rolled back"), retry.executed.rpartition(" ")[0]
-            cases[name] = [first, replace(retry, state=state, executed=executed)]
         take_turns(operator, with_long_names(cases), operator.replace_pod)
 
 

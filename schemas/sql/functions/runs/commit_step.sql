@@ -15,7 +15,8 @@
 --                             changes nothing
 --   p_open_waits              the sleeps and signal waits that an SDK's journal entries start and end; see track_waits()
 --   p_mailbox                 {"received": {name: n}} consumes the n oldest signals of each name; for "kept" and "offered", see
---                             rewind_signals() and close_mailboxes(). "rollback" sets the kept_rollback of a retry.
+--                             rewind_signals() and close_mailboxes(). "rollback" sets the kept_rollback of a retry,
+--                             and "skips_work" that column.
 --                             For "tool_steps", see note_tool_steps(). For the other fields, see note_steps() and note_failure().
 --   p_withdraw                the step IDs of calls to cancel if they still wait for approval, separated by spaces
 --   p_next                    with p_finish = succeeded: {run_id, input, checkpoint} of the run that continues this one
@@ -295,6 +296,9 @@ BEGIN
         FROM unnest(v_ok) AS k(n) JOIN @schema@.agent_runs r ON r.run_id = p_run_ids[k.n] WHERE p_mailbox[k.n] ? 'kept';
         UPDATE @schema@.agent_runs r SET kept_rollback = p_mailbox[k.n] ->> 'rollback'
         FROM unnest(v_ok) AS k(n) WHERE r.run_id = p_run_ids[k.n] AND p_mailbox[k.n] ? 'rollback';
+        UPDATE @schema@.agent_runs r SET skips_work = p_mailbox[k.n] @> '{"skips_work": true}'
+        FROM unnest(v_ok) AS k(n) WHERE r.run_id = p_run_ids[k.n] AND p_mailbox[k.n] ? 'skips_work'
+          AND p_mailbox[k.n] -> 'skips_work' IS DISTINCT FROM to_jsonb(r.skips_work);
         PERFORM @schema@.note_tool_steps(t, p_run_ids[k.n], p_mailbox[k.n] -> 'tool_steps')
         FROM unnest(v_ok) AS k(n) WHERE p_mailbox[k.n] ? 'tool_steps';
         PERFORM @schema@.note_steps(t, p_run_ids[k.n], p_mailbox[k.n])

@@ -30,7 +30,8 @@ BEGIN
 END $$;
 
 -- skipped_work: describes work that a chain's earlier runs did, and its last run has left out; or NULL. Only runs that ended after
--- p_since count. With p_unverified, so does a journal that is encrypted or that the last run has not replayed.
+-- p_since count. With p_unverified, so does a journal that the last run has not replayed, or that is encrypted and that no
+-- pod has compared.
 CREATE OR REPLACE FUNCTION @schema@.skipped_work(p_chain uuid, p_since timestamptz, p_unverified boolean) RETURNS text
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
@@ -45,7 +46,10 @@ BEGIN
     IF EXISTS (SELECT FROM @schema@.chain_of(p_chain) AS h(run_id)
                CROSS JOIN LATERAL (SELECT x.entries FROM @schema@.run_journal x WHERE x.run_id = h.run_id OFFSET 0) j
                WHERE jsonb_typeof(j.entries) <> 'array') THEN
-        IF p_unverified THEN
+        IF r.skips_work THEN
+            RETURN 'work that the retry has left out';
+        ELSIF p_unverified AND (r.skips_work IS NULL OR r.diverged OR @schema@.last_journal_revision(v_last) = 0
+                                OR p_since < @schema@.fresh_since(p_chain)) THEN
             RETURN 'its steps, which are encrypted,';
         END IF;
     ELSIF @schema@.has_journal(p_chain) THEN
