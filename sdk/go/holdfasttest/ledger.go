@@ -53,6 +53,8 @@ type Call struct {
 	undo           *Call      // its compensation
 	// Decided by an operator after the compensation failed. A child is gone once it was rolled back.
 	gone, stands bool
+
+	undoneBeforeRetry bool
 }
 
 // Child returns the run of a child task, or nil for a tool call.

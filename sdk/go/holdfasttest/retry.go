@@ -56,6 +56,9 @@ func (t *task) unsettled() bool {
 
 func (t *task) restart(steps []string) {
 	isPlain := len(steps) == 0
+	for _, call := range t.effects {
+		call.undoneBeforeRetry = call.undone()
+	}
 	t.earlierCalls, t.replayed = append(t.earlierCalls, t.calls), map[string]*Call{}
 	if t.hasRequestedRollback() {
 		latest := map[string]*Call{}

@@ -112,7 +112,7 @@ func (t *task) advanceRollback() bool {
 
 func (t *task) undoneNames() (names []string) {
 	for _, call := range t.effects {
-		if call.undone() {
+		if call.undone() && !call.undoneBeforeRetry {
 			names = append(names, call.Name)
 		}
 	}

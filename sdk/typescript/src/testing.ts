@@ -96,6 +96,7 @@ interface Effect {
   step?: string;
   /** The task's own code may have undone it. */
   cleanedUp?: boolean;
+  undoneBeforeRetry?: boolean;
   /** An undo that the task has registered. */
   registered?: { tool: string; request?: unknown; after?: string };
   undo?: Call;
@@ -348,6 +349,7 @@ export class TestRun<Out = unknown> {
   }
 
   private restart(steps: string[]): void {
+    for (const effect of this.effects) effect.undoneBeforeRetry = isUndone(effect);
     this.earlierCalls.push(new Map(this.calls));
     this.rewind([...steps, ...this.requestedRewind(steps)], this.status === "cancelled");
     this.rolledBack = this.diverged = false;
@@ -472,7 +474,7 @@ export class TestRun<Out = unknown> {
     }
     for (const run of family.reverse()) {
       for (const effect of run.effects) if (!effect.detached && effect.call.child?.rolledBack) effect.gone = true;
-      const undone = run.effects.filter(isUndone).map(({ call }) => call.name);
+      const undone = run.effects.filter((effect) => isUndone(effect) && !effect.undoneBeforeRetry).map(({ call }) => call.name);
       if (!run.hasRequestedRollback()) run.rewind(undone); // otherwise the retry does it
       run.rolledBack ||= run === this || undone.length > 0;
     }

@@ -268,8 +268,24 @@ BEGIN
     RETURN FOUND;
 END $$;
 
+-- undone_before_retry: for an undone effect, whether that happened before the last run of its chain began.
+CREATE OR REPLACE FUNCTION @schema@.undone_before_retry(o @schema@.tool_operations) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_last uuid := @schema@.last_of_chain(@schema@.sending_chain(o.operation_id));
+BEGIN
+    IF v_last = o.run_id OR EXISTS (SELECT FROM @schema@.moved_names(o.operation_id)) THEN
+        RETURN false;
+    END IF;
+    RETURN ((SELECT max(e.at) FROM @schema@.operation_evidence e
+             WHERE e.operation_id = ANY (o.operation_id || ARRAY(SELECT u.operation_id FROM @schema@.call_undo(o) u)))
+            < (SELECT r.created_at FROM @schema@.agent_runs r WHERE r.run_id = v_last)) IS TRUE;
+END $$;
+
 -- undone_operations: the undone effects of these chains, and the operations that started a child with one somewhere below it.
-CREATE OR REPLACE FUNCTION @schema@.undone_operations(p_chains uuid[]) RETURNS text[]
+-- p_recent leaves out those that a retry has already had to repeat.
+DROP FUNCTION IF EXISTS @schema@.undone_operations(uuid[]);
+CREATE OR REPLACE FUNCTION @schema@.undone_operations(p_chains uuid[], p_recent boolean DEFAULT false) RETURNS text[]
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN ARRAY(
@@ -279,8 +295,9 @@ BEGIN
                                 UNION ALL
                                 SELECT m.operation_id, m.run_id FROM @schema@.moved_names(o.operation_id) m
                                 WHERE @schema@.sending_chain(m.operation_id) = ANY (p_chains)) n
-            WHERE @schema@.rollback_state(o) = 'undone'
-               OR EXISTS (SELECT FROM @schema@.call_undo(o) u WHERE @schema@.rollback_state(u) = 'undone')
+            WHERE CASE WHEN @schema@.rollback_state(o) = 'undone'
+                            OR EXISTS (SELECT FROM @schema@.call_undo(o) u WHERE @schema@.rollback_state(u) = 'undone')
+                       THEN NOT (p_recent AND @schema@.undone_before_retry(o)) END
             UNION
             SELECT o.operation_id, o.run_id FROM undone u
             CROSS JOIN LATERAL (SELECT x.first_run_id FROM @schema@.agent_runs x WHERE x.run_id = u.run_id OFFSET 0) r
@@ -293,7 +310,7 @@ END $$;
 CREATE OR REPLACE FUNCTION @schema@.finish_rollback(p_t timestamptz, p_run_id uuid, p_chains uuid[]) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
-    v_undone text[] := @schema@.undone_operations(p_chains);
+    v_undone text[] := @schema@.undone_operations(p_chains, true);
     c        record;
 BEGIN
     UPDATE @schema@.tool_operations o SET undo = 'compensate', undo_state = 'gone'

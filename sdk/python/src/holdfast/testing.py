@@ -102,6 +102,7 @@ class Call:
     _undo: "Call | None" = None  # its compensation
     _nth: int = 0  # orders the undos that new code has added after one effect
     _step: str | None = None  # of an undo: its step, if that last executed before the undo was sent
+    _undone_before_retry: bool = False
     _cleaned_up: bool = False  # the task's own code may have undone it
     _gone: bool | None = None  # decided by an operator, or for a child by a rollback
 
@@ -307,6 +308,8 @@ class Run(Generic[Out]):
 
     def _restart(self, steps: list[str]) -> None:
         is_plain = not steps
+        for call in self._effects:
+            call._undone_before_retry = call._is_undone()
         self._earlier_calls.append(self.calls)
         latest = {name: call for calls in self._earlier_calls for name, call in calls.items()}
         if self._has_requested_rollback():
@@ -412,7 +415,7 @@ class Run(Generic[Out]):
             for call in run._effects:
                 if call.child and not call._detached and call.child.rolled_back:
                     call._gone = True
-            undone = [call.name for call in run._effects if call._is_undone()]
+            undone = [call.name for call in run._effects if call._is_undone() and not call._undone_before_retry]
             if not run._has_requested_rollback():  # otherwise the retry does it
                 run._rewind(undone)
             run.rolled_back |= run is self or bool(undone)

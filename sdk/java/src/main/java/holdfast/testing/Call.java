@@ -40,6 +40,7 @@ public final class Call {
     Call undo; // its compensation
     boolean gone; // decided by an operator, or for a child by a rollback
     boolean stands;
+    boolean undoneBeforeRetry;
 
     Call(TestRun<?> owner, String name, String tool, String runId, int version, JsonNode request) {
         this.owner = owner;

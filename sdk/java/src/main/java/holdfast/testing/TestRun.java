@@ -337,6 +337,7 @@ public final class TestRun<O> {
     }
 
     private void restart(List<String> steps) {
+        effects.all.forEach(call -> call.undoneBeforeRetry = call.isUndone());
         effects.earlierCalls.add(new LinkedHashMap<>(calls));
         rewind(
                 Stream.concat(steps.stream(), effects.requestedRewind(journal, steps).stream())
