@@ -302,8 +302,8 @@ struct admin_reply admin_retry_preview(struct admin *a, const struct json_value 
     if (replays && (rows = read_rows(a, facts)) == NULL)
         return a->failure;
     struct actions actions = list_actions(rows, json_get(facts, "calls"), from, a->arena);
-    struct skipped_cleanup skipped = journal_skipped_cleanup(rows, a->arena);
-    if (!span_is_null(from) && !span_eq(from, skipped.failed) && !knows_step(a, actions, from))
+    struct retry_stop stop = journal_retry_stop(rows, a->arena);
+    if (!span_is_null(from) && !span_eq(from, stop.from) && !knows_step(a, actions, from))
         return a->failure;
 
     const char *mode = fresh ? "fresh" : resume ? "resume" : span_is_null(from) ? "plain" : "from";
@@ -318,8 +318,8 @@ struct admin_reply admin_retry_preview(struct admin *a, const struct json_value 
     json_put_copy(b, preview, "unsettled", json_get(facts, "unsettled"));
     struct span warning = with_signal_warning(value_text(facts, "warning"), rows, from, a->arena);
     if (!fresh)
-        warning = span_is_null(from) && !span_is_null(skipped.cleanup)
-                      ? skipped_cleanup_text(skipped, a->arena)
+        warning = span_is_null(from) && stop.reason != NULL
+                      ? stop.detail
                       : with_cleanup_warning(warning, actions, a->arena);
     if (!fresh && span_is_null(from) && json_bool(json_get(facts, "failed_by_call")))
         warning = with_failure_warning(warning, actions, a->arena);

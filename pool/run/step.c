@@ -344,10 +344,10 @@ static bool fail_for_omitted_result(struct pool *p, struct session *s)
 
 static bool refuses_retry(struct session *s, struct decision *ret)
 {
-    struct span detail = journal_refusal(s->journal, session_step(s));
-    if (span_is_null(detail))
+    struct retry_stop stop = journal_refusal(s->journal, session_step(s));
+    if (stop.reason == NULL)
         return false;
-    *ret = decision_fail(decision_failure(s->step, "skipped_cleanup", detail));
+    *ret = decision_fail(decision_failure(s->step, stop.reason, stop.detail));
     ret->by_pool = true;
     return true;
 }

@@ -20,7 +20,7 @@ struct walk {
     const struct json_value *reset;     /* the names of the run's last entry, if that is a reset */
     const struct json_value *requested; /* the run's rewind that has "undone" */
     const struct journal_entry *unguarded; /* the earliest patch that unguard() has forgotten */
-    struct skipped_cleanup skipped;        /* until an operator names a step, or a run goes on */
+    struct retry_stop stop;        /* until an operator names a step, or a run goes on */
     bool literal;                          /* resets mean what they say, as for an SDK */
 };
 
@@ -87,9 +87,11 @@ static void rewind_to(struct walk *w, struct names steps)
     }
     qsort(before.v, before.n, sizeof(*before.v), compare);
     /* An undo that new code added can be far behind its work, and must not be registered twice. */
-    for (struct journal_entry *e = w->entries + i; e < w->entries + w->n; e++)
-        e->kept &= has(before, e->name) || (is_kind(e->value, "undo") &&
+    for (struct journal_entry *e = w->entries + i; e < w->entries + w->n; e++) {
+        e->rewound |= !has(before, e->name) && !(is_kind(e->value, "undo") &&
                                             has(before, json_text(json_get(e->value, "value"))));
+        e->kept &= !e->rewound;
+    }
 }
 
 /* Rewinds to the wait that received the nth signal of this name. */
@@ -269,7 +271,11 @@ static void find_skipped_cleanup(struct walk *w, struct names standing)
                        (is_success(e->value) && is_kind(e->value, "step") && e->name.p[0] != '$');
         is_work &= !has(undoable, e->name);
         if (is_work && !e->kept && !span_is_null(failed)) {
-            w->skipped = (struct skipped_cleanup){kept, failed, e->name};
+            w->stop = (struct retry_stop){"skipped_cleanup", failed, span_of(arena_printf(w->arena,
+        "a plain retry stops here, because \"%.*s\" followed the failure of \"%.*s\" and may have "
+        "undone earlier work such as \"%.*s\". Retry --from the first step that it undid, with "
+        "--fresh if it undid a call, or --from \"%.*s\" if it undid nothing",
+        SPAN_ARG(e->name), SPAN_ARG(failed), SPAN_ARG(kept), SPAN_ARG(failed)))};
             return;
         }
         if (span_is_null(failed) && ((is_work && e->kept) || has(standing, e->name)))
@@ -278,6 +284,24 @@ static void find_skipped_cleanup(struct walk *w, struct names standing)
                  !is_success(e->value))
             failed = e->name;
     }
+}
+
+/* A step has no request to compare, so it cannot be adopted once the work before it is repeated.
+ * If its undo was not sent, executing it again doubles its effect. */
+static void find_standing_step(struct walk *w)
+{
+    struct names standing = {arena_array(w->arena, w->n + 1, sizeof(*standing.v)), 0};
+    for (const struct journal_entry *e = w->entries; e < w->entries + w->n; e++)
+        if (is_kind(e->value, "undo") && !e->kept && !e->sent)
+            standing.v[standing.n++] = json_text(json_get(e->value, "value"));
+    qsort(standing.v, standing.n, sizeof(*standing.v), compare);
+    for (const struct journal_entry *e = w->entries; e < w->entries + w->n; e++)
+        if (e->rewound && is_kind(e->value, "step") && is_success(e->value) && has(standing, e->name)) {
+            w->stop = (struct retry_stop){"step_not_undone", e->name, span_of(arena_printf(w->arena,
+                "a plain retry stops here, because it would execute \"%.*s\" again, and that step was not undone. "
+                "Retry --from \"%.*s\" to repeat it", SPAN_ARG(e->name), SPAN_ARG(e->name)))};
+            return;
+        }
 }
 
 static void collect_unsent_undos(struct walk *w)
@@ -342,12 +366,14 @@ static bool read_row(struct walk *w, const struct json_value *row)
                 w->requested = it.value;
             rewind_to_undone(w); /* also if this rewind has forgotten a request */
             forget_undos_of_forgotten_steps(w);
-            if (json_get(it.value, "standing") != NULL)
+            if (json_get(it.value, "standing") != NULL) {
+                find_standing_step(w);
                 find_skipped_cleanup(w, names_of(json_get(it.value, "standing"), w->arena));
+            }
             if (json_bool(json_get(it.value, "chosen")))
-                w->skipped = (struct skipped_cleanup){0};
+                w->stop = (struct retry_stop){0};
         } else if (!span_is_null(name)) {
-            w->skipped = (struct skipped_cleanup){0};
+            w->stop = (struct retry_stop){0};
             add_entry(w, it.value, name);
         }
         w->reset = is_type(it.value, "reset") ? json_get(it.value, "names") : NULL;
@@ -380,22 +406,12 @@ struct journal_entry *journal_entries(const struct json_value *rows, struct span
     return w.entries;
 }
 
-struct skipped_cleanup journal_skipped_cleanup(const struct json_value *rows, struct arena *arena)
+struct retry_stop journal_retry_stop(const struct json_value *rows, struct arena *arena)
 {
     struct walk w = walk_for(rows, arena);
     for (struct json_iter it = json_iter(rows); json_next(&it);)
         (void)read_row(&w, it.value);
-    return w.skipped;
-}
-
-struct span skipped_cleanup_text(struct skipped_cleanup s, struct arena *arena)
-{
-    return span_of(arena_printf(
-        arena,
-        "a plain retry stops here, because \"%.*s\" followed the failure of \"%.*s\" and may have "
-        "undone earlier work such as \"%.*s\". Retry --from the first step that it undid, with "
-        "--fresh if it undid a call, or --from \"%.*s\" if it undid nothing",
-        SPAN_ARG(s.cleanup), SPAN_ARG(s.failed), SPAN_ARG(s.kept), SPAN_ARG(s.failed)));
+    return w.stop;
 }
 
 struct journal_entry *journal_sdk_entries(const struct json_value *rows, struct arena *arena,
@@ -488,22 +504,24 @@ struct span journal_for_sdk(struct span rows, struct arena *arena)
         }
         if (replaced)
             json_set(b, row, SPAN_LIT("entries"), reset_entries(&w, it.value, b));
-        if (it.index + 1 == json_count(parsed) && !span_is_null(w.skipped.cleanup))
-            json_put_text(b, row, "skipped_cleanup", skipped_cleanup_text(w.skipped, arena));
+        if (it.index + 1 == json_count(parsed) && w.stop.reason != NULL) {
+            json_put_text(b, row, "stop_reason", span_of(w.stop.reason));
+            json_put_text(b, row, "stop_detail", w.stop.detail);
+        }
         json_push(b, result, row);
     }
     return json_build(b, result);
 }
 
-struct span journal_refusal(struct span rows, struct arena *arena)
+struct retry_stop journal_refusal(struct span rows, struct arena *arena)
 {
     const struct json_limits limits = {.any_number = true};
     const struct json_value *parsed;
     struct json_error error;
-    struct span refusal = SPAN_NULL;
-    if (!span_is_null(rows) && mentions(rows, "\"skipped_cleanup\"") &&
+    struct retry_stop refusal = {0};
+    if (!span_is_null(rows) && mentions(rows, "\"stop_reason\"") &&
         json_parse(rows, &limits, arena, &parsed, &error))
         for (struct json_iter it = json_iter(parsed); json_next(&it);)
-            refusal = json_text(json_get(it.value, "skipped_cleanup"));
+            refusal = (struct retry_stop){.reason = json_text(json_get(it.value, "stop_reason")).p, .detail = json_text(json_get(it.value, "stop_detail"))};
     return refusal;
 }

@@ -8,7 +8,7 @@
  * that received that signal. With "undone": [...], it rewinds to the earliest of those actions, but
  * not past a rollback request that is in "followed" or precedes a step that was not undone.
  * A task with undos gets "standing": [...], its calls whose effect remains. Its retry must not skip
- * cleanup, unless a later rewind has "chosen": true.
+ * cleanup or repeat a step whose undo is unsent, unless a later rewind has "chosen": true.
  * Results live in the arena. Threads: any. */
 #ifndef HOLDFAST_SCHEMAS_MESSAGES_JOURNAL_H
 #define HOLDFAST_SCHEMAS_MESSAGES_JOURNAL_H
@@ -19,6 +19,7 @@ struct journal_entry {
     const struct json_value *value;
     struct span name;
     bool kept; /* by a retry of the last run */
+    bool rewound; /* forgotten because the retry repeats earlier work */
     bool sent; /* an undo that a rollback has sent */
     struct span earlier_undo; /* of a step: the undo of an earlier execution, if still unsent then */
 };
@@ -44,15 +45,16 @@ struct journal_entry *journal_sdk_entries(const struct json_value *rows, struct 
 struct json_node *journal_forgotten_undos(struct span rows, struct json_builder *b,
                                           struct arena *arena);
 
-/* A retry would build on `kept`, and forget `cleanup`, which followed the failure of `failed`. */
-struct skipped_cleanup {
-    struct span kept, failed, cleanup; /* all null if the retry may continue */
+/* Why a plain retry must fail without executing. */
+struct retry_stop {
+    const char *reason; /* NULL if the retry may continue */
+    struct span from;   /* a step that the operator may name, although it is forgotten */
+    struct span detail;
 };
 
-struct skipped_cleanup journal_skipped_cleanup(const struct json_value *rows, struct arena *arena);
-struct span skipped_cleanup_text(struct skipped_cleanup s, struct arena *arena);
+struct retry_stop journal_retry_stop(const struct json_value *rows, struct arena *arena);
 
-/* That text, or null, for rows that journal_for_sdk() has returned. */
-struct span journal_refusal(struct span rows, struct arena *arena);
+/* Its reason and detail, for rows that journal_for_sdk() has returned. */
+struct retry_stop journal_refusal(struct span rows, struct arena *arena);
 
 #endif

@@ -22,26 +22,37 @@ class Books:
         self.has_race = any(node["op"] == "race" for node in nodes(code))
         self.standing, self.step_keys = collections.defaultdict(list), {}
         self.may_repeat, self.may_remain, self.judged = set(), set(), None
+        self.settled_steps = set()  # they have succeeded, and nothing since is a reason to repeat them
 
     def keys(self, *kinds):
         return {key for name, keys in self.standing.items() if name.startswith(kinds) for key in keys}
 
+    def note_undone(self, name):
+        """A retry repeats that work, and the steps without an undo that may depend on it."""
+        del self.standing[name][-1:]
+        self.settled_steps = {one for one in self.settled_steps if one.startswith("reserve") and one != name}
+
     def note_command(self, command):
         verb, name = command.split()[0], command.split()[-1].split("/")[-1].removesuffix(".undo")
+        if command.startswith(("fresh", "retry ")):
+            self.settled_steps.clear()
         if verb == "fresh":
             self.may_repeat |= self.keys("")
         elif verb == "stands":
             self.may_remain.add(name)
         elif verb in ("gone", "resolve_failed", "correct"):
-            del self.standing[name][-1:]
+            self.note_undone(name)
 
     def note_execution(self, line):
         name, is_undo, _ = line["name"].partition(".")
         keys, rejected = self.standing[name], line["fault"] == "rejected"
+        if name.startswith(("step", "reserve")) and not (is_undo or self.has_race):
+            assert name not in self.settled_steps, f"{name} is repeated without a reason"
+            self.settled_steps |= set() if rejected else {name}
         if is_undo and not rejected:
             may_not_start = self.has_race and name.startswith("reserve")
             assert keys or may_not_start, f"{line['name']} undoes nothing"
-            del keys[-1:]
+            self.note_undone(name)
         elif name.startswith("reserve") and not is_undo:  # a step that fails is undone too
             keys.append(line["key"])
             self.step_keys[line["key"]] = name

@@ -79,22 +79,51 @@ func (t *task) restart(steps []string) {
 	if name := t.skippedCleanup(); name != "" && isPlain && t.hasUndos() {
 		detail := fmt.Sprintf("%q followed a failure and may have undone earlier work; retry from a step", name)
 		t.end("failed", jsonvalue.Must(map[string]string{"reason": "skipped_cleanup", "detail": detail}))
+	} else if name := t.standingStep(); name != "" && isPlain {
+		detail := fmt.Sprintf("%q was not undone; retry from that step to repeat it", name)
+		t.end("failed", jsonvalue.Must(map[string]string{"reason": "step_not_undone", "detail": detail}))
 	}
 }
 
-// skippedCleanup returns a forgotten step or message that followed a failure, and may have undone work that the retry keeps.
-func (t *task) skippedCleanup() string {
-	var entries []*wire.Entry
+// lastReplay returns the entries that the function last had, and the names that a retry keeps.
+func (t *task) lastReplay() (entries []*wire.Entry, kept map[string]bool) {
 	for i, row := range slices.Backward(t.journal) {
 		if row.Entries = slices.DeleteFunc(slices.Clone(row.Entries), func(e *wire.Entry) bool { return e.Name == "" }); len(row.Entries) > 0 {
 			entries = inherited(append(t.journal[:i:i], row))
 			break
 		}
 	}
-	kept, standing, undos := map[string]bool{}, map[string]bool{}, map[string]bool{}
+	kept = map[string]bool{}
 	for _, e := range inherited(t.journal) {
 		kept[e.Name] = e.Type != "response"
 	}
+	return entries, kept
+}
+
+// standingStep returns a forgotten step that has succeeded, and whose undo remains in the ledger.
+func (t *task) standingStep() string {
+	entries, kept := t.lastReplay()
+	remains, standing := map[string]bool{}, map[string]bool{}
+	for _, call := range t.effects {
+		remains[call.Name] = call.remains()
+	}
+	for _, e := range entries {
+		if step, ok := e.Value.(string); ok && e.Kind == "undo" {
+			standing[step] = remains[e.Name]
+		}
+	}
+	for _, e := range entries {
+		if e.Kind == "step" && e.Error == "" && !kept[e.Name] && standing[e.Name] {
+			return e.Name
+		}
+	}
+	return ""
+}
+
+// skippedCleanup returns a forgotten step or message that followed a failure, and may have undone work that the retry keeps.
+func (t *task) skippedCleanup() string {
+	entries, kept := t.lastReplay()
+	standing, undos := map[string]bool{}, map[string]bool{}
 	for _, call := range t.effects {
 		if call.Tool == undoTool {
 			undos[call.Name] = true

@@ -57,13 +57,26 @@ export function beforeKeptRollback(journal: JournalRow[], steps: string[], stand
   return new Set(entries.slice(0, keptEnd).map(({ name }) => name!));
 }
 
-/** Returns a forgotten step or message that followed a failure, and may have undone work that the retry keeps. */
-export function skippedCleanup(journal: JournalRow[], standing: string[]): string | undefined {
+/** Returns the entries that the function last had, the names that a retry keeps, and those with an undo. */
+function lastReplay(journal: JournalRow[]): { entries: Entry[]; kept: Set<string | undefined>; undoable: unknown[] } {
   const named = journal.map((row) => ({ ...row, entries: row.entries.filter((entry) => "name" in entry) }));
   const last = named.map((row) => row.entries.length > 0).lastIndexOf(true);
   const entries = last < 0 ? [] : inherited([...journal.slice(0, last), named[last]!]);
   const kept = new Set(inherited(journal).flatMap(({ type, name }) => (type === "response" ? [] : name)));
   const undoable = entries.filter(({ kind }) => kind === "undo").map(({ value }) => value);
+  return { entries, kept, undoable };
+}
+
+/** Returns a forgotten step that has succeeded, and whose undo `remains` in the ledger. */
+export function standingStep(journal: JournalRow[], remains: Map<string, boolean>): string | undefined {
+  const { entries, kept, undoable } = lastReplay(journal);
+  const steps = entries.filter(({ kind, error, name }) => kind === "step" && error === undefined && !kept.has(name));
+  return steps.find(({ name }) => undoable.includes(name) && remains.get(storedName(`${name}.undo`)))?.name;
+}
+
+/** Returns a forgotten step or message that followed a failure, and may have undone work that the retry keeps. */
+export function skippedCleanup(journal: JournalRow[], standing: string[]): string | undefined {
+  const { entries, kept, undoable } = lastReplay(journal);
   let [builds, failed] = [false, false];
   for (const { type, kind, error, name = "" } of entries) {
     const isStep = type === "response" || (kind === "step" && error === undefined);

@@ -17,7 +17,7 @@ import { REPLY } from "./live.js";
 import { operationName, storedName } from "./requests.js";
 import { NoReply } from "./streams.js";
 import { compensationRequest, type Kind, NotModelled, unaccepted } from "./testing-options.js";
-import { beforeKeptRollback, hasForgottenWork, recordedNames, rewind, runsWithoutUndo, skippedCleanup } from "./testing-rewind.js";
+import { beforeKeptRollback, hasForgottenWork, recordedNames, rewind, runsWithoutUndo, skippedCleanup, standingStep } from "./testing-rewind.js";
 import { clearTimeout, setTimeout } from "./timers.js";
 import { OMITTED, runLookup, runTool } from "./tools.js";
 import { revive } from "./type-changes.js";
@@ -370,6 +370,9 @@ export class TestRun<Out = unknown> {
     const name = skippedCleanup(this.journal, standing);
     const detail = `"${name}" followed a failure and may have undone earlier work; retry from a step`;
     if (name !== undefined) this.end("failed", { reason: "skipped_cleanup", detail });
+    const step = standingStep(this.journal, new Map(this.effects.map((effect) => [effect.call.name, remains(effect)])));
+    if (step !== undefined)
+      this.end("failed", { reason: "step_not_undone", detail: `"${step}" was not undone; retry from that step to repeat it` });
   }
 
   private waits(): string {

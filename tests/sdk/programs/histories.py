@@ -25,6 +25,7 @@ class History:
     def __init__(self, seed, pod, portable):
         self.rng, self.pod, self.case, self.portable = random.Random(seed), pod, f"history-{seed}", portable
         self.numbers, self.resolved = itertools.count(1), []
+        self.undo_fault_rate = 0.4 if seed % 2 else 0.07
         self.code = self.block(2, 2, 4)
 
     def block(self, depth, least, most, in_branch=False):
@@ -54,7 +55,7 @@ class History:
         for node in (node for node in nodes(self.code) if node["op"] in ("step", "call")):
             if rng.random() < 0.25:
                 faults[node["name"]] = rng.choice(["rejected"] * 2 + ["lost"] * (node["op"] == "call"))
-            if rng.random() < 0.07:
+            if rng.random() < self.undo_fault_rate:
                 faults[node["name"] + ".undo" * node["undo"] + ".compensate"] = rng.choice(["rejected", "lost"])
         return faults
 

@@ -484,6 +484,14 @@ CASES = {
         Turn("stands reserve.undo", UNDONE),
         Turn("retry", "succeeded", "", [RESERVE]),
     ],
+    "a step that stands behind undone work is repeated only on request": [
+        Turn("start plain", FAILED, "pay reserve reserve.undo.compensate!", [PAY, RESERVE, FAIL], {"reserve.undo.compensate": "rejected"}),
+        Turn("stands reserve.undo", UNDONE, "pay.compensate"),
+        Turn("retry", "failed step_not_undone, rolled back", "", [PAY, RESERVE]),
+        Turn("retry", "failed step_not_undone, rolled back"),
+        Turn("retry reserve", "succeeded", "pay reserve"),
+        Turn("retry", "succeeded"),
+    ],
     "a child that stands is not repeated for an earlier rollback": [
         Turn("start failure", UNDONE, "reserve pack reserve.undo.compensate", [child("a", RESERVE), PACK, FAIL]),
         Turn("retry", FAILED, "reserve pack reserve.undo.compensate!", faults={"reserve.undo.compensate": "rejected"}),

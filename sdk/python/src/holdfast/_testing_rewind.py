@@ -61,12 +61,25 @@ def rewind(journal: list[Object], steps: Collection[str], *, interrupted: bool =
     return {"type": "reset", "names": sorted(names - kept)}
 
 
-def skipped_cleanup(journal: list[Object], standing: Collection[str]) -> str | None:
-    """Return a forgotten step or message that followed a failure, and may have undone work that the retry keeps."""
+def _last_replay(journal: list[Object]) -> tuple[list[Object], set[str], set[str]]:
+    """Return the entries that the function last had, the names that a retry keeps, and those with an undo."""
     while_running = list(itertools.dropwhile(lambda row: not _named(row), reversed(journal)))[::-1]
     entries = _inherited(while_running[:-1] + [row | {"entries": _named(row)} for row in while_running[-1:]])
     kept = {entry["name"] for entry in _inherited(journal) if entry["type"] != "response"}
     undoable = {entry["value"] for entry in entries if entry.get("kind") == "undo" and "value" in entry}
+    return entries, kept, undoable
+
+
+def standing_step(journal: list[Object], remains: Mapping[str, bool]) -> str | None:
+    """Return a forgotten step that has succeeded, and whose undo `remains` in the ledger."""
+    entries, kept, undoable = _last_replay(journal)
+    steps = (e["name"] for e in entries if e.get("kind") == "step" and "error" not in e and e["name"] not in kept)
+    return next((name for name in steps if name in undoable and remains.get(stored_name(f"{name}.undo"))), None)
+
+
+def skipped_cleanup(journal: list[Object], standing: Collection[str]) -> str | None:
+    """Return a forgotten step or message that followed a failure, and may have undone work that the retry keeps."""
+    entries, kept, undoable = _last_replay(journal)
     builds = failed = False
     for entry in entries:
         name: str = entry["name"]

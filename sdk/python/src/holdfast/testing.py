@@ -25,7 +25,7 @@ from ._event_waits import EventKey, signal_name
 from ._json import stored
 from ._requests import operation_name, stored_name
 from ._testing_options import NotModelled as NotModelled
-from ._testing_rewind import before_kept_rollback, has_forgotten_work, rewind, runs_without_undo, skipped_cleanup
+from ._testing_rewind import before_kept_rollback, has_forgotten_work, rewind, runs_without_undo, skipped_cleanup, standing_step
 from ._type_changes import TypeChangeWarning as TypeChangeWarning
 from ._values import (
     Duration,
@@ -325,6 +325,9 @@ class Run(Generic[Out]):
             if name := skipped_cleanup(self._journal, standing):
                 detail = f'"{name}" followed a failure and may have undone earlier work; retry from a step'
                 self._end("failed", {"reason": "skipped_cleanup", "detail": detail})
+            elif name := standing_step(self._journal, {call.name: call._remains() for call in self._effects}):
+                detail = f'"{name}" was not undone; retry from that step to repeat it'
+                self._end("failed", {"reason": "step_not_undone", "detail": detail})
 
     def _has_requested_rollback(self) -> bool:
         return any(call.tool == _ROLLBACK for calls in (*self._earlier_calls, self.calls) for call in calls.values())

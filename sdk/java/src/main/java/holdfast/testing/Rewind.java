@@ -4,6 +4,7 @@ import com.fasterxml.jackson.databind.JsonNode;
 import holdfast.internal.Json;
 import holdfast.internal.Names;
 import java.util.ArrayList;
+import java.util.HashMap;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
@@ -120,19 +121,41 @@ final class Rewind {
         return names.subList(0, keptEnd);
     }
 
-    /** Returns a forgotten step or message that followed a failure, and may have undone work that the retry keeps. */
-    static Optional<String> skippedCleanup(List<JsonNode> journal, List<String> standing) {
+    /** Returns the entries that the function last had. */
+    private static List<JsonNode> lastReplay(List<JsonNode> journal) {
         int end = journal.size();
         while (end > 0 && recordedNames(journal.subList(end - 1, end)).isEmpty()) {
             end--;
         }
         if (end == 0) {
-            return Optional.empty();
+            return List.of();
         }
         List<JsonNode> whileRunning = new ArrayList<>(journal.subList(0, end));
         JsonNode noReset = Json.object("type", "reset"); // only a run's last reset counts
         whileRunning.add(Json.object("run_id", text(journal.get(end - 1), "run_id"), "entries", List.of(noReset)));
-        List<JsonNode> entries = inherited(whileRunning);
+        return inherited(whileRunning);
+    }
+
+    /** Returns a forgotten step that has succeeded, and whose undo remains among the effects. */
+    static Optional<String> standingStep(List<JsonNode> journal, List<Call> effects) {
+        List<JsonNode> entries = lastReplay(journal);
+        Map<String, Boolean> remains = new HashMap<>();
+        effects.forEach(call -> remains.put(call.name, call.remains()));
+        Set<String> standing = new HashSet<>();
+        entries.stream()
+                .filter(entry -> text(entry, "kind").equals("undo") && remains.getOrDefault(text(entry, "name"), false))
+                .forEach(entry -> standing.add(text(entry, "value")));
+        inherited(journal).forEach(entry -> standing.remove(text(entry, "name")));
+        return entries.stream()
+                .filter(entry -> text(entry, "kind").equals("step") && !entry.has("error"))
+                .map(entry -> text(entry, "name"))
+                .filter(standing::contains)
+                .findFirst();
+    }
+
+    /** Returns a forgotten step or message that followed a failure, and may have undone work that the retry keeps. */
+    static Optional<String> skippedCleanup(List<JsonNode> journal, List<String> standing) {
+        List<JsonNode> entries = lastReplay(journal);
         List<String> kept = inherited(journal).stream()
                 .filter(entry -> !text(entry, "type").equals("response"))
                 .map(entry -> text(entry, "name"))

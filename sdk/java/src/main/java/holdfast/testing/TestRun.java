@@ -348,6 +348,9 @@ public final class TestRun<O> {
             Rewind.skippedCleanup(journal, effects.standing())
                     .map("\"%s\" followed a failure and may have undone earlier work; retry from a step"::formatted)
                     .ifPresent(detail -> end("failed", Json.object("reason", "skipped_cleanup", "detail", detail)));
+            Rewind.standingStep(journal, effects.all)
+                    .map("\"%s\" was not undone; retry from that step to repeat it"::formatted)
+                    .ifPresent(detail -> end("failed", Json.object("reason", "step_not_undone", "detail", detail)));
         }
     }
 
