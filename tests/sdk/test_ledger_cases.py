@@ -1,6 +1,7 @@
 """A pod and the test runner of every SDK must agree with one table of ledger cases."""
 
 import itertools
+import json
 import os
 import re
 
@@ -8,10 +9,10 @@ import pytest
 
 from tests.sdk.cluster import ROOT
 from tests.sdk.languages import LANGUAGES
-from tests.sdk.programs.ledger_cases import BARE_CHARGE, CASES, CHARGE, DEPLOYS, FAILED, PACK, QUOTE, REFUNDED, RELEASED, RESERVE, UNDONE, Turn
+from tests.sdk.programs.ledger_cases import BARE_CHARGE, CASES, CHARGE, DEPLOYS, FAILED, CLEANUP, MAIL, NO_MAIL, PACK, QUOTE, REFUNDED, RELEASED, RESERVE, UNDONE, Turn
 from tests.sdk.programs.long_names import with_long_names
 from tests.sdk.programs.operators import in_runner, on_pod
-from tests.sdk.programs.recovery import DECLARATIONS, FAIL, call, deploy, log_of, seq, step, summary, wait
+from tests.sdk.programs.recovery import DECLARATIONS, FAIL, call, deploy, hook, log_of, seq, step, summary, wait
 
 pytestmark = pytest.mark.timeout(600)
 
@@ -99,6 +100,30 @@ def test_a_pod_agrees_across_deploys(request, language, tmp_path):
             "WHERE r.task_id ^@ 'cleanup-code-and' AND r.prev_run_id IS NULL"
         )
         assert 'recorded call "charge" now has no undo' in refusal.failure["detail"]
+
+
+@pytest.mark.parametrize("encrypts", [False, True])
+def test_a_new_hook_does_not_repeat_the_cleanup_of_an_earlier_run(request, encrypts, tmp_path):
+    cases = {  # the old and the new code, the retry, and whether the hook executes
+        "moved": (CLEANUP, MAIL, "retry mail", False),
+        "diverged": (CLEANUP, MAIL, "retry", False),
+        "refused": (MAIL, MAIL, "retry", True),
+        "gave-up": (FAIL, FAIL, "retry", True),
+    }
+    with on_pod(request, "python", tmp_path, encrypted(tmp_path) if encrypts else {}) as pod:
+        for case, (old, _, _, _) in cases.items():
+            deploy(tmp_path, case, seq(BARE_CHARGE, old), NO_MAIL)
+        pod.act(dict.fromkeys(cases, "start plain"))
+        tasks = DECLARATIONS["tasks"] | {"plain": {"on_failure": "hook"}}
+        (tmp_path / "declarations.json").write_text(json.dumps(DECLARATIONS | {"tasks": tasks}))
+        pod.replace_pod()
+        for case, (_, new, command, executes) in cases.items():
+            deploy(tmp_path, case, seq(hook(PACK), BARE_CHARGE, new), NO_MAIL)
+            task = "failure:" + pod.act({case: command})[case]["run_id"]
+            assert summary(pod.state(task)) == ("succeeded" if executes else "failed earlier_cleanup"), case
+            assert [line["name"] for line in log_of(tmp_path, case)].count("pack") == 1
+            assert summary(pod.act({task: "retry"})[task]) == "succeeded"
+            assert [line["name"] for line in log_of(tmp_path, case)].count("pack") == 2 - executes
 
 
 def test_an_operator_learns_why_an_undo_waits_and_sends_it(request, tmp_path):
