@@ -20,7 +20,7 @@ struct walk {
     const struct json_value *reset;     /* the names of the run's last entry, if that is a reset */
     const struct json_value *requested; /* the run's rewind that has "undone" */
     const struct journal_entry *unguarded; /* the earliest patch that unguard() has forgotten */
-    struct retry_stop stop;        /* until an operator names a step, or a run goes on */
+    struct retry_stop stop;                /* until an operator names a step, or a run goes on */
     bool literal;                          /* resets mean what they say, as for an SDK */
 };
 
@@ -88,8 +88,9 @@ static void rewind_to(struct walk *w, struct names steps)
     qsort(before.v, before.n, sizeof(*before.v), compare);
     /* An undo that new code added can be far behind its work, and must not be registered twice. */
     for (struct journal_entry *e = w->entries + i; e < w->entries + w->n; e++) {
-        e->rewound |= !has(before, e->name) && !(is_kind(e->value, "undo") &&
-                                            has(before, json_text(json_get(e->value, "value"))));
+        e->rewound |=
+            !has(before, e->name) &&
+            !(is_kind(e->value, "undo") && has(before, json_text(json_get(e->value, "value"))));
         e->kept &= !e->rewound;
     }
 }
@@ -271,11 +272,16 @@ static void find_skipped_cleanup(struct walk *w, struct names standing)
                        (is_success(e->value) && is_kind(e->value, "step") && e->name.p[0] != '$');
         is_work &= !has(undoable, e->name);
         if (is_work && !e->kept && !span_is_null(failed)) {
-            w->stop = (struct retry_stop){"skipped_cleanup", failed, span_of(arena_printf(w->arena,
-        "a plain retry stops here, because \"%.*s\" followed the failure of \"%.*s\" and may have "
-        "undone earlier work such as \"%.*s\". Retry --from the first step that it undid, with "
-        "--fresh if it undid a call, or --from \"%.*s\" if it undid nothing",
-        SPAN_ARG(e->name), SPAN_ARG(failed), SPAN_ARG(kept), SPAN_ARG(failed)))};
+            w->stop = (struct retry_stop){
+                "skipped_cleanup", failed,
+                span_of(arena_printf(
+                    w->arena,
+                    "a plain retry stops here, because \"%.*s\" followed the failure of \"%.*s\" "
+                    "and may have "
+                    "undone earlier work such as \"%.*s\". Retry --from the first step that it "
+                    "undid, with "
+                    "--fresh if it undid a call, or --from \"%.*s\" if it undid nothing",
+                    SPAN_ARG(e->name), SPAN_ARG(failed), SPAN_ARG(kept), SPAN_ARG(failed)))};
             return;
         }
         if (span_is_null(failed) && ((is_work && e->kept) || has(standing, e->name)))
@@ -288,18 +294,23 @@ static void find_skipped_cleanup(struct walk *w, struct names standing)
 
 /* A step has no request to compare, so it cannot be adopted once the work before it is repeated.
  * If its undo was not sent, executing it again doubles its effect. */
-static void find_standing_step(struct walk *w)
+static void find_standing_step(struct walk *w, struct names failed_undos)
 {
     struct names standing = {arena_array(w->arena, w->n + 1, sizeof(*standing.v)), 0};
     for (const struct journal_entry *e = w->entries; e < w->entries + w->n; e++)
-        if (is_kind(e->value, "undo") && !e->kept && !e->sent)
+        if (is_kind(e->value, "undo") && !e->kept && (!e->sent || has(failed_undos, e->name)))
             standing.v[standing.n++] = json_text(json_get(e->value, "value"));
     qsort(standing.v, standing.n, sizeof(*standing.v), compare);
     for (const struct journal_entry *e = w->entries; e < w->entries + w->n; e++)
-        if (e->rewound && is_kind(e->value, "step") && is_success(e->value) && has(standing, e->name)) {
-            w->stop = (struct retry_stop){"step_not_undone", e->name, span_of(arena_printf(w->arena,
-                "a plain retry stops here, because it would execute \"%.*s\" again, and that step was not undone. "
-                "Retry --from \"%.*s\" to repeat it", SPAN_ARG(e->name), SPAN_ARG(e->name)))};
+        if (e->rewound && is_kind(e->value, "step") && is_success(e->value) &&
+            has(standing, e->name)) {
+            w->stop = (struct retry_stop){
+                "step_not_undone", e->name,
+                span_of(arena_printf(w->arena,
+                                     "a plain retry stops here, because it would execute \"%.*s\" "
+                                     "again, and that step was not undone. "
+                                     "Retry --from \"%.*s\" to repeat it",
+                                     SPAN_ARG(e->name), SPAN_ARG(e->name)))};
             return;
         }
 }
@@ -312,7 +323,8 @@ static void collect_unsent_undos(struct walk *w)
             w->undos[n++] = w->undos[i];
     for (const struct journal_entry *e = w->entries; e < w->entries + w->n; e++)
         if (!e->kept && !e->sent && is_kind(e->value, "undo"))
-            w->undos[n++] = (struct forgotten_undo){json_text(json_get(e->value, "value")), e->name, false};
+            w->undos[n++] =
+                (struct forgotten_undo){json_text(json_get(e->value, "value")), e->name, false};
     w->undo_n = n;
     qsort(w->undos, n, sizeof(*w->undos), compare);
 }
@@ -367,7 +379,7 @@ static bool read_row(struct walk *w, const struct json_value *row)
             rewind_to_undone(w); /* also if this rewind has forgotten a request */
             forget_undos_of_forgotten_steps(w);
             if (json_get(it.value, "standing") != NULL) {
-                find_standing_step(w);
+                find_standing_step(w, names_of(json_get(it.value, "standing_steps"), w->arena));
                 find_skipped_cleanup(w, names_of(json_get(it.value, "standing"), w->arena));
             }
             if (json_bool(json_get(it.value, "chosen")))
@@ -522,6 +534,7 @@ struct retry_stop journal_refusal(struct span rows, struct arena *arena)
     if (!span_is_null(rows) && mentions(rows, "\"stop_reason\"") &&
         json_parse(rows, &limits, arena, &parsed, &error))
         for (struct json_iter it = json_iter(parsed); json_next(&it);)
-            refusal = (struct retry_stop){.reason = json_text(json_get(it.value, "stop_reason")).p, .detail = json_text(json_get(it.value, "stop_detail"))};
+            refusal = (struct retry_stop){.reason = json_text(json_get(it.value, "stop_reason")).p,
+                                          .detail = json_text(json_get(it.value, "stop_detail"))};
     return refusal;
 }

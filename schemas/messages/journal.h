@@ -8,7 +8,8 @@
  * that received that signal. With "undone": [...], it rewinds to the earliest of those actions, but
  * not past a rollback request that is in "followed" or precedes a step that was not undone.
  * A task with undos gets "standing": [...], its calls whose effect remains. Its retry must not skip
- * cleanup or repeat a step whose undo is unsent, unless a later rewind has "chosen": true.
+ * cleanup or repeat a step whose undo is unsent or in "standing_steps", unless a later
+ * rewind has "chosen": true.
  * Results live in the arena. Threads: any. */
 #ifndef HOLDFAST_SCHEMAS_MESSAGES_JOURNAL_H
 #define HOLDFAST_SCHEMAS_MESSAGES_JOURNAL_H
@@ -18,10 +19,11 @@
 struct journal_entry {
     const struct json_value *value;
     struct span name;
-    bool kept; /* by a retry of the last run */
+    bool kept;    /* by a retry of the last run */
     bool rewound; /* forgotten because the retry repeats earlier work */
-    bool sent; /* an undo that a rollback has sent */
-    struct span earlier_undo; /* of a step: the undo of an earlier execution, if still unsent then */
+    bool sent;    /* an undo that a rollback has sent */
+    struct span
+        earlier_undo; /* of a step: the undo of an earlier execution, if still unsent then */
 };
 
 /* Whether the entry is the result of a rollback request, and the retry keeps it. */

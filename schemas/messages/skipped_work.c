@@ -12,8 +12,9 @@ struct action {
 };
 
 struct skipped_work {
-    struct arena *arena;    /* owns this structure too */
-    struct action *actions; /* sorted; of several with one name, only the one that bsearch finds is used */
+    struct arena *arena; /* owns this structure too */
+    struct action
+        *actions; /* sorted; of several with one name, only the one that bsearch finds is used */
     size_t n, skipped;
 };
 
@@ -29,8 +30,9 @@ static bool is_work(const struct json_value *entry)
 {
     struct span kind = json_text(json_get(entry, "kind"));
     return json_get(entry, "error") == NULL &&
-           (span_eq_text(kind, "step") || span_eq_text(kind, "call") || span_eq_text(kind, "child") ||
-            span_eq_text(kind, "event") || span_eq_text(json_text(json_get(entry, "type")), "response"));
+           (span_eq_text(kind, "step") || span_eq_text(kind, "call") ||
+            span_eq_text(kind, "child") || span_eq_text(kind, "event") ||
+            span_eq_text(json_text(json_get(entry, "type")), "response"));
 }
 
 static void mark(struct skipped_work *work, const struct json_value *entry, bool skipped)
@@ -55,7 +57,8 @@ static struct skipped_work *allocate(size_t capacity)
 {
     struct arena *arena = arena_new();
     struct skipped_work *work = arena_array(arena, 1, sizeof(*work));
-    *work = (struct skipped_work){.arena = arena, .actions = arena_array(arena, capacity + 1, sizeof(struct action))};
+    *work = (struct skipped_work){
+        .arena = arena, .actions = arena_array(arena, capacity + 1, sizeof(struct action))};
     return work;
 }
 

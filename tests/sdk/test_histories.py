@@ -5,13 +5,17 @@ import collections
 import pytest
 
 from tests.sdk.languages import LANGUAGES
-from tests.sdk.programs.histories import FIRST_SEED, History, describe
+from tests.sdk.programs.histories import FIRST_SEED, History, RepeatedRollbacks, describe
 from tests.sdk.programs.operators import in_runner, on_pod
 from tests.sdk.programs.recovery import deploy, log_of, nodes, summary
 
-pytestmark = [pytest.mark.full, pytest.mark.timeout(1800)]
+pytestmark = [
+    pytest.mark.full,
+    pytest.mark.timeout(1800),
+    pytest.mark.parametrize("kind", [History, RepeatedRollbacks]),
+]
 
-SEEDS, TURNS = range(FIRST_SEED, FIRST_SEED + 20), 9
+SEEDS = range(FIRST_SEED, FIRST_SEED + 20)
 Turn = collections.namedtuple("Turn", "command faults executed state")
 
 
@@ -40,6 +44,8 @@ class Books:
             self.may_repeat |= self.keys("")
         elif verb == "stands":
             self.may_remain.add(name)
+            keys = self.standing[name]
+            keys[:] = keys[-1:] + keys[:-1]  # the next undo is that of an older effect
         elif verb in ("gone", "resolve_failed", "correct"):
             self.note_undone(name)
 
@@ -86,11 +92,11 @@ def story(history, turns):
     return "\n".join([f"{history.case}: {describe(history.code)}", *lines])
 
 
-def record(pod, portable):
+def record(pod, kind, portable):
     """Returns the turns of each history. All histories take their turns together."""
-    turns = {History(seed, pod, portable): [] for seed in SEEDS}
+    turns = {kind(seed, pod, portable): [] for seed in SEEDS}
     books, states, wrong = {history: Books(history.code) for history in turns}, {}, {}
-    for _ in range(TURNS):
+    for _ in range(kind.turns):
         planned = {one: (one.command(states.get(one.case)), one.faults()) for one in turns if one not in wrong}
         for history, (_, faults) in planned.items():
             deploy(pod.folder, history.case, history.code, faults)
@@ -124,14 +130,14 @@ def differences(runner, recorded):
 
 
 @pytest.mark.parametrize("language", LANGUAGES)
-def test_no_effect_is_doubled_or_orphaned(request, language, tmp_path):
+def test_no_effect_is_doubled_or_orphaned(request, language, kind, tmp_path):
     with on_pod(request, language, tmp_path) as pod:
-        record(pod, portable=False)
+        record(pod, kind, portable=False)
 
 
-def test_the_runners_repeat_what_a_pod_did(request, tmp_path):
+def test_the_runners_repeat_what_a_pod_did(request, kind, tmp_path):
     with on_pod(request, "python", tmp_path / "pod") as pod:
-        recorded = record(pod, portable=True)
+        recorded = record(pod, kind, portable=True)
     wrong = []
     for language in ("python", "typescript", "go", "java"):
         with in_runner(request, language, tmp_path / language) as runner:

@@ -9,7 +9,23 @@ import pytest
 
 from tests.sdk.cluster import ROOT
 from tests.sdk.languages import LANGUAGES
-from tests.sdk.programs.ledger_cases import BARE_CHARGE, CASES, CHARGE, DEPLOYS, FAILED, CLEANUP, MAIL, NO_MAIL, PACK, QUOTE, REFUNDED, RELEASED, RESERVE, UNDONE, Turn
+from tests.sdk.programs.ledger_cases import (
+    BARE_CHARGE,
+    CASES,
+    CHARGE,
+    CLEANUP,
+    DEPLOYS,
+    FAILED,
+    MAIL,
+    NO_MAIL,
+    PACK,
+    QUOTE,
+    REFUNDED,
+    RELEASED,
+    RESERVE,
+    UNDONE,
+    Turn,
+)
 from tests.sdk.programs.long_names import with_long_names
 from tests.sdk.programs.operators import in_runner, on_pod
 from tests.sdk.programs.recovery import DECLARATIONS, FAIL, call, deploy, hook, log_of, seq, step, summary, wait
@@ -75,7 +91,10 @@ def test_encryption_does_not_change_which_added_undos_wait(request, live_ms, tmp
     names = " ".join(one["name"] for one in calls)
     first = Turn("start plain", FAILED, "charge quote pack", [BARE_CHARGE, QUOTE, PACK, FAIL])
     cases = {name: turns for name, turns in DEPLOYS.items() if turns[1].command.startswith("retry")} | {
-        "repeated": [first, Turn("retry quote", UNDONE, f"quote {names} pack {REFUNDED}", [CHARGE, QUOTE, *calls, PACK, FAIL])],
+        "repeated": [
+            first,
+            Turn("retry quote", UNDONE, f"quote {names} pack {REFUNDED}", [CHARGE, QUOTE, *calls, PACK, FAIL]),
+        ],
         "left out": [first, Turn("retry quote", FAILED, f"quote {names}", [CHARGE, QUOTE, *calls, FAIL])],
     }
     with on_pod(request, "python", tmp_path, encrypted(tmp_path) | {"pool.live_ms": live_ms}) as operator:

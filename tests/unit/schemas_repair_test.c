@@ -194,6 +194,20 @@ static void a_rewind_forgets_the_step_of_an_undo_that_was_added_later(void **sta
     assert_string_equal(forgotten("[" LATE REWIND("1", "u") "]", arena), "[\"b\",\"u\"]");
 }
 
+#define UNDO(step) "{'type':'start','kind':'undo','name':'u','value':'" step "'},"
+
+static void a_step_is_repeated_once_after_an_undo_that_it_no_longer_has(void **state)
+{
+    (void)state;
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
+#define REMOVED                                                                                    \
+    ROW("1", UNDO("b") STEP("b") "{}")                                                             \
+    REWIND("1", "b") "," ROW("2", STEP("b") "{}") REWIND("2", "u")
+    assert_string_equal(forgotten("[" REMOVED "]", arena), "[\"b\"]");
+    assert_string_equal(
+        forgotten("[" REMOVED "," ROW("3", STEP("b") "{}") REWIND("3", "u") "]", arena), "[]");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -205,6 +219,7 @@ int main(void)
         cmocka_unit_test(an_interrupted_run_forgets_the_failures_that_it_did_not_respond_to),
         cmocka_unit_test(a_reset_keeps_a_failure_that_work_responded_to),
         cmocka_unit_test(a_rewind_forgets_the_step_of_an_undo_that_was_added_later),
+        cmocka_unit_test(a_step_is_repeated_once_after_an_undo_that_it_no_longer_has),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -34,23 +34,23 @@ type Call struct {
 	// Approval is "" if the tool needs none, or else "pending", "approved", "denied", "expired" or "withdrawn".
 	Approval string
 
-	child          *task
-	lookupMS       int64
-	lookupsLeft    int
-	approvalMS     int64
-	settledAt      time.Time
-	sequence       int
-	created        int // a sequence number
-	runID          string
-	version        int
-	intent         *wire.Intent
-	held           bool // because it may repeat an earlier effect
-	detached       bool
-	registered     *wire.Undo // by the task
-	nth            int        // orders the undos that new code has added after one effect
-	step string // of an undo: its step, if that last executed before the undo was sent
-	cleanedUp      bool       // the task's own code may have undone it
-	undo           *Call      // its compensation
+	child       *task
+	lookupMS    int64
+	lookupsLeft int
+	approvalMS  int64
+	settledAt   time.Time
+	sequence    int
+	created     int // a sequence number
+	runID       string
+	version     int
+	intent      *wire.Intent
+	held        bool // because it may repeat an earlier effect
+	detached    bool
+	registered  *wire.Undo // by the task
+	nth         int        // orders the undos that new code has added after one effect
+	step        string     // of an undo: its step, if that last executed before the undo was sent
+	cleanedUp   bool       // the task's own code may have undone it
+	undo        *Call      // its compensation
 	// Decided by an operator after the compensation failed. A child is gone once it was rolled back.
 	gone, stands bool
 

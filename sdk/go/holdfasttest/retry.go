@@ -203,7 +203,7 @@ func inherited(journal []wire.Row) (kept []*wire.Entry) {
 // rewind makes a retry forget the earliest of the steps and every action that began later, as the pod does.
 // If the run was interrupted, it also forgets the failures after which the function began nothing.
 func (t *task) rewind(steps []string, interrupted bool) {
-	if len(steps) == 0 && !interrupted {
+	if len(steps) == 0 && !interrupted && !t.hasUndos() {
 		return
 	}
 	for _, call := range t.effects {

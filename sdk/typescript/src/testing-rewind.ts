@@ -36,7 +36,7 @@ export function rewind(journal: JournalRow[], steps: string[], interrupted: bool
     if (entry.type !== "done" || (entry.kind === "step" && entry.error === undefined)) break;
     if (entry.error !== undefined) kept.delete(entry.name);
   }
-  const repeated = new Set<unknown>(entries.filter((e) => e.type === "done" && !kept.has(e.name)).map((e) => e.name));
+  const repeated = new Set<unknown>(lastReplay(journal).entries.filter((e) => e.type === "done" && !kept.has(e.name)).map((e) => e.name));
   for (const { kind, name, value } of entries) if (kind === "undo" && repeated.has(value)) kept.delete(name);
   return { type: "reset", names: [...recordedNames(journal)].filter((name) => !kept.has(name)) };
 }

@@ -320,7 +320,7 @@ export class TestRun<Out = unknown> {
   }
 
   private rewind(steps: string[], interrupted = false): void {
-    if (!steps.length && !interrupted) return;
+    if (!steps.length && !interrupted && !this.effects.some((effect) => effect.registered)) return;
     const undone = this.effects.flatMap(({ call, step }) => (step && steps.includes(call.name) ? step : []));
     const entries = [rewind(this.journal, [...steps, ...undone], interrupted)];
     this.journal.push({ run_id: this.runId, revision: this.journal.length + 1, entries });

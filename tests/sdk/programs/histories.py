@@ -22,10 +22,11 @@ def describe(node):
 class History:
     """With `portable`, the program is sequential and the operator uses only what a test runner has."""
 
+    turns, undo_fault_rate = 9, 0.07
+
     def __init__(self, seed, pod, portable):
         self.rng, self.pod, self.case, self.portable = random.Random(seed), pod, f"history-{seed}", portable
         self.numbers, self.resolved = itertools.count(1), []
-        self.undo_fault_rate = 0.4 if seed % 2 else 0.07
         self.code = self.block(2, 2, 4)
 
     def block(self, depth, least, most, in_branch=False):
@@ -100,3 +101,24 @@ class History:
             paid = [f"compensate {p}{o.step_id}" for p, o in latest if (o.tool_name, o.status) == ("pay", "succeeded")]
             commands += ["fresh", *paid[:1], *(f"correct {path}" for path in self.resolved[-1:])]
         return rng.choice(commands)
+
+
+class RepeatedRollbacks(History):
+    """Undos often fail, and the operator keeps rolling back and retrying a program that has a step with an undo."""
+
+    turns, undo_fault_rate = 18, 0.3
+
+    def __init__(self, seed, pod, portable):
+        super().__init__(seed, pod, portable)
+        while "reserve" not in describe(self.code) or any(n["op"] in ("race", "signal") for n in nodes(self.code)):
+            self.code = self.block(2, 2, 4)
+
+    def command(self, state):
+        if state and (decisions := sorted(self.pod.decisions(self.case))):
+            return self.decide(*decisions[0])
+        if state and state["status"] != "running":
+            if state["status"] == "succeeded" and not state["rolled_back"] and self.rng.random() < 0.4:
+                return "rollback"
+            if state["rolled_back"] and self.rng.random() < 0.6:
+                return "retry"
+        return super().command(state)

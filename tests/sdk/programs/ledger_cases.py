@@ -475,7 +475,12 @@ CASES = {
     ],
     "a step is not repeated if its replacement follows that undo": [
         Turn("start plain", "succeeded", "reserve", [RESERVE]),
-        Turn("retry reserve", "succeeded, rolled back", "reserve reserve.undo.compensate pack", [step("reserve"), ROLLBACK, PACK]),
+        Turn(
+            "retry reserve",
+            "succeeded, rolled back",
+            "reserve reserve.undo.compensate pack",
+            [step("reserve"), ROLLBACK, PACK],
+        ),
         Turn("retry", "succeeded"),
     ],
     "a step that stands is not repeated for an earlier rollback": [
@@ -485,12 +490,36 @@ CASES = {
         Turn("retry", "succeeded", "", [RESERVE]),
     ],
     "a step that stands behind undone work is repeated only on request": [
-        Turn("start plain", FAILED, "pay reserve reserve.undo.compensate!", [PAY, RESERVE, FAIL], {"reserve.undo.compensate": "rejected"}),
+        Turn(
+            "start plain",
+            FAILED,
+            "pay reserve reserve.undo.compensate!",
+            [PAY, RESERVE, FAIL],
+            {"reserve.undo.compensate": "rejected"},
+        ),
         Turn("stands reserve.undo", UNDONE, "pay.compensate"),
         Turn("retry", "failed step_not_undone, rolled back", "", [PAY, RESERVE]),
         Turn("retry", "failed step_not_undone, rolled back"),
         Turn("retry reserve", "succeeded", "pay reserve"),
         Turn("retry", "succeeded"),
+    ],
+    "the undo of an earlier execution does not cover a step that stands": [
+        Turn("start plain", "succeeded", "reserve", [RESERVE]),
+        Turn("retry reserve", "succeeded", "reserve"),
+        Turn("rollback", "succeeded", "reserve.undo.compensate!", faults={"reserve.undo.compensate": "rejected"}),
+        Turn("stands reserve.undo", "succeeded, rolled back", "reserve.undo.compensate", faults=FIXED),
+        Turn("retry", "failed step_not_undone, rolled back"),
+    ],
+    "the retry of a failed step has its own undo": [
+        Turn(
+            "start plain",
+            "failed step_failed",
+            "reserve! reserve.undo.compensate!",
+            [RESERVE],
+            {"reserve": "rejected", "reserve.undo.compensate": "rejected"},
+        ),
+        Turn("stands reserve.undo", "failed step_failed, rolled back"),
+        Turn("retry", UNDONE, "reserve reserve.undo.compensate", [RESERVE, FAIL], FIXED),
     ],
     "a child that stands is not repeated for an earlier rollback": [
         Turn("start failure", UNDONE, "reserve pack reserve.undo.compensate", [child("a", RESERVE), PACK, FAIL]),

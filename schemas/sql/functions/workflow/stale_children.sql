@@ -52,6 +52,17 @@ BEGIN
                    AND o.capability <> 'safe_to_repeat' AND @schema@.effect_remains(o));
 END $$;
 
+-- standing_steps: the undos of steps whose latest execution an operator has recorded as standing; NULL if there are none.
+CREATE OR REPLACE FUNCTION @schema@.standing_steps(p_run_id uuid) RETURNS text[]
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (SELECT array_agg(s.step_id) FILTER (WHERE s.undo_state = 'stands')
+            FROM (SELECT DISTINCT ON (o.step_id) o.step_id, o.undo_state
+                  FROM @schema@.operations_of_chain((SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id)) o
+                  WHERE o.tool_name = 'holdfast.undo' AND o.adopted_from IS NULL AND NOT o.declaration ? 'call'
+                  ORDER BY o.step_id, o.created_at DESC) s);
+END $$;
+
 -- retry_rewind: the journal entry that a retry of this ended run needs, or NULL. The retry forgets what the run did with a stale
 -- result. If the database ended the run, its function could not name the failed actions to repeat, so the pod does.
 CREATE OR REPLACE FUNCTION @schema@.retry_rewind(p_run_id uuid) RETURNS jsonb
@@ -64,7 +75,8 @@ DECLARE
                               FROM @schema@.run_data d WHERE d.run_id = p_run_id);
 BEGIN
     RETURN CASE WHEN v_steps IS NOT NULL OR v_requested IS NOT NULL OR v_interrupted OR v_standing IS NOT NULL THEN
-        jsonb_strip_nulls(jsonb_build_object('type', 'rewind', 'steps', v_steps, 'standing', v_standing, 'interrupted', nullif(v_interrupted, false)))
+        jsonb_strip_nulls(jsonb_build_object('type', 'rewind', 'steps', v_steps, 'standing', v_standing, 'interrupted', nullif(v_interrupted, false),
+                                             'standing_steps', @schema@.standing_steps(p_run_id)))
         || coalesce(v_requested, '{}') END;
 END $$;
 

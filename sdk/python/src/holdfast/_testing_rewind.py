@@ -55,7 +55,7 @@ def rewind(journal: list[Object], steps: Collection[str], *, interrupted: bool =
             break
         if "error" in entry:
             kept.discard(entry["name"])
-    repeated = {entry["name"] for entry in entries if entry["type"] == "done"} - kept
+    repeated = {entry["name"] for entry in _last_replay(journal)[0] if entry["type"] == "done"} - kept
     kept -= {entry["name"] for entry in entries if entry.get("kind") == "undo" and entry["value"] in repeated}
     names = {entry["name"] for row in journal for entry in row["entries"] if "name" in entry}
     return {"type": "reset", "names": sorted(names - kept)}

@@ -25,7 +25,14 @@ from ._event_waits import EventKey, signal_name
 from ._json import stored
 from ._requests import operation_name, stored_name
 from ._testing_options import NotModelled as NotModelled
-from ._testing_rewind import before_kept_rollback, has_forgotten_work, rewind, runs_without_undo, skipped_cleanup, standing_step
+from ._testing_rewind import (
+    before_kept_rollback,
+    has_forgotten_work,
+    rewind,
+    runs_without_undo,
+    skipped_cleanup,
+    standing_step,
+)
 from ._type_changes import TypeChangeWarning as TypeChangeWarning
 from ._values import (
     Duration,
@@ -333,7 +340,7 @@ class Run(Generic[Out]):
         return any(call.tool == _ROLLBACK for calls in (*self._earlier_calls, self.calls) for call in calls.values())
 
     def _rewind(self, steps: list[str], *, interrupted: bool = False) -> None:
-        if steps or interrupted:
+        if steps or interrupted or any(call._registered for call in self._effects):
             self._revision += 1
             steps = steps + [call._step for call in self._effects if call._step and call.name in steps]
             entries = [rewind(self._journal, steps, interrupted=interrupted)]

@@ -343,7 +343,10 @@ final class Effects {
     }
 
     private List<String> undoneNames() {
-        return all.stream().filter(call -> call.isUndone() && !call.undoneBeforeRetry).map(call -> call.name).toList();
+        return all.stream()
+                .filter(call -> call.isUndone() && !call.undoneBeforeRetry)
+                .map(call -> call.name)
+                .toList();
     }
 
     private void forgetUndone() {

@@ -355,7 +355,7 @@ public final class TestRun<O> {
     }
 
     void rewind(List<String> steps, boolean interrupted) {
-        if (interrupted || !steps.isEmpty()) {
+        if (interrupted || !steps.isEmpty() || effects.hasUndos()) {
             List<String> from = new ArrayList<>(steps);
             effects.all.stream().filter(call -> steps.contains(call.name)).forEach(call -> from.add(call.step));
             JsonNode reset = Rewind.reset(journal, from, interrupted);
