@@ -56,7 +56,7 @@ ROLLBACK = (
           "purge_plan", "SELECT b.ended_at IS NULL", "SELECT false"),
     guard("rollback_journal", "an SDK retry keeps steps that used an undone result",
           "the_journal_of_an_sdk_task_is_rewound",
-          "rollback", "@schema@.rewind_journal(c.run_id, c.steps)", "1"),
+          "rollback", "@schema@.rewind_undone(c.first_run_id, c.steps)", "1"),
     guard("rollback_stale_adopted", "a parent adopts a child whose payment was refunded", STALE,
           "commit_intents", " AND NOT @schema@.is_stale_child(o)"),
     guard("rollback_stale_attached", "a parent attaches to a child whose payment was refunded", STALE,

@@ -4,7 +4,8 @@ act() takes a command for each of several cases, and returns their states once n
 verb and an argument: start TASK, retry [STEP], cancel, rollback, signal NAME, or one of resolve, resolve_failed, approve,
 deny, gone and stands with a call's name. CHILD/NAME is a call of a child, and CHILD/ the child.
 retry_after_hook is a retry with --allow-after-hook. A pod also takes fresh, resend, adopt NAME OPERATION,
-compensate NAME, and correct NAME, which records that a resolved call failed after all.
+compensate NAME, and correct NAME, which records that a resolved call failed after all. revise_gone and
+revise_stands change the verdict on an effect whose undo has failed.
 """
 
 import contextlib
@@ -187,6 +188,7 @@ class OnPod:
         if verb in ("retry", "cancel", "rollback", "signal"):
             return [verb, task, *["--from"] * (verb == "retry" and name != ""), *name.split()]
         [call] = self.db.sql(OPERATION, task, name, verb in ("gone", "stands"))
+        verb = verb.removeprefix("revise_")
         if verb == "compensate":
             return ["op", verb, call.operation_id, "--request", json.dumps(call.request_body)]
         if verb in ("approve", "deny", "adopt"):

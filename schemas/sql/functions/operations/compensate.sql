@@ -65,6 +65,8 @@ BEGIN
                WHEN r.status IN ('pending', 'running') AND (i.kind = 'compensate' AND o.undo = i.kind) IS NOT TRUE -- not chosen by a rollback
                    THEN 'its run has not ended'
                WHEN o.tool_name = 'holdfast.undo' AND o.undo_state IS NULL THEN 'a registered undo is sent only by a rollback'
+               WHEN o.tool_name = 'holdfast.undo' AND o.undo_state = 'stands'
+                   THEN 'its effect was recorded as standing; undo it in the service, then use holdfast op undone --gone'
                WHEN EXISTS (SELECT FROM @schema@.call_undo(o) m WHERE i.kind = 'compensate')
                    THEN 'it has a registered undo; use holdfast rollback'
                WHEN @schema@.is_erased(o.run_id) THEN 'its payloads were erased'

@@ -68,7 +68,7 @@ $$;
 -- changes. Who finds out better says so.
 --
 -- Outcomes: ok (asked again: the same); stale (it went on since p_revisions); not_allowed (detail: no undoing of it has failed,
---           whether it had an effect is not known or denied, a later run counts on what should be gone); missing.
+--           whether it had an effect is not known or denied, a later run counts on what should be gone, or revision_problem()); missing.
 -- Errors: 22023, also for an unknown effect and without who, why or evidence; 25001; 54000.
 -- Locks: tasks, runs (all of the submissions), operations (in key order).
 -- Tables: control, agent_tasks, agent_runs, worker_leases, tool_operations, operation_evidence.
@@ -108,7 +108,8 @@ BEGIN
                WHEN o.status IN ('dispatching', 'unknown') THEN 'its outcome is unknown; run holdfast op resolve first'
                WHEN o.status <> 'succeeded' THEN 'it had no effect'
                WHEN i.effect = 'gone' AND @schema@.counted_on_by(o) IS NOT NULL
-                   THEN 'run ' || @schema@.counted_on_by(o) || ' of the same submission depends on its effect' END AS why
+                   THEN 'run ' || @schema@.counted_on_by(o) || ' of the same submission depends on its effect'
+               ELSE @schema@.revision_problem(o) END AS why
               FROM unnest(p_operation_ids, p_revisions, p_effect) WITH ORDINALITY AS i(operation_id, revision, effect, ord)
               LEFT JOIN @schema@.tool_operations o ON o.operation_id = i.operation_id) d;
 
@@ -116,11 +117,16 @@ BEGIN
     SELECT t, o.operation_id, l.epoch, 'manual',
            jsonb_build_object('verb', 'close_undo', 'who', i.who, 'why', i.why, 'login', session_user, 'undo', o.undo,
                               'effect', i.effect, 'evidence', i.evidence)
+           || CASE WHEN o.undo_state IN ('gone', 'stands') THEN jsonb_build_object('before', o.undo_state) ELSE '{}' END
       FROM unnest(p_operation_ids, p_effect, p_who, p_why, p_evidence, v_outcomes) WITH ORDINALITY
            AS i(operation_id, effect, who, why, evidence, outcome, ord)
       JOIN @schema@.tool_operations o ON o.operation_id = i.operation_id
       LEFT JOIN @schema@.worker_leases l ON l.run_id = o.run_id
      WHERE i.outcome = 'apply' ORDER BY i.ord;
+    PERFORM @schema@.revise_undo(o, i.effect)
+       FROM unnest(p_operation_ids, p_effect, v_outcomes) AS i(operation_id, effect, outcome)
+       JOIN @schema@.tool_operations o ON o.operation_id = i.operation_id
+      WHERE i.outcome = 'apply' AND o.tool_name = 'holdfast.undo' AND o.undo_state IN ('gone', 'stands');
     UPDATE @schema@.tool_operations o SET undo_state = i.effect
       FROM unnest(p_operation_ids, p_effect, v_outcomes) AS i(operation_id, effect, outcome)
      WHERE o.operation_id = i.operation_id AND i.outcome = 'apply';

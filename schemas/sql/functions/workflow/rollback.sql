@@ -306,6 +306,14 @@ BEGIN
         SELECT u.operation_id FROM undone u);
 END $$;
 
+-- rewind_undone: makes the next retry of a locked chain repeat these steps. If it has requested a rollback, requested_rewind() does.
+CREATE OR REPLACE FUNCTION @schema@.rewind_undone(p_chain uuid, p_steps text[]) RETURNS void
+LANGUAGE plpgsql VOLATILE AS $$
+BEGIN
+    PERFORM @schema@.rewind_journal(@schema@.last_of_chain(p_chain), p_steps)
+    WHERE NOT EXISTS (SELECT FROM @schema@.operations_of_chain(p_chain) o WHERE o.tool_name = 'holdfast.rollback');
+END $$;
+
 -- finish_rollback: makes sure that a retry builds on nothing that was undone, and emits the event. The family is locked.
 CREATE OR REPLACE FUNCTION @schema@.finish_rollback(p_t timestamptz, p_run_id uuid, p_chains uuid[]) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
@@ -321,8 +329,7 @@ BEGIN
              CROSS JOIN LATERAL (SELECT x.first_run_id FROM @schema@.agent_runs x WHERE x.run_id = o.run_id OFFSET 0) r
              WHERE o.operation_id = ANY (v_undone) GROUP BY r.first_run_id
     LOOP
-        PERFORM @schema@.rewind_journal(c.run_id, c.steps) -- otherwise, see requested_rewind()
-        WHERE NOT EXISTS (SELECT FROM @schema@.operations_of_chain(c.first_run_id) o WHERE o.tool_name = 'holdfast.rollback');
+        PERFORM @schema@.rewind_undone(c.first_run_id, c.steps);
         INSERT INTO @schema@.rollbacks AS b (run_id, reason, started_at, advanced_at, ended_at)
         VALUES (c.run_id, 'its parent was rolled back', p_t, p_t, p_t)
         ON CONFLICT (run_id) DO UPDATE SET reason = excluded.reason, ended_at = p_t

@@ -13,7 +13,7 @@ BEGIN
            OR EXISTS (SELECT FROM @schema@.tool_operations o
                       CROSS JOIN LATERAL (SELECT * FROM @schema@.operation_evidence x WHERE x.operation_id = o.operation_id OFFSET 0) e
                       WHERE o.run_id = r.run_id AND e.at > v_ended
-                        AND ((e.kind = 'manual' AND e.detail ->> 'verb' = 'correct')
+                        AND ((e.kind = 'manual' AND (e.detail ->> 'verb' = 'correct' OR e.detail ->> 'before' = 'stands'))
                              OR (e.kind = 'undone_by' AND e.detail ->> 'by' <> 'on_cancel')) OFFSET 0));
 END $$;
 
@@ -68,9 +68,10 @@ END $$;
 CREATE OR REPLACE FUNCTION @schema@.retry_rewind(p_run_id uuid) RETURNS jsonb
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
-    v_steps       text[] := @schema@.stale_children(p_run_id);
     v_standing    text[] := @schema@.standing_calls(p_run_id);
     v_requested   jsonb := @schema@.requested_rewind(p_run_id);
+    -- requested_rewind() counts stale children as undone, but does not go back past a rollback whose replacement stands.
+    v_steps       text[] := CASE WHEN v_requested IS NULL THEN @schema@.stale_children(p_run_id) END;
     v_interrupted boolean := (SELECT d.failure ->> 'reason' IN ('cancelled', 'deadline_exceeded', 'attempts_exhausted')
                               FROM @schema@.run_data d WHERE d.run_id = p_run_id);
 BEGIN
