@@ -5,15 +5,11 @@ import collections
 import pytest
 
 from tests.sdk.languages import LANGUAGES
-from tests.sdk.programs.histories import FIRST_SEED, History, RepeatedRollbacks, describe
+from tests.sdk.programs.histories import FIRST_SEED, ChildCommands, History, RepeatedRollbacks, describe
 from tests.sdk.programs.operators import in_runner, on_pod
 from tests.sdk.programs.recovery import deploy, log_of, nodes, summary
 
-pytestmark = [
-    pytest.mark.full,
-    pytest.mark.timeout(1800),
-    pytest.mark.parametrize("kind", [History, RepeatedRollbacks]),
-]
+pytestmark = [pytest.mark.full, pytest.mark.timeout(1800)]
 
 SEEDS = range(FIRST_SEED, FIRST_SEED + 20)
 Turn = collections.namedtuple("Turn", "command faults executed state")
@@ -46,6 +42,10 @@ class Books:
             self.may_remain.add(name)
             keys = self.standing[name]
             keys[:] = keys[-1:] + keys[:-1]  # the next undo is that of an older effect
+        elif verb == "revise_gone":
+            keys = self.standing[name]
+            keys[:] = keys[1:] + keys[:1]
+            self.note_undone(name)
         elif verb in ("gone", "resolve_failed", "correct"):
             self.note_undone(name)
 
@@ -130,11 +130,18 @@ def differences(runner, recorded):
 
 
 @pytest.mark.parametrize("language", LANGUAGES)
-def test_no_effect_is_doubled_or_orphaned(request, language, kind, tmp_path):
+def test_no_effect_is_doubled_or_orphaned(request, language, tmp_path):
     with on_pod(request, language, tmp_path) as pod:
+        record(pod, History, portable=False)
+
+
+@pytest.mark.parametrize("kind", [RepeatedRollbacks, ChildCommands])
+def test_long_histories_keep_the_rule(request, kind, tmp_path):
+    with on_pod(request, "python", tmp_path) as pod:
         record(pod, kind, portable=False)
 
 
+@pytest.mark.parametrize("kind", [History, RepeatedRollbacks])
 def test_the_runners_repeat_what_a_pod_did(request, kind, tmp_path):
     with on_pod(request, "python", tmp_path / "pod") as pod:
         recorded = record(pod, kind, portable=True)

@@ -106,11 +106,11 @@ class History:
 class RepeatedRollbacks(History):
     """Undos often fail, and the operator keeps rolling back and retrying a program that has a step with an undo."""
 
-    turns, undo_fault_rate = 18, 0.3
+    turns, undo_fault_rate, needs = 18, 0.3, "reserve"
 
     def __init__(self, seed, pod, portable):
         super().__init__(seed, pod, portable)
-        while "reserve" not in describe(self.code) or any(n["op"] in ("race", "signal") for n in nodes(self.code)):
+        while self.needs not in describe(self.code) or any(n["op"] in ("race", "signal") for n in nodes(self.code)):
             self.code = self.block(2, 2, 4)
 
     def command(self, state):
@@ -121,4 +121,22 @@ class RepeatedRollbacks(History):
                 return "rollback"
             if state["rolled_back"] and self.rng.random() < 0.6:
                 return "retry"
+        return super().command(state)
+
+
+class ChildCommands(RepeatedRollbacks):
+    """The operator also acts on child tasks, resumes, and changes verdicts. Test runners have none of these."""
+
+    needs = "child"
+
+    def command(self, state):
+        family = list(self.pod.family(self.case)) if state else []
+        children = sorted({f"{p}{o.step_id}/" for p, o in family if o.tool_name == "holdfast.task" and o.remote_id})
+        verdicts = {path + o.step_id: o.undo_state for path, o in family}
+        standing = [f"revise_gone {path}" for path, verdict in verdicts.items() if verdict == "stands"]
+        if standing and self.rng.random() < 0.3:
+            return self.rng.choice(standing)
+        if children and self.rng.random() < 0.35:
+            path = self.rng.choice(children)
+            return self.rng.choice([f"retry {path}", f"retry {path}", f"rollback {path}", f"cancel {path}", "resume"])
         return super().command(state)

@@ -3,7 +3,7 @@
 act() takes a command for each of several cases, and returns their states once nothing more happens. A command is a
 verb and an argument: start TASK, retry [STEP], cancel, rollback, signal NAME, or one of resolve, resolve_failed, approve,
 deny, gone and stands with a call's name. CHILD/NAME is a call of a child, and CHILD/ the child.
-retry_after_hook is a retry with --allow-after-hook. A pod also takes fresh, resend, adopt NAME OPERATION,
+retry_after_hook is a retry with --allow-after-hook. A pod also takes fresh, resume, resend, adopt NAME OPERATION,
 compensate NAME, and correct NAME, which records that a resolved call failed after all. revise_gone and
 revise_stands change the verdict on an effect whose undo has failed.
 """
@@ -89,12 +89,13 @@ OPERATION = """
 
 OPERATIONS = """
     SELECT o.operation_id, o.step_id, o.tool_name, o.status, o.result, o.remote_id, o.run_id = t.active_run_id AS latest,
-           o.approval = 'pending' AND o.status = 'prepared' AS pending, @schema@.undo_is_open(o) AS undo_failed
+           o.approval = 'pending' AND o.status = 'prepared' AS pending, @schema@.undo_is_open(o) AS undo_failed, o.undo_state
     FROM @schema@.agent_tasks t JOIN @schema@.agent_runs r USING (tenant_id, task_id)
     JOIN @schema@.tool_operations o USING (run_id) WHERE t.task_id = %s ORDER BY o.created_at, o.operation_id"""
 WITH_OPTION = {
     "retry_after_hook": ("retry", "--allow-after-hook"),
     "fresh": ("retry", "--fresh"),
+    "resume": ("retry", "--resume"),
     "resend": ("rollback", "--resend"),
 }
 
