@@ -151,7 +151,7 @@ def test_a_hook_does_not_repeat_the_cleanup_that_it_has_replaced(db, cleanup, hi
         else:
             commit(db, run, journal=[{"type": "done", "kind": cleanup, "name": "repay"}])
 
-    declare(db, **{"on_failure": "alert"} if history == "had a hook" else {})
+    declare(db, kind="worker", **{"on_failure": "alert"} if history == "had a hook" else {})
     declare(db, "alert")
     db.submit({"task": "t"})
     [run] = claim(db)
