@@ -5,7 +5,7 @@ import pytest
 from tests.sdk.programs.ledger_cases import BOOK, CHARGE, FAILED, FIXED, PACK, PAY, RESERVE, UNDONE, Turn
 from tests.sdk.programs.operators import on_pod
 from tests.sdk.programs.recovery import FAIL, ROLLBACK, child, step
-from tests.sdk.test_ledger_cases import take_turns
+from tests.sdk.programs.turns import take_turns
 
 pytestmark = pytest.mark.timeout(600)
 
