@@ -32,6 +32,8 @@ static int set_up(void **state)
 {
     (void)state;
     arena = arena_new();
+    static const struct config config;
+    pool.cfg = &config;
     pool.tools = tools;
     pool.tool_n = COUNT_OF(tools);
     session.tenant = SPAN_LIT("acme");
