@@ -14,7 +14,13 @@ COLUMNS = (
     ("run_data", "input", "input = '{\"steps\": []}'"),
     ("run_data", "output", "false"),
     ("run_data", "failure", "failure ->> 'reason' not in ('as asked', 'after its call', 'again')"),
-    ("run_journal", "entries", "false"),
+    (  # the database writes a rewind, which has only names
+        "run_journal",
+        "entries",
+        "jsonb_path_exists(entries, 'strict $ ? (@.size() == 1)') and (entries -> 0) - "
+        "'{steps,unguard,signal,nth,interrupted,undone,followed,standing,standing_steps,chosen}'::text[] "
+        "is not distinct from jsonb_build_object('type', 'rewind')",
+    ),
     ("tool_operations", "request_body", "false"),
     ("tool_operations", "result", "status <> 'succeeded' or result = 'null'"),
 )
