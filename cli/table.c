@@ -563,7 +563,7 @@ const struct command command_table[] = {
      "Replays the open runs of APP's tasks, or of the configured workers, and lists divergent\n"
      "runs by step. Executes no step or tool and writes nothing. Needs a replayer, worker or\n"
      "operator login, and accepts a standby. Progress goes to standard error. Exits with 1 if\n"
-     "a run diverges. See docs/reference/code-changes.md.",
+     "a run diverges. See docs/guides/deploying.md.",
      OPTIONS({"worker", 0, "NAME", "the configured worker that APP replaces (default: app)"},
              {"export", 0, "DIR", "also write each history, masked, to DIR/RUN_ID.json"},
              {"failed", 0, NULL, "check what a retry of each failed run would replay instead"},
@@ -707,7 +707,7 @@ const struct command command_table[] = {
     {"man", "", 0, 0, command_man, "print the manual page", NULL, NULL,
      EXAMPLES({"holdfast man | man -l -", "read it without installing"}), .section = "Reference"},
     {"docs", "", 0, 0, command_docs, "print the reference of all commands as Markdown", NULL, NULL,
-     EXAMPLES({"holdfast docs > docs/reference/cli.md", "regenerate the reference"})},
+     EXAMPLES({"holdfast docs > commands.md", "save the reference"})},
     {"completion", "bash|zsh|fish", 1, 1, command_completion, "print a shell completion script",
      NULL, NULL,
      EXAMPLES({"source <(holdfast completion bash)", "enable it in bash"},

@@ -200,7 +200,7 @@ NAMED(handler, signals, CHOICE, "next_decision", 0, 0, "next_decision|until_wait
 NAMED(handler, signal_window, INT, "100000", 1, 100000, "", 0,
       "How many waiting signals of each name a context shows. A small number keeps a long [mailbox](handlers.md#consuming-signals) cheap. The SDKs set it themselves")
 NAMED(handler, on_diverged, CHOICE, "fail", 0, 0, "fail|wait", 0,
-      "kind = worker: what happens when no live build can replay a run or accept one of its calls; see [Changing code](code-changes.md)")
+      "kind = worker: what happens when no live build can replay a run or accept one of its calls; see [Changing code](../guides/deploying.md)")
 NAMED(handler, rollback_on, CHOICE, "never", 0, 0, "never|cancel|failure|cancel_or_failure", 0,
       "When a run is [rolled back](../operations/managing-runs.md#rolling-back) automatically: after it is cancelled, after it has failed for good, or both")
 NAMED(handler, mask, TEXT, "", 0, 0, "", 0,

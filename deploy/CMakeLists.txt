@@ -4,8 +4,10 @@ set(doc share/doc/holdfast)
 set(data share/holdfast)
 set(local_files REGEX "/(\\.[^/]*|__pycache__|node_modules|target|CMakeLists\\.txt|[^/]*\\.db)$" EXCLUDE)
 
-install(DIRECTORY "${source}/docs/" DESTINATION ${doc})
-install(FILES "${source}/CHANGELOG.md" "${source}/SECURITY.md" DESTINATION ${doc})
+install(DIRECTORY "${source}/docs/" DESTINATION ${doc} REGEX "/reference/(cli|configuration)\\.md$" EXCLUDE)
+install_output("docs" ${doc}/reference cli.md)
+install_output("config docs" ${doc}/reference configuration.md)
+install(FILES "${source}/CHANGELOG.md" "${source}/SECURITY.md" "${source}/sdk/worker-protocol.md" DESTINATION ${doc})
 install(DIRECTORY "${source}/examples" DESTINATION ${doc} USE_SOURCE_PERMISSIONS ${local_files}
         PATTERN demo EXCLUDE) # the demo needs a checkout
 install(FILES "${source}/config/holdfast.conf" DESTINATION ${doc}/examples)

@@ -1,4 +1,4 @@
-/* Logs a line that a worker process printed (docs/internals/worker-protocol.md, "Logs"). */
+/* Logs a line that a worker process printed (sdk/worker-protocol.md, "Logs"). */
 #include <string.h>
 
 #include "base/clock.h"

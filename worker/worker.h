@@ -1,5 +1,5 @@
 /* Worker processes: applications that execute many steps and tool calls over pipes or a socket
- * (docs/internals/worker-protocol.md). This module supervises the processes and routes their
+ * (sdk/worker-protocol.md). This module supervises the processes and routes their
  * messages. The pool and the outbox interpret them.
  *
  * Threads: one of its own. Callbacks never run concurrently and must not block. */

@@ -1,4 +1,4 @@
-// Applies the masks to a run's history. For its entries, see docs/internals/worker-protocol.md.
+// Applies the masks to a run's history. For its entries, see sdk/worker-protocol.md.
 #include "admin/histories.h"
 
 #include "admin/value.h"

@@ -1,4 +1,4 @@
-// The steps of an SDK run, read from its journal (docs/internals/worker-protocol.md).
+// The steps of an SDK run, read from its journal (sdk/worker-protocol.md).
 #include "admin/repair_int.h"
 
 #include "schemas/protect/mask.h"

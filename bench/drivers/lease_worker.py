@@ -1,4 +1,4 @@
-"""A minimal worker (docs/internals/worker-protocol.md) for scale.py.
+"""A minimal worker (sdk/worker-protocol.md) for scale.py.
 
 `hold` records one step and then keeps its lease. `doze` records one step and sleeps for a day.
 """

@@ -1,4 +1,4 @@
-/* Replies of tool and lookup functions (docs/internals/worker-protocol.md, "Tool calls").
+/* Replies of tool and lookup functions (sdk/worker-protocol.md, "Tool calls").
  * Threads: any. */
 #ifndef HOLDFAST_OUTBOX_ADAPTERS_WORKER_REPLY_INT_H
 #define HOLDFAST_OUTBOX_ADAPTERS_WORKER_REPLY_INT_H

@@ -1,4 +1,4 @@
-/* Which entries of an SDK journal a retry keeps (docs/internals/worker-protocol.md, "Replay").
+/* Which entries of an SDK journal a retry keeps (sdk/worker-protocol.md, "Replay").
  *
  * `rows` is a decrypted array of {"run_id", "entries"}, oldest first. The database appends
  * {"type": "rewind", "steps": [...]} to the journal of an ended run: its retry forgets the earliest

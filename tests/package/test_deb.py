@@ -16,6 +16,7 @@ def test_the_manual_is_installed(package):
     pages = [path.relative_to(ROOT / "docs") for path in (ROOT / "docs").rglob("*") if path.is_file()]
     assert pages
     assert [page for page in pages if not (package / "usr/share/doc/holdfast" / page).is_file()] == []
+    assert "## [tool.NAME]" in (package / "usr/share/doc/holdfast/reference/configuration.md").read_text()
 
 
 def test_contents(package):

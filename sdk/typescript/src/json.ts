@@ -33,7 +33,7 @@ export type Receiving<In, Registered, Preserve = false> = [Json<In & {}, Preserv
   ? Registered
   : { error: "the parameter's type is not what JSON delivers; use Json<T>, or convert it with the option input" };
 
-const ESCAPED = "\ufdd0"; // starts a string that the pod has escaped; see docs/internals/worker-protocol.md
+const ESCAPED = "\ufdd0"; // starts a string that the pod has escaped; see sdk/worker-protocol.md
 const UNSTORABLE = /[\0\p{Surrogate}]|^\ufdd0/u;
 const UNSET = "$holdfast_unset"; // in the result of a Python tool
 const MARK = `number:${randomUUID()}:`;

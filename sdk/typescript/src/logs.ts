@@ -1,4 +1,4 @@
-// Turns what an application prints into records for the pod (docs/internals/worker-protocol.md, "Logs").
+// Turns what an application prints into records for the pod (sdk/worker-protocol.md, "Logs").
 import { scope } from "./scope.js";
 
 /** The IDs of the code that is executing. Field names are those of the pod's log. */

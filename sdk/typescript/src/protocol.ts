@@ -1,4 +1,4 @@
-// Message bodies; see docs/internals/worker-protocol.md.
+// Message bodies; see sdk/worker-protocol.md.
 import type { Publication } from "./publish.js";
 import type { WireRecord } from "./records.js";
 

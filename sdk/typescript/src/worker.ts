@@ -1,4 +1,4 @@
-// The worker's side of the protocol (docs/internals/worker-protocol.md).
+// The worker's side of the protocol (sdk/worker-protocol.md).
 import type { App, Task, Tool } from "./app.js";
 import { buildId } from "./build.js";
 import { isBatch } from "./batch.js";

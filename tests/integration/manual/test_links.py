@@ -5,6 +5,8 @@ import re
 import subprocess
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
+# Placeholders. The site's build generates these pages and checks the links into them.
+GENERATED = [ROOT / f"docs/reference/{name}.md" for name in ("cli", "configuration", "metrics")]
 
 
 def tracked(*patterns):
@@ -32,6 +34,8 @@ def broken_links(page):
     for link in re.findall(r"\]\(([^):\s]+)\)", re.sub(r"`[^`\n]*`", "", prose(page))):
         name, _, anchor = link.partition("#")
         target = page.parent / name if name else page
+        if target.resolve() in GENERATED:
+            continue
         if not target.exists() or (anchor and target.suffix == ".md" and anchor not in anchors(target)):
             yield link
 
@@ -52,32 +56,15 @@ def test_links_and_anchors_resolve():
 
 
 def test_pages_named_in_source_files_exist():
-    search = ["git", "grep", "-IoE", r"\b(docs|share/doc/holdfast)/[A-Za-z/-]+\.md"]
+    search = ["git", "grep", "-IoE", r"\b(docs|sdk|share/doc/holdfast)/[A-Za-z/-]+\.md"]
     named = [line.split(":") for line in subprocess.check_output(search, cwd=ROOT, text=True).splitlines()]
     assert named
     missing = [(path, name) for path, name in named if not (ROOT / name.replace("share/doc/holdfast", "docs")).exists()]
     assert missing == []
 
 
-def test_the_metrics_reference_is_current():
-    subprocess.run([ROOT / "scripts/metrics", "--check"], check=True)
-
-
-def test_the_sdk_reference_is_current():
-    done = subprocess.run([ROOT / "scripts/sdk-api", "--check"], capture_output=True, text=True, check=False)
-    assert done.returncode == 0, f"run scripts/sdk-api and commit docs/reference/sdk-api.md\n{done.stderr}"
-
-
-def test_the_sdk_reference_names_every_export():
-    python, typescript = read("docs/reference/sdk-api.md").split("## TypeScript", 1)
-    exported = re.findall(r'"([A-Za-z]\w+)"', read("sdk/python/src/holdfast/__init__.py"))
-    assert "Context" in exported
-    assert [name for name in exported if not re.search(rf"(`|`async |class |holdfast\.){name}\b", python)] == []
-    exported = re.findall(r"(\w+)(?=,| })", read("sdk/typescript/src/index.ts"))
-    assert "Context" in exported
-    assert [
-        name for name in exported if not re.search(rf"(class|interface|type|function\*?|const) {name}\b", typescript)
-    ] == []
+def test_generated_pages_are_not_committed():
+    assert [page.name for page in GENERATED if "\n## " in read(page)] == []
 
 
 def test_troubleshooting_covers_every_alert():

@@ -2,6 +2,7 @@
 import json
 import os
 import re
+import subprocess
 import urllib.error
 import urllib.request
 import uuid
@@ -9,7 +10,7 @@ import uuid
 import pytest
 
 from tests.lib.pod import Pod
-from tests.lib.stack import ROOT, wait_until
+from tests.lib.stack import wait_until
 
 SETTINGS = """\
 [dispatch]
@@ -266,10 +267,10 @@ def test_without_a_token_nobody_completes(house):
     assert pod.post({}, None) == 403
 
 
-def test_every_declared_option_is_stored_with_the_intent(house):
+def test_every_declared_option_is_stored_with_the_intent(house, build):
     """Through the whole pod, of each option that docs/reference/configuration.md calls declared or kept by the database."""
-    with open(os.path.join(ROOT, "docs/reference/configuration.md"), encoding="utf-8") as page:
-        tool = page.read().split("## [tool.NAME]")[1].split("\n## ")[0]
+    page = subprocess.check_output([os.path.join(build, "cli", "holdfast"), "config", "docs"], text=True)
+    tool = page.split("## [tool.NAME]")[1].split("\n## ")[0]
     rows = [[part.strip().strip("`") for part in line.strip("|").split("|")] for line in tool.splitlines() if line.startswith("| `")]
     declared = {row[0] for row in rows if row[-1].endswith(("Declared: stored with each operation.", "Kept by the database."))}
     remote = house.remote()

@@ -1,4 +1,4 @@
-"""Seeded task programs. docs/internals/worker-protocol.md defines the language.
+"""Seeded task programs. sdk/worker-protocol.md defines the language.
 
 python tests/sdk/programs/generate.py SEED prints one case.
 """

@@ -1,4 +1,4 @@
-// Package wire defines the messages of the worker protocol (docs/internals/worker-protocol.md).
+// Package wire defines the messages of the worker protocol (sdk/worker-protocol.md).
 package wire
 
 import (

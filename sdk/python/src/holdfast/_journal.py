@@ -1,4 +1,4 @@
-"""What a run has recorded, and what it has yet to commit. See docs/internals/worker-protocol.md for the entries."""
+"""What a run has recorded, and what it has yet to commit. See sdk/worker-protocol.md for the entries."""
 
 import itertools
 from collections import Counter, deque

@@ -1,4 +1,4 @@
-"""One connection to a pod, over its pipes or its socket (docs/internals/worker-protocol.md, "Transport")."""
+"""One connection to a pod, over its pipes or its socket (sdk/worker-protocol.md, "Transport")."""
 
 import asyncio
 import contextlib

@@ -1,4 +1,4 @@
-"""Turns what an application prints or logs into records for the pod (docs/internals/worker-protocol.md, "Logs")."""
+"""Turns what an application prints or logs into records for the pod (sdk/worker-protocol.md, "Logs")."""
 
 import contextvars
 import io

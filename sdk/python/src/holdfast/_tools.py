@@ -1,4 +1,4 @@
-"""Execution of tool functions (docs/internals/worker-protocol.md, "Tool calls")."""
+"""Execution of tool functions (sdk/worker-protocol.md, "Tool calls")."""
 
 import copy
 import inspect

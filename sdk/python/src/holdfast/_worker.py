@@ -1,4 +1,4 @@
-"""The worker's side of the protocol (docs/internals/worker-protocol.md)."""
+"""The worker's side of the protocol (sdk/worker-protocol.md)."""
 
 import asyncio
 import functools

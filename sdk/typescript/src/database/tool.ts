@@ -1,4 +1,4 @@
-// One attempt of a transactional tool (docs/internals/worker-protocol.md, "Transactional tools").
+// One attempt of a transactional tool (sdk/worker-protocol.md, "Transactional tools").
 import type { Operation, Schema, Tool, ToolOptions } from "../app.js";
 import { causeOf, describe, Fail, NotSent, Rejected, warn } from "../errors.js";
 import { parseChecked, stringify } from "../json.js";

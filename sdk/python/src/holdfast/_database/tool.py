@@ -1,4 +1,4 @@
-"""One attempt of a transactional tool (docs/internals/worker-protocol.md, "Transactional tools")."""
+"""One attempt of a transactional tool (sdk/worker-protocol.md, "Transactional tools")."""
 
 import inspect
 import logging
