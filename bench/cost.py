@@ -230,6 +230,4 @@ def measure(options: argparse.Namespace) -> int:
         ["Measurement", *(name.replace("graphile", "graphile-worker") for name in rounds), "Target"], rows
     )
     print(table)
-    if options.write:
-        report.write("cost", table)
     return report.finish("cost", [margin for _, margin in judged.values()], medians)

@@ -1,6 +1,7 @@
 """Selection of workloads and output of results."""
 
 import json
+import re
 from collections.abc import Collection
 from pathlib import Path
 
@@ -29,11 +30,16 @@ def table(header: list[str], rows: list[list[str]]) -> str:
     return "\n".join([lines[0], "|---" * len(header) + "|", *lines[1:]])
 
 
+def without_targets(text: str) -> str:
+    """Removes the last column of a table if it is "Target": the manual gives only figures."""
+    return re.sub(r"(?m)^\|.*\| Target \|(\n\|.*)*", lambda rows: re.sub(r"(?m)[^|\n]*\|$", "", rows[0]), text)
+
+
 def write(name: str, text: str) -> None:
     """Replaces a marked part of docs/reference/benchmarks.md."""
     begin, end = f"<!-- bench/run {name} --write -->\n", f"<!-- end of {name} -->\n"
     page = PAGE.read_text()
-    PAGE.write_text(f"{page[: page.index(begin)]}{begin}\n{text}\n\n{page[page.index(end) :]}")
+    PAGE.write_text(f"{page[: page.index(begin)]}{begin}\n{without_targets(text)}\n\n{page[page.index(end) :]}")
 
 
 def finish(name: str, margins: list[float], figures: dict[str, dict[str, float]]) -> int:
