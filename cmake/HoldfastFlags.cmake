@@ -19,7 +19,12 @@ find_package(Threads REQUIRED)
 target_link_libraries(holdfast_flags INTERFACE Threads::Threads ${CMAKE_DL_LIBS})
 
 if(SANITIZE)
-    target_compile_options(holdfast_flags INTERFACE -fsanitize=${SANITIZE} -fno-sanitize-recover=all -g)
+    target_compile_options(holdfast_flags INTERFACE -fsanitize=${SANITIZE} -fno-sanitize-recover=all -O1 -g1)
+    # Instrumentation misleads gcc's flow analysis. The release build keeps these warnings.
+    if(CMAKE_C_COMPILER_ID STREQUAL "GNU")
+        target_compile_options(holdfast_flags INTERFACE -Wno-maybe-uninitialized -Wno-format-truncation -Wno-format-overflow
+            -Wno-stringop-overflow -Wno-stringop-overread -Wno-stringop-truncation -Wno-array-bounds -Wno-nonnull)
+    endif()
     target_link_options(holdfast_flags INTERFACE -fsanitize=${SANITIZE})
 elseif(CMAKE_BUILD_TYPE STREQUAL "Release")
     include(CheckCCompilerFlag)
