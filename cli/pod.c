@@ -38,6 +38,7 @@ enum {
     TRY_US = 500 * 1000,           // one look at a service that is not up yet
     PROGRESS_US = 5 * 1000 * 1000, // between two lines about the same wait
     RELOAD_POLL_US = 100 * 1000,
+    REGISTER_POLL_US = 5 * 1000,
     SERVICE_TIMEOUT_MS = 2000,
     STARTUP_HOLD_US = 2 * 1000 * 1000, // enough to start handler processes on a busy host
 };
@@ -431,6 +432,14 @@ static bool wait_for_workers(struct pod *pod, const sigset_t *signals)
     return !pod->asked_to_end;
 }
 
+// A submission that follows pod.running or pod.reloaded must get its handler's options.
+static bool wait_for_registration(struct pod *pod, const sigset_t *signals)
+{
+    while (pod->pool != NULL && !pool_is_registered(pod->pool) && !pod->asked_to_end)
+        pod->asked_to_end = asked_to_end(pod->cfg, signals, REGISTER_POLL_US);
+    return !pod->asked_to_end;
+}
+
 // The pool and the outbox are built for one set of declarations. No worker has a call meanwhile.
 static bool reload(struct pod *pod, const sigset_t *signals)
 {
@@ -450,6 +459,8 @@ static bool reload(struct pod *pod, const sigset_t *signals)
     workers_resume(pod->workers);
     auto_open_stop(pod->auto_open);
     pod->auto_open = auto_open_start(pod->cfg, pod->broker);
+    if (!wait_for_registration(pod, signals))
+        return false;
     log_event(LOG_INFO, "pod.reloaded",
               LOG_INT("after_ms", (clock_mono_us() - started_us) / CLOCK_MS));
     return true;
@@ -458,6 +469,9 @@ static bool reload(struct pod *pod, const sigset_t *signals)
 // Returns the exit code.
 static int serve(struct pod *pod, const sigset_t *signals)
 {
+    if (!wait_for_registration(pod, signals))
+        return EXIT_HOLDS;
+    log_event(LOG_INFO, "pod.running", LOG_BOOL("embedded_broker", pod->embedded_broker));
     while (!asked_to_end(pod->cfg, signals, pod->workers != NULL ? RELOAD_POLL_US : CLOCK_FOREVER))
         if (reload_due(pod) && !reload(pod, signals))
             return pod->asked_to_end ? EXIT_HOLDS : EXIT_CANNOT_RUN;
@@ -524,7 +538,6 @@ int pod_run(const struct config *cfg)
     int64_t grace_end_us = 0;
     if (pod.pool != NULL || pod.outbox != NULL) {
         pod.auto_open = auto_open_start(pod.cfg, pod.broker);
-        log_event(LOG_INFO, "pod.running", LOG_BOOL("embedded_broker", pod.embedded_broker));
         code = serve(&pod, &signals);
         grace_end_us = clock_deadline_us(cfg->pool.grace_ms * CLOCK_MS);
         // From here on a second signal has its default effect: the process ends, leases run out by

@@ -324,6 +324,11 @@ void pool_stop(struct pool *p, int64_t grace_ms)
 
 /* ---- looking in ---- */
 
+bool pool_is_registered(const struct pool *p)
+{
+    return !atomic_load(&p->registering);
+}
+
 bool pool_ready(struct pool *p, struct text *why)
 {
     const struct {

@@ -59,6 +59,9 @@ void pool_stop(struct pool *p, int64_t grace_ms);
  * `why` (may be NULL) gets one line a reason. */
 bool pool_ready(struct pool *p, struct text *why);
 
+/* True once the database has this pod's handlers and their options. Thread: any. */
+bool pool_is_registered(const struct pool *p);
+
 /* The run is ready for its lease `epoch`. This pod takes it if it can, and otherwise tells other
  * pods through Kafka. Does not block. Thread: any, until pool_stop() is called. */
 void pool_run_due(struct pool *p, struct uuid run_id, int64_t epoch);

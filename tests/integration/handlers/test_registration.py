@@ -28,7 +28,9 @@ def test_a_failed_registration_loses_no_hook(build, postgres, kafka, tmp_path):
             "the pod registers again or gives up",
         )
         readiness = site.get("/readyz?verbose")
+        assert '"pod.running"' not in site.logs()
         holder.end()
+        wait_until(lambda: '"pod.running"' in site.logs(), 120, "the pod reports that it is running")
         site.await_run(f"failure:{run.run_id}", "succeeded")
         assert "handlers are not registered" in readiness
         site.assert_clean_exit()
