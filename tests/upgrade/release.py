@@ -14,7 +14,9 @@ COMMITS = {
     "0.1.0": "d87e2cc2bba63514b82b722675c31c01e4939502",
     "0.2.0": "a06ea03c9db0a67e87a7946e94cb0c41db78df9a",
     "0.3.0": "3b997e7731d1eeb51b1b168b21103d57b2429875",
+    "0.4.0": "a445c3eb733e3399273328c0b8db7bba9a8c8b99",
 }
+LATEST = list(COMMITS)[-1]
 
 
 def extract(version: str, folder, *paths: str) -> None:
@@ -32,7 +34,8 @@ def build_binary(version: str, target: Path, preset: str) -> None:
     with tempfile.TemporaryDirectory(prefix="holdfast-release-") as source:
         extract(version, source)
         Path(source, ".deps").symlink_to(Path(DEPS).resolve())
-        subprocess.run(["cmake", "--preset", preset, "-DHOLDFAST_TESTS=OFF"], cwd=source, check=True)
+        options = ("-DHOLDFAST_TESTS=OFF", "-DCMAKE_C_FLAGS_DEBUG=-g0")
+        subprocess.run(["cmake", "--preset", preset, *options], cwd=source, check=True)
         subprocess.run(
             ["cmake", "--build", "--preset", preset, "--target", "holdfast", "-j", str(os.cpu_count() or 2)],
             cwd=source,

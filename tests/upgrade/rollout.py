@@ -11,6 +11,8 @@ import urllib.request
 from pathlib import Path
 
 import psycopg
+import pytest
+from release import COMMITS, LATEST
 from stack import ROOT, free_port
 from world import ScenePod, World
 
@@ -42,6 +44,12 @@ SQL_INTERFACE = """
     SELECT table_schema || '.' || table_name, 'view', column_name, data_type
       FROM information_schema.columns JOIN information_schema.views USING (table_schema, table_name)
      WHERE table_schema LIKE 'holdfast%'"""
+
+
+def releases_since(first):
+    """Fixture parameters. The default check upgrades only from the latest release."""
+    versions = list(COMMITS)
+    return [*(pytest.param(old, marks=pytest.mark.full) for old in versions[versions.index(first) : -1]), LATEST]
 
 
 def leaves(value, path=()):

@@ -1,4 +1,4 @@
-"""Parks runs of all four SDKs with release 0.3.0, migrates, and finishes one cohort on each mix of pods and SDKs."""
+"""Parks runs of all four SDKs that use the features of 0.3.0, migrates, and finishes one cohort on each mix of versions."""
 
 import json
 import os
@@ -10,11 +10,11 @@ from pathlib import Path
 
 from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, NewTopic
-from release import cached, released_clients
+from release import cached, released_binary, released_clients
 from rollout import PATIENCE, Rollout
 from stack import ROOT
 
-from tests.sdk.java.fixtures import QUICK, class_path, jars, javac
+from tests.sdk.java.fixtures import QUICK, class_path, jars, javac, sdk_jar
 
 APPS = Path(__file__).with_name("apps_030")
 LANGUAGES = ("py", "ts", "go", "java")
@@ -36,12 +36,12 @@ def compile_java(tree, target):
     javac(target, jars("java"), tree / "sdk/java/src")
 
 
-def workers(folder, tree, typescript, java):
+def workers(apps, folder, tree, typescript, java):
     """Builds the applications in `folder` with the SDKs of one source tree, and returns their commands."""
-    shutil.copytree(APPS, folder)
+    shutil.copytree(apps, folder)
     (folder / "node_modules").mkdir()
     (folder / "node_modules/holdfast-sdk").symlink_to(typescript)
-    build = ["go", "build", "-buildvcs=false", "-o", folder / "app", APPS / "main.go"]
+    build = ["go", "build", "-buildvcs=false", "-o", folder / "app", apps / "main.go"]
     subprocess.run(build, cwd=tree / "sdk/go", check=True)
     return {
         "py": ["env", f"PYTHONPATH={tree}/sdk/python/src", sys.executable, "-m", "holdfast", folder / "app.py"],
@@ -52,17 +52,18 @@ def workers(folder, tree, typescript, java):
 
 
 class Rollout030(Rollout):
-    def __init__(self, world, old, new, typescript):
-        super().__init__(world, old, new)
-        self.release, self.effects = released_clients("0.3.0"), self.folder / "effects"
-        old_java = cached("0.3.0", "java", lambda _, target: compile_java(self.release, target))
-        classes, new_java = self.folder / "classes", self.folder / "java"
-        javac(classes, [old_java, *jars("java")], APPS)  # not recompiled for the new SDK
-        compile_java(Path(ROOT), new_java)
+    apps = APPS
+
+    def __init__(self, world, version, new, typescript):
+        super().__init__(world, released_binary(version), new)
+        self.release, self.effects = released_clients(version), self.folder / "effects"
+        old_java = cached(version, "java", lambda _, target: compile_java(self.release, target))
+        classes, new_java = self.folder / "classes", sdk_jar()
+        javac(classes, [old_java, *jars("java")], self.apps)  # not recompiled for the new SDK
         self.old_sdk = workers(
-            self.folder / "old-sdk", self.release, self.release / "sdk/typescript", (classes, old_java)
+            self.apps, self.folder / "old-sdk", self.release, self.release / "sdk/typescript", (classes, old_java)
         )
-        self.new_sdk = workers(self.folder / "new-sdk", Path(ROOT), typescript, (classes, new_java))
+        self.new_sdk = workers(self.apps, self.folder / "new-sdk", Path(ROOT), typescript, (classes, new_java))
         self.replies, self.payments = {}, f"{world.prefix}payments"
         admin = AdminClient({"bootstrap.servers": world.bootstrap})
         admin.create_topics([NewTopic(self.payments, 1, 1)])[self.payments].result(PATIENCE)

@@ -10,6 +10,8 @@ from rollout import NEW, fields, installation
 from sdk_rollout import COHORTS, PARKS, SdkRollout
 from world import always
 
+pytestmark = pytest.mark.full
+
 
 @pytest.fixture(scope="module")
 def rollout(services, typescript, tmp_path_factory):

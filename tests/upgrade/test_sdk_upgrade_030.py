@@ -1,10 +1,10 @@
-"""Open runs, signals, keyed events, approvals and streams of release 0.3.0 keep working, in all four SDKs."""
+"""Open runs, signals, keyed events, approvals and streams of 0.3.0 and later keep working, in all four SDKs."""
 
 import json
 
 import pytest
 from release import released_binary
-from rollout import NEW, installation
+from rollout import NEW, installation, releases_since
 from rollout_030 import COHORTS, Rollout030, call
 from world import always
 
@@ -24,11 +24,11 @@ EFFECTS = dict.fromkeys(ENDS, ("open", "pay", "finish", "close")) | {
 }
 
 
-@pytest.fixture(scope="module")
-def rollout(services, typescript, tmp_path_factory):
-    old = released_binary("0.3.0")
-    with installation(services, "sdks", tmp_path_factory.mktemp("sdks"), old) as world:
-        made = Rollout030(world, old, NEW, typescript)
+@pytest.fixture(scope="module", params=releases_since("0.3.0"))
+def rollout(request, services, typescript, tmp_path_factory):
+    old = released_binary(request.param)
+    with installation(services, f"sdks {request.param}", tmp_path_factory.mktemp("sdks"), old) as world:
+        made = Rollout030(world, request.param, NEW, typescript)
         made.populate()
         made.migrate()
         made.finish()

@@ -45,6 +45,7 @@ async def order(ctx):
 """
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("pod", ["0.3.0", "current"])
 def test_an_old_worker_leaves_a_retry_that_adopted_a_call_with_an_undo(build, postgres, kafka, tmp_path, pod):  # noqa: F811
     (tmp_path / "old.py").write_text(COMMON + OLD)

@@ -7,13 +7,11 @@ from collections import Counter
 
 import pytest
 from release import released_binary
-from rollout import NEW, Rollout, fields, installation
+from rollout import NEW, Rollout, fields, installation, releases_since
 from world import always
 
 
-@pytest.fixture(
-    scope="module", params=[*(pytest.param(old, marks=pytest.mark.full) for old in ("0.1.0", "0.2.0")), "0.3.0"]
-)
+@pytest.fixture(scope="module", params=releases_since("0.1.0"))
 def release(request):
     return request.param
 

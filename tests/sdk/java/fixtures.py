@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.lib.artifacts import built_once
 from tests.lib.stack import DEPS
 from tests.sdk.cluster import ROOT, run
 
@@ -42,20 +43,29 @@ def pack(jar, classes, package, main=None, libraries=()):
     return jar.with_suffix(".part").replace(jar)
 
 
+def oldest_jars():
+    """Compiling against the oldest Jackson and kafka-clients keeps newer methods out of the SDK."""
+    return [*jars("boot-3", "jackson-*.jar"), *jars("boot-3", "kafka-*.jar")]
+
+
+def sdk_jar():
+    def build(folder):
+        javac(folder, [*oldest_jars(), *jars("java")], ROOT / "sdk/java/src")
+        pack(folder / "holdfast-sdk.jar", folder, "holdfast")
+
+    return built_once("java-sdk", ["sdk/java/src", "*pom.xml"], build) / "holdfast-sdk.jar"
+
+
 class Java:
-    def __init__(self, folder):
-        self.classes, self.junit = folder / "classes", jars("java-tools", "junit-*.jar")
-        sources = (
-            ROOT / "sdk/java/src",
-            ROOT / "examples/orders/java/src",
-            ROOT / "examples/guides/java/src",
-            Path(__file__).parent,
-        )
-        libraries = [*jars("java"), *jars("boot-4", "postgresql-*.jar")]
-        # Compiling against the oldest Jackson and kafka-clients keeps newer methods out of the SDK.
-        oldest = [*jars("boot-3", "jackson-*.jar"), *jars("boot-3", "kafka-*.jar")]
-        javac(self.classes, [*oldest, *libraries, *self.junit], *sources)
-        self.libraries = [pack(folder / "holdfast-sdk.jar", self.classes, "holdfast"), *libraries]
+    def __init__(self):
+        self.junit = jars("java-tools", "junit-*.jar")
+        self.libraries = [sdk_jar(), *jars("java"), *jars("boot-4", "postgresql-*.jar")]
+        sources = ("examples/orders/java/src", "examples/guides/java/src", "tests/sdk/java")
+
+        def build(folder):
+            javac(folder, [*oldest_jars(), *self.libraries, *self.junit], *(ROOT / source for source in sources))
+
+        self.classes = built_once("java-apps", [*sources, "sdk/java/src", "*pom.xml"], build)
 
     def __call__(self, app, program="java"):
         """Returns the words that start an application."""
@@ -75,5 +85,5 @@ class Java:
 
 
 @pytest.fixture(scope="session")
-def java_app(tmp_path_factory):
-    return Java(tmp_path_factory.mktemp("java"))
+def java_app():
+    return Java()
