@@ -9,7 +9,7 @@ import pytest
 
 from tests.lib import stack
 from tests.lib.api_stack import running_stack
-from tests.lib.installation import Installation
+from tests.lib.installation import FullPods, Installation
 from tests.lib.stack import ROOT
 
 
@@ -57,6 +57,19 @@ def console(build, request):
         os.chmod(folder, 0o755)  # under root, PostgreSQL runs as another user
         with running_stack(build, None, Path(folder), *getattr(request.module, "SETTINGS", ())) as running:
             yield running
+
+
+@pytest.fixture(scope="session")
+def new_site(build, postgres, kafka):
+    """`with new_site(folder) as site:` provides a database, topics and consumer groups, and stops its pods at the end.
+
+    For pods with an SDK worker, use `new_site(folder, Cluster, command)`. See Installation for the options.
+    """
+
+    def make(folder, kind=FullPods, *arguments, **options):
+        return kind(build, postgres, kafka, folder, *arguments, **options)
+
+    return make
 
 
 @pytest.fixture

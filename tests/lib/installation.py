@@ -97,9 +97,14 @@ class Installation(Deployment):
     program = "holdfast"  # holdfast-test has stop points
     log_level = "debug"
     environment = {}  # of commands and whole pods
+    replicas = 1  # of each topic
     topic_names = ("intents", "wakeups", "dead-letters")
 
-    def __init__(self, build, postgres, kafka, folder):
+    def __init__(self, build, postgres, kafka, folder, **options):
+        """`options` replace the class attributes above."""
+        for name, value in options.items():
+            assert hasattr(self, name), f"unknown option {name}"
+            setattr(self, name, value)
         self.build, self.postgres, self.kafka, self.folder = build, postgres, kafka, str(folder)
         self.stops = os.path.join(self.folder, "stops")
         os.makedirs(self.stops)
@@ -150,9 +155,10 @@ class Installation(Deployment):
             made.result(60)
 
     def make_topics(self):
-        topics = [NewTopic(self.topic(name), 2, 1) for name in self.topic_names]
-        topics.append(NewTopic(self.topic("results"), 2, 1, config={"message.timestamp.type": "LogAppendTime"}))
-        topics.append(NewTopic(self.topic("relay"), SHARDS, 1, config={"cleanup.policy": "compact"}))
+        size = max(2, self.replicas), self.replicas
+        topics = [NewTopic(self.topic(name), *size) for name in self.topic_names]
+        topics.append(NewTopic(self.topic("results"), *size, config={"message.timestamp.type": "LogAppendTime"}))
+        topics.append(NewTopic(self.topic("relay"), SHARDS, self.replicas, config={"cleanup.policy": "compact"}))
         for made in self.admin.create_topics(topics).values():
             made.result(60)
 
@@ -303,8 +309,8 @@ class FullPods(Installation):
     """An installation whose pods are whole ones: `holdfast run`."""
     topic_names = ("tasks", *Installation.topic_names)
 
-    def __init__(self, build, postgres, kafka, folder):
-        super().__init__(build, postgres, kafka, folder)
+    def __init__(self, build, postgres, kafka, folder, **options):
+        super().__init__(build, postgres, kafka, folder, **options)
         self.processes = []
 
     @cached_property

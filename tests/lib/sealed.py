@@ -69,8 +69,8 @@ for line in sys.stdin:
 class Sealed(FullPods):
     """A whole installation with full pods, keys in files and the commands."""
 
-    def __init__(self, build, postgres, kafka, folder):
-        super().__init__(build, postgres, kafka, folder)
+    def __init__(self, build, postgres, kafka, folder, **options):
+        super().__init__(build, postgres, kafka, folder, **options)
         self.keys, self.name = {}, self.database
         for file, text in (("tool.py", TOOL), ("agent.py", AGENT)):
             with open(os.path.join(self.folder, file), "w", encoding="utf-8") as out:

@@ -45,6 +45,9 @@ class Cluster(FullPods):
             "worker.app.command": f"D={folder} {command}",
         }
 
+    def __exit__(self, *_):
+        self.finish()
+
     def command(self, *words, settings=None):
         return self.argv(*words, settings=self.settings | (settings or {}))
 

@@ -4,7 +4,7 @@ import shutil
 
 import pytest
 
-from tests.lib.fixtures import build, kafka, postgres  # noqa: F401
+from tests.lib.fixtures import build, kafka, new_site, postgres  # noqa: F401
 from tests.sdk.cluster import APPS, NODE_MODULES, TEST_MODULES, run
 from tests.sdk.go.fixtures import go_app  # noqa: F401
 from tests.sdk.java.fixtures import java_app  # noqa: F401

@@ -17,12 +17,11 @@ VALUES = {"big": 2**63 - 1, "odd": 2**53 + 1, "half": 0.5, "text": "é\u2028😀
 
 @pytest.mark.full_cases("java")
 @pytest.mark.parametrize("language", [item for item in LANGUAGES if item not in ("python", "typescript")])
-def test_children_cross_languages_in_both_directions(request, language, build, postgres, kafka, tmp_path):
-    cluster = Cluster(build, postgres, kafka, tmp_path, worker(request, language, "polyglot"))
-    (tmp_path / "key").write_text(os.urandom(32).hex())
-    cluster.settings |= {"key.k.file": tmp_path / "key", "encryption.write_key": "k"}
-    cluster.settings["worker.python.command"] = worker(request, "python", "polyglot")
-    try:
+def test_children_cross_languages_in_both_directions(new_site, request, language, tmp_path):
+    with new_site(tmp_path, Cluster, worker(request, language, "polyglot")) as cluster:
+        (tmp_path / "key").write_text(os.urandom(32).hex())
+        cluster.settings |= {"key.k.file": tmp_path / "key", "encryption.write_key": "k"}
+        cluster.settings["worker.python.command"] = worker(request, "python", "polyglot")
         cluster.start().await_events("pod.running", PATIENCE)
         input = VALUES | {"language": language}
         for parent in ("python_parent", f"{language}_parent"):
@@ -34,19 +33,14 @@ def test_children_cross_languages_in_both_directions(request, language, build, p
             assert (failure["cause"]["reason"], failure["cause"]["detail"]) == ("no", "refused")
         handlers = {row.handler for row in cluster.db.sql("SELECT handler FROM @schema@.agent_runs")}
         assert handlers == {f"{side}_{role}" for side in ("python", language) for role in ("echo", "parent")}
-    finally:
-        cluster.finish()
 
 
 @pytest.mark.full
 @pytest.mark.java
-def test_children_cross_between_java_and_go(request, build, postgres, kafka, tmp_path):
-    cluster = Cluster(build, postgres, kafka, tmp_path, worker(request, "java", "polyglot"))
-    cluster.settings["worker.go.command"] = worker(request, "go", "polyglot")
-    try:
+def test_children_cross_between_java_and_go(new_site, request, tmp_path):
+    with new_site(tmp_path, Cluster, worker(request, "java", "polyglot")) as cluster:
+        cluster.settings["worker.go.command"] = worker(request, "go", "polyglot")
         cluster.start().await_events("pod.running", PATIENCE)
         for parent, peer in ("java", "go"), ("go", "java"):
             input = VALUES | {"peer": peer}
             assert cluster.client.submit(f"{parent}_parent", input).result(PATIENCE) == input
-    finally:
-        cluster.finish()

@@ -18,16 +18,15 @@ pytestmark = pytest.mark.timeout(600)
 
 
 @pytest.fixture(scope="module", params=LANGUAGES)
-def cluster(request, build, postgres, kafka, tmp_path_factory):
+def cluster(new_site, request, tmp_path_factory):
     folder = tmp_path_factory.mktemp("attempts")
-    made = Cluster(build, postgres, kafka, folder, worker(request, request.param, "attempts"))
-    (folder / "key").write_text("ab" * 32)
-    (folder / "key").chmod(0o600)
-    made.settings |= {"worker.app.stop_timeout_ms": 100, "key.k.file": folder / "key", "encryption.write_key": "k"}
-    made.settings |= {"tool.slow.kind": "worker", "tool.slow.timeout_ms": 120000}
-    made.start().await_events("pod.running", PATIENCE)
-    yield made
-    made.finish()
+    with new_site(folder, Cluster, worker(request, request.param, "attempts")) as made:
+        (folder / "key").write_text("ab" * 32)
+        (folder / "key").chmod(0o600)
+        made.settings |= {"worker.app.stop_timeout_ms": 100, "key.k.file": folder / "key", "encryption.write_key": "k"}
+        made.settings |= {"tool.slow.kind": "worker", "tool.slow.timeout_ms": 120000}
+        made.start().await_events("pod.running", PATIENCE)
+        yield made
 
 
 def reason(submission):

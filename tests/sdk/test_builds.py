@@ -33,18 +33,17 @@ async def impatient(ctx):
 """
 
 
-def test_work_waits_for_a_build_that_can_take_it(build, postgres, kafka, tmp_path):
+def test_work_waits_for_a_build_that_can_take_it(new_site, tmp_path):
     (tmp_path / "app.py").write_text(APP)
     worker = python_worker(ROOT / "sdk/python/src", tmp_path / "app.py")
-    cluster = Cluster(build, postgres, kafka, tmp_path, worker)
+    with new_site(tmp_path, Cluster, worker) as cluster:
 
-    def start(code):
-        return cluster.start({"worker.app.command": f"CODE={code} {worker}", "worker.app.build": code})
+        def start(code):
+            return cluster.start({"worker.app.command": f"CODE={code} {worker}", "worker.app.build": code})
 
-    def status():
-        return json.loads(run(*cluster.command("status", "--json")))
+        def status():
+            return json.loads(run(*cluster.command("status", "--json")))
 
-    try:
         new = start("new")
         wait_until(lambda: status()["builds"] and status()["lag"] is not None, PATIENCE, "a pod and its topics")
         order = cluster.client.submit("order", task_id="order", max_attempts=1)
@@ -62,20 +61,15 @@ def test_work_waits_for_a_build_that_can_take_it(build, postgres, kafka, tmp_pat
         with pytest.raises(holdfast.TaskFailed, match="invalid request"):
             cluster.client.submit("impatient").result(PATIENCE)
         assert [(b["build"], b["needed_by"]) for b in status()["builds"]] == [("new", 0), ("old", 0)]
-    finally:
-        cluster.finish()
 
 
 @pytest.mark.full
-def test_a_pod_that_only_dispatches_rejects_a_call_that_no_build_accepts(build, postgres, kafka, tmp_path):
+def test_a_pod_that_only_dispatches_rejects_a_call_that_no_build_accepts(new_site, tmp_path):
     (tmp_path / "app.py").write_text(APP)
     worker = "CODE=old " + python_worker(ROOT / "sdk/python/src", tmp_path / "app.py")
-    cluster = Cluster(build, postgres, kafka, tmp_path, worker)
-    try:
+    with new_site(tmp_path, Cluster, worker) as cluster:
         cluster.start({"dispatch.enabled": "false"})
         cluster.start({f"{part}.enabled": "false" for part in ("pool", "ingest", "sweep")})
         wait_until(lambda: json.loads(run(*cluster.command("status", "--json")))["lag"] is not None, PATIENCE, "topics")
         with pytest.raises(holdfast.TaskFailed, match="invalid request"):
             cluster.client.submit("impatient").result(PATIENCE)
-    finally:
-        cluster.finish()

@@ -40,22 +40,19 @@ def address(kafka, prefix):
 
 
 @pytest.fixture(scope="module")
-def cluster(build, postgres, kafka, python_site, tmp_path_factory):
-    made = Cluster(
-        build, postgres, kafka, tmp_path_factory.mktemp("pod"), python_worker(python_site, APPS / "clients.py")
-    )
-    made.control, made.acme = made.prefix + "control", made.prefix + "acme"
-    create_topic(kafka, made.control)
-    create_topic(kafka, made.acme)
-    made.env = address(kafka, made.prefix) | {"HOLDFAST_INGEST_CONTROL_TOPIC": made.control}
-    settings = {
-        "ingest.control_topic": made.control,
-        "ingest.tenants": f"{made.acme}=acme",
-        "results.encoding": "msgpack",
-    }
-    made.start(settings).await_events("pod.running", PATIENCE)
-    yield made
-    made.finish()
+def cluster(new_site, kafka, python_site, tmp_path_factory):
+    with new_site(tmp_path_factory.mktemp("pod"), Cluster, python_worker(python_site, APPS / "clients.py")) as made:
+        made.control, made.acme = made.prefix + "control", made.prefix + "acme"
+        create_topic(kafka, made.control)
+        create_topic(kafka, made.acme)
+        made.env = address(kafka, made.prefix) | {"HOLDFAST_INGEST_CONTROL_TOPIC": made.control}
+        settings = {
+            "ingest.control_topic": made.control,
+            "ingest.tenants": f"{made.acme}=acme",
+            "results.encoding": "msgpack",
+        }
+        made.start(settings).await_events("pod.running", PATIENCE)
+        yield made
 
 
 def test_the_client_on_a_pod(cluster, node_project):

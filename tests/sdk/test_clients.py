@@ -21,13 +21,12 @@ pytestmark = pytest.mark.timeout(600)
 
 
 @pytest.fixture(scope="module")
-def cluster(build, postgres, kafka, python_site, tmp_path_factory):
-    made = Cluster(
-        build, postgres, kafka, tmp_path_factory.mktemp("cluster"), python_worker(python_site, APPS / "conformance.py")
-    )
-    made.start().await_events("pod.running", PATIENCE)
-    yield made
-    made.finish()
+def cluster(new_site, python_site, tmp_path_factory):
+    with new_site(
+        tmp_path_factory.mktemp("cluster"), Cluster, python_worker(python_site, APPS / "conformance.py")
+    ) as made:
+        made.start().await_events("pod.running", PATIENCE)
+        yield made
 
 
 def test_a_resent_submission_returns_the_first_result(cluster):
@@ -152,8 +151,8 @@ def test_the_sdks_refuse_a_pod_that_is_too_old(python_site, node_project):
         assert done.returncode == 1 and "needs holdfast 0.4.0 or later" in done.stderr
 
 
-def test_a_pod_stops_while_its_worker_is_starting(build, postgres, kafka, tmp_path):
-    cluster = Cluster(build, postgres, kafka, tmp_path, "echo loading; exec sleep 600")
+def test_a_pod_stops_while_its_worker_is_starting(new_site, tmp_path):
+    cluster = new_site(tmp_path, Cluster, "echo loading; exec sleep 600")
     try:
         pod = cluster.start({"worker.app.start_timeout_ms": 300000})
         pod.await_events("worker.output", PATIENCE)

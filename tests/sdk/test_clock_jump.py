@@ -7,18 +7,15 @@ from tests.sdk.cluster import APPS, PATIENCE, Cluster, python_worker
 
 
 @pytest.mark.parametrize("language", ["python", "typescript"])
-def test_a_timer_fires_although_the_worker_is_a_day_ahead(request, language, build, postgres, kafka, tmp_path):
+def test_a_timer_fires_although_the_worker_is_a_day_ahead(new_site, request, language, tmp_path):
     if language == "python":
         command = python_worker(request.getfixturevalue("python_site"), APPS / "conformance.py")
     else:
         command = f"exec node {request.getfixturevalue('node_project')}/conformance.mjs"
     with Clock() as clock:
-        cluster = Cluster(build, postgres, kafka, tmp_path, f"LD_PRELOAD={clock.library} CLOCK_SHIFT_S=86400 {command}")
-        try:
+        with new_site(tmp_path, Cluster, f"LD_PRELOAD={clock.library} CLOCK_SHIFT_S=86400 {command}") as cluster:
             cluster.start()
             submitted = cluster.client.submit("signals", task_id="t")
             for name in ("go", "item", "item", "other"):
                 cluster.client.signal("t", name, name)
             assert submitted.result(PATIENCE) == ["item", "item", "timeout", "timer", ["other", "other"]]
-        finally:
-            cluster.finish()

@@ -57,13 +57,12 @@ class Case:
 
 
 @pytest.fixture(scope="module", params=LANGUAGES)
-def cluster(request, build, postgres, kafka, tmp_path_factory):
+def cluster(new_site, request, tmp_path_factory):
     command = worker(request, request.param, "conformance")
-    made = Cluster(build, postgres, kafka, tmp_path_factory.mktemp("cluster"), command)
-    made.settings |= {"handler.flaky.kind": "worker", "handler.flaky.mask": "/secret", "pool.grace_ms": 60000}
-    made.start().await_events("pod.running", PATIENCE)
-    yield made
-    made.finish()
+    with new_site(tmp_path_factory.mktemp("cluster"), Cluster, command) as made:
+        made.settings |= {"handler.flaky.kind": "worker", "handler.flaky.mask": "/secret", "pool.grace_ms": 60000}
+        made.start().await_events("pod.running", PATIENCE)
+        yield made
 
 
 def fill(case, count):

@@ -34,12 +34,11 @@ def as_script(words):
 
 
 @pytest.fixture(scope="module")
-def cluster(words, build, postgres, kafka, tmp_path_factory):
-    made = Listening(build, postgres, kafka, tmp_path_factory.mktemp("connected"))
-    made.settings |= {"tool.slow.kind": "worker", "tool.slow.timeout_ms": 120000}
-    made.start()
-    yield made
-    made.finish()
+def cluster(new_site, words, tmp_path_factory):
+    with new_site(tmp_path_factory.mktemp("connected"), Listening) as made:
+        made.settings |= {"tool.slow.kind": "worker", "tool.slow.timeout_ms": 120000}
+        made.start()
+        yield made
 
 
 def epoch(cluster, task_id):
@@ -104,12 +103,12 @@ def test_a_refused_process_says_why_and_exits(cluster, words):
 
 @pytest.mark.full_except("python")
 @pytest.mark.parametrize("started_by", ["itself", "pod"])
-def test_the_web_server_of_the_guide(request, language, started_by, build, postgres, kafka, tmp_path):
+def test_the_web_server_of_the_guide(new_site, request, language, started_by, tmp_path):
     def healthy():
         with contextlib.suppress(OSError), urllib.request.urlopen(f"http://127.0.0.1:{port}", timeout=10) as response:
             return response.read() in (b"", b"connected", b"connected: true")
 
-    port, cluster = free_port(), Listening(build, postgres, kafka, tmp_path)
+    port, cluster = free_port(), new_site(tmp_path, Listening)
     request.addfinalizer(cluster.finish)
     own, words = started_by == "itself", command(request, language, "web")
     web = ["env", f"PORT={port}", *map(str, as_script(words) if own else words)]

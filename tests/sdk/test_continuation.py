@@ -23,21 +23,18 @@ for line in sys.stdin:
 
 
 @pytest.fixture(scope="module")
-def site(build, postgres, kafka, tmp_path_factory, python_site):
+def site(new_site, tmp_path_factory, python_site):
     folder, command = tmp_path_factory.mktemp("site"), python_worker(python_site, APPS / "continuation.py")
     (folder / "countdown.py").write_text(COUNTDOWN)
     with stack.Redis() as redis:
-        site = Site(build, postgres, kafka, folder, command, redis)
-        site.settings |= {
-            "handler.countdown.kind": "exec",
-            "handler.countdown.command": shlex.join([sys.executable, f"{folder}/countdown.py"]),
-        }
-        try:
+        with new_site(folder, Site, command, redis) as site:
+            site.settings |= {
+                "handler.countdown.kind": "exec",
+                "handler.countdown.command": shlex.join([sys.executable, f"{folder}/countdown.py"]),
+            }
             site.start()
             site.serve()
             yield site
-        finally:
-            site.finish()
 
 
 def test_replies_state_streams_and_waits_follow_the_links(site):

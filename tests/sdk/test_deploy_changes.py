@@ -50,19 +50,18 @@ async def renames(ctx):
 
 
 @pytest.mark.full
-def test_an_old_build_neither_repeats_drops_nor_loses_anything(build, postgres, kafka, tmp_path):
+def test_an_old_build_neither_repeats_drops_nor_loses_anything(new_site, tmp_path):
     (tmp_path / "app.py").write_text(APP)
     worker = python_worker(ROOT / "sdk/python/src", tmp_path / "app.py")
-    cluster = Cluster(build, postgres, kafka, tmp_path, worker)
-    client = cluster.client
+    with new_site(tmp_path, Cluster, worker) as cluster:
+        client = cluster.client
 
-    def start(code, **more):
-        return cluster.start({"worker.app.command": f"CODE={code} {worker}", "worker.app.build": code} | more)
+        def start(code, **more):
+            return cluster.start({"worker.app.command": f"CODE={code} {worker}", "worker.app.build": code} | more)
 
-    def status():
-        return json.loads(run(*cluster.command("status", "--json")))
+        def status():
+            return json.loads(run(*cluster.command("status", "--json")))
 
-    try:
         new = start("new", **{"dispatch.enabled": "false"})
         wait_until(lambda: status()["builds"] and status()["lag"] is not None, PATIENCE, "a pod and its topics")
         tasks = {
@@ -97,5 +96,3 @@ def test_an_old_build_neither_repeats_drops_nor_loses_anything(build, postgres, 
         wait_until(lambda: len(old.events("run.given_back")) > before, PATIENCE, "the run is given back")
         new.signal(signal.SIGCONT)
         assert listens.result(PATIENCE) == "sepa"
-    finally:
-        cluster.finish()

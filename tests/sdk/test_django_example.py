@@ -20,8 +20,8 @@ MANAGE = [sys.executable, str(ROOT / "examples/django/manage.py")]
 
 @pytest.mark.full_cases("IMMEDIATE")
 @pytest.mark.parametrize("when", ["DEFERRED", "IMMEDIATE"])
-def test_orders_are_written_once(build, postgres, kafka, python_site, project, request, when):
-    cluster, address = Cluster(build, postgres, kafka, project, ""), f"127.0.0.1:{free_port()}"
+def test_orders_are_written_once(new_site, python_site, project, request, when):
+    cluster, address = new_site(project, Cluster, ""), f"127.0.0.1:{free_port()}"
     request.addfinalizer(cluster.finish)
     url, socket = application_url(cluster), str(project / "worker.sock")
     del cluster.settings["worker.app.command"], cluster.settings["lease.heartbeat_timeout_ms"]

@@ -4,7 +4,6 @@ test_sealed.py covers checkpoints, status queries and the storage format.
 """
 
 import base64
-import contextlib
 import json
 import os
 import re
@@ -78,100 +77,103 @@ with open(__file__, encoding="utf-8") as source:
     MARKERS = markers(source.read() + APP.read_text()) - {"MARK-tool-stderr"}  # that one is only logged
 
 
-class Site(Sealed):
-    def configure(self, name, keys, dsn=None, more=""):
-        return self.config(name, keys, keys[-1] if keys else "", dsn, self.options + more)
+def configure(site, name, keys, dsn=None, more=""):
+    return site.config(name, keys, keys[-1] if keys else "", dsn, site.options + more)
 
-    def operation(self, step):
-        query = (
-            "SELECT o.* FROM @schema@.tool_operations o JOIN @schema@.operation_evidence e USING (operation_id) "
-            "WHERE o.step_id = %s AND e.detail ? 'evidence'"
-        )
-        return wait_until(lambda: self.db.sql(query, step), PATIENCE, f"an attempt of {step} is recorded")[0]
 
-    def store_markers(self, keys):
-        self.full_pod(self.configure("pod", keys))
-        operator = self.configure("operator", keys, self.boss_dsn)
-        steps = [{"id": tool, "tool": tool, "request": {"path": "MARK-url"}} for tool in TOOLS]
-        for task, record in {
-            "finishes": {"input": {"text": "MARK-input"}, "labels": {"a": "PLAIN-label"}},
-            "stuck": {"concurrency_key": "PLAIN-concurrency-key"},
-            "repaired": {},
-            "typed": {"input": {"count": "MARK-invalid-input"}},
-            "without_id": {"handler": "plan", "input": {"steps": steps[2:]}},
-            "crashes": {},
-            "gives_up": {},
-            "accepts": {"handler": "plan", "input": {"steps": steps[:1]}},
-            "refuses": {"handler": "plan", "input": {"steps": steps[1:2]}},
-            "rejected": {"handler": "plan", "input": {"MARK-rejected-key": "\0"}},
-        }.items():
-            self.produce("tasks", task, {"task_id": task, "handler": task, "max_attempts": 1} | record)
-        self.tell("finishes", "MARK-signal")
-        self.tell("absent", "MARK-early-signal")
-        self.produce("events", "k", {"key": "PLAIN-event-key", "text": "MARK-source-event"})
+def operation(site, step):
+    query = (
+        "SELECT o.* FROM @schema@.tool_operations o JOIN @schema@.operation_evidence e USING (operation_id) "
+        "WHERE o.step_id = %s AND e.detail ? 'evidence'"
+    )
+    return wait_until(lambda: site.db.sql(query, step), PATIENCE, f"an attempt of {step} is recorded")[0]
 
-        accepted = self.operation("accepts")
-        completion = {"operation_id": accepted.operation_id, "run_id": str(accepted.run_id), "verdict": "succeeded"}
-        completion |= {"request_digest": accepted.request_digest, "result": "MARK-completion"}
-        headers = {"Authorization": "Bearer a-token-for-the-tests"}
-        url = f"http://127.0.0.1:{self.port}/v1/completions"
-        urllib.request.urlopen(
-            urllib.request.Request(url, json.dumps(completion).encode(), headers), timeout=60
-        ).close()
 
-        self.operation("declines")
-        raised = self.operation("raises")
-        words = f"--succeeded --revision {raised.revision} --reason MARK-operator-reason --evidence MARK-seen"
-        self.command(operator, "op", "resolve", raised.operation_id, *words.split(), "--result", '"MARK-resolved"')
-        self.produce("tasks", "stuck", {"type": "cancel", "task_id": "stuck", "reason": LONGEST_REASON})
-        schedule = ("--cron", "0 0 29 2 *", "--handler", "child", "--input", '{"text": "MARK-schedule"}')
-        self.command(operator, "schedule", "set", "rare", *schedule)
-        self.command(operator, "schedule", "run", "rare")
-        wait_until(lambda: self.db.sql("SELECT 1 FROM @schema@.keyed_events"), PATIENCE, "the event is stored")
-        self.repair(operator)
-        for status, tasks in ("succeeded", "finishes accepts without_id"), ("failed", "crashes gives_up refuses typed"):
-            for task in tasks.split():
-                self.await_run(task, status, PATIENCE)
-        self.await_run("stuck", "cancelled", PATIENCE)
-        self.command(operator, "retry", "gives_up", "--reason", "MARK-retry-reason")
-        self.db.sql("""SELECT @iface@.enqueue('child', '{"text": "MARK-enqueued"}', 'enqueued')""")
-        self.await_run("enqueued", "succeeded", PATIENCE)
-        idle = "SELECT NOT EXISTS (SELECT FROM @schema@.followups UNION SELECT FROM @schema@.agent_runs WHERE status IN ('pending', 'running'))"
-        wait_until(lambda: self.db.one(idle), PATIENCE, "all work is done")
-        if keys:
-            wait_until(lambda: '"tool.stderr"' in self.logs(), PATIENCE, "the tool's unfinished line is logged")
-        self.end_pods()
-        self.command(operator, "tool", "pause", "accepts", "--reason", "MARK-pause-reason")
-        self.command(operator, "handler", "pause", "child", "--reason", "MARK-pause-reason")
-        self.command(operator, "gate", "close", "--reason", "MARK-gate-reason")
-        self.raised, self.accepted = raised.operation_id, accepted.operation_id
+def store_markers(site, keys):
+    site.full_pod(configure(site, "pod", keys))
+    operator = configure(site, "operator", keys, site.boss_dsn)
+    steps = [{"id": tool, "tool": tool, "request": {"path": "MARK-url"}} for tool in TOOLS]
+    for task, record in {
+        "finishes": {"input": {"text": "MARK-input"}, "labels": {"a": "PLAIN-label"}},
+        "stuck": {"concurrency_key": "PLAIN-concurrency-key"},
+        "repaired": {},
+        "typed": {"input": {"count": "MARK-invalid-input"}},
+        "without_id": {"handler": "plan", "input": {"steps": steps[2:]}},
+        "crashes": {},
+        "gives_up": {},
+        "accepts": {"handler": "plan", "input": {"steps": steps[:1]}},
+        "refuses": {"handler": "plan", "input": {"steps": steps[1:2]}},
+        "rejected": {"handler": "plan", "input": {"MARK-rejected-key": "\0"}},
+    }.items():
+        site.produce("tasks", task, {"task_id": task, "handler": task, "max_attempts": 1} | record)
+    site.tell("finishes", "MARK-signal")
+    site.tell("absent", "MARK-early-signal")
+    site.produce("events", "k", {"key": "PLAIN-event-key", "text": "MARK-source-event"})
 
-    def repair(self, operator):
-        lost = self.operation("lost").operation_id
-        for verb, result in ("resolve", "MARK-mistaken"), ("correct", "MARK-corrected"):
-            words = f"--revision {self.db.operation(lost).revision} --reason MARK-why --evidence MARK-statement"
-            self.command(operator, "op", verb, lost, "--succeeded", *words.split(), "--result", f'"{result}"')
-            if verb == "resolve":
-                self.command(operator, "signal", "repaired", "go", "--payload", '"MARK-operator-signal"')
-                self.await_run("repaired", "succeeded", PATIENCE)
-        self.command(operator, "rollback", "repaired", "--reason", "MARK-rollback-reason")
-        self.command(operator, "bulk", "cancel", "--label", "a=PLAIN-filter", "--reason", "MARK-bulk-reason")
+    accepted = operation(site, "accepts")
+    completion = {"operation_id": accepted.operation_id, "run_id": str(accepted.run_id), "verdict": "succeeded"}
+    completion |= {"request_digest": accepted.request_digest, "result": "MARK-completion"}
+    headers = {"Authorization": "Bearer a-token-for-the-tests"}
+    url = f"http://127.0.0.1:{site.port}/v1/completions"
+    urllib.request.urlopen(urllib.request.Request(url, json.dumps(completion).encode(), headers), timeout=60).close()
 
-    def own_log(self):
-        lines = self.logs().replace("MARK-tool-stderr", "").splitlines()  # without encryption, it passes through
-        return "\n".join(x for x in lines if json.loads(x)["event"] not in PROGRAM_OUTPUT)
+    operation(site, "declines")
+    raised = operation(site, "raises")
+    words = f"--succeeded --revision {raised.revision} --reason MARK-operator-reason --evidence MARK-seen"
+    site.command(operator, "op", "resolve", raised.operation_id, *words.split(), "--result", '"MARK-resolved"')
+    site.produce("tasks", "stuck", {"type": "cancel", "task_id": "stuck", "reason": LONGEST_REASON})
+    schedule = ("--cron", "0 0 29 2 *", "--handler", "child", "--input", '{"text": "MARK-schedule"}')
+    site.command(operator, "schedule", "set", "rare", *schedule)
+    site.command(operator, "schedule", "run", "rare")
+    wait_until(lambda: site.db.sql("SELECT 1 FROM @schema@.keyed_events"), PATIENCE, "the event is stored")
+    repair(site, operator)
+    for status, tasks in ("succeeded", "finishes accepts without_id"), ("failed", "crashes gives_up refuses typed"):
+        for task in tasks.split():
+            site.await_run(task, status, PATIENCE)
+    site.await_run("stuck", "cancelled", PATIENCE)
+    site.command(operator, "retry", "gives_up", "--reason", "MARK-retry-reason")
+    site.db.sql("""SELECT @iface@.enqueue('child', '{"text": "MARK-enqueued"}', 'enqueued')""")
+    site.await_run("enqueued", "succeeded", PATIENCE)
+    idle = "SELECT NOT EXISTS (SELECT FROM @schema@.followups UNION SELECT FROM @schema@.agent_runs WHERE status IN ('pending', 'running'))"
+    wait_until(lambda: site.db.one(idle), PATIENCE, "all work is done")
+    if keys:
+        wait_until(lambda: '"tool.stderr"' in site.logs(), PATIENCE, "the tool's unfinished line is logged")
+    site.end_pods()
+    site.command(operator, "tool", "pause", "accepts", "--reason", "MARK-pause-reason")
+    site.command(operator, "handler", "pause", "child", "--reason", "MARK-pause-reason")
+    site.command(operator, "gate", "close", "--reason", "MARK-gate-reason")
+    site.raised, site.accepted = raised.operation_id, accepted.operation_id
 
-    def reasons(self, config):
-        commands = ("show", "stuck"), ("show", "gives_up"), ("op", "show", self.raised), ("status",)
-        return markers("".join(self.command(config, *words, "--json", code=None) for words in commands)) & REASONS
 
-    def shown(self, config):
-        return markers("".join(self.command(config, "op", "show", o) for o in (self.raised, self.accepted)))
+def repair(site, operator):
+    lost = operation(site, "lost").operation_id
+    for verb, result in ("resolve", "MARK-mistaken"), ("correct", "MARK-corrected"):
+        words = f"--revision {site.db.operation(lost).revision} --reason MARK-why --evidence MARK-statement"
+        site.command(operator, "op", verb, lost, "--succeeded", *words.split(), "--result", f'"{result}"')
+        if verb == "resolve":
+            site.command(operator, "signal", "repaired", "go", "--payload", '"MARK-operator-signal"')
+            site.await_run("repaired", "succeeded", PATIENCE)
+    site.command(operator, "rollback", "repaired", "--reason", "MARK-rollback-reason")
+    site.command(operator, "bulk", "cancel", "--label", "a=PLAIN-filter", "--reason", "MARK-bulk-reason")
+
+
+def own_log(site):
+    lines = site.logs().replace("MARK-tool-stderr", "").splitlines()  # without encryption, it passes through
+    return "\n".join(x for x in lines if json.loads(x)["event"] not in PROGRAM_OUTPUT)
+
+
+def reasons(site, config):
+    commands = ("show", "stuck"), ("show", "gives_up"), ("op", "show", site.raised), ("status",)
+    return markers("".join(site.command(config, *words, "--json", code=None) for words in commands)) & REASONS
+
+
+def shown_markers(site, config):
+    return markers("".join(site.command(config, "op", "show", o) for o in (site.raised, site.accepted)))
 
 
 @pytest.fixture
-def site(build, postgres, kafka, tmp_path, python_site):
-    with WebApi() as api, contextlib.closing(Site(build, postgres, kafka, tmp_path)) as made:
+def site(new_site, tmp_path, python_site):
+    with WebApi() as api, new_site(tmp_path, Sealed) as made:
         api.scripts["accepts"] = [reply({"id": "PLAIN-remote-id", "a": "MARK-body"}, 202, Location="/MARK-header")]
         api.scripts["refuses"] = [reply({"error": "MARK-refusal"}, 400)]
         api.scripts["private"] = [reply({"id": "MARK-private-id"})]
@@ -184,29 +186,29 @@ def site(build, postgres, kafka, tmp_path, python_site):
 
 
 def test_no_payload_is_stored_or_logged_in_plaintext(site):
-    site.store_markers(["k1"])
+    store_markers(site, ["k1"])
     dump = site.dump()
     assert markers(dump) == markers(site.logs()) == set()
     assert markers(dump, "PLAIN") == DOCUMENTED_PLAINTEXT
 
-    decrypt = [f"{site.build}/cli/holdfast", "decrypt", "-c", site.configure("old", ["k1"])]
+    decrypt = [f"{site.build}/cli/holdfast", "decrypt", "-c", configure(site, "old", ["k1"])]
     log = subprocess.run(decrypt, input=site.logs(), capture_output=True, text=True, check=True, timeout=60).stdout
     printed = markers(str([json.loads(line) for line in log.splitlines()]))
     assert printed >= {"MARK-stderr", "MARK-child-exception", "MARK-tool-stderr"}
 
-    site.command(site.configure("both", ["k1", "k2"], site.boss_dsn), "rekey")
+    site.command(configure(site, "both", ["k1", "k2"], site.boss_dsn), "rekey")
     assert {row.part for row in site.db.sql("SELECT * FROM @iface@.sealed_keys() WHERE key = 'k1'")} <= {"waiting"}
-    operator = site.configure("new", ["k2"], site.boss_dsn)
-    assert site.shown(operator) >= {"MARK-tool-exception", "MARK-header"}
+    operator = configure(site, "new", ["k2"], site.boss_dsn)
+    assert shown_markers(site, operator) >= {"MARK-tool-exception", "MARK-header"}
     assert "MARK-tool-exception" in site.command(operator, "show", "stuck")
-    assert site.reasons(operator) == REASONS
-    masked = site.configure("masked", ["k2"], site.boss_dsn, "[privacy]\nmask = /card\n")
-    assert "MARK-tool-exception" not in site.shown(masked)
+    assert reasons(site, operator) == REASONS
+    masked = configure(site, "masked", ["k2"], site.boss_dsn, "[privacy]\nmask = /card\n")
+    assert "MARK-tool-exception" not in shown_markers(site, masked)
 
 
 def test_the_output_of_an_application_that_cannot_start_is_encrypted(site):
     """One pod loses its worker, and the other never gets one."""
-    config = site.configure("pod", ["k1"])
+    config = configure(site, "pod", ["k1"])
     site.full_pod(config)
 
     def started():
@@ -220,14 +222,14 @@ def test_the_output_of_an_application_that_cannot_start_is_encrypted(site):
     wait_until(lambda: site.db.one(reports) == 2, PATIENCE, "both pods have reported")
     assert markers(site.dump() + site.logs(), "START") == set()
     assert '"START-output' not in printed
-    shown = site.command(site.configure("operator", ["k1"], site.boss_dsn), "status", code=None)
+    shown = site.command(configure(site, "operator", ["k1"], site.boss_dsn), "status", code=None)
     assert "| START-output" in shown and "exit code 1" in shown
-    assert "$sealed:v1.k1." in site.command(site.configure("keyless", [], site.boss_dsn), "status", code=None)
+    assert "$sealed:v1.k1." in site.command(configure(site, "keyless", [], site.boss_dsn), "status", code=None)
 
 
 def test_events_carry_the_decrypted_reason(site):
     site.options = site.options.replace("enabled = false", "enabled = true")
-    site.full_pod(site.configure("pod", ["k1"]))
+    site.full_pod(configure(site, "pod", ["k1"]))
     site.produce("tasks", "stuck", {"task_id": "stuck", "handler": "stuck"})
     site.produce("tasks", "stuck", {"type": "cancel", "task_id": "stuck", "reason": LONGEST_REASON})
     site.await_run("stuck", "cancelled", PATIENCE)
@@ -239,7 +241,7 @@ def test_events_carry_the_decrypted_reason(site):
 
 @pytest.mark.full
 def test_the_largest_values_can_be_encrypted(site):
-    site.full_pod(site.configure("pod", ["k1"]))
+    site.full_pod(configure(site, "pod", ["k1"]))
     site.produce("tasks", "largest", {"task_id": "largest", "handler": "largest", "max_attempts": 1})
     site.await_run("largest", "succeeded", PATIENCE)
     site.produce("tasks", "request", {"task_id": "request", "handler": "largest_request", "max_attempts": 1})
@@ -251,18 +253,18 @@ def test_the_largest_values_can_be_encrypted(site):
 
 @pytest.mark.full
 def test_rekey_and_erase_reach_what_was_stored_in_plaintext(site):
-    site.store_markers([])
+    store_markers(site, [])
     assert markers(site.dump()) == MARKERS
-    assert markers(site.own_log()) == set()
+    assert markers(own_log(site)) == set()
     # Neither command changes unpublished events, waiting requests or stored rejections.
     site.db.sql("DELETE FROM @schema@.outbox_events")
     site.db.sql("DELETE FROM @schema@.requests WHERE task_id IN ('absent', 'rejected')")
-    operator = site.configure("operator", ["k1"], site.boss_dsn)
-    assert site.shown(operator) >= {"MARK-tool-exception", "MARK-header"}
+    operator = configure(site, "operator", ["k1"], site.boss_dsn)
+    assert shown_markers(site, operator) >= {"MARK-tool-exception", "MARK-header"}
     site.command(operator, "rekey", "--plain")
     assert markers(site.dump()) == set()
-    assert site.shown(operator) >= {"MARK-tool-exception", "MARK-header"}
-    assert site.reasons(operator) == REASONS
+    assert shown_markers(site, operator) >= {"MARK-tool-exception", "MARK-header"}
+    assert reasons(site, operator) == REASONS
     for task in "stuck", "accepts":
         site.command(operator, "erase", task, "--reason", "requested")
-    assert site.shown(operator) == {"MARK-operator-reason"}
+    assert shown_markers(site, operator) == {"MARK-operator-reason"}

@@ -17,46 +17,47 @@ pytestmark = pytest.mark.timeout(600)
 EXAMPLE = ROOT / "examples/entities"
 
 
-class Bank(Cluster):
-    def send(self, account, *amounts):
-        producer = Producer({"bootstrap.servers": self.kafka.bootstrap})
-        for cents in amounts:
-            producer.produce(self.topic("entries"), json.dumps({"account": account, "cents": cents}), account)
-        assert producer.flush(PATIENCE) == 0
+def send(site, account, *amounts):
+    producer = Producer({"bootstrap.servers": site.kafka.bootstrap})
+    for cents in amounts:
+        producer.produce(site.topic("entries"), json.dumps({"account": account, "cents": cents}), account)
+    assert producer.flush(PATIENCE) == 0
 
-    def cli(self, *words):
-        return run(*self.command(*words, settings={"postgres.dsn": self.db.dsn}))
 
-    def listed(self, *words):
-        return [
-            json.loads(line) for line in self.cli("mailbox", "list", "--json", "--limit", "1000", *words).splitlines()
-        ]
+def cli(site, *words):
+    return run(*site.command(*words, settings={"postgres.dsn": site.db.dsn}))
 
-    def until(self, account, **expected):
-        def states():
-            return collections.Counter(signal["state"] for signal in self.listed(account))
 
-        wait_until(lambda: states() == expected, PATIENCE, f"{expected} in the mailbox of {account}", every=0.5)
+def listed(site, *words):
+    return [json.loads(line) for line in cli(site, "mailbox", "list", "--json", "--limit", "1000", *words).splitlines()]
 
-    def booked(self, account, count):
-        def amounts():
-            [records] = read_all(self.kafka.bootstrap, [self.topic("results")]).values()
-            events = [json.loads(value) for _, value, _ in records]
-            return [e["data"]["cents"] for e in events if (e["type"], e["task_id"]) == ("entry.booked", account)]
 
-        wait_until(lambda: len(amounts()) >= count, PATIENCE, f"{count} entries of {account}", every=0.5)
-        return amounts()
+def until(site, account, **expected):
+    def states():
+        return collections.Counter(signal["state"] for signal in listed(site, account))
 
-    def failed_run(self, account):
-        query = "SELECT max(run_id::text) FROM @schema@.agent_runs WHERE task_id = %s AND status = 'failed'"
-        return wait_until(lambda: self.db.one(query, account), PATIENCE, "a failed run")
+    wait_until(lambda: states() == expected, PATIENCE, f"{expected} in the mailbox of {account}", every=0.5)
+
+
+def booked(site, account, count):
+    def amounts():
+        [records] = read_all(site.kafka.bootstrap, [site.topic("results")]).values()
+        events = [json.loads(value) for _, value, _ in records]
+        return [e["data"]["cents"] for e in events if (e["type"], e["task_id"]) == ("entry.booked", account)]
+
+    wait_until(lambda: len(amounts()) >= count, PATIENCE, f"{count} entries of {account}", every=0.5)
+    return amounts()
+
+
+def failed_run(site, account):
+    query = "SELECT max(run_id::text) FROM @schema@.agent_runs WHERE task_id = %s AND status = 'failed'"
+    return wait_until(lambda: site.db.one(query, account), PATIENCE, "a failed run")
 
 
 @pytest.fixture(scope="module")
-def bank(build, postgres, kafka, python_site, tmp_path_factory):
+def bank(new_site, python_site, tmp_path_factory):
     folder = tmp_path_factory.mktemp("bank")
-    made = Bank(build, postgres, kafka, folder, python_worker(python_site, EXAMPLE / "app.py"))
-    try:
+    with new_site(folder, Cluster, python_worker(python_site, EXAMPLE / "app.py")) as made:
         made.create_topics("entries")
         (folder / "key").write_text(os.urandom(32).hex())
         example = configparser.ConfigParser()
@@ -67,8 +68,6 @@ def bank(build, postgres, kafka, python_site, tmp_path_factory):
         made.start({"admin.listen": f"127.0.0.1:{made.port}"})
         made.start({"admin.listen": ""})
         yield made
-    finally:
-        made.finish()
 
 
 def test_the_guide_shows_the_example():
@@ -78,45 +77,45 @@ def test_the_guide_shows_the_example():
 
 
 def test_a_failure_keeps_the_queue_and_its_event_can_be_replayed(bank):
-    bank.send("b", 1, 2, 0, 3, 4)
-    failed = bank.failed_run("b")
-    bank.until("b", consumed=3, waiting=2)
-    assert [signal["state"] for signal in bank.listed()] == ["consumed"] * 3 + ["waiting"] * 2
-    assert "2 waiting, 3 consumed" in bank.cli("show", "b")
+    send(bank, "b", 1, 2, 0, 3, 4)
+    failed = failed_run(bank, "b")
+    until(bank, "b", consumed=3, waiting=2)
+    assert [signal["state"] for signal in listed(bank)] == ["consumed"] * 3 + ["waiting"] * 2
+    assert "2 waiting, 3 consumed" in cli(bank, "show", "b")
     wait_until(lambda: "holdfast_mailboxes_stalled 1" in bank.get("/metrics"), PATIENCE, "the gauge")
-    bank.send("b", 5)
-    assert bank.booked("b", 5) == [1, 2, 3, 4, 5]
+    send(bank, "b", 5)
+    assert booked(bank, "b", 5) == [1, 2, 3, 4, 5]
     ended = "SELECT count(*) = 1 FROM @schema@.agent_runs WHERE task_id = 'b' AND status = 'succeeded'"
     wait_until(lambda: bank.db.one(ended), PATIENCE, "the end of the second run")
     # This signal has started a run before, so a pod must encrypt its input again.
-    first = bank.listed("--run", failed)[0]["signal_id"]
-    assert bank.cli("mailbox", "replay", "b", first, "--reason", "test").startswith("replayed 1 ")
-    assert bank.booked("b", 6) == [1, 2, 3, 4, 5, 1]
+    first = listed(bank, "--run", failed)[0]["signal_id"]
+    assert cli(bank, "mailbox", "replay", "b", first, "--reason", "test").startswith("replayed 1 ")
+    assert booked(bank, "b", 6) == [1, 2, 3, 4, 5, 1]
 
 
 def test_a_retry_receives_the_events_that_it_has_forgotten(bank):
-    bank.send("c", 1, 2, 0)
-    failed = bank.failed_run("c")
-    bank.cli("retry", "c", "--from", "validate#2")
-    wait_until(lambda: bank.failed_run("c") != failed, PATIENCE, "the retry's failure")
-    assert [signal["consumed_by"] == failed for signal in bank.listed("c")] == [True, True, False]
+    send(bank, "c", 1, 2, 0)
+    failed = failed_run(bank, "c")
+    cli(bank, "retry", "c", "--from", "validate#2")
+    wait_until(lambda: failed_run(bank, "c") != failed, PATIENCE, "the retry's failure")
+    assert [signal["consumed_by"] == failed for signal in listed(bank, "c")] == [True, True, False]
 
 
 def test_a_backlog_is_booked_in_order_across_runs_and_a_crash(bank):
-    bank.send("a", *range(1, 251))
-    bank.booked("a", 1)
+    send(bank, "a", *range(1, 251))
+    booked(bank, "a", 1)
     holder = "SELECT split_part(owner, '/', 1) AS pod FROM @schema@.worker_leases WHERE owner IS NOT NULL"
     victims = {row.pod for row in bank.db.sql(holder)}
     next((pod for pod in bank.pods if pod.name in victims), bank.pods[0]).signal(signal.SIGKILL)
-    assert bank.booked("a", 250) == list(range(1, 251))
+    assert booked(bank, "a", 250) == list(range(1, 251))
     assert bank.db.one("SELECT count(*) FROM @schema@.agent_runs WHERE task_id = 'a'") >= 3
     assert bank.db.one("SELECT count(*) FROM @schema@.signals s WHERE s::text LIKE '%%cents%%'") == 0
 
 
 def test_a_retry_goes_on_without_an_event_that_was_set_aside(bank):
-    bank.send("s", 1, 2, 0, 3)
-    bank.failed_run("s")
-    bank.cli("mailbox", "set-aside", "s", bank.listed("s")[2]["signal_id"], "--reason", "malformed")
-    bank.cli("retry", "s", "--reason", "go on")
-    bank.until("s", consumed=3, set_aside=1)
-    assert bank.booked("s", 3) == [1, 2, 3]
+    send(bank, "s", 1, 2, 0, 3)
+    failed_run(bank, "s")
+    cli(bank, "mailbox", "set-aside", "s", listed(bank, "s")[2]["signal_id"], "--reason", "malformed")
+    cli(bank, "retry", "s", "--reason", "go on")
+    until(bank, "s", consumed=3, set_aside=1)
+    assert booked(bank, "s", 3) == [1, 2, 3]

@@ -139,7 +139,7 @@ def tickets(tmp_path_factory):
 
 
 @pytest.fixture
-def world(request, example, point, how, build, postgres, kafka, tmp_path):
+def world(new_site, request, example, point, how, tmp_path):
     with ThreadingHTTPServer(("127.0.0.1", 0), Services) as server:
         url = f"http://127.0.0.1:{server.server_port}"
         if language := example.partition("-")[2]:
@@ -147,7 +147,7 @@ def world(request, example, point, how, build, postgres, kafka, tmp_path):
         else:
             worker = python_worker(request.getfixturevalue("python_site"), FOLDERS[example] / "app.py")
         worker = f"SHOP_URL={url} OPENAI_BASE_URL={url} OPENAI_MODEL=test {worker}"
-        cluster = Cluster(build, postgres, kafka, tmp_path, worker)
+        cluster = new_site(tmp_path, Cluster, worker)
         cluster.settings |= SHORT_TIMES | {"ingest.enabled": "false", "relay.enabled": "false", "sweep.ttl_ms": 1000}
         if point == "worker" and how == "SIGSTOP":
             cluster.settings["worker.app.heartbeat_timeout_ms"] = 1500

@@ -15,20 +15,17 @@ from tests.sdk.cluster import PATIENCE, ROOT, Cluster, run
 
 
 @pytest.fixture(scope="module", params=languages.LANGUAGES)
-def site(request, build, postgres, kafka, tmp_path_factory):
-    made = Cluster(
-        build, postgres, kafka, tmp_path_factory.mktemp("flow"), languages.worker(request, request.param, "flow")
-    )
-    made.create_topics("products", partitions=1)
-    made.settings |= {
-        "source.p.topic": made.topic("products"),
-        "source.p.handler": "offsets",
-        "source.p.task_id": "/id",
-    }
-    made.start().await_events("worker.started", PATIENCE)
-    made.until("count(*) = 5 FROM @schema@.flow_policies")
-    yield made
-    made.finish()
+def site(new_site, request, tmp_path_factory):
+    with new_site(tmp_path_factory.mktemp("flow"), Cluster, languages.worker(request, request.param, "flow")) as made:
+        made.create_topics("products", partitions=1)
+        made.settings |= {
+            "source.p.topic": made.topic("products"),
+            "source.p.handler": "offsets",
+            "source.p.task_id": "/id",
+        }
+        made.start().await_events("worker.started", PATIENCE)
+        made.until("count(*) = 5 FROM @schema@.flow_policies")
+        yield made
 
 
 def results(site, handler, *prices):

@@ -51,28 +51,26 @@ def program(request):
     return app("guides"), [*app("guides"), "client"], tests[request.param]
 
 
-class Shop(Cluster):
-    def result(self, handler, value):
-        return self.client.submit(handler, value).result(timeout=PATIENCE)
+def result(site, handler, value):
+    return site.client.submit(handler, value).result(timeout=PATIENCE)
 
-    def follow(self, guide):
-        """Executes the guide's first `holdfast submit`, and returns what it prints."""
-        line = re.search(r"^holdfast (submit .*)", page(guide), re.M)[1]
-        return run(*self.command(*shlex.split(line)))
 
-    def printed(self, text):
-        """Waits until a stand-in service has printed this, and returns how often it has."""
-        return wait_until(lambda: Path(self.pods[0].log).read_text().count(text), PATIENCE, text)
+def follow(site, guide):
+    """Executes the guide's first `holdfast submit`, and returns what it prints."""
+    line = re.search(r"^holdfast (submit .*)", page(guide), re.M)[1]
+    return run(*site.command(*shlex.split(line)))
+
+
+def printed(site, text):
+    """Waits until a stand-in service has printed this, and returns how often it has."""
+    return wait_until(lambda: Path(site.pods[0].log).read_text().count(text), PATIENCE, text)
 
 
 @pytest.fixture(scope="module")
-def shop(program, build, postgres, kafka, tmp_path_factory):
-    made = Shop(build, postgres, kafka, tmp_path_factory.mktemp("guides"), "exec " + shlex.join(map(str, program[0])))
-    try:
+def shop(new_site, program, tmp_path_factory):
+    with new_site(tmp_path_factory.mktemp("guides"), Cluster, "exec " + shlex.join(map(str, program[0]))) as made:
         made.start().await_events("worker.started", PATIENCE)
         yield made
-    finally:
-        made.finish()
 
 
 def test_the_tests_of_the_testing_guide_pass(program):
@@ -80,41 +78,41 @@ def test_the_tests_of_the_testing_guide_pass(program):
 
 
 def test_a_payment_whose_response_is_lost_is_made_once(shop):
-    assert '"pay-1"' in shop.follow("payments")
-    assert shop.result("checkout", {"card": "expired", "cents": 5}) == "declined"
-    assert shop.result("checkout", {"card": "visa", "cents": 5}) == "pay-2"
-    assert shop.printed("charged flaky 1200") == 1
+    assert '"pay-1"' in follow(shop, "payments")
+    assert result(shop, "checkout", {"card": "expired", "cents": 5}) == "declined"
+    assert result(shop, "checkout", {"card": "visa", "cents": 5}) == "pay-2"
+    assert printed(shop, "charged flaky 1200") == 1
 
 
 def test_an_email_is_sent_retried_refused_or_left_to_an_operator(shop):
-    shop.follow("email")
+    follow(shop, "email")
     shop.client.submit("onboard", {"email": "flaky@example.com"})
-    assert shop.printed("mailed flaky@example.com Welcome") == 1
+    assert printed(shop, "mailed flaky@example.com Welcome") == 1
     unknown = "SELECT count(*) FROM @schema@.tool_operations WHERE tool_name = 'send_email' AND status = 'unknown'"
     wait_until(lambda: shop.db.one(unknown), PATIENCE, "an unknown outcome")
     shop.client.submit("onboard", {"email": "busy@example.com"})
-    assert shop.printed("mailed busy@example.com Welcome") == 1
+    assert printed(shop, "mailed busy@example.com Welcome") == 1
     with pytest.raises(holdfast.TaskFailed, match="invalid address"):
-        shop.result("onboard", {"email": "nobody"})
-    assert shop.printed("mailed ada@example.com Welcome") == shop.printed("mailed flaky@example.com Welcome") == 1
+        result(shop, "onboard", {"email": "nobody"})
+    assert printed(shop, "mailed ada@example.com Welcome") == printed(shop, "mailed flaky@example.com Welcome") == 1
 
 
 def test_the_client_submits_a_job_and_delivers_a_webhook(shop, program):
-    shop.follow("webhooks")
-    assert shop.printed("checking check-7") == 1
+    follow(shop, "webhooks")
+    assert printed(shop, "checking check-7") == 1
     address = {"HOLDFAST_KAFKA_BOOTSTRAP_SERVERS": shop.kafka.bootstrap, "HOLDFAST_TOPICS_PREFIX": shop.prefix}
     assert "small-cat.jpg" in run(*program[1], env=os.environ | address)
     assert shop.client.task("check-7").result(timeout=PATIENCE) == "passed"
 
 
 def test_a_fan_out_returns_its_results_in_order(shop):
-    assert re.findall(r"small-(\w)\.jpg", shop.follow("fan-out")) == ["a", "b", "c"]
-    assert shop.result("album", {"photos": []}) == []
+    assert re.findall(r"small-(\w)\.jpg", follow(shop, "fan-out")) == ["a", "b", "c"]
+    assert result(shop, "album", {"photos": []}) == []
 
 
 def test_a_new_run_takes_the_patched_branch(shop):
-    assert shop.result("avatar", {"name": "me.jpg"}) == "small-me.jpg"
-    assert shop.printed("scanned me.jpg") == 1
+    assert result(shop, "avatar", {"name": "me.jpg"}) == "small-me.jpg"
+    assert printed(shop, "scanned me.jpg") == 1
 
 
 def test_an_account_books_its_entries_in_order(shop):

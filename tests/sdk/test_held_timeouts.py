@@ -24,16 +24,25 @@ def registry():
 
 
 @pytest.fixture(scope="module")
-def cluster(build, postgres, kafka, tmp_path_factory, python_site, registry):
+def cluster(new_site, tmp_path_factory, python_site, registry):
     worker = python_worker(python_site, APPS / "held_timeouts.py")
-    made = Cluster(build, postgres, kafka, tmp_path_factory.mktemp("held"), worker)
-    made.create_topics("payments")
-    source = {"topic": made.topic("payments"), "format": "avro", "action": "event", "event": "paid", "event_key": "key"}
-    made.settings |= {f"source.payments.{name}": value for name, value in source.items()}
-    made.settings |= {"schema_registry.url": registry.url, "lease.ttl_ms": 15000, "lease.heartbeat_timeout_ms": 5000}
-    made.start().await_events("pod.running", PATIENCE)
-    yield made
-    made.finish()
+    with new_site(tmp_path_factory.mktemp("held"), Cluster, worker) as made:
+        made.create_topics("payments")
+        source = {
+            "topic": made.topic("payments"),
+            "format": "avro",
+            "action": "event",
+            "event": "paid",
+            "event_key": "key",
+        }
+        made.settings |= {f"source.payments.{name}": value for name, value in source.items()}
+        made.settings |= {
+            "schema_registry.url": registry.url,
+            "lease.ttl_ms": 15000,
+            "lease.heartbeat_timeout_ms": 5000,
+        }
+        made.start().await_events("pod.running", PATIENCE)
+        yield made
 
 
 def test_a_duplicate_for_another_handler_is_refused(cluster):

@@ -22,21 +22,22 @@ LIMIT = 16 << 20
 PHOTO = "PHOTO" + base64.b64encode(os.urandom(900_000)).decode()
 
 
-class Site(Cluster):
-    def operate(self, *words, settings=None, **options):
-        return run(*self.command(*words, settings={"postgres.dsn": self.boss_dsn} | (settings or {})), **options)
+def operate(site, *words, settings=None, **options):
+    return run(*site.command(*words, settings={"postgres.dsn": site.boss_dsn} | (settings or {})), **options)
 
-    def upload(self, task, **fields):
-        return self.web._api.request("uploads", body={"task_id": task, "input": {"text": PHOTO}} | fields)
 
-    def uploads(self, task):
-        return self.db.one("SELECT count(content) FROM @schema@.uploads WHERE task_id = %s", task)
+def upload(site, task, **fields):
+    return site.web._api.request("uploads", body={"task_id": task, "input": {"text": PHOTO}} | fields)
+
+
+def uploads(site, task):
+    return site.db.one("SELECT count(content) FROM @schema@.uploads WHERE task_id = %s", task)
 
 
 @contextlib.contextmanager
 def started(request, start_worker, settings=None):
     folder = request.getfixturevalue("tmp_path_factory").mktemp("large")
-    site = Site(*map(request.getfixturevalue, ("build", "postgres", "kafka")), folder, start_worker)
+    site = Cluster(*map(request.getfixturevalue, ("build", "postgres", "kafka")), folder, start_worker)
     for key in ("k1", "k2"):
         (folder / key).write_bytes(base64.b64encode(os.urandom(32)))
         site.settings[f"key.{key}.file"] = folder / key
@@ -123,7 +124,7 @@ def test_a_success_with_an_oversized_result_is_never_repeated(site):
     operation = site.db.operation(failed.value.failure["detail"].split()[1])
     assert operation.status == "succeeded"
     correction = ["--succeeded", "--result", '"abc"', "--evidence", "stored elsewhere", "--reason", "too large"]
-    site.operate("op", "correct", operation.operation_id, "--revision", str(operation.revision), *correction)
+    operate(site, "op", "correct", operation.operation_id, "--revision", str(operation.revision), *correction)
     assert site.web.retry("over").result(PATIENCE) == 3
     assert Path(site.folder, "over").read_text() == "x"
 
@@ -134,9 +135,9 @@ def test_large_and_small_signals_keep_their_order_and_ids_through_a_replay(site)
         site.web.signal("order", "item", payload, signal_id=signal_id)
     site.until("count(consumed_by) = 4 FROM @schema@.signals WHERE task_id = 'order'")
     replace_worker(site.pods[0])
-    site.operate("signal", "order", "item", "--payload", "-", input=json.dumps(PHOTO))
+    operate(site, "signal", "order", "item", "--payload", "-", input=json.dumps(PHOTO))
     assert site.web.task("order").result(PATIENCE) == [len(PHOTO), 1, len(PHOTO) + 1, 2, len(PHOTO)]
-    assert site.uploads("order") == 0
+    assert uploads(site, "order") == 0
 
 
 def test_values_are_not_sent_again_with_every_step(site):
@@ -154,7 +155,7 @@ def test_values_are_not_sent_again_with_every_step(site):
 def test_the_command_and_the_api_submit_and_mask(site):
     value, masked = {"text": PHOTO, "secret": "s"}, {"text": PHOTO, "secret": "[masked]"}
     words = ["submit", "--task", "cli", "--handler", "echo", "--input", "-", "--wait", "--json"]
-    assert json.loads(site.operate(*words, input=json.dumps(value)))["output"] == masked
+    assert json.loads(operate(site, *words, input=json.dumps(value)))["output"] == masked
     assert site.web._api.request("tasks", "cli")["runs"][0]["input"] == masked
     with pytest.raises(holdfast.ResultGone, match="the task succeeded.* because of a mask"):
         site.web.task("cli").result(PATIENCE)
@@ -179,7 +180,7 @@ def test_refusals_are_immediate(site):
     with pytest.raises(ValueError, match="exceeds 16777216 bytes; store it elsewhere"):
         site.web.submit("echo", over)
     with pytest.raises(holdfast.ApiError, match="the limit is 16777216; store it elsewhere"):
-        site.upload("refused", handler="echo", input=over)
+        upload(site, "refused", handler="echo", input=over)
     with pytest.raises(psycopg.Error, match="exceeds 16 MiB; store it elsewhere"):
         site.db.sql("SELECT @iface@.enqueue('echo', %s)", json.dumps(over))
 
@@ -194,10 +195,10 @@ def test_older_pods_get_no_uploads(site):
 
 
 def test_an_upload_is_encrypted_rekeyed_applied_once_and_erased(site):
-    reference = site.upload("once", handler="echo")
+    reference = upload(site, "once", handler="echo")
     stored = "SELECT left(content::text, 150) FROM @schema@.uploads WHERE task_id = 'once'"
     assert '"v1.k1.' in site.db.one(stored)
-    site.operate("rekey", settings={"encryption.write_key": "k2"})
+    operate(site, "rekey", settings={"encryption.write_key": "k2"})
     assert '"v1.k2.' in site.db.one(stored)
     assert (
         site.db.one("SELECT count(*) FROM @iface@.sealed_keys() WHERE key = 'k1' AND part IN ('input', 'journal')") == 0
@@ -205,26 +206,27 @@ def test_an_upload_is_encrypted_rekeyed_applied_once_and_erased(site):
     site.produce("tasks", "once", reference)
     site.await_run("once", "succeeded", PATIENCE)
     site.produce("tasks", "once", reference)
-    unsent = site.upload("once", handler="echo")
+    unsent = upload(site, "once", handler="echo")
     for other in ({"task_id": "other"}, {"tenant_id": "other"}, {"task_id": "gone", "upload_id": str(uuid.uuid4())}):
         site.produce("tasks", "once", unsent | other)
     site.until("count(*) = 3 FROM @schema@.requests WHERE strpos(detail::text, 'no such upload') > 0")
     assert site.db.one("SELECT count(*) FROM @schema@.agent_runs WHERE task_id IN ('once', 'other', 'gone')") == 1
     site.until("count(*) = 0 FROM @schema@.outbox_events")
-    assert site.uploads("once") == 1
-    site.operate("erase", "once", "--reason", "test")
-    assert site.uploads("once") == 0
+    assert uploads(site, "once") == 1
+    operate(site, "erase", "once", "--reason", "test")
+    assert uploads(site, "once") == 0
 
 
 def test_a_dead_letter_keeps_its_upload_until_it_expires(site):
-    references = {task: site.upload(task, handler="ehco") for task in ("replayed", "expired")}
+    references = {task: upload(site, task, handler="ehco") for task in ("replayed", "expired")}
     for task, reference in references.items():
         site.produce("tasks", task, reference)
     [letter] = wait_until(
         lambda: [r for r in site.read("dead-letters", 1, settle=True) if r.key() == b"replayed"], PATIENCE, "the letter"
     )
     corrected = json.dumps(references["replayed"] | {"handler": "echo"})
-    site.operate(
+    operate(
+        site,
         "dlq",
         "replay",
         f"{letter.partition()}:{letter.offset()}",
@@ -238,7 +240,7 @@ def test_a_dead_letter_keeps_its_upload_until_it_expires(site):
     site.await_run("replayed", "succeeded", PATIENCE)
     assert site.web.task("replayed").result(PATIENCE) == {"text": PHOTO}
     site.db.sql("UPDATE @schema@.uploads SET expires_at = now() WHERE task_id = 'expired'")
-    wait_until(lambda: site.uploads("expired") == 0, PATIENCE, "the upload is deleted")
+    wait_until(lambda: uploads(site, "expired") == 0, PATIENCE, "the upload is deleted")
 
 
 @pytest.mark.full

@@ -14,8 +14,8 @@ def command(request):
 
 
 @pytest.mark.full_cases("go")
-def test_an_accepted_call_is_looked_up(command, build, postgres, kafka, tmp_path):
-    cluster, account = Cluster(build, postgres, kafka, tmp_path, command), 1234567890123456789
+def test_an_accepted_call_is_looked_up(new_site, command, tmp_path):
+    cluster, account = new_site(tmp_path, Cluster, command), 1234567890123456789
     try:
         cluster.start().await_events("pod.running", PATIENCE)
         empties = cluster.client.submit("empties")
@@ -32,12 +32,9 @@ def test_an_accepted_call_is_looked_up(command, build, postgres, kafka, tmp_path
 
 
 @pytest.mark.full
-def test_an_absent_call_is_sent_again_only_after_its_function_has_ended(command, build, postgres, kafka, tmp_path):
-    cluster = Cluster(build, postgres, kafka, tmp_path, command)
-    try:
+def test_an_absent_call_is_sent_again_only_after_its_function_has_ended(new_site, command, tmp_path):
+    with new_site(tmp_path, Cluster, command) as cluster:
         pod = cluster.start()
         pod.await_events("pod.running", PATIENCE)
         assert cluster.client.submit("absent").result(PATIENCE) == {"first_is_alive": False}
         assert "absent_is_final_after_ms" in pod.events("worker.ended")[0]["detail"]
-    finally:
-        cluster.finish()

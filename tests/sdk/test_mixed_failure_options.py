@@ -11,10 +11,9 @@ pytestmark = pytest.mark.timeout(900)
 
 
 @pytest.mark.parametrize("handler", ["order", "saga"])
-def test_two_live_builds_refund_each_order_once(handler, request, build, postgres, kafka, tmp_path):
-    site = Cluster(build, postgres, kafka, tmp_path, worker(request, "python", "refunds"))
-    orders = []
-    try:
+def test_two_live_builds_refund_each_order_once(new_site, handler, request, tmp_path):
+    with new_site(tmp_path, Cluster, worker(request, "python", "refunds")) as site:
+        orders = []
         for name in ("old", "new"):
             command = f"BUILD={name} {site.settings['worker.app.command']}"
             # Every wait parks, so runs move between the pods.
@@ -34,5 +33,3 @@ def test_two_live_builds_refund_each_order_once(handler, request, build, postgre
         assert set(effects) == {"pay\nrefund\n", "pay\nrepay\n"}, effects
         hooks = effects["pay\nrepay\n"] if handler == "order" else 0
         site.until(f"count(*) = {hooks} FROM @schema@.agent_runs WHERE handler = 'alert'")
-    finally:
-        site.finish()

@@ -13,14 +13,11 @@ def test_values_in_the_runner(node_project):
     node_tests(node_project, "runner:", file="values.test.mjs")
 
 
-def test_values_on_a_pod(build, postgres, kafka, node_project, tmp_path):
-    cluster = Cluster(build, postgres, kafka, tmp_path, f"exec node {node_project}/values.mjs")
-    try:
+def test_values_on_a_pod(new_site, kafka, node_project, tmp_path):
+    with new_site(tmp_path, Cluster, f"exec node {node_project}/values.mjs") as cluster:
         cluster.start().await_events("pod.running", PATIENCE)
         env = {"HOLDFAST_KAFKA_BOOTSTRAP_SERVERS": kafka.bootstrap, "HOLDFAST_TOPICS_PREFIX": cluster.prefix}
         node_tests(node_project, "pod:", env, file="values.test.mjs")
-    finally:
-        cluster.finish()
 
 
 def test_preserved_types_fake_timers_and_sentry(node_project):

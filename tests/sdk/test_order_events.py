@@ -104,7 +104,7 @@ class Orders:
 @pytest.mark.parametrize(
     "language", ["python", pytest.param("go", marks=pytest.mark.go), pytest.param("java", marks=pytest.mark.java)]
 )
-def test_one_shipped_event_for_each_order(request, language, build, postgres, kafka, tmp_path):
+def test_one_shipped_event_for_each_order(new_site, request, language, kafka, tmp_path):
     random.seed(27)
     shop = runpy.run_path(EXAMPLE / "shop.py")["Handler"]
     registry = runpy.run_path(EXAMPLE / "registry.py")["Handler"]
@@ -113,9 +113,8 @@ def test_one_shipped_event_for_each_order(request, language, build, postgres, ka
             worker = python_worker(request.getfixturevalue("python_site"), EXAMPLE / "app.py")
         else:
             worker = languages.worker(request, language, "orders")
-        cluster = Cluster(build, postgres, kafka, tmp_path, f"SHOP_URL={shop_url} {worker}")
-        cluster.settings |= SETTINGS | {"schema_registry.url": registry_url}
-        try:
+        with new_site(tmp_path, Cluster, f"SHOP_URL={shop_url} {worker}") as cluster:
+            cluster.settings |= SETTINGS | {"schema_registry.url": registry_url}
             orders = Orders(cluster, registry_url)
             orders.sender["create_topics"](kafka.bootstrap)
             run(*cluster.command("topics", "apply", *orders.flags))
@@ -126,8 +125,6 @@ def test_one_shipped_event_for_each_order(request, language, build, postgres, ka
             wait_until(orders.done, 4 * PATIENCE, "the end of every run")
             statuses = [row.status for row in cluster.db.sql("SELECT status FROM @schema@.agent_runs")]
             topics = read_all(kafka.bootstrap, ["order.shipped", cluster.topic("dead-letters")])
-        finally:
-            cluster.finish()
 
     assert statuses == ["succeeded"] * len(orders.totals)
     assert topics[cluster.topic("dead-letters")] == []

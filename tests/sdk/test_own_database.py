@@ -105,8 +105,8 @@ def test_values_with_the_lowest_versions(file):
 
 
 @pytest.mark.parametrize("language", ["python", "typescript"])
-def test_an_order_is_enqueued_and_written_once(build, postgres, kafka, tmp_path, request, monkeypatch, language):
-    cluster = Cluster(build, postgres, kafka, tmp_path, "")
+def test_an_order_is_enqueued_and_written_once(new_site, kafka, tmp_path, request, monkeypatch, language):
+    cluster = new_site(tmp_path, Cluster, "")
     request.addfinalizer(cluster.finish)
     url = application_url(cluster)
     monkeypatch.setenv("DATABASE_URL", url)

@@ -128,10 +128,9 @@ def test_a_providers_object_does_not_make_a_call_unknown(caplog):
     assert "the result of charge will not arrive as it was returned" in caplog.text
 
 
-def test_types_survive_a_pod(build, postgres, kafka, tmp_path):
-    cluster = Cluster(build, postgres, kafka, tmp_path, python_worker(ROOT / "sdk/python/src", APPS / "preserved.py"))
-    value = {"id": uuid.UUID(int=7), "all": dict(enumerate(LEAVES))}
-    try:
+def test_types_survive_a_pod(new_site, tmp_path):
+    with new_site(tmp_path, Cluster, python_worker(ROOT / "sdk/python/src", APPS / "preserved.py")) as cluster:
+        value = {"id": uuid.UUID(int=7), "all": dict(enumerate(LEAVES))}
         cluster.start()
         relay = runpy.run_path(APPS / "preserved.py")["relay"]
         task = cluster.client.submit(relay, value)
@@ -139,5 +138,3 @@ def test_types_survive_a_pod(build, postgres, kafka, tmp_path):
         assert cluster.db.one("SELECT remote_id FROM @schema@.tool_operations") == str(value["id"])
         floats = {"all": [1e23, -1.5e16, 1e15]}
         assert repr(cluster.client.submit(relay, floats).result(PATIENCE)) == repr(floats)
-    finally:
-        cluster.finish()

@@ -166,9 +166,9 @@ def check_back_off(messages):
     [(range(1000, 1010), False), pytest.param(range(1010, 1070), True, marks=pytest.mark.full)],
     ids=["few", "many-encrypted-on-two-pods"],
 )
-def test_pods_match_the_model(interpreter, build, postgres, kafka, tmp_path, seeds, harsh):
+def test_pods_match_the_model(new_site, interpreter, tmp_path, seeds, harsh):
     relay = [sys.executable, Path(generate.__file__).with_name("relay.py"), *interpreter.worker]
-    cluster, batch = Cluster(build, postgres, kafka, tmp_path, f"exec {shlex.join(map(str, relay))}"), cases(seeds)
+    cluster, batch = new_site(tmp_path, Cluster, f"exec {shlex.join(map(str, relay))}"), cases(seeds)
     cluster.settings |= {"dispatch.retry_max_ms": 200}
     if harsh:
         (tmp_path / "key").write_text(os.urandom(32).hex())

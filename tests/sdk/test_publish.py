@@ -17,30 +17,31 @@ ROUTED = ["run.started", "run.failed", "run.started", "run.succeeded"]
 
 @pytest.mark.timeout(400)
 @pytest.mark.parametrize("language", ["python", pytest.param("typescript", marks=pytest.mark.full)])
-def test_messages_are_published_once_through_a_retry(language, request, build, postgres, kafka, tmp_path):
+def test_messages_are_published_once_through_a_retry(new_site, language, request, kafka, tmp_path):
     if language == "python":
         command = python_worker(request.getfixturevalue("python_site"), APPS / "publish.py")
     else:
         command = f"exec node {request.getfixturevalue('node_project')}/publish.mjs"
-    cluster = Cluster(build, postgres, kafka, tmp_path, command)
-    topic = cluster.topic("orders")
-    (tmp_path / "key").write_bytes(base64.b64encode(bytes(range(32))))
-    cluster.settings |= {
-        "publish.topics": topic,
-        "results.handler_topics": "ship",
-        "topics.partitions": 2,
-        "topics.replication_factor": 1,
-        "key.a.file": tmp_path / "key",
-        "encryption.write_key": "a",
-    }
+    with new_site(tmp_path, Cluster, command) as cluster:
+        topic = cluster.topic("orders")
+        (tmp_path / "key").write_bytes(base64.b64encode(bytes(range(32))))
+        cluster.settings |= {
+            "publish.topics": topic,
+            "results.handler_topics": "ship",
+            "topics.partitions": 2,
+            "topics.replication_factor": 1,
+            "key.a.file": tmp_path / "key",
+            "encryption.write_key": "a",
+        }
 
-    def holdfast_json(*words):
-        return json.loads(subprocess.run(cluster.command(*words, "--json"), capture_output=True, check=False).stdout)
+        def holdfast_json(*words):
+            return json.loads(
+                subprocess.run(cluster.command(*words, "--json"), capture_output=True, check=False).stdout
+            )
 
-    def verdict():
-        return next(c["result"] for c in holdfast_json("doctor")["checks"] if c["check"] == f"publish {topic}")
+        def verdict():
+            return next(c["result"] for c in holdfast_json("doctor")["checks"] if c["check"] == f"publish {topic}")
 
-    try:
         assert holdfast_json("topics", "apply")["ok"]
         assert verdict() == "fail"
         cluster.admin.create_topics([NewTopic(topic, 2, 1)])[topic].result(60)
@@ -73,8 +74,6 @@ def test_messages_are_published_once_through_a_retry(language, request, build, p
 
         with pytest.raises(holdfast.TaskFailed, match="publish.topics does not name"):
             cluster.client.submit("ship", {"topic": "other"}, max_attempts=1).result(PATIENCE)
-    finally:
-        cluster.finish()
 
 
 @pytest.mark.parametrize(

@@ -1,6 +1,7 @@
 """Kafka records, typed events and declared schedules in every SDK, on a pod with encryption."""
 
 import contextlib
+import functools
 import io
 import json
 import os
@@ -44,61 +45,67 @@ SIGNAL_SOURCES = {
 }
 
 
-class Shop(Cluster):
-    def send(self, topic, key, value, **options):
-        self.producer.produce(self.topic(topic), value, key, partition=1, **options)
-        assert self.producer.flush(PATIENCE) == 0
+def produce(site, topic, key, value, **options):
+    site.producer.produce(site.topic(topic), value, key, partition=1, **options)
+    assert site.producer.flush(PATIENCE) == 0
 
-    def avro(self, schema, value):
-        data = io.BytesIO()
-        fastavro.schemaless_writer(data, schema, value)
-        return b"\0" + self.registry.add("s", schema)["id"].to_bytes(4, "big") + data.getvalue()
 
-    def cli(self, *words, settings=None):
-        return run(*self.command(*words, settings={"postgres.dsn": self.db.dsn} | (settings or {})))
+def encode_avro(site, schema, value):
+    data = io.BytesIO()
+    fastavro.schemaless_writer(data, schema, value)
+    return b"\0" + site.registry.add("s", schema)["id"].to_bytes(4, "big") + data.getvalue()
 
-    def output(self, task):
-        wait_until(lambda: self.run_status(task), PATIENCE, task)
-        return json.loads(self.cli("wait", task, "--timeout", str(PATIENCE), "--json"))["output"]
+
+def cli(site, *words, settings=None):
+    return run(*site.command(*words, settings={"postgres.dsn": site.db.dsn} | (settings or {})))
+
+
+def output(site, task):
+    wait_until(lambda: site.run_status(task), PATIENCE, task)
+    return json.loads(cli(site, "wait", task, "--timeout", str(PATIENCE), "--json"))["output"]
 
 
 @pytest.fixture(scope="module", params=LANGUAGES)
-def shop(request, build, postgres, kafka, tmp_path_factory):
+def shop(new_site, request, kafka, tmp_path_factory):
     folder, command = tmp_path_factory.mktemp("records"), worker(request, request.param, "records")
     with contextlib.closing(Registry()) as registry:
-        made = Shop(build, postgres, kafka, folder, command)
-        made.language, made.registry = request.param, registry
-        made.producer = Producer({"bootstrap.servers": kafka.bootstrap})
-        made.create_topics("book", "describe", "typed", "every", "raw")
-        made.settings |= {"schema_registry.url": registry.url, "encryption.write_key": "a"}
-        for key in "ab":
-            (folder / key).write_text(os.urandom(32).hex())
-            made.settings[f"key.{key}.file"] = folder / key
-        for name in "book", "describe", "typed", "every", "raw":
-            options = {"topic": made.topic(name), "format": "avro", "task_id": "key", "task_id_prefix": f"{name}-"}
-            options |= {"handler": "typed"} if name == "raw" else {"handler": name, "connect_types": "all"}
-            made.settings |= {f"source.{name}.{option}": value for option, value in options.items()}
-        made.create_topics("entries")
-        for name, own in SIGNAL_SOURCES.items():
-            options = {"topic": made.topic("entries"), "format": "avro", "filter": "type", "filter_value": name} | own
-            made.settings |= {f"source.{name}.{option}": value for option, value in options.items()}
-        if made.language == "python":
-            state = "relay." + made.topic("shipped")
-            made.create_topics("shipped", state, partitions=1)
-            made.set_topic(state, "cleanup.policy", "compact")
-            made.settings["publish.topics"] = made.topic("shipped")
-            made.settings["worker.app.command"] = f"REGISTRY={registry.url} TOPIC={made.topic('shipped')} {command}"
-        made.start().await_events("pod.running", PATIENCE)
-        yield made
-        made.finish()
+        with new_site(folder, Cluster, command) as made:
+            made.language, made.registry = request.param, registry
+            made.producer = Producer({"bootstrap.servers": kafka.bootstrap})
+            made.create_topics("book", "describe", "typed", "every", "raw")
+            made.settings |= {"schema_registry.url": registry.url, "encryption.write_key": "a"}
+            for key in "ab":
+                (folder / key).write_text(os.urandom(32).hex())
+                made.settings[f"key.{key}.file"] = folder / key
+            for name in "book", "describe", "typed", "every", "raw":
+                options = {"topic": made.topic(name), "format": "avro", "task_id": "key", "task_id_prefix": f"{name}-"}
+                options |= {"handler": "typed"} if name == "raw" else {"handler": name, "connect_types": "all"}
+                made.settings |= {f"source.{name}.{option}": value for option, value in options.items()}
+            made.create_topics("entries")
+            for name, own in SIGNAL_SOURCES.items():
+                options = {
+                    "topic": made.topic("entries"),
+                    "format": "avro",
+                    "filter": "type",
+                    "filter_value": name,
+                } | own
+                made.settings |= {f"source.{name}.{option}": value for option, value in options.items()}
+            if made.language == "python":
+                state = "relay." + made.topic("shipped")
+                made.create_topics("shipped", state, partitions=1)
+                made.set_topic(state, "cleanup.policy", "compact")
+                made.settings["publish.topics"] = made.topic("shipped")
+                made.settings["worker.app.command"] = f"REGISTRY={registry.url} TOPIC={made.topic('shipped')} {command}"
+            made.start().await_events("pod.running", PATIENCE)
+            yield made
 
 
 def test_the_avro_type_tells_equal_events_apart(shop):
     types = [record(f"shop.{name}", {"account": "string", "cents": "int"}) for name in ("Charged", "Refunded")]
     payment = {"account": "a", "cents": 50}
-    shop.send("book", "1", shop.avro(types[0], payment))
-    shop.send("book", "2", shop.avro(types, ("shop.Refunded", payment)))
-    assert [shop.output("book-1"), shop.output("book-2")] == [50, -50]
+    produce(shop, "book", "1", encode_avro(shop, types[0], payment))
+    produce(shop, "book", "2", encode_avro(shop, types, ("shop.Refunded", payment)))
+    assert [output(shop, "book-1"), output(shop, "book-2")] == [50, -50]
     assert shop.client.submit("book", payment).result(PATIENCE) == 50
 
 
@@ -112,19 +119,19 @@ def test_the_record_is_encrypted_and_survives_a_retry_rekey_and_replay(shop, tmp
         ("ce_id", "7"),
         ("ce_type", "t"),
     ]
-    shop.send("describe", "é", "{}", headers=headers, timestamp=now)
+    produce(shop, "describe", "é", "{}", headers=headers, timestamp=now)
     shop.await_run(task, "running")
-    shop.cli("cancel", task, "--reason", "test")
-    shop.cli("rekey", settings={"encryption.write_key": "b"})
-    shop.cli("retry", task, "--reason", "test")
+    cli(shop, "cancel", task, "--reason", "test")
+    cli(shop, "rekey", settings={"encryption.write_key": "b"})
+    cli(shop, "retry", task, "--reason", "test")
     stored = "SELECT string_agg(kafka_record::text, '') FROM @schema@.run_data JOIN @schema@.agent_runs USING (run_id) WHERE task_id = %s"
     assert re.findall(r"v1\.\w\.|MARK-", shop.db.one(stored, task)) == ["v1.b."] * 2
     if shop.language == "python":
-        shop.cli("replay", "--export", tmp_path)
+        cli(shop, "replay", "--export", tmp_path)
         assert "MARK-" in "".join(file.read_text() for file in tmp_path.rglob("*.json"))
         replace_worker(shop.pods[0])
-    shop.cli("signal", task, "go")
-    assert shop.output(task) == [
+    cli(shop, "signal", task, "go")
+    assert output(shop, task) == [
         shop.topic("describe"),
         1,
         0,
@@ -145,7 +152,13 @@ def test_the_record_is_encrypted_and_survives_a_retry_rekey_and_replay(shop, tmp
 
 def test_signals_and_keyed_events_carry_their_records(shop):
     def send(name):
-        shop.send("entries", "k", shop.avro(record(name, {"cents": "int"}), {"cents": 5}), headers={"x": "MARK-"})
+        produce(
+            shop,
+            "entries",
+            "k",
+            encode_avro(shop, record(name, {"cents": "int"}), {"cents": 5}),
+            headers={"x": "MARK-"},
+        )
 
     def keys():
         tables = "requests", "keyed_events", "signals"
@@ -156,19 +169,19 @@ def test_signals_and_keyed_events_carry_their_records(shop):
     for name in "expired", "early", "keyed":
         send(name)
     wait_until(lambda: keys() == ["a", "a", ""], PATIENCE, "one signal to wait and one to expire")
-    shop.cli("rekey", settings={"encryption.write_key": "b"})
+    cli(shop, "rekey", settings={"encryption.write_key": "b"})
     assert keys() == ["b", "b", ""]
     send("starter")
     shop.await_run("k", "running")
-    shop.cli("dlq", "replay", "--search", "expired", "--reason", "test")
+    cli(shop, "dlq", "replay", "--search", "expired", "--reason", "test")
     consumed = "SELECT count(consumed_by) FROM @schema@.signals WHERE task_id = 'k'"
     wait_until(lambda: shop.db.one(consumed) == 4, PATIENCE, "the signals")
-    shop.cli("cancel", "k", "--reason", "test")  # the retry takes the records from the journal
-    shop.cli("rekey", settings={"encryption.write_key": "b"})
+    cli(shop, "cancel", "k", "--reason", "test")  # the retry takes the records from the journal
+    cli(shop, "rekey", settings={"encryption.write_key": "b"})
     assert keys() == ["", "b", "bbbb"]
-    shop.cli("retry", "k", "--reason", "test")
-    shop.cli("signal", "k", "go")
-    assert shop.output("k") == [f"{name} k MARK-" for name in ("early", "starter", "expired", "keyed")] + ["none"]
+    cli(shop, "retry", "k", "--reason", "test")
+    cli(shop, "signal", "k", "go")
+    assert output(shop, "k") == [f"{name} k MARK-" for name in ("early", "starter", "expired", "keyed")] + ["none"]
     wait_until(lambda: not shop.db.sql("SELECT 1 FROM @schema@.outbox_events"), PATIENCE, "the relay")
     assert shop.db.one("SELECT document ->> 'outcome' FROM @iface@.erase_task(%s)", '{"task": "k"}') == "ok"
     assert keys() == ["", "", ""]
@@ -179,7 +192,7 @@ def test_a_typed_signal_does_not_take_days_for_seconds(shop):
     day = {"type": "int", "connect.name": DEBEZIUM + "Date"}
     task = shop.client.submit("dated", {}, task_id="dated")
     for kind in day, "int":
-        shop.send("entries", "dated", shop.avro(record("early", {"at": kind}), {"at": 19000}))
+        produce(shop, "entries", "dated", encode_avro(shop, record("early", {"at": kind}), {"at": 19000}))
     assert task.result(PATIENCE) == 19000
 
 
@@ -190,9 +203,9 @@ def test_a_typed_input_gets_the_written_value_or_is_refused(shop):
         {"field": name, "type": row[2], "name": row[3], "parameters": {"scale": "2"}} for name, row in ROW.items()
     ]
     envelope = {"schema": {"type": "struct", "fields": fields}, "payload": values | {"total": "BM4=", "blob": "BM4="}}
-    shop.send("typed", "avro", shop.avro(record("Row", avro), values))
-    shop.send("typed", "connect", json.dumps(envelope))
-    assert shop.output("typed-avro") == shop.output("typed-connect") == [row[5] for row in ROW.values()]
+    produce(shop, "typed", "avro", encode_avro(shop, record("Row", avro), values))
+    produce(shop, "typed", "connect", json.dumps(envelope))
+    assert output(shop, "typed-avro") == output(shop, "typed-connect") == [row[5] for row in ROW.values()]
     if shop.language != "typescript":  # which converts nothing
         valid = envelope["payload"] | {
             "total": 12,
@@ -201,39 +214,39 @@ def test_a_typed_input_gets_the_written_value_or_is_refused(shop):
             "clock": "00:00:01",
         }
         for key, change in {"valid": {}, "at": {"at": 1234}, "total": {"total": "1234"}}.items():
-            shop.send("raw", key, json.dumps(envelope | {"payload": valid | change}))
+            produce(shop, "raw", key, json.dumps(envelope | {"payload": valid | change}))
             shop.await_run(f"raw-{key}", "failed" if change else "succeeded")
-            assert ("invalid_input" in shop.cli("show", f"raw-{key}")) == bool(change)
+            assert ("invalid_input" in cli(shop, "show", f"raw-{key}")) == bool(change)
 
 
 @pytest.mark.parametrize("form", ["avro", "json"])
 def test_every_type_reaches_a_typed_input(shop, form):
-    value, expected = event(TYPES, shop.avro if form == "avro" else None)
-    shop.send("every", form, value)
-    assert parsed(shop.output(f"every-{form}")) == parsed(expected)
+    value, expected = event(TYPES, functools.partial(encode_avro, shop) if form == "avro" else None)
+    produce(shop, "every", form, value)
+    assert parsed(output(shop, f"every-{form}")) == parsed(expected)
 
 
 def test_a_value_that_the_declared_type_cannot_hold_is_refused(shop):
     nanos = connect("int64", DEBEZIUM + "NanoTime"), 1, "00:00:00.000000001"
     cases = [
-        ("clocks", nanos, shop.avro, {"python"}),
+        ("clocks", nanos, functools.partial(encode_avro, shop), {"python"}),
         ("clocks", nanos, None, {"python"}),
-        ("doubles", (connect("double"), float("nan"), "nan"), shop.avro, {"go"}),
-        ("doubles", (connect("double"), float("-inf"), "-inf"), shop.avro, {"go"}),
+        ("doubles", (connect("double"), float("nan"), "nan"), functools.partial(encode_avro, shop), {"go"}),
+        ("doubles", (connect("double"), float("-inf"), "-inf"), functools.partial(encode_avro, shop), {"go"}),
         ("instants", (connect("int64", CONNECT + "Timestamp"), 2**62, str(2**62)), None, {"python", "go", "java"}),
         ("days", (connect("int32", DEBEZIUM + "Date"), 8640000, "8640000"), None, {"python", "go", "java"}),
     ]
     for n, (group, row, write, _) in enumerate(cases):
-        shop.send("every", str(n), event({group: [row]}, write)[0])
+        produce(shop, "every", str(n), event({group: [row]}, write)[0])
     for n, (group, row, _, refusing) in enumerate(cases):
         task = f"every-{n}"
         wait_until(
             lambda task=task: (r := shop.run_status(task)) and r.status in ("failed", "succeeded"), PATIENCE, task
         )
         if shop.language in refusing:
-            assert "invalid_input" in shop.cli("show", task), row
+            assert "invalid_input" in cli(shop, "show", task), row
         else:
-            assert shop.output(task)[f"{group}_0"].lower().removesuffix("inity") == row[2]
+            assert output(shop, task)[f"{group}_0"].lower().removesuffix("inity") == row[2]
 
 
 def test_a_task_declares_its_schedule(shop):
@@ -243,7 +256,7 @@ def test_a_task_declares_its_schedule(shop):
     shop.db.sql("UPDATE @schema@.schedules SET next_at = next_at - interval '7 days'")
     query = "SELECT min(task_id) FROM @schema@.agent_runs WHERE handler = 'report'"
     task = wait_until(lambda: shop.db.one(query), PATIENCE, "a firing")
-    assert shop.output(task) == f"{task}.pdf"
+    assert output(shop, task) == f"{task}.pdf"
     assert shop.db.one("SELECT @schema@.schedule_owners('leap-day')") == ["former", "renamed"]
 
 

@@ -102,7 +102,7 @@ class Deployment:
 
 
 @pytest.fixture(scope="module", params=["python", pytest.param("typescript", marks=pytest.mark.full)])
-def deployment(request, build, postgres, kafka, tmp_path_factory):
+def deployment(new_site, request, tmp_path_factory):
     folder = tmp_path_factory.mktemp("replay")
     if request.param == "python":
         app = folder / "app.py"
@@ -112,11 +112,10 @@ def deployment(request, build, postgres, kafka, tmp_path_factory):
         app = request.getfixturevalue("node_project") / "replayed.js"
         app.write_text(JAVASCRIPT)
         worker = f"exec node {app}"
-    cluster = Cluster(build, postgres, kafka, folder, worker)
-    (folder / "key").write_bytes(base64.b64encode(os.urandom(32)))
-    cluster.settings |= {"key.k1.file": folder / "key", "encryption.write_key": "k1", "privacy.mask": "/card"}
-    made = Deployment(cluster, app, worker)
-    try:
+    with new_site(folder, Cluster, worker) as cluster:
+        (folder / "key").write_bytes(base64.b64encode(os.urandom(32)))
+        cluster.settings |= {"key.k1.file": folder / "key", "encryption.write_key": "k1", "privacy.mask": "/card"}
+        made = Deployment(cluster, app, worker)
         made.old = made.start("old")
         wait_until(lambda: made.status()["builds"] and made.status()["lag"] is not None, PATIENCE, "a pod")
         for n in range(3):
@@ -125,8 +124,6 @@ def deployment(request, build, postgres, kafka, tmp_path_factory):
         wait_until(lambda: made.status()["runs"]["waiting"] == 4, PATIENCE, "parked runs")
         wait_until(lambda: all(made.awaits_signal(f"order-{n}") for n in range(3)), PATIENCE, "the payments")
         yield made
-    finally:
-        cluster.finish()
 
 
 @pytest.mark.full_cases("python-step-groups1", "python-removed-groups3")

@@ -77,53 +77,57 @@ async def incompatible(ctx):
 """
 
 
-class Site(Cluster):
-    def cli(self, *words, code=0):
-        command = self.command(*words, settings={"postgres.dsn": self.db.dsn})
-        done = subprocess.run(command, capture_output=True, text=True, check=False, timeout=PATIENCE)
-        assert done.returncode == code, done.stdout + done.stderr
-        return done
+def cli(site, *words, code=0):
+    command = site.command(*words, settings={"postgres.dsn": site.db.dsn})
+    done = subprocess.run(command, capture_output=True, text=True, check=False, timeout=PATIENCE)
+    assert done.returncode == code, done.stdout + done.stderr
+    return done
 
-    def until(self, task, condition):
-        query = (
-            "SELECT r.* FROM @schema@.agent_tasks k JOIN @schema@.agent_runs r ON r.run_id = k.active_run_id "
-            f"WHERE k.task_id = %s AND ({condition})"
-        )
-        return wait_until(lambda: self.db.sql(query, task), PATIENCE, f"{task}: {condition}")[0]
 
-    def fail(self, handler, *tasks):
-        for task in tasks:
-            self.client.submit(handler, task_id=task)
-        for task in tasks:
-            self.until(task, "r.status = 'failed'")
-            Path(self.folder, f"{task}.fixed").touch()
+def until(site, task, condition):
+    query = (
+        "SELECT r.* FROM @schema@.agent_tasks k JOIN @schema@.agent_runs r ON r.run_id = k.active_run_id "
+        f"WHERE k.task_id = %s AND ({condition})"
+    )
+    return wait_until(lambda: site.db.sql(query, task), PATIENCE, f"{task}: {condition}")[0]
 
-    def hold(self, task, handler="order"):
-        self.fail(handler, task)
-        self.cli("retry", task, "--from", "name")
-        wait_until(lambda: self.client.approvals(task_id=task), PATIENCE, "a held call")
-        return json.loads(self.cli("approval", "list", "--task", task, "--json").stdout)
 
-    def effects(self, task):
-        return Path(self.folder, f"{task}.effects").read_text().split()
+def fail(site, handler, *tasks):
+    for task in tasks:
+        site.client.submit(handler, task_id=task)
+    for task in tasks:
+        until(site, task, "r.status = 'failed'")
+        Path(site.folder, f"{task}.fixed").touch()
 
-    def post(self, held, verb, **fields):
-        url = f"{self.api}/api/v1/operations/{held['operation_id'].replace('/', '%2F')}/{verb}"
-        body = json.dumps({"reason": "checked", "request_digest": held["request_digest"]} | fields).encode()
-        try:
-            with urllib.request.urlopen(urllib.request.Request(url, body, {"Content-Type": "application/json"})) as got:
-                return got.status
-        except urllib.error.HTTPError as error:
-            with error:
-                return error.code
+
+def hold(site, task, handler="order"):
+    fail(site, handler, task)
+    cli(site, "retry", task, "--from", "name")
+    wait_until(lambda: site.client.approvals(task_id=task), PATIENCE, "a held call")
+    return json.loads(cli(site, "approval", "list", "--task", task, "--json").stdout)
+
+
+def effects(site, task):
+    return Path(site.folder, f"{task}.effects").read_text().split()
+
+
+def post(site, held, verb, **fields):
+    url = f"{site.api}/api/v1/operations/{held['operation_id'].replace('/', '%2F')}/{verb}"
+    body = json.dumps({"reason": "checked", "request_digest": held["request_digest"]} | fields).encode()
+    try:
+        with urllib.request.urlopen(urllib.request.Request(url, body, {"Content-Type": "application/json"})) as got:
+            return got.status
+    except urllib.error.HTTPError as error:
+        with error:
+            return error.code
 
 
 @pytest.fixture(scope="module")
-def site(build, postgres, kafka, tmp_path_factory):
+def site(new_site, kafka, tmp_path_factory):
     folder = tmp_path_factory.mktemp("effects")
     (folder / "app.py").write_text(APP)
     (folder / "key").write_text(os.urandom(32).hex())
-    made = Site(build, postgres, kafka, folder, python_worker(ROOT / "sdk/python/src", folder / "app.py"))
+    made = new_site(folder, Cluster, python_worker(ROOT / "sdk/python/src", folder / "app.py"))
     made.settings |= {"key.k1.file": folder / "key", "encryption.write_key": "k1"}
     made.pod = made.start()
     serve = made.command("serve", settings={"postgres.dsn": made.db.dsn, "api.listen": "127.0.0.1:0"})
@@ -140,98 +144,98 @@ def site(build, postgres, kafka, tmp_path_factory):
 
 @pytest.mark.parametrize("way", ["cli", "api"])
 def test_a_renamed_call_adopts_the_earlier_charge(site, way):
-    held = site.hold(way)
+    held = hold(site, way)
     [earlier] = held["earlier_effects"]
     assert (earlier["step_id"], earlier["same_request"]) == ("charge", True)
-    assert f"held for  {earlier['operation_id']} (the same request)" in site.cli("approval", "list").stdout
-    assert "1 of these calls are held" in site.cli("bulk", "approve", "--dry-run").stderr
-    assert "may repeat" in site.cli("show", way).stdout
+    assert f"held for  {earlier['operation_id']} (the same request)" in cli(site, "approval", "list").stdout
+    assert "1 of these calls are held" in cli(site, "bulk", "approve", "--dry-run").stderr
+    assert "may repeat" in cli(site, "show", way).stdout
     if way == "cli":
         words = "--from", earlier["operation_id"], "--digest", held["request_digest"], "--reason", "renamed"
-        site.cli("approval", "adopt", held["operation_id"], *words)
+        cli(site, "approval", "adopt", held["operation_id"], *words)
     else:
-        assert site.post(held, "approve") == 409
-        assert site.post(held, "adopt", **{"from": earlier["operation_id"]}) == 200
-    assert json.loads(site.cli("wait", way).stdout) == "charge"
-    assert "left over" not in site.cli("show", way).stdout
-    site.cli("rollback", way, "--reason", "returned")
-    site.until(way, "r.run_id IN (SELECT run_id FROM @schema@.rollbacks WHERE ended_at IS NOT NULL)")
-    assert site.effects(way) == ["charge", "refund"]
+        assert post(site, held, "approve") == 409
+        assert post(site, held, "adopt", **{"from": earlier["operation_id"]}) == 200
+    assert json.loads(cli(site, "wait", way).stdout) == "charge"
+    assert "left over" not in cli(site, "show", way).stdout
+    cli(site, "rollback", way, "--reason", "returned")
+    until(site, way, "r.run_id IN (SELECT run_id FROM @schema@.rollbacks WHERE ended_at IS NOT NULL)")
+    assert effects(site, way) == ["charge", "refund"]
 
 
 def test_a_call_that_is_sent_anyway_leaves_the_earlier_charge_over(site):
-    held = site.hold("twice")
+    held = hold(site, "twice")
     earlier = held["earlier_effects"][0]["operation_id"]
     words = "approval", "approve", held["operation_id"], "--digest", held["request_digest"], "--reason", "a second one"
-    site.cli(*words, code=1)
-    site.cli(*words, "--anyway")
-    site.cli("wait", "twice")
-    assert site.effects("twice") == ["charge", "charge"]
-    assert f"has not adopted\n    {earlier} (tool charge)" in site.cli("show", "twice").stdout
-    preview = site.cli("retry", "twice", "--from", "name", "--dry-run").stdout
+    cli(site, *words, code=1)
+    cli(site, *words, "--anyway")
+    cli(site, "wait", "twice")
+    assert effects(site, "twice") == ["charge", "charge"]
+    assert f"has not adopted\n    {earlier} (tool charge)" in cli(site, "show", "twice").stdout
+    preview = cli(site, "retry", "twice", "--from", "name", "--dry-run").stdout
     assert "under another name it is held" in preview
 
 
 def test_a_bulk_approval_sends_held_calls_unless_the_request_is_the_same(site):
     for task in ("other", "same"):
-        site.hold(task, "mailing")
-    assert "needs --tool" in site.cli("bulk", "approve", "--anyway", "--dry-run", code=2).stderr
+        hold(site, task, "mailing")
+    assert "needs --tool" in cli(site, "bulk", "approve", "--anyway", "--dry-run", code=2).stderr
     words = "bulk", "approve", "--tool", "mail", "--reason", "receipts"
-    preview = site.cli(*words, "--anyway", "--dry-run").stderr
+    preview = cli(site, *words, "--anyway", "--dry-run").stderr
     assert "1 of these calls are held" in preview
     words += "--expect", preview.split()[-1]
-    assert "0 approved, 2 refused" in site.cli(*words, code=1).stderr
-    assert "has the same request" in site.cli(*words, "--anyway", code=1).stdout
-    site.cli("wait", "other")
+    assert "0 approved, 2 refused" in cli(site, *words, code=1).stderr
+    assert "has the same request" in cli(site, *words, "--anyway", code=1).stdout
+    cli(site, "wait", "other")
     assert len(site.client.approvals(task_id="same")) == 1
-    site.cli("cancel", "same")
-    assert (site.effects("other"), site.effects("same")) == (["sorry", "receipt"], ["hello"])
+    cli(site, "cancel", "same")
+    assert (effects(site, "other"), effects(site, "same")) == (["sorry", "receipt"], ["hello"])
 
 
 def test_a_bulk_retry_takes_a_rolled_back_run_only_if_asked(site):
-    site.fail("order", "bulk-kept", "bulk-undone")
-    site.cli("rollback", "bulk-undone", "--reason", "withdrawn")
-    site.until("bulk-undone", "r.run_id IN (SELECT run_id FROM @schema@.rollbacks WHERE ended_at IS NOT NULL)")
-    assert "bulk-undone  (rolled back)" in site.cli("list", "--search", "bulk").stdout
+    fail(site, "order", "bulk-kept", "bulk-undone")
+    cli(site, "rollback", "bulk-undone", "--reason", "withdrawn")
+    until(site, "bulk-undone", "r.run_id IN (SELECT run_id FROM @schema@.rollbacks WHERE ended_at IS NOT NULL)")
+    assert "bulk-undone  (rolled back)" in cli(site, "list", "--search", "bulk").stdout
     found = site.client.list(status="failed", rolled_back=True)
     assert [(run.task_id, run.rollback) for run in found] == [("bulk-undone", "ended")]
     words = "bulk", "retry", "--search", "bulk", "--reason", "fixed"
-    said = site.cli(*words).stderr
+    said = cli(site, *words).stderr
     assert "1 left out because of a rollback" in said and "1 retried" in said
-    site.cli("wait", "bulk-kept")
-    assert (site.effects("bulk-kept"), site.effects("bulk-undone")) == (["charge"], ["charge", "refund"])
-    site.cli(*words, "--rolled-back")
-    site.cli("wait", "bulk-undone")
-    assert site.effects("bulk-undone") == ["charge", "refund", "charge"]
+    cli(site, "wait", "bulk-kept")
+    assert (effects(site, "bulk-kept"), effects(site, "bulk-undone")) == (["charge"], ["charge", "refund"])
+    cli(site, *words, "--rolled-back")
+    cli(site, "wait", "bulk-undone")
+    assert effects(site, "bulk-undone") == ["charge", "refund", "charge"]
 
 
 def test_a_step_with_an_undo_that_only_a_bad_build_had_is_left_over(site):
     site.client.submit("reserving", task_id="stock")
-    site.until("stock", "r.wait_signal = 'go'")
+    until(site, "stock", "r.wait_signal = 'go'")
     Path(site.folder, "stock.fixed").touch()
     replace_worker(site.pod)
     site.client.signal("stock", "go")
-    first = site.until("stock", "r.status = 'failed'")
-    site.cli("retry", "stock")
-    site.cli("wait", "stock")
-    assert f"has not adopted\n    default/{first.run_id}/reserve.undo/1" in site.cli("show", "stock").stdout
-    assert site.effects("stock") == ["reserve"]
+    first = until(site, "stock", "r.status = 'failed'")
+    cli(site, "retry", "stock")
+    cli(site, "wait", "stock")
+    assert f"has not adopted\n    default/{first.run_id}/reserve.undo/1" in cli(site, "show", "stock").stdout
+    assert effects(site, "stock") == ["reserve"]
 
 
 def test_replay_predicts_the_retries_after_a_deploy(site):
-    site.fail("guarded", "patched")
+    fail(site, "guarded", "patched")
     site.client.submit("incompatible", task_id="diverged")
-    site.until("diverged", "r.wait_signal = 'go'")
+    until(site, "diverged", "r.wait_signal = 'go'")
     Path(site.folder, "diverged.fixed").touch()
     replace_worker(site.pod)
     site.client.signal("diverged", "go")
-    site.until("diverged", "r.status = 'failed'")
+    until(site, "diverged", "r.status = 'failed'")
     assert site.client.status("diverged").rollback is None
 
-    report = json.loads(site.cli("replay", "--failed", "--ended-since", "1h", "--json", code=1).stdout)
+    report = json.loads(cli(site, "replay", "--failed", "--ended-since", "1h", "--json", code=1).stdout)
     [group] = report["groups"]
     assert (report["checked"], group["step"], group["run_id"]) == (2, "old", site.client.status("diverged").run_id)
-    site.cli("bulk", "retry", "--all", "--reason", "rolled back")
-    site.cli("wait", "patched")
-    assert "replay_diverged" in site.cli("wait", "diverged", "--json", code=1).stdout
-    assert (site.effects("patched"), site.effects("diverged")) == (["charge", "mail"], ["charge"])
+    cli(site, "bulk", "retry", "--all", "--reason", "rolled back")
+    cli(site, "wait", "patched")
+    assert "replay_diverged" in cli(site, "wait", "diverged", "--json", code=1).stdout
+    assert (effects(site, "patched"), effects(site, "diverged")) == (["charge", "mail"], ["charge"])

@@ -18,14 +18,17 @@ UNDONE = ["reserve", "charge", "refund", "release"]
 
 
 @pytest.fixture(scope="module", params=languages.LANGUAGES)
-def shop(request, build, postgres, kafka, tmp_path_factory):
+def shop(new_site, request, tmp_path_factory):
     folder = tmp_path_factory.mktemp("sagas")
-    made = Shop(build, postgres, kafka, folder, languages.worker(request, request.param, "sagas"))
-    (folder / "key").write_text(os.urandom(32).hex())
-    made.settings |= {"key.k1.file": folder / "key", "encryption.write_key": "k1", "encryption.program_output": "false"}
-    made.start().await_events("worker.started", PATIENCE)
-    yield made
-    made.finish()
+    with new_site(folder, Shop, languages.worker(request, request.param, "sagas")) as made:
+        (folder / "key").write_text(os.urandom(32).hex())
+        made.settings |= {
+            "key.k1.file": folder / "key",
+            "encryption.write_key": "k1",
+            "encryption.program_output": "false",
+        }
+        made.start().await_events("worker.started", PATIENCE)
+        yield made
 
 
 def test_a_saga_that_succeeds_undoes_nothing(shop):

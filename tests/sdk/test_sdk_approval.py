@@ -67,12 +67,12 @@ def test_the_typescript_runner(node_project):
 
 
 @pytest.fixture(scope="module", params=["python", pytest.param("node", marks=pytest.mark.full)])
-def site(request, build, postgres, kafka, tmp_path_factory):
+def site(new_site, request, kafka, tmp_path_factory):
     if request.param == "python":
         command = python_worker(request.getfixturevalue("python_site"), APPS / "approval.py")
     else:
         command = f"exec node {request.getfixturevalue('node_project')}/approval.mjs"
-    made = Cluster(build, postgres, kafka, tmp_path_factory.mktemp("approval"), command)
+    made = new_site(tmp_path_factory.mktemp("approval"), Cluster, command)
     made.start()
     serve = made.command("serve", settings={"postgres.dsn": made.db.dsn, "api.listen": "127.0.0.1:0"})
     with subprocess.Popen(serve, stdout=subprocess.PIPE, text=True) as server:

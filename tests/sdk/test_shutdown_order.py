@@ -11,10 +11,9 @@ from tests.sdk.saga_shop import Shop
 
 
 @pytest.fixture
-def shop(build, postgres, kafka, tmp_path, python_site):
-    made = Shop(build, postgres, kafka, tmp_path, python_worker(python_site, APPS / "shutdown_order.py"))
-    yield made
-    made.finish()
+def shop(new_site, tmp_path, python_site):
+    with new_site(tmp_path, Shop, python_worker(python_site, APPS / "shutdown_order.py")) as made:
+        yield made
 
 
 def start_sagas(shop, tasks, settings=None):

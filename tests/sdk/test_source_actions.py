@@ -38,56 +38,59 @@ for line in sys.stdin:
 """
 
 
-class Shop(Cluster):
-    def send(self, type, key, n=0, id=None):
-        event = {"type": type, "key": key, "n": n, "id": id or uuid.uuid4().hex, "card": "MARK-card"}
-        producer = Producer({"bootstrap.servers": self.kafka.bootstrap})
-        producer.produce(self.topic("shop"), json.dumps(event))
-        assert producer.flush(PATIENCE) == 0
+def send(site, type, key, n=0, id=None):
+    event = {"type": type, "key": key, "n": n, "id": id or uuid.uuid4().hex, "card": "MARK-card"}
+    producer = Producer({"bootstrap.servers": site.kafka.bootstrap})
+    producer.produce(site.topic("shop"), json.dumps(event))
+    assert producer.flush(PATIENCE) == 0
 
-    def until(self, table, condition, *parameters, count=1):
-        query = f"SELECT count(*) >= {count} FROM @schema@.{table} WHERE {condition}"
-        wait_until(lambda: self.db.one(query, *parameters), PATIENCE, condition)
 
-    def waiting(self, key, count=1):
-        self.until("event_waits", "@schema@.event_key(name) = %s", str(key), count=count)
+def until(site, table, condition, *parameters, count=1):
+    query = f"SELECT count(*) >= {count} FROM @schema@.{table} WHERE {condition}"
+    wait_until(lambda: site.db.one(query, *parameters), PATIENCE, condition)
 
-    def stored(self, key):
-        self.until("keyed_events", "@schema@.event_key(name) = %s", key)
 
-    def cli(self, *words):
-        command = self.command(*words, "--json", settings={"postgres.dsn": self.db.dsn})
-        return [json.loads(line) for line in run(*command).splitlines()]
+def waiting(site, key, count=1):
+    until(site, "event_waits", "@schema@.event_key(name) = %s", str(key), count=count)
 
-    def letter(self, reason):
-        def find():
-            return [letter for letter in self.cli("dlq", "list") if letter["reason"] == reason]
 
-        wait_until(find, PATIENCE, f"a dead letter: {reason}")
-        return "{partition}:{offset}".format(**find()[0])
+def stored(site, key):
+    until(site, "keyed_events", "@schema@.event_key(name) = %s", key)
+
+
+def cli(site, *words):
+    command = site.command(*words, "--json", settings={"postgres.dsn": site.db.dsn})
+    return [json.loads(line) for line in run(*command).splitlines()]
+
+
+def dead_letter(site, reason):
+    def find():
+        return [letter for letter in cli(site, "dlq", "list") if letter["reason"] == reason]
+
+    wait_until(find, PATIENCE, f"a dead letter: {reason}")
+    return "{partition}:{offset}".format(**find()[0])
 
 
 @pytest.fixture(scope="module")
-def shop(build, postgres, kafka, tmp_path_factory, python_site, node_project):
+def shop(new_site, tmp_path_factory, python_site, node_project):
     folder = tmp_path_factory.mktemp("shop")
-    made = Shop(build, postgres, kafka, folder, python_worker(python_site, APPS / "keyed_events.py"))
-    topic = made.topic("shop")
-    made.admin.create_topics([NewTopic(topic, 1, 1)])[topic].result(PATIENCE)
-    (folder / "key").write_text(os.urandom(32).hex())
-    (folder / "handler.py").write_text(HANDLER)
-    made.settings |= {
-        "worker.node.command": f"exec node {node_project}/keyed_events.mjs",
-        "handler.exec.command": f"python3 {folder}/handler.py",
-        "handler.exec.kind": "exec",
-        "key.k1.file": folder / "key",
-        "encryption.write_key": "k1",
-    }
-    for name, options in SOURCES.items():
-        options = options | {"topic": topic, "filter": "/type", "filter_value": name}
-        made.settings |= {f"source.{name}.{option}": value for option, value in options.items()}
-    made.start().await_events("pod.running", PATIENCE)
-    yield made
-    made.finish()
+    with new_site(folder, Cluster, python_worker(python_site, APPS / "keyed_events.py")) as made:
+        topic = made.topic("shop")
+        made.admin.create_topics([NewTopic(topic, 1, 1)])[topic].result(PATIENCE)
+        (folder / "key").write_text(os.urandom(32).hex())
+        (folder / "handler.py").write_text(HANDLER)
+        made.settings |= {
+            "worker.node.command": f"exec node {node_project}/keyed_events.mjs",
+            "handler.exec.command": f"python3 {folder}/handler.py",
+            "handler.exec.kind": "exec",
+            "key.k1.file": folder / "key",
+            "encryption.write_key": "k1",
+        }
+        for name, options in SOURCES.items():
+            options = options | {"topic": topic, "filter": "/type", "filter_value": name}
+            made.settings |= {f"source.{name}.{option}": value for option, value in options.items()}
+        made.start().await_events("pod.running", PATIENCE)
+        yield made
 
 
 @pytest.fixture
@@ -98,12 +101,12 @@ def key():
 @LANGUAGES
 def test_events_reach_every_run_once_in_any_order(shop, language, key):
     for _ in range(2):
-        shop.send("paid", key, 1, id=key)
-    shop.stored(key)
+        send(shop, "paid", key, 1, id=key)
+    stored(shop, key)
     assert shop.client.submit(f"{language}-pay", {"key": key, "count": 1, "timeout": "0s"}).result(PATIENCE) == [1]
     runs = [shop.client.submit(f"{language}-pay", {"key": key, "count": 2}) for _ in range(3)]
-    shop.until("signals", "@schema@.event_key(name) = %s AND consumed_by IS NOT NULL", key, count=4)
-    shop.send("paid", key, 2)
+    until(shop, "signals", "@schema@.event_key(name) = %s AND consumed_by IS NOT NULL", key, count=4)
+    send(shop, "paid", key, 2)
     assert [run.result(PATIENCE) for run in runs] == [[1, 2]] * 3
     for table in ("keyed_events", "signals", "requests"):
         assert "MARK" not in str(shop.db.sql(f"SELECT * FROM @schema@.{table}"))
@@ -113,8 +116,8 @@ def test_events_reach_every_run_once_in_any_order(shop, language, key):
 def test_an_event_arrives_while_a_step_executes(shop, language, key):
     assert shop.client.submit(f"{language}-busy", {"key": key, "timeout": "0s"}).result(PATIENCE) == "timeout"
     busy = shop.client.submit(f"{language}-busy", {"key": key})
-    shop.waiting(key)
-    shop.send("paid", key)
+    waiting(shop, key)
+    send(shop, "paid", key)
     assert busy.result(PATIENCE) == "paid"
     assert shop.client.submit(f"{language}-busy", {"key": key, "timeout": "0s"}).result(PATIENCE) == "paid"
 
@@ -122,36 +125,36 @@ def test_an_event_arrives_while_a_step_executes(shop, language, key):
 @pytest.mark.full
 @LANGUAGES
 def test_a_retry_after_a_timeout_gets_only_the_late_event(shop, language, key):
-    shop.send("paid", key, 1)
-    shop.stored(key)
+    send(shop, "paid", key, 1)
+    stored(shop, key)
     task = shop.client.submit(f"{language}-pay", {"key": key, "count": 2, "timeout": "0s"})
     with pytest.raises(holdfast.TaskFailed):
         task.result(PATIENCE)
-    shop.send("paid", key, 2)
-    shop.until("keyed_events", "@schema@.event_key(name) = %s", key, count=2)
+    send(shop, "paid", key, 2)
+    until(shop, "keyed_events", "@schema@.event_key(name) = %s", key, count=2)
     assert shop.client.retry(task.task_id).result(PATIENCE) == [1, 2]
     assert shop.client.retry(task.task_id, fresh=True).result(PATIENCE) == [1, 2]
 
 
 def test_a_handler_waits_for_an_integer_key(shop):
     task = shop.client.submit("exec", {"key": 41})
-    shop.waiting(41)
-    shop.send("paid", "41", 5)
+    waiting(shop, 41)
+    send(shop, "paid", "41", 5)
     assert task.result(PATIENCE) == 5
 
 
 def test_unclaimed_events_are_listed(shop, key):
-    shop.send("brief", key)
-    shop.until("unclaimed_events", "true")
-    assert [(event["name"], event["key"]) for event in shop.cli("event", "list")] == [("brief", key)]
+    send(shop, "brief", key)
+    until(shop, "unclaimed_events", "true")
+    assert [(event["name"], event["key"]) for event in cli(shop, "event", "list")] == [("brief", key)]
 
 
 def test_signals_and_cancels_may_come_before_their_task(shop, key):
-    shop.send("item", key, 1)
-    shop.send("stop", key + "x")
-    shop.until("requests", "waiting_until > now() + interval '50 minutes'", count=2)
+    send(shop, "item", key, 1)
+    send(shop, "stop", key + "x")
+    until(shop, "requests", "waiting_until > now() + interval '50 minutes'", count=2)
     cart, stopped = (shop.client.submit("python-cart", {"n": 0}, task_id=id) for id in (key, key + "x"))
-    shop.send("item", key, 2)
+    send(shop, "item", key, 2)
     assert cart.result(PATIENCE) == [0, 1, 2]
     with pytest.raises(holdfast.TaskFailed, match="cancelled"):
         stopped.result(PATIENCE)
@@ -159,9 +162,9 @@ def test_signals_and_cancels_may_come_before_their_task(shop, key):
 
 @pytest.mark.full
 def test_rekey_covers_events_and_signals_that_wait(shop, key, tmp_path):
-    shop.send("item", key, 1)
-    shop.send("paid", key, 2)
-    shop.stored(key)
+    send(shop, "item", key, 1)
+    send(shop, "paid", key, 2)
+    stored(shop, key)
     (tmp_path / "key").write_text(os.urandom(32).hex())
     for write_key in ("k2", "k1"):
         settings = {"key.k2.file": tmp_path / "key", "encryption.write_key": write_key, "postgres.dsn": shop.db.dsn}
@@ -169,14 +172,14 @@ def test_rekey_covers_events_and_signals_that_wait(shop, key, tmp_path):
         used = shop.db.sql("SELECT key, part FROM @iface@.sealed_keys() WHERE part IN ('waiting', 'keyed_event')")
         assert [(row.key, row.part) for row in used] == [(write_key, "keyed_event"), (write_key, "waiting")]
     cart = shop.client.submit("python-cart", {"n": 0}, task_id=key)
-    shop.send("item", key, 3)
+    send(shop, "item", key, 3)
     assert cart.result(PATIENCE) == [0, 1, 3]
     assert shop.client.submit("python-pay", {"key": key, "count": 1}).result(PATIENCE) == [2]
 
 
 def test_signal_or_start_from_a_source_both_clients_and_the_cli(shop, key, node_project):
     for n in (1, 2):
-        shop.send("cart", key, n)
+        send(shop, "cart", key, n)
     assert shop.client.task(key).result(PATIENCE) == [1, 1, 2]
 
     for _ in range(2):
@@ -190,9 +193,9 @@ def test_signal_or_start_from_a_source_both_clients_and_the_cli(shop, key, node_
     run("node", "--input-type=commonjs", "-e", program, cwd=node_project, env=env)
     assert shop.client.task("py").result(PATIENCE) == [0, 1, 2]
 
-    shop.until("agent_runs", "task_id = 'ts'")
+    until(shop, "agent_runs", "task_id = 'ts'")
     start = ("item", "--payload", '{"n": 4}', "--input", '{"n": 5}', "--start")
-    outcomes = [shop.cli("signal", id, *start, "python-cart")[0]["outcome"] for id in ("ts", "cli", "cli")]
+    outcomes = [cli(shop, "signal", id, *start, "python-cart")[0]["outcome"] for id in ("ts", "cli", "cli")]
     assert outcomes == ["delivered", "created", "delivered"]
     assert [shop.client.task(id).result(PATIENCE) for id in ("ts", "cli")] == [[9, 3, 4], [5, 4, 4]]
     refused = subprocess.run(shop.command("signal", "x", *start, "typo"), capture_output=True, text=True, check=False)
@@ -200,66 +203,65 @@ def test_signal_or_start_from_a_source_both_clients_and_the_cli(shop, key, node_
 
 
 def test_completions_by_remote_id_and_by_key(shop, key):
-    shop.send("done", key, 7)
-    shop.stored(key)
+    send(shop, "done", key, 7)
+    stored(shop, key)
     assert shop.client.submit("python-job", {"id": key}).result(PATIENCE)["n"] == 7
     task = shop.client.submit("python-job", {"id": "other"})
-    shop.until("remote_ids", "remote_id = 'other'")
-    shop.send("refused", shop.db.one("SELECT external_key FROM @schema@.tool_operations WHERE remote_id = 'other'"))
+    until(shop, "remote_ids", "remote_id = 'other'")
+    send(shop, "refused", shop.db.one("SELECT external_key FROM @schema@.tool_operations WHERE remote_id = 'other'"))
     with pytest.raises(holdfast.TaskFailed):
         task.result(PATIENCE)
 
 
 @pytest.mark.full
 def test_dead_letters_of_sources_are_replayed(shop, key, tmp_path):
-    shop.send("hasty", key, 1)
-    missed = shop.letter("missing")
+    send(shop, "hasty", key, 1)
+    missed = dead_letter(shop, "missing")
     cart = shop.client.submit("python-cart", {"n": 0}, task_id=key)
-    shop.until("agent_runs", "task_id = %s", key)
-    shop.cli("dlq", "replay", "--reason=test", missed)
-    shop.send("item", key, 2)
+    until(shop, "agent_runs", "task_id = %s", key)
+    cli(shop, "dlq", "replay", "--reason=test", missed)
+    send(shop, "item", key, 2)
     assert cart.result(PATIENCE) == [0, 1, 2]
 
-    shop.send("paid", None)
+    send(shop, "paid", None)
     (tmp_path / "fixed").write_text(json.dumps({"type": "paid", "key": key, "id": key, "n": 3}))
-    replay = ("dlq", "replay", "--reason=test", shop.letter("missing_field"), "--record", str(tmp_path / "fixed"))
-    assert [shop.cli(*replay)[0]["outcome"] for _ in range(2)] == ["recorded", "duplicate"]
+    replay = ("dlq", "replay", "--reason=test", dead_letter(shop, "missing_field"), "--record", str(tmp_path / "fixed"))
+    assert [cli(shop, *replay)[0]["outcome"] for _ in range(2)] == ["recorded", "duplicate"]
     assert shop.client.submit("python-pay", {"key": key, "count": 1}).result(PATIENCE) == [3]
 
 
 @pytest.mark.full
-def test_a_pod_of_release_0_2_0_loses_nothing(build, postgres, kafka, tmp_path):
-    shop = Shop(build, postgres, kafka, tmp_path, "")
-    del shop.settings["worker.app.command"], shop.settings["pool.undo_delay_ms"]
-    topic = shop.topic("shop")
-    shop.admin.create_topics([NewTopic(topic, 4, 1)])[topic].result(PATIENCE)
-    (tmp_path / "handler.py").write_text(HANDLER)
-    handler = {"handler.exec.command": f"python3 {tmp_path}/handler.py"}
-    source = {f"source.paid.{option}": value for option, value in (SOURCES["paid"] | {"topic": topic}).items()}
+def test_a_pod_of_release_0_2_0_loses_nothing(new_site, tmp_path):
+    with new_site(tmp_path, Cluster, "") as shop:
+        del shop.settings["worker.app.command"], shop.settings["pool.undo_delay_ms"]
+        topic = shop.topic("shop")
+        shop.admin.create_topics([NewTopic(topic, 4, 1)])[topic].result(PATIENCE)
+        (tmp_path / "handler.py").write_text(HANDLER)
+        handler = {"handler.exec.command": f"python3 {tmp_path}/handler.py"}
+        source = {f"source.paid.{option}": value for option, value in (SOURCES["paid"] | {"topic": topic}).items()}
 
-    def start_old(settings):
-        shop.pods.append(Pod("old", f"{tmp_path}/old{len(shop.pods)}.log", f"{shop.stops}/old{len(shop.pods)}"))
-        return shop.pods[-1].launch([released_binary("0.2.0"), *shop.command("run", settings=settings)[1:]])
+        def start_old(settings):
+            shop.pods.append(Pod("old", f"{tmp_path}/old{len(shop.pods)}.log", f"{shop.stops}/old{len(shop.pods)}"))
+            return shop.pods[-1].launch([released_binary("0.2.0"), *shop.command("run", settings=settings)[1:]])
 
-    def stop(pod):
-        pod.signal(signal.SIGTERM)
-        assert pod.wait(PATIENCE) == 0
+        def stop(pod):
+            pod.signal(signal.SIGTERM)
+            assert pod.wait(PATIENCE) == 0
 
-    try:
         old = start_old({})
         shop.client.signal_or_start("early", "item", {"n": 1}, task="exec", input={"key": 0}, signal_id="s")
-        letter = shop.letter("out_of_range")
+        letter = dead_letter(shop, "out_of_range")
         new = shop.start(handler | source)
         new.await_events("pod.running", PATIENCE)
-        shop.until("registry", "name = 'exec'")  # or the old pod rejects the tasks
+        until(shop, "registry", "name = 'exec'")  # or the old pod rejects the tasks
         tasks = [shop.client.submit("exec", {"key": n}) for n in range(9)]
         for n in range(8):
-            shop.send("paid", n, n)
+            send(shop, "paid", n, n)
         assert [task.result(PATIENCE) for task in tasks[:8]] == list(range(8))
-        shop.waiting(8)
+        waiting(shop, 8)
         stop(old)
-        shop.cli("dlq", "replay", "--reason=test", letter)
-        shop.until("agent_runs", "task_id = 'early' AND status = 'succeeded'")
+        cli(shop, "dlq", "replay", "--reason=test", letter)
+        until(shop, "agent_runs", "task_id = 'early' AND status = 'succeeded'")
 
         # The new pod dies after storing an event. An old one delivers it and continues the run.
         stop(new)
@@ -269,8 +271,6 @@ def test_a_pod_of_release_0_2_0_loses_nothing(build, postgres, kafka, tmp_path):
         )
         start_old(handler)
         assert tasks[8].result(PATIENCE) == 8
-    finally:
-        shop.finish()
 
 
 @pytest.mark.parametrize(

@@ -23,7 +23,7 @@ MASKED = "[masked]"
 
 
 @pytest.fixture(scope="module")
-def sites(build, postgres, kafka, tmp_path_factory, python_site, request):
+def sites(new_site, tmp_path_factory, python_site, request):
     """Returns the site of a language, which has one pod."""
     made = {}
 
@@ -34,7 +34,7 @@ def sites(build, postgres, kafka, tmp_path_factory, python_site, request):
                 if language == "python"
                 else f"exec node {request.getfixturevalue('node_project')}/streams.mjs"
             )
-            site = made[language] = Site(build, postgres, kafka, tmp_path_factory.mktemp(language), command, redis)
+            site = made[language] = new_site(tmp_path_factory.mktemp(language), Site, command, redis)
             running.callback(site.finish)
             site.start()
             site.serve()
@@ -55,14 +55,11 @@ def site(sites):
 
 
 @pytest.fixture
-def own(build, postgres, kafka, tmp_path, python_site):
+def own(new_site, tmp_path, python_site):
     """A site with a Redis of its own, and nothing started."""
     with stack.Redis() as redis:
-        site = Site(build, postgres, kafka, tmp_path, python_worker(python_site, APPS / "streams.py"), redis)
-        try:
+        with new_site(tmp_path, Site, python_worker(python_site, APPS / "streams.py"), redis) as site:
             yield site
-        finally:
-            site.finish()
 
 
 def says(attempt):

@@ -22,11 +22,10 @@ STUCK_STATUS = 75
 
 
 @pytest.fixture
-def cluster(build, postgres, kafka, tmp_path):
-    made = Listening(build, postgres, kafka, tmp_path)
-    made.settings |= {"worker.app.on_stuck": "exit", "lease.ttl_ms": 15000, "lease.heartbeat_timeout_ms": 6900}
-    yield made
-    made.finish()
+def cluster(new_site, tmp_path):
+    with new_site(tmp_path, Listening) as made:
+        made.settings |= {"worker.app.on_stuck": "exit", "lease.ttl_ms": 15000, "lease.heartbeat_timeout_ms": 6900}
+        yield made
 
 
 def await_next_attempt(cluster, task_id, first):

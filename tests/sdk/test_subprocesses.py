@@ -32,25 +32,24 @@ fi
 
 
 @pytest.fixture(scope="module")
-def cluster(build, postgres, kafka, tmp_path_factory, python_site):
+def cluster(new_site, tmp_path_factory, python_site):
     folder = tmp_path_factory.mktemp("subprocesses")
     (folder / "program.sh").write_text(PROGRAM)
-    made = Cluster(build, postgres, kafka, folder, python_worker(python_site, APPS / "subprocesses.py"))
-    made.settings |= {
-        "worker.app.stop_timeout_ms": 100,
-        "handler.command.kind": "command",
-        "handler.replaced.kind": "command",
-        "handler.exec.kind": "exec",
-        "tool.tool.kind": "exec",
-        "tool.tool.capability": "safe_to_repeat",
-    }
-    for section in ("handler.command", "handler.replaced", "handler.exec", "tool.tool"):
-        name = section.split(".")[1]
-        line = f"{'exec ' * (name == 'replaced')}timeout 600 sh {folder}/program.sh {name}"
-        made.settings |= {f"{section}.command": line, f"{section}.timeout_ms": 3000}
-    made.start().await_events("worker.started", PATIENCE)
-    yield made
-    made.finish()
+    with new_site(folder, Cluster, python_worker(python_site, APPS / "subprocesses.py")) as made:
+        made.settings |= {
+            "worker.app.stop_timeout_ms": 100,
+            "handler.command.kind": "command",
+            "handler.replaced.kind": "command",
+            "handler.exec.kind": "exec",
+            "tool.tool.kind": "exec",
+            "tool.tool.capability": "safe_to_repeat",
+        }
+        for section in ("handler.command", "handler.replaced", "handler.exec", "tool.tool"):
+            name = section.split(".")[1]
+            line = f"{'exec ' * (name == 'replaced')}timeout 600 sh {folder}/program.sh {name}"
+            made.settings |= {f"{section}.command": line, f"{section}.timeout_ms": 3000}
+        made.start().await_events("worker.started", PATIENCE)
+        yield made
 
 
 def await_program(cluster, name):

@@ -16,17 +16,18 @@ def test_the_threads_of_a_burst_end():
     assert pool.submit(int, "7").result(120) == 7
 
 
-def test_waiting_for_a_thread_uses_no_timeout(build, postgres, kafka, tmp_path):
-    cluster = Cluster(build, postgres, kafka, tmp_path, python_worker(ROOT / "sdk/python/src", APPS / "bounded.py"))
-    client = cluster.client
+def test_waiting_for_a_thread_uses_no_timeout(new_site, tmp_path):
+    with new_site(tmp_path, Cluster, python_worker(ROOT / "sdk/python/src", APPS / "bounded.py")) as cluster:
+        client = cluster.client
 
-    def parked(task_id):
-        task = client.submit("body", {"wait": True}, task_id=task_id)
-        leases = "@schema@.agent_runs r JOIN @schema@.worker_leases l USING (run_id)"
-        cluster.until(f"EXISTS (SELECT FROM {leases} WHERE task_id = '{task_id}' AND l.epoch > 0 AND owner IS NULL)")
-        return task
+        def parked(task_id):
+            task = client.submit("body", {"wait": True}, task_id=task_id)
+            leases = "@schema@.agent_runs r JOIN @schema@.worker_leases l USING (run_id)"
+            cluster.until(
+                f"EXISTS (SELECT FROM {leases} WHERE task_id = '{task_id}' AND l.epoch > 0 AND owner IS NULL)"
+            )
+            return task
 
-    try:
         pod = cluster.start({"pool.live_ms": 0})
         tasks = [parked("replayed")]
         replace_worker(pod)
@@ -39,5 +40,3 @@ def test_waiting_for_a_thread_uses_no_timeout(build, postgres, kafka, tmp_path):
         client.submit("clock").result(PATIENCE)
         (tmp_path / "hogging").unlink()
         assert [task.result(PATIENCE) for task in tasks] == [True] * 4
-    finally:
-        cluster.finish()

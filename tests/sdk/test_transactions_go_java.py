@@ -22,19 +22,18 @@ DRIVERS = [
 
 
 @pytest.fixture(scope="module", params=DRIVERS)
-def cluster(request, build, postgres, kafka, tmp_path_factory):
+def cluster(new_site, request, postgres, tmp_path_factory):
     command = worker(request, "java" if request.param == "jdbc" else "go", "database")
     with Wire(postgres.port) as wire:
-        made = Cluster(build, postgres, kafka, tmp_path_factory.mktemp("database"), command)
-        made.wire, wire.protocol = wire, "pg"
-        made.driver = request.param
-        made.db.sql(TABLES)
-        url = f"postgresql://127.0.0.1:{wire.port}/{made.database}?user=postgres&sslmode=disable"
-        made.settings["worker.app.command"] = f"DRIVER={request.param} DATABASE_URL='{url}' {command}"
-        made.start()
-        made.until("EXISTS (SELECT FROM @schema@.registry)")
-        yield made
-        made.finish()
+        with new_site(tmp_path_factory.mktemp("database"), Cluster, command) as made:
+            made.wire, wire.protocol = wire, "pg"
+            made.driver = request.param
+            made.db.sql(TABLES)
+            url = f"postgresql://127.0.0.1:{wire.port}/{made.database}?user=postgres&sslmode=disable"
+            made.settings["worker.app.command"] = f"DRIVER={request.param} DATABASE_URL='{url}' {command}"
+            made.start()
+            made.until("EXISTS (SELECT FROM @schema@.registry)")
+            yield made
 
 
 def write(cluster, fault):

@@ -39,8 +39,8 @@ def test_a_configured_tool_gets_plain_json_and_a_warning():
 
 
 @pytest.mark.timeout(600)
-def test_a_client_follows_the_app_of_its_process(request, build, postgres, kafka, tmp_path):
-    cluster = Cluster(build, postgres, kafka, tmp_path, worker(request, "python", "preserved"))
+def test_a_client_follows_the_app_of_its_process(new_site, request, tmp_path):
+    cluster = new_site(tmp_path, Cluster, worker(request, "python", "preserved"))
     request.addfinalizer(cluster.finish)
     cluster.start()
     submission = cluster.client.submit("signalled", {"amount": Decimal("12")})

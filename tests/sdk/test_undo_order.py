@@ -14,17 +14,16 @@ APP = ROOT / "tests/sdk/apps/undo_order.py"
 
 
 @pytest.fixture(scope="module")
-def shop(build, postgres, kafka, tmp_path_factory, python_site):
+def shop(new_site, tmp_path_factory, python_site):
     worker = python_worker(python_site, APP)
     folder = tmp_path_factory.mktemp("order")
-    made = Shop(build, postgres, kafka, folder, worker)
-    (folder / "key").write_text(os.urandom(32).hex())
-    made.settings |= {"key.k1.file": folder / "key", "encryption.write_key": "k1"}
-    made.settings["worker.app.stop_timeout_ms"] = 120000
-    for pod in (made.start(), made.start()):
-        pod.await_events("worker.started", PATIENCE)
-    yield made
-    made.finish()
+    with new_site(folder, Shop, worker) as made:
+        (folder / "key").write_text(os.urandom(32).hex())
+        made.settings |= {"key.k1.file": folder / "key", "encryption.write_key": "k1"}
+        made.settings["worker.app.stop_timeout_ms"] = 120000
+        for pod in (made.start(), made.start()):
+            pod.await_events("worker.started", PATIENCE)
+        yield made
 
 
 def unblock(shop, task, what):
@@ -98,10 +97,9 @@ def test_an_operator_can_register_a_resent_undo(shop):
     assert shop.effects("by-hand") == ["reserve", "lock", "unlock", "release"]
 
 
-def test_an_undo_waits_for_the_request_of_an_interrupted_step(build, postgres, kafka, tmp_path, python_site):
-    shop = Shop(build, postgres, kafka, tmp_path, python_worker(python_site, APP))
-    tasks = ["timeout", "error", "cancel", "sibling", "repeated"]
-    try:
+def test_an_undo_waits_for_the_request_of_an_interrupted_step(new_site, tmp_path, python_site):
+    with new_site(tmp_path, Shop, python_worker(python_site, APP)) as shop:
+        tasks = ["timeout", "error", "cancel", "sibling", "repeated"]
         shop.start({"pool.undo_delay_ms": 3600000})
         for task in tasks:
             shop.begin(task, "requested")
@@ -121,5 +119,3 @@ def test_an_undo_waits_for_the_request_of_an_interrupted_step(build, postgres, k
                 line.split(".")[0].strip() for line in shown.splitlines() if line.endswith("undone, unconfirmed")
             ]
             assert flagged == {"refused": [], "repeated": ["work_2"]}.get(task, ["work"]), shown
-    finally:
-        shop.finish()

@@ -130,14 +130,13 @@ def test_a_lookup_settles_an_accepted_or_lost_call():
 @pytest.mark.full
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("language", ["python", "typescript"])
-def test_late_futures_and_the_configured_timeout_on_a_pod(request, build, postgres, kafka, tmp_path, language):
+def test_late_futures_and_the_configured_timeout_on_a_pod(new_site, request, tmp_path, language):
     if language == "python":
         command = python_worker(request.getfixturevalue("python_site"), APPS / "waits.py")
     else:
         command = f"exec node {request.getfixturevalue('node_project')}/waits.mjs"
-    cluster = Cluster(build, postgres, kafka, tmp_path, command)
-    cluster.settings |= {"handler.hangs.kind": "worker", "handler.hangs.timeout_ms": 6000}
-    try:
+    with new_site(tmp_path, Cluster, command) as cluster:
+        cluster.settings |= {"handler.hangs.kind": "worker", "handler.hangs.timeout_ms": 6000}
         cluster.start().await_events("pod.running", PATIENCE)
         late, hangs = cluster.client.submit("late"), cluster.client.submit("hangs")
         with pytest.raises(holdfast.TaskFailed, match="timeout of 6000 ms"):
@@ -147,8 +146,6 @@ def test_late_futures_and_the_configured_timeout_on_a_pod(request, build, postgr
             cluster.client.submit("holder")
             wait_until((tmp_path / "lost").exists, PATIENCE, "the race has ended")
             assert cluster.client.submit("victim").result(PATIENCE) == "done"
-    finally:
-        cluster.finish()
 
 
 def test_typescript(node_project):

@@ -16,11 +16,10 @@ pytestmark = pytest.mark.timeout(600)
 
 
 @pytest.fixture
-def cluster(request, build, postgres, kafka, tmp_path):
-    made = Cluster(build, postgres, kafka, tmp_path, f"LISTEN={free_port()} {worker(request, *request.param)}")
-    made.settings |= {"pool.grace_ms": 60000}
-    yield made
-    made.finish()
+def cluster(new_site, request, tmp_path):
+    with new_site(tmp_path, Cluster, f"LISTEN={free_port()} {worker(request, *request.param)}") as made:
+        made.settings |= {"pool.grace_ms": 60000}
+        yield made
 
 
 @pytest.mark.parametrize("cluster", [("python", "hosted")], indirect=True)

@@ -16,9 +16,9 @@ pytestmark = pytest.mark.timeout(600)
 
 
 @pytest.fixture
-def start(request, build, postgres, kafka, tmp_path):
+def start(new_site, request, tmp_path):
     def start(line, grace_ms=300000):
-        cluster = Cluster(build, postgres, kafka, tmp_path, line)
+        cluster = new_site(tmp_path, Cluster, line)
         request.addfinalizer(cluster.finish)
         settings = {"pool.grace_ms": grace_ms, "tool.slow.kind": "worker", "tool.slow.timeout_ms": 120000}
         return cluster, cluster.start(settings)
@@ -84,8 +84,8 @@ def test_the_grace_period_limits_the_drain(request, start):
 
 
 @pytest.fixture
-def cluster(request, build, postgres, kafka, tmp_path):
-    made = Listening(build, postgres, kafka, tmp_path)
+def cluster(new_site, request, tmp_path):
+    made = new_site(tmp_path, Listening)
     request.addfinalizer(made.finish)
     made.start({"pool.grace_ms": 100})
     return made

@@ -27,12 +27,11 @@ def words(request):
 
 
 @pytest.fixture(scope="module")
-def cluster(build, postgres, kafka, tmp_path_factory):
-    made = Listening(build, postgres, kafka, tmp_path_factory.mktemp("socket"))
-    made.settings |= {"dispatch.claim_ttl_ms": 5000}
-    made.start().await_events("worker.listening", PATIENCE)
-    yield made
-    made.finish()
+def cluster(new_site, tmp_path_factory):
+    with new_site(tmp_path_factory.mktemp("socket"), Listening) as made:
+        made.settings |= {"dispatch.claim_ttl_ms": 5000}
+        made.start().await_events("worker.listening", PATIENCE)
+        yield made
 
 
 def test_a_new_build_takes_over_without_interrupting_a_step_and_the_old_one_returns(cluster, words):

@@ -74,7 +74,9 @@ class Rollout040(Rollout030):
         for task in self.tasks(parks=HELD):
             self.cli(self.old, "retry", task, "--from", "name")
         self.await_all(self.tasks(parks=HELD), "k.task_id IN (SELECT task_id FROM holdfast.pending_approvals)")
-        refused = "(SELECT count(*) FROM holdfast.tool_operations o WHERE o.run_id = r.run_id AND o.status = 'failed')"
+        refused = (
+            "(SELECT count(*) FROM holdfast.tool_operations o WHERE o.run_id = r.run_id AND o.status = 'failed_final')"
+        )
         self.await_all(self.tasks(parks=["undoing"]), f"b.ended_at IS NULL AND {refused} = 2")
         self.await_all(self.waiting(), "to_jsonb(r)::text LIKE '%\"go\"%'")
         self.wait("ingest", lambda: not self.world.services.lag(self.world, "tasks"))

@@ -7,7 +7,6 @@ from pathlib import Path
 
 import pytest
 
-from tests.lib.installation import FullPods
 from tests.lib.stack import DEPS, wait_until
 
 
@@ -19,29 +18,27 @@ def current_librdkafka():
     return {"LD_LIBRARY_PATH": str(home / "lib")}
 
 
-class KafkaPods(FullPods):
-    program = "holdfast-test"
+def start(site, **environment):
+    text = "[admin]\nlisten = 127.0.0.1:0\n[handler.noop]\nkind = command\ncommand = echo {}\n"
+    return site.start_pod(text, **{name: os.fspath(value) for name, value in environment.items()})
 
-    def start(self, **environment):
-        text = "[admin]\nlisten = 127.0.0.1:0\n[handler.noop]\nkind = command\ncommand = echo {}\n"
-        return self.start_pod(text, **{name: os.fspath(value) for name, value in environment.items()})
 
-    def published(self, count):
-        """The task IDs of all run.succeeded events, once there are `count` of them."""
+def published(site, count):
+    """The task IDs of all run.succeeded events, once there are `count` of them."""
 
-        def enough():
-            command = [
-                "kcat",
-                "-Ceq",
-                "-b",
-                self.kafka.bootstrap,
-                "-t",
-                self.topic("results"),
-                "-X",
-                "isolation.level=read_committed",
-            ]
-            events = map(json.loads, subprocess.check_output(command, timeout=60).splitlines())
-            tasks = sorted(event["task_id"] for event in events if event["type"] == "run.succeeded")
-            return len(tasks) >= count and tasks
+    def enough():
+        command = [
+            "kcat",
+            "-Ceq",
+            "-b",
+            site.kafka.bootstrap,
+            "-t",
+            site.topic("results"),
+            "-X",
+            "isolation.level=read_committed",
+        ]
+        events = map(json.loads, subprocess.check_output(command, timeout=60).splitlines())
+        tasks = sorted(event["task_id"] for event in events if event["type"] == "run.succeeded")
+        return len(tasks) >= count and tasks
 
-        return wait_until(enough, 180, f"{count} results", every=1)
+    return wait_until(enough, 180, f"{count} results", every=1)

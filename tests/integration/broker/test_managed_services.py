@@ -1,7 +1,6 @@
 """What hosted Kafka and Redis demand: short-lived tokens, rotated passwords and topic policies, on local servers."""
 
 import base64
-import contextlib
 import json
 import re
 import subprocess
@@ -12,8 +11,9 @@ import pytest
 from confluent_kafka import admin
 from redis import Redis
 
-from tests.integration.broker.kafka_pods import KafkaPods, current_librdkafka
+from tests.integration.broker.kafka_pods import current_librdkafka, published, start
 from tests.lib import stack
+from tests.lib.installation import FullPods
 
 
 class ManagedKafka(stack.Kafka):
@@ -52,7 +52,7 @@ def managed():
 
 @pytest.fixture
 def pods(build, postgres, managed, tmp_path):
-    with contextlib.closing(KafkaPods(build, postgres, managed, tmp_path)) as made:
+    with FullPods(build, postgres, managed, tmp_path, program="holdfast-test") as made:
         yield made
 
 
@@ -105,9 +105,9 @@ def test_running_clients_follow_a_replaced_secret(pods, managed, tmp_path, sourc
         }
     secret.write_text(new + "\n")
     environment = current_librdkafka() if library == "current" else {}
-    pod = pods.start(**environment, **{f"HOLDFAST_KAFKA_{name}": value for name, value in settings.items()})
+    pod = start(pods, **environment, **{f"HOLDFAST_KAFKA_{name}": value for name, value in settings.items()})
     pods.submit("a", "noop")
-    assert pods.published(1) == ["a"]
+    assert published(pods, 1) == ["a"]
 
     if source != "password":
         secret.unlink()
@@ -118,7 +118,7 @@ def test_running_clients_follow_a_replaced_secret(pods, managed, tmp_path, sourc
     )
     secret.write_text(new + "\n")
     pods.submit("b", "noop")
-    assert pods.published(2) == ["a", "b"]
+    assert published(pods, 2) == ["a", "b"]
     pod.terminate()
     assert pod.wait(60) == 0, pods.logs()
     assert old not in pods.logs() and new not in pods.logs()
@@ -227,7 +227,7 @@ def test_a_rotated_redis_password_is_read_again(pods, tmp_path):
         client, secret = Redis.from_url(server.url), tmp_path / "url"
         client.execute_command("ACL SETUSER pod on >new ~* +@all")
         secret.write_text(server.url.replace("//", "//pod:old@"))
-        pods.start(HOLDFAST_REDIS_URL_FILE=secret, HOLDFAST_REDIS_TIMEOUT_MS="10s")
+        start(pods, HOLDFAST_REDIS_URL_FILE=secret, HOLDFAST_REDIS_TIMEOUT_MS="10s")
 
         hint = {"run_id": "00000000-0000-4000-8000-000000000001", "epoch": 1}
 

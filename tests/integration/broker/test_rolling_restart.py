@@ -8,37 +8,29 @@ from pathlib import Path
 
 import pytest
 from confluent_kafka import Producer
-from confluent_kafka.admin import NewTopic
 
-from tests.integration.broker.kafka_pods import KafkaPods, current_librdkafka
+from tests.integration.broker.kafka_pods import current_librdkafka, published, start
+from tests.lib.installation import FullPods
 from tests.lib.stack import HOST, Kafka, wait_until
 
 pytestmark = pytest.mark.full
 
 
-class ReplicatedPods(KafkaPods):
-    def make_topics(self):
-        topics = [
-            NewTopic(self.topic(name), 3, 3) for name in ("tasks", "intents", "wakeups", "dead-letters", "results")
-        ]
-        topics.append(NewTopic(self.topic("relay"), 2, 3, config={"cleanup.policy": "compact"}))
-        for made in self.admin.create_topics(topics).values():
-            made.result(120)
+def await_published(site, task):
+    wait_until(
+        lambda: site.run_status(task).status == "succeeded" and not site.db.events(task=task),
+        180,
+        f"the result of {task} is published",
+        every=0.5,
+    )
 
-    def await_published(self, task):
-        wait_until(
-            lambda: self.run_status(task).status == "succeeded" and not self.db.events(task=task),
-            180,
-            f"the result of {task} is published",
-            every=0.5,
-        )
 
-    def in_sync(self):
-        return all(
-            len(p.isrs) == 3
-            for topic in self.admin.list_topics(timeout=10).topics.values()
-            for p in topic.partitions.values()
-        )
+def in_sync(site):
+    return all(
+        len(p.isrs) == 3
+        for topic in site.admin.list_topics(timeout=10).topics.values()
+        for p in topic.partitions.values()
+    )
 
 
 @pytest.fixture
@@ -92,22 +84,22 @@ def test_every_result_is_published_once_with_both_client_versions(build, postgre
     with contextlib.suppress(pytest.skip.Exception):
         environments.append(current_librdkafka())
     for environment in environments:
-        pods = ReplicatedPods(build, postgres, cluster, tmp_path_factory.mktemp("pods"))
+        pods = FullPods(build, postgres, cluster, tmp_path_factory.mktemp("pods"), program="holdfast-test", replicas=3)
         request.addfinalizer(pods.close)
-        pods.start(**environment)
+        start(pods, **environment)
         installations.append(pods)
 
     with load(cluster.bootstrap, [pods.topic("tasks") for pods in installations]) as tasks:
         for node in brokers:
             for pods in installations:
-                pods.await_published(f"t{len(tasks):05}")
-            wait_until(pods.in_sync, 180, "all replicas are in sync", every=0.5)
+                await_published(pods, f"t{len(tasks):05}")
+            wait_until(lambda: in_sync(installations[0]), 180, "all replicas are in sync", every=0.5)
             node.stop(patience=120)
             node.start()
 
     for pods, environment in zip(installations, environments, strict=True):
         for task in tasks:
-            pods.await_published(task)
-        assert pods.published(len(tasks)) == tasks
+            await_published(pods, task)
+        assert published(pods, len(tasks)) == tasks
         [pod] = pods.processes
         assert environment.get("LD_LIBRARY_PATH", "") + "/librdkafka.so" in Path(f"/proc/{pod.pid}/maps").read_text()

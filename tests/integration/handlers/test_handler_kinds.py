@@ -68,40 +68,42 @@ class Service:
         self.loop.call_soon_threadsafe(self.loop.stop)
 
 
-class Site(Sealed):
-    log_level = "info"
+def configure(site, name, handlers):
+    text = (
+        f"[ingest]\nenabled = {str(name == 'pod').lower()}\n[key.k]\nfile = {site.folder}/k\n[encryption]\nwrite_key = k\n"
+        "program_output = false\n"
+    )
+    text += f"[pool]\nmax_running = {2 * CROWD}\ngrace_ms = 0\n[lease]\nheartbeat_ms = 500\n"
+    text += "ttl_ms = 2m\nheartbeat_timeout_ms = 30s\n"
+    for handler, options in handlers.items():
+        text += f"[handler.{handler}]\nretry_ms = 10\nmask = /card\n{options}\n"
+    return site.write_config(text, name, site.boss_dsn)
 
-    def configure(self, name, handlers):
-        text = (
-            f"[ingest]\nenabled = {str(name == 'pod').lower()}\n[key.k]\nfile = {self.folder}/k\n[encryption]\nwrite_key = k\n"
-            "program_output = false\n"
-        )
-        text += f"[pool]\nmax_running = {2 * CROWD}\ngrace_ms = 0\n[lease]\nheartbeat_ms = 500\n"
-        text += "ttl_ms = 2m\nheartbeat_timeout_ms = 30s\n"
-        for handler, options in handlers.items():
-            text += f"[handler.{handler}]\nretry_ms = 10\nmask = /card\n{options}\n"
-        return self.write_config(text, name, self.boss_dsn)
 
-    def file(self, name):
-        return Path(self.folder, name)
+def file(site, name):
+    return Path(site.folder, name)
 
-    def begin(self, handler, script=None, attempts=1, **value):
-        task = uuid.uuid4().hex
-        if script:
-            self.file(task).write_text(script)
-        self.db.submit({"task": task, "handler": handler, "input": value, "max_attempts": attempts})
-        return task
 
-    def result(self, task, status):
-        self.await_run(task, status)
-        run = json.loads(self.command(self.conf, "show", task, "--json"))["runs"][-1]
-        return run["output" if status == "succeeded" else "failure"]
+def begin(site, handler, script=None, attempts=1, **value):
+    task = uuid.uuid4().hex
+    if script:
+        file(site, task).write_text(script)
+    site.db.submit({"task": task, "handler": handler, "input": value, "max_attempts": attempts})
+    return task
 
-    def output(self, *arguments, **options):
-        return self.result(self.begin(*arguments, **options), "succeeded")
 
-    def failure(self, *arguments, **options):
-        return self.result(self.begin(*arguments, **options), "failed")
+def result(site, task, status):
+    site.await_run(task, status)
+    run = json.loads(site.command(site.conf, "show", task, "--json"))["runs"][-1]
+    return run["output" if status == "succeeded" else "failure"]
+
+
+def output_of(site, *arguments, **options):
+    return result(site, begin(site, *arguments, **options), "succeeded")
+
+
+def failure_of(site, *arguments, **options):
+    return result(site, begin(site, *arguments, **options), "failed")
 
 
 def build_plugins(build, folder):
@@ -117,19 +119,19 @@ def build_plugins(build, folder):
 
 
 @pytest.fixture(scope="module")
-def site(build, postgres, kafka, tmp_path_factory):
+def site(new_site, build, tmp_path_factory):
     folder = tmp_path_factory.mktemp("kinds")
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (min(hard, max(soft, 2 * CROWD)), hard))
     build_plugins(build, folder)
     with contextlib.ExitStack() as stack:
-        made = stack.enter_context(contextlib.closing(Site(build, postgres, kafka, folder)))
+        made = stack.enter_context(new_site(folder, Sealed, log_level="info"))
         made.service = stack.enter_context(contextlib.closing(Service()))
         made.reserved = stack.enter_context(socket.socket())  # refuses connections until the example listens
         made.reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         made.reserved.bind(("127.0.0.1", 0))
         made.key("k")
-        made.file("secret").write_text(SECRET + "\n")
+        file(made, "secret").write_text(SECRET + "\n")
         made.shell = f"kind = command\ncommand = cd {folder} && sh ./$HOLDFAST_TASK_ID"
         python = f"command = {sys.executable} -S {HERE}/kinds_handler.py\nprocesses = 1"
         http = f"kind = http\nsecret_file = {folder}/secret\nurl = http://127.0.0.1:"
@@ -151,7 +153,7 @@ def site(build, postgres, kafka, tmp_path_factory):
             "silent": plugin + "silent",
             "spins": plugin + "spins\ntimeout_ms = 50",
         }
-        made.conf = made.configure("pod", handlers)
+        made.conf = configure(made, "pod", handlers)
         pod = made.full_pod(made.conf, PRIVATE="not inherited")
         yield made
         made.end_pods()
@@ -171,75 +173,75 @@ def site(build, postgres, kafka, tmp_path_factory):
     ids=["json", "text", "empty", "binary", "background", "flood"],
 )
 def test_command_output(site, script, output):
-    assert site.output("shell", script, text="$(false) " * 30000) == output
+    assert output_of(site, "shell", script, text="$(false) " * 30000) == output
 
 
 def test_a_command_can_keep_a_large_output(site):
-    assert site.output("shell_keep", "printf %600000s") == " " * 600_000
-    failure = site.failure("shell_keep", "echo ran >> flooded; head -c 17000000 /dev/zero", attempts=2)
-    assert (failure["reason"], site.file("flooded").read_text()) == ("invalid_result", "ran\n")
+    assert output_of(site, "shell_keep", "printf %600000s") == " " * 600_000
+    failure = failure_of(site, "shell_keep", "echo ran >> flooded; head -c 17000000 /dev/zero", attempts=2)
+    assert (failure["reason"], file(site, "flooded").read_text()) == ("invalid_result", "ran\n")
 
 
 def test_failed_command_is_retried_and_reports_the_end_of_stderr(site):
-    failure = site.failure("shell", "printf '%99999s' end$HOLDFAST_FAILURES >&2; echo out; exit 7", attempts=2)
+    failure = failure_of(site, "shell", "printf '%99999s' end$HOLDFAST_FAILURES >&2; echo out; exit 7", attempts=2)
     assert (failure["exit_code"], failure["stdout"], failure["stderr"]) == (7, "out\n", "end1".rjust(4096))
 
 
 def test_secret_across_the_start_of_the_excerpt_is_masked(site):
-    failure = site.failure("shell", f"printf '{CARD}%4090s' '' >&2; exit 1", card={"number": CARD})
+    failure = failure_of(site, "shell", f"printf '{CARD}%4090s' '' >&2; exit 1", card={"number": CARD})
     assert failure["stderr"].strip() == "[masked]"
 
 
 def test_command_that_exits_cleanly_after_its_timeout_fails(site):
-    assert site.failure("shell_short", "trap 'exit 0' TERM; sleep 600 & wait")["reason"] == "timeout"
+    assert failure_of(site, "shell_short", "trap 'exit 0' TERM; sleep 600 & wait")["reason"] == "timeout"
 
 
 def test_cancelled_command_can_clean_up(site):
-    task = site.begin("shell", "trap 'sleep 0.2; touch cleaned' TERM; sleep 600 & touch started; wait")
-    wait_until(site.file("started").exists, 60, "the command starts")
+    task = begin(site, "shell", "trap 'sleep 0.2; touch cleaned' TERM; sleep 600 & touch started; wait")
+    wait_until(file(site, "started").exists, 60, "the command starts")
     site.command(site.conf, "cancel", task)
-    wait_until(site.file("cleaned").exists, 60, "the trap runs")
+    wait_until(file(site, "cleaned").exists, 60, "the trap runs")
     assert site.run_status(task).status == "cancelled"
 
 
 def test_shutdown_kills_a_command_and_uses_no_attempt(site):
-    config = site.configure("second", {"moved": site.shell})
-    task = site.begin("moved", "trap '' TERM; mkdir began && sleep 600; echo again")
+    config = configure(site, "second", {"moved": site.shell})
+    task = begin(site, "moved", "trap '' TERM; mkdir began && sleep 600; echo again")
     pod = site.full_pod(config)
-    wait_until(site.file("began").exists, 60, "the command starts")
+    wait_until(file(site, "began").exists, 60, "the command starts")
     pod.terminate()
     assert pod.wait(60) == 0
     site.full_pod(config)
-    assert site.result(task, "succeeded") == "again"
+    assert result(site, task, "succeeded") == "again"
 
 
 def test_a_process_that_closed_its_input_gets_no_further_run(site):
     decision = json.dumps({"decision": "succeed", "output": "once"})
-    site.file("closes.sh").write_text(f"read line; exec <&-; echo '{decision}'; sleep 600")
-    options = f"kind = exec\nprocesses = 1\ncommand = exec sh {site.file('closes.sh')}"
-    pod = site.full_pod(site.configure("closes", {"closes": options}))
-    assert [site.output("closes") for _ in range(2)] == ["once", "once"]
+    file(site, "closes.sh").write_text(f"read line; exec <&-; echo '{decision}'; sleep 600")
+    options = f"kind = exec\nprocesses = 1\ncommand = exec sh {file(site, 'closes.sh')}"
+    pod = site.full_pod(configure(site, "closes", {"closes": options}))
+    assert [output_of(site, "closes") for _ in range(2)] == ["once", "once"]
     pod.terminate()
     assert pod.wait(60) == 0
 
 
 @pytest.mark.full
 def test_a_process_that_never_reads_its_replies_is_killed(site):
-    site.file("floods.sh").write_text("""read line; exec yes '{"progress": 1}'""")
-    options = f"kind = exec\nprocesses = 1\ncommand = exec sh {site.file('floods.sh')}"
-    pod = site.full_pod(site.configure("floods", {"floods": options}))
-    assert "4 MiB of replies unread" in json.dumps(site.failure("floods"))
+    file(site, "floods.sh").write_text("""read line; exec yes '{"progress": 1}'""")
+    options = f"kind = exec\nprocesses = 1\ncommand = exec sh {file(site, 'floods.sh')}"
+    pod = site.full_pod(configure(site, "floods", {"floods": options}))
+    assert "4 MiB of replies unread" in json.dumps(failure_of(site, "floods"))
     pod.terminate()
     assert pod.wait(60) == 0
 
 
 @pytest.mark.full
 def test_a_pod_whose_log_is_not_read_still_exits(site):
-    os.mkfifo(log := site.file("unread"))
+    os.mkfifo(log := file(site, "unread"))
     with log.open("r+b", buffering=0) as held:
-        config = site.configure("unread", {"loud": "kind = command\ncommand = yes >&2"})
+        config = configure(site, "unread", {"loud": "kind = command\ncommand = yes >&2"})
         pod = site.full_pod(config, HOLDFAST_LOG_FILE=str(log))
-        site.begin("loud")
+        begin(site, "loud")
         wait_until(lambda: not select.select([], [held], [], 0)[1], 60, "the log is full")
         pod.terminate()
         assert pod.wait(90) == -signal.SIGKILL
@@ -250,25 +252,25 @@ def thread_count(pod):
 
 
 def test_200_handlers_share_threads_and_a_slow_one_blocks_only_itself(site):
-    http = f"kind = http\nsecret_file = {site.file('secret')}\nurl = http://127.0.0.1:{site.service.port}"
-    plugin = f"kind = plugin\nlibrary = {site.file('plugin/primes.so')}"
+    http = f"kind = http\nsecret_file = {file(site, 'secret')}\nurl = http://127.0.0.1:{site.service.port}"
+    plugin = f"kind = plugin\nlibrary = {file(site, 'plugin/primes.so')}"
     program = f"command = {sys.executable} -S {HERE}/kinds_handler.py"
     kinds = {"command": site.shell, "http": http, "plugin": plugin, "exec": program}
     handlers = {f"{kind}{n}": options for kind, options in kinds.items() for n in range(50)}
     handlers["command0"] += "\nprocesses = 20"
-    pod = site.full_pod(site.configure("many", handlers))
-    gate = site.file("gate")
+    pod = site.full_pod(configure(site, "many", handlers))
+    gate = file(site, "gate")
     os.mkfifo(gate)
-    slow = [site.begin("command0", "touch slow-$HOLDFAST_TASK_ID; true < gate") for _ in range(22)]
+    slow = [begin(site, "command0", "touch slow-$HOLDFAST_TASK_ID; true < gate") for _ in range(22)]
 
     def started():
         return len(list(Path(site.folder).glob("slow-*")))
 
     wait_until(lambda: started() >= 20, 60, "the slow handler uses all of its slots")
-    assert site.output("command49", "echo fast") == "fast"
-    assert site.output("exec49", mode="prints") == "prints"
-    assert site.output("plugin49", limit=100) == 25
-    site.await_run(site.begin("http49"), "succeeded")
+    assert output_of(site, "command49", "echo fast") == "fast"
+    assert output_of(site, "exec49", mode="prints") == "prints"
+    assert output_of(site, "plugin49", limit=100) == 25
+    site.await_run(begin(site, "http49"), "succeeded")
     assert started() == 20
     assert thread_count(pod) < 64
 
@@ -281,36 +283,36 @@ def test_200_handlers_share_threads_and_a_slow_one_blocks_only_itself(site):
 
 @pytest.mark.parametrize(("handler", "output"), [("script", "saved"), ("quiet", {})])
 def test_script_without_a_kind_runs_once(site, handler, output):
-    assert site.output(handler, attempts=3) == output
-    assert site.file(handler).read_text() == "once\n"
+    assert output_of(site, handler, attempts=3) == output
+    assert file(site, handler).read_text() == "once\n"
 
 
 def test_explicit_exec_needs_a_decision(site):
-    assert "set kind = command" in site.failure("strict")["detail"]
+    assert "set kind = command" in failure_of(site, "strict")["detail"]
 
 
 @pytest.mark.parametrize("mode", ["prints", "no_newline"])
 def test_exec_tolerates(site, mode):
-    assert site.output("python", mode=mode) == mode
+    assert output_of(site, "python", mode=mode) == mode
     assert mode != "prints" or "plain text" in site.logs()
 
 
 @pytest.mark.parametrize(("mode", "hint"), [("no_flush", "flush"), ("reads_all", "input stays open")])
 def test_exec_timeout_names_the_usual_causes(site, mode, hint):
-    assert hint in site.failure("python_short", mode=mode)["detail"]
+    assert hint in failure_of(site, "python_short", mode=mode)["detail"]
 
 
 def test_exec_keeps_an_early_signal(site):
-    task = site.begin("python", mode="waits_late")
+    task = begin(site, "python", mode="waits_late")
     for name in ("go", "first"):
         site.command(site.conf, "signal", task, name)
-    assert site.result(task, "succeeded") == "waits_late"
+    assert result(site, task, "succeeded") == "waits_late"
 
 
 def test_traceback_is_shown_published_masked_and_encrypted(site):
-    site.output("python", mode="prints")
-    task = site.begin("python", mode="raises", card=CARD)
-    failure = site.result(task, "failed")
+    output_of(site, "python", mode="prints")
+    task = begin(site, "python", mode="raises", card=CARD)
+    failure = result(site, task, "failed")
     assert failure["stderr"].startswith(f"stderr of {task}\nTraceback")
     assert "stdout" not in failure
     assert "\n    | ValueError: declined: [masked]\n" in site.command(site.conf, "show", task)
@@ -325,19 +327,19 @@ def test_traceback_is_shown_published_masked_and_encrypted(site):
 
 
 def test_http_example_gets_its_runs_once_it_is_reachable(site):
-    task = site.begin("greet", name="Ada")
+    task = begin(site, "greet", name="Ada")
     wait_until(lambda: "cannot reach handler.greet.url" in site.logs(), 60, "the log names the cause")
     command = [sys.executable, Path(ROOT, "examples/http_handler/service.py"), str(site.reserved.getsockname()[1])]
     with subprocess.Popen(command, env=os.environ | {"GREET_SECRET": SECRET}) as service:
         try:
-            assert site.result(task, "succeeded") == "Hello, Ada"
-            assert "KeyError: 'name'" in site.failure("greet")["response"]
+            assert result(site, task, "succeeded") == "Hello, Ada"
+            assert "KeyError: 'name'" in failure_of(site, "greet")["response"]
         finally:
             service.kill()
 
 
 def test_http_request_is_signed_and_ends_on_cancellation(site):
-    task = site.begin("web", hang=True)
+    task = begin(site, "web", hang=True)
     [(headers, body)] = wait_until(lambda: site.service.requests.get(task), 60, "the request arrives")
     assert is_authentic(SECRET, headers, body)
     assert not is_authentic(SECRET, headers, body + b" ")
@@ -359,30 +361,30 @@ def test_http_request_is_signed_and_ends_on_cancellation(site):
     ],
 )
 def test_http_failures(site, order, expected):
-    assert site.failure("web_short" if "hang" in order else "web", **order).items() >= expected.items()
+    assert failure_of(site, "web_short" if "hang" in order else "web", **order).items() >= expected.items()
 
 
 def test_http_retry_after_delays_the_next_attempt(site):
-    task = site.begin("web", attempts=2, status=429, header="Retry-After: 2\r\n")
-    assert site.result(task, "failed")["status"] == 429
+    task = begin(site, "web", attempts=2, status=429, header="Retry-After: 2\r\n")
+    assert result(site, task, "failed")["status"] == 429
     first, second = (int(headers["webhook-timestamp"]) for headers, _ in site.service.requests[task])
     assert second - first >= 2
 
 
 def test_plugin_example_counts_across_steps(site):
-    assert site.output("primes", limit=250000) == 22044
+    assert output_of(site, "primes", limit=250000) == 22044
 
 
 def test_plugin_failures(site):
-    assert site.failure("fails", card=CARD) == {"reason": "plugin_failed", "detail": '{"card":"[masked]"}'}
-    assert "without calling decide()" in site.failure("silent")["detail"]
-    assert site.failure("spins")["reason"] == "timeout"
+    assert failure_of(site, "fails", card=CARD) == {"reason": "plugin_failed", "detail": '{"card":"[masked]"}'}
+    assert "without calling decide()" in failure_of(site, "silent")["detail"]
+    assert failure_of(site, "spins")["reason"] == "timeout"
 
 
 @pytest.mark.parametrize(("library", "error"), [("missing.so", "missing.so"), ("faulty.so", "licence file not found")])
 def test_pod_does_not_start_with_a_broken_plugin(site, library, error):
-    options = f"kind = plugin\nlibrary = {site.file(library)}\nargument = refuses"
-    assert site.full_pod(site.configure("broken", {"broken": options})).wait(60) > 0
+    options = f"kind = plugin\nlibrary = {file(site, library)}\nargument = refuses"
+    assert site.full_pod(configure(site, "broken", {"broken": options})).wait(60) > 0
     assert error in site.logs()
 
 

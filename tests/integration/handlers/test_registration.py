@@ -2,7 +2,6 @@
 
 import contextlib
 
-from tests.lib.installation import FullPods
 from tests.lib.stack import wait_until
 
 CONFIG = """
@@ -16,8 +15,8 @@ command = true
 """
 
 
-def test_a_failed_registration_loses_no_hook(build, postgres, kafka, tmp_path):
-    with FullPods(build, postgres, kafka, tmp_path) as site, contextlib.closing(site.db.another()) as holder:
+def test_a_failed_registration_loses_no_hook(new_site, tmp_path):
+    with new_site(tmp_path) as site, contextlib.closing(site.db.another()) as holder:
         [run] = site.db.submit(task="t", handler="job", max_attempts=1)
         holder.begin()
         holder.sql("LOCK @schema@.registry IN EXCLUSIVE MODE")

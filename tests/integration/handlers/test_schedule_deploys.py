@@ -1,19 +1,18 @@
 """A declared schedule through a rolling deploy, a rollback and its removal, on real pods."""
 
-import contextlib
 import itertools
 import re
 from datetime import datetime
 
 import pytest
 
-from tests.lib.installation import STALL_TOLERANT, FullPods
+from tests.lib.installation import STALL_TOLERANT
 from tests.lib.stack import wait_until
 
 
 @pytest.fixture(scope="module")
-def pods(build, postgres, kafka, tmp_path_factory):
-    with contextlib.closing(FullPods(build, postgres, kafka, tmp_path_factory.mktemp("schedules"))) as made:
+def pods(new_site, tmp_path_factory):
+    with new_site(tmp_path_factory.mktemp("schedules")) as made:
         yield made
 
 

@@ -32,53 +32,57 @@ for line in sys.stdin:
 """
 
 
-class Cluster(FullPods):
-    program = "holdfast-test"
+def path(site, name):
+    return pathlib.Path(site.folder, name)
 
-    def path(self, name):
-        return pathlib.Path(self.folder, name)
 
-    def start(self, lease="heartbeat_timeout_ms = 30000", extra="", dsn=None):
-        port = free_port()
-        config = self.write_config(
-            f"[admin]\nlisten = {HOST}:{port}\n[ingest]\nenabled = false\n[lease]\nttl_ms = 600000\n{lease}\n"
-            f"[handler.wait]\nkind = exec\ncommand = {sys.executable} {self.path('handler.py')}\n{extra}",
-            f"p{len(self.processes) + 1}",
-            dsn,
-        )
-        pod = self.full_pod(config, HOLDFAST_STOP_DIR=self.stops)
-        pod.port, pod.config = port, config
-        wait_until(lambda: readiness(pod) == 200, 60, "the pod is ready")
-        return pod
+def start(site, lease="heartbeat_timeout_ms = 30000", extra="", dsn=None):
+    port = free_port()
+    config = site.write_config(
+        f"[admin]\nlisten = {HOST}:{port}\n[ingest]\nenabled = false\n[lease]\nttl_ms = 600000\n{lease}\n"
+        f"[handler.wait]\nkind = exec\ncommand = {sys.executable} {path(site, 'handler.py')}\n{extra}",
+        f"p{len(site.processes) + 1}",
+        dsn,
+    )
+    pod = site.full_pod(config, HOLDFAST_STOP_DIR=site.stops)
+    pod.port, pod.config = port, config
+    wait_until(lambda: readiness(pod) == 200, 60, "the pod is ready")
+    return pod
 
-    def begin_step(self):
-        self.db.submit(task="t", handler="wait", input={"log": str(self.path("starts")), "until": str(self.path("go"))})
-        wait_until(self.starts, 60, "the step starts")
 
-    def starts(self):
-        return [int(epoch) for epoch in self.path("starts").read_text().split()]
+def begin_step(site):
+    site.db.submit(task="t", handler="wait", input={"log": str(path(site, "starts")), "until": str(path(site, "go"))})
+    wait_until(lambda: starts(site), 60, "the step starts")
 
-    def finish(self):
-        self.path("go").touch()
-        self.await_run("t", "succeeded")
 
-    def lease(self):
-        return self.db.run(self.run_status("t").run_id)
+def starts(site):
+    return [int(epoch) for epoch in path(site, "starts").read_text().split()]
 
-    def terminate(self, name):
-        assert self.db.sql(
-            "SELECT pg_terminate_backend(pid) FROM pg_stat_activity"
-            " WHERE datname = current_database() AND application_name LIKE %s",
-            name,
-        )
 
-    def assert_no_takeover(self):
-        """Kills a further pod: once that is detected, earlier disconnects have been judged too."""
-        self.start()
-        self.start().kill()
-        wait_until(lambda: f'"dead_pod":"p{len(self.processes)}"' in self.logs(), 60, "the last pod is declared dead")
-        assert '"dead_pod":"p1"' not in self.logs()
-        assert (self.lease().epoch, self.lease().ran_out, self.starts()) == (1, False, [1])
+def finish(site):
+    path(site, "go").touch()
+    site.await_run("t", "succeeded")
+
+
+def lease_of(site):
+    return site.db.run(site.run_status("t").run_id)
+
+
+def terminate(site, name):
+    assert site.db.sql(
+        "SELECT pg_terminate_backend(pid) FROM pg_stat_activity"
+        " WHERE datname = current_database() AND application_name LIKE %s",
+        name,
+    )
+
+
+def assert_no_takeover(site):
+    """Kills a further pod: once that is detected, earlier disconnects have been judged too."""
+    start(site)
+    start(site).kill()
+    wait_until(lambda: f'"dead_pod":"p{len(site.processes)}"' in site.logs(), 60, "the last pod is declared dead")
+    assert '"dead_pod":"p1"' not in site.logs()
+    assert (lease_of(site).epoch, lease_of(site).ran_out, starts(site)) == (1, False, [1])
 
 
 def readiness(pod):
@@ -100,41 +104,40 @@ def server():
 
 @pytest.fixture
 def cluster(build, server, kafka, tmp_path):
-    made = Cluster(build, server, kafka, tmp_path)
-    made.path("handler.py").write_text(HANDLER)
-    made.path("starts").touch()
-    yield made
-    made.close()
+    with FullPods(build, server, kafka, tmp_path, program="holdfast-test") as made:
+        path(made, "handler.py").write_text(HANDLER)
+        path(made, "starts").touch()
+        yield made
 
 
 @pytest.mark.full_cases("started later")
 @pytest.mark.parametrize("successor", ["running", "started later"])
 def test_a_killed_pod_is_taken_over(cluster, successor):
-    first = cluster.start()
-    cluster.begin_step()
+    first = start(cluster)
+    begin_step(cluster)
     if successor == "running":
-        cluster.start()
+        start(cluster)
     first.kill()
     if successor == "started later":
-        cluster.start()
-    wait_until(lambda: cluster.starts() == [1, 2], 60, "the step restarts")
-    cluster.finish()
+        start(cluster)
+    wait_until(lambda: starts(cluster) == [1, 2], 60, "the step restarts")
+    finish(cluster)
     wait_until(lambda: not cluster.db.events(), 60, "the result is published")
 
 
 def test_a_frozen_pod_keeps_its_lease(cluster):
-    first = cluster.start()
-    cluster.begin_step()
+    first = start(cluster)
+    begin_step(cluster)
     freeze(first.pid)
-    cluster.assert_no_takeover()
+    assert_no_takeover(cluster)
 
 
 @pytest.mark.full
 def test_early_takeover_can_be_disabled(cluster):
-    first = cluster.start("takeover_grace_ms = 0\nheartbeat_timeout_ms = 30000")
-    cluster.begin_step()
+    first = start(cluster, "takeover_grace_ms = 0\nheartbeat_timeout_ms = 30000")
+    begin_step(cluster)
     first.kill()
-    cluster.assert_no_takeover()
+    assert_no_takeover(cluster)
 
 
 @pytest.mark.full_cases("True")
@@ -149,17 +152,17 @@ def test_a_pod_behind_a_pooler_keeps_its_lease(cluster, server, monkeypatch, dec
     monkeypatch.setattr(server, "database", cluster.db.one("SELECT current_database()"))
     with (Pooler if declared else SessionPooler)(server) as pooler:
         dsn = f"postgresql://postgres@{HOST}:{pooler.port}/{server.database}"
-        first = cluster.start(extra=f"[postgres]\npooler = {json.dumps(declared)}\n", dsn=dsn)
-        cluster.begin_step()
+        first = start(cluster, extra=f"[postgres]\npooler = {json.dumps(declared)}\n", dsn=dsn)
+        begin_step(cluster)
         first.kill()
-    cluster.assert_no_takeover()
+    assert_no_takeover(cluster)
 
 
 @pytest.mark.full
 @pytest.mark.parametrize("how", ["restart", "backend crash"])
 def test_a_database_restart_is_not_the_death_of_a_pod(cluster, server, how):
-    first = cluster.start()
-    cluster.begin_step()
+    first = start(cluster)
+    begin_step(cluster)
     freeze(first.pid)  # stands for a pod that is slow to reconnect
     if how == "restart":
         server.restart()
@@ -167,26 +170,26 @@ def test_a_database_restart_is_not_the_death_of_a_pod(cluster, server, how):
         os.kill(cluster.db.one("SELECT pg_backend_pid()"), signal.SIGKILL)
         wait_until(lambda: "reinitializing" in server.log_tail(200) and server.ready(), 60, "crash recovery")
     cluster.reconnect()
-    cluster.assert_no_takeover()
+    assert_no_takeover(cluster)
 
 
 @pytest.mark.full
 @pytest.mark.parametrize("when", ["idle", "renewing"])
 def test_terminated_connections_do_not_stop_a_step(cluster, when):
     heartbeat_ms = 200 if when == "renewing" else 200000
-    cluster.start(f"heartbeat_ms = {heartbeat_ms}\nheartbeat_timeout_ms = 30000")
-    cluster.begin_step()
+    start(cluster, f"heartbeat_ms = {heartbeat_ms}\nheartbeat_timeout_ms = 30000")
+    begin_step(cluster)
     if when == "renewing":
         cluster.arm("heart.before_renew", "hold")
         cluster.await_reached("heart.before_renew")
-    before = cluster.lease().expires_at
-    cluster.terminate("holdfast %")
+    before = lease_of(cluster).expires_at
+    terminate(cluster, "holdfast %")
     if when == "renewing":
         cluster.disarm("heart.before_renew", "hold")
-    wait_until(lambda: cluster.lease().expires_at > before, 60, "the lease is renewed")
-    cluster.assert_no_takeover()
-    cluster.finish()
-    assert cluster.starts() == [1]
+    wait_until(lambda: lease_of(cluster).expires_at > before, 60, "the lease is renewed")
+    assert_no_takeover(cluster)
+    finish(cluster)
+    assert starts(cluster) == [1]
     assert "heartbeat.unconfirmed" not in cluster.logs()
 
 
@@ -198,19 +201,19 @@ def limit_connections(cluster, limit):
 
 @pytest.mark.full
 def test_a_step_is_stopped_when_reconnecting_fails(cluster):
-    pod = cluster.start("heartbeat_ms = 200\nheartbeat_timeout_ms = 500")
-    cluster.begin_step()
+    pod = start(cluster, "heartbeat_ms = 200\nheartbeat_timeout_ms = 500")
+    begin_step(cluster)
     limit_connections(cluster, 0)
-    cluster.terminate("holdfast heart %")
+    terminate(cluster, "holdfast heart %")
     wait_until(lambda: "heartbeat.unconfirmed" in cluster.logs() and readiness(pod) == 503, 60, "the step is stopped")
     limit_connections(cluster, -1)
-    cluster.finish()
+    finish(cluster)
 
 
 @pytest.mark.full
 def test_a_pod_takes_only_work_that_it_can_record(cluster):
     remote = cluster.remote()
-    pod = cluster.start(extra=section("pay", remote.url + "/pay") + "[dispatch]\ninterval_ms = 50\n")
+    pod = start(cluster, extra=section("pay", remote.url + "/pay") + "[dispatch]\ninterval_ms = 50\n")
 
     def register(task):
         [run] = cluster.db.acquire("test/1", cluster.db.submit(task=task, handler="elsewhere")[0].run_id)
@@ -219,15 +222,15 @@ def test_a_pod_takes_only_work_that_it_can_record(cluster):
     limit_connections(cluster, 0)
     cluster.await_status(register("connected"), "succeeded")
 
-    cluster.terminate("holdfast dispatch settle %")
+    terminate(cluster, "holdfast dispatch settle %")
     wait_until(lambda: readiness(pod) == 503, 60, "the pod is not ready")
-    cluster.terminate("holdfast heart %")
+    terminate(cluster, "holdfast heart %")
     wait_until(lambda: "heartbeat.disconnected" in cluster.logs(), 60, "the heartbeat connection is lost")
     waiting = register("disconnected")
     cluster.hint(waiting)
     cluster.db.submit(task="t", handler="plan", input={"steps": []})
     time.sleep(1)  # the length of the fault: several polling intervals
-    assert (cluster.db.operation(waiting).status, cluster.lease().epoch) == ("prepared", 0)
+    assert (cluster.db.operation(waiting).status, lease_of(cluster).epoch) == ("prepared", 0)
 
     limit_connections(cluster, -1)
     cluster.await_status(waiting, "succeeded")
@@ -238,7 +241,7 @@ def test_a_pod_takes_only_work_that_it_can_record(cluster):
 
 @pytest.mark.full
 def test_doctor_reports_the_connections_of_a_pod(cluster):
-    pod = cluster.start(extra=section("pay", cluster.remote().url))
+    pod = start(cluster, extra=section("pay", cluster.remote().url))
     done = subprocess.run(
         [pod.args[0], "doctor", "-c", pod.config], capture_output=True, text=True, timeout=120, check=False
     )

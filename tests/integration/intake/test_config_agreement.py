@@ -7,7 +7,7 @@ import subprocess
 import pytest
 from confluent_kafka import Producer
 
-from tests.lib.installation import STALL_TOLERANT, FullPods
+from tests.lib.installation import STALL_TOLERANT
 from tests.lib.pod import Pod
 from tests.lib.stack import freeze, wait_until
 
@@ -26,8 +26,8 @@ filter_value = {0}
 
 
 @pytest.fixture
-def site(build, postgres, kafka, tmp_path):
-    with FullPods(build, postgres, kafka, tmp_path) as made:
+def site(new_site, tmp_path):
+    with new_site(tmp_path) as made:
         yield made
 
 

@@ -135,8 +135,8 @@ def registry():
 
 
 @pytest.fixture(scope="module")
-def pods(build, postgres, kafka, registry, tmp_path_factory):
-    with contextlib.closing(FormatPods(build, postgres, kafka, tmp_path_factory.mktemp("debezium"))) as made:
+def pods(new_site, registry, tmp_path_factory):
+    with new_site(tmp_path_factory.mktemp("debezium"), FormatPods) as made:
         made.start(SOURCES.format(url=registry.url, prefix=made.prefix), "public.orders", "bills")
         yield made
 

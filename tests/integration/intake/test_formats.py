@@ -88,26 +88,27 @@ def text(value):
     return bytes([2 * len(value)]) + value.encode()
 
 
-class Pods(FormatPods):
-    def serialize(self, schema, value, field=MessageField.VALUE, headers=None, **options):
-        if headers is not None:
-            options["schema.id.serializer"] = header_schema_id_serializer
-        schema = schema if isinstance(schema, Schema) else json.dumps(schema)
-        serializer = AvroSerializer(self.client, schema, conf=options)
-        return serializer(value, SerializationContext(self.topic("events"), field, headers))
+def serialize(site, schema, value, field=MessageField.VALUE, headers=None, **options):
+    if headers is not None:
+        options["schema.id.serializer"] = header_schema_id_serializer
+    schema = schema if isinstance(schema, Schema) else json.dumps(schema)
+    serializer = AvroSerializer(site.client, schema, conf=options)
+    return serializer(value, SerializationContext(site.topic("events"), field, headers))
 
-    def new_schema(self):
-        return self.registry.add("s", record(f"R{uuid.uuid4().hex}", id="string"))
 
-    def waiting(self):
-        found = re.findall(r"^holdfast_schema_waiting_partitions\S* (\S+)", self.get("/metrics"), re.MULTILINE)
-        return sum(map(float, found))
+def new_schema(site):
+    return site.registry.add("s", record(f"R{uuid.uuid4().hex}", id="string"))
+
+
+def waiting(site):
+    found = re.findall(r"^holdfast_schema_waiting_partitions\S* (\S+)", site.get("/metrics"), re.MULTILINE)
+    return sum(map(float, found))
 
 
 @pytest.fixture(scope="module")
-def pods(build, postgres, kafka, tmp_path_factory):
+def pods(new_site, tmp_path_factory):
     folder = tmp_path_factory.mktemp("formats")
-    with contextlib.closing(Registry()) as registry, contextlib.closing(Pods(build, postgres, kafka, folder)) as made:
+    with contextlib.closing(Registry()) as registry, new_site(folder, FormatPods) as made:
         made.registry, made.client = registry, SchemaRegistryClient({"url": registry.url})
         made.password = folder / "password"
         made.password.write_text("s3:cret\n")
@@ -152,7 +153,7 @@ def test_every_type_keeps_its_value(pods):
         "chain": (record("Link", rest=["null", "Link"]), *[{"rest": {"rest": None}}] * 2),
     }
     schema, sent, expected = ({name: case[i] for name, case in cases.items()} for i in range(3))
-    pods.send("events", pods.serialize(record("All", **schema), sent), headers={"content-type": "application/avro"})
+    pods.send("events", serialize(pods, record("All", **schema), sent), headers={"content-type": "application/avro"})
     assert pods.input("types-é") == expected
 
 
@@ -167,7 +168,7 @@ def test_random_decimals_and_timestamps_are_exact(pods):
         moments={"type": "array", "items": logical("long", "timestamp-micros")},
     )
     decimals = [Decimal(f"{number}e-7") for number in numbers]
-    pods.send("events", pods.serialize(schema, {"id": "random", "numbers": decimals, "moments": moments}))
+    pods.send("events", serialize(pods, schema, {"id": "random", "numbers": decimals, "moments": moments}))
     found = pods.input("random")
     assert found["numbers"] == [f"{number:f}" for number in decimals]
     assert [datetime.fromisoformat(moment) for moment in found["moments"]] == moments
@@ -178,8 +179,8 @@ def test_selectors_read_the_decoded_key_and_value(pods, place):
     status = {"type": "enum", "name": "Status", "symbols": ["NEW", "PAID"]}
     for number, state in enumerate(["NEW", "PAID"]):
         headers = [] if place == "header" else None
-        key = pods.serialize(record("Key", id="string"), {"id": f"{place}{number}"}, MessageField.KEY, headers)
-        value = pods.serialize(record("Order", status=status), {"status": state}, headers=headers)
+        key = serialize(pods, record("Key", id="string"), {"id": f"{place}{number}"}, MessageField.KEY, headers)
+        value = serialize(pods, record("Order", status=status), {"status": state}, headers=headers)
         pods.send("keyed", value, key=key, headers=headers)
     pods.send("keyed", None, key=b"\0\0\1\0\0")
     assert pods.input(f"key-{place}1") == {"status": "PAID"}
@@ -187,8 +188,8 @@ def test_selectors_read_the_decoded_key_and_value(pods, place):
 
 
 def test_an_avro_number_is_the_key_of_a_keyed_event(pods):
-    value = pods.serialize(record("Settled", ok="boolean"), {"ok": True})
-    pods.send("settled", value, key=pods.serialize("long", 2**62 + 1, MessageField.KEY))
+    value = serialize(pods, record("Settled", ok="boolean"), {"ok": True})
+    pods.send("settled", value, key=serialize(pods, "long", 2**62 + 1, MessageField.KEY))
     wait_until(lambda: str(2**62 + 1) in pods.cli("event", "list", "--kept"), 60, "the event")
 
 
@@ -203,7 +204,7 @@ def test_references_are_fetched_once_and_schemas_are_cached(pods):
     price = {"amount": Decimal("1.50")}
     pods.registry.requests.clear()
     for name in "bill-1", "bill-2":
-        pods.send("events", pods.serialize(schema, {"id": name, "line": {"price": price}, "total": price}))
+        pods.send("events", serialize(pods, schema, {"id": name, "line": {"price": price}, "total": price}))
         assert pods.input(name) == {"id": name, "line": {"price": {"amount": "1.50"}}, "total": {"amount": "1.50"}}
     assert [path for path, *_ in pods.registry.requests][1:] == [
         "subjects/line/versions/1",
@@ -215,7 +216,7 @@ def test_json_and_a_guid_prefix_are_read_on_an_avro_topic(pods):
     serializer = JSONSerializer('{"title": "T", "type": "object"}', pods.client)
     pods.send("events", serializer({"id": "framed"}, SerializationContext("json", MessageField.VALUE)))
     pods.send("events", b'{"id": "plain"}', key=(5).to_bytes(8, "big"))
-    pods.send("events", b"\1" + uuid.UUID(pods.new_schema()["guid"]).bytes + text("guid"))
+    pods.send("events", b"\1" + uuid.UUID(new_schema(pods)["guid"]).bytes + text("guid"))
     for name in "framed", "plain", "guid":
         assert pods.input(name) == {"id": name}
 
@@ -231,7 +232,7 @@ def test_json_and_a_guid_prefix_are_read_on_an_avro_topic(pods):
     ids=str,
 )
 def test_only_the_partition_waits_for_the_registry(pods, fault):
-    name, known, unknown = uuid.uuid4().hex, pods.new_schema(), pods.new_schema()
+    name, known, unknown = uuid.uuid4().hex, new_schema(pods), new_schema(pods)
     pods.send("events", framed(known, text(f"{name}-0")))
     pods.input(f"{name}-0")
     letters = len(pods.letters())
@@ -243,14 +244,14 @@ def test_only_the_partition_waits_for_the_registry(pods, fault):
         wait_until(lambda: len(pods.registry.requests) >= 2, 60, "a repeated request")
         pods.send("events", framed(known, text(f"{name}-other")), partition=1)
         pods.input(f"{name}-other")
-        assert pods.waiting() == 1
+        assert waiting(pods) == 1
         assert "schema_registry.failed" in pods.logs()
         assert not pods.run_status(f"{name}-2")
     finally:
         pods.registry.fault = None
     for number in range(1, 20):
         pods.input(f"{name}-{number}")
-    assert pods.waiting() == 0
+    assert waiting(pods) == 0
     assert len(pods.letters()) == letters
 
 
@@ -258,8 +259,8 @@ def test_only_the_partition_waits_for_the_registry(pods, fault):
 def test_waiting_events_survive_a_restart(pods):
     pods.registry.fault = 500, b""
     try:
-        pods.send("events", framed(pods.new_schema(), text("restart")))
-        wait_until(pods.waiting, 60, "a waiting partition")
+        pods.send("events", framed(new_schema(pods), text("restart")))
+        wait_until(lambda: waiting(pods), 60, "a waiting partition")
         pods.end_pods()
         assert pods.processes[-1].returncode == 0
     finally:
@@ -270,7 +271,7 @@ def test_waiting_events_survive_a_restart(pods):
 
 def test_a_rotated_password_is_used(pods):
     pods.registry.accepted = {basic("pod", "new")}
-    pods.send("events", framed(pods.new_schema(), text("rotated")))
+    pods.send("events", framed(new_schema(pods), text("rotated")))
     wait_until(lambda: "status 401; check the credentials" in pods.logs(), 60, "the refusal")
     pods.password.write_text("new")
     assert pods.input("rotated") == {"id": "rotated"}
@@ -281,7 +282,7 @@ def test_a_schema_that_reaches_the_registry_late_is_awaited(pods):
     pods.registry.requests.clear()
     pods.send("events", framed({"id": len(pods.registry.schemas) + 1}, text("late")))
     wait_until(lambda: pods.registry.requests, 60, "the first request")
-    pods.new_schema()
+    new_schema(pods)
     assert pods.input("late") == {"id": "late"}
 
 
@@ -289,7 +290,7 @@ def test_a_dead_letter_is_replayed_once_its_schema_exists(pods):
     letter = pods.rejection("events", framed({"id": len(pods.registry.schemas) + 1}, text("imported")), **OLD)
     assert "is not in the registry" in letter["detail"]
     assert "is not in the registry" in pods.cli("dlq", "replay", letter["id"], "--reason", "early", ok=False)
-    pods.new_schema()
+    new_schema(pods)
     pods.cli("dlq", "replay", letter["id"], "--reason", "imported")
     assert pods.input("imported") == {"id": "imported"}
 
@@ -298,10 +299,10 @@ def test_undecodable_events_are_named(pods):
     add, huge = pods.registry.add, b"\xfe" + b"\xff" * 8 + b"\1"
     absent = [{"name": "Gone", "subject": "gone", "version": 1}]
     cases = [
-        (framed(pods.new_schema(), huge), {}, "not_avro", "the data ends too early (byte 10)"),
+        (framed(new_schema(pods), huge), {}, "not_avro", "the data ends too early (byte 10)"),
         (framed(add("s", {"type": "array", "items": "null"}), huge), {}, "too_large", "too large as JSON"),
         (framed(add("s", record("Loop", a="Loop")), b""), {}, "too_deep", "64 levels"),
-        (framed(pods.new_schema(), text("a\0")), {}, "bad_text", "U+0000"),
+        (framed(new_schema(pods), text("a\0")), {}, "bad_text", "U+0000"),
         (framed(add("s", "{"), b""), {}, "bad_schema", "cannot be used"),
         (framed(add("s", '"Gone"', references=absent), b""), {}, "bad_schema", "refers to a schema that is not"),
         (framed(add("s", "syntax", schemaType="PROTOBUF"), b"\0"), {}, "bad_schema", "PROTOBUF; to pass it on"),
@@ -324,7 +325,7 @@ def test_undecodable_events_are_named(pods):
 
 
 def test_an_undecodable_key_is_a_dead_letter(pods):
-    key = framed(pods.new_schema(), b"\x7f")
+    key = framed(new_schema(pods), b"\x7f")
     assert "the key cannot be decoded" in pods.rejection("keyed", b'{"status": "PAID"}', key=key)["detail"]
 
 

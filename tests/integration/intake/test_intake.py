@@ -7,63 +7,66 @@ from contextlib import closing
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 
-from tests.lib.installation import FullPods
 from tests.lib.stack import freeze, wait_until
 
 
-class Intake(FullPods):
-    program = "holdfast-test"
+def start(site, more=""):
+    return site.start_pod(site.admin_section() + more)
 
-    def start(self, more=""):
-        return self.start_pod(self.admin_section() + more)
 
-    def send(self, name, count, topic="tasks", producer=None):
-        if producer is None:
-            producer = Producer({"bootstrap.servers": self.kafka.bootstrap})
-        for n in range(count):
-            record = {"task_id": f"{name}-{n}", "handler": "plan", "input": {"steps": []}}
-            producer.produce(self.topic(topic), key=record["task_id"], value=json.dumps(record), partition=0)
-        assert producer.flush(60) == 0
+def send(site, name, count, topic="tasks", producer=None):
+    if producer is None:
+        producer = Producer({"bootstrap.servers": site.kafka.bootstrap})
+    for n in range(count):
+        record = {"task_id": f"{name}-{n}", "handler": "plan", "input": {"steps": []}}
+        producer.produce(site.topic(topic), key=record["task_id"], value=json.dumps(record), partition=0)
+    assert producer.flush(60) == 0
 
-    def await_offset(self, offset, topic="tasks", group="pods"):
-        with closing(
-            Consumer({"bootstrap.servers": self.kafka.bootstrap, "group.id": self.prefix + group})
-        ) as consumer:
-            wait_until(
-                lambda: consumer.committed([TopicPartition(self.topic(topic), 0)], 10)[0].offset == offset,
-                60,
-                f"offset {offset} is committed",
-            )
 
-    def runs(self):
-        return self.db.one("SELECT count(*) FROM @schema@.agent_runs")
+def await_offset(site, offset, topic="tasks", group="pods"):
+    with closing(Consumer({"bootstrap.servers": site.kafka.bootstrap, "group.id": site.prefix + group})) as consumer:
+        wait_until(
+            lambda: consumer.committed([TopicPartition(site.topic(topic), 0)], 10)[0].offset == offset,
+            60,
+            f"offset {offset} is committed",
+        )
 
-    def create(self, topic="tasks", partitions=2):
-        self.create_topics(topic, partitions=partitions)
 
-    def delete(self, topic="tasks"):
-        self.admin.delete_topics([self.topic(topic)])[self.topic(topic)].result(60)
-        wait_until(lambda: self.topic(topic) not in self.admin.list_topics(timeout=60).topics, 60, "the topic is gone")
+def count_runs(site):
+    return site.db.one("SELECT count(*) FROM @schema@.agent_runs")
 
-    def remove_before(self, offset):
-        for done in self.admin.delete_records([TopicPartition(self.topic("tasks"), 0, offset)]).values():
-            done.result(60)
 
-    def metric(self, name, **labels):
-        [(label, value)] = (labels or {"topic": self.topic("tasks")}).items()
-        series = dict(line.rsplit(" ", 1) for line in self.get("/metrics").splitlines())
-        return float(series[f'holdfast_{name}{{{label}="{value}"}}'])
+def create(site, topic="tasks", partitions=2):
+    site.create_topics(topic, partitions=partitions)
 
-    def events(self, name):
-        return [json.loads(line) for line in self.logs().splitlines() if f'"{name}"' in line]
 
-    def doctor(self, *arguments):
-        return next(c for c in self.doctor_checks(*arguments) if c["check"] == f"offsets {self.topic('tasks')}")
+def delete(site, topic="tasks"):
+    site.admin.delete_topics([site.topic(topic)])[site.topic(topic)].result(60)
+    wait_until(lambda: site.topic(topic) not in site.admin.list_topics(timeout=60).topics, 60, "the topic is gone")
+
+
+def remove_before(site, offset):
+    for done in site.admin.delete_records([TopicPartition(site.topic("tasks"), 0, offset)]).values():
+        done.result(60)
+
+
+def metric(site, name, **labels):
+    [(label, value)] = (labels or {"topic": site.topic("tasks")}).items()
+    series = dict(line.rsplit(" ", 1) for line in site.get("/metrics").splitlines())
+    return float(series[f'holdfast_{name}{{{label}="{value}"}}'])
+
+
+def events(site, name):
+    return [json.loads(line) for line in site.logs().splitlines() if f'"{name}"' in line]
+
+
+def doctor(site, *arguments):
+    return next(c for c in site.doctor_checks(*arguments) if c["check"] == f"offsets {site.topic('tasks')}")
 
 
 @pytest.fixture
-def intake(build, postgres, kafka, tmp_path):
-    with Intake(build, postgres, kafka, tmp_path) as made:
+def intake(new_site, tmp_path):
+    with new_site(tmp_path, program="holdfast-test") as made:
         yield made
         made.assert_clean_exit()
 
@@ -82,109 +85,109 @@ def intake(build, postgres, kafka, tmp_path):
     ],
 )
 def test_every_task_of_a_recreated_topic_becomes_one_run(intake, state, count):
-    pod = intake.start()
-    intake.send("old", 101)
-    intake.await_offset(101)
+    pod = start(intake)
+    send(intake, "old", 101)
+    await_offset(intake, 101)
     if state == "stopped":
         intake.end_pods()
     elif state in ("paused", "terminating"):
         freeze(pod.pid)
-    intake.delete()
+    delete(intake)
     if state == "noticed":
         wait_until(lambda: "Subscribed topic not available" in intake.logs(), 90, "the pod misses the topic")
-    intake.create()
-    intake.send("new", count)
+    create(intake)
+    send(intake, "new", count)
     pod.send_signal(signal.SIGCONT)
     if state == "terminating":  # the last commit must not carry an old position into the new topic
-        wait_until(lambda: intake.runs() > 101, 90, "the pod reads the new topic")
+        wait_until(lambda: count_runs(intake) > 101, 90, "the pod reads the new topic")
     if state in ("stopped", "terminating"):
         intake.end_pods()
-        intake.start()
-    intake.await_offset(count)
-    assert intake.runs() == 101 + count
-    assert intake.events("kafka.topic_recreated") or state in ("stopped", "terminating")
-    assert intake.events("kafka.records_lost") == []
+        start(intake)
+    await_offset(intake, count)
+    assert count_runs(intake) == 101 + count
+    assert events(intake, "kafka.topic_recreated") or state in ("stopped", "terminating")
+    assert events(intake, "kafka.records_lost") == []
     assert sum(intake.written("dead-letters")) == 0
 
 
 @pytest.mark.full
 def test_a_recreated_completions_topic_is_read_from_its_start(intake):
-    intake.create("completions")
-    pod = intake.start("[dispatch]\ncompletions = true\n")
-    intake.send("old", 3, "completions")  # invalid there, so each record that is read leaves a dead letter
-    intake.await_offset(3, "completions", "dispatch-completions")
+    create(intake, "completions")
+    pod = start(intake, "[dispatch]\ncompletions = true\n")
+    send(intake, "old", 3, "completions")  # invalid there, so each record that is read leaves a dead letter
+    await_offset(intake, 3, "completions", "dispatch-completions")
     freeze(pod.pid)
-    intake.delete("completions")
-    intake.create("completions", partitions=1)
-    intake.send("new", 5, "completions")
+    delete(intake, "completions")
+    create(intake, "completions", partitions=1)
+    send(intake, "new", 5, "completions")
     pod.send_signal(signal.SIGCONT)
-    intake.await_offset(5, "completions", "dispatch-completions")
+    await_offset(intake, 5, "completions", "dispatch-completions")
     assert len({record.value() for record in intake.read("dead-letters", 8, settle=True)}) == 8
 
 
 @pytest.mark.full_cases("12")
 @pytest.mark.parametrize("removed", [20, 12])
 def test_records_removed_while_no_pod_ran_are_reported(intake, removed):
-    intake.start()
-    intake.send("read", 5)
-    intake.await_offset(5)
+    start(intake)
+    send(intake, "read", 5)
+    await_offset(intake, 5)
     intake.end_pods()
-    intake.send("unread", 20)
-    intake.remove_before(5)
-    assert intake.doctor()["result"] == "ok"
-    intake.remove_before(5 + removed)
-    finding = intake.doctor()
+    send(intake, "unread", 20)
+    remove_before(intake, 5)
+    assert doctor(intake)["result"] == "ok"
+    remove_before(intake, 5 + removed)
+    finding = doctor(intake)
     assert finding["result"] == "fail" and f"removed {removed} records" in finding["says"]
-    assert intake.doctor("--set", "ingest.group=expired")["result"] == "warn"
-    intake.start()
-    intake.await_offset(25)
-    assert intake.runs() == 25 - removed
-    assert intake.metric("kafka_records_lost_total") == removed
-    assert [(e["level"], e["offset"], e["count"]) for e in intake.events("kafka.records_lost")] == [
+    assert doctor(intake, "--set", "ingest.group=expired")["result"] == "warn"
+    start(intake)
+    await_offset(intake, 25)
+    assert count_runs(intake) == 25 - removed
+    assert metric(intake, "kafka_records_lost_total") == removed
+    assert [(e["level"], e["offset"], e["count"]) for e in events(intake, "kafka.records_lost")] == [
         ("error", 5, removed)
     ]
 
 
 @pytest.mark.full
 def test_a_pod_with_a_full_backlog_reports_lag_and_loss(intake):
-    intake.create("control")
-    intake.send("read", 3)  # before the start: a running pod could pause after the second record
-    intake.start(f"[pool]\nenabled = false\n[ingest]\nmax_due = 2\ncontrol_topic = {intake.topic('control')}\n")
-    intake.await_offset(3)
-    wait_until(lambda: intake.events("ingest.slowed"), 60, "the tasks topic is paused")
-    intake.send("unread", 20)
-    wait_until(lambda: intake.metric("kafka_consumer_lag") == 20, 60, "the lag is exported")
-    intake.remove_before(22)
+    create(intake, "control")
+    send(intake, "read", 3)  # before the start: a running pod could pause after the second record
+    start(intake, f"[pool]\nenabled = false\n[ingest]\nmax_due = 2\ncontrol_topic = {intake.topic('control')}\n")
+    await_offset(intake, 3)
+    wait_until(lambda: events(intake, "ingest.slowed"), 60, "the tasks topic is paused")
+    send(intake, "unread", 20)
+    wait_until(lambda: metric(intake, "kafka_consumer_lag") == 20, 60, "the lag is exported")
+    remove_before(intake, 22)
     for n in range(3):
         intake.produce("control", f"read-{n}", {"type": "cancel", "task_id": f"read-{n}"})
-    wait_until(lambda: intake.metric("kafka_consumer_lag") == 0, 60, "the lag is gone")
-    assert wait_until(lambda: intake.metric("kafka_records_lost_total"), 60, "the loss is counted") == 19
+    wait_until(lambda: metric(intake, "kafka_consumer_lag") == 0, 60, "the lag is gone")
+    assert wait_until(lambda: metric(intake, "kafka_records_lost_total"), 60, "the loss is counted") == 19
 
 
 @pytest.mark.full
 def test_transaction_gaps_are_not_lost_records(intake):
-    intake.start()
+    start(intake)
     producer = Producer({"bootstrap.servers": intake.kafka.bootstrap, "transactional.id": intake.prefix})
     producer.init_transactions(60)
     for n, end in enumerate((producer.commit_transaction, producer.abort_transaction, producer.commit_transaction)):
         producer.begin_transaction()
-        intake.send(f"batch{n}", 2, producer=producer)
+        send(intake, f"batch{n}", 2, producer=producer)
         end(60)
-    intake.await_offset(9)
-    assert intake.runs() == 4
-    assert intake.metric("kafka_records_lost_total") == 0
-    assert intake.events("kafka.topic_recreated") == []
+    await_offset(intake, 9)
+    assert count_runs(intake) == 4
+    assert metric(intake, "kafka_records_lost_total") == 0
+    assert events(intake, "kafka.topic_recreated") == []
 
 
 def test_ready_runs_and_oldest_wait_are_exported_per_handler(intake):
     def backlog(handler):
         return tuple(
-            intake.metric(name, handler=handler) for name in ("handler_ready_runs", "handler_oldest_wait_seconds")
+            metric(intake, name, handler=handler) for name in ("handler_ready_runs", "handler_oldest_wait_seconds")
         )
 
     runs = [intake.db.submit(task=f"t{n}", handler="unserved")[0].run_id for n in range(3)]
     intake.db.sql("UPDATE @schema@.ready SET since = since - interval '1 hour' WHERE run_id = %s RETURNING 1", runs[1])
-    intake.start()
+    start(intake)
     wait_until(lambda: backlog("plan") == (0, 0), 60, "an idle handler has zeros")
     ready, wait = wait_until(lambda: backlog("unserved"), 60, "the gauges are exported")
     assert ready == 3 and 3600 <= wait < 4200

@@ -1,6 +1,5 @@
 """Records from real serializers, sources, exact numbers and `holdfast submit`, against one pod."""
 
-import contextlib
 import json
 import math
 import random
@@ -24,7 +23,7 @@ from confluent_kafka.schema_registry import SchemaRegistryClient
 from confluent_kafka.schema_registry.json_schema import JSONSerializer
 from confluent_kafka.serialization import MessageField, SerializationContext
 
-from tests.lib.installation import STALL_TOLERANT, FullPods
+from tests.lib.installation import STALL_TOLERANT
 from tests.lib.stack import ROOT, wait_until
 from tests.lib.topics import read_all
 
@@ -78,66 +77,68 @@ handler = echo
 """
 
 
-class Shop(FullPods):
-    program = "holdfast-test"
-    log_level = "info"
+def start(site):
+    script = Path(site.folder, "handler.py")
+    script.write_text(HANDLER)
+    documented = re.search(r"```ini\n(\[source.orders][^`]*)", Path(ROOT, "docs/guides/sources.md").read_text())[1]
+    own = CONFIG.format(prefix=site.prefix, handler=f"{sys.executable} {script}")
+    site.create_topics("orders", "clicks", partitions=1)
+    site.producer = Producer({"bootstrap.servers": site.kafka.bootstrap, "log_level": 0})
+    site.start_pod((documented + own + STALL_TOLERANT).replace("shop.orders", site.topic("orders")))
 
-    def start(self):
-        script = Path(self.folder, "handler.py")
-        script.write_text(HANDLER)
-        documented = re.search(r"```ini\n(\[source.orders][^`]*)", Path(ROOT, "docs/guides/sources.md").read_text())[1]
-        own = CONFIG.format(prefix=self.prefix, handler=f"{sys.executable} {script}")
-        self.create_topics("orders", "clicks", partitions=1)
-        self.producer = Producer({"bootstrap.servers": self.kafka.bootstrap, "log_level": 0})
-        self.start_pod((documented + own + STALL_TOLERANT).replace("shop.orders", self.topic("orders")))
 
-    def command(self, *arguments):
-        return [self.binary, *arguments, "-c", self.config]
+def command_line(site, *arguments):
+    return [site.binary, *arguments, "-c", site.config]
 
-    def cli(self, *arguments, stdin=b"", code=0):
-        done = subprocess.run(self.command(*arguments), input=stdin, capture_output=True, timeout=480, check=False)
-        assert done.returncode == code, done.stdout + done.stderr
-        return (done.stdout + done.stderr).decode()
 
-    def send(self, value, topic="tasks", **options):
-        self.producer.produce(
-            self.topic(topic), json.dumps(value) if isinstance(value, dict) else value, partition=0, **options
-        )
-        assert self.producer.flush(60) == 0
+def cli(site, *arguments, stdin=b"", code=0):
+    done = subprocess.run(command_line(site, *arguments), input=stdin, capture_output=True, timeout=480, check=False)
+    assert done.returncode == code, done.stdout + done.stderr
+    return (done.stdout + done.stderr).decode()
 
-    def output(self, task):
-        run = self.await_run(task, "succeeded")
-        return json.loads(
-            self.db.one("SELECT output::text FROM @schema@.run_data WHERE run_id = %s", run), parse_float=Decimal
-        )
 
-    def deadline(self, task):
-        return self.db.one(
-            "SELECT deadline FROM @schema@.agent_runs WHERE run_id = %s", self.await_run(task, "succeeded")
-        )
+def send(site, value, topic="tasks", **options):
+    site.producer.produce(
+        site.topic(topic), json.dumps(value) if isinstance(value, dict) else value, partition=0, **options
+    )
+    assert site.producer.flush(60) == 0
 
-    def outcomes(self, task, count):
-        query = "SELECT outcome FROM @schema@.requests WHERE task_id = %s ORDER BY created_at"
-        wait_until(lambda: len(self.db.sql(query, task)) >= count, 60, f"{count} records of {task}")
-        return [row.outcome for row in self.db.sql(query, task)]
 
-    def find(self, topic, key, **headers):
-        def matches():
-            records = read_all(self.kafka.bootstrap, [self.topic(topic)], wait=False)[self.topic(topic)]
-            return [(value, have) for name, value, have in records if name == key and headers.items() <= have.items()]
+def output_of(site, task):
+    run = site.await_run(task, "succeeded")
+    return json.loads(
+        site.db.one("SELECT output::text FROM @schema@.run_data WHERE run_id = %s", run), parse_float=Decimal
+    )
 
-        return wait_until(matches, 60, f"{key} on {topic}")[0]
 
-    def rejection(self, value, topic="tasks", **options):
-        key = uuid.uuid4().hex
-        self.send(value, topic, key=key, **options)
-        return self.find("dead-letters", key)[1]["detail"].decode()
+def deadline_of(site, task):
+    return site.db.one("SELECT deadline FROM @schema@.agent_runs WHERE run_id = %s", site.await_run(task, "succeeded"))
+
+
+def outcomes(site, task, count):
+    query = "SELECT outcome FROM @schema@.requests WHERE task_id = %s ORDER BY created_at"
+    wait_until(lambda: len(site.db.sql(query, task)) >= count, 60, f"{count} records of {task}")
+    return [row.outcome for row in site.db.sql(query, task)]
+
+
+def find(site, topic, key, **headers):
+    def matches():
+        records = read_all(site.kafka.bootstrap, [site.topic(topic)], wait=False)[site.topic(topic)]
+        return [(value, have) for name, value, have in records if name == key and headers.items() <= have.items()]
+
+    return wait_until(matches, 60, f"{key} on {topic}")[0]
+
+
+def rejection(site, value, topic="tasks", **options):
+    key = uuid.uuid4().hex
+    send(site, value, topic, key=key, **options)
+    return find(site, "dead-letters", key)[1]["detail"].decode()
 
 
 @pytest.fixture(scope="module")
-def shop(build, postgres, kafka, tmp_path_factory):
-    with contextlib.closing(Shop(build, postgres, kafka, tmp_path_factory.mktemp("producers"))) as made:
-        made.start()
+def shop(new_site, tmp_path_factory):
+    with new_site(tmp_path_factory.mktemp("producers"), program="holdfast-test", log_level="info") as made:
+        start(made)
         yield made
 
 
@@ -158,12 +159,12 @@ def test_json_numbers_keep_their_value_and_type(shop):
         whole = rng.getrandbits(rng.randint(1, 130)) * rng.choice([1, -1])
         texts.append(f"{whole}{rng.choice(['', fraction])}{rng.choice(['', exponent])}")
     value = '{"numbers": [' + ",".join(texts) + "]}"
-    shop.cli("submit", "--task", "json", "--handler", "echo", "--input", value)
-    shop.send('{"type": "signal", "task_id": "json", "name": "go", "payload": ' + value + "}")
+    cli(shop, "submit", "--task", "json", "--handler", "echo", "--input", value)
+    send(shop, '{"type": "signal", "task_id": "json", "name": "go", "payload": ' + value + "}")
     wanted = json.loads(value, parse_float=Decimal)["numbers"]
-    assert [typed(copy["numbers"]) for copy in shop.output("json")] == [typed(wanted)] * 4
-    assert "1.123456789012345678" in shop.cli("show", "json", "--json")
-    event = msgpack.unpackb(shop.find("results", "json", ce_type=b"run.succeeded")[0])
+    assert [typed(copy["numbers"]) for copy in output_of(shop, "json")] == [typed(wanted)] * 4
+    assert "1.123456789012345678" in cli(shop, "show", "json", "--json")
+    event = msgpack.unpackb(find(shop, "results", "json", ce_type=b"run.succeeded")[0])
     assert event["output"][0]["numbers"][7:9] == texts[7:9]
 
 
@@ -172,10 +173,10 @@ def test_messagepack_numbers_keep_their_value_and_type(shop):
     numbers = [1.0, 1e22, 2**64 - 1, -(2**63), sys.float_info.max, 5e-324]
     numbers += [rng.randrange(-(2**63), 2**64) >> rng.randrange(64) for _ in range(200)]
     numbers += filter(math.isfinite, struct.unpack("300d", rng.randbytes(2400)))
-    shop.send(msgpack.packb({"type": "signal", "task_id": "packed", "name": "go", "payload": {"numbers": numbers}}))
-    shop.send(msgpack.packb(task("packed", input={"numbers": numbers})))
+    send(shop, msgpack.packb({"type": "signal", "task_id": "packed", "name": "go", "payload": {"numbers": numbers}}))
+    send(shop, msgpack.packb(task("packed", input={"numbers": numbers})))
     shop.await_run("packed", "succeeded")
-    event = msgpack.unpackb(shop.find("results", "packed", ce_type=b"run.succeeded")[0])
+    event = msgpack.unpackb(find(shop, "results", "packed", ce_type=b"run.succeeded")[0])
     assert [typed(copy["numbers"]) for copy in event["output"]] == [typed(numbers)] * 4
 
 
@@ -190,15 +191,15 @@ def test_messagepack_numbers_keep_their_value_and_type(shop):
 )
 def test_digests_follow_the_exact_value(shop, first, equal, different):
     for number in (first, equal, different):
-        shop.send(json.dumps(task(first, request_id=first, input={"n": None})).replace("null", number))
-    assert shop.outcomes(first, 3) == ["created", "duplicate", "request_conflict"]
+        send(shop, json.dumps(task(first, request_id=first, input={"n": None})).replace("null", number))
+    assert outcomes(shop, first, 3) == ["created", "duplicate", "request_conflict"]
 
 
 def test_a_plan_passes_a_json_schema_to_its_tool(shop):
     line = pydantic.create_model("Line", amount=(int, 0))
     schema = pydantic.create_model("Order", lines=(list[line], [])).model_json_schema()
     shop.submit("schema", "plan", steps=[{"id": "a", "tool": "cat", "request": schema}])
-    assert shop.output("schema")["steps"]["a"]["result"] == schema
+    assert output_of(shop, "schema")["steps"]["a"]["result"] == schema
 
 
 def test_python_serializers(shop):
@@ -209,16 +210,18 @@ def test_python_serializers(shop):
         input: dict | None = None
         deadline: datetime = DEADLINE
 
-    shop.send(Task(task_id="pydantic").model_dump_json(), headers={"content-type": "text/plain"})
-    shop.send(msgpack.packb(task("msgpack", deadline=DEADLINE, input={"b": b"hi"}), datetime=True))
+    send(shop, Task(task_id="pydantic").model_dump_json(), headers={"content-type": "text/plain"})
+    send(shop, msgpack.packb(task("msgpack", deadline=DEADLINE, input={"b": b"hi"}), datetime=True))
     event = to_structured(CloudEvent({"type": "t", "source": "s"}, task("cloud", deadline=str(DEADLINE))))
-    shop.send(event.value, headers=event.headers)
+    send(shop, event.value, headers=event.headers)
     serialize = JSONSerializer('{"title": "Task"}', SchemaRegistryClient.new_client({"url": "mock://"}))
-    shop.send(serialize(task("registry", deadline=DEADLINE.timestamp()), SerializationContext("t", MessageField.VALUE)))
-    shop.send(task("postgres", deadline=shop.db.one("SELECT %s::timestamptz::text", DEADLINE)))
+    send(
+        shop, serialize(task("registry", deadline=DEADLINE.timestamp()), SerializationContext("t", MessageField.VALUE))
+    )
+    send(shop, task("postgres", deadline=shop.db.one("SELECT %s::timestamptz::text", DEADLINE)))
     for name in ("pydantic", "msgpack", "cloud", "registry", "postgres"):
-        assert shop.deadline(name) == DEADLINE
-    assert shop.output("msgpack") == {"b": "aGk="}
+        assert deadline_of(shop, name) == DEADLINE
+    assert output_of(shop, "msgpack") == {"b": "aGk="}
 
 
 @pytest.mark.full
@@ -233,25 +236,25 @@ def test_kafka_connect_converter(shop):
         str(int(DEADLINE.timestamp() * 1000)),
     ]
     for line in subprocess.check_output(command, timeout=120).splitlines():
-        shop.send(line)
-    assert shop.deadline("connect") == shop.deadline("outbox") == DEADLINE
+        send(shop, line)
+    assert deadline_of(shop, "connect") == deadline_of(shop, "outbox") == DEADLINE
 
 
 def test_zero_values_and_scalars_equal_the_normal_form(shop):
-    shop.send(task("42", request_id="42", labels={"example.com/shop": "7", "new": "true"}))
+    send(shop, task("42", request_id="42", labels={"example.com/shop": "7", "new": "true"}))
     zeros = {"type": "", "tenant_id": "", "max_attempts": 0, "not_before": "0001-01-01T00:00:00Z", "deadline": 0}
-    shop.send(task(42, request_id=42, input="{}", labels={"example.com/shop": 7, "new": True, "no": None}, **zeros))
-    assert shop.outcomes("42", 2) == ["created", "duplicate"]
+    send(shop, task(42, request_id=42, input="{}", labels={"example.com/shop": 7, "new": True, "no": None}, **zeros))
+    assert outcomes(shop, "42", 2) == ["created", "duplicate"]
 
 
 def test_unsupported_formats_are_named(shop):
-    assert "Avro or Protobuf" in shop.rejection(b"\0\0\0\0\7\4t1\10echo")
-    assert "Protobuf is not" in shop.rejection(b"\n\2t1", headers={"content-type": "application/x-protobuf"})
+    assert "Avro or Protobuf" in rejection(shop, b"\0\0\0\0\7\4t1\10echo")
+    assert "Protobuf is not" in rejection(shop, b"\n\2t1", headers={"content-type": "application/x-protobuf"})
     guid = bytes(range(16))
-    assert "schema GUID" in shop.rejection(b"\1" + guid + b'{"task_id": "t1"}')
-    assert "AWS Glue" in shop.rejection(b"\3\5" + guid + b"x\x9c")
+    assert "schema GUID" in rejection(shop, b"\1" + guid + b'{"task_id": "t1"}')
+    assert "AWS Glue" in rejection(shop, b"\3\5" + guid + b"x\x9c")
     for avro in b"\4t1\10echo", b"\x82\1\4t1":  # the second starts like MessagePack
-        assert "ID in a header" in shop.rejection(avro, headers={"__value_schema_id": b"\1" + guid})
+        assert "ID in a header" in rejection(shop, avro, headers={"__value_schema_id": b"\1" + guid})
 
 
 @pytest.mark.full_except("0")
@@ -259,26 +262,26 @@ def test_unsupported_formats_are_named(shop):
     "name", [str(uuid.UUID(int=7)), "ann@müller.example/'$(x)' \"%s\\{a,b}", "🦀" * 200], ids=range(3)
 )
 def test_commands_find_any_task_id(shop, name):
-    shop.cli("submit", "--task", name, "--request-id", name, "--handler", "echo", "--input", '{"numbers": []}')
+    cli(shop, "submit", "--task", name, "--request-id", name, "--handler", "echo", "--input", '{"numbers": []}')
     run = shop.await_run(name, "running")
-    assert name in shop.cli("show", name)
-    assert "delivered" in shop.cli("signal", name, "other")
-    assert "delivered" in shop.cli("signal", str(run), "other")
-    shop.cli("cancel", name)
-    assert shop.find("results", name, ce_type=b"run.cancelled")[1]["ce_subject"] == name.encode()
+    assert name in cli(shop, "show", name)
+    assert "delivered" in cli(shop, "signal", name, "other")
+    assert "delivered" in cli(shop, "signal", str(run), "other")
+    cli(shop, "cancel", name)
+    assert find(shop, "results", name, ce_type=b"run.cancelled")[1]["ce_subject"] == name.encode()
 
 
 def test_the_documented_source(shop):
     event = {"type": "order.created", "order_id": 2**63, "total": 12}
-    shop.send(event | {"order_id": "old"}, "orders", timestamp=1_600_000_000_000)
+    send(shop, event | {"order_id": "old"}, "orders", timestamp=1_600_000_000_000)
     for value in (None, {"type": "order.viewed", "order_id": "viewed"}, event, event | {"total": 13}):
-        shop.send(value, "orders")
-    assert shop.output(f"order-{2**63}") == event
-    assert shop.outcomes(f"order-{2**63}", 2) == ["created", "duplicate"]
-    assert shop.outcomes("order-viewed", 0) == []
-    assert "source.orders: task_id = /order_id" in shop.rejection({"type": "order.created"}, "orders")
-    assert "not valid JSON" in shop.rejection("{", "orders")
-    assert "too_old" not in shop.cli("dlq", "list")
+        send(shop, value, "orders")
+    assert output_of(shop, f"order-{2**63}") == event
+    assert outcomes(shop, f"order-{2**63}", 2) == ["created", "duplicate"]
+    assert outcomes(shop, "order-viewed", 0) == []
+    assert "source.orders: task_id = /order_id" in rejection(shop, {"type": "order.created"}, "orders")
+    assert "not valid JSON" in rejection(shop, "{", "orders")
+    assert "too_old" not in cli(shop, "dlq", "list")
 
 
 def test_a_source_deduplicates_cloud_events_in_both_modes(shop):
@@ -291,9 +294,9 @@ def test_a_source_deduplicates_cloud_events_in_both_modes(shop):
                 {"total": 12},
             )
         )
-        shop.send(event.value, "orders", key=key, headers=event.headers)
-        assert shop.outcomes("paid-7", count) == ["created", "duplicate", "created"][:count]
-        assert shop.output("paid-7") == {"total": 12}
+        send(shop, event.value, "orders", key=key, headers=event.headers)
+        assert outcomes(shop, "paid-7", count) == ["created", "duplicate", "created"][:count]
+        assert output_of(shop, "paid-7") == {"total": 12}
 
 
 @pytest.mark.parametrize(
@@ -304,8 +307,8 @@ def test_a_source_deduplicates_cloud_events_in_both_modes(shop):
     ],
 )
 def test_a_wrapped_dead_letter_is_replayed_once(shop, postgres, topic, data, setting):
-    shop.send(to_structured(CloudEvent({"type": "t", "source": "s"}, data)).value, topic, key=f"replay-{topic}")
-    shop.find("dead-letters", f"replay-{topic}")
+    send(shop, to_structured(CloudEvent({"type": "t", "source": "s"}, data)).value, topic, key=f"replay-{topic}")
+    find(shop, "dead-letters", f"replay-{topic}")
     [letter] = [r for r in shop.read("dead-letters", 1, settle=True) if r.key() == f"replay-{topic}".encode()]
     admin = postgres.url(shop.db.one("SELECT current_database()"))
     replay = (
@@ -320,17 +323,17 @@ def test_a_wrapped_dead_letter_is_replayed_once(shop, postgres, topic, data, set
         f"postgres.dsn={admin}",
     )
     events = shop.written("orders")
-    shop.cli(*replay)
+    cli(shop, *replay)
     shop.await_run(f"order-{topic}", "succeeded")
-    assert "duplicate" in shop.cli(*replay)
+    assert "duplicate" in cli(shop, *replay)
     assert shop.written("orders") == events
 
 
 def test_a_source_without_ids_runs_every_record(shop):
     now = int(datetime.now(UTC).timestamp() * 1000)
     for offset in range(2):
-        shop.send({"page": "/"}, "clicks", timestamp=now)
-        assert shop.output(f"{shop.topic('clicks')}/0/{offset}/{now}") == {"page": "/"}
+        send(shop, {"page": "/"}, "clicks", timestamp=now)
+        assert output_of(shop, f"{shop.topic('clicks')}/0/{offset}/{now}") == {"page": "/"}
 
 
 @pytest.mark.parametrize(
@@ -346,7 +349,7 @@ def test_a_source_without_ids_runs_every_record(shop):
     ],
 )
 def test_source_mistakes_are_reported(shop, setting, message):
-    assert message in shop.cli("submit", "-", "--set", "source." + setting.format(shop.prefix), code=2)
+    assert message in cli(shop, "submit", "-", "--set", "source." + setting.format(shop.prefix), code=2)
 
 
 @pytest.mark.parametrize(
@@ -358,10 +361,10 @@ def test_submit_reads_every_layout(shop, tmp_path, layout, indent, encoding):
     records = [json.dumps(task(f"{encoding}-{n}", input=value), indent=indent, ensure_ascii=False) for n in range(2)]
     path = tmp_path / "tasks.json"
     path.write_bytes(layout.format(*records).encode(encoding))
-    assert "2 of 2" in shop.cli("submit", path)
-    assert "2 of 2" in shop.cli("submit", "--dedup", "task_id", "-", stdin=path.read_bytes())
-    assert shop.output(f"{encoding}-0") == shop.output(f"{encoding}-1") == value
-    assert shop.outcomes(f"{encoding}-1", 2) == ["created", "duplicate"]
+    assert "2 of 2" in cli(shop, "submit", path)
+    assert "2 of 2" in cli(shop, "submit", "--dedup", "task_id", "-", stdin=path.read_bytes())
+    assert output_of(shop, f"{encoding}-0") == output_of(shop, f"{encoding}-1") == value
+    assert outcomes(shop, f"{encoding}-1", 2) == ["created", "duplicate"]
 
 
 @pytest.mark.parametrize(
@@ -378,7 +381,7 @@ def test_submit_reads_every_layout(shop, tmp_path, layout, indent, encoding):
 )
 def test_one_invalid_record_submits_nothing(shop, rest, message):
     before = shop.written("tasks")
-    error = shop.cli("submit", "-", stdin=f"[{json.dumps(task('valid'))},\n{rest}".encode(), code=2)
+    error = cli(shop, "submit", "-", stdin=f"[{json.dumps(task('valid'))},\n{rest}".encode(), code=2)
     assert "standard input:2: record 2" in error
     assert message in error
     assert shop.written("tasks") == before
@@ -390,6 +393,6 @@ def test_submit_shows_progress_on_large_input(shop, prefix):
     shop.admin.create_topics([NewTopic(f"{prefix}tasks", 1, 1)])[f"{prefix}tasks"].result(60)
     records = json.dumps(task("x", padding="x" * 150)).encode() * 50_001
     settings = ("--set", f"topics.prefix={prefix}", "--set", "ingest.ignore_unknown_fields=true")
-    output = shop.cli("submit", "-", *settings, stdin=records)
+    output = cli(shop, "submit", "-", *settings, stdin=records)
     assert "sent 50000 of 50001" in output
     assert "50001 of 50001" in output

@@ -45,92 +45,93 @@ processes = 1
 """
 
 
-class Shop(Sealed):
-    def start(self, key=None, more=""):
-        Path(self.folder, "handler.py").write_text(HANDLER)
-        if key:
-            self.key(key)
-        more += CONFIG.format(folder=self.folder, python=sys.executable)
-        self.operator = self.config("operator", self.keys, key, self.boss_dsn, more)
-        self.full_pod(
-            self.config("pod", self.keys, key, more=more),
-            HOLDFAST_LEASE_TTL_MS="45000",
-            HOLDFAST_LEASE_HEARTBEAT_TIMEOUT_MS="20000",
-        )
+def start(site, key=None, more=""):
+    Path(site.folder, "handler.py").write_text(HANDLER)
+    if key:
+        site.key(key)
+    more += CONFIG.format(folder=site.folder, python=sys.executable)
+    site.operator = site.config("operator", site.keys, key, site.boss_dsn, more)
+    site.full_pod(
+        site.config("pod", site.keys, key, more=more),
+        HOLDFAST_LEASE_TTL_MS="45000",
+        HOLDFAST_LEASE_HEARTBEAT_TIMEOUT_MS="20000",
+    )
 
-    def cli(self, *arguments, code=0):
-        return self.command(self.operator, *arguments, code=code)
 
-    def ended(self, task, status, runs=1):
-        wait_until(
-            lambda: self.db.one("SELECT count(*) FROM @schema@.agent_runs WHERE task_id = %s", task) == runs,
-            60,
-            f"{task} has {runs} runs",
-        )
-        self.await_run(task, status)
-        return json.loads(self.cli("show", task, "--json"))["runs"][0]
+def cli(site, *arguments, code=0):
+    return site.command(site.operator, *arguments, code=code)
 
-    def payments(self, task):
-        return Path(self.folder, "payments").read_text().count(f'"{task}"')
+
+def ended(site, task, status, runs=1):
+    wait_until(
+        lambda: site.db.one("SELECT count(*) FROM @schema@.agent_runs WHERE task_id = %s", task) == runs,
+        60,
+        f"{task} has {runs} runs",
+    )
+    site.await_run(task, status)
+    return json.loads(cli(site, "show", task, "--json"))["runs"][0]
+
+
+def payments(site, task):
+    return Path(site.folder, "payments").read_text().count(f'"{task}"')
 
 
 @pytest.fixture
-def shop(build, postgres, kafka, tmp_path):
-    made = Shop(build, postgres, kafka, tmp_path)
-    yield made
-    made.close()
+def shop(new_site, tmp_path):
+    with new_site(tmp_path, Sealed) as made:
+        yield made
 
 
 @pytest.mark.full
 @pytest.mark.parametrize("key", [None, "k1"])
 def test_only_a_fresh_retry_pays_again(shop, key):
-    shop.start(key)
+    start(shop, key)
     shop.submit("order", "default", failing_runs=3)
-    receipt = shop.ended("order", "failed")["operations"][0]["result"]
+    receipt = ended(shop, "order", "failed")["operations"][0]["result"]
 
-    shop.cli("retry", "order")
-    refused = shop.ended("order", "failed", 2)
+    cli(shop, "retry", "order")
+    refused = ended(shop, "order", "failed", 2)
     assert (refused["failure"]["reason"], refused["epoch"]) == ("intent_conflict", 1)
     assert 'step "pay"' in refused["failure"]["detail"]
 
     shop.produce("tasks", "order", {"type": "retry", "task_id": "order", "resume": True})
-    assert shop.ended("order", "failed", 3)["failure"] == {"reason": "handler_failed"}
+    assert ended(shop, "order", "failed", 3)["failure"] == {"reason": "handler_failed"}
     if key:
         shop.end_pods()
-        shop.start("k2")
+        start(shop, "k2")
         shop.await_published()
-        shop.cli("rekey")
+        cli(shop, "rekey")
         assert shop.keys_in_use() == {"k2"}
-    shop.cli("retry", "order", "--resume")
-    assert shop.ended("order", "succeeded", 4)["output"] == receipt
-    assert "not shown" not in shop.cli("show", "order")
-    assert shop.payments("order") == 1
+    cli(shop, "retry", "order", "--resume")
+    assert ended(shop, "order", "succeeded", 4)["output"] == receipt
+    assert "not shown" not in cli(shop, "show", "order")
+    assert payments(shop, "order") == 1
 
-    assert "cannot be combined" in shop.cli("retry", "order", "--fresh", "--resume", code=2)
-    shop.cli("retry", "order", "--fresh")
-    shop.ended("order", "succeeded", 5)
-    assert shop.payments("order") == 2
+    assert "cannot be combined" in cli(shop, "retry", "order", "--fresh", "--resume", code=2)
+    cli(shop, "retry", "order", "--fresh")
+    ended(shop, "order", "succeeded", 5)
+    assert payments(shop, "order") == 2
 
 
 @pytest.mark.full_cases("False")
 @pytest.mark.parametrize("per_topic", [False, True])
 def test_a_resent_task_pays_once(shop, per_topic):
-    shop.start(more=f"[ingest]\ndedup_topics = {shop.topic('tasks')}\n" if per_topic else "")
+    start(shop, more=f"[ingest]\ndedup_topics = {shop.topic('tasks')}\n" if per_topic else "")
     records = Path(shop.folder, "tasks.jsonl")
     records.write_text('{"task_id": "order", "handler": "default"}\n')
     on, off = ([], ["--dedup", "none"]) if per_topic else (["--dedup", "task_id"], [])
-    shop.cli("submit", records, *on)
-    run_id = shop.ended("order", "succeeded")["run_id"]
-    shop.cli("submit", records, *on)
+    cli(shop, "submit", records, *on)
+    run_id = ended(shop, "order", "succeeded")["run_id"]
+    cli(shop, "submit", records, *on)
     wait_until(lambda: "submission.duplicate" in shop.events_of(run_id), 60, "the duplicate is reported")
-    assert shop.payments("order") == 1
-    shop.cli("submit", records, *off)
-    shop.ended("order", "succeeded", 2)
-    assert shop.payments("order") == 2
+    assert payments(shop, "order") == 1
+    cli(shop, "submit", records, *off)
+    ended(shop, "order", "succeeded", 2)
+    assert payments(shop, "order") == 2
 
-    assert "task_id or none" in shop.cli("submit", records, "--dedup", "yes", code=2)
-    assert '"typo" is neither' in shop.cli("config", "print", "--set=ingest.dedup_topics=typo", code=None)
-    shop.cli("config", "print", "--set=ingest.dedup_topics=b , a", "--set=ingest.tenants=a=x, b = y")
+    assert "task_id or none" in cli(shop, "submit", records, "--dedup", "yes", code=2)
+    assert '"typo" is neither' in cli(shop, "config", "print", "--set=ingest.dedup_topics=typo", code=None)
+    cli(shop, "config", "print", "--set=ingest.dedup_topics=b , a", "--set=ingest.tenants=a=x, b = y")
 
 
 def test_early_signals(shop):
@@ -148,7 +149,7 @@ def test_early_signals(shop):
         ),
         "override": ("keeping", [wait, sleep | {"consume": ["override-0"]}], [everything, everything, [1, 2]]),
     }
-    shop.start()
+    start(shop)
     for task, (handler, decisions, _) in cases.items():
         for n, name in enumerate(("other", "approved", "approved")):
             shop.produce(
@@ -158,8 +159,8 @@ def test_early_signals(shop):
             )
         shop.submit(task, handler, decisions=decisions)
     for task, (_, _, seen) in cases.items():
-        assert shop.ended(task, "succeeded")["output"] == seen, task
-    signals = json.loads(shop.cli("show", "kept", "--json"))["signals"]
+        assert ended(shop, task, "succeeded")["output"] == seen, task
+    signals = json.loads(cli(shop, "show", "kept", "--json"))["signals"]
     assert [s["consumed_decision"] for s in signals] == [None, "wait_signal approved", "sleep"]
     assert signals[0]["reason"] == "unconsumed"
-    assert "at revision 2, by the step that decided plan pay" in shop.cli("show", "legacy")
+    assert "at revision 2, by the step that decided plan pay" in cli(shop, "show", "legacy")

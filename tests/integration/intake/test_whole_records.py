@@ -42,11 +42,11 @@ DECIMAL = {"type": "bytes", "name": "org.apache.kafka.connect.data.Decimal", "pa
 
 
 @pytest.fixture(scope="module")
-def pods(build, postgres, kafka, tmp_path_factory):
+def pods(new_site, tmp_path_factory):
     folder = tmp_path_factory.mktemp("records")
     with (
         contextlib.closing(Registry()) as registry,
-        contextlib.closing(FormatPods(build, postgres, kafka, folder)) as made,
+        new_site(folder, FormatPods) as made,
     ):
         made.registry, text = registry, f"[schema_registry]\nurl = {registry.url}\n"
         for name, own in SOURCES.items():

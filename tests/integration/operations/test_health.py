@@ -27,21 +27,22 @@ async def greet(ctx):
 SUCCEED = """while read -r line; do echo '{"decision": "succeed"}'; done\n"""
 
 
-class Site(FullPods):
-    def configure(self, options=""):
-        self.config = self.write_config(self.admin_section() + options)
-        return self.config
+def configure(site, options=""):
+    site.config = site.write_config(site.admin_section() + options)
+    return site.config
 
-    def await_metric(self, line):
-        wait_until(lambda: line in self.get("/metrics").splitlines(), 60, line, every=0.2)
 
-    def doctor(self, *options):
-        return {check["check"]: check for check in self.doctor_checks(*options) if check["result"] != "ok"}
+def await_metric(site, line):
+    wait_until(lambda: line in site.get("/metrics").splitlines(), 60, line, every=0.2)
+
+
+def doctor(site, *options):
+    return {check["check"]: check for check in site.doctor_checks(*options) if check["result"] != "ok"}
 
 
 @pytest.fixture
 def site(build, postgres, kafka, tmp_path):
-    with contextlib.closing(Site(build, postgres, kafka, tmp_path)) as made:
+    with FullPods(build, postgres, kafka, tmp_path) as made:
         yield made
 
 
@@ -73,7 +74,7 @@ def denied(site, kind, name, operation):
 )
 def test_a_pod_that_is_denied_its_group(site, operation, running):
     group = site.prefix + "pods"
-    config = site.configure()
+    config = configure(site)
     if running:
         site.full_pod(config)
         site.submit("before", "plan", steps=[])
@@ -82,33 +83,33 @@ def test_a_pod_that_is_denied_its_group(site, operation, running):
         if not running:
             site.full_pod(config)
         site.submit("waits", "plan", steps=[])
-        site.await_metric(f'holdfast_kafka_group_denied{{group="{group}"}} 1')
-        assert site.doctor()[f"group {group}"]["result"] == "fail"
-        site.await_metric("holdfast_pod_ready 0")
+        await_metric(site, f'holdfast_kafka_group_denied{{group="{group}"}} 1')
+        assert doctor(site)[f"group {group}"]["result"] == "fail"
+        await_metric(site, "holdfast_pod_ready 0")
         assert "consumer group" in site.get("/readyz?verbose")
         assert "holdfast_kafka_consumer_lag{" not in site.get("/metrics")
     site.await_run("waits", "succeeded")
-    site.await_metric("holdfast_pod_ready 1")
-    assert f"group {group}" not in site.doctor()
+    await_metric(site, "holdfast_pod_ready 1")
+    assert f"group {group}" not in doctor(site)
 
 
 def test_a_pod_whose_handler_cannot_start(site, tmp_path):
     program = tmp_path / "handler"
-    site.full_pod(site.configure(f"[handler.late]\nkind = exec\ncommand = {program}\n"))
-    site.await_metric("holdfast_pod_ready 1")
+    site.full_pod(configure(site, f"[handler.late]\nkind = exec\ncommand = {program}\n"))
+    await_metric(site, "holdfast_pod_ready 1")
     site.submit("waits", "late")
-    site.await_metric("holdfast_pod_ready 0")
+    await_metric(site, "holdfast_pod_ready 0")
     assert "handler late has no process" in site.get("/readyz?verbose")
     program.write_text("#!/bin/sh\n" + SUCCEED)
     program.chmod(0o755)
     site.await_run("waits", "succeeded")
-    site.await_metric("holdfast_pod_ready 1")
+    await_metric(site, "holdfast_pod_ready 1")
 
 
 @pytest.mark.full
 @pytest.mark.parametrize(("operation", "running"), [("read", False), ("read", True), ("all", True)])
 def test_a_pod_that_is_denied_its_topic(site, operation, running):
-    config = site.configure()
+    config = configure(site)
     if running:
         site.full_pod(config)
         site.submit("before", "plan", steps=[])
@@ -117,11 +118,11 @@ def test_a_pod_that_is_denied_its_topic(site, operation, running):
         if not running:
             site.full_pod(config)
         wait_until(lambda: "denies this pod a topic" in site.get("/readyz?verbose"), 60, "not ready", every=0.2)
-        site.await_metric("holdfast_pod_ready 0")
-        assert "fail" in [check["result"] for name, check in site.doctor().items() if "topic" in name]
+        await_metric(site, "holdfast_pod_ready 0")
+        assert "fail" in [check["result"] for name, check in doctor(site).items() if "topic" in name]
         series = 'holdfast_kafka_errors_total{code="TOPIC_AUTHORIZATION_FAILED"}'
         wait_until(lambda: series in site.get("/metrics"), 60, series, every=0.2)
-    site.await_metric("holdfast_pod_ready 1")
+    await_metric(site, "holdfast_pod_ready 1")
     site.submit("later", "plan", steps=[])
     site.await_run("later", "succeeded")
 
@@ -130,25 +131,26 @@ def test_a_pod_that_is_denied_its_topic(site, operation, running):
 def test_an_application_that_no_longer_starts(site, tmp_path):
     (tmp_path / "app.py").write_text(APP)
     site.full_pod(
-        site.configure(f"[worker.app]\ncommand = {python_worker(ROOT + '/sdk/python/src', tmp_path / 'app.py')}\n")
+        configure(site, f"[worker.app]\ncommand = {python_worker(ROOT + '/sdk/python/src', tmp_path / 'app.py')}\n")
     )
-    site.await_metric("holdfast_pod_ready 1")
+    await_metric(site, "holdfast_pod_ready 1")
     (tmp_path / "app.py.broken").touch()
     started = [json.loads(line) for line in site.logs().splitlines() if '"worker.started"' in line]
     os.kill(started[0]["pid"], signal.SIGKILL)
-    site.await_metric('holdfast_handler_slots{handler="greet"} 0')
-    site.await_metric("holdfast_pod_ready 0")
-    assert wait_until(lambda: site.doctor().get("handler greet"), 60, "doctor notices")["result"] == "fail"
+    await_metric(site, 'holdfast_handler_slots{handler="greet"} 0')
+    await_metric(site, "holdfast_pod_ready 0")
+    assert wait_until(lambda: doctor(site).get("handler greet"), 60, "doctor notices")["result"] == "fail"
     (tmp_path / "app.py.broken").unlink()
-    site.await_metric("holdfast_pod_ready 1")
+    await_metric(site, "holdfast_pod_ready 1")
 
 
 def test_doctor_finds_commands_that_do_not_exist(site):
-    site.configure(
+    configure(
+        site,
         "[worker.app]\ncommand = A=1 exec no-such-python app.py\n[tool.t]\nkind = exec\ncommand = /no/such/tool\n"
-        "[handler.builtin]\ncommand = cd /tmp && ./run\n[handler.found]\ncommand = cat\n[handler.expanded]\ncommand = $HOME/run\n"
+        "[handler.builtin]\ncommand = cd /tmp && ./run\n[handler.found]\ncommand = cat\n[handler.expanded]\ncommand = $HOME/run\n",
     )
-    findings = {name: check for name, check in site.doctor().items() if name.endswith(".command")}
+    findings = {name: check for name, check in doctor(site).items() if name.endswith(".command")}
     assert {name: (check["result"], check["says"].split()[0]) for name, check in findings.items()} == {
         "worker.app.command": ("fail", "no-such-python"),
         "tool.t.command": ("fail", "/no/such/tool"),
@@ -157,17 +159,17 @@ def test_doctor_finds_commands_that_do_not_exist(site):
 
 @pytest.mark.full
 def test_doctor_names_the_pooler_option(site, postgres, monkeypatch):
-    site.configure()
-    assert "postgres.pooler" not in site.doctor()
+    configure(site)
+    assert "postgres.pooler" not in doctor(site)
     monkeypatch.setattr(postgres, "database", site.db.one("SELECT current_database()"))
     with Pooler(postgres) as pooler:
         dsn = ("--set", f"postgres.dsn=postgresql://postgres@{HOST}:{pooler.port}/{postgres.database}")
-        site.doctor(*dsn)  # leaves its prepared statements on the pooler's one connection
-        findings = site.doctor(*dsn)
+        doctor(site, *dsn)  # leaves its prepared statements on the pooler's one connection
+        findings = doctor(site, *dsn)
         for name in "postgres.pooler", "postgres.functions":
             assert "postgres.pooler = true" in findings[name]["fix"]
         assert [check for check in findings.values() if "migrate" in check["fix"]] == []
-        assert not {"postgres.pooler", "postgres.functions"} & set(site.doctor(*dsn, "--set", "postgres.pooler=true"))
+        assert not {"postgres.pooler", "postgres.functions"} & set(doctor(site, *dsn, "--set", "postgres.pooler=true"))
 
 
 def test_duplicates_with_other_content_are_counted_and_logged(site):
@@ -179,16 +181,16 @@ def test_duplicates_with_other_content_are_counted_and_logged(site):
             "rows", "k", {"specversion": "1.0", "id": "lsn:7", "source": "/db", "type": "r", "data": {"id": row}}
         )
     source = f"[source.rows]\ntopic = {topic}\nhandler = row\ntask_id = header:ce_id\n"
-    site.full_pod(site.configure(source + "[handler.row]\nkind = command\ncommand = echo {}\n"))
-    site.await_metric('holdfast_submit_total{outcome="duplicate"} 3')
-    site.await_metric(f'holdfast_duplicates_differing_total{{topic="{topic}"}} 2')
+    site.full_pod(configure(site, source + "[handler.row]\nkind = command\ncommand = echo {}\n"))
+    await_metric(site, 'holdfast_submit_total{outcome="duplicate"} 3')
+    await_metric(site, f'holdfast_duplicates_differing_total{{topic="{topic}"}} 2')
     logged = [json.loads(line) for line in site.logs().splitlines() if "record.duplicate_differs" in line]
     assert [(line["task_id"], line["offset"]) for line in logged] == [("lsn:7", 2), ("lsn:7", 3)]
 
 
 def test_schedules_and_followups_that_fail_are_named(site):
-    site.full_pod(site.configure())
-    site.await_metric("holdfast_pod_ready 1")
+    site.full_pod(configure(site))
+    await_metric(site, "holdfast_pod_ready 1")
     for name in "gone", "slow":
         site.db.sql("SELECT @iface@.schedule_set('default', %s, '@yearly', 'plan')", name)
     site.db.sql("UPDATE @schema@.schedules SET skipped = 7, missed_firings = 2 WHERE name = 'slow'")
@@ -197,11 +199,11 @@ def test_schedules_and_followups_that_fail_are_named(site):
     for key in "bad", "good":
         site.produce("tasks", key, {"task_id": key, "handler": "plan", "input": {"steps": []}, "concurrency_key": key})
     site.await_run("good", "succeeded")
-    site.await_metric('holdfast_schedule_failing{tenant="default",schedule="gone"} 1')
-    site.await_metric('holdfast_schedule_skipped_firings{tenant="default",schedule="slow"} 7')
-    site.await_metric('holdfast_schedule_missed_firings{tenant="default",schedule="slow"} 2')
-    site.await_metric('holdfast_followups_failing{kind="admit_key"} 1')
-    findings = site.doctor()
+    await_metric(site, 'holdfast_schedule_failing{tenant="default",schedule="gone"} 1')
+    await_metric(site, 'holdfast_schedule_skipped_firings{tenant="default",schedule="slow"} 7')
+    await_metric(site, 'holdfast_schedule_missed_firings{tenant="default",schedule="slow"} 2')
+    await_metric(site, 'holdfast_followups_failing{kind="admit_key"} 1')
+    findings = doctor(site)
     assert "Gone/Zone" in findings["schedule default/gone"]["says"] and "schedule default/slow" not in findings
     assert "bad" in findings["follow-up admit_key"]["says"]
     site.db.sql("SELECT @iface@.schedule_set('default', 'gone', '@yearly', 'plan')")
@@ -217,13 +219,13 @@ def test_a_schedule_whose_key_is_missing_is_named(site, tmp_path):
         command += ["--set", f"postgres.dsn={site.db.dsn}"]
         return subprocess.run(command, capture_output=True, text=True, check=True, timeout=60).stdout
 
-    site.full_pod(site.configure())
-    site.await_metric("holdfast_pod_ready 1")
+    site.full_pod(configure(site))
+    await_metric(site, "holdfast_pod_ready 1")
     key = "--set", f"key.k9.file={tmp_path}/key", "--set", "encryption.write_key=k9"
     schedule(key, "set", "s", "--cron", "@yearly", "--handler", "plan", "--input", '{"steps": []}')
     site.db.sql("UPDATE @schema@.schedules SET next_at = now()")
-    site.await_metric('holdfast_schedule_failing{tenant="default",schedule="s"} 1')
-    assert '"k9"' in site.doctor()["schedule default/s"]["says"]
+    await_metric(site, 'holdfast_schedule_failing{tenant="default",schedule="s"} 1')
+    assert '"k9"' in doctor(site)["schedule default/s"]["says"]
     assert 'cannot fire: a pod cannot decrypt the input, which needs the key "k9"' in schedule((), "list")
     site.full_pod(site.write_config(with_key))  # the first pod has the admin port
     fired = "SELECT last_run_id IS NOT NULL AND error IS NULL FROM @schema@.schedules"
@@ -236,7 +238,7 @@ def test_stored_times_outside_the_calendar_stop_no_pod(site):
     for time in times:
         [run] = site.db.submit(task=time, handler="job")
         site.db.sql("UPDATE @schema@.agent_runs SET deadline = %s WHERE run_id = %s", time, run.run_id)
-    pod = site.full_pod(site.configure("[handler.job]\nkind = exec\ncommand = " + SUCCEED))
+    pod = site.full_pod(configure(site, "[handler.job]\nkind = exec\ncommand = " + SUCCEED))
     for time, status in zip(times, ["succeeded"] * 3 + ["failed"] * 2, strict=True):
         site.await_run(time, status)
     assert pod.poll() is None
@@ -246,7 +248,7 @@ def test_a_quoted_path_is_read_alike_before_and_after_the_program_is_installed(s
     folder = tmp_path / "my app's (1)"
     sections = "handler.script]\nkind = command", "handler.loop]\nkind = exec", "tool.t]\nkind = exec"
     names = "script", "loop", "script"
-    config = site.configure("".join(f'[{s}\ncommand = "{folder}/{n}"\n' for s, n in zip(sections, names, strict=True)))
+    config = configure(site, "".join(f'[{s}\ncommand = "{folder}/{n}"\n' for s, n in zip(sections, names, strict=True)))
 
     def cli(*words):
         command = [Path(site.build, "cli/holdfast"), *words, "-c", config]
@@ -262,7 +264,7 @@ def test_a_quoted_path_is_read_alike_before_and_after_the_program_is_installed(s
     assert cli("config", "print") == before
     assert f"{folder}/script found" in cli("tool", "check", "t")
     Path(config).write_text(Path(config).read_text() + f'[worker.app]\ncommand = "{folder}/worker"\n')
-    assert not [name for name in site.doctor() if name.endswith(".command")]
+    assert not [name for name in doctor(site) if name.endswith(".command")]
     site.full_pod(config)
     for handler in "script", "loop", "greet", "plan":
         site.submit(handler, handler, steps=[{"id": "a", "tool": "t", "request": {}}])
@@ -271,7 +273,7 @@ def test_a_quoted_path_is_read_alike_before_and_after_the_program_is_installed(s
 
 @pytest.mark.full
 def test_tail_names_a_missing_acl(site):
-    command = [Path(site.build, "cli/holdfast"), "tail", "-c", site.configure(), "--timeout", "120"]
+    command = [Path(site.build, "cli/holdfast"), "tail", "-c", configure(site), "--timeout", "120"]
     with (
         denied(site, "topic", site.topic("results"), "read"),
         subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as tail,
@@ -284,7 +286,7 @@ def test_tail_names_a_missing_acl(site):
 def test_the_packaged_logins_override_the_one_in_the_file(site, postgres):
     for _ in range(2):
         postgres.psql(Path(ROOT, "deploy/logins.sql").read_text())
-    config, database = site.configure(), site.db.one("SELECT current_database()")
+    config, database = configure(site), site.db.one("SELECT current_database()")
 
     def cli(login, *words):
         environment = os.environ | {"HOLDFAST_POSTGRES_DSN": postgres.url(database, login)}
@@ -300,8 +302,8 @@ def test_the_packaged_logins_override_the_one_in_the_file(site, postgres):
 
 @pytest.mark.full
 def test_an_open_enqueue_defers_only_its_own_record(site):
-    site.full_pod(site.configure())
-    site.await_metric("holdfast_pod_ready 1")
+    site.full_pod(configure(site))
+    await_metric(site, "holdfast_pod_ready 1")
     # With the default wait, the pod would not get past the first record while the transaction is open.
     for verb in "submit", "cancel", "signal", "retry":
         site.db.sql(f"ALTER FUNCTION @iface@.{verb} SET lock_timeout = 0")
@@ -326,7 +328,7 @@ def test_an_open_enqueue_defers_only_its_own_record(site):
 def test_retrying_a_child_alone_warns(site):
     intents = '{"decision": "plan", "intents": [{"id": "c", "handler": "child", "input": {}}]}'
     handlers = f"[handler.parent]\ncommand = read -r line; echo '{intents}'; sleep 60\n"
-    site.full_pod(site.configure(handlers + "[handler.child]\nkind = command\ncommand = exit 1\n"))
+    site.full_pod(configure(site, handlers + "[handler.child]\nkind = command\ncommand = exit 1\n"))
     site.submit("parent", "parent")
     query = "SELECT task_id FROM @schema@.agent_runs WHERE handler = 'child'"
     child = wait_until(lambda: site.db.sql(query), 60, "the child exists")[0].task_id
@@ -347,7 +349,7 @@ def test_status_names_a_failing_kafka_and_a_redis_that_refuses_scripts(site, kaf
     with Redis() as redis:
         refuse = ["redis-cli", "-u", redis.url, "ACL", "SETUSER", "default", "-@scripting"]
         subprocess.run(refuse, check=True, capture_output=True)
-        site.full_pod(site.configure(f"[redis]\nurl = {redis.url}\n"))
+        site.full_pod(configure(site, f"[redis]\nurl = {redis.url}\n"))
         site.submit("t", "plan", steps=[])
         site.await_run("t", "succeeded")
         wait_until(lambda: "NOPERM" in outages().get("Redis", ""), 60, "Redis is named", every=2)

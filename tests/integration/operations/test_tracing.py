@@ -20,7 +20,7 @@ from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import (
     ExportTraceServiceResponse,
 )
 
-from tests.lib.installation import STALL_TOLERANT, FullPods
+from tests.lib.installation import STALL_TOLERANT
 from tests.lib.stack import DEPS, HOST, ROOT, free_port, wait_until
 from tests.lib.tool_config import section
 from tests.lib.web_api import WebApi, reply
@@ -73,36 +73,35 @@ class Sink(http.server.ThreadingHTTPServer):
         return self.of(task)
 
 
-class Cluster(FullPods):
-    program = "holdfast-test"
+@contextlib.contextmanager
+def traced_pod(site, tools="", **settings):
+    echo = Path(site.folder, "echo.py")
+    echo.write_text(ECHO)
+    text = f"{site.admin_section()}{STALL_TOLERANT}[handler.echo]\nkind = exec\ncommand = {sys.executable} {echo}\n"
+    pod = site.start_pod(text + tools, **{f"OTEL_{name}": str(value) for name, value in settings.items()})
+    try:
+        yield
+    finally:
+        site.end_pods()
+    assert pod.returncode == 0, site.logs()[-4000:]
 
-    @contextlib.contextmanager
-    def traced_pod(self, tools="", **settings):
-        echo = Path(self.folder, "echo.py")
-        echo.write_text(ECHO)
-        text = f"{self.admin_section()}{STALL_TOLERANT}[handler.echo]\nkind = exec\ncommand = {sys.executable} {echo}\n"
-        pod = self.start_pod(text + tools, **{f"OTEL_{name}": str(value) for name, value in settings.items()})
-        try:
-            yield
-        finally:
-            self.end_pods()
-        assert pod.returncode == 0, self.logs()[-4000:]
 
-    def submit_traced(self, task, flags, handler, **value):
-        producer = Producer({"bootstrap.servers": self.kafka.bootstrap})
-        record = json.dumps({"task_id": task, "handler": handler, "input": value})
-        headers = {"traceparent": f"00-{TRACE}-{PARENT}-{flags}", "tracestate": "shop=1"}
-        producer.produce(self.topic("tasks"), record, task, headers=headers)
-        assert producer.flush(60) == 0
+def submit_traced(site, task, flags, handler, **value):
+    producer = Producer({"bootstrap.servers": site.kafka.bootstrap})
+    record = json.dumps({"task_id": task, "handler": handler, "input": value})
+    headers = {"traceparent": f"00-{TRACE}-{PARENT}-{flags}", "tracestate": "shop=1"}
+    producer.produce(site.topic("tasks"), record, task, headers=headers)
+    assert producer.flush(60) == 0
 
-    def context_seen_by(self, task):
-        [row] = self.db.sql("SELECT output FROM @schema@.run_data WHERE run_id = %s", self.await_run(task, "succeeded"))
-        return row.output["traceparent"]
+
+def context_seen_by(site, task):
+    [row] = site.db.sql("SELECT output FROM @schema@.run_data WHERE run_id = %s", site.await_run(task, "succeeded"))
+    return row.output["traceparent"]
 
 
 @pytest.fixture(scope="module")
-def cluster(build, postgres, kafka, tmp_path_factory):
-    with contextlib.closing(Cluster(build, postgres, kafka, tmp_path_factory.mktemp("tracing"))) as made:
+def cluster(new_site, tmp_path_factory):
+    with new_site(tmp_path_factory.mktemp("tracing"), program="holdfast-test") as made:
         yield made
 
 
@@ -135,7 +134,8 @@ def collector(sink):
 def workload(cluster, sink, collector):
     remote = cluster.remote().url
     tools = {"pay": f"{sink.url}/tool", "decline": f"{remote}/a?status=422", "lose": f"{remote}/b?fault=close_after"}
-    with cluster.traced_pod(
+    with traced_pod(
+        cluster,
         "".join(section(name, url) for name, url in tools.items()),
         EXPORTER_OTLP_ENDPOINT=collector,
         BSP_SCHEDULE_DELAY=20,
@@ -143,7 +143,7 @@ def workload(cluster, sink, collector):
         RESOURCE_ATTRIBUTES="service.name=overridden, team = a%2Cb",
     ):
         for tool in tools:
-            cluster.submit_traced(tool, "01", "plan", steps=[{"id": "s", "tool": tool, "request": {"card": "secret"}}])
+            submit_traced(cluster, tool, "01", "plan", steps=[{"id": "s", "tool": tool, "request": {"card": "secret"}}])
         cluster.submit("root", "echo")
         cluster.submit("dead-letter", "no-such-handler")
         yield
@@ -181,7 +181,7 @@ class TestWithCollector:
             cluster.await_run("root", "succeeded").replace("-", ""),
             b"",
         )
-        assert cluster.context_seen_by("root") == f"00-{run.trace_id.hex()}-{step.span_id.hex()}-01"
+        assert context_seen_by(cluster, "root") == f"00-{run.trace_id.hex()}-{step.span_id.hex()}-01"
 
     def test_failures_set_the_status(self, sink):
         spans = sink.trace("decline", 6) + sink.trace("lose", 3)
@@ -222,7 +222,7 @@ def test_runs_and_shutdown_do_not_wait_for_a_silent_collector(cluster):
     with socket.create_server((HOST, 0)) as silent:
         url = f"http://{HOST}:{silent.getsockname()[1]}"
         limits = {"EXPORTER_OTLP_TIMEOUT": 3600000, "BSP_MAX_QUEUE_SIZE": 2, "BSP_MAX_EXPORT_BATCH_SIZE": 1}
-        with cluster.traced_pod(EXPORTER_OTLP_ENDPOINT=url, **limits):
+        with traced_pod(cluster, EXPORTER_OTLP_ENDPOINT=url, **limits):
             for n in range(5):
                 cluster.submit(f"silent-{n}", "echo")
                 cluster.await_run(f"silent-{n}", "succeeded")
@@ -232,10 +232,10 @@ def test_runs_and_shutdown_do_not_wait_for_a_silent_collector(cluster):
 def test_batches_are_retried_and_unsampled_runs_are_left_out(cluster, sink):
     sink.statuses = [503]
     settings = {"EXPORTER_OTLP_HEADERS": "Authorization=Bearer%20abc", "BSP_SCHEDULE_DELAY": 20}
-    with cluster.traced_pod(EXPORTER_OTLP_TRACES_ENDPOINT=f"{sink.url}/custom", **settings):
-        cluster.submit_traced("unsampled", "00", "echo")
-        assert re.fullmatch(rf"00-{TRACE}-\w+-00", cluster.context_seen_by("unsampled"))
-        cluster.submit_traced("sampled", "01", "echo")
+    with traced_pod(cluster, EXPORTER_OTLP_TRACES_ENDPOINT=f"{sink.url}/custom", **settings):
+        submit_traced(cluster, "unsampled", "00", "echo")
+        assert re.fullmatch(rf"00-{TRACE}-\w+-00", context_seen_by(cluster, "unsampled"))
+        submit_traced(cluster, "sampled", "01", "echo")
         sink.trace("sampled", 4)
     assert (len(sink.of("sampled")), sink.of("unsampled")) == (4, [])
     assert sink.headers["/custom"]["Authorization"] == "Bearer abc"
@@ -244,7 +244,7 @@ def test_batches_are_retried_and_unsampled_runs_are_left_out(cluster, sink):
 @pytest.mark.full
 def test_spans_rejected_by_a_partial_success_are_not_exported(cluster):
     partial = ExportTraceServiceResponse(partial_success={"rejected_spans": 1, "error_message": "too old"})
-    with WebApi() as api, cluster.traced_pod(EXPORTER_OTLP_ENDPOINT=api.url, BSP_MAX_EXPORT_BATCH_SIZE=1):
+    with WebApi() as api, traced_pod(cluster, EXPORTER_OTLP_ENDPOINT=api.url, BSP_MAX_EXPORT_BATCH_SIZE=1):
         api.scripts["v1"] = [reply(partial.SerializeToString()), reply(b"")]
         cluster.submit("partial", "echo")
         counts = {("exported", "3"), ("rejected", "1")}
@@ -254,7 +254,7 @@ def test_spans_rejected_by_a_partial_success_are_not_exported(cluster):
 
 @pytest.mark.full
 def test_shutdown_sends_an_incomplete_batch(cluster, sink):
-    with cluster.traced_pod(EXPORTER_OTLP_ENDPOINT=sink.url, BSP_SCHEDULE_DELAY=3600000):
+    with traced_pod(cluster, EXPORTER_OTLP_ENDPOINT=sink.url, BSP_SCHEDULE_DELAY=3600000):
         cluster.submit("last", "echo")
         cluster.await_run("last", "succeeded")
         assert not sink.of("last")

@@ -4,7 +4,6 @@ import re
 import time
 
 from tests.integration.relay.relay_events import drained
-from tests.lib.installation import FullPods
 from tests.lib.stack import wait_until
 
 IDLE_INTERVAL = 0.4  # eight times relay.interval_ms
@@ -29,8 +28,8 @@ def polls_faster_after(house, event_type):
     return polls(house) - before > POLLS_PER_EVENT + (time.monotonic() - start) / IDLE_INTERVAL
 
 
-def test_a_successful_call_is_published_without_faster_polling(build, postgres, kafka, tmp_path):
-    with FullPods(build, postgres, kafka, tmp_path) as house:
+def test_a_successful_call_is_published_without_faster_polling(new_site, tmp_path):
+    with new_site(tmp_path) as house:
         house.run_of("task")
         house.start_pod(house.admin_section() + "[relay]\nlanes = 1\ninterval_ms = 50\n")
         drained(house)

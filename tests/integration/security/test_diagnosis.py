@@ -1,6 +1,5 @@
 """The payloads that show and op show print while a run is stuck: encrypted at rest, masked, and by role."""
 
-import contextlib
 import json
 
 import pytest
@@ -22,8 +21,8 @@ retry_max_ms = 600000
 
 
 @pytest.fixture(scope="module")
-def site(build, postgres, kafka, tmp_path_factory):
-    with contextlib.closing(Sealed(build, postgres, kafka, tmp_path_factory.mktemp("diagnosis"))) as made:
+def site(new_site, postgres, tmp_path_factory):
+    with new_site(tmp_path_factory.mktemp("diagnosis"), Sealed) as made:
         made.key("k")
         postgres.psql("CREATE ROLE diagnosis_viewer LOGIN IN ROLE holdfast_viewer")
         made.viewer = made.config("viewer", ["k"], "k", postgres.url(made.name, "diagnosis_viewer"), OPTIONS)

@@ -75,26 +75,24 @@ completions = true
 """
 
 
-class House(Sealed):
-    def __init__(self, *arguments):
-        super().__init__(*arguments)
-        self.create_topics("completions", partitions=1)
-        for file, text in (("tool.py", TOOL), ("said.py", HANDLER)):
-            with open(os.path.join(self.folder, file), "w", encoding="utf-8") as out:
-                out.write(text)
-        for text in CONSTRAINTS:
-            self.db.connection.execute(text.replace("@schema@", self.db.schema))
+def prepare(site):
+    site.create_topics("completions", partitions=1)
+    for file, text in (("tool.py", TOOL), ("said.py", HANDLER)):
+        with open(os.path.join(site.folder, file), "w", encoding="utf-8") as out:
+            out.write(text)
+    for text in CONSTRAINTS:
+        site.db.connection.execute(text.replace("@schema@", site.db.schema))
 
-    def lines(self, event):
-        lines = [json.loads(line) for line in self.logs().splitlines() if line.startswith("{")]
-        return [line for line in lines if line["event"] == event]
+def log_events(site, event):
+    lines = [json.loads(line) for line in site.logs().splitlines() if line.startswith("{")]
+    return [line for line in lines if line["event"] == event]
 
 
 @pytest.fixture
-def house(build, postgres, kafka, tmp_path):
-    made = House(build, postgres, kafka, tmp_path)
-    yield made
-    made.close()
+def house(new_site, tmp_path):
+    with new_site(tmp_path, Sealed) as made:
+        prepare(made)
+        yield made
 
 
 def test_no_line_has_what_somebody_said(house):
@@ -120,12 +118,12 @@ def test_no_line_has_what_somebody_said(house):
                                        "result": {"note": "CANARY-STORED"}})
 
     # It happened, and where it belongs it is found.
-    wait_until(lambda: len(house.lines("dispatch.dead_lettered")) >= 3 and house.lines("wakeup.not_understood")
-               and len(house.lines("record.dead_lettered")) >= len(RECORDS) + 2, 60, "all of it is refused")
-    failed = sorted(line["reason"] for line in house.lines("step.failed"))
+    wait_until(lambda: len(log_events(house, "dispatch.dead_lettered")) >= 3 and log_events(house, "wakeup.not_understood")
+               and len(log_events(house, "record.dead_lettered")) >= len(RECORDS) + 2, 60, "all of it is refused")
+    failed = sorted(line["reason"] for line in log_events(house, "step.failed"))
     assert failed == ["decision_refused"] * 3 + ["invalid"] * 2 + ["item_error"] * 2 + ["output_refused"] * 3
-    assert {line["reason"] for line in house.lines("dispatch.dead_lettered")} >= {"not_storable"}
-    details = [line["detail"] for line in house.lines("write.refused") if "detail" in line]
+    assert {line["reason"] for line in log_events(house, "dispatch.dead_lettered")} >= {"not_storable"}
+    details = [line["detail"] for line in log_events(house, "write.refused") if "detail" in line]
     assert any("constraint run_data_check" in detail for detail in details) and any(detail.startswith("22P02") for detail in details), details
     letters = house.read("dead-letters", len(RECORDS) + 5)
     for word in ("CONSTRAINT", "CAST", "KEY", "PRIORITY", "TEXT", "TWICE", "INTENT", "COMPLETION", "STORED"):

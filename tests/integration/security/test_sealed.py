@@ -15,10 +15,9 @@ SECRETS = ["CANARY-INPUT", "CANARY-REQUEST", "CANARY-RESULT", "CANARY-BODY", "CA
 
 
 @pytest.fixture
-def house(build, postgres, kafka, tmp_path):
-    made = Sealed(build, postgres, kafka, tmp_path)
-    yield made
-    made.close()
+def house(new_site, tmp_path):
+    with new_site(tmp_path, Sealed) as made:
+        yield made
 
 
 PLAN = {"steps": [{"id": "a", "tool": "pay", "request": {"secret": "CANARY-REQUEST"}},

@@ -17,7 +17,6 @@ from urllib.parse import parse_qsl, unquote, urlsplit
 
 import pytest
 
-from tests.lib.installation import FullPods
 from tests.lib.stack import ROOT, die_with_parent, free_port, wait_until
 from tests.lib.web_api import WebApi, reply
 
@@ -55,39 +54,39 @@ def example(name, url):
     return re.sub(r"url = https://[^/]+", f"allow_private = true\nurl = {url}", text)
 
 
-class Site(FullPods):
-    environment = ENVIRONMENT
+def start(site, tools):
+    text = "[admin]\nlisten =\n[relay]\nenabled = off\n[sweep]\ninterval_ms = 100\n"
+    site.start_pod(text + "[dispatch]\ninterval_ms = 50\nretry_ms = 20\nretry_max_ms = 200\n" + tools)
 
-    def start(self, tools):
-        text = "[admin]\nlisten =\n[relay]\nenabled = off\n[sweep]\ninterval_ms = 100\n"
-        self.start_pod(text + "[dispatch]\ninterval_ms = 50\nretry_ms = 20\nretry_max_ms = 200\n" + tools)
 
-    def begin(self, tool, /, **request):
-        task = "t" + uuid.uuid4().hex
-        self.submit(task, "plan", steps=[{"id": "s", "tool": tool, "request": request}])
-        query = "SELECT operation_id FROM @schema@.tool_operations JOIN @schema@.agent_runs USING (run_id) WHERE task_id = %s"
-        return wait_until(lambda: self.db.sql(query, task), 60, "the operation is registered")[0].operation_id
+def begin(site, tool, /, **request):
+    task = "t" + uuid.uuid4().hex
+    site.submit(task, "plan", steps=[{"id": "s", "tool": tool, "request": request}])
+    query = (
+        "SELECT operation_id FROM @schema@.tool_operations JOIN @schema@.agent_runs USING (run_id) WHERE task_id = %s"
+    )
+    return wait_until(lambda: site.db.sql(query, task), 60, "the operation is registered")[0].operation_id
 
-    def call(self, tool, status="succeeded", /, **request):
-        return self.await_status(self.begin(tool, **request), status, 60)
 
-    def explanation(self, operation_id):
-        def details():
-            return [
-                e.detail["evidence"].get("detail", "") for e in self.evidence(operation_id) if "evidence" in e.detail
-            ]
+def call(site, tool, status="succeeded", /, **request):
+    return site.await_status(begin(site, tool, **request), status, 60)
 
-        return wait_until(details, 60, "an attempt is recorded")[-1]
+
+def explanation(site, operation_id):
+    def details():
+        return [e.detail["evidence"].get("detail", "") for e in site.evidence(operation_id) if "evidence" in e.detail]
+
+    return wait_until(details, 60, "an attempt is recorded")[-1]
 
 
 @pytest.fixture(scope="module")
-def site(build, postgres, kafka, tmp_path_factory, certificates):
+def site(new_site, tmp_path_factory, certificates):
     folder = tmp_path_factory.mktemp("tools")
     (folder / "credential").write_text("old\n")
     context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=certificates / "ca.pem")
     context.load_cert_chain(certificates / "good.both")
     context.verify_mode, context.verify_flags = ssl.CERT_REQUIRED, ssl.VERIFY_DEFAULT
-    with WebApi() as api, WebApi(context) as tls, contextlib.closing(Site(build, postgres, kafka, folder)) as made:
+    with WebApi() as api, WebApi(context) as tls, new_site(folder, environment=ENVIRONMENT) as made:
         made.api, made.tls = api, tls
         api.scripts["token"] = [reply({"access_token": "first", "token_type": "bearer", "expires_in": 3600})]
         api.scripts["short"] = [
@@ -104,7 +103,7 @@ def site(build, postgres, kafka, tmp_path_factory, certificates):
         places = {"api": api.url, "tls": tls.url, "folder": folder, "certs": certificates}
         places["proxy"] = api.url.replace("//", "//user:pass@")
         text = re.sub(r"@(\w+)", lambda m: str(places[m[1]]), text)
-        made.start(text + "".join(example(name, api.url) for name in ("payments", "completion", "webhook")))
+        start(made, text + "".join(example(name, api.url) for name in ("payments", "completion", "webhook")))
         yield made
         made.assert_clean_exit()
         assert "s3cret" not in made.logs()
@@ -114,14 +113,14 @@ def test_parameters_arrive_unchanged(site):
     rng = random.Random(1)
     for _ in range(5):
         a, b, c = ("".join(rng.choices("a/?#&=%+ @:\\{}\r\né日", k=30)) for _ in range(3))
-        site.call("get", id=a, q=b, tag=[c, 2**63 - 1, True], absent=None)
+        call(site, "get", id=a, q=b, tag=[c, 2**63 - 1, True], absent=None)
         request = site.api.seen["get"][-1]
         url = urlsplit(request.path)
         assert [unquote(part) for part in url.path.split("/")] == ["", "get", a, "x"]
         assert parse_qsl(url.query) == [("v", "1"), ("q", b), ("tag", c), ("tag", str(2**63 - 1)), ("tag", "true")]
     assert (request.method, request.body, request.headers["Content-Type"]) == ("GET", b"", None)
     assert request.headers.get_all("Accept") == ["application/vnd.a+json"]
-    site.call("delete", id=7)
+    call(site, "delete", id=7)
     assert [(r.method, r.path, r.body) for r in site.api.seen["delete"]] == [("DELETE", "/delete/7", b"")]
 
 
@@ -139,12 +138,12 @@ def test_parameters_arrive_unchanged(site):
 )
 def test_a_request_that_cannot_be_encoded_fails_unsent(site, tool, fields, words):
     site.api.seen[tool].clear()
-    assert words in site.call(tool, "failed_final", q="q", **fields).result["refused"]
+    assert words in call(site, tool, "failed_final", q="q", **fields).result["refused"]
     assert site.api.seen[tool] == []
 
 
 def test_nested_forms(site):
-    site.call("form", items=[{"price": "a&b"}, {"n": 2}], tags=["x"])
+    call(site, "form", items=[{"price": "a&b"}, {"n": 2}], tags=["x"])
     request = site.api.seen["form"][-1]
     assert parse_qsl(request.body.decode()) == [("items[0][price]", "a&b"), ("items[1][n]", "2"), ("tags[0]", "x")]
     assert request.headers.get_all("Content-Type") == ["application/x-www-form-urlencoded"]
@@ -166,7 +165,7 @@ def test_nested_forms(site):
 )
 def test_responses(site, tool, response, result):
     site.api.scripts[tool] = [response]
-    assert site.call(tool).result == result
+    assert call(site, tool).result == result
 
 
 @pytest.mark.parametrize(
@@ -181,30 +180,30 @@ def test_responses(site, tool, response, result):
 )
 def test_show_explains_an_unknown_outcome(site, tool, response, words):
     site.api.scripts[tool] = [response]
-    operation = site.call(tool, "unknown")
+    operation = call(site, tool, "unknown")
     assert operation.not_before is None
     assert words in site.cli("show", str(operation.run_id))
 
 
 def test_a_private_address_names_the_option(site):
-    assert "allow_private" in site.explanation(site.begin("private"))
+    assert "allow_private" in explanation(site, begin(site, "private"))
     assert site.api.seen["private"] == []
 
 
 def test_an_oversized_response_is_requested_once(site):
     response = reply(gzip.compress(b" " * 30_000_000), Content_Encoding="gzip")
     site.api.scripts.update(keyed=[response], safe=[response])
-    assert site.call("safe", "failed_final").result == {"error": "response_too_large", "attempts": 1, "status": 200}
-    operation = site.call("keyed", "unknown")
+    assert call(site, "safe", "failed_final").result == {"error": "response_too_large", "attempts": 1, "status": 200}
+    operation = call(site, "keyed", "unknown")
     assert (operation.not_before - operation.updated_at).days == 1
-    assert "max_response_bytes" in site.explanation(operation.operation_id)
+    assert "max_response_bytes" in explanation(site, operation.operation_id)
     assert site.evidence(operation.operation_id)[-1].detail["evidence"]["body_bytes"] == 16 << 20
 
 
 def test_an_oversized_json_response_is_a_success_without_a_result(site):
     site.api.seen["keyed"].clear()
     site.api.scripts["keyed"] = [reply(gzip.compress(b"[" + b" " * 17_000_000 + b"]"), Content_Encoding="gzip")]
-    assert site.call("keyed", "succeeded").result == {"$result_too_large": True}
+    assert call(site, "keyed", "succeeded").result == {"$result_too_large": True}
 
 
 @pytest.mark.parametrize(
@@ -218,14 +217,14 @@ def test_an_oversized_json_response_is_a_success_without_a_result(site):
 def test_safe_calls_are_repeated_up_to_the_limit(site, statuses, status, result):
     site.api.seen["safe"].clear()
     site.api.scripts["safe"] = [reply({}, code) for code in statuses]
-    assert site.call("safe", status).result == result
+    assert call(site, "safe", status).result == result
     assert len(site.api.seen["safe"]) == len(statuses)
 
 
 def test_long_claims_and_lost_attempts(site):
     release = threading.Event()
     site.api.scripts["slow"] = [lambda _: release.wait(120) and reply({})]
-    operation_id = site.begin("slow")
+    operation_id = begin(site, "slow")
     update = "UPDATE @schema@.tool_operations SET {} = now() WHERE operation_id = %s AND status = %s"
     for attempt in (1, 2, 3):
         wait_until(lambda n=attempt: len(site.api.seen["slow"]) == n, 60, "the attempt arrives")
@@ -242,9 +241,9 @@ def test_long_claims_and_lost_attempts(site):
 @pytest.mark.parametrize("status", [429, 403])
 def test_a_rate_limit_holds_the_whole_tool(site, status):
     site.api.scripts["limited"] = [reply({}, status, Retry_After="300"), reply({})]
-    assert site.call("limited", "unknown").attempts_not_sent == 1
-    waiting = site.begin("limited")
-    site.call("form")
+    assert call(site, "limited", "unknown").attempts_not_sent == 1
+    waiting = begin(site, "limited")
+    call(site, "form")
     assert site.db.operation(waiting).status == "prepared"
     assert site.db.one("SELECT * FROM holdfast_v1.tool_pause('limited', false, 'ops', 'quota raised')") == "ok"
     site.await_status(waiting, "succeeded")
@@ -252,9 +251,9 @@ def test_a_rate_limit_holds_the_whole_tool(site, status):
 
 def test_a_rate_limit_holds_only_the_key_of_a_tool_with_keys(site):
     site.api.scripts["accounts"] = [reply({}, 429, Retry_After="300"), reply({})]
-    site.call("accounts", "unknown", account="a")
-    waiting = site.begin("accounts", account="a")
-    site.call("accounts", account="b")
+    call(site, "accounts", "unknown", account="a")
+    waiting = begin(site, "accounts", account="a")
+    call(site, "accounts", account="b")
     assert site.db.operation(waiting).status == "prepared"
     site.db.sql("SELECT holdfast_v1.tool_pause('accounts', false, 'ops', 'quota raised')")
     site.await_status(waiting, "succeeded")
@@ -262,11 +261,11 @@ def test_a_rate_limit_holds_only_the_key_of_a_tool_with_keys(site):
 
 def test_a_call_that_is_always_rate_limited_stops_holding_its_tool(site):
     site.api.scripts["oversized"] = [lambda request: reply({}, 429 if b"big" in request.body else 200)]
-    stuck = site.begin("oversized", size="big")
+    stuck = begin(site, "oversized", size="big")
     wait_until(lambda: site.db.operation(stuck).attempts_not_sent >= 6, 60, "six rejections")
     assert len(re.findall('dispatch.tool_held.*"oversized"', site.logs())) == 3
-    assert "rate_limit_attempts" in site.explanation(stuck)
-    site.call("oversized", size="small")
+    assert "rate_limit_attempts" in explanation(site, stuck)
+    call(site, "oversized", size="small")
     age = "SELECT (t ->> 'queued_oldest_seconds')::float FROM @iface@.stats(), jsonb_array_elements(tools) t"
     wait_until(lambda: site.db.one(age + " WHERE t ->> 'tool' = 'oversized'") > 0, 60, "the call counts as queued")
     site.api.scripts["oversized"] = [reply({})]
@@ -275,7 +274,7 @@ def test_a_call_that_is_always_rate_limited_stops_holding_its_tool(site):
 
 def test_a_day_of_rate_limits_fails_the_call_by_default(site):
     site.api.scripts["daily"] = [reply({}, 429)]
-    stuck = site.begin("daily")
+    stuck = begin(site, "daily")
     wait_until(lambda: site.db.operation(stuck).attempts_not_sent >= 11, 60, "eleven rejections")
     for table, column in ("operation_evidence", "at"), ("tool_operations", "created_at"):
         site.db.sql(
@@ -287,29 +286,29 @@ def test_a_day_of_rate_limits_fails_the_call_by_default(site):
 
 def test_permanent_rate_limits_fail_the_call(site):
     site.api.scripts["bounded"] = [reply({}, 429)]
-    assert site.call("bounded", "failed_final").result == {"error": "rate_limited", "attempts": 2, "status": 429}
+    assert call(site, "bounded", "failed_final").result == {"error": "rate_limited", "attempts": 2, "status": 429}
     no_credit = {"error": {"code": "insufficient_quota"}}
     site.api.scripts["v1"] = [reply({"error": {"code": "rate_limit_exceeded"}}, 429), reply(no_credit, 429)]
-    failed = site.call("complete", "failed_final")
+    failed = call(site, "complete", "failed_final")
     assert (failed.attempts, failed.result) == (2, {"status": 429, "body": no_credit})
 
 
 def test_the_payment_example_follows_the_retry_header(site):
     site.api.scripts["v1"] = [reply({}, 424, Stripe_Should_Retry="false")]
-    assert site.call("create_payment", "failed_final").attempts == 1
+    assert call(site, "create_payment", "failed_final").attempts == 1
     site.api.scripts["v1"] = [
         reply({}, 424, Stripe_Should_Retry="true"),
         reply({}, 400, Stripe_Should_Retry="true"),
         reply({}, 500, Stripe_Should_Retry="false"),
         reply({"id": "pi_1"}),
     ]
-    assert site.call("create_payment").attempts == 4
-    site.call("get_payment", id="pi_1", expand=["customer"])
+    assert call(site, "create_payment").attempts == 4
+    call(site, "get_payment", id="pi_1", expand=["customer"])
     assert unquote(site.api.seen["v1"][-1].path) == "/v1/payment_intents/pi_1?expand[0]=customer"
 
 
 def test_a_token_of_another_type_is_not_sent(site):
-    assert "token_type" in site.explanation(site.begin("dpop"))
+    assert "token_type" in explanation(site, begin(site, "dpop"))
     assert site.api.seen["dpop"] == []
     assert dict(parse_qsl(site.api.seen["dpop-token"][0].body.decode()))["resource"] == "urn:shop"
 
@@ -320,8 +319,8 @@ def accept_only(token):
 
 def test_calls_wait_for_a_rotated_credential_and_run_once(site):
     site.api.scripts["rotated"] = accept_only("new")
-    operations = [site.begin("rotated", n=n) for n in range(5)]
-    assert "401" in site.explanation(operations[0])
+    operations = [begin(site, "rotated", n=n) for n in range(5)]
+    assert "401" in explanation(site, operations[0])
     wait_until(lambda: re.search("dispatch.tool_held.*rotated.*unauthorized", site.logs()), 60, "the hold is logged")
     pathlib.Path(site.folder, "credential").write_text("new\n")
     for operation in operations:
@@ -331,11 +330,11 @@ def test_calls_wait_for_a_rotated_credential_and_run_once(site):
 
 
 def test_oauth_tokens_are_cached_and_replaced_when_revoked(site):
-    site.call("oauth")
+    call(site, "oauth")
     site.api.scripts["token"] = [reply({"access_token": "second"})]
-    site.call("oauth")
+    call(site, "oauth")
     site.api.scripts["oauth"] = accept_only("second")
-    site.call("oauth")
+    call(site, "oauth")
     assert [r.headers["Authorization"] for r in site.api.seen["oauth"]] == ["Bearer first"] * 3 + ["Bearer second"]
     request, for_mcp = sorted(site.api.seen["token"][:2], key=lambda r: r.body)
     assert dict(parse_qsl(for_mcp.body.decode()))["resource"] == f"{site.api.url}/mcp"
@@ -350,7 +349,7 @@ def test_oauth_tokens_are_cached_and_replaced_when_revoked(site):
         return reply({"jsonrpc": "2.0", "id": json.loads(request.body)["id"], "result": result})
 
     site.api.scripts["mcp"] = [mcp]
-    assert site.call("mcp").result == {"n": 1}
+    assert call(site, "mcp").result == {"n": 1}
     site.api.scripts["token"] = [reply({"error": "invalid_client"}, 401)]
     assert "invalid_client" in site.cli("tool", "check", "oauth", code=None)
 
@@ -359,28 +358,28 @@ def test_oauth_tokens_are_renewed_without_a_401(site):
     wait_until(lambda: len(site.api.seen["short"]) >= 3, 60, "a failure, a token and its renewal")
     assert dict(parse_qsl(site.api.seen["short"][0].body.decode()))["client_secret"] == "s3cret+"
     site.api.scripts["expiring"] = accept_only("a")
-    site.call("expiring")
+    call(site, "expiring")
     assert len(site.api.seen["expiring"]) == 1
 
 
 def test_a_client_certificate_through_a_proxy(site):
-    operation = site.begin("mutual")
-    assert "403" in site.explanation(operation)
+    operation = begin(site, "mutual")
+    assert "403" in explanation(site, operation)
     site.api.tunnel_port = site.tls.server_port
     site.await_status(operation, "succeeded")
     [request] = site.tls.seen["mutual"]
     assert request.headers["Proxy-Authorization"] is None
     assert site.api.seen["CONNECT"][-1].headers["Proxy-Authorization"] == "Basic dXNlcjpwYXNz"
     site.tls.scripts["mutual"] = [reply({}, 502)]
-    assert site.call("mutual", "unknown").not_before is None
+    assert call(site, "mutual", "unknown").not_before is None
 
 
 def pay(site):
-    created = site.call(
-        "create_payment", amount=2000, currency="eur", capture_method="manual", metadata={"order": "A-7"}
+    created = call(
+        site, "create_payment", amount=2000, currency="eur", capture_method="manual", metadata={"order": "A-7"}
     )
-    site.call("capture_payment", id=created.remote_id, amount_to_capture=1500)
-    assert site.call("get_payment", id=created.remote_id, expand=["customer"]).result["id"] == created.remote_id
+    call(site, "capture_payment", id=created.remote_id, amount_to_capture=1500)
+    assert call(site, "get_payment", id=created.remote_id, expand=["customer"]).result["id"] == created.remote_id
     return created.result
 
 
@@ -393,14 +392,14 @@ def test_the_examples(site):
     assert (capture.path, capture.body) == ("/v1/payment_intents/pi_1/capture", b"amount_to_capture=1500")
     completion = {"choices": [{"message": {"content": "Hi"}}]}
     site.api.scripts["v1"] = [reply({}, 503), reply(completion)]
-    assert site.call("complete", model="m", messages=[{"role": "user", "content": "Hello"}]).result == completion
+    assert call(site, "complete", model="m", messages=[{"role": "user", "content": "Hello"}]).result == completion
     site.api.scripts["services"] = [reply(b"ok", Content_Type="text/html")]
-    assert site.call("notify", text="paid").result == "ok"
+    assert call(site, "notify", text="paid").result == "ok"
 
 
 @pytest.mark.full
 @pytest.mark.skipif(not shutil.which("stripe-mock"), reason="go install github.com/stripe/stripe-mock@v0.203.0")
-def test_the_payment_example_against_stripe_mock(build, postgres, kafka, tmp_path):
+def test_the_payment_example_against_stripe_mock(new_site, tmp_path):
     port = free_port()
     command = ["stripe-mock", "-http-addr", f"127.0.0.1:{port}", "-https-addr", f"127.0.0.1:{free_port()}"]
 
@@ -410,8 +409,8 @@ def test_the_payment_example_against_stripe_mock(build, postgres, kafka, tmp_pat
 
     with contextlib.ExitStack() as cleanup:
         cleanup.callback(cleanup.enter_context(subprocess.Popen(command, preexec_fn=die_with_parent)).kill)
-        made = cleanup.enter_context(contextlib.closing(Site(build, postgres, kafka, tmp_path)))
+        made = cleanup.enter_context(new_site(tmp_path, environment=ENVIRONMENT))
         wait_until(listening, 60, "stripe-mock listens")
-        made.start(example("payments", f"http://127.0.0.1:{port}"))
+        start(made, example("payments", f"http://127.0.0.1:{port}"))
         assert pay(made)["amount"] == 2000
-        assert made.call("create_payment", "failed_final", amount="many").result["status"] == 400
+        assert call(made, "create_payment", "failed_final", amount="many").result["status"] == 400

@@ -7,7 +7,7 @@ import os
 
 import pytest
 
-from tests.lib.installation import STALL_TOLERANT, FullPods
+from tests.lib.installation import STALL_TOLERANT
 from tests.lib.large_remote import LargeRemote, value
 from tests.lib.stack import wait_until
 
@@ -17,8 +17,8 @@ def call(pods, task, tool, request):
 
 
 @pytest.fixture(scope="module")
-def pods(build, postgres, kafka, tmp_path_factory):
-    with contextlib.closing(FullPods(build, postgres, kafka, tmp_path_factory.mktemp("spooling"))) as made:
+def pods(new_site, tmp_path_factory):
+    with new_site(tmp_path_factory.mktemp("spooling")) as made:
         made.spool = tmp_path_factory.mktemp("spool")
         with contextlib.closing(LargeRemote()) as remote:
             made.start_pod(
@@ -50,9 +50,9 @@ def test_a_spooled_response_is_stored_whole(pods, transport):
     wait_until(lambda: not os.listdir(pods.spool), 60, "no file is left")
 
 
-def test_claims_are_renewed_while_large_responses_are_stored(build, postgres, kafka, tmp_path):
+def test_claims_are_renewed_while_large_responses_are_stored(new_site, tmp_path):
     with (
-        contextlib.closing(FullPods(build, postgres, kafka, tmp_path)) as pods,
+        new_site(tmp_path) as pods,
         contextlib.closing(LargeRemote()) as remote,
     ):
         tools = remote.config().replace("timeout_ms = 5m", "timeout_ms = 19s")

@@ -113,19 +113,20 @@ def test_the_first_example_installs_from_git_and_reloads(build, project, tmp_pat
 
 
 @pytest.fixture(scope="module")
-def cluster(build, postgres, kafka, go_app, tmp_path_factory):
+def cluster(new_site, go_app, tmp_path_factory):
     folder = tmp_path_factory.mktemp("shop")
-    made = Cluster(build, postgres, kafka, folder, f"exec {go_app('shop')[0]}")
-    (folder / "key").write_text(os.urandom(32).hex())
-    made.settings |= {"key.k.file": folder / "key", "encryption.write_key": "k", "privacy.mask": "/card"}
-    made.settings |= {"results.encoding": "msgpack", "results.handler_topics": "echo", "topics.replication_factor": 1}
-    try:
+    with new_site(folder, Cluster, f"exec {go_app('shop')[0]}") as made:
+        (folder / "key").write_text(os.urandom(32).hex())
+        made.settings |= {"key.k.file": folder / "key", "encryption.write_key": "k", "privacy.mask": "/card"}
+        made.settings |= {
+            "results.encoding": "msgpack",
+            "results.handler_topics": "echo",
+            "topics.replication_factor": 1,
+        }
         # Only the routed topics are new; the command also objects to the partition counts of the others.
         subprocess.run(made.command("topics", "apply"), capture_output=True, check=False)
         made.start().await_events("pod.running", PATIENCE)
         yield made
-    finally:
-        made.finish()
 
 
 def test_the_client_with_routed_messagepack_results(cluster, client_tests):

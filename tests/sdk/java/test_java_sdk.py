@@ -66,24 +66,25 @@ def redis():
 
 
 @pytest.fixture(scope="module")
-def cluster(build, postgres, kafka, redis, java_app, tmp_path_factory):
+def cluster(new_site, redis, java_app, tmp_path_factory):
     folder = tmp_path_factory.mktemp("shop")
-    made = Site(build, postgres, kafka, folder, "exec " + shlex.join(java_app("shop")), redis)
-    made.settings |= {
-        "results.encoding": "msgpack",
-        "results.handler_topics": "echo",
-        "encryption.program_output": "false",
-    }
-    made.settings |= {"publish.topics": made.topic("mended"), "topics.replication_factor": 1, "topics.partitions": 2}
-    made.settings["worker.app.command"] = f"TOPIC={made.topic('mended')} {made.settings['worker.app.command']}"
-    try:
+    with new_site(folder, Site, "exec " + shlex.join(java_app("shop")), redis) as made:
+        made.settings |= {
+            "results.encoding": "msgpack",
+            "results.handler_topics": "echo",
+            "encryption.program_output": "false",
+        }
+        made.settings |= {
+            "publish.topics": made.topic("mended"),
+            "topics.replication_factor": 1,
+            "topics.partitions": 2,
+        }
+        made.settings["worker.app.command"] = f"TOPIC={made.topic('mended')} {made.settings['worker.app.command']}"
         made.admin.create_topics([NewTopic(made.topic("mended"), 1, 1)])[made.topic("mended")].result(PATIENCE)
         run(*made.command("topics", "apply"))
         made.start().await_events("pod.running", PATIENCE)
         made.serve()
         yield made
-    finally:
-        made.finish()
 
 
 def paid_order(cluster, task_id):
@@ -180,11 +181,8 @@ def newer_java():
 
 
 @pytest.mark.full
-def test_virtual_threads_are_used_where_they_exist(build, postgres, kafka, java_app, tmp_path):
+def test_virtual_threads_are_used_where_they_exist(new_site, java_app, tmp_path):
     java_app.test("--exclude-tag=pod", program=newer_java())
-    cluster = Cluster(build, postgres, kafka, tmp_path, "exec " + shlex.join(java_app("shop", newer_java())))
-    try:
+    with new_site(tmp_path, Cluster, "exec " + shlex.join(java_app("shop", newer_java()))) as cluster:
         cluster.start().await_events("pod.running", PATIENCE)
         assert cluster.client.submit("threads").result(PATIENCE).startswith("VirtualThread")
-    finally:
-        cluster.finish()

@@ -42,14 +42,13 @@ def java(java_app, tmp_path_factory):
 
 
 @pytest.fixture
-def cluster(build, postgres, kafka, tmp_path):
-    made = Cluster(build, postgres, kafka, tmp_path, "")
-    del made.settings["worker.app.command"]
-    made.environment = {
-        "SPRING_DATASOURCE_URL": f"jdbc:postgresql://127.0.0.1:{postgres.port}/{made.database}?user=postgres"
-    }
-    yield made
-    made.finish()
+def cluster(new_site, postgres, tmp_path):
+    with new_site(tmp_path, Cluster, "") as made:
+        del made.settings["worker.app.command"]
+        made.environment = {
+            "SPRING_DATASOURCE_URL": f"jdbc:postgresql://127.0.0.1:{postgres.port}/{made.database}?user=postgres"
+        }
+        yield made
 
 
 @pytest.mark.full_except("boot-4")
