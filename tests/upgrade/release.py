@@ -34,7 +34,7 @@ def build_binary(version: str, target: Path, preset: str) -> None:
     with tempfile.TemporaryDirectory(prefix="holdfast-release-") as source:
         extract(version, source)
         Path(source, ".deps").symlink_to(Path(DEPS).resolve())
-        options = ("-DHOLDFAST_TESTS=OFF", "-DCMAKE_C_FLAGS_DEBUG=-g0")
+        options = ("-DHOLDFAST_TESTS=OFF", "-DCMAKE_C_FLAGS_DEBUG=-g0 -Dyyjson_inline=inline")  # compiles faster
         subprocess.run(["cmake", "--preset", preset, *options], cwd=source, check=True)
         subprocess.run(
             ["cmake", "--build", "--preset", preset, "--target", "holdfast", "-j", str(os.cpu_count() or 2)],
