@@ -10,7 +10,8 @@ import threading
 from collections.abc import Awaitable, Callable, Iterator
 from typing import Any
 
-from . import _django_connections, _loop, _offloaded, _slots
+from . import _django_connections, _loop, _offloaded, _service_loop, _slots
+from ._database import pools
 from .errors import Fail
 from .hooks import executing
 
@@ -24,6 +25,8 @@ async def invoke(function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> 
     """Call it inside Hooks.around()."""
     hooks, invocation = executing.get()
     _offloaded.track_anyio()
+    if hooks.embedded:
+        pools.separate()
     try:
         if inspect.iscoroutinefunction(function):
             return await function(*args, **kwargs)
@@ -31,8 +34,9 @@ async def invoke(function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> 
         for middleware in reversed(hooks.thread_middleware):
             call = functools.partial(middleware, invocation, call)
         if slots := _django_connections.slots(hooks.slots):
-            return await _in_slot(_slots.Slot(slots, *while_queued.get()), _PRIORITIES[invocation.kind], call)
-        return await _loop.invoke(call)
+            slot = _slots.Slot(slots, *while_queued.get())
+            return await _service_loop.on_worker(lambda: _in_slot(slot, _PRIORITIES[invocation.kind], call))
+        return await _service_loop.on_worker(lambda: _loop.invoke(call))
     finally:
         _django_connections.after_coroutine()
 

@@ -14,7 +14,7 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from . import _lingering, _offloaded
+from . import _lingering, _offloaded, _service_loop
 from ._foreign import Foreign, note_creator, self_contained
 from ._threads import Threads
 
@@ -188,4 +188,4 @@ async def invoke(function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> 
     if not inspect.isawaitable(result):
         return result
     thread_ends.get([]).clear()
-    return await result
+    return await _service_loop.on_service(lambda: result)

@@ -1,11 +1,34 @@
 """Reports failures to Sentry, if the application has initialized it."""
 
+import contextlib
+import contextvars
 import logging
 import sys
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Any
 
 log = logging.getLogger("holdfast")
+
+
+@contextlib.contextmanager
+def isolated() -> Iterator[None]:
+    """Give the block its own user, tags and breadcrumbs."""
+    sentry: Any = sys.modules.get("sentry_sdk")
+    with contextlib.ExitStack() as stack:
+        if hasattr(sentry, "isolation_scope"):
+            stack.enter_context(sentry.isolation_scope()).clear_breadcrumbs()
+        elif hasattr(sentry, "Hub"):  # version 1
+            stack.enter_context(sentry.Hub(sentry.Hub.current)).scope.clear_breadcrumbs()
+        yield
+
+
+def isolate_task() -> None:
+    """Like isolated(), for the rest of the asyncio task: a failure is reported after the function has ended."""
+    if "sentry_sdk" in sys.modules:
+        with isolated():
+            inside = contextvars.copy_context()
+        for variable, value in inside.items():
+            variable.set(value)
 
 
 def report(error: BaseException, message: Mapping[str, Any], **more: str) -> None:

@@ -2,9 +2,18 @@
 
 import json
 import os
+import sys
+import traceback
 from pathlib import Path
 
 FILE = Path(".holdfast/stack.json")
+_TEST_RUNNERS = ("_pytest.config", "_pytest.main", "unittest.main", "unittest.suite", "django.test.runner")
+
+
+def in_test() -> bool:
+    """Return whether a test runner is executing in this process. Importing one does not count."""
+    frames = (frame for top in sys._current_frames().values() for frame, _ in traceback.walk_stack(top))
+    return any(frame.f_globals.get("__name__") in _TEST_RUNNERS for frame in frames)
 
 
 def fact(name: str) -> str | None:

@@ -6,9 +6,10 @@ import time
 import weakref
 from typing import TYPE_CHECKING, Any
 
-from . import _jobs, _lingering, _live, _logs, _loop, _offloaded, _sentry, errors
+from . import _jobs, _lingering, _live, _logs, _loop, _offloaded, _sentry, _service_loop, errors
 from ._actions import Step, backoff_ms
 from ._values import Object, Receiver, dumps, encode_result
+from .hooks import executing
 
 if TYPE_CHECKING:
     from ._replay import Run
@@ -163,5 +164,5 @@ async def _execute_whole(step: Step) -> Any:
         return await step.execute()
     except Exception:
         jobs.given_up = True
-        await _offloaded.finish_gathered()
+        await _service_loop.run_on(executing.get()[0].service_loop, _offloaded.finish_gathered)
         raise

@@ -142,6 +142,11 @@ def _accepted(error: Accepted) -> tuple[str, Any]:
 
 async def run_tool(tool: Tool[..., Any], call: Object) -> tuple[str, Any]:
     """Return the verb and body that report the outcome."""
+    with _sentry.isolated():
+        return await _run_tool(tool, call)
+
+
+async def _run_tool(tool: Tool[..., Any], call: Object) -> tuple[str, Any]:
     op, entered = _operation(call), False
     attempt = Attempt(tool, tool._transactions, call) if tool._transactions else None
 
@@ -198,7 +203,8 @@ async def run_lookup(tool: Tool[..., Any], call: Object) -> tuple[str, Any]:
         )
 
     try:
-        result = await _execute(tool, "lookup", op, enter, inspect.iscoroutinefunction(function), call)
+        with _sentry.isolated():
+            result = await _execute(tool, "lookup", op, enter, inspect.iscoroutinefunction(function), call)
         if result is None:
             return "absent", {}
         return "found", _result(tool, result)

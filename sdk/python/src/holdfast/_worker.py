@@ -9,7 +9,7 @@ from collections import OrderedDict
 from collections.abc import Callable
 from typing import Any
 
-from . import _batch, _continuation, _inputs, _jobs, _logs, _replay_check, _result_schema, _tools
+from . import _batch, _continuation, _inputs, _jobs, _logs, _replay_check, _result_schema, _sentry, _tools
 from ._build import build_id
 from ._replay import Run, current_run
 from ._values import Object, Receiver, plain_output
@@ -26,6 +26,7 @@ _KEPT_SECONDS = 600
 
 async def run_task(task: Task[Any, Any], run: Run) -> Any:
     current_run.set(run)
+    _sentry.isolate_task()
     _logs.enter_task(run.context, run.is_repeating)
     run.preserve_types = task.hooks.preserve_types
     is_async = inspect.iscoroutinefunction(task.function) or inspect.iscoroutinefunction(inspect.unwrap(task.function))

@@ -1,13 +1,15 @@
 """Registration of tasks and tools."""
 
 import inspect
+import logging
 import os
 import re
 from collections.abc import Awaitable, Callable, Sequence
+from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Concatenate, Generic, Literal, ParamSpec, Protocol, TypeVar, Unpack, overload
 
-from . import _annotations, _sender
+from . import _annotations, _sender, _service_loop
 from ._database.tool import Transactions
 from ._slots import Slots
 from ._values import Duration, Object, dumps, milliseconds, plain_input, without_none
@@ -178,15 +180,31 @@ class App:
 
         Call it after registering everything, and after a web server has forked. It runs the start hooks and raises
         their exception. It waits up to five seconds for a pod that is listening, and not for one that is absent.
+        In an asynchronous service, use connect_async().
         """
         from . import serving
 
+        if _service_loop.running():
+            logging.getLogger("holdfast").warning(
+                "holdfast: connect() runs steps and tools on a second event loop, where this service's asynchronous "
+                "clients do not work; use `async with app.connect_async()`"
+            )
         return serving.connect(self, socket)
+
+    def connect_async(self, socket: str | os.PathLike[str] | None = None) -> AbstractAsyncContextManager["Worker"]:
+        """Like connect(), for `async with` in a service's lifespan. Leaving the block waits for running work.
+
+        Async steps and tools, their middleware and the hooks run on the caller's event loop, so they can use the
+        service's pools and clients. Task functions run on another loop, and should leave I/O to steps and tools.
+        """
+        from . import serving
+
+        return serving.connect_async(self, socket)
 
     def on_start(self, function: Hook) -> Hook:
         """Run `function()` in each worker process before it accepts work, for example to open a connection pool.
 
-        Hooks run in order, on the thread and event loop of async tasks. An exception ends the process.
+        Hooks run in order, on the thread and event loop of async steps. An exception ends the process.
         """
         self.hooks.start.append(function)
         return function

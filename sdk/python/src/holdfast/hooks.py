@@ -1,5 +1,6 @@
 """Worker start and stop hooks, and middleware."""
 
+import asyncio
 import contextlib
 import contextvars
 import functools
@@ -8,6 +9,8 @@ import logging
 from collections.abc import AsyncIterator, Awaitable, Callable, Container
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Literal
+
+from . import _service_loop
 
 if TYPE_CHECKING:
     from ._slots import Slots
@@ -54,6 +57,10 @@ class Hooks:
     slots: "Slots | None" = None
     preserve_types: bool = False
     tool_names: Container[str] = ()
+    embedded: bool = False
+    """The app has been served in the background, so the process may have another event loop."""
+    service_loop: asyncio.AbstractEventLoop | None = None
+    """Set inside App.connect_async()."""
 
     def finish_registration(self) -> None:
         while self.late:
@@ -78,6 +85,8 @@ class Hooks:
         executing.set((self, invocation))
         for middleware in reversed(self.middleware):
             proceed = functools.partial(middleware, invocation, proceed)
+        if self.service_loop and invocation.kind != "task":
+            return _service_loop.enter(self.service_loop, proceed)
         return proceed()
 
 

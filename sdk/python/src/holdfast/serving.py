@@ -11,12 +11,16 @@ import signal
 import sys
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
+from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Self
 
-from . import _link, _logs, _loop, _os_signals, _stack, _worker
+from . import _link, _logs, _loop, _os_signals, _service_loop, _stack, _worker
 from ._values import Duration, Object, milliseconds
+from ._database import pools
 from .app import App
+from .errors import HoldfastError
 
 log = logging.getLogger("holdfast")
 _RETRY_SECONDS, _REFUSED_SECONDS, _WELCOME_SECONDS, _LINGER_SECONDS = 0.25, 10, 5, 60
@@ -38,8 +42,8 @@ def claim_pipes() -> bool:
     return True
 
 
-def find_socket() -> str | None:
-    return os.environ.get("HOLDFAST_WORKER_SOCKET") or _stack.fact("worker_socket")
+def find_socket(*, in_test: bool = False) -> str | None:
+    return os.environ.get("HOLDFAST_WORKER_SOCKET") or (None if in_test else _stack.fact("worker_socket"))
 
 
 class Worker:
@@ -51,7 +55,7 @@ class Worker:
     def __init__(self, app: App, socket: str | os.PathLike[str] | None, piped: bool) -> None:
         self.problem = "not connected yet"
         self._app, self._socket, self._piped = app, socket, piped
-        self._pid = os.getpid()
+        self._pid, self._in_test = os.getpid(), _stack.in_test()
         self._loop: asyncio.AbstractEventLoop | None = None
         self._link: _link.Link | None = None
         self._grace_ms = _MAX_GRACE_MS if piped else 10_000
@@ -73,6 +77,7 @@ class Worker:
         """
         if self._loop is None or self._ended.is_set() or self._pid != os.getpid():
             return
+        _service_loop.refuse_blocking(self._app.hooks.service_loop, "stop()")
         timeout_ms = self._grace_ms if timeout is None else milliseconds(timeout)
         if self._stuck:  # the rest of the application needs the remaining time
             timeout_ms = 0
@@ -151,10 +156,12 @@ class Worker:
     async def _stay_connected(self, hello: Object) -> None:
         while not self._stopping:
             self._refused = self._stuck = False
-            path = self._socket or find_socket()
+            path = self._socket or find_socket(in_test=self._in_test)
             try:
                 if path:
                     await self._connect_once(os.fspath(path), hello)
+                elif self._in_test:
+                    self._report("a test connects to a pod only if it passes a socket or sets HOLDFAST_WORKER_SOCKET")
                 else:
                     fix = f'run "holdfast up" without an application in {Path.cwd()}, or set HOLDFAST_WORKER_SOCKET'
                     self._report(f"waiting for a pod: {fix}")
@@ -173,7 +180,8 @@ class Worker:
 
     async def _run(self) -> None:
         self._loop = asyncio.get_running_loop()
-        async with contextlib.AsyncExitStack() as stack, self._app.hooks.running():
+        hooks = contextlib.nullcontext() if self._app.hooks.service_loop else self._app.hooks.running()
+        async with contextlib.AsyncExitStack() as stack, hooks:
             hello = _worker.hello(self._app) | {"started_ms": int(time.time() * 1000)}
             self._started.set()
             stack.enter_context(_os_signals.handled(self._stop_signals(), self._on_signal))
@@ -234,6 +242,8 @@ def _stop_at_exit(worker: Worker) -> None:
 
 
 def connect(app: App, socket: str | os.PathLike[str] | None) -> Worker:
+    app.hooks.embedded = True
+    pools.separate()
     worker = _new_worker(app, socket)
     threading.Thread(target=worker._run_in_background, name="holdfast-worker", daemon=True).start()
     worker._started.wait()
@@ -242,3 +252,22 @@ def connect(app: App, socket: str | os.PathLike[str] | None) -> Worker:
     _stop_at_exit(worker)
     worker._answered.wait(_WELCOME_SECONDS)  # from then on, the pod knows the names of the tasks
     return worker
+
+
+@contextlib.asynccontextmanager
+async def connect_async(app: App, socket: str | os.PathLike[str] | None) -> AsyncIterator[Worker]:
+    loop = asyncio.get_running_loop()
+    if app.hooks.service_loop:
+        raise HoldfastError("this app is already connected; enter connect_async() once in each process")
+    async with contextlib.AsyncExitStack() as stack:
+        app.hooks.service_loop = loop
+        stack.callback(setattr, app.hooks, "service_loop", None)
+        stack.enter_context(_service_loop.tracking_jobs(loop))
+        await stack.enter_async_context(app.hooks.running())
+        thread = ThreadPoolExecutor(1)  # stops the worker after it has started, even if the start is cancelled
+        stack.callback(thread.shutdown, wait=False)
+        started = thread.submit(connect, app, socket)
+        try:
+            yield await asyncio.shield(asyncio.wrap_future(started))
+        finally:
+            await asyncio.shield(loop.run_in_executor(thread, lambda: started.result().stop()))

@@ -24,6 +24,7 @@ from . import _django_connections, _live, _loop, _publish, _replay, _replay_chec
 from ._event_waits import EventKey, signal_name
 from ._json import stored
 from ._requests import operation_name, stored_name
+from ._service_loop import refuse_blocking
 from ._testing_options import NotModelled as NotModelled
 from ._testing_rewind import (
     before_kept_rollback,
@@ -1010,6 +1011,7 @@ class Runner:
             pass
 
     def _settle(self) -> None:
+        refuse_blocking(self._app.hooks.service_loop, "the test runner")
         with _django_connections.sharing_test_transaction():
             asyncio.run_coroutine_threadsafe(self._progress(), _loop.background()).result()
 

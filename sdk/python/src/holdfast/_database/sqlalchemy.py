@@ -1,21 +1,17 @@
 """Transactions on an engine of SQLAlchemy. An asynchronous one is driven through SQLAlchemy's greenlet bridge."""
 
-import asyncio
 import contextlib
 import functools
 import re
-import weakref
 from collections.abc import Iterator
 from typing import Any
 
-from sqlalchemy import Connection, Engine, Pool, QueuePool, event, text
+from sqlalchemy import Connection, Engine, QueuePool, event, text
 from sqlalchemy.orm import Session, sessionmaker
 
 from ..errors import Fail
-from . import confinement
+from . import confinement, pools
 from .base import Transaction, check_statement
-
-_pools: weakref.WeakKeyDictionary[Pool, tuple[asyncio.AbstractEventLoop, Pool]] = weakref.WeakKeyDictionary()
 
 
 def execute(target: Any, sql: str, parameters: dict[str, Any]) -> Any:
@@ -66,11 +62,7 @@ class AlchemyDatabase:
         shared = self._engine.pool
         if not (self.is_async and isinstance(shared, QueuePool)):
             return Connection(self._engine)
-        # Asynchronous connections belong to one event loop, and a web server in this process has another.
-        loop = asyncio.get_running_loop()
-        if shared not in _pools or _pools[shared][0] is not loop:
-            _pools[shared] = loop, shared.recreate()
-        return Connection(self._engine, _pools[shared][1].connect())
+        return Connection(self._engine, pools.for_this_loop(shared).connect())
 
     @contextlib.contextmanager
     def begin(self) -> Iterator[Transaction]:

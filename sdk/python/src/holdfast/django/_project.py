@@ -9,6 +9,7 @@ from django.utils.module_loading import autodiscover_modules, import_string
 
 import holdfast
 
+from .. import serving
 from .._database.enqueue import Enqueued, EnqueueOptions
 from ..app import App, Task
 
@@ -45,7 +46,7 @@ def load() -> App:
 
 def connect() -> "holdfast.Worker":
     """Serve tasks in the background of this process. Call it at the end of wsgi.py or asgi.py, and not before a fork."""
-    return load().connect(setting("SOCKET"))
+    return serving.connect(load(), setting("SOCKET"))
 
 
 def enqueue(
