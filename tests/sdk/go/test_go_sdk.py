@@ -65,6 +65,8 @@ def test_go_get_upgrades_a_module_that_had_no_other_dependency(tmp_path):
     }
     run("go", "get", "./...", cwd=tmp_path, env=offline)
     assert sdk in run("go", "list", "-deps", "-buildvcs=false", cwd=tmp_path, env=offline).split()
+    forced = re.findall(rf"^{sdk}@\S+ (\S+)@", run("go", "mod", "graph", cwd=tmp_path, env=offline), re.M)
+    assert set(forced) == {"go", "google.golang.org/protobuf"}
 
 
 def install_from_git(folder, project):
