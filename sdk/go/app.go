@@ -56,6 +56,22 @@ type Invocation struct {
 	RunID       string
 	Traceparent string
 	Operation   *Operation // of a tool or lookup
+
+	entered *atomic.Pointer[context.Context]
+}
+
+// Context has the values that middleware has passed to the function, for [App.OnError]. It is never cancelled.
+func (in *Invocation) Context() context.Context {
+	if in.entered == nil || in.entered.Load() == nil {
+		return context.Background()
+	}
+	return context.WithoutCancel(*in.entered.Load())
+}
+
+// as returns the invocation of one function with the IDs of in.
+func (in Invocation) as(kind, name string) *Invocation {
+	in.Kind, in.Name, in.entered = kind, name, new(atomic.Pointer[context.Context])
+	return &in
 }
 
 // around calls fn through the middleware. It returns nil only if fn did.
@@ -69,6 +85,7 @@ func (a *App) around(ctx context.Context, invocation *Invocation, fn func(contex
 		if called.Swap(true) {
 			return errors.New("a middleware called next twice")
 		}
+		invocation.entered.Store(&ctx)
 		err := fn(ctx)
 		failed.Store(&err)
 		succeeded.Store(err == nil)

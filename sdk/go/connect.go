@@ -15,6 +15,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"syscall"
+	"testing"
 	"time"
 )
 
@@ -202,6 +203,9 @@ func (w *Worker) stayConnected(socket string, foreground bool) {
 }
 
 func (w *Worker) connectOnce(path string, foreground bool) error {
+	if path == "" && testing.Testing() {
+		return errors.New("a test connects to a pod only if it passes a socket or sets HOLDFAST_WORKER_SOCKET")
+	}
 	if path == "" {
 		folder, _ := os.Getwd()
 		return fmt.Errorf(`run "holdfast up" without an application in %s, or set HOLDFAST_WORKER_SOCKET`, folder)
@@ -266,6 +270,9 @@ func (w *worker) staysInTask(until time.Time) bool {
 func findSocket() string { return cmp.Or(os.Getenv("HOLDFAST_WORKER_SOCKET"), socketOfStack()) }
 
 func socketOfStack() string {
+	if testing.Testing() {
+		return ""
+	}
 	var stack struct {
 		Socket string `json:"worker_socket"`
 	}

@@ -54,7 +54,8 @@ func (a *App) answer(ctx context.Context, verb string, call *wire.Call, reply wi
 		RunID: call.RunID, Traceparent: call.Traceparent, Epoch: call.Epoch, RequestDigest: call.RequestDigest,
 		RemoteID: call.RemoteID,
 	}
-	from := &origin{invocation: &Invocation{"tool", call.Tool, op.TenantID, op.TaskID, op.RunID, op.Traceparent, op}}
+	ids := Invocation{TenantID: op.TenantID, TaskID: op.TaskID, RunID: op.RunID, Traceparent: op.Traceparent, Operation: op}
+	from := &origin{invocation: ids.as("tool", call.Tool)}
 	op.exchange = &exchange{call: call, invocation: from.invocation}
 	_, rest, _ := strings.Cut(op.ID, "/"+op.RunID+"/")
 	from.step, _, _ = strings.Cut(rest, "/")

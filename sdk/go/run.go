@@ -109,7 +109,7 @@ type result struct {
 func newRun(app *App, task *taskHandler, start *wire.Context) *run {
 	r := &run{
 		app:        app,
-		invocation: Invocation{"task", start.Handler, start.TenantID, start.TaskID, start.RunID, start.Traceparent, nil},
+		invocation: *Invocation{TenantID: start.TenantID, TaskID: start.TaskID, RunID: start.RunID, Traceparent: start.Traceparent}.as("task", start.Handler),
 		gone:       make(chan struct{}),
 		journal:    loadJournal(start),
 		named:      map[string]*node{}, repeats: map[string]int{}, calls: map[string]*node{}, unregistered: map[string]*node{},

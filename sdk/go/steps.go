@@ -134,8 +134,7 @@ func (r *run) startSteps(due []*step) {
 }
 
 func (r *run) startAttempt(s *step) {
-	invocation := r.invocation
-	invocation.Kind, invocation.Name = "step", s.name
+	invocation := *r.invocation.as("step", s.name)
 	a := &attempt{step: s, began: time.Now()}
 	from := &origin{invocation: &invocation, step: s.action.name, run: r, attempt: a}
 	if r.steps.running == nil {

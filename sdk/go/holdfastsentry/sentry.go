@@ -2,7 +2,9 @@
 package holdfastsentry
 
 import (
+	"cmp"
 	"context"
+	"time"
 
 	"github.com/getsentry/sentry-go"
 
@@ -10,17 +12,30 @@ import (
 )
 
 // Install sends the errors of [holdfast.App.OnError] through the client of [sentry.Init], and flushes it when the
-// worker stops. Call it before the app serves.
+// worker stops. Call it before the app serves, and before adding middleware.
+//
+// Each execution of a task, with its steps, and each tool call gets its own hub; see [sentry.GetHubFromContext].
 func Install(app *holdfast.App) {
+	app.Use(isolate)
 	app.OnError(capture)
 	app.OnStop(func(ctx context.Context) error {
-		sentry.FlushWithContext(ctx)
+		deadline, _ := ctx.Deadline()
+		sentry.Flush(time.Until(deadline))
 		return nil
 	})
 }
 
+func isolate(ctx context.Context, _ *holdfast.Invocation, next func(context.Context) error) error {
+	if sentry.HasHubOnContext(ctx) {
+		return next(ctx)
+	}
+	hub := sentry.CurrentHub().Clone()
+	hub.Scope().ClearBreadcrumbs()
+	return next(sentry.SetHubOnContext(ctx, hub))
+}
+
 func capture(in *holdfast.Invocation, err error, failure holdfast.Failure) {
-	hub, kind := sentry.CurrentHub().Clone(), in.Kind
+	hub, kind := cmp.Or(sentry.GetHubFromContext(in.Context()), sentry.CurrentHub()).Clone(), in.Kind
 	if kind == "task" {
 		kind = "handler"
 	}

@@ -25,6 +25,7 @@ func TestEachFinalFailureIsReportedOnce(t *testing.T) {
 	holdfastsentry.Install(app)
 	tool := hf.NewTool(app, "pay", func(context.Context, *hf.Operation, int) (int, error) { return 0, errors.New("reset") })
 	task := hf.NewTask(app, "order", func(ctx *hf.Context, in struct{ Where string }) (int, error) {
+		sentry.GetHubFromContext(ctx).Scope().SetUser(sentry.User{ID: in.Where})
 		switch in.Where {
 		case "step":
 			return hf.Step(ctx, "read", func(context.Context) (int, error) { return 0, errors.New("gone") })
@@ -37,9 +38,9 @@ func TestEachFinalFailureIsReportedOnce(t *testing.T) {
 	for _, where := range []string{"step", "handler", "tool"} {
 		_, _ = holdfasttest.Start(holdfasttest.NewRunner(app), task, struct{ Where string }{where}).Result()
 		event := <-events
-		got = append(got, event.Tags["holdfast."+where]+" "+event.Exception[0].Value)
+		got = append(got, event.User.ID+": "+event.Tags["holdfast."+where]+" "+event.Exception[0].Value)
 	}
-	if !slices.Equal(got, []string{"read gone", "order panic: bug", "pay reset"}) || len(events) > 0 {
+	if !slices.Equal(got, []string{"step: read gone", "handler: order panic: bug", ": pay reset"}) || len(events) > 0 {
 		t.Error(got, len(events))
 	}
 }

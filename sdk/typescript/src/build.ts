@@ -3,8 +3,10 @@ import { createHash } from "node:crypto";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { App } from "./app.js";
+import { inNext } from "./host.js";
 
 const MAX_ENTRIES = 20_000;
+const NEXT_BUILD = ".next/BUILD_ID";
 const SOURCE = /\.[cm]?[jt]sx?$|^(package(-lock)?\.json|yarn\.lock|pnpm-lock\.yaml)$/;
 
 function sources(entry: string): string[] {
@@ -32,7 +34,8 @@ export function buildId(app: App): string {
   const digest = (data: string | Buffer) => createHash("sha256").update(data).digest("hex");
   const parts = [...app.tasks.values(), ...app.tools.values()].map((item) => digest(String(item.run)));
   try {
-    parts.push(...sources(process.argv[1] ?? "").map((file) => digest(readFileSync(file))));
+    const built = inNext() && existsSync(NEXT_BUILD); // there, the main script is the framework's
+    parts.push(...(built ? [NEXT_BUILD] : sources(inNext() ? "package.json" : (process.argv[1] ?? ""))).map((file) => digest(readFileSync(file))));
   } catch (error) {
     console.warn("the build ID covers only task and tool functions; set worker.NAME.build:", String(error));
   }

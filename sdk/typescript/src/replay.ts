@@ -40,7 +40,7 @@ import type {
 import type { Request } from "./requests.js";
 import { originOf } from "./logs.js";
 import { insideStep, scope } from "./scope.js";
-import { report } from "./sentry.js";
+import { isolated, report } from "./sentry.js";
 import { isTaskTimeout, type Retry, type Step, Steps } from "./steps.js";
 import { type Defeat, Strands, tick } from "./strands.js";
 import { clearTimeout, performance, queueMicrotask, setImmediate, setTimeout } from "./timers.js";
@@ -185,7 +185,7 @@ export class Run {
     );
     this.caughtUp = Boolean(context.failures) || !context.journal?.some((row) => row.run_id === context.run_id);
     this.failedBefore = context.journal?.some((row) => row.entries.some(({ type }) => type === "reset")) ?? false;
-    queueMicrotask(() => void (this.execution = this.execute(body)));
+    queueMicrotask(() => void (this.execution = isolated(() => this.execute(body))));
   }
 
   // Messages from the pod.

@@ -6,6 +6,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { App } from "./app.js";
 import { ActionFailed, warn } from "./errors.js";
 import { runStopHooks } from "./hooks.js";
+import { inNext, inTest, stopBeforeHandlers } from "./host.js";
 import { stringify } from "./json.js";
 import { captureOutput } from "./logs.js";
 import { scope } from "./scope.js";
@@ -21,6 +22,11 @@ const [RETRY_MS, REFUSED_MS, WELCOME_MS, LINGER_MS] = [250, 10_000, 5000, 60_000
 export interface ConnectOptions {
   /** The pod's socket. Default: HOLDFAST_WORKER_SOCKET, then that of `holdfast up` in this directory. */
   socket?: string;
+  /**
+   * For connect(): on SIGTERM or SIGINT, stop the worker before the handlers that the process already has.
+   * Default: only in Next.js, whose handler exits without waiting.
+   */
+  stopOnSignal?: boolean;
 }
 
 /** An application that is served in the background; see `App.connect()`. */
@@ -76,6 +82,7 @@ function tolerateRejections(all: boolean): void {
 
 function findSocket(): string | undefined {
   if (process.env.HOLDFAST_WORKER_SOCKET) return process.env.HOLDFAST_WORKER_SOCKET;
+  if (inTest()) return undefined;
   try {
     return (JSON.parse(readFileSync(".holdfast/stack.json", "utf8")) as { worker_socket?: string }).worker_socket;
   } catch {
@@ -157,6 +164,7 @@ class Connection implements Worker {
       const fix = `run "holdfast up" without an application in ${process.cwd()}, or set HOLDFAST_WORKER_SOCKET`;
       try {
         if (path) await this.connectOnce(path, greeting);
+        else if (inTest()) return this.report("a test connects to a pod only if it passes a socket or sets HOLDFAST_WORKER_SOCKET");
         else this.report(`waiting for a pod: ${fix}`);
       } catch (error) {
         this.report(`waiting for a pod at ${path}: ${(error as Error).message}`);
@@ -256,11 +264,9 @@ export function serve(app: App, options: ConnectOptions & { connect?: boolean })
 export async function connect(app: App, options: ConnectOptions): Promise<Worker> {
   const piped = claimPipes(app);
   await app.start();
-  if (piped) {
-    piped.router.send("0", "hello", hello(app));
-    return piped;
-  }
-  const connection = new Connection(app, options, false);
-  await within(WELCOME_MS, connection.answered); // from then on, the pod knows the names of the tasks
-  return connection;
+  piped?.router.send("0", "hello", hello(app));
+  const worker = piped ?? new Connection(app, options, false);
+  if (options.stopOnSignal ?? inNext()) stopBeforeHandlers(() => worker.stop());
+  if (worker instanceof Connection) await within(WELCOME_MS, worker.answered); // then the pod knows the names of the tasks
+  return worker;
 }

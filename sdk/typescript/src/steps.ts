@@ -196,9 +196,10 @@ export class Steps {
     const error = unwrap(thrown);
     const failure: Record<string, unknown> = { ...describe(error), ...more };
     const measured = this.measured(step);
-    this.inside(step, () => warn(`task ${run.context.task_id}: attempt ${failures} of step "${name}" failed:`, thrown));
+    const inCaller = (work: () => void) => step.caller.runInAsyncScope(() => this.inside(step, work)); // for its Sentry scope
+    inCaller(() => warn(`task ${run.context.task_id}: attempt ${failures} of step "${name}" failed:`, thrown));
     if (error instanceof Fail || failures >= (step.retry.attempts ?? DEFAULT_ATTEMPTS)) {
-      report(error, { ...run.context, step: name });
+      inCaller(() => report(error, { ...run.context, step: name }));
       return run.stepFinished(step.action, { error: stringify(failure), ...measured });
     }
     const until = run.nowMs() + backoffMs(step.retry, failures - 1, error);

@@ -9,7 +9,7 @@ import { unmarked } from "./key-order.js";
 import { inTool } from "./live.js";
 import type { Invocation } from "./protocol.js";
 import { salvage } from "./salvage.js";
-import { report } from "./sentry.js";
+import { isolated, report } from "./sentry.js";
 import { revive } from "./type-changes.js";
 import { type Duration, isObject, plain, toolDelayMs } from "./values.js";
 
@@ -113,7 +113,11 @@ function accepted(error: Accepted): Reply {
 }
 
 /** Returns the verb and body that report the outcome. */
-export async function runTool(tool: Tool, call: Call): Promise<Reply> {
+export function runTool(tool: Tool, call: Call): Promise<Reply> {
+  return isolated(() => invoke(tool, call));
+}
+
+async function invoke(tool: Tool, call: Call): Promise<Reply> {
   const op = operation(call);
   let entered = false;
   let attempt: Attempt | undefined;
@@ -144,7 +148,11 @@ export async function runTool(tool: Tool, call: Call): Promise<Reply> {
 }
 
 /** Returns the verb and body that report what the remote system knows about an earlier call. */
-export async function runLookup(tool: Tool, call: Call): Promise<Reply> {
+export function runLookup(tool: Tool, call: Call): Promise<Reply> {
+  return isolated(() => lookUp(tool, call));
+}
+
+async function lookUp(tool: Tool, call: Call): Promise<Reply> {
   const op = operation(call);
   try {
     const result = await execute(tool, "lookup", op, () => tool.lookup?.(op, requestOf(tool, call)));

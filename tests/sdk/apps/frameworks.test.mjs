@@ -1,5 +1,7 @@
 // Preserved types, providers' objects, fake timers and Sentry, in the test runner.
 import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { mkdirSync, mkdtempSync, writeFileSync } from "node:fs";
 import { test } from "node:test";
 import { format } from "node:util";
 import fc from "fast-check";
@@ -85,7 +87,7 @@ test("the runner works under fake timers", async (t) => {
   assert.equal(await result(app, task), 3_605_000);
 });
 
-test("failures reach Sentry once each", async (t) => {
+test("failures reach Sentry once each, in the scope of their own execution", async (t) => {
   t.mock.method(console, "warn", () => {});
   const Sentry = await import("@sentry/node");
   const found = [];
@@ -93,15 +95,46 @@ test("failures reach Sentry once each", async (t) => {
     dsn: "http://key@127.0.0.1/1",
     transport: () => ({ send: async () => ({}), flush: async () => true }),
     defaultIntegrations: false,
-    beforeSend: (event) => (found.push(`${event.tags["holdfast.task_id"]} ${event.exception.values[0].type}`), null),
+    beforeSend: ({ tags, exception, user, breadcrumbs }) =>
+      (found.push([tags["holdfast.task_id"], exception.values[0].type, user?.id, ...breadcrumbs.map((it) => it.message)].join()), null),
   });
+  const failAs = async (id, error) => {
+    if (id !== "nobody") Sentry.setUser({ id });
+    Sentry.addBreadcrumb({ message: id });
+    throw error;
+  };
   const app = new App();
-  const tool = app.tool("tool", () => Promise.reject(new URIError()));
-  app.task("body", () => Promise.reject(new TypeError()));
-  app.task("step", (ctx) => ctx.step("step", () => Promise.reject(new RangeError())));
+  const tool = app.tool("tool", () => failAs("c", new URIError()));
+  app.task("body", () => failAs("a", new TypeError()));
+  app.task("step", (ctx) => ctx.step("step", () => failAs("b", new RangeError()), { retry: { attempts: 1 } }));
   app.task("call", (ctx) => ctx.call("call", tool));
+  app.task("last", () => failAs("nobody", new Error()));
   app.task("recovers", (ctx) => assert(ctx.attempt > 1));
   for (const taskId of app.tasks.keys()) await (await new Runner(app).start(taskId, {}, { taskId })).result().catch(() => {});
   await Sentry.close();
-  assert.deepEqual(found, ["body TypeError", "step RangeError", "call URIError"]);
+  assert.deepEqual(found, ["body,TypeError,a,a", "step,RangeError,b,b", "call,URIError,c,c", "last,Error,,nobody"]);
+});
+
+/** Runs a program that has `app`, in a folder where `holdfast up` seems to be running. */
+function besideUp(program, env) {
+  const cwd = mkdtempSync(`${import.meta.dirname}/up-`);
+  mkdirSync(`${cwd}/.holdfast`);
+  writeFileSync(`${cwd}/.holdfast/stack.json`, '{"worker_socket": "./pod"}');
+  writeFileSync(`${cwd}/main.mjs`, `import { App } from "holdfast-sdk"; const app = new App(); ${program}`);
+  return spawnSync(process.execPath, ["main.mjs"], { cwd, env, encoding: "utf8" });
+}
+
+test("a test does not find the development pod", () => {
+  assert.match(besideUp("(await app.connect()).stop()", {}).stderr, /waiting for a pod at/);
+  assert.match(besideUp("await app.connect()", { NODE_ENV: "test" }).stderr, /a test connects/);
+  assert.match(besideUp('import "node:test"; await app.connect()', {}).stderr, /a test connects/);
+});
+
+test("in Next.js, the worker stops before the signal takes effect", () => {
+  const program = `app.onStop(() => new Promise((end) => setTimeout(end, 50)).then(() => console.log("stopped")));
+    await app.connect(); setInterval(() => {}, 1000); process.kill(process.pid);`;
+  for (const [handler, end] of [["", "SIGTERM"], ['process.once("SIGTERM", () => process.exit(7));', 7]]) {
+    const { stdout, status, signal } = besideUp(handler + program, { NEXT_RUNTIME: "nodejs" });
+    assert.deepEqual([stdout, status ?? signal], ["stopped\n", end]);
+  }
 });

@@ -19,6 +19,7 @@ class SentryTest {
     record Where(String kind) {}
 
     private static String fail() throws IOException {
+        Sentry.addBreadcrumb("own");
         throw new IOException("gone");
     }
 
@@ -39,10 +40,12 @@ class SentryTest {
         });
         app.tool(tool, (op, none) -> fail());
         try {
-            for (String kind : List.of("step", "tool", "handler")) {
+            // The tool is last, because the runner executes it on the thread whose scope the others copy.
+            for (String kind : List.of("step", "handler", "tool")) {
                 assertThrows(Throwable.class, new Runner(app).start(task, new Where(kind))::result);
                 assertEquals(1, events.size());
                 assertEquals(kind, events.get(0).getTag("holdfast." + kind));
+                assertEquals(1, events.get(0).getBreadcrumbs().size(), kind);
                 assertEquals(IOException.class, events.remove(0).getThrowable().getClass());
             }
         } finally {

@@ -9,6 +9,7 @@ import java.nio.channels.Selector;
 import java.nio.channels.SocketChannel;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.util.Arrays;
 import java.util.concurrent.locks.LockSupport;
 
 /** A pod's socket. It is non-blocking, because interrupting a step that writes to a blocking channel would close it. */
@@ -29,11 +30,19 @@ final class PodSocket implements Transport.Channel, Closeable {
         }
     }
 
+    /** Returns whether a test runner is executing in this process. Having one on the class path does not count. */
+    static boolean inTest() {
+        return Thread.getAllStackTraces().values().stream()
+                .flatMap(Arrays::stream)
+                .map(StackTraceElement::getClassName)
+                .anyMatch(name -> name.startsWith("org.junit.") || name.startsWith("org.testng."));
+    }
+
     /** Returns the socket that the environment or {@code holdfast up} names, or null. */
-    static Path find() {
+    static Path find(boolean inTest) {
         String path = System.getenv().getOrDefault("HOLDFAST_WORKER_SOCKET", "");
         try {
-            if (path.isEmpty()) {
+            if (path.isEmpty() && !inTest) {
                 path = Json.parse(Files.readString(Path.of(".holdfast/stack.json")))
                         .path("worker_socket")
                         .asText();

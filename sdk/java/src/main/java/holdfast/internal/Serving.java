@@ -23,6 +23,7 @@ public final class Serving implements holdfast.Worker {
 
     private final Registry registry;
     private final Path socket;
+    private final boolean inTest = PodSocket.inTest();
     private final CountDownLatch answered = new CountDownLatch(1);
     private final CountDownLatch stopping = new CountDownLatch(1);
     private final CountDownLatch ended = new CountDownLatch(1);
@@ -44,7 +45,7 @@ public final class Serving implements holdfast.Worker {
         if (PodPipes.offered() && PodPipes.problem() != null) {
             System.err.println("holdfast: " + PodPipes.problem());
             return 2;
-        } else if (!PodPipes.offered() && PodSocket.find() == null) {
+        } else if (!PodPipes.offered() && PodSocket.find(PodSocket.inTest()) == null) {
             System.err.println("holdfast: a pod must start this program or listen for it: run \"holdfast up APP.jar\","
                     + " start \"holdfast up\" in this folder first, or set HOLDFAST_WORKER_SOCKET");
             return 2;
@@ -161,8 +162,11 @@ public final class Serving implements holdfast.Worker {
     private void stayConnected(boolean foreground) {
         do {
             refused = false;
-            Path path = socket != null ? socket : PodSocket.find();
-            if (path == null) {
+            Path path = socket != null ? socket : PodSocket.find(inTest);
+            if (path == null && inTest) {
+                report(Level.WARNING, "a test connects to a pod only if it passes a socket or sets HOLDFAST_WORKER_SOCKET");
+                continue;
+            } else if (path == null) {
                 report(
                         Level.WARNING,
                         "waiting for a pod: run \"holdfast up\" without an application in "
