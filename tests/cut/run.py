@@ -10,7 +10,7 @@ correct state, which is judged by SQL, by the remote's ledger and by a read_comm
 A point is named by its kind and its number within the run (pg commit_step 2: the second commit). A run whose timing moved so
 that the point did not come is played again, up to twice, the last time at a message of that kind that did come (counted as
 moved). A kind without which there is no run (CORE) that never came is not_reached, which fails the whole; another kind is
-absent: a run need not have it, nothing was cut, and it is no case.
+absent: a run need not have it, nothing was cut, and it is no case. Under --limit, another case replaces it.
 The last line is JSON. Exit: 0 all correct and reached, 1 not, 2 could not run.
 """
 import asyncio
@@ -55,6 +55,8 @@ CORE = {("pg", kind) for kind in ("submit", "commit_step", "record_result", "eve
                                   "events_delete")} | {
     ("kafka", kind) for kind in ("Fetch", "OffsetCommit tasks", "Produce intents", "EndTxn")} | {
     ("http", "POST /idem/safe")}
+# Every run has these before it is over, whatever the timing.
+CERTAIN = CORE - {("kafka", kind) for kind in ("Fetch", "OffsetCommit tasks", "Produce intents")}
 TRIES = 3
 CONSUMERS = 3       # of a pod: tasks, wake-ups, intents
 CASE_LIMIT = 150.0   # of waits for the product: only what is wrong costs it
@@ -419,7 +421,7 @@ async def everything(options, world):
               flush=True)
 
     flows = [flow for flow in FLOWS if options.flow in (None, flow)]
-    idle = await record_idle(world, options.keep)
+    idle = set() if options.certain else await record_idle(world, options.keep)
     calm = {flow: [] for flow in flows}
     # As many side by side as later, for what comes how often depends on how busy the machine is.
     gate = asyncio.Semaphore(options.side_by_side)
@@ -433,6 +435,8 @@ async def everything(options, world):
             return {"cases": 0, "wrong": 0, "not_reached": 0, "error": f"a calm run failed: {text}"}, 2
         calm[case.flow].append(case.counts)
     points = pick_points(calm, idle)
+    if options.certain:
+        points = [point for point in points if point[1:3] in CERTAIN and point.number == 1]
     todo = cases_of(points)
     if options.only:
         todo = [c for c in todo if options.only in f"{c[0].flow} {c[0].protocol} {c[0].kind} {c[0].number} {c[1]}"]
@@ -442,6 +446,7 @@ async def everything(options, world):
         print(f"seed {options.seed}")
         random.Random(options.seed).shuffle(todo)
         todo.sort(key=lambda case: (case[1], case[0].protocol))
+    spare = list(todo)
     if options.limit and options.limit < total:   # spread over all points and actions
         step = total / options.limit
         todo = [todo[int(n * step)] for n in range(options.limit)]
@@ -454,6 +459,8 @@ async def everything(options, world):
     random.Random(1).shuffle(todo)   # so that what waits long is spread
     states, slow = collections.Counter(), []
     queue = list(enumerate(todo))
+    spare = list(enumerate((case for case in spare if case not in todo), len(todo)))
+    random.Random(1).shuffle(spare)
 
     async def lane():
         while queue:
@@ -461,6 +468,8 @@ async def everything(options, world):
             began = time.monotonic()
             _, state, _ = await one(world, report, options.keep, f"c{number}", point.flow, point, action)
             states[state] += 1
+            if state == "absent" and spare:
+                queue.append(spare.pop())
             slow.append((time.monotonic() - began, f"{' '.join(map(str, point))} {action}"))
             if state in ("not_reached", "absent", "moved"):
                 print(f"{state}: {' '.join(map(str, point))} {action}", flush=True)
@@ -483,6 +492,7 @@ def main():
     parser = Options(answer, __doc__)
     parser.add_argument("--binary", required=True)
     parser.add_argument("--limit", type=int, help="play so many cases, spread over all")
+    parser.add_argument("--certain", action="store_true", help="only messages that occur in every run")
     parser.add_argument("--seed", help="any text; selects the cases that --limit keeps")
     parser.add_argument("--side-by-side", type=int, default=16)
     parser.add_argument("--calm-runs", type=int, default=CALM_RUNS, help="fault-free runs of each flow, to find the points")

@@ -4,6 +4,7 @@ A stage that fails shows the end of its log; the others go on. Counted are singl
 so, else the stage itself. The last line is `N passed, N failed`.
 """
 import argparse
+import contextlib
 import functools
 import json
 import os
@@ -16,6 +17,11 @@ import sys
 import time
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+sys.path.insert(0, ROOT)
+from tests.lib.budget import PARTS, SHARES, against_share  # noqa: E402
+from tests.lib.stack import SHARED_KAFKA, scratch_kafka  # noqa: E402
+from tests.upgrade.release import COMMITS, LATEST  # noqa: E402
+
 LOGS = os.path.join(ROOT, "build", "logs")
 PYTHON = os.path.join(ROOT, ".venv", "bin", "python")
 CORES = os.cpu_count() or 2
@@ -28,6 +34,8 @@ TAIL = 60
 # Whole pods under the thread sanitizer: every thread of a pod has work in these.
 THREADS = ("B_old_owner_resumes G_retry_isolation J_two_relays F_cancel_in_flight L_two_results_at_one_instant graceful_shutdown continue "
            "signal")
+# With --full, these files of tests/sdk are a stage of their own.
+SDK_FAULTS = "test_examples.py or test_histories.py or test_racing_operator.py or test_programs.py or test_recoveries.py"
 BEGIN = time.monotonic()
 
 
@@ -147,10 +155,11 @@ def durations(log, file):
 
 class Stage:
     def __init__(self, name, command, after=(), count=count_stage, limit=600, fills=False, alone=False, environment=None,
-                 slots=1, full=False, late=False):
+                 slots=1, full=False, late=False, shares_kafka=False):
         self.name, self.command, self.after, self.count = name, command, tuple(after), count
         self.limit, self.slots = limit, slots
         self.full = full  # runs only with --full or --only
+        self.shares_kafka = shares_kafka  # none of its tests stops or reconfigures the fixture `kafka`
         self.available = True  # False: an optional dependency is missing
         self.fills = fills  # only computes: beside the others, one at a time, with what they leave of the processors
         self.alone = alone  # judges how much is done in a time: after all others
@@ -256,14 +265,14 @@ def stages(full):
     selection = '--durations-file="$DURATIONS"' + ("" if full else " -m 'not full'")
     pytest = f"{PYTHON} -m pytest -q --tb=short {selection}"
     drill = "tests/integration/operations/test_drill.py"
-    # Fewer cuts are required than requested, because some messages do not occur in every run.
-    cuts, least = ("--limit 320 --side-by-side 20", 300) if full else ('--limit 9 --calm-runs 4 --side-by-side 12 --seed 1', 4)
+    # The full check also tries messages that do not occur in every run, and replaces those that did not.
+    cuts, least = ("--side-by-side 20", 320) if full else ("--certain --calm-runs 1 --side-by-side 3 --seed 1", 9)
 
-    def sdk_stage(name, markers, workers=1):
+    def sdk_stage(name, markers, workers=1, files="", **options):
         """The last -m counts."""
         parallel = f"-n {workers} --dist loadfile --max-worker-restart 0" if workers > 1 else ""
-        return Stage(name, f"{pytest} {parallel} -m '{markers}{'' if full else ' and not full'}' tests/sdk", ["build asan"], count_summary, 7200,
-                     environment=asan, slots=workers)
+        return Stage(name, f"{pytest} {parallel} -k '{files}' -m '{markers}{'' if full else ' and not full'}' tests/sdk",
+                     ["build asan"], count_summary, 7200, environment=asan, slots=workers, shares_kafka=True, **options)
 
     return [
         # What takes longest begins first.
@@ -273,13 +282,14 @@ def stages(full):
         Stage("build tsan", build("tsan"), limit=2400, fills=True, full=True),
         Stage("integration", f"{pytest} -n {WORKERS} --dist loadfile --max-worker-restart 0 --ignore={drill} "
               "tests/integration tests/chaos tests/lib tests/lint", ["build asan"], count_summary, 5400, environment=asan, slots=WORKERS),
-        sdk_stage("sdk", "not go and not java", workers=2),
+        sdk_stage("sdk", "not go and not java", *((3, f"not ({SDK_FAULTS})") if full else (2,))),
+        sdk_stage("sdk faults", "not go and not java", 2, SDK_FAULTS, full=True),
         Stage("scenes", f"{PYTHON} tests/scenario/run.py -j 2 {'' if full else '--skip-full'}", ["build asan"], count_summary, 2400,
               environment=asan, slots=2),
         sdk_stage("sdk go", "go"),
         sdk_stage("sdk java", "java"),
         Stage("agents", f"{pytest} tests/agents", ["build asan"], count_summary, 2400, environment=asan),
-        Stage("drill", f"{pytest} {drill}", ["build asan"], count_summary, 2400, environment=asan),
+        Stage("drill", f"{pytest} {drill}", ["build asan"], count_summary, 2400, environment=asan, shares_kafka=not full),
         Stage("upgrade", f"{pytest} tests/upgrade", ["build asan"], count_summary, 1800, environment=asan),
         Stage("browser", f"node --test --test-concurrency=1 --test-reporter=tap tests/browser/{'*' if full else 'console'}.test.mjs",
               ["build asan"], count_tap, 900, environment=asan, slots=2),
@@ -292,10 +302,10 @@ def stages(full):
         Stage("mutants", f"{PYTHON} tests/mutants/run.py --pick 2", ["sql"], count_mutants, 900, slots=2, full=True),
         Stage("build release", build("release") + " && DESTDIR=build/install cmake --install build/release",
               limit=2400, fills=True),
-        Stage("lint", "scripts/lint" + ("" if full else " --no-analyzer"), limit=2400, fills=True, late=not full),
+        Stage("lint", "scripts/lint" + ("" if full else f" --no-analyzer --since {COMMITS[LATEST]}"), limit=2400, fills=True, late=not full),
         Stage("package", f"{pytest} -rsfE tests/package", ["build release"], count_summary, 3000),
         Stage("demo", "scripts/demo", ["build release"], limit=600, alone=True),  # its leases last 3 s
-        Stage("cut points", f"{PYTHON} tests/cut/run.py --binary build/release/cli/holdfast {cuts}",
+        Stage("cut points", f"{PYTHON} tests/cut/run.py --binary build/release/cli/holdfast --limit {least} {cuts}",
               ["build release"], functools.partial(count_cases, least=least), 1800, slots=3, alone=full),  # beside other stages, 20 pods miss their 2 s leases
         Stage("build clang", build("clang"), limit=2400, fills=True, full=True),
         Stage("model", f"{PYTHON} tests/model/run.py", count=count_searches, limit=2400, fills=True, full=True),
@@ -345,34 +355,68 @@ def run(todo):
             stage.end()
 
 
+def run_with_kafka(todo):
+    """Returns the CPU seconds of the broker that the stages share."""
+    with contextlib.ExitStack() as servers:
+        if sharing := [stage for stage in todo if stage.shares_kafka]:
+            port = servers.enter_context(scratch_kafka(heap="1g")).port
+            for stage in sharing:
+                stage.environment[SHARED_KAFKA] = str(port)
+        run(todo)
+        before = cpu_seconds()
+    return cpu_seconds() - before
+
+
+def with_needs(names):
+    return {needed for name in names for needed in (name, *ALL[name].after)}
+
+
+def print_table(picked, kafka_cpu, shares):
+    rows = [(stage.name, f"{stage.passed:7} {stage.failed:7} {stage.seconds:8.0f}", stage.cpu) for stage in picked]
+    rows += [("shared kafka", "", kafka_cpu)] if kafka_cpu else []
+    shares = shares | {"total": sum(shares.get(name, 0) for name, *_ in rows)}
+    print(f"\n{'stage':16} {'passed':>7} {'failed':>7} {'seconds':>8} {'CPU':>6}" + "  share  used" * bool(shares["total"]))
+    for name, counts, cpu in [*rows, ("total", f"{time.monotonic() - BEGIN:24.0f}", sum(row[2] for row in rows))]:
+        print(f"{name:16} {counts:24} {cpu:6.0f}{against_share(cpu, shares.get(name))}")
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--full", action="store_true", help="include the full-only stages and tests")
     subset = parser.add_mutually_exclusive_group()
     subset.add_argument("--quick", dest="only", action="store_const", const=QUICK, help="only the unit and SQL tests")
     subset.add_argument("--only", nargs="+", metavar="STAGE", help="these stages, and what they need")
-    parser.add_argument("--list", action="store_true", help="the names of the stages")
+    subset.add_argument("--part", nargs="+", choices=PARTS, help="these parts of --full")
+    parser.add_argument("--list", action="store_true", help="the parts of --full and their stages")
     arguments = parser.parse_args()
+    arguments.full |= bool(arguments.part)
     os.makedirs(LOGS, exist_ok=True)
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     ALL.update({stage.name: stage for stage in stages(arguments.full)})
     if arguments.list:
-        print("\n".join(ALL))
+        for part, names in PARTS.items():
+            print(f"{part:12} {', '.join(names)}")
         return 0
-    chosen = set(arguments.only or (name for name, stage in ALL.items() if arguments.full or not stage.full))
+    if arguments.full and not arguments.only:
+        parts = {part: PARTS[part] for part in arguments.part or PARTS}
+    else:
+        parts = {None: arguments.only or [name for name, stage in ALL.items() if not stage.full]}
+    chosen = set().union(*parts.values())
     if chosen - set(ALL):
         print(f"check: no stage {', '.join(sorted(chosen - set(ALL)))}; known: {', '.join(ALL)}", file=sys.stderr)
         print("0 passed, 1 failed")
         return 2
-    for name in list(chosen):
-        chosen.update(ALL[name].after)
+    chosen = with_needs(chosen)
     picked = [stage for stage in ALL.values() if stage.name in chosen and (stage.available or arguments.only)]
-    run(list(picked))
+    kafka_cpu = 0
+    for part, names in parts.items():
+        began = time.monotonic()
+        kafka_cpu += run_with_kafka([stage for stage in picked if stage.name in with_needs(names) and stage.state == "waits"])
+        if part:
+            say(f"== part {part}: {(time.monotonic() - began) / 60:.0f} of 45 minutes")
     for name in sorted(chosen - {stage.name for stage in picked}):
         say(f"== {name}: skipped, because scripts/deps could not install what it needs with micromamba")
-    print(f"\n{'stage':16} {'passed':>7} {'failed':>7} {'seconds':>8} {'CPU':>6}")
-    for stage in picked:
-        print(f"{stage.name:16} {stage.passed:7} {stage.failed:7} {stage.seconds:8.0f} {stage.cpu:6.0f}")
+    print_table(picked, kafka_cpu, {} if arguments.full else SHARES)
     timed = sorted(((seconds, stage.name, test) for stage in picked for seconds, test in stage.timed), reverse=True)
     pathlib.Path(LOGS, "durations.txt").write_text("".join(f"{seconds:7.2f}  {name:12} {test}\n" for seconds, name, test in timed))
     passed, failed = sum(s.passed for s in picked), sum(s.failed for s in picked)

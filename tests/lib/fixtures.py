@@ -2,6 +2,7 @@
 
 import os
 import tempfile
+import types
 import uuid
 from pathlib import Path
 
@@ -23,12 +24,12 @@ def build(_servers):
 
 @pytest.fixture(scope="session")
 def kafka(_servers):
-    # Most of the broker's CPU time goes into creating and syncing the files of each test's topics.
-    with (
-        tempfile.TemporaryDirectory(prefix="holdfast-kafka-", dir=stack.memory_folder()) as data,
-        stack.Kafka(settings={"log.dirs": data}) as server,
-    ):
-        yield server
+    """In tests/sdk, other processes may use the same broker. A test there that disturbs it must start its own."""
+    if port := os.environ.get(stack.SHARED_KAFKA):
+        yield types.SimpleNamespace(port=int(port), bootstrap=f"{stack.HOST}:{port}")
+    else:
+        with stack.scratch_kafka() as server:
+            yield server
 
 
 @pytest.fixture(scope="session")

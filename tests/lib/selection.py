@@ -1,6 +1,8 @@
 """A pytest plugin that selects the cases that run only with scripts/check --full, and records how long each test takes."""
 
 import collections
+import contextlib
+import os
 from pathlib import Path
 
 import pytest
@@ -38,17 +40,45 @@ def _servers(pytestconfig):
         pytest.skip("needs a server")
 
 
+def cpu_seconds(pid: int | str) -> float:
+    """Of a process and its descendants, including those that have exited and been waited for."""
+    seconds = 0.0
+    with contextlib.suppress(OSError):  # it has just exited
+        ticks = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[11:15]
+        seconds = sum(map(int, ticks)) / os.sysconf("SC_CLK_TCK")
+        for child in Path(f"/proc/{pid}/task/{pid}/children").read_text().split():
+            seconds += cpu_seconds(child)
+    return seconds
+
+
+class CpuMeter:
+    def pytest_collection_finish(self):
+        self.before = cpu_seconds(os.getpid())
+
+    @pytest.hookimpl(wrapper=True)
+    def pytest_runtest_makereport(self, call):
+        report = yield
+        if call.when == "teardown":
+            now = cpu_seconds(os.getpid())
+            report.cpu, self.before = max(0, now - self.before), now
+        return report
+
+
 class Durations:
     def __init__(self, path):
         self.path, self.seconds = path, collections.Counter()
+        self.cpu = {}
 
     def pytest_runtest_logreport(self, report):
         self.seconds[report.nodeid.removeprefix("tests/")] += report.duration
+        self.cpu[report.nodeid.removeprefix("tests/")] = getattr(report, "cpu", 0)
         if report.failed:  # pytest names failures only when it ends, which can be an hour later
             print(f"\nFAILED {report.nodeid}\n{report.longreprtext[-3000:]}", flush=True)
 
     def pytest_terminal_summary(self):
-        self.path.write_text("".join(f"{seconds:.2f} {test}\n" for test, seconds in self.seconds.most_common()))
+        self.path.write_text(
+            "".join(f"{seconds:.2f} {test}  cpu={self.cpu[test]:.2f}\n" for test, seconds in self.seconds.most_common())
+        )
 
 
 def pytest_addoption(parser):
@@ -57,5 +87,7 @@ def pytest_addoption(parser):
 
 
 def pytest_configure(config):
+    if config.option.durations_file:
+        config.pluginmanager.register(CpuMeter())
     if config.option.durations_file and not hasattr(config, "workerinput"):
         config.pluginmanager.register(Durations(config.option.durations_file))

@@ -491,6 +491,17 @@ class Kafka(Server):
         return f"{HOST}:{self.port}"
 
 
+SHARED_KAFKA = "TEST_KAFKA_PORT"   # set by scripts/check for the stages that share a broker
+
+
+@contextlib.contextmanager
+def scratch_kafka(**options):
+    """A broker with its data in memory. On disk, most of its CPU time goes into creating and syncing each test's topics."""
+    with tempfile.TemporaryDirectory(prefix="holdfast-kafka-", dir=memory_folder()) as data:
+        with Kafka(settings={"log.dirs": data}, **options) as server:
+            yield server
+
+
 KINDS = {"pg": Postgres, "redis": Redis, "kafka": Kafka}
 
 

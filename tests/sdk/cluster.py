@@ -15,6 +15,19 @@ ROOT = Path(__file__).parents[2]
 APPS = Path(__file__).with_name("apps")
 PIP_OFFLINE = ("--quiet", "--no-index", "--no-deps", "--no-build-isolation", "--disable-pip-version-check")
 PATIENCE = 120
+# The tests that the guarantees cite use the shipped settings instead.
+TEST_SETTINGS = {
+    "dispatch.retry_ms": 50,
+    "dispatch.interval_ms": 100,
+    "sweep.interval_ms": 100,
+    "lease.heartbeat_ms": 500,
+    "pool.undo_delay_ms": 0,
+    # A stall of the machine must not repeat a step or fail a command.
+    "lease.heartbeat_timeout_ms": 50000,
+    "lease.ttl_ms": 120000,
+    "postgres.connect_timeout_ms": 60000,
+    "postgres.call_timeout_ms": 60000,
+}
 
 
 def run(*command, **options):
@@ -28,22 +41,11 @@ def python_worker(site, app):
 class Cluster(FullPods):
     program = "holdfast-test"
 
-    def __init__(self, build, postgres, kafka, folder, command):
+    def __init__(self, build, postgres, kafka, folder, command, *, shipped_settings=False):
         super().__init__(build, postgres, kafka, folder)
         self.client = holdfast.Client(kafka.bootstrap, topic_prefix=self.prefix)
-        self.settings = self.base_settings() | {
-            "dispatch.retry_ms": 50,
-            "dispatch.interval_ms": 100,
-            "sweep.interval_ms": 100,
-            "lease.heartbeat_ms": 500,
-            "pool.undo_delay_ms": 0,
-            # A stall of the machine must not repeat a step or fail a command.
-            "lease.heartbeat_timeout_ms": 50000,
-            "lease.ttl_ms": 120000,
-            "postgres.connect_timeout_ms": 60000,
-            "postgres.call_timeout_ms": 60000,
-            "worker.app.command": f"D={folder} {command}",
-        }
+        self.settings = self.base_settings() | {"worker.app.command": f"D={folder} {command}"}
+        self.settings |= {} if shipped_settings else TEST_SETTINGS
 
     def __exit__(self, *_):
         self.finish()

@@ -57,7 +57,7 @@ def failed_run(site, account):
 @pytest.fixture(scope="module")
 def bank(new_site, python_site, tmp_path_factory):
     folder = tmp_path_factory.mktemp("bank")
-    with new_site(folder, Cluster, python_worker(python_site, EXAMPLE / "app.py")) as made:
+    with new_site(folder, Cluster, python_worker(python_site, EXAMPLE / "app.py"), shipped_settings=True) as made:
         made.create_topics("entries")
         (folder / "key").write_text(os.urandom(32).hex())
         example = configparser.ConfigParser()

@@ -26,7 +26,7 @@ def registry():
 @pytest.fixture(scope="module")
 def cluster(new_site, tmp_path_factory, python_site, registry):
     worker = python_worker(python_site, APPS / "held_timeouts.py")
-    with new_site(tmp_path_factory.mktemp("held"), Cluster, worker) as made:
+    with new_site(tmp_path_factory.mktemp("held"), Cluster, worker, shipped_settings=True) as made:
         made.create_topics("payments")
         source = {
             "topic": made.topic("payments"),
@@ -36,11 +36,7 @@ def cluster(new_site, tmp_path_factory, python_site, registry):
             "event_key": "key",
         }
         made.settings |= {f"source.payments.{name}": value for name, value in source.items()}
-        made.settings |= {
-            "schema_registry.url": registry.url,
-            "lease.ttl_ms": 15000,
-            "lease.heartbeat_timeout_ms": 5000,
-        }
+        made.settings |= {"schema_registry.url": registry.url}
         made.start().await_events("pod.running", PATIENCE)
         yield made
 
