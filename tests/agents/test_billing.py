@@ -171,6 +171,7 @@ def test_the_example_answers_an_api_error_with_503(monkeypatch, caplog):
     assert response.status_code == 503 and "internal" not in response.text and "internal detail" in caplog.text
 
 
+@pytest.mark.full
 def test_the_example_in_chromium(build, python_site, model, bank, tmp_path):
     asked, example = script(model), tmp_path / "agent"
     model.script("again", TURNS[1])

@@ -22,6 +22,7 @@ def stored_markers(stack):
     return counts
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(("language", "turns"), CASES)
 def test_each_message_is_stored_once_and_no_turn_grows(build, python_site, ai_project, language, turns):
     app = ai_project / f"conversation.{language}"

@@ -20,9 +20,13 @@ def case_names(item):
 
 @pytest.hookimpl(wrapper=True)
 def pytest_pycollect_makeitem():
-    """Applies `full_cases` and `full_except`. This hook sees all cases of a function, even if only one is selected."""
+    """Applies `only`, `full_cases` and `full_except`. This hook sees all cases of a function, selected or not."""
     made = yield
     cases = [item for item in made if isinstance(item, pytest.Function)] if isinstance(made, list) else []
+    if cases and (marker := cases[0].get_closest_marker("only")):
+        made = [case for case in cases if case_names(case) & set(marker.args)]
+        if not made:
+            raise pytest.Collector.CollectError(f"{cases[0].originalname}: only names no case: {marker.args}")
     for name, named_are_full in (("full_cases", True), ("full_except", False)):
         if cases and (marker := cases[0].get_closest_marker(name)):
             if unknown := set(marker.args).difference(*map(case_names, cases)):

@@ -35,6 +35,11 @@ def test_markers_name_cases_by_id_or_parameter(tmp_path, marker, expected):
     assert re.findall(r"test_sample\[(.*)\]", collect_full(tmp_path).stdout) == expected
 
 
+def test_only_drops_the_other_cases(tmp_path):
+    (tmp_path / "test_sample.py").write_text(SAMPLE.format(marker='full\n@pytest.mark.only("go")'))
+    assert re.findall(r"test_sample\[(.*)\]", collect_full(tmp_path).stdout) == ["go-1", "go-2"]
+
+
 def test_a_stale_case_name_is_an_error(tmp_path):
     (tmp_path / "test_sample.py").write_text(SAMPLE.format(marker='full_except("go-3")'))
     done = collect_full(tmp_path)

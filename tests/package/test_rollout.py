@@ -49,6 +49,7 @@ def payments():
         yield remote
 
 
+@pytest.mark.full
 def test_rollout_and_rollback_pay_each_job_once(site, payments):
     def start_pod():
         tool = (f"url={payments.url}/pay", "allow_private=true", "timeout_ms=4m", "max_in_flight=1")

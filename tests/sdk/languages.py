@@ -17,6 +17,13 @@ LANGUAGES = [
     pytest.param("go", marks=pytest.mark.go),
     pytest.param("java", marks=pytest.mark.java),
 ]
+# For features beyond the conformance suite, the default check starts pods with one SDK, and --full with all.
+PYTHON_BY_DEFAULT = [
+    "python",
+    pytest.param("typescript", marks=pytest.mark.full),
+    pytest.param("go", marks=[pytest.mark.go, pytest.mark.full]),
+    pytest.param("java", marks=[pytest.mark.java, pytest.mark.full]),
+]
 
 
 def command(request, language, app):

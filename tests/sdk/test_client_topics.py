@@ -55,6 +55,7 @@ def cluster(new_site, kafka, python_site, tmp_path_factory):
         yield made
 
 
+@pytest.mark.full
 def test_the_client_on_a_pod(cluster, node_project):
     node_tests(node_project, "pod:", cluster.env)
 
@@ -142,6 +143,7 @@ def succeeded(task_id, output):
     return {"key": task_id, "value": json.dumps(event | {"time": "2030-01-01T00:00:00Z"})}
 
 
+@pytest.mark.full
 def test_aborted_records_are_skipped(kafka, node_project):
     prefix = uuid.uuid4().hex + "."
     topic = prefix + "results"

@@ -108,7 +108,7 @@ def hello(**fields):
     )
 
 
-@pytest.mark.full_except("no module named x", "unsupported protocol version", "needs retention_ms")
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("command", "settings", "message"),
     [
@@ -134,6 +134,7 @@ def test_a_pod_refuses_a_broken_worker(cluster, command, settings, message):
     assert message in pod.tail()
 
 
+@pytest.mark.full
 def test_a_restarted_worker_cannot_change_its_declarations(cluster, tmp_path):
     command = f"if mkdir {tmp_path}/started; then {hello()}; else {hello(tasks={'new': {}})}; fi"
     pod = cluster.start(
@@ -151,6 +152,7 @@ def test_the_sdks_refuse_a_pod_that_is_too_old(python_site, node_project):
         assert done.returncode == 1 and "needs holdfast 0.4.0 or later" in done.stderr
 
 
+@pytest.mark.full
 def test_a_pod_stops_while_its_worker_is_starting(new_site, tmp_path):
     cluster = new_site(tmp_path, Cluster, "echo loading; exec sleep 600")
     try:

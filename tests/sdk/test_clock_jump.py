@@ -6,6 +6,7 @@ from tests.lib.clock import Clock
 from tests.sdk.cluster import APPS, PATIENCE, Cluster, python_worker
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("language", ["python", "typescript"])
 def test_a_timer_fires_although_the_worker_is_a_day_ahead(new_site, request, language, tmp_path):
     if language == "python":

@@ -13,13 +13,13 @@ from tests.lib.deployment import execute
 from tests.lib.stack import free_port, wait_until
 from tests.sdk.cluster import PATIENCE, ROOT
 from tests.sdk.connecting import Listening, begin, notes, unblock
-from tests.sdk.languages import LANGUAGES, command
+from tests.sdk.languages import PYTHON_BY_DEFAULT, command
 from tests.sdk.local import await_output
 
 pytestmark = pytest.mark.timeout(600)
 
 
-@pytest.fixture(scope="module", params=LANGUAGES)
+@pytest.fixture(scope="module", params=PYTHON_BY_DEFAULT)
 def language(request):
     return request.param
 
@@ -90,7 +90,7 @@ def test_without_a_pod_or_a_socket_a_released_entry_point_still_exits(language, 
     assert "a pod must start this" in execute(words, 2, cwd=tmp_path).stderr
 
 
-@pytest.mark.full_except("python")
+@pytest.mark.full
 def test_a_refused_process_says_why_and_exits(cluster, words):
     cluster.pods[-1].signal(signal.SIGTERM)
     assert cluster.pods[-1].wait(PATIENCE) == 0
@@ -101,7 +101,7 @@ def test_a_refused_process_says_why_and_exits(cluster, words):
         assert "tool.misspelt" in app.log.read_text()
 
 
-@pytest.mark.full_except("python")
+@pytest.mark.full
 @pytest.mark.parametrize("started_by", ["itself", "pod"])
 def test_the_web_server_of_the_guide(new_site, request, language, started_by, tmp_path):
     def healthy():

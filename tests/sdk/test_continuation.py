@@ -37,6 +37,7 @@ def site(new_site, tmp_path_factory, python_site):
             yield site
 
 
+@pytest.mark.full
 def test_replies_state_streams_and_waits_follow_the_links(site):
     client = site.client
     submission = client.submit("talk", {}, task_id="talk")
@@ -65,6 +66,7 @@ def test_replies_state_streams_and_waits_follow_the_links(site):
     assert f"as run {last}" in site.operate("show", "talk").stdout
 
 
+@pytest.mark.full
 def test_a_parent_and_a_replacing_submission_get_the_last_result(site):
     assert site.client.submit("parent").result(PATIENCE) == {"left": 0, "secret": "s-e-c-r-e-t"}
     assert not site.db.one("SELECT count(*) FROM @schema@.run_data WHERE input::text LIKE '%%s-e-c-r-e-t%%'")
@@ -72,6 +74,7 @@ def test_a_parent_and_a_replacing_submission_get_the_last_result(site):
     assert replacing.result(PATIENCE) == {"left": 0}
 
 
+@pytest.mark.full
 def test_a_handler_without_an_sdk_starts_again_with_an_empty_checkpoint(site):
     assert site.client.submit("countdown", {"left": 2}, task_id="countdown").result(PATIENCE) == {}
     assert site.db.one("SELECT count(*) FROM @schema@.agent_runs WHERE task_id = 'countdown'") == 3

@@ -206,6 +206,7 @@ def test_no_payload_is_stored_or_logged_in_plaintext(site):
     assert "MARK-tool-exception" not in shown_markers(site, masked)
 
 
+@pytest.mark.full
 def test_the_output_of_an_application_that_cannot_start_is_encrypted(site):
     """One pod loses its worker, and the other never gets one."""
     config = configure(site, "pod", ["k1"])
@@ -227,6 +228,7 @@ def test_the_output_of_an_application_that_cannot_start_is_encrypted(site):
     assert "$sealed:v1.k1." in site.command(configure(site, "keyless", [], site.boss_dsn), "status", code=None)
 
 
+@pytest.mark.full
 def test_events_carry_the_decrypted_reason(site):
     site.options = site.options.replace("enabled = false", "enabled = true")
     site.full_pod(configure(site, "pod", ["k1"]))

@@ -174,7 +174,7 @@ def marked(case):
     return pytest.param(*case, marks=[getattr(pytest.mark, name) for name in names if name])
 
 
-@pytest.mark.full_except("orders-remote-SIGKILL")
+@pytest.mark.full
 @pytest.mark.parametrize(("example", "point", "how"), [marked(case) for case in CASES])
 def test_each_effect_happens_once(request, world, example, point):
     db = world.cluster.db

@@ -14,7 +14,7 @@ from tests.sdk.apps import flow
 from tests.sdk.cluster import PATIENCE, ROOT, Cluster, run
 
 
-@pytest.fixture(scope="module", params=languages.LANGUAGES)
+@pytest.fixture(scope="module", params=languages.PYTHON_BY_DEFAULT)
 def site(new_site, request, tmp_path_factory):
     with new_site(tmp_path_factory.mktemp("flow"), Cluster, languages.worker(request, request.param, "flow")) as made:
         made.create_topics("products", partitions=1)
@@ -57,6 +57,7 @@ def test_bad_inputs_of_a_batch_fail_alone(site):
     assert site.db.one("SELECT jsonb_agg(result) FROM @schema@.tool_operations WHERE tool_name = 'save_all'") == [2]
 
 
+@pytest.mark.only("python")
 @pytest.mark.parametrize("site", ["python"], indirect=True)
 def test_the_client_keeps_the_order_of_an_ordered_task(site):
     for n in range(0, 12, 2):
@@ -71,6 +72,7 @@ def test_the_client_keeps_the_order_of_an_ordered_task(site):
     assert site.client.submit("update", flow.Product("q", 12), task_id="unordered", ordered=True).result(PATIENCE) == 12
 
 
+@pytest.mark.only("python")
 @pytest.mark.parametrize("site", ["python"], indirect=True)
 @pytest.mark.parametrize("flags", [[], ["--wait"]])
 def test_the_command_needs_no_option_for_an_ordered_task(site, flags):

@@ -14,7 +14,7 @@ import holdfast
 from tests.lib.stack import wait_until
 from tests.lib.topics import read_all
 from tests.sdk.cluster import NODE_MODULES, PATIENCE, ROOT, Cluster, run
-from tests.sdk.languages import LANGUAGES
+from tests.sdk.languages import PYTHON_BY_DEFAULT
 
 pytestmark = pytest.mark.timeout(900)
 EXAMPLES = ROOT / "examples/guides"
@@ -34,7 +34,7 @@ def test_the_guide_shows_tested_code_in_every_language(guide):
         assert any(shown in " ".join(source.split()) for source in sources), fence
 
 
-@pytest.fixture(scope="module", params=LANGUAGES)
+@pytest.fixture(scope="module", params=PYTHON_BY_DEFAULT)
 def program(request):
     """The command of the worker, the command of the client, and a function that runs the program's own tests."""
     folder = EXAMPLES / request.param

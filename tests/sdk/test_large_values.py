@@ -73,6 +73,7 @@ def site(request):
         yield site
 
 
+@pytest.mark.full_except("python")
 @pytest.mark.parametrize("size", [1_000_000, pytest.param(LIMIT - 100, marks=pytest.mark.full)])
 @pytest.mark.parametrize("language", LANGUAGES)
 def test_every_kind_of_value(request, language, size):
@@ -116,6 +117,7 @@ def test_a_worker_forgets_the_oldest_large_run(request, language):
         assert ['"since_epoch"' in line for line in starts[:2]] == [True, False]
 
 
+@pytest.mark.full
 def test_a_success_with_an_oversized_result_is_never_repeated(site):
     for attempt in (lambda: site.web.submit("fetch", {"size": LIMIT}, task_id="over"), lambda: site.web.retry("over")):
         with pytest.raises(holdfast.TaskFailed) as failed:
@@ -129,6 +131,7 @@ def test_a_success_with_an_oversized_result_is_never_repeated(site):
     assert Path(site.folder, "over").read_text() == "x"
 
 
+@pytest.mark.full
 def test_large_and_small_signals_keep_their_order_and_ids_through_a_replay(site):
     site.web.signal_or_start("order", "item", PHOTO, task="collect", input={"count": 5}, signal_id="a")
     for payload, signal_id in (("s", "b"), (PHOTO + "x", "c"), (PHOTO + "x", "c"), ("ss", "d")):
@@ -140,6 +143,7 @@ def test_large_and_small_signals_keep_their_order_and_ids_through_a_replay(site)
     assert uploads(site, "order") == 0
 
 
+@pytest.mark.full
 def test_values_are_not_sent_again_with_every_step(site):
     task = site.web.submit("linger", {"text": "INPUT" + PHOTO})
     site.web.signal(task.task_id, "photo", "SIGNAL" + PHOTO)
@@ -152,6 +156,7 @@ def test_values_are_not_sent_again_with_every_step(site):
     assert counts in ([1, 1, 1], [1, 1, 2])  # the next context repeats a delivery
 
 
+@pytest.mark.full
 def test_the_command_and_the_api_submit_and_mask(site):
     value, masked = {"text": PHOTO, "secret": "s"}, {"text": PHOTO, "secret": "[masked]"}
     words = ["submit", "--task", "cli", "--handler", "echo", "--input", "-", "--wait", "--json"]
@@ -161,6 +166,7 @@ def test_the_command_and_the_api_submit_and_mask(site):
         site.web.task("cli").result(PATIENCE)
 
 
+@pytest.mark.full
 def test_an_output_may_contain_the_text_of_a_mask(site):
     value = {"text": PHOTO, "notes": ["[masked]", "sealed with wax"]}
     assert site.web.submit("echo", value).result(PATIENCE) == value
@@ -168,11 +174,13 @@ def test_an_output_may_contain_the_text_of_a_mask(site):
         site.web.submit("echo", value | {"secret": "s"}).result(PATIENCE)
 
 
+@pytest.mark.full
 def test_a_lookup_settles_a_call_without_its_oversized_result(site):
     with pytest.raises(holdfast.TaskFailed, match="succeeded, but its result exceeds"):
         site.web.submit("find", {"size": LIMIT}).result(PATIENCE)
 
 
+@pytest.mark.full
 def test_refusals_are_immediate(site):
     with pytest.raises(ValueError, match="give the client the HTTP API"):
         site.client.submit("echo", {"text": PHOTO})
@@ -185,6 +193,7 @@ def test_refusals_are_immediate(site):
         site.db.sql("SELECT @iface@.enqueue('echo', %s)", json.dumps(over))
 
 
+@pytest.mark.full
 def test_older_pods_get_no_uploads(site):
     site.db.sql("INSERT INTO @schema@.pod_reports VALUES ('old', '0.3.0', '{}', now(), now(), 'infinity')")
     try:
@@ -194,6 +203,7 @@ def test_older_pods_get_no_uploads(site):
         site.db.sql("DELETE FROM @schema@.pod_reports WHERE pod = 'old'")
 
 
+@pytest.mark.full
 def test_an_upload_is_encrypted_rekeyed_applied_once_and_erased(site):
     reference = upload(site, "once", handler="echo")
     stored = "SELECT left(content::text, 150) FROM @schema@.uploads WHERE task_id = 'once'"
@@ -217,6 +227,7 @@ def test_an_upload_is_encrypted_rekeyed_applied_once_and_erased(site):
     assert uploads(site, "once") == 0
 
 
+@pytest.mark.full
 def test_a_dead_letter_keeps_its_upload_until_it_expires(site):
     references = {task: upload(site, task, handler="ehco") for task in ("replayed", "expired")}
     for task, reference in references.items():

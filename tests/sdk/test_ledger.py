@@ -13,7 +13,7 @@ def command(request):
     return worker(request, request.param, "ledger")
 
 
-@pytest.mark.full_cases("go")
+@pytest.mark.full_except("python")
 def test_an_accepted_call_is_looked_up(new_site, command, tmp_path):
     cluster, account = new_site(tmp_path, Cluster, command), 1234567890123456789
     try:

@@ -19,6 +19,7 @@ void new Runner(app).start(task).then((run) => run.result()).then(console.log);
 """
 
 
+@pytest.mark.full
 def test_a_bundle_needs_no_node_modules(node_project, tmp_path):
     flags = ["--bundle", "--platform=node", f"--outfile={tmp_path}/app.cjs"]
     run(NODE_MODULES / ".bin/esbuild", *flags, input=PROGRAM, cwd=node_project)
@@ -33,7 +34,7 @@ def test_a_commonjs_project_compiles_and_runs_without_requiring_modules(node_pro
     assert run("node", "--no-experimental-require-module", "legacy.cjs", cwd=node_project) == "1\n"
 
 
-@pytest.mark.full_cases("snappy-False")
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("codec", "by_broker"),
     [("lz4", True), ("snappy", False), ("zstd", True)]

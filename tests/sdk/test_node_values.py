@@ -13,6 +13,7 @@ def test_values_in_the_runner(node_project):
     node_tests(node_project, "runner:", file="values.test.mjs")
 
 
+@pytest.mark.full
 def test_values_on_a_pod(new_site, kafka, node_project, tmp_path):
     with new_site(tmp_path, Cluster, f"exec node {node_project}/values.mjs") as cluster:
         cluster.start().await_events("pod.running", PATIENCE)

@@ -65,6 +65,7 @@ def test_node_postgres(lossy, node_project):
     node_tests(node_project, "tool:", lossy, file="database.test.mjs")
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     "source",
     [
@@ -97,7 +98,7 @@ def test_the_lowest_declared_versions_are_the_tested_ones():
         assert re.search(rf"^{requirement.partition(',')[0].replace('>=', '==')}(\.0)?$", pinned, re.M), requirement
 
 
-@pytest.mark.full_cases("test_values.py")
+@pytest.mark.full
 @pytest.mark.parametrize("file", ["test_preserved_types.py", "test_values.py"])
 @pytest.mark.skipif(sys.version_info >= (3, 13), reason="the lowest versions have no wheels for this Python")
 def test_values_with_the_lowest_versions(file):

@@ -64,7 +64,7 @@ def in_runner(runner, folder, batch):
     return map(json.loads, run(*runner, input=lines, timeout=1500, env=os.environ | {"D": str(folder)}).splitlines())
 
 
-@pytest.mark.full_cases("java-few")
+@pytest.mark.full_except("python")
 @pytest.mark.parametrize(
     "seeds", [range(16), pytest.param(range(16, 300), marks=pytest.mark.full)], ids=["few", "many"]
 )
@@ -160,7 +160,7 @@ def check_back_off(messages):
     assert len(times) == 2 and (times[1] - times[0]).total_seconds() >= 1
 
 
-@pytest.mark.full_except("typescript-few")
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("seeds", "harsh"),
     [(range(1000, 1010), False), pytest.param(range(1010, 1070), True, marks=pytest.mark.full)],

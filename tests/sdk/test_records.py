@@ -20,7 +20,7 @@ from holdfast import _source_types, testing
 from tests.lib.schema_registry import Registry
 from tests.lib.stack import wait_until
 from tests.sdk.cluster import PATIENCE, ROOT, Cluster, replace_worker, run
-from tests.sdk.languages import LANGUAGES, worker
+from tests.sdk.languages import PYTHON_BY_DEFAULT, worker
 from tests.sdk.source_types import TYPES, UUID, connect, event, parsed, record
 
 pytestmark = pytest.mark.timeout(900)
@@ -65,7 +65,7 @@ def output(site, task):
     return json.loads(cli(site, "wait", task, "--timeout", str(PATIENCE), "--json"))["output"]
 
 
-@pytest.fixture(scope="module", params=LANGUAGES)
+@pytest.fixture(scope="module", params=PYTHON_BY_DEFAULT)
 def shop(new_site, request, kafka, tmp_path_factory):
     folder, command = tmp_path_factory.mktemp("records"), worker(request, request.param, "records")
     with contextlib.closing(Registry()) as registry:
@@ -109,6 +109,7 @@ def test_the_avro_type_tells_equal_events_apart(shop):
     assert shop.client.submit("book", payment).result(PATIENCE) == 50
 
 
+@pytest.mark.only("python")
 def test_the_record_is_encrypted_and_survives_a_retry_rekey_and_replay(shop, tmp_path):
     now, task = int(time.time() * 1000), "describe-é"
     headers = [

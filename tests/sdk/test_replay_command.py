@@ -146,6 +146,7 @@ def test_replay_groups_divergent_runs_and_executes_nothing(deployment, code, gro
     assert Path(deployment.cluster.folder, "effects").read_text() == "." * 6
 
 
+@pytest.mark.only("python")
 def test_replay_needs_only_a_read_only_login(deployment):
     db, login = deployment.cluster.db, f"ci_{deployment.app.suffix[1:]}"
     db.sql(f"CREATE ROLE {login} LOGIN IN ROLE holdfast_replayer")
@@ -157,6 +158,7 @@ def test_replay_needs_only_a_read_only_login(deployment):
     assert done.returncode == 0 and json.loads(done.stdout)["checked"] == 4, done.stderr
 
 
+@pytest.mark.full
 def test_exported_histories_are_masked_fixtures(deployment, tmp_path):
     done = deployment.replay("step", "--export", str(tmp_path / "out"))
     assert "order, step quote: 3 runs" in done.stdout and "checked 4" in done.stderr
@@ -171,6 +173,7 @@ def test_exported_histories_are_masked_fixtures(deployment, tmp_path):
         assert (tested.returncode == 0, "Diverged" in tested.stderr) == (passes, not passes), tested.stderr
 
 
+@pytest.mark.full
 def test_a_rejected_input_goes_to_a_build_that_accepts_it(deployment):
     client = deployment.cluster.client
     new = deployment.start("new", **{"ingest.enabled": "false"})

@@ -119,11 +119,13 @@ def test_the_python_client(site):
     assert (approved.result(PATIENCE), denied.result(PATIENCE)) == (1, DENIED)
 
 
+@pytest.mark.full
 def test_the_typescript_client(site, node_project):
     env = {"HOLDFAST_KAFKA_BOOTSTRAP_SERVERS": site.kafka.bootstrap, "HOLDFAST_TOPICS_PREFIX": site.prefix}
     node_tests(node_project, "client:", env | {"HOLDFAST_CLIENT_API": site.options["api"]}, file="approval.test.mjs")
 
 
+@pytest.mark.full
 def test_a_build_without_the_option_still_waits_until_an_operator_lifts_it(site):
     site.pods[0].await_events("pod.running", PATIENCE)
     site.pods[0].process.terminate()

@@ -36,6 +36,7 @@ def test_a_stopping_pod_claims_no_call(shop):
     assert shop.operation("payment", "true").attempts == 0
 
 
+@pytest.mark.full
 def test_a_step_is_handed_over_after_its_process_has_ended_although_a_call_is_in_flight(shop):
     old = start_sagas(shop, ["step", "call"], {"pool.grace_ms": 100})
     shop.start().await_events("pod.running", PATIENCE)
@@ -45,6 +46,7 @@ def test_a_step_is_handed_over_after_its_process_has_ended_although_a_call_is_in
         assert shop.effects(task) == ["reserve", "reserve", "release"]
 
 
+@pytest.mark.full
 def test_an_undo_waits_for_a_call_that_a_shutdown_has_abandoned(shop):
     old = start_sagas(shop, ["call"], {"pool.grace_ms": 100})
     shop.start().await_events("pod.running", PATIENCE)
@@ -58,6 +60,7 @@ def test_an_undo_waits_for_a_call_that_a_shutdown_has_abandoned(shop):
     assert shop.effects("call")[-1] == "release"
 
 
+@pytest.mark.full
 def test_a_tool_function_that_never_returns_is_ended_before_its_undo(shop):
     start_sagas(shop, ["timeout"])
     shop.until("timeout", "r.status = 'failed'")

@@ -149,6 +149,7 @@ def test_a_retried_run_replies_and_an_old_position_keeps_its_run(site):
     assert until(client.stream(task), lambda event: event.type in ("chunk", "gap"))[-1].data == "later"
 
 
+@pytest.mark.full
 def test_the_step_of_a_crashed_worker_is_reset_even_if_it_writes_nothing_more(site):
     task = site.begin("speak", hold=True, silent=2)
     stream = site.client.stream(task)
@@ -229,6 +230,7 @@ def test_positions_and_tenants_are_checked(site):
         next(site.client.stream(task))
 
 
+@pytest.mark.full
 def test_a_takeover_fences_the_stale_pod(own):
     lease = {"lease.ttl_ms": 5100, "lease.heartbeat_timeout_ms": 2000, "worker.app.heartbeat_timeout_ms": 600_000}
     stale = own.start(lease)
@@ -249,6 +251,7 @@ def test_a_takeover_fences_the_stale_pod(own):
     assert words[-3:] == ["reset", last, "end"] and words.count(last) == 1
 
 
+@pytest.mark.full
 def test_the_loss_of_redis_stalls_nothing_and_is_reported(own):
     own.start()
     own.serve()
@@ -268,6 +271,7 @@ def test_the_loss_of_redis_stalls_nothing_and_is_reported(own):
     assert outline(stream)[-2:] == ["gap", "end"]
 
 
+@pytest.mark.full
 def test_a_cancelled_step_ends_with_a_gap_only_if_chunks_may_be_missing(site):
     task = site.begin("speak", hold=True)
     stream = site.client.stream(task)
@@ -300,6 +304,7 @@ def test_an_unfinished_step_whose_chunks_never_reach_redis_is_a_gap(own, ending)
     assert gap.data.get("uncertain", False) == (ending in ("cancel", "kill"))
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("ending", ["raise", pytest.param("crash", marks=pytest.mark.full)])
 def test_a_run_that_fails_beside_a_step_keeps_its_chunks_without_a_gap(site, ending):
     task = site.client.submit("abandon", {"ending": ending}, max_attempts=1).task_id
@@ -308,6 +313,7 @@ def test_a_run_that_fails_beside_a_step_keeps_its_chunks_without_a_gap(site, end
     assert outline(site.client.stream(task)) == ["chunk", "end"]
 
 
+@pytest.mark.full
 def test_runs_without_chunks_have_no_gap_and_no_stream(site):
     ended, cancelled = site.begin("chat"), site.begin("chat")
     site.client.signal(ended, "ask")
@@ -320,6 +326,7 @@ def test_runs_without_chunks_have_no_gap_and_no_stream(site):
     assert site.redis_cli("EXISTS", site.stream_key(ended)) == "0\n"
 
 
+@pytest.mark.full
 def test_erase_and_purge_delete_from_redis(own):
     own.start()
     own.serve()
@@ -394,6 +401,7 @@ def test_memory_is_bounded(own):
     assert len(own.redis_cli("KEYS", "*chunks:*:meta").split()) == 2
 
 
+@pytest.mark.full
 def test_a_run_finishes_while_its_reader_reads_nothing(site):
     task = site.begin("flood", wait=True, count=150, size=200_000)  # far more than the sockets buffer
     stream = site.client.stream(task)

@@ -51,7 +51,7 @@ def with_subprocess(cluster, words):
                 os.kill(pid, signal.SIGKILL)
 
 
-@pytest.mark.full_except("python-SIGKILL")
+@pytest.mark.full
 @pytest.mark.parametrize("end", ["SIGKILL", "SIGTERM"])
 @pytest.mark.parametrize("language", LANGUAGES)
 def test_a_process_that_loses_its_pod_exits_before_the_next_attempt(request, cluster, language, end):
@@ -69,7 +69,7 @@ def test_a_process_that_loses_its_pod_exits_before_the_next_attempt(request, clu
             wait_until(lambda: not subprocess_runs(), 10, "the end of the subprocess")
 
 
-@pytest.mark.full_except("python")
+@pytest.mark.full
 @pytest.mark.parametrize("language", LANGUAGES)
 def test_a_process_whose_code_stops_in_time_keeps_its_subprocesses(request, cluster, language):
     def is_watched():
@@ -138,7 +138,7 @@ def frozen(pid):
         yield
 
 
-@pytest.mark.full_except("python")
+@pytest.mark.full
 @pytest.mark.parametrize("language", LANGUAGES)
 def test_a_frozen_process_keeps_its_run_and_then_shuts_down_gracefully(request, cluster, language):
     words, pod = command(request, language, "attempts"), cluster.start({"worker.app.stop_timeout_ms": 4000})
@@ -155,6 +155,7 @@ def test_a_frozen_process_keeps_its_run_and_then_shuts_down_gracefully(request, 
         assert (work.result(PATIENCE), first.wait(PATIENCE)) == (second.pid, STUCK_STATUS)
 
 
+@pytest.mark.full
 def test_abandoned_code_ends_no_process_and_its_run_fails(request, cluster):
     cluster.start({"worker.app.on_stuck": "abandon", "worker.app.stop_timeout_ms": 100})
     with cluster.application(command(request, "python", "attempts")) as app:
@@ -188,7 +189,7 @@ def await_undo(cluster, task_id):
     assert notes(cluster, task_id) == ["call 1", "released"]
 
 
-@pytest.mark.full_except("python")
+@pytest.mark.full
 @pytest.mark.parametrize("language", LANGUAGES)
 def test_a_tool_function_that_holds_up_an_undo_ends_its_process(request, cluster, language):
     words = command(request, language, "attempts")
@@ -202,6 +203,7 @@ def test_a_tool_function_that_holds_up_an_undo_ends_its_process(request, cluster
             await_undo(cluster, "order")
 
 
+@pytest.mark.full
 def test_an_undo_waits_for_the_timeout_of_a_tool_function_whose_pod_has_stopped(request, cluster):
     words = command(request, "python", "attempts")
     cluster.settings["worker.app.on_stuck"] = "abandon"
@@ -219,7 +221,7 @@ def test_an_undo_waits_for_the_timeout_of_a_tool_function_whose_pod_has_stopped(
             await_undo(cluster, "order")
 
 
-@pytest.mark.full_except("python-SIGKILL-1000")
+@pytest.mark.full
 @pytest.mark.parametrize(("end", "live_ms"), [("SIGKILL", 1000), ("SIGTERM", 0)])  # claimed by the commit, or later
 @pytest.mark.parametrize("language", LANGUAGES)
 def test_a_tool_function_that_loses_its_pod_ends_before_its_undo(request, cluster, language, end, live_ms):
@@ -251,6 +253,7 @@ async def order(ctx):
 """
 
 
+@pytest.mark.full
 def test_a_tool_function_that_loses_its_pod_ends_before_an_undo_that_is_deployed_later(request, cluster):
     *python, original = command(request, "python", "attempts")
     shutil.copy(original, cluster.folder)
@@ -271,6 +274,7 @@ def test_a_tool_function_that_loses_its_pod_ends_before_an_undo_that_is_deployed
             assert notes(cluster, "order") == ["call 1", "released"]
 
 
+@pytest.mark.full
 def test_a_tool_function_that_is_safe_to_repeat_outlives_its_pod(request, cluster):
     cluster.settings |= {"tool.slow.kind": "worker", "tool.slow.capability": "safe_to_repeat"}
     pod = cluster.start({"lease.ttl_ms": 6000, "lease.heartbeat_timeout_ms": 2000})

@@ -65,11 +65,13 @@ def test_a_timeout_ends_it(cluster):
     assert "alone" in str(plan.result(PATIENCE))
 
 
+@pytest.mark.full
 def test_the_commands_of_a_killed_shell_end_but_background_commands_do_not(cluster):
     assert cluster.client.submit("work", {"timeout": "5m"}, task_id="shell").result(PATIENCE) == "alone"
     assert [is_running(pid) for pid in Path(cluster.folder, "background.pids").read_text().split()] == [True, True]
 
 
+@pytest.mark.full
 def test_a_crash_ends_it_but_spares_daemons_and_the_processes_of_earlier_work(cluster):
     spared = [cluster.client.submit("helper").result(PATIENCE)]
     try:

@@ -2,6 +2,8 @@
 
 import threading
 
+import pytest
+
 from holdfast._threads import Threads
 from tests.lib.stack import wait_until
 from tests.sdk.cluster import APPS, PATIENCE, ROOT, Cluster, python_worker, replace_worker
@@ -16,6 +18,7 @@ def test_the_threads_of_a_burst_end():
     assert pool.submit(int, "7").result(120) == 7
 
 
+@pytest.mark.full
 def test_waiting_for_a_thread_uses_no_timeout(new_site, tmp_path):
     with new_site(tmp_path, Cluster, python_worker(ROOT / "sdk/python/src", APPS / "bounded.py")) as cluster:
         client = cluster.client

@@ -16,7 +16,7 @@ TABLES = """
     CREATE TABLE stock AS SELECT 'tea' AS sku, 5 AS units"""
 DRIVERS = [
     pytest.param("sql", marks=pytest.mark.go),
-    pytest.param("pgx", marks=pytest.mark.go),
+    pytest.param("pgx", marks=[pytest.mark.go, pytest.mark.full]),
     pytest.param("jdbc", marks=pytest.mark.java),
 ]
 
@@ -63,6 +63,7 @@ def test_a_call_that_succeeds_is_applied_once(cluster, fault, attempt):
     assert cluster.db.one("SELECT bool_or(declaration -> 'fixed_retention' = 'true') FROM @schema@.tool_operations")
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("fault", "reason"),
     [
@@ -83,6 +84,7 @@ def test_a_call_that_fails_is_not_applied(cluster, fault, reason):
     assert effects(cluster, fault) == (0, 0)
 
 
+@pytest.mark.full
 def test_more_tools_than_connections_are_refused_the_pool_with_any_context(cluster):
     if cluster.driver == "jdbc":
         pytest.skip("only Go has contexts")
@@ -93,6 +95,7 @@ def test_more_tools_than_connections_are_refused_the_pool_with_any_context(clust
         assert effects(cluster, fault) == (0, 0)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("cut", ["before", "after"])
 def test_a_connection_that_breaks_at_the_commit(cluster, cut):
     writers = set()
@@ -110,6 +113,7 @@ def test_a_connection_that_breaks_at_the_commit(cluster, cut):
     assert cluster.wire.watch is None and effects(cluster, cut) == (1, 1)
 
 
+@pytest.mark.full
 def test_enqueue_keeps_the_input_and_the_options(cluster):
     write(cluster, "options")
     [run] = enqueued(cluster, "options")
@@ -117,6 +121,7 @@ def test_enqueue_keeps_the_input_and_the_options(cluster):
     assert run.input["id"] == 2**53 + 1
 
 
+@pytest.mark.full
 def test_only_expired_results_are_deleted(cluster):
     write(cluster, "kept")
     cluster.db.sql("INSERT INTO holdfast_tool_results VALUES ('old', 'succeeded', '1', now())")

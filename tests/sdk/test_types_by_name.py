@@ -38,6 +38,7 @@ def test_a_configured_tool_gets_plain_json_and_a_warning():
         assert Runner(app, tools={"bank": lambda op, amount: amount}).start(task).result() == "12"
 
 
+@pytest.mark.full
 @pytest.mark.timeout(600)
 def test_a_client_follows_the_app_of_its_process(new_site, request, tmp_path):
     cluster = new_site(tmp_path, Cluster, worker(request, "python", "preserved"))

@@ -62,6 +62,7 @@ def test_lists_and_schedules(stack):
             client.set_schedule("bad", "never", "count_words")
 
 
+@pytest.mark.full
 def test_a_thousand_waits_share_one_reader(stack):
     async def wait():
         async with holdfast.AsyncClient() as client:
@@ -74,6 +75,7 @@ def test_a_thousand_waits_share_one_reader(stack):
     asyncio.run(wait())
 
 
+@pytest.mark.full
 def test_a_client_survives_a_fork(stack, python_site):
     program = """
 import os, sys, holdfast
@@ -94,6 +96,7 @@ def test_a_wait_for_an_unknown_task_ends(stack):
         client.task("nobody").result()
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("tests", ["up:", pytest.param("slow up:", marks=pytest.mark.full)])
 def test_the_typescript_client(stack, node_project, tests):
     node_tests(node_project, tests, cwd=stack)

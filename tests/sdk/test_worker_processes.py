@@ -22,6 +22,7 @@ def cluster(new_site, request, tmp_path):
         yield made
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("cluster", [("python", "hosted")], indirect=True)
 def test_a_worker_with_a_port_fails_only_the_run_that_crashes_it(cluster, monkeypatch):
     monkeypatch.setenv("SENTRY_DSN", "secret-value")
@@ -48,6 +49,7 @@ def test_a_worker_with_a_port_fails_only_the_run_that_crashes_it(cluster, monkey
     assert notes(cluster, "hook") == ["flushed"]  # it takes two seconds
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("cluster", [("python", "hosted")], indirect=True)
 def test_a_worker_with_a_port_is_replaced_after_a_hung_step(cluster):
     pod = cluster.start({"worker.app.stop_timeout_ms": 100})
@@ -57,6 +59,7 @@ def test_a_worker_with_a_port_is_replaced_after_a_hung_step(cluster):
     assert len(pod.events("worker.no_extra_process")) == 1
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("cluster", [("typescript", "computing")], indirect=True)
 def test_a_step_may_block_the_event_loop_within_its_timeout(cluster):
     pod = cluster.start({"worker.app.heartbeat_timeout_ms": 5000})

@@ -37,6 +37,7 @@ def signal_during_work(cluster, pod, task_id, *others):
     return work, pid
 
 
+@pytest.mark.full_except("python")
 @pytest.mark.parametrize("language", LANGUAGES)
 def test_a_signalled_worker_finishes_its_work_and_is_restarted(request, start, language):
     cluster, pod = start(worker(request, language, "attempts"))
@@ -48,6 +49,7 @@ def test_a_signalled_worker_finishes_its_work_and_is_restarted(request, start, l
     assert not pod.events("worker.ended")
 
 
+@pytest.mark.full
 def test_a_signal_to_the_whole_service_ends_only_the_shell_at_once(request, start):
     cluster, pod = start(worker(request, "python", "hosted").removeprefix("exec ") + "; exit $?")
     signal_during_work(cluster, pod, "work", pod)
@@ -58,7 +60,7 @@ def test_a_signal_to_the_whole_service_ends_only_the_shell_at_once(request, star
     assert len(pod.events("worker.started")) == 1
 
 
-@pytest.mark.full_except("python")
+@pytest.mark.full
 @pytest.mark.parametrize("language", LANGUAGES)
 def test_the_stop_of_a_background_worker_waits_for_its_work(request, start, language, tmp_path):
     os.mkfifo(tmp_path / "input")  # on which the application waits
@@ -74,6 +76,7 @@ def test_the_stop_of_a_background_worker_waits_for_its_work(request, start, lang
     pod.kill()  # the new process would outlast the grace period
 
 
+@pytest.mark.full
 def test_the_grace_period_limits_the_drain(request, start):
     cluster, pod = start(worker(request, "python", "attempts"), 100)
     work, pid = begin(cluster, "long", "work"), worker_pid(pod)
@@ -91,7 +94,7 @@ def cluster(new_site, request, tmp_path):
     return made
 
 
-@pytest.mark.full_except("python")
+@pytest.mark.full
 @pytest.mark.parametrize("language", ["python", pytest.param("java", marks=pytest.mark.java)])
 def test_a_run_that_always_shuts_its_application_down_fails(request, cluster, language):
     words, work = command(request, language, "attempts"), None
@@ -103,6 +106,7 @@ def test_a_run_that_always_shuts_its_application_down_fails(request, cluster, la
         work.result(PATIENCE)
 
 
+@pytest.mark.full
 def test_a_task_can_terminate_its_forked_children(request, cluster):
     with cluster.application(command(request, "python", "hosted")) as app:
         assert cluster.client.submit("forks").result(PATIENCE) == [-signal.SIGTERM] * 2

@@ -47,6 +47,7 @@ def test_a_new_build_takes_over_without_interrupting_a_step_and_the_old_one_retu
         assert cluster.client.submit("pid").result(PATIENCE) == old.pid
 
 
+@pytest.mark.full
 def test_the_next_attempt_waits_for_code_that_cannot_be_interrupted(cluster, words):
     with cluster.application(words) as app:
         job = begin(cluster, "job", "job", {})
@@ -57,6 +58,7 @@ def test_the_next_attempt_waits_for_code_that_cannot_be_interrupted(cluster, wor
         assert notes(cluster, "job") == ["1 false", "2 true"]
 
 
+@pytest.mark.full
 def test_a_paused_process_keeps_its_work_and_a_call_that_it_had_not_entered_is_sent_again(cluster, words):
     with cluster.application(words) as app:
         step, call = begin(cluster, "long", "paused"), begin(cluster, "welcome", "late")
@@ -71,6 +73,7 @@ def test_a_paused_process_keeps_its_work_and_a_call_that_it_had_not_entered_is_s
             assert notes(cluster, "late") == ["waiting", "sent by attempt 2"]
 
 
+@pytest.mark.full
 def test_a_python_process_that_exits_drains_while_executors_still_work(cluster, words):
     with cluster.application([word for word in words if word not in ("-m", "holdfast")]) as app:
         work = begin(cluster, "pooled", "pooled")
@@ -80,6 +83,7 @@ def test_a_python_process_that_exits_drains_while_executors_still_work(cluster, 
         assert app.wait(PATIENCE) == 0
 
 
+@pytest.mark.full
 def test_an_option_that_needs_a_kill_is_refused_by_name(cluster, words):
     with cluster.application(words, until=None, NEEDS_KILL="1") as app:
         assert app.wait(PATIENCE) == 2
@@ -111,6 +115,7 @@ def test_an_invalid_greeting_ends_only_its_connection(cluster, line):
     assert cluster.pods[-1].alive()
 
 
+@pytest.mark.full
 def test_replay_waits_for_the_application_to_connect(cluster, words):
     with cluster.application(words):
         begin(cluster, "welcome", "open")
@@ -120,6 +125,7 @@ def test_replay_waits_for_the_application_to_connect(cluster, words):
     assert (report["checked"], report["diverged"]) == (1, 0)
 
 
+@pytest.mark.full
 def test_no_tool_is_entered_after_the_connection_is_lost(cluster, words):
     cluster.pods[-1].signal(signal.SIGTERM)
     assert cluster.pods[-1].wait(PATIENCE) == 0
@@ -133,6 +139,7 @@ def test_no_tool_is_entered_after_the_connection_is_lost(cluster, words):
         assert notes(cluster, "cut") == ["waiting"]
 
 
+@pytest.mark.full
 def test_an_application_finds_up_and_its_database(build, project, words, monkeypatch):
     monkeypatch.delenv("DATABASE_URL", raising=False)
     script = [word for word in words if word not in ("-m", "holdfast")]

@@ -67,12 +67,14 @@ def test_status_has_the_last_error_until_the_application_is_back(shop):
     wait_until(lambda: not stack.call("getStatus")["workers_down"], 60, "the recovery")
 
 
+@pytest.mark.full
 def test_the_api_compensates_with_a_tool_of_the_application(shop):
     stack, _, first = shop
     body = {"request": {"request": {}, "result": 1}}
     assert stack.call("compensateOperation", first["operations"][0]["operation_id"], body)["outcome"] == "registered"
 
 
+@pytest.mark.full
 def test_a_dry_run_checks_the_result_against_the_declared_type(shop):
     stack, _, _ = shop
     stack.submit("lost", handler="lost")

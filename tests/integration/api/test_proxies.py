@@ -123,6 +123,7 @@ def test_what_proxies_and_browsers_send(console):
     assert session_status(console, [helper], "?" + "&".join(f"p{i}=1" for i in range(1000))) == 400
 
 
+@pytest.mark.full
 def test_idle_connections_give_way_to_new_ones(console):
     with console.serve("api.max_readers=1", "api.viewer_tokens=") as url, contextlib.ExitStack() as idle:
         for _ in range(300):

@@ -152,6 +152,7 @@ def test_the_lag_returns_to_zero_behind_transaction_markers(probe, topic):
     assert [r["value"] for r in records] == ["commit"]
 
 
+@pytest.mark.full
 def test_a_killed_consumer_loses_nothing(probe, topic):
     name, group = topic(), "g-killed"
     p = probe(*QUICK)
@@ -206,6 +207,7 @@ class Group:
         return have == list(range(partitions)) and all(one.assigned for one in self.members)
 
 
+@pytest.mark.full
 def test_partitions_move_without_losing_or_doubling_a_record(probe, topic):
     name, total = topic(6), 6000
     # Only revocations commit. A periodic commit during a rebalance can lose the assignment (librdkafka issue 4059).
@@ -396,6 +398,7 @@ def test_a_killed_producer_is_settled_by_the_next_open(probe, topic):
     assert q.ok("since", name, 0, 30000, 0)["records"] == []
 
 
+@pytest.mark.full
 def test_a_commit_without_an_answer_is_unknown_and_the_read_back_decides(probe, topic, kafka):
     name = topic()
     p = probe()
@@ -463,6 +466,7 @@ def test_what_cannot_be_delivered_in_time_is_a_clear_abort_or_unknown_but_never_
     assert p.ok("last", name, 0, 30000)["record"] is None
 
 
+@pytest.mark.full
 def test_a_message_that_kafka_refuses_is_named_and_the_rest_can_go(probe, topic):
     name = topic(max_message_bytes=2000)
     p = probe()
@@ -536,6 +540,7 @@ def test_the_last_record_is_found_behind_aborted_batches(probe, topic):
     assert p.ok("last", name, 0, 30000)["record"] is None
 
 
+@pytest.mark.full
 def test_a_read_since_a_time_sees_all_of_it_in_order_and_stops_when_told(probe, topic, kafka):
     name = topic(3)
     producer = Producer({"bootstrap.servers": kafka.bootstrap})
@@ -553,6 +558,7 @@ def test_a_read_since_a_time_sees_all_of_it_in_order_and_stops_when_told(probe, 
     assert p.ok("since", name, 1_900_000_000_000, 30000, 0)["records"] == []
 
 
+@pytest.mark.full
 def test_a_topic_that_is_not_there_is_refused(probe, prefix):
     p = probe()
     assert p.ask("last", prefix + "none", 0, 5000)["result"] == "refused"

@@ -151,6 +151,7 @@ def test_invalid_token_settings(build, managed, settings, message):
     assert code == 2 and message in output and "sesame" not in output, output
 
 
+@pytest.mark.full
 def test_topic_settings_under_a_broker_policy(build, managed):
     def apply(settings):
         options = {
@@ -222,6 +223,7 @@ def test_doctor_reports_a_redis_cluster(build):
     assert "redis.failed" in output and "use a single server, or unset" in output, output
 
 
+@pytest.mark.full
 def test_a_rotated_redis_password_is_read_again(pods, tmp_path):
     with stack.Redis() as server:
         client, secret = Redis.from_url(server.url), tmp_path / "url"

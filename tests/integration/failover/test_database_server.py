@@ -59,6 +59,7 @@ def waiting(primary):
     return primary.psql("select pid from pg_stat_activity where wait_event = 'SyncRep'")
 
 
+@pytest.mark.full
 def test_a_statement_that_waits_for_a_standby_keeps_its_connection(primary, probe, synchronous):
     lane = probe(timeout_ms=2000, wait_for_standby=True)
     lane.say("write")
@@ -82,6 +83,7 @@ def test_a_heartbeat_does_not_wait(primary, probe, synchronous):
     assert answer["outcome"] == "db_unknown" and not answer["connected"]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("end", ["pg_cancel_backend", "pg_terminate_backend"])
 def test_a_cancelled_wait_is_unknown_and_not_success(primary, probe, synchronous, end):
     lane = probe()
@@ -114,6 +116,7 @@ def test_lanes_share_a_poolers_connection(build, primary):
             lane.close()
 
 
+@pytest.mark.full
 def test_another_system_stops_the_pod_until_it_is_confirmed(probe):
     lane = probe()
     with stack.Postgres() as other:

@@ -41,6 +41,7 @@ def setting(server, name, value):
     wait_until(lambda: server.psql(f"SHOW {name}") != value, 60, name)
 
 
+@pytest.mark.full
 def test_a_silent_first_host_is_tried_once(build, primary):
     with socket.create_server((HOST, 0)) as silent, lane_to(build, silent.getsockname()[1], primary.port) as lane:
         assert [lane.ask("connect")["outcome"] for _ in range(3)] == ["ok"] * 3
@@ -80,6 +81,7 @@ def test_host_names_and_quotes_survive_splitting(build, primary):
         assert primary.psql(f"SELECT application_name FROM pg_stat_activity WHERE pid = {pid}") == "it's a \\"
 
 
+@pytest.mark.full
 def test_another_default_isolation_level(build, primary):
     dsn = primary.create_database("repeatable")
     primary.psql("ALTER DATABASE \"repeatable\" SET default_transaction_isolation = 'repeatable read'")

@@ -65,6 +65,7 @@ def test_a_closed_gate_only_delays_the_call(site):
     site.assert_exactly_once()
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("options", [SHORT_CLAIMS, SHORT_CLAIMS + SEPARATE_CLAIMS], ids=["commit", "separate"])
 def test_a_claim_that_expires_during_the_outage_needs_no_operator(site, options):
     outage = lose_claim(site, options)
@@ -74,6 +75,7 @@ def test_a_claim_that_expires_during_the_outage_needs_no_operator(site, options)
     site.assert_exactly_once()
 
 
+@pytest.mark.full
 def test_a_response_that_outlives_its_claim_needs_no_operator(site):
     server = site.enter_context(Postgres())
     site.install(server.dsn, "async", SHORT_CLAIMS)

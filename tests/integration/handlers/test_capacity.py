@@ -23,6 +23,7 @@ def cluster(new_site, tmp_path):
         yield made
 
 
+@pytest.mark.full
 def test_an_added_pod_and_an_idle_handler_get_work_during_a_backlog(cluster):
     enqueue(cluster, "a", 600, input={"wait": "never"})
     enqueue(cluster, "b", 600, input={"wait": "never"})
@@ -96,6 +97,7 @@ def test_single_attempt_runs_share_a_commit_lane_and_pass_a_stuck_one(cluster):
     assert len(cluster.db.sql(lanes)) == 1
 
 
+@pytest.mark.full
 def test_a_full_pod_announces_a_backlog_and_not_each_run(cluster):
     start(cluster, "[pool]\nmax_running = 2")
     enqueue(cluster, "held", 2, input={"wait": "go"})
@@ -108,6 +110,7 @@ def test_a_full_pod_announces_a_backlog_and_not_each_run(cluster):
     await_count(cluster, "status = 'succeeded'", 22)
 
 
+@pytest.mark.full
 def test_a_handler_that_exits_after_each_step_fails_no_run(cluster):
     enqueue(cluster, "t", 20, max_attempts=1)
     start(cluster, "processes = 1", argument="once")
@@ -115,6 +118,7 @@ def test_a_handler_that_exits_after_each_step_fails_no_run(cluster):
     assert len(received(cluster)) == 20
 
 
+@pytest.mark.full
 def test_a_handler_that_cannot_start_leaves_its_runs_to_other_pods(cluster):
     enqueue(cluster, "t", 4, max_attempts=1)
     start(cluster, "kind = exec", before="false &&")

@@ -11,6 +11,7 @@ def cluster(new_site, tmp_path):
         yield made
 
 
+@pytest.mark.full
 def test_a_full_pod_leases_again_when_a_step_ends(cluster):
     enqueue(cluster, "t", 4, input={"wait": "go", "text": "x" * 60_000}, max_attempts=1)
     start(cluster, "[pool]\nmax_context_bytes = 100kB\nbatch = 1")

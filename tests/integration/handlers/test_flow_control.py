@@ -110,6 +110,7 @@ def test_the_events_of_a_record_key_execute_in_order(site):
         assert invocations(site, f"row{key}", 8) == [[n] for n in range(8)]
 
 
+@pytest.mark.full
 def test_doctor_reports_events_that_are_spread_over_partitions(site):
     producer = Producer({"bootstrap.servers": site.kafka.bootstrap})
     site.until("@schema@.source_counts() #> '{0,unordered}' = '0'")
@@ -119,6 +120,7 @@ def test_doctor_reports_events_that_are_spread_over_partitions(site):
     assert "spread over partitions" in site.holdfast("doctor", config=site.config, dsn=site.db.dsn, code=None).stdout
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("later", "outcome"), [(["read", "save"], "created"), (["read", "save", "log"], "not_allowed")]
 )
@@ -131,6 +133,7 @@ def test_a_failed_run_supersedes_with_a_step_that_the_retry_would_execute(site, 
     assert bulk_retry(site, outcome) == [outcome, "created"]
 
 
+@pytest.mark.full
 def test_a_bulk_retry_does_not_overwrite_a_failed_run_that_it_leaves_out(site):
     for n, task in enumerate(["gap0", "gap1", "left-out", "gap3", "gap4"]):
         site.db.sql("SELECT @iface@.enqueue('ordered', %s, %s)", json.dumps({"k": "gap", "n": n, "do": "fail"}), task)
@@ -149,6 +152,7 @@ def test_a_bulk_retry_of_several_requests_keeps_the_order(site):
     assert invocations(site, "outage", 404) == [[n] for n in range(202)] * 2
 
 
+@pytest.mark.full
 def test_a_record_that_waits_for_its_task_is_not_overtaken(site):
     other = site.db.another()
     other.begin()
@@ -161,6 +165,7 @@ def test_a_record_that_waits_for_its_task_is_not_overtaken(site):
     assert invocations(site, "late", 3) == [[2], [0], [1]]
 
 
+@pytest.mark.full
 def test_a_record_key_that_loses_the_order_is_refused(site):
     for n, key in enumerate(["spread0", None, "slot", "spread", "ordered"]):
         record = {"task_id": f"spread{n}", "handler": "ordered", "input": {"k": "spread", "n": n}}
@@ -173,6 +178,7 @@ def test_a_record_key_that_loses_the_order_is_refused(site):
     assert sorted(invocations(site, "spread", 5)) == [[n] for n in range(5)]
 
 
+@pytest.mark.full
 def test_an_undecryptable_input_fails_and_frees_its_handler(site):
     run = uuid.uuid4()
     sealed = {"$sealed": f"v1.lost.{'0' * 32}.{'A' * 48}", "place": f"run/{run}/input"}
@@ -184,6 +190,7 @@ def test_an_undecryptable_input_fails_and_frees_its_handler(site):
     assert (result(site, "u0", "failed"), result(site, "u1")["n"]) == ("undecryptable", 1)
 
 
+@pytest.mark.full
 def test_malformed_inputs_of_a_debounce_fail_alone(site):
     enqueue(site, "debounced", "v", {}, {}, {"do": "malformed"}, {"do": "malformed"})
     assert result(site, "v0")["n"] == 1 and result(site, "v2", "failed") == "invalid_input"
@@ -209,6 +216,7 @@ def test_a_waiting_run_holds_only_its_key(site):
     assert invocations(site, "a", 4) == [[0], [2], [1], [3]]
 
 
+@pytest.mark.full
 def test_not_before_deadlines_and_concurrency_keys_still_apply(site):
     enqueue(site, "plain", "slot", {"do": "hold"}, options=", concurrency_key => 'slot'")
     invocations(site, "slot", 1)
@@ -223,11 +231,13 @@ def test_not_before_deadlines_and_concurrency_keys_still_apply(site):
     cli(site, "cancel", "c0")
 
 
+@pytest.mark.full
 def test_an_input_without_a_key_fails_alone(site):
     enqueue(site, "ordered", "d", {"k": None}, {})
     assert (result(site, "d0", "failed"), result(site, "d1")["n"]) == ("invalid_key", 1)
 
 
+@pytest.mark.full
 def test_children_are_batched_and_cannot_wait_for_their_parents_key(site):
     children = [{"id": f"c{n}", "handler": "batched", "input": {"k": "kids", "n": n}} for n in range(2)]
     children.append({"id": "c2", "handler": "ordered", "input": {"k": "e"}})
@@ -245,6 +255,7 @@ def test_a_rate_limit_holds_one_key_and_does_not_make_it_serial(site):
     cli(site, "cancel", "f2")
 
 
+@pytest.mark.full
 def test_starts_are_spaced_across_pods(site):
     enqueue(site, "paced", "h", *[{}] * 8)
     invocations(site, "h", 8)
@@ -271,6 +282,7 @@ def test_debounce_executes_the_latest_input_and_shares_its_result(site):
     assert (event["type"], event["output"]["n"]) == ("run.succeeded", 2) and event["merged_into"] != event["run_id"]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("handler", ["debounced", "batched"])
 def test_cancelling_a_run_cancels_those_merged_into_it(site, handler):
     enqueue(site, handler, handler, {"do": "hold"}, {"do": "hold"})
@@ -294,12 +306,14 @@ def test_each_input_of_a_batch_has_its_own_outcome(site):
     assert result(site, batch) == {"$erased": True} and result(site, "j2")["n"] == 2
 
 
+@pytest.mark.full
 def test_large_inputs_make_smaller_batches(site):
     large = {"x": "x" * 400_000}
     enqueue(site, "batched", "large", large, large, {})
     assert invocations(site, "large", 2) == [[0], [1, 2]]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(("do", "reason"), [("short", "invalid_batch_result"), ("fail", "broken")])
 def test_the_members_of_a_failed_batch_without_effects_are_retried_apart(site, do, reason):
     enqueue(site, "batched", do, {"do": do}, {})
@@ -312,6 +326,7 @@ def test_the_members_of_a_failed_batch_without_effects_are_retried_apart(site, d
     assert result(site, f"{do}1")["n"] == 1 and invocations(site, do) == [[0, 1], [1]]
 
 
+@pytest.mark.full
 def test_retrying_members_does_not_repeat_the_effects_of_their_batch(site):
     enqueue(site, "batched", "m", {"do": "pay"}, {}, {})
     for n in (1, 0, 2):
@@ -323,6 +338,7 @@ def test_retrying_members_does_not_repeat_the_effects_of_their_batch(site):
     assert site.db.one("SELECT sum(attempts) FROM @schema@.tool_operations WHERE tool_name = 'pay'") == 1
 
 
+@pytest.mark.full
 def test_a_member_that_is_cancelled_too_late_is_not_executed_again(site):
     enqueue(site, "batched", "o", {"do": "hold"}, {})
     [batch] = invocations(site, "o", 1, "task")

@@ -251,6 +251,7 @@ def thread_count(pod):
     return int(re.search(r"^Threads:\s+(\d+)", Path(f"/proc/{pod.pid}/status").read_text(), re.MULTILINE)[1])
 
 
+@pytest.mark.full
 def test_200_handlers_share_threads_and_a_slow_one_blocks_only_itself(site):
     http = f"kind = http\nsecret_file = {file(site, 'secret')}\nurl = http://127.0.0.1:{site.service.port}"
     plugin = f"kind = plugin\nlibrary = {file(site, 'plugin/primes.so')}"

@@ -125,6 +125,7 @@ def test_a_killed_pod_is_taken_over(cluster, successor):
     wait_until(lambda: not cluster.db.events(), 60, "the result is published")
 
 
+@pytest.mark.full
 def test_a_frozen_pod_keeps_its_lease(cluster):
     first = start(cluster)
     begin_step(cluster)
@@ -140,7 +141,7 @@ def test_early_takeover_can_be_disabled(cluster):
     assert_no_takeover(cluster)
 
 
-@pytest.mark.full_cases("True")
+@pytest.mark.full
 @pytest.mark.parametrize("declared", [True, False])
 def test_a_pod_behind_a_pooler_keeps_its_lease(cluster, server, monkeypatch, declared):
     class SessionPooler(Pooler):

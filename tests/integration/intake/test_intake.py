@@ -125,7 +125,7 @@ def test_a_recreated_completions_topic_is_read_from_its_start(intake):
     assert len({record.value() for record in intake.read("dead-letters", 8, settle=True)}) == 8
 
 
-@pytest.mark.full_cases("12")
+@pytest.mark.full
 @pytest.mark.parametrize("removed", [20, 12])
 def test_records_removed_while_no_pod_ran_are_reported(intake, removed):
     start(intake)

@@ -63,6 +63,7 @@ def test_a_record_larger_than_the_bound_goes_alone(house):
     wait_until(lambda: tasks(house) == {"one", "two", "three"}, 60, "all are durable")
 
 
+@pytest.mark.full
 def test_a_dead_letter_that_kafka_refuses_holds_its_partition(house):
     house.set_topic("dead-letters", "max.message.bytes", "1")
     house.produce("tasks", "k", {"task_id": "before", "handler": "any", "input": {}}, partition=0)

@@ -134,6 +134,7 @@ def test_a_resent_task_pays_once(shop, per_topic):
     cli(shop, "config", "print", "--set=ingest.dedup_topics=b , a", "--set=ingest.tenants=a=x, b = y")
 
 
+@pytest.mark.full
 def test_early_signals(shop):
     sleep = {"decision": "sleep", "ms": 1}
     call = {"decision": "plan", "intents": [{"id": "pay", "tool": "bank"}]}

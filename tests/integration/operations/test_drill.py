@@ -146,6 +146,7 @@ def test_a_schema_that_no_drill_made_is_refused(drill):
     drill.sql(f"drop schema {drill.prefix} cascade")
 
 
+@pytest.mark.full
 def test_topics_that_no_drill_made_are_refused(drill):
     subprocess.run([drill.binary, "topics", "apply", "--shards", "8", "-c", drill.config,
                     "--set", f"topics.prefix={drill.prefix}."], check=True, capture_output=True, timeout=60)
@@ -154,6 +155,7 @@ def test_topics_that_no_drill_made_are_refused(drill):
     assert len([name for name in drill.left() if "." in name]) == 7
 
 
+@pytest.mark.full
 def test_asked_to_end_it_takes_everything_away(drill):
     process = drill.start("B")
     errors = []

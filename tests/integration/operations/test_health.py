@@ -68,6 +68,7 @@ def denied(site, kind, name, operation):
     site.admin.delete_acls([ours])[ours].result(60)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     "operation,running",
     [("read", False), *(pytest.param(*c, marks=pytest.mark.full) for c in (("all", False), ("all", True)))],
@@ -172,6 +173,7 @@ def test_doctor_names_the_pooler_option(site, postgres, monkeypatch):
         assert not {"postgres.pooler", "postgres.functions"} & set(doctor(site, *dsn, "--set", "postgres.pooler=true"))
 
 
+@pytest.mark.full
 def test_duplicates_with_other_content_are_counted_and_logged(site):
     """Like a Debezium snapshot, whose rows share one CloudEvent ID."""
     topic = site.topic("rows")
@@ -188,6 +190,7 @@ def test_duplicates_with_other_content_are_counted_and_logged(site):
     assert [(line["task_id"], line["offset"]) for line in logged] == [("lsn:7", 2), ("lsn:7", 3)]
 
 
+@pytest.mark.full
 def test_schedules_and_followups_that_fail_are_named(site):
     site.full_pod(configure(site))
     await_metric(site, "holdfast_pod_ready 1")
@@ -210,6 +213,7 @@ def test_schedules_and_followups_that_fail_are_named(site):
     wait_until(lambda: "holdfast_schedule_failing{" not in site.get("/metrics"), 60, "the series is gone", every=0.2)
 
 
+@pytest.mark.full
 def test_a_schedule_whose_key_is_missing_is_named(site, tmp_path):
     (tmp_path / "key").write_text(os.urandom(32).hex())
     with_key = f"[key.k9]\nfile = {tmp_path}/key\n[encryption]\nwrite_key = k9\n"
@@ -232,6 +236,7 @@ def test_a_schedule_whose_key_is_missing_is_named(site, tmp_path):
     wait_until(lambda: site.db.one(fired), 60, "the pod with the key fires it")
 
 
+@pytest.mark.full
 def test_stored_times_outside_the_calendar_stop_no_pod(site):
     """Release 0.2.0 let enqueue() store them."""
     times = "10000-01-01 04:59:59Z", "294276-12-31Z", "infinity", "0001-12-31Z BC", "-infinity"
@@ -244,6 +249,7 @@ def test_stored_times_outside_the_calendar_stop_no_pod(site):
     assert pod.poll() is None
 
 
+@pytest.mark.full
 def test_a_quoted_path_is_read_alike_before_and_after_the_program_is_installed(site, tmp_path):
     folder = tmp_path / "my app's (1)"
     sections = "handler.script]\nkind = command", "handler.loop]\nkind = exec", "tool.t]\nkind = exec"
@@ -283,6 +289,7 @@ def test_tail_names_a_missing_acl(site):
     assert named
 
 
+@pytest.mark.full
 def test_the_packaged_logins_override_the_one_in_the_file(site, postgres):
     for _ in range(2):
         postgres.psql(Path(ROOT, "deploy/logins.sql").read_text())
@@ -325,6 +332,7 @@ def test_an_open_enqueue_defers_only_its_own_record(site):
     wait_until(lambda: site.db.one(applied) == len(controls), 60, "the deferred records are applied")
 
 
+@pytest.mark.full
 def test_retrying_a_child_alone_warns(site):
     intents = '{"decision": "plan", "intents": [{"id": "c", "handler": "child", "input": {}}]}'
     handlers = f"[handler.parent]\ncommand = read -r line; echo '{intents}'; sleep 60\n"

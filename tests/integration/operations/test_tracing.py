@@ -218,6 +218,7 @@ class TestWithCollector:
         subprocess.run([promtool, "check", "rules", tmp_path / "rules.yml"], check=True, timeout=60)
 
 
+@pytest.mark.full
 def test_runs_and_shutdown_do_not_wait_for_a_silent_collector(cluster):
     with socket.create_server((HOST, 0)) as silent:
         url = f"http://{HOST}:{silent.getsockname()[1]}"
@@ -229,6 +230,7 @@ def test_runs_and_shutdown_do_not_wait_for_a_silent_collector(cluster):
             assert re.search(r'holdfast_spans_total\{outcome="dropped"\} [1-9]', cluster.get("/metrics"))
 
 
+@pytest.mark.full
 def test_batches_are_retried_and_unsampled_runs_are_left_out(cluster, sink):
     sink.statuses = [503]
     settings = {"EXPORTER_OTLP_HEADERS": "Authorization=Bearer%20abc", "BSP_SCHEDULE_DELAY": 20}

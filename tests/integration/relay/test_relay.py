@@ -31,6 +31,7 @@ def test_events_are_published_once_in_order_and_deleted(house):
     assert free == [], "a graceful stop gives the shards back"
 
 
+@pytest.mark.full
 def test_no_transaction_is_open_while_events_are_encoded(house):
     runs(house, 4)
     expected = outbox(house)
@@ -44,6 +45,7 @@ def test_no_transaction_is_open_while_events_are_encoded(house):
     pod.stop()
 
 
+@pytest.mark.full
 def test_identities_name_what_was_published(house):
     runs(house, 4)
     expected = outbox(house)
@@ -167,6 +169,7 @@ def slow_clock(tmp_path):
     return {"LD_PRELOAD": library, "CLOCK_SHIFT_S": "-3600", "ASAN_OPTIONS": sanitizer}
 
 
+@pytest.mark.full
 def test_recovery_when_the_identity_is_older_than_the_last_delete(house):
     expected = publish_all(house)
     bring_back(house)
@@ -433,7 +436,7 @@ def test_a_result_topic_that_nobody_can_read_holds_no_other_shard_of_the_lane(ca
     pod.stop()
 
 
-@pytest.mark.full_cases("client")
+@pytest.mark.full
 @pytest.mark.parametrize("limits", ["", "\n[kafka]\nproducer.message.max.bytes = 3000"], ids=["broker", "client"])
 def test_an_event_that_is_refused_goes_without_its_body(house, limits):
     house.set_topic("results", "max.message.bytes", "3000")
@@ -490,6 +493,7 @@ def test_at_least_once(house):
     other.stop()
 
 
+@pytest.mark.full
 def test_a_relay_topic_that_is_not_compact_is_refused(house):
     house.set_topic("relay", "cleanup.policy", "delete")
     runs(house, 1)

@@ -3,6 +3,8 @@
 import re
 import time
 
+import pytest
+
 from tests.integration.relay.relay_events import drained
 from tests.lib.stack import wait_until
 
@@ -28,6 +30,7 @@ def polls_faster_after(house, event_type):
     return polls(house) - before > POLLS_PER_EVENT + (time.monotonic() - start) / IDLE_INTERVAL
 
 
+@pytest.mark.full
 def test_a_successful_call_is_published_without_faster_polling(new_site, tmp_path):
     with new_site(tmp_path) as house:
         house.run_of("task")

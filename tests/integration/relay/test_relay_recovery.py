@@ -54,6 +54,7 @@ def test_a_recovery_goes_on_where_a_locked_row_stopped_it(house):  # noqa: F811
     pod.stop()
 
 
+@pytest.mark.full
 def test_a_recovery_reads_no_bodies(house):  # noqa: F811
     """There may be gigabytes of them, and it only wants to know which events there are."""
     found_in_kafka(house, 400, 500000)

@@ -50,6 +50,7 @@ def only_routes(house):
 NUMBERS = [b"%d" % n for n in range(40)]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     "point",
     [

@@ -16,6 +16,7 @@ def refused(house):  # noqa: F811
     return told and told[0] is not None
 
 
+@pytest.mark.full
 def test_no_event_is_in_kafka_before_the_identity_of_its_batch(house):  # noqa: F811
     """What Kafka forgets to abort goes out with the next commit. A start sees it in the shard's own partition, or not at all."""
     pod = house.pod(ONLY_RELAY, SHORT)

@@ -174,6 +174,7 @@ def test_rekey_seals_what_was_stored_before(house):
     assert [line.split()[2] for line in changed] == ["holdfast.operator_actions"], "a second time there is only its audit entry"
 
 
+@pytest.mark.full
 def test_a_pod_without_the_key_gives_the_run_to_one_that_has_it(house):
     house.key("k1")
     house.key("k2")

@@ -48,6 +48,7 @@ def test_a_remote_that_still_works_on_the_key_is_asked_again_with_it(house):
     pod.stop()
 
 
+@pytest.mark.full
 def test_a_key_used_with_other_parameters_is_an_alarm_and_no_refusal(house):
     remote = house.remote()
     remote.script("/idem", {"fault": "close_after"})
@@ -96,6 +97,7 @@ def short(secret, **more):
     return keyed(key_length=24, key_secret_is=mark, **more)
 
 
+@pytest.mark.full
 def test_a_remote_with_a_short_limit_gets_a_keyed_hash(house, monkeypatch):
     monkeypatch.setenv("KEY_SECRET", "s3cret")
     remote = house.remote()

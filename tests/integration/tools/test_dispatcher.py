@@ -58,6 +58,7 @@ def test_a_hint_is_dispatched_and_wakes_its_run(house, remote):
     pod.stop()
 
 
+@pytest.mark.full
 def test_without_hints_the_look_finds_what_is_due(house, remote):
     ids = house.register(house.run_of("t1"), [f"s{n}" for n in range(50)])
     pod = house.pod(ONLY_DISPATCH, BY_SWEEP, tool(remote))
@@ -85,6 +86,7 @@ def test_limits_of_tool_and_pod_are_kept(house, remote):
     pod.stop()
 
 
+@pytest.mark.full
 def test_the_key_may_be_quoted_and_credentials_are_sent(house, remote, monkeypatch):
     monkeypatch.setenv("PAY_SECRET", "s3cret")
     [operation] = house.register(house.run_of("t1"), ["a"])
@@ -98,6 +100,7 @@ def test_the_key_may_be_quoted_and_credentials_are_sent(house, remote, monkeypat
         assert "s3cret" not in log.read()
 
 
+@pytest.mark.full
 def test_hints_that_name_nothing_are_dead_lettered(house, remote):
     got = house.run_of("t1")
     [operation] = house.register(got, ["a"])
@@ -154,6 +157,7 @@ def test_what_a_status_means(house, remote):
     assert body["evidence"]["status"] == 302 and body["evidence"]["headers"]["location"] == "/redirected", body
 
 
+@pytest.mark.full
 def test_taken_is_not_done(house, remote):
     """202: the remote is asked by the name that it gave until it says that it has done it; nothing is sent again."""
     remote.script("/pay", {"status": 202, "body": '{"id":"job-7"}', "retry_after": "1"})
@@ -310,6 +314,7 @@ def test_what_the_schema_does_not_let_pass_for_one_is_no_others_fault(house, rem
     pod.stop()
 
 
+@pytest.mark.full
 def test_a_refused_connection_is_not_sent_and_tried_again(house, remote):
     [operation] = house.register(house.run_of("t1"), ["a"])
     url = remote.url
@@ -370,6 +375,7 @@ def test_a_changed_request_is_not_sent(house, remote):
     pod.stop()
 
 
+@pytest.mark.full
 def test_none_has_a_connection_per_attempt_and_stays_unknown(house, remote):
     pod = house.pod(ONLY_DISPATCH, BY_SWEEP, tool(remote))
     [first] = house.register(house.run_of("t1"), ["a"])
@@ -386,7 +392,7 @@ def test_none_has_a_connection_per_attempt_and_stays_unknown(house, remote):
     pod.stop()
 
 
-@pytest.mark.full_cases("idempotency_key")
+@pytest.mark.full
 @pytest.mark.parametrize("capability", ["none", "idempotency_key"])
 def test_killed_after_the_claim(house, remote, capability):
     more = IDEMPOTENT if capability == "idempotency_key" else {}
@@ -431,6 +437,7 @@ def test_killed_between_answer_and_record(house, remote, capability):
     other.stop()
 
 
+@pytest.mark.full
 def test_a_dispatcher_that_wakes_past_its_claim_does_not_send(house, remote):
     """Hole 4 of section 12: paused after its claim, continued when the claim is over."""
     [operation] = house.register(house.run_of("t1"), ["a"], **IDEMPOTENT)
@@ -458,6 +465,7 @@ def test_a_dispatcher_that_wakes_past_its_claim_does_not_send(house, remote):
     pod.stop()
 
 
+@pytest.mark.full
 def test_a_success_after_its_claim_is_evidence_and_settles_as_a_fact(house, remote):
     """record_result answers `late`; the verified success of an attempt that was made is a fact all the same (converge)."""
     [operation] = house.register(house.run_of("t1"), ["a"])
@@ -540,6 +548,7 @@ def test_shutdown_gives_back_what_was_not_sent(house, remote):
     assert remote.executions(unsent) == (1 if row.status == "succeeded" else 0)
 
 
+@pytest.mark.full
 def test_shutdown_waits_for_answers_in_flight(house, remote):
     [operation] = house.register(house.run_of("t1"), ["a"])
     pod = house.pod(ONLY_DISPATCH, BY_SWEEP, tool(remote, "/pay?fault=ok&delay_ms=700"))

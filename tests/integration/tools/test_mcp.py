@@ -176,7 +176,7 @@ REVISIONS = {"npm": ["2025-03-26", "2025-06-18", "2025-11-25"],
              "pypi": ["2025-03-26", "2025-06-18", "2025-11-25", "2026-07-28"]}
 
 
-@pytest.mark.full_except("http-npm")
+@pytest.mark.full
 @BOTH
 @EACH
 def test_every_revision(house, sdk, transport):
@@ -212,7 +212,7 @@ def test_an_answer_as_json_alone(house, sdk):
     pod.stop()
 
 
-@pytest.mark.full_except('offers protocol revision "2024-11-05"', 'no argument "kay"')
+@pytest.mark.full
 @pytest.mark.parametrize("transport,flags,members,words,said", [
     ("http", ["--revision", "2024-11-05"], {}, "offers protocol revision \"2024-11-05\"", None),
     ("stdio", ["--revision", "2024-10-07"], {}, "offers protocol revision \"2024-10-07\"", None),
@@ -250,6 +250,7 @@ def test_a_list_without_end_is_left_and_takes_no_memory(house, transport):
     pod.stop()
 
 
+@pytest.mark.full
 def test_what_cannot_be_reached_was_not_sent(house):
     server = house.server("npm", "http")
     port = server.port
@@ -263,7 +264,7 @@ def test_what_cannot_be_reached_was_not_sent(house):
     pod.stop()
 
 
-@pytest.mark.full_except("npm-flags0")
+@pytest.mark.full
 @pytest.mark.parametrize("sdk, flags", [("npm", ()), ("pypi", ()), ("npm", ("--one",))])
 def test_a_server_that_forgot_its_sessions_is_asked_for_a_new_one(house, sdk, flags):
     """With --one it says so by 400, as npm's transport does that was not initialized. All calls that are under way hear it."""
@@ -396,7 +397,7 @@ def test_a_hint_takes_a_promise_away(house, sdk):
     pod.stop()
 
 
-@pytest.mark.full_except("http-npm")
+@pytest.mark.full
 @BOTH
 @EACH
 def test_what_an_error_of_the_tool_means_is_declared(house, sdk, transport):
@@ -430,6 +431,7 @@ def test_a_task_is_stored_by_its_name_and_asked_about(house, sdk, transport):
     pod.stop()
 
 
+@pytest.mark.full
 def test_a_task_of_another_child_settles_nothing(house):
     """A child counts its tasks as it likes: the same name in the next one is another task."""
     server = house.server("hostile", "stdio", "--revision", "2025-11-25")
@@ -494,6 +496,7 @@ def test_a_private_address_is_refused_where_it_is_not_allowed(house, host):
     pod.stop()
 
 
+@pytest.mark.full
 def test_a_redirect_is_not_followed(house):
     with socket.create_server(("127.0.0.1", 0)) as other:
         server = house.server("hostile", "http", "--redirect", f"http://127.0.0.1:{other.getsockname()[1]}/mcp")
@@ -543,7 +546,7 @@ def test_hostile_answers_are_bounded_and_unknown(house, transport):
     pod.stop()
 
 
-@pytest.mark.full_cases("http")
+@pytest.mark.full
 @EACH
 def test_the_limit_applies_to_the_result_and_not_to_its_two_copies(house, transport):
     server = house.server("hostile", transport)
@@ -569,6 +572,7 @@ for line in sys.stdin:
 """
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("status", [1, pytest.param(0, marks=pytest.mark.full)])
 def test_no_call_goes_to_a_dead_server_whose_helper_holds_the_pipes(house, tmp_path, status):
     (tmp_path / "server.py").write_text(LEAVES_A_HELPER % status)
@@ -612,7 +616,7 @@ def test_what_stands_beside_an_answer_does_no_harm(house, transport):
     pod.stop()
 
 
-@pytest.mark.full_except("http-npm")
+@pytest.mark.full
 @BOTH
 @EACH
 def test_tool_check_says_what_is_left_of_the_promise(house, build, sdk, transport):
@@ -647,6 +651,7 @@ def test_an_honest_refusal_counts_where_it_is_declared(house):
     pod.stop()
 
 
+@pytest.mark.full
 def test_a_pod_that_stops_leaves_no_child_behind(house):
     server = house.server("npm", "stdio")
     operation = register(house, "hang")

@@ -18,6 +18,7 @@ for line in sys.stdin:
 """
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("reaction", ["sys.exit(1)", pytest.param("sys.stdin.read()", marks=pytest.mark.full)])
 def test_a_new_child_is_initialized(build, tmp_path, reaction):
     (tmp_path / "server.py").write_text(SERVER % reaction)
@@ -26,6 +27,7 @@ def test_a_new_child_is_initialized(build, tmp_path, reaction):
     assert code == 0 and "revision 2024-11-05" in output, output
 
 
+@pytest.mark.full
 def test_a_start_timeout_names_its_option(build):
     settings = {"tool.t.kind": "mcp", "tool.t.command": "sleep 600", "tool.t.start_timeout_ms": 1000}
     code, output = ended(start(build, "tool", "check", "t", **settings))

@@ -99,6 +99,7 @@ def test_a_tool_is_asked_before_it_is_used(house):
     assert not json.loads(house.command("tool", "check", "pay", "--json", code=1))["good"]
 
 
+@pytest.mark.full
 def test_doctor_names_a_topic_that_may_elect_an_unclean_leader(house, kafka):
     """Such a leader lacks records that were acknowledged."""
     prefix = house.prefix + "own."
@@ -116,6 +117,7 @@ def test_doctor_names_a_topic_that_may_elect_an_unclean_leader(house, kafka):
     assert topic.name in found[0] and "unclean.leader.election.enable=false" in found[1], found
 
 
+@pytest.mark.full
 def test_more_replicas_than_brokers_names_the_option(house):
     """Three is the default, and a first broker is one."""
     done = house.command("topics", "apply", code=2)

@@ -33,6 +33,7 @@ def pods(new_site, tmp_path_factory):
         made.assert_clean_exit()
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("transport", ["http", "exec", "stdio", "json", "events", "query", "handler"])
 def test_a_spooled_response_is_stored_whole(pods, transport):
     os.utime(pods.spool, (0, 0))
@@ -50,6 +51,7 @@ def test_a_spooled_response_is_stored_whole(pods, transport):
     wait_until(lambda: not os.listdir(pods.spool), 60, "no file is left")
 
 
+@pytest.mark.full
 def test_claims_are_renewed_while_large_responses_are_stored(new_site, tmp_path):
     with (
         new_site(tmp_path) as pods,

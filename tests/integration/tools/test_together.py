@@ -125,6 +125,7 @@ def letters(house, count):
     return Counter(reasons.values())
 
 
+@pytest.mark.full
 def test_replayed_forged_reordered_and_old_intents_are_harmless(house, remote):
     pods = [house.pod(ONLY_DISPATCH, "[dispatch]\ninterval_ms = 100\nretry_ms = 50", section("pay", remote.url + "/pay"),
                       section("other", remote.url + "/other")) for _ in range(2)]

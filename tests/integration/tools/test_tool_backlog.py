@@ -1,9 +1,12 @@
 """Calls that wait for a busy tool: their order, and pods that join later."""
 
+import pytest
+
 from tests.lib.stack import wait_until
 from tests.lib.tool_config import ONLY_DISPATCH, section
 
 
+@pytest.mark.full
 def test_free_slots_go_to_the_highest_priority_and_new_pods_add_slots(house):
     remote = house.remote()
     tool = section("pay", remote.url + "/pay?fault=hang", max_in_flight=1, timeout_ms=120000)

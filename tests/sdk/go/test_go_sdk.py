@@ -55,6 +55,7 @@ def client_tests(request, tmp_path_factory):
     return execute
 
 
+@pytest.mark.full
 def test_go_get_upgrades_a_module_that_had_no_other_dependency(tmp_path):
     sdk = "holdfast.local/holdfast"
     (tmp_path / "go.mod").write_text(f"module hello\ngo 1.26.0\nrequire {sdk} v0.0.0\nreplace {sdk} => {ROOT}/sdk/go\n")
@@ -148,6 +149,7 @@ def paid_order(cluster, task_id):
     return submission
 
 
+@pytest.mark.full
 def test_replay_checks_a_package_against_encrypted_runs(cluster, go_app):
     order = paid_order(cluster, "replayed")
     stored = cluster.db.one("SELECT string_agg(entries::text, '') FROM @schema@.run_journal")
@@ -165,6 +167,7 @@ def test_replay_checks_a_package_against_encrypted_runs(cluster, go_app):
     assert order.result(PATIENCE) == len(CARD) + 1  # the result's U+0000 has come back
 
 
+@pytest.mark.full
 def test_a_cancellation_rolls_back_and_logs_have_their_origin(cluster):
     paid_order(cluster, "logged")
     replace_worker(cluster.pods[-1])

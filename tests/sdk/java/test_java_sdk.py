@@ -98,6 +98,7 @@ def notes(cluster):
     return Path(cluster.folder, "notes").read_text().splitlines()
 
 
+@pytest.mark.full
 def test_logs_survive_a_replay_once_and_a_failure_is_rolled_back(cluster):
     pod, order = cluster.pods[-1], paid_order(cluster, "logged")
     assert CARD not in cluster.db.one("SELECT string_agg(entries::text, '') FROM @schema@.run_journal")
@@ -120,6 +121,7 @@ def test_logs_survive_a_replay_once_and_a_failure_is_rolled_back(cluster):
     assert step["duration_ms"] >= 0
 
 
+@pytest.mark.full
 def test_an_operators_result_must_fit_the_result_type(cluster):
     submission = cluster.client.submit("doubt")
     [unknown] = wait_until(lambda: cluster.db.sql("SELECT * FROM @schema@.unknown_operations"), PATIENCE, "the call")

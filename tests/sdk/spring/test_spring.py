@@ -88,7 +88,7 @@ def held(cluster, service, *invoices):
     cluster.db.sql("SELECT pg_advisory_unlock(1)")
 
 
-@pytest.mark.full_except("boot-3")
+@pytest.mark.full
 @pytest.mark.parametrize("boot", ["boot-3", "boot-4"])
 def test_the_example_books_each_payment_once_through_kills(java, cluster, project, boot):
     socket = str(project / "worker.sock")
