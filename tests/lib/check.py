@@ -240,9 +240,8 @@ def unit(build_folder):
 
 
 def postgres_stage(version, full, selection):
-    tests = selection + ("" if full else " -k 'plans or shared_database or test_files or test_life or test_commit'")
-    stage = Stage(f"sql {version}", f"{PYTHON} tests/sql/run.py --postgres {version} -- {tests}", count=count_summary, limit=1800,
-                  full=version != 16, slots=FULL_SQL_SLOTS if full else 1)
+    stage = Stage(f"sql {version}", f"{PYTHON} tests/sql/run.py --postgres {version} -- {selection}", count=count_summary, limit=1800,
+                  full=True, slots=FULL_SQL_SLOTS if full else 1)
     stage.available = pathlib.Path(os.environ.get("HOLDFAST_DEPS", f"{ROOT}/.deps"), f"postgresql-{version}", "installed").exists()
     return stage
 
