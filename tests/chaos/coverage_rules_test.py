@@ -7,11 +7,10 @@ def coverage(faults=200, deploys=1, missed=0):
     return Coverage({"faults": (faults, 200)}, {"deploy": deploys}, {f"race {n}": int(n >= missed) for n in range(60)})
 
 
-def test_a_few_missed_races_prolong_the_run_but_do_not_fail_it():
+def test_every_outcome_is_required_unless_it_is_listed_with_a_reason():
     assert coverage().is_complete()
-    assert not coverage(missed=1).is_complete()
-    assert coverage(missed=15).gaps() == []
-    assert coverage(missed=16).gaps() == ["16 of 60 outcomes were never seen"]
+    assert coverage(missed=1).gaps() == ["never seen: race 0"]
+    assert Coverage({}, {}, {"answer refused: late": 0}).is_complete()
 
 
 def test_the_volume_and_every_workload_are_required():

@@ -4,8 +4,8 @@
     run.py --binary HOLDFAST --programs DIR --check     the volume of scripts/check --full, its seed taken from the commit
 
 Seed and commit say which schedule of faults it was. N is the time with faults; start, calm run and drain come on top.
-A run also fails if it is inconclusive: it missed its volume, a kind of fault, a whole workload, or more than a quarter of the
-outcomes that depend on timing. --write replaces the result in docs/internals/testing.md.
+A run also fails if it is inconclusive: it missed its volume, a kind of fault, a whole workload, or an outcome that
+coverage_rules.py requires. --write replaces the result in docs/internals/testing.md.
 The last line is JSON. Exit: 0 holds, 1 does not, 2 could not run.
 """
 import asyncio
@@ -211,8 +211,6 @@ async def play(options, world):
         await world.in_thread(world.dump)
     for text, count in collections.Counter(violations).most_common():
         print(f"VIOLATION: {text}" + (f" ({count} times)" if count > 1 else ""))
-    for name in covered.missed_races():
-        print(f"NOT REACHED: {name}")
     for text in hollow:
         print(f"HOLLOW: {text}")
     return {"faults": faults, "kinds": len(nemesis.injected), "runs": runs,
