@@ -1,7 +1,26 @@
 """How long the check may take: each default stage's share of CPU time, and the parts of --full."""
 
 # CPU seconds in a fresh clone on two cores. Another machine scales all of them alike.
-SHARES = {}
+SHARES = {
+    "build asan": 190,
+    "build release": 150,
+    "lint": 130,
+    "unit asan": 40,
+    "sql": 270,
+    "integration": 330,
+    "scenes": 150,
+    "drill": 30,
+    "browser": 40,
+    "sdk": 300,
+    "sdk go": 70,
+    "sdk java": 90,
+    "agents": 130,
+    "upgrade": 190,
+    "package": 30,
+    "cut points": 30,
+    "demo": 10,
+    "shared kafka": 60,
+}
 
 # Each part may take 45 minutes, including the builds that it needs.
 PARTS = {

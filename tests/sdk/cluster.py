@@ -18,7 +18,6 @@ PATIENCE = 120
 # The tests that the guarantees cite use the shipped settings instead.
 TEST_SETTINGS = {
     "dispatch.retry_ms": 50,
-    "dispatch.interval_ms": 100,
     "sweep.interval_ms": 100,
     "lease.heartbeat_ms": 500,
     "pool.undo_delay_ms": 0,

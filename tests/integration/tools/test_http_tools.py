@@ -56,7 +56,7 @@ def example(name, url):
 
 def start(site, tools):
     text = "[admin]\nlisten =\n[relay]\nenabled = off\n[sweep]\ninterval_ms = 100\n"
-    site.start_pod(text + "[dispatch]\ninterval_ms = 50\nretry_ms = 20\nretry_max_ms = 200\n" + tools)
+    site.start_pod(text + "[dispatch]\ninterval_ms = 250\nretry_ms = 20\nretry_max_ms = 200\n" + tools)
 
 
 def begin(site, tool, /, **request):
