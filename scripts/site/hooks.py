@@ -1,0 +1,110 @@
+"""MkDocs hooks that turn the repository's plain Markdown into the site: navigation, tabs and generated pages."""
+
+import os
+import re
+import subprocess
+import textwrap
+from pathlib import Path
+
+from mkdocs.config.defaults import MkDocsConfig
+from mkdocs.structure.files import File, Files, InclusionLevel
+
+ROOT = Path(__file__).resolve().parents[2]
+DOCS = ROOT / "docs"
+HOLDFAST = Path(os.environ.get("HOLDFAST_BUILD", ROOT / "build/release"), "cli/holdfast")
+GENERATORS: dict[Path, list[str | Path]] = {
+    DOCS / "reference/cli.md": [HOLDFAST, "docs"],
+    DOCS / "reference/configuration.md": [HOLDFAST, "config", "docs"],
+    DOCS / "reference/metrics.md": [ROOT / "scripts/metrics"],
+}
+WITH_API = bool(os.environ.get("HOLDFAST_SITE_API"))
+LANGUAGES = {"python": "Python", "ts": "TypeScript", "go": "Go", "java": "Java"}
+LABEL = rf"(?:In )?(?:{'|'.join(LANGUAGES.values())})"
+# A code block, with the preceding paragraph if that starts with a language.
+EXAMPLE = re.compile(
+    rf"(?:(?<=\n\n)(?P<label>{LABEL}[:,].*(?:\n.+)*)\n\n)?"
+    rf"(?P<code>^```(?P<language>{'|'.join(LANGUAGES)})\n(?:(?!```).*\n)*```\n)\n?",
+    re.M,
+)
+EXAMPLES = re.compile(f"(?:{EXAMPLE.pattern}){{2,}}", re.M)
+# Code is matched in order to skip it: Go's f[T](x) is not a link.
+LINK = re.compile(r"```.*?```|`[^`\n]*`|\]\((?P<path>[^):#\s]+)(?P<anchor>#[^)]*)?\)", re.S)
+
+
+def tabs(examples: re.Match[str]) -> str:
+    """Makes one tab for each language in a series of examples."""
+    bodies: dict[str, str] = {}
+    for example in EXAMPLE.finditer(examples.string, *examples.span()):
+        title = LANGUAGES[example["language"]]
+        label = re.sub(rf"^{LABEL}:$", "", example["label"] or "")
+        bodies[title] = f"{bodies.get(title, '')}{label}\n\n{example['code']}\n"
+    if len(bodies) == 1:
+        return examples[0]
+    return "".join(f'=== "{title}"\n\n{textwrap.indent(body.lstrip(), "    ")}' for title, body in bodies.items())
+
+
+def address(path: Path) -> str:
+    """The place of a file or folder of the repository in the site."""
+    if path.is_relative_to(DOCS):
+        return str(path.relative_to(DOCS))
+    return f"repository/{path.relative_to(ROOT)}".removesuffix(".md") + ".md"
+
+
+def markdown(path: Path) -> str:
+    """The page for a path. The site has no repository to link to, so it shows the source files that it cites."""
+    if path in GENERATORS:
+        return subprocess.check_output(GENERATORS[path], text=True)
+    if path == DOCS / "reference/sdk-api.md" and WITH_API:
+        links = (f'- <a href="../api/{name.lower()}/index.html">{name}</a>' for name in LANGUAGES.values())
+        return "\n".join([path.read_text(), *links])
+    if path.suffix == ".md":
+        return EXAMPLES.sub(tabs, path.read_text())
+    title = f"# {path.relative_to(ROOT)}\n\n"
+    if path.is_file():
+        return f"{title}````{path.suffix[1:]}\n{path.read_text(errors='replace')}\n````\n"
+    names = subprocess.check_output(["git", "ls-files", ":!.*"], cwd=path, text=True).splitlines()
+    linked = path.is_relative_to(ROOT / "examples") or path.is_relative_to(ROOT / "schemas")
+    return title + "".join(f"- [`{name}`]({path.name}/{name})\n" if linked else f"- `{name}`\n" for name in names)
+
+
+def go_api() -> str:
+    """The output of go doc for each public package."""
+
+    def go(*arguments: str) -> str:
+        return subprocess.check_output(["go", *arguments], cwd=ROOT / "sdk/go", text=True)
+
+    packages = [name for name in go("list", "./...").split() if "/internal" not in name]
+    return "# Go API\n" + "".join(f"\n## {name}\n\n````text\n{go('doc', '-all', name)}````\n" for name in packages)
+
+
+def relink(path: Path, text: str, pages: list[Path]) -> str:
+    """Points the links of a page into the site, and appends to `pages` the targets that it lacks."""
+
+    def replace(link: re.Match[str]) -> str:
+        if not link["path"] or not (target := (path.parent / link["path"]).resolve()).exists():
+            return link[0]  # MkDocs reports a missing target
+        if not target.is_relative_to(DOCS) and target not in pages:
+            pages.append(target)
+        return f"]({os.path.relpath(address(target), Path(address(path)).parent)}{link['anchor'] or ''})"
+
+    return LINK.sub(replace, text)
+
+
+def on_config(config: MkDocsConfig) -> None:
+    """Each table of the contents page becomes a section of the navigation."""
+    config.nav = [{"Contents": "README.md"}]
+    for section, rows in re.findall(r"(?m)^\| (.+) \| \|\n\|-.*\n((?:\|.*\n)+)", (DOCS / "README.md").read_text()):
+        links = re.findall(r"\[([^]]+)]\(([^)#]+)\)", rows)
+        config.nav.append({section: [{title: address((DOCS / name).resolve())} for title, name in links]})
+
+
+def on_files(files: Files, config: MkDocsConfig) -> None:
+    pages = []
+    for file in files.documentation_pages():
+        pages.append(DOCS / file.src_uri)
+        files.remove(file)
+    for path in pages:  # grows as links are followed
+        text = relink(path, markdown(path), pages)
+        files.append(File.generated(config, address(path), content=text, inclusion=InclusionLevel.NOT_IN_NAV))
+    if WITH_API:
+        files.append(File.generated(config, "api/go/index.md", content=go_api(), inclusion=InclusionLevel.NOT_IN_NAV))

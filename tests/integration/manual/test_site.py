@@ -1,0 +1,53 @@
+"""The manual builds as a site, with valid links, generated references and a tab for each language."""
+
+import gzip
+import os
+import re
+import runpy
+import subprocess
+from pathlib import Path
+
+import pytest
+
+ROOT = Path(__file__).resolve().parents[3]
+
+
+def build_site(folder, *flags):
+    environment = {"HOLDFAST_BUILD": str(ROOT / "build/debug"), **os.environ}
+    subprocess.run([ROOT / "scripts/manual", *flags, folder / "site"], env=environment, check=True)
+    return folder / "site"
+
+
+def test_the_site_builds_strictly(tmp_path):
+    site = build_site(tmp_path, "--no-api")
+    titles = re.findall(r'<label for="__tabbed_1_\d">(\w+)', (site / "guides/payments.html").read_text())
+    assert titles == ["Python", "TypeScript", "Go", "Java"]
+    index = [gzip.decompress(path.read_bytes()).decode() for path in (site / "pagefind/fragment").iterdir()]
+    for page, word in {"cli": "--dedup", "configuration": "ttl_ms", "metrics": "holdfast_sweep_total"}.items():
+        assert any(f"/reference/{page}.html" in entry and word in entry for entry in index)
+
+
+def test_only_adjacent_examples_in_different_languages_become_tabs():
+    hooks = runpy.run_path(str(ROOT / "scripts/site/hooks.py"))
+    python, go = "```python\na\n```\n\n", "```go\nb\n```\n\n"
+    for text in (python + python, f"{python}Then:\n\n{go}"):
+        assert hooks["EXAMPLES"].sub(hooks["tabs"], text) == text
+    tabs = hooks["EXAMPLES"].sub(hooks["tabs"], f"Text.\n\nIn Python:\n\n{python}In Go, with pgx:\n\n{go}")
+    assert " ".join(tabs.split()) == 'Text. === "Python" ```python a ``` === "Go" In Go, with pgx: ```go b ```'
+
+
+def test_a_folder_with_other_files_is_not_replaced(tmp_path):
+    (tmp_path / "notes").touch()
+    done = subprocess.run([ROOT / "scripts/manual", tmp_path], capture_output=True, text=True, check=False)
+    assert done.returncode == 2 and "is not the manual" in done.stderr and (tmp_path / "notes").exists()
+
+
+@pytest.mark.full
+@pytest.mark.timeout(900)
+def test_each_sdk_has_an_api_reference(tmp_path):
+    site = build_site(tmp_path)
+    links = re.findall(r'href="\.\./(api/\w+/index.html)"', (site / "reference/sdk-api.html").read_text())
+    assert len(links) == 4
+    for index in (site / link for link in links):
+        assert index.is_file()
+        assert any(re.search("(?i)continue_?as_?new", page.read_text()) for page in index.parent.rglob("*.html"))
