@@ -12,12 +12,12 @@ from tests.lib.deployment import execute
 from tests.lib.stack import wait_until
 from tests.sdk.cluster import PATIENCE, Cluster, replace_worker, run, worker_pid
 from tests.sdk.connecting import begin, notes, unblock
-from tests.sdk.languages import LANGUAGES, worker
+from tests.sdk.languages import PYTHON_BY_DEFAULT, worker
 
 pytestmark = pytest.mark.timeout(600)
 
 
-@pytest.fixture(scope="module", params=LANGUAGES)
+@pytest.fixture(scope="module", params=PYTHON_BY_DEFAULT)
 def cluster(new_site, request, tmp_path_factory):
     folder = tmp_path_factory.mktemp("attempts")
     with new_site(folder, Cluster, worker(request, request.param, "attempts")) as made:

@@ -7,7 +7,7 @@ import pytest
 from tests.sdk.cluster import PATIENCE, Cluster
 from tests.sdk.languages import worker
 
-pytestmark = pytest.mark.timeout(900)
+pytestmark = [pytest.mark.full, pytest.mark.timeout(900)]
 
 
 @pytest.mark.parametrize("handler", ["order", "saga"])

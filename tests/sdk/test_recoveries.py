@@ -95,6 +95,7 @@ class Saga:
             assert steps == len(used) + len(self.pod.left_over_steps(self.case)), "a step is orphaned"
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("encrypted", [False, True])
 def test_a_step_that_a_retry_leaves_out_is_left_over(request, encrypted, tmp_path):
     (tmp_path / "key").write_text("5a" * 32)

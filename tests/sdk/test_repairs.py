@@ -92,6 +92,7 @@ def site(new_site, request, tmp_path_factory):
         yield made
 
 
+@pytest.mark.full
 def test_a_cancelled_order_is_undone_and_its_retry_repeats_it(site):
     begin(site, "cancelled", "order")
     until(site, "cancelled", "r.wait_signal = 'go'")
@@ -132,6 +133,7 @@ def test_a_rollback_after_a_failure_survives_a_crash(site, kafka):
     assert (ending.rollback["undone"], ending.rollback["kept"]) == (3, 0)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(("task", "handler"), [("stopped", "middle"), ("expired", "middle"), ("nested", "top")])
 def test_one_retry_of_an_interrupted_parent_retries_its_failed_child(site, task, handler):
     def latest(handler, condition):

@@ -163,6 +163,7 @@ def test_a_renamed_call_adopts_the_earlier_charge(site, way):
     assert effects(site, way) == ["charge", "refund"]
 
 
+@pytest.mark.full
 def test_a_call_that_is_sent_anyway_leaves_the_earlier_charge_over(site):
     held = hold(site, "twice")
     earlier = held["earlier_effects"][0]["operation_id"]
@@ -176,6 +177,7 @@ def test_a_call_that_is_sent_anyway_leaves_the_earlier_charge_over(site):
     assert "under another name it is held" in preview
 
 
+@pytest.mark.full
 def test_a_bulk_approval_sends_held_calls_unless_the_request_is_the_same(site):
     for task in ("other", "same"):
         hold(site, task, "mailing")
@@ -209,6 +211,7 @@ def test_a_bulk_retry_takes_a_rolled_back_run_only_if_asked(site):
     assert effects(site, "bulk-undone") == ["charge", "refund", "charge"]
 
 
+@pytest.mark.full
 def test_a_step_with_an_undo_that_only_a_bad_build_had_is_left_over(site):
     site.client.submit("reserving", task_id="stock")
     until(site, "stock", "r.wait_signal = 'go'")
@@ -222,6 +225,7 @@ def test_a_step_with_an_undo_that_only_a_bad_build_had_is_left_over(site):
     assert effects(site, "stock") == ["reserve"]
 
 
+@pytest.mark.full
 def test_replay_predicts_the_retries_after_a_deploy(site):
     fail(site, "guarded", "patched")
     site.client.submit("incompatible", task_id="diverged")

@@ -7,7 +7,7 @@ from tests.sdk.programs.operators import on_pod
 from tests.sdk.programs.recovery import FAIL, ROLLBACK, child, step
 from tests.sdk.programs.turns import take_turns
 
-pytestmark = pytest.mark.timeout(600)
+pytestmark = [pytest.mark.full, pytest.mark.timeout(600)]
 
 
 def revisions(work, in_child):

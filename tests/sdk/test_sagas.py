@@ -17,7 +17,7 @@ DONE = ["reserve", "charge", "ship"]
 UNDONE = ["reserve", "charge", "refund", "release"]
 
 
-@pytest.fixture(scope="module", params=languages.LANGUAGES)
+@pytest.fixture(scope="module", params=languages.PYTHON_BY_DEFAULT)
 def shop(new_site, request, tmp_path_factory):
     folder = tmp_path_factory.mktemp("sagas")
     with new_site(folder, Shop, languages.worker(request, request.param, "sagas")) as made:

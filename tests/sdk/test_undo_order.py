@@ -10,6 +10,7 @@ from tests.lib.stack import wait_until
 from tests.sdk.cluster import PATIENCE, ROOT, python_worker
 from tests.sdk.saga_shop import Shop
 
+pytestmark = pytest.mark.full
 APP = ROOT / "tests/sdk/apps/undo_order.py"
 
 
