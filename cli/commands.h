@@ -44,6 +44,7 @@ int command_event_list(struct invocation *inv);
 int command_approval_list(struct invocation *inv);
 int command_approval_approve(struct invocation *inv);
 int command_approval_adopt(struct invocation *inv);
+int command_approval_undo(struct invocation *inv);
 int command_approval_deny(struct invocation *inv);
 int command_bulk_approve(struct invocation *inv);
 int command_bulk_deny(struct invocation *inv);

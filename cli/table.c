@@ -44,6 +44,11 @@
 #define OPTION_DIGEST {"digest", 0, "DIGEST", "the digest of the request that you reviewed"}
 #define OPTION_LATEST {"latest", 0, NULL, "hide runs that a retry or resubmission has replaced"}
 #define OPTION_EXPECT {"expect", 0, "CODE", "act only if the selection is that of the dry run that printed CODE"}
+#define OPTIONS_CUT \
+    {"from", 0, "STEP", "execute this step of an SDK task and later ones again"}, \
+    {"reuse", 0, "[CALL=]NAME", "give a call the result of this earlier effect, whatever its request"}, \
+    {"undo", 0, "NAME", "undo this earlier effect before any new call"}, \
+    {"leave", 0, "NAME", "let this earlier effect stand without holding new calls"}
 #define OPTIONS_BULK OPTIONS_FILTER, \
     {"all", 0, NULL, "proceed without a filter"}, \
     {"limit", 'n', "N", "stop after N runs (default: no limit)"}, \
@@ -202,15 +207,15 @@ const struct command command_table[] = {
      EXAMPLES_AND_JSON({"holdfast rollback order-7 --dry-run", "preview"},
                        {"holdfast rollback order-7 --reason 'out of stock'", "start the rollback"})},
     {"retry", "TASK|RUN", 1, 1, command_retry, "start a new run of a finished task",
-     "The results of successful tool calls are reused. If the new run changes the request of\n"
-     "such a call, it is not sent and the run fails; use --resume or --fresh. A retry is refused\n"
+     "The results of successful tool calls are reused. A new call is held while an earlier effect\n"
+     "stands that the retry has not reached; --dry-run lists those effects. A retry is refused\n"
      "while an operation has an unknown outcome or a failed compensation: check the remote\n"
      "system, record the result with op resolve or op undone, and retry again.",
      OPTIONS(
          OPTION_TENANT, OPTION_RECORD_REASON, OPTION_BY,
          {"resume", 0, NULL, "start from the previous checkpoint, with the results so far"},
          {"fresh", 0, NULL, "repeat tool calls that already succeeded"},
-         {"from", 0, "STEP", "execute this step of an SDK task and later ones again"},
+         OPTIONS_CUT,
          {"dry-run", 0, NULL, "only list what would be reused and what would be repeated"},
          {"allow-superseded", 0, NULL, "apply an older input of an ordered key after a newer one"},
          {"allow-after-hook", 0, NULL, "confirm that the failure hook undoes no work that the retry reuses"},
@@ -275,7 +280,7 @@ const struct command command_table[] = {
      "goes\n"
      "to standard error. Refused runs are listed, and the exit code is then 1. Runs that were rolled\n"
      "back are left out unless --rolled-back selects them.",
-     OPTIONS(OPTIONS_BULK, {"resume", 0, NULL, "continue each run from its last checkpoint"},
+     OPTIONS(OPTIONS_BULK, OPTIONS_CUT, {"resume", 0, NULL, "continue each run from its last checkpoint"},
              {"allow-superseded", 0, NULL, "apply an older input of an ordered key after a newer one"},
              {"allow-after-hook", 0, NULL, "confirm that the failure hook undoes no work that the retry reuses"},
              {"fresh", 0, NULL, "repeat tool calls that already succeeded"}),
@@ -374,6 +379,14 @@ const struct command command_table[] = {
              OPTION_RECORD_REASON, OPTION_BY),
      EXAMPLES_AND_JSON({"holdfast approval adopt $OP --from $EARLIER --digest $DIGEST --reason renamed",
                         "do not pay again"})},
+    {"approval undo", "OPERATION", 1, 1, command_approval_undo,
+     "undo the effect that holds a call (operator)",
+     "Sends the undo or compensation of an operation of an earlier run. The held call is sent once\n"
+     "nothing holds it. Needs --from, --digest and --reason.",
+     OPTIONS({"from", 0, "OPERATION", "the earlier operation"}, OPTION_DIGEST,
+             OPTION_RECORD_REASON, OPTION_BY),
+     EXAMPLES_AND_JSON({"holdfast approval undo $OP --from $EARLIER --digest $DIGEST --reason replaced",
+                        "refund the earlier charge first"})},
     {"approval deny", "OPERATION", 1, 1, command_approval_deny,
      "fail a call without sending it (operator)",
      "Needs --digest and --reason. The task receives the reason.",

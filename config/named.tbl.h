@@ -50,6 +50,8 @@ NAMED(tool, key_length, INT, "0", 0, 51, "characters", DECLARED,
       "0: send the key itself (up to 200 characters). 16 or more: replace the key and operation ID with this many base32 characters of the key's HMAC-SHA-256")
 NAMED(tool, key_secret_env, TEXT, "", 0, 0, "", 0, "Environment variable that holds the HMAC secret for key_length. Never change it: existing operations are not sent under a different secret")
 NAMED(tool, key_secret_file, TEXT, "", 0, 0, "", 0, "File that holds the HMAC secret for key_length")
+NAMED(tool, notice, BOOL, "false", 0, 0, "", DECLARED,
+      "The tool only notifies, as mail and alerts do. In a retry, its calls hold nothing, are never held, and are sent again if their request has changed")
 NAMED(tool, replays_errors, BOOL, "false", 0, 0, "", DECLARED,
       "The service replays its first response to a key even if it was an error, so errors are retried at the maximum back-off")
 NAMED(tool, replayed_header, TEXT, "", 0, 0, "", DECLARED,

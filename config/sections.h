@@ -281,7 +281,7 @@ struct config_tool {
     const char *key_secret_env;
     const char *key_secret_file;
     const char *key_secret; /* what one of them held, "" : none. Secret */
-    bool replays_errors;
+    bool notice, replays_errors;
     bool fixed_retention;
     const char *replayed_header;
     struct config_statuses conflict_statuses;

@@ -206,6 +206,7 @@ struct fence_retry_item {
     struct uuid new_run_id;
     bool fresh, resume, allow_unsettled, allow_superseded, allow_after_hook;
     struct span from; /* the step to rewind to, or null */
+    struct json_span decisions; /* see decide_effects() */
     struct uuid_opt followed_by; /* a later run of its ordered key that is retried too */
     struct span reason;
     struct span traceparent, tracestate;
@@ -344,7 +345,7 @@ struct fence_commit_item {
     struct span withdraw; /* step IDs of calls that are no longer wanted, separated by spaces */
     struct span listen; /* the keyed events that the run waits for, separated by spaces */
     struct json_span open_waits; /* as track_waits() takes its changes; NULL: none */
-    struct json_span mailbox; /* see commit_step.sql */
+    struct json_span mailbox, notes; /* see commit_step.sql */
     struct db_time wait_until;
     struct db_int wait_ms;  /* in place of wait_until: from the write on, by the database's clock */
     struct db_int retry_ms; /* not NULL: the attempt failed; due again after this time */

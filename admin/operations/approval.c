@@ -2,20 +2,38 @@
 
 #include "admin/repair_int.h"
 #include "fence/calls/approvals.h"
+#include "schemas/protect/mask.h"
 #include "schemas/protect/seal.h"
+
+// A copy of a call or earlier effect, with its request decrypted and masked.
+static struct json_node *visible_call(struct admin *a, struct json_builder *b, const struct json_value *call)
+{
+    struct json_node *item = json_new_copy(b, call);
+    struct span stored = value_text(call, "request"), handler = value_text(call, "handler");
+    if (span_is_null(stored))
+        return item;
+    struct json_builder *own = json_builder_new(a->arena);
+    const struct json_value *request = json_seal(own, admin_shown_request(a, own, call, stored));
+    if (!span_is_null(handler))
+        request = mask_run_value(a->cfg, handler, request, a->arena);
+    json_set(b, item, SPAN_LIT("request"), json_new_copy(b, request));
+    return item;
+}
 
 struct admin_reply admin_approvals(struct admin *a, const struct json_value *query)
 {
-    struct admin_reply page = admin_query(a, &query_approvals, query);
+    struct admin_reply page = admin_query(a, &query_approvals, value_with_true(a->arena, query, "all_requests"));
     if (page.error != NULL)
         return page;
     struct json_builder *b = json_builder_new(a->arena);
     struct json_node *items = json_new_array(b);
     for (struct json_iter it = json_iter(json_get(page.value, "items")); json_next(&it);) {
-        struct json_node *item = json_new_copy(b, it.value);
-        struct span stored = value_text(it.value, "request");
-        if (!span_is_null(stored))
-            json_set(b, item, SPAN_LIT("request"), admin_shown_request(a, b, it.value, stored));
+        struct json_node *item = visible_call(a, b, it.value), *effects = json_new_array(b);
+        const struct json_value *earlier = json_get(it.value, "earlier_effects");
+        for (struct json_iter effect = json_iter(earlier); json_next(&effect);)
+            json_push(b, effects, visible_call(a, b, effect.value));
+        if (json_is(earlier, JSON_ARRAY))
+            json_set(b, item, SPAN_LIT("earlier_effects"), effects);
         json_push(b, items, item);
     }
     return admin_value_reply(a, OUTCOME_OK,
@@ -42,6 +60,7 @@ struct admin_reply admin_decide_approval(struct admin *a, enum approval_decision
         [DECIDE_APPROVE] = {"approveOperation", "approved"},
         [DECIDE_DENY] = {"denyOperation", "denied"},
         [DECIDE_ADOPT] = {"adoptOperation", "adopted"},
+        [DECIDE_UNDO] = {"undoEarlierEffect", "undo"},
     };
     static const char *const options[] = {"from", "anyway", "leave_earlier"};
     struct span digest = value_text(request, "request_digest");

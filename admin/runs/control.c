@@ -28,10 +28,11 @@ static enum outcome cancel(struct fence *lane, const struct message *m, struct a
 }
 
 static enum outcome retry(struct fence *lane, const struct message *m, struct span from,
-                          struct span followed_by, struct arena *arena, struct answer *ret)
+                          struct span followed_by, struct span decisions, struct arena *arena, struct answer *ret)
 {
     struct fence_retry_item item = fence_retry_item_of(m, uuid_v7());
     item.from = from;
+    item.decisions.text = decisions;
     item.followed_by.is_null = !uuid_parse(followed_by, &item.followed_by.v);
     if (!span_is_null(from)) // the same request ID with another step is a conflict
         item.of.digest = digest_span(
@@ -111,33 +112,29 @@ static struct span as_record(const struct json_value *request, struct arena *are
 {
     struct json_builder *b = json_builder_new(arena);
     struct json_node *record = json_new_object(b);
-    for (struct json_iter it = json_iter(request); json_next(&it);)
-        if (!span_eq_text(it.key, "from") && !span_eq_text(it.key, "rollback") &&
-            !span_eq_text(it.key, "dry_run") && !span_eq_text(it.key, "followed_by"))
+    static const char *const omitted[] = {"from", "rollback", "dry_run", "followed_by", "reuse", "undo", "leave", "in_bulk"};
+    for (struct json_iter it = json_iter(request); json_next(&it);) {
+        size_t i = 0;
+        while (i < COUNT_OF(omitted) && !span_eq_text(it.key, omitted[i]))
+            i++;
+        if (i == COUNT_OF(omitted))
             json_put(b, record, it.key, json_new_copy(b, it.value));
+    }
     return json_build(b, record);
-}
-
-// Empty if the preview fails, since a retry needs no encryption keys. A bulk retry reads many
-// journals, so each gets its own arena.
-static struct span preview_warning(struct admin *a, const struct json_value *request)
-{
-    struct arena *outer = a->arena, *scratch CLEANUP(arena_drop) = arena_new();
-    a->arena = scratch;
-    struct span warning = value_text(admin_retry_preview(a, request).value, "warning");
-    a->arena = outer;
-    a->failure = (struct admin_reply){0};
-    return span_of(arena_printf(outer, "%.*s", SPAN_ARG(warning)));
 }
 
 static struct admin_reply apply_record(struct admin *a, const struct json_value *request,
                                        const char *via, const char *by)
 {
     struct span record = as_record(request, a->arena), from = value_text(request, "from");
-    if (!span_is_null(from) && admin_retry_preview(a, request).error != NULL) // checks the name
-        return a->failure;
-    bool is_retry = span_eq_text(value_text(request, "type"), "retry");
-    struct span warning = is_retry ? preview_warning(a, request) : SPAN_NULL;
+    struct admin_reply preview = {0};
+    if (span_eq_text(value_text(request, "type"), "retry"))
+        preview = admin_retry_summary(a, request);
+    if (preview.error != NULL && (!span_is_null(from) || retry_has_decisions(request)))
+        return preview;
+    a->failure = (struct admin_reply){0}; // a plain retry needs no encryption keys
+    struct span warning = value_text(preview.value, "warning");
+    struct span decisions = retry_has_decisions(request) ? value_text(preview.value, "decisions") : SPAN_NULL;
     char position[UUID_TEXT_SIZE]; // identifies a record that has no request or signal ID
     uuid_format(uuid_v7(), position);
     struct raw_record raw = {.cluster = span_of(via), .topic = span_of(position), .value = record};
@@ -161,7 +158,7 @@ static struct admin_reply apply_record(struct admin *a, const struct json_value 
                           SPAN_ARG(m.handler));
     if (outcome == OUTCOME_OK)
         outcome = m.type == MESSAGE_CANCEL  ? cancel(a->lane, &m, a->arena, &answer)
-                  : m.type == MESSAGE_RETRY ? retry(a->lane, &m, from, later, a->arena, &answer)
+                  : m.type == MESSAGE_RETRY ? retry(a->lane, &m, from, later, decisions, a->arena, &answer)
                                             : signal_run(a->lane, &m, a->arena, &answer);
     if (outcome == OUTCOME_OK && answer.outcome == OUTCOME_CREATED && warning.n > 0)
         answer.warning = warning;

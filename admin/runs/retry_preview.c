@@ -11,7 +11,7 @@
 // One step, call, child, sleep, signal wait or event.
 struct action {
     struct span name, kind;
-    size_t position, failed_at;    // of its first journal entry, and of the one with its error
+    size_t position; // of its first journal entry
     const struct json_value *call; // its state in the ledger
     bool recorded;                 // the retry inherits its result or error from the journal
     bool failed;
@@ -44,7 +44,6 @@ static struct action from_entry(const struct journal_entry *entry, size_t positi
     return (struct action){.name = entry->name,
                            .kind = span_is_null(kind) ? SPAN_LIT("step") : kind, // an attempt
                            .position = position,
-                           .failed_at = position,
                            .forgotten_undo = !entry->kept && span_eq_text(kind, "undo"),
                            .recorded = entry->kept && (done || span_eq_text(kind, "event")),
                            .failed = done && json_get(entry->value, "error") != NULL};
@@ -78,7 +77,6 @@ static struct actions list_actions(const struct json_value *rows, const struct j
         struct action *last = &v[joined.n - 1];
         last->recorded |= v[i].recorded;
         last->failed |= v[i].failed;
-        last->failed_at = v[i].failed ? v[i].failed_at : last->failed_at;
         last->call = v[i].call != NULL ? v[i].call : last->call;
     }
     qsort(v, joined.n, sizeof(*v), by_position);
@@ -116,15 +114,15 @@ static struct fate fate_of(const struct action *action, bool fresh, bool resumes
     if (span_eq_text(state, "remains") &&
         (fresh || json_bool(json_get(action->call, "superseded"))))
         return (struct fate){false, "has succeeded, so its effect happens twice"};
+    if (span_eq_text(state, "remains") && (action->recorded || resumes))
+        return (struct fate){true, "its result is kept"};
+    const struct json_value *effect = json_get(action->call, "effect");
+    if (json_is(effect, JSON_OBJECT))
+        return (struct fate){true, json_bool(json_get(effect, "exempt"))
+                                       ? "is reused if made again with this name and request; until then, new calls of its tool are held"
+                                       : "is reused if made again with this name and request; until then, new calls are held"};
     if (span_eq_text(state, "remains"))
-        return (struct fate){true, action->recorded || resumes
-                                       ? "is adopted if the code still makes it; a changed request "
-                                         "would be refused"
-                                   : json_bool(json_get(action->call, "repeatable"))
-                                       ? "is adopted if made again with this name and request; "
-                                         "under another name it is sent"
-                                       : "is adopted if made again with this name and request; "
-                                         "under another name it is held"};
+        return (struct fate){true, "is reused if made again with this name and request; it holds nothing"};
     if (span_eq_text(state, "unsettled"))
         return (struct fate){false, "has no known outcome, so its effect may happen twice"};
     if (span_eq_text(state, "unsent"))
@@ -137,8 +135,15 @@ static struct fate fate_of(const struct action *action, bool fresh, bool resumes
         false, is_child && !fresh ? "failed; it is retried and keeps its own effects" : "failed"};
 }
 
+// The action's effect if it stands after the cut, or NULL.
+static const struct json_value *after_cut(const struct action *action, bool fresh, bool resumes)
+{
+    const struct json_value *effect = json_get(action->call, "effect");
+    return json_is(effect, JSON_OBJECT) && !action->recorded && !fresh && !resumes ? effect : NULL;
+}
+
 static void put_actions(struct json_builder *b, struct json_node *preview, struct actions actions,
-                        bool fresh, bool resumes)
+                        const struct json_value *request, bool fresh, bool resumes)
 {
     struct json_node *reused = json_new_array(b), *repeated = json_new_array(b);
     for (const struct action *action = actions.v; action < actions.v + actions.n; action++) {
@@ -150,50 +155,56 @@ static void put_actions(struct json_builder *b, struct json_node *preview, struc
                       span_eq_text(action->kind, "call") ? value_text(action->call, "tool_name")
                                                          : SPAN_NULL);
         json_put_text(b, item, "note", span_of(fate.note));
+        const struct json_value *effect = after_cut(action, fresh, resumes);
+        if (effect != NULL) {
+            struct retry_decision decision = retry_decision_for(request, action->name);
+            json_put_copy(b, item, "operation_id", json_get(effect, "operation_id"));
+            json_put_copy(b, item, "undoable", json_get(effect, "undoable"));
+            json_put_text(b, item, "decision", span_of(decision.word));
+            json_put_text(b, item, "call", decision.call);
+        }
         json_push(b, fate.reused ? reused : repeated, item);
     }
     json_put_node(b, preview, "reused", reused);
     json_put_node(b, preview, "repeated", repeated);
 }
 
-// The ledger cannot tell what a step or message did. If the retry forgets one that followed a
-// failure, and builds on earlier work, only the operator knows whether that work was undone.
-static struct span with_cleanup_warning(struct span warning, struct actions actions,
-                                        struct arena *arena)
+static struct span with_effect_warning(struct span warning, struct actions actions,
+                                       const struct json_value *request, struct arena *arena)
 {
-    const struct action *kept = NULL, *failed = NULL;
+    const char *first = NULL;
+    size_t n = 0;
     for (const struct action *x = actions.v; x < actions.v + actions.n; x++) {
-        bool is_work = x->call != NULL || span_eq_text(x->kind, "step") ||
-                       span_starts_with(x->name, SPAN_LIT("$publish:"));
-        if (x->failed)
-            failed = x->recorded || kept == NULL ? failed : x;
-        else if (is_work && failed == NULL && fate_of(x, false, false).reused)
-            kept = x;
-        else if (is_work && failed != NULL && !x->recorded && x->position > failed->failed_at)
-            return span_of(arena_printf(
-                arena,
-                "%.*s%s\"%s\" followed the failure of \"%s\", and the retry may skip it; if it "
-                "undid earlier work such as \"%s\", that work is not repeated without --fresh",
-                SPAN_ARG(warning), warning.n > 0 ? ". " : "", x->name.p, failed->name.p,
-                kept->name.p));
+        const struct json_value *effect = after_cut(x, false, false);
+        if (effect != NULL && !json_bool(json_get(effect, "exempt")) &&
+            retry_decision_for(request, x->name).word == NULL && n++ == 0)
+            first = x->name.p;
     }
-    return warning;
+    if (n == 0)
+        return warning;
+    return span_of(arena_printf(
+        arena, "%.*s%s\"%s\" %s after the cut; a new call that comes first is held for a decision",
+        SPAN_ARG(warning), warning.n > 0 ? ". " : "", first,
+        n == 1 ? "stands" : arena_printf(arena, "and %zu more stand", n - 1)));
 }
 
 // Without this, an operator would learn only from the next failure that nothing was tried again.
 static struct span with_failure_warning(struct span warning, struct actions actions,
                                         struct arena *arena)
 {
-    for (const struct action *x = actions.v + actions.n; x > actions.v;) {
-        x--;
-        if (x->failed && x->recorded && !span_eq_text(x->kind, "signal"))
-            return span_of(arena_printf(
-                arena,
-                "%.*s%sthe task responded to the failure of \"%s\", so the retry replays it; "
-                "use --from to try that work again",
-                SPAN_ARG(warning), warning.n > 0 ? ". " : "", x->name.p));
+    const struct action *failed = NULL;
+    for (const struct action *x = actions.v; x < actions.v + actions.n; x++) {
+        if (x->failed && !x->recorded)
+            return warning;
+        failed = x->failed ? x : failed;
     }
-    return warning;
+    if (failed == NULL)
+        return warning;
+    return span_of(arena_printf(
+        arena,
+        "%.*s%sthe task responded to the failure of \"%s\", so the retry replays it and tries no "
+        "failed work again; holdfast retry --from \"%s\" does",
+        SPAN_ARG(warning), warning.n > 0 ? ". " : "", failed->name.p, failed->name.p));
 }
 
 // The sender of a webhook or approval does not know that it is needed again.
@@ -251,32 +262,20 @@ static const struct json_value *read_rows(struct admin *a, const struct json_val
     return rows;
 }
 
-static struct span refusal_of(const struct json_value *facts, const struct json_value *request)
+static struct span refusal_of(const struct json_value *facts)
 {
     struct span outcome = value_text(facts, "outcome");
-    bool allowed = span_eq_text(outcome, "unsettled_operations") &&
-                   json_bool(json_get(request, "allow_unsettled"));
-    if (json_bool(json_get(facts, "rolling_back")))
-        return SPAN_LIT("a rollback is in progress; retry when it has ended");
-    if (json_bool(json_get(request, "resume")) && json_bool(json_get(facts, "checkpoint_undone")))
-        return SPAN_LIT("the checkpoint describes work that was undone; retry without resume");
-    bool repeats = json_bool(json_get(request, "fresh")) || json_get(request, "from") != NULL;
-    struct span superseded = value_text(facts, repeats ? "superseded_if_repeated" : "superseded");
-    if ((allowed || span_eq_text(outcome, "created")) && !span_is_null(superseded) &&
-        !json_bool(json_get(request, "allow_superseded")))
-        return superseded;
-    if (allowed || span_eq_text(outcome, "created")) {
-        if (json_bool(json_get(request, "fresh")) ||
-            json_bool(json_get(request, "allow_after_hook")))
-            return SPAN_NULL;
-        return value_text(facts,
-                          json_bool(json_get(request, "resume")) ? "hooked_if_resumed" : "hooked");
+    if (!span_eq_text(outcome, "run_mismatch")) {
+        const struct json_value *refusal = json_get(facts, "refusal");
+        if (json_get(refusal, "warning") != NULL)
+            return value_text(refusal, "warning");
+        outcome = value_text(refusal, "outcome");
     }
     enum outcome code;
-    if (!outcome_from_word(outcome, &code))
+    if (span_is_null(outcome) || !outcome_from_word(outcome, &code))
         return SPAN_NULL;
     return span_of(code == OUTCOME_NOT_ALLOWED
-                       ? "the run's input was erased, or it is a batch without effects"
+                       ? "the run's input was erased"
                        : outcome_sentence(code));
 }
 
@@ -287,7 +286,8 @@ struct admin_reply admin_retry_preview(struct admin *a, const struct json_value 
     bool resume = json_bool(json_get(request, "resume"));
     if (fresh + resume + !span_is_null(from) > 1)
         return admin_fail(a, OUTCOME_INVALID, NULL, "from, resume and fresh exclude each other");
-    struct admin_reply found = admin_query(a, &query_retry_facts, admin_run_query(a, request));
+    const struct json_value *options = value_with(a->arena, request, "reason", NULL);
+    struct admin_reply found = admin_query(a, &query_retry_facts, value_with(a->arena, admin_run_query(a, request), "options", options));
     const struct json_value *facts = found.value, *rows = NULL;
     if (found.error != NULL)
         return found;
@@ -314,16 +314,32 @@ struct admin_reply admin_retry_preview(struct admin *a, const struct json_value 
     json_put_text(b, preview, "mode", span_of(mode));
     json_put_bool(b, preview, "replays", replays);
     json_put_copy(b, preview, "resumes", resume ? json_get(facts, "resumes") : NULL);
-    json_put_text(b, preview, "refusal", refusal_of(facts, request));
+    json_put_text(b, preview, "refusal", refusal_of(facts));
     json_put_copy(b, preview, "unsettled", json_get(facts, "unsettled"));
     struct span warning = with_signal_warning(value_text(facts, "warning"), rows, from, a->arena);
-    if (!fresh)
+    if (!fresh && replays)
         warning = span_is_null(from) && stop.reason != NULL
                       ? stop.detail
-                      : with_cleanup_warning(warning, actions, a->arena);
-    if (!fresh && span_is_null(from) && json_bool(json_get(facts, "failed_by_call")))
+                      : with_effect_warning(warning, actions, request, a->arena);
+    if (!fresh && span_is_null(from) && span_eq_text(value_text(facts, "status"), "failed"))
         warning = with_failure_warning(warning, actions, a->arena);
     json_put_text(b, preview, "warning", warning);
-    put_actions(b, preview, actions, fresh, resume);
-    return admin_reply(OUTCOME_OK, b, preview, SPAN_NULL);
+    put_actions(b, preview, actions, request, fresh, resume && !replays);
+    struct admin_reply reply = admin_reply(OUTCOME_OK, b, preview, SPAN_NULL);
+    const char *problem = retry_decision_problem(request, json_get(reply.value, "reused"), a->arena);
+    return problem == NULL ? reply : admin_fail(a, OUTCOME_INVALID, "holdfast retry --dry-run lists the effects", "%s", problem);
+}
+
+struct admin_reply admin_retry_summary(struct admin *a, const struct json_value *request)
+{
+    struct arena *outer = a->arena, *scratch CLEANUP(arena_drop) = arena_new();
+    a->arena = scratch;
+    struct admin_reply preview = admin_retry_preview(a, request);
+    a->arena = outer;
+    if (preview.error != NULL)
+        return admin_fail(a, preview.outcome, arena_dup_text(outer, span_of(preview.fix)), "%s", preview.error);
+    const struct json_value *summary = value_with_text(outer, NULL, "decisions", retry_decisions(preview.value, scratch));
+    summary = value_with_text(outer, summary, "warning", value_text(preview.value, "warning"));
+    summary = value_with_text(outer, summary, "refusal", value_text(preview.value, "refusal"));
+    return admin_value_reply(a, OUTCOME_OK, summary);
 }

@@ -1,6 +1,7 @@
 // Lists runs by filter, and retries or cancels them in bulk.
 #include "admin/runs/failures_int.h"
 
+#include "admin/repair_int.h"
 #include "base/clock.h"
 #include "schemas/codec/canon.h"
 
@@ -206,18 +207,25 @@ static struct admin_reply apply_to_run(struct admin *a, struct admin_actor who, 
     if (who.reason != NULL)
         json_put_text(b, record, "reason", value_utf8(a->arena, span_of(who.reason)));
     if (retry) {
-        json_put_bool(b, record, "resume", json_bool(json_get(request, "resume")));
-        json_put_bool(b, record, "fresh", json_bool(json_get(request, "fresh")));
-        json_put_bool(b, record, "allow_superseded",
-                      json_bool(json_get(request, "allow_superseded")));
-        json_put_bool(b, record, "allow_after_hook",
-                      json_bool(json_get(request, "allow_after_hook")));
+        static const char *const options[] = {"resume", "fresh", "from", "reuse", "undo", "leave", "allow_superseded", "allow_after_hook"};
+        for (size_t i = 0; i < COUNT_OF(options); i++)
+            if (json_kind(json_get(request, options[i])) != JSON_NULL)
+                json_put_copy(b, record, options[i], json_get(request, options[i]));
+        json_put_bool(b, record, "in_bulk", true);
         struct span later = value_text(run, "followed_by");
         if (!span_is_null(later) && also_retries(a, request, later, known) &&
             also_retries(a, request, value_text(run, "next_follower"), known))
             json_put_text(b, record, "followed_by", later);
     }
-    return admin_control(a, json_build(b, record), who.via, who.by);
+    bool dry_run = json_bool(json_get(request, "dry_run"));
+    struct admin_reply reply = dry_run ? admin_retry_summary(a, json_seal(b, record)) : admin_control(a, json_build(b, record), who.via, who.by);
+    bool has_names = json_get(request, "from") != NULL || retry_has_decisions(request);
+    if (reply.error == NULL || reply.outcome != (has_names ? OUTCOME_INVALID : OUTCOME_CHECK_FAILED))
+        return reply;
+    // This run lacks the step, or its journal cannot be read for a preview. The others go on.
+    a->failure = (struct admin_reply){0};
+    const struct json_value *item = value_with_text(a->arena, NULL, dry_run && has_names ? "refusal" : "warning", span_of(reply.error));
+    return admin_value_reply(a, reply.outcome, value_with_text(a->arena, item, "outcome", dry_run ? SPAN_NULL : span_of(outcome_word(reply.outcome))));
 }
 
 struct admin_reply admin_bulk(struct admin *a, struct admin_actor who, bool retry,
@@ -229,15 +237,16 @@ struct admin_reply admin_bulk(struct admin *a, struct admin_actor who, bool retr
     bool dry_run = json_bool(json_get(request, "dry_run"));
     struct json_builder *b = json_builder_new(a->arena);
     struct json_node *result = json_new_object(b), *items = json_new_array(b);
-    int64_t matched = 0, applied = 0;
+    int64_t matched = 0, applied = 0, refusals = 0;
     struct followers *known = arena_alloc(a->arena, sizeof(*known));
     for (struct json_iter it = json_iter(json_get(page.value, "items")); json_next(&it);
          matched++) {
         struct admin_reply reply = {0};
-        if (!dry_run) {
+        if (!dry_run || (retry && json_bool(json_get(request, "preview"))))
             reply = apply_to_run(a, who, retry, request, it.value, known);
-            if (reply.error != NULL)
-                return reply;
+        if (reply.error != NULL)
+            return reply;
+        if (!dry_run) {
             bool done = outcome_class(reply.outcome) == CLASS_DONE;
             applied += done;
             a->audit.applied += done;
@@ -245,14 +254,18 @@ struct admin_reply admin_bulk(struct admin *a, struct admin_actor who, bool retr
         }
         struct json_node *item = json_new_copy(b, it.value);
         json_put_text(b, item, "outcome", value_text(reply.value, "outcome"));
-        if (json_get(reply.value, "warning") != NULL)
+        if (value_text(reply.value, "refusal").n > 0) {
+            json_put_copy(b, item, "refusal", json_get(reply.value, "refusal"));
+            refusals++;
+        }
+        if (value_text(reply.value, "warning").n > 0)
             json_put_copy(b, item, "warning", json_get(reply.value, "warning"));
         json_push(b, items, item);
     }
     json_put_bool(b, result, "dry_run", dry_run);
     json_put_integer(b, result, "matched", matched);
     json_put_integer(b, result, "applied", applied);
-    json_put_integer(b, result, "refused", dry_run ? 0 : matched - applied);
+    json_put_integer(b, result, "refused", dry_run ? refusals : matched - applied);
     json_put_node(b, result, "items", items);
     json_put_text(b, result, "next_cursor", value_text(page.value, "next_cursor"));
     return admin_reply(OUTCOME_OK, b, result, SPAN_NULL);

@@ -13,12 +13,13 @@ const NAMED = 5;
 
 /** @param {string} verb @param {Record<string, unknown>} filter @param {AbortSignal} closed @param {(n: number) => void} progress */
 async function preview(verb, filter, closed, progress) {
-  /** @type {(TaskReference & { followed_by?: string, next_follower?: string })[]} */
+  /** @type {(TaskReference & { followed_by?: string, next_follower?: string, refusal?: string })[]} */
   const runs = [];
+  const size = verb === "retry" ? { preview: true, limit: CHUNK } : { limit: 1000 };
   let cursor = null;
   do {
     /** @type {BulkResult} */
-    const page = await post(`/bulk/${verb}`, { filter, dry_run: true, limit: 1000, reason: "Preview", cursor });
+    const page = await post(`/bulk/${verb}`, { filter, dry_run: true, ...size, reason: "Preview", cursor });
     runs.push(...page.items);
     progress(runs.length);
     cursor = page.next_cursor;
@@ -39,7 +40,7 @@ function bulkDialog(verb, selection) {
   // An age would move on while the dialog is open. The IDs have replaced it.
   const lasting = Object.fromEntries(Object.entries(filter).filter(([name]) => !/(since|until)$/.test(name)));
   const text = h("span", { role: "status" }, "Counting…");
-  /** @type {(TaskReference & { followed_by?: string, next_follower?: string })[]} */
+  /** @type {(TaskReference & { followed_by?: string, next_follower?: string, refusal?: string })[]} */
   let runs = [];
   return {
     title: `${capitalize(verb)} runs`,
@@ -51,7 +52,9 @@ function bulkDialog(verb, selection) {
       runs = await preview(verb, filter, closed, (n) => patch(text, `Counting… ${count(n)}`));
       const rule = `Only the latest run of a task is affected, and a child task is ${past} through its parent.`;
       const leftOut = verb === "retry" && !filter.rolled_back ? " Runs that were rolled back are left out." : "";
-      patch(text, [`${plural(runs.length, "run")} will be ${past}. ${rule}${leftOut}`, names(runs)]);
+      const refused = runs.filter((run) => run.refusal);
+      const why = refused.length ? ` Without an option, ${count(refused.length)} will be refused: ${refused[0]?.refusal}.` : "";
+      patch(text, [`${plural(runs.length - refused.length, "run")} will be ${past}.${why} ${rule}${leftOut}`, names(runs)]);
       return runs.length > 0;
     },
     async run(values, { closed }) {

@@ -159,10 +159,29 @@ export function rollbackAction(task, run) {
   });
 }
 
+const DECISION = "decision:";
+
 /** @param {Record<string, unknown>} values */
 function retryRequest({ mode, from, ...values }) {
-  if (mode === "from") return { ...values, from };
-  return mode === "restart" ? values : { ...values, [String(mode)]: true };
+  /** @type {Record<string, string[]>} */
+  const decisions = {};
+  for (const key of Object.keys(values).filter((name) => name.startsWith(DECISION))) {
+    (decisions[String(values[key])] ??= []).push(key.slice(DECISION.length));
+    delete values[key];
+  }
+  return { ...values, ...decisions, ...(mode === "from" ? { from } : mode !== "restart" && { [String(mode)]: true }) };
+}
+
+/** @param {PreviewItem} effect */
+function effectChoice({ name, undoable }) {
+  const choices = {
+    "": "Ask if a new call comes first",
+    reuse: "Reuse it even if its request has changed",
+    ...(undoable && { undo: "Undo it" }),
+    leave: "Leave it, and hold no call",
+  };
+  const options = Object.entries(choices).map(([value, label]) => h("option", { value }, label));
+  return h("label.field", {}, name, h("select", { name: DECISION + name }, options));
 }
 
 export const afterHookChoice = () => checkbox("Allow after a failure hook", "allow_after_hook", "The hook undoes no work that is reused.");
@@ -170,11 +189,13 @@ export const afterHookChoice = () => checkbox("Allow after a failure hook", "all
 /** @param {RetryPreview} preview */
 function retryPreview({ reused, repeated, refusal, warning, resumes }) {
   const item = (/** @type {PreviewItem} */ { name, kind, note }) => [`${name} `, small(`${kind}: ${note}`)];
+  const standing = reused.filter((one) => one.operation_id);
   return [
     refusal && notice("warn", "This retry would be refused now.", `${capitalize(refusal)}.`),
     warning && notice("warn", `${capitalize(warning)}.`),
-    previewList("Reuses", [...(resumes ? ["the last checkpoint"] : []), ...reused.map(item)]),
+    previewList("Reuses", [...(resumes ? ["the last checkpoint"] : []), ...reused.filter((one) => !one.operation_id).map(item)]),
     previewList("Executes or sends again", repeated.map(item)),
+    standing.length > 0 && previewList("Stands after the cut", standing.map(effectChoice)),
   ];
 }
 

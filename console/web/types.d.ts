@@ -155,7 +155,7 @@ interface RollbackCall extends Record<"operation_id" | "task_id" | "step_id" | "
 
 type RollbackSummary = Record<"total" | "undone" | "kept", number> & { calls: RollbackCall[]; earlier_links?: number; unconfirmed?: number };
 type Rollback = RollbackSummary & Record<"by" | "reason" | "ended_at", string | null> & Pick<Run, "waiting">;
-type PreviewItem = Record<"name" | "kind" | "note", string>;
+type PreviewItem = Record<"name" | "kind" | "note", string> & { operation_id?: string; undoable?: boolean };
 type RetryPreview = Record<"reused" | "repeated", PreviewItem[]> &
   Record<"refusal" | "warning" | "resumes", string | null> & { replays: boolean };
 
@@ -198,7 +198,12 @@ type Approval = TaskReference &
     expires_at?: string | null;
     earlier_effects?: EarlierEffect[] | null;
   };
-type EarlierEffect = Pick<Operation, "operation_id" | "step_id" | "tool_name"> & { same_request?: boolean };
+type EarlierEffect = Pick<Operation, "operation_id" | "step_id" | "tool_name"> & {
+  same_request?: boolean;
+  handler?: string;
+  request?: unknown;
+  choices?: string[];
+};
 
 type OperationSummary = TaskReference & Pick<Operation, "operation_id" | "tool_name" | "revision">;
 type UnknownOperation = OperationSummary & {

@@ -121,6 +121,7 @@ static const struct db_param retry_params[] = {
     RETRY(allow_superseded),
     RETRY(followed_by),
     RETRY(allow_after_hook),
+    RETRY(decisions),
 };
 #define RETRIED(member) DB_COLUMN(struct fence_retry_result, member)
 static const struct db_column retry_columns[] = {

@@ -91,6 +91,7 @@ static const struct db_param commit_params[] = {
     COMMIT("listen", listen),
     COMMIT("open_waits", open_waits),
     COMMIT("mailbox", mailbox),
+    COMMIT("notes", notes),
     COMMIT("withdraw", withdraw),
     COMMIT("wait_until", wait_until),
     COMMIT("wait_ms", wait_ms),

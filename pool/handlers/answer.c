@@ -699,14 +699,6 @@ static bool fields_fit(struct reading *r, const struct kind *kind)
     return known_fields(r, r->line, kind->word.p, names, n);
 }
 
-static bool note_tool_steps(struct reading *r)
-{
-    const struct session *s = r->session;
-    if (s->config != NULL && s->config->kind == HANDLER_WORKER)
-        r->d->mailbox.text = undos_note_steps(r->pool->cfg, optional(r->line, "journal"), r->d->mailbox.text, r->arena);
-    return true;
-}
-
 static bool read_decision(struct reading *r)
 {
     struct span word = json_text(json_get(r->line, "decision"));
@@ -720,8 +712,7 @@ static bool read_decision(struct reading *r)
                read_publications(r) && read_flag(r, r->line, "keep", &r->d->keep) &&
                read_texts(r, "detach", &r->d->detach, &r->d->detach_n) && kind->decide(r) &&
                read_listen(r) && read_undos(r) && read_withdraw(r) &&
-               signals_consume(r->session, optional(r->line, "consume"), r->arena, r->d, &r->why) &&
-               note_tool_steps(r);
+               signals_consume(r->session, optional(r->line, "consume"), r->arena, r->d, &r->why);
     }
     struct span near = span_is_null(word) ? SPAN_NULL : nearest_name(word, words, COUNT_OF(words));
     if (span_is_null(near))
@@ -766,12 +757,6 @@ bool answer_read(const struct pool *p, struct session *s, struct arena *arena,
         *ret_why = r.why;
         return false;
     }
-    failure_notes_add(ret, optional(r.line, "journal"), undos_in_sdk_task(s, ret), arena);
-    undos_note_forgotten(s, ret, arena);
-    if (s->config != NULL && s->config->kind == HANDLER_WORKER) {
-        undos_warn_of_cleanup(s, optional(r.line, "journal"));
-        if (p->cfg->n_keys > 0)
-            undos_note_skipped(s, ret, optional(r.line, "journal"), arena);
-    }
+    failure_notes_add(s, ret, optional(r.line, "journal"), arena);
     return true;
 }

@@ -3,6 +3,9 @@
 
 #include <string.h>
 
+#include "pool/handlers/undos_int.h"
+#include "schemas/messages/journal.h"
+
 /* Returns the error of an entry for a step that was not ended on purpose, or NULL. */
 static const struct json_value *unexpected_error(const struct json_value *entry,
                                                  struct arena *arena)
@@ -26,7 +29,8 @@ static const char *failure_class(const struct decision *d, struct arena *arena)
     struct span reason = decision_failure_field(d->output.text, "reason", arena);
     if (span_eq_text(reason, "timeout") || span_eq_text(reason, "process_ended"))
         return "interrupted";
-    if (span_eq_text(reason, "call_failed") || span_eq_text(reason, "child_failed"))
+    if (span_eq_text(reason, "call_failed") || span_eq_text(reason, "child_failed") ||
+        span_eq_text(reason, "step_failed") || span_eq_text(reason, "signal_timeout"))
         return "call";
     return NULL;
 }
@@ -52,27 +56,37 @@ static void add_step(struct notes *n, struct json_node **steps, struct span name
     json_push(n->b, *steps, json_new_text(n->b, name));
 }
 
-void failure_notes_add(struct decision *d, const struct json_value *entries, bool has_undos,
+void failure_notes_add(struct session *s, struct decision *d, const struct json_value *entries,
                        struct arena *arena)
 {
     struct notes n = {.arena = arena};
+    bool has_undos = undos_in_sdk_task(s, d);
+    int64_t step_failures = 0;
+    struct json_node *forgotten = NULL;
+    if (has_undos && !s->prev_run_id.is_null && !s->forgotten_noted) {
+        s->forgotten_noted = true;
+        forgotten = journal_forgotten_undos(s->journal, builder(&n), arena);
+    }
     for (struct json_iter it = json_iter(entries); json_next(&it);) {
         struct span name = json_text(json_get(it.value, "name"));
+        struct span kind = json_text(json_get(it.value, "kind"));
+        step_failures += json_get(it.value, "error") != NULL &&
+                       (span_eq_text(kind, "step") || span_eq_text(kind, "signal"));
         if (name.n > 0 && unexpected_error(it.value, arena) != NULL)
             add_step(&n, &n.failed_steps, name);
-        if (has_undos && name.n > 0 && span_eq_text(json_text(json_get(it.value, "kind")), "step"))
+        if (has_undos && name.n > 0 && span_eq_text(kind, "step"))
             add_step(&n, &n.ended_steps, name);
     }
     const char *failure = failure_class(d, arena);
     bool function_ended = has_undos && (d->finish.n > 0 || !d->retry_ms.is_null);
-    if (n.b == NULL && failure == NULL && !function_ended)
+    if (n.b == NULL && failure == NULL && !function_ended && step_failures == 0)
         return;
     struct json_builder *b = builder(&n);
-    const struct json_value *earlier;
-    struct json_error invalid;
-    CHECK(json_parse(d->mailbox.text.n > 0 ? d->mailbox.text : SPAN_LIT("{}"), NULL, arena,
-                     &earlier, &invalid));
-    struct json_node *notes = json_new_copy(b, earlier);
+    struct json_node *notes = json_new_object(b);
+    if (forgotten != NULL)
+        json_put_node(b, notes, "forgotten_undos", forgotten);
+    if (step_failures > 0)
+        json_put_integer(b, notes, "step_failures", step_failures);
     if (n.failed_steps != NULL)
         json_put_node(b, notes, "failed_steps", n.failed_steps);
     if (n.ended_steps != NULL)
@@ -81,7 +95,7 @@ void failure_notes_add(struct decision *d, const struct json_value *entries, boo
         json_put_bool(b, notes, "function_ended", true);
     if (failure != NULL)
         json_put_text(b, notes, "failure", span_of(failure));
-    d->mailbox.text = json_build(b, notes);
+    d->notes.text = json_build(b, notes);
 }
 
 bool failure_notes_timed_out(const struct json_value *entries, struct arena *arena)

@@ -3,12 +3,11 @@
 #ifndef HOLDFAST_POOL_HANDLERS_FAILURE_NOTES_INT_H
 #define HOLDFAST_POOL_HANDLERS_FAILURE_NOTES_INT_H
 
-#include "pool/run/decision_int.h"
+#include "pool/run/session_int.h"
 #include "schemas/codec/json.h"
 
-/* Adds the fields that note_steps() and note_failure() take to the decision's mailbox, in the
- * arena. `has_undos` is the result of undos_in_sdk_task(). */
-void failure_notes_add(struct decision *d, const struct json_value *entries, bool has_undos,
+/* Sets the decision's notes for apply_notes(), in the arena. The session's holder calls it for every decision. */
+void failure_notes_add(struct session *s, struct decision *d, const struct json_value *entries,
                        struct arena *arena);
 
 /* Whether an attempt of a step has passed its own timeout or that of a library. */

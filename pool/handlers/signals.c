@@ -141,9 +141,11 @@ bool signals_rewind(const struct session *s, struct arena *arena, struct decisio
     struct json_node *mailbox = json_new_object(b);
     if (received > 0)
         json_put_node(b, mailbox, "kept", tally_node(&kept, b, arena));
-    if (!span_is_null(rollback))
-        json_put_text(b, mailbox, "rollback", rollback);
     ret->mailbox.text = json_build(b, mailbox);
+    b = json_builder_new(arena);
+    struct json_node *notes = json_new_object(b);
+    json_put_text(b, notes, "rollback", rollback);
+    ret->notes.text = json_build(b, notes);
     return received > 0 || !span_is_null(rollback);
 }
 

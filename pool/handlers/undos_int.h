@@ -20,26 +20,8 @@ void undos_register(struct fence_intent *undo, struct undo_position position, st
 /* Removes the compensation from a call's declaration, because a registered undo replaces it. */
 void undos_drop_declared(struct fence_intent *call, struct arena *arena);
 
-/* Returns `mailbox` (may be null) with "tool_steps", if these journal entries have steps that are
- * named after a tool. The database cannot read an encrypted journal. */
-struct span undos_note_steps(const struct config *cfg, const struct json_value *entries,
-                             struct span mailbox, struct arena *arena);
-
 /* Whether the session is of an SDK task that has registered an undo, at the latest in `d`.
  * The session's holder calls it for every decision. */
 bool undos_in_sdk_task(struct session *s, const struct decision *d);
-
-/* Adds "forgotten_undos" to the mailbox of a session's first decision, if its run is a retry that
- * has forgotten work with an undo. Call undos_in_sdk_task() first. */
-void undos_note_forgotten(struct session *s, struct decision *d, struct arena *arena);
-
-/* Adds "skips_work" to the mailbox of an SDK retry's decision, whose journal has these entries.
- * The database needs it if it cannot read the journal. */
-void undos_note_skipped(struct session *s, struct decision *d, const struct json_value *entries,
-                        struct arena *arena);
-
-/* For an SDK task with undos or rollback_on: logs work in a decision's journal entries that follows
- * a failure and has no undo. Call undos_in_sdk_task() first. */
-void undos_warn_of_cleanup(struct session *s, const struct json_value *entries);
 
 #endif

@@ -77,6 +77,7 @@ void commit_prepare(struct commit_request *request)
     add_texts(&t, d->detach, d->detach_n);
     add_texts(&t, d->consume, d->consume_n);
     add_field(&t, d->mailbox.text);
+    add_field(&t, d->notes.text);
     struct digest digest = digest_bytes(text_span(&t));
     memcpy(request->digest.text, digest.text, sizeof(digest.text));
     /* Stored with every write, and only detects a commit_id reused by mistake: 64 bits suffice. */
@@ -162,6 +163,7 @@ static struct fence_commit_item item_of(const struct commit_request *r)
         .listen = d->listen,
         .open_waits = d->open_waits,
         .mailbox = d->mailbox,
+        .notes = d->notes,
         .withdraw = d->withdraw,
         .wait_until = d->wait_until,
         .wait_ms = d->wait_ms,

@@ -38,7 +38,7 @@ struct decision {
     size_t detach_n;
     struct span *consume;
     size_t consume_n;
-    struct json_span mailbox; /* p_mailbox of commit_step() */
+    struct json_span mailbox, notes; /* p_mailbox and p_notes of commit_step() */
 };
 
 static inline struct decision decision_empty(const char *word)

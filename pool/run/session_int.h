@@ -70,8 +70,7 @@ struct session {
     bool reserved;      /* counted against the capacity of its handler */
     bool traced;        /* the span of its step has ended */
     struct commit_request commit;
-    bool action_failed, undos_checked, has_undos, forgotten_noted; /* see pool/handlers/undos_int.h */
-    struct skipped_work *skipped; /* owned; see undos_note_skipped() */
+    bool undos_checked, has_undos, forgotten_noted; /* see pool/handlers/undos_int.h */
     bool no_build; /* no other live build can take the run */
     struct history *history; /* NULL unless the history was loaded separately */
     void *pool;             /* for callbacks */

@@ -12,7 +12,6 @@
 #include "pool/handlers/failure_notes_int.h"
 #include "pool/handlers/handler_int.h"
 #include "pool/handlers/signals_int.h"
-#include "pool/handlers/undos_int.h"
 #include "pool/run/calls_int.h"
 #include "pool/run/continuation_int.h"
 #include "pool/run/followups_int.h"
@@ -205,7 +204,7 @@ static void fail_attempt(struct pool *p, struct session *s, struct span failure)
     d.by_pool = true;
     struct span why;
     CHECK(signals_consume(s, NULL, s->step, &d, &why));
-    failure_notes_add(&d, NULL, undos_in_sdk_task(s, &d), s->step);
+    failure_notes_add(s, &d, NULL, s->step);
     log_event(LOG_WARN, "step.failed", LOG_UUID("run_id", s->run_id), LOG_SPAN("task_id", s->task),
               LOG_SPAN("handler", s->handler), LOG_SPAN("owner", s->owner),
               LOG_INT("epoch", s->epoch), LOG_INT("failures", s->failures + 1),

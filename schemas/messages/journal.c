@@ -256,40 +256,27 @@ static void apply_reset(struct walk *w)
     w->reset = NULL;
 }
 
-/* The ledger cannot see what a step or message did. One that followed a failure may have undone
- * earlier work, so a retry must not both forget it and build on that work. */
-static void find_skipped_cleanup(struct walk *w, struct names standing)
+/* A notice undoes and replaces nothing, so the failures that only notices followed are tried again. */
+static void forget_reported_failures(struct walk *w, struct names notices)
 {
-    struct names undoable = {arena_array(w->arena, w->n + 1, sizeof(*undoable.v)), 0};
-    for (const struct journal_entry *e = w->entries; e < w->entries + w->n; e++)
-        if (is_kind(e->value, "undo"))
-            undoable.v[undoable.n++] = json_text(json_get(e->value, "value"));
-    qsort(undoable.v, undoable.n, sizeof(*undoable.v), compare);
-    struct span kept = SPAN_NULL, failed = SPAN_NULL;
-    for (const struct journal_entry *e = w->entries; e < w->entries + w->n; e++) {
-        bool is_work = span_starts_with(e->name, SPAN_LIT("$publish:")) ||
-                       is_type(e->value, "response") ||
-                       (is_success(e->value) && is_kind(e->value, "step") && e->name.p[0] != '$');
-        is_work &= !has(undoable, e->name);
-        if (is_work && !e->kept && !span_is_null(failed)) {
-            w->stop = (struct retry_stop){
-                "skipped_cleanup", failed,
-                span_of(arena_printf(
-                    w->arena,
-                    "a plain retry stops here, because \"%.*s\" followed the failure of \"%.*s\" "
-                    "and may have "
-                    "undone earlier work such as \"%.*s\". Retry --from the first step that it "
-                    "undid, with "
-                    "--fresh if it undid a call, or --from \"%.*s\" if it undid nothing",
-                    SPAN_ARG(e->name), SPAN_ARG(failed), SPAN_ARG(kept), SPAN_ARG(failed)))};
-            return;
-        }
-        if (span_is_null(failed) && ((is_work && e->kept) || has(standing, e->name)))
-            kept = e->name;
-        else if (!span_is_null(kept) && !e->kept && is_type(e->value, "done") &&
-                 !is_success(e->value))
-            failed = e->name;
+    size_t cut = w->n;
+    bool reported = false;
+    for (size_t i = w->n; i-- > 0;) {
+        const struct json_value *entry = w->entries[i].value;
+        if (has(notices, w->entries[i].name))
+            reported |= is_type(entry, "start");
+        else if (is_type(entry, "done") && !is_success(entry))
+            cut = reported ? i : cut;
+        else if (is_type(entry, "response") || is_type(entry, "lost") || is_kind(entry, "step") ||
+                 (is_type(entry, "start") && !is_kind(entry, "event") && !is_kind(entry, "value")))
+            break;
     }
+    struct names names = {arena_array(w->arena, w->n + 1, sizeof(*names.v)), 0};
+    for (const struct journal_entry *e = w->entries + cut; e < w->entries + w->n; e++)
+        if (is_inheritable(e->value) && !is_success(e->value))
+            names.v[names.n++] = e->name;
+    qsort(names.v, names.n, sizeof(*names.v), compare);
+    forget(w, names);
 }
 
 /* A step has no request to compare, so it cannot be adopted once the work before it is repeated.
@@ -372,16 +359,15 @@ static bool read_row(struct walk *w, const struct json_value *row)
                 rewind_to_signal(w, json_text(json_get(it.value, "signal")), nth);
             if (json_bool(json_get(it.value, "interrupted")))
                 forget_last_failures(w);
+            forget_reported_failures(w, names_of(json_get(it.value, "notices"), w->arena));
             if (json_is(json_get(it.value, "unguard"), JSON_STRING))
                 unguard(w, json_text(json_get(it.value, "unguard")));
             if (json_get(it.value, "undone") != NULL)
                 w->requested = it.value;
             rewind_to_undone(w); /* also if this rewind has forgotten a request */
             forget_undos_of_forgotten_steps(w);
-            if (json_get(it.value, "standing") != NULL) {
+            if (json_get(it.value, "standing") != NULL)
                 find_standing_step(w, names_of(json_get(it.value, "standing_steps"), w->arena));
-                find_skipped_cleanup(w, names_of(json_get(it.value, "standing"), w->arena));
-            }
             if (json_bool(json_get(it.value, "chosen")))
                 w->stop = (struct retry_stop){0};
         } else if (!span_is_null(name)) {

@@ -7,9 +7,9 @@
  * it follows a patch that was rolled back. With "signal": NAME and "nth": N, it rewinds to the wait
  * that received that signal. With "undone": [...], it rewinds to the earliest of those actions, but
  * not past a rollback request that is in "followed" or precedes a step that was not undone.
- * A task with undos gets "standing": [...], its calls whose effect remains. Its retry must not skip
- * cleanup or repeat a step whose undo is unsent or in "standing_steps", unless a later
- * rewind has "chosen": true.
+ * With "notices": [...], it forgets the failures after which only those calls began.
+ * A task with undos gets "standing". Its retry must not repeat a step whose undo is unsent or in
+ * "standing_steps", unless a later rewind has "chosen": true.
  * Results live in the arena. Threads: any. */
 #ifndef HOLDFAST_SCHEMAS_MESSAGES_JOURNAL_H
 #define HOLDFAST_SCHEMAS_MESSAGES_JOURNAL_H

@@ -186,13 +186,13 @@ describe("incidents", () => {
     stack.command(["bulk", "retry", "--tenant", "held", "--reason", "fixed"]);
     await count("/approvals?tenant=held", 2);
     await open("/approvals?tenant=held&task=same", "Approvals");
-    await see("may repeat an effect or undo of an earlier run");
+    await see("an effect of an earlier run stands");
     await inspect(page, "held");
-    await press("Adopt");
+    await press("Reuse");
     await page.getByLabel("charge").check();
     await confirm();
     await open("/approvals?tenant=held&task=other", "Approvals");
-    await press("Send anyway");
+    await press("Send as well");
     await confirm();
     await count("/runs?status=succeeded&tenant=held", 2);
     assert.equal((await stack.api("/tasks/same?tenant=held")).runs[0].operations[0].attempts, 0);

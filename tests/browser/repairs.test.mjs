@@ -111,7 +111,7 @@ describe("repairs", () => {
     await page.getByLabel("Repeat everything").check();
     await see("its effect happens twice", `dialog ${section("Executes or sends again")}`);
     await page.getByLabel("From a step").check();
-    await page.locator("dialog select").selectOption("street");
+    await page.locator("dialog select[name=from]").selectOption("street");
     await see("before", `dialog ${section("Reuses")}`);
     await see("street", `dialog ${section("Executes or sends again")}`);
     await inspect(page, "retry-from");

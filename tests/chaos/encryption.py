@@ -18,7 +18,7 @@ COLUMNS = (
         "run_journal",
         "entries",
         "jsonb_path_exists(entries, 'strict $ ? (@.size() == 1)') and (entries -> 0) - "
-        "'{steps,unguard,signal,nth,interrupted,undone,followed,standing,standing_steps,chosen}'::text[] "
+        "'{steps,unguard,signal,nth,interrupted,undone,followed,standing,standing_steps,chosen,notices}'::text[] "
         "is not distinct from jsonb_build_object('type', 'rewind')",
     ),
     ("tool_operations", "request_body", "false"),

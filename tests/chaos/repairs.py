@@ -55,6 +55,9 @@ def decide_held_calls(db):
         same = [one["operation_id"] for one in held["earlier_effects"] if one["same_request"]]
         query = {"operation": held["operation_id"], "digest": held["request_digest"], "by": "chaos", "reason": "chaos"}
         query |= {"decision": "adopted", "from": same[0]} if same else {"decision": "approved", "anyway": True}
+        undoable = [one["operation_id"] for one in held["earlier_effects"] if "undo" in one["choices"]]
+        if undoable and held["run_id"][-1] in "0123":  # a quarter of the runs
+            query |= {"decision": "undo", "from": undoable[0]}
         db.call("admin_decide_approval", p_query=(Jsonb(query), "jsonb"))
 
 

@@ -50,7 +50,8 @@ ATTEMPTS = (
         "a retry adopts a charge that its hook has refunded",
         "a_retry_does_not_build_on_work_that_a_hook_may_undo",
         "retry",
-        " OR b.hooked IS NOT NULL",
+        "@schema@.hook_refusal(r.run_id, v_resume)",
+        "NULL",
     ),
     guard(
         "hook_loop",

@@ -61,7 +61,7 @@ RETENTION = (
     guard("erase_task_lock", "a concurrent retry keeps a copy of the input", "an_erasure_waits_for_a_retry",
           "erase_task", "k.task_id FOR NO KEY UPDATE", "k.task_id"),
     guard("erase_retry", "a task runs without its input", ERASED,
-          "retry", "@schema@.is_erased(b.run_id)", "false"),
+          "retry", "@schema@.is_erased(r.run_id)", "false"),
     guard("erase_compensate", "a compensation is built from erased values", ERASED,
           "compensate", "@schema@.is_erased(o.run_id)", "false"),
 )  # fmt: skip

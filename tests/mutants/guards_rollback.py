@@ -34,7 +34,7 @@ ROLLBACK = (
           "'holdfast.task'"),
     guard("rollback_retry", "a retry adopts an effect that is about to be undone",
           "a_retry_waits_for_the_end_and_adopts_only_what_remains",
-          "retry", "WHEN b.rolling_back THEN", "WHEN false THEN"),
+          "retry", "@schema@.rolling_back(r.run_id)", "false"),
     guard("rollback_child_gone", "a retried parent adopts the result of an undone child", CHILD,
           "rollback", "SET undo = 'compensate', undo_state = 'gone'", "SET undo = NULL"),
     guard("rollback_child_attach", "a retried parent attaches to an undone child", CHILD,

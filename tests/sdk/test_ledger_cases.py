@@ -1,7 +1,6 @@
 """A pod and the test runner of every SDK must agree with one table of ledger cases."""
 
 import itertools
-import json
 import os
 import re
 
@@ -10,17 +9,8 @@ import pytest
 from tests.sdk.cluster import ROOT
 from tests.sdk.languages import LANGUAGES
 from tests.sdk.programs.ledger_cases import (
-    BARE_CHARGE,
     CASES,
-    CHARGE,
-    CLEANUP,
     DEPLOYS,
-    FAILED,
-    MAIL,
-    NO_MAIL,
-    PACK,
-    QUOTE,
-    REFUNDED,
     RELEASED,
     RESERVE,
     UNDONE,
@@ -28,7 +18,7 @@ from tests.sdk.programs.ledger_cases import (
 )
 from tests.sdk.programs.long_names import with_long_names
 from tests.sdk.programs.operators import in_runner, on_pod
-from tests.sdk.programs.recovery import DECLARATIONS, FAIL, call, deploy, hook, log_of, seq, step, summary, wait
+from tests.sdk.programs.recovery import DECLARATIONS, FAIL, call, deploy, log_of, seq, step, wait
 from tests.sdk.programs.turns import take_turns
 
 pytestmark = pytest.mark.timeout(600)
@@ -55,30 +45,11 @@ def test_the_runner_agrees(request, language, tmp_path):
 def test_a_pod_agrees(request, language, tmp_path):
     with on_pod(request, language, tmp_path) as operator:
         check_table(operator)
-        warned = {event["task_id"]: event["step"] for event in operator.cluster.pods[0].events("rollback.own_cleanup")}
-        assert {"notify", "alert"} <= set(warned.values())
-        assert not {"a-fallback-with-an-undo-is-no-cleanup", "a-function-rolls-back-and-continues"} & set(warned)
 
 
 def encrypted(folder):
     (folder / "key").write_text(os.urandom(32).hex())
     return {"key.k1.file": folder / "key", "encryption.write_key": "k1"}
-
-
-@pytest.mark.parametrize("live_ms", [0, 300])
-def test_encryption_does_not_change_which_added_undos_wait(request, live_ms, tmp_path):
-    calls = [call(f"mail{n}", "mail") for n in range(20)]  # later leases load only the changes
-    names = " ".join(one["name"] for one in calls)
-    first = Turn("start plain", FAILED, "charge quote pack", [BARE_CHARGE, QUOTE, PACK, FAIL])
-    cases = {name: turns for name, turns in DEPLOYS.items() if turns[1].command.startswith("retry")} | {
-        "repeated": [
-            first,
-            Turn("retry quote", UNDONE, f"quote {names} pack {REFUNDED}", [CHARGE, QUOTE, *calls, PACK, FAIL]),
-        ],
-        "left out": [first, Turn("retry quote", FAILED, f"quote {names}", [CHARGE, QUOTE, *calls, FAIL])],
-    }
-    with on_pod(request, "python", tmp_path, encrypted(tmp_path) | {"pool.live_ms": live_ms}) as operator:
-        take_turns(operator, cases)
 
 
 @pytest.mark.full
@@ -90,6 +61,7 @@ def test_a_pod_agrees_with_long_names_encryption_and_live_runs(request, tmp_path
 
 
 @pytest.mark.parametrize("language", LANGUAGES)
+@pytest.mark.full
 def test_a_pod_agrees_across_deploys(request, language, tmp_path):
     with on_pod(request, language, tmp_path) as operator:
         take_turns(operator, DEPLOYS, operator.replace_pod)
@@ -101,44 +73,24 @@ def test_a_pod_agrees_across_deploys(request, language, tmp_path):
         assert 'recorded call "charge" now has no undo' in refusal.failure["detail"]
 
 
-@pytest.mark.parametrize("encrypts", [False, True])
-def test_a_new_hook_does_not_repeat_the_cleanup_of_an_earlier_run(request, encrypts, tmp_path):
-    cases = {  # the old and the new code, the retry, and whether the hook executes
-        "moved": (CLEANUP, MAIL, "retry mail", False),
-        "diverged": (CLEANUP, MAIL, "retry", False),
-        "refused": (MAIL, MAIL, "retry", True),
-        "gave-up": (FAIL, FAIL, "retry", True),
-    }
-    with on_pod(request, "python", tmp_path, encrypted(tmp_path) if encrypts else {}) as pod:
-        for case, (old, _, _, _) in cases.items():
-            deploy(tmp_path, case, seq(BARE_CHARGE, old), NO_MAIL)
-        pod.act(dict.fromkeys(cases, "start plain"))
-        tasks = DECLARATIONS["tasks"] | {"plain": {"on_failure": "hook"}}
-        (tmp_path / "declarations.json").write_text(json.dumps(DECLARATIONS | {"tasks": tasks}))
-        pod.replace_pod()
-        for case, (_, new, command, executes) in cases.items():
-            deploy(tmp_path, case, seq(hook(PACK), BARE_CHARGE, new), NO_MAIL)
-            task = "failure:" + pod.act({case: command})[case]["run_id"]
-            assert summary(pod.state(task)) == ("succeeded" if executes else "failed earlier_cleanup"), case
-            assert [line["name"] for line in log_of(tmp_path, case)].count("pack") == 1
-            assert summary(pod.act({task: "retry"})[task]) == "succeeded"
-            assert [line["name"] for line in log_of(tmp_path, case)].count("pack") == 2 - executes
-
-
+@pytest.mark.full
 def test_an_operator_learns_why_an_undo_waits_and_sends_it(request, tmp_path):
     with on_pod(request, "python", tmp_path) as operator:
-        take_turns(operator, {"order": DEPLOYS["an added undo waits if the retry forgets a cleanup step"][:2]})
+        take_turns(
+            operator, {"order": CASES["another request to an undo's tool after a failed call needs an operator"]}
+        )
         shown = " ".join(operator.cli("show", "order").stdout.split())
-        assert '"pack" may have undone' in shown and "holdfast op compensate" in shown
+        assert "called undo itself" in shown and "holdfast op compensate" in shown
         undo = re.search(r"Operation (\S+) could not be undone", shown)[1]
         sent = operator.cli("op", "compensate", undo, "--reason", "the charge stands")
         assert sent.returncode == 0, sent.stderr
         operator.act({})
         assert operator.state("order")["rolled_back"]
-        assert [line["name"] for line in log_of(tmp_path, "order")][4:] == ["charge.undo.compensate"]
+        assert [line["name"] for line in log_of(tmp_path, "order")][3:] == ["charge.undo.compensate"]
 
 
 @pytest.mark.parametrize("language", LANGUAGES)
+@pytest.mark.full_except("python")
 def test_the_runner_repeats_an_undo_beyond_the_attempts_of_its_tool(request, language, tmp_path):
     tools = DECLARATIONS["tools"] | {"undo": {"capability": "safe_to_repeat", "max_attempts": 1}}
     turn = Turn("start plain", UNDONE, f"reserve {RELEASED} {RELEASED}", [RESERVE, FAIL], {RELEASED: "lost_once"})
@@ -159,6 +111,7 @@ REFUSED = {
 
 
 @pytest.mark.parametrize("language", LANGUAGES)
+@pytest.mark.full_except("python")
 def test_the_runner_names_an_option_that_it_does_not_model(request, language, tmp_path):
     declarations = {kind: {option: {} for option in REFUSED} for kind in ("tasks", "tools")}
     for option, (kind, others, _, _) in REFUSED.items():

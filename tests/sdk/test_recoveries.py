@@ -6,7 +6,7 @@ import pytest
 
 from tests.sdk.languages import LANGUAGES
 from tests.sdk.programs.operators import on_pod
-from tests.sdk.programs.recovery import ROLLBACK, attempt, call, child, deploy, log_of, nodes, seq, step
+from tests.sdk.programs.recovery import FAIL, ROLLBACK, attempt, call, child, deploy, log_of, nodes, seq, step
 
 pytestmark = pytest.mark.timeout(1800)
 
@@ -20,11 +20,15 @@ class Saga:
         self.deploy()
 
     def part(self, value):
-        name, kind = f"e{value}", self.rng.choice(["pay", "pay", "mail", "undo", "step", "fallback"])
+        name, kind = f"e{value}", self.rng.choice(["pay", "pay", "mail", "undo", "step", "fallback", "provider", "reported"])
         if kind == "step":
             return step(name, value, undo=True)
         if kind == "fallback":
             return attempt(call(name, "mail", value), ROLLBACK, call(f"{name}b", "mail", value))
+        if kind == "provider":
+            return attempt(call(name, "pay", value), call(f"{name}b", "book", value))
+        if kind == "reported":
+            return attempt(call(name, "pay", value), call(f"alert{value}", "notify"), FAIL)
         return call(name, "book" if kind == "undo" else kind, value, undo=kind == "undo")
 
     def deploy(self):
@@ -51,6 +55,9 @@ class Saga:
             # A child keeps its "c": it cannot adopt a call, so it is approved and its own call adopts.
             number = path.split("/")[-1].strip("ebx")
             same = [rival for rival in kind.split()[2:] if rival.split("/")[2].strip("ebx") == number]
+            tools = {o.operation_id: o.tool_name for _, o in self.pod.family(self.case)}
+            if same and tools[same[0]] in ("pay", "book") and self.rng.random() < 0.4:
+                return f"undo {path} {same[0]}"
             return f"adopt {path} {same[0]}" if same else f"approve {path}"
         command = self.rng.choice(["retry", "retry", "retry first", "retry first", "rollback"])
         if command == "retry first":
@@ -62,7 +69,7 @@ class Saga:
         """Returns the keys of the calls that stand, and how many executions of steps do."""
         calls, steps = {}, []
         for line in log_of(self.pod.folder, self.case):
-            if line["fault"] == "rejected" or line["name"] == "first":
+            if line["fault"] == "rejected" or line["name"].startswith(("first", "alert")):
                 continue
             if not (request := line.get("request")):
                 steps.append(int(line["name"].strip("ex")))

@@ -184,8 +184,8 @@ def test_a_retry_from_a_step_executes_it_again_and_pays_once(site):
 
     file(site, "address").write_text("other")
     on(site, "retry", "street", "--from", "street")
-    until(site, "street", "r.status = 'failed'")
-    assert "intent_conflict" in on(site, "show", "street")
+    until(site, "street", "r.task_id IN (SELECT task_id FROM @schema@.pending_approvals WHERE held)")
+    on(site, "cancel", "street")
     assert effects(site, "street") == ["do pay", "do fee", "do right"]
 
 

@@ -55,6 +55,10 @@ async def mailing(ctx):
     await ctx.step("depot", depot, ctx)
 
 @app.task
+async def stepless(ctx):
+    depot(ctx)
+
+@app.task
 async def guarded(ctx):
     await ctx.call("charge", charge)
     if not is_fixed(ctx) and ctx.patched("points"):
@@ -149,7 +153,7 @@ def test_a_renamed_call_adopts_the_earlier_charge(site, way):
     assert (earlier["step_id"], earlier["same_request"]) == ("charge", True)
     assert f"held for  {earlier['operation_id']} (the same request)" in cli(site, "approval", "list").stdout
     assert "1 of these calls are held" in cli(site, "bulk", "approve", "--dry-run").stderr
-    assert "may repeat" in cli(site, "show", way).stdout
+    assert "has not reused it" in cli(site, "show", way).stdout
     if way == "cli":
         words = "--from", earlier["operation_id"], "--digest", held["request_digest"], "--reason", "renamed"
         cli(site, "approval", "adopt", held["operation_id"], *words)
@@ -174,13 +178,36 @@ def test_a_call_that_is_sent_anyway_leaves_the_earlier_charge_over(site):
     assert effects(site, "twice") == ["charge", "charge"]
     assert f"has not adopted\n    {earlier} (tool charge)" in cli(site, "show", "twice").stdout
     preview = cli(site, "retry", "twice", "--from", "name", "--dry-run").stdout
-    assert "under another name it is held" in preview
+    assert "--undo payment or --leave payment" in preview
+
+
+def test_one_decision_covers_a_bulk_retry(site):
+    choices = {"reuse": ("payment=charge", []), "undo": ("charge", ["refund", "charge"]), "leave": ("*", ["charge"])}
+    fail(site, "order", *(f"{choice}-{n}" for choice in choices for n in (1, 2)))
+    fail(site, "stepless", "undo-3")
+    assert "names no effect" in cli(site, "retry", "undo-1", "--undo", "charge", code=2).stderr
+    for choice, (name, more) in choices.items():
+        words = "bulk", "retry", "--search", f"{choice}-", "--from", "name", "--reason", "fixed"
+        preview = cli(site, *words, "--dry-run")
+        assert preview.stdout.count('"charge" stands after the cut') == 2
+        assert preview.stderr.endswith("2 would be retried" + ", 1 refused" * (choice == "undo") + "\n")
+        cli(site, *words, f"--{choice}", name, code=int(choice == "undo"))
+        for task in (f"{choice}-1", f"{choice}-2"):
+            until(site, task, "r.status = 'succeeded'")
+            assert effects(site, task) == ["charge", *more]
+    cli(site, "retry", "undo-3")
+    held = hold(site, "undone-later")
+    assert post(site, held, "undo-earlier", **{"from": held["earlier_effects"][0]["operation_id"]}) == 200
+    until(site, "undone-later", "r.status = 'succeeded'")
+    assert effects(site, "undone-later") == ["charge", "refund", "charge"]
 
 
 @pytest.mark.full
 def test_a_bulk_approval_sends_held_calls_unless_the_request_is_the_same(site):
     for task in ("other", "same"):
         hold(site, task, "mailing")
+    shown = cli(site, "approval", "list", "--task", "other").stdout
+    assert '{"text":"sorry"}' in shown and '{"text":"receipt"}' in shown and "approval undo" not in shown
     assert "needs --tool" in cli(site, "bulk", "approve", "--anyway", "--dry-run", code=2).stderr
     words = "bulk", "approve", "--tool", "mail", "--reason", "receipts"
     preview = cli(site, *words, "--anyway", "--dry-run").stderr

@@ -91,12 +91,11 @@ def test_a_retry_does_not_forget_a_step_that_responded_to_the_failure(shop):
 
 
 @pytest.mark.parametrize("shop", ["python"], indirect=True)
-def test_a_retry_from_a_step_warns_of_the_response_that_it_forgets(shop):
+def test_a_retry_that_tries_nothing_again_names_the_command_that_would(shop):
     shop.begin("warned", "manual", "refuse-ship")
     shop.until("warned", "r.status = 'failed'")
-    assert 'responded to the failure of "ship"' in run(*shop.command("retry", "warned", "--dry-run"))
+    assert 'holdfast retry --from "ship"' in run(*shop.command("retry", "warned", "--dry-run"))
     assert "warning" not in run(*shop.command("retry", "warned", "--from", "reserve", "--dry-run"))
-    assert '"release" followed the failure of "ship"' in run(*shop.command("retry", "warned", "--from", "ship"))
 
 
 @pytest.mark.parametrize("shop", ["python"], indirect=True)

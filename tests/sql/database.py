@@ -45,7 +45,7 @@ RETRY_ITEM = {name: SUBMIT_ITEM[name] for name in ("tenant", "task", "key", "own
                                                    "allow_unsettled", "traceparent", "tracestate", "reason")} | {
     "allow_superseded": ("p_allow_superseded", "boolean"), "followed_by": ("p_followed_by", "uuid"),
     "new_run_id": ("p_new_run_id", "uuid"), "fresh": ("p_fresh", "boolean"), "resume": ("p_resume", "boolean"),
-    "from_step": ("p_from", "text"), "allow_after_hook": ("p_allow_after_hook", "boolean")}
+    "from_step": ("p_from", "text"), "allow_after_hook": ("p_allow_after_hook", "boolean"), "decisions": ("p_decisions", "jsonb")}
 CLAIM_ITEM = {"operation_id": ("p_operation_ids", "text"), "owner": ("p_owners", "text"),
               "revision": ("p_revisions", "bigint"), "attempt": ("p_attempts", "integer"), "evidence": ("p_evidence", "jsonb")}
 OPEN_ITEM = CLAIM_ITEM | {"retry_ms": ("p_retry_ms", "bigint")}
@@ -167,6 +167,8 @@ class Database:
             plain.append({"commit_id": uuid.uuid4(), "digest": "d"} | item)
         stay = [item.pop("stay", None) for item in plain]
         mailbox = [wrap(item.pop("mailbox", None), "jsonb") for item in plain]
+        notes = [wrap(item.pop("notes", None), "jsonb") for item in plain]
+        notes = {"p_notes": (notes, "jsonb[]")} if any(notes) else {}
         listen = [item.pop("listen", None) for item in plain]
         open_waits = [wrap(item.pop("open_waits", None), "jsonb") for item in plain]
         withdraw = [item.pop("withdraw", None) for item in plain]
@@ -189,7 +191,7 @@ class Database:
             parameters["p_open_waits"] = (open_waits, "jsonb[]")
         return self.call("commit_step", **parameters, **continuation, p_dispatcher=(dispatcher, "text"),
                          p_stay=(stay, "boolean[]"), p_listen=(listen, "text[]"), p_mailbox=(mailbox, "jsonb[]"),
-                         p_withdraw=(withdraw, "text[]"),
+                         p_withdraw=(withdraw, "text[]"), **notes,
                          p_i_claim_ms=(claim_ms, "bigint[]"))
 
     def dispatch(self, owner, *operation_ids, token=None, ttl_ms=60000, limit=10, tools=None, verb="claim_operations"):

@@ -1,4 +1,4 @@
-// holdfast approval list|approve|adopt|deny|lift, and bulk approve|deny
+// holdfast approval list|approve|adopt|undo|deny|lift, and bulk approve|deny
 #include "admin/approval.h"
 
 #include <stdlib.h>
@@ -10,6 +10,43 @@
 #include "cli/terminal.h"
 
 enum { BULK_MAX = 10000 };
+
+static void print_choice(const char *meaning, const char *verb, const char *options, const struct json_value *call, struct arena *arena)
+{
+    printf("    %s:\n      holdfast approval %s %s%s --digest %s --reason ...\n", meaning, verb,
+           field_line(call, "operation_id", arena), options, field_line(call, "request_digest", arena));
+}
+
+// Returns whether the effect can be left; otherwise it is being undone.
+static bool print_earlier_effect(const struct json_value *effect, const struct json_value *call, struct arena *arena)
+{
+    const char *id = field_line(effect, "operation_id", arena), *from = arena_printf(arena, " --from %s", id);
+    const struct json_value *choices = json_get(effect, "choices");
+    bool is_child = *field_text(effect, "handler") != '\0';
+    printf("  held for  %s (%s request)\n    %-7s %s\n", id, json_bool(json_get(effect, "same_request")) ? "the same" : "another",
+           is_child ? "child" : "tool", field_line(effect, is_child ? "handler" : "tool_name", arena));
+    if (json_get(effect, "request") != NULL)
+        printf("    request %s\n", json_write(json_get(effect, "request"), arena).p);
+    for (struct json_iter it = json_iter(choices); json_next(&it);)
+        if (span_eq_text(json_text(it.value), "reuse"))
+            print_choice("If it has done the work of this call, reuse its result", "adopt", from, call, arena);
+        else if (span_eq_text(json_text(it.value), "undo"))
+            print_choice("If it must not stay, undo it; the call is sent afterwards", "undo", from, call, arena);
+    if (json_count(choices) == 0)
+        puts("    It is being undone. If that has failed, use holdfast op undone.");
+    return json_count(choices) > 0;
+}
+
+static void print_hold(const struct json_value *call, struct arena *arena)
+{
+    bool can_send = true;
+    for (struct json_iter it = json_iter(json_get(call, "earlier_effects")); json_next(&it);)
+        can_send &= print_earlier_effect(it.value, call, arena);
+    puts("  otherwise");
+    if (can_send)
+        print_choice("To leave what stands and send this call as well", "approve", " --leave-earlier", call, arena);
+    print_choice("To fail this call, as when an effect above refunded work that it needs", "deny", "", call, arena);
+}
 
 static void print_approval(const struct invocation *inv, const struct json_value *item, long index)
 {
@@ -24,15 +61,10 @@ static void print_approval(const struct invocation *inv, const struct json_value
     printf(" (UTC)\n  request   %s\n  digest    %s\n",
            json_write(json_get(item, "request"), arena).p,
            field_line(item, "request_digest", arena));
-    for (struct json_iter it = json_iter(json_get(item, "earlier_effects")); json_next(&it);)
-        printf("  %-9s %s (%s request)\n", it.index == 0 ? "held for" : "",
-               field_line(it.value, "operation_id", arena),
-               json_bool(json_get(it.value, "same_request")) ? "the same" : "another");
+    if (*field_text(item, "handler") != '\0')
+        printf("  child     %s\n", field_line(item, "handler", arena));
     if (json_is(json_get(item, "earlier_effects"), JSON_ARRAY))
-        puts("  It may repeat an effect of an earlier run: adopt --from that, approve --anyway, or "
-             "deny.\n  Approve an unrelated call, such as another email. If that effect undid "
-             "earlier work, as a\n  refund does, cancel the task, which sends its undos, and "
-             "retry with --fresh.");
+        print_hold(item, arena);
     if (json_bool(json_get(item, "may_have_been_sent")))
         puts("  It may have been approved and sent before a failover; see holdfast op show.");
 }
@@ -78,6 +110,11 @@ static int finish(const struct invocation *inv, struct admin_reply reply, const 
 static int decide(struct invocation *inv, enum approval_decision decision, const char *if_done)
 {
     struct admin a CLEANUP(admin_close) = {0};
+    bool names_effect = decision == DECIDE_ADOPT || decision == DECIDE_UNDO;
+    if (names_effect && invocation_value(inv, "from") == NULL)
+        return say_usage(
+            inv,
+            "--from is missing: pass the earlier operation that holdfast approval list printed");
     const char *digest = invocation_value(inv, "digest");
     if (digest == NULL)
         return say_usage(inv, "--digest is missing: pass the digest that holdfast approval list "
@@ -87,7 +124,7 @@ static int decide(struct invocation *inv, enum approval_decision decision, const
     struct span operation = span_of(invocation_argument(inv, 0));
     const struct json_value *request =
         value_with_text(a.arena, NULL, "request_digest", span_of(digest));
-    if (decision == DECIDE_ADOPT)
+    if (names_effect)
         request = value_with_text(a.arena, request, "from", span_of(invocation_value(inv, "from")));
     if (invocation_flag(inv, "anyway"))
         request = value_with_true(a.arena, request, "anyway");
@@ -103,11 +140,12 @@ int command_approval_approve(struct invocation *inv)
 
 int command_approval_adopt(struct invocation *inv)
 {
-    if (invocation_value(inv, "from") == NULL)
-        return say_usage(
-            inv,
-            "--from is missing: pass the earlier operation that holdfast approval list printed");
     return decide(inv, DECIDE_ADOPT, "adopted; the call is not sent");
+}
+
+int command_approval_undo(struct invocation *inv)
+{
+    return decide(inv, DECIDE_UNDO, "the earlier effect is being undone; the call waits for that");
 }
 
 int command_approval_deny(struct invocation *inv)

@@ -6,6 +6,7 @@
 #include "cli/commands/runs/json_option.h"
 #include "cli/commands/runs/live.h"
 #include "cli/commands/runs/repair_text.h"
+#include "cli/commands/runs/retry_options.h"
 #include "cli/session.h"
 
 #include <string.h>
@@ -36,24 +37,13 @@ static struct span record_of(const struct invocation *inv, const char *type, con
     json_put_text(b, o, "by", span_of(session_by(inv)));
     if (invocation_value(inv, "reason") != NULL)
         json_put_text(b, o, "reason", span_of(invocation_value(inv, "reason")));
-    if (invocation_flag(inv, "resume"))
-        json_put_bool(b, o, "resume", true);
-    if (invocation_flag(inv, "fresh"))
-        json_put_bool(b, o, "fresh", true);
-    if (invocation_value(inv, "from") != NULL)
-        json_put_text(b, o, "from", span_of(invocation_value(inv, "from")));
+    put_retry_options(inv, b, o);
     if (invocation_flag(inv, "rollback"))
         json_put_bool(b, o, "rollback", true);
     if (invocation_flag(inv, "resend"))
         json_put_bool(b, o, "resend", true);
     if (invocation_flag(inv, "dry-run"))
         json_put_bool(b, o, "dry_run", true);
-    if (invocation_flag(inv, "allow-superseded"))
-        json_put_bool(b, o, "allow_superseded", true);
-    if (invocation_flag(inv, "allow-after-hook"))
-        json_put_bool(b, o, "allow_after_hook", true);
-    if (invocation_flag(inv, "allow-unsettled"))
-        json_put_bool(b, o, "allow_unsettled", true);
     return json_build(b, o);
 }
 

@@ -154,17 +154,43 @@ void repairs_text(const struct json_value *run, struct arena *arena, struct text
     add_left_over(t, run);
 }
 
-static void add_actions(struct text *t, const char *title, const struct json_value *actions)
+static void add_decision(struct text *t, const struct json_value *item)
 {
-    text_addf(t, "%s%s\n", title, json_count(actions) == 0 ? " nothing" : "");
+    if (is(item, "decision", "reuse")) {
+        text_add_str(t, ": is reused for the call ");
+        add_name(t, item, "call");
+        text_add_str(t, ", whatever its request\n");
+    } else if (*field_text(item, "decision") != '\0') {
+        text_addf(t, ": %s\n", is(item, "decision", "undo") ? "is undone first" : "is left, and holds nothing");
+    } else {
+        const char *name = field_text(item, "name");
+        text_addf(t, ": %s\n          to decide now: --reuse CALL=%s", field_text(item, "note"), name);
+        if (json_bool(json_get(item, "undoable")))
+            text_addf(t, ", --undo %s", name);
+        text_addf(t, " or --leave %s\n", name);
+    }
+}
+
+static void add_actions(struct text *t, const char *title, const struct json_value *actions, bool after_cut)
+{
+    size_t n = 0;
     for (struct json_iter it = json_iter(actions); json_next(&it);) {
+        if ((json_get(it.value, "operation_id") != NULL) != after_cut)
+            continue;
+        if (n++ == 0)
+            text_addf(t, "%s\n", title);
         const char *tool = field_text(it.value, "tool_name");
         text_addf(t, "  %-7s ", field_text(it.value, "kind"));
         add_name(t, it.value, "name");
         if (*tool != '\0')
             text_addf(t, " (tool %s)", tool);
-        text_addf(t, ": %s\n", field_text(it.value, "note"));
+        if (after_cut)
+            add_decision(t, it.value);
+        else
+            text_addf(t, ": %s\n", field_text(it.value, "note"));
     }
+    if (n == 0 && !after_cut)
+        text_addf(t, "%s nothing\n", title);
 }
 
 static void retry_preview_text(const struct json_value *preview, struct text *t)
@@ -173,8 +199,9 @@ static void retry_preview_text(const struct json_value *preview, struct text *t)
               field_text(preview, "run_id"));
     if (*field_text(preview, "resumes") != '\0')
         text_addf(t, "continues from the checkpoint of run %s\n", field_text(preview, "resumes"));
-    add_actions(t, "reuses:", json_get(preview, "reused"));
-    add_actions(t, "executes or sends again:", json_get(preview, "repeated"));
+    add_actions(t, "reuses:", json_get(preview, "reused"), false);
+    add_actions(t, "executes or sends again:", json_get(preview, "repeated"), false);
+    add_actions(t, "stands after the cut:", json_get(preview, "reused"), true);
     if (*field_text(preview, "warning") != '\0')
         text_addf(t, "warning: %s\n", field_text(preview, "warning"));
     if (*field_text(preview, "refusal") != '\0')

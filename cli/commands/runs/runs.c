@@ -6,6 +6,7 @@
 #include "cli/commands.h"
 #include "cli/commands/filter.h"
 #include "cli/commands/pager.h"
+#include "cli/commands/runs/retry_options.h"
 
 enum { BULK_CHUNK = 200, ID_LENGTH = UUID_TEXT_SIZE - 1, MAX_GROUPED_RUNS = 1000000 };
 
@@ -43,6 +44,7 @@ static void print_run(const struct invocation *inv, const struct json_value *run
                                                               : "being rolled back");
     if (!span_eq_text(value_text(run, "outcome"), "created"))
         print_field("  refused: ", run, "outcome");
+    print_field("  would be refused: ", run, "refusal");
     print_field("  warning: ", run, "warning");
     if (json_is(json_get(run, "error"), JSON_OBJECT)) {
         (void)fputs("  ", stdout);
@@ -113,6 +115,7 @@ struct bulk {
     bool retry;
     const struct json_value *request;
     struct pager pager;
+    size_t refusals; // that a dry run has found
     struct text ids; // of the selected runs, in the order of the action
     // For each, its followed_by and its next_follower, or else its own ID.
     struct text followers, next;
@@ -129,8 +132,10 @@ static void bulk_close(struct bulk *b)
 }
 
 // Fixes the set of runs before anything changes, so that runs that match later are left alone.
-static struct admin_reply select_runs(struct bulk *b, const struct json_value *preview, long limit)
+static struct admin_reply select_runs(struct bulk *b, const struct json_value *preview, long limit, struct arena *arena)
 {
+    if (invocation_flag(b->inv, "dry-run"))
+        preview = value_with_true(arena, preview, "preview");
     long matched = 0;
     bool more = true;
     while (more && matched < limit) {
@@ -145,6 +150,7 @@ static struct admin_reply select_runs(struct bulk *b, const struct json_value *p
             text_add_span(&b->followers, value_text(it.value, followed ? "followed_by" : "run_id"));
             text_add_span(&b->next, value_text(it.value, followed ? "next_follower" : "run_id"));
             text_add_char(&b->complete, true);
+            b->refusals += json_get(it.value, "refusal") != NULL;
             if (invocation_flag(b->inv, "dry-run"))
                 print_run(b->inv, it.value, matched);
         }
@@ -255,15 +261,16 @@ static int preview_and_apply(struct bulk *b, struct admin *a, long limit)
     filter_print(json_get(b->request, "filter"));
     struct admin_reply reply = report_rolled_back(b, a);
     if (reply.error == NULL)
-        reply = select_runs(b, value_with_true(a->arena, b->request, "dry_run"), limit);
+        reply = select_runs(b, value_with_true(a->arena, b->request, "dry_run"), limit, a->arena);
     if (reply.error != NULL)
         return session_finish(b->inv, reply, NULL);
     struct span code = admin_preview_code(text_span(&b->ids), a->arena);
     if (invocation_flag(b->inv, "dry-run")) {
         (void)fprintf(stderr,
                       "to act only if the same runs still match, add --expect %s\n"
-                      "dry run: %zu would be %s\n",
-                      code.p, b->ids.n / ID_LENGTH, b->retry ? "retried" : "cancelled");
+                      "dry run: %zu would be %s%s\n",
+                      code.p, b->ids.n / ID_LENGTH - b->refusals, b->retry ? "retried" : "cancelled",
+ b->refusals > 0 ? arena_printf(a->arena, ", %zu refused", b->refusals) : "");
         return EXIT_HOLDS;
     }
     const char *expected = invocation_value(b->inv, "expect");
@@ -295,15 +302,11 @@ static int bulk(struct invocation *inv, bool retry)
         return say_usage(inv, "give a filter, or --all");
     if (invocation_flag(inv, "search") && value_text(filter, "search").n == 0)
         return say_usage(inv, "an empty --search would match every run");
-    const struct json_value *request = value_with(a.arena, NULL, "filter", filter);
-    if (invocation_flag(inv, "resume"))
-        request = value_with_true(a.arena, request, "resume");
-    if (invocation_flag(inv, "fresh"))
-        request = value_with_true(a.arena, request, "fresh");
-    if (invocation_flag(inv, "allow-superseded"))
-        request = value_with_true(a.arena, request, "allow_superseded");
-    if (invocation_flag(inv, "allow-after-hook"))
-        request = value_with_true(a.arena, request, "allow_after_hook");
+    struct json_builder *builder = json_builder_new(a.arena);
+    struct json_node *options = json_new_object(builder);
+    json_put_copy(builder, options, "filter", filter);
+    put_retry_options(inv, builder, options);
+    const struct json_value *request = json_seal(builder, options);
     struct bulk b CLEANUP(bulk_close) = {
         .inv = inv, .retry = retry, .request = request, .pager = pager_open(&a)};
     return preview_and_apply(&b, &a, limit);

@@ -1,4 +1,4 @@
-import { action, checkbox, radios } from "../actions.js";
+import { action, radios } from "../actions.js";
 import { getExact, path, post, seesPayloads } from "../api.js";
 import { block, code, empty, facts, link, notice, operationUrl, pager, taskLink, time } from "../components.js";
 import { h } from "../dom.js";
@@ -18,6 +18,18 @@ function requestText(request) {
 /** @param {EarlierEffect} effect */
 const sameness = (effect) => (effect.same_request ? "the same request" : "another request");
 
+/** @param {EarlierEffect} effect */
+const earlierEffect = (effect) => [
+  h(
+    "p.note",
+    {},
+    effect.choices?.length ? "Earlier effect: " : "Being undone: ",
+    link(operationUrl(effect), effect.step_id),
+    ` (${effect.handler ?? effect.tool_name}, ${sameness(effect)})`,
+  ),
+  effect.request !== undefined && requestText(effect.request),
+];
+
 /** Each dialog repeats the request that it decides, because a refresh can move the page behind it. @param {Approval} approval */
 export function approvalActions({ operation_id, request_digest, request, tool_name, task_id, earlier_effects }) {
   /** @param {string} verb @param {string} done @param {object} [more] @returns {import("../actions.js").Dialog["run"]} */
@@ -33,27 +45,30 @@ export function approvalActions({ operation_id, request_digest, request, tool_na
     run: decide("deny", "Denied"),
   }));
   if (earlier_effects) {
-    /** @type {Record<string, [string, string]>} */
-    const effects = Object.fromEntries(earlier_effects.map((one) => [one.operation_id, [one.step_id, sameness(one)]]));
+    const requests = () => [requestText(request), earlier_effects.map(earlierEffect)];
+    /** @param {string} choice @param {string} label @param {string} verb @param {string} done @param {string} text */
+    const choose = (choice, label, verb, done, text) => {
+      const effects = earlier_effects.filter((one) => one.choices?.includes(choice));
+      /** @type {Record<string, [string, string]>} */
+      const options = Object.fromEntries(effects.map((one) => [one.operation_id, [one.step_id, sameness(one)]]));
+      const title = `${label} an earlier effect`;
+      const run = decide(verb, `${done} an earlier effect for`);
+      return effects.length > 0 && action(label, () => ({ title, text, fields: [requests(), radios("from", options)], confirm: label, run }));
+    };
     return [
       deny,
-      action("Send anyway", () => ({
-        title: `Send the call to ${tool_name} anyway`,
-        text: "If an earlier run made this call under another name, its effect happens twice.",
-        fields: [requestText(request), checkbox("Leave the earlier effects", "leave_earlier", "They hold no other call of this task.")],
-        focusReason: true,
-        confirm: "Send anyway",
-        danger: true,
-        run: decide("approve", "Approved", { anyway: true }),
-      })),
-      earlier_effects.length > 0 &&
-        action("Adopt", () => ({
-          title: "Adopt an earlier effect",
-          text: "The call is not sent. It gets the result of the call that you choose.",
-          fields: [requestText(request), radios("from", effects)],
-          confirm: "Adopt",
-          run: decide("adopt", "Adopted an earlier effect for"),
+      earlier_effects.every((one) => one.choices?.includes("leave")) &&
+        action("Send as well", () => ({
+          title: `Send the call to ${tool_name} as well`,
+          text: "The earlier effects stay and hold no further call. If one of them did the same work, it happens twice.",
+          fields: requests(),
+          focusReason: true,
+          confirm: "Send as well",
+          danger: true,
+          run: decide("approve", "Approved", { leave_earlier: true }),
         })),
+      choose("undo", "Undo", "undo-earlier", "Undoing", "The call is sent once no earlier effect holds it."),
+      choose("reuse", "Reuse", "adopt", "Reused", "The call is not sent. It gets the result of the effect that you choose."),
     ];
   }
   return [
@@ -89,11 +104,12 @@ const approvalCard = (approval) =>
     approval.earlier_effects &&
       notice(
         "warn",
-        "This call may repeat an effect or undo of an earlier run, or rely on work that the effect undid.",
-        approval.earlier_effects.map((one, i) => [i > 0 && ", ", link(operationUrl(one), one.step_id), ` (${sameness(one)})`]),
+        "This call is held, because an effect of an earlier run stands.",
+        "Reuse that effect if it did the work of this call. Deny the call if it needs work that the effect undid, as a refund does.",
       ),
     approval.may_have_been_sent && notice("warn", "This call may have been approved and sent before a failover."),
     seesPayloads() ? requestText(approval.request) : h("p.note", {}, "The request is hidden from viewers."),
+    approval.earlier_effects?.map(earlierEffect),
   );
 
 /** @param {Route} route @returns {Promise<View>} */

@@ -37,7 +37,8 @@ RESERVE, CHARGE = step("reserve", 7, undo=True), call("charge", "pay", 8, undo=T
 REFUND = call("refund", "book")
 NO_MAIL, NO_BOOK, FIXED = {"mail": "rejected"}, {"book": "rejected"}, {}
 FAILED, UNDONE, CANCELLED_UNDONE = "failed gave_up", "failed gave_up, rolled back", "cancelled, rolled back"
-CLEANUP, SKIPPED = attempt(MAIL, PACK, FAIL), "failed skipped_cleanup, rolled back"
+CLEANUP, ALERT = attempt(MAIL, PACK, FAIL), call("alert", "notify")
+FALLBACK, RETHROW = attempt(PAY, call("other", "mail", 2)), {"rethrow": True}
 
 SORRY, BY_CALL = call("sorry", "mail", 2), "failed call_failed, rolled back"
 REPORTING = [CHARGE, attempt(BOOK, SORRY) | {"rethrow": True}, MAIL]
@@ -147,9 +148,99 @@ CASES = {
         Turn("retry missing", f"refused: {FAILED}"),
         Turn("retry pack", "succeeded", "pack label", [QUOTE, PACK, PAY, step("label")]),
     ],
-    "a changed request is not sent": [
+    "a changed request waits for a decision": [
         Turn("start plain", FAILED, "quote pay", [QUOTE, PAY, FAIL]),
-        Turn("retry quote", "failed intent_conflict", "quote", [QUOTE, call("pay", value=2)]),
+        Turn("retry quote", "running", "quote", [QUOTE, call("pay", value=2), MAIL]),
+        Turn("approve pay", "succeeded", "pay mail"),
+    ],
+    "a retry whose changed request is denied is rolled back": [
+        Turn("start plain", UNDONE, "charge mail charge.undo.compensate", [CHARGE, MAIL, FAIL]),
+        Turn("retry", "running", "charge", [CHARGE, call("mail", value=2)]),
+        Turn("deny mail", BY_CALL, "charge.undo.compensate"),
+    ],
+    "a notice is sent again only if it has changed": [
+        Turn("start plain", FAILED, "quote alert", [QUOTE, ALERT, FAIL]),
+        Turn("retry quote", FAILED, "quote"),
+        Turn("retry quote", "succeeded", "quote alert", [QUOTE, call("alert", "notify", 2)]),
+    ],
+    "a notice holds nothing and is not held": [
+        Turn("start plain", FAILED, "quote pay alert", [QUOTE, PAY, ALERT, FAIL]),
+        Turn("retry quote", "succeeded", "quote hello book", [QUOTE, call("hello", "notify"), PAY, BOOK]),
+    ],
+    "a failure that was only reported is tried again": [
+        Turn("start plain", FAILED, "pay mail! alert", [PAY, attempt(MAIL, ALERT, FAIL)], NO_MAIL),
+        Turn("retry", FAILED, "mail!"),
+        Turn("retry", "succeeded", "mail", faults=FIXED),
+    ],
+    "a failed step of a child that was only reported is tried again": [
+        Turn(
+            "start plain",
+            FAILED,
+            "pack! alert alert",
+            [attempt(child("a", attempt(PACK, ALERT, FAIL)), ALERT, FAIL)],
+            {"pack": "rejected"},
+        ),
+        Turn("retry", "succeeded", "pack", faults=FIXED),
+    ],
+    "a failure that was reported and refunded stands": [
+        Turn("start plain", FAILED, "pay mail! refund alert", [PAY, attempt(MAIL, REFUND, ALERT, FAIL)], NO_MAIL),
+        Turn("retry", FAILED, faults=FIXED),
+    ],
+    "a notice does not replace what the function rolled back": [
+        Turn(
+            "start plain",
+            UNDONE,
+            "pay mail! pay.compensate alert",
+            [attempt(seq(PAY, MAIL), ROLLBACK, ALERT, FAIL)],
+            NO_MAIL,
+        ),
+        Turn("retry", "succeeded", "pay mail", faults=FIXED),
+    ],
+    "a fallback holds the first provider": [
+        Turn(
+            "start plain",
+            "failed call_failed",
+            "quote pay! other book!",
+            [QUOTE, FALLBACK, BOOK],
+            NO_BOOK | {"pay": "rejected"},
+        ),
+        Turn("retry quote", "running", "quote", faults=FIXED),
+        Turn("deny pay", "succeeded", "book"),
+    ],
+    "a fallback that follows the failure of another branch is no report": [
+        Turn(
+            "start plain",
+            "running",
+            "quote book!",
+            [QUOTE, both(BOOK, seq(wait(), FALLBACK))],
+            NO_BOOK | {"pay": "rejected"},
+        ),
+        Turn("signal go", "failed call_failed", "pay! other"),
+        Turn("retry quote", "running", "quote", [QUOTE, FALLBACK], FIXED),
+    ],
+    "a fallback holds the undone work of a child": [
+        Turn(
+            "start plain", FAILED, "charge charge.undo.compensate mail", [attempt(child("a", CHARGE, FAIL), MAIL), FAIL]
+        ),
+        Turn("retry a", "running", "", [attempt(child("a", CHARGE), MAIL)]),
+    ],
+    "an undone call is repeated before the effects that stood beside it": [
+        Turn("start plain", BY_CALL, "charge mail book! charge.undo.compensate", [CHARGE, MAIL, BOOK], NO_BOOK),
+        Turn("retry", "succeeded", "charge book", faults=FIXED),
+    ],
+    "the report of a failed step holds no call of another tool": [
+        Turn(
+            "start plain",
+            "failed step_failed, rolled back",
+            "charge pack! sorry charge.undo.compensate",
+            [CHARGE, attempt(PACK, SORRY) | RETHROW, BOOK],
+            {"pack": "rejected"},
+        ),
+        Turn("retry", "succeeded", "charge pack book", faults=FIXED),
+    ],
+    "a call after the failure holds every call if an older effect stands": [
+        Turn("start plain", "failed call_failed", "pay mail! refund", [PAY, attempt(MAIL, REFUND) | RETHROW], NO_MAIL),
+        Turn("retry mail", "running", faults=FIXED),
     ],
     "a changed request diverges in a plain retry": [
         Turn("start plain", FAILED, "pay", [PAY, FAIL]),
@@ -217,7 +308,8 @@ CASES = {
     "a renamed child is held": [
         Turn("start plain", "failed child_failed", "quote pay", [QUOTE, child("a", PAY, FAIL)]),
         Turn("retry quote", "running", "quote", [QUOTE, child("b", PAY)]),
-        Turn("approve b", "succeeded", "pay"),
+        Turn("approve b", "running"),
+        Turn("approve b/pay", "succeeded", "pay"),
     ],
     "a retry that skips a hand-written refund is held": [
         Turn("start plain", FAILED, "quote pay mail! refund", [QUOTE, PAY, attempt(MAIL, REFUND, FAIL)], NO_MAIL),
@@ -234,31 +326,20 @@ CASES = {
         Turn("retry", "running", "reserve", [RESERVE, MAIL, BOOK]),
         Turn("approve book", "succeeded", "book"),
     ],
-    "a retry after a rollback must say where to start if it skips a cleanup step": [
+    "a retry after a rollback skips a step that followed the failure": [
         Turn(
             "start plain", UNDONE, "quote charge mail! pack charge.undo.compensate", [QUOTE, CHARGE, CLEANUP], NO_MAIL
         ),
-        Turn("retry", SKIPPED, faults=FIXED),
-        Turn("retry", SKIPPED),
-        Turn("retry quote", "succeeded", "quote charge mail"),
-    ],
-    "a retry from the failure may skip a cleanup step": [
-        Turn(
-            "start plain",
-            UNDONE,
-            "reserve other mail! pack reserve.undo.compensate",
-            [RESERVE, call("other", "mail", 2), CLEANUP],
-            NO_MAIL,
-        ),
-        Turn("retry", SKIPPED, faults=FIXED),
-        Turn("retry mail", "succeeded", "reserve mail"),
-    ],
-    "a retry that keeps nothing may skip a cleanup step": [
-        Turn("start plain", UNDONE, "charge mail! pack charge.undo.compensate", [CHARGE, CLEANUP], NO_MAIL),
         Turn("retry", "succeeded", "charge mail", faults=FIXED),
     ],
     "a retry that adopts nothing may skip a response": [
-        Turn("start plain", FAILED, "quote mail! pay book", [QUOTE, attempt(MAIL, PAY, BOOK, FAIL)], NO_MAIL),
+        Turn(
+            "start plain",
+            "failed call_failed",
+            "quote mail! pay book",
+            [QUOTE, attempt(MAIL, PAY, BOOK) | RETHROW],
+            NO_MAIL,
+        ),
         Turn("retry quote", "succeeded", "quote mail", faults=FIXED),
     ],
     "a call that moves into a child is held": [
@@ -271,10 +352,6 @@ CASES = {
         Turn("retry quote", "running", "quote", [QUOTE, PAY]),
         Turn("approve pay", "succeeded", "pay"),
     ],
-    "a child that remains holds only the same call": [
-        Turn("start plain", FAILED, "pay", [child("a", PAY), FAIL]),
-        Turn("retry", "running", "tip", [child("a"), call("tip", "pay"), PAY]),
-    ],
     "a parent and its children may use one tool": [
         Turn(
             "start plain", "failed call_failed", "pay pay mail!", [PAY, child("a", PAY), MAIL, child("b", PAY)], NO_MAIL
@@ -285,16 +362,6 @@ CASES = {
         Turn("start plain", FAILED, "quote pay", [QUOTE, PAY, FAIL]),
         Turn("retry quote", "running", "quote", [QUOTE, both(call("tip", "pay", 2), seq(wait(), PAY))]),
         Turn("signal go", "succeeded", "tip"),
-    ],
-    "calls of one run may change their order": [
-        Turn(
-            "start plain",
-            "failed call_failed",
-            "quote pay tip!",
-            [QUOTE, PAY, call("tip", "pay", 2)],
-            {"tip": "rejected"},
-        ),
-        Turn("retry quote", "succeeded", "quote tip", [QUOTE, call("tip", "pay", 2), PAY], FIXED),
     ],
     # Undos
     "undos and compensations run newest first": [
@@ -443,7 +510,7 @@ CASES = {
         Turn("retry", "succeeded"),
         Turn("retry pack", "succeeded", "pack reserve"),
     ],
-    "a retry from before a rollback repeats what it undid and holds what was replaced": [
+    "a retry from before a rollback waits while the replacement stands": [
         Turn(
             "start plain",
             "succeeded, rolled back",
@@ -451,7 +518,8 @@ CASES = {
             [attempt(seq(PAY, PACK, MAIL), ROLLBACK, call("other", "mail", 2))],
             NO_MAIL,
         ),
-        Turn("retry pack", "running", "pay pack", faults=FIXED),
+        Turn("retry pack", "running", faults=FIXED),
+        Turn("approve pay", "running", "pay pack"),
         Turn("approve mail", "succeeded", "mail"),
     ],
     "each execution of a step has its undo": [
@@ -563,34 +631,6 @@ CASES = {
             "start plain", FAILED, "charge mail! refund", [CHARGE, attempt(MAIL, call("refund", "undo"), FAIL)], NO_MAIL
         ),
     ],
-    "a cleanup step with the name of the undo's tool needs an operator": [
-        Turn(
-            "start plain", FAILED, "charge mail! pack undo", [CHARGE, attempt(MAIL, PACK, step("undo"), FAIL)], NO_MAIL
-        ),
-        Turn("gone charge", UNDONE),
-    ],
-    "a call of another tool under the name of the compensating one needs an operator": [
-        Turn("start failure", FAILED, "pay undo:7", [PAY, call("undo:7", "mail"), FAIL]),
-        Turn("gone pay", UNDONE),
-    ],
-    "a child's step with that name counts, but only for earlier effects": [
-        Turn("start failure", FAILED, "pay undo book book.compensate", [PAY, child("a", step("undo")), BOOK, FAIL]),
-        Turn("gone pay", UNDONE),
-    ],
-    "a step with that name and an undo of its own is no cleanup": [
-        Turn(
-            "start plain", UNDONE, "pay undo undo.undo.compensate pay.compensate", [PAY, step("undo", undo=True), FAIL]
-        )
-    ],
-    "a notification of the failure does not stop the rollback": [
-        Turn(
-            "start failure",
-            UNDONE,
-            "pay mail! notify pay.compensate",
-            [PAY, attempt(MAIL, step("notify"), FAIL)],
-            NO_MAIL,
-        ),
-    ],
     "a notification does not stop the undos": [
         Turn("start plain", "running", "charge", [CHARGE, wait(), attempt(MAIL, step("alert"), FAIL)], NO_MAIL),
         Turn("signal go", UNDONE, "mail! alert charge.undo.compensate"),
@@ -608,15 +648,6 @@ CASES = {
         Turn("start plain", "running", "charge book!", [CHARGE, both(BOOK, seq(wait(), SORRY))], NO_BOOK),
         Turn("signal go", BY_CALL, "sorry charge.undo.compensate"),
         Turn("retry", "running", "charge book", [CHARGE, BOOK, MAIL], FIXED),
-    ],
-    "a fallback with an undo is no cleanup": [
-        Turn(
-            "start plain",
-            "succeeded",
-            "mail! reserve book! charge",
-            [attempt(MAIL, RESERVE), attempt(BOOK, CHARGE)],
-            NO_MAIL | {"book": "rejected"},
-        ),
     ],
     "a hook's call of the compensating tool is held": [
         Turn("start hooked", FAILED, "pay hook:hooked:gave_up mail", [hook(MAIL, call("refund", "undo")), PAY, FAIL]),
@@ -641,6 +672,10 @@ CASES = {
         Turn("start hooked", FAILED, "pack hook:hooked:gave_up", [PACK, FAIL]),
         Turn("retry_after_hook", FAILED, "hook:hooked:gave_up"),
         Turn("retry", f"refused: {FAILED}"),
+    ],
+    "a hook that only sends notices needs no confirmation": [
+        Turn("start hooked", FAILED, "pay hook:hooked:gave_up alert", [hook(ALERT), PAY, FAIL]),
+        Turn("retry", "succeeded", "mail", [PAY, MAIL]),
     ],
     "a hook may call that tool if nothing is to be undone": [
         Turn(
@@ -821,34 +856,9 @@ DEPLOYS = {
         Turn("start plain", "failed call_failed", "charge mail!", [BARE_CHARGE, MAIL], NO_MAIL),
         Turn("retry", "failed call_failed, rolled back", f"mail! {REFUNDED}", [CHARGE, MAIL]),
     ],
-    "an added undo waits if the retry forgets a cleanup step": [
-        Turn("start plain", FAILED, "charge mail! pack", [BARE_CHARGE, CLEANUP], NO_MAIL),
-        Turn("retry mail", "failed call_failed", "mail!", [CHARGE, MAIL]),
-        Turn("gone charge", BY_CALL),
-    ],
-    "an added undo waits if the retry diverges at cleanup": [
-        Turn("start plain", FAILED, "charge mail! pack", [BARE_CHARGE, CLEANUP], NO_MAIL),
-        Turn("retry", "failed replay_diverged", "", [CHARGE, MAIL]),
-        Turn("rollback", "failed replay_diverged"),
-        Turn("gone charge", "failed replay_diverged, rolled back"),
-    ],
-    "the added undo of a step waits if the retry forgets a cleanup call": [
-        Turn("start plain", FAILED, "reserve pack sorry", [BARE_RESERVE, PACK, SORRY, FAIL]),
-        Turn("retry pack", FAILED, "pack", [RESERVE, PACK, FAIL]),
-        Turn("gone reserve.undo", UNDONE),
-    ],
-    "a child's added undo waits if its parent forgets cleanup": [
-        Turn("start plain", FAILED, "charge pack", [attempt(child("a", BARE_CHARGE, FAIL), PACK, FAIL)]),
-        Turn("retry a", "running", "", [child("a", CHARGE, FAIL)]),
-        Turn("gone a/charge", "failed child_failed"),
-    ],
     "an added undo is sent if the retry keeps or repeats all work": [
         Turn("start plain", FAILED, "charge quote pack", [BARE_CHARGE, QUOTE, PACK, FAIL]),
         Turn("retry pack", UNDONE, f"pack {REFUNDED}", [CHARGE, QUOTE, PACK, FAIL]),
-    ],
-    "the undo of a repeated step does not wait for earlier cleanup": [
-        Turn("start plain", FAILED, "reserve mail! pack", [BARE_RESERVE, CLEANUP], NO_MAIL),
-        Turn("retry reserve", BY_CALL, f"reserve mail! {RELEASED}", [RESERVE, MAIL]),
     ],
     "an added undo does not repeat an earlier refund": [
         Turn("start plain", "running", "charge give-back", [BARE_CHARGE, OWN_REFUND, wait()]),
@@ -871,8 +881,7 @@ DEPLOYS = {
     ],
     "cleanup code and the undo of another build do not both refund": [
         Turn("start plain", "running", "charge", [CHARGE, wait()], NO_MAIL),
-        Turn("signal go", "failed replay_diverged", "", [BARE_CHARGE, wait(), attempt(MAIL, step("repay"), FAIL)]),
-        Turn("retry", FAILED, "mail! repay"),
-        Turn("gone charge", UNDONE),
+        Turn("signal go", "failed replay_diverged", "", [BARE_CHARGE, wait(), attempt(MAIL, OWN_REFUND, FAIL)]),
+        Turn("retry", UNDONE, "mail! give-back"),
     ],
 }

@@ -3,7 +3,7 @@
 act() takes a command for each of several cases, and returns their states once nothing more happens. A command is a
 verb and an argument: start TASK, retry [STEP], cancel, rollback, signal NAME, or one of resolve, resolve_failed, approve,
 deny, gone and stands with a call's name. CHILD/NAME is a call of a child, and CHILD/ the child.
-retry_after_hook is a retry with --allow-after-hook. A pod also takes fresh, resume, resend, adopt NAME OPERATION,
+retry_after_hook is a retry with --allow-after-hook. A pod also takes fresh, resume, resend, adopt or undo NAME OPERATION,
 compensate NAME, and correct NAME, which records that a resolved call failed after all. revise_gone and
 revise_stands change the verdict on an effect whose undo has failed.
 """
@@ -66,6 +66,8 @@ BUSY = """
                         WHEN 'dispatching' THEN o.tool_name NOT LIKE 'holdfast.%%'
                         WHEN 'unknown' THEN o.capability <> 'none'
                         WHEN 'succeeded' THEN o.undo_state = 'due' END
+    UNION ALL
+    SELECT 'held ' || p.operation_id FROM @schema@.pending_approvals p WHERE p.held AND @schema@.held_for(p.operation_id) = '[]'
     UNION ALL
     SELECT f.kind || ' ' || f.subject FROM @schema@.followups f
     WHERE CASE f.kind WHEN 'rollback' THEN @schema@.rollback_report(f.subject::uuid) -> 'waiting' = 'null'
@@ -192,8 +194,8 @@ class OnPod:
         verb = verb.removeprefix("revise_")
         if verb == "compensate":
             return ["op", verb, call.operation_id, "--request", json.dumps(call.request_body)]
-        if verb in ("approve", "deny", "adopt"):
-            options = {"approve": ["--anyway"], "adopt": ["--from", earlier]}.get(verb, [])
+        if verb in ("approve", "deny", "adopt", "undo"):
+            options = {"approve": ["--anyway"], "deny": []}.get(verb, ["--from", earlier])
             return ["approval", verb, call.operation_id, "--digest", call.request_digest, *options]
         return [
             *[

@@ -12,8 +12,7 @@ EXPIRED = {"requests", "claims", "signals", "purged_runs", "operator_actions"}
 BOUNDED = {
     "until the event expires or the run ends": "keyed_events event_claims event_waits",
     "the deduplication window": "unclaimed_events uploads",
-    "an index of tool_operations, purged with it": "remote_ids sibling_effects",
-    "one row per set of tools that was deployed": "tool_sets",
+    "an index of tool_operations, purged with it": "remote_ids",
     "one row per run under flow control, purged with it": "flow_runs",
     "one row per handler, key in use, or run that has just ended": "flow_policies flow_keys flow_endings",
     "one row": "control gauges purge_horizon failover_watch",

@@ -142,40 +142,6 @@ def test_a_hook_does_not_repeat_the_rollback(db, nested):
     assert db.one("SELECT @schema@.held_for(%s) #>> '{0,operation_id}'", refund["operation_id"]) == charge
 
 
-@pytest.mark.parametrize("cleanup", ["call", "step", "child"])
-@pytest.mark.parametrize("history", ["skipped", "kept", "had a hook", "fresh"])
-def test_a_hook_does_not_repeat_the_cleanup_that_it_has_replaced(db, cleanup, history):
-    def clean_up(run):
-        if cleanup == "call":
-            effect(db, run, "repay", {})
-        else:
-            commit(db, run, journal=[{"type": "done", "kind": cleanup, "name": "repay"}])
-
-    declare(db, kind="worker", **{"on_failure": "alert"} if history == "had a hook" else {})
-    declare(db, "alert")
-    db.submit({"task": "t"})
-    [run] = claim(db)
-    clean_up(run)
-    commit(db, run, finish="failed", output={})
-    start_hooks(db)
-    claim(db)
-    db.sql("SELECT @schema@.rewind_journal(%s, '{repay}')", run.run_id)
-    declare(db, on_failure="alert")
-    db.retry(task="t", allow_after_hook=True, fresh=history == "fresh")
-    [run] = claim(db)
-    if history == "kept":
-        clean_up(run)
-    elif cleanup != "call":
-        commit(db, run, journal=[{"type": "done", "kind": "step", "name": "ship"}])
-    commit(db, run, finish="failed", output={})
-    start_hooks(db)
-    if history == "skipped":
-        assert claim(db) == []
-        assert db.one("SELECT count(*) FROM @schema@.run_data WHERE failure ->> 'reason' = 'earlier_cleanup'") == 1
-        db.retry(task=f"failure:{run.run_id}")
-    assert [hook.handler for hook in claim(db)] == ["alert"]
-
-
 @pytest.mark.parametrize("option", ["fresh", "allow_after_hook"])
 @pytest.mark.parametrize("nested", [False, True])
 def test_a_retry_does_not_build_on_work_that_a_hook_may_undo(db, nested, option):

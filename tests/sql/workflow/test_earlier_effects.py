@@ -11,6 +11,7 @@ from verbs import answered, compensate, told, undo_due
 from workflow_calls import claim, commit, declare, drain
 
 CHILD = {"tool": "holdfast.task", "declaration": {"handler": "plan"}}
+NOTICE = {"tool": "mail", "declaration": {"notice": True}}
 UNDOABLE = {"declaration": {"compensate_tool": "refund"}}
 
 
@@ -85,7 +86,7 @@ def test_a_renamed_call_is_not_claimed_by_its_commit_or_later(db):
     first = start(db)
     effects(db, first, "charge")
     run = retry(db, first)
-    payment, mail = intent(run, "payment", claim_ms=5000), intent(run, "mail", tool="mail", claim_ms=5000)
+    payment, mail = intent(run, "payment", claim_ms=5000), intent(run, "mail", claim_ms=5000, **NOTICE)
     [done] = db.commit(item(run, "pod", intents=[payment, mail]), dispatcher="d")
     assert done.claimed == [mail["operation_id"]]
     assert db.dispatch("d1", payment["operation_id"])[0].outcome == "not_ready"
@@ -93,7 +94,7 @@ def test_a_renamed_call_is_not_claimed_by_its_commit_or_later(db):
 
 def test_a_held_call_is_listed_once_its_run_can_do_nothing_else(db):
     run, charge, payment = renamed(db)
-    [mail] = plan(db, run, "mail", tool="mail")
+    [mail] = plan(db, run, "mail", **NOTICE)
     assert inbox(db) == {}
     commit(db, run, waits=[payment, mail], wait_mode="all")
     assert (inbox(db), told(db, payment)) == ({}, [])
@@ -165,6 +166,7 @@ def test_a_call_is_sent_only_if_the_operator_asks_for_that(db, option):
 
 @pytest.mark.parametrize("resume", [False, True])
 def test_a_denied_call_is_held_again_in_the_next_retry(db, resume):
+    declare(db, kind="worker")
     run, _, payment = renamed(db)
     db.sql(
         "INSERT INTO @schema@.run_journal (run_id, revision, entries) VALUES (%s, 1, '[]')",
@@ -201,24 +203,6 @@ def test_the_report_has_a_limit(db):
     commit(db, run, finish="succeeded")
     assert len(left_over(db, run)) == 100
     assert call(db, "admin_run_details", runs=[str(run.run_id)])[str(run.run_id)]["left_over_truncated"]
-
-
-def test_calls_that_an_earlier_run_made_side_by_side_pass_in_any_order(db):
-    first = start(db)
-    effects(db, first, "a", "b", digest="sha256:equal")
-    send(db, *plan(db, first, "c", digest="sha256:equal"), "failed_final")
-    plan(db, first, "d")
-    run = retry(db, first)
-    effects(db, run, "d")
-    effects(db, run, "c", digest="sha256:equal")
-    assert not any(is_held(db, one) for one in plan(db, run, "new", "b", "a", digest="sha256:equal"))
-
-
-def test_a_known_name_with_the_request_of_another_call_is_held(db):
-    first = start(db)
-    effects(db, first, "a")
-    send(db, *plan(db, first, "b"), "failed_final")
-    assert is_held(db, *plan(db, retry(db, first), "b", digest="sha256:a"))
 
 
 @pytest.mark.parametrize("approval", [{}, {"approval": "required"}])
@@ -373,14 +357,14 @@ def test_a_divergence_starts_no_rollback_in_its_family(db, ending):
     assert bool(undo_due(db)) == bool(db.sql("SELECT 1 AS n FROM @schema@.rollbacks")) == (ending == "replayed")
 
 
-def test_a_changed_request_starts_no_rollback(db):
+def test_a_retry_that_fails_on_a_changed_request_is_rolled_back(db):
     first = start(db)
     effects(db, first, "charge", **UNDOABLE)
     run = retry(db, first)
     declare(db, rollback_on="failure")
     assert db.commit(item(run, "pod", intents=[intent(run, "charge")]))[0].outcome == "intent_conflict"
     commit(db, run, finish="failed")
-    assert db.sql("SELECT 1 AS n FROM @schema@.rollbacks") == []
+    assert undo_all(db) == ["charge"]
 
 
 def descend(db, run, handlers):
@@ -388,7 +372,9 @@ def descend(db, run, handlers):
     runs = [run]
     for handler in handlers:
         declare(db, handler)
-        commit(db, runs[-1], intents=[intent(runs[-1], handler, **CHILD | {"declaration": {"handler": handler}})])
+        [started] = plan(db, runs[-1], handler, **CHILD | {"declaration": {"handler": handler}})
+        if is_held(db, started):
+            assert decide(db, started, "approved", anyway=True) == "ok"
         runs += claim(db, handlers=[handler])
     return runs
 
@@ -439,19 +425,10 @@ def test_the_hold_of_a_child_ends_when_its_parent_adopts_the_effect(db):
     send(db, held)
 
 
-def test_a_child_that_is_adopted_holds_only_the_same_call(db):
-    declare(db)
-    first = start(db)
-    below = child(db, first)
-    effects(db, below, "charge")
-    end(db, below, "succeeded")
-    run = retry(db, first)
-    commit(db, run, intents=[intent(run, "child", **CHILD)])
-    assert [is_held(db, one) for one in plan(db, run, "tip", "charge")] == [False, True]
-
-
 def chunk(db, parent, step, items):
-    plan(db, parent, step, **CHILD, digest=f"sha256:{items}")
+    [started] = plan(db, parent, step, **CHILD, digest=f"sha256:{items}")
+    if is_held(db, started):
+        assert decide(db, started, "approved", anyway=True) == "ok"
     return claim(db)[0]
 
 
@@ -487,9 +464,9 @@ def test_a_handler_without_a_journal_does_not_repeat_the_work_that_it_replaced(d
     effects(db, first, "flight", **UNDOABLE)
     plan(db, first, "undo", tool="holdfast.rollback")
     assert undo_all(db) == ["flight"]
-    [train] = effects(db, first, "train", tool="rail")
+    effects(db, first, "train", tool="rail")
     [again] = plan(db, retry(db, first), "flight")
-    assert is_held(db, again) and adopt(db, again, train) != "ok"
+    assert is_held(db, again)
 
 
 @pytest.mark.parametrize("how", ["skipped", "finished", "resumed"])
@@ -504,48 +481,8 @@ def test_an_unfinished_step_with_an_undo_is_left_over_if_the_retry_skips_it(db, 
     assert left_over(db, run) == ["s.undo"] * (how == "skipped")
 
 
-def test_a_retry_may_have_renamed_a_call_that_followed_the_failure(db):
-    first = start(db)
-    plan(db, first, "s.undo", tool="holdfast.undo", **UNDOABLE)
-    send(db, plan(db, first, "ship", tool="ship")[0], "failed_final")
-    effects(db, first, "sorry", tool="mail")
-    db.commit(item(first, "pod", finish="failed", mailbox={"failure": "call"}), dispatcher="d1")
-    undo_all(db)
-    db.retry(task="t")
-    [run] = claim(db)
-    assert is_held(db, plan(db, run, "receipt", tool="mail")[0])
-
-
-def deploy(db, *tools):
-    n = len(tools)
-    db.sql("SELECT @iface@.register(%s, %s, %s, %s::jsonb[], 'pod')", ["tool"] * n, list(tools), ["d"] * n, ["{}"] * n)
-
-
-@pytest.mark.parametrize(
-    ("builds", "digest", "held"),
-    [
-        (["old", "new"], "other", True),
-        (["new", "old", "new"], "other", True),  # the renaming was rolled back
-        (["old", "old new"], "old", True),
-        (["old", "old new"], "other", False),
-        (["old new"], "old", False),
-        (["new", "old new", "new"], "old", False),  # a build that added a call was rolled back
-    ],
-)
-def test_a_call_of_a_renamed_tool_is_held(db, builds, digest, held):
-    for build in builds:
-        deploy(db, "mail", *build.split())
-    first = start(db)
-    effects(db, first, "old", tool="old")
-    run = retry(db, first)
-    effects(db, run, "mail", tool="mail")
-    assert is_held(db, plan(db, run, "new", tool="new", digest=f"sha256:{digest}")[0]) == held
-
-
 @pytest.mark.parametrize("path", ["", "a"])
 def test_the_effect_of_a_renamed_tool_is_adopted_and_undone_once(db, path):
-    deploy(db, "old")
-    deploy(db, "new")
     first = start(db)
     [charge] = effects(db, first, "old", tool="old", **UNDOABLE)
     runs = descend(db, retry(db, first), path)
@@ -557,41 +494,6 @@ def test_the_effect_of_a_renamed_tool_is_adopted_and_undone_once(db, path):
     assert undo_all(db) == ["old"]
     db.retry(task="t")
     effects(db, descend(db, claim(db)[0], path)[-1], "new", tool="new")
-
-
-@pytest.mark.parametrize("moves", [False, True])
-def test_a_call_that_moves_between_unchanged_children_is_held(db, moves):
-    declare(db)
-    first = start(db)
-    left, right = chunk(db, first, "left", 0), chunk(db, first, "right", 1)
-    [paid] = effects(db, left, "b")
-    for run in (left, right):
-        end(db, run)
-    parent = retry(db, first)
-    right = chunk(db, parent, "right", 1)
-    effects(db, right, "c")
-    [again] = plan(db, right, "b")
-    left = chunk(db, parent, "left", 0)
-    db.sweep()
-    assert is_held(db, again)
-    if moves:
-        assert adopt(db, again, paid) == "ok"
-    else:
-        plan(db, left, "b")
-        db.sweep()
-        send(db, again)
-
-
-@pytest.mark.parametrize("response", ["refund", "mail"])
-def test_a_handler_without_a_journal_does_not_ship_what_it_has_refunded(db, response):
-    first = start(db)
-    effects(db, first, "charge", **UNDOABLE)
-    send(db, plan(db, first, "ship", tool="ship")[0], "failed_final")
-    [refund] = effects(db, first, "response", tool=response)
-    run = retry(db, first)
-    plan(db, run, "charge")
-    [ship] = plan(db, run, "ship", tool="ship")
-    assert is_held(db, ship) == (response == "refund") and adopt(db, ship, refund) != "ok"
 
 
 def test_a_checkpoint_of_undone_work_is_not_resumed(db):
@@ -608,3 +510,131 @@ def test_a_checkpoint_of_undone_work_is_not_resumed(db):
     end(db, second)
     undo_all(db)
     assert db.retry(task="t", resume=True)[0].outcome == "created"
+
+
+def choices(db, operation):
+    return {e["step_id"]: e["choices"] for e in db.one("SELECT @schema@.held_for(%s)", operation)}
+
+
+def decided(operation, decision, **fields):
+    return {"decisions": [{"operation_id": operation, "decision": decision, **fields}]}
+
+
+def test_a_child_answers_for_its_effects_until_it_ends(db):
+    declare(db)
+    first = start(db)
+    below = child(db, first)
+    effects(db, below, "charge")
+    end(db, below)
+    parent = retry(db, first)
+    below = child(db, parent)
+    effects(db, parent, "beside")
+    end(db, below, "succeeded")
+    assert choices(db, *plan(db, parent, "moved")) == {"charge": ["reuse", "leave"]}
+
+
+@pytest.mark.parametrize("field", ["notes", "mailbox"])  # pods of release 0.4.0 use the second
+@pytest.mark.parametrize("older", [[], ["charge"]])
+def test_a_call_after_the_failure_is_exempt_only_if_nothing_older_stands(db, older, field):
+    first = start(db)
+    effects(db, first, *older)
+    send(db, *plan(db, first, "ship", tool="ship"), "failed_final")
+    effects(db, first, "response", tool="mail")
+    db.commit(item(first, "pod", finish="failed", **{field: {"failure": "call"}}), dispatcher="d1")
+    db.retry(task="t")
+    [run] = claim(db)
+    plan(db, run, *older)
+    assert is_held(db, *plan(db, run, "ship", tool="ship")) == bool(older)
+    assert is_held(db, *plan(db, run, "renamed", tool="mail"))
+
+
+def test_declaring_a_notice_ends_the_holds_of_its_earlier_calls(db):
+    first = start(db)
+    effects(db, first, "alert", tool="mail")
+    [ship] = plan(db, retry(db, first), "ship")
+    assert is_held(db, ship)
+    db.sql("SELECT @iface@.register('{tool}', '{mail}', '{d}', %s::jsonb[], 'pod')", ['{"notice": true}'])
+    db.sweep()
+    send(db, ship)
+
+
+@pytest.mark.parametrize("reuses", [False, True])
+def test_a_changed_request_waits_for_reuse_or_send(db, reuses):
+    declare(db, kind="worker")
+    first = start(db)
+    [old] = effects(db, first, "pay")
+    run = retry(db, first, **decided(old, "leave"))
+    effects(db, run, "other")
+    [new] = plan(db, run, "pay", digest="sha256:more")
+    assert choices(db, new) == {"pay": ["reuse", "leave"]}
+    assert (adopt(db, new, old) if reuses else decide(db, new, "approved", anyway=True)) == "ok"
+    if not reuses:
+        send(db, new)
+    [again] = plan(db, retry(db, run), "pay", digest="sha256:more")
+    assert db.operation(again).adopted_from == (old if reuses else new)
+
+
+def test_a_changed_child_that_is_sent_is_another_task(db):
+    declare(db, kind="worker")
+    first = start(db)
+    old = chunk(db, first, "payee", "a")
+    effects(db, old, "pay")
+    end(db, old, "succeeded")
+    new = chunk(db, retry(db, first), "payee", "b")
+    assert new.task_id != old.task_id
+    effects(db, new, "pay")
+
+
+def with_undo(db, run, step, tool):
+    [sent] = plan(db, run, step, tool=tool)
+    plan(db, run, f"{step}.undo", tool="holdfast.undo", declaration={"compensate_tool": "refund", "call": step})
+    return sent
+
+
+@pytest.mark.parametrize("registered", [False, True])
+@pytest.mark.parametrize("in_advance", [False, True])
+def test_a_call_is_sent_after_the_undo_that_an_operator_chose(db, registered, in_advance):
+    first = start(db)
+    old = with_undo(db, first, "old", "a") if registered else plan(db, first, "old", **UNDOABLE)[0]
+    send(db, old)
+    end(db, first, "succeeded")
+    db.retry(task="t", **decided(old, "undo") if in_advance else {})
+    [run] = claim(db)
+    [new] = plan(db, run, "new", tool="b")
+    if not in_advance:
+        assert choices(db, new) == {"old": ["reuse", "undo", "leave"]}
+        assert decide(db, new, "undo", **{"from": old}) == "ok"
+    db.sweep()
+    assert choices(db, new) == {"old": []}
+    assert {adopt(db, new, old), decide(db, new, "approved", anyway=True)} == {"not_allowed"}
+    assert undo_all(db) == ["old" + ".undo" * registered]
+    db.sweep()
+    send(db, new)
+    end(db, run, "succeeded")
+    assert left_over(db, run) == []
+    rollback(db)
+    assert undo_all(db) == []
+
+
+def test_an_effect_that_is_reused_in_advance_keeps_its_own_undo(db):
+    first = start(db)
+    old = with_undo(db, first, "old", "a")
+    send(db, old)
+    end(db, first, "succeeded")
+    db.retry(task="t", **decided(old, "reuse", call="new"))
+    [run] = claim(db)
+    assert db.operation(with_undo(db, run, "new", "b")).adopted_from == old
+    effects(db, run, "ship")
+    end(db, run, "succeeded")
+    assert left_over(db, run) == []
+    rollback(db)
+    assert undo_all(db) == ["old.undo"]
+
+
+def test_an_effect_is_left_until_it_is_reused(db):
+    first = start(db)
+    [old] = effects(db, first, "old")
+    run = retry(db, retry(db, first, **decided(old, "leave")))
+    assert not is_held(db, *plan(db, run, "new"))
+    plan(db, run, "old")
+    assert is_held(db, *plan(db, retry(db, run), "new"))

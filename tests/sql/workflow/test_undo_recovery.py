@@ -58,6 +58,7 @@ def interrupt(db, run, how):
 
 
 def go_back(db, seconds):
+    db.sql("UPDATE @schema@.tool_operations SET created_at = created_at - %s * interval '1 s'", seconds)
     columns = ("interrupted_at", "step_interrupted_at", "updated_at")
     db.sql("UPDATE @schema@.agent_runs SET " + ", ".join(f"{c} = {c} - interval '{seconds} s'" for c in columns))
 
@@ -221,3 +222,11 @@ def test_the_retry_of_a_success_is_rolled_back_only_by_an_operator(db, run, endi
     register_undo(db, again)
     end(db, again)
     assert (undo_all(db), claim(db)) == (["s.undo"], [])
+
+
+@pytest.mark.parametrize("how", INTERRUPTIONS)
+def test_an_interruption_after_the_step_has_ended_delays_no_undo(db, run, how):
+    register_undo(db, run)
+    save(db, run, ended_steps=["s"])
+    interrupt(db, run, how)
+    assert undo_all(db) == ["s.undo"]

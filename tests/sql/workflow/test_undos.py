@@ -329,16 +329,6 @@ def test_a_refund_by_the_task_counts_for_one_charge(db, run):
     assert db.operation(refund(db, again, "refund", "sha256:u")).adopted_from is None
 
 
-def test_a_step_named_after_the_compensation_needs_an_operator(db, run):
-    pay = effect(db, run, "pay")
-    run.revision = db.commit(item(run, "pod", mailbox={"tool_steps": ["refund:7"]}), dispatcher="d1")[0].revision
-    end(db, run)
-    rollback(db)
-    assert "a step or call named refund" in try_to_compensate(db)
-    assert undo_all(db) == []
-    assert compensate(db, {"operation_id": pay, "tool": "refund"})[0].outcome == "registered"
-
-
 def test_another_refund_by_the_task_is_left_to_an_operator(db, run):
     pay = effect(db, run, "pay")
     refund(db, run, "partial", "sha256:other")

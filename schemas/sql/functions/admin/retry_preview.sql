@@ -3,6 +3,8 @@
 -- What a retry of {tenant, task} or {run} would start from: {run_id, tenant_id, task_id, replays, outcome, unsettled, warning,
 -- resumes, calls}, or null if there is no such run. outcome is what retry() would answer without allow_unsettled. replays: it is
 -- an SDK task. calls has the decisive operation of each step, in the state remains, stale, undone, failed, unsent or unsettled.
+-- Its effect is {operation_id, undoable, exempt} if it would hold new calls until the retry reaches it.
+-- refusal is retry_refusal() for {options}. Commands of release 0.4.0 derive it from the other fields.
 -- Errors: 25001. Locks: none.
 CREATE OR REPLACE FUNCTION @iface@.admin_retry_facts(p_query jsonb)
 RETURNS TABLE (document jsonb)
@@ -19,8 +21,7 @@ BEGIN
     PERFORM @schema@.read_committed('admin_retry_facts');
     RETURN QUERY SELECT coalesce((
         SELECT jsonb_build_object('run_id', r.run_id, 'tenant_id', r.tenant_id, 'task_id', r.task_id,
-                   'replays', EXISTS (SELECT FROM @schema@.registry g
-                                      WHERE g.kind = 'handler' AND g.name = r.handler AND g.declaration ->> 'kind' = 'worker'),
+                   'replays', @schema@.is_sdk_task(r.handler), 'status', r.status, 'refusal', @schema@.retry_refusal(r, p_query -> 'options'),
                    'outcome', CASE WHEN r.run_id <> (SELECT k.active_run_id FROM @schema@.agent_tasks k
                                                      WHERE k.tenant_id = r.tenant_id AND k.task_id = r.task_id) THEN 'run_mismatch'
                                    WHEN r.status IN ('pending', 'running') THEN 'task_active'
@@ -37,12 +38,18 @@ BEGIN
                                WHERE s.run_id = @schema@.resume_source(r.run_id) AND s.checkpoint <> '{}'),
                    'calls', (SELECT coalesce(jsonb_agg(jsonb_build_object('name', o.step_id, 'tool_name', o.tool_name,
                                         'superseded', o.run_id = ANY (d.superseded),
+                                        'effect', (SELECT jsonb_build_object('operation_id', e.operation_id, 'exempt', @schema@.is_exempt(e),
+                                                                             'undoable', @schema@.pending_undo(e) IS NOT NULL)
+                                                   FROM @schema@.tool_operations e
+                                                   WHERE e.operation_id = o.sent AND o.remains AND e.run_id <> ALL (d.superseded) AND NOT @schema@.is_left(e)
+                                                     AND @schema@.is_effect(e.tool_name, e.capability, e.declaration, e.compensates)),
                                         'repeatable', o.capability = 'safe_to_repeat', 'state', CASE
                                         WHEN o.status = 'succeeded' THEN CASE WHEN o.remains THEN 'remains' WHEN o.stale THEN 'stale' ELSE 'undone' END
                                         WHEN o.status = 'failed_final' THEN 'failed'
                                         WHEN o.attempts = o.attempts_not_sent THEN 'unsent' ELSE 'unsettled' END)
                                     ORDER BY o.created_at, o.step_id), '[]')
                              FROM (SELECT DISTINCT ON (x.step_id) x.step_id, x.tool_name, x.status, x.attempts, x.attempts_not_sent,
+                                          coalesce(x.adopted_from, x.operation_id) AS sent,
                                           x.run_id, x.capability, x.created_at, @schema@.effect_remains(x) AS remains, @schema@.is_stale_child(x) AS stale
                                    FROM @schema@.operations_of_chain(r.first_run_id) x
                                    WHERE NOT (x.compensates IS NOT NULL AND x.detached) AND NOT @schema@.is_bookkeeping(x)

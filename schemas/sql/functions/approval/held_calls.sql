@@ -1,41 +1,44 @@
--- Holds the calls of a retry that may repeat an earlier effect under another name. Internal.
+-- Holds and releases the calls that wait for an earlier effect (unreached_effects.sql). Internal.
 -- A held call is a pending approval without a timeout. It stays out of the inbox while its run can still adopt that effect, because
 -- parallel branches arrive in any order. Unless stated otherwise, the caller holds the locks of the runs.
 
--- intents_to_hold: the positions of the new intents of a batch of commits that must be held; NULL if there are none.
-CREATE OR REPLACE FUNCTION @schema@.intents_to_hold(p_run_ids uuid[], p_write boolean[], p_end text[], p_item integer[], p_step text[],
-    p_tool text[], p_digest text[], p_capability text[], p_declaration jsonb[], p_compensates text[], p_verdict text[],
-    p_adopted text[]) RETURNS integer[]
+-- has_reached_all: whether no retry at or above the run has an effect left to reach. It stores that, so that the calls of a large
+-- fan-out do not each search their parent's ledger. Locks: runs (SKIP LOCKED).
+CREATE OR REPLACE FUNCTION @schema@.has_reached_all(p_run_id uuid) RETURNS boolean
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
-    v_held    integer[];
-    v_planned text[];
-    g         record;
+    r @schema@.agent_runs;
 BEGIN
-    FOR g IN SELECT i.item, r.run_id, i.target, i.intents, r.prev_run_id IS NULL OR i.target = ANY (r.accounted) AS accounted
-             FROM (SELECT p_item[n] AS item, @schema@.call_target(p_tool[n], p_declaration[n]) AS target, array_agg(n) AS intents
-                   FROM generate_series(1, cardinality(p_item)) n
-                   WHERE p_verdict[n] = 'new' AND p_adopted[n] IS NULL AND p_compensates[n] IS NULL AND p_write[p_item[n]]
-                     AND p_end[p_item[n]] IS NULL AND p_capability[n] IS DISTINCT FROM 'safe_to_repeat' GROUP BY 1, 2) i
-             CROSS JOIN LATERAL (SELECT * FROM @schema@.agent_runs x WHERE x.run_id = p_run_ids[i.item] OFFSET 0) r
-             WHERE (r.prev_run_id IS NOT NULL OR r.below_retry) AND NOT r.fresh
-    LOOP
-        v_planned := ARRAY(SELECT p_step[n] FROM unnest(array_positions(p_item, g.item)) n);
-        PERFORM @schema@.skip_empty_searches(g.run_id, g.target), @schema@.end_cleanup_search(g.run_id, v_planned);
-        v_held := v_held || ARRAY(SELECT n FROM unnest(g.intents) n WHERE EXISTS (
-            SELECT FROM @schema@.moved_effects(g.run_id, g.target, p_step[n], p_digest[n], v_planned))
-            OR EXISTS (SELECT FROM @schema@.hook_rivals(g.run_id, p_tool[n], p_digest[n]))
-            OR EXISTS (SELECT FROM @schema@.skipped_cleanup(g.run_id, g.target, p_step[n], v_planned))
-            OR EXISTS (SELECT FROM @schema@.fallback_effects(g.run_id, p_step[n]) x WHERE x.tool_name <> p_tool[n]));
-        CONTINUE WHEN g.accounted;
-        IF EXISTS (SELECT FROM @schema@.rival_effects(g.run_id, g.target, NULL, NULL, v_planned, 1)) THEN
-            v_held := v_held || ARRAY(SELECT n FROM unnest(g.intents) n WHERE EXISTS (
-                SELECT FROM @schema@.rival_effects(g.run_id, g.target, p_step[n], p_digest[n], v_planned, 1)));
-        ELSE
-            UPDATE @schema@.agent_runs r SET accounted = r.accounted || g.target WHERE r.run_id = g.run_id;
+    FOR r IN SELECT * FROM @schema@.searching_retries(p_run_id) LOOP
+        PERFORM FROM @schema@.agent_runs x WHERE x.run_id = r.run_id AND x.status = 'running' FOR NO KEY UPDATE SKIP LOCKED;
+        IF NOT FOUND OR EXISTS (SELECT FROM @schema@.unreached_effects(r, NULL, '-infinity', 1)) THEN
+            RETURN false;
+        END IF;
+        UPDATE @schema@.agent_runs x SET reached_all = true WHERE x.run_id = r.run_id;
+    END LOOP;
+    RETURN true;
+END $$;
+
+-- intents_to_hold: the new intents of a batch of commits that may have to wait. release_calls() decides that once they are stored,
+-- because the other intents of a commit can reach effects.
+CREATE OR REPLACE FUNCTION @schema@.intents_to_hold(p_runs @schema@.fenced_run[], p_end text[], p_intents @schema@.intent[]) RETURNS text[]
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_held    text[];
+    v_reached boolean[]; -- by item
+    r         @schema@.fenced_run;
+    i         @schema@.intent;
+BEGIN
+    FOREACH i IN ARRAY p_intents LOOP
+        r := p_runs[i.item];
+        CONTINUE WHEN i.registered OR i.adopted IS NOT NULL OR p_end[i.item] IS NOT NULL OR (r.is_retry OR r.below_retry) IS NOT TRUE
+                   OR NOT @schema@.is_effect(i.tool, i.capability, i.declaration, i.compensates);
+        v_reached[i.item] := coalesce(v_reached[i.item], @schema@.has_reached_all(r.run_id));
+        IF NOT v_reached[i.item] OR EXISTS (SELECT FROM @schema@.own_rivals(r.run_id, i.step, i.version, i.tool, i.digest)) THEN
+            v_held := v_held || i.operation_id;
         END IF;
     END LOOP;
-    RETURN nullif(v_held, '{}');
+    RETURN v_held;
 END $$;
 
 -- hold_calls: holds operations that this transaction has registered.
@@ -63,6 +66,9 @@ CREATE OR REPLACE FUNCTION @schema@.release_calls(p_t timestamptz, p_run_ids uui
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     v_followups boolean := false;
+    v_waits     jsonb := '{}'; -- the calls of a fan-out share one search
+    v_since     timestamptz;
+    v_key       text;
     o           @schema@.tool_operations;
     h           record;
 BEGIN
@@ -73,7 +79,18 @@ BEGIN
              ORDER BY p.operation_id
     LOOP
         SELECT * INTO o FROM @schema@.tool_operations x WHERE x.operation_id = h.operation_id FOR NO KEY UPDATE;
-        CONTINUE WHEN o.status <> 'prepared' OR EXISTS (SELECT FROM @schema@.rivals_of(o, 1));
+        CONTINUE WHEN o.status <> 'prepared';
+        IF NOT @schema@.is_notice(o.tool_name, o.declaration) THEN
+            v_key := o.run_id || @schema@.call_target(o.tool_name, o.declaration);
+            IF NOT v_waits ? v_key THEN
+                v_waits := v_waits || jsonb_build_object(v_key, EXISTS (SELECT FROM @schema@.passed_effects(o, '-infinity', 1)));
+            END IF;
+            IF (v_waits -> v_key)::boolean THEN
+                v_since := @schema@.stood_until(o);
+                CONTINUE WHEN v_since = '-infinity' OR EXISTS (SELECT FROM @schema@.passed_effects(o, v_since, 1));
+            END IF;
+            CONTINUE WHEN EXISTS (SELECT FROM @schema@.own_rivals(o.run_id, o.step_id, o.effect_version, o.tool_name, o.request_digest));
+        END IF;
         DELETE FROM @schema@.pending_approvals p WHERE p.operation_id = o.operation_id;
         UPDATE @schema@.tool_operations x SET approval = NULL, priority = h.priority, updated_at = p_t WHERE x.operation_id = o.operation_id;
         INSERT INTO @schema@.operation_evidence (at, operation_id, kind) SELECT p_t, o.operation_id, 'hold_ended' WHERE NOT h.quiet;
@@ -85,18 +102,25 @@ BEGIN
     RETURN v_followups;
 END $$;
 
--- review_held_calls: the sweep's release_calls(), for holds that the progress of another task ends. It looks at 20 runs at a time.
--- Locks: runs, then operations (SKIP LOCKED).
+-- review_held_calls: the sweep's release_calls(), for holds that an undo or the progress of another task ends. It stops after
+-- 20 runs that stay held, or after 200 ms. Locks: runs, then operations (SKIP LOCKED).
 CREATE OR REPLACE FUNCTION @schema@.review_held_calls() RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
-    v_runs uuid[] := ARRAY(SELECT (SELECT o.run_id FROM @schema@.tool_operations o WHERE o.operation_id = h.operation_id)
-                           FROM (SELECT p.operation_id FROM @schema@.pending_approvals p WHERE p.held ORDER BY random() LIMIT 20) h);
+    v_until timestamptz := clock_timestamp() + interval '200 milliseconds';
+    v_left  integer := 20;
+    h       record;
 BEGIN
-    IF v_runs <> '{}' THEN
-        v_runs := ARRAY(SELECT r.run_id FROM @schema@.agent_runs r WHERE r.run_id = ANY (v_runs) AND r.below_retry FOR NO KEY UPDATE SKIP LOCKED);
-        PERFORM @schema@.release_calls(clock_timestamp(), @schema@.endable_runs(v_runs));
-    END IF;
+    FOR h IN SELECT split_part(p.operation_id, '/', 2)::uuid AS run_id, min(p.operation_id) AS operation_id
+             FROM @schema@.pending_approvals p WHERE p.held GROUP BY 1 ORDER BY random() LIMIT 500
+    LOOP
+        PERFORM FROM @schema@.agent_runs r WHERE r.run_id = h.run_id FOR NO KEY UPDATE SKIP LOCKED;
+        CONTINUE WHEN NOT FOUND;
+        PERFORM @schema@.has_reached_all(h.run_id);
+        PERFORM @schema@.release_calls(clock_timestamp(), @schema@.endable_runs(ARRAY[h.run_id]));
+        v_left := v_left - (SELECT count(*) FROM @schema@.pending_approvals p WHERE p.operation_id = h.operation_id AND p.held)::integer;
+        EXIT WHEN v_left = 0 OR clock_timestamp() > v_until;
+    END LOOP;
 END $$;
 
 -- announce_held_calls: the sweep's part. Puts a held call into the inbox once its run waits for nothing else that ends by itself, or
@@ -131,39 +155,4 @@ BEGIN
     INTO n FROM listed l;
     INSERT INTO @schema@.operation_evidence (at, operation_id, kind) SELECT t, u.id, 'held' FROM unnest(n.ids) AS u(id);
     PERFORM @schema@.emit_operations(t, n.ids, n.types, n.details);
-END $$;
-
--- adopt_effect: lets the held call o stand for the earlier effect e, in this run and in later ones. A child whose result cannot be
--- used is continued instead: it is retried in its own task, and so keeps its effects. The operation is locked.
-CREATE OR REPLACE FUNCTION @schema@.adopt_effect(p_t timestamptz, o @schema@.tool_operations, e @schema@.tool_operations, p_by text)
-RETURNS void LANGUAGE plpgsql VOLATILE AS $$
-DECLARE
-    v_settles boolean := @schema@.effect_remains(e);
-    v_chain   uuid := @schema@.sending_chain(o.operation_id);
-BEGIN
-    INSERT INTO @schema@.operation_evidence (at, operation_id, kind, detail)
-    VALUES (p_t, e.operation_id, CASE v_chain WHEN @schema@.sending_chain(e.operation_id) THEN 'renamed' ELSE 'moved' END,
-            jsonb_build_object('step_id', o.step_id, 'chain', v_chain, 'who', p_by));
-    UPDATE @schema@.tool_operations x
-    SET status = CASE WHEN v_settles THEN 'succeeded' ELSE x.status END, settled_at = CASE WHEN v_settles THEN p_t END,
-        adopted_from = CASE WHEN v_settles THEN e.operation_id END, remote_id = e.remote_id
-    WHERE x.operation_id = o.operation_id;
-    -- The event has no result, which is encrypted for the earlier operation and was published with it.
-    PERFORM @schema@.emit_operations(p_t, ARRAY[o.operation_id], '{operation.approved}',
-                                     ARRAY[jsonb_build_object('approved_by', p_by, 'adopts', e.operation_id)]);
-    IF v_settles THEN
-        UPDATE @schema@.tool_operations x SET result = e.result WHERE x.operation_id = o.operation_id;
-        PERFORM @schema@.wake_runs(ARRAY[o.run_id], p_t);
-    ELSE
-        PERFORM @schema@.queue_child(o);
-    END IF;
-END $$;
-
--- adopted_child: the task that an operator has made the child of this step; NULL if there is none.
-CREATE OR REPLACE FUNCTION @schema@.adopted_child(p_first_run_id uuid, p_step text, p_version integer) RETURNS text
-LANGUAGE plpgsql STABLE AS $$
-BEGIN
-    RETURN (SELECT x.remote_id FROM @schema@.operations_of_chain(p_first_run_id, p_step) x
-            WHERE x.effect_version = p_version AND x.tool_name = 'holdfast.task' AND x.approval = 'approved' AND x.remote_id IS NOT NULL
-            ORDER BY x.created_at DESC LIMIT 1);
 END $$;

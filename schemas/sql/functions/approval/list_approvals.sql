@@ -2,6 +2,7 @@
 --
 -- One page of pending approvals, oldest first. Filters: tenant, tool, and task, which includes its child tasks.
 -- An operator also gets each stored request as JSON text; the page then ends after about 4 MB of them.
+-- Those of children and earlier effects need {all_requests: true}, because commands of release 0.4.0 would not mask them.
 -- Errors: 22023, 25001. Locks: none.
 CREATE OR REPLACE FUNCTION @iface@.admin_approvals(p_query jsonb)
 RETURNS TABLE (document jsonb)
@@ -21,6 +22,7 @@ DECLARE
     v_items    jsonb[] := '{}';
     v_bytes    bigint := 0;
     v_request  text;
+    v_earlier  jsonb;
     v_cursor   text;
     v_more     boolean := false;
     x          record;
@@ -30,7 +32,7 @@ BEGIN
         v_tasks := v_task || @schema@.task_family(coalesce(v_tenant, 'default'), v_task);
     END IF;
     FOR x IN SELECT p.operation_id, p.tenant_id, p.task_id, p.requested_at, p.expires_at, o.run_id, o.step_id, o.tool_name, o.request_digest, o.compensates,
-                    o.attempts <> o.attempts_not_sent AS may_have_been_sent
+                    o.attempts <> o.attempts_not_sent AS may_have_been_sent, o.declaration ->> 'handler' AS handler
              FROM @schema@.pending_approvals p
              CROSS JOIN LATERAL (SELECT * FROM @schema@.tool_operations y WHERE y.operation_id = p.operation_id OFFSET 0) o
              WHERE NOT p.quiet AND (p.requested_at, p.operation_id) > (v_page.at, v_page.id) AND (v_tenant IS NULL OR p.tenant_id = v_tenant)
@@ -40,9 +42,10 @@ BEGIN
         v_more := cardinality(v_items) = v_page.size OR v_bytes > 4000000;
         EXIT WHEN v_more;
         v_request := (SELECT o.request_body::text FROM @schema@.tool_operations o WHERE o.operation_id = x.operation_id AND v_requests
-                        AND o.tool_name <> 'holdfast.task'); -- a child's input has its handler's masks
-        v_bytes := v_bytes + coalesce(octet_length(v_request), 0);
-        v_items := v_items || (to_jsonb(x) || jsonb_build_object('request', v_request, 'earlier_effects', @schema@.held_for(x.operation_id)));
+                        AND (o.tool_name <> 'holdfast.task' OR p_query ? 'all_requests'));
+        v_earlier := @schema@.held_for(x.operation_id, v_requests AND p_query ? 'all_requests');
+        v_bytes := v_bytes + coalesce(octet_length(v_request), 0) + coalesce(pg_column_size(v_earlier), 0);
+        v_items := v_items || (to_jsonb(x) || jsonb_build_object('request', v_request, 'earlier_effects', v_earlier));
         v_cursor := @schema@.page_cursor(x.requested_at, x.operation_id);
     END LOOP;
     RETURN QUERY SELECT jsonb_build_object('items', v_items, 'next_cursor', CASE WHEN v_more THEN v_cursor END);
@@ -59,9 +62,9 @@ BEGIN
                 'Deny the call and leave it to the rollback, or approve it with --anyway if it undoes nothing.');
         END IF;
         RETURN @schema@.wait_reason('approval',
-            format('Step %s is held, because it may repeat %s, which this retry has not adopted.', o.step_id,
-                   coalesce((SELECT x.operation_id FROM @schema@.rivals_of(o, 1) x), 'an earlier effect')),
-            'Review it with holdfast approval list, then adopt the earlier effect, approve the call with --anyway, or deny it.');
+            format('Step %s is held, because the effect of %s stands and this retry has not reused it.', o.step_id,
+                   coalesce((SELECT x.operation_id FROM @schema@.rivals_of(o, 1) x), 'an earlier call')),
+            'holdfast approval list shows both requests and the choices.');
     END IF;
     RETURN (SELECT @schema@.wait_reason('approval',
                        concat('Step ', o.step_id, ' is waiting for approval to call tool ', o.tool_name,

@@ -1,22 +1,20 @@
 -- What follows from a replay that diverged. Internal.
 
 -- failed_by_divergence: whether a run, or a child that it waited for, failed because the code no longer fits what was recorded.
--- That includes a deadline or crash loop that ended the run before a build had replayed it, and a retry's changed request.
+-- That includes a deadline or crash loop that ended the run before a build had replayed it.
 CREATE OR REPLACE FUNCTION @schema@.failed_by_divergence(p_run_id uuid) RETURNS boolean
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN EXISTS (
         WITH RECURSIVE failed AS (
-            SELECT r.run_id, r.diverged, r.prev_run_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id AND r.status = 'failed'
+            SELECT r.run_id, r.diverged FROM @schema@.agent_runs r WHERE r.run_id = p_run_id AND r.status = 'failed'
             UNION ALL
-            SELECT r.run_id, r.diverged, r.prev_run_id FROM failed f
+            SELECT r.run_id, r.diverged FROM failed f
             CROSS JOIN LATERAL (SELECT x.run_id, x.operation_id FROM @schema@.child_runs x WHERE x.parent_run_id = f.run_id OFFSET 0) c
             CROSS JOIN LATERAL (SELECT * FROM @schema@.agent_runs x WHERE x.run_id = c.run_id OFFSET 0) r
             WHERE r.status = 'failed' AND (SELECT NOT o.detached AND NOT o.declaration @> '{"detached": true}'
                                            FROM @schema@.tool_operations o WHERE o.operation_id = c.operation_id))
-        SELECT FROM failed f
-        WHERE f.diverged OR (f.prev_run_id IS NOT NULL AND EXISTS (
-            SELECT FROM @schema@.refusals x WHERE x.run_id = f.run_id AND x.reason = 'intent_conflict' OFFSET 0)));
+        SELECT FROM failed f WHERE f.diverged);
 END $$;
 
 -- follows_divergence: whether an ended run failed by divergence, or was cancelled because a parent did. Its effects are healthy

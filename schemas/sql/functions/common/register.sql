@@ -8,7 +8,7 @@
 -- Outcomes: registered (new, or with another digest than before), exists (seen_at moves).
 -- Errors: 22023 for unequal lengths, an unknown kind, an empty name, pod or digest, the same name twice, a limit that is
 -- no positive number; a name or a declaration beyond its length (limits.sql, control.max_body_bytes).
--- Locks: rows of registry, then of tool_limits and approval_rules, in key order. Tables: those, tool_sets and pod_handlers.
+-- Locks: rows of registry, then of tool_limits and approval_rules, in key order. Tables: those and pod_handlers.
 CREATE OR REPLACE FUNCTION @iface@.register(p_kind text[], p_names text[], p_digests text[], p_declarations jsonb[],
                                             p_pod text)
 RETURNS TABLE (item integer, outcome text)
@@ -66,9 +66,6 @@ BEGIN
     PERFORM @schema@.keep_limits(t, array_agg(i.name), array_agg(i.declaration))
        FROM unnest(p_kind, p_names, p_digests, p_declarations) WITH ORDINALITY i (kind, name, digest, declaration, ord)
       WHERE i.kind = 'tool' AND v_before[i.ord] IS DISTINCT FROM i.digest HAVING count(*) > 0;
-
-    PERFORM @schema@.keep_tool_set(array_agg(i.name ORDER BY i.name))
-       FROM unnest(p_kind, p_names) i (kind, name) WHERE i.kind = 'tool' HAVING count(*) > 0;
 
     PERFORM @schema@.keep_approval_rules(array_agg(i.name), array_agg(i.declaration))
        FROM unnest(p_kind, p_names, p_declarations) i (kind, name, declaration)

@@ -58,10 +58,7 @@ BEGIN
                         WHERE x.run_id = u.source AND @schema@.effect_remains(x) OFFSET 0) o
     CROSS JOIN LATERAL concat_ws('/', r.tenant_id, r.run_id, o.step_id, o.effect_version) AS n(operation_id)
     WHERE NOT (o.compensates IS NOT NULL AND o.detached) -- registered by compensate(), not by a step
-      -- An SDK task continues from the journal of the last run, which may not have this call. It adopts those that it has.
-      AND (u.source = r.prev_run_id OR NOT @schema@.has_journal(r.first_run_id)
-           OR NOT EXISTS (SELECT FROM @schema@.tool_operations h WHERE h.run_id = r.prev_run_id AND h.approval IS NOT NULL
-                            AND h.tool_name = o.tool_name OFFSET 0))
+      AND NOT @schema@.is_sdk_task(r.handler) -- its replay adopts what it reaches
     ORDER BY n.operation_id;
 END $$;
 

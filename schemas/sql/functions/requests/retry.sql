@@ -11,6 +11,7 @@
 --   p_allow_superseded   although a later run of its ordered or debounced key has executed; otherwise that is not_allowed
 --   p_followed_by        a later run of that key that the caller is going to retry too, like those between; see why_superseded()
 --   p_allow_after_hook   although a failure hook may have undone work; otherwise that is not_allowed. See hook_refusal()
+--   p_decisions          about effects that stand after the cut; see decide_effects()
 --   p_traceparent, p_tracestate   NULL: those of the retried run
 --   p_task_wait_ms       as in submit
 --
@@ -31,7 +32,7 @@ CREATE OR REPLACE FUNCTION @iface@.retry(
     p_run_id uuid[], p_new_run_id uuid[], p_fresh boolean[], p_allow_unsettled boolean[], p_reason text[],
     p_traceparent text[], p_tracestate text[], p_resume boolean[] DEFAULT NULL, p_task_wait_ms bigint DEFAULT NULL,
     p_from text[] DEFAULT NULL, p_allow_superseded boolean[] DEFAULT NULL, p_followed_by uuid[] DEFAULT NULL,
-    p_allow_after_hook boolean[] DEFAULT NULL)
+    p_allow_after_hook boolean[] DEFAULT NULL, p_decisions jsonb[] DEFAULT NULL)
 RETURNS TABLE (item integer, outcome text, first_outcome text, run_id uuid, due boolean, epoch bigint, unsettled text[],
     again text[], warning text)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -88,15 +89,8 @@ BEGIN
                    'warning', @schema@.child_retry_warning(d.run_id), 'allow_after_hook', nullif(p_allow_after_hook[d.n], false),
                    'allow_superseded', nullif(p_allow_superseded[d.n], false), 'followed_by', p_followed_by[d.n],
                    'again', CASE WHEN p_fresh[d.n] THEN to_jsonb(d.again) END))
-               WHEN 'unsettled_operations' THEN jsonb_strip_nulls(jsonb_build_object('operations', coalesce(d.doubt, '{}'),
-                   'warning', CASE WHEN d.rolling_back THEN 'a rollback is in progress; retry when it has ended' END))
-               WHEN 'not_allowed' THEN CASE WHEN p_resume[d.n] AND @schema@.checkpoint_is_undone(d.run_id) THEN jsonb_build_object('warning',
-                   'the checkpoint describes work that was undone; retry without resume')
-                   WHEN d.superseded IS NOT NULL THEN jsonb_build_object('warning', d.superseded, 'superseded', true)
-                   WHEN d.hooked IS NOT NULL AND NOT @schema@.is_erased(d.run_id)
-                       THEN jsonb_build_object('warning', d.hooked, 'detail', d.hooked) -- clients show the detail
-                   WHEN NOT @schema@.is_erased(d.run_id) THEN jsonb_build_object('warning',
-                   'this batch had no effects; retry its tasks, which then join new batches') END
+               WHEN 'unsettled_operations' THEN d.refusal - 'outcome'
+               WHEN 'not_allowed' THEN nullif(d.refusal - 'outcome', '{}')
                WHEN 'duplicate' THEN d.known_detail END)
     INTO v_outcome, v_first, v_run, v_prev, v_new, v_detail
     FROM (SELECT b.*, CASE
@@ -110,23 +104,13 @@ BEGIN
                    OR b.run_id <> b.active_run_id THEN 'run_mismatch'
               -- The task was created after the locks were requested, so another transaction may be giving it a run.
               WHEN b.n <> ALL (v_locked) THEN 'missing'
-              WHEN b.status IN ('pending', 'running') THEN 'task_active'
-              WHEN @schema@.is_erased(b.run_id) THEN 'not_allowed'
-              WHEN b.task_id ^@ 'batch:' AND @schema@.is_batch(b.run_id) AND NOT @schema@.batch_has_effects(b.run_id) THEN 'not_allowed'
-              WHEN b.rolling_back THEN 'unsettled_operations'
-              WHEN p_resume[b.n] AND @schema@.checkpoint_is_undone(b.run_id) THEN 'not_allowed'
-              WHEN b.doubt IS NOT NULL AND NOT coalesce(p_allow_unsettled[b.n], false) THEN 'unsettled_operations'
-              WHEN b.superseded IS NOT NULL OR b.hooked IS NOT NULL THEN 'not_allowed'
-              ELSE 'created' END AS outcome
+              ELSE coalesce(b.refusal ->> 'outcome', 'created') END AS outcome
           FROM (SELECT g.n, q.outcome AS first_outcome, q.digest = p_digest[g.n] AND q.verb = 'retry' AS same,
                        q.run_id AS known_run_id, q.detail AS known_detail, k.active_run_id, r.run_id, r.tenant_id, r.task_id,
-                       r.status, @schema@.rolling_back(r.run_id) AS rolling_back,
-                       CASE WHEN r.run_id IS NOT NULL THEN @schema@.in_doubt_before(r.run_id) END AS doubt,
-                       CASE WHEN p_allow_superseded[g.n] IS NOT TRUE
-                            THEN @schema@.superseded_refusal(r.run_id, p_fresh[g.n] OR p_from[g.n] IS NOT NULL, p_followed_by[g.n])
-                       END AS superseded,
-                       CASE WHEN (p_fresh[g.n] OR p_allow_after_hook[g.n]) IS NOT TRUE
-                            THEN @schema@.hook_refusal(r.run_id, p_resume[g.n]) END AS hooked,
+                       CASE WHEN p_allow_unsettled[g.n] THEN @schema@.in_doubt_before(r.run_id) END AS doubt,
+                       @schema@.retry_refusal(r, jsonb_build_object('fresh', p_fresh[g.n], 'resume', p_resume[g.n], 'from', p_from[g.n],
+                           'allow_unsettled', p_allow_unsettled[g.n], 'allow_superseded', p_allow_superseded[g.n],
+                           'allow_after_hook', p_allow_after_hook[g.n], 'followed_by', p_followed_by[g.n])) AS refusal,
                        CASE WHEN p_fresh[g.n] AND r.run_id IS NOT NULL THEN
                            (SELECT array_agg(o.operation_id ORDER BY o.operation_id)
                             FROM @schema@.operations_of_chain(r.first_run_id) o
@@ -168,7 +152,8 @@ BEGIN
         PERFORM @schema@.rewind_for_retry(h.prevs);
         PERFORM @schema@.rewind_journal(v_prev[k.n], ARRAY[p_from[k.n]]) FROM unnest(v_new) AS k(n) WHERE p_from[k.n] IS NOT NULL;
         PERFORM @schema@.append_rewind(v_prev[k.n], '{"type": "rewind", "chosen": true}') FROM unnest(v_new) AS k(n)
-        WHERE CASE WHEN p_from[k.n] IS NOT NULL THEN @schema@.standing_calls(v_prev[k.n]) IS NOT NULL END;
+        WHERE CASE WHEN p_from[k.n] IS NOT NULL THEN @schema@.has_undos(h.firsts[array_position(v_new, k.n)]) END;
+        PERFORM @schema@.decide_effects(t, p_new_run_id[k.n], p_decisions[k.n], p_by[k.n]) FROM unnest(v_new) AS k(n) WHERE p_decisions[k.n] IS NOT NULL;
     END IF;
     PERFORM @schema@.keep_requests(t, 'retry', array_agg(p_tenant[g.n] ORDER BY g.n), array_agg(v_keys[g.n] ORDER BY g.n),
         array_agg(p_digest[g.n] ORDER BY g.n), array_agg(p_source[g.n] ORDER BY g.n),
@@ -193,6 +178,39 @@ BEGIN
     FROM generate_series(1, v_n) AS g(n)
     LEFT JOIN @schema@.ready y ON y.run_id = v_run[g.n] AND v_outcome[g.n] IN ('created', 'duplicate')
     LEFT JOIN @schema@.worker_leases l ON l.run_id = v_run[g.n];
+END $$;
+
+-- retry_refusal: {outcome, ...} if the last run of a task cannot be retried with these options of retry(); otherwise NULL.
+-- A preview asks this too.
+CREATE OR REPLACE FUNCTION @schema@.retry_refusal(r @schema@.agent_runs, p_options jsonb) RETURNS jsonb
+LANGUAGE plpgsql STABLE STRICT AS $$
+DECLARE
+    v_fresh  boolean := p_options @> '{"fresh": true}';
+    v_resume boolean := p_options @> '{"resume": true}';
+    v_doubt  text[] := @schema@.in_doubt_before(r.run_id);
+    v_why    text;
+BEGIN
+    IF r.status IN ('pending', 'running') THEN
+        RETURN jsonb_build_object('outcome', 'task_active');
+    ELSIF @schema@.is_erased(r.run_id) THEN
+        RETURN jsonb_build_object('outcome', 'not_allowed');
+    ELSIF r.task_id ^@ 'batch:' AND @schema@.is_batch(r.run_id) AND NOT @schema@.batch_has_effects(r.run_id) THEN
+        RETURN jsonb_build_object('outcome', 'not_allowed', 'warning', 'this batch had no effects; retry its tasks, which then join new batches');
+    ELSIF @schema@.rolling_back(r.run_id) THEN
+        RETURN jsonb_build_object('outcome', 'unsettled_operations', 'operations', coalesce(v_doubt, '{}'),
+                                  'warning', 'a rollback is in progress; retry when it has ended');
+    ELSIF v_resume AND @schema@.checkpoint_is_undone(r.run_id) THEN
+        RETURN jsonb_build_object('outcome', 'not_allowed', 'warning', 'the checkpoint describes work that was undone; retry without resume');
+    ELSIF v_doubt IS NOT NULL AND NOT p_options @> '{"allow_unsettled": true}' THEN
+        RETURN jsonb_build_object('outcome', 'unsettled_operations', 'operations', v_doubt);
+    END IF;
+    v_why := CASE WHEN NOT p_options @> '{"allow_superseded": true}'
+                  THEN @schema@.superseded_refusal(r.run_id, v_fresh OR p_options ->> 'from' IS NOT NULL, (p_options ->> 'followed_by')::uuid) END;
+    IF v_why IS NOT NULL THEN
+        RETURN jsonb_build_object('outcome', 'not_allowed', 'warning', v_why, 'superseded', true);
+    END IF;
+    v_why := CASE WHEN NOT (v_fresh OR p_options @> '{"allow_after_hook": true}') THEN @schema@.hook_refusal(r.run_id, v_resume) END;
+    RETURN CASE WHEN v_why IS NOT NULL THEN jsonb_build_object('outcome', 'not_allowed', 'warning', v_why, 'detail', v_why) END; -- clients show the detail
 END $$;
 
 -- in_doubt_before(p_run_id) → what a new run after this one could do beside what is not settled: in_doubt() of it; and of all

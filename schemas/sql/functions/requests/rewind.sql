@@ -6,6 +6,12 @@ BEGIN
             EXCEPT SELECT r.prev_run_id FROM @schema@.runs_of_chains(ARRAY[p_chain]) r);
 END $$;
 
+CREATE OR REPLACE FUNCTION @schema@.is_sdk_task(p_handler text) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN EXISTS (SELECT FROM @schema@.registry g WHERE g.kind = 'handler' AND g.name = p_handler AND g.declaration ->> 'kind' = 'worker');
+END $$;
+
 -- append_rewind: adds a rewind entry to the journal of this ended run, if it is an SDK run. Internal.
 -- The journal may be encrypted, so the pod works out which actions are meant (schemas/messages/journal.h).
 -- The caller holds the task's lock.
@@ -16,8 +22,7 @@ BEGIN
     SELECT r.run_id, greatest(r.revision, (SELECT max(j.revision) FROM @schema@.run_journal j WHERE j.run_id = r.run_id)) + 1,
            jsonb_build_array(p_entry)
     FROM @schema@.agent_runs r
-    WHERE r.run_id = p_run_id AND @schema@.has_journal(r.first_run_id)
-      AND (SELECT g.declaration ->> 'kind' FROM @schema@.registry g WHERE g.kind = 'handler' AND g.name = r.handler) = 'worker';
+    WHERE r.run_id = p_run_id AND @schema@.has_journal(r.first_run_id) AND @schema@.is_sdk_task(r.handler);
 END $$;
 
 -- rewind_journal: makes a retry of this ended run forget the earliest of p_steps and every later action. Internal.

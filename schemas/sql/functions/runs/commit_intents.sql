@@ -57,17 +57,21 @@ BEGIN
     RETURN i;
 END $$;
 
--- decide_retried_intent: a retry adopts the same effect of an earlier run, and must not change the request of a step that succeeded.
+-- decide_retried_intent: a retry adopts the same effect of an earlier run.
+-- If the request of a step that succeeded has changed, a notice is sent, the call of an SDK task is held, and any other is refused.
 CREATE OR REPLACE FUNCTION @schema@.decide_retried_intent(p_run_id uuid, i @schema@.intent) RETURNS @schema@.intent
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
     r         record;
     v_changed text;
 BEGIN
-    SELECT a.run_id, a.first_run_id, a.fresh, a.kept_rollback INTO r FROM @schema@.agent_runs a WHERE a.run_id = p_run_id;
+    SELECT a.run_id, a.first_run_id, a.fresh, a.kept_rollback, a.handler, a.reuses ->> i.step AS reuses
+    INTO r FROM @schema@.agent_runs a WHERE a.run_id = p_run_id;
     IF NOT r.fresh AND i.tool <> 'holdfast.undo' THEN -- each execution of a step has its own undo
         i.adopted := coalesce(@schema@.replayed_operation(r.first_run_id, r.kept_rollback, i.step, i.tool, i.digest),
-                              @schema@.adoptable(r.run_id, r.first_run_id, i.step, i.tool, i.digest));
+                              @schema@.adoptable(r.run_id, r.first_run_id, i.step, i.tool, i.digest),
+                              (SELECT e.operation_id FROM @schema@.tool_operations e WHERE e.operation_id = r.reuses
+                                 AND (e.tool_name = 'holdfast.task') = (i.tool = 'holdfast.task') AND @schema@.effect_remains(e)));
         IF i.tool = 'holdfast.task' AND i.adopted IS NOT NULL THEN
             -- The result of a detached child is not its output. After such a change, start_children() finds the same task.
             i.adopted := (SELECT o.operation_id FROM @schema@.tool_operations o WHERE o.operation_id = i.adopted
@@ -78,11 +82,11 @@ BEGIN
         END IF;
         v_changed := @schema@.changed_effect(r.run_id, r.first_run_id, i.step, i.version, i.tool, i.digest);
     END IF;
-    IF v_changed IS NOT NULL THEN
+    IF v_changed IS NOT NULL AND (i.registered OR NOT (@schema@.is_sdk_task(r.handler) OR @schema@.is_notice(i.tool, i.declaration))) THEN
         i.problem := jsonb_build_object('outcome', 'intent_conflict', 'code', 'changed_request', 'detail',
             format('step "%s" (effect_version %s) already succeeded as %s with a different request or tool, so the new '
-                   'request was not sent. Restore the earlier call and retry, or use "holdfast retry --resume" to continue from the previous checkpoint, '
-                   '"holdfast retry --fresh" to repeat every effect, or a higher effect_version to repeat this step',
+                   'request was not sent. Restore the earlier call and retry, or use "holdfast retry --resume" to continue from the previous checkpoint. '
+                   'A higher effect_version makes this effect happen twice, and "holdfast retry --fresh" does that to every effect',
                    i.step, i.version, v_changed));
     ELSIF i.external_key <> i.operation_id THEN
         i.external_key := @schema@.shared_key(r.first_run_id, i.step, i.version, i.tool, i.operation_id);
@@ -154,7 +158,10 @@ BEGIN
               AND NOT @schema@.is_bookkeeping(o)
               AND @schema@.compensated_by(o) IS NULL
               AND NOT EXISTS (SELECT 1 FROM @schema@.same_effect(o) x
-                              WHERE @schema@.is_to_be_undone(x) OR coalesce(x.undo_state = 'gone', false))
+                              WHERE @schema@.is_to_be_undone(x) OR coalesce(x.undo_state = 'gone', false)
+                                 OR (SELECT u.declaration ? 'call' AND u.undo_state <> 'stands' FROM @schema@.tool_operations u
+                                     WHERE u.run_id = x.run_id AND u.step_id = x.step_id || '.undo' AND u.effect_version <= x.effect_version
+                                     ORDER BY u.effect_version DESC LIMIT 1))
            );
 END $$;
 

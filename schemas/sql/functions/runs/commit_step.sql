@@ -15,9 +15,8 @@
 --                             changes nothing
 --   p_open_waits              the sleeps and signal waits that an SDK's journal entries start and end; see track_waits()
 --   p_mailbox                 {"received": {name: n}} consumes the n oldest signals of each name; for "kept" and "offered", see
---                             rewind_signals() and close_mailboxes(). "rollback" sets the kept_rollback of a retry,
---                             and "skips_work" that column.
---                             For "tool_steps", see note_tool_steps(). For the other fields, see note_steps() and note_failure().
+--                             rewind_signals() and close_mailboxes().
+--   p_notes                   see apply_notes(); pods of release 0.4.0 pass these in p_mailbox
 --   p_withdraw                the step IDs of calls to cancel if they still wait for approval, separated by spaces
 --   p_next                    with p_finish = succeeded: {run_id, input, checkpoint} of the run that continues this one
 --   p_large                   the run's history has passed half of its limit
@@ -63,7 +62,7 @@ CREATE OR REPLACE FUNCTION @iface@.commit_step(
     p_open_waits jsonb[] DEFAULT NULL,
     p_mailbox jsonb[] DEFAULT NULL,
     p_withdraw text[] DEFAULT NULL,
-    p_next jsonb[] DEFAULT NULL, p_large boolean[] DEFAULT NULL)
+    p_next jsonb[] DEFAULT NULL, p_large boolean[] DEFAULT NULL, p_notes jsonb[] DEFAULT NULL)
 RETURNS TABLE (item integer, outcome text, revision bigint, current_epoch bigint, current_owner text, checkpoint jsonb,
     due boolean, woke_reason text, detail text, adopted text[], lock_wait_us bigint, followups boolean,
     code text, live boolean, claimed text[], claimed_at timestamptz, timeline bigint)
@@ -294,17 +293,10 @@ BEGIN
     IF num_nonnulls(VARIADIC p_mailbox) > 0 THEN
         PERFORM @schema@.rewind_signals(t, r, p_mailbox[k.n] -> 'kept')
         FROM unnest(v_ok) AS k(n) JOIN @schema@.agent_runs r ON r.run_id = p_run_ids[k.n] WHERE p_mailbox[k.n] ? 'kept';
-        UPDATE @schema@.agent_runs r SET kept_rollback = p_mailbox[k.n] ->> 'rollback'
-        FROM unnest(v_ok) AS k(n) WHERE r.run_id = p_run_ids[k.n] AND p_mailbox[k.n] ? 'rollback';
-        UPDATE @schema@.agent_runs r SET skips_work = p_mailbox[k.n] @> '{"skips_work": true}'
-        FROM unnest(v_ok) AS k(n) WHERE r.run_id = p_run_ids[k.n] AND p_mailbox[k.n] ? 'skips_work'
-          AND p_mailbox[k.n] -> 'skips_work' IS DISTINCT FROM to_jsonb(r.skips_work);
-        PERFORM @schema@.note_tool_steps(t, p_run_ids[k.n], p_mailbox[k.n] -> 'tool_steps')
-        FROM unnest(v_ok) AS k(n) WHERE p_mailbox[k.n] ? 'tool_steps';
-        PERFORM @schema@.note_steps(t, p_run_ids[k.n], p_mailbox[k.n])
-        FROM unnest(v_ok) AS k(n) WHERE p_mailbox[k.n] ?| '{failed_steps,ended_steps,function_ended,forgotten_undos}';
-        PERFORM @schema@.note_failure(t, p_run_ids[k.n], p_mailbox[k.n] ->> 'failure')
-        FROM unnest(v_ok) AS k(n) WHERE p_mailbox[k.n] ? 'failure';
+        p_notes := coalesce(p_notes, p_mailbox);
+    END IF;
+    IF num_nonnulls(VARIADIC p_notes) > 0 THEN
+        PERFORM @schema@.apply_notes(t, p_run_ids[k.n], p_notes[k.n]) FROM unnest(v_ok) AS k(n) WHERE p_notes[k.n] IS NOT NULL;
     END IF;
     IF cardinality(p_e_item) > 0 THEN
         PERFORM @schema@.emit_events(t, ARRAY(

@@ -67,8 +67,6 @@ RETURN jsonb_build_object('reason', p_reason, 'detail', CASE p_reason
     WHEN 'attempts_exhausted' THEN 'the run was started max_attempts times without committing a step; check whether it crashes its pod'
     WHEN 'deadline_exceeded' THEN 'the deadline had passed before the run ended'
     WHEN 'context_too_large' THEN 'step context exceeds 96 MiB; store large results elsewhere'
-    WHEN 'earlier_cleanup' THEN 'this failure hook was not executed, because an earlier run of its task had no hook and may have done '
-                                'the same cleanup; check that run, then retry the hook if it is needed'
     ELSE p_reason END);
 
 -- endable_runs(p_run_ids) → those whose open operations could all be locked without waiting. For claim and sweep, which

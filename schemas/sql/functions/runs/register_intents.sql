@@ -94,11 +94,7 @@ DECLARE
     v_children  text[];
 BEGIN
     IF p_retries THEN
-        v_held := ARRAY(SELECT p_intents[n].operation_id FROM unnest((
-            SELECT @schema@.intents_to_hold(ARRAY(SELECT r.run_id FROM unnest(p_runs) r), array_fill(true, ARRAY[cardinality(p_runs)]), p_end,
-                array_agg(x.item), array_agg(x.step), array_agg(x.tool), array_agg(x.digest), array_agg(x.capability), array_agg(x.declaration),
-                array_agg(x.compensates), array_agg(CASE WHEN x.registered THEN 'same' ELSE 'new' END), array_agg(x.adopted))
-            FROM unnest(p_intents) x)) n);
+        v_held := @schema@.intents_to_hold(p_runs, p_end, p_intents);
     END IF;
     FOREACH i IN ARRAY p_intents LOOP
         CONTINUE WHEN i.registered;

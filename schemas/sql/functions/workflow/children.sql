@@ -151,10 +151,6 @@ BEGIN
     PERFORM @schema@.queue_by_key(n.run_ids, n.keys, n.limits);
     PERFORM @schema@.delay_starts(n.run_ids) WHERE v_actions && '{retry,resume,restart}';
     UPDATE @schema@.agent_runs r SET below_retry = true WHERE r.run_id = ANY (n.below_retry);
-    PERFORM @schema@.note_changed_child(q.operation_id) FROM @schema@.child_requests(v_started) q WHERE 'retry' = ANY (v_actions);
-    IF n.below_retry IS NOT NULL THEN
-        PERFORM @schema@.index_sibling_effects(array_agg(q.parent_run_id)) FROM @schema@.child_requests(v_started) q;
-    END IF;
     PERFORM @schema@.apply_waiting(t, n.tenants, n.tasks, n.run_ids);
     o_runs := n.run_ids || @schema@.link_children(t, v_started,
         ARRAY(SELECT u.id FROM unnest(o_done, v_actions) AS u(id, action) WHERE u.action IN ('reject', 'refuse')),
@@ -204,6 +200,12 @@ BEGIN
         RETURNING f.id)
     SELECT ARRAY(SELECT u.id FROM unnest(p_ids) AS u(id) WHERE u.id NOT IN (SELECT h.id FROM held h)) INTO o_done;
     o_done := @schema@.lock_parents(o_done);
+    -- The parent takes over the effects that a retried child has not reached.
+    UPDATE @schema@.agent_runs p SET reached_all = NULL
+    WHERE p.run_id = ANY (ARRAY(
+        SELECT q.parent_run_id FROM @schema@.child_requests(o_done) q
+        CROSS JOIN LATERAL (SELECT x FROM @schema@.agent_runs x WHERE x.run_id = q.last_run_id AND x.prev_run_id IS NOT NULL OFFSET 0) AS c(run)
+        WHERE EXISTS (SELECT FROM @schema@.unreached_effects(c.run, NULL, '-infinity', 1))));
     SELECT @schema@.settle_operations(clock_timestamp(), array_agg(q.operation_id),
                array_agg(CASE r.status WHEN 'succeeded' THEN 'succeeded' ELSE 'failed_final' END), NULL,
                array_agg(p_results[array_position(p_ids, q.id)]), NULL)

@@ -49,7 +49,6 @@ LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     t timestamptz := clock_timestamp();
     n record;
-    v_refused uuid[];
 BEGIN
     o_done := ARRAY(SELECT u.id FROM unnest(p_ids, p_run_ids, p_places) AS u(id, run_id, place)
                     WHERE u.place = 'run/' || u.run_id || '/input');
@@ -68,17 +67,13 @@ BEGIN
     SELECT array_agg(h.run_id) AS run_ids, array_agg(h.tenant_id) AS tenants, array_agg(h.task_id) AS tasks,
            array_agg(h.handler) AS handlers, array_agg(h.priority) AS priorities, array_agg(h.input) AS inputs,
            array_agg(h.labels) AS labels, array_agg(h.traceparent) AS traceparents, array_agg(h.tracestate) AS tracestates,
-           array_agg(jsonb_build_object('failed_run_id', h.failed)) AS details, array_agg(h.failed) AS failed
+           array_agg(jsonb_build_object('failed_run_id', h.failed)) AS details
     INTO n FROM hooks h WHERE h.run_id IN (SELECT c.active_run_id FROM created c);
     IF n.run_ids IS NOT NULL THEN
         PERFORM @schema@.create_runs(t, n.run_ids, n.tenants, n.tasks, n.handlers, n.priorities, NULL, NULL, NULL, NULL, NULL, NULL,
                                      n.inputs, n.labels, n.traceparents, n.tracestates, n.details);
         UPDATE @schema@.agent_runs r SET below_retry = true WHERE r.run_id = ANY (n.run_ids); -- its calls can be held: see hook_rivals()
         PERFORM @schema@.apply_waiting(t, n.tenants, n.tasks, n.run_ids);
-        v_refused := ARRAY(SELECT u.hook FROM unnest(n.run_ids, n.failed) AS u(hook, failed)
-                           WHERE (SELECT r.status = 'pending' FROM @schema@.agent_runs r WHERE r.run_id = u.hook)
-                             AND @schema@.hook_replaces_cleanup(u.failed));
-        PERFORM @schema@.fail_runs(t, v_refused, array_fill('earlier_cleanup'::text, ARRAY[cardinality(v_refused)]));
     END IF;
     o_runs := n.run_ids;
 END $$;
@@ -94,22 +89,31 @@ BEGIN
 END $$;
 
 -- hook_refusal: why a retry of this ended run needs allow_after_hook, or NULL. The ledger cannot tell whether a hook has undone work.
--- A hook that is still to start counts, and so does that of a child or of a batch's member.
+-- That matters unless it has ended with notices as its only calls. The hook of a child or of a batch's member counts too.
 CREATE OR REPLACE FUNCTION @schema@.hook_refusal(p_run_id uuid, p_resume boolean) RETURNS text
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
     v_runs uuid[] := ARRAY(SELECT @schema@.last_of_chain(c) FROM unnest(@schema@.chain_family(p_run_id)) c);
     v_run  uuid;
+    v_why  text;
     r      record;
 BEGIN
     IF @schema@.is_batch(p_run_id) THEN
         v_runs := v_runs || ARRAY(SELECT f.run_id FROM @schema@.flow_runs f WHERE f.merged_into = p_run_id);
     END IF;
     FOREACH v_run IN ARRAY v_runs LOOP
-        SELECT x.has_hook, x.first_run_id INTO r FROM @schema@.agent_runs x WHERE x.run_id = v_run;
-        IF r.has_hook AND (p_resume OR @schema@.has_begun_work(r.first_run_id, v_run)) THEN
-            RETURN format('the failure hook %s may undo work that this retry would reuse; retry with --allow-after-hook '
-                          'if it does not, or with --fresh to repeat everything', @schema@.hook_task_id(v_run));
+        SELECT x.has_hook, x.first_run_id, x.tenant_id INTO r FROM @schema@.agent_runs x WHERE x.run_id = v_run;
+        CONTINUE WHEN r.has_hook IS NOT TRUE OR (p_resume OR @schema@.has_begun_work(r.first_run_id, v_run)) IS NOT TRUE;
+        SELECT coalesce((SELECT format('has called %s, which is not declared as a notice and', e.tool_name)
+                         FROM @schema@.unreached_calls(h.first_run_id, NULL) e WHERE @schema@.is_standing(e) LIMIT 1),
+                        CASE WHEN NOT EXISTS (SELECT FROM @schema@.rollback_operations(@schema@.chain_family(h.run_id)) o
+                                              WHERE @schema@.is_notice(o.tool_name, o.declaration)) THEN 'has sent no notice and' END)
+        INTO v_why FROM @schema@.agent_runs h
+        WHERE h.run_id = (SELECT k.active_run_id FROM @schema@.agent_tasks k WHERE k.tenant_id = r.tenant_id AND k.task_id = @schema@.hook_task_id(v_run))
+          AND h.status NOT IN ('pending', 'running');
+        IF NOT FOUND OR v_why IS NOT NULL THEN
+            RETURN format('the failure hook %s %s may undo work that this retry would reuse; retry with --allow-after-hook '
+                          'if it does not, or with --fresh to repeat everything', @schema@.hook_task_id(v_run), coalesce(v_why, 'has not ended and'));
         END IF;
     END LOOP;
     RETURN NULL;

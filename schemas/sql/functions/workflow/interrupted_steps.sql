@@ -81,8 +81,7 @@ BEGIN
     END IF;
 END $$;
 
--- interrupted_task: a task of these chains that has undos of steps, and was interrupted less than its handler's undo_delay_ms ago; or
--- NULL. The ledger has the outcome of a call, so undos of calls need no delay.
+-- interrupted_task: a task of these chains in which a step with an undo was interrupted less than its handler's undo_delay_ms ago; or NULL.
 CREATE OR REPLACE FUNCTION @schema@.interrupted_task(p_chains uuid[]) RETURNS text
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
@@ -94,7 +93,7 @@ BEGIN
         CONTINUE WHEN clock_timestamp() >= r.at + interval '1 millisecond' * coalesce(
             (SELECT @schema@.declared(g.declaration, 'undo_delay_ms') FROM @schema@.registry g WHERE g.kind = 'handler' AND g.name = r.handler), 30000);
         IF EXISTS (SELECT FROM @schema@.operations_of_chain(r.first_run_id) o
-                   WHERE o.tool_name = 'holdfast.undo' AND NOT o.declaration ? 'call' AND o.undo_state IS NULL) THEN
+                   WHERE o.undo_state IS NULL AND @schema@.is_unconfirmed(o)) THEN
             RETURN r.task_id;
         END IF;
     END LOOP;

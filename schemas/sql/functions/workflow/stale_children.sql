@@ -14,7 +14,8 @@ BEGIN
                       CROSS JOIN LATERAL (SELECT * FROM @schema@.operation_evidence x WHERE x.operation_id = o.operation_id OFFSET 0) e
                       WHERE o.run_id = r.run_id AND e.at > v_ended
                         AND ((e.kind = 'manual' AND (e.detail ->> 'verb' = 'correct' OR e.detail ->> 'before' = 'stands'))
-                             OR (e.kind = 'undone_by' AND e.detail ->> 'by' <> 'on_cancel')) OFFSET 0));
+                             OR (e.kind = 'undone_by' AND e.detail ->> 'by' <> 'on_cancel')
+                             OR (e.kind = 'rollback' AND NOT e.detail ? 'rollback_of')) OFFSET 0));
 END $$;
 
 CREATE OR REPLACE FUNCTION @schema@.is_stale_child(o @schema@.tool_operations) RETURNS boolean
@@ -38,20 +39,6 @@ BEGIN
             WHERE s.stale);
 END $$;
 
--- standing_calls: for a chain that has registered an undo, the steps of its calls and children whose effect remains; otherwise NULL.
-CREATE OR REPLACE FUNCTION @schema@.standing_calls(p_run_id uuid) RETURNS text[]
-LANGUAGE plpgsql STABLE AS $$
-DECLARE
-    v_chain uuid := (SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id);
-BEGIN
-    IF NOT EXISTS (SELECT FROM @schema@.operations_of_chain(v_chain) o WHERE o.tool_name = 'holdfast.undo') THEN
-        RETURN NULL;
-    END IF;
-    RETURN ARRAY(SELECT DISTINCT o.step_id FROM @schema@.operations_of_chain(v_chain) o
-                 WHERE o.tool_name NOT IN ('holdfast.undo', 'holdfast.rollback') AND o.compensates IS NULL AND o.status = 'succeeded'
-                   AND o.capability <> 'safe_to_repeat' AND @schema@.effect_remains(o));
-END $$;
-
 -- standing_steps: the undos of steps whose latest execution an operator has recorded as standing; NULL if there are none.
 CREATE OR REPLACE FUNCTION @schema@.standing_steps(p_run_id uuid) RETURNS text[]
 LANGUAGE plpgsql STABLE AS $$
@@ -68,16 +55,19 @@ END $$;
 CREATE OR REPLACE FUNCTION @schema@.retry_rewind(p_run_id uuid) RETURNS jsonb
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
-    v_standing    text[] := @schema@.standing_calls(p_run_id);
+    r             @schema@.agent_runs := (SELECT x FROM @schema@.agent_runs x WHERE x.run_id = p_run_id);
+    v_standing    jsonb := CASE WHEN @schema@.has_undos(r.first_run_id) THEN '[]'::jsonb END;
+    v_notices     text[] := (SELECT array_agg(DISTINCT o.step_id) FROM @schema@.operations_of_chain(r.first_run_id) o
+                             WHERE r.status <> 'succeeded' AND @schema@.is_notice(o.tool_name, o.declaration));
     v_requested   jsonb := @schema@.requested_rewind(p_run_id);
     -- requested_rewind() counts stale children as undone, but does not go back past a rollback whose replacement stands.
     v_steps       text[] := CASE WHEN v_requested IS NULL THEN @schema@.stale_children(p_run_id) END;
     v_interrupted boolean := (SELECT d.failure ->> 'reason' IN ('cancelled', 'deadline_exceeded', 'attempts_exhausted')
                               FROM @schema@.run_data d WHERE d.run_id = p_run_id);
 BEGIN
-    RETURN CASE WHEN v_steps IS NOT NULL OR v_requested IS NOT NULL OR v_interrupted OR v_standing IS NOT NULL THEN
+    RETURN CASE WHEN num_nonnulls(v_steps, v_requested, v_standing, v_notices) > 0 OR v_interrupted THEN
         jsonb_strip_nulls(jsonb_build_object('type', 'rewind', 'steps', v_steps, 'standing', v_standing, 'interrupted', nullif(v_interrupted, false),
-                                             'standing_steps', @schema@.standing_steps(p_run_id)))
+                                             'standing_steps', @schema@.standing_steps(p_run_id), 'notices', v_notices))
         || coalesce(v_requested, '{}') END;
 END $$;
 

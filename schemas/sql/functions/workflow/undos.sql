@@ -48,6 +48,7 @@ END $$;
 
 -- call_undo: the undo of a call, if any: the one that a rollback has chosen, or else that of the latest run with this effect.
 -- A corrected call has a higher version than its undo. If an undo failed and the effect stands, that of a later run takes over.
+-- A call that reuses the effect of another request may have an undo that does not fit it, so that one comes last.
 CREATE OR REPLACE FUNCTION @schema@.call_undo(o @schema@.tool_operations) RETURNS SETOF @schema@.tool_operations
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
@@ -56,7 +57,10 @@ BEGIN
     CROSS JOIN LATERAL (SELECT * FROM @schema@.tool_operations x WHERE x.run_id = c.run_id AND x.step_id = c.step_id || '.undo'
                           AND x.effect_version <= c.effect_version ORDER BY x.effect_version DESC LIMIT 1) u
     WHERE u.tool_name = 'holdfast.undo' AND u.declaration ? 'call'
-    ORDER BY coalesce(u.undo_state, 'stands') = 'stands', u.created_at DESC LIMIT 1;
+    ORDER BY coalesce(u.undo_state, 'stands') = 'stands',
+             EXISTS (SELECT FROM @schema@.tool_operations s
+                     WHERE s.operation_id = c.adopted_from AND (s.tool_name, s.request_digest) <> (c.tool_name, c.request_digest) OFFSET 0),
+             u.created_at DESC LIMIT 1;
 END $$;
 
 -- is_part_of_undo: whether a call can be undone, or undoes another. A late attempt of it could reverse the work that follows.
@@ -160,6 +164,7 @@ BEGIN
                                             WHERE n.step_id = q.step_id AND n.adopted_from IS NULL AND n.created_at > q.created_at)
                             AND EXISTS (SELECT FROM @schema@.tool_operations o
                                         WHERE o.run_id = q.run_id AND o.created_at > q.created_at AND o.compensates IS NULL
+                                          AND NOT @schema@.is_notice(o.tool_name, o.declaration)
                                           AND (o.status IN ('dispatching', 'unknown') OR @schema@.effect_remains(o)
                                                OR @schema@.child_has_effects(o.operation_id)) OFFSET 0)));
 END $$;
@@ -175,16 +180,6 @@ BEGIN
             CROSS JOIN LATERAL (SELECT * FROM @schema@.tool_operations x WHERE x.run_id = q.run_id AND x.step_id = p_step OFFSET 0) o
             WHERE o.created_at <= q.created_at AND o.status = 'succeeded' AND o.tool_name = p_tool AND o.request_digest = p_digest
             ORDER BY o.effect_version DESC LIMIT 1);
-END $$;
-
--- precedes_rollback: whether the operation's run went on to request a rollback. Later work may then be its replacement.
-CREATE OR REPLACE FUNCTION @schema@.precedes_rollback(o @schema@.tool_operations) RETURNS boolean
-LANGUAGE plpgsql STABLE AS $$
-BEGIN
-    RETURN CASE WHEN EXISTS (SELECT FROM @schema@.rollbacks b WHERE b.run_id = o.run_id)
-                     OR (SELECT r.kept_rollback IS NOT NULL FROM @schema@.agent_runs r WHERE r.run_id = o.run_id)
-                THEN EXISTS (SELECT FROM (SELECT * FROM @schema@.tool_operations x WHERE x.run_id = o.run_id OFFSET 0) q
-                             WHERE q.tool_name = 'holdfast.rollback' AND q.created_at >= o.created_at) ELSE false END;
 END $$;
 
 -- executing_task: if these chains have undos, a task of theirs whose ended run may still be executing; otherwise NULL.

@@ -6,8 +6,6 @@ from collections.abc import Collection, Mapping
 from ._requests import stored_name
 from ._values import Object
 
-_WORK = ("step", "call", "child", "event", "response")
-
 
 def _inherited(journal: list[Object]) -> list[Object]:
     """Return the entries that a retry of the last run keeps, and that run's marks of a response to a failure."""
@@ -40,7 +38,23 @@ def before_kept_rollback(journal: list[Object], steps: Collection[str], stands: 
     return {entry["name"] for entry in entries[:kept_end]}
 
 
-def rewind(journal: list[Object], steps: Collection[str], *, interrupted: bool = False) -> Object:
+def _reported_failures(entries: list[Object], notices: Collection[str]) -> set[str]:
+    """Return the failures after which only notices began, and what began after them."""
+    cut, reported = len(entries), False
+    for i, entry in reversed(list(enumerate(entries))):
+        type, kind = entry["type"], entry.get("kind")
+        if entry["name"] in notices:
+            reported |= type == "start"
+        elif "error" in entry:
+            cut = i if reported else cut
+        elif type in ("response", "lost") or kind == "step" or (type == "start" and kind not in ("event", "value")):
+            break
+    return {entry["name"] for entry in entries[cut:] if entry["type"] != "done" or "error" in entry}
+
+
+def rewind(
+    journal: list[Object], steps: Collection[str], notices: Collection[str], *, interrupted: bool = False
+) -> Object:
     """Return the reset entry that forgets the earliest of `steps` and every action that began later.
 
     If the run was `interrupted`, it also forgets the failures after which the function began nothing.
@@ -55,6 +69,7 @@ def rewind(journal: list[Object], steps: Collection[str], *, interrupted: bool =
             break
         if "error" in entry:
             kept.discard(entry["name"])
+    kept -= _reported_failures(_last_replay(journal)[0], notices)
     repeated = {entry["name"] for entry in _last_replay(journal)[0] if entry["type"] == "done"} - kept
     kept -= {entry["name"] for entry in entries if entry.get("kind") == "undo" and entry["value"] in repeated}
     names = {entry["name"] for row in journal for entry in row["entries"] if "name" in entry}
@@ -75,36 +90,6 @@ def standing_step(journal: list[Object], remains: Mapping[str, bool]) -> str | N
     entries, kept, undoable = _last_replay(journal)
     steps = (e["name"] for e in entries if e.get("kind") == "step" and "error" not in e and e["name"] not in kept)
     return next((name for name in steps if name in undoable and remains.get(stored_name(f"{name}.undo"))), None)
-
-
-def skipped_cleanup(journal: list[Object], standing: Collection[str]) -> str | None:
-    """Return a forgotten step or message that followed a failure, and may have undone work that the retry keeps."""
-    entries, kept, undoable = _last_replay(journal)
-    builds = failed = False
-    for entry in entries:
-        name: str = entry["name"]
-        is_step = entry["type"] == "response" or (entry.get("kind") == "step" and "error" not in entry)
-        is_work = name.startswith("$publish:") or (is_step and not name.startswith("$") and name not in undoable)
-        if is_work and failed and name not in kept:
-            return name
-        builds |= (is_work and name in kept) or name in standing
-        failed |= builds and "error" in entry and name not in kept
-    return None
-
-
-def runs_without_undo(journal: list[Object], name: str, run_id: str) -> set[str]:
-    """Return the runs before `run_id` that precede the first undo with this name, or of this call."""
-    undos = ((row, entry) for row in journal for entry in row["entries"] if entry.get("kind") == "undo")
-    first = next((row["run_id"] for row, entry in undos if name in (entry["name"], entry["value"])), run_id)
-    return set(itertools.takewhile(lambda run: run != first, (row["run_id"] for row in journal)))
-
-
-def has_forgotten_work(journal: list[Object], run_id: str) -> bool:
-    """Return whether the retry `run_id` has forgotten work of an earlier run, and has not done it again."""
-    latest = {entry["name"]: (row["run_id"], entry) for row in journal for entry in _named(row)}
-    kept = {entry["name"] for entry in _inherited(journal)}
-    forgotten = (entry for name, (run, entry) in latest.items() if run != run_id and name not in kept)
-    return any("error" not in entry and entry.get("kind", entry["type"]) in _WORK for entry in forgotten)
 
 
 def _named(row: Object) -> list[Object]:

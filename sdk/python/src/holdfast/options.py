@@ -87,6 +87,8 @@ class ToolOptions(TypedDict, total=False):
     key_length: int
     key_secret_env: str
     key_secret_file: str
+    notice: bool
+    """The tool only notifies. In a retry, its calls hold nothing and are never held."""
     replays_errors: bool
     remote_id: str
     query: bool

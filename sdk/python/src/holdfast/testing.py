@@ -26,14 +26,7 @@ from ._json import stored
 from ._requests import operation_name, stored_name
 from ._service_loop import refuse_blocking
 from ._testing_options import NotModelled as NotModelled
-from ._testing_rewind import (
-    before_kept_rollback,
-    has_forgotten_work,
-    rewind,
-    runs_without_undo,
-    skipped_cleanup,
-    standing_step,
-)
+from ._testing_rewind import before_kept_rollback, rewind, standing_step
 from ._type_changes import TypeChangeWarning as TypeChangeWarning
 from ._values import (
     Duration,
@@ -111,7 +104,9 @@ class Call:
     _nth: int = 0  # orders the undos that new code has added after one effect
     _step: str | None = None  # of an undo: its step, if that last executed before the undo was sent
     _undone_before_retry: bool = False
-    _cleaned_up: bool = False  # the task's own code may have undone it
+    _stood_until: int = 0  # a sequence number: when it was undone
+    _follows_failure: bool = False  # it began after the failure with which its run ended
+    _left: bool = False  # it holds nothing, because a changed request was sent as well
     _gone: bool | None = None  # decided by an operator, or for a child by a rollback
 
     def _target(self) -> tuple[str, str | None]:
@@ -135,8 +130,13 @@ class Call:
         return self._undo is not None and self._undo.status in ("failed_final", "cancelled") and self._gone is None
 
 
-def _stem(name: str) -> str:
-    return name.partition(":")[0].partition("#")[0]
+def _reached(old: Call, calls: Mapping[str, Call]) -> bool:
+    """Return whether a run with these calls has made an earlier call or child again, or need not."""
+    new = calls.get(old.name)
+    if new is None or old._left:
+        return old._left
+    same_child = old.child and new.tool == old.tool and (new.request == old.request or old.status != "succeeded")
+    return new is old or new._version > old._version or bool(same_child)
 
 
 def _state(call: Call) -> str:
@@ -191,6 +191,7 @@ class Run(Generic[Out]):
         self.failure_hook: Run[Any] | None = None
         """The run of the `on_failure` task, once this one has failed."""
         self._diverged = False
+        self._failed_at: list[int] = []  # a sequence number for each action that has failed
         self._began = next(self._runner._sequence)
         self._streaming: set[str] = set()
         self._outcome: Any = None
@@ -301,11 +302,15 @@ class Run(Generic[Out]):
         recorded = (entry.get("name") for row in self._journal for entry in row["entries"])
         if from_step is not None and from_step not in recorded:
             raise ValueError(f'the run has recorded no step "{from_step}"')
-        hooked = (run for run in self._family() if run.failure_hook and not allow_after_hook)
-        if any("name" in entry for run in hooked for row in run._journal for entry in row["entries"]):
+        hooked = (run for run in self._family() if run.failure_hook and run.failure_hook._may_undo())
+        if not allow_after_hook and any("name" in e for run in hooked for row in run._journal for e in row["entries"]):
             raise ValueError("the failure hook may undo work that this retry would reuse; pass allow_after_hook")
         self._restart([] if from_step is None else [from_step])
         self._runner._settle()
+
+    def _may_undo(self) -> bool:
+        notified = any(self._is_notice(call) for run in self._family() for call in run._effects)
+        return self.status == "running" or not notified or bool(self._unreached({}))
 
     def _can_retry(self) -> bool:
         return not (self.status == "running" or self._rolling_back or self._is_unsettled())
@@ -321,19 +326,15 @@ class Run(Generic[Out]):
         self._earlier_calls.append(self.calls)
         latest = {name: call for calls in self._earlier_calls for name, call in calls.items()}
         if self._has_requested_rollback():
-            kept = before_kept_rollback(self._journal, steps, {call.name: call._stands() for call in self._effects})
+            stands = {call.name: call._stands() and not self._is_notice(call) for call in self._effects}
+            kept = before_kept_rollback(self._journal, steps, stands)
             self._replayed = {n: call for n, call in latest.items() if n in kept and call.status == "succeeded"}
             kept |= {call.name for call in self._effects if call._step in kept}
             steps = steps + [n for n, c in latest.items() if n not in kept and (c.tool == _ROLLBACK or c._is_undone())]
         self._rewind(steps, interrupted=self.status == "cancelled")
         self._begin()
         if is_plain and any(call._registered for call in self._effects):
-            calls = (c for c in self._effects if self._runner._options(c).get("capability") != "safe_to_repeat")
-            standing = {call.name for call in calls if call._remains() and call.tool != _UNDO}
-            if name := skipped_cleanup(self._journal, standing):
-                detail = f'"{name}" followed a failure and may have undone earlier work; retry from a step'
-                self._end("failed", {"reason": "skipped_cleanup", "detail": detail})
-            elif name := standing_step(self._journal, {call.name: call._remains() for call in self._effects}):
+            if name := standing_step(self._journal, {call.name: call._remains() for call in self._effects}):
                 detail = f'"{name}" was not undone; retry from that step to repeat it'
                 self._end("failed", {"reason": "step_not_undone", "detail": detail})
 
@@ -341,10 +342,11 @@ class Run(Generic[Out]):
         return any(call.tool == _ROLLBACK for calls in (*self._earlier_calls, self.calls) for call in calls.values())
 
     def _rewind(self, steps: list[str], *, interrupted: bool = False) -> None:
-        if steps or interrupted or any(call._registered for call in self._effects):
+        notices = {call.name for call in self._effects if self._is_notice(call) and self.status != "succeeded"}
+        if steps or interrupted or notices or any(call._registered for call in self._effects):
             self._revision += 1
             steps = steps + [call._step for call in self._effects if call._step and call.name in steps]
-            entries = [rewind(self._journal, steps, interrupted=interrupted)]
+            entries = [rewind(self._journal, steps, notices, interrupted=interrupted)]
             self._journal.append({"run_id": self._run_id, "revision": self._revision, "entries": entries})
 
     def _end(self, status: str, outcome: Any) -> None:
@@ -355,8 +357,10 @@ class Run(Generic[Out]):
             self._signals = []
         if status == "failed":
             children = [call.child for call in self.calls.values() if call.child and call.status == "failed_final"]
-            diverged = outcome.get("reason") in ("replay_diverged", "intent_conflict")
-            self._diverged = diverged or any(child._diverged for child in children)
+            self._diverged = outcome.get("reason") == "replay_diverged" or any(child._diverged for child in children)
+            if outcome.get("reason") in ("call_failed", "child_failed", "step_failed", "signal_timeout"):
+                for call in self._effects:
+                    call._follows_failure |= len(self._failed_at) == 1 and call._created > self._failed_at[0]
         for call in self.calls.values():
             if call.status == "prepared" and not any(effect._undo is call for effect in self._effects):
                 call.status, call.approval = "cancelled", call.approval and "withdrawn"
@@ -401,8 +405,7 @@ class Run(Generic[Out]):
             undo = stored_name(f"{name}.undo")
             for call in (call for call in self._effects if call.name == undo):
                 call._step = name if call._remains() else None
-            for call in () if undo in self.calls else self._root()._undone_by(_stem(name)):
-                call._cleaned_up = True
+        self._failed_at += [next(self._runner._sequence) for e in entries if e["type"] == "done" and "error" in e]
 
     def _family(self) -> list["Run[Any]"]:
         """Return this task and the children that a rollback covers."""
@@ -425,7 +428,7 @@ class Run(Generic[Out]):
         for run in reversed(family):  # children first
             for call in run._effects:
                 if call.child and not call._detached and call.child.rolled_back:
-                    call._gone = True
+                    call._gone, call._stood_until = True, call._stood_until or next(self._runner._sequence)
             undone = [call.name for call in run._effects if call._is_undone() and not call._undone_before_retry]
             if not run._has_requested_rollback():  # otherwise the retry does it
                 run._rewind(undone)
@@ -454,20 +457,15 @@ class Run(Generic[Out]):
         }
         tool = registered.get("tool") or options["compensate_tool"]
         undo = call._undo = Call(name, tool, None, f"{tenant}/{run_id}/{name}/{version}")
+        call._stood_until = next(self._runner._sequence)
         own = [other for other in later if other.tool == tool]
         try:
             template = json.loads(options.get("compensate_request") or _testing_options.DEFAULT_COMPENSATION)
             undo.request = registered["request"] if registered else _testing_options.fill(template, original)
             if same := [other for other in own if other.request == undo.request]:
                 call._undo, call._gone, same[0]._gone = None, True, True
+                call._stood_until = same[0]._created
                 return
-            if call._cleaned_up or any(_stem(other.name) == tool != other.tool for other in later):
-                raise LookupError(f"the task went on to a step or call named {tool}")
-            earlier = runs_without_undo(self._journal, call.name, self._run_id) if registered else set()
-            if (earlier if "after" in registered else run_id in earlier) and any(
-                run._diverged or has_forgotten_work(run._journal, run._run_id) for run in self._root()._family()
-            ):
-                raise LookupError("an earlier run lacked this undo, and may have undone the effect itself")
             after_failure = itertools.dropwhile(lambda other: other.status != "failed_final", self.calls.values())
             if any(other in own for other in after_failure) if registered else own and tool != call.tool:
                 raise LookupError(f"the task called {tool} itself, with another request")
@@ -497,15 +495,10 @@ class Run(Generic[Out]):
         key = f"default/{self._run_id}/{name}/{version}"
         return Call(name, tool, request, key, _version=version, _detached=detached)
 
-    def _conflict(self, intent: Object) -> bool:
-        """Return whether the intent would repeat an earlier effect with another request."""
-        call = self._planned(intent)
-        return call.status == "prepared" and any(
-            (earlier.name, earlier._version) == (call.name, call._version)
-            and (earlier.tool, earlier.request) != (call.tool, call.request)
-            and earlier._remains()
-            for earlier in self._effects
-        )
+    def _changed(self, call: Call) -> list[Call]:
+        """Return the effects that have the call's name and another request."""
+        same = (old for old in self._effects if (old.name, old._version) == (call.name, call._version))
+        return [old for old in same if (old.tool, old.request) != (call.tool, call.request) and old._remains()]
 
     def _register_undo(self, undo: Object) -> None:
         if "call" in undo:
@@ -518,7 +511,7 @@ class Run(Generic[Out]):
 
     def _register(self, intent: Object) -> None:
         call = self.calls[intent["id"]] = self._planned(intent)
-        call._cleaned_up |= bool(call._registered) and "undo" not in intent
+        call._left = False
         call._registered = intent.get("undo", call._registered)  # new code may add one to an adopted call
         if "undo" in intent and call._gone is False:  # it replaces an undo that failed
             call._undo = call._gone = None
@@ -536,63 +529,58 @@ class Run(Generic[Out]):
         else:
             self._admit(call)
 
+    def _is_notice(self, call: Call) -> bool:
+        return bool(self._runner._options(call).get("notice"))
+
+    def _is_effect(self, call: Call) -> bool:
+        repeatable = self._runner._options(call).get("capability") == "safe_to_repeat"
+        return call.tool != _UNDO and not repeatable and not self._is_notice(call)
+
     def _has_rival(self, call: Call) -> bool:
-        """Return whether the call may repeat an effect of an earlier run under another name."""
-        if self._runner._options(call).get("capability") == "safe_to_repeat":
+        """Return whether the call or child must wait for an earlier effect."""
+        if not self._is_effect(call):
             return False
-        if self._has_moved(call, self, call) or self._skips_cleanup(call) or self._repeats_undo(call):
-            return True
-        for old in self._effects if self._earlier_calls else ():
-            if old.name in self.calls or old._target() != call._target():
-                continue
-            beside = self._beside(old, call)
-            distinct = any(old.request != call.request or other.request == call.request for other in beside)
-            newer = (other for other in self._effects if other.name == old.name and other._version > old._version)
-            replaced = any(other.status == "succeeded" for other in newer)
-            if old._stands() and not distinct and not replaced:
+        same = (c for c in self._effects if (c.name, c.tool, c.request) == (call.name, call.tool, call.request))
+        since = max(old._stood_until for old in same if old is call or old._is_undone())
+        return bool(self._changed(call)) or self._repeats_undo(call) or self._passes_over(call, since)
+
+    def _passes_over(self, call: Call, since: int) -> bool:
+        """Return whether this retry, or for a call one above it, has not reached an effect that began after `since`."""
+        is_child = "handler" in call._intent
+        children = [(self, c) for c in self._effects if c.child and c._stands() and not _reached(c, self.calls)]
+        for run, old in (children if is_child else self._unreached(self.calls)) if self._earlier_calls else ():
+            if since < old._created < self._began and (old._target() == call._target() or not run._is_exempt(old)):
                 return True
-        return False
+        return not is_child and self._parent is not None and self._parent[0]._passes_over(call, since)
 
-    def _skips_cleanup(self, call: Call) -> bool:
-        """Return whether the retry has passed over a call that may have undone an effect that it has adopted."""
-        if any(calls[call.name].status == "succeeded" for calls in self._earlier_calls if call.name in calls):
-            return False
-        for calls in self._earlier_calls:
-            kept = failed = False
-            for old in (effect for effect in self._effects if calls.get(effect.name) is effect):
-                failed |= old._is_undone() or (old.name == call.name and old.status == "failed_final")
-                if old.tool == _UNDO or self._runner._options(old).get("capability") == "safe_to_repeat":
-                    continue
-                if kept and failed and old._remains() and old.name not in self.calls:
-                    return True
-                kept |= old._remains() and old.name in self.calls and old._target() != call._target()
-        return False
+    def _is_exempt(self, old: Call) -> bool:
+        older = (call for _, call in self._unreached({}) if call._created < old._created)
+        return old._follows_failure and all(call._follows_failure for call in older)
 
-    def _beside(self, old: Call, call: Call) -> list[Call]:
-        """Return the call as made by each earlier run that also made `old`, and did not then request a rollback."""
-        runs = [calls for calls in self._earlier_calls if old.name in calls]
-        since = [itertools.takewhile(lambda c: c.tool != _ROLLBACK, reversed(calls.values())) for calls in runs]
-        return [other for others in since for other in others if other.name == call.name]
-
-    def _has_moved(self, call: Call, caller: "Run[Any]", via: Call) -> bool:
-        """Return whether another task made the call before a retry. `via` is the call, or the child that leads to it."""
-        for old in self._effects if self._earlier_calls else ():
-            reached = old.name in self.calls
-            if old._target() == via._target() or (reached and not old.child):
+    def _unreached(self, calls: Mapping[str, Call]) -> list[tuple["Run[Any]", Call]]:
+        """Return the standing calls of this task and its children that a run with these `calls` has not reached."""
+        standing = (c for c in self._effects if not c.child and (c._remains() or c.status == "unknown"))
+        found: list[tuple[Run[Any], Call]] = [
+            (self, c) for c in standing if self._is_effect(c) and not _reached(c, calls)
+        ]
+        latest = {c.child: c for c in self._effects if c.child and (not calls or c._created < self._began)}
+        for child, old in latest.items():
+            new = calls.get(old.name)
+            if old._left or (
+                new and (new._version > old._version or (new.status in _OPEN and new.request == old.request))
+            ):
                 continue
-            for effect in old._below() if old.child else [old]:
-                if effect.tool != call.tool or not effect._remains() or effect._created > self._began:
-                    continue
-                known = any(c.name == call.name and c is not call and not c._held for c in caller._effects)
-                same = not known and (effect.name, effect.request) == (call.name, call.request)
-                if same or not (reached or self._beside(old, via)):
-                    return True
-        return self._parent is not None and self._parent[0]._has_moved(call, caller, self._parent[1])
+            below = child._unreached(child.calls if new and new.child is child and new.status != "prepared" else {})
+            found += [(self, old)] if below and old._detached else below
+        return found
 
     def _admit(self, call: Call) -> None:
         intent, call._held = call._intent, False
-        same = (c for c in self._effects if c.child and (c.name, c._version) == (call.name, call._version))
-        earlier = next(same, None)
+        same = (c for c in reversed(self._effects) if c.child and (c.name, c._version) == (call.name, call._version))
+        changed = self._changed(call)
+        earlier = None if changed else next(same, None)
+        for old in changed:
+            old._left = True
         if call.approval == "pending":
             call.approval = None
         if "handler" not in intent:
@@ -648,9 +636,6 @@ class Run(Generic[Out]):
         return sum(run.status == "running" or run._is_sending_undos() for run in earlier) >= limit
 
     def _apply(self, decision: Object) -> None:
-        for intent in filter(self._conflict, decision.get("intents", [])):
-            detail = f'step "{intent["id"]}" already succeeded with a different request, so the new one was not sent'
-            return self._end("failed", {"reason": "intent_conflict", "detail": detail})
         for intent in decision.get("intents", ()):
             tool = self._runner._tools.get(intent.get("tool"))
             if "undo" in intent and tool and tool.options.get("capability") == "safe_to_repeat":

@@ -1,58 +1,14 @@
--- Finds work by which a task or its failure hook may repeat an undo or a compensation. Internal.
-
--- action_stem: the name of a step or call without its key or number.
-CREATE OR REPLACE FUNCTION @schema@.action_stem(p_name text) RETURNS text
-LANGUAGE sql IMMUTABLE
-RETURN split_part(split_part(p_name, ':', 1), '#', 1);
-
--- note_tool_steps: for a locked run that has recorded these steps. One with an undo of its own is no cleanup.
-CREATE OR REPLACE FUNCTION @schema@.note_tool_steps(p_t timestamptz, p_run_id uuid, p_steps jsonb) RETURNS void
-LANGUAGE plpgsql VOLATILE AS $$
-BEGIN
-    UPDATE @schema@.agent_runs r SET tool_steps = coalesce(r.tool_steps, '{}') || n.times
-    FROM (SELECT jsonb_object_agg(@schema@.action_stem(s.name), p_t) FROM jsonb_array_elements_text(p_steps) AS s(name)
-          WHERE NOT EXISTS (SELECT FROM @schema@.tool_operations u
-                            WHERE u.run_id = p_run_id AND u.step_id = @schema@.step_undo_name(s.name) OFFSET 0)) AS n(times)
-    WHERE r.run_id = p_run_id AND n.times IS NOT NULL;
-END $$;
-
--- choosing_rollback: the run whose rollback has chosen an effect, or NULL.
-CREATE OR REPLACE FUNCTION @schema@.choosing_rollback(o @schema@.tool_operations) RETURNS uuid
-LANGUAGE plpgsql STABLE AS $$
-BEGIN
-    RETURN (SELECT e.detail ->> 'rollback_of' FROM @schema@.operation_evidence e
-            WHERE e.operation_id = o.operation_id AND e.kind = 'rollback' ORDER BY e.at DESC LIMIT 1)::uuid;
-END $$;
-
--- covering_chains: the chains of that rollback.
-CREATE OR REPLACE FUNCTION @schema@.covering_chains(o @schema@.tool_operations) RETURNS uuid[]
-LANGUAGE plpgsql STABLE AS $$
-BEGIN
-    RETURN @schema@.chain_family(@schema@.choosing_rollback(o));
-END $$;
-
--- has_named_cleanup: whether a step, child or call of another tool has followed the effect under the name of its compensating tool.
-CREATE OR REPLACE FUNCTION @schema@.has_named_cleanup(o @schema@.tool_operations) RETURNS boolean
-LANGUAGE plpgsql STABLE AS $$
-DECLARE
-    v_tool   text := o.declaration ->> 'compensate_tool';
-    v_chains uuid[] := @schema@.covering_chains(o);
-    v_began  timestamptz := @schema@.effect_time(o);
-BEGIN
-    RETURN EXISTS (SELECT FROM @schema@.runs_of_chains(v_chains) h
-                   WHERE (SELECT r.tool_steps ->> v_tool FROM @schema@.agent_runs r WHERE r.run_id = h.run_id)::timestamptz > v_began)
-        OR EXISTS (SELECT FROM unnest(v_chains) AS c(id), @schema@.operations_of_chain(c.id) u
-                   WHERE CASE WHEN u.created_at > v_began AND u.compensates IS NULL AND u.adopted_from IS NULL
-                                   AND u.tool_name NOT IN (v_tool, 'holdfast.undo') AND @schema@.action_stem(u.step_id) = v_tool
-                              THEN @schema@.effect_remains(u) AND NOT EXISTS (SELECT FROM @schema@.call_undo(u)) END);
-END $$;
+-- Finds the calls that a task or its failure hook makes to the tool of an undo or compensation. Internal.
 
 -- own_compensations: for an effect that a rollback has chosen, the later calls of its compensating tool that the tasks made themselves.
 CREATE OR REPLACE FUNCTION @schema@.own_compensations(o @schema@.tool_operations) RETURNS SETOF @schema@.tool_operations
 LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_rollback uuid := (SELECT e.detail ->> 'rollback_of' FROM @schema@.operation_evidence e
+                        WHERE e.operation_id = o.operation_id AND e.kind = 'rollback' ORDER BY e.at DESC LIMIT 1)::uuid;
 BEGIN
     RETURN QUERY
-    SELECT u.* FROM unnest(@schema@.covering_chains(o)) AS c(id), @schema@.operations_of_chain(c.id) u
+    SELECT u.* FROM unnest(@schema@.chain_family(v_rollback)) AS c(id), @schema@.operations_of_chain(c.id) u
     WHERE CASE WHEN u.tool_name = o.declaration ->> 'compensate_tool' AND u.created_at > (SELECT @schema@.effect_time(o))
                     AND u.compensates IS NULL AND u.adopted_from IS NULL
                THEN @schema@.effect_remains(u) AND NOT EXISTS (SELECT FROM @schema@.call_undo(u)) END
@@ -83,18 +39,8 @@ END $$;
 -- only a call that follows a failed call counts there.
 CREATE OR REPLACE FUNCTION @schema@.compensation_doubt(o @schema@.tool_operations) RETURNS text
 LANGUAGE plpgsql STABLE AS $$
-DECLARE
-    v_removed text := @schema@.removed_cleanup(o);
 BEGIN
-    IF @schema@.has_named_cleanup(o) THEN
-        RETURN format('the task went on to a step or call named %s, which may have done the work of that tool; '
-                      'check whether the effect remains', o.declaration ->> 'compensate_tool');
-    ELSIF EXISTS (SELECT FROM @schema@.undone_call(o) c, @schema@.later_names(c) x
-                  WHERE NOT EXISTS (SELECT FROM @schema@.tool_operations u WHERE u.run_id = x.run_id AND u.step_id = x.step_id || '.undo' OFFSET 0)) THEN
-        RETURN 'a retry continued with code that lacks this undo, and may have its own; check whether the effect remains';
-    ELSIF v_removed IS NOT NULL THEN
-        RETURN format('an earlier run did not rely on this rollback, and %s may have undone the effect; check whether it remains', v_removed);
-    ELSIF @schema@.has_untracked_attempt(o) THEN
+    IF @schema@.has_untracked_attempt(o) THEN
         RETURN 'an attempt from before this undo was deployed may still be executing; restart its worker, then use holdfast op compensate';
     END IF;
     RETURN (SELECT format('the task called %s itself, as %s and with another request; check whether the effect remains',

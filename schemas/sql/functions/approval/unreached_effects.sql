@@ -1,0 +1,199 @@
+-- Nothing is passed over: the earlier effects for which a call or child of a retry waits. Internal; these functions write nothing.
+
+-- is_notice: whether the tool only notifies. Its current declaration counts too, so that a deploy can declare it before a retry.
+CREATE OR REPLACE FUNCTION @schema@.is_notice(p_tool text, p_declaration jsonb) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN p_declaration @> '{"notice": true}'
+        OR EXISTS (SELECT FROM @schema@.registry g WHERE g.kind = 'tool' AND g.name = p_tool AND g.declaration @> '{"notice": true}');
+END $$;
+
+-- is_effect: whether a call or child can hold others and be held.
+CREATE OR REPLACE FUNCTION @schema@.is_effect(p_tool text, p_capability text, p_declaration jsonb, p_compensates text) RETURNS boolean
+LANGUAGE sql STABLE AS $$
+    SELECT p_tool NOT IN ('holdfast.undo', 'holdfast.rollback') AND p_capability <> 'safe_to_repeat' AND p_compensates IS NULL
+       AND NOT @schema@.is_notice(p_tool, p_declaration)
+$$;
+
+-- is_left: whether an operator has decided to leave the effect, and no run has reused it since.
+CREATE OR REPLACE FUNCTION @schema@.is_left(e @schema@.tool_operations) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN EXISTS (SELECT FROM @schema@.operation_evidence v
+                   WHERE v.operation_id = coalesce(e.adopted_from, e.operation_id)
+                     AND CASE WHEN v.kind = 'left_over' THEN NOT EXISTS (SELECT FROM @schema@.same_effect(e) x WHERE x.created_at > v.at) END);
+END $$;
+
+-- is_standing: whether a call that was sent is an effect, and its undo has not succeeded.
+CREATE OR REPLACE FUNCTION @schema@.is_standing(e @schema@.tool_operations) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN @schema@.is_effect(e.tool_name, e.capability, e.declaration, e.compensates) AND @schema@.rollback_state(e) <> 'undone'
+       AND NOT EXISTS (SELECT FROM @schema@.call_undo(e) u WHERE @schema@.rollback_state(u) = 'undone');
+END $$;
+
+-- follows_failure: whether the operation began after the failure with which its run ended. That must be the run's only failure,
+-- because in parallel branches the operation could be the fallback of another.
+CREATE OR REPLACE FUNCTION @schema@.follows_failure(e @schema@.tool_operations) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (SELECT (SELECT count(f.at) = 1 AND e.created_at >= max(f.at)
+                    FROM (SELECT r.step_failed_at
+                          UNION ALL
+                          SELECT CASE WHEN x.status = 'failed_final' AND x.compensates IS NULL THEN coalesce(x.settled_at, x.updated_at) END
+                          FROM @schema@.tool_operations x WHERE x.run_id = e.run_id) AS f(at))
+            FROM @schema@.agent_runs r WHERE r.run_id = e.run_id AND r.failed_by_call) IS TRUE;
+END $$;
+
+-- is_exempt: whether the operation followed that failure, and no older call stands that it could have undone. Programs report failures
+-- in this way without declaring notices. Such a call holds only calls of its own tool.
+CREATE OR REPLACE FUNCTION @schema@.is_exempt(e @schema@.tool_operations) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN @schema@.follows_failure(e) AND NOT EXISTS (
+        SELECT FROM @schema@.unreached_calls(@schema@.sending_chain(e.operation_id), NULL) x
+        WHERE CASE WHEN x.created_at < e.created_at THEN @schema@.is_standing(x) AND NOT @schema@.follows_failure(x) END);
+END $$;
+
+-- unreached_operations: the operations that a chain has sent, and that its run p_run_id has not made again under the same name.
+CREATE OR REPLACE FUNCTION @schema@.unreached_operations(p_chain uuid, p_run_id uuid) RETURNS SETOF @schema@.tool_operations
+LANGUAGE sql STABLE AS $$
+    SELECT x.* FROM @schema@.operations_of_chain(p_chain) x
+    WHERE x.run_id IS DISTINCT FROM p_run_id AND x.adopted_from IS NULL AND x.compensates IS NULL
+      AND x.created_at >= (SELECT @schema@.fresh_since(p_chain))
+      AND NOT EXISTS (SELECT FROM @schema@.tool_operations n
+                      WHERE n.run_id = p_run_id AND n.step_id = x.step_id
+                        AND (n.effect_version > x.effect_version OR n.tool_name = x.tool_name AND CASE x.tool_name
+                                WHEN 'holdfast.task' THEN n.request_digest = x.request_digest OR x.status <> 'succeeded'
+                                ELSE n.request_digest = x.request_digest AND n.adopted_from IS NOT NULL END) OFFSET 0)
+$$;
+
+-- unreached_calls: the calls among those, and among those of the chain's children. A NULL run has reached nothing.
+-- A child that runs again with its earlier request answers for its own calls until it has ended. Otherwise children that take turns
+-- would wait for each other. A spawned task outlives its parent, so its calls count from its start.
+CREATE OR REPLACE FUNCTION @schema@.unreached_calls(p_chain uuid, p_run_id uuid) RETURNS SETOF @schema@.tool_operations
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_last uuid;
+    c      record;
+    e      @schema@.tool_operations;
+BEGIN
+    RETURN QUERY SELECT * FROM @schema@.unreached_operations(p_chain, p_run_id) x
+                 WHERE NOT x.tool_name ^@ 'holdfast.' AND x.undo_state IS DISTINCT FROM 'gone'
+                   AND (x.status = 'succeeded' OR (p_run_id IS NULL AND x.status IN ('dispatching', 'unknown') AND x.attempts > x.attempts_not_sent));
+    FOR c IN SELECT s.o, s.joined, (SELECT (SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = k.run_id) FROM @schema@.child_runs k
+                                    WHERE k.operation_id = coalesce((s.o).adopted_from, (s.o).operation_id)) AS chain
+             FROM (SELECT DISTINCT ON (o.remote_id) o, bool_or(o.run_id = p_run_id) OVER (PARTITION BY o.remote_id) AS joined
+                   FROM @schema@.operations_of_chain(p_chain) o
+                   WHERE o.tool_name = 'holdfast.task' AND o.remote_id IS NOT NULL AND (o.attempts > 0 OR o.adopted_from IS NOT NULL)
+                     AND o.created_at >= (SELECT @schema@.fresh_since(p_chain))
+                   ORDER BY o.remote_id, o.run_id = p_run_id, o.created_at DESC) s
+             WHERE (s.o).run_id IS DISTINCT FROM p_run_id
+               AND NOT EXISTS (SELECT FROM @schema@.tool_operations n
+                               WHERE n.run_id = p_run_id AND n.step_id = (s.o).step_id
+                                 AND (n.effect_version > (s.o).effect_version OR (n.tool_name = 'holdfast.task'
+                                      AND n.status IN ('prepared', 'dispatching') AND n.request_digest = (s.o).request_digest)) OFFSET 0)
+    LOOP
+        v_last := CASE WHEN c.joined THEN @schema@.last_of_chain(c.chain) END;
+        CONTINUE WHEN c.chain IS NULL OR CASE WHEN c.joined THEN v_last = c.chain ELSE @schema@.is_left(c.o) END;
+        FOR e IN SELECT * FROM @schema@.unreached_calls(c.chain, v_last) LOOP
+            e.created_at := CASE WHEN (c.o).declaration @> '{"detached": true}' THEN least((c.o).created_at, e.created_at) ELSE e.created_at END;
+            RETURN NEXT e;
+        END LOOP;
+    END LOOP;
+END $$;
+
+-- unreached_effects: up to p_limit effects that the retry r has not reached and that began after p_since, closest to o first.
+-- A call o waits for calls and a child for children. With a NULL o, both kinds count.
+CREATE OR REPLACE FUNCTION @schema@.unreached_effects(r @schema@.agent_runs, o @schema@.tool_operations, p_since timestamptz, p_limit integer)
+RETURNS SETOF @schema@.tool_operations
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_child boolean := o.tool_name = 'holdfast.task';
+    e       @schema@.tool_operations;
+BEGIN
+    FOR e IN SELECT * FROM (SELECT * FROM @schema@.unreached_calls(r.first_run_id, r.run_id) WHERE v_child IS NOT TRUE
+                            UNION ALL
+                            SELECT * FROM @schema@.unreached_operations(r.first_run_id, r.run_id) c
+                            WHERE v_child IS NOT FALSE AND c.tool_name = 'holdfast.task') x
+             WHERE x.created_at > p_since AND x.created_at < r.created_at
+             ORDER BY x.tool_name = o.tool_name DESC, x.request_digest = o.request_digest DESC, x.created_at, x.operation_id
+    LOOP
+        CONTINUE WHEN @schema@.is_left(e) OR CASE e.tool_name
+            WHEN 'holdfast.task' THEN NOT @schema@.is_unadopted(e, r.run_id, r.first_run_id)
+            ELSE NOT @schema@.is_standing(e) OR @schema@.is_reused(e) END;
+        CONTINUE WHEN (@schema@.call_target(e.tool_name, e.declaration) <> @schema@.call_target(o.tool_name, o.declaration)) IS TRUE
+                      AND @schema@.is_exempt(e);
+        RETURN NEXT e;
+        p_limit := p_limit - 1;
+        EXIT WHEN p_limit = 0;
+    END LOOP;
+END $$;
+
+-- stood_until: if the call or child repeats one that succeeded, when that one was undone; otherwise -infinity. It is not new to
+-- the effects that stood beside it.
+CREATE OR REPLACE FUNCTION @schema@.stood_until(o @schema@.tool_operations) RETURNS timestamptz
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_ids text[];
+    c     @schema@.tool_operations;
+BEGIN
+    SELECT * INTO c FROM @schema@.operations_of_chain((SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = o.run_id), o.step_id) x
+    WHERE x.status = 'succeeded' AND x.tool_name = o.tool_name AND x.request_digest = o.request_digest
+    ORDER BY x.created_at DESC LIMIT 1;
+    IF NOT FOUND OR (c.tool_name <> 'holdfast.task' AND @schema@.is_standing(c)) THEN
+        RETURN '-infinity';
+    END IF;
+    v_ids := ARRAY(SELECT x.operation_id FROM @schema@.same_effect(c) x UNION SELECT u.operation_id FROM @schema@.call_undo(c) u);
+    RETURN coalesce((SELECT min(u.created_at) FROM @schema@.tool_operations u WHERE u.compensates = ANY (v_ids)) - interval '1 microsecond',
+                    (SELECT min(v.at) FROM @schema@.operation_evidence v WHERE v.operation_id = ANY (v_ids) AND v.kind = 'rollback'),
+                    (SELECT (SELECT b.ended_at FROM @schema@.rollbacks b WHERE b.run_id = k.run_id)
+                     FROM @schema@.child_runs k WHERE k.operation_id = coalesce(c.adopted_from, c.operation_id)),
+                    (SELECT r.updated_at FROM @schema@.agent_runs r WHERE r.run_id = c.run_id));
+END $$;
+
+-- searching_retries: the retries among a run and the runs above it that may have an effect left to reach.
+CREATE OR REPLACE FUNCTION @schema@.searching_retries(p_run_id uuid) RETURNS SETOF @schema@.agent_runs
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    r @schema@.agent_runs;
+BEGIN
+    WHILE p_run_id IS NOT NULL LOOP
+        SELECT * INTO r FROM @schema@.agent_runs x WHERE x.run_id = p_run_id;
+        EXIT WHEN r.fresh;
+        IF r.prev_run_id IS NOT NULL AND r.reached_all IS NOT TRUE THEN
+            RETURN NEXT r;
+        END IF;
+        p_run_id := (SELECT o.run_id FROM @schema@.started_by(p_run_id) o);
+    END LOOP;
+END $$;
+
+-- passed_effects: the unreached_effects() of those retries. A child waits only for the children of its own parent.
+CREATE OR REPLACE FUNCTION @schema@.passed_effects(o @schema@.tool_operations, p_since timestamptz, p_limit integer)
+RETURNS SETOF @schema@.tool_operations
+LANGUAGE sql STABLE AS $$
+    SELECT e.* FROM (SELECT x FROM @schema@.searching_retries(o.run_id) x WHERE x.run_id = o.run_id OR o.tool_name <> 'holdfast.task' OFFSET 0) AS s(r),
+                    @schema@.unreached_effects(s.r, o, p_since, p_limit) e
+$$;
+
+-- own_rivals: the effects that hold only this call: one with its name and another request, and hook_rivals().
+CREATE OR REPLACE FUNCTION @schema@.own_rivals(p_run_id uuid, p_step text, p_version integer, p_tool text, p_digest text)
+RETURNS SETOF @schema@.tool_operations
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_changed text := (SELECT @schema@.changed_effect(r.run_id, r.first_run_id, p_step, p_version, p_tool, p_digest)
+                       FROM @schema@.agent_runs r WHERE r.run_id = p_run_id AND r.prev_run_id IS NOT NULL);
+BEGIN
+    RETURN QUERY SELECT * FROM @schema@.tool_operations e WHERE e.operation_id = v_changed
+                 UNION ALL
+                 SELECT * FROM @schema@.hook_rivals(p_run_id, p_tool, p_digest);
+END $$;
+
+-- rivals_of: the effects for which a registered call waits. One may appear twice. A NULL limit returns all.
+CREATE OR REPLACE FUNCTION @schema@.rivals_of(o @schema@.tool_operations, p_limit integer) RETURNS SETOF @schema@.tool_operations
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN QUERY SELECT * FROM @schema@.own_rivals(o.run_id, o.step_id, o.effect_version, o.tool_name, o.request_digest)
+                 UNION ALL
+                 SELECT * FROM @schema@.passed_effects(o, @schema@.stood_until(o), p_limit) LIMIT p_limit;
+END $$;
