@@ -57,6 +57,8 @@ type ToolOpts struct {
 	Timeout time.Duration `option:"timeout_ms"`
 	// ReplaysErrors says that the remote system answers a repeated key with its first response, even a refusal.
 	ReplaysErrors bool `option:"replays_errors"`
+	// Notice declares that the tool only notifies. In a retry, its calls hold nothing and are never held.
+	Notice bool `option:"notice"`
 	// MaxAttempts applies to [SafeToRepeat] and to [NewTransactionalTool].
 	MaxAttempts int `option:"max_attempts"`
 	// MaxInFlight limits the concurrent calls of one pod, and MaxInFlightTotal those of all pods.

@@ -5,13 +5,9 @@ package holdfasttest
 import (
 	"bytes"
 	"slices"
-	"strings"
 
 	"holdfast.local/holdfast/internal/names"
-	"holdfast.local/holdfast/internal/wire"
 )
-
-func stem(name string) string { return name[:strings.IndexAny(name+":", ":#")] }
 
 func (t *task) root() *task {
 	if t.parent == nil {
@@ -45,11 +41,6 @@ func (t *task) noteStep(name string) {
 			call.step = ""
 		}
 	}
-	if t.named[undo] == nil {
-		for _, call := range t.root().undoneBy(stem(name)) {
-			call.cleanedUp = true
-		}
-	}
 }
 
 // repeatsUndo reports whether the call belongs to a failure hook, and a rollback of the failed run would make it too.
@@ -59,39 +50,4 @@ func (t *task) repeatsUndo(call *Call) bool {
 		undo, _ := failed.compensation(old)
 		return old.Tool != call.Tool || old.registered != nil && bytes.Equal(undo.Request, call.Request)
 	})
-}
-
-// undoWasAdded reports whether a retry has added an undo to this work of an earlier run.
-func (t *task) undoWasAdded(call *Call) bool {
-	isUndo := func(e *wire.Entry) bool { return e.Kind == "undo" && (e.Name == call.Name || e.Value == call.Name) }
-	first := t.runID
-	if i := slices.IndexFunc(t.journal, func(row wire.Row) bool { return slices.ContainsFunc(row.Entries, isUndo) }); i >= 0 {
-		first = t.journal[i].RunID
-	}
-	for _, row := range t.journal {
-		if call.registered == nil || row.RunID == first {
-			break
-		} else if call.registered.After != nil || row.RunID == call.runID {
-			return true
-		}
-	}
-	return false
-}
-
-// skipsWork reports whether a retry has diverged, or has forgotten work of an earlier run and not done it again.
-func (t *task) skipsWork() bool {
-	forgotten := map[string]bool{}
-	for _, row := range t.journal {
-		for _, e := range row.Entries {
-			delete(forgotten, e.Name)
-			isWork := e.Type == "response" || slices.Contains([]string{"step", "call", "child", "event"}, e.Kind)
-			if isWork && e.Error == "" && row.RunID != t.runID {
-				forgotten[e.Name] = true
-			}
-		}
-	}
-	for _, e := range inherited(t.journal) {
-		delete(forgotten, e.Name)
-	}
-	return t.diverged || len(forgotten) > 0
 }

@@ -34,6 +34,7 @@ type Call struct {
 	// Approval is "" if the tool needs none, or else "pending", "approved", "denied", "expired" or "withdrawn".
 	Approval string
 
+	owner       *task
 	child       *task
 	lookupMS    int64
 	lookupsLeft int
@@ -49,12 +50,14 @@ type Call struct {
 	registered  *wire.Undo // by the task
 	nth         int        // orders the undos that new code has added after one effect
 	step        string     // of an undo: its step, if that last executed before the undo was sent
-	cleanedUp   bool       // the task's own code may have undone it
 	undo        *Call      // its compensation
 	// Decided by an operator after the compensation failed. A child is gone once it was rolled back.
 	gone, stands bool
 
 	undoneBeforeRetry bool
+	stoodUntil        int  // a sequence number: when it was undone
+	followsFailure    bool // it began after the failure with which its run ended
+	left              bool // it holds nothing, because a changed request was sent as well
 }
 
 // Child returns the run of a child task, or nil for a tool call.
@@ -79,7 +82,7 @@ func newCall(name, tool, runID string, version int) *Call {
 func (t *task) register(intent *wire.Intent) {
 	r, call := t.runner, t.planned(intent)
 	t.calls, t.named[call.Name] = append(t.calls, call), call
-	call.cleanedUp = call.cleanedUp || call.registered != nil && intent.Undo == nil
+	call.left = false
 	call.registered = cmp.Or(intent.Undo, call.registered) // new code may add one to an adopted call
 	if intent.Undo != nil && call.stands {                 // it replaces an undo that failed
 		call.undo, call.stands = nil, false
@@ -88,8 +91,7 @@ func (t *task) register(intent *wire.Intent) {
 	if call.Status != "prepared" || call.Tool == rollbackTool {
 		return
 	}
-	r.sequence++
-	call.created, call.intent, t.effects = r.sequence, intent, append(t.effects, call)
+	call.owner, call.created, call.intent, t.effects = t, r.next(), intent, append(t.effects, call)
 	switch {
 	case call.Tool == undoTool:
 		call.Status = "succeeded"
@@ -102,9 +104,17 @@ func (t *task) register(intent *wire.Intent) {
 
 func (t *task) admit(call *Call) {
 	r, intent := t.runner, call.intent
-	earlier := slices.IndexFunc(t.effects, func(c *Call) bool {
-		return c.child != nil && c.Name == call.Name && c.version == call.version
-	})
+	var earlier *task
+	for _, old := range t.effects {
+		if old.child != nil && old.Name == call.Name && old.version == call.version {
+			earlier = old.child
+		}
+	}
+	for _, old := range t.effects {
+		if call.changes(old) {
+			old.left, earlier = true, nil
+		}
+	}
 	if call.held = false; call.Approval == "pending" {
 		call.Approval = ""
 	}
@@ -112,11 +122,11 @@ func (t *task) admit(call *Call) {
 	case intent.Handler == "" && call.Approval == "":
 		r.requestApproval(call)
 	case intent.Handler == "":
-	case earlier >= 0:
-		call.child = t.effects[earlier].child
+	case earlier != nil:
+		call.child = earlier
 	default:
 		call.child = r.create(intent.Handler, call.Request, t.id+":"+call.Name, intent.MaxAttempts)
-		call.child.parent, call.child.via = t, call
+		call.child.parent = t
 		call.child.key, call.child.keyLimit = intent.ConcurrencyKey, cmp.Or(intent.ConcurrencyLimit, 1)
 		call.started()
 	}

@@ -34,7 +34,7 @@ func (t *task) retry(steps []string) {
 		panic("holdfasttest: only a run that has ended without unknown outcomes or unfinished undos can be retried")
 	}
 	for _, member := range t.family() {
-		if member.hook != nil && !t.afterHook && slices.ContainsFunc(member.journal, hasAction) {
+		if member.hook != nil && member.hook.mayUndo() && !t.afterHook && slices.ContainsFunc(member.journal, hasAction) {
 			panic("holdfasttest: the failure hook may undo work that this retry would reuse; call AllowAfterHook")
 		}
 	}
@@ -42,6 +42,8 @@ func (t *task) retry(steps []string) {
 	t.restart(steps)
 	t.runner.settle()
 }
+
+func (t *task) mayUndo() bool { return t.status == running || len(t.unreached(nil)) > 0 }
 
 func hasAction(row wire.Row) bool {
 	return slices.ContainsFunc(row.Entries, func(e *wire.Entry) bool { return e.Name != "" })
@@ -76,10 +78,7 @@ func (t *task) restart(steps []string) {
 	}
 	t.rewind(steps, t.status == "cancelled")
 	t.begin()
-	if name := t.skippedCleanup(); name != "" && isPlain && t.hasUndos() {
-		detail := fmt.Sprintf("%q followed a failure and may have undone earlier work; retry from a step", name)
-		t.end("failed", jsonvalue.Must(map[string]string{"reason": "skipped_cleanup", "detail": detail}))
-	} else if name := t.standingStep(); name != "" && isPlain {
+	if name := t.standingStep(); name != "" && isPlain {
 		detail := fmt.Sprintf("%q was not undone; retry from that step to repeat it", name)
 		t.end("failed", jsonvalue.Must(map[string]string{"reason": "step_not_undone", "detail": detail}))
 	}
@@ -120,30 +119,6 @@ func (t *task) standingStep() string {
 	return ""
 }
 
-// skippedCleanup returns a forgotten step or message that followed a failure, and may have undone work that the retry keeps.
-func (t *task) skippedCleanup() string {
-	entries, kept := t.lastReplay()
-	standing, undos := map[string]bool{}, map[string]bool{}
-	for _, call := range t.effects {
-		if call.Tool == undoTool {
-			undos[call.Name] = true
-		} else if call.remains() && t.runner.option(call, "capability") != "safe_to_repeat" {
-			standing[call.Name] = true
-		}
-	}
-	var builds, failed bool
-	for _, e := range entries {
-		isStep := e.Type == "response" || e.Kind == "step" && e.Error == ""
-		isWork := strings.HasPrefix(e.Name, "$publish:") || isStep && !strings.HasPrefix(e.Name, "$") && !undos[names.Operation(e.Name+".undo")]
-		if isWork && failed && !kept[e.Name] {
-			return e.Name
-		}
-		builds = builds || isWork && kept[e.Name] || standing[e.Name]
-		failed = failed || builds && e.Error != "" && !kept[e.Name]
-	}
-	return ""
-}
-
 func (t *task) hasUndos() bool {
 	return slices.ContainsFunc(t.effects, func(c *Call) bool { return c.registered != nil })
 }
@@ -163,7 +138,7 @@ func (t *task) beforeKeptRollback(steps []string, latest map[string]*Call) map[s
 			if succeeded && !forgotten {
 				requestEnd = i + 1
 			}
-		} else if e.Kind == "step" && succeeded && (undo == nil || undo.remains()) || call != nil && call.hasEffects() {
+		} else if e.Kind == "step" && succeeded && (undo == nil || undo.remains()) || call != nil && call.hasEffects() && !t.isNotice(call) {
 			keptEnd = requestEnd
 		}
 	}
@@ -200,10 +175,33 @@ func inherited(journal []wire.Row) (kept []*wire.Entry) {
 	return kept
 }
 
+// reportedFailures returns the failures after which only notices began, and what began after them.
+func (t *task) reportedFailures(notices map[string]bool) []*wire.Entry {
+	entries, _ := t.lastReplay()
+	cut, reported := len(entries), false
+	for i, e := range slices.Backward(entries) {
+		isWork := e.Type == "response" || e.Kind == "step" || e.Type == "start" && e.Kind != "event" && e.Kind != "value"
+		if notices[e.Name] {
+			reported = reported || e.Type == "start"
+		} else if e.Error != "" && reported {
+			cut = i
+		} else if e.Error == "" && isWork {
+			break
+		}
+	}
+	return slices.DeleteFunc(entries[cut:], func(e *wire.Entry) bool { return e.Type == "done" && e.Error == "" })
+}
+
 // rewind makes a retry forget the earliest of the steps and every action that began later, as the pod does.
 // If the run was interrupted, it also forgets the failures after which the function began nothing.
 func (t *task) rewind(steps []string, interrupted bool) {
-	if len(steps) == 0 && !interrupted && !t.hasUndos() {
+	notices := map[string]bool{}
+	for _, call := range t.effects {
+		if t.isNotice(call) && t.status != "succeeded" {
+			notices[call.Name] = true
+		}
+	}
+	if len(steps) == 0 && len(notices) == 0 && !interrupted && !t.hasUndos() {
 		return
 	}
 	for _, call := range t.effects {
@@ -231,6 +229,9 @@ func (t *task) rewind(steps []string, interrupted bool) {
 		} else if entry.Error != "" {
 			forgotten[entry.Name] = true
 		}
+	}
+	for _, entry := range t.reportedFailures(notices) {
+		forgotten[entry.Name] = true
 	}
 	for _, entry := range entries {
 		if step, ok := entry.Value.(string); ok && entry.Kind == "undo" && forgotten[step] {
@@ -270,79 +271,84 @@ func (t *task) planned(intent *wire.Intent) *Call {
 	return call
 }
 
-// conflicts reports whether the intent would repeat an earlier effect with another request.
-func (t *task) conflicts(intent *wire.Intent) bool {
-	call := t.planned(intent)
-	return call.Status == "prepared" && slices.ContainsFunc(t.effects, func(earlier *Call) bool {
-		return earlier.Name == call.Name && earlier.version == call.version && earlier.remains() && !earlier.sameRequest(call)
-	})
+// changes reports whether old is an effect that has the call's name and another request.
+func (c *Call) changes(old *Call) bool {
+	return old.Name == c.Name && old.version == c.version && old.remains() && !old.sameRequest(c)
 }
 
-// hasRival reports whether the call may repeat an effect of an earlier run under another name.
+func (t *task) isNotice(call *Call) bool { return t.runner.option(call, "notice") == "true" }
+
+func (t *task) isEffect(call *Call) bool {
+	return call.Tool != undoTool && t.runner.option(call, "capability") != "safe_to_repeat" && !t.isNotice(call)
+}
+
+// hasRival reports whether the call or child must wait for an earlier effect.
 func (t *task) hasRival(call *Call) bool {
-	if t.runner.option(call, "capability") == "safe_to_repeat" {
-		return false
-	}
-	return t.repeatsUndo(call) || t.hasMoved(call, t, call) || t.skipsCleanup(call) || len(t.earlierCalls) > 0 && slices.ContainsFunc(t.effects, func(old *Call) bool {
-		if t.named[old.Name] != nil || old.Tool != call.Tool || old.intent.Handler != call.intent.Handler {
-			return false
+	since := 0
+	for _, old := range t.effects {
+		if old.Name == call.Name && old.sameRequest(call) && old.undone() {
+			since = max(since, old.stoodUntil)
 		}
-		distinct := slices.ContainsFunc(t.beside(old, call), func(c *Call) bool { return !old.sameRequest(call) || c.sameRequest(call) })
-		replaced := slices.ContainsFunc(t.effects, func(c *Call) bool {
-			return c.Name == old.Name && c.version > old.version && c.Status == "succeeded"
+	}
+	return t.isEffect(call) && (slices.ContainsFunc(t.effects, call.changes) || t.repeatsUndo(call) || t.passesOver(call, since))
+}
+
+// passesOver reports whether this retry, or for a call one above it, has not reached an effect that began after since.
+func (t *task) passesOver(call *Call, since int) bool {
+	holds := func(old *Call) bool {
+		sameTarget := old.Tool == call.Tool && old.intent.Handler == call.intent.Handler
+		return since < old.created && old.created < t.began && (sameTarget || !old.exempt())
+	}
+	isRetry := len(t.earlierCalls) > 0
+	if call.intent.Handler != "" {
+		return isRetry && slices.ContainsFunc(t.effects, func(old *Call) bool {
+			return old.child != nil && old.hasEffects() && !old.reached(t.named) && holds(old)
 		})
-		return !distinct && !replaced && old.hasEffects()
-	})
+	}
+	return isRetry && slices.ContainsFunc(t.unreached(t.named), holds) || t.parent != nil && t.parent.passesOver(call, since)
 }
 
-// skipsCleanup reports whether the retry has passed over a call that may have undone an effect that it has adopted.
-func (t *task) skipsCleanup(call *Call) (skips bool) {
-	for _, calls := range t.earlierCalls {
-		var kept, failed bool
-		for _, old := range calls {
-			if old.Name == call.Name && old.Status == "succeeded" {
-				return false
-			}
-			failed = failed || old.undone() || old.Name == call.Name && old.Status == "failed_final"
-			if !old.remains() || old.Tool == undoTool || !slices.Contains(t.effects, old) || t.runner.option(old, "capability") == "safe_to_repeat" {
-				continue
-			}
-			reached := t.named[old.Name] != nil
-			skips = skips || kept && failed && !reached
-			kept = kept || reached && (old.Tool != call.Tool || old.intent.Handler != call.intent.Handler)
+func (c *Call) exempt() bool {
+	return c.followsFailure &&
+		!slices.ContainsFunc(c.owner.unreached(nil), func(old *Call) bool { return old.created < c.created && !old.followsFailure })
+}
+
+// reached reports whether a run with these calls has made this earlier call or child again, or need not.
+func (c *Call) reached(calls map[string]*Call) bool {
+	again := calls[c.Name]
+	if again == nil || c.left {
+		return c.left
+	}
+	sameChild := c.child != nil && again.Tool == c.Tool && (again.sameRequest(c) || c.Status != "succeeded")
+	return again == c || again.version > c.version || sameChild
+}
+
+// unreached returns the standing calls of this task and its children that a run with these calls has not reached.
+func (t *task) unreached(calls map[string]*Call) (found []*Call) {
+	latest := map[*task]*Call{}
+	for _, old := range t.effects {
+		if old.child != nil && (len(calls) == 0 || old.created < t.began) {
+			latest[old.child] = old
+		} else if old.child == nil && (old.remains() || old.Status == "unknown") && t.isEffect(old) && !old.reached(calls) {
+			found = append(found, old)
 		}
 	}
-	return skips
-}
-
-// beside returns the call as made by each earlier run that also made old, and did not then request a rollback.
-func (t *task) beside(old, call *Call) (found []*Call) {
-	for _, calls := range t.earlierCalls {
-		for _, other := range slices.Backward(calls) {
-			if other.Tool == rollbackTool {
-				break
-			} else if other.Name == call.Name && slices.ContainsFunc(calls, func(c *Call) bool { return c.Name == old.Name }) {
-				found = append(found, other)
-			}
+	for child, old := range latest {
+		again := calls[old.Name]
+		if old.left || again != nil && (again.version > old.version || again.open() && bytes.Equal(again.Request, old.Request)) {
+			continue
 		}
+		var made map[string]*Call
+		if again != nil && again.child == child && again.Status != "prepared" {
+			made = child.named
+		}
+		below := child.unreached(made)
+		if len(below) > 0 && old.detached {
+			below = []*Call{old}
+		}
+		found = append(found, below...)
 	}
 	return found
-}
-
-// hasMoved reports whether another task made the call before a retry. via is the call, or the child that leads to it.
-func (t *task) hasMoved(call *Call, caller *task, via *Call) bool {
-	moved := len(t.earlierCalls) > 0 && slices.ContainsFunc(t.effects, func(old *Call) bool {
-		reached := t.named[old.Name] != nil
-		if old.Tool == via.Tool && old.intent.Handler == via.intent.Handler || reached && old.child == nil {
-			return false
-		}
-		known := slices.ContainsFunc(caller.effects, func(c *Call) bool { return c.Name == call.Name && c != call && !c.held })
-		return slices.ContainsFunc(old.toolCalls(), func(e *Call) bool {
-			same := !known && e.Name == call.Name && e.sameRequest(call)
-			return e.Tool == call.Tool && e.remains() && e.created < t.began && (same || !reached && t.beside(old, via) == nil)
-		})
-	})
-	return moved || t.parent != nil && t.parent.hasMoved(call, caller, t.via)
 }
 
 // toolCalls returns the call itself or, for a child, the calls that it and the tasks below it have made.

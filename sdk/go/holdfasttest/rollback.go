@@ -5,7 +5,6 @@ package holdfasttest
 import (
 	"bytes"
 	"cmp"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -94,7 +93,9 @@ func (t *task) advanceRollback() bool {
 	}
 	for _, member := range slices.Backward(family) { // children first
 		for _, call := range member.effects {
-			call.gone = call.gone || call.child != nil && !call.detached && call.child.rolledBack
+			if call.child != nil && !call.detached && call.child.rolledBack {
+				call.gone, call.stoodUntil = true, cmp.Or(call.stoodUntil, t.runner.next())
+			}
 		}
 		if !member.hasRequestedRollback() { // otherwise the retry does it
 			member.rewind(member.undoneNames(), false)
@@ -130,11 +131,7 @@ func (t *task) compensate(call *Call) {
 // startUndo adds the call that undoes an effect, unless the task has done that itself with one of the later calls.
 func (t *task) startUndo(call *Call, later []*Call) {
 	undo, err := t.compensation(call)
-	if call.cleanedUp || slices.ContainsFunc(later, func(c *Call) bool { return stem(c.Name) == undo.Tool && c.Tool != undo.Tool }) {
-		err = fmt.Errorf("the task went on to a step or call named %s", undo.Tool)
-	} else if t.undoWasAdded(call) && slices.ContainsFunc(t.root().family(), (*task).skipsWork) {
-		err = errors.New("an earlier run lacked this undo, and may have undone the effect itself")
-	}
+	call.stoodUntil = t.runner.next()
 	failure := slices.IndexFunc(t.calls, func(other *Call) bool { return other.Status == "failed_final" })
 	for _, own := range later {
 		doubtful := call.Tool != undo.Tool
@@ -142,7 +139,7 @@ func (t *task) startUndo(call *Call, later []*Call) {
 			doubtful = failure >= 0 && slices.Index(t.calls, own) > failure
 		}
 		if own.Tool == undo.Tool && bytes.Equal(own.Request, undo.Request) {
-			call.gone, own.gone = true, true
+			call.gone, own.gone, call.stoodUntil = true, true, own.created
 			return
 		} else if own.Tool == undo.Tool && doubtful {
 			err = fmt.Errorf("the task called %s itself, with another request", own.Tool)

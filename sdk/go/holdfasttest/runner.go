@@ -228,3 +228,9 @@ func number(options wire.Options, name string, otherwise int64) int64 {
 	}
 	return otherwise
 }
+
+// next returns a new sequence number.
+func (r *Runner) next() int {
+	r.sequence++
+	return r.sequence
+}

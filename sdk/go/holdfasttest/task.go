@@ -40,7 +40,6 @@ type task struct {
 	earlierCalls           [][]*Call        // of each earlier run
 	replayed               map[string]*Call // the calls up to a rollback request that the latest run keeps
 	parent                 *task
-	via                    *Call   // of the parent
 	effects                []*Call // the calls and children that its runs have made, oldest first
 	events                 []Event
 	published              []Message
@@ -49,7 +48,8 @@ type task struct {
 
 	// The latest run.
 	runID, status                        string
-	began                                int // a sequence number
+	began                                int   // a sequence number
+	failedAt                             []int // a sequence number for each action that has failed
 	hook, hookOf                         *task
 	afterHook                            bool
 	diverged                             bool
@@ -68,11 +68,10 @@ type task struct {
 }
 
 func (t *task) begin() {
-	t.runner.sequence++
-	t.began, t.rolledBack, t.diverged, t.hook = t.runner.sequence, false, false, nil
+	t.began, t.rolledBack, t.diverged, t.hook = t.runner.next(), false, false, nil
 	t.runID, t.status, t.outcome = names.UUID(), running, nil
 	t.state, t.chunks, t.finishedSteps = nil, nil, map[string]bool{}
-	t.calls, t.named = nil, map[string]*Call{}
+	t.calls, t.named, t.failedAt = nil, map[string]*Call{}, nil
 	t.revision, t.failures, t.idleWakes, t.wakeMS = 0, 0, 0, 0
 	t.awaitedCalls, t.awaitedSignals, t.listen = nil, nil, nil
 }
@@ -93,8 +92,13 @@ func (t *task) end(status string, outcome json.RawMessage) {
 		t.signals = nil
 	}
 	if failure, _ := jsonvalue.Decode[holdfast.Failure](outcome); status == "failed" {
-		t.diverged = failure.Reason == "replay_diverged" || failure.Reason == "intent_conflict" ||
+		t.diverged = failure.Reason == "replay_diverged" ||
 			slices.ContainsFunc(t.calls, func(c *Call) bool { return c.child != nil && c.Status == "failed_final" && c.child.diverged })
+		if len(t.failedAt) == 1 && slices.Contains([]string{"call_failed", "child_failed", "step_failed", "signal_timeout"}, failure.Reason) {
+			for _, call := range t.effects {
+				call.followsFailure = call.followsFailure || call.created > t.failedAt[0]
+			}
+		}
 	}
 	for _, call := range t.calls {
 		if call.Status == "prepared" && (call.Tool == rollbackTool || slices.Contains(t.effects, call)) {
@@ -138,10 +142,6 @@ func (t *task) queued() bool {
 
 // refusal returns the failure with which the run ends instead of committing the decision, or nil.
 func (t *task) refusal(d *wire.Decision) json.RawMessage {
-	if i := slices.IndexFunc(d.Intents, t.conflicts); i >= 0 {
-		return jsonvalue.Must(holdfast.Failure{Reason: "intent_conflict", Detail: fmt.Sprintf(
-			"step %q already succeeded with a different request, so the new one was not sent", d.Intents[i].ID)})
-	}
 	for _, intent := range d.Intents {
 		if intent.Undo != nil && t.runner.option(&Call{Tool: intent.Tool}, "capability") == "safe_to_repeat" {
 			return jsonvalue.Must(holdfast.Failure{Reason: "decision_refused", Detail: fmt.Sprintf(
@@ -167,6 +167,9 @@ func (t *task) apply(d *wire.Decision) {
 	for _, entry := range d.Journal {
 		if entry.Kind == "step" {
 			t.noteStep(entry.Name)
+		}
+		if entry.Type == "done" && entry.Error != "" {
+			t.failedAt = append(t.failedAt, t.runner.next())
 		}
 		if entry.Type == "done" {
 			t.finishedSteps[entry.Name] = true
@@ -269,8 +272,7 @@ func (t *task) news() *wire.News {
 func (t *task) stamp() {
 	for _, call := range t.calls {
 		if !call.open() && call.sequence == 0 {
-			t.runner.sequence++
-			call.settledAt, call.sequence = t.runner.Now(), t.runner.sequence
+			call.settledAt, call.sequence = t.runner.Now(), t.runner.next()
 		}
 	}
 }

@@ -122,6 +122,8 @@ export interface ToolOptions<In> {
    * The pod then kills a worker process in which the function runs far past its timeout.
    */
   absentIsFinalAfterMs?: number;
+  /** The tool only notifies. In a retry, its calls hold nothing and are never held. */
+  notice?: boolean;
   replaysErrors?: boolean;
   keyScope?: "run" | "submission";
   /** Any other option of [tool.NAME], in camelCase. */

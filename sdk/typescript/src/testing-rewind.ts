@@ -21,11 +21,22 @@ export function recordedNames(journal: JournalRow[]): Set<string> {
   return new Set(journal.flatMap((row) => row.entries).flatMap((entry: Entry) => entry.name ?? []));
 }
 
+/** Returns the failures after which only notices began, and what began after them. */
+function reportedFailures(entries: Entry[], notices: Set<string>): Entry[] {
+  let [cut, reported] = [entries.length, false];
+  for (const [i, { type, kind, error, name = "" }] of [...entries.entries()].reverse()) {
+    if (notices.has(name)) reported ||= type === "start";
+    else if (error !== undefined) cut = reported ? i : cut;
+    else if (["response", "lost"].includes(type) || kind === "step" || (type === "start" && kind !== "event" && kind !== "value")) break;
+  }
+  return entries.slice(cut).filter(({ type, error }) => type !== "done" || error !== undefined);
+}
+
 /**
  * Returns the reset entry that forgets the earliest of `steps` and every action that began later.
  * If the run was `interrupted`, it also forgets the failures after which the function began nothing.
  */
-export function rewind(journal: JournalRow[], steps: string[], interrupted: boolean): { type: "reset"; names: string[] } {
+export function rewind(journal: JournalRow[], steps: string[], notices: Set<string>, interrupted: boolean): { type: "reset"; names: string[] } {
   const entries = inherited(journal);
   const undone = entries.filter(({ kind, name }) => kind === "undo" && steps.includes(name!)).map(({ value }) => value);
   const actions = entries.filter(({ type }) => type !== "response").map(({ name }) => name!);
@@ -36,6 +47,7 @@ export function rewind(journal: JournalRow[], steps: string[], interrupted: bool
     if (entry.type !== "done" || (entry.kind === "step" && entry.error === undefined)) break;
     if (entry.error !== undefined) kept.delete(entry.name);
   }
+  for (const { name } of reportedFailures(lastReplay(journal).entries, notices)) kept.delete(name);
   const repeated = new Set<unknown>(lastReplay(journal).entries.filter((e) => e.type === "done" && !kept.has(e.name)).map((e) => e.name));
   for (const { kind, name, value } of entries) if (kind === "undo" && repeated.has(value)) kept.delete(name);
   return { type: "reset", names: [...recordedNames(journal)].filter((name) => !kept.has(name)) };
@@ -72,35 +84,4 @@ export function standingStep(journal: JournalRow[], remains: Map<string, boolean
   const { entries, kept, undoable } = lastReplay(journal);
   const steps = entries.filter(({ kind, error, name }) => kind === "step" && error === undefined && !kept.has(name));
   return steps.find(({ name }) => undoable.includes(name) && remains.get(storedName(`${name}.undo`)))?.name;
-}
-
-/** Returns a forgotten step or message that followed a failure, and may have undone work that the retry keeps. */
-export function skippedCleanup(journal: JournalRow[], standing: string[]): string | undefined {
-  const { entries, kept, undoable } = lastReplay(journal);
-  let [builds, failed] = [false, false];
-  for (const { type, kind, error, name = "" } of entries) {
-    const isStep = type === "response" || (kind === "step" && error === undefined);
-    const isWork = name.startsWith("$publish:") || (isStep && !name.startsWith("$") && !undoable.includes(name));
-    if (isWork && failed && !kept.has(name)) return name;
-    builds ||= (isWork && kept.has(name)) || standing.includes(name);
-    failed ||= builds && error !== undefined && !kept.has(name);
-  }
-  return undefined;
-}
-
-/** Returns the runs before `runId` that precede the first undo with this name, or of this call. */
-export function runsWithoutUndo(journal: JournalRow[], name: string, runId: string): string[] {
-  const isUndo = (entry: Entry) => entry.kind === "undo" && (entry.name === name || entry.value === name);
-  const runs = [...journal.map((row) => row.run_id), runId];
-  return runs.slice(0, runs.indexOf(journal.find((row) => row.entries.some(isUndo))?.run_id ?? runId));
-}
-
-/** Returns whether the retry `runId` has forgotten work of an earlier run, and has not done it again. */
-export function hasForgottenWork(journal: JournalRow[], runId: string): boolean {
-  const forgotten = new Map<string | undefined, boolean>();
-  for (const row of journal)
-    for (const { type, name, kind = type, error } of row.entries as Entry[])
-      forgotten.set(name, row.run_id !== runId && error === undefined && ["step", "call", "child", "event", "response"].includes(kind));
-  for (const { name } of inherited(journal)) forgotten.delete(name);
-  return [...forgotten.values()].includes(true);
 }

@@ -17,7 +17,7 @@ import { REPLY } from "./live.js";
 import { operationName, storedName } from "./requests.js";
 import { NoReply } from "./streams.js";
 import { compensationRequest, type Kind, NotModelled, unaccepted } from "./testing-options.js";
-import { beforeKeptRollback, hasForgottenWork, recordedNames, rewind, runsWithoutUndo, skippedCleanup, standingStep } from "./testing-rewind.js";
+import { beforeKeptRollback, recordedNames, rewind, standingStep } from "./testing-rewind.js";
 import { clearTimeout, setTimeout } from "./timers.js";
 import { OMITTED, runLookup, runTool } from "./tools.js";
 import { revive } from "./type-changes.js";
@@ -28,6 +28,7 @@ import { runTask } from "./worker.js";
 const UNDO = "holdfast.undo";
 const ROLLBACK = "holdfast.rollback";
 const SENT_UNDO = ".undo.compensate";
+const ACTION_FAILURES = ["call_failed", "child_failed", "step_failed", "signal_timeout"];
 const MAX_SENDS = 10;
 /** The default of worker.NAME.stop_timeout_ms. */
 const STOP_MS = 5000;
@@ -94,23 +95,35 @@ interface Effect {
   held?: boolean;
   /** Of an undo: its step, if that last executed before the undo was sent. */
   step?: string;
-  /** The task's own code may have undone it. */
-  cleanedUp?: boolean;
+  /** A sequence number: when it was undone. */
+  stoodUntil?: number;
+  /** It began after the failure with which its run ended. */
+  followsFailure?: boolean;
+  /** It holds nothing, because a changed request was sent as well. */
+  left?: boolean;
   undoneBeforeRetry?: boolean;
   /** An undo that the task has registered. */
-  registered?: { tool: string; request?: unknown; after?: string };
+  registered?: { tool: string; request?: unknown };
   undo?: Call;
   /** Decided by an operator, or for a child by a rollback. */
   gone?: boolean;
 }
 
 const isUndone = ({ gone, undo }: Effect) => Boolean(gone) || undo?.status === "succeeded";
-const stem = (name: string) => name.split(/[:#]/)[0]!;
+const versionOf = ({ key }: Call) => Number(key.split("/").at(-1));
 const remains = (effect: Effect) => effect.call.status === "succeeded" && !isUndone(effect);
 const undoFailed = ({ gone, undo }: Effect) => gone === undefined && ["failed_final", "cancelled"].includes(undo?.status ?? "");
 const toolOf = (intent: Intent) => intent.tool ?? "holdfast.task";
 const answers = ({ call }: Effect, intent: Intent) =>
   call.tool === toolOf(intent) && isDeepStrictEqual(call.request, intent.input ?? intent.request);
+
+/** Returns whether a run with these calls has made an earlier call or child again, or need not. */
+function isReached({ call: old, version, left = false }: Effect, calls: Map<string, Call>): boolean {
+  const call = calls.get(old.name);
+  if (!call || left) return left;
+  const sameChild = old.child && call.tool === old.tool && (isDeepStrictEqual(call.request, old.request) || old.status !== "succeeded");
+  return call === old || versionOf(call) > version || Boolean(sameChild);
+}
 
 function newCall(name: string, tool: string, request: unknown, runId: string, version: number): Call {
   return { name, tool, request, key: `default/${runId}/${name}/${version}`, status: "prepared", executions: 0, lookups: 0 };
@@ -170,6 +183,8 @@ export class TestRun<Out = unknown> {
   /** And has not been rolled back since. */
   private hasSucceeded = false;
   private diverged = false;
+  /** A sequence number for each action that has failed. */
+  private failedAt: number[] = [];
   private outcome: unknown;
   private failures = 0;
   private idleWakes = 0;
@@ -191,7 +206,7 @@ export class TestRun<Out = unknown> {
   private readonly earlierCalls: Map<string, Call>[] = [];
   /** The calls up to a rollback request that the latest run keeps. */
   private readonly replayed = new Map<string, Call>();
-  private parent?: { run: TestRun; via: Effect };
+  private parent?: TestRun;
   private hookOf?: TestRun;
   private awaitedCalls: Call[] = [];
   /** @internal */
@@ -284,7 +299,7 @@ export class TestRun<Out = unknown> {
 
   /** Cancels the run if it is active, and undoes its effects, like `holdfast rollback`. */
   async rollback(): Promise<void> {
-    if (this.parent?.run.effects.some((effect) => effect.call.child === this && remains(effect) && !effect.detached))
+    if (this.parent?.effects.some((effect) => effect.call.child === this && remains(effect) && !effect.detached))
       throw new RangeError("the parent task relies on this child; roll back the parent");
     this.end("cancelled", { reason: "cancelled" });
     this.rollingBack = true;
@@ -305,10 +320,14 @@ export class TestRun<Out = unknown> {
       throw new RangeError("only a run that has ended without unknown outcomes or unfinished undos can be retried");
     if (fromStep !== undefined && !recordedNames(this.journal).has(fromStep))
       throw new RangeError(`the run has recorded no step "${fromStep}"`);
-    if (!allowAfterHook && this.family().some((run) => run.failureHook && run.journal.some((row) => row.entries.some((e) => "name" in e))))
+    if (!allowAfterHook && this.family().some((run) => run.failureHook?.mayUndo() && run.journal.some((row) => row.entries.some((e) => "name" in e))))
       throw new RangeError("the failure hook may undo work that this retry would reuse; pass allowAfterHook");
     this.restart(fromStep === undefined ? [] : [fromStep]);
     await this.runner.settle();
+  }
+
+  private mayUndo(): boolean {
+    return this.status === "running" || this.unreached().length > 0;
   }
 
   private canRetry(): boolean {
@@ -320,9 +339,10 @@ export class TestRun<Out = unknown> {
   }
 
   private rewind(steps: string[], interrupted = false): void {
-    if (!steps.length && !interrupted && !this.effects.some((effect) => effect.registered)) return;
+    const notices = new Set(this.effects.flatMap(({ call }) => (this.isNotice(call) && this.status !== "succeeded" ? call.name : [])));
+    if (!steps.length && !interrupted && !notices.size && !this.effects.some((effect) => effect.registered)) return;
     const undone = this.effects.flatMap(({ call, step }) => (step && steps.includes(call.name) ? step : []));
-    const entries = [rewind(this.journal, [...steps, ...undone], interrupted)];
+    const entries = [rewind(this.journal, [...steps, ...undone], notices, interrupted)];
     this.journal.push({ run_id: this.runId, revision: this.journal.length + 1, entries });
   }
 
@@ -330,15 +350,16 @@ export class TestRun<Out = unknown> {
     return [...this.earlierCalls, this.calls].some((calls) => calls.has(`${ROLLBACK}:1`));
   }
 
-  /** Returns the calls that the effect's child and the tasks below that have made. */
-  private below({ call }: Effect): Effect[] {
-    return (call.child?.family() ?? []).flatMap((run) => run.effects).filter((effect) => !effect.call.child);
+  /** Returns whether the effect remains, or a call of its child or of a task below that. */
+  private stands(effect: Effect): boolean {
+    const below = (effect.call.child?.family() ?? []).flatMap((run) => run.effects).filter(({ call }) => !call.child);
+    return [effect, ...below].some(remains);
   }
 
   /** Chooses the calls to replay, and returns what a retry forgets because the task has requested rollbacks. */
   private requestedRewind(steps: string[]): string[] {
     if (!this.hasRequestedRollback()) return [];
-    const stands = new Map(this.effects.map((one) => [one.call.name, [one, ...this.below(one)].some(remains)]));
+    const stands = new Map(this.effects.map((one) => [one.call.name, this.stands(one) && !this.isNotice(one.call)]));
     const kept = beforeKeptRollback(this.journal, steps, stands);
     const latest = [...new Map(this.earlierCalls.flatMap((calls) => [...calls])).values()];
     const undone = new Set(this.effects.filter(isUndone).map(({ call }) => call));
@@ -362,14 +383,9 @@ export class TestRun<Out = unknown> {
     this.state = null;
     this.status = "running";
     this.runId = randomUUID();
+    this.failedAt = [];
     this.failures = this.wakeMs = this.idleWakes = 0;
     if (steps.length > 0 || !this.effects.some((effect) => effect.registered)) return;
-    const standing = this.effects
-      .filter((one) => remains(one) && one.call.tool !== UNDO && this.runner.optionsOf(one.call).capability !== "safe_to_repeat")
-      .map(({ call }) => call.name);
-    const name = skippedCleanup(this.journal, standing);
-    const detail = `"${name}" followed a failure and may have undone earlier work; retry from a step`;
-    if (name !== undefined) this.end("failed", { reason: "skipped_cleanup", detail });
     const step = standingStep(this.journal, new Map(this.effects.map((effect) => [effect.call.name, remains(effect)])));
     if (step !== undefined)
       this.end("failed", { reason: "step_not_undone", detail: `"${step}" was not undone; retry from that step to repeat it` });
@@ -388,10 +404,13 @@ export class TestRun<Out = unknown> {
     this.status = status;
     this.outcome = inStoredOrder(outcome);
     if (status === "succeeded") this.signals = []; // otherwise they wait for a retry
-    if (status === "failed")
+    if (status === "failed") {
+      const { reason } = outcome as Divergence;
       this.diverged =
-        ["replay_diverged", "intent_conflict"].includes((outcome as Divergence).reason) ||
-        [...this.calls.values()].some((call) => call.status === "failed_final" && call.child?.diverged);
+        reason === "replay_diverged" || [...this.calls.values()].some((call) => call.status === "failed_final" && call.child?.diverged);
+      if (ACTION_FAILURES.includes(reason) && this.failedAt.length === 1)
+        for (const effect of this.effects) effect.followsFailure ||= effect.created > this.failedAt[0]!;
+    }
     for (const call of this.calls.values()) {
       if (this.effects.some(({ undo }) => undo === call)) continue;
       if (call.child && isOpen(call)) call.child.diverged ||= this.diverged;
@@ -416,11 +435,10 @@ export class TestRun<Out = unknown> {
   private noteStep(name: string): void {
     const undo = storedName(`${name}.undo`);
     for (const effect of this.effects) if (effect.call.name === undo) effect.step = remains(effect) ? name : undefined;
-    if (!this.calls.has(undo)) for (const effect of this.root().undoneBy(stem(name))) effect.cleanedUp = true;
   }
 
   private root(): TestRun {
-    return this.parent?.run.root() ?? this;
+    return this.parent?.root() ?? this;
   }
 
   /** Returns the effects for which a rollback of this task calls the tool. */
@@ -476,7 +494,10 @@ export class TestRun<Out = unknown> {
       later.unshift(effect);
     }
     for (const run of family.reverse()) {
-      for (const effect of run.effects) if (!effect.detached && effect.call.child?.rolledBack) effect.gone = true;
+      for (const effect of run.effects.filter(({ call, detached }) => !detached && call.child?.rolledBack)) {
+        effect.gone = true;
+        effect.stoodUntil ??= this.runner.sequence++;
+      }
       const undone = run.effects.filter((effect) => isUndone(effect) && !effect.undoneBeforeRetry).map(({ call }) => call.name);
       if (!run.hasRequestedRollback()) run.rewind(undone); // otherwise the retry does it
       run.rolledBack ||= run === this || undone.length > 0;
@@ -500,17 +521,16 @@ export class TestRun<Out = unknown> {
     const name = call.name + (registered && call.tool !== UNDO ? ".undo.compensate" : ".compensate");
     const undo = newCall(name, registered?.tool ?? String(options.compensate_tool), null, runId, version);
     const original = { ...this.runner.invocation(this, call), run_id: runId, step_id: call.name, result: call.result };
+    effect.stoodUntil = this.runner.sequence++;
     const own = later.filter((other) => other.call.tool === undo.tool);
     try {
       undo.request = registered ? registered.request : compensationRequest(options.compensate_request, original);
       const same = own.find((other) => isDeepStrictEqual(other.call.request, undo.request));
-      if (same) return void (effect.gone = same.gone = true);
-      if (effect.cleanedUp || later.some((other) => stem(other.call.name) === undo.tool && other.call.tool !== undo.tool))
-        throw new RangeError(`the task went on to a step or call named ${undo.tool}`);
-      const earlier = registered ? runsWithoutUndo(this.journal, call.name, this.runId) : [];
-      const added = registered?.after === undefined ? earlier.includes(runId) : earlier.length > 0;
-      if (added && this.root().family().some((run) => run.diverged || hasForgottenWork(run.journal, run.runId)))
-        throw new RangeError("an earlier run lacked this undo, and may have undone the effect itself");
+      if (same) {
+        effect.gone = same.gone = true;
+        effect.stoodUntil = same.created;
+        return;
+      }
       const calls = [...this.calls.values()];
       const failure = calls.findIndex((other) => other.status === "failed_final");
       const responded = failure >= 0 && own.some((other) => calls.indexOf(other.call) > failure);
@@ -536,9 +556,9 @@ export class TestRun<Out = unknown> {
     return this.effects.filter(({ call, version }) => call.name === intent.id && version === (intent.effect_version ?? 1));
   }
 
-  /** Returns whether the intent would repeat an earlier effect with another request. */
-  private conflicts(intent: Intent): boolean {
-    return !this.adoptable(intent) && this.namesakes(intent).some((effect) => remains(effect) && !answers(effect, intent));
+  /** Returns the effects that have the intent's name and another request. */
+  private changed(intent: Intent): Effect[] {
+    return this.namesakes(intent).filter((effect) => remains(effect) && !answers(effect, intent));
   }
 
   private registerUndo(undo: NonNullable<Decision["undos"]>[number]): void {
@@ -554,12 +574,12 @@ export class TestRun<Out = unknown> {
     const { runner, runId } = this;
     const { id: name, effect_version: version = 1, detached = false } = intent;
     const adopted = this.adoptable(intent);
-    if (adopted?.registered && !intent.undo) adopted.cleanedUp = true;
     if (adopted && intent.undo) adopted.registered = intent.undo; // new code may have added it
     if (adopted?.gone === false && intent.undo) adopted.undo = adopted.gone = undefined; // it replaces one that failed
     const call =
       this.replayed.get(name) ?? adopted?.call ?? newCall(name, toolOf(intent), intent.input ?? intent.request, runId, version);
     this.calls.set(name, call);
+    for (const effect of this.effects) if (effect.call === call) effect.left = false;
     this.rollingBack ||= call.tool === ROLLBACK && call.status === "prepared";
     if (call.status !== "prepared" || call.tool === ROLLBACK) return call;
     const effect: Effect = { call, created: runner.sequence++, nth: 0, runId, version, detached, intent, registered: intent.undo };
@@ -570,68 +590,66 @@ export class TestRun<Out = unknown> {
     return call;
   }
 
-  /** Returns whether the call may repeat an effect of an earlier run under another name. */
+  private isNotice(call: Call): boolean {
+    return Boolean(this.runner.optionsOf(call).notice);
+  }
+
+  private isEffect(call: Call): boolean {
+    return call.tool !== UNDO && this.runner.optionsOf(call).capability !== "safe_to_repeat" && !this.isNotice(call);
+  }
+
+  /** Returns whether the call or child must wait for an earlier effect. */
   private hasRival(effect: Effect): boolean {
     const { call, intent } = effect;
-    if (this.runner.optionsOf(call).capability === "safe_to_repeat") return false;
-    if (this.hasMoved(effect, this, effect) || this.repeatsUndo(call)) return true;
-    if (!this.earlierCalls.length) return false;
-    if (this.skipsCleanup(effect)) return true;
-    return this.effects.some((old) => {
-      const { name } = old.call;
-      if (this.calls.has(name) || old.call.tool !== call.tool || old.intent.handler !== intent.handler) return false;
-      const below = this.below(old);
-      const beside = this.beside(old.call, call);
-      const distinct = beside.some((other) => !answers(old, intent) || isDeepStrictEqual(other.request, call.request));
-      const newer = this.effects.filter((other) => other.call.name === name && other.version > old.version);
-      return [old, ...below].some(remains) && !distinct && !newer.some((other) => other.call.status === "succeeded");
-    });
+    if (!this.isEffect(call)) return false;
+    const undone = this.effects.filter((old) => old.call.name === call.name && answers(old, intent) && isUndone(old));
+    const since = Math.max(0, ...undone.map((old) => old.stoodUntil ?? 0));
+    return this.changed(intent).length > 0 || this.repeatsUndo(call) || this.passesOver(intent, since);
   }
 
-  /** Returns whether the retry has passed over a call that may have undone an effect that it has adopted. */
-  private skipsCleanup({ call, intent }: Effect): boolean {
-    if (this.earlierCalls.some((calls) => calls.get(call.name)?.status === "succeeded")) return false;
-    return this.earlierCalls.some((calls) => {
-      let [kept, failed] = [false, false];
-      for (const old of this.effects.filter((effect) => calls.get(effect.call.name) === effect.call)) {
-        const { name, tool, status } = old.call;
-        failed ||= isUndone(old) || (name === call.name && status === "failed_final");
-        if (!remains(old) || tool === UNDO || this.runner.optionsOf(old.call).capability === "safe_to_repeat") continue;
-        if (kept && failed && !this.calls.has(name)) return true;
-        kept ||= this.calls.has(name) && (tool !== call.tool || old.intent.handler !== intent.handler);
-      }
-      return false;
-    });
+  /** Returns whether this retry, or for a call one above it, has not reached an effect that began after `since`. */
+  private passesOver(intent: Intent, since: number): boolean {
+    const holds = (run: TestRun, old: Effect) => {
+      const sameTarget = old.call.tool === toolOf(intent) && old.intent.handler === intent.handler;
+      return since < old.created && old.created < this.began && (sameTarget || !run.isExempt(old));
+    };
+    const isRetry = this.earlierCalls.length > 0;
+    if (intent.handler)
+      return isRetry && this.effects.some((old) => old.call.child && this.stands(old) && !isReached(old, this.calls) && holds(this, old));
+    if (isRetry && this.unreached(this.calls).some(([run, old]) => holds(run, old))) return true;
+    return this.parent?.passesOver(intent, since) ?? false;
   }
 
-  /** Returns the call as made by each earlier run that also made `old`, and did not then request a rollback. */
-  private beside(old: Call, call: Call): Call[] {
-    return this.earlierCalls.flatMap((calls) => {
-      const last = [...calls.values()].reverse().find(({ name, tool }) => name === call.name || tool === ROLLBACK);
-      return calls.has(old.name) && last?.name === call.name ? last : [];
-    });
+  private isExempt({ followsFailure = false, created }: Effect): boolean {
+    return followsFailure && this.unreached().every(([, other]) => other.created >= created || other.followsFailure);
   }
 
-  /** Returns whether another task made the call before a retry. `via` is the call, or the child that leads to it. */
-  private hasMoved(own: Effect, caller: TestRun, via: Effect): boolean {
-    const { name, tool } = own.call;
-    for (const old of this.earlierCalls.length ? this.effects : []) {
-      const reached = this.calls.has(old.call.name);
-      if ((old.call.tool === via.call.tool && old.intent.handler === via.intent.handler) || (reached && !old.call.child)) continue;
-      for (const effect of old.call.child ? this.below(old) : [old]) {
-        if (effect.call.tool !== tool || !remains(effect) || effect.created > this.began) continue;
-        const known = caller.effects.some((other) => other.call.name === name && other !== own && !other.held);
-        const same = !known && effect.call.name === name && answers(effect, own.intent);
-        if (same || !(reached || this.beside(old.call, via.call).length)) return true;
-      }
+  /** Returns the standing calls of this task and its children that a run with these `calls` has not reached. */
+  private unreached(calls = new Map<string, Call>()): [TestRun, Effect][] {
+    const found: [TestRun, Effect][] = [];
+    const latest = new Map<TestRun, Effect>();
+    for (const old of this.effects) {
+      const { child, status } = old.call;
+      if (child && (!calls.size || old.created < this.began)) latest.set(child, old);
+      if (!child && (remains(old) || status === "unknown") && this.isEffect(old.call) && !isReached(old, calls)) found.push([this, old]);
     }
-    return this.parent?.run.hasMoved(own, caller, this.parent.via) ?? false;
+    for (const [child, old] of latest) {
+      const call = calls.get(old.call.name);
+      const rejoins = call && isOpen(call) && isDeepStrictEqual(call.request, old.call.request);
+      if (old.left || rejoins || (call && versionOf(call) > old.version)) continue;
+      const below = child.unreached(call?.child === child && call.status !== "prepared" ? child.calls : undefined);
+      if (below.length && old.detached) found.push([this, old]);
+      else found.push(...below);
+    }
+    return found;
   }
 
   private admit(effect: Effect): void {
     const { runner } = this;
     const { call, intent, detached } = effect;
-    const earlier = this.namesakes(intent).find((other) => other.call.child);
+    const changed = this.changed(intent);
+    const earlier = changed.length ? undefined : this.namesakes(intent).filter((other) => other.call.child).at(-1);
+    for (const old of changed) old.left = true;
     effect.held = false;
     if (call.approval === "pending") delete call.approval;
     if (!intent.handler) {
@@ -641,7 +659,7 @@ export class TestRun<Out = unknown> {
     } else {
       const { concurrency_key: key, concurrency_limit: limit = 1 } = intent;
       call.child = runner.create(intent.handler, intent.input, `${this.taskId}:${call.name}`, intent.max_attempts);
-      call.child.parent = { run: this, via: effect };
+      call.child.parent = this;
       call.child.concurrency = key === undefined ? undefined : { key, limit };
       call.status = detached ? "succeeded" : "dispatching";
     }
@@ -665,11 +683,6 @@ export class TestRun<Out = unknown> {
   }
 
   private apply(decision: Decision): void {
-    const conflict = decision.intents?.find((intent) => this.conflicts(intent));
-    if (conflict) {
-      const detail = `step "${conflict.id}" already succeeded with a different request, so the new one was not sent`;
-      return this.end("failed", { reason: "intent_conflict", detail });
-    }
     const unsafe = decision.intents?.find(({ tool = "", undo }) => undo && this.runner.optionsOf({ tool }).capability === "safe_to_repeat");
     if (unsafe) {
       const detail = `call "${unsafe.id}" cannot have an undo, because a safe_to_repeat tool can fail after it has acted`;
@@ -682,6 +695,7 @@ export class TestRun<Out = unknown> {
     if (decision.checkpoint) this.state = inStoredOrder(decision.checkpoint.$state);
     for (const entry of decision.journal ?? []) {
       if (entry.type === "done" && entry.kind === "step") this.noteStep(entry.name);
+      if (entry.type === "done" && entry.error !== undefined) this.failedAt.push(this.runner.sequence++);
       if (entry.type === "done") this.streaming.delete(entry.name);
       else if (entry.type === "attempt") this.reset(entry.name);
     }
@@ -723,6 +737,7 @@ export class TestRun<Out = unknown> {
     this.earlierLinks = this.earlierLinks.concat(this.journal.splice(0));
     for (const ofRun of [this.calls, this.settledAt, this.streaming]) ofRun.clear();
     this.runId = randomUUID();
+    this.failedAt = [];
     this.failures = this.wakeMs = this.idleWakes = 0;
   }
 

@@ -72,6 +72,11 @@ public final class Tool<I, O> extends Definition<Tool<I, O>> {
         return with("replays_errors", true);
     }
 
+    /** Declares that the tool only notifies. In a retry, its calls hold nothing and are never held. */
+    public Tool<I, O> notice() {
+        return with("notice", true);
+    }
+
     /** Sets the time after which an attempt's outcome is unknown. Default: 10 s. */
     public Tool<I, O> timeout(Duration timeout) {
         return with("timeout_ms", Names.millis(timeout));

@@ -4,6 +4,7 @@ import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.node.NullNode;
 import holdfast.internal.Json;
 import java.util.List;
+import java.util.Map;
 
 /** A tool call or child task in the simulated ledger. */
 public final class Call {
@@ -33,7 +34,9 @@ public final class Call {
     JsonNode intent;
     int nth; // orders the undos that new code has added after one effect
     String step = ""; // of an undo: its step, if that last executed before the undo was sent
-    boolean cleanedUp; // the task's own code may have undone it
+    long stoodUntil; // a sequence number: when it was undone
+    boolean followsFailure; // it began after the failure with which its run ended
+    boolean left; // it holds nothing, because a changed request was sent as well
     boolean held; // because it may repeat an earlier effect
     boolean detached;
     JsonNode registered; // the tool and request of an undo that the task has registered; may be null
@@ -121,6 +124,17 @@ public final class Call {
 
     boolean hasRequestOf(Call other) {
         return tool.equals(other.tool) && Json.equal(request, other.request);
+    }
+
+    /** Returns whether a run with these calls has made this earlier call or child again, or need not. */
+    boolean isReached(Map<String, Call> calls) {
+        Call again = calls.get(name);
+        if (again == null || left) {
+            return left;
+        }
+        boolean sameChild =
+                child != null && again.tool.equals(tool) && (hasRequestOf(again) || !status.equals("succeeded"));
+        return again == this || again.version > version || sameChild;
     }
 
     void cancel() {

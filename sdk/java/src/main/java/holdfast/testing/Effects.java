@@ -12,10 +12,13 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.NoSuchElementException;
+import java.util.function.Predicate;
 import java.util.stream.Stream;
 
 /** The calls and children that all runs of one task have made: what a retry adopts, and what a rollback undoes. */
 final class Effects {
+    private static final List<String> ACTION_FAILURES =
+            List.of("call_failed", "child_failed", "step_failed", "signal_timeout");
     private static final String DEFAULT_COMPENSATION = """
         {"operation_id": {"$ref": "/operation_id"}, "key": {"$ref": "/key"},
          "remote_id": {"$ref": "/remote_id"}, "result": {"$ref": "/result"}}\
@@ -24,6 +27,7 @@ final class Effects {
     final List<Call> all = new ArrayList<>(); // oldest first
     final List<Map<String, Call>> earlierCalls = new ArrayList<>(); // of each earlier run
     final Map<String, Call> replayed = new HashMap<>(); // up to a rollback request that the latest run keeps
+    final List<Long> failedAt = new ArrayList<>(); // a sequence number for each failed action of the latest run
     Call startedBy; // of the parent
     Effects hookOf;
     boolean afterHook; // the next retry is allowed despite a failure hook
@@ -68,22 +72,34 @@ final class Effects {
         return call;
     }
 
-    /** Returns whether the call would repeat an earlier effect with another request. */
-    boolean conflicts(Call call) {
-        return call.isOpen()
-                && all.stream().anyMatch(old -> old.hasNameOf(call) && old.remains() && !old.hasRequestOf(call));
+    /** Returns the effects that have the call's name and another request. */
+    List<Call> changed(Call call) {
+        return all.stream()
+                .filter(old -> old.hasNameOf(call) && old.remains() && !old.hasRequestOf(call))
+                .toList();
     }
 
-    /** Returns whether the call may repeat an effect of an earlier run under another name. */
+    private boolean isNotice(Call call) {
+        return runner.dispatcher.option(call, "notice").equals("true");
+    }
+
+    private boolean isEffect(Call call) {
+        boolean repeatable = runner.dispatcher.option(call, "capability").equals("safe_to_repeat");
+        return !call.tool.equals(Call.UNDO) && !repeatable && !isNotice(call);
+    }
+
+    /** Returns whether the call or child must wait for an earlier effect. */
     boolean hasRival(Call call) {
-        if (runner.dispatcher.option(call, "capability").equals("safe_to_repeat")) {
-            return false;
-        }
-        return hasMoved(call, call)
-                || skipsCleanup(call)
-                || repeatsUndo(call)
-                || !earlierCalls.isEmpty()
-                        && all.stream().anyMatch(old -> !run.calls().containsKey(old.name) && isRival(old, call));
+        long since = all.stream()
+                .filter(old -> old.name.equals(call.name) && old.isUndone() && old.hasRequestOf(call))
+                .mapToLong(old -> old.stoodUntil)
+                .max()
+                .orElse(0);
+        return isEffect(call) && (!changed(call).isEmpty() || repeatsUndo(call) || passesOver(call, since));
+    }
+
+    boolean mayUndo() {
+        return run.isRunning() || !unreached(Map.of()).isEmpty();
     }
 
     void checkHooks() {
@@ -96,10 +112,6 @@ final class Effects {
 
     private Effects root() {
         return startedBy == null ? this : startedBy.owner.effects.root();
-    }
-
-    private static String stem(String name) {
-        return name.split("[:#]", 2)[0];
     }
 
     private String undoTool(Call call) {
@@ -116,17 +128,23 @@ final class Effects {
                 .filter(call -> undoTool(call).equals(tool));
     }
 
+    void noteFailure(String reason) {
+        if (ACTION_FAILURES.contains(reason) && failedAt.size() == 1) {
+            all.forEach(call -> call.followsFailure |= call.created > failedAt.get(0));
+        }
+    }
+
     void noteSteps(JsonNode entries) {
         for (JsonNode entry : entries) {
             String name = entry.path("name").asText();
+            if (entry.path("type").asText().equals("done") && entry.has("error")) {
+                failedAt.add(++runner.sequence);
+            }
             if (!entry.path("kind").asText().equals("step")) {
                 continue;
             }
             String undo = Names.undoOf(name);
             all.stream().filter(call -> call.name.equals(undo)).forEach(call -> call.step = call.remains() ? name : "");
-            if (!run.calls().containsKey(undo)) {
-                root().undoneBy(stem(name)).forEach(call -> call.cleanedUp = true);
-            }
         }
     }
 
@@ -139,61 +157,50 @@ final class Effects {
                                 || old.registered != null && Json.equal(old.registered.get("request"), call.request));
     }
 
-    /** Returns whether another task made the call before a retry. {@code via} is it, or the child that leads to it. */
-    private boolean hasMoved(Call call, Call via) {
-        for (Call old : earlierCalls.isEmpty() ? List.<Call>of() : all) {
-            boolean reached = run.calls().containsKey(old.name);
-            if (sameTarget(old, via) || reached && old.child == null) {
+    /** Returns whether this retry, or for a call one above it, has not reached an effect that began since then. */
+    private boolean passesOver(Call call, long since) {
+        Predicate<Call> holds =
+                old -> since < old.created && old.created < run.began && (sameTarget(old, call) || !isExempt(old));
+        boolean isRetry = !earlierCalls.isEmpty();
+        if (call.intent.has("handler")) {
+            return isRetry
+                    && all.stream()
+                            .filter(old -> old.child != null && hasEffects(old) && !old.isReached(run.calls()))
+                            .anyMatch(holds);
+        }
+        return isRetry && unreached(run.calls()).stream().anyMatch(holds)
+                || startedBy != null && startedBy.owner.effects.passesOver(call, since);
+    }
+
+    private static boolean isExempt(Call old) {
+        return old.followsFailure
+                && old.owner.effects.unreached(Map.of()).stream()
+                        .allMatch(other -> other.created >= old.created || other.followsFailure);
+    }
+
+    /** Returns the standing calls of this task and its children that a run with these calls has not reached. */
+    private List<Call> unreached(Map<String, Call> calls) {
+        List<Call> found = new ArrayList<>();
+        Map<TestRun<?>, Call> latest = new HashMap<>();
+        for (Call old : all) {
+            boolean stands = old.remains() || old.status.equals("unknown");
+            if (old.child != null && (calls.isEmpty() || old.created < run.began)) {
+                latest.put(old.child, old);
+            } else if (old.child == null && stands && isEffect(old) && !old.isReached(calls)) {
+                found.add(old);
+            }
+        }
+        for (Call old : latest.values()) {
+            Call again = calls.get(old.name);
+            boolean rejoins = again != null && again.isOpen() && Json.equal(again.request, old.request);
+            if (old.left || rejoins || again != null && again.version > old.version) {
                 continue;
             }
-            boolean known = call.owner.effects.all.stream()
-                    .anyMatch(other -> other.name.equals(call.name) && other != call && !other.held);
-            for (Call effect : toolCalls(old)) {
-                boolean same = !known && effect.name.equals(call.name) && effect.hasRequestOf(call);
-                if (effect.tool.equals(call.tool)
-                        && effect.remains()
-                        && effect.created < run.began
-                        && (same || !reached && beside(old, via).isEmpty())) {
-                    return true;
-                }
-            }
+            boolean joined = again != null && again.child == old.child && !again.status.equals("prepared");
+            List<Call> below = old.child.effects.unreached(joined ? old.child.calls() : Map.of());
+            found.addAll(old.detached && !below.isEmpty() ? List.of(old) : below);
         }
-        return startedBy != null && startedBy.owner.effects.hasMoved(call, startedBy);
-    }
-
-    /** Returns whether the retry has passed over a call that may have undone an effect that it has adopted. */
-    private boolean skipsCleanup(Call call) {
-        boolean skips = false;
-        for (Map<String, Call> calls : earlierCalls) {
-            boolean kept = false;
-            boolean failed = false;
-            for (Call old : calls.values()) {
-                if (old.name.equals(call.name) && old.status.equals("succeeded")) {
-                    return false;
-                }
-                failed |= old.isUndone() || old.name.equals(call.name) && old.status.equals("failed_final");
-                if (old.remains()
-                        && all.contains(old)
-                        && !old.tool.equals(Call.UNDO)
-                        && !runner.dispatcher.option(old, "capability").equals("safe_to_repeat")) {
-                    boolean reached = run.calls().containsKey(old.name);
-                    skips |= kept && failed && !reached;
-                    kept |= reached && !sameTarget(old, call);
-                }
-            }
-        }
-        return skips;
-    }
-
-    /** Returns the call as made by each earlier run that also made the old one, and did not then request a rollback. */
-    private List<Call> beside(Call old, Call call) {
-        return earlierCalls.stream()
-                .filter(calls -> calls.containsKey(old.name) && calls.containsKey(call.name))
-                .filter(calls -> calls.values().stream()
-                        .dropWhile(other -> !other.name.equals(call.name))
-                        .noneMatch(other -> other.tool.equals(Call.ROLLBACK)))
-                .map(calls -> calls.get(call.name))
-                .toList();
+        return found;
     }
 
     /** Returns the call itself or, for a child, the calls that it and the tasks below it have made. */
@@ -212,18 +219,6 @@ final class Effects {
 
     private static boolean sameTarget(Call old, Call call) {
         return old.tool.equals(call.tool) && old.intent.path("handler").equals(call.intent.path("handler"));
-    }
-
-    private boolean isRival(Call old, Call call) {
-        if (!sameTarget(old, call)) {
-            return false;
-        }
-        boolean distinct =
-                beside(old, call).stream().anyMatch(other -> !old.hasRequestOf(call) || other.hasRequestOf(call));
-        boolean replaced = all.stream()
-                .anyMatch(other ->
-                        other.name.equals(old.name) && other.version > old.version && other.status.equals("succeeded"));
-        return !distinct && !replaced && hasEffects(old);
     }
 
     boolean isUnsettled() {
@@ -318,7 +313,7 @@ final class Effects {
             return List.of();
         }
         Map<String, Boolean> stands = new HashMap<>();
-        all.forEach(call -> stands.put(call.name, hasEffects(call)));
+        all.forEach(call -> stands.put(call.name, hasEffects(call) && !isNotice(call)));
         List<String> kept = Rewind.beforeKeptRollback(journal, from, stands);
         earlierCalls.forEach(replayed::putAll);
         List<String> steps = replayed.values().stream()
@@ -334,12 +329,8 @@ final class Effects {
         return all.stream().anyMatch(call -> call.registered != null);
     }
 
-    List<String> standing() {
-        return all.stream()
-                .filter(call -> call.remains() && !call.tool.equals(Call.UNDO))
-                .filter(call -> !runner.dispatcher.option(call, "capability").equals("safe_to_repeat"))
-                .map(call -> call.name)
-                .toList();
+    List<String> notices() {
+        return all.stream().filter(this::isNotice).map(call -> call.name).toList();
     }
 
     private List<String> undoneNames() {
@@ -351,7 +342,10 @@ final class Effects {
 
     private void forgetUndone() {
         for (Call call : all) {
-            call.gone |= call.child != null && !call.detached && call.child.effects.rolledBack;
+            if (call.child != null && !call.detached && call.child.effects.rolledBack) {
+                call.gone = true;
+                call.stoodUntil = call.stoodUntil == 0 ? ++runner.sequence : call.stoodUntil;
+            }
         }
         if (!hasRequestedRollback()) { // otherwise the retry does it
             run.rewind(undoneNames(), false);
@@ -383,18 +377,14 @@ final class Effects {
         } catch (NoSuchElementException e) {
             undo.settle(false, Json.object("detail", e.getMessage()));
         }
-        if (call.cleanedUp || later.stream().anyMatch(own -> stem(own.name).equals(tool) && !own.tool.equals(tool))) {
-            undo.settle(false, Json.object("detail", "the task went on to a step or call named " + tool));
-        } else if (call.owner.undoWasAdded(call) && root().family().stream().anyMatch(task -> task.run.skipsWork())) {
-            String detail = "an earlier run lacked this undo, and may have undone the effect itself";
-            undo.settle(false, Json.object("detail", detail));
-        }
+        call.stoodUntil = ++runner.sequence;
         for (Call own : later) {
             if (own.hasRequestOf(undo)) {
                 call.gone = true;
+                call.stoodUntil = own.created;
                 own.gone = true;
                 return;
-            } else if (own.tool.equals(tool) && (declared ? !call.tool.equals(tool) : followsFailure(own))) {
+            } else if (own.tool.equals(tool) && (declared ? !call.tool.equals(tool) : followsFailedCall(own))) {
                 undo.settle(false, Json.object("detail", "the task called " + tool + " itself, with another request"));
             }
         }
@@ -402,7 +392,7 @@ final class Effects {
         call.owner.add(undo);
     }
 
-    private static boolean followsFailure(Call call) {
+    private static boolean followsFailedCall(Call call) {
         return call.owner.calls().values().stream()
                 .dropWhile(other -> !other.status.equals("failed_final"))
                 .anyMatch(other -> other == call);

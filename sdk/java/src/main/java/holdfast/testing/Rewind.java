@@ -15,43 +15,8 @@ import java.util.TreeSet;
 /** The model of how the pod rewinds a journal for a retry (schemas/messages/journal.c). */
 final class Rewind {
     private static final Set<String> INHERITABLE = Set.of("start", "done", "lost", "fired");
-    private static final Set<String> WORK = Set.of("step", "call", "child", "event", "response");
 
     private Rewind() {}
-
-    /** Returns whether the retry, or one before it, has added an undo to this work of an earlier run. */
-    static boolean undoWasAdded(List<JsonNode> journal, Call call, String runId) {
-        Set<String> withUndo = new HashSet<>(Set.of(runId));
-        for (JsonNode row : journal) {
-            for (JsonNode entry : row.get("entries")) {
-                if (text(entry, "kind").equals("undo")
-                        && List.of(text(entry, "name"), text(entry, "value")).contains(call.name)) {
-                    withUndo.add(text(row, "run_id"));
-                }
-            }
-        }
-        return call.registered != null
-                && journal.stream()
-                        .map(row -> text(row, "run_id"))
-                        .takeWhile(run -> !withUndo.contains(run))
-                        .anyMatch(run -> call.registered.has("after") || run.equals(call.runId));
-    }
-
-    /** Returns whether the retry has forgotten work of an earlier run, and has not done it again. */
-    static boolean hasForgottenWork(List<JsonNode> journal, String runId) {
-        Set<String> forgotten = new HashSet<>();
-        for (JsonNode row : journal) {
-            for (JsonNode entry : row.get("entries")) {
-                forgotten.remove(text(entry, "name"));
-                boolean isWork = WORK.contains(text(entry, entry.has("kind") ? "kind" : "type"));
-                if (isWork && !entry.has("error") && !text(row, "run_id").equals(runId)) {
-                    forgotten.add(text(entry, "name"));
-                }
-            }
-        }
-        inherited(journal).forEach(entry -> forgotten.remove(text(entry, "name")));
-        return !forgotten.isEmpty();
-    }
 
     static Set<String> recordedNames(List<JsonNode> journal) {
         Set<String> names = new TreeSet<>();
@@ -64,7 +29,7 @@ final class Rewind {
      * Returns the reset entry that forgets the earliest of the steps and every action that began later. If the run was
      * interrupted, it also forgets the failures after which the function began nothing.
      */
-    static JsonNode reset(List<JsonNode> journal, List<String> steps, boolean interrupted) {
+    static JsonNode reset(List<JsonNode> journal, List<String> steps, List<String> notices, boolean interrupted) {
         List<JsonNode> entries = inherited(journal);
         Set<String> forgotten = recordedNames(journal);
         List<String> from = new ArrayList<>(steps);
@@ -90,6 +55,7 @@ final class Rewind {
                 break;
             }
         }
+        forgotten.addAll(reportedFailures(lastReplay(journal), notices));
         entries.stream()
                 .filter(entry -> text(entry, "kind").equals("undo") && forgotten.contains(text(entry, "value")))
                 .forEach(entry -> forgotten.add(text(entry, "name")));
@@ -153,32 +119,29 @@ final class Rewind {
                 .findFirst();
     }
 
-    /** Returns a forgotten step or message that followed a failure, and may have undone work that the retry keeps. */
-    static Optional<String> skippedCleanup(List<JsonNode> journal, List<String> standing) {
-        List<JsonNode> entries = lastReplay(journal);
-        List<String> kept = inherited(journal).stream()
-                .filter(entry -> !text(entry, "type").equals("response"))
+    /** Returns the failures after which only notices began, and what began after them. */
+    private static List<String> reportedFailures(List<JsonNode> entries, List<String> notices) {
+        int cut = entries.size();
+        boolean reported = false;
+        for (int i = entries.size() - 1; i >= 0; i--) {
+            JsonNode entry = entries.get(i);
+            String type = text(entry, "type");
+            String kind = text(entry, "kind");
+            if (notices.contains(text(entry, "name"))) {
+                reported |= type.equals("start");
+            } else if (entry.has("error")) {
+                cut = reported ? i : cut;
+            } else if (List.of("response", "lost").contains(type)
+                    || kind.equals("step")
+                    || type.equals("start") && !List.of("event", "value").contains(kind)) {
+                break;
+            }
+        }
+        return entries.stream()
+                .skip(cut)
+                .filter(entry -> !text(entry, "type").equals("done") || entry.has("error"))
                 .map(entry -> text(entry, "name"))
                 .toList();
-        List<String> undoable = entries.stream()
-                .filter(entry -> text(entry, "kind").equals("undo"))
-                .map(entry -> text(entry, "value"))
-                .toList();
-        boolean builds = false;
-        boolean failed = false;
-        for (JsonNode entry : entries) {
-            String name = text(entry, "name");
-            boolean isStep = text(entry, "type").equals("response")
-                    || text(entry, "kind").equals("step") && !entry.has("error");
-            boolean isWork =
-                    name.startsWith("$publish:") || isStep && !name.startsWith("$") && !undoable.contains(name);
-            if (isWork && failed && !kept.contains(name)) {
-                return Optional.of(name);
-            }
-            builds |= isWork && kept.contains(name) || standing.contains(name);
-            failed |= builds && entry.has("error") && !kept.contains(name);
-        }
-        return Optional.empty();
     }
 
     /** Returns the entries that a retry of the last run keeps, and that run's marks of a response to a failure. */

@@ -101,6 +101,7 @@ public final class TestRun<O> {
         status = "running";
         began = ++runner.sequence;
         effects.rolledBack = false;
+        effects.failedAt.clear();
         effects.diverged = false;
         hook = null;
         decision = Json.object();
@@ -319,7 +320,7 @@ public final class TestRun<O> {
     }
 
     boolean hookMayUndo() {
-        return hook != null && journal.stream().anyMatch(row -> row.findValue("name") != null);
+        return hook != null && hook.effects.mayUndo() && journal.stream().anyMatch(row -> row.findValue("name") != null);
     }
 
     private void retry(List<String> steps) {
@@ -345,9 +346,6 @@ public final class TestRun<O> {
                 status.equals("cancelled"));
         begin();
         if (steps.isEmpty() && effects.hasUndos()) {
-            Rewind.skippedCleanup(journal, effects.standing())
-                    .map("\"%s\" followed a failure and may have undone earlier work; retry from a step"::formatted)
-                    .ifPresent(detail -> end("failed", Json.object("reason", "skipped_cleanup", "detail", detail)));
             Rewind.standingStep(journal, effects.all)
                     .map("\"%s\" was not undone; retry from that step to repeat it"::formatted)
                     .ifPresent(detail -> end("failed", Json.object("reason", "step_not_undone", "detail", detail)));
@@ -355,10 +353,11 @@ public final class TestRun<O> {
     }
 
     void rewind(List<String> steps, boolean interrupted) {
-        if (interrupted || !steps.isEmpty() || effects.hasUndos()) {
+        List<String> notices = status.equals("succeeded") ? List.of() : effects.notices();
+        if (interrupted || !notices.isEmpty() || !steps.isEmpty() || effects.hasUndos()) {
             List<String> from = new ArrayList<>(steps);
             effects.all.stream().filter(call -> steps.contains(call.name)).forEach(call -> from.add(call.step));
-            JsonNode reset = Rewind.reset(journal, from, interrupted);
+            JsonNode reset = Rewind.reset(journal, from, notices, interrupted);
             journal.add(Json.object("run_id", runId, "revision", ++revision, "entries", List.of(reset)));
         }
     }
@@ -425,8 +424,9 @@ public final class TestRun<O> {
             signals.clear();
         }
         if (status.equals("failed")) {
-            effects.diverged = List.of("replay_diverged", "intent_conflict")
-                            .contains(result.path("reason").asText())
+            String reason = result.path("reason").asText();
+            effects.noteFailure(reason);
+            effects.diverged = reason.equals("replay_diverged")
                     || calls.values().stream()
                             .anyMatch(call -> call.child != null
                                     && call.status.equals("failed_final")
@@ -457,14 +457,6 @@ public final class TestRun<O> {
         }
     }
 
-    boolean undoWasAdded(Call call) {
-        return Rewind.undoWasAdded(journal, call, runId);
-    }
-
-    boolean skipsWork() {
-        return effects.diverged || Rewind.hasForgottenWork(journal, runId);
-    }
-
     private void registerUndo(JsonNode undo) {
         if (undo.has("call")) {
             calls.get(undo.get("call").asText()).registered = undo;
@@ -488,7 +480,7 @@ public final class TestRun<O> {
     private void register(JsonNode intent) {
         Call call = effects.planned(intent, runId);
         add(call);
-        call.cleanedUp |= call.registered != null && !intent.has("undo");
+        call.left = false;
         call.registered = intent.has("undo") ? intent.get("undo") : call.registered; // also of an adopted call
         if (intent.has("undo") && call.stands) { // it replaces an undo that failed
             call.undo = null;
@@ -514,7 +506,9 @@ public final class TestRun<O> {
         JsonNode intent = call.intent;
         call.held = false;
         call.approval = call.awaitsApproval() ? null : call.approval;
-        if (intent.has("handler")) {
+        List<Call> changed = effects.changed(call);
+        changed.forEach(old -> old.left = true);
+        if (intent.has("handler") && changed.isEmpty()) {
             effects.all.stream()
                     .filter(old -> old.child != null && old.hasNameOf(call))
                     .forEach(old -> call.child = old.child);
@@ -559,11 +553,6 @@ public final class TestRun<O> {
                 String detail = "call " + intent.get("id")
                         + " cannot have an undo, because a safe_to_repeat tool can fail after it has acted";
                 end("failed", Json.object("reason", "decision_refused", "detail", detail));
-                return true;
-            } else if (effects.conflicts(call)) {
-                String detail = "step " + intent.get("id")
-                        + " already succeeded with a different request, so the new one was not sent";
-                end("failed", Json.object("reason", "intent_conflict", "detail", detail));
                 return true;
             }
         }
