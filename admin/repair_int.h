@@ -16,7 +16,8 @@ struct admin_reply admin_act(struct admin *a, const struct db_call *call,
 struct admin_reply admin_rollback(struct admin *a, const struct json_value *request);
 // What a retry would reuse and repeat. An unknown step in `from` is the error OUTCOME_INVALID.
 struct admin_reply admin_retry_preview(struct admin *a, const struct json_value *request);
-// Only its "warning", "refusal" and "decisions". The journal is freed, because a bulk retry reads many.
+// Only its "warning", "refusal" and "decisions". The journal is freed, because a bulk retry reads
+// many.
 struct admin_reply admin_retry_summary(struct admin *a, const struct json_value *request);
 
 // What the request's lists "reuse", "undo" and "leave" say about the effect of this name.

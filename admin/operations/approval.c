@@ -6,7 +6,8 @@
 #include "schemas/protect/seal.h"
 
 // A copy of a call or earlier effect, with its request decrypted and masked.
-static struct json_node *visible_call(struct admin *a, struct json_builder *b, const struct json_value *call)
+static struct json_node *visible_call(struct admin *a, struct json_builder *b,
+                                      const struct json_value *call)
 {
     struct json_node *item = json_new_copy(b, call);
     struct span stored = value_text(call, "request"), handler = value_text(call, "handler");
@@ -22,7 +23,8 @@ static struct json_node *visible_call(struct admin *a, struct json_builder *b, c
 
 struct admin_reply admin_approvals(struct admin *a, const struct json_value *query)
 {
-    struct admin_reply page = admin_query(a, &query_approvals, value_with_true(a->arena, query, "all_requests"));
+    struct admin_reply page =
+        admin_query(a, &query_approvals, value_with_true(a->arena, query, "all_requests"));
     if (page.error != NULL)
         return page;
     struct json_builder *b = json_builder_new(a->arena);

@@ -28,7 +28,8 @@ static enum outcome cancel(struct fence *lane, const struct message *m, struct a
 }
 
 static enum outcome retry(struct fence *lane, const struct message *m, struct span from,
-                          struct span followed_by, struct span decisions, struct arena *arena, struct answer *ret)
+                          struct span followed_by, struct span decisions, struct arena *arena,
+                          struct answer *ret)
 {
     struct fence_retry_item item = fence_retry_item_of(m, uuid_v7());
     item.from = from;
@@ -112,7 +113,8 @@ static struct span as_record(const struct json_value *request, struct arena *are
 {
     struct json_builder *b = json_builder_new(arena);
     struct json_node *record = json_new_object(b);
-    static const char *const omitted[] = {"from", "rollback", "dry_run", "followed_by", "reuse", "undo", "leave", "in_bulk"};
+    static const char *const omitted[] = {"from",  "rollback", "dry_run", "followed_by",
+                                          "reuse", "undo",     "leave",   "in_bulk"};
     for (struct json_iter it = json_iter(request); json_next(&it);) {
         size_t i = 0;
         while (i < COUNT_OF(omitted) && !span_eq_text(it.key, omitted[i]))
@@ -134,7 +136,8 @@ static struct admin_reply apply_record(struct admin *a, const struct json_value 
         return preview;
     a->failure = (struct admin_reply){0}; // a plain retry needs no encryption keys
     struct span warning = value_text(preview.value, "warning");
-    struct span decisions = retry_has_decisions(request) ? value_text(preview.value, "decisions") : SPAN_NULL;
+    struct span decisions =
+        retry_has_decisions(request) ? value_text(preview.value, "decisions") : SPAN_NULL;
     char position[UUID_TEXT_SIZE]; // identifies a record that has no request or signal ID
     uuid_format(uuid_v7(), position);
     struct raw_record raw = {.cluster = span_of(via), .topic = span_of(position), .value = record};
@@ -157,9 +160,10 @@ static struct admin_reply apply_record(struct admin *a, const struct json_value 
         return admin_fail(a, outcome, NULL, "no pod ever declared a handler \"%.*s\"",
                           SPAN_ARG(m.handler));
     if (outcome == OUTCOME_OK)
-        outcome = m.type == MESSAGE_CANCEL  ? cancel(a->lane, &m, a->arena, &answer)
-                  : m.type == MESSAGE_RETRY ? retry(a->lane, &m, from, later, decisions, a->arena, &answer)
-                                            : signal_run(a->lane, &m, a->arena, &answer);
+        outcome = m.type == MESSAGE_CANCEL ? cancel(a->lane, &m, a->arena, &answer)
+                  : m.type == MESSAGE_RETRY
+                      ? retry(a->lane, &m, from, later, decisions, a->arena, &answer)
+                      : signal_run(a->lane, &m, a->arena, &answer);
     if (outcome == OUTCOME_OK && answer.outcome == OUTCOME_CREATED && warning.n > 0)
         answer.warning = warning;
     if (outcome == OUTCOME_OK)

@@ -11,7 +11,7 @@
 // One step, call, child, sleep, signal wait or event.
 struct action {
     struct span name, kind;
-    size_t position; // of its first journal entry
+    size_t position;               // of its first journal entry
     const struct json_value *call; // its state in the ledger
     bool recorded;                 // the retry inherits its result or error from the journal
     bool failed;
@@ -119,10 +119,13 @@ static struct fate fate_of(const struct action *action, bool fresh, bool resumes
     const struct json_value *effect = json_get(action->call, "effect");
     if (json_is(effect, JSON_OBJECT))
         return (struct fate){true, json_bool(json_get(effect, "exempt"))
-                                       ? "is reused if made again with this name and request; until then, new calls of its tool are held"
-                                       : "is reused if made again with this name and request; until then, new calls are held"};
+                                       ? "is reused if made again with this name and request; "
+                                         "until then, new calls of its tool are held"
+                                       : "is reused if made again with this name and request; "
+                                         "until then, new calls are held"};
     if (span_eq_text(state, "remains"))
-        return (struct fate){true, "is reused if made again with this name and request; it holds nothing"};
+        return (struct fate){
+            true, "is reused if made again with this name and request; it holds nothing"};
     if (span_eq_text(state, "unsettled"))
         return (struct fate){false, "has no known outcome, so its effect may happen twice"};
     if (span_eq_text(state, "unsent"))
@@ -274,9 +277,8 @@ static struct span refusal_of(const struct json_value *facts)
     enum outcome code;
     if (span_is_null(outcome) || !outcome_from_word(outcome, &code))
         return SPAN_NULL;
-    return span_of(code == OUTCOME_NOT_ALLOWED
-                       ? "the run's input was erased"
-                       : outcome_sentence(code));
+    return span_of(code == OUTCOME_NOT_ALLOWED ? "the run's input was erased"
+                                               : outcome_sentence(code));
 }
 
 struct admin_reply admin_retry_preview(struct admin *a, const struct json_value *request)
@@ -287,7 +289,9 @@ struct admin_reply admin_retry_preview(struct admin *a, const struct json_value 
     if (fresh + resume + !span_is_null(from) > 1)
         return admin_fail(a, OUTCOME_INVALID, NULL, "from, resume and fresh exclude each other");
     const struct json_value *options = value_with(a->arena, request, "reason", NULL);
-    struct admin_reply found = admin_query(a, &query_retry_facts, value_with(a->arena, admin_run_query(a, request), "options", options));
+    struct admin_reply found =
+        admin_query(a, &query_retry_facts,
+                    value_with(a->arena, admin_run_query(a, request), "options", options));
     const struct json_value *facts = found.value, *rows = NULL;
     if (found.error != NULL)
         return found;
@@ -326,8 +330,12 @@ struct admin_reply admin_retry_preview(struct admin *a, const struct json_value 
     json_put_text(b, preview, "warning", warning);
     put_actions(b, preview, actions, request, fresh, resume && !replays);
     struct admin_reply reply = admin_reply(OUTCOME_OK, b, preview, SPAN_NULL);
-    const char *problem = retry_decision_problem(request, json_get(reply.value, "reused"), a->arena);
-    return problem == NULL ? reply : admin_fail(a, OUTCOME_INVALID, "holdfast retry --dry-run lists the effects", "%s", problem);
+    const char *problem =
+        retry_decision_problem(request, json_get(reply.value, "reused"), a->arena);
+    return problem == NULL
+               ? reply
+               : admin_fail(a, OUTCOME_INVALID, "holdfast retry --dry-run lists the effects", "%s",
+                            problem);
 }
 
 struct admin_reply admin_retry_summary(struct admin *a, const struct json_value *request)
@@ -337,8 +345,10 @@ struct admin_reply admin_retry_summary(struct admin *a, const struct json_value 
     struct admin_reply preview = admin_retry_preview(a, request);
     a->arena = outer;
     if (preview.error != NULL)
-        return admin_fail(a, preview.outcome, arena_dup_text(outer, span_of(preview.fix)), "%s", preview.error);
-    const struct json_value *summary = value_with_text(outer, NULL, "decisions", retry_decisions(preview.value, scratch));
+        return admin_fail(a, preview.outcome, arena_dup_text(outer, span_of(preview.fix)), "%s",
+                          preview.error);
+    const struct json_value *summary =
+        value_with_text(outer, NULL, "decisions", retry_decisions(preview.value, scratch));
     summary = value_with_text(outer, summary, "warning", value_text(preview.value, "warning"));
     summary = value_with_text(outer, summary, "refusal", value_text(preview.value, "refusal"));
     return admin_value_reply(a, OUTCOME_OK, summary);

@@ -207,7 +207,9 @@ static struct admin_reply apply_to_run(struct admin *a, struct admin_actor who, 
     if (who.reason != NULL)
         json_put_text(b, record, "reason", value_utf8(a->arena, span_of(who.reason)));
     if (retry) {
-        static const char *const options[] = {"resume", "fresh", "from", "reuse", "undo", "leave", "allow_superseded", "allow_after_hook"};
+        static const char *const options[] = {
+            "resume",           "fresh",           "from", "reuse", "undo", "leave",
+            "allow_superseded", "allow_after_hook"};
         for (size_t i = 0; i < COUNT_OF(options); i++)
             if (json_kind(json_get(request, options[i])) != JSON_NULL)
                 json_put_copy(b, record, options[i], json_get(request, options[i]));
@@ -218,14 +220,20 @@ static struct admin_reply apply_to_run(struct admin *a, struct admin_actor who, 
             json_put_text(b, record, "followed_by", later);
     }
     bool dry_run = json_bool(json_get(request, "dry_run"));
-    struct admin_reply reply = dry_run ? admin_retry_summary(a, json_seal(b, record)) : admin_control(a, json_build(b, record), who.via, who.by);
+    struct admin_reply reply = dry_run ? admin_retry_summary(a, json_seal(b, record))
+                                       : admin_control(a, json_build(b, record), who.via, who.by);
     bool has_names = json_get(request, "from") != NULL || retry_has_decisions(request);
-    if (reply.error == NULL || reply.outcome != (has_names ? OUTCOME_INVALID : OUTCOME_CHECK_FAILED))
+    if (reply.error == NULL ||
+        reply.outcome != (has_names ? OUTCOME_INVALID : OUTCOME_CHECK_FAILED))
         return reply;
     // This run lacks the step, or its journal cannot be read for a preview. The others go on.
     a->failure = (struct admin_reply){0};
-    const struct json_value *item = value_with_text(a->arena, NULL, dry_run && has_names ? "refusal" : "warning", span_of(reply.error));
-    return admin_value_reply(a, reply.outcome, value_with_text(a->arena, item, "outcome", dry_run ? SPAN_NULL : span_of(outcome_word(reply.outcome))));
+    const struct json_value *item = value_with_text(
+        a->arena, NULL, dry_run && has_names ? "refusal" : "warning", span_of(reply.error));
+    return admin_value_reply(
+        a, reply.outcome,
+        value_with_text(a->arena, item, "outcome",
+                        dry_run ? SPAN_NULL : span_of(outcome_word(reply.outcome))));
 }
 
 struct admin_reply admin_bulk(struct admin *a, struct admin_actor who, bool retry,

@@ -229,7 +229,7 @@ static struct admin_reply decide_approval(struct api_call *c)
             .error = arena_printf(c->arena, "tenant %s has no operation %s", tenant.p, id.p)};
     enum approval_decision decision = operation_starts_with(c, "approve") ? DECIDE_APPROVE
                                       : operation_starts_with(c, "adopt") ? DECIDE_ADOPT
-: operation_starts_with(c, "undo") ? DECIDE_UNDO
+                                      : operation_starts_with(c, "undo")  ? DECIDE_UNDO
                                                                           : DECIDE_DENY;
     return admin_decide_approval(c->admin, decision, id, c->body);
 }

@@ -71,7 +71,7 @@ void failure_notes_add(struct session *s, struct decision *d, const struct json_
         struct span name = json_text(json_get(it.value, "name"));
         struct span kind = json_text(json_get(it.value, "kind"));
         step_failures += json_get(it.value, "error") != NULL &&
-                       (span_eq_text(kind, "step") || span_eq_text(kind, "signal"));
+                         (span_eq_text(kind, "step") || span_eq_text(kind, "signal"));
         if (name.n > 0 && unexpected_error(it.value, arena) != NULL)
             add_step(&n, &n.failed_steps, name);
         if (has_undos && name.n > 0 && span_eq_text(kind, "step"))

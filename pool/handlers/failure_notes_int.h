@@ -6,7 +6,8 @@
 #include "pool/run/session_int.h"
 #include "schemas/codec/json.h"
 
-/* Sets the decision's notes for apply_notes(), in the arena. The session's holder calls it for every decision. */
+/* Sets the decision's notes for apply_notes(), in the arena. The session's holder calls it for
+ * every decision. */
 void failure_notes_add(struct session *s, struct decision *d, const struct json_value *entries,
                        struct arena *arena);
 

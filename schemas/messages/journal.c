@@ -256,7 +256,8 @@ static void apply_reset(struct walk *w)
     w->reset = NULL;
 }
 
-/* A notice undoes and replaces nothing, so the failures that only notices followed are tried again. */
+/* A notice undoes and replaces nothing, so the failures that only notices followed are tried again.
+ */
 static void forget_reported_failures(struct walk *w, struct names notices)
 {
     size_t cut = w->n;

@@ -20,7 +20,10 @@ class Saga:
         self.deploy()
 
     def part(self, value):
-        name, kind = f"e{value}", self.rng.choice(["pay", "pay", "mail", "undo", "step", "fallback", "provider", "reported"])
+        name, kind = (
+            f"e{value}",
+            self.rng.choice(["pay", "pay", "mail", "undo", "step", "fallback", "provider", "reported"]),
+        )
         if kind == "step":
             return step(name, value, undo=True)
         if kind == "fallback":

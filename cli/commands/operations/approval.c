@@ -11,27 +11,35 @@
 
 enum { BULK_MAX = 10000 };
 
-static void print_choice(const char *meaning, const char *verb, const char *options, const struct json_value *call, struct arena *arena)
+static void print_choice(const char *meaning, const char *verb, const char *options,
+                         const struct json_value *call, struct arena *arena)
 {
     printf("    %s:\n      holdfast approval %s %s%s --digest %s --reason ...\n", meaning, verb,
-           field_line(call, "operation_id", arena), options, field_line(call, "request_digest", arena));
+           field_line(call, "operation_id", arena), options,
+           field_line(call, "request_digest", arena));
 }
 
 // Returns whether the effect can be left; otherwise it is being undone.
-static bool print_earlier_effect(const struct json_value *effect, const struct json_value *call, struct arena *arena)
+static bool print_earlier_effect(const struct json_value *effect, const struct json_value *call,
+                                 struct arena *arena)
 {
-    const char *id = field_line(effect, "operation_id", arena), *from = arena_printf(arena, " --from %s", id);
+    const char *id = field_line(effect, "operation_id", arena),
+               *from = arena_printf(arena, " --from %s", id);
     const struct json_value *choices = json_get(effect, "choices");
     bool is_child = *field_text(effect, "handler") != '\0';
-    printf("  held for  %s (%s request)\n    %-7s %s\n", id, json_bool(json_get(effect, "same_request")) ? "the same" : "another",
-           is_child ? "child" : "tool", field_line(effect, is_child ? "handler" : "tool_name", arena));
+    printf("  held for  %s (%s request)\n    %-7s %s\n", id,
+           json_bool(json_get(effect, "same_request")) ? "the same" : "another",
+           is_child ? "child" : "tool",
+           field_line(effect, is_child ? "handler" : "tool_name", arena));
     if (json_get(effect, "request") != NULL)
         printf("    request %s\n", json_write(json_get(effect, "request"), arena).p);
     for (struct json_iter it = json_iter(choices); json_next(&it);)
         if (span_eq_text(json_text(it.value), "reuse"))
-            print_choice("If it has done the work of this call, reuse its result", "adopt", from, call, arena);
+            print_choice("If it has done the work of this call, reuse its result", "adopt", from,
+                         call, arena);
         else if (span_eq_text(json_text(it.value), "undo"))
-            print_choice("If it must not stay, undo it; the call is sent afterwards", "undo", from, call, arena);
+            print_choice("If it must not stay, undo it; the call is sent afterwards", "undo", from,
+                         call, arena);
     if (json_count(choices) == 0)
         puts("    It is being undone. If that has failed, use holdfast op undone.");
     return json_count(choices) > 0;
@@ -44,8 +52,10 @@ static void print_hold(const struct json_value *call, struct arena *arena)
         can_send &= print_earlier_effect(it.value, call, arena);
     puts("  otherwise");
     if (can_send)
-        print_choice("To leave what stands and send this call as well", "approve", " --leave-earlier", call, arena);
-    print_choice("To fail this call, as when an effect above refunded work that it needs", "deny", "", call, arena);
+        print_choice("To leave what stands and send this call as well", "approve",
+                     " --leave-earlier", call, arena);
+    print_choice("To fail this call, as when an effect above refunded work that it needs", "deny",
+                 "", call, arena);
 }
 
 static void print_approval(const struct invocation *inv, const struct json_value *item, long index)

@@ -161,17 +161,20 @@ static void add_decision(struct text *t, const struct json_value *item)
         add_name(t, item, "call");
         text_add_str(t, ", whatever its request\n");
     } else if (*field_text(item, "decision") != '\0') {
-        text_addf(t, ": %s\n", is(item, "decision", "undo") ? "is undone first" : "is left, and holds nothing");
+        text_addf(t, ": %s\n",
+                  is(item, "decision", "undo") ? "is undone first" : "is left, and holds nothing");
     } else {
         const char *name = field_text(item, "name");
-        text_addf(t, ": %s\n          to decide now: --reuse CALL=%s", field_text(item, "note"), name);
+        text_addf(t, ": %s\n          to decide now: --reuse CALL=%s", field_text(item, "note"),
+                  name);
         if (json_bool(json_get(item, "undoable")))
             text_addf(t, ", --undo %s", name);
         text_addf(t, " or --leave %s\n", name);
     }
 }
 
-static void add_actions(struct text *t, const char *title, const struct json_value *actions, bool after_cut)
+static void add_actions(struct text *t, const char *title, const struct json_value *actions,
+                        bool after_cut)
 {
     size_t n = 0;
     for (struct json_iter it = json_iter(actions); json_next(&it);) {

@@ -132,7 +132,8 @@ static void bulk_close(struct bulk *b)
 }
 
 // Fixes the set of runs before anything changes, so that runs that match later are left alone.
-static struct admin_reply select_runs(struct bulk *b, const struct json_value *preview, long limit, struct arena *arena)
+static struct admin_reply select_runs(struct bulk *b, const struct json_value *preview, long limit,
+                                      struct arena *arena)
 {
     if (invocation_flag(b->inv, "dry-run"))
         preview = value_with_true(arena, preview, "preview");
@@ -269,8 +270,9 @@ static int preview_and_apply(struct bulk *b, struct admin *a, long limit)
         (void)fprintf(stderr,
                       "to act only if the same runs still match, add --expect %s\n"
                       "dry run: %zu would be %s%s\n",
-                      code.p, b->ids.n / ID_LENGTH - b->refusals, b->retry ? "retried" : "cancelled",
- b->refusals > 0 ? arena_printf(a->arena, ", %zu refused", b->refusals) : "");
+                      code.p, b->ids.n / ID_LENGTH - b->refusals,
+                      b->retry ? "retried" : "cancelled",
+                      b->refusals > 0 ? arena_printf(a->arena, ", %zu refused", b->refusals) : "");
         return EXIT_HOLDS;
     }
     const char *expected = invocation_value(b->inv, "expect");

@@ -43,7 +43,10 @@ func (t *task) retry(steps []string) {
 	t.runner.settle()
 }
 
-func (t *task) mayUndo() bool { return t.status == running || len(t.unreached(nil)) > 0 }
+func (t *task) mayUndo() bool {
+	notified := slices.ContainsFunc(t.family(), func(member *task) bool { return slices.ContainsFunc(member.effects, t.isNotice) })
+	return t.status == running || !notified || len(t.unreached(nil)) > 0
+}
 
 func hasAction(row wire.Row) bool {
 	return slices.ContainsFunc(row.Entries, func(e *wire.Entry) bool { return e.Name != "" })

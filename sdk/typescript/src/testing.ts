@@ -327,7 +327,8 @@ export class TestRun<Out = unknown> {
   }
 
   private mayUndo(): boolean {
-    return this.status === "running" || this.unreached().length > 0;
+    const notified = this.family().some((run) => run.effects.some((call) => this.isNotice(call)));
+    return this.status === "running" || !notified || this.unreached().length > 0;
   }
 
   private canRetry(): boolean {

@@ -106,7 +106,7 @@ class Call:
     _undone_before_retry: bool = False
     _stood_until: int = 0  # a sequence number: when it was undone
     _follows_failure: bool = False  # it began after the failure with which its run ended
-    _left: bool = False  # it holds nothing, because a changed request was sent as well
+    _left: bool = False  # it holds no other name, because a changed request was sent as well
     _gone: bool | None = None  # decided by an operator, or for a child by a rollback
 
     def _target(self) -> tuple[str, str | None]:
@@ -171,7 +171,7 @@ class Run(Generic[Out]):
         self._effects: list[Call] = []  # the calls and children that its runs have made, oldest first
         self._earlier_calls: list[dict[str, Call]] = []  # of each earlier run
         self._replayed: dict[str, Call] = {}  # the calls up to a rollback request that the latest run keeps
-        self._parent: tuple[Run[Any], Call] | None = None
+        self._parent: Run[Any] | None = None
         self._hook_of: Run[Any] | None = None
         self._rolling_back = False
         self._has_succeeded = False  # and has not been rolled back since
@@ -280,7 +280,7 @@ class Run(Generic[Out]):
 
     def rollback(self) -> None:
         """Cancel the run if it is active, and undo its effects, like `holdfast rollback`."""
-        if self._parent and any(c.child is self and c._remains() and not c._detached for c in self._parent[0]._effects):
+        if self._parent and any(c.child is self and c._remains() and not c._detached for c in self._parent._effects):
             raise ValueError("the parent task relies on this child; roll back the parent")
         self._end("cancelled", {"reason": "cancelled"})
         self._rolling_back = True
@@ -384,7 +384,7 @@ class Run(Generic[Out]):
             self.failure_hook._hook_of = self
 
     def _root(self) -> "Run[Any]":
-        return self._parent[0]._root() if self._parent else self
+        return self._parent._root() if self._parent else self
 
     def _undone_by(self, tool: str) -> list[Call]:
         """Return the effects for which a rollback of this task calls the tool."""
@@ -551,7 +551,7 @@ class Run(Generic[Out]):
         for run, old in (children if is_child else self._unreached(self.calls)) if self._earlier_calls else ():
             if since < old._created < self._began and (old._target() == call._target() or not run._is_exempt(old)):
                 return True
-        return not is_child and self._parent is not None and self._parent[0]._passes_over(call, since)
+        return not is_child and self._parent is not None and self._parent._passes_over(call, since)
 
     def _is_exempt(self, old: Call) -> bool:
         older = (call for _, call in self._unreached({}) if call._created < old._created)
@@ -591,7 +591,7 @@ class Run(Generic[Out]):
         else:
             task_id = f"{self.task_id}:{call.name}"
             call.child = self._runner._create(intent["handler"], call.request, task_id, intent.get("max_attempts"))
-            call.child._parent = self, call
+            call.child._parent = self
             call.child._key = intent.get("concurrency_key"), intent.get("concurrency_limit", 1)
             call.status = "succeeded" if call._detached else "dispatching"
 

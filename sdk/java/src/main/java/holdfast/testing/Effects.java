@@ -99,7 +99,9 @@ final class Effects {
     }
 
     boolean mayUndo() {
-        return run.isRunning() || !unreached(Map.of()).isEmpty();
+        var calls = family().stream().flatMap(member -> member.all.stream());
+        boolean notified = calls.anyMatch(this::isNotice);
+        return run.isRunning() || !notified || !unreached(Map.of()).isEmpty();
     }
 
     void checkHooks() {

@@ -320,7 +320,9 @@ public final class TestRun<O> {
     }
 
     boolean hookMayUndo() {
-        return hook != null && hook.effects.mayUndo() && journal.stream().anyMatch(row -> row.findValue("name") != null);
+        return hook != null
+                && hook.effects.mayUndo()
+                && journal.stream().anyMatch(row -> row.findValue("name") != null);
     }
 
     private void retry(List<String> steps) {
