@@ -22,7 +22,7 @@ function(holdfast_embed_sql output)
 endfunction()
 
 # Paths relative to SQL_DIR, in order: roles.sql, tables/V*.sql, transitions.sql, functions/ as ORDER says, views/*.sql,
-# grants.sql.
+# indexes.sql, grants.sql.
 function(holdfast_sql_files result)
     file(GLOB tables RELATIVE "${SQL_DIR}" "${SQL_DIR}/tables/V*.sql")
     file(GLOB views RELATIVE "${SQL_DIR}" "${SQL_DIR}/views/*.sql")
@@ -37,7 +37,7 @@ function(holdfast_sql_files result)
             list(APPEND functions "functions/${line}")
         endif()
     endforeach()
-    set(files roles.sql ${tables} transitions.sql ${functions} ${views} grants.sql)
+    set(files roles.sql ${tables} transitions.sql ${functions} ${views} indexes.sql grants.sql)
     foreach(name IN LISTS files)
         if(NOT EXISTS "${SQL_DIR}/${name}")
             message(FATAL_ERROR "schemas/sql/${name} is missing (functions/ORDER names it, or an installation needs it)")

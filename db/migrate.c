@@ -9,14 +9,6 @@
 
 enum { LOCK_TIMEOUT_MS = 10000, CONNECT_TIMEOUT_MS = 10000 };
 
-struct migration {
-    const struct migrate_options *options;
-    struct text *report;
-    struct db *db;
-    bool has_versions;
-    bool has_tables;
-};
-
 static void drop_db(struct db **db)
 {
     db_free(*db);
@@ -38,49 +30,18 @@ static enum outcome connect_to(struct migration *m, struct db **ret_db)
     return o;
 }
 
-/* Runs SQL of any number of statements and gives the last result. What it was is for the report. */
-static enum outcome run(struct migration *m, const char *what, const char *sql, PGresult **ret)
-{
-    PGresult *result = PQexec(m->db->conn, sql);
-    ExecStatusType status = PQresultStatus(result);
-    if (status == PGRES_COMMAND_OK || status == PGRES_TUPLES_OK) {
-        if (ret)
-            *ret = result;
-        else
-            PQclear(result);
-        return OUTCOME_OK;
-    }
-    enum outcome o = db_fail_result(m->db, result, false);
-    const struct db_error *e = db_error(m->db);
-    text_addf(m->report, "%s: %s", what, e->message);
-    if (e->sqlstate[0])
-        text_addf(m->report, " (%s)", e->sqlstate);
-    if (e->where[0])
-        text_addf(m->report, "; %s", e->where);
-    text_add_str(m->report, "\n");
-    PQclear(result);
-    return o == OUTCOME_ITEM_ERROR ? OUTCOME_DB_BUG : o; /* there are no items here */
-}
-
 static enum outcome run_text(struct migration *m, const char *what, struct text *sql)
 {
-    return run(m, what, text_span(sql).p, NULL);
+    return migrate_execute(m, what, text_span(sql).p, NULL);
 }
 
-/* One migration at a time in this database, whatever its schema; and none waits for ever behind a
- * busy table. */
+/* No migration waits for ever behind a busy table. */
 static enum outcome begin(struct migration *m)
 {
-    int64_t timeout = m->options->lock_timeout_ms ? m->options->lock_timeout_ms : LOCK_TIMEOUT_MS;
     struct text sql CLEANUP(text_free) = TEXT_EMPTY;
-    text_addf(&sql,
-              "BEGIN; SET LOCAL client_min_messages = warning; SET LOCAL lock_timeout = '%lldms';"
-              " SELECT pg_advisory_xact_lock(hashtextextended('holdfast migrate', 0))",
-              (long long)timeout);
-    enum outcome o = run_text(m, "another migration is running", &sql);
-    if (o == OUTCOME_DB_RETRY)
-        text_addf(m->report, "no lock within %lld ms; run it again\n", (long long)timeout);
-    return o;
+    text_addf(&sql, "BEGIN; SET LOCAL client_min_messages = warning; SET LOCAL lock_timeout = %lld",
+              (long long)m->lock_timeout_ms);
+    return run_text(m, "begin", &sql);
 }
 
 static enum outcome look(struct migration *m)
@@ -91,7 +52,7 @@ static enum outcome look(struct migration *m)
               "SELECT to_regclass('%s.schema_version') IS NOT NULL, to_regclass('%s.control') IS "
               "NOT NULL",
               m->options->schema, m->options->schema);
-    enum outcome o = run(m, "looking for an installation", sql.p, &result);
+    enum outcome o = migrate_execute(m, "looking for an installation", sql.p, &result);
     if (o != OUTCOME_OK)
         return o;
     m->has_versions = PQgetvalue(result, 0, 0)[0] == 't';
@@ -105,7 +66,7 @@ static enum outcome look(struct migration *m)
     return OUTCOME_NOT_ALLOWED;
 }
 
-static const struct embedded_sql *file_of(int version)
+const struct embedded_sql *migrate_file(int version)
 {
     for (size_t i = 0; version > 0 && i < n_embedded_sql; i++)
         if (migrate_file_version(&embedded_sql[i]) == version)
@@ -123,10 +84,10 @@ static enum outcome compare_versions(struct migration *m, bool *done)
     PGresult *result CLEANUP(db_result_clear) = NULL;
     text_addf(&sql, "SELECT version, name, digest FROM %s.schema_version ORDER BY version",
               m->options->schema);
-    enum outcome o = run(m, "reading the versions", sql.p, &result);
+    enum outcome o = migrate_execute(m, "reading the versions", sql.p, &result);
     for (int i = 0; o == OUTCOME_OK && i < PQntuples(result); i++) {
         int version = (int)strtol(PQgetvalue(result, i, 0), NULL, 10);
-        const struct embedded_sql *file = file_of(version);
+        const struct embedded_sql *file = migrate_file(version);
         if (file == NULL) {
             text_addf(m->report,
                       "schema %s has migration %s, but this binary supports only up to version %d; "
@@ -153,7 +114,7 @@ static enum outcome check_shards(struct migration *m)
     struct text sql CLEANUP(text_free) = TEXT_EMPTY;
     PGresult *result CLEANUP(db_result_clear) = NULL;
     text_addf(&sql, "SELECT shards FROM %s.control", m->options->schema);
-    enum outcome o = run(m, "reading the number of shards", sql.p, &result);
+    enum outcome o = migrate_execute(m, "reading the number of shards", sql.p, &result);
     if (o != OUTCOME_OK || PQntuples(result) == 0)
         return o;
     int shards = (int)strtol(PQgetvalue(result, 0, 0), NULL, 10);
@@ -169,7 +130,7 @@ static enum outcome check_shards(struct migration *m)
 static enum outcome run_file(struct migration *m, const struct embedded_sql *file)
 {
     struct text sql CLEANUP(text_free) = TEXT_EMPTY;
-    migrate_expand(&sql, (struct span){file->text, file->size}, m->options);
+    migrate_add_file(&sql, m, file);
     if (migrate_file_version(file))
         migrate_add_version_row(&sql, file, m->options);
     return run_text(m, file->path, &sql);
@@ -183,6 +144,8 @@ static enum outcome apply(struct migration *m, const bool *done)
         int version = migrate_file_version(file);
         if (version && done[version])
             continue;
+        if (strcmp(file->path, MIGRATE_INDEXES) == 0 && m->has_tables)
+            continue;
         o = run_file(m, file);
         if (o == OUTCOME_OK && version)
             text_addf(m->report, "applied %s\n", file->path);
@@ -190,6 +153,8 @@ static enum outcome apply(struct migration *m, const bool *done)
             struct text sql CLEANUP(text_free) = TEXT_EMPTY;
             migrate_add_versions(&sql, m->options);
             o = run_text(m, "creating schema_version", &sql);
+            if (o == OUTCOME_OK && m->has_tables)
+                o = migrate_lock_tables(m);
         }
     }
     return o;
@@ -202,7 +167,52 @@ static enum outcome finish(struct migration *m)
     text_addf(&sql, "UPDATE %s.control SET schema_version = %d WHERE schema_version < %d;",
               m->options->schema, migrate_version(), migrate_version());
     enum outcome o = run_text(m, "writing the control row", &sql);
-    return o == OUTCOME_OK ? run(m, "commit", "COMMIT", NULL) : o;
+    return o == OUTCOME_OK ? migrate_execute(m, "commit", "COMMIT", NULL) : o;
+}
+
+/* `condition` may have placeholders. An error counts as false. */
+static bool holds(struct migration *m, const char *condition)
+{
+    struct text sql CLEANUP(text_free) = TEXT_EMPTY;
+    PGresult *result CLEANUP(db_result_clear) = NULL;
+    text_add_str(&sql, "SELECT WHERE ");
+    migrate_expand(&sql, span_of(condition), m->options);
+    return migrate_try(m, sql.p, &result) == OUTCOME_OK && PQntuples(result) == 1;
+}
+
+/* Whether this build's SQL is installed, and has not been changed since. */
+static bool is_current(struct migration *m, const bool *done)
+{
+    struct text sql CLEANUP(text_free) = TEXT_EMPTY;
+    text_addf(&sql,
+              "obj_description('@iface@'::regnamespace, 'pg_namespace') = 'holdfast tables %d sql "
+              "%s' AND obj_description('@schema@.catalog_digest'::regproc, 'pg_proc') = "
+              "@schema@.catalog_digest('@role@')",
+              migrate_version(), migrate_digest());
+    return done[migrate_version()] && holds(m, sql.p);
+}
+
+static enum outcome inspect(struct migration *m, bool *done)
+{
+    enum outcome (*const steps[])(struct migration *) = {migrate_lock_database, begin, look,
+                                                         check_shards};
+    enum outcome o = OUTCOME_OK;
+    for (size_t i = 0; o == OUTCOME_OK && i < COUNT_OF(steps); i++)
+        o = steps[i](m);
+    if (o == OUTCOME_OK)
+        o = compare_versions(m, done);
+    return o == OUTCOME_OK ? migrate_execute(m, "rollback", "ROLLBACK", NULL) : o;
+}
+
+static enum outcome install(struct migration *m, const bool *done)
+{
+    bool current = is_current(m, done);
+    enum outcome o = m->has_tables ? migrate_indexes_before(m, done) : OUTCOME_OK;
+    if (o == OUTCOME_OK)
+        o = begin(m);
+    if (o == OUTCOME_OK && !current)
+        o = apply(m, done);
+    return o == OUTCOME_OK ? finish(m) : o;
 }
 
 enum outcome migrate_run(const struct migrate_options *options, struct text *ret_report)
@@ -210,26 +220,33 @@ enum outcome migrate_run(const struct migrate_options *options, struct text *ret
     if (!migrate_names_are_plain(options, ret_report))
         return OUTCOME_INVALID;
     struct migration m = {.options = options, .report = ret_report};
+    m.lock_timeout_ms = options->lock_timeout_ms ? options->lock_timeout_ms : LOCK_TIMEOUT_MS;
+    struct db *watcher CLEANUP(drop_db) = NULL;
     struct db *db CLEANUP(drop_db) = NULL;
     bool *done CLEANUP(memory_drop) = memory_new((size_t)migrate_version() + 1, sizeof(bool));
-    enum outcome (*const steps[])(struct migration *) = {begin, look, check_shards};
-    enum outcome o = connect_to(&m, &db);
-    for (size_t i = 0; o == OUTCOME_OK && i < COUNT_OF(steps); i++)
-        o = steps[i](&m);
+    enum outcome o = connect_to(&m, &watcher);
+    m.watcher = watcher;
     if (o == OUTCOME_OK)
-        o = compare_versions(&m, done);
+        o = connect_to(&m, &db);
     if (o == OUTCOME_OK)
-        o = apply(&m, done);
+        o = inspect(&m, done);
     if (o == OUTCOME_OK)
-        o = finish(&m);
-    if (o == OUTCOME_OK)
-        text_addf(ret_report, "schema %s is at version %d, interface %s_v%d\n", options->schema,
-                  migrate_version(), options->schema, MIGRATE_INTERFACE);
-    else
+        o = install(&m, done);
+    if (o == OUTCOME_OK) {
+        if (holds(&m, "to_regrole('@role@owner') IS NULL"))
+            text_add_str(ret_report, "installed without roles: use the login that owns the schema "
+                                     "for pods and commands, and see holdfast doctor\n");
+        o = migrate_indexes_after(&m);
+        text_addf(ret_report, "schema %s is at version %d, interface %s_v%d%s\n", options->schema,
+                  migrate_version(), options->schema, MIGRATE_INTERFACE,
+                  o == OUTCOME_OK ? "" : ", but its indexes are incomplete");
+    } else {
         text_addf(ret_report, "nothing was changed%s\n",
                   outcome_class(o) == CLASS_UNKNOWN
                       ? ", unless the commit succeeded and its response was lost; run it again"
                       : "");
+    }
+    text_free(&m.blockers);
     return o; /* closing the connection rolls back what was not committed */
 }
 
@@ -271,7 +288,7 @@ enum outcome migrate_check(const struct migrate_options *options, struct text *r
               "SELECT obj_description(n.oid, 'pg_namespace') FROM pg_namespace n WHERE n.nspname = "
               "'%s_v%d'",
               options->schema, MIGRATE_INTERFACE);
-    o = run(&m, "looking for an installation", sql.p, &result);
+    o = migrate_execute(&m, "looking for an installation", sql.p, &result);
     if (o != OUTCOME_OK)
         return o;
     if (PQntuples(result) == 0) {

@@ -3,10 +3,11 @@
  *
  * Order: roles.sql, tables/Vnnnn files (each once, in order, with its digest kept in
  * <schema>.schema_version), transitions.sql, functions/ in the order of functions/ORDER,
- * the views in order of name, grants.sql; then the control row. Everything but the versions is
- * written to be run again. Placeholders: @schema@, @iface@, @role@. One transaction, under an
- * advisory lock and a lock_timeout; go direct, not through a transaction pooler. Thread: any, one
- * connection of its own. */
+ * the views in order of name, indexes.sql, grants.sql; then the control row. Everything but the
+ * versions is written to be run again, and is skipped if it is installed and unchanged.
+ * Placeholders: @schema@, @iface@, @role@. One transaction, under an advisory lock and a
+ * lock_timeout; an upgrade builds indexes outside it. Go direct, not through a transaction pooler.
+ * Thread: any, two connections of its own. */
 #ifndef HOLDFAST_DB_MIGRATE_H
 #define HOLDFAST_DB_MIGRATE_H
 
@@ -36,7 +37,7 @@ MUST_CHECK char *migrate_iface(const char *schema);
 
 /* What happened, or why not, in lines for a person; always ends with a newline. OK: the schema is
  * at this program's version. invalid: bad names in the options. not_allowed: refused to touch it (a
- * newer schema, an edited file, other shards). db_…: as in db.h; nothing was changed. */
+ * newer schema, an edited file, other shards). db_…: as in db.h; safe to repeat. */
 MUST_CHECK enum outcome migrate_run(const struct migrate_options *options, struct text *ret_report);
 
 /* The whole script that a fresh installation runs, for psql. */

@@ -66,6 +66,7 @@ DECLARE
     v_object   record;
     v_letter   text;
     v_role     text;
+    v_owner    regrole := (SELECT nspowner FROM pg_catalog.pg_namespace WHERE nspname = '@schema@');
 BEGIN
     -- Everything belongs to the owner, whoever ran the script.
     FOR v_object IN
@@ -73,7 +74,7 @@ BEGIN
                c.oid::regclass::text AS name
           FROM pg_catalog.pg_class c
          WHERE c.relnamespace IN ('@schema@'::regnamespace, '@iface@'::regnamespace)
-           AND c.relkind IN ('r', 'p', 'v', 'S', 'c') AND c.relowner <> '@role@owner'::regrole
+           AND c.relkind IN ('r', 'p', 'v', 'S', 'c') AND c.relowner <> v_owner
            -- a sequence of a column follows its table
            AND NOT EXISTS (SELECT FROM pg_catalog.pg_depend d
                             WHERE c.relkind <> 'c' AND d.classid = 'pg_class'::regclass AND d.objid = c.oid AND d.deptype IN ('a', 'i'))
@@ -81,10 +82,15 @@ BEGIN
         SELECT 'ROUTINE', p.oid::regprocedure::text
           FROM pg_catalog.pg_proc p
          WHERE p.pronamespace IN ('@schema@'::regnamespace, '@iface@'::regnamespace)
-           AND p.proowner <> '@role@owner'::regrole
+           AND p.proowner <> v_owner
     LOOP
-        EXECUTE format('ALTER %s %s OWNER TO %I', v_object.kind, v_object.name, '@role@owner');
+        EXECUTE format('ALTER %s %s OWNER TO %s', v_object.kind, v_object.name, v_owner);
     END LOOP;
+    IF v_owner IS DISTINCT FROM to_regrole('@role@owner') THEN -- an installation without roles
+        REVOKE ALL ON ALL ROUTINES IN SCHEMA @schema@, @iface@ FROM PUBLIC;
+        REVOKE ALL ON ALL TABLES IN SCHEMA @schema@, @iface@ FROM PUBLIC;
+        RETURN;
+    END IF;
 
     REVOKE ALL ON ALL ROUTINES IN SCHEMA @schema@, @iface@ FROM PUBLIC, @role@worker, @role@operator, @role@viewer;
     REVOKE ALL ON ALL TABLES IN SCHEMA @schema@, @iface@ FROM PUBLIC, @role@worker, @role@operator, @role@viewer;
@@ -156,5 +162,6 @@ BEGIN
                        CASE WHEN g.is_grantable THEN 'WITH GRANT OPTION' END);
     END LOOP;
     PERFORM set_config('holdfast.saved_grants', '', false);
+    EXECUTE format('COMMENT ON FUNCTION @schema@.catalog_digest IS %L', @schema@.catalog_digest('@role@'));
 END
 $$;

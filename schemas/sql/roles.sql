@@ -17,12 +17,36 @@
 --     ALTER ROLE holdfast_pod SET client_connection_check_interval = '2s';    -- a dead pod's waiting calls end
 --
 -- server_facts() shows a login role which of these it lacks; `holdfast doctor` asks for it.
+--
+-- A login that cannot create roles installs without them, and owns every object itself. The installation stays that way,
+-- whoever migrates it, until its schema is given to @role@owner.
 
 DO $$
 DECLARE
-    v_role text;
+    v_role   text;
+    v_marker constant text := 'holdfast without roles';
 BEGIN
-    FOREACH v_role IN ARRAY ARRAY['@role@owner', '@role@worker', '@role@operator', '@role@viewer'] LOOP
+    IF EXISTS (SELECT FROM pg_catalog.pg_namespace n
+                WHERE n.nspname = '@schema@' AND obj_description(n.oid, 'pg_namespace') = v_marker
+                  AND n.nspowner IS DISTINCT FROM to_regrole('@role@owner')) THEN
+        RETURN;
+    END IF;
+    CREATE SCHEMA IF NOT EXISTS @schema@;
+    CREATE SCHEMA IF NOT EXISTS @iface@;
+    IF to_regrole('@role@owner') IS NULL THEN
+        BEGIN
+            CREATE ROLE @role@owner NOLOGIN;
+        EXCEPTION WHEN insufficient_privilege THEN
+            -- Roles that an administrator has prepared, or that own the schema under another prefix, are meant to be used.
+            IF to_regrole('@role@worker') IS NOT NULL
+               OR EXISTS (SELECT FROM pg_catalog.pg_namespace n WHERE n.nspname = '@schema@' AND pg_get_userbyid(n.nspowner) <> current_user) THEN
+                RAISE;
+            END IF;
+            EXECUTE format('COMMENT ON SCHEMA @schema@ IS %L', v_marker);
+            RETURN;
+        END;
+    END IF;
+    FOREACH v_role IN ARRAY ARRAY['@role@worker', '@role@operator', '@role@viewer'] LOOP
         IF NOT EXISTS (SELECT FROM pg_catalog.pg_roles WHERE rolname = v_role) THEN
             EXECUTE format('CREATE ROLE %I NOLOGIN', v_role);
         END IF;
@@ -40,14 +64,22 @@ BEGIN
     IF NOT pg_catalog.pg_has_role(current_user, '@role@owner', 'USAGE') THEN
         EXECUTE format('GRANT %I TO %I', '@role@owner', current_user);
     END IF;
+
+    ALTER SCHEMA @schema@ OWNER TO @role@owner;
+    ALTER SCHEMA @iface@ OWNER TO @role@owner;
+    REVOKE ALL ON SCHEMA @schema@, @iface@ FROM PUBLIC, @role@worker, @role@operator, @role@viewer;
+    IF obj_description('@schema@'::regnamespace, 'pg_namespace') = v_marker THEN
+        COMMENT ON SCHEMA @schema@ IS NULL;
+    END IF;
+
+    -- Whatever the owner makes later is nobody's before grants.sql says so. (A default of one schema cannot take away what
+    -- PUBLIC has by the global default, so this one is global to the role.)
+    ALTER DEFAULT PRIVILEGES FOR ROLE @role@owner REVOKE ALL ON FUNCTIONS FROM PUBLIC;
+    ALTER DEFAULT PRIVILEGES FOR ROLE @role@owner REVOKE ALL ON TABLES FROM PUBLIC;
+    ALTER DEFAULT PRIVILEGES FOR ROLE @role@owner REVOKE ALL ON SEQUENCES FROM PUBLIC;
+    ALTER DEFAULT PRIVILEGES FOR ROLE @role@owner REVOKE ALL ON TYPES FROM PUBLIC;
 END
 $$;
-
-CREATE SCHEMA IF NOT EXISTS @schema@;
-CREATE SCHEMA IF NOT EXISTS @iface@;
-ALTER SCHEMA @schema@ OWNER TO @role@owner;
-ALTER SCHEMA @iface@ OWNER TO @role@owner;
-REVOKE ALL ON SCHEMA @schema@, @iface@ FROM PUBLIC, @role@worker, @role@operator, @role@viewer;
 
 -- A function or view that has to be recreated loses its privileges. grants.sql restores those of other roles from this list.
 DO $$
@@ -63,10 +95,3 @@ BEGIN
                 AND a.grantee::regrole::text NOT IN ('@role@worker', '@role@operator', '@role@viewer')) g;
 END
 $$;
-
--- Whatever the owner makes later is nobody's before grants.sql says so. (A default of one schema cannot take away what
--- PUBLIC has by the global default, so this one is global to the role.)
-ALTER DEFAULT PRIVILEGES FOR ROLE @role@owner REVOKE ALL ON FUNCTIONS FROM PUBLIC;
-ALTER DEFAULT PRIVILEGES FOR ROLE @role@owner REVOKE ALL ON TABLES FROM PUBLIC;
-ALTER DEFAULT PRIVILEGES FOR ROLE @role@owner REVOKE ALL ON SEQUENCES FROM PUBLIC;
-ALTER DEFAULT PRIVILEGES FOR ROLE @role@owner REVOKE ALL ON TYPES FROM PUBLIC;

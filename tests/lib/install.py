@@ -2,7 +2,7 @@
 """Prints the whole script that a fresh installation runs, the same text as `holdfast migrate --print`.
 
 Order: roles.sql, the table of versions, tables/V*.sql, transitions.sql, functions/ in the order of functions/ORDER, views/*.sql in order of
-name, grants.sql, the control row.
+name, indexes.sql, grants.sql, the control row.
 
     tests/lib/install.py --schema holdfast --role holdfast_ --shards 8 | psql -v ON_ERROR_STOP=1 --single-transaction
 """
@@ -24,6 +24,7 @@ def files():
         if name:
             yield SQL / "functions" / name
     yield from sorted((SQL / "views").glob("*.sql"))
+    yield SQL / "indexes.sql"
     yield SQL / "grants.sql"
 
 

@@ -19,6 +19,11 @@ static int report(const struct invocation *inv, enum outcome outcome, const stru
     }
     if (outcome == OUTCOME_OK)
         return EXIT_HOLDS;
+    if (outcome == OUTCOME_DB_RETRY) {
+        say_error("remove the reported cause, then run it again: it is safe to repeat",
+                  "the migration did not finish");
+        return EXIT_CANNOT_RUN;
+    }
     switch (outcome_class(outcome)) {
     case CLASS_RETRY:
     case CLASS_UNKNOWN:
@@ -26,7 +31,8 @@ static int report(const struct invocation *inv, enum outcome outcome, const stru
                   outcome_sentence(outcome));
         return EXIT_CANNOT_RUN;
     case CLASS_BUG:
-        say_error("use a login that may create roles and schemas", "%s", outcome_sentence(outcome));
+        say_error("use a login that may create schemas, and that has the owner role if it exists",
+                  "%s", outcome_sentence(outcome));
         return EXIT_CANNOT_RUN;
     case CLASS_DONE:
     case CLASS_REFUSED:

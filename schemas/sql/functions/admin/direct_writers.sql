@@ -15,7 +15,7 @@ BEGIN
         SELECT r.oid, a.administrator
         FROM pg_roles r,
              -- Before PostgreSQL 16, CREATEROLE allows granting oneself any role but a superuser.
-             LATERAL (SELECT r.rolsuper OR r.rolname = '@role@owner'
+             LATERAL (SELECT r.rolsuper OR r.oid = (SELECT n.nspowner FROM pg_namespace n WHERE n.nspname = '@schema@')
                              OR (r.rolcreaterole AND current_setting('server_version_num')::integer < 160000)) a (administrator)
         WHERE a.administrator
            OR EXISTS (SELECT FROM tables t WHERE has_table_privilege(r.oid, t.oid, 'DELETE, TRUNCATE, TRIGGER')

@@ -151,7 +151,7 @@ SET timezone = 'UTC'
 @plan_by_index@
 AS $$
 DECLARE
-    v_input boolean := p_query @> '{"input": true}' AND pg_has_role(session_user, '@role@operator', 'USAGE');
+    v_input boolean := p_query @> '{"input": true}' AND @schema@.login_has_role('operator');
 BEGIN
     PERFORM @schema@.read_committed('admin_run_details');
     RETURN QUERY

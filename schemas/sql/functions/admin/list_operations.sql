@@ -21,7 +21,7 @@ DECLARE
     v_details boolean := p_query @> '{"details": true}';
 BEGIN
     PERFORM @schema@.read_committed('admin_operations');
-    IF v_details AND NOT pg_has_role(session_user, '@role@operator', 'USAGE') THEN
+    IF v_details AND NOT @schema@.login_has_role('operator') THEN
         RAISE EXCEPTION 'the requests of operations need a login with the operator role' USING ERRCODE = '42501';
     ELSIF p_query @> '{"compensations": true}' THEN
         RETURN QUERY

@@ -27,8 +27,8 @@ BEGIN
         RETURN QUERY
         SELECT jsonb_build_object('body', (SELECT o.request_body FROM @schema@.tool_operations o
                                             WHERE o.operation_id = p_query ->> 'operation'
-                                              AND pg_has_role(session_user, '@role@operator', 'USAGE')),
-                   'is_operator', pg_has_role(session_user, '@role@operator', 'USAGE'),
+                                              AND @schema@.login_has_role('operator')),
+                   'is_operator', @schema@.login_has_role('operator'),
                    'has_result', (SELECT o.result IS NOT NULL AND NOT @schema@.result_was_dropped(o) FROM @schema@.tool_operations o
                                    WHERE o.operation_id = p_query ->> 'operation'),
                    'result_schema', (SELECT g.declaration -> 'result_schema' FROM @schema@.tool_operations o, @schema@.registry g

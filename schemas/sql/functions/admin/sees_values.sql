@@ -2,5 +2,5 @@
 -- the owner's rights: the role that called is the session's.
 CREATE OR REPLACE FUNCTION @schema@.sees_values() RETURNS boolean
 LANGUAGE sql STABLE AS $$
-    SELECT pg_has_role(session_user, '@role@worker', 'USAGE') OR pg_has_role(session_user, '@role@operator', 'USAGE')
+    SELECT @schema@.login_has_role('worker') OR @schema@.login_has_role('operator')
 $$;

@@ -17,7 +17,7 @@ DECLARE
     v_page     record := @schema@.page_request(p_query, '-infinity');
     v_tenant   text := p_query ->> 'tenant';
     v_task     text := p_query ->> 'task';
-    v_requests boolean := pg_has_role(session_user, '@role@operator', 'USAGE');
+    v_requests boolean := @schema@.login_has_role('operator');
     v_tasks    text[];
     v_items    jsonb[] := '{}';
     v_bytes    bigint := 0;

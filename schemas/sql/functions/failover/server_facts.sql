@@ -37,8 +37,8 @@ BEGIN
            c.max_claim_ttl_ms, c.max_service_ttl_ms, c.max_body_bytes, c.max_event_bytes, c.request_keep_ms, v_reason IS NULL, v_reason,
            session_user::text, u.rolsuper,
            has_database_privilege(session_user, current_database(), 'TEMPORARY'),
-           pg_has_role(session_user, '@role@worker', 'USAGE'), pg_has_role(session_user, '@role@operator', 'USAGE'),
-           pg_has_role(session_user, '@role@viewer', 'USAGE'), u.rolconnlimit,
+           @schema@.login_has_role('worker'), @schema@.login_has_role('operator'),
+           @schema@.login_has_role('viewer'), u.rolconnlimit,
            (extract(epoch FROM current_setting('lock_timeout')::interval) * 1000)::bigint,
            (extract(epoch FROM current_setting('statement_timeout')::interval) * 1000)::bigint,
            (extract(epoch FROM current_setting('idle_in_transaction_session_timeout')::interval) * 1000)::bigint

@@ -4,7 +4,7 @@
 CREATE OR REPLACE FUNCTION @schema@.lessee_ttl(p_owner text, p_ttl_ms bigint, p_max_ms bigint) RETURNS interval
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
-    IF NOT pg_has_role(session_user, '@role@worker', 'MEMBER') THEN
+    IF NOT @schema@.login_has_role('worker', 'MEMBER') THEN
         RAISE EXCEPTION 'submit: p_owner requires the role @role@worker' USING ERRCODE = '42501';
     END IF;
     IF length(p_owner) NOT BETWEEN 1 AND 200 THEN

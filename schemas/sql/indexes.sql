@@ -1,0 +1,8 @@
+-- Indexes that are added to, or removed from, the tables of earlier releases.
+--
+-- A new installation runs this file as it is. An upgrade runs each statement CONCURRENTLY (db/migrate_indexes.c): it builds an
+-- index before its transaction if the columns exist and otherwise after it, and drops indexes last. So no result may depend on
+-- one of them. To change an index, give it a new name. Only these forms are allowed, at the start of a line:
+--
+--     CREATE INDEX IF NOT EXISTS name ON @schema@.table ...;
+--     DROP INDEX IF EXISTS @schema@.name;
