@@ -12,6 +12,8 @@ METRIC(HISTOGRAM, WORKFLOW_TAKEOVER_DURATION, "workflow_takeover_duration_second
 /* Process */
 METRIC(GAUGE, BUILD_INFO, "holdfast_build_info", "version", "Always 1; the label is the version.")
 METRIC(GAUGE, START_TIME, "holdfast_start_time_seconds", "", "When this pod started, unix time.")
+METRIC(GAUGE, OUTAGE, "holdfast_outage", "dependency", "1 while a dependency fails for this pod, otherwise 0.")
+METRIC(GAUGE, VACUUM_HORIZON, "holdfast_vacuum_horizon_age", "", "Age, in transactions, of the oldest snapshot, transaction or replication slot that holds back vacuum.")
 METRIC(GAUGE, POD_READY, "holdfast_pod_ready", "", "1 while /readyz responds with 200.")
 METRIC(COUNTER, LOG_DROPPED, "holdfast_log_dropped_total", "", "Log lines that could not be written.")
 METRIC(COUNTER, SPANS, "holdfast_spans_total", "outcome", "Trace spans: exported, failed (the request failed), rejected (by a partial success), dropped (the queue was full).")

@@ -4,11 +4,25 @@
 #include <stdio.h>
 
 #include "base/clock.h"
+#include "base/metric.h"
 #include "base/lock.h"
 
 #define CONFIRM_US (4 * CLOCK_SECOND)
 #define FORGET_US (60 * CLOCK_SECOND)
 enum { DETAIL_SIZE = 200 };
+
+static const struct {
+    const char *name, *label;
+} kinds[OUTAGE_KINDS] = {
+    [OUTAGE_KAFKA] = {"Kafka", "kafka"},
+    [OUTAGE_KAFKA_REPLICAS] = {"Kafka replication", "kafka_replication"},
+    [OUTAGE_KAFKA_WRITES] = {"Kafka topic access", "kafka_topic_access"},
+    [OUTAGE_KAFKA_TRANSACTIONS] = {"Kafka transaction access", "kafka_transaction_access"},
+    [OUTAGE_DISK] = {"Database disk", "database_disk"},
+    [OUTAGE_REDIS] = {"Redis", "redis"},
+    [OUTAGE_REGISTRY] = {"Schema Registry", "schema_registry"},
+    [OUTAGE_ISOLATION] = {"Crash isolation", "crash_isolation"},
+};
 
 static struct lock lock = LOCK_INIT;
 static struct outage {
@@ -49,9 +63,14 @@ const char *outage_detail(enum outage_kind kind, struct arena *arena)
 
 const char *outage_name(enum outage_kind kind)
 {
-    static const char *const names[] = {[OUTAGE_KAFKA] = "Kafka",
-                                        [OUTAGE_REDIS] = "Redis",
-                                        [OUTAGE_REGISTRY] = "Schema Registry",
-                                        [OUTAGE_ISOLATION] = "Crash isolation"};
-    return names[kind];
+    return kinds[kind].name;
+}
+
+void outage_set_gauges(void)
+{
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
+    for (enum outage_kind kind = 0; kind < OUTAGE_KINDS; kind++)
+        metric_set(METRIC_OUTAGE, LABELS(kinds[kind].label), outage_detail(kind, arena) != NULL);
+    if (outage_detail(OUTAGE_KAFKA, arena) != NULL)
+        metric_forget(METRIC_KAFKA_LAG);
 }

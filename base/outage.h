@@ -4,7 +4,17 @@
 
 #include "base/arena.h"
 
-enum outage_kind { OUTAGE_KAFKA, OUTAGE_REDIS, OUTAGE_REGISTRY, OUTAGE_ISOLATION, OUTAGE_KINDS };
+enum outage_kind {
+    OUTAGE_KAFKA,
+    OUTAGE_KAFKA_REPLICAS,
+    OUTAGE_KAFKA_WRITES,
+    OUTAGE_KAFKA_TRANSACTIONS,
+    OUTAGE_DISK,
+    OUTAGE_REDIS,
+    OUTAGE_REGISTRY,
+    OUTAGE_ISOLATION,
+    OUTAGE_KINDS
+};
 
 // Records a failure. Failures that span 4 s are an outage, which lasts until outage_end() or until
 // a minute has passed without one. `detail` is copied, and must have no secrets. NULL keeps the
@@ -14,5 +24,7 @@ void outage_end(enum outage_kind kind);
 // The last error as printable ASCII in the arena, or NULL if there is no outage.
 const char *outage_detail(enum outage_kind kind, struct arena *arena);
 const char *outage_name(enum outage_kind kind); // static
+// Sets holdfast_outage for every kind, and hides the lag while Kafka cannot be reached.
+void outage_set_gauges(void);
 
 #endif

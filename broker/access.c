@@ -1,5 +1,8 @@
-/* Whether the login may use a consumer group and read a topic. */
+/* Whether the login may use a consumer group, and read or write a topic. */
+#include <stdio.h>
+
 #include "base/clock.h"
+#include "base/outage.h"
 #include "broker/broker_int.h"
 
 enum { POLL_MS = 20 };
@@ -69,4 +72,18 @@ bool broker_topic_is_denied(struct broker *broker, const char *group, const char
 {
     return broker_probe_read(broker, group, topic, timeout_ms) ==
            RD_KAFKA_RESP_ERR_TOPIC_AUTHORIZATION_FAILED;
+}
+
+void broker_note_denial(rd_kafka_t *rk, rd_kafka_resp_err_t err)
+{
+    const struct broker_client *client = rd_kafka_opaque(rk);
+    if (err == RD_KAFKA_RESP_ERR_TOPIC_AUTHORIZATION_FAILED)
+        atomic_store(&client->broker->write_refused, true);
+    if (err != RD_KAFKA_RESP_ERR_TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
+        return;
+    char id[256] = "";
+    char detail[sizeof id + 64];
+    (void)rd_kafka_conf_get(rd_kafka_conf(rk), "transactional.id", id, &(size_t){sizeof id - 1});
+    (void)snprintf(detail, sizeof detail, "WRITE is denied on transactional ID %s", id);
+    outage_note(OUTAGE_KAFKA_TRANSACTIONS, detail);
 }

@@ -248,10 +248,17 @@ MUST_CHECK enum broker_result broker_flush(struct broker_producer *producer, int
 
 /* ---- Transactional producer ---- */
 
+/* Whether a topic with this max.message.bytes is certain to refuse the message. False if max_bytes
+ * is 0 or messages are compressed. */
+bool broker_exceeds_limit(const struct broker *broker, const struct broker_message *message,
+                          int32_t max_bytes);
+
 struct broker_txn;
-/* Fences every earlier producer of this id and settles its transaction, then returns BROKER_OK. */
+/* Fences every earlier producer of this id and settles its transaction, then returns BROKER_OK.
+ * Unless max_bytes is 0, messages are combined into batches of at most that size. */
 MUST_CHECK enum broker_result broker_txn_open(struct broker *broker, const char *transactional_id,
                                               int transaction_timeout_ms, int timeout_ms,
+                                              int32_t max_bytes,
                                               struct broker_txn **ret,
                                               struct broker_error *ret_error);
 void broker_txn_close(struct broker_txn *txn);
@@ -404,6 +411,8 @@ void broker_topics_of(const char *prefix, int32_t partitions, int32_t shards,
 struct broker_topic_state {
     bool exists, created, ok;
     int32_t partitions, replication, min_insync;
+    int32_t in_sync;           /* replicas of its worst partition; 0 if that has no leader */
+    int32_t max_message_bytes; /* 0: not known */
     bool unclean_election;
     bool log_append_time; /* message.timestamp.type; else records bear their writer's time */
     int64_t retention_ms; /* how long a record is kept; -1: for ever */

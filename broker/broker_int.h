@@ -38,6 +38,7 @@ struct broker {
     _Atomic int denied;     /* monitored consumers that may not join their group */
     _Atomic int denied_topics; /* monitored consumers that may not read one of their topics */
     _Atomic int stalls;        /* consumers that failed because a partition had stalled */
+    atomic_bool write_refused; /* by a topic's ACLs, since health.c last looked */
     struct lock lock;       /* cluster_id */
     char cluster_id[128];
     atomic_bool has_abandoned_client; /* it points here, so the broker is never freed */
@@ -104,6 +105,11 @@ void broker_address_map_use(const struct broker *broker, rd_kafka_conf_t *conf);
 enum broker_result broker_message_result(rd_kafka_resp_err_t err, rd_kafka_msg_status_t status);
 /* A right or a topic is missing: the same message is taken once a person has mended that. */
 bool broker_is_for_a_person(rd_kafka_resp_err_t err);
+/* Reports a write's error as an outage if an ACL is missing. */
+void broker_note_denial(rd_kafka_t *rk, rd_kafka_resp_err_t err);
+/* Sets `exists`, `partitions`, `replication` and `in_sync` if the metadata has the topic. */
+void broker_read_metadata(const struct rd_kafka_metadata *metadata,
+                          const struct broker_topic *topic, struct broker_topic_state *state);
 /* What an error of handing a message to the client means. */
 enum broker_result broker_produce_result(rd_kafka_resp_err_t err);
 /* Hands one message to the client, header by header. */

@@ -97,6 +97,7 @@ rd_kafka_resp_err_t broker_enqueue(rd_kafka_t *client, const struct broker_messa
         RD_KAFKA_V_HEADERS(headers), RD_KAFKA_V_OPAQUE(opaque), RD_KAFKA_V_END);
     if (err && headers)
         rd_kafka_headers_destroy(headers); /* taken over only on success */
+    broker_note_denial(client, err);
     return err;
 }
 
@@ -104,7 +105,7 @@ rd_kafka_resp_err_t broker_enqueue(rd_kafka_t *client, const struct broker_messa
 
 static void on_delivered(rd_kafka_t *rk, const rd_kafka_message_t *message, void *opaque)
 {
-    (void)rk;
+    broker_note_denial(rk, message->err);
     struct broker_client *client = opaque;
     struct delivery *delivery = message->_private;
     enum broker_result result =

@@ -100,7 +100,7 @@ static enum broker_result await(struct admin *a, const char *what, rd_kafka_even
 
 /* ---- What is there ---- */
 
-static void read_metadata(const struct rd_kafka_metadata *metadata,
+void broker_read_metadata(const struct rd_kafka_metadata *metadata,
                           const struct broker_topic *topic, struct broker_topic_state *state)
 {
     for (int i = 0; i < metadata->topic_cnt; i++) {
@@ -110,6 +110,11 @@ static void read_metadata(const struct rd_kafka_metadata *metadata,
         state->exists = true;
         state->partitions = there->partition_cnt;
         state->replication = there->partitions[0].replica_cnt;
+        state->in_sync = state->replication;
+        for (int p = 0; p < there->partition_cnt; p++) {
+            int in_sync = there->partitions[p].leader < 0 ? 0 : there->partitions[p].isr_cnt;
+            state->in_sync = in_sync < state->in_sync ? in_sync : state->in_sync;
+        }
     }
 }
 
@@ -127,7 +132,7 @@ static enum broker_result look(struct admin *a, const struct broker_topic *topic
                            a->trouble[0] ? ": " : "", a->trouble);
     }
     for (size_t i = 0; i < n; i++)
-        read_metadata(metadata, &topics[i], &states[i]);
+        broker_read_metadata(metadata, &topics[i], &states[i]);
     rd_kafka_metadata_destroy(metadata);
     return BROKER_OK;
 }
@@ -323,6 +328,8 @@ static void read_entry(const rd_kafka_ConfigEntry_t *entry, struct broker_topic_
         return;
     if (strcmp(name, "min.insync.replicas") == 0)
         state->min_insync = (int32_t)strtol(value, NULL, 10);
+    else if (strcmp(name, "max.message.bytes") == 0)
+        state->max_message_bytes = (int32_t)strtol(value, NULL, 10);
     else if (strcmp(name, "retention.ms") == 0)
         state->retention_ms = strtoll(value, NULL, 10);
     else if (strcmp(name, "unclean.leader.election.enable") == 0)
@@ -371,7 +378,7 @@ static enum broker_result describe(struct admin *a, const struct broker_topic *t
     rd_kafka_event_t *event;
 
     state->retention_ms = -1;
-    if (state->exists) {
+    while (state->exists) {
         rd_kafka_ConfigResource_t *resource =
             rd_kafka_ConfigResource_new(RD_KAFKA_RESOURCE_TOPIC, topic->name);
         rd_kafka_AdminOptions_t *options = options_for(a, RD_KAFKA_ADMIN_OP_DESCRIBECONFIGS);
@@ -386,6 +393,13 @@ static enum broker_result describe(struct admin *a, const struct broker_topic *t
             rd_kafka_event_DescribeConfigs_result(event), &count);
         rd_kafka_resp_err_t refused =
             count ? rd_kafka_ConfigResource_error(answers[0]) : RD_KAFKA_RESP_ERR_NO_ERROR;
+        /* Another broker has listed the topic, and this one has not heard of it yet. */
+        if (refused == RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART &&
+            broker_wait_ms(clock_poll_ms(a->deadline)) > LOOK_AGAIN_MS) {
+            rd_kafka_event_destroy(event);
+            (void)rd_kafka_poll(a->rk, LOOK_AGAIN_MS);
+            continue;
+        }
         if (refused != RD_KAFKA_RESP_ERR_NO_ERROR) {
             result = broker_fail(ret_error, BROKER_RETRY, "reading the settings of topic %s: %s",
                                  topic->name, rd_kafka_err2str(refused));
@@ -397,6 +411,7 @@ static enum broker_result describe(struct admin *a, const struct broker_topic *t
         for (size_t i = 0; i < entries; i++)
             read_entry(list[i], state, &policy);
         rd_kafka_event_destroy(event);
+        break;
     }
     judge(topic, state, &policy);
     return BROKER_OK;

@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/ending.h"
 #include "base/memory.h"
+#include "base/outage.h"
 #include "broker/broker_int.h"
 
 #define ABORT_WAIT_MS 10000
@@ -62,7 +63,7 @@ static void note_begin(struct broker_txn *t, const rd_kafka_message_t *message)
 
 static void on_delivered(rd_kafka_t *rk, const rd_kafka_message_t *message, void *opaque)
 {
-    (void)rk;
+    broker_note_denial(rk, message->err);
     struct broker_txn *t = opaque;
     enum broker_result result =
         broker_message_result(message->err, rd_kafka_message_status(message));
@@ -117,20 +118,43 @@ static enum broker_result judge(struct broker_txn *t, rd_kafka_error_t *error,
         code == RD_KAFKA_RESP_ERR_INVALID_PRODUCER_EPOCH)
         result = BROKER_FENCED;
     rd_kafka_error_destroy(error);
+    broker_note_denial(t->rk, code);
     (void)broker_fail(ret_error, result, "%s: %s (%s)", what, text, rd_kafka_err2name(code));
     if (ret_error)
         ret_error->for_a_person = broker_is_for_a_person(code);
     return result;
 }
 
+bool broker_exceeds_limit(const struct broker *broker, const struct broker_message *message,
+                          int32_t max_bytes)
+{
+    enum { BATCH_HEADER = 61, RECORD_HEADER = 7 }; /* the latter at least */
+    size_t bytes = BATCH_HEADER + RECORD_HEADER + message->key.n + message->value.n;
+    for (size_t i = 0; i < message->header_count; i++)
+        bytes += 2 + message->headers[i].name.n + message->headers[i].value.n;
+    if (max_bytes <= 0 || bytes <= (size_t)max_bytes)
+        return false;
+    char codec[16] = "";
+    (void)rd_kafka_conf_get(broker->producer_conf, "compression.codec", codec,
+                            &(size_t){sizeof codec});
+    return strcmp(codec, "none") == 0;
+}
+
 enum broker_result broker_txn_open(struct broker *broker, const char *transactional_id,
                                    int transaction_timeout_ms, int timeout_ms,
+                                   int32_t max_bytes,
                                    struct broker_txn **ret, struct broker_error *ret_error)
 {
+    char batch_text[16] = "";
+    (void)rd_kafka_conf_get(broker->producer_conf, "batch.size", batch_text,
+                            &(size_t){sizeof batch_text});
+    if (max_bytes > 0 && max_bytes < strtol(batch_text, NULL, 10))
+        (void)snprintf(batch_text, sizeof batch_text, "%d", (int)max_bytes);
     char timeout_text[16];
     (void)snprintf(timeout_text, sizeof timeout_text, "%d", transaction_timeout_ms);
     const struct broker_setting fixed[] = {
         {"transactional.id", transactional_id},
+        {"batch.size", batch_text},
         {"transaction.timeout.ms", timeout_text},
         /* A message that outlives its transaction is of no use; the client asks for this order,
            too. */
@@ -152,6 +176,7 @@ enum broker_result broker_txn_open(struct broker *broker, const char *transactio
         broker_txn_close(t);
         return result == BROKER_UNKNOWN ? BROKER_RETRY : result; /* nothing was begun */
     }
+    outage_end(OUTAGE_KAFKA_TRANSACTIONS);
     *ret = t;
     return BROKER_OK;
 }
@@ -242,6 +267,7 @@ static rd_kafka_resp_err_t first_reason(struct broker_txn *t)
     if (!error || why == RD_KAFKA_RESP_ERR__STATE)
         why = t->failure ? t->failure : RD_KAFKA_RESP_ERR__TIMED_OUT;
     rd_kafka_error_destroy(error);
+    broker_note_denial(t->rk, why);
     return why;
 }
 

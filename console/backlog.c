@@ -7,6 +7,7 @@
 #include "base/metric.h"
 #include "console/console_int.h"
 #include "fence/calls/admin.h"
+#include "fence/calls/documents.h"
 #include "fence/calls/mailbox.h"
 #include "fence/fence.h"
 #include "schemas/codec/json.h"
@@ -22,6 +23,7 @@ struct answer {
     size_t problem_count;
     struct mailbox_stats_row *mailboxes;
     size_t mailbox_count;
+    const struct json_value *vacuum; /* NULL: not known */
     struct fence_gate gate;
     bool gate_known;
 };
@@ -42,11 +44,24 @@ struct backlog {
 enum outcome console_check(struct fence *lane)
 {
     const struct db_call *const calls[] = {&call_stats, &call_handlers, &call_problems,
-                                           &call_mailbox_stats};
+                                           &call_mailbox_stats, &query_health};
     return fence_check(lane, calls, COUNT_OF(calls));
 }
 
 /* ---- asking: the thread ---- */
+
+static const struct json_value *ask_vacuum(struct fence *lane, struct arena *arena)
+{
+    const struct document_in in = {{SPAN_LIT("{}")}};
+    struct document_row *row;
+    size_t n;
+    const struct json_value *health;
+    struct json_error problem;
+    if (fence_call(lane, &query_health, &in, NULL, arena, &row, &n) != OUTCOME_OK || n != 1 ||
+        !json_parse(row->document.text, NULL, arena, &health, &problem))
+        return NULL;
+    return json_get(health, "vacuum");
+}
 
 static void ask(struct fence *lane, struct answer *ret)
 {
@@ -65,6 +80,7 @@ static void ask(struct fence *lane, struct answer *ret)
     if (fence_call(lane, &call_mailbox_stats, NULL, NULL, ret->arena, &ret->mailboxes,
                    &ret->mailbox_count) != OUTCOME_OK)
         ret->mailbox_count = 0;
+    ret->vacuum = ask_vacuum(lane, ret->arena);
     ret->gate_known = fence_gate_status(lane, ret->arena, &ret->gate) == OUTCOME_OK;
 }
 
@@ -93,7 +109,7 @@ static void *backlog_run(void *opaque)
 /* ---- telling ---- */
 
 /* The first WITHOUT_LABELS have one series each, the others one a tool or handler. */
-enum { WITHOUT_LABELS = 8 };
+enum { WITHOUT_LABELS = 9 };
 static const enum metric_id gauges[] = {
     METRIC_RUNS_DUE,
     METRIC_RUNS_HELD_ALL,
@@ -102,6 +118,7 @@ static const enum metric_id gauges[] = {
     METRIC_OUTBOX_ROWS,
     METRIC_OUTBOX_OLDEST_AGE,
     METRIC_GATE_OPEN,
+    METRIC_VACUUM_HORIZON,
     METRIC_MAILBOXES_STALLED,
     METRIC_SIGNALS_SET_ASIDE,
     METRIC_OPERATIONS_UNKNOWN,
@@ -201,6 +218,9 @@ static void set_gauges(const struct answer *answer)
             metric_set(METRIC_SIGNALS_SET_ASIDE, LABELS(arena_dup_text(arena, m->reason)),
                        (double)m->count);
     }
+    if (answer->vacuum != NULL)
+        metric_set(METRIC_VACUUM_HORIZON, NO_LABELS,
+                   json_number(json_get(answer->vacuum, "transactions")));
     if (answer->gate_known)
         metric_set(METRIC_GATE_OPEN, NO_LABELS, answer->gate.open ? 1 : 0);
 }

@@ -8,6 +8,7 @@
 #include "base/lock.h"
 #include "base/memory.h"
 #include "base/metric.h"
+#include "base/outage.h"
 #include "base/transit.h"
 #include "console/console_int.h"
 #include "net/http_server.h"
@@ -108,6 +109,7 @@ static void answer_metrics(struct console *console, const struct http_server_req
         return;
     struct text why CLEANUP(text_free) = TEXT_EMPTY;
     metric_set(METRIC_POD_READY, NO_LABELS, console->ready(console->opaque, &why));
+    outage_set_gauges();
     backlog_refresh(console->backlog);
     answer->content_type = METRIC_CONTENT_TYPE;
     metric_write(answer->body);

@@ -6,6 +6,7 @@
 
 #include "base/clock.h"
 #include "base/metric.h"
+#include "base/outage.h"
 #include "db/db_int.h"
 
 static atomic_int standby_waits;
@@ -148,6 +149,8 @@ enum outcome db_fail_result(struct db *db, const PGresult *result, bool is_read)
     snprintf(db->error.sqlstate, sizeof(db->error.sqlstate), "%s", code);
     db->error.message = keep(&db->error_texts[0], message_of(result, code));
     db->error.where = keep_where(&db->error_texts[1], result);
+    if (strcmp(code, "53100") == 0)
+        outage_note(OUTAGE_DISK, db->error.message);
     return classify(result, code, is_read);
 }
 

@@ -71,6 +71,41 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "Pod {{ $labels.instance }} is not ready: GET /readyz?verbose"
+      - alert: HoldfastKafkaUnreachable
+        expr: max by (dependency) (holdfast_outage{dependency="kafka"}) > 0
+        for: 2m
+        labels: {severity: page}
+        annotations:
+          summary: "Pods cannot reach Kafka, so tasks and results wait: holdfast status"
+      - alert: HoldfastKafkaReplicas
+        expr: max by (dependency) (holdfast_outage{dependency="kafka_replication"}) > 0
+        for: 2m
+        labels: {severity: page}
+        annotations:
+          summary: "A partition has too few in-sync replicas to accept writes: holdfast status"
+      - alert: HoldfastWriteDenied
+        expr: max by (dependency) (holdfast_outage{dependency=~"kafka_topic_access|kafka_transaction_access"}) > 0
+        for: 2m
+        labels: {severity: page}
+        annotations:
+          summary: "Kafka denies pods WRITE on a topic or transactional ID: holdfast status"
+      - alert: HoldfastDiskFull
+        expr: max by (dependency) (holdfast_outage{dependency="database_disk"}) > 0
+        labels: {severity: page}
+        annotations:
+          summary: "The database's disk is full, so no work is recorded: add space"
+      - alert: HoldfastDependencyFailing
+        expr: max by (dependency) (holdfast_outage{dependency=~"redis|crash_isolation"}) > 0
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.dependency }} is failing for some pods: holdfast status"
+      - alert: HoldfastVacuumHeldBack
+        expr: max(holdfast_vacuum_horizon_age) > 50000
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "An old snapshot or replication slot holds back vacuum, which slows every run: holdfast status"
       - alert: HoldfastGroupDenied
         expr: max by (group) (holdfast_kafka_group_denied) > 0
         for: 2m

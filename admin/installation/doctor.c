@@ -12,7 +12,6 @@
 #include "base/shell.h"
 #include "fence/calls/admin.h"
 #include "fence/calls/failover.h"
-#include "fence/calls/rekey.h"
 
 #include <stdarg.h>
 #include <stdlib.h>
@@ -20,7 +19,7 @@
 
 #include "base/clock.h"
 #include "base/metric.h"
-#include "broker/routes.h"
+#include "broker/health.h"
 #include "db/migrate.h"
 #include "fence/calls/ledger.h"
 #include "fence/prefilter.h"
@@ -250,37 +249,53 @@ static void check_schema(struct doctor *d)
 
 // What is sealed with a key that is not declared here cannot be read by pods with this
 // configuration.
-static void check_keys(struct doctor *d, struct db *db)
+static void check_keys(struct doctor *d, const struct json_value *keys)
 {
-    struct sealed_key_row *rows;
-    size_t n;
-    int64_t missing = 0, sealed = 0;
-    const char *name = "";
-    if (db_call(db, &sealed_keys, NULL, NULL, d->arena, &rows, &n) != OUTCOME_OK) {
-        found(d, VERDICT_WARN, "encryption", call_fix(d, "holdfast rekey --count"),
-              "cannot count encrypted rows: %s", db_error(db)->message);
-        return;
-    }
-    for (size_t i = 0; i < n; i++) {
-        const char *key = arena_dup_text(d->arena, rows[i].key);
-        sealed += rows[i].count;
-        if (config_key(d->cfg, key) == NULL) {
-            missing += rows[i].count;
-            name = key;
+    for (struct json_iter it = json_iter(keys); json_next(&it);) {
+        const char *name = json_text(it.value).p;
+        if (config_key(d->cfg, name) == NULL) {
+            found(d, VERDICT_FAIL, "encryption",
+                  arena_printf(d->arena, "add the [key.%s] section to this configuration", name),
+                  "rows are encrypted with a key that is not declared here (%s)", name);
+            return;
         }
     }
     bool on = d->cfg->encryption.write_key[0] != '\0';
-    if (missing > 0)
-        found(d, VERDICT_FAIL, "encryption",
-              arena_printf(d->arena, "add the [key.%s] section to this configuration", name),
-              "%lld rows are encrypted with a key that is not declared here (%s)",
-              (long long)missing, name);
-    else if (on || sealed > 0)
-        found(d, on ? VERDICT_OK : VERDICT_WARN, "encryption",
-              on ? NULL : "set encryption.write_key to encrypt new values",
-              on ? "enabled; %lld rows are encrypted and all their keys are declared"
-                 : "%lld rows are encrypted, but new values are not",
-              (long long)sealed);
+    if (on || json_count(keys) > 0)
+        must(d, on, VERDICT_WARN, "encryption",
+             "enabled; the keys of a sample of runs are declared (holdfast rekey --count reads all)",
+             "rows are encrypted, but new values are not",
+             on ? NULL : "set encryption.write_key to encrypt new values");
+}
+
+static void check_health(struct doctor *d)
+{
+    struct admin_reply health =
+        admin_query(d->admin, &query_health, value_with_true(d->arena, NULL, "keys"));
+    if (health.error != NULL) {
+        found(d, VERDICT_WARN, "postgres.health", call_fix(d, health.fix), "%s", health.error);
+        return;
+    }
+    if (!json_bool(json_get(health.value, "has_roles")))
+        found(d, VERDICT_WARN, "roles.separate",
+              "give this login to no application; see docs/operations/deployment.md",
+              "installed without roles: the pods' login can write to the tables and bypass "
+              "fencing, act as an operator and edit the audit log, and no login is read-only");
+    check_keys(d, json_get(health.value, "keys"));
+    const struct json_value *vacuum = json_get(health.value, "vacuum");
+    must(d, !json_bool(json_get(vacuum, "held_back")), VERDICT_WARN, "postgres.vacuum",
+         "not held back",
+         arena_printf(d->arena, "held back for %.0f transactions by %.*s, which slows every run",
+                      json_number(json_get(vacuum, "transactions")),
+                      SPAN_ARG(value_text(vacuum, "holder"))),
+         "end that transaction or the standby's query, or drop the slot if it is unused");
+    for (struct json_iter it = json_iter(json_get(health.value, "outages")); json_next(&it);) {
+        struct span name = value_text(it.value, "dependency");
+        found(d, span_eq_text(name, "Redis") ? VERDICT_WARN : VERDICT_FAIL,
+              arena_printf(d->arena, "outage %s", name.p),
+              "see Failing dependencies in docs/operations/monitoring.md", "%s Last error: %s",
+              value_text(it.value, "message").p, value_text(it.value, "detail").p);
+    }
 }
 
 static void check_retention(struct doctor *d)
@@ -309,7 +324,8 @@ static bool is_reported(const struct json_value *pods, struct span handler)
 
 static void check_slots(struct doctor *d)
 {
-    struct admin_reply status = admin_query(d->admin, &query_status, NULL);
+    struct admin_reply status = admin_query(d->admin, &query_status,
+                                            value_with_true(d->arena, NULL, "brief"));
     if (status.error != NULL)
         return; // the other checks report what is wrong with the database
     for (struct json_iter h = json_iter(json_get(status.value, "handlers")); json_next(&h);) {
@@ -432,7 +448,7 @@ static void check_postgres(struct doctor *d)
     check_server(d, row);
     check_login(d, row);
     check_direct_writers(d, db);
-    check_keys(d, db);
+    check_health(d);
     const struct json_value *sources = NULL;
     const char *differing = pod_config_problem(db, d->arena, &sources);
     must(d, differing == NULL, VERDICT_WARN, "pods.config", "the live pods agree", differing,
@@ -612,6 +628,36 @@ static void check_routes(struct doctor *d, struct broker *broker)
     }
 }
 
+static void check_writable(struct doctor *d, struct broker *broker,
+                           const struct broker_topic *topic, const struct broker_topic_state *s)
+{
+    if (s->in_sync < s->replication)
+        found(d, s->in_sync < s->min_insync ? VERDICT_FAIL : VERDICT_WARN,
+              arena_printf(d->arena, "replicas %s", topic->name), "restore the missing brokers",
+              "a partition has %d of %d replicas in sync, and writes need %d", (int)s->in_sync,
+              (int)s->replication, (int)s->min_insync);
+    else if (s->exists && broker_pods_write(d->cfg, topic) &&
+             broker_write_is_denied(broker, topic->name, KAFKA_MS))
+        found(d, VERDICT_FAIL, arena_printf(d->arena, "topic access %s", topic->name),
+              "allow the login of the pods to WRITE the topic",
+              "Kafka denies this login WRITE, so calls, results or dead letters wait");
+}
+
+// Opening a relay's own ID would fence it. An ACL may list those IDs alone, so this only warns.
+static void check_transactions(struct doctor *d, struct broker *broker, const char *relay_topic)
+{
+    struct broker_txn *txn = NULL;
+    struct broker_error error = {.text = ""};
+    const char *id = arena_printf(d->arena, "%s-doctor", relay_topic);
+    if (broker_txn_open(broker, id, KAFKA_MS, KAFKA_MS, 0, &txn, &error) != BROKER_OK &&
+        error.for_a_person)
+        found(d, VERDICT_WARN, "kafka.transactions",
+              arena_printf(d->arena, "allow the pods to WRITE the transactional IDs that start with %s-",
+                           relay_topic),
+              "Kafka denies this login the transactional ID %s", id);
+    broker_txn_close(txn);
+}
+
 static void check_topics(struct doctor *d, struct broker *broker)
 {
     struct broker_topic topics[BROKER_TOPICS_MAX];
@@ -630,7 +676,10 @@ static void check_topics(struct doctor *d, struct broker *broker)
             found_durability(d, &durable);
         else
             found(d, VERDICT_FAIL, durable.check, "holdfast topics apply", "%s", s->detail);
+        check_writable(d, broker, &topics[i], s);
     }
+    if (broker_pods_write(d->cfg, &topics[BROKER_RELAY]))
+        check_transactions(d, broker, topics[BROKER_RELAY].name);
     check_routes(d, broker);
     check_request_keep(d, &states[BROKER_TASKS]);
     if (states[BROKER_TASKS].exists)

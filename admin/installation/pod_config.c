@@ -7,7 +7,7 @@
 const char *pod_config_problem(struct db *db, struct arena *arena,
                                const struct json_value **ret_sources)
 {
-    const struct document_in in = {{SPAN_LIT("{}")}};
+    const struct document_in in = {{SPAN_LIT("{\"brief\":true}")}};
     struct document_row *rows = NULL;
     size_t n = 0;
     const struct json_value *status = NULL;

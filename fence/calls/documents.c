@@ -14,6 +14,7 @@ const struct db_call query_find_operations =
 const struct db_call query_disk_use = DB_CALL("admin_disk_use", params, columns, DB_READ);
 const struct db_call query_queues = DB_CALL("admin_queues", params, columns, DB_READ);
 const struct db_call query_outages = DB_CALL("admin_outages", params, columns, DB_READ);
+const struct db_call query_health = DB_CALL("admin_health", params, columns, DB_READ);
 const struct db_call query_signal_payloads =
     DB_CALL("admin_signal_payloads", params, columns, DB_READ);
 const struct db_call query_live = DB_CALL("admin_live", params, columns, DB_READ);

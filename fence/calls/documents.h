@@ -16,6 +16,7 @@ extern const struct db_call query_runs, query_operations, query_status, query_ac
 extern const struct db_call query_live, query_reply_rows, query_signal_payloads;
 extern const struct db_call record_intake;
 extern const struct db_call query_find_operations, query_disk_use, query_queues, query_outages;
+extern const struct db_call query_health;
 extern const struct db_call query_schedule_inputs, run_schedule;
 
 #endif

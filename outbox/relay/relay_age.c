@@ -47,6 +47,7 @@ void relay_look_at_retention(struct relay *relay, struct relay_destination *to)
         return;
     }
     atomic_store(&to->max_age_ms, max_age_of(state.retention_ms));
+    atomic_store(&to->max_bytes, state.max_message_bytes);
 }
 
 // One lane looks for all.
@@ -58,6 +59,16 @@ static void look_when_due(struct relay *relay, struct relay_destination *to, boo
         atomic_compare_exchange_strong(&to->retention_us, &last, now)) {
         relay_look_at_retention(relay, to);
     }
+}
+
+bool relay_too_large(struct relay *relay, struct relay_destination *to,
+                     const struct broker_message *message)
+{
+    if (!broker_exceeds_limit(relay->outbox->broker, message, atomic_load(&to->max_bytes))) {
+        return false;
+    }
+    look_when_due(relay, to, true);
+    return broker_exceeds_limit(relay->outbox->broker, message, atomic_load(&to->max_bytes));
 }
 
 void shard_count_held_back(struct relay_lane *lane, struct shard *s)

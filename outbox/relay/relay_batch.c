@@ -53,6 +53,9 @@ static enum turn aborted(struct relay_lane *lane, struct shard *s, size_t n, con
         shard_barred(lane, s, error);
         return TURN_RESTART;
     }
+    if (refused) { // the limit may have been lowered
+        relay_look_at_retention(lane->relay, s->to);
+    }
     if (!refused) {
         shard_failed(lane, s);
         ask_for_fewer(s);
@@ -94,6 +97,11 @@ static void encode(struct relay_lane *lane, struct relay_batch *b)
     for (size_t i = 0; i < b->n; i++) {
         STOP_POINT("relay.encoding");
         b->messages[i] = relay_message_of(lane, b->shard, &b->rows[i]);
+        if (!shard_omits(b->shard, b->rows[i].seq) &&
+            relay_too_large(lane->relay, b->shard->to, &b->messages[i])) {
+            shard_omit(b->shard, b->rows[i].seq);
+            b->messages[i] = relay_message_of(lane, b->shard, &b->rows[i]);
+        }
         lane_alive(lane);
     }
 }

@@ -22,6 +22,7 @@ struct relay_destination {
     char state_topic[OUTBOX_TOPIC_SIZE]; // holds the identities of its batches
     _Atomic int64_t max_age_ms;          // older rows are held back; 0: none is
     _Atomic int64_t retention_us;        // when the topic's retention was looked at
+    _Atomic int32_t max_bytes;           // its max.message.bytes at that time; 0: not known
     int32_t shard;                       // a route's only shard
     atomic_bool wanted;                  // a route is configured on some pod, or has events
 };
@@ -199,6 +200,9 @@ void lane_rests(struct relay_lane *lane, int64_t until_us); // no sign of life i
 // were published: they are counted, told and left where they are. A person who raises the retention
 // above their age has them published.
 void relay_look_at_retention(struct relay *relay, struct relay_destination *to);
+// Whether the topic is certain to refuse the message, by a limit that is at most seconds old.
+bool relay_too_large(struct relay *relay, struct relay_destination *to,
+                     const struct broker_message *message);
 void shard_count_held_back(struct relay_lane *lane, struct shard *s);
 
 // relay_routes.c

@@ -64,7 +64,8 @@ static enum turn open_transactions(struct relay_lane *lane, struct shard *s)
     }
     enum broker_result result = broker_txn_open(
         lane->relay->outbox->broker, s->transactional_id,
-        (int)lane->relay->outbox->config->relay.transaction_timeout_ms, OPEN_MS, &s->txn, &error);
+        (int)lane->relay->outbox->config->relay.transaction_timeout_ms, OPEN_MS,
+        atomic_load(&s->to->max_bytes), &s->txn, &error);
     if (result != BROKER_OK) {
         s->txn = NULL;
         return shard_start_failed(lane, s, "init_transactions", &error);

@@ -59,7 +59,7 @@ DECLARE
         "failover_poll": "w", "failover_finish": "w",
         "audit_runs": "wov", "audit_operations": "wov", "audit_pods": "ov", "audit_adopt": "o",
         "register": "w", "known": "wov", "server_facts": "wov", "stats": "wov", "backlog": "wov", "story": "wov",
-        "handler_backlog": "wov", "direct_writers": "wov",
+        "handler_backlog": "wov", "direct_writers": "wov", "admin_health": "wov",
         "operation_story": "wov", "sealed_keys": "wov", "sealed_values": "o", "sealed_replace": "o"
     }';
     v_function record;

@@ -123,6 +123,10 @@ static void print_status(const struct admin_reply *reply)
     if (field_integer(s, "pending_approvals") > 0)
         printf("Pending approvals   %lld; see holdfast approval list\n",
                field_integer(s, "pending_approvals"));
+    const struct json_value *vacuum = json_get(s, "vacuum");
+    if (json_bool(json_get(vacuum, "held_back")))
+        printf("Vacuum              held back for %lld transactions by %s\n",
+               field_integer(vacuum, "transactions"), field_text(vacuum, "holder"));
     for (struct json_iter o = json_iter(json_get(s, "outages")); json_next(&o);)
         printf("\nOUTAGE: %s\n  last error: %s\n", field_text(o.value, "message"),
                field_text(o.value, "detail"));

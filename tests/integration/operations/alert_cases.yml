@@ -37,6 +37,24 @@ HoldfastNoPods:
 HoldfastPodNotReady:
   fires: {'holdfast_pod_ready{instance="a"}': 1x20 0x19, 'holdfast_pod_ready{instance="b"}': 1x40}
   quiet: {'holdfast_pod_ready{instance="a"}': _x36 0x4}
+HoldfastKafkaUnreachable:
+  fires: {'holdfast_outage{dependency="kafka"}': 0x20 1x19}
+  quiet: {'holdfast_outage{dependency="kafka"}': 0x39 1, 'holdfast_outage{dependency="schema_registry"}': 1x40}
+HoldfastKafkaReplicas:
+  fires: {'holdfast_outage{dependency="kafka_replication"}': 0x20 1x19}
+  quiet: {'holdfast_outage{dependency="kafka_replication"}': 0x39 1, 'holdfast_outage{dependency="schema_registry"}': 1x40}
+HoldfastWriteDenied:
+  fires: {'holdfast_outage{dependency="kafka_transaction_access"}': 0x20 1x19}
+  quiet: {'holdfast_outage{dependency="kafka_transaction_access"}': 0x39 1, 'holdfast_outage{dependency="schema_registry"}': 1x40}
+HoldfastDiskFull:
+  fires: {'holdfast_outage{dependency="database_disk"}': 0x20 1x19}
+  quiet: {'holdfast_outage{dependency="database_disk"}': 0x40, 'holdfast_outage{dependency="schema_registry"}': 1x40}
+HoldfastDependencyFailing:
+  fires: {'holdfast_outage{dependency="crash_isolation"}': 0x20 1x19}
+  quiet: {'holdfast_outage{dependency="crash_isolation"}': 0x39 1, 'holdfast_outage{dependency="schema_registry"}': 1x40}
+HoldfastVacuumHeldBack:
+  fires: {holdfast_vacuum_horizon_age: 0+5000x40}
+  quiet: {holdfast_vacuum_horizon_age: 10x30 90000x9}
 HoldfastGroupDenied:
   fires: {'holdfast_kafka_group_denied{group="pods"}': 0x30 1x9}
   quiet: {'holdfast_kafka_group_denied{group="pods"}': 1x30 0x9}

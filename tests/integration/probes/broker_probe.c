@@ -220,7 +220,7 @@ static void transaction(char **w, int words)
     uint64_t tag = 0;
 
     if (strcmp(w[0], "txn") == 0)
-        answer(broker_txn_open(broker, w[1], atoi(w[2]), atoi(w[3]), &txn, &error), &error);
+        answer(broker_txn_open(broker, w[1], atoi(w[2]), atoi(w[3]), 0, &txn, &error), &error);
     else if (strcmp(w[0], "begin") == 0)
         answer(broker_txn_begin(txn, &error), &error);
     else if (strcmp(w[0], "commit") == 0)

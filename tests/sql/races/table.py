@@ -75,6 +75,7 @@ ELSEWHERE = {
     "handler_limits": "reads",
     "handler_pause": "no run's rows",
     "tenant_pause": "no run's rows", "tool_key_hold": "no run's rows", "admin_queues": "reads", "admin_outages": "reads",
+    "admin_health": "reads",
     "admin_signal_payloads": "reads",
     "followups_apply": "workflow/test_followups.py",
     "retention_policy": "reads", "retention_set": "no run's rows", "purge_plan": "reads", "purge_export": "reads",

@@ -59,8 +59,8 @@ def test_scans_are_bounded_and_resume(db):
         db.sql("UPDATE @schema@.gauges SET took = '0'")
         return db.one("SELECT stranded FROM @iface@.stats()")
 
-    counts = [stranded() for _ in range(4)]
-    assert counts[0] <= 10000 and counts[2:] == [23000, 23000]
+    counts = [stranded() for _ in range(23000 // 250 + 2)]
+    assert counts[0] <= 250 and counts[-2:] == [23000, 23000]
     db.sql("SET session_replication_role = replica; DELETE FROM @schema@.agent_runs WHERE handler = 'filler'")
     assert [stranded() for _ in range(2)][-1] == 0
 

@@ -60,7 +60,11 @@ BEGIN
                                         seen_at = excluded.seen_at, expires_at = excluded.expires_at, outages = excluded.outages;
     UPDATE @schema@.pod_reports p SET config = p_query -> 'config', worker_errors = p_query -> 'worker_errors'
      WHERE p.pod = p_query ->> 'pod' AND (p.config, p.worker_errors) IS DISTINCT FROM (p_query -> 'config', p_query -> 'worker_errors');
-    PERFORM @schema@.sample_activity(t);
+    BEGIN
+        PERFORM @schema@.sample_activity(t);
+    EXCEPTION WHEN disk_full THEN
+        NULL; -- the report, which names the full disk, usually fits in its page
+    END;
     RETURN QUERY SELECT jsonb_build_object('others', @schema@.other_sources(p_query ->> 'pod'))
         || jsonb_strip_nulls(jsonb_build_object('schedule_errors', nullif(@schema@.declare_schedules(p_query), '{}')));
 END $$;

@@ -11,6 +11,11 @@ BEGIN
                        CASE e.key
                            WHEN 'Kafka' THEN 'New tasks, signals, events and results wait for it. In async failover mode, so do the '
                                              'calls of tools without a capability.'
+                           WHEN 'Kafka replication' THEN 'Tasks, results and calls that use the affected partitions wait until '
+                                                         'their brokers return.'
+                           WHEN 'Kafka topic access' THEN 'Results, dead letters or calls wait until the pods may WRITE the topic.'
+                           WHEN 'Kafka transaction access' THEN 'Results wait until the pods may WRITE the transactional ID.'
+                           WHEN 'Database disk' THEN 'The disk is full. Tasks, steps and results wait until space is added.'
                            WHEN 'Redis' THEN 'Streams get no chunks or log lines. Runs continue unless redis.on_failure stops them.'
                            WHEN 'Schema Registry' THEN 'Partitions wait at the first event whose schema is not cached.'
                            WHEN 'Crash isolation' THEN 'Runs that were interrupted by a worker''s crash wait to be retried.' END))

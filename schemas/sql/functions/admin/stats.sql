@@ -10,7 +10,7 @@
 --           queued_oldest_seconds: age of the oldest prepared or unsent call that waits for no other call; 0: none
 --           approvals_pending, approval_oldest_seconds: calls that wait for approval; prepared and unsent leave them out
 --   shards  [{"shard", "rows", "oldest_seconds"}, …] of every shard
--- Each call checks the next 10,000 runs for stranded ones: the count rises at once, and falls after a whole pass.
+-- Each call checks the next 250 runs for stranded ones: the count rises at once, and falls after a whole pass.
 -- parked and stranded are costly. All pods together spend at most a twentieth of one core on it: an answer
 -- younger than twenty times what it cost to get is given again.
 -- Errors: 25001.
@@ -52,6 +52,23 @@ BEGIN
 END
 $$;
 
+-- parked_runs() → the number of runs that wait and have not been woken. Counts index entries, and then reads the rows of the
+-- waiting or of the active runs, whichever are fewer. Internal.
+CREATE OR REPLACE FUNCTION @schema@.parked_runs() RETURNS bigint
+LANGUAGE plpgsql STABLE @plan_purge@ AS $$
+DECLARE
+    v_waiting bigint := (SELECT count(*) FROM @schema@.agent_runs r WHERE num_nulls(r.wait_mode) = 0);
+BEGIN
+    IF v_waiting = 0 OR EXISTS (SELECT FROM @schema@.ready OFFSET v_waiting) THEN
+        RETURN (SELECT count(*) FROM @schema@.agent_runs r WHERE num_nulls(r.wait_mode) = 0 AND r.woke_reason IS NULL);
+    END IF;
+    RETURN v_waiting - (
+        SELECT count(*)
+          FROM (SELECT y.run_id FROM @schema@.ready y UNION SELECT l.run_id FROM @schema@.worker_leases l WHERE l.owner IS NOT NULL) a,
+               LATERAL (SELECT r.wait_mode, r.woke_reason FROM @schema@.agent_runs r WHERE r.run_id = a.run_id OFFSET 0) r
+         WHERE r.wait_mode IS NOT NULL AND r.woke_reason IS NOT NULL);
+END $$;
+
 -- stats_of_runs(OUT parked, OUT stranded): counted now, or by whoever counted last.
 CREATE OR REPLACE FUNCTION @schema@.stats_of_runs(OUT parked bigint, OUT stranded bigint)
 LANGUAGE plpgsql VOLATILE
@@ -84,10 +101,9 @@ BEGIN
             RETURN;
         END IF;
     END IF;
-    SELECT count(*) INTO parked FROM @schema@.agent_runs r
-     WHERE num_nulls(r.wait_mode) = 0 AND r.status IN ('pending', 'running') AND r.woke_reason IS NULL;
+    parked := @schema@.parked_runs();
     v_from := coalesce(g.checked_up_to, '00000000-0000-0000-0000-000000000000');
-    SELECT r.run_id INTO v_to FROM @schema@.agent_runs r WHERE r.run_id > v_from ORDER BY r.run_id OFFSET 9999 LIMIT 1;
+    SELECT r.run_id INTO v_to FROM @schema@.agent_runs r WHERE r.run_id > v_from ORDER BY r.run_id OFFSET 249 LIMIT 1;
     SELECT coalesce(g.stranded_so_far, 0) + count(*) INTO v_found FROM @schema@.stranded s
      WHERE s.run_id > v_from AND s.run_id <= coalesce(v_to, 'ffffffff-ffff-ffff-ffff-ffffffffffff');
     stranded := CASE WHEN v_to IS NULL THEN v_found ELSE greatest(v_found, g.stranded) END;

@@ -16,7 +16,8 @@ $$;
 
 -- admin_status(p_query) → document                                      interface; worker, operator, viewer
 --
--- Pods, handlers, tools and the gate. Reads unfinished work only. Errors: 25001. Locks: none.
+-- Pods, handlers, tools and the gate. Reads unfinished work only, and every open run only to compare several live builds,
+-- which "brief" turns off. Errors: 25001. Locks: none.
 CREATE OR REPLACE FUNCTION @iface@.admin_status(p_query jsonb)
 RETURNS TABLE (document jsonb)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -59,16 +60,16 @@ BEGIN
     SELECT jsonb_build_object(
                'now', clock_timestamp(), 'gate', jsonb_build_object('open', g.reason IS NULL, 'reason', g.reason),
                'runs', (SELECT jsonb_build_object('ready', coalesce(sum(h.ready), 0), 'running', coalesce(sum(h.running), 0),
-                                   'waiting', (SELECT count(*) FROM @schema@.agent_runs r
-                                                WHERE num_nulls(r.wait_mode) = 0 AND r.woke_reason IS NULL)) FROM handlers h),
+                                   'waiting', @schema@.parked_runs()) FROM handlers h),
                'unknown_operations', v_operations.unknown, 'unpublished_events', (SELECT count(*) FROM @schema@.outbox_events),
                'pending_approvals', (SELECT count(*) FROM @schema@.pending_approvals p WHERE NOT p.quiet),
-               'builds', @schema@.build_status(), 'workers_down', @schema@.workers_down(),
+               'builds', CASE WHEN NOT p_query ? 'brief' THEN @schema@.build_status() END,
+               'workers_down', @schema@.workers_down(),
                'diverged_runs', (SELECT count(DISTINCT w.run_id) FROM @schema@.build_waits w),
                'pods', ARRAY(SELECT to_jsonb(x) FROM pods x ORDER BY x.name),
                'handlers', ARRAY(SELECT to_jsonb(x) FROM handlers x ORDER BY x.name),
                'config_differences', @schema@.config_differences(), 'sources', @schema@.source_counts(),
-               'outages', @schema@.outages(),
+               'outages', @schema@.outages(), 'vacuum', @schema@.vacuum_horizon(),
                'paused_tenants', ARRAY(SELECT jsonb_build_object('name', z.tenant_id, 'paused', true, 'paused_by', z.paused_by,
                                                                    'pause_reason', z.pause_reason)
                                          FROM @schema@.tenant_pauses z WHERE z.paused ORDER BY z.tenant_id),
