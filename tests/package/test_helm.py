@@ -63,6 +63,23 @@ def test_numbers_are_accepted_as_tags_labels_and_annotations():
     assert pod["metadata"]["annotations"].items() >= {"port": "9464", "scrape": "true"}.items()
 
 
+def test_the_documented_list_of_brokers():
+    [setting] = re.findall(r"--set '(bootstrapServers=.*?)'", (ROOT / "docs/operations/deployment.md").read_text())
+    text = template(MINIMAL | {"application": {"image": "shop"}}, "--set", setting)
+    assert text.count('"kafka-1:9092,kafka-2:9092"') == text.count("HOLDFAST_KAFKA_BOOTSTRAP_SERVERS") == 4
+
+
+def test_only_jobs_get_their_mesh_settings_and_every_pod_its_priority():
+    inject = "sidecar.istio.io/inject"
+    values = {"priorityClassName": "high", "podLabels": {inject: True}, "jobs": {"podLabels": {inject: False}}}
+    objects = render(EVERYTHING | values | {"replay": {"enabled": True}})
+    pods = [(kind, item["spec"]["template"]) for (kind, _), item in objects.items() if kind in ("Deployment", "Job")]
+    assert [pod["spec"]["priorityClassName"] for _, pod in pods] == ["high"] * 4
+    for kind, pod in pods:
+        assert pod["metadata"]["labels"][inject] == ("false" if kind == "Job" else "true")
+        assert ("sidecar.istio.io/nativeSidecar" in pod["metadata"]["annotations"]) == (kind == "Job")
+
+
 def test_secrets_are_not_world_readable(objects):
     pods = [item["spec"]["template"]["spec"] for (kind, _), item in objects.items() if kind in ("Deployment", "Job")]
     assert {v["secret"]["defaultMode"] for pod in pods for v in pod["volumes"] if "secret" in v} == {0o440}

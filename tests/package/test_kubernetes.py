@@ -1,9 +1,10 @@
-"""Installs and upgrades the chart against a real API server. No controller or container runs."""
+"""Installs and upgrades the chart against a real API server and its controllers. No container runs."""
 
 import json
 import shutil
 import ssl
 import urllib.request
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -14,6 +15,7 @@ from tests.package.chart import CHART, EVERYTHING, MINIMAL, TOKEN
 from tests.package.installation import PATIENCE, run, tool
 
 pytestmark = pytest.mark.full
+PODS = "/api/v1/namespaces/default/pods"
 CUSTOM = {
     "ScaledObject": ("keda.sh", "v1alpha1"),
     "ServiceMonitor": ("monitoring.coreos.com", "v1"),
@@ -26,9 +28,10 @@ class Cluster:
         self.folder, self.url = folder, f"https://127.0.0.1:{free_port()}"
         self.certificate = folder / "apiserver.crt"
 
-    def api(self, path, body=None):
-        headers = {"Authorization": f"Bearer {TOKEN}", "Content-Type": "application/json"}
-        request = urllib.request.Request(self.url + path, body and json.dumps(body).encode(), headers)
+    def api(self, path, body=None, method=None):
+        kind = "application/merge-patch+json" if method == "PATCH" else "application/json"
+        headers = {"Authorization": f"Bearer {TOKEN}", "Content-Type": kind}
+        request = urllib.request.Request(self.url + path, body and json.dumps(body).encode(), headers, method=method)
         context = ssl.create_default_context(cafile=self.certificate)
         with urllib.request.urlopen(request, context=context, timeout=PATIENCE) as response:
             return response.read()
@@ -47,12 +50,36 @@ class Cluster:
         self.api("/apis/apiextensions.k8s.io/v1/customresourcedefinitions", definition)
         wait_until(lambda: self.has(f"/apis/{group}/{version}/{plural}"), PATIENCE, kind)
 
-    def deploy(self, values):
-        """Returns the Deployment's spec. The migration hook is left out, because its job would never end."""
-        (self.folder / "kubeconfig").touch(0o600)
-        server = (f"--kube-apiserver={self.url}", f"--kube-token={TOKEN}", f"--kube-ca-file={self.certificate}")
-        flags = ("--install", "--no-hooks", "-n", "default", "-f", "-", f"--kubeconfig={self.folder}/kubeconfig")
-        run(tool("helm"), "upgrade", "shop", CHART, *flags, *server, input=json.dumps(values))
+    def kubeconfig(self):
+        path = self.folder / "kubeconfig"
+        server = {"server": self.url, "certificate-authority": str(self.certificate)}
+        parts = {"cluster": server, "user": {"token": TOKEN}, "context": {"cluster": "test", "user": "test"}}
+        config = {f"{kind}s": [{"name": "test", kind: part}] for kind, part in parts.items()}
+        path.touch(0o600)
+        path.write_text(json.dumps(config | {"apiVersion": "v1", "kind": "Config", "current-context": "test"}))
+        return f"--kubeconfig={path}"
+
+    def pods(self, component):
+        query = f"labelSelector=app.kubernetes.io/component={component}&fieldSelector=status.phase=Pending"
+        return json.loads(self.api(f"{PODS}?{query}"))["items"]
+
+    def end_hook(self, component, phase, before):
+        """Reports the end of a hook's pod, as a kubelet would. No pod of the component `before` may exist yet."""
+        [pod] = wait_until(lambda: self.pods(component), PATIENCE, f"the {component} pod", every=0.3)
+        assert not self.pods(before)
+        for volume in pod["spec"]["volumes"]:
+            if "configMap" in volume:
+                assert self.has(f"/api/v1/namespaces/default/configmaps/{volume['configMap']['name']}")
+        self.api(f"{PODS}/{pod['metadata']['name']}/status", {"status": {"phase": phase}}, "PATCH")
+
+    def deploy(self, values, *hooks, code=0):
+        """Returns the Deployment's spec. Each hook is the arguments of end_hook(); without any, hooks are off."""
+        flags = ("--install", f"--no-hooks={not hooks}", "-n", "default", "-f", "-", self.kubeconfig())
+        with ThreadPoolExecutor() as pool:
+            helm = pool.submit(run, tool("helm"), "upgrade", "shop", CHART, *flags, input=json.dumps(values), code=code)
+            for hook in hooks:
+                self.end_hook(*hook)
+            helm.result()
         return json.loads(self.api("/apis/apps/v1/namespaces/default/deployments/shop-holdfast"))["spec"]
 
 
@@ -87,6 +114,11 @@ def cluster(programs, tmp_path):
         wait_until(lambda: made.has("/readyz"), PATIENCE, "the API server", every=0.5)
         for kind, (group, version) in CUSTOM.items():
             made.define(kind, group, version)
+        controllers = "--controllers=job,deployment,replicaset,serviceaccount,garbagecollector"
+        command = [programs / "kube-controller-manager", made.kubeconfig(), controllers]
+        manager = Pod("controllers", tmp_path / "controllers.log")
+        servers.append(manager.launch([*command, "--secure-port=0", "--leader-elect=false"]))
+        wait_until(lambda: made.has("/api/v1/namespaces/default/serviceaccounts/default"), PATIENCE, "the controllers")
         yield made
     finally:
         for server in servers:
@@ -99,3 +131,17 @@ def test_enabling_keda_keeps_the_pod_count(cluster):
     assert upgraded["replicas"] == 4
     assert upgraded["template"]["spec"]["containers"][0]["image"] == "shop:2"
     assert cluster.has("/apis/keda.sh/v1alpha1/namespaces/default/scaledobjects/shop-holdfast")
+
+
+def test_hooks_precede_the_pods_and_a_failed_one_stops_the_upgrade(cluster):
+    def deploy(image, *hooks, code=0):
+        values = MINIMAL | {"application": {"image": image}, "replay": {"enabled": True}, "priorityClassName": "high"}
+        return cluster.deploy(values, *hooks, code=code)["template"]["spec"]["containers"][0]["image"]
+
+    cluster.api("/apis/scheduling.k8s.io/v1/priorityclasses", {"metadata": {"name": "high"}, "value": 1000})
+    assert deploy("shop:1", ("migration", "Succeeded", "pod")) == "shop:1"
+    pod = wait_until(lambda: cluster.pods("pod"), PATIENCE, "the pods", every=0.3)[0]["spec"]
+    assert (pod["priority"], pod["initContainers"][0]["restartPolicy"]) == (1000, "Always")
+    migrated = ("migration", "Succeeded", "replay")
+    assert deploy("shop:2", migrated, ("replay", "Failed", "migration"), code=1) == "shop:1"
+    assert deploy("shop:3", migrated, ("replay", "Succeeded", "migration")) == "shop:3"

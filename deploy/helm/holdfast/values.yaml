@@ -10,7 +10,7 @@ imagePullSecrets: []
 # It takes any field of a container, such as image, command, env, ports and readinessProbe. Needs Kubernetes 1.29.
 application: {}
 
-# Required. Kafka brokers, as host:port separated by commas.
+# Required. Kafka brokers, as a list of host:port or one string with commas.
 bootstrapServers: ""
 
 # The text of holdfast.conf, without secrets: --set-file config=holdfast.conf. Empty: the file in the image.
@@ -45,6 +45,14 @@ migration:
 # Run `holdfast replay` with the new image before an upgrade, which stops if an open run diverges.
 replay:
   enabled: false
+
+# For the pods of these two jobs, overriding podAnnotations and podLabels.
+jobs:
+  # A service mesh's proxy must be a native sidecar: it then starts before the job's containers, and ends after them.
+  podAnnotations:
+    sidecar.istio.io/nativeSidecar: "true"
+    config.alpha.linkerd.io/proxy-enable-native-sidecar: "true"
+  podLabels: {}
 
 # The HTTP API and web console.
 console:
@@ -84,6 +92,7 @@ keda:
 
 # These apply to the pods, the console and the migration job.
 serviceAccountName: ""
+priorityClassName: ""
 podAnnotations: {}
 podLabels: {}
 nodeSelector: {}

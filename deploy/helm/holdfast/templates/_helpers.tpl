@@ -40,7 +40,7 @@ listen_access = all
 {{- $values := .root.Values -}}
 {{- $app := mergeOverwrite (dict "name" "app" "securityContext" (deepCopy $values.securityContext)) (deepCopy $values.application) .fields -}}
 {{- $_ := required "application.image is required" $app.image -}}
-{{- $env := list (dict "name" "HOLDFAST_WORKER_SOCKET" "value" "/run/holdfast/worker.sock") (dict "name" "HOLDFAST_KAFKA_BOOTSTRAP_SERVERS" "value" $values.bootstrapServers) -}}
+{{- $env := list (dict "name" "HOLDFAST_WORKER_SOCKET" "value" "/run/holdfast/worker.sock") (dict "name" "HOLDFAST_KAFKA_BOOTSTRAP_SERVERS" "value" (join "," $values.bootstrapServers)) -}}
 {{- $mounts := list (dict "name" "socket" "mountPath" "/run/holdfast") (dict "name" "tmp" "mountPath" "/tmp" "subPath" "app") -}}
 {{- $_ = set $app "env" (concat $env ($app.env | default list)) -}}
 {{- $_ = set $app "volumeMounts" (concat $mounts ($app.volumeMounts | default list)) -}}
@@ -51,14 +51,15 @@ listen_access = all
 {{/* A pod template up to its containers. Takes root, component, configMap and, optionally, the component's own secret. */}}
 {{- define "holdfast.pod" -}}
 {{- $values := .root.Values -}}
+{{- $own := and (has .component (list "migration" "replay")) $values.jobs | default dict -}}
 metadata:
-  labels: {{- merge (include "holdfast.selector" . | fromYaml) $values.podLabels | include "holdfast.texts" | trim | nindent 4 }}
-  annotations: {{- merge (dict "checksum/config" (sha256sum (include "holdfast.config" .root))) $values.podAnnotations | include "holdfast.texts" | trim | nindent 4 }}
+  labels: {{- mergeOverwrite (dict) $values.podLabels ($own.podLabels | default dict) (include "holdfast.selector" . | fromYaml) | include "holdfast.texts" | trim | nindent 4 }}
+  annotations: {{- mergeOverwrite (dict) $values.podAnnotations ($own.podAnnotations | default dict) (dict "checksum/config" (sha256sum (include "holdfast.config" .root))) | include "holdfast.texts" | trim | nindent 4 }}
 spec:
   automountServiceAccountToken: false
   enableServiceLinks: false
   securityContext: {{- toYaml $values.podSecurityContext | nindent 4 }}
-  {{- range $key, $value := pick $values "serviceAccountName" "imagePullSecrets" "nodeSelector" "tolerations" "affinity" }}
+  {{- range $key, $value := pick $values "serviceAccountName" "priorityClassName" "imagePullSecrets" "nodeSelector" "tolerations" "affinity" }}
   {{- if $value }}
   {{ $key }}: {{ toJson $value }}
   {{- end }}
@@ -108,7 +109,7 @@ volumeMounts:
   {{- end }}
 env:
   - {name: HOLDFAST_CONFIG, value: /etc/holdfast/holdfast.conf}
-  - {name: HOLDFAST_KAFKA_BOOTSTRAP_SERVERS, value: {{ required "bootstrapServers is required" $values.bootstrapServers | quote }}}
+  - {name: HOLDFAST_KAFKA_BOOTSTRAP_SERVERS, value: {{ required "bootstrapServers is required" (join "," $values.bootstrapServers) | quote }}}
   {{- range $option, $folder := $files }}
   - {name: HOLDFAST_{{ $option | replace "." "_" | upper }}_FILE, value: /run/secrets/{{ $folder }}/{{ $option }}}
   {{- end }}
