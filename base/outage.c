@@ -4,8 +4,8 @@
 #include <stdio.h>
 
 #include "base/clock.h"
-#include "base/metric.h"
 #include "base/lock.h"
+#include "base/metric.h"
 
 #define CONFIRM_US (4 * CLOCK_SECOND)
 #define FORGET_US (60 * CLOCK_SECOND)

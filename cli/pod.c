@@ -18,6 +18,7 @@
 #include "base/metric.h"
 #include "base/startup.h"
 #include "base/stop_point.h"
+#include "broker/health.h"
 #include "cli/command.h"
 #include "cli/session.h"
 #include "console/console.h"
@@ -53,6 +54,7 @@ struct pod {
     struct console *console;
     struct auto_open *auto_open;
     struct broker *broker; // the pool's; outlives it
+    struct broker_health *health;
     bool embedded_broker;
     bool asked_to_end; // before it ran
 };
@@ -235,6 +237,8 @@ static bool wait_for_kafka(struct pod *pod, const sigset_t *signals)
             return false;
     }
     pod->embedded_broker = broker_cluster_is_mock(cluster);
+    if (!pod->embedded_broker)
+        pod->health = broker_health_start(pod->broker, pod->cfg);
     return true;
 }
 
@@ -551,6 +555,7 @@ int pod_run(const struct config *cfg)
     poll_filter_stop();
     console_stop(pod.console);
     trace_stop();
+    broker_health_stop(pod.health);
     broker_close(pod.broker);
     workers_stop(pod.workers, grace_end_us - clock_mono_us());
     stream_writer_stop();

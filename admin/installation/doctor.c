@@ -262,10 +262,11 @@ static void check_keys(struct doctor *d, const struct json_value *keys)
     }
     bool on = d->cfg->encryption.write_key[0] != '\0';
     if (on || json_count(keys) > 0)
-        must(d, on, VERDICT_WARN, "encryption",
-             "enabled; the keys of a sample of runs are declared (holdfast rekey --count reads all)",
-             "rows are encrypted, but new values are not",
-             on ? NULL : "set encryption.write_key to encrypt new values");
+        must(
+            d, on, VERDICT_WARN, "encryption",
+            "enabled; the keys of a sample of runs are declared (holdfast rekey --count reads all)",
+            "rows are encrypted, but new values are not",
+            on ? NULL : "set encryption.write_key to encrypt new values");
 }
 
 static void check_health(struct doctor *d)
@@ -324,8 +325,8 @@ static bool is_reported(const struct json_value *pods, struct span handler)
 
 static void check_slots(struct doctor *d)
 {
-    struct admin_reply status = admin_query(d->admin, &query_status,
-                                            value_with_true(d->arena, NULL, "brief"));
+    struct admin_reply status =
+        admin_query(d->admin, &query_status, value_with_true(d->arena, NULL, "brief"));
     if (status.error != NULL)
         return; // the other checks report what is wrong with the database
     for (struct json_iter h = json_iter(json_get(status.value, "handlers")); json_next(&h);) {
@@ -652,7 +653,8 @@ static void check_transactions(struct doctor *d, struct broker *broker, const ch
     if (broker_txn_open(broker, id, KAFKA_MS, KAFKA_MS, 0, &txn, &error) != BROKER_OK &&
         error.for_a_person)
         found(d, VERDICT_WARN, "kafka.transactions",
-              arena_printf(d->arena, "allow the pods to WRITE the transactional IDs that start with %s-",
+              arena_printf(d->arena,
+                           "allow the pods to WRITE the transactional IDs that start with %s-",
                            relay_topic),
               "Kafka denies this login the transactional ID %s", id);
     broker_txn_close(txn);

@@ -6,3 +6,7 @@
 --
 --     CREATE INDEX IF NOT EXISTS name ON @schema@.table ...;
 --     DROP INDEX IF EXISTS @schema@.name;
+
+-- Pages of waiting runs. Only the operator queries state this predicate, so the protocol's lookups by run cannot use the index.
+CREATE INDEX IF NOT EXISTS agent_runs_parked_idx ON @schema@.agent_runs (has_waited, created_at) WHERE num_nulls(wait_mode) = 0;
+DROP INDEX IF EXISTS @schema@.agent_runs_waiting_idx;

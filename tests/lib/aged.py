@@ -12,7 +12,8 @@ TABLES = """
            string_agg('(r).' || quote_ident(a.attname) || CASE WHEN a.atttypid = 'timestamptz'::regtype
                       THEN $$ - interval '1 day' - n * interval '1 s'$$ ELSE '' END, ', ' ORDER BY a.attnum) AS copies
     FROM pg_class c JOIN pg_attribute a ON a.attrelid = c.oid
-    WHERE c.relnamespace = '@schema@'::regnamespace AND c.relkind = 'r' AND c.relname NOT IN ('outbox_events', 'claims')
+    WHERE c.relnamespace = '@schema@'::regnamespace AND c.relkind = 'r'
+      AND c.relname NOT IN ('outbox_events', 'claims', 'run_notices')
       AND a.attnum > 0 AND NOT a.attisdropped AND a.attidentity = '' AND a.attgenerated = ''
     GROUP BY c.oid HAVING bool_or(a.attname IN ('run_id', 'task_id', 'operation_id'))"""
 

@@ -1,4 +1,4 @@
-"""Three Kafka brokers restart in turn while tasks arrive."""
+"""Three Kafka brokers are restarted, killed and frozen while tasks arrive."""
 
 import contextlib
 import json
@@ -25,6 +25,11 @@ def await_published(site, task):
     )
 
 
+def coordinator(site, topic):
+    """The internal topics have one partition, whose leader coordinates every group or transaction."""
+    return site.admin.list_topics(timeout=10).topics[topic].partitions[0].leader
+
+
 def in_sync(site):
     return all(
         len(p.isrs) == 3
@@ -43,6 +48,8 @@ def brokers():
                 "controller.quorum.voters": ",".join(f"{i}@{HOST}:{voter.controller}" for i, voter in enumerate(nodes)),
                 "initial.broker.registration.timeout.ms": 300_000,
                 "offsets.topic.replication.factor": 3,
+                "offsets.topic.num.partitions": 1,
+                "transaction.state.log.num.partitions": 1,
                 "transaction.state.log.replication.factor": 3,
                 "transaction.state.log.min.isr": 2,
                 "min.insync.replicas": 2,
@@ -89,13 +96,29 @@ def test_every_result_is_published_once_with_both_client_versions(build, postgre
         start(pods, **environment)
         installations.append(pods)
 
+    def await_progress():
+        for pods in installations:
+            await_published(pods, f"t{len(tasks):05}")
+
+    def await_recovery():
+        await_progress()
+        wait_until(lambda: in_sync(installations[0]), 180, "all replicas are in sync", every=0.5)
+
     with load(cluster.bootstrap, [pods.topic("tasks") for pods in installations]) as tasks:
         for node in brokers:
-            for pods in installations:
-                await_published(pods, f"t{len(tasks):05}")
-            wait_until(lambda: in_sync(installations[0]), 180, "all replicas are in sync", every=0.5)
+            await_recovery()
             node.stop(patience=120)
             node.start()
+        for topic, fail, restore in (
+            ("__consumer_offsets", Kafka.kill, Kafka.start),
+            ("__transaction_state", Kafka.kill, Kafka.start),
+            ("__transaction_state", Kafka.pause, Kafka.resume),
+        ):
+            await_recovery()
+            node = brokers[coordinator(installations[0], topic)]
+            fail(node)
+            await_progress()
+            restore(node)
 
     for pods, environment in zip(installations, environments, strict=True):
         for task in tasks:
@@ -103,3 +126,26 @@ def test_every_result_is_published_once_with_both_client_versions(build, postgre
         assert published(pods, len(tasks)) == tasks
         [pod] = pods.processes
         assert environment.get("LD_LIBRARY_PATH", "") + "/librdkafka.so" in Path(f"/proc/{pod.pid}/maps").read_text()
+
+
+def test_an_idle_pod_reports_too_few_replicas(build, postgres, brokers, tmp_path):
+    def await_gauge(value):
+        line = f'holdfast_outage{{dependency="kafka_replication"}} {value}'
+        wait_until(lambda: line in pods.get("/metrics"), 180, line, every=1)
+
+    cluster = types.SimpleNamespace(bootstrap=",".join(node.bootstrap for node in brokers))
+    with FullPods(build, postgres, cluster, tmp_path, replicas=3) as pods:
+        pods.set_topic("results", "min.insync.replicas", "3")  # the controllers would not survive a second loss
+        pods.start_pod(pods.admin_section())
+        for n in range(3):
+            pods.cli("topics", "apply", "--set", f"topics.prefix=new{n}.", "--set", "topics.partitions=1")
+        pods.submit("t", "plan", steps=[])
+        await_published(pods, "t")
+        await_gauge(0)
+        brokers[2].stop(patience=120)
+        await_gauge(1)
+        wait_until(lambda: "results has 2 in-sync replicas, and needs 3" in pods.cli("status"), 60, "status", every=2)
+        checks = {check["check"]: check["result"] for check in pods.doctor_checks()}
+        assert [checks[f"replicas {pods.topic(name)}"] for name in ("results", "tasks")] == ["fail", "warn"]
+        brokers[2].start()
+        await_gauge(0)

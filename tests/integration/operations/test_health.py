@@ -12,6 +12,7 @@ from confluent_kafka import admin
 
 from tests.lib.installation import FullPods
 from tests.lib.pooler import Pooler
+from tests.lib.replica import Standby
 from tests.lib.stack import HOST, ROOT, Kafka, Redis, wait_until
 from tests.sdk.cluster import python_worker
 
@@ -364,6 +365,73 @@ def test_status_names_a_failing_kafka_and_a_redis_that_refuses_scripts(site, kaf
         kafka.pause()
         try:
             wait_until(lambda: "Kafka" in outages(), 90, "Kafka is named", every=2)
+            await_metric(site, 'holdfast_outage{dependency="kafka"} 1')
+            assert "holdfast_kafka_consumer_lag{" not in site.get("/metrics")
         finally:
             kafka.resume()
         wait_until(lambda: "Kafka" not in outages(), 90, "the outage ends", every=2)
+
+
+@pytest.mark.full_except("intents")
+@pytest.mark.parametrize("name", ["intents", "results", "relay-0"])
+def test_a_denied_write_is_named(site, name):
+    kind, access = ("transactional_id", "transaction") if name == "relay-0" else ("topic", "topic")
+    gauge = f'holdfast_outage{{dependency="kafka_{access}_access"}}'
+    config = configure(site, "[tool.t]\nkind = exec\ncommand = echo {}\n")
+    with denied(site, kind, site.topic(name), "write"):
+        site.full_pod(config)
+        site.submit("t", "plan", steps=[{"id": "a", "tool": "t", "request": {}}])
+        await_metric(site, f"{gauge} 1")
+        wait_until(lambda: site.topic(name) in site.cli("status"), 60, "status names it", every=2)
+        findings = doctor(site)
+        assert site.topic(name) in findings[f"outage Kafka {access} access"]["says"]
+        assert (f"topic access {site.topic(name)}" in findings) == (kind == "topic")
+    await_metric(site, f"{gauge} 0")
+    site.await_run("t", "succeeded")
+    site.assert_clean_exit()
+
+
+@pytest.mark.full
+def test_doctor_finds_denied_transactions_without_a_pod(site):
+    configure(site)
+    with denied(site, "transactional_id", site.topic("relay-doctor"), "write"):
+        assert doctor(site)["kafka.transactions"]["result"] == "warn"
+    assert site.written("results") == [0, 0], "the probes write nothing"
+
+
+def test_a_full_disk_is_named(site):
+    site.db.sql("CREATE FUNCTION no_space() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RAISE disk_full; END'")
+    for table in "agent_runs", "activity":
+        site.db.sql(f"CREATE TRIGGER no_space BEFORE INSERT ON @schema@.{table} EXECUTE FUNCTION no_space()")
+    site.full_pod(configure(site))
+    site.submit("t", "plan", steps=[])
+    await_metric(site, 'holdfast_outage{dependency="database_disk"} 1')
+    wait_until(lambda: "The disk is full" in site.cli("status"), 60, "status names it", every=2)
+    assert doctor(site)["outage Database disk"]["result"] == "fail"
+
+
+def test_a_snapshot_that_holds_back_vacuum_is_named(site):
+    def horizon():
+        return sum(
+            float(line.split()[1]) for line in site.get("/metrics").splitlines() if line.startswith("holdfast_vac")
+        )
+
+    site.full_pod(configure(site))
+    with contextlib.closing(site.db.another()) as report:
+        report.sql("SET application_name = nightly")
+        report.sql("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1")
+        site.db.sql("DO $$ BEGIN FOR n IN 0..50000 LOOP PERFORM pg_current_xact_id(); COMMIT; END LOOP; END $$")
+        wait_until(lambda: horizon() > 50000, 60, "the gauge", every=0.5)
+        holder = f"the snapshot of pid {report.connection.info.backend_pid} (login postgres, nightly)"
+        assert holder in site.cli("status") and holder in doctor(site)["postgres.vacuum"]["says"]
+    wait_until(lambda: "held back" not in site.cli("status"), 60, "vacuum can go on", every=1)
+
+
+@pytest.mark.full
+def test_the_slot_of_a_stopped_standby_is_named(site, postgres, request):
+    site.db.sql("SELECT pg_create_physical_replication_slot('forgotten', true)")
+    request.addfinalizer(lambda: postgres.psql("SELECT pg_drop_replication_slot('forgotten')"))
+    with Standby(postgres, settings={"primary_slot_name": "forgotten", "hot_standby_feedback": "on"}):
+        site.until("xmin IS NOT NULL FROM pg_replication_slots")
+    site.db.submit(task="later")
+    site.until("@schema@.vacuum_horizon() ->> 'holder' = 'the replication slot forgotten'")

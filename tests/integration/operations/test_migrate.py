@@ -65,6 +65,7 @@ def test_nothing_to_do_waits_for_no_session_but_damage_is_repaired(build: str, d
         assert db.one("SELECT has_function_privilege('holdfast_worker', '@iface@.stats()', 'EXECUTE')")
 
 
+@pytest.mark.full_cases("0.3.0")
 @pytest.mark.parametrize("version", ["0.3.0", "0.4.0"])
 def test_an_upgrade_reads_no_large_table_while_it_holds_locks(
     build: str, db: Database, postgres: Postgres, tmp_path: Path, version: str
@@ -73,7 +74,7 @@ def test_an_upgrade_reads_no_large_table_while_it_holds_locks(
     age(db, finished=RUNS, failed=RUNS, sleeping=RUNS)
     db.sql("ANALYZE")
     db.sql(COUNT_READS)
-    assert "applied" in migrate(build, db.dsn) or version == "0.4.0"
+    assert "applied" in migrate(build, db.dsn)
     reads = db.sql("SELECT name, max(count) - min(count) AS count FROM public.reads GROUP BY transaction, name")
     assert reads and not [read for read in reads if read.count >= RUNS]
     with contextlib.closing(Database(postgres.create_database(f"m{uuid.uuid4().hex}"))) as fresh:

@@ -141,3 +141,16 @@ def test_a_pod_that_is_cut_off_from_kafka_leaves_its_shards_to_others(house, cut
     runs(house, 2)
     wait_until(lambda: not outbox(house), 60, "better this one than nobody")
     lonely.stop()
+
+
+def test_the_size_limit_of_the_topic_aborts_no_transaction(house):
+    """Three events exceed it alone, and the others only together."""
+    house.set_topic("results", "max.message.bytes", "5000")
+    events = [("step.sized", {"text": "x" * size}) for size in (20000, 2000, 2000, 2000) * 3]
+    house.db.commit(item(house.run_of("big"), "test/1", events=events))
+    expected = outbox(house)
+    pod = house.pod(ONLY_RELAY, QUICK)
+    drained(house)
+    assert sum(b"x" * 2000 in record.value() for record in published(house, expected)) == 9
+    assert not [line for line in pod.events("relay.batch_aborted") if line["refused"]]
+    pod.stop()

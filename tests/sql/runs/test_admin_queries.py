@@ -65,6 +65,20 @@ def test_scans_are_bounded_and_resume(db):
     assert [stranded() for _ in range(2)][-1] == 0
 
 
+def test_waiting_runs_are_paged_and_counted(db):
+    for n in range(5):
+        db.submit(task=f"delayed{n}", not_before="2999-01-01Z")
+        [got] = db.acquire("p1/x", db.submit(task=f"asleep{n}")[0].run_id)
+        db.commit(item(got, "p1/x", wait_until="2999-01-01Z" if n else "2000-01-01Z", release=True))
+    db.sweep()
+    db.sql("UPDATE @schema@.agent_runs SET has_waited = false WHERE task_id = 'asleep2'")  # as 0.4.0 left it
+    for status, name in ("pending", "delayed"), ("running", "asleep"):
+        assert pages(db, status=status, limit=1) == [[f"{name}{n}"] for n in reversed(range(5))]
+    assert query(db, "admin_status")["runs"]["waiting"] == 9
+    db.submit(*({"task": f"ready{n}"} for n in range(11)))
+    assert query(db, "admin_status")["runs"]["waiting"] == 9
+
+
 def test_reasons_for_waiting(db):
     def reason(run):
         [details] = query(db, "admin_run_details", runs=[str(run.run_id)]).values()
@@ -113,6 +127,6 @@ def test_the_protocol_does_not_scan_the_listing_indexes(db):
         db.sweep()
         [got] = db.acquire("p1/x", got.run_id)
         assert db.commit(item(got, "p1/x", finish="succeeded"))[0].outcome == "ok"
-    for index in ("agent_runs_created_idx", "agent_runs_waiting_idx", "run_history_ended_idx"):
+    for index in ("agent_runs_created_idx", "agent_runs_parked_idx", "run_history_ended_idx"):
         assert db.one(f"SELECT pg_stat_get_xact_numscans('@schema@.{index}'::regclass)") == 0, index
     db.end()

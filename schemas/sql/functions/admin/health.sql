@@ -32,7 +32,7 @@ DECLARE
     v_runs uuid[] := ARRAY(
         (SELECT r.run_id FROM @schema@.agent_runs r WHERE r.created_at > '-infinity' ORDER BY r.created_at LIMIT v_size)
         UNION (SELECT r.run_id FROM @schema@.agent_runs r WHERE r.created_at > '-infinity' ORDER BY r.created_at DESC LIMIT v_size)
-        UNION (SELECT r.run_id FROM @schema@.agent_runs r WHERE num_nulls(r.wait_mode) = 0 ORDER BY r.created_at LIMIT v_size)
+        UNION (SELECT r.run_id FROM @schema@.agent_runs r WHERE num_nulls(r.wait_mode) = 0 AND r.has_waited ORDER BY r.created_at LIMIT v_size)
         UNION (SELECT y.run_id FROM @schema@.ready y ORDER BY y.run_id LIMIT v_size));
 BEGIN
     RETURN ARRAY(

@@ -14,7 +14,9 @@ END $$;
 -- Status is not indexed, because that would rule out HOT updates: failures are found in the history, open runs in the queues.
 CREATE OR REPLACE FUNCTION @schema@.run_candidates(p_query jsonb, p_at timestamptz, p_id uuid, p_limit integer)
 RETURNS TABLE (at timestamptz, run_id uuid)
-LANGUAGE plpgsql VOLATILE AS $$
+LANGUAGE plpgsql VOLATILE
+SET enable_sort = off -- with the statistics of a nearly empty table, sorting all runs looks as cheap as reading the newest
+AS $$
 DECLARE
     v_status text := p_query ->> 'status';
     v_since  timestamptz := coalesce(p_query ->> 'since', '-infinity');
@@ -37,7 +39,13 @@ BEGIN
     ELSIF v_status IN ('pending', 'running', 'unfinished') THEN
         v_ids := ARRAY(SELECT y.run_id FROM @schema@.ready y
                        UNION SELECT l.run_id FROM @schema@.worker_leases l WHERE l.owner IS NOT NULL
-                       UNION SELECT r.run_id FROM @schema@.agent_runs r WHERE num_nulls(r.wait_mode) = 0);
+                       UNION SELECT r.run_id FROM @schema@.agent_runs r WHERE num_nulls(r.wait_mode) = 0 AND p_query ->> 'bulk' = 'cancel'
+                       UNION SELECT w.run_id FROM unnest('{f,t}'::boolean[]) k (waited),
+                                    LATERAL (SELECT r.run_id FROM @schema@.agent_runs r
+                                              WHERE num_nulls(r.wait_mode) = 0 AND r.has_waited = k.waited
+                                                AND r.created_at <= p_at AND (r.created_at < p_at OR r.run_id < p_id)
+                                              ORDER BY r.created_at DESC, r.run_id DESC LIMIT p_limit) w
+                              WHERE NOT (k.waited AND v_status = 'pending'));
     END IF;
 
     IF v_ids IS NOT NULL AND p_query ->> 'bulk' = 'cancel' THEN

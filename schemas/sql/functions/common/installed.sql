@@ -16,7 +16,7 @@ END $$;
 -- and `migrate` has nothing to repair while it stays the same. Grants to other roles do not count.
 CREATE OR REPLACE FUNCTION @schema@.catalog_digest(p_prefix text) RETURNS text
 LANGUAGE sql STABLE
-SET search_path = pg_catalog, pg_temp
+SET search_path = pg_catalog, @schema@, pg_temp
 SET jit = off
 AS $$
     WITH roles AS MATERIALIZED (

@@ -249,6 +249,7 @@ BEGIN
         wait_operations = CASE WHEN k.n = ANY (p_w_item)
                                THEN ARRAY(SELECT p_w_operation_id[w] FROM unnest(array_positions(p_w_item, k.n)) w) END,
         wait_signal = p_wait_signal[k.n],
+        has_waited = r.has_waited OR v_waits[k.n] IS TRUE,
         awaited_signal = CASE WHEN v_end[k.n] IS NULL
                                    AND (p_retry_ms[k.n] IS NOT NULL OR (p_release[k.n] OR v_waits[k.n]) IS NOT TRUE)
                               THEN coalesce(r.wait_signal, r.awaited_signal) END,
