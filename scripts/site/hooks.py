@@ -50,10 +50,16 @@ def address(path: Path) -> str:
     return f"repository/{path.relative_to(ROOT)}".removesuffix(".md") + ".md"
 
 
+def qualify_options(text: str) -> str:
+    """Writes `grace_ms` under [pool] as `pool.grace_ms`, so that a search finds the name that other pages use."""
+    section = r"(?m)^## \[([\w.]+)]\n(?:(?!## ).*\n)*"
+    return re.sub(section, lambda rows: rows[0].replace("\n| `", f"\n| `{rows[1]}."), text)
+
+
 def markdown(path: Path) -> str:
     """The page for a path. The site has no repository to link to, so it shows the source files that it cites."""
     if path in GENERATORS:
-        return subprocess.check_output(GENERATORS[path], text=True)
+        return qualify_options(subprocess.check_output(GENERATORS[path], text=True))
     if path == DOCS / "reference/sdk-api.md" and WITH_API:
         links = (f'- <a href="../api/{name.lower()}/index.html">{name}</a>' for name in LANGUAGES.values())
         return "\n".join([path.read_text(), *links])

@@ -23,7 +23,7 @@ def test_the_site_builds_strictly(tmp_path):
     titles = re.findall(r'<label for="__tabbed_1_\d">(\w+)', (site / "guides/payments.html").read_text())
     assert titles == ["Python", "TypeScript", "Go", "Java"]
     index = [gzip.decompress(path.read_bytes()).decode() for path in (site / "pagefind/fragment").iterdir()]
-    for page, word in {"cli": "--dedup", "configuration": "ttl_ms", "metrics": "holdfast_sweep_total"}.items():
+    for page, word in {"cli": "--dedup", "configuration": "pool.grace_ms", "metrics": "holdfast_sweep_total"}.items():
         assert any(f"/reference/{page}.html" in entry and word in entry for entry in index)
 
 
