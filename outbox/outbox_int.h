@@ -28,6 +28,19 @@ struct tool;
 
 enum { OUTBOX_TOPIC_SIZE = 250 };
 
+// See claim_probe.c. Fields that are not atomic belong to the claim thread.
+struct ack_probes {
+    atomic_bool stalled; // no call that needs Kafka's acknowledgement is claimed
+    _Atomic int32_t partition;
+    _Atomic int64_t partition_until_us;
+    int64_t next_us;
+    char operation_id[201];
+    struct ack_probe {
+        struct outbox *outbox;
+        atomic_bool sent;
+    } each[32]; // by partition
+};
+
 struct outbox {
     const struct config *config;
     struct broker *broker;
@@ -62,6 +75,7 @@ struct outbox {
     atomic_bool backlog;           // the last look was cut off by its limit
     struct lock acks_lock;
     struct claim_ack *acks;        // claims that wait for Kafka's acknowledgement
+    struct ack_probes probes;
     atomic_bool draining; // ends only the claim thread
     atomic_bool stop_claiming;
     atomic_bool stop_dispatching;

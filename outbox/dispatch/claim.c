@@ -121,16 +121,20 @@ static enum outcome ask_until_answered(struct claimer *c, enum ledger_kind kind,
 }
 
 void claim_set_out(struct outbox *outbox, struct span owner, const struct ledger_claimed *row,
-                   int64_t claimed_us)
+                   int64_t claimed_us, bool registers)
 {
     struct tool *tool = tools_find(outbox, row->tool_name);
     struct dispatch *d = dispatch_new(outbox, tool, owner, row, claimed_us);
     if (tool == NULL) { // named by a hint, and declared here when it was named: cannot be
         dispatch_not_sent(d, "no_such_tool", "this pod does not declare the tool");
     } else if (outbox->config->failover.mode == FAILOVER_ASYNC &&
-               span_eq_text(d->claim.capability, "none")) {
-        claim_ack_ask(d);
+               (span_eq_text(d->claim.capability, "none") ||
+                span_eq_text(d->claim.capability, "query"))) {
+        claim_ack_ask(d, registers);
     } else {
+        if (registers) {
+            (void)claim_publish(d, true, NULL, NULL);
+        }
         dispatch_enqueue(d);
     }
 }
@@ -165,7 +169,7 @@ bool claim_ask(struct claimer *c, enum ledger_kind kind, struct ledger_claim *cl
     }
     for (size_t i = 0; i < *ret_n; i++) {
         if ((*ret_rows)[i].outcome == OUTCOME_CLAIMED) {
-            claim_set_out(c->outbox, claim->owner, &(*ret_rows)[i], asked_us);
+            claim_set_out(c->outbox, claim->owner, &(*ret_rows)[i], asked_us, false);
         }
     }
     return true;
@@ -215,6 +219,11 @@ static bool look_for(struct claimer *c, enum ledger_kind kind, bool all)
     size_t wide_n = 0;
     for (size_t i = 0; i < outbox->tools_n; i++) {
         struct tool *tool = &outbox->tools[i];
+        if (claim_ack_blocks(outbox, tool)) {
+            tool->more[kind] = false;
+            c->missed = true; // another pod may reach Kafka
+            continue;
+        }
         if (!all && !tool->more[kind]) {
             continue;
         }
@@ -309,6 +318,7 @@ void *claim_thread(void *argument)
         look_if_due(&c);
         broker_producer_poll(outbox->producer, 0);
         claim_ack_sweep(outbox, false);
+        claim_probe(outbox);
     }
     (void)!broker_flush(outbox->producer, LAST_TRIES_MS); // letters, whose records are done then
     claim_hints_end(&c);

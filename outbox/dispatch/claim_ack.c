@@ -1,13 +1,18 @@
 // outbox/dispatch/claim_ack.c: in `async` failover mode an operation without any capability is sent
 // only after Kafka holds its claim: PostgreSQL may lose an acknowledged claim in a promotion, and
-// nobody could ever ask the remote. The audit finds such claims on the intents topic.
+// nobody could ever ask the remote. The audit finds such claims on the intents topic. The same
+// holds for the capability `query`, whose remote is asked only about calls that the ledger knows.
 #include "outbox/dispatch/claim_int.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/clock.h"
 #include "base/memory.h"
+#include "base/metric.h"
 #include "schemas/messages/intent.h"
+
+enum { STALL_MS = 2000, GIVE_UP_MS = 5000 };
 
 // Held by the claim thread and by the delivery callback; the first of them to take it decides, the
 // last one frees.
@@ -15,6 +20,8 @@ struct claim_ack {
     struct claim_ack *next; // under acks_lock
     struct dispatch *d;
     int64_t give_up_us;
+    _Atomic int64_t stall_us; // when claiming stops because of it
+    char operation_id[201];
     atomic_bool taken;
     atomic_int holders;
 };
@@ -36,6 +43,7 @@ static void on_delivered(void *opaque, enum broker_result result, int32_t partit
 {
     (void)partition, (void)offset;
     struct claim_ack *ack = opaque;
+    atomic_store(&ack->stall_us, result == BROKER_OK ? CLOCK_FOREVER : 0);
     if (take(ack)) {
         if (result == BROKER_OK) {
             dispatch_enqueue(ack->d);
@@ -46,33 +54,68 @@ static void on_delivered(void *opaque, enum broker_result result, int32_t partit
     let_go(ack);
 }
 
-void claim_ack_ask(struct dispatch *d)
+enum broker_result claim_publish(struct dispatch *d, bool registers, struct claim_ack *ack,
+                                 struct broker_error *ret_error)
 {
     struct outbox *outbox = d->outbox;
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
     const struct intent intent = {
-        .kind = INTENT_CLAIMED,
+        .kind = registers ? INTENT_REGISTERED : INTENT_CLAIMED,
         .operation_id = d->claim.operation_id,
+        .run_id = d->claim.run_id,
+        .tool_name = d->claim.tool_name,
+        .request_digest = d->claim.request_digest,
         .attempt = d->claim.attempt,
         .timeline = d->claim.timeline,
         .until_us = d->claim.dispatch_until.us,
     };
+    const struct broker_header headers[] = {
+        {SPAN_LIT(INTENT_CLAIMED_HEADER), span_of(ack != NULL ? INTENT_ACKNOWLEDGED : "true")},
+        {SPAN_LIT(INTENT_TASK_HEADER), d->claim.task_id},
+        {SPAN_LIT(INTENT_TOOL_HEADER), d->claim.tool_name},
+        {SPAN_LIT(INTENT_DIGEST_HEADER), d->claim.request_digest},
+    };
     char run_id[UUID_TEXT_SIZE];
     const struct broker_message message = {
         .topic = outbox->intents_topic,
-        .partition = BROKER_BY_KEY,
+        .partition = claim_partition(outbox),
         .key = span_of(uuid_format(d->claim.run_id, run_id)),
-        .value = intent_encode(&intent, d->arena),
+        .value = intent_encode(&intent, arena),
+        .headers = headers,
+        .header_count = registers ? 2 : COUNT_OF(headers),
     };
+    enum broker_result result = broker_produce(outbox->producer, &message,
+                                               ack != NULL ? on_delivered : NULL, ack, ret_error);
+    if (registers) {
+        metric_add(METRIC_HINTS, LABELS(outbox->intents_topic, broker_result_word(result)), 1);
+    }
+    return result;
+}
+
+bool claim_ack_blocks(const struct outbox *outbox, const struct tool *tool)
+{
+    return atomic_load(&outbox->probes.stalled) && (tool->config->capability == CAPABILITY_NONE ||
+                                                    tool->config->capability == CAPABILITY_QUERY);
+}
+
+void claim_ack_ask(struct dispatch *d, bool registers)
+{
+    struct outbox *outbox = d->outbox;
     struct claim_ack *ack = memory_new(1, sizeof *ack);
+    int64_t soon_us = clock_deadline_us(GIVE_UP_MS * CLOCK_MS);
     ack->d = d;
-    ack->give_up_us = dispatch_until_us(d);
+    ack->give_up_us = dispatch_until_us(d) < soon_us ? dispatch_until_us(d) : soon_us;
+    (void)snprintf(ack->operation_id, sizeof ack->operation_id, "%.*s",
+                   SPAN_ARG(d->claim.operation_id));
+    atomic_init(&ack->stall_us, clock_deadline_us(STALL_MS * CLOCK_MS));
     atomic_init(&ack->taken, false);
     atomic_init(&ack->holders, 2);
     struct broker_error error;
-    if (broker_produce(outbox->producer, &message, on_delivered, ack, &error) != BROKER_OK) {
-        free(ack);
+    if (claim_publish(d, registers, ack, &error) != BROKER_OK) {
+        atomic_store(&ack->stall_us, 0);
+        atomic_store(&ack->taken, true);
+        atomic_store(&ack->holders, 1);
         dispatch_not_sent(d, "claim_not_acknowledged", error.text);
-        return;
     }
     LOCK_SCOPE(&outbox->acks_lock);
     ack->next = outbox->acks;
@@ -86,6 +129,10 @@ void claim_ack_sweep(struct outbox *outbox, bool give_up_all)
     for (struct claim_ack **at = &outbox->acks; *at != NULL;) {
         struct claim_ack *ack = *at;
         bool over = give_up_all || now >= ack->give_up_us;
+        if (!give_up_all && now >= atomic_load(&ack->stall_us)) {
+            atomic_store(&ack->stall_us, CLOCK_FOREVER);
+            claim_probe_begin(outbox, span_of(ack->operation_id));
+        }
         if (over && take(ack)) {
             dispatch_not_sent(ack->d, "claim_not_acknowledged",
                               "Kafka did not confirm the claim in time");

@@ -7,8 +7,19 @@
 
 // Sends the claim to the intents topic; the operation goes to dispatch when Kafka has it, to settle
 // when not.
-void claim_ack_ask(struct dispatch *d);
-// Forgets what was answered; gives up what waits past its claim, or everything.
+// registers: the commit that registered the call has claimed it, so one record stands for both.
+void claim_ack_ask(struct dispatch *d, bool registers);
+// Writes that record. `ack` is NULL if the call does not wait for it. Thread: any.
+enum broker_result claim_publish(struct dispatch *d, bool registers, struct claim_ack *ack,
+                                 struct broker_error *ret_error);
+// Whether the tool's calls need an acknowledgement that Kafka does not give now. Thread: any.
+bool claim_ack_blocks(const struct outbox *outbox, const struct tool *tool);
+// claim_probe.c: stops such claims until a probe is acknowledged, and sends the probes.
+void claim_probe_begin(struct outbox *outbox, struct span operation_id);
+void claim_probe(struct outbox *outbox);
+// The partition for the next claim, or BROKER_BY_KEY. Thread: any.
+int32_t claim_partition(const struct outbox *outbox);
+// Forgets what was answered; gives up what has waited too long, or everything.
 void claim_ack_sweep(struct outbox *outbox, bool give_up_all);
 
 struct claimer {
@@ -36,7 +47,7 @@ MUST_CHECK bool claim_ask(struct claimer *c, enum ledger_kind kind, struct ledge
                           struct ledger_claimed **ret_rows, size_t *ret_n);
 // Passes a claimed operation on to be sent. Thread: any.
 void claim_set_out(struct outbox *outbox, struct span owner, const struct ledger_claimed *row,
-                   int64_t claimed_us);
+                   int64_t claimed_us, bool registers);
 // Reserves capacity for up to `wanted` calls to any of the tools, and returns how many. The caller
 // ends the reservation after it has set out what it claimed. Thread: any.
 int64_t claim_reserve(struct outbox *outbox, struct tool *const *tools, size_t n, int64_t wanted);

@@ -12,8 +12,14 @@
  * Encoders return texts in the arena; decoders refuse unknown fields and say why. Threads: any.
  */
 
-/* A header on a registered intent that its own pod has already claimed. */
+/* A header on a registered intent that its own pod has already claimed. Its value is
+ * INTENT_ACKNOWLEDGED if the call waits for this record, and otherwise "true". */
 #define INTENT_CLAIMED_HEADER "holdfast-claimed"
+#define INTENT_ACKNOWLEDGED "acknowledged"
+/* Headers of a claim, for a recovery. Earlier releases would refuse them as fields. */
+#define INTENT_TASK_HEADER "holdfast-task"
+#define INTENT_TOOL_HEADER "holdfast-tool"
+#define INTENT_DIGEST_HEADER "holdfast-digest"
 
 /* holdfast.intents, key run_id. */
 enum intent_kind {

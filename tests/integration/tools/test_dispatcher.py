@@ -591,7 +591,7 @@ def test_async_failover_acknowledges_claims_of_none_on_kafka(house, remote):
     pod = house.pod(ONLY_DISPATCH, BY_SWEEP, "[failover]\nmode = async", tool(remote))
     house.await_status(operation, "succeeded")
     claims = [json.loads(r.value()) for r in house.read("intents", 1)]
-    assert [(c["operation_id"], c["attempt"]) for c in claims if c.get("kind") == "claimed"] == [(operation, 1)]
+    assert [(c["operation_id"], c["attempt"]) for c in claims if c.get("attempt")] == [(operation, 1)]
     pod.stop()
 
 
