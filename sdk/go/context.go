@@ -77,7 +77,8 @@ func (c *Context) Now() time.Time {
 func (c *Context) UUID() string {
 	r, b := c.run, c.run.mustEnter()
 	defer r.mu.Unlock()
-	return start(r, r.create(b, "value", "$uuid"), names.UUID(), work{})
+	action := r.create(b, "value", "$uuid")
+	return start(r, action, names.HashedUUID(cmp.Or(r.seed, names.UUID())+action.name), work{})
 }
 
 // Patched guards a change of code. It returns false in runs that passed this point before the guard was added.

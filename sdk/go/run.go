@@ -18,6 +18,8 @@ import (
 // run is one execution of a task function. It outlives a lease if the worker keeps it.
 // The application's code never executes under its lock, except a log handler.
 type run struct {
+	seed string // for UUIDs; empty if the pod sends none
+
 	app         *App
 	invocation  Invocation
 	kafkaRecord *wire.Record
@@ -109,6 +111,7 @@ type result struct {
 func newRun(app *App, task *taskHandler, start *wire.Context) *run {
 	r := &run{
 		app:        app,
+		seed:       start.Seed,
 		invocation: *Invocation{TenantID: start.TenantID, TaskID: start.TaskID, RunID: start.RunID, Traceparent: start.Traceparent}.as("task", start.Handler),
 		gone:       make(chan struct{}),
 		journal:    loadJournal(start),

@@ -1,4 +1,4 @@
-import { randomUUID } from "node:crypto";
+import { createHash, randomUUID } from "node:crypto";
 import type { Action, Handle } from "./action.js";
 import type { Task, Tool } from "./app.js";
 import { ContinueAsNew } from "./continuation.js";
@@ -264,7 +264,11 @@ export class Context<Preserve extends boolean = boolean> {
 
   /** Returns a random UUID, recorded for replay. */
   uuid(): string {
-    return this.run.start(this.run.create("value", "$uuid"), randomUUID());
+    const action = this.run.create("value", "$uuid");
+    const bytes = createHash("sha256").update((this.run.context.seed ?? randomUUID()) + action.name).digest();
+    bytes[6] = (bytes.readUInt8(6) & 0x0f) | 0x40;
+    bytes[8] = (bytes.readUInt8(8) & 0x3f) | 0x80;
+    return this.run.start(action, bytes.toString("hex", 0, 16).replace(/(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-"));
   }
 
   /** Returns false in runs that passed this point before the check was added, otherwise true. */

@@ -91,6 +91,7 @@ export interface StepContext {
   tenant_id: string;
   task_id: string;
   run_id: string;
+  seed?: string;
   handler: string;
   epoch: number;
   since_epoch?: number;

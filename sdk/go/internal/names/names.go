@@ -64,6 +64,16 @@ func Keyed(name, key string) (string, error) {
 func UUID() string {
 	var b [16]byte
 	rand.Read(b[:])
+	return version4(b)
+}
+
+// HashedUUID returns the same UUID for the same text.
+func HashedUUID(text string) string {
+	sum := sha256.Sum256([]byte(text))
+	return version4([16]byte(sum[:16]))
+}
+
+func version4(b [16]byte) string {
 	b[6], b[8] = b[6]&0x0f|0x40, b[8]&0x3f|0x80
 	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
 }

@@ -11,6 +11,7 @@ type Context struct {
 	TenantID    string          `json:"tenant_id"`
 	TaskID      string          `json:"task_id"`
 	RunID       string          `json:"run_id"`
+	Seed        string          `json:"seed,omitempty"`
 	Handler     string          `json:"handler"`
 	Epoch       int64           `json:"epoch"`
 	Revision    int64           `json:"revision"`

@@ -6,6 +6,7 @@ import asyncio
 import concurrent.futures
 import contextlib
 import functools
+import hashlib
 import inspect
 import json
 import threading
@@ -335,7 +336,9 @@ class Context(_Common):
 
     def uuid(self) -> str:
         """Return a random UUID, recorded for replay."""
-        return str(self._run.start(self._run.create("value", "$uuid"), str(uuid.uuid4())))
+        action = self._run.create("value", "$uuid")
+        digest = hashlib.sha256(f"{self._run.context.get('seed') or uuid.uuid4()}{action.name}".encode()).digest()
+        return str(self._run.start(action, str(uuid.UUID(bytes=digest[:16], version=4))))
 
     def patched(self, change: str) -> bool:
         """Return False in runs that passed this point before the check was added, otherwise True."""

@@ -58,6 +58,7 @@ public final class Run {
     final CountDownLatch unwound = new CountDownLatch(1);
     final Mode mode;
     final ObjectNode identity;
+    final String seed;
     final Map<String, Action<?>> actions = new LinkedHashMap<>();
     final JsonNode kafkaRecord;
     final List<JsonNode> batchRecords = new ArrayList<>(); // filled before the function starts
@@ -92,6 +93,7 @@ public final class Run {
         identity = Json.object()
                 .<ObjectNode>setAll(context)
                 .retain("handler", "tenant_id", "task_id", "run_id", "traceparent");
+        seed = context.path("seed").textValue();
         kafkaRecord = context.path("record");
         journal = new Journal(context);
         replay = new Replay(this, context);

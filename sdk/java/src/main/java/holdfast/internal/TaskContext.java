@@ -6,6 +6,7 @@ import holdfast.Handle;
 import holdfast.KafkaRecord;
 import holdfast.Starter;
 import holdfast.Stopped;
+import java.nio.charset.StandardCharsets;
 import java.time.Instant;
 import java.util.ArrayList;
 import java.util.Collection;
@@ -16,7 +17,7 @@ import java.util.Map;
 import java.util.Set;
 import java.util.UUID;
 import java.util.function.Consumer;
-import java.util.function.Supplier;
+import java.util.function.Function;
 import java.util.regex.Pattern;
 import java.util.stream.Collectors;
 import java.util.stream.IntStream;
@@ -250,17 +251,29 @@ final class TaskContext implements Context {
 
     @Override
     public Instant now() {
-        return Instant.ofEpochMilli(recorded("$now", run::nowMs).asLong());
+        return Instant.ofEpochMilli(recorded("$now", name -> run.nowMs()).asLong());
     }
 
     @Override
     public UUID uuid() {
-        return UUID.fromString(
-                recorded("$uuid", () -> UUID.randomUUID().toString()).asText());
+        return UUID.fromString(recorded("$uuid", this::newUuid).asText());
     }
 
-    private JsonNode recorded(String name, Supplier<Object> value) {
-        return run.asBranch(branch -> run.replay.start(run.replay.create(branch, "value", name), value.get()));
+    private String newUuid(String name) {
+        if (run.seed == null) {
+            return UUID.randomUUID().toString();
+        }
+        String hash = Json.sha256((run.seed + name).getBytes(StandardCharsets.UTF_8));
+        long high = (Long.parseUnsignedLong(hash, 0, 16, 16) & ~0xF000L) | 0x4000L;
+        long low = (Long.parseUnsignedLong(hash, 16, 32, 16) & (-1L >>> 2)) | Long.MIN_VALUE;
+        return new UUID(high, low).toString();
+    }
+
+    private JsonNode recorded(String name, Function<String, Object> value) {
+        return run.asBranch(branch -> {
+            Action<?> action = run.replay.create(branch, "value", name);
+            return run.replay.start(action, value.apply(action.name));
+        });
     }
 
     @Override
