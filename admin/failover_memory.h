@@ -25,6 +25,19 @@ struct remembered {
     struct span status;       // how it ended or was settled; null: it was not
     struct span tool, digest; // operations; null: nobody said
     int32_t attempt;          // operations: the highest that a claim is known of; 0: none
+
+    // For a recovery, from the records since memory_of_kafka.lost_ms, whatever their timeline.
+    bool recent;                   // there is one
+    struct span ending;            // the first final status, or "continued"; null: none
+    struct span result, remote_id; // with `ending`; result is JSON
+    int32_t attempts;              // operations: as their events and intents report
+    int64_t at_ms;                 // Unix time of a run's ending, or of an operation's first record
+};
+
+// A recent submission that was refused because its task was active.
+struct refusal {
+    struct span tenant_id, task_id, source;
+    const struct refusal *next;
 };
 
 struct memory_of_kafka {
@@ -32,12 +45,16 @@ struct memory_of_kafka {
     struct remembered **slots;
     size_t n_slots, n;
     size_t events, claims;
+    int64_t lost_ms;
+    const struct refusal *refusals;
+    bool has_all_claims; // set by recovery_read()
 };
 
 void memory_of_kafka_free(struct memory_of_kafka *memory);
 // Reads the results and intents topics from Unix time since_ms (0: all). False: ret_error says why.
+// lost_ms: the time from which writes may have been lost.
 MUST_CHECK bool memory_of_kafka_read(struct memory_of_kafka *memory, struct broker *broker,
-                                     const struct config *cfg, int64_t since_ms,
+                                     const struct config *cfg, int64_t since_ms, int64_t lost_ms,
                                      struct broker_error *ret_error);
 
 #endif

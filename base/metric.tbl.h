@@ -31,6 +31,7 @@ METRIC(COUNTER, TIMEOUTS_FORCED, "holdfast_timeouts_forced_total", "topic", "Tim
 METRIC(COUNTER, DEAD_LETTERS, "holdfast_dead_letters_total", "reason", "Records dead-lettered, by reason.")
 METRIC(HISTOGRAM, SUBMIT_BATCH_SECONDS, "holdfast_submit_batch_seconds", "", "Duration of a submission statement.")
 METRIC(GAUGE, INGEST_BYTES, "holdfast_ingest_bytes", "", "Memory used by records that are read but not yet stored or dead-lettered.")
+METRIC(GAUGE, KAFKA_OTHER_CLUSTER, "holdfast_kafka_other_cluster", "", "1 while intake is stopped because the pod is connected to another Kafka cluster than the accepted one.")
 METRIC(GAUGE, INGEST_PAUSED, "holdfast_ingest_paused", "", "1 while intake is paused or throttled by a backlog or an unavailable database.")
 
 /* Pool */

@@ -192,6 +192,15 @@ class Takeover:
         return takeover.measure(HOLDFAST, repetitions)
 
 
+class Recovery:
+    """Seconds to recover 10,000 runs that a restore has lost. One round."""
+
+    @staticmethod
+    def measure(_repetitions):
+        import recovery
+        return recovery.measure(HOLDFAST)
+
+
 class LongRun:
     """Time per step at the start of a 1,000-step run with 10 kB results, against the time at its end."""
 
@@ -303,7 +312,7 @@ class Cost:
 BENCHES = {"cost": Cost, "protected-write": ProtectedWrite, "peers": Peers, "tool-calls": ToolCalls, "takeover": Takeover,
            "long-run": LongRun, "sdk-steps": SdkSteps, "scale-out": ScaleOut, "console": Console, "soak": Soak,
            "chat": Chat, "scale": Scale, "capacity": Capacity, "effects": Effects, "streams": Streams, "conversation": Conversation,
-           "large-values": LargeValues}
+           "large-values": LargeValues, "recovery": Recovery}
 
 
 def table(rows):

@@ -158,6 +158,8 @@ struct broker_consumer_callbacks {
      * committed, then the partition is given up. lost: it was already taken; nothing is waited for
      * or committed. */
     void (*revoked)(void *opaque, const char *topic, int32_t partition, bool lost);
+    /* The offset at which a new partition starts; negative, or no function: that of the group. */
+    int64_t (*start)(void *opaque, const char *topic, int32_t partition);
 };
 
 struct broker_consumer_options {

@@ -208,17 +208,26 @@ static void assign(struct broker_consumer *c, rd_kafka_topic_partition_list_t *l
     rd_kafka_topic_partition_list_t *copy = rd_kafka_topic_partition_list_copy(list);
     (void)rd_kafka_resume_partitions(c->rk, copy);
     rd_kafka_topic_partition_list_destroy(copy);
-    rd_kafka_error_t *error = rd_kafka_incremental_assign(c->rk, list);
+    copy = rd_kafka_topic_partition_list_copy(list);
+    for (int i = 0; i < copy->cnt && c->callbacks.start; i++) {
+        rd_kafka_topic_partition_t *p = &copy->elems[i];
+        int64_t offset = c->callbacks.start(c->callbacks.opaque, p->topic, p->partition);
+        p->offset = offset >= 0 ? offset : RD_KAFKA_OFFSET_INVALID;
+    }
+    rd_kafka_error_t *error = rd_kafka_incremental_assign(c->rk, copy);
     if (error)
         rd_kafka_error_destroy(error); /* reported through on_error; the group rebalances again */
     LOCK_SCOPE(&c->pause_lock);
     for (int i = 0; i < list->cnt; i++) {
-        const rd_kafka_topic_partition_t *p = &list->elems[i];
+        const rd_kafka_topic_partition_t *p = &copy->elems[i];
         struct broker_part *part = broker_offsets_assign(c->offsets, p->topic, p->partition);
+        if (c->callbacks.start && p->offset >= 0) /* which also moves the group's offset there */
+            broker_offsets_end(c->offsets, part, p->offset);
         if (broker_offsets_is_paused(c->offsets, part))
             sort_out(&change, p->topic, p->partition, true);
     }
     tell_client(c, &change);
+    rd_kafka_topic_partition_list_destroy(copy);
 }
 
 static void take_over(struct broker_consumer *c, rd_kafka_topic_partition_list_t *list)

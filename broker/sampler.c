@@ -136,7 +136,7 @@ void broker_sampler_take(struct broker_sampler *sampler, rd_kafka_t *rk,
             int64_t end =
                 end_of(rk, rd_kafka_topic_partition_list_find(asked, part->topic, part->partition));
             topic->ends[topic->end_count++] =
-                (struct broker_end){part->partition, end, part->offset};
+                (struct broker_end){part->partition, end, part->offset, false};
         }
     }
     rd_kafka_topic_partition_list_destroy(asked);
@@ -165,7 +165,8 @@ struct broker_topic_ends *broker_sampler_read(struct broker_sampler *sampler, st
             struct broker_end end = sampler->topics[i].ends[p];
             int64_t done =
                 broker_offsets_position(sampler->offsets, sampler->names[i], end.partition);
-            if (done != OFFSET_NONE)
+            end.own = done != OFFSET_NONE;
+            if (end.own)
                 end.position = done;
             topics[i].ends[p] = end;
         }

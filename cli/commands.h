@@ -76,6 +76,8 @@ int command_config_docs(struct invocation *inv);
 int command_config_sample(struct invocation *inv);
 int command_drill(struct invocation *inv);
 int command_failover_audit(struct invocation *inv);
+int command_failover_recover(struct invocation *inv);
+int command_failover_kafka(struct invocation *inv);
 int command_schedule_set(struct invocation *inv);
 int command_schedule_list(struct invocation *inv);
 int command_schedule_run(struct invocation *inv);

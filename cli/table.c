@@ -707,10 +707,29 @@ const struct command command_table[] = {
      EXAMPLES_AND_JSON(
          {"holdfast gate open --reason 'audit clean'", "after the audit"},
          {"holdfast gate open --restored --reason 'backup of 02:00'", "after a restore"})},
+    {"failover recover", "", 0, 0, command_failover_recover,
+     "recover lost writes from Kafka and open the gate (operator)",
+     "Shows what a failover or restore lost, and asks for confirmation. It then records the results\n"
+     "that Kafka has, lets the pods read the lost records again, and opens the gate. It can be\n"
+     "interrupted and repeated. Afterwards it lists the runs and calls that have not come back.\n"
+     "Exits with 1 if a recovery is needed and was not confirmed.",
+     OPTIONS(OPTION_RECORD_REASON, OPTION_BY, {"yes", 0, NULL, "do not ask for confirmation"},
+             {"dry-run", 0, NULL, "change nothing"},
+             {"restored", 0, NULL, "the database is a restored backup"},
+             {"pods-ended", 0, NULL, "every pod from before the loss has stopped: do not wait"}),
+     EXAMPLES_AND_JSON({"holdfast failover recover", "after a promotion"},
+                       {"holdfast failover recover --restored --pods-ended", "after a restore"})},
+    {"failover kafka", "", 0, 0, command_failover_kafka,
+     "accept a move to another Kafka cluster (operator)",
+     "Lets the pods read from the cluster in kafka.bootstrap.servers. They skip mirrored records\n"
+     "that were already stored. Stop the pods on the previous cluster first.",
+     OPTIONS(OPTION_RECORD_REASON, OPTION_BY,
+             {"not-mirrored", 0, NULL, "the pods will read no copies of stored records"}),
+     EXAMPLES_AND_JSON({"holdfast failover kafka --reason 'moved to eu-2'", "after the move"})},
     {"failover audit", "", 0, 0, command_failover_audit,
      "find writes lost in a failover or restore (operator)",
-     "Compares PostgreSQL with Kafka and lists the differences. Operations that only Kafka knows\n"
-     "are added as unknown, and their runs wait until they are settled. In strict mode, an audit\n"
+     "Compares PostgreSQL with Kafka and lists the differences. Behind a closed gate, it records\n"
+     "them as failover recover does, and lists the pods from before. In strict mode, an audit\n"
      "without findings opens the gate. Exits with 1 if there are findings.",
      OPTIONS(OPTION_RECORD_REASON, OPTION_BY, {"dry-run", 0, NULL, "change nothing"},
              {"keep-closed", 0, NULL, "never open the gate"}),

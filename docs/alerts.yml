@@ -32,6 +32,11 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "The failover gate is closed, so no run or tool call starts: holdfast gate status"
+      - alert: HoldfastOtherKafkaCluster
+        expr: max(holdfast_kafka_other_cluster) == 1
+        labels: {severity: page}
+        annotations:
+          summary: "A pod is connected to another Kafka cluster and reads no records: holdfast doctor"
       - alert: HoldfastContradiction
         expr: max by (tool) (holdfast_operations_contradicted) > 0
         labels: {severity: page}

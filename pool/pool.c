@@ -14,6 +14,7 @@
 #include "pool/ingest/peers_int.h"
 #include "pool/ingest/progress_int.h"
 #include "pool/ingest/record_int.h"
+#include "pool/ingest/replay_int.h"
 #include "pool/pool_int.h"
 
 /* After the grace period: told to stop, given back. */
@@ -93,6 +94,7 @@ static void make_shared(struct pool *p)
     const struct config *cfg = p->cfg;
     lock_init(&p->sleep_lock);
     p->peers = peers_new(p->cfg);
+    p->replay = replay_new();
     p->progress = progress_new(p);
     condition_init(&p->wake_sleepers);
     p->intents_topic = topic_of(cfg, "intents");
@@ -272,6 +274,7 @@ static void free_shared(struct pool *p)
     condition_destroy(&p->wake_sleepers);
     peers_free(p->peers);
     progress_free(p->progress);
+    replay_free(p->replay);
     lock_destroy(&p->sleep_lock);
     free(p->intents_topic);
     free(p->wakeups_topic);

@@ -56,6 +56,8 @@ struct pool {
     struct progress *progress;
     _Atomic size_t record_bytes; /* memory of records between Kafka and their durable end */
 
+    struct replay *replay;
+
     /* Why partitions are paused. */
     atomic_bool submit_away;  /* the submit lane has no database */
     atomic_bool backlog_full; /* more runs due than ingest.max_due */

@@ -2,7 +2,7 @@
 
 #include <stdlib.h>
 
-#include "admin/admin.h"
+#include "admin/failover/recover.h"
 #include "base/clock.h"
 #include "base/lock.h"
 #include "base/log.h"
@@ -71,6 +71,27 @@ static void finish(struct auto_open *a, const struct failover_in *in)
     }
 }
 
+// In strict mode no write should be lost, so differences are counted and left to an operator.
+static bool audit(struct admin *admin, int64_t since_ms, int64_t *ret_differences)
+{
+    const struct json_value *status = recovery_status(admin, false);
+    if (status == NULL)
+        return false;
+    if (!json_bool(json_get(status, "in_doubt")))
+        return admin_failover_differences(admin, since_ms, ret_differences);
+    struct memory_of_kafka memory CLEANUP(memory_of_kafka_free) = {0};
+    struct lost_counts counts;
+    if (!recovery_read(admin, status, false, &memory) ||
+        !recovery_apply(admin, &memory, true, &counts))
+        return false;
+    log_event(LOG_WARN, "failover.recovered", LOG_INT("finished_runs", counts.finished_runs),
+              LOG_INT("open_runs", counts.open_runs),
+              LOG_INT("settled_calls", counts.settled_calls),
+              LOG_INT("open_calls", counts.open_calls));
+    *ret_differences = counts.forks;
+    return true;
+}
+
 // Returns the milliseconds until the next poll.
 static int64_t poll_gate(struct auto_open *a)
 {
@@ -92,7 +113,7 @@ static int64_t poll_gate(struct auto_open *a)
     in.timeline = row->timeline;
     if (clean_timeline != row->timeline) {
         log_event(LOG_INFO, "failover.auditing", LOG_INT("timeline", row->timeline));
-        if (!admin_failover_differences(&a->admin, row->since.us / CLOCK_MS, &in.differences)) {
+        if (!audit(&a->admin, row->since.us / CLOCK_MS, &in.differences)) {
             log_waiting(a, span_of(a->admin.failure.error));
             return IDLE_MS;
         }

@@ -1,7 +1,7 @@
 // holdfast failover audit: compares PostgreSQL with what Kafka remembers, before the gate is opened
 // after a promotion or a restore.
 #include "fence/calls/failover.h"
-#include "admin/failover_memory.h"
+#include "admin/failover/recover.h"
 #include "admin/query_int.h"
 
 #include "base/clock.h"
@@ -13,6 +13,7 @@ struct audit {
     struct arena *arena; // of a batch
     struct fence *lane;  // if not NULL, compares on this connection
     bool dry_run, keep_closed;
+    bool recovers; // the gate is closed, so outcomes in Kafka are recorded
     struct text note;
     struct adopt_in who;
     struct audit_item items[BATCH];
@@ -29,10 +30,10 @@ static void report_difference(const struct audit *a, const struct audit_item *it
     struct json_builder *b = json_builder_new(a->arena);
     struct json_node *o = json_new_object(b);
     json_put_text(b, o, a->of_runs ? "run_id" : "operation_id", name);
-    if (a->of_runs) {
+    if (a->of_runs)
         json_put_text(b, o, "tenant_id", item->tenant_id);
+    if (!span_is_null(item->task_id))
         json_put_text(b, o, "task_id", item->task_id);
-    }
     json_put_text(b, o, "verdict", verdict);
     json_put_text(b, o, "status_in_kafka", item->status);
     if (!a->of_runs)
@@ -73,7 +74,10 @@ static bool compare(struct audit *a)
         if (span_eq_text(rows[i].verdict, "same") || span_eq_text(rows[i].verdict, "ahead"))
             continue;
         report_difference(a, item, rows[i].verdict);
-        if (span_eq_text(rows[i].verdict, "orphan")) {
+        bool orphan = span_eq_text(rows[i].verdict, "orphan");
+        if (orphan && a->recovers && item->settled) {
+            a->orphans++; // its run gets the outcome when it makes the call again
+        } else if (orphan) {
             orphans[n_orphans] = *item;
             if (orphans[n_orphans].attempt < 1) // settled there: there was one
                 orphans[n_orphans].attempt = 1;
@@ -106,7 +110,8 @@ static bool compare_all(struct audit *a, const struct memory_of_kafka *memory, b
                                                .status = r->status,
                                                .epoch = r->epoch,
                                                .revision = r->revision,
-                                               .attempt = r->attempt};
+                                               .attempt = r->attempt,
+                                               .settled = !span_is_null(r->ending)};
         if (a->n == BATCH && !compare(a))
             return false;
     }
@@ -187,19 +192,23 @@ struct admin_reply admin_failover_audit(struct admin *a, struct adopt_in who, bo
     if (admin_broker(a) == NULL || !admin_connect(a))
         return a->failure;
     struct memory_of_kafka memory CLEANUP(memory_of_kafka_free) = {0};
-    struct broker_error error = {.text = ""};
-    if (!memory_of_kafka_read(&memory, a->broker, a->cfg, 0, &error))
-        return admin_fail(a, OUTCOME_KAFKA_ERROR, "check kafka.bootstrap.servers: holdfast doctor",
-                          "Kafka: %s", error.text);
+    const struct json_value *status = recovery_status(a, false);
+    if (status == NULL || !recovery_read(a, status, true, &memory))
+        return a->failure;
     struct arena *batch CLEANUP(arena_drop) = arena_new();
     struct audit *audit = arena_alloc(a->arena, sizeof *audit);
     *audit = (struct audit){
         .admin = a, .arena = batch, .dry_run = dry_run, .keep_closed = keep_closed, .who = who};
     if (!dry_run && !admin_audit_begin(a, a->actor, "auditFailover", NULL))
         return a->failure;
+    struct span closed = value_text(status, "closed");
+    audit->recovers = !dry_run && !span_is_null(closed) && !span_eq_text(closed, "relay_unchecked");
+    struct lost_counts counts;
     bool open = false;
     bool done = compare_all(audit, &memory, true) && compare_all(audit, &memory, false) &&
-                list_pods(audit) && open_if_strict(audit, &open);
+                list_pods(audit) &&
+                (!audit->recovers || recovery_apply(a, &memory, false, &counts)) &&
+                open_if_strict(audit, &open);
     struct admin_reply reply = done ? totals(audit, &memory, open) : a->failure;
     text_free(&audit->note);
     return dry_run ? reply : admin_audit_end(a, reply);
@@ -209,7 +218,7 @@ bool admin_failover_differences(struct admin *a, int64_t since_ms, int64_t *ret)
 {
     struct memory_of_kafka memory CLEANUP(memory_of_kafka_free) = {0};
     struct broker_error error = {.text = ""};
-    if (!memory_of_kafka_read(&memory, a->broker, a->cfg, since_ms, &error)) {
+    if (!memory_of_kafka_read(&memory, a->broker, a->cfg, since_ms, INT64_MAX, &error)) {
         admin_fail(a, OUTCOME_KAFKA_ERROR, "holdfast doctor", "Kafka: %s", error.text);
         return false;
     }

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "admin/value.h"
 #include "base/memory.h"
 #include "broker/routes.h"
 #include "schemas/codec/json.h"
@@ -131,18 +132,103 @@ static void note_operation(struct memory_of_kafka *memory, const struct result_e
     r->digest = arena_dup(memory->arena, json_text(json_get(operation, "request_digest")));
 }
 
+static struct span header_of(const struct broker_record *record, const char *name, struct arena *arena)
+{
+    for (size_t i = 0; i < record->header_count; i++)
+        if (span_eq_text(record->headers[i].name, name))
+            return value_utf8(arena, record->headers[i].value);
+    return SPAN_NULL;
+}
+
+static void keep_first(struct memory_of_kafka *memory, struct span *field, struct span value)
+{
+    if (span_is_null(*field) && !span_is_null(value))
+        *field = arena_dup(memory->arena, value);
+}
+
+static void keep_ending(struct memory_of_kafka *memory, struct remembered *r, struct span ending,
+                        const struct json_value *result, struct arena *arena)
+{
+    r->ending = ending;
+    if (result != NULL)
+        r->result = arena_dup(memory->arena, json_write(result, arena));
+}
+
+static void note_recent_call(struct memory_of_kafka *memory, struct remembered *r, struct span task,
+                             int64_t attempts, int64_t at_ms)
+{
+    r->at_ms = r->recent && r->at_ms < at_ms ? r->at_ms : at_ms;
+    r->recent = true;
+    r->attempts = attempts > r->attempts && attempts <= INT32_MAX ? (int32_t)attempts : r->attempts;
+    keep_first(memory, &r->task_id, task);
+}
+
+static void note_recent_event(struct memory_of_kafka *memory, const struct result_event *e,
+                              struct arena *arena)
+{
+    char text[UUID_TEXT_SIZE];
+    struct remembered *r = remember(memory, span_of(uuid_format(e->run_id, text)));
+    struct span status = end_of(e->type);
+    const struct json_value *body;
+    struct json_error problem;
+    r->recent |= !span_starts_with(e->type, SPAN_LIT("submission."));
+    if (span_is_null(status) || !json_parse(e->body, NULL, arena, &body, &problem))
+        return;
+    if (span_starts_with(e->type, SPAN_LIT("run.")) && span_is_null(r->ending)) {
+        r->at_ms = e->at_us / 1000;
+        keep_ending(memory, r, span_eq_text(e->type, "run.continued") ? SPAN_LIT("continued") : status,
+                    json_get(body, span_eq_text(status, "succeeded") ? "output" : "failure"), arena);
+    }
+    const struct json_value *operation = json_get(body, "operation");
+    int64_t attempts = 0;
+    if (span_is_null(value_text(operation, "operation_id")) ||
+        !json_integer(json_get(operation, "attempts"), &attempts))
+        return;
+    r = remember(memory, value_text(operation, "operation_id"));
+    note_recent_call(memory, r, e->task_id, attempts, e->at_us / 1000);
+    if (span_is_null(r->ending) && !span_eq_text(status, "unknown")) {
+        keep_ending(memory, r, status, json_get(operation, "result"), arena);
+        keep_first(memory, &r->remote_id, value_text(operation, "remote_id"));
+    }
+}
+
+static void note_refusal(struct memory_of_kafka *memory, const struct result_event *e,
+                         struct arena *arena)
+{
+    const struct json_value *body;
+    struct json_error problem;
+    if (!json_parse(e->body, NULL, arena, &body, &problem))
+        return;
+    const struct json_value *failure = json_get(body, "failure");
+    struct span reason = value_text(failure, "reason");
+    if (!span_eq_text(reason, "task_active") && !span_eq_text(reason, "unsettled_operations"))
+        return;
+    struct refusal *r = arena_alloc(memory->arena, sizeof *r);
+    *r = (struct refusal){.tenant_id = arena_dup(memory->arena, e->tenant_id),
+                          .task_id = arena_dup(memory->arena, e->task_id),
+                          .source = arena_dup(memory->arena, value_text(failure, "source")),
+                          .next = memory->refusals};
+    memory->refusals = r;
+}
+
 static bool on_result(void *opaque, const struct broker_record *record)
 {
     struct memory_of_kafka *memory = opaque;
     struct arena *arena CLEANUP(arena_drop) = arena_new();
     struct result_event event;
     struct json_error problem;
-    if (!result_decode(record->value, arena, &event, &problem) || !event.has_run)
+    if (!result_decode(record->value, arena, &event, &problem))
+        return true;
+    if (span_eq_text(event.type, "submission.rejected") && event.at_us / 1000 >= memory->lost_ms)
+        note_refusal(memory, &event, arena);
+    if (!event.has_run)
         return true;
     memory->events++;
     note_run(memory, &event);
     if (event.type.n > 10 && memcmp(event.type.p, "operation.", 10) == 0)
         note_operation(memory, &event, arena);
+    if (event.at_us / 1000 >= memory->lost_ms)
+        note_recent_event(memory, &event, arena);
     return true;
 }
 
@@ -152,25 +238,33 @@ static bool on_intent(void *opaque, const struct broker_record *record)
     struct arena *arena CLEANUP(arena_drop) = arena_new();
     struct intent intent;
     struct json_error problem;
-    if (!intent_decode(record->value, arena, &intent, &problem))
+    if (!intent_decode(record->value, arena, &intent, &problem) ||
+        (intent.kind == INTENT_CLAIMED && intent.attempt == 0)) // a probe
         return true;
     struct remembered *r = remember(memory, intent.operation_id);
+    struct span claimed = header_of(record, INTENT_CLAIMED_HEADER, arena);
     if (intent.kind == INTENT_REGISTERED) {
-        r->tool = arena_dup(memory->arena, intent.tool_name);
-        r->digest = arena_dup(memory->arena, intent.request_digest);
+        intent.attempt = span_eq_text(claimed, INTENT_ACKNOWLEDGED);
     } else {
-        memory->claims++;
-        r->attempt = intent.attempt > r->attempt ? intent.attempt : r->attempt;
+        intent.tool_name = header_of(record, INTENT_TOOL_HEADER, arena);
+        intent.request_digest = header_of(record, INTENT_DIGEST_HEADER, arena);
     }
+    keep_first(memory, &r->tool, intent.tool_name);
+    keep_first(memory, &r->digest, intent.request_digest);
+    memory->claims += intent.attempt > 0;
+    r->attempt = intent.attempt > r->attempt ? intent.attempt : r->attempt;
+    if (record->timestamp_ms >= memory->lost_ms)
+        note_recent_call(memory, r, header_of(record, INTENT_TASK_HEADER, arena),
+                         !span_is_null(claimed), record->timestamp_ms);
     return true;
 }
 
 bool memory_of_kafka_read(struct memory_of_kafka *memory, struct broker *broker,
-                          const struct config *cfg, int64_t since_ms,
+                          const struct config *cfg, int64_t since_ms, int64_t lost_ms,
                           struct broker_error *ret_error)
 {
     char topic[300];
-    *memory = (struct memory_of_kafka){.arena = arena_new()};
+    *memory = (struct memory_of_kafka){.arena = arena_new(), .lost_ms = lost_ms};
     (void)snprintf(topic, sizeof topic, "%sintents", cfg->topics.prefix);
     if (broker_read_since(broker, topic, since_ms, READ_MS, on_intent, memory, ret_error) !=
         BROKER_OK)

@@ -729,6 +729,13 @@ static void check_kafka(struct doctor *d)
         return; // it has no admin API to ask
     }
     found(d, VERDICT_OK, "kafka.connect", NULL, "cluster %s", cluster);
+    struct span known = SPAN_NULL;
+    if (d->shards > 0)
+        known = value_text(admin_query(d->admin, &query_failover, NULL).value, "cluster");
+    if (known.n > 0 && !span_eq_text(known, cluster))
+        found(d, VERDICT_FAIL, "kafka.cluster",
+              "correct kafka.bootstrap.servers, or accept the move with holdfast failover kafka",
+              "the stored records came from cluster %s, so pods read none from this one", known.p);
     check_topics(d, broker);
 }
 

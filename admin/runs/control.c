@@ -31,7 +31,7 @@ static enum outcome retry(struct fence *lane, const struct message *m, struct sp
                           struct span followed_by, struct span decisions, struct arena *arena,
                           struct answer *ret)
 {
-    struct fence_retry_item item = fence_retry_item_of(m, uuid_v7());
+    struct fence_retry_item item = fence_retry_item_of(m, UUID_NIL);
     item.from = from;
     item.decisions.text = decisions;
     item.followed_by.is_null = !uuid_parse(followed_by, &item.followed_by.v);

@@ -49,6 +49,7 @@ const EVIDENCE = {
   step_ended: "The step ended",
   rollback: "Chosen by a rollback",
   lost_history: "May have been sent before a failover",
+  recovered: "Recovered from Kafka after a failover",
 };
 
 /** @param {Epoch} epoch */

@@ -117,6 +117,8 @@ static void remote_acted_once(struct failover *f, const char *when)
                       1, remote_executed(l->drill->remote, both[i]->operation));
 }
 
+static void audit(struct failover *f);
+
 // What goes on behind a closed gate, and what does not.
 static bool closed(struct failover *f, struct drill_pod **ret_pod)
 {
@@ -142,6 +144,8 @@ static bool closed(struct failover *f, struct drill_pod **ret_pod)
     act(l, s, "acquire while the gate is closed",
         act_acquire(l, f->bare.run, "eager/1", 60000), "gate_closed epoch 1");
     sql_session_close(s);
+    if (!f->strict) // no record is read before it
+        audit(f);
     *ret_pod = pod_start(l, (const char *const[]){NULL});
     if (*ret_pod == NULL || !submit_plain(l, "fresh", 1) ||
         !run_of(l, arena_printf(l->drill->arena, "%s0", fresh), run))
@@ -251,7 +255,8 @@ static bool open_again(struct failover *f)
     struct letter *l = f->l;
     if (!letter_command(l, COMMAND_rejoin_standby, 0) || !place_meets_server(l))
         return false;
-    audit(f);
+    if (f->strict)
+        audit(f);
     must(l, "an operator opens the gate", "ok", 30,
          "select outcome from gate_open('holdfast drill', 'audited', p_pods_ended => true)");
     must(l, "delayed runs", "2", 60,

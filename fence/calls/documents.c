@@ -1,5 +1,7 @@
 #include "fence/calls/documents.h"
 
+#include "fence/fence.h"
+
 static const struct db_param params[] = {DB_SCALAR(struct document_in, query)};
 static const struct db_column columns[] = {DB_COLUMN(struct document_row, document)};
 
@@ -27,3 +29,22 @@ const struct db_call query_schedule_inputs =
 const struct db_call run_schedule = DB_CALL("admin_run_schedule", params, columns, 0);
 const struct db_call record_intake = DB_CALL("intake_report", params, columns, 0);
 const struct db_call record_pod = DB_CALL("pod_report", params, columns, 0);
+const struct db_call query_intake = DB_CALL("intake_state", params, columns, DB_READ);
+const struct db_call query_moved = DB_CALL("moved_records", params, columns, DB_READ);
+const struct db_call accept_cluster = DB_CALL("accept_cluster", params, columns, DB_LONG);
+const struct db_call query_failover = DB_CALL("failover_status", params, columns, DB_READ);
+const struct db_call record_lost = DB_CALL("failover_record", params, columns, DB_LONG);
+const struct db_call apply_lost = DB_CALL("failover_apply", params, columns, DB_LONG);
+
+enum outcome fence_document(struct fence *f, const struct db_call *call, struct span query,
+                            struct arena *arena, const struct json_value **ret)
+{
+    const struct document_in in = {{query}};
+    struct document_row *rows = NULL;
+    struct json_error error;
+    size_t n = 0;
+    enum outcome o = fence_call(f, call, &in, NULL, arena, (void *)&rows, &n);
+    if (o == OUTCOME_OK && (n != 1 || !json_parse(rows->document.text, NULL, arena, ret, &error)))
+        return OUTCOME_DB_BUG;
+    return o;
+}

@@ -4,6 +4,7 @@
 #define HOLDFAST_FENCE_CALLS_DOCUMENTS_H
 
 #include "db/db.h"
+#include "schemas/codec/json.h"
 
 struct document_in {
     struct json_span query;
@@ -14,9 +15,16 @@ struct document_row {
 extern const struct db_call query_runs, query_operations, query_status, query_activity,
     query_run_details, query_lookup, query_actions, query_replays, record_action, record_pod;
 extern const struct db_call query_live, query_reply_rows, query_signal_payloads;
-extern const struct db_call record_intake;
+extern const struct db_call record_intake, query_intake, query_moved, accept_cluster;
+extern const struct db_call query_failover, record_lost, apply_lost;
 extern const struct db_call query_find_operations, query_disk_use, query_queues, query_outages;
 extern const struct db_call query_health;
 extern const struct db_call query_schedule_inputs, run_schedule;
+
+// Calls one of them, and sets *ret to the parsed document in `arena`. Otherwise as fence_call().
+struct fence;
+MUST_CHECK enum outcome fence_document(struct fence *f, const struct db_call *call,
+                                       struct span query, struct arena *arena,
+                                       const struct json_value **ret);
 
 #endif

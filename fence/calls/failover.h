@@ -42,6 +42,7 @@ struct audit_item {
     struct span operation_id, tool, digest, status, tenant_id, task_id;
     int64_t epoch, revision;
     int32_t attempt;
+    bool settled; // Kafka has its outcome
 };
 struct audit_row {
     int32_t item;

@@ -336,8 +336,9 @@ static enum turn start_by_history(struct relay_lane *lane, struct shard *s, stru
 {
     bool fresh = !m->found && m->position.last_batch == 0 && m->position.oldest_at.is_null;
     enum history history = compare(m, lane->arena);
+    bool recovered = !m->position.gate_closed_for.is_null && m->position.gate_closed_for.v < 0;
     bool closes =
-        (history == HISTORY_AHEAD || history == HISTORY_BEYOND) &&
+        ((history == HISTORY_AHEAD && !recovered) || history == HISTORY_BEYOND) &&
         (m->position.gate_closed_for.is_null || m->position.gate_closed_for.v != m->identity.batch);
     enum turn turn = closes ? TURN_WORKED : tell_checked(lane, s, m, DB_INT_NULL);
     // Claims need not wait for it; and of a later history nothing is touched.

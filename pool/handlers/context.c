@@ -2,6 +2,7 @@
 #include "base/clock.h"
 #include "pool/handlers/exec_int.h"
 #include "pool/handlers/signals_int.h"
+#include "pool/ingest/replay_int.h"
 #include "schemas/codec/rfc3339.h"
 
 static void put_json(struct json_builder *b, struct json_node *o, const char *key, struct span json,
@@ -46,6 +47,9 @@ void context_write(const struct session *s, struct text *t)
     put_run(b, c, "first_run_id", s->first_run_id);
     if (!s->prev_run_id.is_null)
         put_run(b, c, "prev_run_id", s->prev_run_id.v);
+    const struct pool *p = s->pool;
+    if (p != NULL && s->config != NULL && s->config->kind == HANDLER_WORKER)
+        json_put_text(b, c, "seed", replay_seed(p->replay, s->run_id, arena));
     json_put_integer(b, c, "epoch", s->epoch);
     json_put_integer(b, c, "revision", s->revision);
     json_put_integer(b, c, "attempt", s->attempt);

@@ -14,6 +14,7 @@
 #include "pool/ingest/progress_int.h"
 #include "pool/ingest/record_int.h"
 #include "pool/ingest/registry.h"
+#include "pool/ingest/replay_int.h"
 #include "pool/pool_int.h"
 #include "schemas/messages/source.h"
 
@@ -41,6 +42,7 @@ struct ingest {
     struct registry *registry;
     struct held held;
     char cluster[CLUSTER_ID_SIZE];
+    uint64_t generation; /* of the consumer; see replay_int.h */
     enum intake intake;
     int64_t letters_us; /* when refused letters are offered again */
 };
@@ -139,7 +141,8 @@ static void pass_on(struct ingest *in, struct task_record *r, const struct rejec
         dead_hold_back(p->dead, in->consumer); /* at once: the next may be as large */
         return;
     }
-    r->run_id = uuid_v7();
+    r->run_id = reject == NULL ? replay_run_id(p->replay, r) : uuid_v7();
+    r->generation = in->generation;
     /* there is room, but for one that slipped through a pause */
     if (!queue_force_push(p->records, r))
         record_free(r);
@@ -271,6 +274,29 @@ static void revoked(void *opaque, const char *topic, int32_t partition, bool los
     held_drop(&in->held, topic, partition);
 }
 
+static int64_t start_offset(void *opaque, const char *topic, int32_t partition)
+{
+    const struct pool *p = ((struct ingest *)opaque)->pool;
+    return replay_start(p->replay, topic, partition,
+                        config_first_source(p->cfg, span_of(topic)) != NULL);
+}
+
+/* False after five seconds, so that the cluster is looked up again. A pod that waits for an operator
+ * is ready, as it is behind a closed gate. */
+static bool await_generation(struct ingest *in)
+{
+    struct pool *p = in->pool;
+    int64_t deadline_us = clock_deadline_us(5 * CLOCK_SECOND);
+    while ((in->generation = replay_begin(p->replay, in->cluster)) == 0) {
+        if (atomic_load(&p->stopping) || clock_mono_us() > deadline_us)
+            return false;
+        atomic_store(&p->ingest_ready, true);
+        broker_producer_poll(p->producer, 0);
+        pool_sleep_until(p, pool_wakes(p), clock_deadline_us(POLL_MS * CLOCK_MS));
+    }
+    return true;
+}
+
 static bool open_consumer(struct ingest *in)
 {
     struct pool *p = in->pool;
@@ -282,7 +308,7 @@ static bool open_consumer(struct ingest *in)
         .topic_count = ingest_topics(p->cfg, topics, arena),
         .monitored = true,
         .sampler = progress_sampler(p->progress),
-        .callbacks = {.opaque = in, .assigned = assigned, .revoked = revoked},
+        .callbacks = {.opaque = in, .assigned = assigned, .revoked = revoked, .start = start_offset},
     };
     struct broker_error error;
     while (!atomic_load(&p->stopping) && !peers_allow_reading(p->peers))
@@ -290,6 +316,8 @@ static bool open_consumer(struct ingest *in)
     while (!atomic_load(&p->stopping)) {
         enum broker_result result =
             broker_cluster_id(p->broker, 1000, in->cluster, sizeof(in->cluster), &error);
+        if (result == BROKER_OK && !await_generation(in))
+            continue;
         if (result == BROKER_OK)
             result = broker_consumer_open(p->broker, &options, &in->consumer, &error);
         if (result == BROKER_OK) {
@@ -297,6 +325,7 @@ static bool open_consumer(struct ingest *in)
             atomic_store(&p->ingest_ready, true);
             return true;
         }
+        atomic_store(&p->ingest_ready, false);
         log_event(LOG_WARN, "ingest.waits_for_kafka",
                   LOG_TEXT("result", broker_result_word(result)), LOG_TEXT("detail", error.text));
         pool_sleep_until(p, pool_wakes(p), clock_deadline_us(CLOCK_SECOND));
@@ -364,7 +393,8 @@ void *ingest_run(void *pool)
     struct pool *p = in.pool;
     in.registry = registry_new(p->cfg);
     while (!atomic_load(&p->stopping) && open_consumer(&in)) {
-        while (!atomic_load(&p->stopping) && !broker_consumer_failed(in.consumer)) {
+        while (!atomic_load(&p->stopping) && !broker_consumer_failed(in.consumer) &&
+               replay_generation(p->replay) == in.generation) {
             STOP_POINT("ingest.before_poll");
             await_room(&in);
             set_intake(&in);
@@ -375,7 +405,8 @@ void *ingest_run(void *pool)
         held_drop(&in.held, NULL, 0);
         if (atomic_load(&p->stopping))
             break;
-        log_event(LOG_ERROR, "ingest.consumer_failed");
+        if (broker_consumer_failed(in.consumer))
+            log_event(LOG_ERROR, "ingest.consumer_failed");
         broker_consumer_close(in.consumer);
         in.consumer = NULL;
     }

@@ -11,6 +11,7 @@
 #include "broker/sampler.h"
 #include "fence/calls/documents.h"
 #include "pool/ingest/ingest.h"
+#include "pool/ingest/replay_int.h"
 
 #define LOOK_US (500 * CLOCK_MS)
 /* A sample waits this long for its records to be stored. Reported earlier, it would count only at
@@ -22,7 +23,7 @@ struct progress {
     struct pool *pool;
     struct arena *arena;
     const char *topics[INGEST_TOPICS_MAX];
-    struct span routes[INGEST_TOPICS_MAX]; /* JSON arrays */
+    struct span routes[INGEST_TOPICS_MAX]; /* JSON arrays, or null */
     size_t topic_count;
     struct broker_sampler *sampler;
     int64_t started_us, reported_us, sample_us;
@@ -69,9 +70,8 @@ struct progress *progress_new(struct pool *pool)
     size_t n = ingest_topics(pool->cfg, progress->topics, progress->arena);
     for (size_t i = 0; i < n && pool->cfg->ingest.enabled; i++) {
         struct span routes = routes_of(pool->cfg, progress->topics[i], progress->arena);
-        if (span_is_null(routes))
-            continue;
-        metric_add(METRIC_TIMEOUTS_FORCED, LABELS(progress->topics[i]), 0);
+        if (!span_is_null(routes))
+            metric_add(METRIC_TIMEOUTS_FORCED, LABELS(progress->topics[i]), 0);
         progress->routes[progress->topic_count] = routes;
         progress->topics[progress->topic_count++] = progress->topics[i];
     }
@@ -114,6 +114,8 @@ static struct json_node *describe_topics(const struct progress *progress,
 {
     struct json_node *topics = json_new_array(b);
     for (size_t i = 0; i < progress->topic_count; i++) {
+        if (span_is_null(progress->routes[i]))
+            continue;
         struct json_node *topic = json_new_object(b);
         struct json_node *partitions = json_new_array(b);
         json_put_text(b, topic, "topic", span_of(progress->topics[i]));
@@ -132,12 +134,29 @@ static struct json_node *describe_topics(const struct progress *progress,
     return topics;
 }
 
-static void log_forced(struct span reply, struct arena *arena)
+static struct json_node *describe_positions(const struct progress *progress,
+                                            const struct broker_topic_ends *sample,
+                                            struct json_builder *b)
 {
-    const struct json_value *document = NULL;
-    struct json_error error;
-    if (!json_parse(reply, NULL, arena, &document, &error))
-        return;
+    struct json_node *positions = json_new_array(b);
+    for (size_t i = 0; i < progress->topic_count; i++) {
+        for (size_t p = 0; p < sample[i].end_count; p++) {
+            const struct broker_end *end = &sample[i].ends[p];
+            if (!end->own || end->end < 0)
+                continue;
+            struct json_node *item = json_new_object(b);
+            json_put_text(b, item, "topic", span_of(progress->topics[i]));
+            json_put_integer(b, item, "partition", end->partition);
+            json_put_integer(b, item, "end", end->end);
+            json_put_integer(b, item, "position", end->position);
+            json_push(b, positions, item);
+        }
+    }
+    return positions;
+}
+
+static void log_forced(const struct json_value *document, struct arena *arena)
+{
     for (struct json_iter it = json_iter(json_get(document, "forced")); json_next(&it);) {
         const char *topic = arena_dup_text(arena, json_text(json_get(it.value, "topic")));
         metric_add(METRIC_TIMEOUTS_FORCED, LABELS(topic), 1);
@@ -158,15 +177,21 @@ void progress_report(struct progress *progress, struct fence *fence)
     int64_t now_us = clock_mono_us();
     bool is_new = sample_us != progress->sample_us &&
                   (now_us - sample_us >= SETTLE_US || is_caught_up(sample, progress->topic_count));
+    bool stopped = p->cfg->ingest.enabled && replay_generation(p->replay) == 0;
+    int64_t quiet_us = stopped ? LOOK_US : QUIET_US;
     if (!fence_is_connected(fence) ||
-        (!is_new && progress->reported_us != 0 && now_us - progress->reported_us < QUIET_US))
+        (!is_new && progress->reported_us != 0 && now_us - progress->reported_us < quiet_us))
         return;
     progress->reported_us = now_us;
 
     struct json_builder *b = json_builder_new(arena);
     struct json_node *report = json_new_object(b);
-    if (p->cfg->ingest.enabled)
-        json_put_node(b, report, "topics", describe_topics(progress, is_new ? sample : NULL, b));
+    if (p->cfg->ingest.enabled) {
+        bool current = replay_describe(p->replay, sample_us, b, report) && is_new;
+        json_put_node(b, report, "topics", describe_topics(progress, current ? sample : NULL, b));
+        if (current)
+            json_put_node(b, report, "positions", describe_positions(progress, sample, b));
+    }
     if (is_new) {
         progress->sample_us = sample_us;
         json_put_integer(b, report, "at_ms",
@@ -174,12 +199,11 @@ void progress_report(struct progress *progress, struct fence *fence)
     }
     json_put_integer(b, report, "uptime_ms", (now_us - progress->started_us) / CLOCK_MS);
     json_put_integer(b, report, "max_delay_ms", p->cfg->ingest.max_timeout_delay_ms);
-    const struct document_in in = {{json_build(b, report)}};
-    struct document_row *rows = NULL;
-    size_t n = 0;
-    enum outcome o = fence_call(fence, &record_intake, &in, NULL, arena, (void *)&rows, &n);
-    if (o == OUTCOME_OK && n == 1)
-        log_forced(rows->document.text, arena);
+    const struct json_value *reply = NULL;
+    enum outcome o = fence_document(fence, &record_intake, json_build(b, report), arena, &reply);
+    replay_update(p->replay, json_get(reply, "state"), now_us);
+    if (o == OUTCOME_OK)
+        log_forced(reply, arena);
     else if (!progress->failing && fence_is_connected(fence))
         log_event(LOG_WARN, "ingest.report_failed", LOG_OUTCOME(o),
                   LOG_TEXT("detail", fence_error(fence)));

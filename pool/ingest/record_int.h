@@ -28,6 +28,8 @@ struct task_record {
     struct span reject; /* {"reason","place","detail"}: to be recorded as invalid; NULL: valid */
     enum dead_reason dead_reason; /* of `reject`, or of the letter */
     struct span dead_detail;
+    uint64_t generation;        /* see replay_int.h */
+    bool moved;                 /* it was stored from an earlier Kafka cluster */
     bool keeps_order;           /* see note_order() */
     bool was_aside;             /* see struct submit */
     struct fence_letter letter; /* of a control out of the database: what acknowledges it there */

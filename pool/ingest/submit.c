@@ -15,6 +15,7 @@
 #include "pool/ingest/lease_int.h"
 #include "pool/ingest/peers_int.h"
 #include "pool/ingest/record_int.h"
+#include "pool/ingest/replay_int.h"
 #include "pool/ingest/upload_int.h"
 #include "pool/pool_int.h"
 #include "pool/run/followups_int.h"
@@ -39,6 +40,7 @@ struct submit {
     struct fence_limits limits; /* of a round, and so of a statement */
     enum outcome told;          /* why it waits, as logged; OK: it does not */
     int64_t order_warning_us;   /* no record.order_not_kept before this time */
+    uint64_t connection;        /* the fence_generation() on which intake_state() was read */
     bool given_up; /* the pod ends, and a record was left for another: no later one overtakes it */
 };
 
@@ -74,6 +76,49 @@ static void note_answer(struct submit *s)
     s->told = OUTCOME_OK;
     if (atomic_exchange(&s->pool->submit_away, false))
         log_event(LOG_INFO, "submit.database_is_back");
+}
+
+/* A new connection may lead to a server that has lost earlier records. */
+static enum outcome check_history(struct submit *s)
+{
+    if (fence_is_connected(s->fence) && s->connection == fence_generation(s->fence))
+        return OUTCOME_OK;
+    enum outcome o = fence_connect(s->fence, 0);
+    if (o == OUTCOME_OK)
+        o = replay_refresh(s->pool->replay, s->fence);
+    if (o == OUTCOME_OK)
+        s->connection = fence_generation(s->fence);
+    return o;
+}
+
+/* Frees the records that would overtake lost ones; they come again. Returns how many remain. */
+static size_t drop_outdated(struct submit *s, struct task_record **records, size_t n)
+{
+    enum outcome o;
+    while (n > 0 && !s->given_up && (o = check_history(s)) != OUTCOME_OK)
+        (void)wait_for_database(s, o);
+    uint64_t generation = replay_generation(s->pool->replay);
+    size_t left = 0;
+    for (size_t i = 0; i < n; i++) {
+        if (records[i]->generation == generation)
+            records[left++] = records[i];
+        else
+            record_free(records[i]);
+    }
+    if (left < n)
+        note_answer(s);
+    return left;
+}
+
+static void mark_moved(struct submit *s, size_t n)
+{
+    enum outcome o;
+    bool waited = false;
+    while (!s->given_up &&
+           (o = replay_mark_moved(s->pool->replay, s->fence, s->pending, n)) != OUTCOME_OK)
+        waited = wait_for_database(s, o);
+    if (waited)
+        note_answer(s);
 }
 
 /* ---- what only this pod can check: the handler's name and a plan's graph ---- */
@@ -495,7 +540,7 @@ static void offer_all(struct submit *s, const struct verb *verb, struct task_rec
 {
     int bugs = 0;
     n = put_back_followers(s, records, n);
-    while (n > 0) {
+    while ((n = drop_outdated(s, records, n)) > 0) {
         if (s->given_up) {
             for (size_t i = 0; i < n; i++)
                 record_free(records[i]); /* not done: they come again */
@@ -585,8 +630,9 @@ static void submit_round(struct submit *s, size_t n)
     size_t counts[COUNT_OF(verbs)] = {0};
     for (size_t v = 0; v < COUNT_OF(verbs); v++)
         records[v] = arena_array(s->round, n, sizeof(struct task_record *));
+    mark_moved(s, n);
     for (size_t i = 0; i < n; i++) {
-        if (!s->given_up && load_upload(s, s->pending[i])) {
+        if (!s->given_up && (s->pending[i]->moved || load_upload(s, s->pending[i]))) {
             record_done(s->pending[i]);
             continue;
         }
@@ -661,6 +707,8 @@ static void first_contact(struct submit *s)
             o = names_register(s->pool->names, s->fence);
         if (o == OUTCOME_OK)
             o = names_refresh(s->pool->names, s->fence, 0);
+        if (o == OUTCOME_OK)
+            o = check_history(s);
         if (o == OUTCOME_OK || !wait_for_database(s, o))
             break;
         pool_sleep_until(s->pool, pool_wakes(s->pool), clock_deadline_us(CLOCK_SECOND));

@@ -13,6 +13,7 @@
 #include "fence/calls/presence.h"
 #include "fence/poll_filter.h"
 #include "fence/prefilter.h"
+#include "pool/ingest/replay_int.h"
 #include "pool/builds_int.h"
 #include "pool/handlers/handler_int.h"
 #include "pool/pool_int.h"
@@ -417,6 +418,8 @@ static void register_names(struct pool *p, struct fence *f)
 {
     while (!atomic_load(&p->stopping)) {
         enum outcome o = names_register(p->names, f);
+        if (o == OUTCOME_OK)
+            o = replay_refresh(p->replay, f); /* for replay_seed() */
         if (o == OUTCOME_OK) {
             atomic_store(&p->registering, false);
             return;

@@ -2,6 +2,7 @@
 
 #include "base/log.h"
 #include "base/metric.h"
+#include "schemas/messages/run_id.h"
 
 enum { WARN_BYTES = 24 << 20 }; // leaves room for four of the largest values
 
@@ -25,7 +26,8 @@ void continuation_decide(const struct session *s, struct decision *d, struct spa
     struct span checkpoint = span_is_null(d->checkpoint.text) ? s->checkpoint : d->checkpoint.text;
     d->word = "continue_as_new";
     d->finish = SPAN_LIT("succeeded");
-    d->successor = (struct fence_successor){uuid_v7(), input, state_only(checkpoint, arena)};
+    d->successor = (struct fence_successor){run_id_of_successor(s->run_id), input,
+                                            state_only(checkpoint, arena)};
 }
 
 void continuation_note_size(const struct session *s, struct decision *d)

@@ -24,7 +24,7 @@ SHOWN = (
        without("cancel_operations", "      AND (o.status = 'prepared' OR (o.status = 'unknown' AND o.attempts = o.attempts_not_sent));",
                "      AND o.status IN ('prepared', 'dispatching', 'unknown');")),
     of("H_restore", "gate", "a restored database goes on as if nothing had happened since",
-       (("outbox/relay/relay_start.c", "(history == HISTORY_AHEAD || history == HISTORY_BEYOND) &&", "(history == HISTORY_BEYOND) &&"),)),
+       (("outbox/relay/relay_start.c", "(history == HISTORY_AHEAD && !recovered)", "(history == HISTORY_AHEAD && recovered)"),)),
     of("H_old_primary_returns", "gate", "an old primary that nobody fenced sends what the promoted server has sent",
        (("outbox/relay/relay_start.c", "i->timeline > p->timeline ? HISTORY_BEYOND : HISTORY_OTHER;", "HISTORY_OTHER;"),)),
     of("I_group_reset", "request key", "a record that comes again is judged anew", ANSWERED),

@@ -40,8 +40,8 @@ export async function gatePage() {
   ];
   const steps = [
     "Make sure that the old primary cannot accept writes.",
-    ["Run ", code("holdfast failover audit"), " to find writes that the database has lost."],
-    "Open the gate, then resolve any unknown operations.",
+    ["Run ", code("holdfast failover recover"), ", which recovers lost writes from Kafka and opens the gate."],
+    "Resolve any unknown operations.",
   ];
   return {
     title: "Failover gate",

@@ -45,7 +45,7 @@ def test_async_promotion_with_a_frozen_primary(site):
 
 
 @pytest.mark.full
-def test_a_fork_needs_an_operator(site):
+def test_lost_writes_are_recovered_without_an_operator(site):
     pair = site.enter_context(Pair())
     site.install(pair.dsn, "async", SHORT_CLAIMS)
     pod = site.pod("p1")
@@ -54,18 +54,15 @@ def test_a_fork_needs_an_operator(site):
     site.drain()
     pair.fence()
     pair.promote()
-    pod.await_events("failover.needs_operator", 120)
-    assert "the automatic audit found 2 difference(s)" in site.command("gate", "status", code=1)
 
     def ready_but_closed():
         with urllib.request.urlopen(f"http://{pod.admin_address()}/readyz?verbose", timeout=30) as response:
             return b"the gate is closed" in response.read()
 
     wait_until(ready_but_closed, 60, "/readyz is 200 and mentions the gate")
-    assert "task t1" in site.command("failover", "audit", code=1)
-    site.command("gate", "open", "--reason", "audit checked")
     site.submit()
-    site.wait("SELECT count(*) FROM holdfast.agent_runs WHERE task_id = 't2' AND status = 'succeeded'")
+    assert pod.await_events("failover.recovered", 120)[0]["finished_runs"] == 1
+    site.assert_exactly_once()
 
 
 @pytest.mark.full

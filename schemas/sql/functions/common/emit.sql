@@ -34,6 +34,7 @@ BEGIN
            v_timeline, t, coalesce(e.body, '{}'), d.traceparent, d.tracestate
     FROM unnest(p_events) WITH ORDINALITY e
     LEFT JOIN LATERAL (SELECT x.traceparent, x.tracestate FROM @schema@.run_data x WHERE x.run_id = e.run_id OFFSET 0) d ON true
+    WHERE CASE WHEN e.epoch >= @schema@.failover_epochs() THEN NOT @schema@.was_published(e.run_id, e.type, e.body) ELSE true END
     ORDER BY e.ordinality;
 END $$;
 

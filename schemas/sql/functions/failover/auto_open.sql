@@ -93,12 +93,12 @@ BEGIN
         state := 'stale';
     ELSIF p_differences > 0 THEN
         state := 'closed';
-        detail := format('the automatic audit found %s difference(s) from Kafka; run holdfast failover audit', p_differences);
+        detail := format('the automatic audit found %s difference(s) from Kafka; run holdfast failover recover', p_differences);
         PERFORM @iface@.gate_close(p_pod, detail);
     ELSE
         SELECT CASE g.outcome WHEN 'ok' THEN 'opened' ELSE 'wait' END,
                CASE g.outcome WHEN 'ok' THEN format('%s operation(s) marked as possibly sent', g.operations_doubted) ELSE g.reason END
-          INTO state, detail FROM @iface@.gate_open(p_pod, 'failover.auto_open: the audit found no difference') g;
+          INTO state, detail FROM @iface@.gate_open(p_pod, 'failover.auto_open: the database agrees with Kafka') g;
     END IF;
     RETURN NEXT;
 END

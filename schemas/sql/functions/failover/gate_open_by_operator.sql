@@ -9,7 +9,8 @@
 --     valid, and whoever holds a lease of either history has lost it;
 --   - every operation that is not settled may have been sent once more in the lost history: one more attempt that nobody
 --     remembers, with evidence lost_history, and what was prepared becomes unknown (doubt_operations). A claim that is going
---     on may still record its success.
+--     on may still record its success. Children and rollbacks are exempt, because they are never sent. So are calls that are sent
+--     only once Kafka has their claim, if a recovery has recorded all claims.
 -- Claims of the lost history are known by nobody here and may send until control.lost_claims_until: what they send for an
 -- effect that this history registers anew would be a second one. So until then the gate stays closed (not_allowed, with the
 -- time), unless p_pods_ended states that no pod of that history runs any more. p_restored closes the gate for that time.
@@ -35,6 +36,7 @@ DECLARE
     v_system   bigint;
     v_timeline bigint := @schema@.server_timeline();
     v_lossy    boolean;
+    v_history  text;
     v_reason   text;
     v_raised   integer := 0;
     v_doubted  integer := 0;
@@ -55,6 +57,7 @@ BEGIN
     PERFORM @schema@.note_foreign(clock_timestamp());
     SELECT * INTO STRICT c FROM @schema@.control;
     SELECT s.system_identifier INTO v_system FROM pg_control_system() s;
+    v_history := @schema@.current_history();
     v_lossy := NOT coalesce(p_nothing_lost, false) AND @schema@.history_in_doubt();
     IF v_lossy AND NOT coalesce(p_pods_ended, false) AND c.lost_claims_until > clock_timestamp() THEN
         RETURN QUERY SELECT 'not_allowed', 'claims that were lost in the failover may still send calls until '
@@ -74,6 +77,7 @@ BEGIN
         RETURN QUERY SELECT 'not_allowed', v_reason, 0, 0;
         RETURN;
     END IF;
+    UPDATE @schema@.recovery v SET history = v_history WHERE v.history <> v_history;
     IF v_lossy THEN
         SELECT g.raised, g.doubted INTO v_raised, v_doubted FROM @schema@.gate_settle() g;
     END IF;
@@ -112,7 +116,13 @@ BEGIN
     GET DIAGNOSTICS raised = ROW_COUNT;
 
     SELECT array_agg(o.operation_id ORDER BY o.operation_id) INTO v_ids
-      FROM @schema@.tool_operations o WHERE o.status IN ('prepared', 'dispatching', 'unknown');
+      FROM @schema@.tool_operations o WHERE o.status IN ('prepared', 'dispatching', 'unknown')
+       AND o.tool_name NOT IN ('holdfast.task', 'holdfast.rollback')
+       AND NOT EXISTS (SELECT FROM @schema@.operation_evidence e -- this recovery has counted its lost attempt
+                        WHERE e.operation_id = o.operation_id AND e.kind = 'recovered' AND e.detail ? 'status_in_kafka'
+                          AND e.at > (SELECT coalesce(max(g.at), '-infinity') FROM @schema@.gate_log g WHERE g.act = 'open') OFFSET 0)
+       AND (o.capability = 'none' AND (SELECT c.failover_mode = 'async' AND v.claims_history = v.history
+                                         FROM @schema@.control c, @schema@.recovery v)) IS NOT TRUE;
     PERFORM @schema@.doubt_operations(t, v_ids);
     doubted := coalesce(cardinality(v_ids), 0);
 END $$;

@@ -39,7 +39,8 @@ BEGIN
     ELSIF NOT @schema@.lock_waiting(t, v_members) THEN
         RETURN t + interval '50 milliseconds';
     END IF;
-    v_batch := @schema@.new_run_id();
+    v_members := coalesce(@schema@.lost_batch(v_members), v_members);
+    v_batch := @schema@.batch_run_id(v_members);
     INSERT INTO @schema@.flow_runs (run_id, position, at, key, batch_size, state, tenant_id, handler)
     VALUES (v_batch, p_first.position, t, p_first.key, cardinality(v_members), 'forming', p_first.tenant_id, p_first.handler);
     UPDATE @schema@.flow_runs f SET state = 'merged', merged_into = v_batch, item = array_position(v_members, f.run_id) - 1, at = t
@@ -96,7 +97,7 @@ BEGIN
             UPDATE @schema@.flow_runs m SET state = 'new', merged_into = NULL, item = NULL, inherited = false WHERE m.run_id = f.run_id;
             RETURN true;
         END IF;
-        v_batch := @schema@.new_run_id();
+        v_batch := @schema@.derived_run_id(v_batch, f.run_id::text);
         SELECT r.outcome, r.warning INTO x FROM @iface@.retry(ARRAY[f.tenant_id], ARRAY[v_task], ARRAY['b:' || v_batch], '{false}', '{batch}', '{batch}',
             ARRAY['run ' || f.run_id], '{NULL}', ARRAY[v_batch], '{false}', '{false}', '{NULL}', '{NULL}', '{NULL}',
             p_allow_after_hook => '{true}', -- the member's retry was checked

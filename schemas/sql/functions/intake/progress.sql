@@ -118,8 +118,10 @@ END $$;
 --     partitions      those assigned to the pod: {partition, end, position}. Every record below position is stored.
 --   at_ms         database time, in Unix milliseconds, before the ends and counts were requested
 --   uptime_ms, max_delay_ms   of the pod, and its ingest.max_timeout_delay_ms
+--   cluster, history, positions   what the pod reads, and [{topic, partition, end, position}] of all its topics
 -- A topic that a newer pod lacks, and that no pod has declared for 30 s of its uptime, belongs to a removed source.
 -- Returns {forced: [{run_id, topic}]}: up to 1,000 timeouts that fired while their topic was behind, each once.
+-- With `history`, it also has {state}: that of intake_state().
 -- Errors: 25001, 55P03. Locks: reports (advisory), intake_topics, forced_timeouts (SKIP LOCKED).
 CREATE OR REPLACE FUNCTION @iface@.intake_report(p_query jsonb)
 RETURNS TABLE (document jsonb)
@@ -132,11 +134,19 @@ DECLARE
     t         timestamptz := clock_timestamp();
     v_started timestamptz := t - (p_query ->> 'uptime_ms')::bigint * interval '1 ms';
     v_at      timestamptz := to_timestamp((p_query ->> 'at_ms')::numeric / 1000);
+    v_state   jsonb;
+    v_current boolean := true;
 BEGIN
     PERFORM @schema@.read_committed('intake_report');
     PERFORM set_config('synchronous_commit', 'off', true); -- a lost report only holds timeouts until the next one
     IF p_query ? 'topics' THEN
         PERFORM pg_advisory_xact_lock(hashtextextended('holdfast intake @schema@', 0));
+    END IF;
+    IF p_query ? 'history' THEN
+        v_state := (SELECT s.document FROM @iface@.intake_state('{}') s);
+        v_current := @schema@.report_positions(t, p_query, v_state);
+    END IF;
+    IF p_query ? 'topics' AND v_current THEN
         PERFORM @schema@.report_topic(t, u.item, CASE WHEN v_at > t THEN t ELSE v_at END, v_started, (p_query ->> 'max_delay_ms')::bigint)
         FROM jsonb_array_elements(p_query -> 'topics') AS u(item);
         UPDATE @schema@.intake_topics k SET waived_until = 'infinity', routes = '{}'
@@ -147,7 +157,7 @@ BEGIN
                    WHERE f.ctid = ANY (ARRAY(SELECT x.ctid FROM @schema@.forced_timeouts x WHERE NOT x.reported
                                              LIMIT 1000 FOR NO KEY UPDATE SKIP LOCKED))
                    RETURNING f.run_id, f.topic)
-    SELECT jsonb_build_object('forced', coalesce(jsonb_agg(to_jsonb(k)), '[]')) FROM taken k;
+    SELECT jsonb_strip_nulls(jsonb_build_object('forced', coalesce(jsonb_agg(to_jsonb(k)), '[]'), 'state', v_state)) FROM taken k;
 END $$;
 
 -- waive_topics: stops waiting for topics that have been behind for too long, or that a pod of an earlier release may be reading.
@@ -164,7 +174,7 @@ BEGIN
              FOR NO KEY UPDATE SKIP LOCKED
     LOOP
         v_delay := t - greatest(k.checked_at, k.read_until + @schema@.intake_grace());
-        IF v_delay BETWEEN '0' AND '90 s' THEN -- sweep.interval_ms is at most a minute
+        IF v_delay BETWEEN '0' AND '90 s' AND NOT @schema@.history_in_doubt() THEN -- sweep.interval_ms is at most a minute
             k.behind_ms := k.behind_ms + extract(epoch FROM v_delay) * 1000;
         END IF;
         v_delay := k.max_delay_ms * interval '1 ms';

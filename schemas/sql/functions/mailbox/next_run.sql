@@ -85,11 +85,8 @@ BEGIN
         IF s.seq IS NULL THEN
             RETURN;
         END IF;
-        o_run := CASE WHEN s.seq = p_seq THEN p_run_id
-                      WHEN NOT s.start_input ? '$sealed' THEN @schema@.new_run_id()
-                      ELSE (SELECT u.id FROM CAST(s.start ->> 'run_id' AS uuid) AS u(id)
-                            WHERE NOT EXISTS (SELECT FROM @schema@.agent_runs x WHERE x.run_id = u.id)
-                              AND NOT @schema@.was_purged(u.id)) END;
+        o_run := @schema@.starter_run_id(s, r.run_id);
+        o_run := CASE WHEN s.seq = p_seq THEN p_run_id WHEN NOT s.start_input ? '$sealed' OR o_run::text = s.start ->> 'run_id' THEN o_run END;
         PERFORM FROM @schema@.agent_tasks k WHERE k.tenant_id = r.tenant_id AND k.task_id = r.task_id FOR NO KEY UPDATE SKIP LOCKED;
         EXIT WHEN NOT FOUND OR o_run IS NULL;
         IF @schema@.submit_starter(s, o_run, CASE WHEN s.seq = p_seq THEN p_input ELSE s.start_input END) THEN

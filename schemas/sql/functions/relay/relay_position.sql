@@ -5,7 +5,7 @@
 -- and how far its WAL is flushed now, and the oldest row that waits (NULL: none), from whose time on a recovery reads
 -- the result topic; when this server started, and whether the shard was compared since (relay_checked). held_back: how
 -- many of its first 100,000 rows are older than p_max_age_ms (NULL: none are counted). doubted: what relay_doubt() kept.
--- gate_closed_for: what relay_checked() kept.
+-- gate_closed_for: what relay_checked() kept; -1 if lost writes were recovered since the server started.
 -- Informs only. One row.
 -- Errors: 22023 for a shard out of range, 25001. Locks: none. Tables: control, relay_positions, outbox_events.
 DROP FUNCTION IF EXISTS @iface@.relay_position(integer);
@@ -40,7 +40,7 @@ BEGIN
     SELECT coalesce(p.last_batch, 0), (SELECT s.system_identifier::text FROM pg_control_system() s),
            @schema@.server_timeline(), pg_current_wal_flush_lsn()::text, o.at, o.seq, v_start,
            coalesce(p.checked_start = v_start, false), v_held, coalesce(p.doubted, false),
-           p.gate_closed_for
+           coalesce((SELECT -1 FROM @schema@.recovery v WHERE v.the_one AND v.recovered_start = v_start), p.gate_closed_for)
       FROM (SELECT) one
       LEFT JOIN (SELECT e.at, e.seq FROM @schema@.outbox_events e
                   WHERE e.shard = p_shard ORDER BY e.seq LIMIT 1) o ON true

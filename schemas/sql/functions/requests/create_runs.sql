@@ -65,6 +65,10 @@ BEGIN
     INSERT INTO @schema@.worker_leases (run_id, owner, epoch, expires_at, updated_at)
     SELECT p_run_ids[n], CASE WHEN leased THEN p_owner END, leased::integer, CASE WHEN leased THEN p_until ELSE 'epoch' END, p_t
     FROM (SELECT n, p_attempts[n] IS NOT NULL AS leased FROM unnest(v_items) n) i;
+    IF v_leased < cardinality(v_items) THEN
+        PERFORM @schema@.note_returning_run(p_run_ids[n], p_tenants[n], p_tasks[n]) FROM @schema@.control c, unnest(v_items) n
+        WHERE c.lost_before IS NOT NULL AND p_attempts[n] IS NULL AND @schema@.may_be_lost(p_run_ids[n], p_tenants[n], p_tasks[n], c.lost_before);
+    END IF;
     IF NOT p_new_tasks THEN
         PERFORM @schema@.note_pending_undos(v_items, p_run_ids, p_tenants, p_tasks);
         UPDATE @schema@.agent_tasks k SET active_run_id = p_run_ids[n], updated_at = p_t FROM unnest(v_items) n

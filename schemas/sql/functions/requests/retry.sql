@@ -2,7 +2,8 @@
 --
 --   p_tenant … p_by      the record, as in submit; p_task may be NULL with a run
 --   p_run_id             the run to retry: the task's last, or it is run_mismatch (NULL: the last)
---   p_new_run_id         made by the caller, the same when the batch is repeated
+--   p_new_run_id         made by the caller, the same when the batch is repeated. The nil UUID derives it from the task's last
+--                        run, so that a retry which a failover lost keeps its keys when it is requested again
 --   p_fresh              adopts nothing of what earlier runs have effected; `again` lists what will be done once more
 --   p_resume             starts from the checkpoint and the results of resume_source(); invalid with p_fresh
 --   p_from               an SDK task executes this step and later ones again; invalid with p_fresh or p_resume
@@ -61,6 +62,8 @@ DECLARE
     t         timestamptz;
     v_oldest  timestamptz;
     v_timeout text;
+    v_item    integer;
+    v_last    uuid;
     h         record;
 BEGIN
     PERFORM @schema@.check_records('retry', p_tenant, v_tasks, v_keys);
@@ -74,6 +77,12 @@ BEGIN
     PERFORM set_config('lock_timeout', v_timeout, true) WHERE v_timeout IS NOT NULL;
     t := clock_timestamp();
     v_oldest := @schema@.oldest_record(t);
+
+    FOR v_item, v_last IN SELECT n, (SELECT k.active_run_id FROM @schema@.agent_tasks k WHERE k.tenant_id = p_tenant[n] AND k.task_id = v_tasks[n])
+             FROM unnest(v_locked) n WHERE p_new_run_id[n] = '00000000-0000-0000-0000-000000000000'
+    LOOP
+        p_new_run_id[v_item] := @schema@.derived_run_id(v_last, 'retry');
+    END LOOP;
 
     -- Decide.
     SELECT array_agg(d.outcome), array_agg(d.first_outcome),

@@ -54,7 +54,8 @@ BEGIN
       AND NOT @schema@.bad_signal(p_signal_id[g.n], p_name[g.n], p_payload[g.n], c.max_body_bytes)
       AND NOT @schema@.record_too_old(p_source[g.n], v_oldest)
       AND NOT EXISTS (SELECT FROM @schema@.agent_runs r WHERE r.run_id = v_lock.o_runs[g.n]
-                        AND (r.status IN ('pending', 'running') OR @schema@.awaits_retry(r)) OFFSET 0)
+                        AND (r.status IN ('pending', 'running') OR @schema@.awaits_retry(r)
+                             OR (c.lost_before IS NOT NULL AND @schema@.may_have_received(r.run_id, p_run_id[g.n]))) OFFSET 0)
       AND NOT EXISTS (SELECT FROM @schema@.requests q WHERE q.tenant_id = p_tenant[g.n] AND q.request_key = v_keys[g.n] OFFSET 0)
       AND NOT EXISTS (SELECT FROM @schema@.signals x
                       WHERE x.tenant_id = p_tenant[g.n] AND x.task_id = p_task[g.n] AND x.signal_id = p_signal_id[g.n]

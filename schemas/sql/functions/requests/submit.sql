@@ -117,6 +117,12 @@ BEGIN
            OR (p_dedup[n] AND (SELECT true FROM @schema@.purged_runs p WHERE p.task = @schema@.task_key(p_tenant[n], p_task[n]) LIMIT 1))
            OR (SELECT true FROM @schema@.requests q WHERE q.tenant_id = p_tenant[n] AND q.request_key = v_keys[n]));
     v_plain := cardinality(v_unusual) = 0 AND NOT tasks.o_controls AND (num_nonnulls(VARIADIC p_concurrency_key) > 0) IS NOT TRUE;
+    IF c.lost_before IS NOT NULL THEN
+        FOR i IN SELECT n FROM unnest(v_new) n WHERE @schema@.may_be_lost(p_run_id[n], p_tenant[n], p_task[n], c.lost_before) LOOP
+            p_attempt[i] := NULL; -- it does not start in epoch 1
+            v_plain := false;
+        END LOOP;
+    END IF;
     FOREACH i IN ARRAY v_unusual LOOP
         s := ROW(p_tenant[i], p_task[i], v_keys[i], p_own_key[i], p_digest[i], p_source[i], p_by[i], p_reason[i], p_handler[i],
                  p_run_id[i], p_dedup[i], p_cancel_previous[i], p_allow_unsettled[i],

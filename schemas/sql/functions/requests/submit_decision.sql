@@ -28,6 +28,9 @@ BEGIN
     ELSIF s.key IS NOT NULL AND @schema@.record_too_old(s.source, p_oldest) THEN
         o_outcome := 'too_old';
         RETURN;
+    ELSIF EXISTS (SELECT FROM @schema@.requests x WHERE x.tenant_id = s.tenant_id AND x.request_key = 'lost:' || s.source || ':' || s.task_id) THEN
+        o_outcome := 'task_active'; -- as Kafka has it from before a failover
+        RETURN;
     END IF;
 
     o_key := s.key;

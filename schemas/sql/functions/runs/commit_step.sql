@@ -213,6 +213,12 @@ BEGIN
         v_listens := v_listens OR f.listens OR p_listen[n] IS NOT NULL;
         IF p_finish[n] IS NOT NULL OR (p_retry_ms[n] IS NOT NULL AND f.last_attempt) THEN
             v_end[n] := coalesce(p_finish[n], 'failed');
+            IF f.epoch >= @schema@.failover_epochs() AND p_next[n] IS NULL THEN -- a result that is already in Kafka stands
+                FOR a IN SELECT l.ending, l.result FROM @schema@.lost_runs l WHERE l.run_id = f.run_id AND l.ending IN ('succeeded', 'failed') LOOP
+                    v_end[n] := a.ending;
+                    p_outputs[n] := coalesce(a.result, p_outputs[n]);
+                END LOOP;
+            END IF;
             v_waits[n] := false;
             v_ended := v_ended || n;
         ELSIF v_waits[n] AND p_stay[n] AND p_retry_ms[n] IS NULL AND v_gate_open AND f.may_stay THEN

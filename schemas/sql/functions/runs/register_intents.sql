@@ -117,6 +117,7 @@ BEGIN
         IF p_runs[i.item].paused THEN
             v_paused := v_paused || i.operation_id;
         ELSIF i.claim_ms BETWEEN 1 AND p_max_claim_ms AND i.needs_approval IS NOT TRUE AND i.after IS NULL
+              AND (p_runs[i.item].epoch < @schema@.failover_epochs() OR NOT @schema@.is_lost_run(p_runs[i.item].run_id)) -- see restore_call()
               AND i.external_key = i.operation_id AND i.tool NOT IN ('holdfast.task', 'holdfast.undo', 'holdfast.rollback') THEN
             v_sendable := v_sendable || i;
         END IF;

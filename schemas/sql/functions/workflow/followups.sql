@@ -103,7 +103,11 @@ BEGIN
               CROSS JOIN LATERAL (SELECT * FROM @schema@.followups y WHERE y.id = u.id OFFSET 0) x ORDER BY u.n)
              LIMIT greatest(v_limit, (SELECT 2 FROM @schema@.flow_policies LIMIT 1))
     LOOP
-        SELECT f.id, @schema@.new_run_id(), 'null'::jsonb, NULL, NULL, NULL INTO id, run_id, value, from_place, to_place, field_places;
+        SELECT f.id, 'null'::jsonb, NULL, NULL, NULL INTO id, value, from_place, to_place, field_places;
+        run_id := coalesce(CASE f.kind
+            WHEN 'schedule' THEN @schema@.firing_run_id(f.id, t)
+            WHEN 'start_child' THEN @schema@.derived_run_id(@schema@.as_uuid(split_part(f.subject, '/', 2)), f.subject)
+            WHEN 'failure_hook' THEN @schema@.derived_run_id(split_part(f.subject, ' ', 1)::uuid, 'hook') END, @schema@.new_run_id());
         IF f.kind = 'schedule' THEN
             SELECT f.input, 'schedule/' || f.subject, 'run/' || run_id || '/input' INTO value, from_place, to_place;
         ELSIF f.kind = 'start_child' THEN
@@ -118,6 +122,7 @@ BEGIN
             from_place := 'run/' || f.subject || '/input';
             to_place := from_place;
         ELSIF f.kind = 'next_run' THEN
+            run_id := @schema@.starter_run_id((SELECT s FROM @schema@.starter_of_followup(f.subject) s), split_part(f.subject, ' ', 1)::uuid);
             SELECT coalesce(s.start_input, 'null'), 'run/' || (s.start ->> 'run_id') || '/input',
                    CASE WHEN s.start_input IS NOT NULL THEN 'run/' || followups_due.run_id || '/input' END INTO value, from_place, to_place
             FROM (SELECT) x LEFT JOIN @schema@.starter_of_followup(f.subject) s ON true;

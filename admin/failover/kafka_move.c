@@ -1,0 +1,61 @@
+// holdfast failover kafka: accepts another Kafka cluster.
+#include <stdio.h>
+
+#include "admin/failover/recover.h"
+#include "admin/query_int.h"
+#include "pool/ingest/ingest.h"
+
+enum { KAFKA_MS = 15000 };
+
+static struct admin_reply kafka_failed(struct admin *a, const struct broker_error *error)
+{
+    return admin_fail(a, OUTCOME_KAFKA_ERROR, "check kafka.bootstrap.servers: holdfast doctor",
+                      "Kafka: %s", error->text);
+}
+
+// Stored records are recognised by their timestamps, so the mirror must have kept them.
+static bool check_timestamps(struct admin *a)
+{
+    const char *names[INGEST_TOPICS_MAX];
+    size_t n = ingest_topics(a->cfg, names, a->arena);
+    for (size_t i = 0; i < n; i++) {
+        struct broker_topic topic = {.partitions = 1};
+        struct broker_topic_state state;
+        struct broker_error error = {.text = ""};
+        (void)snprintf(topic.name, sizeof topic.name, "%s", names[i]);
+        if (broker_topics_check(a->broker, &topic, 1, KAFKA_MS, &state, &error) != BROKER_OK) {
+            kafka_failed(a, &error);
+            return false;
+        }
+        if (state.exists && state.log_append_time) {
+            admin_fail(a, OUTCOME_NOT_ALLOWED,
+                       "mirror it into a topic with CreateTime, or pass --not-mirrored if the pods "
+                       "will read no record that they have already stored",
+                       "topic %s has LogAppendTime, so mirrored records cannot be recognised",
+                       topic.name);
+            return false;
+        }
+    }
+    return true;
+}
+
+struct admin_reply admin_failover_kafka(struct admin *a, bool not_mirrored)
+{
+    char cluster[128];
+    struct broker_error error = {.text = ""};
+    const struct json_value *status = admin_broker(a) != NULL ? recovery_status(a, false) : NULL;
+    if (status == NULL)
+        return a->failure;
+    if (broker_cluster_id(a->broker, KAFKA_MS, cluster, sizeof cluster, &error) != BROKER_OK)
+        return kafka_failed(a, &error);
+    bool moves = !span_eq_text(value_text(status, "cluster"), cluster);
+    const struct json_value *query = value_with_text(a->arena, NULL, "cluster", span_of(cluster));
+    if ((moves && !not_mirrored && !check_timestamps(a)) ||
+        !admin_audit_begin(a, a->actor, "acceptKafkaCluster", admin_audit_target(a, NULL, query)))
+        return a->failure;
+    struct admin_reply reply = admin_query(a, &accept_cluster, query);
+    if (span_eq_text(value_text(reply.value, "outcome"), "busy"))
+        reply = admin_fail(a, OUTCOME_BUSY, "stop those pods, and repeat this after five seconds",
+                           "pods are still reading the previous Kafka cluster");
+    return admin_audit_end(a, reply);
+}

@@ -1,0 +1,76 @@
+-- Whether pods may read records, and where they start after writes were lost.
+
+-- current_history: changes whenever writes may have been lost. Records that a pod read before then must be read again. Internal.
+CREATE OR REPLACE FUNCTION @schema@.current_history() RETURNS text
+LANGUAGE plpgsql VOLATILE AS $$
+BEGIN
+    IF @schema@.history_in_doubt() THEN
+        RETURN concat_ws('/', @schema@.server_timeline(), extract(epoch FROM pg_postmaster_start_time()),
+                         (SELECT max(g.log_id) FROM @schema@.gate_log g WHERE g.act = 'open'));
+    END IF;
+    RETURN (SELECT v.history FROM @schema@.recovery v WHERE v.the_one);
+END $$;
+
+-- intake_state(p_query) → document                                                                     interface; worker
+--
+--   history, paused   current_history(), and whether it awaits its recovery. New records would overtake lost ones until then.
+--   salt              for run IDs
+--   cluster           the only Kafka cluster to read from, if one is known
+--   moved_ms          records up to this timestamp must be passed to moved_records()
+--   starts            after a recovery: for each known TOPIC/PARTITION, the offset to start at, or -1 for that of the group
+-- Errors: 25001. Locks: none.
+CREATE OR REPLACE FUNCTION @iface@.intake_state(p_query jsonb)
+RETURNS TABLE (document jsonb)
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pg_catalog, @schema@, pg_temp
+@plan_batch@
+AS $$
+DECLARE
+    v_history text := @schema@.current_history();
+BEGIN
+    PERFORM @schema@.read_committed('intake_state'), p_query;
+    RETURN QUERY
+    SELECT jsonb_strip_nulls(jsonb_build_object('history', v_history, 'paused', v_history <> v.history, 'cluster', v.cluster,
+        -- A longer window can admit a record whose key has expired. Its second run must get another ID.
+        'salt', v.salt || '/' || (SELECT c.request_keep_ms FROM @schema@.control c WHERE c.the_one),
+        'moved_ms', (SELECT max(m.timestamp_ms) FROM @schema@.moved_records m),
+        'starts', CASE WHEN v.recovered_start IS NOT NULL THEN (
+            SELECT coalesce(jsonb_object_agg(p.topic || '/' || p.partition, CASE WHEN p.replay_until IS NULL THEN -1 ELSE p.position END), '{}')
+            FROM @schema@.intake_positions p) END))
+    FROM @schema@.recovery v WHERE v.the_one;
+END $$;
+
+-- report_positions: the part of intake_report() that keeps the cluster and the positions. p_state is that of intake_state().
+-- False: the pod's offsets belong to another cluster or history. Internal.
+CREATE OR REPLACE FUNCTION @schema@.report_positions(t timestamptz, p_query jsonb, p_state jsonb) RETURNS boolean
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_open boolean := @schema@.gate_reason() IS NULL;
+BEGIN
+    IF p_query ->> 'cluster' <> p_state ->> 'cluster' OR p_state @> '{"paused": true}' OR p_query ->> 'history' <> p_state ->> 'history' THEN
+        RETURN false;
+    ELSIF p_query ->> 'cluster' IS NOT NULL AND NOT p_state ? 'cluster' THEN
+        UPDATE @schema@.recovery v SET cluster = p_query ->> 'cluster' WHERE v.cluster IS NULL;
+    END IF;
+    -- Behind a closed gate, a loss may yet be found.
+    IF v_open OR @schema@.history_in_doubt() THEN
+        INSERT INTO @schema@.intake_positions
+        SELECT u.topic, u.partition, u.position, CASE WHEN u.position < n.until THEN n.until END, CASE WHEN v_open THEN t ELSE p.open_at END
+        FROM jsonb_to_recordset(p_query -> 'positions') AS u(topic text, partition integer, "end" bigint, position bigint)
+        LEFT JOIN @schema@.intake_positions p ON p.topic = u.topic AND p.partition = u.partition
+        CROSS JOIN LATERAL (SELECT CASE WHEN p.replay_until < 0 OR (p.topic IS NULL AND p_state ? 'starts') THEN u."end"
+                                        ELSE p.replay_until END) AS n(until)
+        WHERE p.position IS DISTINCT FROM u.position OR p.replay_until IS NOT NULL OR p.open_at IS NULL OR p.open_at < t - interval '10 minutes'
+        ON CONFLICT (topic, partition) DO UPDATE
+        SET position = excluded.position, replay_until = excluded.replay_until, open_at = excluded.open_at;
+    END IF;
+    IF p_state ? 'starts' THEN
+        PERFORM @schema@.prune_lost_runs(t);
+    END IF;
+    IF p_state ? 'moved_ms' THEN
+        DELETE FROM @schema@.moved_records m WHERE m.ctid = ANY (ARRAY(
+            SELECT x.ctid FROM @schema@.moved_records x
+            WHERE x.timestamp_ms < (extract(epoch FROM @schema@.request_horizon(t)) * 1000)::bigint LIMIT 5000));
+    END IF;
+    RETURN true;
+END $$;

@@ -1,0 +1,68 @@
+"""Pods whose Kafka hangs, or is replaced by a mirror."""
+
+import json
+import time
+
+import pytest
+from confluent_kafka import Producer
+
+from tests.integration.failover.lossy import Shop
+from tests.lib.stack import Kafka, wait_until
+
+pytestmark = pytest.mark.timeout(600)
+
+
+def test_no_claim_is_held_while_kafka_hangs(build, kafka, tmp_path):
+    with Shop(build, kafka, tmp_path) as shop:
+        shop.start_pod()
+        shop.order("plain")
+        shop.drain()
+        calls = "SELECT status, attempts, attempts_not_sent FROM holdfast.tool_operations WHERE settled_at IS NULL ORDER BY 1"
+
+        def enqueue(task, expected):
+            shop.orders.append(task)
+            order = json.dumps({"id": task, "kind": "plain", "ms": 0})
+            shop.sql(f"SELECT holdfast_v1.enqueue('checkout', '{order}', '{task}')")
+            wait_until(lambda: shop.sql(calls) == expected, 25, f"the calls are {expected}", every=0.2)
+
+        kafka.pause()
+        try:
+            enqueue("released", [("unknown", 1, 1)])
+            enqueue("unclaimed", [("prepared", 0, 0), ("unknown", 1, 1)])
+        finally:
+            kafka.resume()
+        shop.drain()
+        shop.assert_paid_once()
+        assert shop.decisions == 0
+        shop.stop_pod()
+
+
+@pytest.mark.full
+def test_a_move_to_a_mirror_with_other_offsets(build, kafka, tmp_path):
+    mirror = Kafka(heap="300m")
+    mirror.cluster = "bWlycm9yLW9mLXRoZS1vbA"
+    stamp = int(time.time() * 1000)
+
+    def fill(shop, numbers):
+        for n in numbers:
+            record = {"task_id": f"t{n}", "handler": "checkout", "input": {"id": f"t{n}", "kind": "plain", "ms": 0}}
+            shop.producer.produce(shop.site.topic("tasks"), json.dumps(record), f"t{n}", partition=0, timestamp=stamp)
+        shop.orders = [f"t{n}" for n in range(numbers.stop)]
+        assert shop.producer.flush(60) == 0
+
+    with mirror, Shop(build, kafka, tmp_path) as shop:
+        fill(shop, range(6))
+        shop.start_pod()
+        shop.drain()
+        shop.stop_pod()
+        shop.site.bootstrap = mirror.bootstrap
+        shop.command("topics", "apply", "--set", "topics.replication_factor=1")
+        shop.producer = Producer({"bootstrap.servers": mirror.bootstrap, "log_level": 0})
+        fill(shop, range(2, 8))
+        shop.start_pod()
+        shop.pod.await_events("ingest.other_cluster", 60)
+        assert "holdfast failover kafka" in shop.command("doctor", code=1)
+        assert shop.sql("SELECT count(*) FROM holdfast.agent_runs") == [(6,)]
+        wait_until(lambda: "6 stored records" in shop.command("failover", "kafka", code=None), 60, "accepted", every=2)
+        shop.drain()
+        shop.assert_paid_once()

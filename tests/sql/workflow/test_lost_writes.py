@@ -1,0 +1,296 @@
+"""Runs and calls that Kafka knows and the database has lost."""
+
+import time
+import uuid
+
+import flow_calls
+import psycopg
+import pytest
+import workflow_calls
+from database import intent, item, of_claim
+from psycopg.types.json import Jsonb
+from retention_calls import purge
+
+OWNER = "pod/1"
+KEYED = {"capability": "idempotency_key", "declaration": {"retention_ms": 3600000}}
+
+
+def ask(db, function, **query):
+    return db.one(f"SELECT document FROM @iface@.{function}(%s)", Jsonb(query))
+
+
+def ago(seconds):
+    return int((time.time() - seconds) * 1000)
+
+
+def run_id(db, seconds=10):
+    return db.one("SELECT @schema@.hashed_run_id(%s, %s)", ago(seconds), str(uuid.uuid4()))
+
+
+def ended(run, ending="succeeded", task="t"):
+    facts = {"tenant_id": "default", "task_id": task, "epoch": 3, "revision": 7, "at_ms": ago(5), "result": {"n": 1}}
+    return {"run_id": str(run), "ending": ending} | facts
+
+
+def call(run, step="pay", **facts):
+    usual = {"task_id": "t", "tool": "pay", "digest": "sha256:1", "attempts": 1, "status": "succeeded", "at_ms": ago(6)}
+    return {"operation_id": f"default/{run}/{step}/1", "result": {"paid": True}} | usual | facts
+
+
+def recover(db, runs=(), calls=(), all_claims=True):
+    db.sql("SELECT @iface@.gate_close('test', 'restored', true)")
+    for _ in range(2):  # as after an interruption
+        ask(db, "failover_record", runs=list(runs), calls=list(calls))
+        step = {}
+        while step := ask(db, "failover_apply", all_claims=all_claims, **step):
+            pass
+    assert db.one("SELECT outcome FROM @iface@.gate_open('test', 'recovered', p_pods_ended => true)") == "ok"
+
+
+def start(db, run, task="t"):
+    db.submit(task=task, run_id=run)
+    return db.acquire(OWNER, run)[0]
+
+
+def register(db, got, step="pay", claim_ms=30000, **options):
+    one = intent(got, step, claim_ms=claim_ms, **options)
+    [done] = db.commit(item(got, OWNER, intents=[one]), dispatcher="pod")
+    assert done.outcome == "ok"
+    got.revision = done.revision
+    return db.operation(one["operation_id"])
+
+
+def result(db, run):
+    return db.run(run).status, db.one("SELECT coalesce(output, failure) FROM @schema@.run_data WHERE run_id = %s", run)
+
+
+@pytest.mark.parametrize("ending", ["succeeded", "failed", "cancelled"])
+@pytest.mark.parametrize("survived", [False, True])
+def test_a_run_keeps_its_published_result(db, ending, survived):
+    run = run_id(db)
+    if survived:
+        db.submit(task="t", run_id=run)
+    recover(db, [ended(run, ending)])
+    if not survived:
+        assert db.submit_leased(OWNER, {"task": "t", "run_id": run})[0].attempt is None
+    assert result(db, run) == (ending, {"n": 1})
+    assert db.cancel(task="t")[0].outcome != "cancelled" and db.events(run) == []
+
+
+def test_a_second_ending_under_a_surviving_lease_is_not_published(db):
+    got = start(db, run_id(db))
+    db.commit(item(got, OWNER, finish="succeeded", output={}))
+    recover(db, [ended(got.run_id)])
+    assert db.events(got.run_id) == []
+
+
+@pytest.mark.parametrize(
+    ("facts", "options", "status", "resent"),
+    [
+        ({}, {}, "succeeded", False),
+        ({"status": "failed_final"}, {}, "failed_final", False),
+        ({"status": None}, {}, "unknown", False),
+        ({"status": None, "attempts": 0}, {}, "prepared", False),
+        ({"status": None}, KEYED, "unknown", True),
+        ({"status": None, "at_ms": ago(7200)}, KEYED, "unknown", False),
+        ({"digest": "sha256:2"}, KEYED, "unknown", False),
+        ({"digest": "sha256:2", "status": "failed_final"}, {}, "prepared", False),
+    ],
+)
+def test_a_call_gets_what_kafka_knows(db, facts, options, status, resent):
+    run = run_id(db)
+    recover(db, calls=[call(run, **facts)])
+    operation = register(db, start(db, run), **options)
+    assert (operation.status, operation.not_before is not None) == (status, resent)
+    assert (operation.result == {"paid": True}) == (status in ("succeeded", "failed_final"))
+    assert "operation.succeeded" not in db.events(run)
+
+
+@pytest.mark.parametrize(("all_claims", "status"), [(True, "prepared"), (False, "unknown")])
+def test_a_call_without_a_claim_in_kafka_was_not_sent(db, all_claims, status):
+    got = start(db, run_id(db))
+    unclaimed, claimed = (register(db, got, step, claim_ms=0).operation_id for step in ("a", "b"))
+    recover(db, calls=[call(got.run_id, "b", status=None)], all_claims=all_claims)
+    assert (db.operation(unclaimed).status, db.operation(claimed).status) == (status, "unknown")
+
+
+def test_a_new_call_waits_until_the_lost_call_of_its_tool_is_reached(db):
+    run = run_id(db)
+    recover(db, calls=[call(run)])
+    got = start(db, run)
+    held = register(db, got, "other")
+    assert held.approval == "pending" and db.dispatch("pod/2") == []
+    assert register(db, got).status == "succeeded"
+    assert [claim.operation_id for claim in db.dispatch("pod/2")] == [held.operation_id]
+
+
+def test_another_run_of_the_task_does_not_repeat_a_lost_call(db):
+    recover(db, calls=[call(run_id(db))])
+    assert [left["verdict"] for left in ask(db, "failover_status", left=True)["left"]] == ["missing", "unreached"]
+    assert register(db, start(db, run_id(db, -60))).approval == "pending"
+    assert register(db, start(db, run_id(db, -60), "unrelated")).status == "dispatching"
+
+
+@pytest.mark.parametrize("goes_further", [False, True])
+def test_a_failed_run_rebuilds_its_ledger_and_fails_as_before(db, goes_further):
+    run = run_id(db)
+    recover(db, [ended(run, "failed")], [call(run)])
+    got = start(db, run)
+    assert register(db, got).status == "succeeded"
+    if goes_further:
+        assert register(db, got, "ship").status == "cancelled"
+    else:
+        db.commit(item(got, OWNER, finish="succeeded", output={}))
+    assert result(db, run) == ("failed", {"n": 1})
+    assert not [event for event in db.events(run) if event.startswith("run.")]
+
+
+@pytest.mark.parametrize(("child_ended", "status"), [(True, "succeeded"), (False, "pending")])
+def test_a_parent_executes_again_only_for_an_unfinished_child(db, child_ended, status):
+    run = run_id(db)
+    children = [ended(run_id(db), task="child")] * child_ended
+    recover(db, [ended(run), *children], [call(run, tool="holdfast.task", remote_id="child")])
+    db.submit(task="t", run_id=run)
+    assert db.run(run).status == status
+
+
+def test_a_finished_child_registers_its_undos_again(db):
+    run = run_id(db)
+    recover(db, [ended(run, task="child:1")], [call(run, task_id="child:1")])
+    assert register(db, start(db, run, "child:1")).request_body == {"n": 1}
+
+
+def test_owners_from_before_the_loss_write_nothing(db):
+    run = run_id(db)
+    db.begin()
+    stale = start(db, run)
+    [claim] = db.dispatch("pod/old", register(db, stale, claim_ms=0, **KEYED).operation_id)
+    db.end("ROLLBACK")
+    recover(db)
+    got = start(db, run)
+    assert got.epoch > 1000000 and register(db, got, **KEYED).operation_id == claim.operation_id
+    assert db.commit(item(stale, OWNER, finish="succeeded"))[0].outcome in ("lease_lost", "superseded")
+    db.answer(of_claim(claim, "pod/old"))
+    assert (db.run(run).status, db.operation(claim.operation_id).status) == ("running", "dispatching")
+
+
+@pytest.mark.parametrize("together", [False, True])
+def test_signals_of_a_finished_run_start_no_other_run(db, together):
+    starts = [run_id(db, seconds) for seconds in (10, 9, 8, 7, 1)]
+    recover(db, [ended(starts[0]), ended(starts[2])])
+    if together:
+        db.begin()
+    for run in starts:
+        db.sql(
+            """SELECT @iface@.signal_or_start('{default}', '{t}', ARRAY[u.id::text], '{true}', '{d}', '{test}', '{test}', ARRAY[u.id::text],
+                   '{message}', '{1}', '{plan}', ARRAY[u.id], ARRAY[jsonb '{}'], '{0}', '{NULL}', '{NULL}', '{3}', '{NULL}', '{NULL}',
+                   '{NULL}', '{NULL}', '{NULL}') FROM CAST(%s AS uuid) AS u(id)""",
+            run,
+        )
+    if together:
+        db.end()
+    runs = [(row.run_id, row.status) for row in db.sql("SELECT run_id, status FROM @schema@.agent_runs ORDER BY 1")]
+    assert runs == [(starts[0], "succeeded"), (starts[2], "succeeded"), (starts[4], "pending")]
+    assert db.one("SELECT count(*) FROM @schema@.signals WHERE consumed_by IS NULL") == 1
+
+
+def test_firings_children_hooks_and_retries_come_back_under_their_ids(db):
+    workflow_calls.miss_three(db, missed="all")
+    workflow_calls.declare(db, on_failure="plan")
+    histories = []
+    for ending in "ROLLBACK", "COMMIT":
+        db.begin()
+        first, second, third = sorted(workflow_calls.claim(db), key=lambda run: run.task_id)
+        workflow_calls.spawn(db, first, "a", "b")
+        workflow_calls.commit(db, second, finish="failed", output={})
+        db.cancel(task=third.task_id)
+        db.retry(task=third.task_id, new_run_id=uuid.UUID(int=0))
+        histories.append({row.run_id for row in db.sql("TABLE @schema@.agent_runs") + workflow_calls.due(db)})
+        db.end(ending)
+    assert histories[0] == histories[1] and len(histories[0] - {uuid.UUID(int=0)}) == 7
+
+
+@pytest.mark.parametrize(("order", "status", "approval"), [("123", "succeeded", None), ("132", "prepared", "pending")])
+def test_a_lost_batch_forms_again_or_holds_its_successor(db, order, status, approval):
+    flow_calls.declare(db, {"batch_size": 3, "batch_wait_ms": flow_calls.HOUR})
+    members = {n: run_id(db) for n in "123"}
+    batch = db.one("SELECT @schema@.batch_run_id(%s)", [members["1"], members["2"]])
+    recover(db, calls=[call(batch, task_id=f"batch:{batch}")])
+    for n in order:
+        flow_calls.submit(db, f"a{n}", run_id=members[n])
+    flow_calls.claim(db, 0)
+    operation = register(db, db.claim(OWNER)[0])
+    assert (operation.status, operation.approval) == (status, approval)
+
+
+def test_a_purged_run_is_not_created_again(db):
+    run, source = run_id(db), f"tasks/0/1/{ago(10)}"
+    record = {"task": "t", "run_id": run, "key": f"kafka:c/{source}", "source": source}
+    db.submit(**record)
+    db.cancel(task="t")
+    db.sql("DELETE FROM @schema@.outbox_events")
+    purge(db)
+    assert db.submit(**record)[0].outcome == "duplicate"
+    db.sql("UPDATE @schema@.control SET request_keep_ms = 0, request_skew_ms = 0")
+    db.sweep()
+    assert db.submit(**record)[0].outcome == "too_old" and db.sql("TABLE @schema@.agent_runs") == []
+
+
+def report(db, position, end, history=None, cluster="first"):
+    history = ask(db, "intake_state")["history"] if history is None else history
+    positions = [{"topic": "tasks", "partition": 0, "position": position, "end": end}]
+    ask(db, "intake_report", history=history, cluster=cluster, positions=positions)
+    return ask(db, "intake_state")
+
+
+def test_intake_waits_for_the_recovery_and_resumes_at_the_stored_position(db):
+    before = report(db, 5, 5)["history"]
+    db.sql("SELECT @iface@.gate_close('test', 'restored', true)")
+    assert report(db, 20, 20)["paused"]
+    recover(db)
+    assert report(db, 20, 20, before)["starts"] == {"tasks/0": 5}
+    assert report(db, 12, 20)["starts"] == {"tasks/0": 12}
+    assert report(db, 20, 30)["starts"] == {"tasks/0": -1}
+
+
+def test_a_gate_that_is_opened_without_a_recovery_replays_nothing(db):
+    report(db, 5, 5)
+    db.sql("SELECT @iface@.gate_open('test', 'restored', p_restored => true, p_pods_ended => true)")
+    state = ask(db, "intake_state")
+    assert not state["paused"] and "starts" not in state
+
+
+def test_a_longer_deduplication_window_changes_the_salt(db):
+    salt = ask(db, "intake_state")["salt"]
+    db.sql("UPDATE @schema@.control SET request_keep_ms = 2 * request_keep_ms")
+    assert ask(db, "intake_state")["salt"] != salt
+
+
+def test_only_an_operator_records_behind_a_closed_gate(db):
+    with pytest.raises(psycopg.errors.InvalidParameterValue, match="gate is open"):
+        ask(db, "failover_record", runs=[ended(run_id(db))])
+    db.sql("SELECT @iface@.gate_close('test', 'restored', true)")
+    db.begin()
+    db.sql("SET LOCAL SESSION AUTHORIZATION holdfast_worker")
+    with pytest.raises(psycopg.errors.InsufficientPrivilege, match="operator"):
+        ask(db, "failover_apply")
+    db.end("ROLLBACK")
+
+
+def test_mirrored_records_are_recognised_under_other_offsets(db):
+    at = ago(1)
+    report(db, 8, 8)
+    db.submit(task="t", key=f"kafka:first/tasks/0/7/{at}", source=f"tasks/0/7/{at}")
+    assert report(db, 1, 1, cluster="second")["cluster"] == "first"
+    assert ask(db, "accept_cluster", cluster="second")["records"] == 1
+    records = [(f"tasks/1/2/{at}", "d"), (f"tasks/0/7/{at}", "other"), (f"tasks/0/7/{at + 1}", "d")]
+    records = [{"tenant": "default", "source": source, "digest": digest} for source, digest in records]
+    assert ask(db, "moved_records", records=records) == {"stored": [True, False, False]}
+
+
+def test_lost_runs_are_forgotten_unless_they_are_open(db):
+    gone, open_run = run_id(db), run_id(db)
+    recover(db, calls=[call(gone, task_id="gone"), call(open_run)])
+    start(db, open_run)
+    db.sql("SELECT @schema@.prune_lost_runs(now() + interval '1 year')")
+    assert db.one("SELECT run_id FROM @schema@.lost_runs FULL JOIN @schema@.lost_calls USING (run_id)") == open_run
