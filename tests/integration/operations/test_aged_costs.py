@@ -132,6 +132,7 @@ def test_costs_do_not_grow(build: str, postgres: Postgres, kafka: Kafka, tmp_pat
         site.config = site.write_config(site.admin_section() + POD.format(token=OPERATOR, folder=tmp_path))
         (tmp_path / "sleeper").write_text(SLEEPER)
         site.db.sql("CREATE EXTENSION pg_stat_statements")
+        site.db.sql("SET enable_seqscan = off; SET jit = off")  # the test's own polling must not count as a scan
         run = make_run(site.db, "shown", "finished")
         ids = {"task_id": "shown", "run_id": str(run), "operation_id": f"default/{run}/pay/1"}
 
