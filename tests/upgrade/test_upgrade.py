@@ -120,7 +120,7 @@ def test_sql_interface_and_metrics_remain(rollout):
 
 
 def test_every_command_and_flag_remains(old):
-    commands = re.findall(r"^##+ holdfast((?: [a-z]+\b)+)", output(old, "docs"), re.MULTILINE)
+    commands = re.findall(r"^##+ holdfast((?: [a-z][a-z-]*\b)+)", output(old, "docs"), re.MULTILINE)
     assert len(commands) > 25
     for command in commands:
         before, after = (
