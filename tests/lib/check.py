@@ -26,7 +26,6 @@ LOGS = os.path.join(ROOT, "build", "logs")
 PYTHON = os.path.join(ROOT, ".venv", "bin", "python")
 CORES = os.cpu_count() or 2
 SLOTS = 6  # test processes that run at once; each waits more than it computes
-WORKERS = 3  # of the integration stage, each with its own servers
 # Linux can share CPU time per session, and each PostgreSQL backend is one. Several whole SQL suites at once starve the other stages.
 FULL_SQL_SLOTS = 3
 QUICK = ("unit asan", "sql")
@@ -263,6 +262,7 @@ def stages(full):
             "PATH": os.path.dirname(PYTHON) + os.pathsep + os.environ["PATH"]}
     selection = '--durations-file="$DURATIONS"' + ("" if full else " -m 'not full'")
     pytest = f"{PYTHON} -m pytest -q --tb=short {selection}"
+    integration_workers = 3 if full else 2  # each with its own servers
     drill = "tests/integration/operations/test_drill.py"
     # The full check also tries messages that do not occur in every run, and replaces those that did not.
     cuts, least = ("--side-by-side 20", 320) if full else ("--certain --calm-runs 1 --side-by-side 3 --seed 1", 9)
@@ -279,8 +279,8 @@ def stages(full):
         Stage("sql", f"{PYTHON} tests/sql/run.py -- {selection}", count=count_summary, limit=1800,
               slots=FULL_SQL_SLOTS if full else 1),
         Stage("build tsan", build("tsan"), limit=2400, fills=True, full=True),
-        Stage("integration", f"{pytest} -n {WORKERS} --dist loadfile --max-worker-restart 0 --ignore={drill} "
-              "tests/integration tests/chaos tests/lib tests/lint", ["build asan"], count_summary, 5400, environment=asan, slots=WORKERS),
+        Stage("integration", f"{pytest} -n {integration_workers} --dist loadfile --max-worker-restart 0 --ignore={drill} "
+              "tests/integration tests/chaos tests/lib tests/lint", ["build asan"], count_summary, 5400, environment=asan, slots=integration_workers),
         sdk_stage("sdk", "not go and not java", *((3, f"not ({SDK_FAULTS})") if full else (2,))),
         sdk_stage("sdk faults", "not go and not java", 2, SDK_FAULTS, full=True),
         Stage("scenes", f"{PYTHON} tests/scenario/run.py -j 2 {'' if full else '--skip-full'}", ["build asan"], count_summary, 2400,

@@ -49,6 +49,7 @@ def test_timeouts_accept_units(stack):
         assert "--timeout must be" in stack.cli("wait", "nothing", "--timeout", invalid, code=2).stderr
 
 
+@pytest.mark.full
 def test_a_misspelled_signal_gets_a_note(stack):
     stack.submit("misspelled", WAIT, tenant_id="acme")
     stack.await_run("misspelled", "signal", "acme")
@@ -59,6 +60,7 @@ def test_a_misspelled_signal_gets_a_note(stack):
     stack.await_run("misspelled", "succeeded", "acme")
 
 
+@pytest.mark.full
 def test_a_rejected_submission_is_explained(stack):
     hint = 'did you mean "job"'
     for _ in range(2):  # the second is a duplicate of the rejection
@@ -340,6 +342,7 @@ def test_bad_requests_name_the_problem(stack):
     assert stack.send("GET", path).getheader("Allow") == "POST"
 
 
+@pytest.mark.full
 def test_blocked_queries_do_not_delay_livez(stack):
     blocked = "SELECT count(*) FROM pg_locks WHERE NOT granted AND relation = 'holdfast.operator_actions'::regclass"
     with ThreadPoolExecutor(6) as threads, psycopg.connect(stack.dsn) as db:
@@ -361,6 +364,7 @@ def test_a_query_can_name_as_many_runs_as_the_schema_says(stack):
     stack.call("listRuns", run=ids, expect=400)
 
 
+@pytest.mark.full
 def test_sessions_reconnect(stack):
     submit_and_wait(stack, "reconnect", {})
     stack.call("cancelTask", "reconnect", expect=409)

@@ -76,6 +76,7 @@ def test_a_denial_reaches_the_task_and_is_stored_encrypted(console):
             assert "CANARY" not in str(db.execute(f"SELECT t::text FROM holdfast.{table} t").fetchall()), table
 
 
+@pytest.mark.full
 def test_a_timeout_fails_the_call(console):
     console.submit("late", {"steps": [{"id": "call", "tool": "hasty"}]}, handler="plan")
     [operation] = console.await_run("late", "failed")["operations"]
@@ -149,6 +150,7 @@ def test_the_approver_sees_invisible_characters(console):
     console.cli("cancel", "invisible")
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(("verb", "status"), [("approve", "succeeded"), ("deny", "failed")])
 def test_a_bulk_decision_covers_exactly_the_calls_of_its_dry_run(console, verb, status):
     bulk = ("bulk", verb, "--tenant", verb, "-r", "checked")

@@ -48,6 +48,7 @@ def shop(build):
             yield stack, folder, stack.await_run("first", "succeeded")
 
 
+@pytest.mark.full
 def test_status_has_the_last_error_until_the_application_is_back(shop):
     stack, folder, first = shop
     (folder / "broken").touch()

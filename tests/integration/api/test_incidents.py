@@ -4,6 +4,7 @@ import json
 import re
 
 import psycopg
+import pytest
 
 from tests.lib.api_stack import VIEWER
 from tests.lib.stack import wait_until
@@ -55,6 +56,7 @@ def test_failures_are_grouped_and_a_group_is_retried(console):
     assert len(console.lines("list", "-t", "spike", "--status", "failed", "--latest")) == 6
 
 
+@pytest.mark.full
 def test_status_codes_separate_groups_however_they_are_written(console):
     forms = ['{"status_code": %d}', "statusCode: %d", "HTTP/1.1 %d", "got HTTP %d."]
     details = [form % status for form in forms for status in (429, 503)]
@@ -63,6 +65,7 @@ def test_status_codes_separate_groups_however_they_are_written(console):
     assert console.call("listFailures", tenant="codes")["groups"] == len(details)
 
 
+@pytest.mark.full
 def test_ended_since_ignores_when_a_run_was_created(console):
     console.submit_all(
         {"task_id": task, "tenant_id": "ended", "input": WAIT} for task in ("early", "late", "done", "open")
@@ -155,6 +158,7 @@ def test_every_command_is_audited_once_with_its_login(console):
     assert before["action"] == "cancelTask"
 
 
+@pytest.mark.full
 def test_a_worker_login_is_audited_too(console):
     with psycopg.connect(console.dsn) as db:
         db.execute("CREATE ROLE only_worker LOGIN PASSWORD 'test' IN ROLE holdfast_worker")

@@ -108,7 +108,7 @@ def test_a_claim_of_the_lost_history_says_nothing_about_this_one(pair):
     pod.stop()
 
 
-@pytest.mark.full_cases("undeclared")
+@pytest.mark.full
 @pytest.mark.parametrize("section", ("[failover]\nmode = strict\n", ""), ids=("declared", "undeclared"))
 def test_nothing_is_published_that_the_standby_has_not_got(pair, section):
     """strict, whether the pod's configuration says so or only the installation. The relay can read what was committed without

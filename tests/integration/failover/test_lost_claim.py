@@ -55,6 +55,7 @@ def lose_claim(site, options):
     return outage
 
 
+@pytest.mark.full
 def test_a_closed_gate_only_delays_the_call(site):
     """Every promotion and restart closes the gate for a moment."""
     outage = lose_claim(site, "[dispatch]\nclaim_ttl_ms = 300000\n")

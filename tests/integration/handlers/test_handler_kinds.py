@@ -187,11 +187,13 @@ def test_failed_command_is_retried_and_reports_the_end_of_stderr(site):
     assert (failure["exit_code"], failure["stdout"], failure["stderr"]) == (7, "out\n", "end1".rjust(4096))
 
 
+@pytest.mark.full
 def test_secret_across_the_start_of_the_excerpt_is_masked(site):
     failure = failure_of(site, "shell", f"printf '{CARD}%4090s' '' >&2; exit 1", card={"number": CARD})
     assert failure["stderr"].strip() == "[masked]"
 
 
+@pytest.mark.full
 def test_command_that_exits_cleanly_after_its_timeout_fails(site):
     assert failure_of(site, "shell_short", "trap 'exit 0' TERM; sleep 600 & wait")["reason"] == "timeout"
 
@@ -204,6 +206,7 @@ def test_cancelled_command_can_clean_up(site):
     assert site.run_status(task).status == "cancelled"
 
 
+@pytest.mark.full
 def test_shutdown_kills_a_command_and_uses_no_attempt(site):
     config = configure(site, "second", {"moved": site.shell})
     task = begin(site, "moved", "trap '' TERM; mkdir began && sleep 600; echo again")
@@ -215,6 +218,7 @@ def test_shutdown_kills_a_command_and_uses_no_attempt(site):
     assert result(site, task, "succeeded") == "again"
 
 
+@pytest.mark.full
 def test_a_process_that_closed_its_input_gets_no_further_run(site):
     decision = json.dumps({"decision": "succeed", "output": "once"})
     file(site, "closes.sh").write_text(f"read line; exec <&-; echo '{decision}'; sleep 600")
@@ -282,6 +286,7 @@ def test_200_handlers_share_threads_and_a_slow_one_blocks_only_itself(site):
     assert pod.wait(60) == 0
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(("handler", "output"), [("script", "saved"), ("quiet", {})])
 def test_script_without_a_kind_runs_once(site, handler, output):
     assert output_of(site, handler, attempts=3) == output
@@ -298,6 +303,7 @@ def test_exec_tolerates(site, mode):
     assert mode != "prints" or "plain text" in site.logs()
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(("mode", "hint"), [("no_flush", "flush"), ("reads_all", "input stays open")])
 def test_exec_timeout_names_the_usual_causes(site, mode, hint):
     assert hint in failure_of(site, "python_short", mode=mode)["detail"]
@@ -348,6 +354,7 @@ def test_http_request_is_signed_and_ends_on_cancellation(site):
     wait_until(lambda: task in site.service.dropped, 60, "the connection ends")
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("order", "expected"),
     [
@@ -365,6 +372,7 @@ def test_http_failures(site, order, expected):
     assert failure_of(site, "web_short" if "hang" in order else "web", **order).items() >= expected.items()
 
 
+@pytest.mark.full
 def test_http_retry_after_delays_the_next_attempt(site):
     task = begin(site, "web", attempts=2, status=429, header="Retry-After: 2\r\n")
     assert result(site, task, "failed")["status"] == 429
@@ -376,6 +384,7 @@ def test_plugin_example_counts_across_steps(site):
     assert output_of(site, "primes", limit=250000) == 22044
 
 
+@pytest.mark.full
 def test_plugin_failures(site):
     assert failure_of(site, "fails", card=CARD) == {"reason": "plugin_failed", "detail": '{"card":"[masked]"}'}
     assert "without calling decide()" in failure_of(site, "silent")["detail"]

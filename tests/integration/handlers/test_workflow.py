@@ -55,6 +55,7 @@ def cluster(new_site, tmp_path_factory):
         assert made.db.sql("SELECT * FROM @schema@.stranded") == []
 
 
+@pytest.mark.full
 def test_a_journal_arrives_as_deltas_and_survives_a_reload(cluster):
     enqueue(cluster, "count", "single", do="count")
     seen = output(cluster, "count")
@@ -134,6 +135,7 @@ def test_records_with_one_key_run_in_submission_order(cluster):
     assert times == sorted(times)
 
 
+@pytest.mark.full
 def test_short_waits_keep_the_epoch_and_get_complete_contexts(cluster):
     enqueue(cluster, "live", "single", do="live")
     cluster.until("count(*) = 1 FROM @schema@.agent_runs WHERE task_id = 'live' AND wait_signal = 'go'")
@@ -143,6 +145,7 @@ def test_short_waits_keep_the_epoch_and_get_complete_contexts(cluster):
     assert output(cluster, "live") == [[1, None, 0, 0], *calls, *later]
 
 
+@pytest.mark.full
 def test_cancelling_a_live_run_frees_its_place(cluster):
     enqueue(cluster, "unwanted", "single", do="wait")
     cluster.until("count(*) = 1 FROM @schema@.agent_runs WHERE task_id = 'unwanted' AND wait_mode IS NOT NULL")

@@ -31,6 +31,7 @@ def site(new_site, tmp_path):
         yield made
 
 
+@pytest.mark.full
 def test_a_source_that_only_one_pod_has_loses_no_event(site):
     topic = site.topic("orders")
     site.create_topics("orders", partitions=4)

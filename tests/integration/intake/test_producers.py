@@ -180,6 +180,7 @@ def test_messagepack_numbers_keep_their_value_and_type(shop):
     assert [typed(copy["numbers"]) for copy in event["output"]] == [typed(numbers)] * 4
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("first", "equal", "different"),
     [
@@ -257,7 +258,7 @@ def test_unsupported_formats_are_named(shop):
         assert "ID in a header" in rejection(shop, avro, headers={"__value_schema_id": b"\1" + guid})
 
 
-@pytest.mark.full_except("0")
+@pytest.mark.full
 @pytest.mark.parametrize(
     "name", [str(uuid.UUID(int=7)), "ann@müller.example/'$(x)' \"%s\\{a,b}", "🦀" * 200], ids=range(3)
 )
@@ -299,6 +300,7 @@ def test_a_source_deduplicates_cloud_events_in_both_modes(shop):
         assert output_of(shop, "paid-7") == {"total": 12}
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("topic", "data", "setting"),
     [
@@ -352,6 +354,7 @@ def test_source_mistakes_are_reported(shop, setting, message):
     assert message in cli(shop, "submit", "-", "--set", "source." + setting.format(shop.prefix), code=2)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("layout", "indent", "encoding"),
     [("[{},{}]", 2, "utf-8"), ("{}\r\n\r\n{}\r\n", None, "utf-8-sig"), ("{}{}", 2, "utf-16")],
@@ -367,6 +370,7 @@ def test_submit_reads_every_layout(shop, tmp_path, layout, indent, encoding):
     assert outcomes(shop, f"{encoding}-1", 2) == ["created", "duplicate"]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("rest", "message"),
     [

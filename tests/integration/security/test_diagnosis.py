@@ -32,6 +32,7 @@ def site(new_site, postgres, tmp_path_factory):
         yield made
 
 
+@pytest.mark.full
 def test_only_an_operator_sees_the_request(site):
     site.submit("pay", "plan", steps=[{"id": "a", "tool": "doubt", "request": {"cents": 5, "pin": "1234"}}])
     operation = f"default/{site.await_run('pay', 'running', 120)}/a/1"
@@ -48,6 +49,7 @@ def test_only_an_operator_sees_the_request(site):
     assert request(site.operator).startswith("not shown: a compensation")
 
 
+@pytest.mark.full
 def test_a_run_that_waits_for_its_retry_shows_the_failure(site):
     site.submit("retried", "broken")
     failures = "SELECT failures FROM @schema@.agent_runs WHERE task_id = 'retried'"

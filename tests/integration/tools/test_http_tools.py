@@ -168,6 +168,7 @@ def test_responses(site, tool, response, result):
     assert call(site, tool).result == result
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     "tool,response,words",
     [
@@ -190,6 +191,7 @@ def test_a_private_address_names_the_option(site):
     assert site.api.seen["private"] == []
 
 
+@pytest.mark.full
 def test_an_oversized_response_is_requested_once(site):
     response = reply(gzip.compress(b" " * 30_000_000), Content_Encoding="gzip")
     site.api.scripts.update(keyed=[response], safe=[response])
@@ -200,6 +202,7 @@ def test_an_oversized_response_is_requested_once(site):
     assert site.evidence(operation.operation_id)[-1].detail["evidence"]["body_bytes"] == 16 << 20
 
 
+@pytest.mark.full
 def test_an_oversized_json_response_is_a_success_without_a_result(site):
     site.api.seen["keyed"].clear()
     site.api.scripts["keyed"] = [reply(gzip.compress(b"[" + b" " * 17_000_000 + b"]"), Content_Encoding="gzip")]
@@ -221,6 +224,7 @@ def test_safe_calls_are_repeated_up_to_the_limit(site, statuses, status, result)
     assert len(site.api.seen["safe"]) == len(statuses)
 
 
+@pytest.mark.full
 def test_long_claims_and_lost_attempts(site):
     release = threading.Event()
     site.api.scripts["slow"] = [lambda _: release.wait(120) and reply({})]
@@ -249,6 +253,7 @@ def test_a_rate_limit_holds_the_whole_tool(site, status):
     site.await_status(waiting, "succeeded")
 
 
+@pytest.mark.full
 def test_a_rate_limit_holds_only_the_key_of_a_tool_with_keys(site):
     site.api.scripts["accounts"] = [reply({}, 429, Retry_After="300"), reply({})]
     call(site, "accounts", "unknown", account="a")
@@ -259,6 +264,7 @@ def test_a_rate_limit_holds_only_the_key_of_a_tool_with_keys(site):
     site.await_status(waiting, "succeeded")
 
 
+@pytest.mark.full
 def test_a_call_that_is_always_rate_limited_stops_holding_its_tool(site):
     site.api.scripts["oversized"] = [lambda request: reply({}, 429 if b"big" in request.body else 200)]
     stuck = begin(site, "oversized", size="big")
@@ -272,6 +278,7 @@ def test_a_call_that_is_always_rate_limited_stops_holding_its_tool(site):
     site.await_status(stuck, "succeeded")
 
 
+@pytest.mark.full
 def test_a_day_of_rate_limits_fails_the_call_by_default(site):
     site.api.scripts["daily"] = [reply({}, 429)]
     stuck = begin(site, "daily")
@@ -354,6 +361,7 @@ def test_oauth_tokens_are_cached_and_replaced_when_revoked(site):
     assert "invalid_client" in site.cli("tool", "check", "oauth", code=None)
 
 
+@pytest.mark.full
 def test_oauth_tokens_are_renewed_without_a_401(site):
     wait_until(lambda: len(site.api.seen["short"]) >= 3, 60, "a failure, a token and its renewal")
     assert dict(parse_qsl(site.api.seen["short"][0].body.decode()))["client_secret"] == "s3cret+"
