@@ -327,7 +327,7 @@ export class TestRun<Out = unknown> {
   }
 
   private mayUndo(): boolean {
-    const notified = this.family().some((run) => run.effects.some((call) => this.isNotice(call)));
+    const notified = this.family().some((run) => run.effects.some(({ call }) => this.isNotice(call)));
     return this.status === "running" || !notified || this.unreached().length > 0;
   }
 
