@@ -1,7 +1,7 @@
 """Pods whose Kafka hangs, or is replaced by a mirror."""
 
 import json
-import time
+import subprocess
 
 import pytest
 from confluent_kafka import Producer
@@ -41,24 +41,24 @@ def test_no_claim_is_held_while_kafka_hangs(build, kafka, tmp_path):
 def test_a_move_to_a_mirror_with_other_offsets(build, kafka, tmp_path):
     mirror = Kafka(heap="300m")
     mirror.cluster = "bWlycm9yLW9mLXRoZS1vbA"
-    stamp = int(time.time() * 1000)
-
-    def fill(shop, numbers):
-        for n in numbers:
-            record = {"task_id": f"t{n}", "handler": "checkout", "input": {"id": f"t{n}", "kind": "plain", "ms": 0}}
-            shop.producer.produce(shop.site.topic("tasks"), json.dumps(record), f"t{n}", partition=0, timestamp=stamp)
-        shop.orders = [f"t{n}" for n in range(numbers.stop)]
-        assert shop.producer.flush(60) == 0
-
     with mirror, Shop(build, kafka, tmp_path) as shop:
-        fill(shop, range(6))
         shop.start_pod()
+        for _ in range(6):
+            shop.order("plain")
         shop.drain()
         shop.stop_pod()
+        shop.order("plain")
+        assert shop.producer.flush(60) == 0
+        topic = shop.site.topic("tasks")
+        records = subprocess.check_output(["kcat", "-CeqJ", "-b", kafka.bootstrap, "-t", topic], timeout=60)
+
         shop.site.bootstrap = mirror.bootstrap
-        shop.command("topics", "apply", "--set", "topics.replication_factor=1")
+        timestamps = "topics.settings=tasks:message.timestamp.type=CreateTime"
+        shop.command("topics", "apply", "--set", "topics.replication_factor=1", "--set", timestamps)
         shop.producer = Producer({"bootstrap.servers": mirror.bootstrap, "log_level": 0})
-        fill(shop, range(2, 8))
+        for record in map(json.loads, reversed(records.splitlines())):
+            shop.producer.produce(topic, record["payload"], record["key"], timestamp=record["ts"])
+        assert shop.producer.flush(60) == 0
         shop.start_pod()
         shop.pod.await_events("ingest.other_cluster", 60)
         assert "holdfast failover kafka" in shop.command("doctor", code=1)
