@@ -45,6 +45,7 @@ METRIC(HISTOGRAM, COMMIT_BATCH_SECONDS, "holdfast_commit_batch_seconds", "", "Du
 METRIC(HISTOGRAM, COMMIT_BATCH_ITEMS, "holdfast_commit_batch_items", "", "Items in a group commit.")
 METRIC(COUNTER, RELEASE, "holdfast_release_total", "outcome", "Releases by outcome.")
 METRIC(COUNTER, SWEEP, "holdfast_sweep_total", "part", "Rows processed by the sweep: leases_expired, timers_due, deadlines, exhausted, claims_expired, requests_missing, tokens_pruned, requests_pruned, runs_purged, pods_dead.")
+METRIC(COUNTER, FAILED_LINKS, "holdfast_failed_links_total", "handler", "Runs that failed while their task continued, such as failed turns of a chat.")
 METRIC(COUNTER, LARGE_HISTORIES, "holdfast_large_histories_total", "handler", "Runs whose history passed 24 MiB, of at most 96 MiB. They should use continue_as_new.")
 METRIC(COUNTER, LIVE_WAITS, "holdfast_live_waits_total", "outcome", "Waits during which a run kept its lease: resumed in the same epoch, or parked.")
 METRIC(COUNTER, TAKEOVERS, "holdfast_takeovers_total", "", "Runs taken over by this pod.")

@@ -134,6 +134,11 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "Runs have failed in the last hour: holdfast list --status failed"
+      - alert: HoldfastTurnsFailing
+        expr: sum by (handler) (increase(holdfast_failed_links_total[1h]) > 0 or (holdfast_failed_links_total unless holdfast_failed_links_total offset 1h)) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "Turns of the chat {{ $labels.handler }} have failed in the last hour: holdfast failures"
       - alert: HoldfastResultsDelayed
         expr: max(holdfast_outbox_oldest_age_seconds) > 300
         for: 5m

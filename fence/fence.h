@@ -329,6 +329,7 @@ struct fence_successor {
     struct uuid run_id;
     struct span input;      /* JSON; NULL: the run does not continue */
     struct span checkpoint; /* JSON; NULL: empty */
+    bool drop_earlier;      /* the input repeats those of the earlier links */
 };
 struct fence_commit_item {
     struct uuid run_id;

@@ -109,6 +109,8 @@ static struct span sealed_successor(const struct seal *seal, const struct fence_
     struct json_node *o = json_new_object(b);
     json_put_text(b, o, "run_id", span_of(uuid_format(next->run_id, run)));
     json_put_raw(b, o, "input", sealed_run(seal, next->input, next->run_id, "input", arena));
+    if (next->drop_earlier)
+        json_put_bool(b, o, "drop_earlier", true);
     if (!span_is_null(next->checkpoint))
         json_put_raw(b, o, "checkpoint",
                      sealed_run(seal, next->checkpoint, next->run_id, "checkpoint", arena));

@@ -600,6 +600,12 @@ static bool decide_continue_as_new(struct reading *r)
         return refuse(r, "\"input\" must be an object, not %s", json_kind_name(json_kind(input)));
     continuation_decide(r->session, r->d,
                         input != NULL ? json_write(input, r->arena) : SPAN_LIT("{}"), r->arena);
+    r->d->successor.drop_earlier = json_get(input, "$chat") != NULL;
+    const struct json_value *failure = optional(r->line, "failure");
+    if (failure != NULL) {
+        r->d->finish = SPAN_LIT("failed");
+        r->d->output.text = json_write(failure, r->arena);
+    }
     return true;
 }
 
@@ -682,7 +688,7 @@ static const struct kind {
     {{"wait_signal", 11}, {{"name", 4}, {"ms", 2}, {"until", 5}}, decide_wait_signal},
     {{"wait_event", 10}, {{"name", 4}, {"key", 3}, {"ms", 2}, {"until", 5}}, decide_wait_event},
     {{"succeed", 7}, {{"output", 6}}, decide_succeed},
-    {{"continue_as_new", 15}, {{"input", 5}}, decide_continue_as_new},
+    {{"continue_as_new", 15}, {{"input", 5}, {"failure", 7}}, decide_continue_as_new},
     {{"fail", 4}, {{"failure", 7}, {"retry_after_ms", 14}, {"retry", 5}, {"incompatible", 12}}, decide_fail},
     {{"reload", 6}, {{0}}, decide_reload},
 };

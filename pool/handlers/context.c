@@ -79,6 +79,8 @@ void context_write(const struct session *s, struct text *t)
         json_put_text(b, c, "traceparent", s->traceparent);
     if (!span_is_null(s->tracestate))
         json_put_text(b, c, "tracestate", s->tracestate);
+    if (s->config != NULL && s->config->kind == HANDLER_WORKER && !s->live.changes_only)
+        json_put_bool(b, c, "can_fail_link", true);
     json_put_node(b, line, "context", c);
     /* A worker that reads this late would otherwise take "now" for the present. */
     if (s->config != NULL && s->config->kind == HANDLER_WORKER) {

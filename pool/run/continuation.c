@@ -26,8 +26,9 @@ void continuation_decide(const struct session *s, struct decision *d, struct spa
     struct span checkpoint = span_is_null(d->checkpoint.text) ? s->checkpoint : d->checkpoint.text;
     d->word = "continue_as_new";
     d->finish = SPAN_LIT("succeeded");
-    d->successor = (struct fence_successor){run_id_of_successor(s->run_id), input,
-                                            state_only(checkpoint, arena)};
+    d->successor = (struct fence_successor){.run_id = run_id_of_successor(s->run_id),
+                                            .input = input,
+                                            .checkpoint = state_only(checkpoint, arena)};
 }
 
 void continuation_note_size(const struct session *s, struct decision *d)
@@ -41,12 +42,16 @@ void continuation_committed(struct session *s, const struct commit_request *r)
 {
     if (r->outcome != OUTCOME_OK)
         return;
-    if (!span_is_null(r->decision.successor.input))
+    const char *handler = s->config != NULL ? s->config->name : "plan";
+    if (!span_is_null(r->decision.successor.input)) {
         hint_run(s->pool, r->decision.successor.run_id, 1, s->handler);
+        if (span_eq_text(r->decision.finish, "failed"))
+            metric_add(METRIC_FAILED_LINKS, LABELS(handler), 1);
+    }
     s->live.warned |= r->decision.large;
     if (!span_eq_text(r->code, "history_large"))
         return;
-    metric_add(METRIC_LARGE_HISTORIES, LABELS(s->config != NULL ? s->config->name : "plan"), 1);
+    metric_add(METRIC_LARGE_HISTORIES, LABELS(handler), 1);
     log_event(LOG_WARN, "run.history_large", LOG_UUID("run_id", s->run_id),
               LOG_SPAN("task_id", s->task), LOG_SPAN("handler", s->handler),
               LOG_TEXT("detail", "the run's history has passed 24 MiB, of at most 96 MiB; use "

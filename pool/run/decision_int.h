@@ -14,7 +14,7 @@ struct decision {
     struct json_span journal;    /* array of entries to append; NULL: none */
     struct span finish;          /* NULL, "succeeded", "failed" */
     struct json_span output;     /* output, or failure */
-    struct fence_successor successor; /* of continue_as_new, whose finish is "succeeded" */
+    struct fence_successor successor; /* of continue_as_new */
     bool large;                       /* see continuation_note_size() */
     bool release;
     bool keep;   /* the handler keeps the run's history, so its next context may be a delta */

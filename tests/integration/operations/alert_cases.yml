@@ -70,6 +70,9 @@ HoldfastHandlerWithoutSlots:
 HoldfastRunsFailing:
   fires: {'holdfast_events_published_total{type="run.failed"}': _x30 1x10}
   quiet: {'holdfast_events_published_total{type="run.succeeded"}': 0+9x40}
+HoldfastTurnsFailing:
+  fires: {'holdfast_failed_links_total{handler="support"}': _x30 1x10}
+  quiet: {'holdfast_failed_links_total{handler="support"}': 0x40}
 HoldfastResultsDelayed:
   fires: {holdfast_outbox_oldest_age_seconds: 0x25 60+60x14}
   quiet: {holdfast_outbox_oldest_age_seconds: 0x35 60+60x4}

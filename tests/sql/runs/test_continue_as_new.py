@@ -78,13 +78,43 @@ def test_a_refused_write_starts_nothing(db):
     commit(db, run, intents=[intent(run, "pay")])
     assert step(db, run, **successor(db)).outcome == "open_operations"
     settle(db, intent(run, "pay")["operation_id"], "succeeded")
-    assert step(db, run, **successor(db) | {"finish": "failed"}).outcome == "invalid"
+    assert step(db, run, **successor(db) | {"finish": None}).outcome == "invalid"
     assert step(db, run, finish="succeeded", next={"run_id": str(uuid.uuid4()), "input": 1}).outcome == "invalid"
     db.sql("UPDATE @schema@.control SET max_output_bytes = 100")
     assert step(db, run, **successor(db, text="x" * 200)).detail == "the input is larger than 100 bytes"
     db.cancel(task="t")
     assert step(db, run, **successor(db)).outcome == "not_running"
     assert db.one("SELECT count(*) FROM @schema@.agent_runs") == 1
+
+
+def test_a_failed_link_is_listed_and_its_task_goes_on(db):
+    declare(db, on_failure="alert", rollback_on="failure")
+    run = start(db)
+    commit(db, run, intents=[intent(run, "pay", declaration={"compensate_tool": "refund"})])
+    settle(db, intent(run, "pay")["operation_id"], "succeeded")
+    signal(db, task="t", signal_id="next")
+    assert step(db, run, **successor(db) | {"finish": "failed", "output": {"reason": "refused"}}).outcome == "ok"
+    [listed] = call(db, "admin_runs", status="failed", failures=True)["items"]
+    assert listed["failure"] == '{"reason": "refused"}' and listed["rollback"] is None
+    assert not due(db) and not stalled(db)
+    assert db.one("SELECT count(*) FROM @schema@.outbox_events WHERE type = 'run.failed'") == 0
+    audit = "SELECT verdict FROM @iface@.audit_runs(%s, '{1}', %s::bigint[], '{succeeded}')"
+    assert db.one(audit, [run.run_id], [run.revision]) == "same"
+    [second] = claim(db)
+    assert shown(second) == ["next"]
+    go_on(db, second)
+    assert [found["status"] for found in call(db, "admin_runs", continued=False)["items"]] == ["running", "failed"]
+
+
+@pytest.mark.parametrize(("option", "kept"), [({}, [0, 1, 2, 3, 4]), ({"drop_earlier": True}, [0, None, None, 3, 4])])
+def test_a_repeated_input_stays_in_the_first_link_and_the_last_two(db, option, kept):
+    runs = [start(db, input={"n": 0})]
+    for n in range(1, 5):
+        fields = successor(db, n=n)
+        fields["next"] |= option
+        step(db, runs[-1], **fields)
+        runs += claim(db)
+    assert [row(db, run).input.get("n") for run in runs] == kept
 
 
 def test_a_cancellation_that_meets_the_continuation_ends_the_next_run(db):

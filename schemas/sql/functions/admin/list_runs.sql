@@ -116,7 +116,7 @@ END $$;
 -- admin_runs(p_query) → document                                        interface; worker, operator, viewer
 --
 -- One page of runs: {items, next_cursor}. Filters: status (also "unfinished"), handler, build, tenant, task, search, label
--- (["key=value" or "key"]), run ([IDs]), since, until, ended_since, last_only, bulk (bulk.sql), rolled_back (false in a
+-- (["key=value" or "key"]), run ([IDs]), since, until, ended_since, last_only, continued, bulk (bulk.sql), rolled_back (false in a
 -- bulk retry unless it is given). With "failures", each item also has
 -- its cursor and its failure as JSON text. A call examines a bounded number of runs, so a short page can have a
 -- next one. Errors: 22023, 25001. Locks: none.
@@ -167,6 +167,7 @@ BEGIN
                           FROM @schema@.run_data d, jsonb_each_text(d.labels) l WHERE d.run_id = r.run_id))
                AND (NOT p_query @> '{"last_only": true}' OR r.run_id = (
                         SELECT k.active_run_id FROM @schema@.agent_tasks k WHERE k.tenant_id = r.tenant_id AND k.task_id = r.task_id))
+               AND (NOT p_query @> '{"continued": false}' OR r.continued_as IS NULL OR r.status = 'failed')
                AND (NOT p_query ? 'build' OR @schema@.run_build(r.run_id, 'infinity', NULL) = p_query ->> 'build')
                AND (NOT p_query ? 'bulk' OR NOT @schema@.left_to_parent(r.run_id, p_query))
                AND (v_undone IS NULL OR v_undone = (@schema@.listed_rollback(r.run_id, r.status) IS NOT NULL))

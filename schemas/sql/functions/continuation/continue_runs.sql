@@ -1,5 +1,6 @@
 -- The part of commit_step() that replaces a run with its next link. Internal.
 -- p_next has one element per item: NULL, or {run_id, input, checkpoint} with the values encrypted for that run.
+-- It also has drop_earlier if the input repeats those of the earlier links, as a chat's does.
 
 -- lock_continuing_tasks: a task's lock precedes those of its lease and run, and protects its active run.
 CREATE OR REPLACE FUNCTION @schema@.lock_continuing_tasks(p_run_ids uuid[], p_next jsonb[]) RETURNS void
@@ -19,13 +20,28 @@ BEGIN
     FOR n IN 1 .. cardinality(p_finish) LOOP
         CONTINUE WHEN p_next[n] IS NULL OR p_problems[n] IS NOT NULL;
         p_problems[n] := @schema@.commit_problem('invalid', CASE
-            WHEN p_finish[n] IS DISTINCT FROM 'succeeded' THEN 'only a run that succeeds can continue'
+            WHEN p_finish[n] IS NULL THEN 'only a run that ends can continue'
             WHEN (SELECT f.batch_size > 0 FROM @schema@.flow_runs f WHERE f.run_id = p_run_ids[n]) THEN 'a batch cannot continue as new'
             WHEN @schema@.as_uuid(p_next[n] ->> 'run_id') IS NULL OR jsonb_typeof(p_next[n] -> 'input') IS DISTINCT FROM 'object'
                 THEN 'the next run needs an ID, and an object as its input'
             WHEN pg_column_size(p_next[n] -> 'input') > p_max_bytes THEN 'the input is larger than ' || p_max_bytes || ' bytes' END);
     END LOOP;
     RETURN p_problems;
+END $$;
+
+-- drop_earlier_input: removes the input of the link before p_link, unless that is the submission's. p_link keeps its own for one more
+-- link, because a reader may just have taken it for the current one. Rows that a purge or rekey has locked are left to retention.
+CREATE OR REPLACE FUNCTION @schema@.drop_earlier_input(p_link uuid) RETURNS void
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_earlier uuid := (SELECT r.first_run_id FROM @schema@.agent_runs r
+                       WHERE r.run_id = (SELECT k.continued_from FROM @schema@.run_links k WHERE k.run_id = p_link));
+BEGIN
+    IF @schema@.is_later_link(v_earlier) THEN
+        UPDATE @schema@.run_data d SET input = '{"$dropped": true}' WHERE d.run_id = ANY (ARRAY(
+            SELECT x.run_id FROM @schema@.run_data x WHERE x.run_id = ANY (ARRAY(SELECT @schema@.chain_of(v_earlier)))
+            FOR NO KEY UPDATE SKIP LOCKED));
+    END IF;
 END $$;
 
 -- continue_runs: creates the next run of each item of p_ended that has one, and hands it everything that belongs to the task.
@@ -47,6 +63,9 @@ BEGIN
         PERFORM @schema@.create_runs(t, ARRAY[v_next], ARRAY[r.tenant_id], ARRAY[r.task_id], ARRAY[r.handler], ARRAY[r.priority],
             ARRAY[r.max_attempts], ARRAY[r.deadline], NULL, NULL, NULL, NULL, ARRAY[p_next[n] -> 'input'], ARRAY[d.labels],
             ARRAY[d.traceparent], ARRAY[d.tracestate], ARRAY[jsonb_build_object('continued_from', r.run_id)]);
+        IF p_next[n] ? 'drop_earlier' THEN
+            PERFORM @schema@.drop_earlier_input(r.first_run_id);
+        END IF;
         IF p_next[n] ? 'checkpoint' THEN
             UPDATE @schema@.agent_runs x SET checkpoint = p_next[n] -> 'checkpoint' WHERE x.run_id = v_next;
         END IF;

@@ -24,7 +24,8 @@ BEGIN
                WHEN r.run_id IS NULL AND @schema@.was_purged(i.run_id) THEN 'ahead'
                WHEN r.run_id IS NULL THEN 'lost'
                WHEN i.status IS NOT NULL AND r.status IN ('pending', 'running') THEN 'reopened'
-               WHEN i.status <> r.status THEN 'forked'
+               -- The event run.continued is passed as succeeded, also for a failed link.
+               WHEN i.status <> CASE WHEN r.continued_as IS NULL THEN r.status ELSE 'succeeded' END THEN 'forked'
                WHEN l.epoch < i.epoch OR r.revision < i.revision THEN 'behind'
                WHEN l.epoch > i.epoch OR r.revision > i.revision THEN 'ahead'
                ELSE 'same' END, l.epoch, r.revision, r.status

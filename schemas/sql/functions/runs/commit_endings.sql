@@ -35,7 +35,9 @@ BEGIN
     END IF;
     v_followups := @schema@.runs_ended(v_run_ids) IS TRUE;
     IF 'failed' = ANY (p_end) THEN
-        v_owners := ARRAY(SELECT p_runs[k].owner FROM unnest(p_ended) k);
+        -- The task of a run that continues has not failed, and the run's effects are final.
+        v_run_ids := ARRAY(SELECT p_runs[k].run_id FROM unnest(p_ended) k WHERE p_next[k] IS NULL);
+        v_owners := ARRAY(SELECT p_runs[k].owner FROM unnest(p_ended) k WHERE p_next[k] IS NULL);
         v_followups := @schema@.queue_failure_hooks(v_run_ids, v_owners) OR v_followups;
         v_followups := @schema@.start_declared_rollbacks(t, v_run_ids, v_owners) OR v_followups;
     END IF;

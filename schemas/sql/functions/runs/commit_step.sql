@@ -18,7 +18,7 @@
 --                             rewind_signals() and close_mailboxes().
 --   p_notes                   see apply_notes(); pods of release 0.4.0 pass these in p_mailbox
 --   p_withdraw                the step IDs of calls to cancel if they still wait for approval, separated by spaces
---   p_next                    with p_finish = succeeded: {run_id, input, checkpoint} of the run that continues this one
+--   p_next                    with p_finish: {run_id, input, checkpoint} of the run that continues this one
 --   p_large                   the run's history has passed half of its limit
 --   p_retry_ms                the attempt failed with p_outputs and is due again after this time, or the run fails at max_attempts
 --   p_i_*  intents   p_w_*  operations waited for   p_e_*  events   p_d_*  operations that may outlive the run
