@@ -1,41 +1,55 @@
-"""Serves the page and the four routes of a chat. A real service would check that the user owns `chat_id`."""
+"""Serves the page and the four routes of a chat."""
 
 import logging
 from http import HTTPStatus
 from pathlib import Path
-from typing import Any
+from typing import Annotated, Any
 
-from fastapi import FastAPI, Request, Response
+from fastapi import Depends, FastAPI, Request, Response
 from fastapi.responses import PlainTextResponse, StreamingResponse
 from fastapi.staticfiles import StaticFiles
 
 import holdfast
 from holdfast.chat import STREAM_HEADERS, ChatError, Chats
 
+
+def signed_in() -> str:
+    """Stands in for the service's login."""
+    return "demo"
+
+
 web = FastAPI()
+Account = Annotated[str, Depends(signed_in)]
 chats = Chats(holdfast.Client(), "support", user_approves=["billing-pay_invoice"])
 
 
+def owned(account: str, chat_id: object) -> str:
+    """The stored ID begins with the owner's, so no request can reach another account's chat."""
+    if not isinstance(chat_id, str) or "." in chat_id:
+        raise ChatError(HTTPStatus.BAD_REQUEST, "the ID of a chat must be a string without dots")
+    return f"{account}.{chat_id}"
+
+
 @web.post("/api/chat")
-def send(body: dict[str, Any]) -> Response:
-    stream = chats.send(body.get("id", ""), body, context={"account": "demo"})
+def send(account: Account, body: dict[str, Any]) -> Response:
+    stream = chats.send(owned(account, body.get("id")), body, context={"account": account})
     return StreamingResponse(stream, headers=STREAM_HEADERS)
 
 
 @web.get("/api/chat/{chat_id}")
-def messages(chat_id: str) -> list[dict[str, Any]]:
-    return chats.messages(chat_id)
+def messages(account: Account, chat_id: str) -> list[dict[str, Any]]:
+    return chats.messages(owned(account, chat_id))
 
 
 @web.get("/api/chat/{chat_id}/stream")
-def resume(chat_id: str) -> Response:
-    stream = chats.resume(chat_id)
+def resume(account: Account, chat_id: str) -> Response:
+    stream = chats.resume(owned(account, chat_id))
     return StreamingResponse(stream, headers=STREAM_HEADERS) if stream else Response(status_code=HTTPStatus.NO_CONTENT)
 
 
 @web.post("/api/chat/{chat_id}/stop/{message_id}")
-def stop(chat_id: str, message_id: str) -> None:
-    chats.stop(chat_id, message_id)
+def stop(account: Account, chat_id: str, message_id: str) -> None:
+    chats.stop(owned(account, chat_id), message_id)
 
 
 @web.exception_handler(ChatError)

@@ -1,4 +1,7 @@
-"""An MCP server on standard input and output. It appends each ticket to the file that its argument names."""
+"""An MCP server on standard input and output. It appends each ticket to the file that its argument names.
+
+With a port as its second argument, it serves HTTP instead.
+"""
 
 import os
 import sys
@@ -26,4 +29,7 @@ def count_tickets() -> str:
     return "no tickets"
 
 
-server.run()
+if sys.argv[2:]:
+    server.run("streamable-http", host="127.0.0.1", port=int(sys.argv[2]))
+else:
+    server.run()

@@ -38,14 +38,14 @@ SHORT_TIMES = ["lease.ttl_ms=8000", "lease.heartbeat_ms=500", "lease.heartbeat_t
 @pytest.fixture
 def bank():
     class Forgetful(runpy.run_path(EXAMPLE / "bank.py")["Bank"]):
-        """Loses the response to the first payment."""
+        """Loses the response to the first payment, and every one while it is silent."""
 
-        keys, extra = [], {}
+        keys, extra, silent = [], {}, False
 
         def reply(self, status, body):
             if self.command == "POST":
                 self.keys.append(self.headers["Idempotency-Key"])
-            if self.command != "POST" or len(self.keys) > 1:
+            if self.command != "POST" or (len(self.keys) > 1 and not self.silent):
                 super().reply(status, body | self.extra if self.command == "POST" else body)
 
     with serving(ThreadingHTTPServer(("127.0.0.1", 0), Forgetful)) as server:
@@ -105,7 +105,9 @@ def test_use_chat(build, python_site, ai_project, model, bank, language, monkeyp
     for prompt in ("stop", "overtaken", "deny", "pay"):
         model.script(prompt, *TURNS, {"text": ANSWER, "faults": ["truncated"]})
     model.script("slow", {"text": ANSWER, "hold": True})
-    model.script("broken", {"faults": [400]})
+    model.script("broken", {"faults": [400], "text": "fixed"})
+    model.script("hello", {"text": "hi"})
+    model.script("doubt", TURNS[1])
     model.script("last", *TURNS[1:])
     model.aborted.clear()
     bank.extra["scan"] = "~" * 1_100_000
@@ -121,23 +123,37 @@ def test_use_chat(build, python_site, ai_project, model, bank, language, monkeyp
             origin,
             aborted=lambda: wait_until(lambda: "slow" in model.aborted, PATIENCE, "the end of the request"),
             restart=lambda: before_approval(stack, bank),
+            outage=lambda: setattr(bank, "silent", True),
+            recovery=lambda: setattr(bank, "silent", False),
         )
+        check_runs(stack)
         statuses = stack.db.execute("SELECT status FROM holdfast.tool_operations ORDER BY created_at").fetchall()
-        assert [status for (status,) in statuses] == ["cancelled", "cancelled", "failed_final", "succeeded", "prepared"]
-        assert len(bank.payments) == 1 and "R-1" in json.dumps(model.requests["last"])
+        expected = ["cancelled", "cancelled", "failed_final", "succeeded", "prepared", "succeeded"]
+        assert [status for (status,) in statuses] == expected
+        assert len(bank.payments) == 2 and "R-1" in json.dumps(model.requests["last"])
         assert json.dumps(model.requests["last"]).count("~") == len(bank.extra["scan"])
-        run_id = stack.client.status("support:c").run_id
+        run_id = stack.client.status("support:demo.c").run_id
         assert "R-1" not in json.dumps(stack.client._api.request("runs", run_id))
 
         # Without user_approves, a browser's decision is ignored.
-        chats, [call] = Chats(stack.client, "support"), stack.client.approvals(task_id="support:c")
-        metadata = {"turn": chats.messages("c")[-1]["id"], "events": 0}
+        chats, [call] = Chats(stack.client, "support"), stack.client.approvals(task_id="support:demo.c")
+        metadata = {"turn": chats.messages("demo.c")[-1]["id"], "events": 0}
         parts = [{"approval": {"id": call.operation_id, "approved": True}}]
-        stream = chats.send("c", {"messages": [{"role": "assistant", "metadata": metadata, "parts": parts}]})
+        stream = chats.send("demo.c", {"messages": [{"role": "assistant", "metadata": metadata, "parts": parts}]})
         stack.client.deny(call.operation_id, call.request_digest, reason="by staff")
         assert b"The call was denied." in b"".join(stream)
-        assert chats.messages("c")[-1]["metadata"]["status"] == "done"
+        assert chats.messages("demo.c")[-1]["metadata"]["status"] == "done"
         check_limits_and_losses(stack, chats, model, monkeypatch)
+
+
+def check_runs(stack):
+    """The failed turn is listed, and only two runs have a copy of the history."""
+    api = stack.client._api
+    [group] = api.request("failures")["items"]
+    assert (group["count"], group["not_retried"]) == (1, 0) and "scripted 400" in group["error"]["message"]
+    listed = api.request("runs", query={"task": "support:demo.c", "continued": "false"})["items"]
+    assert [run["status"] for run in listed] == ["running", "failed"]
+    assert stack.one("SELECT count(*) FROM holdfast.run_data WHERE input::text LIKE '%overtaken%'") == 2
 
 
 def check_limits_and_losses(stack, chats, model, monkeypatch):
@@ -171,6 +187,21 @@ def test_the_example_answers_an_api_error_with_503(monkeypatch, caplog):
     assert response.status_code == 503 and "internal" not in response.text and "internal detail" in caplog.text
 
 
+def test_the_example_keeps_accounts_apart(monkeypatch):
+    monkeypatch.setattr("holdfast.Client", Mock())
+    chats = Mock(**{f"{method}.return_value": [] for method in ("send", "messages", "resume")})
+    monkeypatch.setattr("holdfast.chat.Chats", Mock(return_value=chats))
+    example = runpy.run_path(str(EXAMPLE / "web.py"))
+    example["web"].dependency_overrides[example["signed_in"]] = lambda: "other"
+    web = TestClient(example["web"])
+    for id in ("c", "demo.c"):
+        web.post("/api/chat", json={"id": id})
+        web.post(f"/api/chat/{id}/stop/m")
+        web.get(f"/api/chat/{id}")
+        web.get(f"/api/chat/{id}/stream")
+    assert [call.args[0] for call in chats.method_calls] == ["other.c"] * 4
+
+
 @pytest.mark.full
 def test_the_example_in_chromium(build, python_site, model, bank, tmp_path):
     asked, example = script(model), tmp_path / "agent"
@@ -196,6 +227,7 @@ def test_the_example_in_chromium(build, python_site, model, bank, tmp_path):
             Path(__file__).with_name("page.mjs"),
             origin,
             photo,
+            stack.client._api._url.geturl(),
             **actions,
             paid=lambda: check_one_payment(stack, bank, asked),
         )

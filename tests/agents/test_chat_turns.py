@@ -23,6 +23,7 @@ from pydantic_ai.providers.openai import OpenAIProvider
 import holdfast
 from holdfast._agents.transport import never_sent
 from holdfast.chat import chat_task
+from holdfast.pydantic_ai import respond
 from holdfast.testing import Runner, each_crash
 from tests.agents.shop import Shop, say
 
@@ -132,6 +133,92 @@ def test_bad_messages_are_refused_and_a_long_answer_is_shortened(model, monkeypa
     say(run, "three")
     assert (run.status, run.state["turn"], run.state["status"]) == ("running", "three", "done")
     assert [turn["events"][0]["text"][-3:] for turn in run.history()["input"]["turns"]] == ["ed]", "ed]", "xxx"]
+
+
+def again(run, id, text, retry):
+    message = {"id": id, "role": "user", "parts": [{"type": "text", "text": text}]}
+    return run.request("message", {"message": message, "retry": retry})
+
+
+def questions(run):
+    return [turn["message"]["parts"][0]["text"] for turn in run.history()["input"]["turns"]]
+
+
+def test_an_edit_discards_later_turns_unless_one_sent_a_call(llm, model):
+    shop = Shop(llm, {"tools": {"pay": {"approval": "required"}}})
+    for prompt in ("denied", "stopped", "paid"):
+        model.script(prompt, PAY)
+    model.script("hello", {"text": "ok"})
+    run = Runner(shop.app).start("chat")
+    say(run, "hello")
+    say(run, "denied")
+    run.deny("c1", reason="no")
+    say(run, "stopped")
+    run.signal("stop", "stopped")
+    run.signal("stop", "denied")  # too late, and not meant for the edit
+    again(run, "denied", "paid", "r1")
+    run.approve("c1")
+    assert questions(run) == ["hello", "paid"] and "denied" not in str(model.requests["paid"])
+    again(run, "lost", "stopped", "r2")
+    run.signal("stop", "r2")
+    assert [again(run, id, "x", "r3")["code"] for id in ("hello", "denied")] == ["irreversible"] * 2
+    assert again(run, "lost", "x", 7)["code"] == "invalid"
+    assert (questions(run), shop.payments) == (["hello", "paid", "stopped"], [5])
+
+
+def test_a_call_of_the_function_itself_prevents_an_edit():
+    app = holdfast.App()
+
+    @app.tool
+    def bill(op):
+        pass
+
+    @chat_task(app)
+    async def chat(ctx, turn):
+        await ctx.call("bill", bill)
+
+    say(run := Runner(app).start(chat), "one")
+    assert again(run, "one", "two", "r")["code"] == "irreversible"
+
+
+def test_the_window_limits_the_model_and_not_the_page(llm, model, caplog):
+    shop = Shop(llm)
+
+    @chat_task(shop.app)
+    async def brief(ctx, turn):
+        del (turn.history if turn.text == "four" else turn.window)[:-1]
+        await respond(shop.agent, turn)
+
+    run = Runner(shop.app).start(brief)
+    for prompt in ("one", "two", "three"):
+        model.script(prompt, {"text": "ok"})
+        say(run, prompt)
+    assert [message["content"] for message in model.requests["three"]] == ["two", "ok", "three"]
+    assert questions(run) == ["one", "two", "three"] and "turn.window" not in caplog.text
+    say(run, "four")
+    assert questions(run) == ["three", "four"] and "turn.window" in caplog.text
+
+
+@pytest.mark.parametrize("source", ["answer", "tool"])
+def test_half_a_surrogate_pair_fails_no_turn(llm, model, source):
+    shop, half = Shop(llm), "half \ud83d of \U0001f600"
+    shop.agent.tool_plain(name="cut")(lambda: half if source == "tool" else "")
+    model.script("one", {"text": half if source == "answer" else "", "calls": [["c1", "cut", {}]]}, {"text": half})
+    model.script("two", {"text": "ok"})
+    run = Runner(shop.app).start("chat")
+    for prompt in ("one", "two"):
+        say(run, prompt)
+        assert run.state["status"] == "done"
+    assert str(model.requests["two"]).count("half \ufffd of \U0001f600") == 2
+
+
+def test_a_turn_of_release_0_4_is_repaired_and_cannot_be_edited(llm, model):
+    message = {"id": "old", "role": "user", "parts": [{"type": "text", "text": "old"}]}
+    old = {"message": message, "status": "done", "events": [], "$agent": '{"items":[],"note":"\\ud83d"}'}
+    model.script("new", {"text": "ok"})
+    say(run := Runner(Shop(llm).app).start("chat", {"turns": [old]}), "new")
+    assert (run.state["status"], model.requests["new"][1]["content"]) == ("done", "\ufffd")
+    assert again(run, "old", "x", "r")["code"] == "irreversible"
 
 
 def photo(size, letter="A"):

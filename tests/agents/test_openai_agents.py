@@ -203,7 +203,7 @@ def test_a_result_arrives_whole_unless_it_is_too_large(bot, model):
 
 def test_a_chat_with_stop_and_approval(bot, model):
     for prompt in ("one", "two"):
-        model.script(prompt, PAY, {"text": "done"})
+        model.script(prompt, PAY | {"text": "\ud83d"}, {"text": "done"})
     model.script("three", {"text": "bye"})
     run = Runner(make(bot, {"approval": "required"})).start("chat")
     run.signal("stop", run.request("message", "one")["turn"])

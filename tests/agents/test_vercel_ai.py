@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from tests.agents.local_stack import add_ai_sdk
+from tests.lib.stack import free_port
 from tests.sdk.cluster import node_tests, run
 
 pytestmark = pytest.mark.timeout(600)
@@ -16,6 +17,7 @@ def test_the_adapter_under_the_test_runner(ai_project, model, tmp_path):
     server = [sys.executable, str(Path(__file__).with_name("mcp_server.py")), str(tmp_path / "tickets")]
     history = Path(__file__).with_name("first_format.json")
     environment = {"MODEL_URL": model.url, "MCP_COMMAND": json.dumps(server), "FIRST_FORMAT": str(history)}
+    environment["MCP_PORT"] = str(free_port())
     node_tests(ai_project, "", environment, file="vercel.test.mjs")
 
 

@@ -101,6 +101,7 @@ export interface StepContext {
   now: string;
   as_of?: string;
   masked?: boolean;
+  can_fail_link?: boolean;
   earlier?: { operations?: LedgerRow[] }[];
   input: unknown;
   record?: WireRecord;

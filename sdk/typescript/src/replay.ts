@@ -106,6 +106,8 @@ export class Run {
   continuing = false;
   /** Set once it has ended with that call. */
   nextInput?: object;
+  /** The run has failed, although the task continues. */
+  linkFailure?: object;
   inputRejected = false;
   /** How long foreign timers and I/O can delay a decision. */
   protected patienceMs = 10_000;
@@ -480,7 +482,7 @@ export class Run {
       const skipped = this.skipped();
       if (skipped) this.diverge(skipped);
       this.ending ??= this.nextInput
-        ? { decision: "continue_as_new", input: this.nextInput }
+        ? { decision: "continue_as_new", input: this.nextInput, ...(this.linkFailure && { failure: this.linkFailure }) }
         : { decision: "succeed", output };
     } catch (error) {
       if (!this.closed && !this.ending) this.fail(error);

@@ -114,6 +114,53 @@ test("bad messages are refused, and a long answer is shortened", async () => {
   assert.deepEqual(run.history().input.turns.map(({ events }) => events[0].text.slice(-3)), ["ed]", "xxx"]);
 });
 
+const again = (run, id, text, retry) => run.request("message", { message: { id, role: "user", parts: [{ type: "text", text }] }, retry });
+const questions = (run) => run.history().input.turns.map(({ message }) => message.parts[0].text);
+
+test("an edit discards later turns unless one sent a call", async () => {
+  const { start, payments } = make({}, APPROVAL);
+  for (const prompt of ["denied", "stopped", "paid"]) await script(prompt, PAY);
+  await script("hello", { text: "ok" });
+  const run = await start();
+  for (const prompt of ["hello", "denied"]) await say(run, prompt);
+  await run.deny("c1", "no");
+  await say(run, "stopped");
+  await run.signal("stop", "stopped");
+  await run.signal("stop", "denied"); // too late, and not meant for the edit
+  await again(run, "denied", "paid", "r1");
+  await run.approve("c1");
+  assert.doesNotMatch(await sent("paid"), /denied/);
+  await again(run, "lost", "stopped", "r2");
+  await run.signal("stop", "r2");
+  for (const id of ["hello", "denied"]) assert.equal((await again(run, id, "x", "r3")).code, "irreversible");
+  assert.equal((await again(run, "lost", "x", 7)).code, "invalid");
+  assert.deepEqual([questions(run), payments], [["hello", "paid", "stopped"], [5]]);
+});
+
+test("the window limits the model and not the page", async () => {
+  const run = await make({}, {}, (agent, turn) => {
+    turn[turn.text === "four" ? "history" : "window"] = turn.history.slice(-1);
+    return respond(agent, turn);
+  }).start();
+  for (const prompt of ["one", "two", "three"]) {
+    await script(prompt, { text: "ok" });
+    await say(run, prompt);
+  }
+  assert.deepEqual(JSON.parse(await sent("three")).map(({ content }) => content), ["two", "ok", "three"]);
+  assert.deepEqual(questions(run), ["one", "two", "three"]);
+  await say(run, "four");
+  assert.deepEqual(questions(run), ["three", "four"]);
+});
+
+test("a turn of release 0.4 loses its lone surrogates and cannot be edited", async () => {
+  const old = { message: { id: "old", parts: [] }, status: "done", events: [], $agent: JSON.stringify({ note: "\ud83d \\ud83d \u{1f600}" }) };
+  await script("new", { text: "ok" });
+  const run = await new Runner(make().app).start("chat", { turns: [old] });
+  await say(run, "new");
+  assert.equal(JSON.parse(await sent("new"))[1].content, "\ufffd \\ud83d \u{1f600}");
+  assert.equal((await again(run, "old", "x", "r")).code, "irreversible");
+});
+
 test("a chat that is full of text forgets its oldest turns", async () => {
   const old = (_, id) => ({ message: { id, parts: [{ type: "text", text: "x".repeat(980_000) }] }, status: "done", events: [], $agent: "{}" });
   const { app } = make({}, {}, (_, turn) => turn.say("x".repeat(100_000)));

@@ -1,5 +1,7 @@
 // The Vercel AI SDK adapter under the test runner. MODEL_URL is tests/agents/model_server.py.
 import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { createMCPClient } from "@ai-sdk/mcp";
@@ -11,7 +13,7 @@ import { currentOperation, durable } from "holdfast-sdk/ai";
 import { eachCrash, replay, Runner } from "holdfast-sdk/testing";
 import { z } from "zod";
 
-const { MODEL_URL, MCP_COMMAND, FIRST_FORMAT } = process.env;
+const { MODEL_URL, MCP_COMMAND, MCP_PORT, FIRST_FORMAT } = process.env;
 const provider = createOpenAICompatible({ name: "local", baseURL: MODEL_URL, supportsStructuredOutputs: true });
 const model = provider("scripted");
 const PAY = { calls: [["c1", "pay", { cents: 5 }]] };
@@ -201,6 +203,40 @@ test("MCP tools", async () => {
   } finally {
     await client.close();
   }
+});
+
+test("a call is sent again while its MCP server restarts", async (t) => {
+  const [command, program, file] = JSON.parse(MCP_COMMAND);
+  async function serve() {
+    const server = spawn(command, [program, `${file}-http`, MCP_PORT]);
+    t.after(() => server.kill("SIGKILL"));
+    await new Promise((resolve, reject) => server.on("exit", reject).stderr.on("data", (text) => /running on/.test(text) && resolve()));
+    return server;
+  }
+  const server = await serve();
+  const statuses = [];
+  // The runner sends a call again at once, so the server returns before the failure is reported.
+  async function restarting(url, options) {
+    if (!options.body?.includes("tools/call")) return fetch(url, options);
+    const response = await fetch(url, options).catch((error) => serve().then(() => Promise.reject(error)));
+    statuses.push(response.status);
+    return response;
+  }
+  const agents = [];
+  // Without discovery, the client uses an older protocol, whose session ends with the server.
+  for (const protocolVersionDiscovery of [true, false]) {
+    const transport = { type: "http", url: `http://127.0.0.1:${MCP_PORT}/mcp`, fetch: restarting };
+    const client = await createMCPClient({ transport, protocolVersionDiscovery });
+    t.after(() => client.close());
+    agents.push(make({ tools: await client.tools() }));
+  }
+  server.kill("SIGKILL");
+  await once(server, "exit");
+  await script("go", { calls: [["c", "create_ticket", { title: "printer" }]] });
+  assert.deepEqual(calls(await agents[0].start(), "status"), ["succeeded"]);
+  await agents[1].start();
+  assert.deepEqual([statuses.slice(0, 3), statuses.length > 3], [[200, 404, 400], true]);
+  assert.equal(readFileSync(`${file}-http`, "utf8"), "printer\n");
 });
 
 test("transient provider errors are retried", async () => {

@@ -103,6 +103,7 @@ class Run:
         self.divergence: Object | None = None
         self.continuing = False  # the function has called continue_as_new
         self.next_input: Object | None = None  # and has ended with it
+        self.link_failure: Object | None = None  # the run has failed, although the task continues
         self.input_rejected = False  # or a signal's payload; another build may accept it
         self.mismatch: tuple[Object, str] | None = None  # the first result that did not match its annotation
         self.progressed_at = 0.0  # the monotonic time at which the journal last grew
@@ -407,7 +408,8 @@ class Run:
             if skipped := self._skipped():
                 self._diverge(skipped)
             if self.next_input is not None:
-                self._ending = self._ending or {"decision": "continue_as_new", "input": self.next_input}
+                failure = {"failure": self.link_failure} if self.link_failure else {}
+                self._ending = self._ending or {"decision": "continue_as_new", "input": self.next_input, **failure}
             self._ending = self._ending or {"decision": "succeed", "output": output}
         self._steps.cancel(succeeded=(self._ending or {}).get("decision") in ("succeed", "continue_as_new"))
         self.activity.touch()

@@ -2,7 +2,7 @@
 import { APICallError, gateway, wrapLanguageModel } from "ai";
 import type { Action } from "../action.js";
 import type { App } from "../app.js";
-import { transcripts } from "../chat/transcript.js";
+import { type AddText, transcripts } from "../chat/transcript.js";
 import type { StepOptions } from "../context.js";
 import { Fail, RetryAfter, StepFailed } from "../errors.js";
 import { writeChunk } from "../live.js";
@@ -23,7 +23,7 @@ interface Model extends ProviderModel {
   doStream(params: Params): PromiseLike<{ stream: ReadableStream<Part>; response?: object }>;
 }
 
-type Request = (model: Model, params: Params, settings: ModelSettings, attempt: Attempt) => Promise<Response>;
+type Request = (model: Model, params: Params, settings: ModelSettings, attempt: Attempt, draft?: AddText) => Promise<Response>;
 
 export interface ModelSettings extends StepOptions {
   app: App;
@@ -39,7 +39,7 @@ const RETRY = { attempts: 6, delay: "2s" };
 const MAX_RETRY_AFTER_MS = 3_600_000;
 const MAX_BODY_CHARACTERS = 20_000;
 const CHUNK = /[^]{1,20000}/gu; // fits the limit of a chunk even if every character is escaped
-const CHUNK_TYPES: Record<string, string> = { "text-delta": "text", "reasoning-delta": "reasoning" };
+const CHUNK_TYPES: Record<string, "text" | "reasoning"> = { "text-delta": "text", "reasoning-delta": "reasoning" };
 const durableModels = new WeakSet<object>();
 
 const generate: Request = async (model, params) => {
@@ -48,7 +48,7 @@ const generate: Request = async (model, params) => {
   return { ...result, request: undefined, response: { ...result.response, body: undefined } };
 };
 
-const stream: Request = async (model, params, { agent, requireFinishReason }, attempt) => {
+const stream: Request = async (model, params, { agent, requireFinishReason }, attempt, draft) => {
   const watch = new Watch(model);
   const { stream, response } = await watch.model.doStream(params);
   const content: Part[] = [];
@@ -56,6 +56,7 @@ const stream: Request = async (model, params, { agent, requireFinishReason }, at
     if (part.type === "error") throw part.error;
     const type = CHUNK_TYPES[part.type];
     if (type) for (const text of part.delta?.match(CHUNK) ?? []) writeChunk({ type, text, agent });
+    if (type && part.delta) draft?.(type, part.delta);
     append(content, part);
   }
   if (!watch.isWhole(content, requireFinishReason, attempt))
@@ -108,7 +109,8 @@ async function recorded(task: AgentTask, settings: ModelSettings, request: Reque
   const attempt = async (abortSignal: AbortSignal) => {
     const number = (task.run.journal.attempts.get(name)?.failures ?? 0) + 1;
     try {
-      const response = await request(model, { ...params, abortSignal }, { ...settings, requireFinishReason }, { number, last: retry.attempts });
+      const draft = transcripts.get(task.run)?.beginDraft(step, settings.agent);
+      const response = await request(model, { ...params, abortSignal }, { ...settings, requireFinishReason }, { number, last: retry.attempts }, draft);
       separateCallIds(response.content);
       return toJson(response);
     } catch (error) {

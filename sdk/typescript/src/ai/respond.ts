@@ -1,5 +1,5 @@
 // Answers a turn of a chat with an agent.
-import type { Turn } from "../chat/turn.js";
+import { forModel, type Turn } from "../chat/turn.js";
 import { isDurableModel } from "./model.js";
 import { fromJson, type Part, toJson } from "./response.js";
 import { misuse } from "./task.js";
@@ -20,7 +20,7 @@ function messagesOf(turn: Turn): unknown[] {
 }
 
 /**
- * Runs a durable ToolLoopAgent on the turn's message and history, and keeps its answer for later turns. `call` has
+ * Runs a durable ToolLoopAgent on the turn's message and window, and keeps its answer for later turns. `call` has
  * further arguments of agent.stream(), such as `options`. A structured output is shown as the part `data-output`.
  */
 export async function respond<Call, Streamed>(
@@ -29,7 +29,7 @@ export async function respond<Call, Streamed>(
   call?: Omit<Call, "prompt" | "messages">,
 ): Promise<Streamed> {
   if (!isDurableModel(agent.settings?.model)) throw misuse("respond() takes a ToolLoopAgent that durable() has returned");
-  const streamed = await agent.stream({ ...call, messages: [...turn.history.flatMap(messagesOf), question(turn)] } as Call);
+  const streamed = await agent.stream({ ...call, messages: [...forModel(turn).flatMap(messagesOf), question(turn)] } as Call);
   const result = streamed as Result;
   const unanswered = new Map<unknown, unknown>();
   const errors: unknown[] = [];

@@ -1,24 +1,22 @@
 // The web server's side of a chat. It keeps no state, so any process can serve any request.
-import { createHash } from "node:crypto";
+import { createHash, randomUUID } from "node:crypto";
 import { setTimeout as delay } from "node:timers/promises";
 import { type Api, ApiError, type Approval } from "../api.js";
 import type { Client } from "../client.js";
 import { stringify } from "../json.js";
-import { follow } from "../streams.js";
+import { follow, type StreamEvent } from "../streams.js";
 import { encode, plain } from "../values.js";
+import { hasEnded, keyOf, type Live, position, readEvents, readState, readTurns, type Stored } from "./history.js";
 import { eventStream, orRefusal, Refusal } from "./responses.js";
-import { type ChatEvent, STEP } from "./transcript.js";
-import { checkedMessage, ID, isId, type Message, type StoredTurn } from "./turn.js";
+import { STEP } from "./transcript.js";
+import { checkedMessage, ID, IRREVERSIBLE, isId } from "./turn.js";
 import { answerMessage, Renderer } from "./ui.js";
 
-interface Stored {
-  message: Message;
-  events: ChatEvent[];
-  runId: string;
-}
-
-const ACCEPT_MS = 60_000;
-const POLL_MS = 5000;
+const STOP_MS = 60_000;
+const REPLY_MS = 1000;
+const IDLE_MS = 3000;
+const REFUSALS: Record<string, number> = { too_large: 413, irreversible: 409 };
+const NOT_ACCEPTED = "The message was not accepted. Please reload the page.";
 const MAX_REASON = 200;
 const MAX_APPROVALS = 1000;
 const REASON = "the user of the chat";
@@ -30,6 +28,30 @@ function signalOf(task: string, name: string, turn: string, payload: unknown): o
 
 function unlessConflict(error: unknown): undefined {
   if (!(error instanceof ApiError && error.status === 409)) throw error;
+}
+
+function unlessOutage(error: unknown): undefined {
+  if (!(error instanceof ApiError) || (error.status ?? 500) < 500) throw error;
+}
+
+const isClosed = ({ status }: Live) => status === "failed" || status === "cancelled";
+
+/** Also yields undefined every few seconds while there is no event. */
+async function* withPauses(events: AsyncGenerator<StreamEvent>): AsyncGenerator<StreamEvent | undefined> {
+  try {
+    for (let next; ; ) {
+      let timer;
+      next ??= events.next();
+      const pause = new Promise<undefined>((resolve) => (timer = setTimeout(resolve, IDLE_MS)));
+      const result: IteratorResult<StreamEvent> | undefined = await Promise.race([next, pause]);
+      clearTimeout(timer);
+      if (result?.done) return;
+      if (result) next = undefined;
+      yield result?.value;
+    }
+  } finally {
+    void events.return(undefined).catch(() => {}); // it waits for a pending next()
+  }
 }
 
 /**
@@ -60,7 +82,8 @@ export class Chats {
 
   /**
    * Applies the last message of useChat's request `body`, and streams the answer. A user's message stops any earlier
-   * turn and starts one with `context`. An assistant's carries approvals.
+   * turn and starts one with `context`. An assistant's carries approvals. An edit or regenerate() discards that
+   * message's turn and all later ones, unless one has sent a ledger call.
    */
   send(chatId: string, body: unknown, options: { context?: unknown } = {}): Promise<Response> {
     return orRefusal(async () => {
@@ -68,9 +91,8 @@ export class Chats {
       const { messages, trigger, messageId } = Object(body);
       if (!Array.isArray(messages) || !messages.length) throw new Refusal(400, "the request has no messages");
       const { role, parts, metadata } = Object(messages.at(-1));
-      if (trigger === "regenerate-message" || (messageId && role === "user"))
-        throw new Refusal(400, "a turn cannot be edited or regenerated; send a new message");
-      if (role !== "assistant") return this.stream(task, await this.start(task, messages.at(-1), options.context));
+      const retry = trigger === "regenerate-message" || (messageId && role === "user") ? randomUUID() : undefined;
+      if (retry || role !== "assistant") return this.stream(task, await this.start(task, messages.at(-1), options.context, retry));
       const turn = (await this.turns(task)).find(({ message }) => message.id === metadata?.turn);
       if (!turn || !Number.isInteger(metadata.events) || !Array.isArray(parts))
         throw new Refusal(400, "the message belongs to no turn of this chat");
@@ -79,11 +101,12 @@ export class Chats {
     });
   }
 
-  /** Responds with the chat as UI messages, without the answer that is still being written. A new chat has none. */
+  /** Responds with the chat as UI messages, also those that wait. An unfinished last answer is left to resume(). */
   messages(chatId: string): Promise<Response> {
     return orRefusal(async () => {
       const turns = await this.turns(this.taskId(chatId));
-      const messages = turns.flatMap(({ message, events }) => [message, answerMessage(message.id, events)]).filter(Boolean);
+      const hasAnswer = (turn: Stored) => hasEnded(turn) || (turn.events.length && turn !== turns.at(-1));
+      const messages = turns.flatMap((turn) => (hasAnswer(turn) ? [turn.message, answerMessage(turn.message.id, turn.events)] : turn.message));
       return new Response(stringify(messages), { headers: { "Content-Type": "application/json", "Cache-Control": "no-store" } });
     });
   }
@@ -103,14 +126,16 @@ export class Chats {
       if (!isId(messageId)) throw new Refusal(400, "name the ID of the user's message");
       const task = this.taskId(chatId);
       await this.stopTurn(task, messageId);
-      for (const deadline = performance.now() + ACCEPT_MS; await this.awaitsApproval(task, messageId); await delay(200))
+      for (const turn of await readTurns(this.api, task))
+        if (turn.retry && turn.message.id === messageId && !hasEnded(turn)) await this.stopTurn(task, turn.retry);
+      for (const deadline = performance.now() + STOP_MS; await this.awaitsApproval(task, messageId); await delay(200))
         if (performance.now() > deadline) throw new Refusal(504, "the turn has yet to stop; reload the chat later");
       return new Response(null, { status: 204 });
     });
   }
 
   private async awaitsApproval(task: string, turn: string): Promise<boolean> {
-    const { state } = await this.state(task);
+    const { state } = await readState(this.api, task);
     if (state?.turn !== turn || state.status !== "running") return false;
     return (await this.api.approvals({ taskId: task, limit: MAX_APPROVALS })).some(({ taskId }) => taskId === task);
   }
@@ -119,56 +144,46 @@ export class Chats {
     await this.api.request(["tasks", task, "signal"], { body: signalOf(task, "stop", turn, turn) }).catch(unlessConflict);
   }
 
-  private state(task: string): Promise<{ run_id?: string; status?: string; state?: { turn: string; status: string } }> {
-    return this.api.request(["tasks", task, "state"]).catch((error) => (error.code === "missing" ? {} : Promise.reject(error)));
-  }
-
-  private async start(task: string, given: unknown, userContext: unknown): Promise<Stored> {
+  private async start(task: string, given: unknown, userContext: unknown, retry?: string): Promise<Stored> {
     const context = plain("the context", userContext ?? null);
-    let message: Message, body: object;
+    let turn: Stored, body: object;
     try {
-      message = checkedMessage(given);
-      body = { ...signalOf(task, "message", message.id, { message, context }), handler: this.handler, input: {}, timeout_ms: POLL_MS };
+      turn = { message: checkedMessage(given), retry, runId: "", events: [] };
+      const payload = { message: turn.message, context, ...(retry && { retry }) };
+      body = { ...signalOf(task, "message", keyOf(turn), payload), handler: this.handler, input: {} };
       encode("the message", body);
     } catch (error) {
       throw error instanceof RangeError ? new Refusal(413, "the message is too large") : new Refusal(400, (error as Error).message);
     }
-    const stopped = new Set([message.id]);
-    for (const deadline = performance.now() + ACCEPT_MS; performance.now() < deadline; ) {
-      const { status, state } = await this.state(task);
-      if (status === "failed" || status === "cancelled") throw new Refusal(409, `the chat is closed, because its task is ${status}`);
-      const busy = state?.status === "running" && !stopped.has(state.turn) ? state.turn : undefined;
-      // The message is sent first, so that a repeated old one stops nothing.
-      const request = { body: busy ? { ...body, timeout_ms: 0 } : body, waits: true };
-      const answer = await this.api.request(["tasks", task, "request"], request).catch(unlessConflict);
-      if (!answer) throw new Refusal(409, "the chat is closed, or the ID of the message was used for another");
-      if (answer.reply?.error) throw new Refusal(answer.reply.code === "too_large" ? 413 : 400, answer.reply.error);
-      if (answer.reply) return { message, events: [], runId: answer.run_id };
-      if (busy) stopped.add(busy);
-      await (busy ? this.stopTurn(task, busy) : delay(500)); // a full server does not wait
+    const live = await readState(this.api, task);
+    if (isClosed(live)) throw new Refusal(409, `the chat is closed, because its task is ${live.status}`);
+    // The task decides. This check only keeps a hopeless request from stopping a turn.
+    const turns = retry ? await this.turns(task) : [];
+    if (turns.slice(position(turns, turn.message.id)).some(({ sent }) => sent)) throw new Refusal(409, IRREVERSIBLE);
+    // The message is sent first, so that a repeated old one stops nothing.
+    const begun = await this.request(task, turn, { ...body, timeout_ms: live.state?.status === "running" ? 0 : REPLY_MS });
+    if (begun) return begun;
+    for (const earlier of await readTurns(this.api, task)) {
+      if (keyOf(earlier) === keyOf(turn)) break;
+      if (!hasEnded(earlier)) await this.stopTurn(task, keyOf(earlier));
     }
-    throw new Refusal(504, "the message is stored and will be answered; reload the chat later");
+    return (await this.request(task, turn, { ...body, timeout_ms: REPLY_MS })) ?? turn;
   }
 
-  private async events(runId: string): Promise<ChatEvent[]> {
-    const steps: { name: string; result: ChatEvent[] | null }[] = (await this.api.request(["runs", runId, "steps"])).items;
-    const events = steps.flatMap(({ name, result }) => (name.startsWith(STEP) && result) || []);
-    return [...new Map(events.map((event) => [event.index, event])).values()].sort((a, b) => a.index - b.index);
+  private async request(task: string, turn: Stored, body: object): Promise<Stored | undefined> {
+    const answer = await this.api.request(["tasks", task, "request"], { body, waits: true }).catch(unlessConflict);
+    if (!answer) throw new Refusal(409, "the chat is closed, or the ID of the message was used for another");
+    if (answer.reply?.error) throw new Refusal(REFUSALS[answer.reply.code] ?? 400, answer.reply.error);
+    return answer.reply ? { ...turn, retry: answer.reply.retry, runId: answer.run_id } : undefined;
   }
 
   private async turns(task: string): Promise<Stored[]> {
-    const runId = (await this.state(task)).run_id;
-    if (!runId) return [];
-    let [run] = (await this.api.request(["runs", runId])).runs;
-    if (typeof run.input === "string") throw new ApiError(`the history of ${task} cannot be read: ${run.input}`);
-    const turns = ((run.input?.turns ?? []) as StoredTurn[]).map(({ message, events }) => ({ message, events, runId }));
-    const events = await this.events(runId);
-    // A retry reuses steps.
-    while (events[0]?.index !== 0 && run.run_id !== run.first_run_id) {
-      [run] = (await this.api.request(["runs", run.prev_run_id])).runs;
-      events.unshift(...(await this.events(run.run_id)).filter(({ index }) => index < (events[0]?.index ?? Infinity)));
+    const turns: Stored[] = [];
+    for (const turn of await readTurns(this.api, task)) {
+      if (turn.retry) turns.length = position(turns, turn.message.id);
+      turns.push(turn);
     }
-    return events[0]?.type === "turn-start" ? [...turns, { message: events[0].message, events, runId }] : turns;
+    return turns;
   }
 
   private async approvals(task: string): Promise<Approval[]> {
@@ -192,29 +207,61 @@ export class Chats {
     return eventStream((signal) => this.follow(task, turn, new Renderer(turn.message.id, shown), signal));
   }
 
-  private async *follow(task: string, turn: Stored, view: Renderer, signal: AbortSignal): AsyncGenerator<object, void> {
+  private async *follow(task: string, given: Stored, view: Renderer, signal: AbortSignal): AsyncGenerator<object, void> {
     yield view.start();
+    const turn = given.runId ? given : yield* this.wait(task, keyOf(given), view, signal);
+    if (!turn) return yield* view.finish("failed", NOT_ACCEPTED);
+    yield* view.wait(null);
     yield* view.apply(turn.events);
     if (view.ended) return;
-    for await (const event of follow(this.api, turn.runId, { signal }, "runs")) {
-      const data = Object("data" in event ? event.data : null);
-      if (event.type === "chunk" && event.step.startsWith(STEP)) {
-        if (data.type === "turn-end") continue; // it is not committed yet; the state or the end of the run follows
-        if (data.index > view.count) yield* view.apply(await this.events(turn.runId));
-        if (data.index === view.count) yield* view.apply([data]);
-      } else if (event.type === "chunk") {
-        yield* view.preview(event.step, event.index, data);
-      } else if (event.type === "reset") {
-        yield* view.reset(event.step);
-      } else if (event.type === "state" && data.turn === view.turn) {
-        // A state arrives even without Redis.
-        if (data.events > view.count) yield* view.apply(await this.events(turn.runId));
-        if (!view.ended) yield* data.status === "running" ? this.ask(task, view) : view.finish(data.status);
-      } else if (event.type === "end") {
-        yield* view.apply(await this.events(turn.runId));
-        if (!view.ended) yield* view.finish("failed");
-      }
+    for await (const event of withPauses(follow(this.api, turn.runId, { signal }, "runs"))) {
+      if (event) yield* this.render(task, turn, view, event);
       if (view.ended) return;
+      // A wait begins in a pause, and lasts through the call's further attempts.
+      if (view.waiting ? event : !event) yield* this.checkOutcomes(task, turn, view);
+    }
+  }
+
+  /** Returns the turn once it has begun, or undefined if it will not. */
+  private async *wait(task: string, key: string, view: Renderer, signal: AbortSignal): AsyncGenerator<object, Stored | undefined> {
+    for (let seen; ; await delay(1000, undefined, { signal })) {
+      try {
+        const live = await readState(this.api, task);
+        if (stringify(live) === seen) continue;
+        const turn = (await readTurns(this.api, task)).find((one) => keyOf(one) === key);
+        if (turn?.runId) return turn;
+        if (!turn || isClosed(live)) return undefined;
+        seen = stringify(live);
+      } catch (error) {
+        unlessOutage(error);
+      }
+      yield* view.wait("turn");
+    }
+  }
+
+  /** A task is not told that an outcome is unknown, so its stream cannot report that. */
+  private async *checkOutcomes(task: string, turn: Stored, view: Renderer): AsyncGenerator<object, void> {
+    const unknown: { items: { run_id: string }[] } | undefined = await this.api.request(["operations"], { query: { task } }).catch(unlessOutage);
+    if (unknown) yield* view.wait(unknown.items.some((call) => call.run_id === turn.runId) ? "outcome" : null);
+  }
+
+  private async *render(task: string, turn: Stored, view: Renderer, event: StreamEvent): AsyncGenerator<object, void> {
+    const data = Object("data" in event ? event.data : null);
+    if (event.type === "chunk" && event.step.startsWith(STEP)) {
+      if (data.type === "turn-end") return; // it is not committed yet; the state or the end of the run follows
+      if (data.index > view.count) yield* view.apply(await readEvents(this.api, turn.runId));
+      if (data.index === view.count) yield* view.apply([data]);
+    } else if (event.type === "chunk") {
+      yield* view.preview(event.step, event.index, data);
+    } else if (event.type === "reset") {
+      view.reset(event.step);
+    } else if (event.type === "state" && data.turn === view.turn && data.retry === turn.retry) {
+      // A state arrives even without Redis. The run may have inherited one from a discarded turn.
+      if (data.events > view.count) yield* view.apply(await readEvents(this.api, turn.runId));
+      if (!view.ended) yield* data.status === "running" ? this.ask(task, view) : view.finish(data.status);
+    } else if (event.type === "end") {
+      yield* view.apply(await readEvents(this.api, turn.runId));
+      if (!view.ended) yield* view.finish("failed");
     }
   }
 

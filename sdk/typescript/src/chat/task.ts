@@ -1,15 +1,16 @@
 // The task of a chat. Each run answers one message, and passes the history to the next run.
 import type { App, Task, TaskOptions } from "../app.js";
 import type { Context } from "../context.js";
-import { Fail, warn } from "../errors.js";
+import { describe, Fail, StepFailed, unwrap, warn } from "../errors.js";
 import { sizeOf } from "../journal.js";
 import type { Request } from "../live.js";
 import type { Run } from "../replay.js";
 import { scope } from "../scope.js";
+import { report } from "../sentry.js";
 import { MAX_PAYLOAD_BYTES } from "../values.js";
 import { type Status, Transcript, transcripts } from "./transcript.js";
 import { trimmed } from "./trim.js";
-import { checkedMessage, dump, isId, load, type Message, type StoredTurn, Turn } from "./turn.js";
+import { checkedMessage, dump, hasSent, IRREVERSIBLE, isId, load, type Message, type StoredTurn, Turn } from "./turn.js";
 
 type Answer<TurnContext> = (ctx: Context, turn: Turn<TurnContext>) => unknown;
 
@@ -32,16 +33,22 @@ function accept(ctx: Context, request: Request<unknown>, turns: StoredTurn[]): T
   } catch (error) {
     return refuse(ctx, request, "invalid", (error as Error).message);
   }
-  if (turns.some((turn) => turn.message.id === message.id))
-    return refuse(ctx, request, "invalid", `the message ${message.id} has been answered already`);
+  const retry = sent.retry ?? undefined;
+  const found = turns.findIndex((turn) => turn.message.id === message.id);
+  const kept = found < 0 ? turns : turns.slice(0, found);
+  if (retry !== undefined && !isId(retry)) return refuse(ctx, request, "invalid", "retry must have the form of a message's ID");
+  if (found >= 0 && !retry) return refuse(ctx, request, "invalid", `the message ${message.id} has been answered already`);
+  if (turns.slice(kept.length).some(hasSent)) return refuse(ctx, request, "irreversible", IRREVERSIBLE);
   if (sizeOf(message) > MAX_MESSAGE_BYTES) return refuse(ctx, request, "too_large", TOO_LARGE);
-  request.reply({ turn: message.id, run_id: ctx.runId });
-  return Object.assign(new Turn(message, sent.context ?? null), { history: load(trimmed(ctx.taskId, turns, message)) });
+  request.reply({ turn: message.id, run_id: ctx.runId, ...(retry && { retry }) });
+  return Object.assign(new Turn(message, sent.context ?? null), { retry, history: load(trimmed(ctx.taskId, kept, message)) });
 }
 
 async function takeTurn(run: Run, ctx: Context, answer: Answer<unknown>, turn: Turn, stops: string[]): Promise<void> {
   const { id } = turn.message;
-  const record = new Transcript(run, ctx, id);
+  const key = turn.retry ?? id;
+  const names = { turn: id, ...(turn.retry && { retry: turn.retry }) };
+  const record = new Transcript(run, ctx, names);
   transcripts.set(run, record);
   turn.events = record.events;
   ctx.setState = () => {
@@ -55,27 +62,31 @@ async function takeTurn(run: Run, ctx: Context, answer: Answer<unknown>, turn: T
     } catch (error) {
       if (run.closed) throw error;
       warn(`turn ${id} of chat ${ctx.taskId} failed:`, error);
+      if (run.context.can_fail_link) run.linkFailure = describe(error);
+      if (!(unwrap(error) instanceof StepFailed) && !run.journal.replaying) report(error, run.context); // a step reports its own error
       return "failed";
     }
   };
   const stopping = async (): Promise<Status> => {
     for (;;) {
       const named = await ctx.signal("stop");
-      if (named === id) return "stopped";
+      if (named === key) return "stopped";
       if (isId(named)) stops.push(named); // its message may still be in the mailbox
     }
   };
 
-  record.add({ type: "turn-start", turn: id, message: turn.message });
+  record.add({ type: "turn-start", ...names, message: turn.message });
   await record.publish("start");
-  turn.status = stops.includes(id) ? "stopped" : (await ctx.race({ stopping, answering })).value;
+  turn.status = stops.includes(key) ? "stopped" : (await ctx.race({ stopping, answering })).value;
+  if (turn.status === "stopped") record.keepDrafts();
   if (turn.status !== "done") turn.note = await record.settle();
   record.add({ type: "turn-end", turn: id, status: turn.status });
   await record.publish("end", [], turn.status);
+  turn.sent = record.hasSent();
 }
 
 /**
- * Registers a chat. `answer` is called for each message, as a task function. An error fails only that turn. The
+ * Registers a chat. `answer` is called for each message, as a task function. An error fails only that turn's run. The
  * options are those of app.task(), but `onDiverged` defaults to "wait".
  */
 export function chatTask<TurnContext = unknown>(
@@ -85,12 +96,18 @@ export function chatTask<TurnContext = unknown>(
   options: TaskOptions<never> = {},
 ): Task<unknown, never> {
   if (typeof answer !== "function") throw new TypeError('write chatTask(app, "NAME", (ctx, turn) => ..., options)');
+  let warned = false;
   return app.task<unknown, never>(name, { onDiverged: "wait", ...options }, async (ctx, input) => {
     const run = scope.getStore()!.run!;
     const chat = { $chat: 1, turns: [] as StoredTurn[], stops: [] as string[], ...(input as object) };
     const turn = accept(ctx, await ctx.request("message"), chat.turns);
     if (turn) {
+      const earlier = turn.history.length;
       await takeTurn(run, ctx, answer as Answer<unknown>, turn, chat.stops);
+      if (turn.history.length < earlier && !warned) {
+        warned = true;
+        warn(`chat ${name} deletes from turn.history, which the page shows; turn.window limits only the model`);
+      }
       chat.turns = trimmed(ctx.taskId, [...turn.history, turn].map(dump));
     }
     return ctx.continueAsNew({ ...chat, stops: chat.stops.slice(-MAX_EARLY_STOPS) });

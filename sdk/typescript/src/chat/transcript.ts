@@ -14,7 +14,7 @@ export type ToolErrorReason = "denied" | "expired" | "withdrawn" | "failed";
 export type Status = "running" | "done" | "stopped" | "failed";
 
 type Content =
-  | { type: "turn-start"; turn: string; message: Message }
+  | { type: "turn-start"; turn: string; retry?: string; message: Message }
   | { type: "response"; agent: string; step: string; text: string; reasoning: string }
   | { type: "tool-call"; agent: string; id: string; tool: string; input: unknown }
   | { type: "tool-result"; agent: string; id: string; output: unknown }
@@ -23,6 +23,9 @@ type Content =
   | { type: "turn-end"; turn: string; status: Status };
 
 export type ChatEvent = Content & { index: number };
+
+export type AddText = (kind: "text" | "reasoning", text: string) => void;
+type Draft = Content & { type: "response" };
 
 export interface ToolCall {
   agent: string;
@@ -34,6 +37,7 @@ export interface ToolCall {
 }
 
 export const STEP = "$chat:";
+const DRAFTS = `${STEP}drafts`;
 const MAX_SHOWN = 20_000;
 export const MAX_NOTED = 2000;
 const NOT_SHOWN = "[not shown]";
@@ -43,6 +47,10 @@ const REASONS: Record<string, ToolErrorReason> = { approval_denied: "denied", ap
 export const transcripts = new WeakMap<Run, Transcript>();
 
 export const storable = (text: string): string => text.replace(/[\0\p{Surrogate}]/gu, "\ufffd");
+
+/** Replaces the lone surrogates in the text of stringify(), which escapes no others. Providers refuse them. */
+export const wellFormed = (json: string): string =>
+  json.includes("\\ud") ? json.replace(/\\(?:\\|(ud[89a-f]..))/g, (escape, lone) => (lone ? "\ufffd" : escape)) : json;
 
 export const clipped = (text: string): string => (text.length <= MAX_SHOWN ? text : `${storable(text.slice(0, MAX_SHOWN))} [shortened]`);
 
@@ -63,12 +71,14 @@ export class Transcript {
   fail?: (error: unknown) => void;
   private published = 0;
   private readonly open = new Map<Action, ToolCall>();
+  private readonly drafts = new Map<Action, Draft>();
   private readonly effects: string[] = [];
 
   constructor(
     private readonly run: Run,
     private readonly ctx: Context,
-    private readonly turn: string,
+    /** The fields that identify the turn in the run's state. */
+    private readonly turn: object,
   ) {}
 
   add(content: Content): void {
@@ -95,7 +105,7 @@ export class Transcript {
     }
     if (count < this.published) return;
     this.published = count;
-    this.run.setState({ turn: this.turn, status, events: count });
+    this.run.setState({ ...this.turn, status, events: count });
   }
 
   async responded(agent: string, step: string, text: string, reasoning: string): Promise<void> {
@@ -124,7 +134,7 @@ export class Transcript {
     } catch (error) {
       if (!(error instanceof ActionFailed)) throw error;
       const failure = isObject(error.failure) ? error.failure : {};
-      const reason = this.run.wasCancelled(action) ? "withdrawn" : (REASONS[String(failure.reason)] ?? "failed");
+      const reason = this.whyUnsent(action) ?? "failed";
       outcome = reason === "failed" ? `failed: ${failure.detail ?? stringify(failure)}` : `The call was ${reason} and not executed.`;
       event = { type: "tool-error", ...fields, reason };
     }
@@ -132,6 +142,32 @@ export class Transcript {
     this.add(event);
     if (action.kind === "call")
       this.effects.push(storable(`${call.tool}(${stringify(call.input ?? null).slice(0, MAX_NOTED)}): ${outcome.slice(0, MAX_NOTED)}`));
+  }
+
+  private whyUnsent(action: Action): ToolErrorReason | undefined {
+    return this.run.wasCancelled(action) ? "withdrawn" : REASONS[String(Object(action.error?.failure).reason)];
+  }
+
+  /** Returns whether a ledger call or child task of the turn may have been sent. */
+  hasSent(): boolean {
+    return [...this.run.actions.values()].some((action) => ["call", "child"].includes(action.kind) && !this.whyUnsent(action));
+  }
+
+  /** Collects the text of one attempt. As on the page, its first piece replaces the last attempt's. */
+  beginDraft(step: Action, agent: string): AddText {
+    const draft: Draft = { type: "response", agent, step: step.name, text: "", reasoning: "" };
+    return (kind, text) => {
+      this.drafts.set(step, draft);
+      draft[kind] += text;
+    };
+  }
+
+  /** Adds the text of the unfinished model requests to the answer. Only this process has it, so it is recorded. */
+  keepDrafts(): void {
+    const { run } = this;
+    const drafts = [...this.drafts].flatMap(([{ done }, one]) => (done ? [] : { ...one, text: storable(one.text), reasoning: storable(one.reasoning) }));
+    if (run.journal.starts.has(DRAFTS) || (drafts.length && !run.journal.replaying))
+      for (const draft of run.start(run.create("value", DRAFTS), drafts)) this.add(draft);
   }
 
   /** Withdraws the unapproved calls of an interrupted turn and waits for the others. Returns a note for the model. */

@@ -3,7 +3,7 @@ import { Fail } from "../errors.js";
 import { parse, stringify } from "../json.js";
 import { scope } from "../scope.js";
 import { plain } from "../values.js";
-import { type ChatEvent, MAX_NOTED, type Status, storable, type Transcript, transcripts } from "./transcript.js";
+import { type ChatEvent, MAX_NOTED, type Status, storable, type Transcript, transcripts, wellFormed } from "./transcript.js";
 
 type MessagePart = { type: "text"; text: string } | { type: "file"; mediaType: string; url: string; filename?: string };
 
@@ -19,6 +19,8 @@ export interface StoredTurn {
   events: ChatEvent[];
   /** JSON text, which keeps the order of keys and every character. Masks hide this field as a whole. */
   $agent: string;
+  retry?: string;
+  sent?: boolean;
 }
 
 /** A file that the user has sent. Its name and type are the browser's claims. */
@@ -29,10 +31,17 @@ export interface Attachment {
 }
 
 export const ID = /^[A-Za-z0-9_.-]{1,100}$/;
+export const IRREVERSIBLE = "this cannot be edited or regenerated, because an action may have been taken since; send a new message";
 const DATA_URL = /^data:[^,]{0,200};base64,([A-Za-z0-9+/]*={0,2})$/;
 const MAX_PARTS = 100;
 const suspects = new WeakSet<Turn>();
 const leftOut = new WeakSet<Turn>();
+const windows = new WeakMap<Turn, Turn[]>();
+
+export const forModel = (turn: Turn): Turn[] => windows.get(turn) ?? turn.history;
+
+/** Returns whether a stored turn may have sent a ledger call. Release 0.4.0 did not record that. */
+export const hasSent = ({ sent }: StoredTurn): boolean => sent ?? true;
 
 export const isId = (value: unknown): value is string => typeof value === "string" && ID.test(value);
 
@@ -59,7 +68,7 @@ export function checkedMessage(message: unknown): Message {
 
 /** One message of the user, and the answer to it. */
 export class Turn<Context = unknown> {
-  /** The earlier turns, oldest first. A turn that is deleted from this list is forgotten. */
+  /** The earlier turns, oldest first. A turn that is deleted from this list also leaves the page; see `window`. */
   history: Turn[] = [];
   /** The answer as JSON, in the framework's own format, for the model requests of later turns. */
   items: unknown[] = [];
@@ -67,6 +76,10 @@ export class Turn<Context = unknown> {
   /** What the model is told besides `items`: the text of say(), or what an interrupted turn did. */
   note = "";
   events: ChatEvent[] = [];
+  /** @internal */
+  retry?: string;
+  /** @internal */
+  sent = true;
 
   constructor(
     /** The user's UIMessage. */
@@ -74,6 +87,17 @@ export class Turn<Context = unknown> {
     /** What the server passed to Chats.send(). Only the current turn has it. */
     readonly context: Context,
   ) {}
+
+  /** The earlier turns that respond() gives the model, by default all. A change applies only to this turn. */
+  get window(): Turn[] {
+    if (!windows.has(this)) this.window = this.history;
+    return forModel(this);
+  }
+
+  set window(turns: Turn[]) {
+    if (!Array.isArray(turns)) throw new TypeError("the window is a list of turns, as in turn.window = turn.history.slice(-50)");
+    windows.set(this, [...turns]);
+  }
 
   /** The text of the user's message. In `history`, a notice replaces a text that the model may have refused. */
   get text(): string {
@@ -107,13 +131,15 @@ export class Turn<Context = unknown> {
   }
 }
 
-export function dump({ message, status, events, items, note }: Turn): StoredTurn {
-  return { message, status, events: events.slice(1), $agent: stringify({ items, note }) };
+export function dump({ message, status, events, items, note, sent, retry }: Turn): StoredTurn {
+  return { message, status, events: events.slice(1), $agent: stringify({ items, note }), sent, ...(retry && { retry }) };
 }
 
-function loadTurn({ message, status, events, $agent }: StoredTurn): Turn {
+function loadTurn(stored: StoredTurn): Turn {
+  const { message, status, events, $agent, retry } = stored;
   const start = { type: "turn-start", index: 0, turn: message.id, message };
-  return Object.assign(new Turn(message, null), { status, events: [start, ...events] }, $agent === "[masked]" ? {} : parse($agent));
+  const fields = { status, events: [start, ...events], retry, sent: hasSent(stored) };
+  return Object.assign(new Turn(message, null), fields, $agent === "[masked]" ? {} : parse(wellFormed($agent)));
 }
 
 function bareNote(events: ChatEvent[]): string {

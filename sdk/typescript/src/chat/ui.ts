@@ -18,8 +18,8 @@ const answerId = (turn: string) => `${turn}:answer`;
 const writtenBy = (agent?: string) => (agent ? { providerMetadata: { holdfast: { agent } } } : {});
 const withoutLink = (step: string) => step.replace(/@\d+$/, "");
 
-/** Returns the assistant's message of a turn, if that has ended. */
-export function answerMessage(turn: string, events: ChatEvent[]): object | undefined {
+/** Returns the assistant's message of a turn that has begun. */
+export function answerMessage(turn: string, events: ChatEvent[]): object {
   const parts: object[] = [];
   const calls = new Map<string, object>();
   for (const event of events) {
@@ -35,20 +35,22 @@ export function answerMessage(turn: string, events: ChatEvent[]): object | undef
       Object.assign(calls.get(event.id) ?? {}, { state: "output-error", errorText: TOOL_ERRORS[event.reason] });
     } else if (event.type === "data") {
       parts.push({ type: `data-${event.name}`, data: event.data });
-    } else if (event.type === "turn-end") {
-      return { id: answerId(turn), role: "assistant", metadata: { turn, status: event.status, events: event.index + 1 }, parts };
     }
   }
-  return undefined;
+  const last = events.at(-1)!;
+  const metadata = { turn, status: last.type === "turn-end" ? last.status : "running", events: last.index + 1 };
+  return { id: answerId(turn), role: "assistant", metadata, parts };
 }
 
 /** Text is first shown as a preview from the stream. The recorded response confirms or replaces it. */
 export class Renderer {
   count = 0;
   ended = false;
+  waiting: string | null = null;
   readonly openCalls = new Set<string>();
   private readonly recorded = new Set<string>();
   private step?: string;
+  private isStale = false;
   private readonly previewed = new Map<Kind, string>();
 
   /** The browser already has the first `shown` events. */
@@ -61,27 +63,36 @@ export class Renderer {
     return { type: "start", messageId: answerId(this.turn), messageMetadata: { turn: this.turn } };
   }
 
-  *finish(status: string): Chunks {
+  *wait(waiting: string | null): Chunks {
+    if (waiting === this.waiting) return;
+    this.waiting = waiting;
+    yield { type: "message-metadata", messageMetadata: { waiting } };
+  }
+
+  *finish(status: string, errorText = FAILED): Chunks {
     this.ended = true;
+    yield* this.wait(null);
     yield* this.discard();
     yield { type: "message-metadata", messageMetadata: { status, events: this.count } };
-    yield status === "failed" ? { type: "error", errorText: FAILED } : { type: "finish" };
+    yield status === "failed" ? { type: "error", errorText } : { type: "finish" };
   }
 
   /** A browser can discard only its last step, so one step at a time has a preview. */
   *preview(linkedStep: string, index: number, chunk: { type: Kind; text: string; agent?: string }): Chunks {
     if (!KINDS.includes(chunk.type) || typeof chunk.text !== "string") return;
-    if (index === 0) yield* this.reset(linkedStep);
     const step = withoutLink(linkedStep);
+    if (index === 0 && (this.isStale || step === this.step)) yield* this.discard();
     if (index === 0 && this.step === undefined && !this.recorded.has(step)) {
       this.step = step;
+      this.isStale = false;
       yield { type: "start-step" };
     }
-    if (step === this.step) yield* this.append(chunk.type, chunk.text, chunk.agent);
+    if (step === this.step && !this.isStale) yield* this.append(chunk.type, chunk.text, chunk.agent);
   }
 
-  *reset(step: string): Chunks {
-    if (withoutLink(step) === this.step) yield* this.discard();
+  /** The text stays until something replaces it, because Stop also resets the step. */
+  reset(step: string): void {
+    this.isStale ||= withoutLink(step) === this.step;
   }
 
   private *discard(): Chunks {

@@ -7,7 +7,7 @@ import json
 import logging
 import re
 import threading
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from typing import Any
 
 from .. import _json, _loop
@@ -25,6 +25,8 @@ TOO_LARGE = "The call succeeded, but its result is too large to show. Do not rep
 _MAX_NAME = 40
 _CHUNK_CHARACTERS = 20_000  # fits the limit of a chunk even if every character is escaped
 operation: contextvars.ContextVar[Operation] = contextvars.ContextVar("holdfast_operation")
+on_text: contextvars.ContextVar[Callable[[str, str, str], None]] = contextvars.ContextVar("holdfast_on_text")
+"""Receives the arguments of write_text() within one attempt of a step."""
 
 
 def current_operation() -> Operation:
@@ -81,6 +83,8 @@ def fits(result: object) -> bool:
 
 
 def write_text(agent: str, kind: str, text: str) -> None:
+    if text and (listener := on_text.get(None)):
+        listener(agent, kind, text)
     for start in range(0, len(text), _CHUNK_CHARACTERS):
         write_chunk({"type": kind, "text": text[start : start + _CHUNK_CHARACTERS], "agent": agent})
 

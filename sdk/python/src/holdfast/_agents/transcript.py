@@ -6,27 +6,41 @@ docs/reference/chat.md lists them. The server's masks know "tool-call" and "tool
 import contextlib
 import contextvars
 import json
-import re
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
+from .._actions import Action
 from .._live import write_chunk
 from .._replay import Handle
 from .._values import Object, encode
 from ..context import Context
 from ..errors import ActionFailed, StepFailed
-from .task import refusal
+from .task import on_text, refusal
 
 STEP = "$chat:"
+_DRAFTS = STEP + "drafts"
+_REFUSALS = {"approval_denied": "denied", "approval_timeout": "expired"}
 _MAX_SHOWN = 20_000
 MAX_NOTED = 2000
 _NOT_SHOWN = "[not shown]"
 _WITHDRAWN = "The call was withdrawn and not executed."
 
 
+def well_formed(value: Any) -> Any:
+    """Replace the lone surrogates in a JSON value, which no request to a model can contain."""
+    match value:
+        case str() if not value.isascii():
+            return value.encode("utf-16", "surrogatepass").decode("utf-16", "replace")
+        case list():
+            return [well_formed(item) for item in value]
+        case dict():
+            return {well_formed(key): well_formed(item) for key, item in value.items()}
+    return value
+
+
 def storable(text: str) -> str:
-    return re.sub("[\0\ud800-\udfff]", "\ufffd", text)
+    return str(well_formed(text)).replace("\0", "\ufffd")
 
 
 def clipped(text: str) -> str:
@@ -57,7 +71,9 @@ class ToolError(Exception):
 
 
 class Transcript:
-    def __init__(self, ctx: Context, turn: str) -> None:
+    def __init__(self, ctx: Context, turn: Object) -> None:
+        """`turn` has the fields that identify the turn in the run's state."""
+        self.drafts: dict[Action, Object] = {}
         self.events: list[Object] = []
         self._ctx, self._turn, self._published = ctx, turn, 0
         self._open: dict[Handle[Any], ToolCall] = {}
@@ -79,7 +95,7 @@ class Transcript:
         with contextlib.suppress(StepFailed):
             await self._ctx.step(STEP + name, write)
         self._published = max(self._published, count)
-        self._ctx.set_state({"turn": self._turn, "status": status, "events": self._published})
+        self._ctx.set_state(self._turn | {"status": status, "events": self._published})
 
     async def watch(self, handle: Handle[Any], call: ToolCall) -> None:
         id = handle._action.name
@@ -99,16 +115,34 @@ class Transcript:
             self.add("tool-result", **fields, output=shown(output) if call.is_public else _NOT_SHOWN)
         except (ActionFailed, ToolError) as error:
             failure = getattr(error, "failure", None)
-            reason = failure.get("reason") if isinstance(failure, dict) else None
-            if self._ctx._run._status(action.name) == "cancelled":
-                reason, outcome = "withdrawn", _WITHDRAWN
-            else:
-                outcome = f"failed: {refusal(failure)}"
-                reason = {"approval_denied": "denied", "approval_timeout": "expired"}.get(str(reason), "failed")
+            reason = self._why_unsent(action) or "failed"
+            outcome = _WITHDRAWN if reason == "withdrawn" else f"failed: {refusal(failure)}"
             self.add("tool-error", **fields, reason=reason)
         del self._open[handle]
         if action.kind == "call":
             self._effects.append(f"{call.tool}({json.dumps(call.input):.{MAX_NOTED}}): {outcome:.{MAX_NOTED}}")
+
+    def _why_unsent(self, action: Action) -> str | None:
+        if self._ctx._run._status(action.name) == "cancelled":
+            return "withdrawn"
+        failure = getattr(action.error, "failure", None)
+        return _REFUSALS.get(str(failure.get("reason"))) if isinstance(failure, dict) else None
+
+    def has_sent(self) -> bool:
+        """Return whether a ledger call or child task of the turn may have been sent."""
+        return any(a.kind in ("call", "child") and not self._why_unsent(a) for a in self._ctx._run.actions.values())
+
+    def keep_drafts(self) -> None:
+        """Add the text of the unfinished model requests to the answer. Only this process has it, so it is recorded."""
+        run = self._ctx._run
+        drafts = [
+            draft | {kind: storable("".join(draft[kind])) for kind in ("text", "reasoning")}
+            for action, draft in self.drafts.items()
+            if not action.done
+        ]
+        if _DRAFTS in run.journal.starts or (drafts and not run.journal.replaying):
+            for draft in run.start(run.create("value", _DRAFTS), drafts):
+                self.add("response", **draft)
 
     async def settle(self) -> str:
         """Withdraw the unapproved calls of an interrupted turn and wait for the others. Return a note for the model."""
@@ -126,6 +160,19 @@ class Transcript:
 
 
 current: contextvars.ContextVar[Transcript | None] = contextvars.ContextVar("holdfast_transcript", default=None)
+
+
+def begin_draft(step: Action) -> None:
+    """In a chat, collect the text of the calling attempt. As on the page, its first piece replaces the last attempt's."""
+    if transcript := current.get():
+        drafts = transcript.drafts
+        draft: Object = {"step": step.name, "text": [], "reasoning": []}
+
+        def append(agent: str, kind: str, text: str) -> None:
+            drafts[step], draft["agent"] = draft, agent
+            draft[kind].append(text)
+
+        on_text.set(append)
 
 
 async def responded(agent: str, step: str, text: str, reasoning: str) -> None:

@@ -2,21 +2,23 @@
 
 import contextlib
 import hashlib
+import itertools
 import json
 import time
+import uuid
 from collections.abc import AsyncIterator, Collection, Generator, Iterable, Iterator
-from dataclasses import dataclass
 from http import HTTPStatus
 from typing import Any
 
 from .. import streams
 from .._agents.transcript import STEP
-from .._values import Object, TooLarge, encode, plain_payload
+from .._values import Object, TooLarge, encode, plain_payload, without_none
 from ..api import ApiError, Approval
 from ..app import Task
 from ..client import Client
 from ..errors import HoldfastError
-from ._turn import ID, checked_message
+from ._history import Stored, position, read_events, read_state, read_turns
+from ._turn import ID, IRREVERSIBLE, checked_message
 from ._ui import Renderer, answer_message
 
 STREAM_HEADERS = {
@@ -26,8 +28,10 @@ STREAM_HEADERS = {
     "X-Vercel-AI-UI-Message-Stream": "v1",
 }
 """The headers of a response whose body is a ChatStream."""
-_ACCEPT_SECONDS = 60
-_POLL_MS = 5000
+_STOP_SECONDS = 60
+_REPLY_MS = 1000
+_REFUSALS = {"too_large": HTTPStatus.REQUEST_ENTITY_TOO_LARGE, "irreversible": HTTPStatus.CONFLICT}
+_NOT_ACCEPTED = "The message was not accepted. Please reload the page."
 _MAX_REASON = 200
 _REASON = "the user of the chat"
 
@@ -59,13 +63,6 @@ class ChatStream:
         return streams.in_thread(self._encoded())
 
 
-@dataclass(frozen=True)
-class _Stored:
-    message: Object
-    events: list[Object]
-    run_id: str
-
-
 class Chats:
     """Serves the chats of one chat_task to Vercel's useChat. Thread-safe; the methods block.
 
@@ -89,11 +86,15 @@ class Chats:
         """Apply the last message of useChat's request `body`, and stream the answer.
 
         A user's message stops any earlier turn and starts one with `context`. An assistant's carries approvals.
+        An edit or regenerate() discards that message's turn and all later ones, unless one has sent a ledger call.
         """
         task = self.task_id(chat_id)
         match body:
-            case {"trigger": "regenerate-message"} | {"messageId": str(), "messages": [*_, {"role": "user"}]}:
-                raise ChatError(HTTPStatus.BAD_REQUEST, "a turn cannot be edited or regenerated; send a new message")
+            case {"trigger": "regenerate-message", "messages": [*_, message]} | {
+                "messageId": str(),
+                "messages": [*_, {"role": "user"} as message],
+            }:
+                return ChatStream(self._follow(task, self._start(task, message, context, uuid.uuid4().hex)))
             case {"messages": [*_, {"role": "assistant", "parts": list(parts), "metadata": dict(metadata)}]}:
                 turn = next((one for one in self._turns(task) if one.message["id"] == metadata.get("turn")), None)
                 if turn is None or not isinstance(metadata.get("events"), int):
@@ -105,11 +106,11 @@ class Chats:
         raise ChatError(HTTPStatus.BAD_REQUEST, "the request has no messages")
 
     def messages(self, chat_id: str) -> list[Object]:
-        """Return the chat as UI messages, without the answer that is still being written. A new chat has none."""
-        messages = []
-        for turn in self._turns(self.task_id(chat_id)):
+        """Return the chat as UI messages, also those that wait. An unfinished last answer is left to resume()."""
+        messages, turns = [], self._turns(self.task_id(chat_id))
+        for turn in turns:
             messages.append(turn.message)
-            if turn.events[-1]["type"] == "turn-end":
+            if turn.has_ended or (turn.events and turn is not turns[-1]):
                 messages.append(answer_message(turn.message["id"], turn.events))
         return messages
 
@@ -126,14 +127,17 @@ class Chats:
         if not isinstance(message_id, str) or not ID.fullmatch(message_id):
             raise ChatError(HTTPStatus.BAD_REQUEST, "name the ID of the user's message")
         self._stop(task := self.task_id(chat_id), message_id)
-        deadline = time.monotonic() + _ACCEPT_SECONDS
+        for turn in read_turns(self._api, task):
+            if turn.retry and turn.message["id"] == message_id and not turn.has_ended:
+                self._stop(task, turn.key)
+        deadline = time.monotonic() + _STOP_SECONDS
         while self._awaits_approval(task, message_id):
             if time.monotonic() > deadline:
                 raise ChatError(HTTPStatus.GATEWAY_TIMEOUT, "the turn has yet to stop; reload the chat later")
             time.sleep(0.2)
 
     def _awaits_approval(self, task: str, turn: str) -> bool:
-        match self._state(task):
+        match read_state(self._api, task):
             case {"state": {"turn": current, "status": "running"}} if current == turn:
                 return any(one.task_id == task for one in self._api.approvals({"task": task}))
         return False
@@ -142,69 +146,51 @@ class Chats:
         with _unless_conflict():
             self._api.request("tasks", task, "signal", body=_signal(task, "stop", turn, turn))
 
-    def _state(self, task: str) -> Object:
-        try:
-            return dict(self._api.request("tasks", task, "state"))
-        except ApiError as error:
-            if error.code != "missing":
-                raise
-        return {}
-
-    def _start(self, task: str, message: Any, context: object) -> _Stored:
+    def _start(self, task: str, message: Any, context: object, retry: str | None = None) -> Stored:
         context = plain_payload(context)
         try:
-            message = checked_message(message)
-            body = _signal(task, "message", message["id"], {"message": message, "context": context})
-            body |= {"handler": self._handler, "input": {}, "timeout_ms": _POLL_MS}
+            turn = Stored(checked_message(message), retry)
+            payload = {"message": turn.message, "context": context} | without_none(retry=retry)
+            body = _signal(task, "message", turn.key, payload) | {"handler": self._handler, "input": {}}
             encode("the message", body)
         except TooLarge:
             raise ChatError(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, "the message is too large") from None
         except ValueError as error:
             raise ChatError(HTTPStatus.BAD_REQUEST, str(error)) from None
-        deadline, stopped = time.monotonic() + _ACCEPT_SECONDS, {message["id"]}
-        while time.monotonic() < deadline:
-            live = self._state(task)
-            if live.get("status") in ("failed", "cancelled"):
-                raise ChatError(HTTPStatus.CONFLICT, f"the chat is closed, because its task is {live['status']}")
-            state = live["state"] if isinstance(live.get("state"), dict) else {}
-            is_busy = state.get("status") == "running" and state.get("turn") not in stopped
-            # The message is sent first, so that a repeated old one stops nothing.
-            answer = self._request(task, body | {"timeout_ms": 0} if is_busy else body)
+        live = read_state(self._api, task)
+        if _is_closed(live):
+            raise ChatError(HTTPStatus.CONFLICT, f"the chat is closed, because its task is {live['status']}")
+        # The task decides. This check only keeps a hopeless request from stopping a turn.
+        turns = self._turns(task) if retry else []
+        if any(one.sent for one in turns[position(turns, turn.message["id"]) :]):
+            raise ChatError(HTTPStatus.CONFLICT, IRREVERSIBLE)
+        is_busy = isinstance(live.get("state"), dict) and live["state"].get("status") == "running"
+        # The message is sent first, so that a repeated old one stops nothing.
+        if begun := self._request(task, body, 0 if is_busy else _REPLY_MS):
+            return begun
+        for earlier in itertools.takewhile(lambda one: one.key != turn.key, read_turns(self._api, task)):
+            if not earlier.has_ended:
+                self._stop(task, earlier.key)
+        return self._request(task, body, _REPLY_MS) or turn
+
+    def _request(self, task: str, body: Object, timeout_ms: int) -> Stored | None:
+        with _unless_conflict():
+            answer = self._api.request("tasks", task, "request", body=body | {"timeout_ms": timeout_ms})
             match answer.get("reply"):
                 case {"error": detail, "code": code}:
-                    status = HTTPStatus.REQUEST_ENTITY_TOO_LARGE if code == "too_large" else HTTPStatus.BAD_REQUEST
-                    raise ChatError(status, detail)
-                case {"turn": _}:
-                    return _Stored(message, [], answer["run_id"])
-            if is_busy:
-                self._stop(task, state["turn"])
-                stopped.add(state["turn"])
-            else:
-                time.sleep(0.5)  # a full server does not wait
-        raise ChatError(HTTPStatus.GATEWAY_TIMEOUT, "the message is stored and will be answered; reload the chat later")
-
-    def _request(self, task: str, body: Object) -> Object:
-        with _unless_conflict():
-            return dict(self._api.request("tasks", task, "request", body=body))
+                    raise ChatError(_REFUSALS.get(code, HTTPStatus.BAD_REQUEST), detail)
+                case {"turn": _, **reply}:
+                    return Stored(body["payload"]["message"], reply.get("retry"), answer["run_id"])
+            return None
         raise ChatError(HTTPStatus.CONFLICT, "the chat is closed, or the ID of the message was used for another")
 
-    def _events(self, run_id: str) -> list[Object]:
-        steps = self._api.request("runs", run_id, "steps")["items"]
-        events = {e["index"]: e for step in steps if step["name"].startswith(STEP) for e in step["result"] or ()}
-        return [events[index] for index in sorted(events)]
-
-    def _turns(self, task: str) -> list[_Stored]:
-        if not (run_id := self._state(task).get("run_id")):
-            return []
-        [run] = self._api.request("runs", run_id)["runs"]
-        if isinstance(run["input"], str):
-            raise ApiError(f"the history of {task} cannot be read: {run['input']}")
-        turns = [_Stored(turn["message"], turn["events"], run_id) for turn in (run["input"] or {}).get("turns", ())]
-        events = self._events(run_id)
-        while (not events or events[0]["index"]) and run["run_id"] != run["first_run_id"]:  # a retry reuses steps
-            [run] = self._api.request("runs", run["prev_run_id"])["runs"]
-            events = [e for e in self._events(run["run_id"]) if not events or e["index"] < events[0]["index"]] + events
-        return [*turns, _Stored(events[0]["message"], events, run_id)] if events and "message" in events[0] else turns
+    def _turns(self, task: str) -> list[Stored]:
+        turns: list[Stored] = []
+        for turn in read_turns(self._api, task):
+            if turn.retry:
+                del turns[position(turns, turn.message["id"]) :]
+            turns.append(turn)
+        return turns
 
     def _approvals(self, task: str) -> list[Approval]:
         pending = self._api.approvals({"task": task}) if self._user_approves else ()
@@ -220,38 +206,70 @@ class Chats:
                     with _unless_conflict():  # the stream reports the decision that came first
                         (self._client.approve if approved else self._client.deny)(id, pending.pop(id), reason=reason)
 
-    def _follow(self, task: str, turn: _Stored, shown: int = 0) -> Generator[list[Object], None, None]:
+    def _follow(self, task: str, turn: Stored, shown: int = 0) -> Generator[list[Object], None, None]:
         view = Renderer(turn.message["id"], shown)
-        yield [view.start(), *_applied(view, turn.events)]
+        yield [view.start()]
+        begun = turn if turn.run_id else (yield from self._wait(task, turn.key, view))
+        if begun is None:
+            yield list(view.finish("failed", _NOT_ACCEPTED))
+            return
+        yield [*view.wait(None), *_applied(view, begun.events)]
         if view.ended:
             return
-        with contextlib.closing(streams.follow(self._api, turn.run_id, None, False, "runs")) as batches:
+        with contextlib.closing(streams.follow(self._api, begun.run_id, None, False, "runs")) as batches:
             for batch in batches:
-                yield [chunk for event in batch if not view.ended for chunk in self._render(task, turn, view, event)]
+                chunks = [one for event in batch if not view.ended for one in self._render(task, begun, view, event)]
+                # A wait begins in a pause, and lasts through the call's further attempts.
+                if not view.ended and (batch if view.waiting else not batch):
+                    chunks += self._check_outcomes(task, begun, view)
+                yield chunks
                 if view.ended:
                     return
 
-    def _render(self, task: str, turn: _Stored, view: Renderer, event: streams.StreamEvent) -> Iterator[Object]:
+    def _wait(self, task: str, key: str, view: Renderer) -> Generator[list[Object], None, Stored | None]:
+        """Return the turn once it has begun, or None if it will not."""
+        seen = None
+        while True:
+            with _unless_outage():
+                if (live := read_state(self._api, task)) != seen:
+                    turn = next((one for one in read_turns(self._api, task) if one.key == key), None)
+                    if turn and turn.run_id:
+                        return turn
+                    if not turn or _is_closed(live):
+                        return None
+                    seen = live
+            yield list(view.wait("turn"))
+            time.sleep(1)
+
+    def _check_outcomes(self, task: str, turn: Stored, view: Renderer) -> Iterator[Object]:
+        """A task is not told that an outcome is unknown, so its stream cannot report that."""
+        with _unless_outage():
+            unknown = self._api.request("operations", query={"task": task})["items"]
+            yield from view.wait("outcome" if any(call["run_id"] == turn.run_id for call in unknown) else None)
+
+    def _render(self, task: str, turn: Stored, view: Renderer, event: streams.StreamEvent) -> Iterator[Object]:
         step = event.step or ""
         match event.type, event.data:
             case "chunk", {"type": "turn-end"}:
                 pass  # it is not committed yet; the state or the end of the run follows
             case "chunk", {"index": int(index)} if step.startswith(STEP):
                 if index > view.count:
-                    yield from _applied(view, self._events(turn.run_id))
+                    yield from _applied(view, read_events(self._api, turn.run_id))
                 if index == view.count:
                     yield from view.apply(event.data)
             case "chunk", {"type": "text" | "reasoning", "text": str()}:
                 yield from view.preview(step, event.index or 0, event.data)
             case "reset", _:
-                yield from view.reset(step)
+                view.reset(step)
             case "state", {"turn": view.turn, "events": int(count), "status": status}:  # arrives even without Redis
+                if event.data.get("retry") != turn.retry:  # the run has inherited it from a discarded turn
+                    return
                 if count > view.count:
-                    yield from _applied(view, self._events(turn.run_id))
+                    yield from _applied(view, read_events(self._api, turn.run_id))
                 if not view.ended:
                     yield from self._ask(task, view) if status == "running" else view.finish(status)
             case "end", _:
-                yield from _applied(view, self._events(turn.run_id))
+                yield from _applied(view, read_events(self._api, turn.run_id))
                 yield from () if view.ended else view.finish("failed")
 
     def _ask(self, task: str, view: Renderer) -> Iterator[Object]:
@@ -262,6 +280,10 @@ class Chats:
                 ids = {"approvalId": one.operation_id, "toolCallId": one.step_id}
                 yield {"type": "tool-approval-request", **ids, "approvalDescriptor": one.request.get("arguments")}
             yield from view.finish("running")
+
+
+def _is_closed(live: Object) -> bool:
+    return live.get("status") in ("failed", "cancelled")
 
 
 def _applied(view: Renderer, events: Iterable[Object]) -> Iterator[Object]:
@@ -280,4 +302,13 @@ def _unless_conflict() -> Iterator[None]:
         yield
     except ApiError as error:
         if error.status != HTTPStatus.CONFLICT:
+            raise
+
+
+@contextlib.contextmanager
+def _unless_outage() -> Iterator[None]:
+    try:
+        yield
+    except ApiError as error:
+        if error.status and error.status < HTTPStatus.INTERNAL_SERVER_ERROR:
             raise

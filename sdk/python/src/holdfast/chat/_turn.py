@@ -8,13 +8,18 @@ from typing import Any
 
 from .._agents import transcript
 from .._memo import note_action
-from .._values import Object, plain
+from .._values import Object, plain, without_none
 from ..errors import Fail
 
 ID = re.compile(r"[A-Za-z0-9_.-]{1,100}")
 _DATA_URL = re.compile(r"data:[^,]{0,200};base64,([A-Za-z0-9+/]*={0,2})")
+IRREVERSIBLE = "this cannot be edited or regenerated, because an action may have been taken since; send a new message"
 _MAX_PARTS = 100
 _LEFT_OUT = "[This message could not be answered and is left out.]"
+
+
+def is_id(value: object) -> bool:
+    return isinstance(value, str) and bool(ID.fullmatch(value))
 
 
 def _checked_part(part: Any) -> Object:
@@ -64,7 +69,7 @@ class Turn:
     context: Any = None
     """What the server passed to Chats.send(). Only the current turn has it."""
     history: list["Turn"] = field(default_factory=list, repr=False)
-    """The earlier turns, oldest first. A turn that is deleted from this list is forgotten."""
+    """The earlier turns, oldest first. A turn that is deleted from this list also leaves the page; see `window`."""
     items: list[Any] = field(default_factory=list, repr=False)
     """The answer as JSON, in the framework's own format, for the model requests of later turns."""
     status: str = "running"
@@ -74,6 +79,25 @@ class Turn:
     events: list[Object] = field(default_factory=list, repr=False)
     _is_suspect: bool = field(default=False, init=False, repr=False)
     _is_left_out: bool = field(default=False, init=False, repr=False)
+    _window: list["Turn"] | None = field(default=None, init=False, repr=False)
+    _retry: str | None = field(default=None, init=False, repr=False)
+    _sent: bool = field(default=True, init=False, repr=False)
+
+    @property
+    def window(self) -> list["Turn"]:
+        """The earlier turns that respond() gives the model, by default all. A change applies only to this turn."""
+        if self._window is None:
+            self._window = list(self.history)
+        return self._window
+
+    @window.setter
+    def window(self, turns: list["Turn"]) -> None:
+        if not isinstance(turns, list) or not all(isinstance(turn, Turn) for turn in turns):
+            raise TypeError("the window is a list of turns, as in turn.window = turn.history[-50:]")
+        self._window = list(turns)
+
+    def _for_model(self) -> list["Turn"]:
+        return self.history if self._window is None else self._window
 
     @property
     def text(self) -> str:
@@ -108,13 +132,23 @@ def dump(turn: Turn) -> Object:
     # As text, which keeps the order of keys and every character. Masks hide this field as a whole.
     private = json.dumps({"items": turn.items, "note": turn.note}, separators=(",", ":"), ensure_ascii=False)
     private = private.encode(errors="backslashreplace").decode()
-    return {"message": turn.message, "status": turn.status, "events": turn.events[1:], "$agent": private}
+    stored = {"message": turn.message, "status": turn.status, "events": turn.events[1:], "$agent": private}
+    return stored | without_none(sent=turn._sent, retry=turn._retry)
+
+
+def has_sent(stored: Object) -> bool:
+    """Return whether a stored turn may have sent a ledger call. Release 0.4.0 did not record that."""
+    return bool(stored.get("sent", True))
 
 
 def _load(stored: Object) -> Turn:
     private = {} if stored["$agent"] == "[masked]" else json.loads(stored["$agent"])
+    if "\\ud" in stored["$agent"]:
+        private = transcript.well_formed(private)
     start = {"type": "turn-start", "index": 0, "turn": stored["message"]["id"], "message": stored["message"]}
-    return Turn(stored["message"], status=stored["status"], events=[start, *stored["events"]], **private)
+    turn = Turn(stored["message"], status=stored["status"], events=[start, *stored["events"]], **private)
+    turn._sent, turn._retry = has_sent(stored), stored.get("retry")
+    return turn
 
 
 def _bare_note(events: list[Object]) -> str:

@@ -25,7 +25,7 @@ def _written_by(event: Object) -> Object:
 
 
 def answer_message(turn: str, events: list[Object]) -> Object:
-    """Return the assistant's message of a turn that has ended."""
+    """Return the assistant's message of a turn that has begun."""
     parts: list[Object] = []
     calls: dict[str, Object] = {}
     for event in events:
@@ -45,7 +45,7 @@ def answer_message(turn: str, events: list[Object]) -> Object:
                 calls[id].update(state="output-error", errorText=_TOOL_ERRORS[event["reason"]])
             case {"type": "data"}:
                 parts.append({"type": f"data-{event['name']}", "data": event["data"]})
-    metadata = {"turn": turn, "status": events[-1]["status"], "events": events[-1]["index"] + 1}
+    metadata = {"turn": turn, "status": events[-1].get("status", "running"), "events": events[-1]["index"] + 1}
     return {"id": answer_id(turn), "role": "assistant", "metadata": metadata, "parts": parts}
 
 
@@ -59,30 +59,38 @@ class Renderer:
         self._recorded: set[str] = set()
         self._step: str | None = None
         self._preview: dict[str, str] = {}
+        self._is_stale = False
+        self.waiting: str | None = None
 
     def start(self) -> Object:
         return {"type": "start", "messageId": answer_id(self.turn), "messageMetadata": {"turn": self.turn}}
 
-    def finish(self, status: str) -> Iterator[Object]:
+    def wait(self, reason: str | None) -> Iterator[Object]:
+        if reason != self.waiting:
+            self.waiting = reason
+            yield {"type": "message-metadata", "messageMetadata": {"waiting": reason}}
+
+    def finish(self, status: str, error: str = FAILED) -> Iterator[Object]:
         self.ended = True
         yield from self._discard()
+        yield from self.wait(None)
         yield {"type": "message-metadata", "messageMetadata": {"status": status, "events": self.count}}
-        yield {"type": "error", "errorText": FAILED} if status == "failed" else {"type": "finish"}
+        yield {"type": "error", "errorText": error} if status == "failed" else {"type": "finish"}
 
     def preview(self, step: str, index: int, chunk: Object) -> Iterator[Object]:
         """A browser can discard only its last step, so one step at a time has a preview."""
-        if index == 0:
-            yield from self.reset(step)
         step = _without_link(step)
+        if index == 0 and (self._is_stale or step == self._step):
+            yield from self._discard()
         if index == 0 and self._step is None and step not in self._recorded:
-            self._step = step
+            self._step, self._is_stale = step, False
             yield {"type": "start-step"}
-        if step == self._step:
+        if step == self._step and not self._is_stale:
             yield from self._append(chunk["type"], chunk["text"], chunk)
 
-    def reset(self, step: str) -> Iterator[Object]:
-        if _without_link(step) == self._step:
-            yield from self._discard()
+    def reset(self, step: str) -> None:
+        """The text stays until something replaces it, because Stop also resets the step."""
+        self._is_stale |= _without_link(step) == self._step
 
     def _discard(self) -> Iterator[Object]:
         if self._preview:

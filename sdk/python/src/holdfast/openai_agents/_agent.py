@@ -161,8 +161,8 @@ class DurableAgent:
             progress.reset(token)
 
     async def respond(self, turn: Turn, **options: Any) -> RunResult:
-        """Run the agent on a chat's message and history, and keep its answer for later turns. See run() for `options`."""
-        history = [item for earlier in turn.history for item in _items(earlier)]
+        """Run the agent on a chat's message and window, and keep its answer for later turns. See run() for `options`."""
+        history = [item for earlier in turn._for_model() for item in _items(earlier)]
         result = await self.run([*history, _question(turn)], **options)
         turn.items += [item.to_input_item() for item in result.new_items]
         if not isinstance(result.final_output, str):

@@ -128,8 +128,10 @@ class DurableModel(Model):
 
     async def get_response(self, *args: Any, **kwargs: Any) -> ModelResponse:
         async def attempt():  # type: ignore[no-untyped-def]  # an annotation would convert the result
+            transcript.begin_draft(handle._action)
             try:
-                return _with_new_call_ids(await self._request(*args, **kwargs), kwargs.get("input", ""))
+                record = transcript.well_formed(await self._request(*args, **kwargs))
+                return _with_new_call_ids(record, kwargs.get("input", ""))
             except openai.APIStatusError as error:
                 raise _classified(error) from None
             except UserError as error:

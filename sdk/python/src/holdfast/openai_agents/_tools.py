@@ -16,7 +16,7 @@ from .._agents.deps import Deps
 from .._agents.read_only import ReadOnly
 from .._agents.recorded import Result
 from .._agents.task import TOO_LARGE, call_name, fits, ledger_name, operation, refusal, task_run
-from .._agents.transcript import ToolCall, watched
+from .._agents.transcript import ToolCall, watched, well_formed
 from .._agents.transport import never_sent
 from .._values import Duration, Object
 from ..app import App, Capability, Operation, Tool
@@ -121,10 +121,10 @@ class DurableTool:
             return _INVALID.format(error)
         try:
             if self._settings.get("read_only"):
-                return await self._step(ctx, text, arguments)
+                return well_formed(await self._step(ctx, text, arguments))
             if problem := self._validate(ctx, text):
                 return _INVALID.format(problem)
-            return await self._call(ctx, arguments)
+            return well_formed(await self._call(ctx, arguments))
         except (CallFailed, StepFailed) as failed:
             if isinstance(failed, StepFailed) and failed.failure.get("reason") == "invalid_use":
                 raise

@@ -171,7 +171,8 @@ class _Backend(durable.DurableOperationBackend[dict[str, Any]]):
             result = await operation.handler(params)
             if isinstance(id, durable.ModelRequestId):
                 separate_call_ids(result)
-            elif isinstance(id, durable.ToolsetGetToolsId) and id.toolset_kind == "mcp":
+                return transcript.well_formed(operation.result_codec.dump(result))
+            if isinstance(id, durable.ToolsetGetToolsId) and id.toolset_kind == "mcp":
                 self._check_names(id.toolset_id, result)
             elif isinstance(result, durable.DynamicToolsResult) and isinstance(id, durable.ToolsetGetToolsId):
                 if problem := self.routes.unmatched_approval(id.toolset_id, result.tools):

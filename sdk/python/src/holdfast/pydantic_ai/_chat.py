@@ -38,13 +38,13 @@ def _messages(turn: Turn) -> Iterator[ModelMessage]:
 
 
 async def respond(agent: AbstractAgent[Any, Output], turn: Turn, **options: Any) -> AgentRunResult[Output]:
-    """Run a durable agent on the turn's message and history, and keep its answer for later turns.
+    """Run a durable agent on the turn's message and window, and keep its answer for later turns.
 
     `options`, such as `deps`, are those of agent.run(). An output that is not text is shown as the part `data-output`.
     """
     if HoldfastDurability.from_agent(agent) is None:
         raise Fail(f"agent {agent.name} needs the capability HoldfastDurability", reason="invalid_use")
-    history = [message for earlier in turn.history for message in _messages(earlier)]
+    history = [message for earlier in turn._for_model() for message in _messages(earlier)]
     options["capabilities"] = [*options.get("capabilities", ()), ReinjectSystemPrompt()]
     result: AgentRunResult[Output] = await agent.run(_prompt(turn), message_history=history, **options)
     if isinstance(result.output, DeferredToolRequests):

@@ -48,7 +48,7 @@ from .._actions import Retry
 from .._agents import files
 from .._agents.deps import Deps
 from .._agents.task import TOO_LARGE, call_name, fits, operation, refusal, task_run
-from .._agents.transcript import ToolCall, watched
+from .._agents.transcript import ToolCall, watched, well_formed
 from .._agents.transport import never_sent
 from .._values import Object
 from ..app import App, Operation
@@ -171,7 +171,7 @@ class Ledger:
 
     def load(self, result: Any) -> Any:
         """Return the CallToolResult that has this JSON form."""
-        return self._recorder.result_codec.load(result)
+        return self._recorder.result_codec.load(well_formed(result))
 
     def shown(self, ctx: RunContext[Any]) -> ToolCall:
         return shown_call(self._name, ctx, _as_sent())

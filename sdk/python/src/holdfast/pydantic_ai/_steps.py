@@ -82,6 +82,7 @@ async def step(
     async def attempt():  # type: ignore[no-untyped-def]  # an annotation would convert the result
         failures = run.journal.attempts.get(handle._action.name, {}).get("failures", 0)
         _endings.attempt.set((failures + 1, retry.attempts))
+        transcript.begin_draft(handle._action)
         try:
             with durable_unit_scope():
                 return await body()
