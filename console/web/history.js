@@ -63,6 +63,15 @@ export const describeEvidence = ({ kind, detail }) =>
 export const describeRefusal = ({ verb, reason, count }) =>
   `Refused ${words(verb)}: ${words(reason)}${count > 1 ? `, ${count} times` : ""}`;
 
+/** A chat publishes its events through such steps. @param {string} step */
+export const isBookkeeping = (step) => step.startsWith("$chat:");
+
+/** An agent's calls have IDs that the model made up, so they go by their tool. @param {Run} run @returns {(call: Operation) => string} */
+export function callNames(run) {
+  const prefixes = [...new Set(run.steps.flatMap(({ name }) => /^(.+):model(#\d+)?$/.exec(name)?.[1].concat("-") ?? []))];
+  return ({ step_id, tool_name }) => (prefixes.some((prefix) => tool_name.startsWith(prefix)) ? tool_name : step_id);
+}
+
 /** @param {Run} run */
 export const finalEntry = (run) => run.history.findLast(({ kind }) => kind === run.status);
 
@@ -132,8 +141,9 @@ export function eventsOf(task, run) {
   for (const signal of signalsOf(task, run)) add(signal.at, `Signal ${signal.name} received`, null, "wait");
   for (const { at, name, status, build } of run.steps)
     add(at, `Step ${words(status)}: ${name}`, build && `build ${build}`, status === "succeeded" ? "good" : "bad");
-  for (const { step_id, evidence } of run.operations) {
-    for (const item of evidence) add(item.at, `${describeEvidence(item)}: ${step_id}`, item.dispatch_owner ?? item.detail?.who);
+  const nameOf = callNames(run);
+  for (const call of run.operations) {
+    for (const item of call.evidence) add(item.at, `${describeEvidence(item)}: ${nameOf(call)}`, item.dispatch_owner ?? item.detail?.who);
   }
   const final = finalEntry(run);
   if (final) {

@@ -3,6 +3,7 @@ import { Problem, events, path, seesPayloads } from "./api.js";
 import { card, json } from "./components.js";
 import { h, patch } from "./dom.js";
 import { clock } from "./format.js";
+import { isBookkeeping } from "./history.js";
 import { live } from "./sidebar.js";
 
 const MAX_STEPS = 20;
@@ -11,6 +12,13 @@ const MAX_LOG_LINES = 500;
 const DRAW_MS = 50;
 const CHECK_MS = 250;
 const RETRY_MS = 1000;
+
+/** @param {unknown} data */
+function chunkText(data) {
+  const { type, text, agent } = Object(data);
+  if (agent && typeof text === "string" && ["text", "reasoning"].includes(type)) return text;
+  return typeof data === "string" ? data : `${JSON.stringify(data)}\n`;
+}
 
 class Follower {
   /** @type {{state: unknown} | null} */
@@ -40,9 +48,9 @@ class Follower {
     else if (type === "gap" && (!event.uncertain || this.steps.size > 0)) this.gaps[event.of] = event.detail;
     else if (type === "end") this.end();
     else if (type === "log" && this.logs.push(event) > MAX_LOG_LINES) this.logs.shift();
-    else if (type === "chunk") {
+    else if (type === "chunk" && !isBookkeeping(event.step)) {
       const before = (event.index > 0 && this.steps.get(event.step)) || "";
-      const text = before + (typeof event.data === "string" ? event.data : `${JSON.stringify(event.data)}\n`);
+      const text = before + chunkText(event.data);
       this.steps.set(event.step, text.length > MAX_STEP_CHARACTERS ? `…${text.slice(-MAX_STEP_CHARACTERS / 2)}` : text);
       if (this.steps.size > MAX_STEPS) this.steps.delete([...this.steps.keys()][0]);
     }
@@ -70,6 +78,7 @@ class Follower {
         this.ended = error instanceof Problem && [404, 409].includes(error.status);
       }
       clearInterval(check);
+      connection.abort();
       if (!this.ended) await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
     }
     if (current === this && !this.ended) current = null;
@@ -80,9 +89,11 @@ class Follower {
     const parameters = { logs: "true", after: this.position };
     for await (const { id, event, data } of events(path`/runs/${this.runId}/stream`, parameters, signal)) {
       this.position = id;
-      this.apply(event, data);
+      // The stream goes on with the task's later links, which have their own pages.
+      this.apply(id.startsWith(this.runId) ? event : "end", data);
       if (!this.drawing) setTimeout(() => this.draw(), DRAW_MS);
       this.drawing = true;
+      if (this.ended) return;
     }
   }
 

@@ -2,7 +2,7 @@
 import { card, link, operationUrl, small, taskUrl, toneOf } from "./components.js";
 import { h } from "./dom.js";
 import { capitalize, duration, roundUp, unitOf, words } from "./format.js";
-import { describeCause, describeRefusal, epochsOf, finalEntry, signalsOf } from "./history.js";
+import { callNames, describeCause, describeRefusal, epochsOf, finalEntry, signalsOf } from "./history.js";
 
 /** @typedef {{style: string, from: number, to?: number, text: string}} Mark a bar, or an instant if it has no end */
 /** @typedef {{name: Child, note?: string | null, marks: Mark[], result?: string}} Row */
@@ -46,13 +46,17 @@ function stepRow({ name, at, status, duration_ms }) {
   return { name, note: "step", marks: [{ style: `bar ${tone}`, from: end - duration_ms, to: end, text }], result: duration(duration_ms) };
 }
 
-/** @param {Task} task @param {Operation} operation @returns {Row} */
-function operationRow(task, operation) {
+/** @param {Task} task @param {Operation} operation @param {string} name @returns {Row} */
+function operationRow(task, operation, name) {
   const { status, evidence, tool_name, remote_id } = operation;
   const created = Date.parse(operation.created_at);
   const end = Date.parse(["prepared", "dispatching", "unknown"].includes(status) ? task.now : (operation.settled_at ?? operation.updated_at));
   const claims = evidence.filter(({ kind }) => kind === "claimed").map(({ at }) => Date.parse(at));
-  const starts = claims.length ? claims : [created];
+  const approval = evidence.find(({ kind }) => kind === "approved");
+  const queued = approval ? Date.parse(approval.at) : operation.approval ? (claims[0] ?? end) : created;
+  const starts = claims.length ? claims : operation.approval === "pending" ? [] : [queued];
+  const waits = [{ style: LEGEND.Queued, from: queued, to: starts[0], text: "Queued" }].filter(({ from, to }) => to >= from);
+  if (operation.approval) waits.unshift({ style: LEGEND.Waiting, from: created, to: queued, text: "Waiting for approval" });
   const marks = starts.map((from, i) =>
     i + 1 < starts.length
       ? { style: "bar idle warn", from, to: starts[i + 1], text: `Attempt ${i + 1}` }
@@ -62,11 +66,11 @@ function operationRow(task, operation) {
   return {
     name: link(
       isChild && remote_id ? taskUrl({ tenant_id: task.tenant_id, task_id: remote_id }) : operationUrl(operation),
-      operation.step_id,
+      name,
     ),
-    note: isChild ? "child task" : tool_name,
-    marks: [{ style: "bar idle neutral", from: created, to: starts[0], text: "Queued" }, ...marks],
-    result: duration(end - starts[0]),
+    note: isChild ? "child task" : name === tool_name ? "tool call" : tool_name,
+    marks: [...waits, ...marks],
+    result: duration(end - (claims[0] ?? created)),
   };
 }
 
@@ -74,7 +78,8 @@ function operationRow(task, operation) {
 function lanesOf(task, run) {
   const now = Date.parse(task.now);
   const epochs = epochsOf(run, now);
-  const work = [...run.steps.map(stepRow), ...run.operations.map((operation) => operationRow(task, operation))];
+  const nameOf = callNames(run);
+  const work = [...run.steps.map(stepRow), ...run.operations.map((operation) => operationRow(task, operation, nameOf(operation)))];
   work.sort((a, b) => a.marks[0].from - b.marks[0].from);
   const lanes = epochs.map((epoch, index) => {
     const [from, to] = [epoch.start, epochs.at(index + 1)?.start ?? Infinity];
@@ -92,9 +97,8 @@ function lanesOf(task, run) {
   const [from, to] = [last?.end ?? Date.parse(run.created_at), Date.parse(finalEntry(run)?.at ?? task.now)];
   if (to > from && last?.ending !== "not_recorded") {
     const text = run.condition === "ready" ? "Queued" : "Waiting";
-    lanes.push([
-      { name: h("strong", {}, "No owner"), marks: [{ style: LEGEND[text], from, to, text }], result: duration(to - from) },
-    ]);
+    const name = run.waiting?.reason === "approval" ? "Waiting for approval" : "No owner";
+    lanes.push([{ name: h("strong", {}, name), marks: [{ style: LEGEND[text], from, to, text }], result: duration(to - from) }]);
   }
   for (const signal of signalsOf(task, run)) {
     const at = Math.max(Date.parse(signal.at), Date.parse(run.created_at));

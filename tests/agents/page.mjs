@@ -1,11 +1,11 @@
-// Uses the page of examples/agent in Chromium, for test_billing.py: page.mjs URL PHOTO
+// Uses the page of examples/agent in Chromium, for test_billing.py: page.mjs URL PHOTO CONSOLE_URL
 // It prints a line when it has reached a point at which the test injects a fault, and continues on a line of input.
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { inspect, launch, newPage } from "../browser/browser.mjs";
 
-const [origin, photo] = process.argv.slice(2);
+const [origin, photo, consoleUrl] = process.argv.slice(2);
 const input = createInterface({ input: process.stdin });
 const lines = input[Symbol.asyncIterator]();
 const reached = (point) => (console.log(point), lines.next());
@@ -23,6 +23,8 @@ try {
     await press("Send");
     await asking();
   };
+  const uploads = new Set();
+  page.on("request", (request) => request.url().endsWith("/api/chat") && uploads.add(request.postDataJSON().messages.length));
   await page.goto(origin);
 
   await page.getByLabel("Attachment").setInputFiles({ name: "<mark>.png", mimeType: "image/png", buffer: readFileSync(photo) });
@@ -59,14 +61,33 @@ try {
   assert.deepEqual(await paragraphs(), [...start, "Paid <mark>17</mark> in full, thank you."]);
   await reached("paid");
 
+  await press("Retry");
+  await page.getByText("cannot be edited or regenerated").waitFor();
+  await answer.getByText("in full, thank you.").waitFor();
+  await page.reload();
+
   await ask("again");
   await page.getByLabel("Message").fill("instead");
   await press("Send");
   await page.locator(".assistant").nth(2).getByText("The call was withdrawn.").waitFor();
   await asking();
+
+  const operator = await newPage(browser, new URL(consoleUrl).origin, problems);
+  await operator.goto(`${consoleUrl}#/runs`);
+  await operator.getByRole("link", { name: /^support:/ }).click(); // there is only one
+  await operator.getByRole("img", { name: /^Waiting for approval/ }).waitFor();
+  await operator.getByLabel("Timeline").getByRole("link", { name: "billing-pay_invoice" }).waitFor();
+  await operator.getByLabel("Stream").getByText("I will pay it.").waitFor();
+  assert.doesNotMatch(await operator.locator("main").innerText(), /\$chat|Runs of this task/);
+  await inspect(operator, "turn");
+  await operator.getByRole("link", { name: /bookkeeping/ }).click();
+  await operator.getByLabel("Steps").getByText("$chat:start").waitFor();
+  await operator.close();
+
   await press("Stop");
   await answer.getByText("The call was withdrawn.").waitFor();
   assert.equal(await page.locator(".assistant").count(), 4);
+  assert.deepEqual([...uploads], [1]);
   assert.deepEqual(problems, []);
 } finally {
   input.close();

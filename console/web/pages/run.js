@@ -21,7 +21,7 @@ import {
 } from "../components.js";
 import { h } from "../dom.js";
 import { capitalize, clock, count, dateTime, duration } from "../format.js";
-import { eventsOf, finalEntry } from "../history.js";
+import { callNames, eventsOf, finalEntry, isBookkeeping } from "../history.js";
 import { liveCards } from "../live.js";
 import { mailboxNotices, signalState } from "../mailbox.js";
 import { rollbackCard, stepsCard } from "../repair.js";
@@ -87,14 +87,15 @@ function summary(task, run) {
     Parent: run.parent && taskLink({ ...run.parent, tenant_id: task.tenant_id }),
     Continues: run.continued_from && link(taskUrl({ ...task, run_id: run.continued_from }), `link ${run.link - 1}`),
     "Continued as": run.continued_as && link(taskUrl({ ...task, run_id: run.continued_as }), `link ${run.link + 1}`),
+    Links: (run.continued_from || run.continued_as) && link(withQuery("#/runs", { tenant: task.tenant_id, task: task.task_id, continued: "true" }), "show all"),
     Labels: labels(run),
     "Run ID": code(run.run_id),
     "Trace ID": code(run.traceparent?.split("-")[1]),
   });
 }
 
-/** @param {Route} route @param {Task} task @param {Run} run */
-function lists(route, task, run) {
+/** @param {Route} route @param {Task} task @param {Run} run @param {boolean} brief */
+function lists(route, task, run, brief) {
   /** @template T @param {string} title @param {T[]} rows @param {Record<string, (row: T) => Child>} columns */
   function list(title, rows, columns) {
     const cut = rows.length > ROW_LIMIT && !route.query.has("all");
@@ -103,9 +104,12 @@ function lists(route, task, run) {
   }
   const calls = run.operations.filter(({ tool_name }) => tool_name !== CHILD_TOOL);
   const children = run.operations.filter(({ tool_name }) => tool_name === CHILD_TOOL);
+  const nameOf = callNames(run);
+  const runs = task.runs.filter((one) => one === run || !one.continued_as || one.status === "failed" || route.query.has("all"));
+  const signals = task.signals.filter(({ consumed_by }) => !consumed_by || (consumed_by === run.run_id && !brief));
   return [
     list("Tool calls", calls, {
-      Step: (call) => link(operationUrl(call), call.step_id),
+      Step: (call) => link(operationUrl(call), nameOf(call)),
       Status: callBadge,
       Tool: (call) => call.tool_name,
       Attempts: (call) => call.attempts,
@@ -116,26 +120,33 @@ function lists(route, task, run) {
       Status: (child) => badge(child.status === "dispatching" ? "running" : child.status),
       Task: (child) => child.remote_id && taskLink({ tenant_id: task.tenant_id, task_id: child.remote_id }),
     }),
-    list("Signals", task.signals.filter(({ consumed_by }) => !consumed_by || consumed_by === run.run_id), {
+    list("Signals", signals, {
       Name: ({ name }) => name,
       ID: ({ signal_id }) => code(signal_id),
       State: signalState,
       Payload: (signal) => "payload" in signal && json(signal.payload),
       Received: ({ at }) => time(at),
     }),
-    list("Events", eventsOf(task, run), {
+    list("Events", brief ? [] : eventsOf(task, run), {
       Event: ({ text, tone }) => [h("i.swatch", { class: tone }), text],
       By: ({ by }) => by,
       Time: ({ at }) => time(new Date(at).toISOString(), clock),
       Elapsed: ({ at }) => duration(at - Date.parse(run.created_at)),
     }),
-    list("Runs of this task", task.runs.length > 1 ? task.runs : [], {
+    list("Runs of this task", runs.length > 1 ? runs : [], {
       Run: ({ run_id }) =>
         run_id === run.run_id ? [code(run_id), " (shown)"] : link(taskUrl({ ...task, run_id }), code(run_id)),
       Status: runBadge,
       Created: ({ created_at }) => time(created_at),
     }),
   ];
+}
+
+/** The user's message of a chat's turn. @param {Run} run */
+function messageCard(run) {
+  const [start] = [run.steps.find(({ name }) => name === "$chat:start")?.result].flat();
+  const parts = [Object(start).message?.parts ?? []].flat();
+  return parts.length > 0 && card("Message", block(parts.map((part) => part.text ?? `[${part.filename ?? "attachment"}]`).join("\n")));
 }
 
 /** @param {Route} route @returns {Promise<[Task, Run]>} */
@@ -161,6 +172,9 @@ export async function runPage(route) {
     const { items, truncated } = await getExact(path`/runs/${run.run_id}/steps`);
     Object.assign(run, { steps: items, steps_truncated: truncated });
   }
+  const message = messageCard(run);
+  const brief = !route.query.has("all") && ("$chat" in Object(run.input) || run.steps.some(({ name }) => isBookkeeping(name)));
+  if (brief) run.steps = run.steps.filter(({ name }) => !isBookkeeping(name));
   const hasCheckpoint = Object.keys(run.checkpoint ?? {}).some((key) => !SDK_CHECKPOINT.includes(key));
   const progress =
     run.status === "succeeded"
@@ -172,16 +186,18 @@ export async function runPage(route) {
       : Boolean(run.last_failure) && payload("Last failed attempt", failureView(run.last_failure));
   return {
     title: task.task_id,
-    badge: runBadge(run),
+    badge: run.waiting?.reason === "approval" ? badge("needs approval", "wait") : runBadge(run),
     actions: runActions(task, run),
     body: [
       summary(task, run),
       h("div.stack", {}, notices(task, run), mailboxNotices(task), rollbackCard(task, run), failure),
+      message,
       liveCards(run),
       timeline(task, run),
       stepsCard(route, run),
-      h("div.columns", {}, payload("Input", json(run.input)), progress),
-      lists(route, task, run),
+      !brief && h("div.columns", {}, payload("Input", json(run.input)), progress),
+      lists(route, task, run, brief),
+      brief && h("p", {}, link(here(route, { all: 1 }), "Show the chat's bookkeeping steps, input and events")),
     ],
   };
 }

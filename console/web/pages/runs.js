@@ -14,6 +14,8 @@ const STATUSES = {
   Cancelled: "cancelled",
 };
 
+const RUN_ID = /^[0-9a-f-]{36}$/i;
+
 const ROLLBACKS = {
   in_progress: "being rolled back",
   ended: "rolled back",
@@ -41,6 +43,10 @@ const fields = (route, status) => [
     ["false", "Hide"],
     ["true", "Only"],
   ]),
+  selectFilter(route, "Continued runs", "continued", [
+    ["", "Hide"],
+    ["true", "Show"],
+  ]),
   selectFilter(route, "Replaced runs", "latest", [
     ["", "Show"],
     ["true", "Hide"],
@@ -49,13 +55,14 @@ const fields = (route, status) => [
 
 /** @param {import("../filters.js").Filter} filter @param {string | null} cursor @returns {Promise<Page<RunSummary>>} */
 async function findRuns(filter, cursor) {
-  /** @type {Page<RunSummary>} */
-  const page = await get("/runs", { ...filter, cursor });
   const search = filter.search?.[0];
+  const continued = String(Boolean(filter.run) || RUN_ID.test(search ?? ""));
+  /** @type {Page<RunSummary>} */
+  const page = await get("/runs", { continued, ...filter, cursor });
   if (cursor || !search || filter.task || !page.next_cursor || page.items.some(({ task_id }) => task_id === search)) return page;
   // A substring search reads recent runs first. An exact ID is indexed, so it is found at any age.
   /** @type {Page<RunSummary>} */
-  const exact = await get("/runs", { ...filter, search: null, task: search });
+  const exact = await get("/runs", { continued, ...filter, search: null, task: search });
   return { ...page, items: [...exact.items, ...page.items] };
 }
 
