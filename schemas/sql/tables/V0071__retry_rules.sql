@@ -2,10 +2,10 @@
 -- reuses: {name: operation_id}, the calls to which an operator has given an earlier effect in advance.
 -- step_failed_at: when a step or wait of the run failed for good; infinity if several did.
 ALTER TABLE @schema@.agent_runs
-    ADD COLUMN reached_all boolean, ADD COLUMN reuses jsonb, ADD COLUMN step_failed_at timestamptz,
-    DROP COLUMN accounted, DROP COLUMN changed_children, DROP COLUMN tool_steps, DROP COLUMN skips_work;
+    ADD COLUMN reached_all boolean, ADD COLUMN reuses jsonb, ADD COLUMN step_failed_at timestamptz;
 
-DROP TABLE @schema@.tool_sets, @schema@.sibling_effects;
+-- Nothing writes these any more: the tables tool_sets and sibling_effects, and the columns accounted, changed_children, tool_steps
+-- and skips_work of agent_runs.
 
 DROP FUNCTION IF EXISTS @iface@.commit_step, @iface@.retry, @schema@.held_for, @schema@.intents_to_hold, @schema@.unreached_effects,
     @schema@.action_stem, @schema@.choosing_rollback, @schema@.covering_chains, @schema@.dropped_by_siblings, @schema@.effects_elsewhere,

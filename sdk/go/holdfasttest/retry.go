@@ -299,8 +299,9 @@ func (t *task) hasRival(call *Call) bool {
 // passesOver reports whether this retry, or for a call one above it, has not reached an effect that began after since.
 func (t *task) passesOver(call *Call, since int) bool {
 	holds := func(old *Call) bool {
-		sameTarget := old.Tool == call.Tool && old.intent.Handler == call.intent.Handler
-		return since < old.created && old.created < t.began && (sameTarget || !old.exempt())
+		sameTarget := func(c *Call) bool { return old.Tool == c.Tool && old.intent.Handler == c.intent.Handler }
+		approved := slices.ContainsFunc(t.effects, func(c *Call) bool { return c.created > t.began && c.Approval == "approved" && sameTarget(c) })
+		return since < old.created && old.created < t.began && (sameTarget(call) || !approved && !old.exempt())
 	}
 	isRetry := len(t.earlierCalls) > 0
 	if call.intent.Handler != "" {

@@ -611,8 +611,9 @@ export class TestRun<Out = unknown> {
   /** Returns whether this retry, or for a call one above it, has not reached an effect that began after `since`. */
   private passesOver(intent: Intent, since: number): boolean {
     const holds = (run: TestRun, old: Effect) => {
-      const sameTarget = old.call.tool === toolOf(intent) && old.intent.handler === intent.handler;
-      return since < old.created && old.created < this.began && (sameTarget || !run.isExempt(old));
+      const sameTarget = (other: Intent) => old.call.tool === toolOf(other) && old.intent.handler === other.handler;
+      const approved = this.effects.some((one) => one.created > this.began && one.call.approval === "approved" && sameTarget(one.intent));
+      return since < old.created && old.created < this.began && (sameTarget(intent) || !(approved || run.isExempt(old)));
     };
     const isRetry = this.earlierCalls.length > 0;
     if (intent.handler)

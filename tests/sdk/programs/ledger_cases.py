@@ -296,8 +296,8 @@ CASES = {
     ],
     "a renamed call is held": [
         Turn("start plain", FAILED, "quote pay", [QUOTE, PAY, FAIL]),
-        Turn("retry quote", "running", "quote", [QUOTE, call("payment", "pay")]),
-        Turn("approve payment", "succeeded", "payment"),
+        Turn("retry quote", "running", "quote", [QUOTE, call("payment", "pay"), MAIL, call("tip", "pay")]),
+        Turn("approve payment", "running", "payment mail"),
     ],
     "a spawned task that becomes a child is awaited": [
         Turn("start plain", FAILED, "quote", [QUOTE, child("a", wait(), PAY, op="spawn"), FAIL]),

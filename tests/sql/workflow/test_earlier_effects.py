@@ -159,6 +159,7 @@ def test_a_call_is_sent_only_if_the_operator_asks_for_that(db, option):
     assert decide(db, payment, "approved") == "not_allowed"
     assert decide(db, payment, "approved", **{option: True}) == "ok"
     send(db, payment)
+    effects(db, run, "ship", tool="ship")
     assert is_held(db, *plan(db, run, "tip")) == (option == "anyway")
     commit(db, run, finish="failed")
     assert left_over(db, run) == ["charge"]

@@ -105,12 +105,16 @@ END $$;
 
 -- unreached_effects: up to p_limit effects that the retry r has not reached and that began after p_since, closest to o first.
 -- A call o waits for calls and a child for children. With a NULL o, both kinds count.
+-- Once an operator has approved a call of the retry, the effects of its tool hold only that tool, which is what "anyway" means.
 CREATE OR REPLACE FUNCTION @schema@.unreached_effects(r @schema@.agent_runs, o @schema@.tool_operations, p_since timestamptz, p_limit integer)
 RETURNS SETOF @schema@.tool_operations
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
-    v_child boolean := o.tool_name = 'holdfast.task';
-    e       @schema@.tool_operations;
+    v_child    boolean := o.tool_name = 'holdfast.task';
+    v_approved text[] := ARRAY(SELECT DISTINCT @schema@.call_target(n.tool_name, n.declaration)
+                               FROM (SELECT * FROM @schema@.tool_operations x WHERE x.run_id = r.run_id OFFSET 0) n
+                               WHERE n.approval = 'approved' AND n.adopted_from IS NULL);
+    e          @schema@.tool_operations;
 BEGIN
     FOR e IN SELECT * FROM (SELECT * FROM @schema@.unreached_calls(r.first_run_id, r.run_id) WHERE v_child IS NOT TRUE
                             UNION ALL
@@ -123,7 +127,7 @@ BEGIN
             WHEN 'holdfast.task' THEN NOT @schema@.is_unadopted(e, r.run_id, r.first_run_id)
             ELSE NOT @schema@.is_standing(e) OR @schema@.is_reused(e) END;
         CONTINUE WHEN (@schema@.call_target(e.tool_name, e.declaration) <> @schema@.call_target(o.tool_name, o.declaration)) IS TRUE
-                      AND @schema@.is_exempt(e);
+                      AND (@schema@.call_target(e.tool_name, e.declaration) = ANY (v_approved) OR @schema@.is_exempt(e));
         RETURN NEXT e;
         p_limit := p_limit - 1;
         EXIT WHEN p_limit = 0;

@@ -45,6 +45,7 @@ BEGIN
     DELETE FROM @schema@.child_runs x WHERE x.parent_run_id = ANY (v_runs);
     PERFORM @schema@.purge_flow_runs(v_runs);
     DELETE FROM @schema@.keyed_runs x WHERE x.run_id = ANY (v_runs);
+    DELETE FROM @schema@.sibling_effects x WHERE x.run_id = ANY (v_runs);
     DELETE FROM @schema@.run_links x WHERE x.run_id = ANY (v_runs);
     DELETE FROM @schema@.deadlines x WHERE x.run_id = ANY (v_runs);
     DELETE FROM @schema@.rollbacks x WHERE x.run_id = ANY (v_runs);

@@ -548,8 +548,10 @@ class Run(Generic[Out]):
         """Return whether this retry, or for a call one above it, has not reached an effect that began after `since`."""
         is_child = "handler" in call._intent
         children = [(self, c) for c in self._effects if c.child and c._stands() and not _reached(c, self.calls)]
+        approved = {c._target() for c in self._effects if c._created > self._began and c.approval == "approved"}
         for run, old in (children if is_child else self._unreached(self.calls)) if self._earlier_calls else ():
-            if since < old._created < self._began and (old._target() == call._target() or not run._is_exempt(old)):
+            holds = old._target() == call._target() or not (old._target() in approved or run._is_exempt(old))
+            if holds and since < old._created < self._began:
                 return True
         return not is_child and self._parent is not None and self._parent._passes_over(call, since)
 

@@ -159,10 +159,15 @@ final class Effects {
                                 || old.registered != null && Json.equal(old.registered.get("request"), call.request));
     }
 
+    private boolean holdsOthers(Call old) {
+        Predicate<Call> approved = call -> call.created > run.began && "approved".equals(call.approval);
+        return all.stream().filter(approved).noneMatch(call -> sameTarget(old, call)) && !isExempt(old);
+    }
+
     /** Returns whether this retry, or for a call one above it, has not reached an effect that began since then. */
     private boolean passesOver(Call call, long since) {
         Predicate<Call> holds =
-                old -> since < old.created && old.created < run.began && (sameTarget(old, call) || !isExempt(old));
+                old -> since < old.created && old.created < run.began && (sameTarget(old, call) || holdsOthers(old));
         boolean isRetry = !earlierCalls.isEmpty();
         if (call.intent.has("handler")) {
             return isRetry
