@@ -10,6 +10,7 @@ import runpy
 import shutil
 import subprocess
 import sys
+import urllib.request
 from http.server import ThreadingHTTPServer
 from pathlib import Path
 from unittest.mock import Mock
@@ -147,10 +148,12 @@ def test_use_chat(build, python_site, ai_project, model, bank, language, monkeyp
 
 
 def check_runs(stack):
-    """The failed turn is listed, and only two runs have a copy of the history."""
+    """The failed turn is listed and counted, and only two runs have a copy of the history."""
     api = stack.client._api
     [group] = api.request("failures")["items"]
     assert (group["count"], group["not_retried"]) == (1, 0) and "scripted 400" in group["error"]["message"]
+    with urllib.request.urlopen(f"http://127.0.0.1:{stack.facts['pods'][0]['admin_port']}/metrics") as metrics:
+        assert b'holdfast_failed_links_total{handler="support"} 1\n' in metrics.read()
     listed = api.request("runs", query={"task": "support:demo.c", "continued": "false"})["items"]
     assert [run["status"] for run in listed] == ["running", "failed"]
     assert stack.one("SELECT count(*) FROM holdfast.run_data WHERE input::text LIKE '%overtaken%'") == 2
