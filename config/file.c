@@ -175,7 +175,7 @@ static void continue_setting(struct reader *r, const char *line)
              "separate setting");
         r->warned = true;
     }
-    text_add_char(&r->value, ' ');
+    text_add_char(&r->value, config_is_list(config_find_option(r->section, r->name)) ? '\n' : ' ');
     text_add_str(&r->value, line);
     r->unquoted = NULL;
 }

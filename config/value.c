@@ -127,7 +127,8 @@ static bool set_statuses(const struct option *o, char *to, const char *value, st
                          const char **ret_reason)
 {
     struct config_statuses s = {{0}};
-    const char *p = value;
+    static const char between[] = ", \t\r\n";
+    const char *p = value + strspn(value, between);
     while (*p) {
         char *end;
         long from = strtol(p, &end, 10);
@@ -139,7 +140,7 @@ static bool set_statuses(const struct option *o, char *to, const char *value, st
             good = end != p;
         }
         if (!good || from < o->min || until > o->max || from > until ||
-            (*end != '\0' && *end != ',')) {
+            (*end != '\0' && strchr(between, *end) == NULL)) {
             *ret_reason =
                 o->min < 100
                     ? arena_printf(arena, "\"%s\" is not a list of exit codes such as 64,70-75", value)
@@ -148,7 +149,7 @@ static bool set_statuses(const struct option *o, char *to, const char *value, st
         }
         for (long status = from; status <= until; status++)
             s.bits[status / 64] |= UINT64_C(1) << (status % 64);
-        p = *end ? end + 1 + strspn(end + 1, " ") : end;
+        p = end + strspn(end, between);
     }
     memcpy(to, &s, sizeof(s));
     return true;
@@ -160,7 +161,8 @@ bool config_set_value(const struct option *o, void *base, const char *value, str
     char *to = (char *)base + o->offset;
     switch (o->kind) {
     case KIND_TEXT: {
-        const char *copy = arena_dup_text(arena, span_of(value));
+        char *copy = arena_dup_text(arena, span_of(value));
+        config_normalize_list(o, copy);
         memcpy(to, &copy, sizeof(copy));
         return true;
     }

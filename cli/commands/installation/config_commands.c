@@ -1,5 +1,6 @@
 // holdfast config …: all of it is printed from the option table.
 #include "cli/commands.h"
+#include "cli/commands/installation/config_values.h"
 #include "cli/session.h"
 
 static int print_text(const struct text *t)
@@ -33,6 +34,8 @@ int command_config_check(struct invocation *inv)
     if (cfg == NULL)
         return EXIT_HOLDS_NOT;
     print_warnings(cfg);
+    if (!config_values_hold(cfg))
+        return EXIT_HOLDS_NOT;
     struct broker *broker CLEANUP(session_broker_drop) = session_broker(cfg, NULL);
     if (broker == NULL)
         return EXIT_HOLDS_NOT;

@@ -1,0 +1,79 @@
+/* The syntax of list options. Commas and line breaks separate items, and so does a space that
+ * cannot be part of one. A list with commas is not rewritten, because pods compare its text. */
+#include <string.h>
+
+#include "config/config_int.h"
+
+#define WHITE_SPACE " \t\r\n"
+
+enum items {
+    WORDS,    /* the option's reader also splits at spaces */
+    NAMES,    /* or name=value pairs, without spaces in either */
+    POINTERS, /* each begins with a slash */
+    PHRASES,
+};
+
+/* The lists of [api] have quoted items, and console/api/access_list.c splits them. */
+static const struct list {
+    const char *section, *name;
+    enum items items;
+} lists[] = {
+    {"handler", "env", WORDS},
+    {"handler", "mask", POINTERS},
+    {"ingest", "dedup_topics", NAMES},
+    {"ingest", "tenants", NAMES},
+    {"privacy", "mask", POINTERS},
+    {"publish", "topics", WORDS},
+    {"results", "handler_topics", WORDS},
+    {"results", "tenant_topics", WORDS},
+    {"schema_registry", "headers", PHRASES},
+    {"schema_registry", "oauth_scope", WORDS},
+    {"schema_registry", "url", NAMES},
+    {"source", "filter_values", PHRASES},
+    {"tool", "env", WORDS},
+    {"tool", "final_errors", WORDS},
+    {"tool", "mask", POINTERS},
+    {"tool", "oauth_scope", WORDS},
+    {"tool", "state_failed", WORDS},
+    {"tool", "state_succeeded", WORDS},
+    {"topics", "settings", WORDS},
+    {"worker", "env", WORDS},
+};
+
+static const struct list *find(const struct option *o)
+{
+    for (size_t i = 0; o != NULL && i < COUNT_OF(lists); i++)
+        if (strcmp(lists[i].name, o->name) == 0 && strcmp(lists[i].section, o->section) == 0)
+            return &lists[i];
+    return NULL;
+}
+
+bool config_is_list(const struct option *o)
+{
+    return find(o) != NULL;
+}
+
+/* Whether the `n` bytes of white space at `gap`, which follow other text, stand for a comma. */
+static bool separates(enum items items, const char *gap, size_t n)
+{
+    char before = gap[-1], after = gap[n];
+    if (items == WORDS || before == ',' || after == ',' || after == '\0')
+        return false;
+    if (items == NAMES)
+        return before != '=' && after != '=';
+    return memchr(gap, '\n', n) != NULL || (items == POINTERS && after == '/');
+}
+
+void config_normalize_list(const struct option *o, char *value)
+{
+    const struct list *list = find(o);
+    for (char *at = value; list != NULL && *(at += strcspn(at, WHITE_SPACE)) != '\0';) {
+        size_t n = strspn(at, WHITE_SPACE);
+        bool comma = at > value && separates(list->items, at, n);
+        if (list->items == WORDS || strspn(at, " \t") < n)
+            memset(at, ' ', n);
+        if (comma)
+            *at = ',';
+        at += n;
+    }
+}
