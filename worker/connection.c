@@ -144,6 +144,8 @@ void connection_drain(struct worker_process *p, struct span body)
     p->peer.leave_us =
         clock_deadline_us(worker_message_integer(body, "timeout_ms", MAX_DELAY_MS) * CLOCK_MS);
     p->draining = true;
+    log_event(LOG_INFO, "worker.draining", LOG_TEXT("worker", p->worker->config->name),
+              LOG_INT("pid", p->peer.pid), LOG_INT("calls", p->active.n));
     p->worker->all->peers_changed = true;
 }
 

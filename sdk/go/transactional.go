@@ -156,7 +156,7 @@ func (t *transactional[Tx]) apply(ctx context.Context, op *Operation, fn func(Tx
 		}
 		t.hasTable.Store(true)
 	}
-	err = t.db.Transact(ctx, func(tx Tx, s appdb.Session) (err error) {
+	err = t.db.WithTable(ctx, func(tx Tx, s appdb.Table) (err error) {
 		if stored, err = t.claim(ctx, op, s); stored != nil || err != nil {
 			return err
 		}
@@ -175,7 +175,7 @@ func (t *transactional[Tx]) apply(ctx context.Context, op *Operation, fn func(Tx
 	return stored, err
 }
 
-func (t *transactional[Tx]) claim(ctx context.Context, op *Operation, s appdb.Session) (*appdb.Stored, error) {
+func (t *transactional[Tx]) claim(ctx context.Context, op *Operation, s appdb.Table) (*appdb.Stored, error) {
 	call := op.exchange.call
 	stored, err := s.Claim(ctx, call.Key, max(call.RetentionMS, t.retentionMS)+resultMarginMS, t.idleMS)
 	if stored == nil && time.Now().UnixMilli()-call.StartBeforeMS > maxClaimDelayMS {
@@ -189,7 +189,7 @@ func (t *transactional[Tx]) resolve(ctx context.Context, op *Operation, cause er
 	failure, final := t.failure(ctx, op, cause)
 	retry := errors.New("not final")
 	var stored *appdb.Stored
-	switch err := t.db.Transact(ctx, func(_ Tx, s appdb.Session) (err error) {
+	switch err := t.db.WithTable(ctx, func(_ Tx, s appdb.Table) (err error) {
 		if stored, err = t.claim(ctx, op, s); stored != nil || err != nil {
 			return err
 		}

@@ -65,6 +65,10 @@ def test_node_postgres(lossy, node_project):
     node_tests(node_project, "tool:", lossy, file="database.test.mjs")
 
 
+def test_drizzle_prisma_and_an_adapter(lossy, node_example):
+    node_tests(node_example, "", lossy, file="orms.test.mjs")
+
+
 @pytest.mark.full
 @pytest.mark.parametrize(
     "source",
@@ -85,7 +89,7 @@ def test_a_second_creator_of_the_table_waits_for_no_tool(postgres, source):
         wait_until(lambda: first.execute(*waiting).fetchone()[0], PATIENCE, "the second creator")
         first.execute(create)
         first.commit()
-        first.execute("INSERT INTO holdfast_tool_results (key, expires_at) VALUES ('k', now())")
+        first.execute("INSERT INTO holdfast_sdk.holdfast_tool_results (key, expires_at) VALUES ('k', now())")
         first.execute("SELECT pg_advisory_unlock_all()")
         assert created.result(PATIENCE).statusmessage == "DO"
 

@@ -1,11 +1,13 @@
 """Transactional tools and enqueue with database/sql, pgx and JDBC. The workers take their fault from the task's ID."""
 
+import os
+
 import pytest
 
 import holdfast
 from tests.lib.proxy import Wire
 from tests.lib.stack import wait_until
-from tests.sdk.cluster import PATIENCE, Cluster, replace_worker
+from tests.sdk.cluster import PATIENCE, ROOT, Cluster, replace_worker, run
 from tests.sdk.languages import worker
 
 pytestmark = pytest.mark.timeout(600)
@@ -55,7 +57,14 @@ def effects(cluster, fault):
 
 @pytest.mark.parametrize(
     ("fault", "attempt"),
-    [("dies-before", 2), ("dies-after", 1), ("throws-once", 2), ("conflicts", 4), ("middleware-rejects", 1)],
+    [
+        ("dies-before", 2),
+        ("dies-after", 1),
+        ("throws-once", 2),
+        ("conflicts", 4),
+        ("middleware-rejects", 1),
+        ("settings", 1),
+    ],
 )
 def test_a_call_that_succeeds_is_applied_once(cluster, fault, attempt):
     assert write(cluster, fault) == attempt
@@ -124,13 +133,32 @@ def test_enqueue_keeps_the_input_and_the_options(cluster):
 @pytest.mark.full
 def test_only_expired_results_are_deleted(cluster):
     write(cluster, "kept")
-    cluster.db.sql("INSERT INTO holdfast_tool_results VALUES ('old', 'succeeded', '1', now())")
-    rows = "SELECT key FROM holdfast_tool_results WHERE expires_at {} now() + interval '7 days'"
+    cluster.db.sql("INSERT INTO holdfast_sdk.holdfast_tool_results VALUES ('old', 'succeeded', '1', now())")
+    rows = "SELECT key FROM holdfast_sdk.holdfast_tool_results WHERE expires_at {} now() + interval '7 days'"
     kept = {row.key for row in cluster.db.sql(rows.format(">"))}
     replace_worker(cluster.pods[0])  # a new process cleans up after its first call
     write(cluster, "cleans")
     wait_until(lambda: not cluster.db.sql(rows.format("<")), PATIENCE, "the clean-up")
     assert kept and kept < {row.key for row in cluster.db.sql(rows.format(">"))}
+
+
+@pytest.mark.full
+def test_a_result_is_found_after_an_older_worker_has_created_its_own_table(cluster):
+    assert write(cluster, "legacy-dies-after") == 1
+    assert effects(cluster, "legacy-dies-after") == (1, 1)
+    assert cluster.db.one("SELECT count(*) FROM public.holdfast_tool_results") == 1
+    cluster.db.sql("DROP TABLE public.holdfast_tool_results")
+
+
+def test_the_recorder_of_a_test(cluster, postgres, request):
+    url = f"postgresql://127.0.0.1:{postgres.port}/recorder_{cluster.database}?user=postgres&sslmode=disable"
+    postgres.create_database(f"recorder_{cluster.database}")
+    if cluster.driver == "jdbc":
+        request.getfixturevalue("java_app").test(package="apps", environment={"DATABASE_URL": url})
+    elif cluster.driver == "sql":
+        run("go", "test", "-vet=off", cwd=ROOT / "tests/sdk/go/database", env=os.environ | {"DATABASE_URL": url})
+    else:
+        pytest.skip("the recorder does not depend on the driver")
 
 
 def test_the_example_of_the_guide(cluster):

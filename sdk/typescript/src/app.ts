@@ -1,7 +1,8 @@
 // Registration of tasks and tools.
 import { type BatchFunction, batched } from "./batch.js";
 import type { Context } from "./context.js";
-import type { ClientOf, Pool } from "./database/connection.js";
+import type { Pool } from "./database/connection.js";
+import type { AnyDatabase, TransactionOf } from "./database/libraries.js";
 import { declare, type TransactionalToolOptions } from "./database/tool.js";
 import type { Middleware } from "./hooks.js";
 import type { Known, Receiving } from "./json.js";
@@ -152,7 +153,7 @@ export interface Tool<In = never, Out = unknown, Preserve extends boolean = bool
 }
 
 type TaskFunction<In, Out, Preserve extends boolean> = (ctx: Context<Preserve>, input: In) => Out | PromiseLike<Out>;
-type TransactionalFunction<P, In, Out> = (op: Operation, transaction: ClientOf<P>, request: In) => Out | PromiseLike<Out>;
+type TransactionalFunction<P, In, Out> = (op: Operation, transaction: TransactionOf<P>, request: In) => Out | PromiseLike<Out>;
 
 function add<T extends { name: string }>(registry: Map<string, T>, item: T): T {
   if (!/^[\w-]{1,40}$/.test(item.name))
@@ -222,24 +223,25 @@ export class App<Preserve extends boolean = boolean> {
   }
 
   /**
-   * Registers a tool whose writes are applied exactly once. `run` gets a client of the node-postgres pool inside a
+   * Registers a tool whose writes are applied exactly once. `database` is a Pool of node-postgres, a Drizzle database,
+   * a PrismaClient or a DatabaseAdapter. `run` gets that library's
    * transaction, in which its result is stored too. Any error rolls back. Rejected then fails the call, and so do
    * other errors from attempt `maxAttempts` on.
    */
-  transactionalTool<In, Out, P extends Pool = Pool>(
+  transactionalTool<In, Out, P extends AnyDatabase = Pool>(
     name: string,
-    pool: P,
+    database: P,
     run: TransactionalFunction<P, In, Out>,
   ): Receiving<In, Tool<In, Out, Preserve>, Preserve>;
-  transactionalTool<In, Out, P extends Pool = Pool>(
+  transactionalTool<In, Out, P extends AnyDatabase = Pool>(
     name: string,
-    pool: P,
+    database: P,
     options: TransactionalToolOptions<NoInfer<In>>,
     run: TransactionalFunction<P, In, Out>,
   ): Tool<In, Out, Preserve>;
-  transactionalTool(name: string, pool: Pool, ...args: unknown[]): unknown {
+  transactionalTool(name: string, database: AnyDatabase, ...args: unknown[]): unknown {
     const run = args.pop() as TransactionalFunction<Pool, never, unknown>;
-    return this.tool(name, ...declare(name, pool, args[0] ?? {}, run));
+    return this.tool(name, ...declare(name, database, args[0] ?? {}, run));
   }
 
   /**

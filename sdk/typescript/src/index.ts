@@ -6,6 +6,7 @@ export type { BatchFunction, BatchResults } from "./batch.js";
 export { Client } from "./client.js";
 export type { ClientOptions, Submission, SubmitOptions } from "./client.js";
 export type { CallOptions, ChildOptions, Context, StepOptions } from "./context.js";
+export type { DatabaseAdapter, SqlClient } from "./database/adapter.js";
 export type { Queryable } from "./database/connection.js";
 export { enqueue } from "./database/enqueue.js";
 export type { Enqueued, EnqueueOptions } from "./database/enqueue.js";

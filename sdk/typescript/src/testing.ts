@@ -48,6 +48,7 @@ const LOOKUP_MAX_MS = 3_600_000;
 const STALL_MS = 5000;
 
 export { type History, NotModelled };
+export { type EnqueuedTask, Recorder } from "./testing-recorder.js";
 
 /** The code cannot replay a recorded history. `failure.step` names the first action that differs. */
 export class Diverged extends HoldfastError {

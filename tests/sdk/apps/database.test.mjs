@@ -72,10 +72,10 @@ test("tool: a call that does not succeed writes nothing", async () => {
 });
 
 test("tool: a row outlives the stored retention and is then deleted", async () => {
-  await pool.query("UPDATE holdfast_tool_results SET expires_at = now()");
+  await pool.query("UPDATE holdfast_sdk.holdfast_tool_results SET expires_at = now()");
   let kept;
   await call((db) => void (kept = db))(1, { retention_ms: 30 * 86_400_000 });
-  const { rows } = await pool.query("SELECT extract(day FROM expires_at - now())::int AS days FROM holdfast_tool_results");
+  const { rows } = await pool.query("SELECT extract(day FROM expires_at - now())::int AS days FROM holdfast_sdk.holdfast_tool_results");
   assert.deepEqual(rows, [{ days: 30 }]);
   assert.throws(() => kept.query(WRITE), /is an await missing/);
 });

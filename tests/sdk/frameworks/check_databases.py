@@ -134,6 +134,23 @@ def test_a_failure_fences_a_delayed_attempt(tool):
     assert (send(write, attempt=3), count()) == ((verb, failure), 0)
 
 
+def test_a_tool_may_change_its_role_and_search_path(tool):
+    write = tool(lambda sql: sql("SET LOCAL search_path = pg_catalog; SET LOCAL ROLE pg_monitor") and 7)
+    assert (send(write), send(write, attempt=2), count()) == (("succeeded", 7), ("succeeded", 7), 1)
+
+
+def test_a_result_is_found_wherever_its_table_is(tool):
+    write = tool(lambda sql: 7)
+    for change in (
+        "CREATE SCHEMA holdfast_sdk",
+        "ALTER TABLE holdfast_tool_results SET SCHEMA holdfast_sdk",
+        "CREATE TABLE holdfast_tool_results (LIKE holdfast_sdk.holdfast_tool_results INCLUDING ALL)",
+        "DROP SCHEMA holdfast_sdk CASCADE",
+    ):
+        admin.execute(change)
+        assert (send(write), count()) == (("succeeded", 7), 1), change
+
+
 def swallow(sql):
     with contextlib.suppress(Exception):
         sql("SELECT 1/0")

@@ -14,7 +14,7 @@ def application_url(cluster):
 
 @contextlib.contextmanager
 def held_commit(url, table, when="DEFERRED"):
-    """Holds a transaction that updates the table inside its COMMIT, or with "IMMEDIATE" before it.
+    """Holds a transaction that writes to the table inside its COMMIT, or with "IMMEDIATE" before it.
 
     Yields a function that says whether one is being held. A held COMMIT completes even if its client has died.
     """
@@ -23,7 +23,7 @@ def held_commit(url, table, when="DEFERRED"):
             CREATE OR REPLACE FUNCTION hold() RETURNS trigger LANGUAGE plpgsql
                 AS 'BEGIN PERFORM pg_advisory_xact_lock_shared(40); RETURN NULL; END';
             DROP TRIGGER IF EXISTS hold ON {table};
-            CREATE CONSTRAINT TRIGGER hold AFTER UPDATE ON {table} DEFERRABLE INITIALLY {when}
+            CREATE CONSTRAINT TRIGGER hold AFTER INSERT OR UPDATE ON {table} DEFERRABLE INITIALLY {when}
                 FOR EACH ROW EXECUTE FUNCTION hold();
             SELECT pg_advisory_lock(40)""")
         yield lambda: db.execute("SELECT 1 FROM pg_locks WHERE objid = 40 AND NOT granted").fetchone()

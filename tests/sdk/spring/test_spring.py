@@ -46,7 +46,9 @@ def cluster(new_site, postgres, tmp_path):
     with new_site(tmp_path, Cluster, "") as made:
         del made.settings["worker.app.command"]
         made.environment = {
-            "SPRING_DATASOURCE_URL": f"jdbc:postgresql://127.0.0.1:{postgres.port}/{made.database}?user=postgres"
+            "SPRING_DATASOURCE_URL": f"jdbc:postgresql://127.0.0.1:{postgres.port}/{made.database}?user=postgres",
+            "HOLDFAST_KAFKA_BOOTSTRAP_SERVERS": made.kafka.bootstrap,
+            "HOLDFAST_TOPICS_PREFIX": made.prefix,
         }
         yield made
 
@@ -113,6 +115,8 @@ def test_the_example_books_each_payment_once_through_kills(java, cluster, projec
         application = service.start(command, **cluster.environment)
         check(tasks)
         assert "billing 1999 cents" not in application.log.read_text()
+
+        assert [service.request("/invoices/writing/charge")] == service.payments("writing")
 
         with held(cluster, service, "pod") as tasks:
             pod.kill()

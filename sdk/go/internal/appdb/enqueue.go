@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"holdfast.local/holdfast/internal/jsonvalue"
@@ -31,6 +32,9 @@ type Options struct {
 // InTaskFunction reports whether a replay would repeat the caller. Package holdfast sets it.
 var InTaskFunction func(context.Context) bool
 
+// Recorder takes the tasks of a test, and returns the run ID.
+var Recorder atomic.Pointer[func(ctx context.Context, s Session, handler string, input []byte, o Options) (string, error)]
+
 var schemaName = regexp.MustCompile(`^[a-z_][a-z0-9_]*$`)
 
 // Enqueue submits a task in the session's transaction.
@@ -47,6 +51,11 @@ func Enqueue[In any](ctx context.Context, s Session, handler string, input In, o
 	labels, labelsErr := jsonvalue.EncodeObject("the labels", o.Labels)
 	if err = cmp.Or(names.Identifier("task", handler), names.ID("task ID", taskID), err, labelsErr); err != nil {
 		return "", "", err
+	}
+	if record := Recorder.Load(); record != nil {
+		o.TaskID = taskID
+		runID, err = (*record)(ctx, s, handler, text, o)
+		return taskID, runID, err
 	}
 	var parameters []string
 	var args []any

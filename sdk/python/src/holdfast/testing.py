@@ -26,6 +26,8 @@ from ._json import stored
 from ._requests import operation_name, stored_name
 from ._service_loop import refuse_blocking
 from ._testing_options import NotModelled as NotModelled
+from ._testing_recorder import EnqueuedTask as EnqueuedTask
+from ._testing_recorder import Recorder as Recorder
 from ._testing_rewind import before_kept_rollback, rewind, standing_step
 from ._type_changes import TypeChangeWarning as TypeChangeWarning
 from ._values import (

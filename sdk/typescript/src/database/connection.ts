@@ -1,6 +1,6 @@
 // Transactions on a pool of node-postgres. Only its shape is used, so the SDK does not depend on it.
-import { AsyncLocalStorage } from "node:async_hooks";
-import { Fail } from "../errors.js";
+import type { Database } from "./adapter.js";
+import { AFTER_RETURN, Confinement, guard } from "./confinement.js";
 
 /** A client of node-postgres. */
 export interface Queryable {
@@ -30,24 +30,25 @@ export type ClientOf<P> = P extends { connect(): Promise<infer C>; connect(callb
 const QUOTED = /--.*|\/\*[^]*?\*\/|\bE'(?:[^'\\]|\\[^])*'|'[^']*'|"[^"]*"|(\$[a-z_]*\$)[^]*?\1/gi;
 const ENDS_TRANSACTION = /(^|;)\s*(COMMIT|END|ABORT|ROLLBACK(?!(\s+\w+)?\s+TO\b))\b/i;
 
-/** Inside a tool's function: what to call before a pool gives out a connection. */
-const beforeConnect = new AsyncLocalStorage<((pool: Pool) => void) | undefined>();
-const guarded = new WeakSet<Pool>();
+export function checkStatement(tool: Confinement, sql: string): void {
+  if (ENDS_TRANSACTION.test(sql.replace(QUOTED, " "))) tool.refuse("cannot end its transaction; return, or throw Rejected");
+}
 
-/** The pool's query() goes through connect() too. */
-function guard(pool: Pool): void {
-  if (guarded.has(pool)) return;
-  guarded.add(pool);
-  const own = Object.hasOwn(pool, "connect") ? pool.connect : undefined;
-  pool.connect = (...args) => {
-    beforeConnect.getStore()?.(pool);
-    return Reflect.apply(own ?? Object.getPrototypeOf(pool).connect, pool, args); // tracing may patch the prototype
+export function isPool(value: unknown): value is Pool {
+  return typeof (value as Pool | undefined)?.totalCount === "number";
+}
+
+export function poolDatabase(pool: Pool): Database<Queryable> {
+  return {
+    transaction: (work) => inTransaction(pool, work),
+    client: (client) => client,
+    lend: (client, work) => lend(pool, client, work),
   };
 }
 
 /** Commits after `work`, or rolls back if it throws. */
-export async function inTransaction<T>(pool: Pool, work: (client: Queryable) => Promise<T>): Promise<T> {
-  const client = await beforeConnect.run(undefined, () => pool.connect());
+async function inTransaction<T>(pool: Pool, work: (client: Queryable) => Promise<T>): Promise<T> {
+  const client = await pool.connect();
   let broken = false;
   const onError = () => void (broken = true); // without a listener, a lost connection would end the process
   client.on("error", onError);
@@ -66,32 +67,16 @@ export async function inTransaction<T>(pool: Pool, work: (client: Queryable) => 
 }
 
 /** Calls `work` with a client that cannot end the transaction, and that is useless afterwards. It cannot use `pool`. */
-export async function lend(pool: Pool, client: Queryable, work: (transaction: Queryable) => unknown): Promise<unknown> {
-  let over = false;
-  let misuse: Fail | undefined;
-  const refuse = (problem: string) => {
-    throw (misuse = new Fail(`a transactional tool ${problem}`, { reason: "invalid_use" }));
-  };
+function lend(pool: Pool, client: Queryable, work: (transaction: Queryable) => unknown): Promise<unknown> {
+  const tool = new Confinement([pool]);
   const query = (...args: [string | { text?: string }, ...unknown[]]) => {
-    if (over) refuse("used its transaction after it had returned; is an await missing?");
-    const sql = typeof args[0] === "string" ? args[0] : (args[0]?.text ?? "");
-    if (ENDS_TRANSACTION.test(sql.replace(QUOTED, " "))) refuse("cannot end its transaction; return, or throw Rejected");
+    if (tool.over) tool.refuse(AFTER_RETURN);
+    checkStatement(tool, typeof args[0] === "string" ? args[0] : (args[0]?.text ?? ""));
     return Reflect.apply(client.query, client, args);
   };
-  const release = () => refuse("cannot release its connection");
+  const release = () => tool.refuse("cannot release its connection");
   const guards = new Map<unknown, unknown>(Object.entries({ query, release, end: release }));
   const transaction = new Proxy(client, { get: (target, name) => guards.get(name) ?? Reflect.get(target, name) });
-  const check = (used: Pool) => {
-    if (used === pool && !over)
-      refuse("cannot use a second connection, because each attempt would repeat those writes; use the client that it receives");
-  };
-  guard(pool);
-  try {
-    // A query builder starts only when it is awaited.
-    const result = await beforeConnect.run(check, async () => await work(transaction));
-    if (misuse) throw misuse; // the function caught it, and may believe that it has rolled back
-    return result;
-  } finally {
-    over = true;
-  }
+  guard(pool, ["connect"]); // its query() goes through that too
+  return tool.run(() => work(transaction));
 }

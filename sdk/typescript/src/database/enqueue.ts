@@ -1,12 +1,14 @@
 // Submits a task in the application's own transaction.
 import { randomUUID } from "node:crypto";
+import { types } from "node:util";
 import type { Task } from "../app.js";
 import type { SubmitOptions } from "../client.js";
 import { Fail, HoldfastError } from "../errors.js";
 import { stringify } from "../json.js";
 import { scope } from "../scope.js";
 import { plainInput, snakeCase } from "../values.js";
-import type { Queryable } from "./connection.js";
+import { errorCodes, select, type SqlClient } from "./adapter.js";
+import { type AnyTransaction, clientOf } from "./libraries.js";
 
 export interface EnqueueOptions extends Omit<SubmitOptions, "onActive"> {
   tenantId?: string;
@@ -30,20 +32,39 @@ const PROBLEMS: Record<string, string> = {
   "42501": "this database role may not enqueue tasks; run GRANT holdfast_submitter TO the role",
 };
 
+const TYPES: Record<string, string> = {
+  input: "jsonb",
+  labels: "jsonb",
+  priority: "integer",
+  max_attempts: "integer",
+  concurrency_limit: "integer",
+  not_before: "timestamptz",
+  deadline: "timestamptz",
+};
+
+/** The arguments of the SQL function. All are text, because the libraries convert other types in different ways. */
+export type Values = Record<string, string> & Record<"handler" | "task_id" | "input", string>;
+
+/** The last one takes the tasks of a test, and returns the run ID. */
+export const recorders: ((client: SqlClient, values: Values) => Promise<string>)[] = [];
+
+function text(value: unknown): string {
+  return types.isDate(value) ? value.toISOString() : typeof value === "string" ? value : stringify(value);
+}
+
 /**
- * Submits a task in the transaction of a node-postgres client, so that it exists only if that commits. Never commits.
+ * Submits a task in a transaction of node-postgres, Drizzle or Prisma, so that it exists only if that commits. Never commits.
  * Throws TypeError for an input that cannot be stored, HoldfastError if holdfast or the privilege is missing in the
  * client's database, and the driver's error if the database refuses an option or does not know the handler.
  */
 export async function enqueue<In>(
-  client: Queryable,
+  transaction: AnyTransaction,
   task: Task<In, unknown> | string,
   input?: NoInfer<In>,
   options: EnqueueOptions = {},
 ): Promise<Enqueued> {
   const { schema = "holdfast_v1", taskId = randomUUID(), ...others } = options;
-  if (typeof client?.query !== "function" || "totalCount" in client)
-    throw new TypeError("enqueue() takes the client of a transaction, from pool.connect(), and not the pool");
+  const client = clientOf(transaction);
   if (scope.getStore()?.run && !options.taskId) {
     const detail = "enqueue() in a task function would repeat on replay; use ctx.spawn(), or give it a fixed taskId";
     throw new Fail(detail, { reason: "invalid_use" });
@@ -53,13 +74,16 @@ export async function enqueue<In>(
   if (unknown) throw new TypeError(`enqueue() has no option ${unknown}`);
   const handler = typeof task === "string" ? task : task.name;
   const all = snakeCase({ ...others, taskId, handler, input: stringify(plainInput(task, input)) });
-  const given = Object.entries(all).filter(([, value]) => value !== undefined);
-  const sql = `SELECT "${schema}".enqueue(${given.map(([name], i) => `${name} => $${i + 1}`).join(", ")})::text AS id`;
+  const given = Object.entries(all).flatMap(([name, value]) => (value == null ? [] : [[name, text(value)] as const]));
+  const record = recorders.at(-1);
+  if (record) return { taskId, runId: await record(client, Object.fromEntries(given) as Values) };
+  const parameters = given.map(([name], i) => `${name} => $${i + 1}::text::${TYPES[name] ?? "text"}`);
+  const sql = `SELECT "${schema}".enqueue(${parameters.join(", ")})::text AS id`;
   try {
-    const { rows } = await client.query(sql, given.map(([, value]) => value));
-    return { taskId, runId: rows[0].id };
+    const [row] = await select<{ id: string }>(client, sql, ...given.map(([, value]) => value));
+    return { taskId, runId: row!.id };
   } catch (cause) {
-    const problem = PROBLEMS[(cause as { code?: string }).code ?? ""];
+    const problem = errorCodes(cause).map((code) => PROBLEMS[code]).find(Boolean);
     throw problem ? new HoldfastError(problem, { cause }) : cause;
   }
 }

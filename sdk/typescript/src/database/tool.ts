@@ -5,8 +5,9 @@ import { parseChecked, stringify } from "../json.js";
 import type { Invocation } from "../protocol.js";
 import { report } from "../sentry.js";
 import { type Duration, encode, isObject } from "../values.js";
-import { inTransaction, lend, type Pool, type Queryable } from "./connection.js";
-import { type Reply, Results } from "./results.js";
+import { errorCodes } from "./adapter.js";
+import { type AnyDatabase, databaseOf } from "./libraries.js";
+import { type Reply, Results, type Table } from "./results.js";
 
 export interface TransactionalToolOptions<In> {
   /** From this attempt on, an error fails the call. Default 5. */
@@ -15,6 +16,8 @@ export interface TransactionalToolOptions<In> {
   retention?: Duration;
   /** Calls at a time on each pod. Default 8, because each takes a connection from the application's pool. */
   maxInFlight?: number;
+  /** Default: that of the connection. */
+  isolationLevel?: (typeof ISOLATION_LEVELS)[number];
   timeout?: Duration;
   input?: Schema<unknown>;
   compensate?: ToolOptions<In>["compensate"];
@@ -34,11 +37,13 @@ const MARGIN_MS = 86_400_000; // a row outlives the time in which the ledger res
 const MAX_DELAY_MS = 3_600_000; // less than the margin, so that a frozen process cannot outlive the row
 const MIN_IDLE_MS = 60_000;
 const RESPONSE_BYTES = 16 * 1024 * 1024; // the default of max_response_bytes
-const CONFLICTS: unknown[] = ["40001", "40P01"]; // serialization failure and deadlock
+const CONFLICTS = ["40001", "40P01", "P2034"]; // serialization failure, deadlock, and Prisma's code for both
+const ISOLATION_LEVELS = ["read committed", "repeatable read", "serializable"] as const;
 
 interface Transactional {
   results: Results;
   maxAttempts: number;
+  isolationLevel?: string;
   run: (op: Operation, transaction: never, request: never) => unknown;
 }
 
@@ -48,11 +53,13 @@ export const transactional = new WeakMap<Tool["run"], Transactional>();
 /** Returns the arguments for App.tool(). */
 export function declare(
   name: string,
-  pool: Pool,
-  { maxAttempts = 5, retention = "7d", maxInFlight = 8, ...options }: TransactionalToolOptions<never>,
+  database: AnyDatabase,
+  { maxAttempts = 5, retention = "7d", maxInFlight = 8, isolationLevel, ...options }: TransactionalToolOptions<never>,
   run: Transactional["run"],
 ): [ToolOptions<never>, Tool["run"]] {
-  if (typeof pool?.totalCount !== "number") throw new TypeError(`tool ${name} needs a Pool of node-postgres`);
+  const results = new Results(databaseOf(database, `tool ${name}`));
+  if (isolationLevel !== undefined && !ISOLATION_LEVELS.includes(isolationLevel))
+    throw new RangeError(`isolationLevel must be one of: ${ISOLATION_LEVELS.join(", ")}`);
   if (!Number.isInteger(maxAttempts) || maxAttempts < 1 || maxAttempts > 1000)
     throw new RangeError(`maxAttempts must be an integer from 1 to 1000, not ${maxAttempts}`);
   const reserved = Object.keys(options).find((option) => RESERVED.test(option));
@@ -60,7 +67,7 @@ export function declare(
   const direct = () => {
     throw new TypeError(`tool ${name} is transactional, so only ctx.call() can run it`);
   };
-  transactional.set(direct, { results: new Results(pool), maxAttempts, run });
+  transactional.set(direct, { results, maxAttempts, isolationLevel, run });
   const keyed = { capability: "idempotency_key", replaysErrors: true, fixedRetention: true } as const;
   return [{ ...options, retention, maxInFlight, ...keyed }, direct];
 }
@@ -83,18 +90,19 @@ export class Attempt {
   }
 
   async run(op: Operation, request: never): Promise<unknown> {
-    const { results, run } = this.shared;
+    const { results, run, isolationLevel } = this.shared;
     let entered = false;
     try {
       await results.create();
-      this.reply = await inTransaction<Reply>(results.pool, async (client) => {
-        const stored = await this.claim(client);
+      this.reply = await results.transaction<Reply>(async (table, transaction) => {
+        const stored = await this.claim(table);
         if (stored) return stored;
         entered = true;
-        const result = this.encode(await lend(results.pool, client, (transaction) => run(op, transaction as never, request)));
-        await results.store(client, op.key, "succeeded", result);
+        const work = (lent: unknown) => run(op, lent as never, request);
+        const result = this.encode(await table.refusingCommit(() => results.database.lend?.(transaction, work) ?? work(transaction)));
+        await table.store(op.key, "succeeded", result);
         return ["succeeded", result];
-      });
+      }, isolationLevel);
     } catch (error) {
       results.exists &&= entered;
       this.reply = entered ? await this.resolve(error) : notSent(error);
@@ -106,11 +114,11 @@ export class Attempt {
     return this.reply[1];
   }
 
-  private async claim(client: Queryable): Promise<Reply | undefined> {
+  private async claim(table: Table): Promise<Reply | undefined> {
     const { call, tool } = this;
     const keepMs = Math.max(call.retention_ms ?? 0, Number(tool.options.retention_ms)) + MARGIN_MS;
     const idleMs = Math.max(Number(tool.options.timeout_ms ?? 0), MIN_IDLE_MS);
-    const stored = await this.shared.results.claim(client, call.key, keepMs, idleMs);
+    const stored = await table.claim(call.key, keepMs, idleMs);
     if (!stored && Date.now() > call.start_before_ms + MAX_DELAY_MS)
       throw new NotSent("the call reached the database long after its deadline");
     return stored;
@@ -130,7 +138,7 @@ export class Attempt {
 
   private isFinal(error: unknown): boolean {
     if (error instanceof Rejected || error instanceof Fail) return true;
-    const conflict = [error, causeOf(error)].some((it) => isObject(it) && CONFLICTS.includes(it.code));
+    const conflict = [error, causeOf(error)].flatMap((it) => errorCodes(it)).some((code) => CONFLICTS.includes(code));
     return !conflict && !(error instanceof NotSent) && this.call.attempt >= this.shared.maxAttempts;
   }
 
@@ -138,17 +146,17 @@ export class Attempt {
   private async resolve(error: unknown): Promise<Reply> {
     const { results } = this.shared;
     try {
-      return await inTransaction<Reply>(results.pool, async (client) => {
-        const stored = await this.claim(client);
+      return await results.transaction<Reply>(async (table) => {
+        const stored = await this.claim(table);
         if (stored) return stored;
         if (!this.isFinal(error)) {
-          await client.query("DELETE FROM holdfast_tool_results WHERE key = $1", [this.call.key]);
+          await table.release(this.call.key);
           return notSent(error);
         }
         let failure = describe(error);
         if (Buffer.byteLength(stringify(failure)) > this.maxBytes)
           failure = { reason: failure.reason, detail: String(failure.detail).slice(0, this.maxBytes / 10) };
-        await results.store(client, this.call.key, "rejected", failure);
+        await table.store(this.call.key, "rejected", failure);
         return ["rejected_again", failure];
       });
     } catch (second) {

@@ -69,6 +69,10 @@ func write(op *hf.Operation, tx transaction) (any, error) {
 		return nil, tx.exec("DO $$ BEGIN RAISE serialization_failure; END $$")
 	case strings.HasPrefix(fault, "rejects") && op.Attempt == 1:
 		return nil, hf.Reject(errors.New("no"))
+	case fault == "settings":
+		return op.Attempt, tx.exec("SET LOCAL search_path = pg_catalog; SET LOCAL ROLE pg_monitor")
+	case fault == "legacy-dies-after":
+		return op.Attempt, tx.exec("CREATE TABLE holdfast_tool_results (LIKE holdfast_sdk.holdfast_tool_results INCLUDING ALL)")
 	case fault == "commits":
 		_ = tx.commit()
 	case fault == "commits-in-sql":

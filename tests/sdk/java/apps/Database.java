@@ -47,6 +47,10 @@ public final class Database {
                 case "throws", "throws-once" -> throw new AssertionError("broken");
                 case "conflicts" -> sql.execute("DO $$ BEGIN RAISE serialization_failure; END $$");
                 case "rejects", "rejects-dies-after" -> throw new RejectedException("no");
+                case "settings" -> sql.execute("SET LOCAL search_path = pg_catalog; SET LOCAL ROLE pg_monitor");
+                case "legacy-dies-after" ->
+                    sql.execute("CREATE TABLE holdfast_tool_results (LIKE holdfast_sdk.holdfast_tool_results INCLUDING"
+                            + " ALL)");
                 case "commits" -> connection.commit();
                 case "commits-in-sql" -> sql.execute("COMMIT");
                 case "escapes" -> GUARDED.getConnection().close();

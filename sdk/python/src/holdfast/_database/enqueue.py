@@ -6,7 +6,7 @@ import inspect
 import re
 import sys
 import uuid
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, TypedDict, TypeVar, Unpack
@@ -33,6 +33,8 @@ _PROBLEMS = {
     "42883": _ELSEWHERE,
     "42501": "this database role may not enqueue tasks; run GRANT holdfast_submitter TO the role",
 }
+recorders: list[Callable[[Object], tuple[str, Object] | None]] = []
+"""The last one takes the tasks of a test. It sets "run_id", and may return a statement to execute instead."""
 
 
 class EnqueueOptions(TypedDict, total=False):
@@ -123,7 +125,11 @@ def enqueue(
 
         execute = functools.partial(sqlalchemy.execute, connection)
         vendor = (connection if hasattr(connection, "dialect") else connection.get_bind()).dialect.name
-    elif kind == "django" and _in_django_test():
+    if recorders:
+        if statement := recorders[-1](values):
+            execute(*statement)
+        return _enqueued(values, [values["run_id"]])
+    if kind == "django" and _in_django_test():
         from ..django.testing import _record
 
         return _enqueued(values, [_record(connection.alias, values)])
@@ -143,5 +149,9 @@ async def enqueue_async(
     if library(connection) != "psycopg" or not inspect.iscoroutinefunction(getattr(connection, "commit", None)):
         raise TypeError(f"enqueue_async() takes an asynchronous connection or session, not {type(connection).__name__}")
     sql, values = _statement(task, input, options)
+    if recorders:
+        if statement := recorders[-1](values):
+            await connection.execute(*statement)
+        return _enqueued(values, [values["run_id"]])
     with _explained():
         return _enqueued(values, await (await connection.execute(sql, values)).fetchone())

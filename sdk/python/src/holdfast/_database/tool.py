@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 from .. import _json, _sentry, errors
 from .._values import Object, dumps, plain_reply
 from .base import Database, Execute, library, sqlstate
-from .results import Reply, Results
+from .results import Reply, Results, Table
 
 if TYPE_CHECKING:
     from ..app import Tool
@@ -69,12 +69,13 @@ class Attempt:
         try:
             results.create()
             with self._shared.database.begin() as (execute, handle):
-                if (reply := self._claim(execute)) is None:
+                table = results.locate(execute)
+                if (reply := self._claim(execute, table)) is None:
                     entered = True
                     with results.refusing_commit(execute), handle() as transaction:
                         value = function(transaction)
                         reply = "succeeded", self._encode(value)
-                    results.store(execute, self._call["key"], "succeeded", dumps(reply[1]))
+                    results.store(execute, table, self._call["key"], "succeeded", dumps(reply[1]))
         except (Exception, SystemExit) as error:
             results.exists &= entered
             self.reply = self._resolve(error) if entered else _not_sent(error)
@@ -88,11 +89,11 @@ class Attempt:
             raise errors.Rejected("an earlier attempt was rejected", replayed=True)
         return value if entered else reply[1]
 
-    def _claim(self, execute: Execute) -> Reply | None:
+    def _claim(self, execute: Execute, table: Table) -> Reply | None:
         call, options = self._call, self._tool.options
         keep_ms = max(call.get("retention_ms", 0), options["retention_ms"]) + _MARGIN_MS
         idle_ms = max(options.get("timeout_ms", 0), _MIN_IDLE_MS)
-        stored = self._shared.results.claim(execute, call["key"], keep_ms, idle_ms)
+        stored = self._shared.results.claim(execute, table, call["key"], keep_ms, idle_ms)
         if stored is None and time.time() * 1000 > call["start_before_ms"] + _MAX_DELAY_MS:
             raise errors.NotSent("the call reached the database long after its deadline")
         return stored
@@ -120,15 +121,16 @@ class Attempt:
         key = self._call["key"]
         try:
             with self._shared.database.begin() as (execute, _):
-                if stored := self._claim(execute):
+                table = self._shared.results.locate(execute)
+                if stored := self._claim(execute, table):
                     return stored
                 if not self._is_final(error):
-                    execute("DELETE FROM holdfast_tool_results WHERE key = %(key)s", {"key": key})
+                    execute(f"DELETE FROM {table.name} WHERE key = %(key)s", {"key": key})
                     return _not_sent(error)
                 failure = errors.describe(error)
                 if _json.size(dumps(failure)) > self._max_bytes:
                     failure = {"reason": failure["reason"], "detail": failure["detail"][: self._max_bytes // 10]}
-                self._shared.results.store(execute, key, "rejected", dumps(failure))
+                self._shared.results.store(execute, table, key, "rejected", dumps(failure))
                 return "rejected_again", failure
         except Exception as second:
             return "unknown", {"detail": errors.describe(second)["detail"]}

@@ -7,29 +7,19 @@ and is flushed with the test's other rows.
 import itertools
 import json
 import uuid
-from dataclasses import dataclass
-from datetime import datetime
 from typing import Any
 
 from django.db import DEFAULT_DB_ALIAS
 from django.utils import timezone
 
-from .._values import Object, decode, input_type
+from .._testing_recorder import EnqueuedTask as EnqueuedTask
+from .._testing_recorder import describe, start
+from .._values import Object
 from ..testing import Run, Runner
 from ._project import load
 from .models import ToolResult
 
 _sequence = itertools.count()
-
-
-@dataclass(frozen=True)
-class EnqueuedTask:
-    """A task that the test has enqueued and not run yet."""
-
-    handler: str
-    task_id: str
-    input: Any
-    """As the task function would receive it."""
 
 
 def _record(using: str, values: Object) -> str:
@@ -47,13 +37,8 @@ def _waiting(using: str) -> list[Object]:
 
 def enqueued(*, using: str = DEFAULT_DB_ALIAS) -> list[EnqueuedTask]:
     """Return the waiting tasks, oldest first. Those of a transaction that rolled back are not among them."""
-    tasks = load().tasks
-    return [
-        EnqueuedTask(
-            it["handler"], it["task_id"], decode(input_type(tasks.get(it["handler"], "")), json.loads(it["input"]))
-        )
-        for it in _waiting(using)
-    ]
+    app = load()
+    return [describe(app, it) for it in _waiting(using)]
 
 
 def run_enqueued(runner: Runner | None = None, *, using: str = DEFAULT_DB_ALIAS) -> list[Run[Any]]:
@@ -64,8 +49,5 @@ def run_enqueued(runner: Runner | None = None, *, using: str = DEFAULT_DB_ALIAS)
     runner, runs = runner or Runner(load()), []
     for it in _waiting(using):
         ToolResult._default_manager.using(using).filter(key=it["key"]).update(outcome="started")
-        if "not_before" in it:
-            runner.advance(datetime.fromisoformat(it["not_before"]) - runner.now)
-        attempts = int(it.get("max_attempts", 0)) or None
-        runs.append(runner.start(it["handler"], json.loads(it["input"]), task_id=it["task_id"], max_attempts=attempts))
+        runs.append(start(runner, it))
     return runs

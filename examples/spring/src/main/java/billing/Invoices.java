@@ -1,8 +1,12 @@
 package billing;
 
 import billing.Billing.Invoice;
+import holdfast.client.Client;
+import holdfast.client.SubmitOptions;
 import holdfast.spring.HoldfastTemplate;
+import java.time.Duration;
 import java.util.List;
+import java.util.concurrent.TimeoutException;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.transaction.annotation.Transactional;
 import org.springframework.web.bind.annotation.GetMapping;
@@ -16,17 +20,25 @@ import org.springframework.web.bind.annotation.RestController;
 class Invoices {
     private final JdbcTemplate jdbc;
     private final HoldfastTemplate holdfast;
+    private final Client client;
 
-    Invoices(JdbcTemplate jdbc, HoldfastTemplate holdfast) {
+    Invoices(JdbcTemplate jdbc, HoldfastTemplate holdfast, Client client) {
         this.jdbc = jdbc;
         this.holdfast = holdfast;
+        this.client = client;
     }
 
     @PostMapping("/invoices")
     @Transactional
     String create(@RequestBody Invoice invoice) {
         jdbc.update("INSERT INTO invoices (id, cents) VALUES (?, ?)", invoice.id(), invoice.cents());
-        return holdfast.enqueue(Billing.BILL, invoice).taskId();
+        var options = SubmitOptions.DEFAULT.taskId("bill-" + invoice.id());
+        return holdfast.enqueue(Billing.BILL, invoice, options).taskId();
+    }
+
+    @GetMapping("/invoices/{id}/charge")
+    String charge(@PathVariable String id) throws InterruptedException, TimeoutException {
+        return client.task(Billing.BILL, "bill-" + id).result(Duration.ofSeconds(60));
     }
 
     @GetMapping("/invoices/{id}/payments")

@@ -4,6 +4,7 @@ import holdfast.Task;
 import holdfast.internal.Json;
 import holdfast.internal.Logs;
 import holdfast.internal.Names;
+import holdfast.internal.Recording;
 import holdfast.internal.Values;
 import java.sql.Connection;
 import java.sql.SQLException;
@@ -57,6 +58,10 @@ public record Enqueuer(String tenantId, String schema) {
         arguments.putAll(Map.of("handler", task.name(), "tenant_id", tenantId));
         var query = new StringJoiner(", ", "SELECT \"" + schema + "\".enqueue(", ")");
         arguments.keySet().forEach(name -> query.add(name + " => ?::" + sqlType(name)));
+        Recording recording = Recording.ACTIVE.get();
+        if (recording != null) {
+            return new Enqueued((String) arguments.get("task_id"), recording.add(connection, arguments));
+        }
         try (var statement = connection.prepareStatement(query.toString())) {
             int index = 0;
             for (Object value : arguments.values()) {

@@ -9,21 +9,50 @@ import java.sql.SQLException;
 import java.util.Set;
 import java.util.concurrent.atomic.AtomicBoolean;
 
-/** The table holdfast_tool_results, in one transaction on the application's database. */
-record ToolResults(Connection connection) {
+/**
+ * The table holdfast_tool_results, as one transaction on the application's database found it before a tool could change
+ * the search path or the role.
+ */
+record ToolResults(Connection connection, String table, String role, boolean hidesOwn) {
+    private static final String OWN = "holdfast_sdk.holdfast_tool_results";
+    private static final String SET_ROLE = "SELECT set_config('role', ?, true)";
     static final int BATCH = 1000;
     private static final String ENDED = "a transactional tool must not commit or roll back its transaction";
 
-    /** Needs no privilege if the table exists. */
-    Void createTable() throws SQLException {
+    /** Prefers a table on the search path, because workers of 0.4.0 use that one. */
+    static ToolResults locate(Connection connection) throws SQLException {
+        var found = Json.parse(execute(connection, """
+            SELECT concat(json_build_object(
+            'visible', (pg_identify_object(to_regclass('pg_class'), to_regclass('holdfast_tool_results'), 0)).identity,
+            'own', CASE WHEN has_schema_privilege(to_regnamespace('holdfast_sdk'), 'USAGE')
+                        THEN to_regclass('holdfast_sdk.holdfast_tool_results') END IS NOT NULL,
+            'role', current_setting('role'))) AS found\
+            """));
+        String table = found.get("visible").asText(OWN);
+        return new ToolResults(
+                connection, table, found.get("role").asText(), found.get("own").asBoolean() && !table.equals(OWN));
+    }
+
+    /** Needs no privilege if the table exists. Migration tools leave another schema alone. */
+    static Void createTable(Connection connection) throws SQLException {
         // Even with IF NOT EXISTS, a second CREATE INDEX would wait for every tool that has begun meanwhile.
-        execute("""
-            DO $$ BEGIN IF to_regclass('holdfast_tool_results') IS NULL THEN
+        execute(connection, """
+            DO $$ BEGIN
+            IF to_regclass('holdfast_tool_results') IS NOT NULL THEN RETURN; END IF;
+            BEGIN
+                IF to_regclass('holdfast_sdk.holdfast_tool_results') IS NOT NULL THEN RETURN; END IF;
                 PERFORM pg_advisory_xact_lock(hashtextextended('holdfast_tool_results', 0));
+                IF to_regnamespace('holdfast_sdk') IS NULL THEN CREATE SCHEMA holdfast_sdk; END IF;
+                CREATE TABLE holdfast_sdk.holdfast_tool_results (
+                    key text PRIMARY KEY, outcome text, result text, expires_at timestamptz NOT NULL);
+                CREATE INDEX holdfast_tool_results_expires_at ON holdfast_sdk.holdfast_tool_results (expires_at);
+            EXCEPTION WHEN insufficient_privilege THEN
                 CREATE TABLE holdfast_tool_results (
                     key text PRIMARY KEY, outcome text, result text, expires_at timestamptz NOT NULL);
                 CREATE INDEX holdfast_tool_results_expires_at ON holdfast_tool_results (expires_at);
-            END IF; EXCEPTION WHEN duplicate_table THEN NULL; END $$\
+            END;
+            EXCEPTION WHEN duplicate_table OR duplicate_schema OR duplicate_object OR unique_violation THEN NULL;
+            END $$\
             """);
         return null;
     }
@@ -38,16 +67,18 @@ record ToolResults(Connection connection) {
                 set_config('idle_in_transaction_session_timeout', ?, true),
                 CASE current_setting('synchronous_commit') WHEN 'off' THEN set_config('synchronous_commit', 'on', true) END\
             """;
-        String insert = """
-            INSERT INTO holdfast_tool_results (key, expires_at) VALUES (?, now() + ?::float8 * interval '1 ms')
-            ON CONFLICT (key) DO NOTHING\
-            """;
         if (!execute(lock, key, Long.toString(idleMs)).equals("true")) {
             throw new NotSentException("another attempt of the call is still running");
-        } else if (execute(insert, key, Long.toString(keepMs)).equals("1")) {
+        } else if (hidesOwn) {
+            execute(
+                    "INSERT INTO " + table + " (key, outcome, result, expires_at) SELECT * FROM " + OWN
+                            + " WHERE key = ? ON CONFLICT DO NOTHING",
+                    key);
+        }
+        if (insert(key, keepMs)) {
             return null;
         }
-        String[] row = execute("SELECT concat(outcome, ' ', result) FROM holdfast_tool_results WHERE key = ?", key)
+        String[] row = execute("SELECT concat(outcome, ' ', result) FROM " + table + " WHERE key = ?", key)
                 .split(" ", 2);
         String committed = "the tool ended its own transaction; some of its writes may be committed";
         return new Message(
@@ -55,23 +86,38 @@ record ToolResults(Connection connection) {
                 row[0].isEmpty() ? Json.object("reason", "invalid_use", "detail", committed) : Json.parse(row[1]));
     }
 
+    boolean insert(String key, long keepMs) throws SQLException {
+        String row = " (key, expires_at) VALUES (?, now() + ?::float8 * interval '1 ms') ON CONFLICT (key) DO NOTHING";
+        return execute("INSERT INTO " + table + row, key, Long.toString(keepMs)).equals("1");
+    }
+
+    boolean contains(String key) throws SQLException {
+        return execute("SELECT count(*) FROM " + table + " WHERE key = ?", key).equals("1");
+    }
+
     /** Completes the row that {@link #claim} inserted, and returns the reply. */
     Message store(String key, Message reply) throws SQLException {
-        String update = "UPDATE holdfast_tool_results SET outcome = ?, result = ? WHERE key = ? AND outcome IS NULL";
+        String current = execute("SELECT current_setting('role')");
+        if (!current.equals(role)) {
+            execute(SET_ROLE, role);
+        }
+        String update = "UPDATE " + table + " SET outcome = ?, result = ? WHERE key = ? AND outcome IS NULL";
         String outcome = reply.verb().equals("succeeded") ? "succeeded" : "rejected";
         if (!execute(update, outcome, Json.text(reply.body()), key).equals("1")) {
             throw Failures.invalidUse(ENDED);
+        } else if (!current.equals(role)) {
+            execute(SET_ROLE, current); // for deferred triggers, and writes that JPA leaves to the commit
         }
         return reply;
     }
 
     void release(String key) throws SQLException {
-        execute("DELETE FROM holdfast_tool_results WHERE key = ?", key);
+        execute("DELETE FROM " + table + " WHERE key = ?", key);
     }
 
     int deleteExpired() throws SQLException {
-        return Integer.parseInt(execute("DELETE FROM holdfast_tool_results WHERE key IN (SELECT key FROM"
-                + " holdfast_tool_results WHERE expires_at < now() LIMIT " + BATCH + " FOR UPDATE SKIP LOCKED)"));
+        return Integer.parseInt(execute("DELETE FROM " + table + " WHERE key IN (SELECT key FROM " + table
+                + " WHERE expires_at < now() LIMIT " + BATCH + " FOR UPDATE SKIP LOCKED)"));
     }
 
     /** Runs the tool's function. Any COMMIT fails meanwhile: it evaluates a held cursor, whose query raises an error. */
@@ -116,8 +162,12 @@ record ToolResults(Connection connection) {
         });
     }
 
-    /** Returns the first value of a query, or the number of changed rows. */
     private String execute(String sql, String... parameters) throws SQLException {
+        return execute(connection, sql, parameters);
+    }
+
+    /** Returns the first value of a query, or the number of changed rows. */
+    private static String execute(Connection connection, String sql, String... parameters) throws SQLException {
         try (var statement = connection.prepareStatement(sql)) {
             for (int i = 0; i < parameters.length; i++) {
                 statement.setString(i + 1, parameters[i]);

@@ -66,7 +66,8 @@ public final class TransactionalCalls<I, O> {
         try {
             if (now >= due
                     && cleanAtMs.compareAndSet(due, now + 60_000)
-                    && database.execute(connection -> new ToolResults(connection).deleteExpired())
+                    && database.execute(
+                                    connection -> ToolResults.locate(connection).deleteExpired())
                             == ToolResults.BATCH) {
                 cleanAtMs.set(now);
             }
@@ -97,7 +98,7 @@ public final class TransactionalCalls<I, O> {
                     database.execute(this::createTable);
                     hasTable = true;
                 }
-                reply = Confinement.transaction(database, connection -> apply(new ToolResults(connection), request));
+                reply = Confinement.transaction(database, connection -> apply(ToolResults.locate(connection), request));
             } catch (Throwable thrown) {
                 Throwable error = Failures.unwrap(thrown);
                 hasTable = entered;
@@ -123,7 +124,7 @@ public final class TransactionalCalls<I, O> {
             } else if (connection.getAutoCommit()) {
                 throw Failures.invalidUse("the connection of the transactional tool " + tool + " has no transaction");
             }
-            return new ToolResults(connection).createTable();
+            return ToolResults.createTable(connection);
         }
 
         private Message apply(ToolResults results, I request) throws Exception {
@@ -166,7 +167,7 @@ public final class TransactionalCalls<I, O> {
             Thread.interrupted(); // a pool would refuse the connection
             try {
                 return database.execute(connection -> {
-                    var results = new ToolResults(connection);
+                    var results = ToolResults.locate(connection);
                     Message stored = claim(results);
                     if (stored != null) {
                         return stored;

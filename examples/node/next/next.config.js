@@ -1,0 +1,2 @@
+// Routes and the worker must share one copy of the SDK.
+export default { serverExternalPackages: ["holdfast-sdk"] };
