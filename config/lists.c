@@ -38,6 +38,7 @@ static const struct list {
     {"tool", "state_succeeded", WORDS},
     {"topics", "settings", WORDS},
     {"worker", "env", WORDS},
+    {"worker", "token", PHRASES},
 };
 
 static const struct list *find(const struct option *o)

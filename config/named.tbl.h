@@ -235,8 +235,12 @@ NAMED(source, format, CHOICE, "json", 0, 0, "json|avro|bytes", 0,
       "json: JSON or MessagePack. avro: decoded with schema_registry. bytes: passed on undecoded. See [Formats](sources.md#formats)")
 
 NAMED(worker, command, TEXT, "", 0, 0, "", 0, "Command line that starts an SDK application, for /bin/sh; see the [SDK guide](../guides/sdk.md)")
-NAMED(worker, listen, TEXT, "", 0, 0, "", 0, "Instead of command: the path of a Unix socket to which the application [connects](../guides/workers.md), up to 107 bytes")
+NAMED(worker, listen, TEXT, "", 0, 0, "", 0, "Instead of command: the path of a Unix socket to which the application [connects](../guides/workers.md), up to 107 bytes; or tls://IP:PORT or tcp://IP:PORT")
 NAMED(worker, listen_access, CHOICE, "user", 0, 0, "user|group|all", 0, "Who may connect: the pod's user, also the socket's group, or everyone who can reach its directory")
+NAMED(worker, token, TEXT, "", 0, 0, "", SECRET, "With a network address: the tokens that a worker may present, of 16 to 256 characters each, separated by commas. Empty: those in HOLDFAST_WORKER_TOKEN")
+NAMED(worker, cert_file, TEXT, "", 0, 0, "", 0, "With tls://: the pod's PEM certificate chain, read again for each connection")
+NAMED(worker, key_file, TEXT, "", 0, 0, "", 0, "The PEM private key of cert_file")
+NAMED(worker, allow_plaintext, BOOL, "false", 0, 0, "", 0, "Allow tcp:// on an address other than loopback, for a network that encrypts by itself")
 NAMED(worker, env, TEXT, "", 0, 0, "", 0,
       "Comma-separated environment variables that it inherits besides PATH, HOME, USER, TMPDIR, LANG, LC_* and TZ")
 NAMED(worker, build, TEXT, "", 0, 0, "", 0, "Build ID, up to 100 characters; it must change whenever the code does. Empty: derived from the code")

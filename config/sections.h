@@ -359,6 +359,9 @@ struct config_worker {
     const char *build;
     const char *command;
     const char *listen; /* "" if the pod starts the processes */
+    const char *host, *port; /* NULL unless `listen` is a network address */
+    const char *token, *cert_file, *key_file;
+    bool allow_plaintext;
     enum config_listen_access listen_access;
     enum config_on_stuck on_stuck;
     const char *env; /* names of variables */
@@ -393,6 +396,7 @@ struct config_handler {
     const char *name;
     enum config_handler_kind kind;
     const char *worker; /* that declares it; "" before config_extend() */
+    bool worker_is_remote;
     enum config_signals signals;
     int64_t signal_window;
     enum config_on_diverged on_diverged;

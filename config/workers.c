@@ -32,8 +32,7 @@ void config_check_worker(struct loading *l, struct config_worker *w)
     if (strlen(w->listen) > SOCKET_PATH_BYTES)
         config_error(l, section, "listen: the path of a socket has at most %d bytes",
                      SOCKET_PATH_BYTES);
-    if (strchr(w->listen, ':') != NULL && w->listen[0] != '/')
-        config_error(l, section, "listen is the path of a Unix socket, not a network address");
+    config_check_worker_address(l, section, w);
     for (size_t i = 0; listens && i < COUNT_OF(need_command); i++)
         if (config_setting(l->cfg, section, need_command[i]) != NULL)
             config_error(l, section,
@@ -87,6 +86,9 @@ void config_apply_worker_handler(struct loading *l, struct config_handler *h)
     h->worker = owner(l, section, h->kind == HANDLER_WORKER);
     if (h->kind != HANDLER_WORKER)
         return;
+    for (size_t i = 0; i < l->cfg->n_workers; i++)
+        if (strcmp(l->cfg->workers[i].name, h->worker) == 0)
+            h->worker_is_remote = l->cfg->workers[i].host != NULL;
     h->prefetch_ms = 0; /* every leased run starts at once */
     if (config_setting(l->cfg, section, "max_in_flight") == NULL)
         h->max_in_flight = DEFAULT_MAX_IN_FLIGHT;

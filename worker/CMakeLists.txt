@@ -1,1 +1,1 @@
-holdfast_room(worker DEPENDS base config schemas)
+holdfast_room(worker DEPENDS base config schemas LIBS ssl crypto)

@@ -12,20 +12,22 @@
 
 enum { CONNECT_PROTOCOL = 3, EXIT_MARGIN_MS = 5000, DISCARD_READS = 64 };
 
-/* How long task code may outlive the connection: well within the rest of its lease. 0: no limit. */
-static int64_t exit_ms(const struct worker *w)
+/* Well within the rest of the lease. A remote process needs half of that to notice the loss. */
+int64_t connection_exit_ms(const struct worker *w)
 {
     const struct config *cfg = w->all->base;
     bool exits = w->config->on_stuck == ON_STUCK_EXIT && w->all->purpose == WORKERS_SERVE;
     int64_t rest_ms = cfg->lease.ttl_ms - cfg->lease.heartbeat_ms, margin_ms = rest_ms * 2 / 5;
-    return exits ? rest_ms - (margin_ms < EXIT_MARGIN_MS ? margin_ms : EXIT_MARGIN_MS) : 0;
+    rest_ms -= margin_ms < EXIT_MARGIN_MS ? margin_ms : EXIT_MARGIN_MS;
+    return !exits ? 0 : worker_is_remote(w) ? (rest_ms + 1) / 2 : rest_ms;
 }
 
 void connection_tell(struct worker_process *p, const char *verb, const char *detail)
 {
     struct text body CLEANUP(text_free) = TEXT_EMPTY;
     text_addf(&body, "{\"grace_ms\":%lld,\"exit_ms\":%lld,\"detail\":\"",
-              (long long)p->worker->all->base->pool.grace_ms, (long long)exit_ms(p->worker));
+              (long long)p->worker->all->base->pool.grace_ms,
+              (long long)connection_exit_ms(p->worker));
     text_add_json(&body, span_of(detail));
     text_add_str(&body, "\"}");
     calls_write(p, 0, verb, text_span(&body));
@@ -33,7 +35,7 @@ void connection_tell(struct worker_process *p, const char *verb, const char *det
 
 void connection_clear(struct worker_process *p)
 {
-    if (p->peer.evicted)
+    if (p->peer.evicted && p->peer.evicted_fd >= 0)
         close(p->peer.evicted_fd);
     text_free(&p->peer.declarations);
     p->peer = (struct worker_peer){0};
@@ -47,20 +49,27 @@ static void forget(struct worker_process *p, const char *detail)
 }
 
 /* A process that is `alive` keeps its calls, and so their leases, until it closes its own end. Only
- * one direction is shut down, because shutting down both would hide that from the pod. */
+ * one direction is shut down, because shutting down both would hide that from the pod.
+ * The end of a TCP connection proves nothing about the process, so its calls are kept for a time.
+ */
 static void disconnect(struct worker_process *p, bool alive, const char *detail)
 {
     p->ready = false;
     p->worker->all->peers_changed = true;
-    if (alive && p->active.n > 0 && exit_ms(p->worker) > 0) {
+    bool may_execute = p->active.n > 0 && connection_exit_ms(p->worker) > 0;
+    if (may_execute && worker_is_remote(p->worker)) {
+        p->peer.evicted = true;
+        p->peer.evicted_fd = -1;
+        p->peer.stopped_us = remote_stopped_us(p->worker);
+    } else if (may_execute && alive) {
         p->peer.evicted_fd = fcntl(p->os.child.in, F_DUPFD_CLOEXEC, 0);
         p->peer.evicted = p->peer.evicted_fd >= 0;
     }
     p->input_total -= supervised_end(&p->os, 0, 0);
-    if (p->peer.evicted)
-        (void)shutdown(p->peer.evicted_fd, p->peer.write_probe ? SHUT_RD : SHUT_WR);
-    else
+    if (!p->peer.evicted)
         forget(p, detail);
+    else if (p->peer.evicted_fd >= 0)
+        (void)shutdown(p->peer.evicted_fd, p->peer.write_probe ? SHUT_RD : SHUT_WR);
 }
 
 /* Discards what an evicted process sends, so that it cannot block in a write. */
@@ -162,7 +171,7 @@ static bool is_hung(const struct worker_process *p, int64_t now_us)
 {
     const struct heartbeat *h = &p->heartbeat;
     const struct worker *w = p->worker;
-    bool may_be_debugged = w->all->base->pod.development && exit_ms(w) == 0;
+    bool may_be_debugged = w->all->base->pod.development && connection_exit_ms(w) == 0;
     int64_t due_us = h->busy_us > h->ping_us ? h->busy_us : h->ping_us;
     return h->silent && !may_be_debugged && p->active.n > 0 &&
            now_us - due_us >= w->config->stop_timeout_ms * CLOCK_MS;
@@ -171,10 +180,12 @@ static bool is_hung(const struct worker_process *p, int64_t now_us)
 void connection_tick(struct worker_process *p, int64_t now_us)
 {
     if (p->peer.evicted) {
-        if (has_closed(p->peer.evicted_fd))
+        if (p->peer.evicted_fd < 0 ? now_us >= p->peer.stopped_us : has_closed(p->peer.evicted_fd))
             forget(p, "the pod has disconnected the worker process; see the pod's log");
         return;
     }
+    if (worker_is_remote(p->worker))
+        remote_tick(p, now_us);
     size_t stuck = replace_count_stuck(p, STUCK_REPLACE) - replace_count_stuck(p, STUCK_END);
     if (p->peer.leave_us != 0 && p->active.n == 0) {
         connection_close(p, NULL);

@@ -1,4 +1,4 @@
-/* The Unix socket of a worker with `listen`. Its file mode decides who may connect. */
+/* The socket of a worker with `listen`. The file mode of a Unix socket decides who may connect. */
 #include <errno.h>
 #include <fcntl.h>
 #include <sys/file.h>
@@ -31,7 +31,7 @@ static const char *claim_path(struct worker *w)
     return unlink(path) == 0 || errno == ENOENT ? NULL : strerror(errno);
 }
 
-const char *listen_open(struct worker *w)
+static const char *open_path(struct worker *w)
 {
     static const mode_t modes[] = {
         [LISTEN_USER] = 0600, [LISTEN_GROUP] = 0660, [LISTEN_ALL] = 0666};
@@ -48,13 +48,22 @@ const char *listen_open(struct worker *w)
         chmod(path, modes[w->config->listen_access]) != 0 ||
         listen(w->listen_fd, MAX_CONNECTIONS) != 0)
         return strerror(errno);
-    log_event(LOG_INFO, "worker.listening", LOG_TEXT("worker", w->config->name),
-              LOG_TEXT("socket", path));
     return NULL;
+}
+
+const char *listen_open(struct worker *w)
+{
+    const char *problem = worker_is_remote(w) ? gateway_open(w) : open_path(w);
+    if (problem == NULL)
+        log_event(LOG_INFO, "worker.listening", LOG_TEXT("worker", w->config->name),
+                  LOG_TEXT("socket", w->config->listen));
+    return problem;
 }
 
 void listen_close(struct worker *w)
 {
+    gateway_close(w->gateway);
+    w->gateway = NULL;
     if (w->listen_fd >= 0) {
         (void)unlink(w->config->listen);
         close(w->listen_fd);
@@ -79,7 +88,8 @@ static void admit(struct worker *w, int fd)
     }
     struct ucred peer = {0};
     socklen_t size = sizeof(peer);
-    (void)getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &size);
+    if (!worker_is_remote(w))
+        (void)getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &size);
     if (!supervised_attach(&p->os, fd))
         return;
     p->peer = (struct worker_peer){.pid = peer.pid, .uid = peer.uid};
@@ -88,8 +98,10 @@ static void admit(struct worker *w, int fd)
 
 void listen_accept(struct worker *w)
 {
-    for (int i = 0; w->listen_fd >= 0 && i < MAX_CONNECTIONS; i++) {
-        int fd = accept4(w->listen_fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
+    for (int i = 0; (w->listen_fd >= 0 || w->gateway != NULL) && i < MAX_CONNECTIONS; i++) {
+        int fd = w->gateway != NULL
+                     ? gateway_accept(w->gateway)
+                     : accept4(w->listen_fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
         if (fd < 0)
             return;
         admit(w, fd);

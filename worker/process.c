@@ -157,6 +157,8 @@ static void route(struct supervised *os, struct span line)
             drain_start(p);
     } else {
         struct worker_call *call = calls_find(p, m.id);
+        if (m.id == 0 && worker_is_remote(p->worker))
+            remote_note_clock(p, m.body);
         if (p->ready)
             heartbeat_note(p, &m);
         if (call != NULL)

@@ -134,6 +134,8 @@ bool worker_draining(const struct worker_call *call);
 bool worker_silent(const struct worker_call *call);
 /* Whether the call's process has connected by itself, so that the pod cannot kill it. */
 bool worker_is_connected(const struct worker_call *call);
+/* The pod's Unix time `wall_us` by the clock of the call's process, in ms and never too late. */
+int64_t worker_clock_ms(const struct worker_call *call, int64_t wall_us);
 /* Whether a run may continue beside code of it that has not stopped (worker.NAME.on_stuck). */
 bool worker_abandons(const struct worker_call *call);
 /* Whether such a process is stopping and has used its time for finishing calls. */

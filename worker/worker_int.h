@@ -13,7 +13,8 @@ enum { SPARE_PROCESSES = 4 };
 enum { MAX_CONNECTIONS = 128 };
 /* Limits the durations in messages from a worker. */
 #define MAX_DELAY_MS (INT64_C(366) * 86400000)
-#define EXIT_GRACE_US CLOCK_SECOND /* the least time for stop hooks */
+#define EXIT_GRACE_US CLOCK_SECOND   /* the least time for stop hooks */
+#define REMOTE_CLOSE_US CLOCK_SECOND /* for the last messages to a remote worker */
 
 struct call_list {
     struct worker_call *first, *last;
@@ -65,12 +66,18 @@ struct worker {
     enum { EXTRA_UNTRIED, EXTRA_WORKS, EXTRA_FAILS } extra;
     int64_t extra_retry_us;             /* the failure may have had another cause */
     int listen_fd, lock_fd;             /* -1 without a socket */
+    struct gateway *gateway;            /* instead of them, with a TCP address */
     char next_build[WORKER_BUILD_SIZE]; /* until workers_reload() */
 };
 
 static inline bool worker_listens(const struct worker *w)
 {
     return w->config->listen[0] != '\0';
+}
+
+static inline bool worker_is_remote(const struct worker *w)
+{
+    return w->config->host != NULL;
 }
 
 /* A connected process. Zero for one that the pod started. */
@@ -83,7 +90,9 @@ struct worker_peer {
     int64_t leave_us;   /* after `drain`: when its invocations are stopped */
     bool write_probe;   /* it detects the end of the connection by writing, not by reading */
     bool evicted;       /* the pod has ended the connection, and waits for it to do the same */
-    int evicted_fd;     /* the socket, while `evicted` */
+    int evicted_fd;     /* the socket, while `evicted`; -1 for a remote process */
+    int64_t stopped_us; /* when the code of an evicted remote process has stopped */
+    int64_t keepalive_us, clock_offset_ms;
     enum peer_role { PEER_NEW, PEER_SERVING, PEER_NEXT, PEER_STANDBY } role;
 };
 
@@ -142,7 +151,21 @@ const char *listen_open(struct worker *w);
 void listen_accept(struct worker *w);
 void listen_close(struct worker *w);
 
-/* connection.c */
+/* gateway.c. gateway_open() sets `w->gateway`, and returns the problem or NULL. */
+const char *gateway_open(struct worker *w);
+/* A local socket for the next connection that has presented its token, or -1. */
+int gateway_accept(const struct gateway *g);
+void gateway_close(struct gateway *g);
+
+/* remote.c. A worker that receives nothing for remote_silence_ms() takes the pod for lost. */
+int64_t remote_silence_ms(const struct worker *w);
+/* The time by which a process has stopped its code, if the pod closes its connection now. */
+int64_t remote_stopped_us(const struct worker *w);
+void remote_tick(struct worker_process *p, int64_t now_us);
+void remote_note_clock(struct worker_process *p, struct span body);
+
+/* connection.c. How long task code may outlive the connection; 0: no limit. Thread: any. */
+int64_t connection_exit_ms(const struct worker *w);
 void connection_greet(struct worker_process *p, struct span hello);
 void connection_drain(struct worker_process *p, struct span body);
 /* Frees `p->peer`. */

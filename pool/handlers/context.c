@@ -84,7 +84,8 @@ void context_write(const struct session *s, struct text *t)
     json_put_node(b, line, "context", c);
     /* A worker that reads this late would otherwise take "now" for the present. */
     if (s->config != NULL && s->config->kind == HANDLER_WORKER) {
-        json_put_integer(b, line, "sent_ms", clock_wall_us() / CLOCK_MS);
+        if (!s->config->worker_is_remote)
+            json_put_integer(b, line, "sent_ms", clock_wall_us() / CLOCK_MS);
         json_put_integer(b, line, "timeout_ms", s->config->timeout_ms);
     }
     text_add_span(t, json_build(b, line));

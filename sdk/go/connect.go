@@ -10,11 +10,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"os"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 )
@@ -51,6 +49,7 @@ type Worker struct {
 // Connect runs the start hooks, and serves the app in the background until [Worker.Stop]. An empty socket means
 // $HOLDFAST_WORKER_SOCKET, or else that of "holdfast up" in this folder. Connect waits up to five seconds for a pod
 // that is listening. An absent pod is no error: the worker waits for it, and reconnects.
+// The socket is a path, or tls://HOST:PORT or tcp://HOST:PORT with $HOLDFAST_WORKER_TOKEN.
 //
 // A process that a pod started uses its pipes instead, and receives SIGTERM when the pod stops it.
 func (a *App) Connect(socket string) (*Worker, error) {
@@ -210,7 +209,7 @@ func (w *Worker) connectOnce(path string, foreground bool) error {
 		folder, _ := os.Getwd()
 		return fmt.Errorf(`run "holdfast up" without an application in %s, or set HOLDFAST_WORKER_SOCKET`, folder)
 	}
-	connection, err := net.Dial("unix", path)
+	connection, err := dial(path)
 	if err != nil {
 		return err
 	}
@@ -248,7 +247,7 @@ func (w *Worker) exitIfStuck(router *worker, foreground bool) {
 	slog.Error("holdfast: exiting, because task code did not stop after the connection to the pod ended" +
 		" and would overlap its next attempt; see worker.NAME.on_stuck")
 	if !foreground && w.use(nil) { // without a connection, Stop does not wait
-		_ = syscall.Kill(os.Getpid(), syscall.SIGTERM)
+		terminate()
 	}
 	if router.staysInTask(start.Add(w.exitTime)) {
 		os.Exit(stuckStatus)

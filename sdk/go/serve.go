@@ -80,9 +80,19 @@ func claimPipes() (bool, error) {
 	return true, nil
 }
 
+// terminate asks this process to shut down. It has no effect on Windows.
+func terminate() {
+	if self, err := os.FindProcess(os.Getpid()); err == nil {
+		_ = self.Signal(syscall.SIGTERM)
+	}
+}
+
 // buildID returns a digest of the executable.
 func buildID() (string, error) {
 	file, err := os.Open("/proc/self/exe") // still the running program after a deploy has replaced the file
+	if path, unknown := os.Executable(); err != nil && unknown == nil {
+		file, err = os.Open(path)
+	}
 	if err != nil {
 		return "", err
 	}
@@ -119,7 +129,7 @@ func (a *App) launch(socket string, foreground bool) (*Worker, error) {
 		}
 		w.fatal = w.servePipes(os.NewFile(inputFD, "pod input"), os.NewFile(outputFD, "pod output"))
 		if running := w.use(nil); running && !foreground {
-			_ = syscall.Kill(os.Getpid(), syscall.SIGTERM) // the pod has stopped this process
+			terminate() // the pod has stopped this process
 		}
 	}()
 	return w, nil

@@ -124,7 +124,7 @@ func (w *worker) receive(id, verb string, body []byte) error {
 	}
 	switch verb {
 	case "ping":
-		w.send("0", "pong", struct{}{})
+		w.send("0", "pong", map[string]int64{"now_ms": time.Now().UnixMilli()})
 		w.evict()
 		return nil
 	case "forget":

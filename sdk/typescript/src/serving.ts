@@ -2,6 +2,7 @@
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { Socket } from "node:net";
+import type { Duplex } from "node:stream";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { App } from "./app.js";
 import { ActionFailed, warn } from "./errors.js";
@@ -9,6 +10,7 @@ import { runStopHooks } from "./hooks.js";
 import { inNext, inTest, stopBeforeHandlers } from "./host.js";
 import { stringify } from "./json.js";
 import { captureOutput } from "./logs.js";
+import { isRemote, RemoteSocket } from "./remote.js";
 import { scope } from "./scope.js";
 import { type Duration, MAX_TIMER_MS, milliseconds } from "./values.js";
 import { WatchedSocket } from "./watchdog.js";
@@ -18,9 +20,10 @@ import { hello, PROTOCOL, Router, type Status } from "./worker.js";
 const LONG_LINE = 65_536;
 const [INPUT_FD, OUTPUT_FD] = [3, 4];
 const [RETRY_MS, REFUSED_MS, WELCOME_MS, LINGER_MS] = [250, 10_000, 5000, 60_000];
+const NETWORK_RETRY_MS = 2000; // each attempt starts a thread
 
 export interface ConnectOptions {
-  /** The pod's socket. Default: HOLDFAST_WORKER_SOCKET, then that of `holdfast up` in this directory. */
+  /** A path, tls://HOST:PORT or tcp://HOST:PORT. Default: HOLDFAST_WORKER_SOCKET, then that of `holdfast up` in this directory. */
   socket?: string;
   /**
    * For connect(): on SIGTERM or SIGINT, stop the worker before the handlers that the process already has.
@@ -43,7 +46,7 @@ export interface Worker {
   stop(timeout?: Duration): Promise<void>;
 }
 
-function route(app: App, input: Socket, output: Socket, onStatus: (verb: string, body: Status) => void): Router {
+function route(app: App, input: Duplex, output: Duplex, onStatus: (verb: string, body: Status) => void): Router {
   const lines: string[] = [];
   const flush = () => {
     const text = lines.splice(0).join("");
@@ -104,7 +107,7 @@ class Connection implements Worker {
   private answer!: () => void;
   private stuck = false;
   private graceMs = 10_000;
-  private current?: { socket: Socket; router: Router };
+  private current?: { socket: Socket | RemoteSocket; router: Router };
   private stopped?: Promise<void>;
   private readonly stopping = new AbortController();
 
@@ -170,13 +173,14 @@ class Connection implements Worker {
         this.report(`waiting for a pod at ${path}: ${(error as Error).message}`);
       }
       if (this.refused && this.foreground) return;
-      await sleep(this.refused ? REFUSED_MS : RETRY_MS, null, { signal: this.stopping.signal }).catch(() => {});
+      const delayMs = path && isRemote(path) ? NETWORK_RETRY_MS : RETRY_MS;
+      await sleep(this.refused ? REFUSED_MS : delayMs, null, { signal: this.stopping.signal }).catch(() => {});
     }
   }
 
   private async connectOnce(path: string, greeting: object): Promise<void> {
-    const socket = new WatchedSocket().connect({ path });
-    const closed = new Promise((resolve) => socket.on("error", () => {}).on("lost", resolve));
+    const socket = isRemote(path) ? new RemoteSocket(path) : new WatchedSocket().connect({ path });
+    const closed = new Promise((resolve) => (socket as Duplex).on("error", () => {}).on("lost", resolve));
     await once(socket, "connect");
     if (this.stopped) return void socket.destroy();
     const router: Router = route(this.app, socket, socket, (verb, body) => {

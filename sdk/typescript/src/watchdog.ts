@@ -27,11 +27,11 @@ done
 for pid in $before $last; do end "$pid"; done
 `;
 
-// A step that blocks the event loop hides the end of the connection, so a thread tests it with empty writes.
-// It is given as text, which survives bundling.
+// The code of a thread is given as text, which survives bundling. It calls lost() when the connection has ended.
 const THREAD = `
   const { writeSync } = require("node:fs");
-  const { parentPort, workerData: { fd, delayMs, why, script } } = require("node:worker_threads");
+  const { parentPort, workerData } = require("node:worker_threads");
+  let { exitMs, why, script } = workerData;
   const kill = () => {
     try { writeSync(2, why); } catch {}
     process.kill(process.pid, "SIGKILL");
@@ -48,15 +48,24 @@ const THREAD = `
     } catch {}
   };
   const lost = () => {
-    clearInterval(probe);
-    timers ??= [setTimeout(startShell, delayMs / 4), setTimeout(kill, delayMs)];
+    if (timers) return;
+    timers = exitMs ? [setTimeout(startShell, (exitMs + 1000) / 4), setTimeout(kill, exitMs + 1000)] : [];
     parentPort.postMessage("lost");
   };
   const stopped = () => { timers.forEach(clearTimeout); shell?.kill("SIGKILL"); parentPort.close(); };
-  const probe = setInterval(() => {
-    try { writeSync(fd, ""); } catch (error) { if (error.code === "EPIPE") lost(); }
-  }, 500);
-  parentPort.on("message", (word) => (word === "lost" ? lost() : stopped()));`;
+  parentPort.on("message", (word) => (word === "lost" ? lost() : word === "stopped" && stopped()));`;
+
+// A step that blocks the event loop hides the end of the connection, so the thread tests it with empty writes.
+const PROBE = `
+  setInterval(() => {
+    try { writeSync(workerData.fd, ""); } catch (error) { if (error.code === "EPIPE") lost(); }
+  }, 500).unref();`;
+
+/** Starts the watchdog's thread, with `code` that detects the end of the connection. */
+export function startThread(code: string, data: object): Worker {
+  const workerData = { ...data, why: `${WHY}\n`, script: END_SUBPROCESSES };
+  return new Worker(THREAD + code, { eval: true, execArgv: [], env: {}, workerData });
+}
 
 /**
  * Emits "lost" when the connection has ended. Its descriptor stays open until task code has stopped, because the pod
@@ -84,13 +93,20 @@ export class WatchedSocket extends Socket {
 
 async function watch(socket: Socket, exitMs: number, inTask: () => boolean, shutDown: () => void): Promise<void> {
   const fd = (socket as Handled)._handle?.fd;
-  const workerData = { fd, delayMs: exitMs + 1000, why: `${WHY}\n`, script: END_SUBPROCESSES };
-  const thread = new Worker(THREAD, { eval: true, execArgv: [], env: {}, workerData });
+  const thread = startThread(PROBE, { fd, exitMs });
   thread.on("message", () => socket.destroy());
   thread.on("error", (error) => warn("holdfast: the watchdog thread failed:", error)).unref();
   const ended = new Promise((resolve) => thread.once("exit", resolve));
   await new Promise((resolve) => socket.once("lost", resolve));
   thread.postMessage("lost");
+  await exitIfStuck(exitMs, inTask, shutDown);
+  thread.ref();
+  thread.postMessage("stopped");
+  await ended;
+}
+
+/** Call it when the connection has ended. Resolves once no task code is running. */
+export async function exitIfStuck(exitMs: number, inTask: () => boolean, shutDown: () => void): Promise<void> {
   const start = performance.now();
   const goesOn = async (ms: number) => {
     do await sleep(50, null, { ref: false });
@@ -102,7 +118,4 @@ async function watch(socket: Socket, exitMs: number, inTask: () => boolean, shut
     shutDown();
     if (await goesOn(exitMs)) process.exit(STUCK_STATUS);
   }
-  thread.ref();
-  thread.postMessage("stopped");
-  await ended;
 }

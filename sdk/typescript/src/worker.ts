@@ -101,7 +101,7 @@ export class Router {
   /** Tells the pod until when a step may block the event loop without exceeding its timeout. */
   private pong(deadline: number): void {
     this.busyUntil = deadline && deadline + BUSY_MARGIN_MS;
-    this.send("0", "pong", { busy_ms: Math.max(0, Math.ceil(this.busyUntil - performance.now())) });
+    this.send("0", "pong", { busy_ms: Math.max(0, Math.ceil(this.busyUntil - performance.now())), now_ms: Date.now() });
   }
 
   receive(line: string): void {

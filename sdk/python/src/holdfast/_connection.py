@@ -35,7 +35,8 @@ def _abandon_inherited() -> None:
         ctypes.pythonapi.Py_IncRef(ctypes.py_object(connection))
 
 
-os.register_at_fork(after_in_child=_abandon_inherited)
+if hasattr(os, "fork"):
+    os.register_at_fork(after_in_child=_abandon_inherited)
 
 
 def _consumer(kafka: Object, properties: Object) -> Consumer:

@@ -12,20 +12,21 @@ from ._values import Object, dumps
 from .app import App
 
 INPUT_FD, OUTPUT_FD = 3, 4
-_MAX_LINE_BYTES = 1 << 30
+MAX_LINE_BYTES = 1 << 30
 _LARGE_BYTES = 1 << 20
 _ENCODING_MS = 120_000
-_sockets: set[int] = set()
+private_fds: set[int] = set()
 
 
 def _close_inherited() -> None:
     """A copy in a forked child would hide the end of this process from the pod."""
-    while _sockets:
+    while private_fds:
         with open(os.devnull) as null:
-            os.dup2(null.fileno(), _sockets.pop(), inheritable=False)
+            os.dup2(null.fileno(), private_fds.pop(), inheritable=False)
 
 
-os.register_at_fork(after_in_child=_close_inherited)
+if hasattr(os, "fork"):
+    os.register_at_fork(after_in_child=_close_inherited)
 
 
 class Link:
@@ -78,7 +79,7 @@ class Link:
         if not exit_ms or self.unwatched_fd is None:
             return
         fd, self.unwatched_fd = os.dup(self.unwatched_fd), None
-        _watchdog.watch(fd, exit_ms, self, _sockets)
+        _watchdog.watch(fd, exit_ms, self, private_fds)
 
     def in_task(self) -> bool:
         return self.worker.is_in_task()
@@ -88,7 +89,7 @@ class Link:
 
 
 async def over_pipes(app: App) -> Link:
-    loop, reader = asyncio.get_running_loop(), asyncio.StreamReader(_MAX_LINE_BYTES)
+    loop, reader = asyncio.get_running_loop(), asyncio.StreamReader(MAX_LINE_BYTES)
     await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(reader), os.fdopen(INPUT_FD, "rb", 0))
     output, _ = await loop.connect_write_pipe(asyncio.Protocol, os.fdopen(OUTPUT_FD, "wb", 0))
     return Link(app, reader, output)
@@ -102,8 +103,8 @@ async def over_socket(app: App, path: str) -> AsyncIterator[Link]:
         # The pod takes the end of the connection for the end of our code, so an exiting process leaves a copy open.
         copy, exiting = os.dup(sock.fileno()), False
         fds = {sock.fileno(), copy}
-        _sockets.update(fds)
-        reader, writer = await asyncio.open_unix_connection(sock=sock, limit=_MAX_LINE_BYTES)
+        private_fds.update(fds)
+        reader, writer = await asyncio.open_unix_connection(sock=sock, limit=MAX_LINE_BYTES)
         link = Link(app, reader, writer.transport)
         link.unwatched_fd = copy
         try:
@@ -112,7 +113,7 @@ async def over_socket(app: App, path: str) -> AsyncIterator[Link]:
             exiting = True
             raise
         finally:
-            _sockets.difference_update(fds)
+            private_fds.difference_update(fds)
             writer.transport.abort()
             if not exiting:
                 with socket.socket(fileno=copy) as last, contextlib.suppress(OSError):

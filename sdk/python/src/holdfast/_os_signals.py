@@ -35,8 +35,9 @@ def _unblock() -> None:
     signal.pthread_sigmask(signal.SIG_SETMASK, _forking.mask)
 
 
-os.register_at_fork(after_in_child=_restore)
-os.register_at_fork(before=_block, after_in_parent=_unblock, after_in_child=_unblock)
+if hasattr(os, "fork"):
+    os.register_at_fork(after_in_child=_restore)
+    os.register_at_fork(before=_block, after_in_parent=_unblock, after_in_child=_unblock)
 
 
 @contextlib.contextmanager

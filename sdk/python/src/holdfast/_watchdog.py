@@ -14,13 +14,14 @@ from collections.abc import Iterator
 from typing import Protocol
 
 log = logging.getLogger("holdfast")
-_WHY = (
+_STUCK_STATUS = 75  # EX_TEMPFAIL
+WHY = (
     "holdfast: exiting, because task code did not stop after the connection to the pod ended"
     " and would overlap its next attempt; see worker.NAME.on_stuck"
 )
 
 # Kills the descendants of a process once that has ended. Every SDK has this script.
-_END_SUBPROCESSES = """
+END_SUBPROCESSES = """
 trap '' HUP INT TERM
 children() { cat /proc/"$1"/task/*/children; }
 end() {
@@ -74,10 +75,10 @@ class Watched(Protocol):
         """Ask the application to stop gracefully."""
 
 
-def _fatal_signal() -> int:
+def fatal_signal() -> int:
     """Process 1 of a container receives only the signals that it handles, and a handler in Python needs the GIL."""
     if os.getpid() != 1:
-        return signal.SIGKILL
+        return getattr(signal, "SIGKILL", _STUCK_STATUS)  # Windows takes an exit status
     import ctypes
 
     libc = ctypes.CDLL(None)
@@ -85,26 +86,34 @@ def _fatal_signal() -> int:
     return signal.SIGRTMAX
 
 
-def _kill_group(leader: int) -> None:
+def kill_group(leader: int) -> None:
     with contextlib.suppress(OSError):  # it has ended
-        os.killpg(leader, signal.SIGKILL)
+        if hasattr(os, "killpg"):
+            os.killpg(leader, signal.SIGKILL)
+        else:
+            os.kill(leader, signal.SIGTERM)
+
+
+def python() -> list[str]:
+    """Return the command that executes its next argument."""
+    program = sys.executable or ""
+    if not os.path.basename(program).lower().startswith(("python", "pypy")):  # embedded, as in uWSGI
+        program = os.path.join(sys.base_exec_prefix, "bin", "python3")
+    return [program, "-I", "-S", "-c"]
 
 
 @contextlib.contextmanager
 def _child(fd: int, delay_ms: int, private: set[int]) -> Iterator[None]:
     with contextlib.ExitStack() as stack:
         try:
-            python = sys.executable or ""
-            if not os.path.basename(python).startswith(("python", "pypy")):  # embedded, as in uWSGI
-                python = os.path.join(sys.base_exec_prefix, "bin", "python3")
-            numbers = [f"{number:d}" for number in (fd, os.getpid(), _fatal_signal(), delay_ms)]
-            command = [python, "-I", "-S", "-c", _CHILD, *numbers, _WHY, _END_SUBPROCESSES]
+            numbers = [f"{number:d}" for number in (fd, os.getpid(), fatal_signal(), delay_ms)]
+            command = [*python(), _CHILD, *numbers, WHY, END_SUBPROCESSES]
             child = subprocess.Popen(command, stdin=subprocess.PIPE, pass_fds=[fd], start_new_session=True)
         except Exception as error:
             log.warning("holdfast: on_stuck cannot end code that holds the GIL; its watchdog did not start: %s", error)
         else:
             stack.enter_context(child)
-            stack.callback(_kill_group, child.pid)
+            stack.callback(kill_group, child.pid)
             assert child.stdin is not None
             private.add(child.stdin.fileno())
             stack.callback(private.discard, child.stdin.fileno())
@@ -131,16 +140,21 @@ def _goes_on(link: Watched, until: float) -> bool:
     return link.in_task()
 
 
+def exit_if_stuck(link: Watched, exit_ms: int) -> None:
+    """Call it when the connection has ended. Returns once no task code is running."""
+    start = time.monotonic()
+    if _goes_on(link, start + exit_ms / 2000):
+        log.critical(WHY)
+        link.shut_down()
+        if _goes_on(link, start + exit_ms / 1000):
+            os._exit(_STUCK_STATUS)
+
+
 def _wait(fd: int, exit_ms: int, link: Watched, cleanup: contextlib.ExitStack) -> None:
     with cleanup:
         hangup = select.poll()
         hangup.register(fd, select.POLLRDHUP)
         hangup.poll()
-        start = time.monotonic()
-        if _goes_on(link, start + exit_ms / 2000):
-            log.critical(_WHY)
-            link.shut_down()
-            if _goes_on(link, start + exit_ms / 1000):
-                os._exit(os.EX_TEMPFAIL)
+        exit_if_stuck(link, exit_ms)
         with contextlib.suppress(OSError), socket.socket(fileno=os.dup(fd)) as copy:
             copy.shutdown(socket.SHUT_RDWR)  # the pod may now start the next attempts

@@ -86,7 +86,7 @@ class Worker:
         elif verb == "forget" and body["run_id"] in self._parked:
             self._parked.pop(body["run_id"])[0].close()
         elif verb == "ping":
-            self._send(0, "pong", {})
+            self._send(0, "pong", {"now_ms": int(time.time() * 1000)})
             self._evict()
 
     def close(self) -> None:

@@ -170,6 +170,7 @@ class App:
 
         Unless a pod started it, the process connects to `socket`, $HOLDFAST_WORKER_SOCKET or the `holdfast up` of the
         working directory. It waits for the pod and reconnects. It exits with status 2 if the pod refuses it.
+        `socket` is a path, or tls://HOST:PORT or tcp://HOST:PORT with $HOLDFAST_WORKER_TOKEN.
         """
         from . import serving
 

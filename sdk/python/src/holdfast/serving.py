@@ -11,19 +11,20 @@ import signal
 import sys
 import threading
 import time
-from concurrent.futures import ThreadPoolExecutor
 from collections.abc import AsyncIterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Self
 
-from . import _link, _logs, _loop, _os_signals, _service_loop, _stack, _worker
-from ._values import Duration, Object, milliseconds
+from . import _link, _logs, _loop, _os_signals, _remote, _service_loop, _stack, _worker
 from ._database import pools
+from ._values import Duration, Object, milliseconds
 from .app import App
 from .errors import HoldfastError
 
 log = logging.getLogger("holdfast")
 _RETRY_SECONDS, _REFUSED_SECONDS, _WELCOME_SECONDS, _LINGER_SECONDS = 0.25, 10, 5, 60
+_NETWORK_RETRY_SECONDS = 2  # each attempt starts a process
 _MAX_GRACE_MS = 3_600_000  # a pod enforces its grace period on a process that it started
 _SIGNALS = (signal.SIGTERM, signal.SIGINT)
 _first: "Worker | None" = None  # only it may use the pipes
@@ -138,7 +139,8 @@ class Worker:
             log.info("holdfast: %s", body["detail"])
 
     async def _connect_once(self, path: str, hello: Object) -> None:
-        async with _link.over_socket(self._app, path) as link:
+        over = _remote.over_network if path.startswith(_remote.SCHEMES) else _link.over_socket
+        async with over(self._app, path) as link:
             if self._stopping:
                 return
             self._link, link.on_stuck = link, self._on_stuck
@@ -169,7 +171,8 @@ class Worker:
                 self._report(f"waiting for a pod at {path}: {error.strerror or error}")
             if self._stopping or (self._refused and self._foreground):
                 return
-            await asyncio.sleep(_REFUSED_SECONDS if self._refused else _RETRY_SECONDS)
+            delay = _NETWORK_RETRY_SECONDS if str(path).startswith(_remote.SCHEMES) else _RETRY_SECONDS
+            await asyncio.sleep(_REFUSED_SECONDS if self._refused else delay)
 
     async def _serve_pipes(self, hello: Object) -> None:
         _logs.keep_levels()

@@ -186,7 +186,12 @@ public final class App {
 
     /** Like {@link #connect()}, with the path of the pod's socket; null finds it as usual. */
     public Worker connect(Path socket) {
-        return Serving.connect(registry, socket);
+        return connectTo(socket == null ? null : socket.toString());
+    }
+
+    /** Like {@link #connect(Path)}, but also takes tls://HOST:PORT or tcp://HOST:PORT, with HOLDFAST_WORKER_TOKEN. */
+    public Worker connectTo(String address) {
+        return Serving.connect(registry, address);
     }
 
     /** For {@code holdfast.testing}; not part of the API. */

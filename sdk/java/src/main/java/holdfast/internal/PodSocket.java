@@ -1,6 +1,5 @@
 package holdfast.internal;
 
-import java.io.Closeable;
 import java.io.IOException;
 import java.net.UnixDomainSocketAddress;
 import java.nio.ByteBuffer;
@@ -13,13 +12,13 @@ import java.util.Arrays;
 import java.util.concurrent.locks.LockSupport;
 
 /** A pod's socket. It is non-blocking, because interrupting a step that writes to a blocking channel would close it. */
-final class PodSocket implements Transport.Channel, Closeable {
+final class PodSocket implements Transport.Connection {
     private static final long FULL_NANOS = 200_000;
 
     private final SocketChannel socket;
     private final Selector readable;
 
-    PodSocket(Path path) throws IOException {
+    PodSocket(String path) throws IOException {
         socket = SocketChannel.open(UnixDomainSocketAddress.of(path));
         try {
             readable = Selector.open();
@@ -39,7 +38,7 @@ final class PodSocket implements Transport.Channel, Closeable {
     }
 
     /** Returns the socket that the environment or {@code holdfast up} names, or null. */
-    static Path find(boolean inTest) {
+    static String find(boolean inTest) {
         String path = System.getenv().getOrDefault("HOLDFAST_WORKER_SOCKET", "");
         try {
             if (path.isEmpty() && !inTest) {
@@ -47,7 +46,7 @@ final class PodSocket implements Transport.Channel, Closeable {
                         .path("worker_socket")
                         .asText();
             }
-            return path.isEmpty() ? null : Path.of(path);
+            return path.isEmpty() ? null : path;
         } catch (IOException | RuntimeException e) {
             return null;
         }

@@ -22,7 +22,7 @@ public final class Serving implements holdfast.Worker {
     private static final int STUCK_STATUS = 75; // EX_TEMPFAIL
 
     private final Registry registry;
-    private final Path socket;
+    private final String socket;
     private final boolean inTest = PodSocket.inTest();
     private final CountDownLatch answered = new CountDownLatch(1);
     private final CountDownLatch stopping = new CountDownLatch(1);
@@ -35,7 +35,7 @@ public final class Serving implements holdfast.Worker {
     private long exitMs;
     private boolean refused;
 
-    private Serving(Registry registry, Path socket) {
+    private Serving(Registry registry, String socket) {
         this.registry = registry;
         this.socket = socket;
     }
@@ -66,7 +66,7 @@ public final class Serving implements holdfast.Worker {
     }
 
     /** Serves on a daemon thread. {@code socket} may be null. */
-    public static Serving connect(Registry registry, Path socket) {
+    public static Serving connect(Registry registry, String socket) {
         if (PodPipes.offered() && PodPipes.problem() != null) {
             throw new IllegalStateException(PodPipes.problem());
         }
@@ -162,9 +162,11 @@ public final class Serving implements holdfast.Worker {
     private void stayConnected(boolean foreground) {
         do {
             refused = false;
-            Path path = socket != null ? socket : PodSocket.find(inTest);
+            String path = socket != null ? socket : PodSocket.find(inTest);
             if (path == null && inTest) {
-                report(Level.WARNING, "a test connects to a pod only if it passes a socket or sets HOLDFAST_WORKER_SOCKET");
+                report(
+                        Level.WARNING,
+                        "a test connects to a pod only if it passes a socket or sets HOLDFAST_WORKER_SOCKET");
                 continue;
             } else if (path == null) {
                 report(
@@ -173,7 +175,8 @@ public final class Serving implements holdfast.Worker {
                                 + Path.of("").toAbsolutePath() + ", or set HOLDFAST_WORKER_SOCKET");
                 continue;
             }
-            try (var channel = new PodSocket(path)) {
+            try (Transport.Connection channel =
+                    RemoteSocket.isAddress(path) ? new RemoteSocket(path) : new PodSocket(path)) {
                 serveSocket(channel);
             } catch (IOException e) {
                 report(Level.WARNING, "waiting for a pod at " + path + ": " + e.getMessage());
@@ -182,7 +185,7 @@ public final class Serving implements holdfast.Worker {
         ended.countDown();
     }
 
-    private void serveSocket(PodSocket channel) {
+    private void serveSocket(Transport.Channel channel) {
         transport = new Transport(registry, channel, hello);
         if (isStopping()) {
             transport.send(0, "drain", Json.object("timeout_ms", 0));

@@ -4,6 +4,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 
 import com.fasterxml.jackson.databind.JsonNode;
 import java.io.ByteArrayOutputStream;
+import java.io.Closeable;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.concurrent.locks.ReentrantLock;
@@ -20,6 +21,9 @@ final class Transport {
 
         void write(byte[] bytes) throws IOException;
     }
+
+    /** A channel that the worker has opened. */
+    interface Connection extends Channel, Closeable {}
 
     final Worker worker;
     private final Channel channel;

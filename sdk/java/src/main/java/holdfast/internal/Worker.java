@@ -58,7 +58,7 @@ final class Worker {
             case "forget" ->
                 Optional.ofNullable(unpark(body.get("run_id").asText())).ifPresent(Run::close);
             case "ping" -> {
-                pod.send(0, "pong", Json.object());
+                pod.send(0, "pong", Json.object("now_ms", System.currentTimeMillis()));
                 evict();
             }
             default -> {
@@ -117,7 +117,7 @@ final class Worker {
         active.put(id, run);
         executing.add(id);
         long ageMs =
-                Math.max(0, System.currentTimeMillis() - start.get("sent_ms").asLong());
+                Math.max(0, System.currentTimeMillis() - start.path("sent_ms").asLong(Long.MAX_VALUE));
         run.resume(context, start.get("timeout_ms").asLong(), ageMs, message -> {
             // The next start may follow the decision at once, so the run is parked first.
             if (message.verb().equals("decide") && active.remove(id) != null && !run.isClosed()) {

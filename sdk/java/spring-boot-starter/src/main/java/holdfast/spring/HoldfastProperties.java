@@ -25,7 +25,7 @@ public record HoldfastProperties(
      * The worker in this process.
      *
      * @param enabled Whether this process executes tasks and tools.
-     * @param socket Path of the pod's Unix socket. Defaults to that of "holdfast up" in the working directory.
+     * @param socket Path or address of the pod's socket. Defaults to that of "holdfast up" in the working directory.
      * @param stopTimeout Time that running work gets at shutdown. Defaults to the pod's grace period.
      */
     public record Worker(@DefaultValue("true") boolean enabled, String socket, Duration stopTimeout) {}

@@ -2,7 +2,6 @@ package holdfast.spring;
 
 import holdfast.App;
 import holdfast.Worker;
-import java.nio.file.Path;
 import java.util.Optional;
 import java.util.concurrent.Semaphore;
 import org.springframework.context.SmartLifecycle;
@@ -31,7 +30,7 @@ final class WorkerLifecycle implements SmartLifecycle {
         if (!hasWork()) {
             return;
         }
-        worker = StringUtils.hasText(properties.socket()) ? app.connect(Path.of(properties.socket())) : app.connect();
+        worker = StringUtils.hasText(properties.socket()) ? app.connectTo(properties.socket()) : app.connect();
         // The SDK has only daemon threads, so an application without a web server would exit.
         var keepAlive = new Thread(stopped::acquireUninterruptibly, "holdfast-keep-alive");
         keepAlive.setDaemon(false);

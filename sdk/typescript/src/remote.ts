@@ -1,0 +1,84 @@
+// A connection to a pod's TCP address. The watchdog's thread owns it, so a blocked event loop cannot hide a silent pod.
+import { readFileSync } from "node:fs";
+import { Duplex } from "node:stream";
+import type { Worker } from "node:worker_threads";
+import { exitIfStuck, startThread } from "./watchdog.js";
+
+const CONNECT_MS = 10_000;
+const REFUSED = "the pod did not accept the connection; check HOLDFAST_WORKER_TOKEN, and tcp:// or tls://";
+
+const BRIDGE = `
+  const { host, port, secure, ca, token } = workerData;
+  const servername = require("node:net").isIP(host) ? undefined : host;
+  let problem, greeting = "";
+  const socket = require(secure ? "node:tls" : "node:net").connect({ host, port, servername, ca }, () => {
+    problem = "${REFUSED}";
+    socket.write("0 token " + JSON.stringify({ token, now_ms: Date.now() }) + "\\n");
+  });
+  const close = () => socket.destroy();
+  let silence = setTimeout(close, ${CONNECT_MS});
+  socket.setNoDelay().setEncoding("utf8").on("end", close).on("error", (error) => (problem ??= error.message || error.code));
+  socket.on("data", (text) => {
+    if (exitMs === undefined) {
+      const accepted = /^0 accepted (.*)\\n/.exec((greeting += text));
+      if (!accepted) return greeting.length > 1000 && close();
+      const times = JSON.parse(accepted[1]);
+      exitMs = times.exit_ms;
+      clearTimeout(silence);
+      silence = setTimeout(close, times.silence_ms);
+      parentPort.postMessage("connect");
+      text = greeting.slice(accepted[0].length);
+    }
+    silence.refresh();
+    parentPort.postMessage({ text });
+  });
+  socket.on("close", () => {
+    clearTimeout(silence);
+    if (exitMs === undefined) throw new Error(problem ?? "no response");
+    lost();
+  });
+  parentPort.on("message", (word) => (typeof word === "string" ? close() : socket.write(word.data)));`;
+
+export const isRemote = (address: string): boolean => /^(tcp|tls):\/\//.test(address);
+
+/** Like WatchedSocket. It emits "connect" once the pod has accepted the token. */
+export class RemoteSocket extends Duplex {
+  private readonly thread: Worker;
+  private untilStopped?: () => Promise<void>;
+
+  constructor(address: string) {
+    super({ decodeStrings: false, read: () => {} });
+    const { protocol, hostname, port } = new URL(address);
+    if (!hostname || !port) throw new TypeError("the address needs a host and a port");
+    const { HOLDFAST_WORKER_TOKEN: token = "", HOLDFAST_WORKER_CA_FILE: caFile } = process.env;
+    const host = hostname.replace(/^\[|]$/g, "");
+    const ca = caFile ? readFileSync(caFile, "utf8") : undefined;
+    this.thread = startThread(BRIDGE, { host, port, secure: protocol === "tls:", ca, token: token.trim() });
+    this.thread.on("error", (error) => this.destroy(error));
+    this.thread.on("message", (word: "connect" | "lost" | { text: string }) => {
+      if (word === "connect") this.emit(word);
+      else if (word === "lost") this.destroy();
+      else this.push(word.text);
+    });
+  }
+
+  override _write(data: string | Buffer, _encoding: string, done: () => void): void {
+    this.thread.postMessage({ data });
+    done();
+  }
+
+  override _destroy(error: Error | null, done: (error?: Error | null) => void): void {
+    this.thread.postMessage("lost");
+    this.emit("lost");
+    void Promise.resolve(this.untilStopped?.()).then(() => this.thread.postMessage("stopped"));
+    done(error);
+  }
+
+  watch(exitMs: number, inTask: () => boolean, shutDown: () => void): void {
+    this.untilStopped = () => exitIfStuck(exitMs, inTask, shutDown);
+  }
+
+  unref(): void {
+    this.thread.unref();
+  }
+}

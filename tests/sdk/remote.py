@@ -1,0 +1,36 @@
+"""Workers that connect to a pod's TCP address."""
+
+import contextlib
+
+from tests.lib.stack import free_port, wait_until
+from tests.sdk.cluster import PATIENCE
+
+TOKEN = "a-token-for-the-tests"
+# The pod may be silent for 4.75 s, and code may go on for as long again.
+PRODUCTION = {"worker.app.on_stuck": "exit", "lease.ttl_ms": 15000, "lease.heartbeat_timeout_ms": 6900}
+
+
+def listen(cluster, host="tcp://127.0.0.1", **options):
+    """Starts a pod, to which later applications connect."""
+    cluster.port = free_port()
+    cluster.socket = f"{host}:{cluster.port}"
+    options |= {"listen": cluster.socket, "token": f"the-previous-token, {TOKEN}"}
+    pod = cluster.start({f"worker.app.{name}": value for name, value in options.items()})
+    pod.await_events("worker.listening", PATIENCE)
+    return pod
+
+
+@contextlib.contextmanager
+def serving(cluster, words, **environment):
+    with cluster.application(words, None, HOLDFAST_WORKER_TOKEN=TOKEN, **environment) as app:
+        wait_until(lambda: "is serving" in app.log.read_text() or not app.alive(), PATIENCE, "the connection")
+        assert app.alive(), app.tail()
+        yield app
+
+
+def assert_ends_before_next_attempt(cluster, task_id, app):
+    query = """SELECT 1 FROM holdfast.worker_leases l JOIN holdfast.agent_runs r USING (run_id)
+        WHERE r.task_id = %s AND l.epoch > 1"""
+    wait_until(lambda: cluster.db.sql(query, task_id), PATIENCE, "the next attempt")
+    assert not app.alive()
+    assert "would overlap its next attempt" in app.log.read_text()
