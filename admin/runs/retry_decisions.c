@@ -61,8 +61,10 @@ const char *retry_decision_problem(const struct json_value *request, const struc
                                     DECISIONS_MAX, DECISION_BYTES);
             if (!json_bool(json_get(request, "in_bulk")) &&
                 !names_an_effect(options[i], word, items))
-                return arena_printf(arena, "%s \"%s\" names no effect that stands after the cut",
-                                    options[i], word.p);
+                return arena_printf(
+                    arena,
+                    "%s \"%s\" names no effect that stands after the cut; --from moves the cut",
+                    options[i], word.p);
         }
     for (struct json_iter it = json_iter(items); json_next(&it);)
         if (span_eq_text(value_text(it.value, "decision"), "undo") &&

@@ -115,7 +115,8 @@ static struct fate fate_of(const struct action *action, bool fresh, bool resumes
         (fresh || json_bool(json_get(action->call, "superseded"))))
         return (struct fate){false, "has succeeded, so its effect happens twice"};
     if (span_eq_text(state, "remains") && (action->recorded || resumes))
-        return (struct fate){true, "its result is kept"};
+        return (struct fate){true,
+                             "its result is kept; if its request has changed, retry --from it"};
     const struct json_value *effect = json_get(action->call, "effect");
     if (json_is(effect, JSON_OBJECT))
         return (struct fate){true, json_bool(json_get(effect, "exempt"))
@@ -125,7 +126,7 @@ static struct fate fate_of(const struct action *action, bool fresh, bool resumes
                                          "until then, new calls are held"};
     if (span_eq_text(state, "remains"))
         return (struct fate){
-            true, "is reused if made again with this name and request; it holds nothing"};
+            true, "is reused if made again with this name and request; it does not hold new calls"};
     if (span_eq_text(state, "unsettled"))
         return (struct fate){false, "has no known outcome, so its effect may happen twice"};
     if (span_eq_text(state, "unsent"))
@@ -206,7 +207,7 @@ static struct span with_failure_warning(struct span warning, struct actions acti
     return span_of(arena_printf(
         arena,
         "%.*s%sthe task responded to the failure of \"%s\", so the retry replays it and tries no "
-        "failed work again; holdfast retry --from \"%s\" does",
+        "failed work again. If that failure is what you fixed, use holdfast retry --from \"%s\"",
         SPAN_ARG(warning), warning.n > 0 ? ". " : "", failed->name.p, failed->name.p));
 }
 

@@ -178,7 +178,7 @@ function effectChoice({ name, undoable }) {
     "": "Ask if a new call comes first",
     reuse: "Reuse it even if its request has changed",
     ...(undoable && { undo: "Undo it" }),
-    leave: "Leave it, and hold no call",
+    leave: "Leave it, and send new calls",
   };
   const options = Object.entries(choices).map(([value, label]) => h("option", { value }, label));
   return h("label.field", {}, name, h("select", { name: DECISION + name }, options));

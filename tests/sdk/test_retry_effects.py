@@ -182,7 +182,7 @@ def test_a_call_that_is_sent_anyway_leaves_the_earlier_charge_over(site):
 
 
 def test_one_decision_covers_a_bulk_retry(site):
-    choices = {"reuse": ("payment=charge", []), "undo": ("charge", ["refund", "charge"]), "leave": ("*", ["charge"])}
+    choices = {"reuse": ("payment=charge", []), "undo": ("charge", ["refund", "charge"])}
     fail(site, "order", *(f"{choice}-{n}" for choice in choices for n in (1, 2)))
     fail(site, "stepless", "undo-3")
     assert "names no effect" in cli(site, "retry", "undo-1", "--undo", "charge", code=2).stderr
@@ -196,6 +196,10 @@ def test_one_decision_covers_a_bulk_retry(site):
             until(site, task, "r.status = 'succeeded'")
             assert effects(site, task) == ["charge", *more]
     cli(site, "retry", "undo-3")
+    fail(site, "mailing", "left")
+    cli(site, "retry", "left", "--from", "name", "--leave", "*")
+    until(site, "left", "r.status = 'succeeded'")
+    assert effects(site, "left") == ["sorry", "receipt"]
     held = hold(site, "undone-later")
     assert post(site, held, "undo-earlier", **{"from": held["earlier_effects"][0]["operation_id"]}) == 200
     until(site, "undone-later", "r.status = 'succeeded'")

@@ -52,10 +52,10 @@ static void print_hold(const struct json_value *call, struct arena *arena)
         can_send &= print_earlier_effect(it.value, call, arena);
     puts("  otherwise");
     if (can_send)
-        print_choice("To leave what stands and send this call as well", "approve",
-                     " --leave-earlier", call, arena);
-    print_choice("To fail this call, as when an effect above refunded work that it needs", "deny",
-                 "", call, arena);
+        print_choice("To leave all of the above, and send this and other new calls as well",
+                     "approve", " --leave-earlier", call, arena);
+    print_choice("To fail this call (if an effect above refunded earlier work, then retry --fresh)",
+                 "deny", "", call, arena);
 }
 
 static void print_approval(const struct invocation *inv, const struct json_value *item, long index)

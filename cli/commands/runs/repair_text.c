@@ -162,7 +162,9 @@ static void add_decision(struct text *t, const struct json_value *item)
         text_add_str(t, ", whatever its request\n");
     } else if (*field_text(item, "decision") != '\0') {
         text_addf(t, ": %s\n",
-                  is(item, "decision", "undo") ? "is undone first" : "is left, and holds nothing");
+                  is(item, "decision", "undo")
+                      ? "is undone first"
+                      : "is left; it holds only a call with its name or request");
     } else {
         const char *name = field_text(item, "name");
         text_addf(t, ": %s\n          to decide now: --reuse CALL=%s", field_text(item, "note"),

@@ -60,7 +60,7 @@ export function approvalActions({ operation_id, request_digest, request, tool_na
       earlier_effects.every((one) => one.choices?.includes("leave")) &&
         action("Send as well", () => ({
           title: `Send the call to ${tool_name} as well`,
-          text: "The earlier effects stay and hold no further call. If one of them did the same work, it happens twice.",
+          text: "The earlier effects stay, and other new calls are sent too. If one of them did the same work, it happens twice.",
           fields: requests(),
           focusReason: true,
           confirm: "Send as well",

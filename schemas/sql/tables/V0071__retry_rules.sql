@@ -1,4 +1,4 @@
--- reached_all: the retry has no earlier effect left to reach. It only saves a search.
+-- reached_all: the retry has no earlier effect left to reach; false if only those that an operator has left. It only saves a search.
 -- reuses: {name: operation_id}, the calls to which an operator has given an earlier effect in advance.
 -- step_failed_at: when a step or wait of the run failed for good; infinity if several did.
 ALTER TABLE @schema@.agent_runs

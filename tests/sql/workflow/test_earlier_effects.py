@@ -639,3 +639,23 @@ def test_an_effect_is_left_until_it_is_reused(db):
     assert not is_held(db, *plan(db, run, "new"))
     plan(db, run, "old")
     assert is_held(db, *plan(db, retry(db, run), "new"))
+
+
+@pytest.mark.parametrize("kind", [{}, CHILD])
+@pytest.mark.parametrize("together", [False, True])
+def test_leaving_an_effect_does_not_send_its_request_under_another_name(db, kind, together):
+    declare(db, kind="worker")
+    first = start(db)
+    [paid] = plan(db, first, "pay0", digest="sha256:a", **kind)
+    if kind:
+        end(db, claim(db)[0], "succeeded")
+    else:
+        send(db, paid)
+    run = retry(db, first)
+    [added] = plan(db, run, "pay0", digest="sha256:z", **kind)
+    plan(db, run, *["pay1"] * together, digest="sha256:a", **kind)
+    assert decide(db, added, "approved", leave_earlier=True) == "ok"
+    assert not is_held(db, *plan(db, run, "pay2", **kind))
+    [shifted] = plan(db, run, "pay1", digest="sha256:a", **kind)
+    db.sweep()
+    assert is_held(db, shifted) and adopt(db, shifted, paid) == "ok"

@@ -7,16 +7,19 @@
 CREATE OR REPLACE FUNCTION @schema@.has_reached_all(p_run_id uuid) RETURNS boolean
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
-    r @schema@.agent_runs;
+    v_all boolean := true;
+    r     @schema@.agent_runs;
 BEGIN
     FOR r IN SELECT * FROM @schema@.searching_retries(p_run_id) LOOP
-        PERFORM FROM @schema@.agent_runs x WHERE x.run_id = r.run_id AND x.status = 'running' FOR NO KEY UPDATE SKIP LOCKED;
-        IF NOT FOUND OR EXISTS (SELECT FROM @schema@.unreached_effects(r, NULL, '-infinity', 1)) THEN
-            RETURN false;
+        PERFORM FROM @schema@.agent_runs x WHERE x.run_id = r.run_id AND x.status = 'running' AND r.reached_all IS NULL FOR NO KEY UPDATE SKIP LOCKED;
+        IF FOUND AND NOT EXISTS (SELECT FROM @schema@.unreached_effects(r, NULL, '-infinity', 1)) THEN
+            r.reached_all := NOT EXISTS (SELECT FROM @schema@.unreached_operations(r.first_run_id, r.run_id) e WHERE @schema@.is_left(e))
+                         AND NOT EXISTS (SELECT FROM @schema@.unreached_calls(r.first_run_id, r.run_id) e WHERE @schema@.is_left(e));
+            UPDATE @schema@.agent_runs x SET reached_all = r.reached_all WHERE x.run_id = r.run_id;
         END IF;
-        UPDATE @schema@.agent_runs x SET reached_all = true WHERE x.run_id = r.run_id;
+        v_all := v_all AND r.reached_all IS TRUE;
     END LOOP;
-    RETURN true;
+    RETURN v_all;
 END $$;
 
 -- intents_to_hold: the new intents of a batch of commits that may have to wait. release_calls() decides that once they are stored,
@@ -69,6 +72,7 @@ DECLARE
     v_waits     jsonb := '{}'; -- the calls of a fan-out share one search
     v_since     timestamptz;
     v_key       text;
+    v_any       @schema@.tool_operations; -- stands for every request
     o           @schema@.tool_operations;
     h           record;
 BEGIN
@@ -83,12 +87,14 @@ BEGIN
         IF NOT @schema@.is_notice(o.tool_name, o.declaration) THEN
             v_key := o.run_id || @schema@.call_target(o.tool_name, o.declaration);
             IF NOT v_waits ? v_key THEN
-                v_waits := v_waits || jsonb_build_object(v_key, EXISTS (SELECT FROM @schema@.passed_effects(o, '-infinity', 1)));
+                PERFORM @schema@.has_reached_all(o.run_id);
+                v_any := o;
+                v_any.request_digest := NULL;
+                v_waits := v_waits || jsonb_build_object(v_key, EXISTS (SELECT FROM @schema@.passed_effects(v_any, '-infinity', 1)));
             END IF;
-            IF (v_waits -> v_key)::boolean THEN
-                v_since := @schema@.stood_until(o);
-                CONTINUE WHEN v_since = '-infinity' OR EXISTS (SELECT FROM @schema@.passed_effects(o, v_since, 1));
-            END IF;
+            v_since := @schema@.stood_until(o);
+            CONTINUE WHEN (v_waits -> v_key)::boolean AND v_since = '-infinity';
+            CONTINUE WHEN EXISTS (SELECT FROM @schema@.passed_effects(o, v_since, 1));
             CONTINUE WHEN EXISTS (SELECT FROM @schema@.own_rivals(o.run_id, o.step_id, o.effect_version, o.tool_name, o.request_digest));
         END IF;
         DELETE FROM @schema@.pending_approvals p WHERE p.operation_id = o.operation_id;
@@ -116,7 +122,6 @@ BEGIN
     LOOP
         PERFORM FROM @schema@.agent_runs r WHERE r.run_id = h.run_id FOR NO KEY UPDATE SKIP LOCKED;
         CONTINUE WHEN NOT FOUND;
-        PERFORM @schema@.has_reached_all(h.run_id);
         PERFORM @schema@.release_calls(clock_timestamp(), @schema@.endable_runs(ARRAY[h.run_id]));
         v_left := v_left - (SELECT count(*) FROM @schema@.pending_approvals p WHERE p.operation_id = h.operation_id AND p.held)::integer;
         EXIT WHEN v_left = 0 OR clock_timestamp() > v_until;

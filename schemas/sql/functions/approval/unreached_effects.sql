@@ -120,10 +120,13 @@ BEGIN
                             UNION ALL
                             SELECT * FROM @schema@.unreached_operations(r.first_run_id, r.run_id) c
                             WHERE v_child IS NOT FALSE AND c.tool_name = 'holdfast.task') x
-             WHERE x.created_at > p_since AND x.created_at < r.created_at
+             WHERE x.created_at > p_since AND x.created_at < r.created_at AND (r.reached_all IS NULL OR x.request_digest = o.request_digest)
              ORDER BY x.tool_name = o.tool_name DESC, x.request_digest = o.request_digest DESC, x.created_at, x.operation_id
     LOOP
-        CONTINUE WHEN @schema@.is_left(e) OR CASE e.tool_name
+        -- Leaving an effect does not allow its request under another name, as when the numbered items of a list have shifted.
+        CONTINUE WHEN ((@schema@.call_target(e.tool_name, e.declaration), e.request_digest)
+                       = (@schema@.call_target(o.tool_name, o.declaration), o.request_digest)) IS NOT TRUE AND @schema@.is_left(e);
+        CONTINUE WHEN CASE e.tool_name
             WHEN 'holdfast.task' THEN NOT @schema@.is_unadopted(e, r.run_id, r.first_run_id)
             ELSE NOT @schema@.is_standing(e) OR @schema@.is_reused(e) END;
         CONTINUE WHEN (@schema@.call_target(e.tool_name, e.declaration) <> @schema@.call_target(o.tool_name, o.declaration)) IS TRUE
