@@ -1,6 +1,6 @@
 """The events of a chat's turn. Steps publish them, so each is both a chunk and a recorded result.
 
-docs/reference/chat.md lists them. The server's masks know "tool-call" and "tool-result".
+docs/guides/chat.md lists them. The server's masks know "tool-call" and "tool-result".
 """
 
 import contextlib
