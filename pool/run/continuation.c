@@ -2,6 +2,8 @@
 
 #include "base/log.h"
 #include "base/metric.h"
+#include "pool/ingest/replay_int.h"
+#include "pool/pool_int.h"
 #include "schemas/messages/run_id.h"
 
 enum { WARN_BYTES = 24 << 20 }; // leaves room for four of the largest values
@@ -24,9 +26,11 @@ void continuation_decide(const struct session *s, struct decision *d, struct spa
                          struct arena *arena)
 {
     struct span checkpoint = span_is_null(d->checkpoint.text) ? s->checkpoint : d->checkpoint.text;
+    struct span seed =
+        s->pool != NULL ? replay_seed(s->pool->replay, s->run_id, arena) : SPAN_LIT("");
     d->word = "continue_as_new";
     d->finish = SPAN_LIT("succeeded");
-    d->successor = (struct fence_successor){.run_id = run_id_of_successor(s->run_id),
+    d->successor = (struct fence_successor){.run_id = run_id_of_successor(s->run_id, seed, arena),
                                             .input = input,
                                             .checkpoint = state_only(checkpoint, arena)};
 }

@@ -33,10 +33,12 @@ struct uuid run_id_of_record(struct span salt, const struct raw_record *record,
     return id;
 }
 
-struct uuid run_id_of_successor(struct uuid previous)
+struct uuid run_id_of_successor(struct uuid previous, struct span seed, struct arena *arena)
 {
     uint64_t ms = 0;
     for (size_t i = 0; i < TIME_BYTES; i++)
         ms = ms << 8U | previous.b[i];
-    return hashed(ms + 1, previous.b, sizeof previous.b);
+    char run[UUID_TEXT_SIZE];
+    const char *cause = arena_printf(arena, "%s %.*s", uuid_format(previous, run), SPAN_ARG(seed));
+    return hashed(ms + 1, cause, strlen(cause));
 }

@@ -11,7 +11,8 @@
 // request key has expired.
 struct uuid run_id_of_record(struct span salt, const struct raw_record *record,
                              const struct message *m, int64_t now_ms, struct arena *arena);
-// For the run that continues `previous` as new. It sorts after `previous`.
-struct uuid run_id_of_successor(struct uuid previous);
+// For the run that continues `previous` as new. It sorts after `previous`. `seed` is that run's
+// secret.
+struct uuid run_id_of_successor(struct uuid previous, struct span seed, struct arena *arena);
 
 #endif

@@ -49,10 +49,12 @@ static void ids_have_version_7_and_keep_their_order(void **state)
 {
     (void)state;
     char text[UUID_TEXT_SIZE];
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
     struct uuid last = id_of("salt", 0, now_ms, order);
     assert_memory_equal(uuid_format(last, text), "01a3185c-5000-7000-80", 21);
     for (int64_t n = 1; n < 400; n++) {
-        struct uuid next = n < 300 ? id_of("salt", n, now_ms, order) : run_id_of_successor(last);
+        struct uuid next = n < 300 ? id_of("salt", n, now_ms, order)
+                                   : run_id_of_successor(last, SPAN_LIT("seed"), arena);
         assert_true(uuid_order(last, next) < 0);
         assert_int_equal(uuid_format(next, text)[14], '7');
         last = next;

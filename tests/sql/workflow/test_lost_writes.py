@@ -120,6 +120,7 @@ def test_a_new_call_waits_until_the_lost_call_of_its_tool_is_reached(db):
     got = start(db, run)
     held = register(db, got, "other")
     assert held.approval == "pending" and db.dispatch("pod/2") == []
+    assert [one["may_have_been_sent"] for one in ask(db, "admin_approvals")["items"]] == [True]
     assert register(db, got).status == "succeeded"
     assert [claim.operation_id for claim in db.dispatch("pod/2")] == [held.operation_id]
 
@@ -294,3 +295,16 @@ def test_lost_runs_are_forgotten_unless_they_are_open(db):
     start(db, open_run)
     db.sql("SELECT @schema@.prune_lost_runs(now() + interval '1 year')")
     assert db.one("SELECT run_id FROM @schema@.lost_runs FULL JOIN @schema@.lost_calls USING (run_id)") == open_run
+
+
+def test_a_lost_retry_is_missing_until_it_is_repeated(db):
+    first = run_id(db)
+    db.commit(item(start(db, first), OWNER, finish="failed"))
+    derive = "SELECT @schema@.derived_run_id(%s, 'retry')"
+    retry = db.one(derive, first)
+    recover(db, [ended(retry)])
+    assert [left["run_id"] for left in ask(db, "failover_status", left=True)["left"]] == [str(retry)]
+    db.retry(task="t", new_run_id=uuid.UUID(int=0))
+    assert result(db, retry) == ("succeeded", {"n": 1}) and ask(db, "failover_status", left=True)["left"] == []
+    db.sql("UPDATE @schema@.recovery SET salt = gen_random_uuid()")
+    assert db.one(derive, first) != retry

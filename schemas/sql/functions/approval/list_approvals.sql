@@ -32,7 +32,9 @@ BEGIN
         v_tasks := v_task || @schema@.task_family(coalesce(v_tenant, 'default'), v_task);
     END IF;
     FOR x IN SELECT p.operation_id, p.tenant_id, p.task_id, p.requested_at, p.expires_at, o.run_id, o.step_id, o.tool_name, o.request_digest, o.compensates,
-                    o.attempts <> o.attempts_not_sent AS may_have_been_sent, o.declaration ->> 'handler' AS handler
+                    o.attempts <> o.attempts_not_sent
+                    OR EXISTS (SELECT FROM @schema@.operation_evidence e WHERE e.operation_id = p.operation_id AND e.detail ? 'lost_calls' OFFSET 0)
+                    AS may_have_been_sent, o.declaration ->> 'handler' AS handler
              FROM @schema@.pending_approvals p
              CROSS JOIN LATERAL (SELECT * FROM @schema@.tool_operations y WHERE y.operation_id = p.operation_id OFFSET 0) o
              WHERE NOT p.quiet AND (p.requested_at, p.operation_id) > (v_page.at, v_page.id) AND (v_tenant IS NULL OR p.tenant_id = v_tenant)

@@ -1,8 +1,8 @@
 -- Gives calls the outcomes that Kafka has of them. Internal; the caller holds the locks of the run and its operations.
 
--- unreached_calls: up to 20 lost calls of a task that may have had an effect and are not in the ledger. p_tool NULL: of any tool.
+-- unreached_lost_calls: up to 20 lost calls of a task that may have had an effect and are not in the ledger. p_tool NULL: of any tool.
 -- Batches count as one task, because their members can come back in other batches.
-CREATE OR REPLACE FUNCTION @schema@.unreached_calls(p_tenant text, p_task text, p_tool text) RETURNS SETOF text
+CREATE OR REPLACE FUNCTION @schema@.unreached_lost_calls(p_tenant text, p_task text, p_tool text) RETURNS SETOF text
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN QUERY
@@ -82,7 +82,7 @@ CREATE OR REPLACE FUNCTION @schema@.hold_for_lost_calls(t timestamptz, l @schema
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     v_detail jsonb := (SELECT jsonb_build_object('lost_calls', jsonb_agg(u.id))
-                       FROM @schema@.unreached_calls(l.tenant_id, l.task_id, o.tool_name) AS u(id) HAVING count(*) > 0);
+                       FROM @schema@.unreached_lost_calls(l.tenant_id, l.task_id, o.tool_name) AS u(id) HAVING count(*) > 0);
 BEGIN
     IF v_detail IS NULL THEN
         RETURN;
@@ -107,7 +107,7 @@ BEGIN
           AND o.run_id = l.run_id AND o.status = 'prepared'
           AND EXISTS (SELECT FROM @schema@.operation_evidence e
                       WHERE e.operation_id = o.operation_id AND e.kind = 'approval_requested' AND e.detail ? 'lost_calls' OFFSET 0)
-          AND NOT EXISTS (SELECT FROM @schema@.unreached_calls(l.tenant_id, l.task_id, o.tool_name))
+          AND NOT EXISTS (SELECT FROM @schema@.unreached_lost_calls(l.tenant_id, l.task_id, o.tool_name))
         RETURNING o.operation_id)
     DELETE FROM @schema@.pending_approvals p USING released x WHERE p.operation_id = x.operation_id;
 END $$;

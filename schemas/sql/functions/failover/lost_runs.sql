@@ -35,7 +35,7 @@ DECLARE
 BEGIN
     UPDATE @schema@.lost_runs l SET applied = true, task_id = p_task, rebuild = l.rebuild OR @schema@.parent_may_undo(l)
     WHERE l.run_id = p_run_id RETURNING l.epoch INTO v_epoch;
-    IF NOT FOUND AND EXISTS (SELECT FROM @schema@.unreached_calls(p_tenant, p_task, NULL)) THEN
+    IF NOT FOUND AND EXISTS (SELECT FROM @schema@.unreached_lost_calls(p_tenant, p_task, NULL)) THEN
         INSERT INTO @schema@.lost_runs (run_id, tenant_id, task_id, applied) VALUES (p_run_id, p_tenant, p_task, true);
     END IF;
     UPDATE @schema@.worker_leases l SET epoch = coalesce(v_epoch, 0) + @schema@.failover_epochs() WHERE l.run_id = p_run_id;

@@ -21,7 +21,7 @@ END $$;
 --   wait_ms            for how long lost claims can still be sent
 --   replaying          the number of partitions that pods have yet to read again
 --   cluster            the accepted Kafka cluster
---   left               with {left: true}: up to 1,000 unfinished runs that have not come back, and calls that no run will reach
+--   left               with {left: true}: up to 1,000 runs that have not come back, and calls that no run will reach
 -- Errors: 25001. Locks: none.
 CREATE OR REPLACE FUNCTION @iface@.failover_status(p_query jsonb)
 RETURNS TABLE (document jsonb)
@@ -41,7 +41,9 @@ BEGIN
     IF p_query @> '{"left": true}' THEN
         SELECT document || jsonb_build_object('left', coalesce(jsonb_agg(jsonb_strip_nulls(to_jsonb(x))), '[]')) INTO document
         FROM (SELECT 'missing' AS verdict, l.tenant_id, l.task_id, l.run_id, NULL AS operation_id, l.ending AS status_in_kafka
-              FROM @schema@.lost_runs l WHERE NOT l.applied AND (l.ending IS NULL OR l.rebuild)
+              FROM @schema@.lost_runs l
+              WHERE NOT l.applied AND (l.ending IS NULL OR l.rebuild -- or a retry, whose task would show an older result
+                                       OR EXISTS (SELECT FROM @schema@.agent_tasks k WHERE k.tenant_id = l.tenant_id AND k.task_id = l.task_id))
               UNION ALL
               SELECT 'unreached', l.tenant_id, l.task_id, NULL, c.operation_id, coalesce(c.status, 'unknown')
               FROM @schema@.lost_calls c JOIN @schema@.lost_runs l ON l.run_id = c.run_id LEFT JOIN @schema@.agent_runs r ON r.run_id = l.run_id

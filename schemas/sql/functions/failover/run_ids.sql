@@ -11,10 +11,13 @@ LANGUAGE sql STABLE
 RETURN (right(lpad(to_hex(p_ms), 16, '0'), 12) || '7'
         || overlay(left(encode(sha256(convert_to(p_cause, 'UTF8')), 'hex'), 19) PLACING '8' FROM 4))::uuid;
 
--- derived_run_id: for a run that p_origin causes. It sorts after p_origin.
+-- derived_run_id: for a run that p_origin causes. It sorts after p_origin, and cannot be computed from it without the salt.
 CREATE OR REPLACE FUNCTION @schema@.derived_run_id(p_origin uuid, p_cause text) RETURNS uuid
-LANGUAGE sql STABLE
-RETURN @schema@.hashed_run_id(@schema@.run_id_ms(p_origin) + 1, p_origin::text || '/' || p_cause);
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN @schema@.hashed_run_id(@schema@.run_id_ms(p_origin) + 1,
+                                  (SELECT v.salt::text FROM @schema@.recovery v WHERE v.the_one) || p_origin::text || '/' || p_cause);
+END $$;
 
 -- firing_run_id: for the firing that fire_schedules() would start at t.
 CREATE OR REPLACE FUNCTION @schema@.firing_run_id(p_firing_id bigint, t timestamptz) RETURNS uuid
