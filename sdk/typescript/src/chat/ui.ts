@@ -4,7 +4,7 @@ import type { ChatEvent, ToolErrorReason } from "./transcript.js";
 export type Chunks = Generator<object, void>;
 type Kind = (typeof KINDS)[number];
 
-const FAILED = "The answer failed. Please send your message again.";
+const FAILED = "The answer failed. Check any action that it shows before you ask again.";
 const KINDS = ["reasoning", "text"] as const;
 /** The text of an error may reveal internals, so a browser gets only its kind. */
 const TOOL_ERRORS: Record<ToolErrorReason, string> = {

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 
 from .._values import Object
 
-FAILED = "The answer failed. Please send your message again."
+FAILED = "The answer failed. Check any action that it shows before you ask again."
 _KINDS = ("reasoning", "text")
 # The text of an error may reveal internals, so a browser gets only its kind.
 _TOOL_ERRORS = {
