@@ -72,8 +72,8 @@ static void check_replicas(struct broker_health *h, const struct rd_kafka_metada
         int32_t needed = needed_replicas(h, w);
         if (state.in_sync < needed)
             (void)snprintf(detail, sizeof detail,
-                           "a partition of %s has %d in-sync replicas, and needs %d", w->topic.name,
-                           (int)state.in_sync, (int)needed);
+                           "a partition of %.249s has %d in-sync replicas, and needs %d",
+                           w->topic.name, (int)state.in_sync, (int)needed);
     }
     if (detail[0] != '\0')
         outage_note(OUTAGE_KAFKA_REPLICAS, detail);
