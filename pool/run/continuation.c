@@ -26,8 +26,8 @@ void continuation_decide(const struct session *s, struct decision *d, struct spa
                          struct arena *arena)
 {
     struct span checkpoint = span_is_null(d->checkpoint.text) ? s->checkpoint : d->checkpoint.text;
-    struct span seed =
-        s->pool != NULL ? replay_seed(s->pool->replay, s->run_id, arena) : SPAN_LIT("");
+    const struct pool *p = s->pool;
+    struct span seed = p != NULL ? replay_seed(p->replay, s->run_id, arena) : SPAN_LIT("");
     d->word = "continue_as_new";
     d->finish = SPAN_LIT("succeeded");
     d->successor = (struct fence_successor){.run_id = run_id_of_successor(s->run_id, seed, arena),
