@@ -146,12 +146,26 @@ static const struct json_value *after_cut(const struct action *action, bool fres
     return json_is(effect, JSON_OBJECT) && !action->recorded && !fresh && !resumes ? effect : NULL;
 }
 
+// Whether an option reuse CALL=NAME gives this call another effect.
+static bool gets_effect(const struct action *action, const struct json_value *request)
+{
+    for (struct json_iter it = json_iter(json_get(request, "reuse")); json_next(&it);) {
+        struct span word = json_text(it.value);
+        if (word.n > action->name.n && span_starts_with(word, action->name) &&
+            word.p[action->name.n] == '=')
+            return action->call != NULL;
+    }
+    return false;
+}
+
 static void put_actions(struct json_builder *b, struct json_node *preview, struct actions actions,
                         const struct json_value *request, bool fresh, bool resumes)
 {
     struct json_node *reused = json_new_array(b), *repeated = json_new_array(b);
     for (const struct action *action = actions.v; action < actions.v + actions.n; action++) {
         struct fate fate = fate_of(action, fresh, resumes);
+        if (!fate.reused && gets_effect(action, request))
+            fate = (struct fate){true, "gets the result of the effect that you chose"};
         struct json_node *item = json_new_object(b);
         json_put_text(b, item, "name", action->name);
         json_put_text(b, item, "kind", action->kind);

@@ -207,6 +207,15 @@ def test_one_decision_covers_a_bulk_retry(site):
 
 
 @pytest.mark.full
+def test_the_preview_does_not_send_a_call_that_reuses_an_effect(site):
+    hold(site, "previewed")
+    cli(site, "cancel", "previewed")
+    words = "retry", "previewed", "--from", "name", "--dry-run", "--json"
+    for options, fate in ((), "repeated"), (("--reuse", "payment=charge"), "reused"):
+        assert "payment" in [item["name"] for item in json.loads(cli(site, *words, *options).stdout)[fate]]
+
+
+@pytest.mark.full
 def test_a_bulk_approval_sends_held_calls_unless_the_request_is_the_same(site):
     for task in ("other", "same"):
         hold(site, task, "mailing")
