@@ -31,6 +31,7 @@ class _Bridge(asyncio.WriteTransport):
         self._child: Any = subprocess.Popen(
             command, bufsize=0, stdin=subprocess.PIPE, stdout=subprocess.PIPE, start_new_session=True
         )
+        assert self._child.stdin is not None
         _link.private_fds.add(self._child.stdin.fileno())
         for job in (self._send, self._receive):
             threading.Thread(target=job, name="holdfast-bridge", daemon=True).start()

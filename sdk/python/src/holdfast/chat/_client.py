@@ -180,7 +180,8 @@ class Chats:
                 case {"error": detail, "code": code}:
                     raise ChatError(_REFUSALS.get(code, HTTPStatus.BAD_REQUEST), detail)
                 case {"turn": _, **reply}:
-                    return Stored(body["payload"]["message"], reply.get("retry"), answer["run_id"])
+                    retry = str(reply["retry"]) if reply.get("retry") else None
+                    return Stored(body["payload"]["message"], retry, answer["run_id"])
             return None
         raise ChatError(HTTPStatus.CONFLICT, "the chat is closed, or the ID of the message was used for another")
 

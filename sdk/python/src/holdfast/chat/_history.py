@@ -88,6 +88,6 @@ def read_turns(api: Api, task: str) -> list[Stored]:
         match signal:
             case {"name": "message", "payload": {"message": message, **rest}}:
                 with contextlib.suppress(ValueError):  # the task will refuse it
-                    turn = Stored(checked_message(message), rest["retry"] if is_id(rest.get("retry")) else None)
+                    turn = Stored(checked_message(message), str(rest["retry"]) if is_id(rest.get("retry")) else None)
                     turns.setdefault(turn.key, turn)
     return list(turns.values())
