@@ -52,7 +52,9 @@ def test_messages_are_published_once_through_a_retry(new_site, language, request
         with pytest.raises(holdfast.TaskFailed, match="broken"):
             submission.result(PATIENCE)
         (tmp_path / "fixed").touch()
-        assert holdfast_json("retry", submission.task_id, "--dry-run")["warning"].startswith(f'"$publish:{topic}')
+        repeated = holdfast_json("retry", submission.task_id, "--dry-run")["repeated"]
+        notes = {item["note"] for item in repeated if item["name"].startswith(f"$publish:{topic}")}
+        assert notes == {"is published only if it has changed"}
         cluster.client.retry(submission.task_id).result(PATIENCE)
 
         records = cluster.read("orders", 4, settle=True)
