@@ -14,6 +14,7 @@ struct action {
     size_t position;               // of its first journal entry
     const struct json_value *call; // its state in the ledger
     bool recorded;                 // the retry inherits its result or error from the journal
+    bool kept;                     // it began before the cut
     bool failed;
     bool forgotten_undo;
     bool replayed; // it precedes a rollback that the retry keeps
@@ -44,6 +45,7 @@ static struct action from_entry(const struct journal_entry *entry, size_t positi
     return (struct action){.name = entry->name,
                            .kind = span_is_null(kind) ? SPAN_LIT("step") : kind, // an attempt
                            .position = position,
+                           .kept = entry->kept,
                            .forgotten_undo = !entry->kept && span_eq_text(kind, "undo"),
                            .recorded = entry->kept && (done || span_eq_text(kind, "event")),
                            .failed = done && json_get(entry->value, "error") != NULL};
@@ -194,7 +196,7 @@ static struct span with_effect_warning(struct span warning, struct actions actio
     size_t n = 0;
     for (const struct action *x = actions.v; x < actions.v + actions.n; x++) {
         const struct json_value *effect = after_cut(x, false, false);
-        if (effect != NULL && !json_bool(json_get(effect, "exempt")) &&
+        if (effect != NULL && !x->kept && !json_bool(json_get(effect, "exempt")) &&
             retry_decision_for(request, x->name).word == NULL && n++ == 0)
             first = x->name.p;
     }
