@@ -54,9 +54,11 @@ async def bill(ctx: holdfast.Context, order: dict[str, int]) -> int:
 async def lifespan(_: FastAPI) -> AsyncIterator[None]:
     async with engine.begin() as db:
         await db.run_sync(Base.metadata.create_all)
-    async with app.connect_async():
-        yield
-    await engine.dispose()
+    try:
+        async with app.connect_async():
+            yield
+    finally:
+        await engine.dispose()
 
 
 web = FastAPI(lifespan=lifespan)
