@@ -4,7 +4,7 @@ import pytest
 
 from tests.sdk.programs.ledger_cases import BOOK, CHARGE, FAILED, FIXED, PACK, PAY, RESERVE, UNDONE, Turn
 from tests.sdk.programs.operators import on_pod
-from tests.sdk.programs.recovery import FAIL, ROLLBACK, child, step
+from tests.sdk.programs.recovery import FAIL, ROLLBACK, attempt, call, child
 from tests.sdk.programs.turns import take_turns
 
 pytestmark = [pytest.mark.full, pytest.mark.timeout(600)]
@@ -29,7 +29,8 @@ def revisions(work, in_child):
     ]
     yield "replaced", [*replaced, Turn(f"revise_gone {path}", "succeeded, rolled back"), Turn("retry", "succeeded")]
     if work["undo"]:
-        unsent = Turn("start failure", FAILED, f"{name} undo", [node, step("undo"), FAIL])
+        own = attempt(BOOK, call("refund", "undo"), FAIL)
+        unsent = Turn("start failure", FAILED, f"{name} book! refund", [node, own], {"book": "rejected"})
         yield "sent late", [unsent, stands, Turn(f"compensate {path}", f"refused: {UNDONE}")]
         retried = Turn("retry", "succeeded", "pack", [node, PACK])
         yield (
