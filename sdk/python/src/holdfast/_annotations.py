@@ -99,6 +99,12 @@ def _annotations(function: Any) -> dict[str, Any]:
 
 _resolved: dict[tuple[object, str], tuple[Any, Declared | None]] = {}
 _batch_functions: list[Callable[..., Any]] = []
+_entities: dict[int, tuple[Callable[..., Any], str, Any]] = {}  # by id(), since a callable may be unhashable
+
+
+def mark_entity(function: Callable[..., Any], state: str, default: Any) -> None:
+    """Make of() fall back from the return annotation to that of the parameter `state`, and then to `default`."""
+    _entities[id(function)] = function, state, default
 
 
 def mark_batch(function: Callable[..., Any]) -> None:
@@ -124,6 +130,14 @@ def _element(hint: Any) -> Any:
 
 def of(function: Callable[..., Any] | None, parameter: str) -> Declared | None:
     """Return the type of a parameter or of "return". An annotation that cannot be used is logged once."""
+    declared = _annotated(function, parameter)
+    if declared is None and parameter == "return" and id(function) in _entities:
+        _, state, default = _entities[id(function)]
+        return _annotated(function, state) or of_type(default)
+    return declared
+
+
+def _annotated(function: Callable[..., Any] | None, parameter: str) -> Declared | None:
     while isinstance(function, functools.partial):
         function = function.func
     if function is None or isinstance(function, type):

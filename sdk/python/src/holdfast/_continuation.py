@@ -32,6 +32,8 @@ async def call(task: "Task[Any, Any]", run: Run, function: Callable[[], Awaitabl
             raise
         if isinstance(error, BaseExceptionGroup) and (failures := error.split(ContinueAsNew)[1]):
             raise failures from None
+    if task.is_entity:
+        raise Fail("an entity cannot continue as new; return the next state", reason="invalid_use")
     try:
         run.next_input = plain_input(task, found.input)
     except (TypeError, ValueError) as error:  # another attempt would not change it

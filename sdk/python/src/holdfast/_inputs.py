@@ -8,10 +8,21 @@ from ._values import Object, decode, dumps, generated_defaults, input_type, prob
 
 if TYPE_CHECKING:
     from ._actions import Action
+    from ._annotations import Declared
     from ._replay import Run
     from .app import Task
 
 _DEFAULTS = "$defaults"
+
+
+def with_defaults(run: "Run", name: str, declared: "Declared | None", value: Any) -> Any:
+    """Add the generated defaults, which the journal keeps under `name`. Raises ValueError."""
+    if name in run.journal.starts:
+        return _json.merged(value, json.loads(run.start(run.create("value", name))))
+    if not run.journal.replaying and (defaults := generated_defaults(declared, value)):
+        run.start(run.create("value", name), dumps(defaults))
+        return _json.merged(value, defaults)
+    return value
 
 
 def arguments(task: "Task[Any, Any]", run: "Run") -> list[Any]:
@@ -20,11 +31,7 @@ def arguments(task: "Task[Any, Any]", run: "Run") -> list[Any]:
         return []
     declared, value = input_type(task), run.journal.ordered(run.context["input"])
     try:
-        if _DEFAULTS in run.journal.starts:
-            value = _json.merged(value, json.loads(run.start(run.create("value", _DEFAULTS))))
-        elif not run.journal.replaying and (defaults := generated_defaults(declared, value)):
-            run.start(run.create("value", _DEFAULTS), dumps(defaults))
-            value = _json.merged(value, defaults)
+        value = with_defaults(run, _DEFAULTS, declared, value)
         decoded = decode(declared, value)
         _source_types.check(run.context.get("record"), value, decoded)
         return [decoded]

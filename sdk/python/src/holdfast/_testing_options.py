@@ -3,7 +3,7 @@
 from collections.abc import Collection
 from typing import Any
 
-from ._values import Object
+from ._values import Object, dumps
 from .errors import HoldfastError
 
 # Each of these is modelled, cannot change a result, or is refused at the point where it would.
@@ -22,6 +22,7 @@ _ACCEPTED = {
         absent_is_final_after_ms remote_cancel_tool remote_cancel_request query_url query_found query_absent
         allow_private state state_succeeded state_failed tag owner owner_is spec spec_is""".split(),
 }
+_OF_ENTITIES = ("entity", "key_by", "ordered", "stop_on_failure")
 DEFAULT_COMPENSATION = (
     '{"operation_id":{"$ref":"/operation_id"},"key":{"$ref":"/key"},'
     '"remote_id":{"$ref":"/remote_id"},"result":{"$ref":"/result"}}'
@@ -42,8 +43,20 @@ def refuse(kind: str, name: str, option: str, ignored: Collection[str], context:
 
 def check(kind: str, name: str, options: Object, ignored: Collection[str]) -> None:
     for option in options:
-        if option not in _ACCEPTED[kind]:
+        if option not in _ACCEPTED[kind] and not (options.get("entity") and option in _OF_ENTITIES):
             refuse(kind, name, option, ignored)
+
+
+def entity_key(name: str, key_by: str, input: Object, record: Object | None, ignored: Collection[str]) -> str | None:
+    """Return the text of an event's key, or None if it has none."""
+    if key_by != "key" and not key_by.startswith(("/", "key:/")):
+        refuse("task", name, "key_by", ignored, 'all events then have the key ""')
+        return ""
+    try:
+        key = fill({"$ref": key_by}, input) if key_by[0] == "/" else fill({"$ref": "/key" + key_by[4:]}, record or {})
+    except LookupError:
+        return None
+    return key if isinstance(key, str) else dumps(key) if isinstance(key, int | float) else None
 
 
 def fill(template: Any, original: Object) -> Any:

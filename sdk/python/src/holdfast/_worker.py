@@ -9,7 +9,7 @@ from collections import OrderedDict
 from collections.abc import Callable
 from typing import Any
 
-from . import _batch, _continuation, _inputs, _jobs, _logs, _replay_check, _result_schema, _sentry, _tools
+from . import _batch, _continuation, _entity, _inputs, _jobs, _logs, _replay_check, _result_schema, _sentry, _tools
 from ._build import build_id
 from ._replay import Run, current_run
 from ._values import Object, Receiver, plain_output
@@ -37,6 +37,8 @@ async def run_task(task: Task[Any, Any], run: Run) -> Any:
 
     def encode(output: Any) -> Any:
         try:
+            if task.is_entity:
+                return _entity.encode(task, output)
             receiver = Receiver(f"the output of {task.name}", run.preserve_types, published=True)
             return plain_output(task.function, output, exclude_unset=task.exclude_unset, receiver=receiver)
         except ValueError as error:  # another attempt would repeat a plain job for nothing
@@ -45,7 +47,10 @@ async def run_task(task: Task[Any, Any], run: Run) -> Any:
     if task.is_batch:
         return await _batch.execute(task, run, call, encode)
     _batch.refuse(run)
-    output = await call(*_inputs.arguments(task, run))
+    arguments = _inputs.arguments(task, run)  # first, so that a malformed event never stops its key
+    if task.is_entity:
+        arguments.insert(0, _entity.current(task, run))
+    output = await call(*arguments)
     return None if run.next_input is not None else encode(output)
 
 

@@ -9,7 +9,7 @@ from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Concatenate, Generic, Literal, ParamSpec, Protocol, TypeVar, Unpack, overload
 
-from . import _annotations, _sender, _service_loop
+from . import _annotations, _entity, _json, _sender, _service_loop
 from ._database.tool import Transactions
 from ._slots import Slots
 from ._values import Duration, Object, dumps, milliseconds, plain_input, without_none
@@ -69,6 +69,8 @@ class Task(_Registered, Generic[In, Out]):
 
     exclude_unset = False
     is_batch = False
+    is_entity = False
+    _initial: Any = None  # of an entity, as JSON
 
 
 class Tool(_Registered, Generic[P, Out]):
@@ -125,6 +127,13 @@ class _BatchDecorator(Protocol):
     def __call__(self, function: Callable[[SyncContext, list[In]], None], /) -> Task[In, None]: ...
     @overload
     def __call__(self, function: Callable[[SyncContext, list[In]], Sequence[Out | Exception]], /) -> Task[In, Out]: ...
+
+
+class _EntityDecorator(Protocol):
+    @overload
+    def __call__(self, function: Callable[[Context, Out, In], Awaitable[Out]], /) -> Task[In, Out]: ...
+    @overload
+    def __call__(self, function: Callable[[SyncContext, Out, In], Out], /) -> Task[In, Out]: ...
 
 
 class _ToolDecorator(Protocol):
@@ -304,22 +313,57 @@ class App:
                 function,
                 without_none(timeout_ms=_optional_ms(timeout)) | dict(options),
             )
-            if isinstance(hook := task.options.get("on_failure"), Task):
-                task.options["on_failure"] = hook.name
-            if "batch_size" in task.options:
-                raise TypeError(f"task {task.name} has a batch_size; register it with @app.batch")
-            task.exclude_unset = bool(task.options.pop("exclude_unset", False))
-            if len(task.signature.parameters) > 1:
-                raise TypeError(
-                    f"task {task.name} must take (ctx) or (ctx, input); group several values in a dataclass or dict"
-                )
-            self._add(self.tasks, task)
-            _sender.process_preserves |= self.hooks.preserve_types
-            if "schedule_input" in task.options:
-                task.options["schedule_input"] = plain_input(task, task.options["schedule_input"])
-            return task
+            if "entity" in task.options:
+                raise TypeError(f"task {task.name} has the option entity; register it with @app.entity")
+            return self._add_task(task)
 
         return register(name) if callable(name) else register
+
+    def _add_task(self, task: Task[Any, Any]) -> Task[Any, Any]:
+        if isinstance(hook := task.options.get("on_failure"), Task):
+            task.options["on_failure"] = hook.name
+        if "batch_size" in task.options:
+            raise TypeError(f"task {task.name} has a batch_size; register it with @app.batch")
+        task.exclude_unset = bool(task.options.pop("exclude_unset", False))
+        if len(task.signature.parameters) > 1:
+            raise TypeError(
+                f"task {task.name} must take (ctx) or (ctx, input); group several values in a dataclass or dict"
+            )
+        self._add(self.tasks, task)
+        _sender.process_preserves |= self.hooks.preserve_types
+        if "schedule_input" in task.options:
+            task.options["schedule_input"] = plain_input(task, task.options["schedule_input"])
+        return task
+
+    def entity(
+        self,
+        /,
+        name: str | None = None,
+        *,
+        initial: object,
+        timeout: Duration | None = None,
+        **options: Unpack[TaskOptions],
+    ) -> _EntityDecorator:
+        """Register `function(ctx, state, event)`, which returns the next state of the key that `key_by` selects.
+
+        Submit each event like a task's input. A key starts with a copy of `initial`, and handles its events in order.
+        A failure keeps the state and stops the key, unless its reason is "invalid_input".
+        """
+
+        def register(function: Callable[..., Any]) -> Any:
+            declared = without_none(timeout_ms=_optional_ms(timeout), entity=True) | dict(options)
+            task = Task[Any, Any](name, function, declared)
+            if len(task.signature.parameters) != 2:
+                raise TypeError(f"entity {task.name} must take (ctx, state, event)")
+            if not options.get("key_by") or initial is None:
+                raise TypeError(f"entity {task.name} needs key_by, and an initial state other than None")
+            state, event = task.signature.parameters.values()
+            _annotations.mark_entity(function, state.name, Any if _json.is_plain(initial) else type(initial))
+            task.is_entity, task.signature, task.hooks = True, inspect.Signature([event]), self.hooks
+            task._initial = _entity.encode(task, initial)
+            return self._add_task(task)
+
+        return register
 
     def batch(
         self,

@@ -17,7 +17,7 @@ from typing import Any, Generic, Literal, Self, TypedDict, TypeVar, Unpack, cast
 
 from confluent_kafka import OFFSET_BEGINNING, KafkaError, KafkaException, TopicPartition
 
-from . import events, streams
+from . import _entity, events, streams
 from ._connection import Connection
 from ._poller import Poll, Poller
 from ._reader import REFRESH_SECONDS, Offsets, Wait, decode, is_group_denied
@@ -47,6 +47,7 @@ _POSITION_SECONDS = 10
 _STATUS_GRACE_SECONDS = 2
 _ASYNC_THREADS = 8
 _MAX_RECORD_BYTES = 900_000
+_ORDERING_OPTIONS = ("ordered", "debounce_ms", "stop_on_failure", "entity")
 T = TypeVar("T")
 
 
@@ -262,7 +263,7 @@ class Client:
             "input": plain_input(task, input, self._preserve_types),
             "dedup": "none" if replaces else "task_id",
             "request_id": request_id,
-            "ordered": not isinstance(task, str) and any(map(task.options.get, ("ordered", "debounce_ms"))),
+            "ordered": not isinstance(task, str) and any(map(task.options.get, _ORDERING_OPTIONS)),
             **options,
         }
         start = self._connection().end_offsets(_POSITION_SECONDS)
@@ -372,6 +373,29 @@ class Client:
             "signal_id": signal_id or str(uuid.uuid4()),
         }
         return streams.request(self._need_api(), task_id, signal, None if timeout is None else milliseconds(timeout))
+
+    @overload
+    def entity_state(self, entity: Task[Any, Out], key: str | int) -> Out: ...
+    @overload
+    def entity_state(self, entity: str, key: str | int) -> Any: ...
+    def entity_state(self, entity: Task[Any, Any] | str, key: str | int) -> Any:
+        """Return the committed state of a key, with the API's masks. Events that are still queued are not in it.
+
+        A key without one has the initial state, or None if `entity` is a name. Raises ApiError, ResultGone if the API
+        withholds the state, or ValueError if it does not match its type.
+        """
+        name = entity if isinstance(entity, str) else entity.name
+        stored = self._need_api().request("entities", name, query={"key": _entity.key_text(key)})
+        if "run_id" in stored and stored.get("state") is None:
+            raise ResultGone(f"the API withholds the state of {name}; check the token's role and the encryption keys")
+        return convert_result(None, stored.get("state")) if isinstance(entity, str) else _entity.read(entity, stored)
+
+    def delete_entity(self, entity: Task[Any, Any] | str, key: str | int) -> None:
+        """Delete the state of a key, if it has one. Raises ApiError, with status 409 while a run holds or stops it."""
+        name = entity if isinstance(entity, str) else entity.name
+        self._need_api().request(
+            "entities", name, "delete", body={"key": _entity.key_text(key), "reason": "SDK client"}
+        )
 
     def state(self, task_id: str) -> Any:
         """Return the last committed state of the task's latest run, or None. Raises TaskNotFound or ApiError."""
@@ -562,6 +586,16 @@ class AsyncClient:
         waits = self._client._request(task_id, name, payload, timeout, signal_id)
         async with contextlib.aclosing(streams.in_thread(waits)) as replies:
             return await anext(replies)
+
+    @overload
+    async def entity_state(self, entity: Task[Any, Out], key: str | int) -> Out: ...
+    @overload
+    async def entity_state(self, entity: str, key: str | int) -> Any: ...
+    async def entity_state(self, entity: Task[Any, Any] | str, key: str | int) -> Any:
+        return await self._call(lambda: self._client.entity_state(entity, key))
+
+    async def delete_entity(self, entity: Task[Any, Any] | str, key: str | int) -> None:
+        await self._call(lambda: self._client.delete_entity(entity, key))
 
     async def state(self, task_id: str) -> Any:
         return await self._call(lambda: self._client.state(task_id))

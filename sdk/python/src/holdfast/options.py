@@ -25,6 +25,8 @@ class TaskOptions(TypedDict, total=False):
     key_by: str
     """Selects the key for `ordered`, `key_rate_limit`, `debounce_ms` and batches, such as "/customer_id"."""
     ordered: bool
+    stop_on_failure: bool
+    """Like `ordered`, but a run that fails for good stops its key until it is retried or skipped."""
     key_rate_limit: int
     key_rate_period_ms: int
     key_rate_burst: int

@@ -20,7 +20,18 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, Generic, TypeVar, cast, overload
 
-from . import _django_connections, _live, _loop, _publish, _replay, _replay_check, _testing_options, _tools, _worker
+from . import (
+    _django_connections,
+    _entity,
+    _live,
+    _loop,
+    _publish,
+    _replay,
+    _replay_check,
+    _testing_options,
+    _tools,
+    _worker,
+)
 from ._event_waits import EventKey, signal_name
 from ._json import stored
 from ._requests import operation_name, stored_name
@@ -178,11 +189,14 @@ class Run(Generic[Out]):
         self._rolling_back = False
         self._has_succeeded = False  # and has not been rolled back since
         self._key: tuple[str | None, int] = None, 1  # the concurrency key and its limit
+        self._entity_key: tuple[str, str] | None = None  # the entity's name and the event's key
+        self._entity: Object | None = None  # the context's field, once the event has had its turn
         self._executing = False
         self._begin()
 
     def _begin(self) -> None:
         self.status = "running"
+        self._stops_key = False
         self.calls: dict[str, Call] = {}
         self.state: Any = None
         """The last committed value of ctx.set_state()."""
@@ -217,6 +231,8 @@ class Run(Generic[Out]):
     def _waits(self) -> str:
         waits = [f'signal "{name}"' for name in self._awaited_signals]
         waits += [f'"{name}" ({_state(self.calls[name])})' for name in self._awaited_calls]
+        if ahead := self._ahead():
+            waits.append(f"{ahead.task_id}, which {'has failed and stops' if ahead._stops_key else 'holds'} its key")
         return ", ".join(waits)
 
     def signal(self, name: str, payload: object = None, *, record: KafkaRecord | None = None) -> None:
@@ -280,6 +296,13 @@ class Run(Generic[Out]):
         self._end("cancelled", {"reason": "cancelled"})
         self._runner._settle()
 
+    def skip(self) -> None:
+        """Let an entity's key go on without this failed event, like `holdfast skip`."""
+        if not self._stops_key:
+            raise ValueError(f"{self.task_id} stops no key")
+        self._stops_key = False
+        self._runner._settle()
+
     def rollback(self) -> None:
         """Cancel the run if it is active, and undo its effects, like `holdfast rollback`."""
         if self._parent and any(c.child is self and c._remains() and not c._detached for c in self._parent._effects):
@@ -335,6 +358,12 @@ class Run(Generic[Out]):
             steps = steps + [n for n, c in latest.items() if n not in kept and (c.tool == _ROLLBACK or c._is_undone())]
         self._rewind(steps, interrupted=self.status == "cancelled")
         self._begin()
+        if self._task.is_entity and self._entity_key is None:
+            self._join_key()
+        later = itertools.takewhile(lambda run: run is not self, reversed(self._same_key()))
+        if any(run._entity is not None for run in later):
+            self._end("failed", {"reason": "superseded", "detail": "a later event of the key has started"})
+            self._stops_key = False
         if is_plain and any(call._registered for call in self._effects):
             if name := standing_step(self._journal, {call.name: call._remains() for call in self._effects}):
                 detail = f'"{name}" was not undone; retry from that step to repeat it'
@@ -355,6 +384,10 @@ class Run(Generic[Out]):
         if self.status != "running":
             return
         self.status, self._outcome = status, stored(outcome)
+        if self._entity_key:
+            self._stops_key = status == "failed" and outcome.get("reason") != "invalid_input"
+            if status == "succeeded":
+                self._runner._entities[self._entity_key] = {"state": self._outcome}
         if status == "succeeded":  # otherwise they wait for a retry
             self._signals = []
         if status == "failed":
@@ -632,7 +665,25 @@ class Run(Generic[Out]):
             return self.status == "succeeded"
         return not any(run._is_sending_undos() for run in self._family())
 
+    def _join_key(self) -> None:
+        name, key_by = self._task.name, self._task.options["key_by"]
+        key = _testing_options.entity_key(name, key_by, self._input, self._kafka_record, self._runner._ignored)
+        if key is None:
+            self._end("failed", {"reason": "invalid_key", "detail": "key_by finds no string, number or boolean"})
+        else:
+            self._entity_key = name, key
+
+    def _same_key(self) -> list["Run[Any]"]:
+        return [run for run in self._runner._runs if run._entity_key == self._entity_key] if self._entity_key else []
+
+    def _ahead(self) -> "Run[Any] | None":
+        """Return the earlier event that holds or stops the entity's key."""
+        earlier = itertools.takewhile(lambda run: run is not self, self._same_key())
+        return next((run for run in earlier if run._stops_key or not run._has_result()), None)
+
     def _is_queued(self) -> bool:
+        if self.status == "running" and self._ahead():
+            return True
         key, limit = self._key
         if key is None:
             return False
@@ -734,6 +785,8 @@ class Run(Generic[Out]):
         state["max_attempts"] = self._max_attempts
         if self._kafka_record and self._link == 1:
             state["record"] = self._kafka_record
+        if self._entity is not None:
+            state["entity"] = self._entity
         history: Object = json.loads(dumps(identity | state | {"input": self._input, "journal": self._journal}))
         return history | self._news()
 
@@ -758,6 +811,8 @@ class Run(Generic[Out]):
                 call._settled = self._runner._now_ms, next(self._runner._sequence)
 
     async def _execute(self) -> None:
+        if self._entity_key and self._entity is None:
+            self._entity = self._runner._entities.get(self._entity_key, {})
         context, runner = self.history(), self._runner
         messages: asyncio.Queue[tuple[str, Object]] = asyncio.Queue()
         run = _Execution(context, functools.partial(_worker.run_task, self._task))
@@ -891,6 +946,7 @@ class Runner:
         self._events: list[tuple[int, Object]] = []  # when each expires, and the signal that it becomes
         self._sequence = itertools.count()
         self._unknown: dict[str, bool] = {}
+        self._entities: dict[tuple[str, str], Object] = {}
 
     @property
     def now(self) -> datetime:
@@ -926,12 +982,18 @@ class Runner:
         record: KafkaRecord | None = None,
     ) -> Run[Any]:
         """Execute a task until it ends or waits. `record` becomes ctx.record, as if a source had started it."""
-        run = self._create(
-            task if isinstance(task, str) else task.name, input, task_id or f"task-{len(self._runs) + 1}", max_attempts
-        )
-        run._kafka_record = to_json(record) if record else None
+        name = task if isinstance(task, str) else task.name
+        run = self._create(name, input, task_id or f"task-{len(self._runs) + 1}", max_attempts, record)
         self._settle()
         return run
+
+    def entity_state(self, entity: Task[Any, Out], key: str | int) -> Out:
+        """Return the state of a key, or the initial state if it has none."""
+        return cast(Out, _entity.read(entity, self._entities.get((entity.name, _entity.key_text(key)), {})))
+
+    def set_entity_state(self, entity: Task[Any, Out], key: str | int, state: Out) -> None:
+        """Set the state that the key's next event receives."""
+        self._entities[entity.name, _entity.key_text(key)] = {"state": _entity.encode(entity, state)}
 
     def advance(self, duration: Duration) -> None:
         """Let time pass."""
@@ -964,13 +1026,19 @@ class Runner:
         """Lose the response of the next call with this name, or with `executed=False` its request."""
         self._unknown[operation_name("a call name", name)] = executed
 
-    def _create(self, name: str, input: object, task_id: str, max_attempts: int | None) -> Run[Any]:
+    def _create(
+        self, name: str, input: object, task_id: str, max_attempts: int | None, record: KafkaRecord | None = None
+    ) -> Run[Any]:
         if name not in self._app.tasks:
             raise LookupError(f'the app has no task "{name}"')
         task = self._app.tasks[name]
         _testing_options.check("task", name, task.options, self._ignored)
-        self._runs.append(Run(self, task, input, task_id, max_attempts or task.options.get("max_attempts", 3)))
-        return self._runs[-1]
+        run = Run(self, task, input, task_id, max_attempts or task.options.get("max_attempts", 3))
+        run._kafka_record = to_json(record) if record else None
+        if task.is_entity:
+            run._join_key()
+        self._runs.append(run)
+        return run
 
     def _options(self, call: Call) -> Object:
         return self._tools[call.tool].options if call.tool in self._tools else {}
