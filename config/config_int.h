@@ -89,7 +89,7 @@ const struct setting *config_setting(const struct config *cfg, const char *secti
 bool config_set_value(const struct option *o, void *base, const char *value, struct arena *arena,
                       const char **ret_reason);
 /* lists.c. `o` may be NULL. Normalizing edits `value` in place, if the option is a list. */
-bool config_is_list(const struct option *o);
+bool config_lists_phrases(const struct option *o); /* whether a space never separates its items */
 void config_normalize_list(const struct option *o, char *value);
 /* The value as it would be written in a file. */
 void config_value_text(const struct option *o, const void *base, struct text *t);

@@ -175,7 +175,10 @@ static void continue_setting(struct reader *r, const char *line)
              "separate setting");
         r->warned = true;
     }
-    text_add_char(&r->value, config_is_list(config_find_option(r->section, r->name)) ? '\n' : ' ');
+    if (config_lists_phrases(config_find_option(r->section, r->name)) && r->value.n > 0 &&
+        r->value.p[r->value.n - 1] != ',' && line[0] != ',')
+        warn(r, here(r), "this line continues the previous item; add a comma to start a new item");
+    text_add_char(&r->value, ' ');
     text_add_str(&r->value, line);
     r->unquoted = NULL;
 }

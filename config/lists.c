@@ -1,5 +1,6 @@
 /* The syntax of list options. Commas and line breaks separate items, and so does a space that
- * cannot be part of one. A list with commas is not rewritten, because pods compare its text. */
+ * cannot be part of one. A list with commas is not rewritten, because pods compare its text.
+ * A continued line of a file arrives here as a space. */
 #include <string.h>
 
 #include "config/config_int.h"
@@ -49,9 +50,10 @@ static const struct list *find(const struct option *o)
     return NULL;
 }
 
-bool config_is_list(const struct option *o)
+bool config_lists_phrases(const struct option *o)
 {
-    return find(o) != NULL;
+    const struct list *list = find(o);
+    return list != NULL && list->items == PHRASES;
 }
 
 /* Whether the `n` bytes of white space at `gap`, which follow other text, stand for a comma. */

@@ -32,9 +32,16 @@ def config(build, tmp_path):
     ],
 )
 def test_every_separator_gives_the_same_items(config, section, option, items):
-    for separator in [",", " , ", "\n  ", ",\r\n\t"] + [" "] * (option != "filter_values"):
+    for separator in [",", " , ", ",\r\n\t"] + [" ", "\n  "] * (option != "filter_values"):
         printed = config("print", f"{section}{option} = {separator.join(items)},\n").stdout
         assert re.search(rf"\b{option} *= {items[0]} *, *{items[1]}", printed), separator
+
+
+@pytest.mark.parametrize(("section", "option"), [("[privacy]\n", "mask"), (SOURCE, "filter_values")])
+def test_a_wrapped_item_stays_one_item(config, section, option):
+    text = f"{section}{option} =\n  /card\n  number,\n  /pin\n"
+    assert "/card number, /pin" in config("print", text).stdout
+    assert config("check", text).stderr.count("add a comma") == (option == "filter_values")
 
 
 @pytest.mark.parametrize(
