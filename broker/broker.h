@@ -285,6 +285,8 @@ MUST_CHECK enum broker_result broker_txn_abort(struct broker_txn *txn, int timeo
  * which? It refuses whole batches: any message of that batch may be named; sent alone it is plain.
  * After a refusal the next commit may answer RETRY once more (the client mends its sequence). */
 bool broker_txn_refused(const struct broker_txn *txn, uint64_t *ret_tag);
+/* Whether that message was too large to share a batch, so that it caused the refusal itself. */
+bool broker_txn_refused_alone(const struct broker_txn *txn);
 
 /* Kafka (4.4 in KRaft mode) ends a transaction without its markers in partitions that have no
  * leader at that instant, as all have when their only broker stops; it answers that it is committed

@@ -27,10 +27,12 @@ struct broker_txn {
     struct broker_client client;
     rd_kafka_t *rk;
     int transaction_timeout_ms;
+    size_t batch_bytes; /* before compression; a larger message is sent in a batch of its own */
     /* Of the transaction under way, from the delivery reports. */
     size_t undelivered;
     bool refused;
     uint64_t refused_tag;
+    bool refused_alone;
     rd_kafka_resp_err_t failure;
     struct begin *begins;
     size_t begins_n, begins_room;
@@ -82,6 +84,7 @@ static void on_delivered(rd_kafka_t *rk, const rd_kafka_message_t *message, void
         t->failure = err;
     if (result == BROKER_REFUSED && !t->refused) {
         t->refused = true;
+        t->refused_alone = message->key_len + message->len > t->batch_bytes;
         t->refused_tag = (uint64_t)(uintptr_t)message->_private;
         t->failure = message->err;
     }
@@ -162,6 +165,7 @@ enum broker_result broker_txn_open(struct broker *broker, const char *transactio
         {NULL, NULL},
     };
     struct broker_txn *t = memory_new(1, sizeof *t);
+    t->batch_bytes = strtoul(batch_text, NULL, 10);
     enum broker_result result = broker_client_new(broker, RD_KAFKA_PRODUCER, fixed, set_delivery,
                                                   &t->client, &t->rk, ret_error);
 
@@ -338,6 +342,11 @@ bool broker_txn_refused(const struct broker_txn *txn, uint64_t *ret_tag)
     if (txn->refused)
         *ret_tag = txn->refused_tag;
     return txn->refused;
+}
+
+bool broker_txn_refused_alone(const struct broker_txn *txn)
+{
+    return txn->refused && txn->refused_alone;
 }
 
 /* ---- What Kafka has forgotten to end ---- */

@@ -49,6 +49,7 @@ static enum turn aborted(struct relay_lane *lane, struct shard *s, size_t n, con
 {
     uint64_t seq = 0; // 0: the identity's, or what the client itself would not take
     bool refused = broker_txn_refused(s->txn, &seq) || result == BROKER_REFUSED;
+    bool identified = broker_txn_refused_alone(s->txn) && seq > 0 && !shard_omits(s, (int64_t)seq);
     if (error->for_a_person) {
         shard_barred(lane, s, error);
         return TURN_RESTART;
@@ -60,7 +61,7 @@ static enum turn aborted(struct relay_lane *lane, struct shard *s, size_t n, con
         shard_failed(lane, s);
         ask_for_fewer(s);
         shard_later(s, LATER_MS);
-    } else if (n > 1) {
+    } else if (n > 1 && !identified) {
         s->limit = (int32_t)(n / 2);
     } else if (seq > 0 && !shard_omits(s, (int64_t)seq)) {
         shard_omit(s, (int64_t)seq);

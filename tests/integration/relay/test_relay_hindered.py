@@ -1,6 +1,7 @@
 """Something is in the relay's way: a right, the network, a lock, an event too large. What it is not about goes on."""
 import json
 import os
+import random
 import subprocess
 
 import pytest
@@ -153,4 +154,18 @@ def test_the_size_limit_of_the_topic_aborts_no_transaction(house):
     drained(house)
     assert sum(b"x" * 2000 in record.value() for record in published(house, expected)) == 9
     assert not [line for line in pod.events("relay.batch_aborted") if line["refused"]]
+    pod.stop()
+
+
+def test_a_compressed_event_over_the_limit_aborts_one_transaction(house):
+    house.set_topic("results", "max.message.bytes", "5000")
+    noise, fits = random.Random(1).randbytes(10000).hex(), "x" * 20000
+    events = [("step.sized", {"text": text}) for text in ("small", fits, "small", noise) * 3]
+    house.db.commit(item(house.run_of("big"), "test/1", events=events))
+    expected = outbox(house)
+    pod = house.pod(ONLY_RELAY, QUICK, "[kafka]\ncompression.type = gzip")
+    drained(house)
+    values = b"".join(record.value() for record in published(house, expected))
+    assert [values.count(text.encode()) for text in ("small", fits, noise)] == [6, 3, 0]
+    assert sum(line["refused"] for line in pod.events("relay.batch_aborted")) <= 3
     pod.stop()
