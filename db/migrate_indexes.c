@@ -98,9 +98,36 @@ enum outcome migrate_indexes_before(struct migration *m, const bool *done)
     return apply_statements(m, true, true);
 }
 
+// Moves the runs that began to wait before V0072 to their part of agent_runs_parked_idx, in short
+// transactions. A locked run is about to wake, so it is skipped.
+static enum outcome mark_waiting_runs(struct migration *m)
+{
+    static const char script[] =
+        "DO $$ DECLARE v_runs uuid[]; BEGIN\n"
+        "FOR v_runs IN SELECT array_agg(run_id) FROM (\n"
+        "    SELECT run_id, row_number() OVER () / 200 AS batch FROM @schema@.agent_runs\n"
+        "    WHERE num_nulls(wait_mode) = 0 AND NOT has_waited AND status = 'running'\n"
+        "    ) r GROUP BY batch\n"
+        "LOOP\n"
+        "    SET LOCAL enable_seqscan = off;\n"
+        "    UPDATE @schema@.agent_runs SET has_waited = true WHERE run_id = ANY (ARRAY(\n"
+        "        SELECT run_id FROM @schema@.agent_runs WHERE run_id = ANY (v_runs)\n"
+        "        FOR NO KEY UPDATE SKIP LOCKED));\n"
+        "    COMMIT;\n"
+        "END LOOP; END $$";
+    struct text sql CLEANUP(text_free) = TEXT_EMPTY;
+    migrate_expand(&sql, span_of(script), m->options);
+    enum outcome o = run_concurrently(m, sql.p);
+    if (o != OUTCOME_OK)
+        migrate_report_error(m, "indexing the waiting runs");
+    return o;
+}
+
 enum outcome migrate_indexes_after(struct migration *m)
 {
     enum outcome o = apply_statements(m, true, false);
+    if (o == OUTCOME_OK && m->has_tables)
+        o = mark_waiting_runs(m);
     return o == OUTCOME_OK ? apply_statements(m, false, false) : o;
 }
 

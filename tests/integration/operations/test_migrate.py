@@ -77,6 +77,8 @@ def test_an_upgrade_reads_no_large_table_while_it_holds_locks(
     assert "applied" in migrate(build, db.dsn)
     reads = db.sql("SELECT name, max(count) - min(count) AS count FROM public.reads GROUP BY transaction, name")
     assert reads and not [read for read in reads if read.count >= RUNS]
+    batches = db.sql("SELECT count(*) AS runs FROM @schema@.agent_runs WHERE has_waited GROUP BY xmin::text")
+    assert sum(batch.runs for batch in batches) == RUNS + 1 and len(batches) > 1
     with contextlib.closing(Database(postgres.create_database(f"m{uuid.uuid4().hex}"))) as fresh:
         migrate(build, fresh.dsn)
         assert db.one(INDEXES) == fresh.one(INDEXES)
