@@ -109,7 +109,7 @@ MUST_CHECK bool admin_failover_differences(struct admin *a, int64_t since_ms, in
 // Items: progress per kind of value. `plain` also encrypts plain values; `count` changes nothing.
 struct admin_reply admin_rekey(struct admin *a, bool plain, bool count);
 // Items: each check as it finishes. The reply lists them all.
-struct admin_reply admin_doctor(struct admin *a);
+struct admin_reply admin_doctor(struct admin *a, bool fail_on_outage);
 MUST_CHECK struct server_row *admin_server_facts(struct admin *a);
 
 // Failover mode and other choices as the words of the configuration.

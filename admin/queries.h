@@ -22,7 +22,8 @@ struct admin_reply admin_failure_groups(struct admin *a, const struct json_value
 MUST_CHECK bool admin_resolve_times(struct admin *a, const struct json_value **filter);
 
 // The lag is null if Kafka is not configured or does not answer, and is cached for five seconds.
-struct admin_reply admin_status(struct admin *a);
+// With `quick`, large counts of runs may be a minute old, and large counts by build are null.
+struct admin_reply admin_status(struct admin *a, bool quick);
 struct admin_reply admin_outages(struct admin *a, const struct json_value *query);
 struct admin_reply admin_activity(struct admin *a, const struct json_value *query);
 

@@ -133,7 +133,11 @@ const struct command command_table[] = {
      OPTIONS(OPTION_TENANT, OPTION_TIMEOUT),
      EXAMPLES_AND_JSON({"holdfast wait invoice-2041 --timeout 60 | jq .total", "use the output"})},
     {"status", "", 0, 0, command_status, "show pods, backlog, lag, unknown operations and the gate",
-     NULL, NULL, EXAMPLES_AND_JSON({"holdfast status", "see what needs attention"})},
+     "With more than 1,000 open runs, a quick status does not count them by build, and its number\n"
+     "of waiting runs may be a minute old.",
+     OPTIONS({"quick", 0, NULL, "avoid reading every open run (default without --json)"},
+             {"exact", 0, NULL, "count every open run now (default with --json)"}),
+     EXAMPLES_AND_JSON({"holdfast status", "see what needs attention"})},
     {"list", "", 0, 0, command_list, "list runs, newest first",
      "With --status failed or cancelled, the most recently ended come first. --json prints a run "
      "per line.",
@@ -594,7 +598,8 @@ const struct command command_table[] = {
      OPTIONS({"shards", 0, "N", "number of relay shards (default: read from PostgreSQL)"}),
      EXAMPLES_AND_JSON({"holdfast topics check --json", "for a deployment script"})},
     {"doctor", "", 0, 0, command_doctor, "check connections, roles, topics, durability and clocks",
-     "Suggests a fix for each problem. Exits with 1 if something must be fixed.", NULL,
+     "Suggests a fix for each problem. Exits with 1 if something must be fixed.",
+     OPTIONS({"fail-on-outage", 0, NULL, "fail instead of warning if an outage stops work"}),
      EXAMPLES_AND_JSON({"holdfast doctor -c holdfast.conf", "before the first pod"},
                        {"holdfast doctor --json | jq '.checks[] | select(.result != \"ok\")'",
                         "for monitoring"})},

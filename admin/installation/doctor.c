@@ -43,6 +43,7 @@ struct doctor {
     int32_t shards;          // 0: the database did not say
     int64_t request_keep_ms;
     bool undeclared_pooler;
+    enum verdict outage; // a warning by default: a failure could block the deploy that ends it
 };
 
 // `fix` NULL: nothing to do.
@@ -292,7 +293,7 @@ static void check_health(struct doctor *d)
          "end that transaction or the standby's query, or drop the slot if it is unused");
     for (struct json_iter it = json_iter(json_get(health.value, "outages")); json_next(&it);) {
         struct span name = value_text(it.value, "dependency");
-        found(d, span_eq_text(name, "Redis") ? VERDICT_WARN : VERDICT_FAIL,
+        found(d, span_eq_text(name, "Redis") ? VERDICT_WARN : d->outage,
               arena_printf(d->arena, "outage %s", name.p),
               "see Failing dependencies in docs/operations/monitoring.md", "%s Last error: %s",
               value_text(it.value, "message").p, value_text(it.value, "detail").p);
@@ -633,13 +634,13 @@ static void check_writable(struct doctor *d, struct broker *broker,
                            const struct broker_topic *topic, const struct broker_topic_state *s)
 {
     if (s->in_sync < s->replication)
-        found(d, s->in_sync < s->min_insync ? VERDICT_FAIL : VERDICT_WARN,
+        found(d, s->in_sync < s->min_insync ? d->outage : VERDICT_WARN,
               arena_printf(d->arena, "replicas %s", topic->name), "restore the missing brokers",
               "a partition has %d of %d replicas in sync, and writes need %d", (int)s->in_sync,
               (int)s->replication, (int)s->min_insync);
     else if (s->exists && broker_pods_write(d->cfg, topic) &&
              broker_write_is_denied(broker, topic->name, KAFKA_MS))
-        found(d, VERDICT_FAIL, arena_printf(d->arena, "topic access %s", topic->name),
+        found(d, d->outage, arena_printf(d->arena, "topic access %s", topic->name),
               "allow the login of the pods to WRITE the topic",
               "Kafka denies this login WRITE, so calls, results or dead letters wait");
 }
@@ -739,10 +740,11 @@ static void check_kafka(struct doctor *d)
     check_topics(d, broker);
 }
 
-struct admin_reply admin_doctor(struct admin *a)
+struct admin_reply admin_doctor(struct admin *a, bool fail_on_outage)
 {
     struct doctor d = {
         .cfg = a->cfg, .admin = a, .arena = a->arena, .b = json_builder_new(a->arena)};
+    d.outage = fail_on_outage ? VERDICT_FAIL : VERDICT_WARN;
     d.checks = json_new_array(d.b);
     check_postgres(&d);
     check_programs(&d);

@@ -53,7 +53,7 @@ static struct admin_reply get_session(struct api_call *c)
 
 static struct admin_reply get_status(struct api_call *c)
 {
-    return admin_status(c->admin);
+    return admin_status(c->admin, json_bool(json_get(c->params, "quick")));
 }
 
 static struct admin_reply get_run(struct api_call *c)

@@ -57,7 +57,7 @@ async function load() {
   const page = id ? section?.item : section?.index;
   if (!page) throw new Problem(404, "There is no page at this address.");
   /** @type {Promise<Status>} */
-  const status = session?.tenants ? Promise.reject(new Problem(403, "The status covers all tenants.")) : get("/status");
+  const status = session?.tenants ? Promise.reject(new Problem(403, "The status covers all tenants.")) : get("/status", { quick: "true" });
   // Most pages need the status only for the sidebar, and work without it.
   return Promise.all([status.catch(() => undefined), page({ path, id: decodeURIComponent(id), query, status })]);
 }

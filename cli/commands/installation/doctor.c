@@ -23,7 +23,7 @@ int command_doctor(struct invocation *inv)
     if (!session_begin(inv, 0, &a))
         return EXIT_CANNOT_RUN;
     a.on_item = invocation_flag(inv, "json") ? NULL : print_check;
-    struct admin_reply reply = admin_doctor(&a);
+    struct admin_reply reply = admin_doctor(&a, invocation_flag(inv, "fail-on-outage"));
     if (!span_is_null(reply.note))
         say_error("correct the kafka.* options", "%.*s", SPAN_ARG(reply.note));
     return session_finish(inv, reply, print_totals);

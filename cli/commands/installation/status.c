@@ -64,7 +64,7 @@ static void print_tools(const struct json_value *tools)
 static void print_builds(const struct json_value *status)
 {
     struct arena *arena CLEANUP(arena_drop) = arena_new();
-    bool uncertain = false;
+    bool uncertain = false, uncounted = false;
     for (struct json_iter b = json_iter(json_get(status, "builds")); json_next(&b);) {
         if (b.index == 0)
             printf("\n%-24s %9s %8s  PODS\n", "BUILD", "NEEDED BY", "LAST RAN");
@@ -72,17 +72,21 @@ static void print_builds(const struct json_value *status)
         long long least = field_integer(b.value, "needed_by"),
                   most = field_integer(b.value, "needed_by_at_most");
         uncertain |= most > least;
-        if (json_is(json_get(b.value, "needed_by"), JSON_NUMBER))
+        bool counted = json_is(json_get(b.value, "needed_by"), JSON_NUMBER);
+        uncounted = !counted && json_count(json_get(status, "builds")) > 1;
+        if (counted)
             printf("%9s %8lld ",
                    most > least ? arena_printf(arena, "%lld to %lld", least, most)
                                 : arena_printf(arena, "%lld", least),
                    field_integer(b.value, "last_ran"));
         else
-            printf("%9s %8s ", "all", "-");
+            printf("%9s %8s ", uncounted ? "?" : "all", "-");
         for (struct json_iter pod = json_iter(json_get(b.value, "pods")); json_next(&pod);)
             printf(" %.*s", SPAN_ARG(json_text(pod.value)));
         putchar('\n');
     }
+    if (uncounted)
+        puts("More than 1,000 runs are open. Count them by build with holdfast status --exact.");
     if (uncertain)
         puts("A range includes runs that no other build has replayed. Before you stop a build, "
              "check\n"
@@ -147,5 +151,7 @@ int command_status(struct invocation *inv)
     struct admin a CLEANUP(admin_close) = {0};
     if (!session_begin(inv, CONFIG_NEEDS_POSTGRES, &a))
         return EXIT_CANNOT_RUN;
-    return session_finish(inv, admin_status(&a), print_status);
+    // Scripts decide from the JSON whether a build can stop, so it is exact by default.
+    bool quick = !invocation_flag(inv, "exact") && (invocation_flag(inv, "quick") || !invocation_flag(inv, "json"));
+    return session_finish(inv, admin_status(&a, quick), print_status);
 }

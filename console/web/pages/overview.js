@@ -111,11 +111,12 @@ function pausedTenants({ paused_tenants }) {
 
 /** @param {Status} status */
 function buildsCard({ builds, diverged_runs }) {
+  const uncounted = builds.length > 1 ? "see holdfast status --exact" : "all runs";
   const rows = table(builds, {
     Build: ({ build }) => code(build),
     Pods: ({ pods }) => pods.join(", "),
     "Needed by": ({ needed_by: least, needed_by_at_most: most }) =>
-      least === null ? "all runs" : most && most > least ? `${count(least)} to ${plural(most, "run")}` : plural(least, "run"),
+      least === null ? uncounted : most && most > least ? `${count(least)} to ${plural(most, "run")}` : plural(least, "run"),
     "Last ran": ({ last_ran }) => (last_ran === null ? "–" : plural(last_ran, "run")),
   });
   const waiting = diverged_runs > 0 && badge(`${plural(diverged_runs, "run")} waiting for a build`, "warn");

@@ -145,7 +145,7 @@ def test_an_idle_pod_reports_too_few_replicas(build, postgres, brokers, tmp_path
         brokers[2].stop(patience=120)
         await_gauge(1)
         wait_until(lambda: "results has 2 in-sync replicas, and needs 3" in pods.cli("status"), 60, "status", every=2)
-        checks = {check["check"]: check["result"] for check in pods.doctor_checks()}
+        checks = {check["check"]: check["result"] for check in pods.doctor_checks("--fail-on-outage")}
         assert [checks[f"replicas {pods.topic(name)}"] for name in ("results", "tasks")] == ["fail", "warn"]
         brokers[2].start()
         await_gauge(0)

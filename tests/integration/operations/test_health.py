@@ -386,6 +386,7 @@ def test_a_denied_write_is_named(site, name):
         findings = doctor(site)
         assert site.topic(name) in findings[f"outage Kafka {access} access"]["says"]
         assert (f"topic access {site.topic(name)}" in findings) == (kind == "topic")
+        assert {check["result"] for name, check in findings.items() if " access" in name} == {"warn"}
     await_metric(site, f"{gauge} 0")
     site.await_run("t", "succeeded")
     site.assert_clean_exit()
@@ -407,7 +408,8 @@ def test_a_full_disk_is_named(site):
     site.submit("t", "plan", steps=[])
     await_metric(site, 'holdfast_outage{dependency="database_disk"} 1')
     wait_until(lambda: "The disk is full" in site.cli("status"), 60, "status names it", every=2)
-    assert doctor(site)["outage Database disk"]["result"] == "fail"
+    assert doctor(site)["outage Database disk"]["result"] == "warn"
+    assert doctor(site, "--fail-on-outage")["outage Database disk"]["result"] == "fail"
 
 
 def test_a_snapshot_that_holds_back_vacuum_is_named(site):

@@ -17,7 +17,7 @@ BOUNDED = {
     "one row per set of tools that release 0.4.0 saw": "tool_sets",
     "one row per run under flow control, purged with it": "flow_runs",
     "one row per handler, key in use, or run that has just ended": "flow_policies flow_keys flow_endings",
-    "one row": "control gauges purge_horizon failover_watch recovery",
+    "one row": "control gauges wait_counts purge_horizon failover_watch recovery",
     "fixed by the release": "schema_version run_transition operation_transition",
     "pending work": "ready timers deadlines followups outbox_events run_notices build_waits pending_approvals",
     "until the handler is resumed": "paused_calls",

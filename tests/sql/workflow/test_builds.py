@@ -90,3 +90,26 @@ def test_runs_are_filtered_by_the_build_that_executed_them_last(db):
     db.submit(task="waiting")
     for build, tasks in (("old", ["old"]), ("new", ["new"]), ("other", [])):
         assert [run["task_id"] for run in call(db, "admin_runs", build=build)["items"]] == tasks
+
+
+def test_a_quick_status_avoids_large_counts(db):
+    def counts(**query):
+        status = call(db, "admin_status", **query)
+        return status["runs"]["waiting"], [build["needed_by"] for build in status["builds"]]
+
+    def delay(count):
+        db.submit(*({"task": uuid.uuid4().hex, "not_before": "2999-01-01Z"} for _ in range(count)))
+
+    pod(db, "old"), pod(db, "new")
+    for total in range(250, 1001, 250):
+        delay(250)
+        assert counts(quick=True) == (total, [0, 0])
+    for _ in range(2):
+        delay(1)
+        assert counts(quick=True) == (1001, [None, None])
+    assert db.one("SELECT ARRAY[parked, timers] FROM @iface@.stats()") == [1001, 1001]
+    assert counts() == (1002, [0, 0])
+    db.sql("UPDATE @schema@.wait_counts SET at = at - interval '1 minute'")
+    with db.connection.transaction():
+        db.sql("SET TRANSACTION READ ONLY")
+        assert counts(quick=True) == (1002, [None, None])

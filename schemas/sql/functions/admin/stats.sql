@@ -12,9 +12,9 @@
 --   shards  [{"shard", "rows", "oldest_seconds"}, …] of every shard
 -- Each call checks the next 250 runs for stranded ones: the count rises at once, and falls after a whole pass.
 -- parked and stranded are costly. All pods together spend at most a twentieth of one core on it: an answer
--- younger than twenty times what it cost to get is given again.
+-- younger than twenty times what it cost to get is given again. Large values of parked and timers may be a minute old.
 -- Errors: 25001.
--- Locks: gauges (SKIP LOCKED). Tables: ready, worker_leases, agent_runs, timers, tool_operations, operation_evidence,
+-- Locks: wait_counts, gauges (SKIP LOCKED). Tables: ready, worker_leases, agent_runs, timers, tool_operations, operation_evidence,
 --         outbox_events, control, gauges; view stranded.
 CREATE OR REPLACE FUNCTION @iface@.stats()
 RETURNS TABLE (ready bigint, held bigint, parked bigint, timers bigint, stranded bigint, prepared bigint,
@@ -31,9 +31,11 @@ DECLARE
     o record;
     e record;
     r record;
+    w record;
 BEGIN
     PERFORM @schema@.read_committed('stats');
-    r := @schema@.stats_of_runs();
+    w := @schema@.count_waits();
+    r := @schema@.stats_of_runs(w.parked);
     SELECT * INTO o FROM @schema@.stats_of_operations(t);
     SELECT sum(g.rows)::bigint AS rows, max(g.oldest) AS oldest,
            jsonb_agg(jsonb_build_object('shard', g.shard, 'rows', g.rows, 'oldest_seconds', g.oldest) ORDER BY g.shard)
@@ -47,7 +49,7 @@ BEGIN
              GROUP BY n.shard) g;
     RETURN QUERY
     SELECT (SELECT count(*) FROM @schema@.ready), (SELECT count(*) FROM @schema@.worker_leases l WHERE l.owner IS NOT NULL),
-           r.parked, (SELECT count(*) FROM @schema@.timers), r.stranded, o.prepared, o.dispatching, o.unsent, o.unknown,
+           r.parked, w.timers, r.stranded, o.prepared, o.dispatching, o.unsent, o.unknown,
            o.oldest, e.rows, e.oldest, o.tools, e.shards;
 END
 $$;
@@ -69,8 +71,27 @@ BEGIN
          WHERE r.wait_mode IS NOT NULL AND r.woke_reason IS NOT NULL);
 END $$;
 
--- stats_of_runs(OUT parked, OUT stranded): counted now, or by whoever counted last.
-CREATE OR REPLACE FUNCTION @schema@.stats_of_runs(OUT parked bigint, OUT stranded bigint)
+-- count_waits(OUT parked, OUT timers): with more than 1,000 parked runs, all callers share one count a minute. A counter that is
+-- always exact would cost a write for each wait. Locks: wait_counts (SKIP LOCKED). Internal.
+CREATE OR REPLACE FUNCTION @schema@.count_waits(OUT parked bigint, OUT timers bigint)
+LANGUAGE plpgsql VOLATILE AS $$
+BEGIN
+    SELECT c.parked, c.timers INTO parked, timers FROM @schema@.wait_counts c
+     WHERE c.the_one AND clock_timestamp() BETWEEN c.at AND c.at + interval '1 minute';
+    IF FOUND THEN
+        RETURN;
+    END IF;
+    parked := @schema@.parked_runs();
+    timers := (SELECT count(*) FROM @schema@.timers);
+    IF parked > 1000 AND current_setting('transaction_read_only') = 'off' THEN
+        UPDATE @schema@.wait_counts c SET at = clock_timestamp(), parked = count_waits.parked, timers = count_waits.timers
+         WHERE c.the_one = (SELECT x.the_one FROM @schema@.wait_counts x WHERE x.the_one FOR NO KEY UPDATE SKIP LOCKED);
+    END IF;
+END $$;
+
+-- stats_of_runs(p_parked, OUT parked, OUT stranded): counted now, or by whoever counted last.
+DROP FUNCTION IF EXISTS @schema@.stats_of_runs();
+CREATE OR REPLACE FUNCTION @schema@.stats_of_runs(p_parked bigint, OUT parked bigint, OUT stranded bigint)
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, @schema@, pg_temp
 SET enable_seqscan = off
@@ -101,7 +122,7 @@ BEGIN
             RETURN;
         END IF;
     END IF;
-    parked := @schema@.parked_runs();
+    parked := p_parked;
     v_from := coalesce(g.checked_up_to, '00000000-0000-0000-0000-000000000000');
     SELECT r.run_id INTO v_to FROM @schema@.agent_runs r WHERE r.run_id > v_from ORDER BY r.run_id OFFSET 249 LIMIT 1;
     SELECT coalesce(g.stranded_so_far, 0) + count(*) INTO v_found FROM @schema@.stranded s

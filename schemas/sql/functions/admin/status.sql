@@ -16,8 +16,9 @@ $$;
 
 -- admin_status(p_query) → document                                      interface; worker, operator, viewer
 --
--- Pods, handlers, tools and the gate. Reads unfinished work only, and every open run only to compare several live builds,
--- which "brief" turns off. Errors: 25001. Locks: none.
+-- Pods, handlers, tools and the gate. Counts the waiting runs, and reads every open run if several builds are live.
+-- With {quick: true}, it uses count_waits(), and compares builds only up to 1,000 open runs. "brief" leaves out both.
+-- Errors: 25001. Locks: with quick, those of count_waits().
 CREATE OR REPLACE FUNCTION @iface@.admin_status(p_query jsonb)
 RETURNS TABLE (document jsonb)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -28,8 +29,19 @@ SET timezone = 'UTC'
 AS $$
 DECLARE
     v_operations record := @schema@.stats_of_operations(clock_timestamp());
+    v_quick      boolean := coalesce(p_query @> '{"quick": true}', false);
+    v_compare    boolean := true;
+    v_waiting    bigint;
 BEGIN
     PERFORM @schema@.read_committed('admin_status');
+    IF v_quick THEN
+        PERFORM set_config('synchronous_commit', 'off', true); -- storing the count must not wait for a standby
+        v_waiting := (@schema@.count_waits()).parked;
+        v_compare := v_waiting + (SELECT count(*) FROM @schema@.ready)
+                     + (SELECT count(*) FROM @schema@.worker_leases l WHERE l.owner IS NOT NULL) <= 1000;
+    ELSIF p_query -> 'brief' IS NULL THEN
+        v_waiting := @schema@.parked_runs();
+    END IF;
     RETURN QUERY
     WITH slots AS MATERIALIZED (SELECT * FROM @schema@.pod_slots()),
     pods AS (
@@ -60,10 +72,10 @@ BEGIN
     SELECT jsonb_build_object(
                'now', clock_timestamp(), 'gate', jsonb_build_object('open', g.reason IS NULL, 'reason', g.reason),
                'runs', (SELECT jsonb_build_object('ready', coalesce(sum(h.ready), 0), 'running', coalesce(sum(h.running), 0),
-                                   'waiting', @schema@.parked_runs()) FROM handlers h),
+                                   'waiting', v_waiting) FROM handlers h),
                'unknown_operations', v_operations.unknown, 'unpublished_events', (SELECT count(*) FROM @schema@.outbox_events),
                'pending_approvals', (SELECT count(*) FROM @schema@.pending_approvals p WHERE NOT p.quiet),
-               'builds', CASE WHEN NOT p_query ? 'brief' THEN @schema@.build_status() END,
+               'builds', CASE WHEN p_query -> 'brief' IS NULL THEN @schema@.build_status(v_compare) END,
                'workers_down', @schema@.workers_down(),
                'diverged_runs', (SELECT count(DISTINCT w.run_id) FROM @schema@.build_waits w),
                'pods', ARRAY(SELECT to_jsonb(x) FROM pods x ORDER BY x.name),

@@ -1,8 +1,9 @@
 -- build_status: the live builds, for admin_status. needed_by counts the open runs that no other live build serves or that
 -- all others gave back, and likewise the runs of open calls. last_ran counts the open runs that it executed last.
 -- needed_by_at_most adds those to needed_by, because no other build has replayed them yet.
--- With a single live build, nothing can replace it, and all are NULL. Internal.
-CREATE OR REPLACE FUNCTION @schema@.build_status() RETURNS jsonb
+-- With a single live build, nothing can replace it, and all are NULL. So they are without p_compare. Internal.
+DROP FUNCTION IF EXISTS @schema@.build_status();
+CREATE OR REPLACE FUNCTION @schema@.build_status(p_compare boolean) RETURNS jsonb
 LANGUAGE sql STABLE AS $$
     WITH live AS MATERIALIZED (SELECT 'handler' AS kind, * FROM @schema@.live_builds('handler')
                                UNION ALL SELECT 'tool', * FROM @schema@.live_builds('tool')),
@@ -24,7 +25,7 @@ LANGUAGE sql STABLE AS $$
                 SELECT 'tool', o.tool_name, o.run_id, o.refused_by FROM @schema@.tool_operations o
                  WHERE o.status = 'prepared' OR o.status = 'dispatching' OR o.status = 'unknown') x
           JOIN served s USING (kind, name)
-         WHERE (SELECT count(*) FROM builds) > 1)
+         WHERE p_compare AND (SELECT count(*) FROM builds) > 1)
     SELECT coalesce(jsonb_agg(jsonb_build_object('build', b.build, 'pods', b.pods, 'needed_by', n.needed_by, 'last_ran', n.last_ran,
                                                  'needed_by_at_most', n.at_most)
                               ORDER BY b.build), '[]')
@@ -32,7 +33,7 @@ LANGUAGE sql STABLE AS $$
                SELECT count(DISTINCT w.run_id) FILTER (WHERE w.takers = ARRAY[b.build]) AS needed_by,
                       count(DISTINCT w.run_id) FILTER (WHERE w.takers = ARRAY[b.build] OR w.last = b.build) AS at_most,
                       count(*) FILTER (WHERE w.last = b.build) AS last_ran
-                 FROM work w HAVING (SELECT count(*) FROM builds) > 1) n ON true
+                 FROM work w HAVING p_compare AND (SELECT count(*) FROM builds) > 1) n ON true
 $$;
 
 -- explain_build: why a run or one of its calls waits for a build; NULL if it does not. Internal.

@@ -74,7 +74,7 @@ BEGIN
         VALUES (v_run, r.tenant_id, r.handler, r.priority, t) ON CONFLICT (run_id) DO NOTHING;
     ELSIF v_outcome = 'waiting' THEN
         UPDATE @schema@.agent_runs x
-           SET wait_mode = 'none', wait_operations = NULL, wait_signal = NULL, wait_until = NULL, woke_reason = NULL,
+           SET wait_mode = 'none', has_waited = true, wait_operations = NULL, wait_signal = NULL, wait_until = NULL, woke_reason = NULL,
                awaited_signal = coalesce(x.wait_signal, x.awaited_signal)
          WHERE x.run_id = v_run;
         INSERT INTO @schema@.timers (run_id, at) SELECT v_run, r.deadline WHERE r.deadline IS NOT NULL
