@@ -12,6 +12,7 @@ import pytest
 
 import holdfast
 from holdfast.testing import Blocked, Diverged, NotModelled, Runner, each_crash, replay
+from tests.sdk.cluster import node_tests
 
 app = holdfast.App()
 outage = set()
@@ -183,3 +184,7 @@ def test_a_client_does_not_take_a_withheld_state_for_the_initial_one(monkeypatch
     assert [asyncio.run(read("account", key)) for key in (1, True)] == [None, {"entries": [1]}]
     with pytest.raises(holdfast.ResultGone):
         asyncio.run(read(account, enum.Enum("Key", {"X": "x"}, type=str).X))
+
+
+def test_typescript(node_project):
+    node_tests(node_project, "runner:", file="entity.test.mjs")

@@ -4,6 +4,7 @@ import type { Context } from "./context.js";
 import type { Pool } from "./database/connection.js";
 import type { AnyDatabase, TransactionOf } from "./database/libraries.js";
 import { declare, type TransactionalToolOptions } from "./database/tool.js";
+import { encodeState, type EntityFunction, type EntityOptions, withState } from "./entity.js";
 import type { Middleware } from "./hooks.js";
 import type { Known, Receiving } from "./json.js";
 import { connect, type ConnectOptions, serve, type Worker } from "./serving.js";
@@ -54,6 +55,8 @@ export interface TaskOptions<In> {
   /** Selects the key for `ordered`, `keyRateLimit`, `debounceMs` and batches, such as "/customerId". */
   keyBy?: string;
   ordered?: boolean;
+  /** Like `ordered`, but a run that fails for good stops its key until it is retried or skipped. */
+  stopOnFailure?: boolean;
   keyRateLimit?: number;
   keyRatePeriodMs?: number;
   keyRateBurst?: number;
@@ -138,6 +141,8 @@ export interface Task<In = never, Out = unknown, Preserve extends boolean = bool
   readonly options: Record<string, unknown>;
   readonly input?: Schema<unknown>;
   readonly middleware?: readonly Middleware[];
+  /** Of an entity: the JSON of its initial state, and the option `state`. */
+  readonly entity?: { initial?: unknown; schema?: Schema<unknown> };
   readonly run: (ctx: Context, input: In) => Out | PromiseLike<Out>;
 }
 
@@ -215,6 +220,7 @@ export class App<Preserve extends boolean = boolean> {
     if (typeof options.onFailure === "object") options.onFailure = options.onFailure.name;
     const declared = snakeCase({ timeoutMs: optionalMs(timeout), ...options });
     if (declared.batch_size) throw new TypeError(`task ${name} has a batchSize; register it with app.batch()`);
+    if (declared.entity) throw new TypeError(`task ${name} has the option entity; register it with app.entity()`);
     const { preserveTypes } = this;
     if (preserveTypes) preserving.tasks = true;
     const task = { name, run, input, preserveTypes, middleware: this.wrappers, options: declared };
@@ -259,6 +265,26 @@ export class App<Preserve extends boolean = boolean> {
     const task = this.task<unknown, unknown>(name, others, execute) as Task<unknown, unknown, Preserve>;
     task.options.batch_size = batchSize;
     return task as Task<In, Exclude<Out, Error>, Preserve>;
+  }
+
+  /**
+   * Registers a function from the state of a key and one event to the next state. Submit each event like a task's input.
+   * A key handles its events in order. A failure keeps the state and stops the key, unless its reason is "invalid_input".
+   * The event and the state arrive as JSON, unless the options `input` and `state` convert them.
+   */
+  entity<Event, State>(
+    name: string & Known<State>,
+    options: EntityOptions<Event, State> & { state?: undefined },
+    run: EntityFunction<Event, State, Preserve>,
+  ): Receiving<State, Task<Event, State, Preserve>, Preserve>;
+  entity<Event, State>(name: string, options: EntityOptions<Event, State>, run: EntityFunction<Event, State, Preserve>): Task<Event, State, Preserve>;
+  entity(name: string, options: EntityOptions<unknown, unknown>, run: EntityFunction<unknown, unknown, Preserve>): unknown {
+    const { initial, state: schema, ...others } = options;
+    if (!options.keyBy || initial == null) throw new TypeError(`entity ${name} needs keyBy, and an initial state other than null`);
+    const encoded = encodeState({ name, preserveTypes: this.preserveTypes, entity: { schema } }, initial);
+    const task = this.task<unknown, unknown>(name, others, withState(run)) as Task<unknown, unknown, Preserve>;
+    task.options.entity = true;
+    return Object.assign(task, { entity: { initial: encoded, schema } });
   }
 
   /** Registers a side effect. Its request arrives as JSON, unless the option `input` converts it. */

@@ -15,6 +15,7 @@ import {
   TaskNotFound,
 } from "./api.js";
 import type { Task } from "./app.js";
+import { type EntityKey, keyText, readState } from "./entity.js";
 import { HoldfastError, TaskFailed } from "./errors.js";
 import { parseEvent, type ResultEvent } from "./events.js";
 import { type Json, type Known, parse } from "./json.js";
@@ -30,6 +31,7 @@ import { type Duration, encode, identifier, optionalMs, plainInput, plainPayload
 import { type SentRequest, Wait } from "./wait.js";
 
 const MAX_RECORD_BYTES = 900_000;
+const ORDERING_OPTIONS = ["ordered", "debounce_ms", "stop_on_failure", "entity"];
 const STATUS_GRACE_MS = 2000;
 const STACK_FILE = ".holdfast/stack.json";
 const REASON = "SDK client"; // for the audit log
@@ -164,7 +166,7 @@ export class Client {
       input: plainInput(task, input, this.preserveTypes),
       dedup: options.onActive ? "none" : "task_id",
       ...snakeCase(fields),
-      ordered: options.ordered ?? (typeof task !== "string" && Boolean(task.options?.ordered || task.options?.debounce_ms)),
+      ordered: options.ordered ?? (typeof task !== "string" && ORDERING_OPTIONS.some((option) => task.options?.[option])),
     });
   }
 
@@ -246,6 +248,26 @@ export class Client {
       signal_id: options.signalId ?? randomUUID(),
     };
     return revive(await sendRequest(this.needApi(), checkTaskId(taskId), signal, optionalMs(options.timeout))) as Reply;
+  }
+
+  /**
+   * Returns the committed state of a key, with the API's masks. Events that are still queued are not in it. A key without
+   * one has the initial state, or null if `entity` is a name. Throws ApiError, ResultGone if the API withholds the state,
+   * or TypeError if it does not match its schema.
+   */
+  entityState<State>(entity: Task<never, State>, key: EntityKey): Promise<State>;
+  entityState<State = unknown>(entity: string, key: EntityKey): Promise<State | null>;
+  async entityState(entity: Task | string, key: EntityKey): Promise<unknown> {
+    const name = nameOf(entity);
+    const stored = await this.needApi().request(["entities", name], { query: { key: keyText(key) } });
+    if (stored.run_id && stored.state == null)
+      throw new ResultGone(`the API withholds the state of ${name}; check the token's role and the encryption keys`);
+    return readState(typeof entity === "string" ? { name } : entity, stored.state);
+  }
+
+  /** Deletes the state of a key, if it has one. Throws ApiError, with status 409 while a run holds or stops the key. */
+  async deleteEntity(entity: Task | string, key: EntityKey): Promise<void> {
+    await this.needApi().request(["entities", nameOf(entity), "delete"], { body: { key: keyText(key), reason: REASON } });
   }
 
   /** Returns the last committed state of the task's latest run, or null. Throws TaskNotFound or ApiError. */

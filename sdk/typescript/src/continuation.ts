@@ -15,6 +15,7 @@ export class ContinueAsNew extends Error {
 
 function note(run: Run, thrown: unknown): undefined {
   if (!(thrown instanceof ContinueAsNew)) throw thrown;
+  if (run.task?.entity) throw new Fail("an entity cannot continue as new; return the next state", { reason: "invalid_use" });
   try {
     run.nextInput = plainInput(run.task ?? run.context.handler, thrown.input);
   } catch (error) {

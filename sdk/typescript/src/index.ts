@@ -11,6 +11,7 @@ export type { Queryable } from "./database/connection.js";
 export { enqueue } from "./database/enqueue.js";
 export type { Enqueued, EnqueueOptions } from "./database/enqueue.js";
 export type { TransactionalToolOptions } from "./database/tool.js";
+export type { EntityFunction, EntityKey, EntityOptions } from "./entity.js";
 export {
   ActionFailed,
   CallFailed,

@@ -105,6 +105,7 @@ export interface StepContext {
   earlier?: { operations?: LedgerRow[] }[];
   input: unknown;
   record?: WireRecord;
+  entity?: { state?: unknown };
   journal?: JournalRow[];
   operations: LedgerRow[];
   signals: Signal[];

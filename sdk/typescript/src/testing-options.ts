@@ -16,6 +16,7 @@ const ACCEPTED = {
     absent_is_final_after_ms remote_cancel_tool remote_cancel_request query_url query_found query_absent
     allow_private state state_succeeded state_failed tag owner owner_is spec spec_is`.split(/\s+/),
 };
+const OF_ENTITIES = ["entity", "key_by", "ordered", "stop_on_failure"];
 const DEFAULT_COMPENSATION = Object.fromEntries(
   ["operation_id", "key", "remote_id", "result"].map((field) => [field, { $ref: `/${field}` }]),
 );
@@ -26,7 +27,18 @@ export type Kind = keyof typeof ACCEPTED;
 export class NotModelled extends HoldfastError {}
 
 export function unaccepted(kind: Kind, options: Record<string, unknown>): string[] {
-  return Object.keys(options).filter((option) => options[option] !== undefined && !ACCEPTED[kind].includes(option));
+  const accepted = [...ACCEPTED[kind], ...(options.entity ? OF_ENTITIES : [])];
+  return Object.keys(options).filter((option) => options[option] !== undefined && !accepted.includes(option));
+}
+
+/** Returns the text of the key that a JSON pointer, "key" or "key:POINTER" selects, if there is one. */
+export function selectKey(keyBy: string, input: unknown, record?: { key?: unknown }): string | undefined {
+  try {
+    const key = fill({ $ref: keyBy.startsWith("/") ? `/input${keyBy}` : `/key${keyBy.slice(4)}` }, { input, key: record?.key });
+    return typeof key === "object" ? undefined : String(key);
+  } catch {
+    return undefined;
+  }
 }
 
 /** Fills in compensate_request. Throws RangeError if it refers to a value that the original call lacks. */

@@ -5,6 +5,7 @@ import { readFile } from "node:fs/promises";
 import { isDeepStrictEqual } from "node:util";
 import type { App, Task, Tool } from "./app.js";
 import { transactional } from "./database/tool.js";
+import { encodeState, type EntityKey, keyText, readState } from "./entity.js";
 import { HoldfastError, TaskFailed } from "./errors.js";
 import { type EventKey, signalName } from "./event-waits.js";
 import type { Decision, Divergence, Intent, JournalRow, Message, Signal, StepContext } from "./protocol.js";
@@ -16,7 +17,7 @@ import { inStoredOrder, type Json, type Known, parse, stringify, withSortedKeys 
 import { REPLY } from "./live.js";
 import { operationName, storedName } from "./requests.js";
 import { NoReply } from "./streams.js";
-import { compensationRequest, type Kind, NotModelled, unaccepted } from "./testing-options.js";
+import { compensationRequest, type Kind, NotModelled, selectKey, unaccepted } from "./testing-options.js";
 import { beforeKeptRollback, recordedNames, rewind, standingStep } from "./testing-rewind.js";
 import { clearTimeout, setTimeout } from "./timers.js";
 import { OMITTED, runLookup, runTool } from "./tools.js";
@@ -159,6 +160,12 @@ class Execution extends Run {
   }
 }
 
+/** One key of an entity: the JSON of its state, and its events in order. */
+interface KeyQueue {
+  state?: unknown;
+  events: TestRun[];
+}
+
 /** A task under test. */
 export class TestRun<Out = unknown> {
   status: "running" | "succeeded" | "failed" | "cancelled" = "running";
@@ -180,6 +187,11 @@ export class TestRun<Out = unknown> {
   concurrency?: { key: string; limit: number };
   /** @internal A sequence number. */
   began: number;
+  /** What the events of its key share, if the task is an entity. */
+  private key?: KeyQueue;
+  /** The context's field, once the event has had its turn. */
+  private entity?: StepContext["entity"];
+  private stopsKey = false;
   private rollingBack = false;
   /** And has not been rolled back since. */
   private hasSucceeded = false;
@@ -298,6 +310,35 @@ export class TestRun<Out = unknown> {
     await this.runner.settle();
   }
 
+  /** Lets an entity's key go on without this failed event, like `holdfast skip`. */
+  async skip(): Promise<void> {
+    if (!this.stopsKey) throw new RangeError(`${this.taskId} stops no key`);
+    this.stopsKey = false;
+    await this.runner.settle();
+  }
+
+  /** @internal Queues an entity's event. A retry keeps its place. */
+  joinKey(): void {
+    if (this.key) {
+      if (this.key.events.slice(this.key.events.indexOf(this) + 1).some((run) => run.entity))
+        this.end("failed", { reason: "superseded", detail: "a later event of the key has started" });
+      this.stopsKey = false;
+      return;
+    }
+    const keyBy = String(this.task.options.key_by);
+    const modelled = /^(\/|key$|key:\/)/.test(keyBy);
+    if (!modelled) this.runner.refuse("task", this.task.name, "key_by", ' (all events then have the key "")');
+    const key = modelled ? selectKey(keyBy, this.input, this.kafkaRecord) : "";
+    if (key === undefined) return this.end("failed", { reason: "invalid_key", detail: "key_by finds no string, number or boolean" });
+    this.key = this.runner.keyQueue(this.task, key);
+    this.key.events.push(this);
+  }
+
+  /** @internal Returns the earlier event that holds or stops the entity's key. */
+  ahead(): TestRun | undefined {
+    return this.key?.events.slice(0, this.key.events.indexOf(this)).find((run) => run.stopsKey || !run.hasResult());
+  }
+
   /** Cancels the run if it is active, and undoes its effects, like `holdfast rollback`. */
   async rollback(): Promise<void> {
     if (this.parent?.effects.some((effect) => effect.call.child === this && remains(effect) && !effect.detached))
@@ -387,6 +428,7 @@ export class TestRun<Out = unknown> {
     this.runId = randomUUID();
     this.failedAt = [];
     this.failures = this.wakeMs = this.idleWakes = 0;
+    if (this.task.entity) this.joinKey();
     if (steps.length > 0 || !this.effects.some((effect) => effect.registered)) return;
     const step = standingStep(this.journal, new Map(this.effects.map((effect) => [effect.call.name, remains(effect)])));
     if (step !== undefined)
@@ -394,6 +436,8 @@ export class TestRun<Out = unknown> {
   }
 
   private waits(): string {
+    const ahead = this.ahead();
+    if (ahead) return `${ahead.taskId}, which ${ahead.stopsKey ? "has failed and stops" : "holds"} its key`;
     const calls = this.awaitedCalls.map(({ name, child, approval, status }) => {
       const below = child?.status === "running" && child.waits();
       return `"${name}" (${below ? `waits for ${below}` : approval === "pending" ? "needs approval" : status})`;
@@ -405,6 +449,8 @@ export class TestRun<Out = unknown> {
     if (this.status !== "running") return;
     this.status = status;
     this.outcome = inStoredOrder(outcome);
+    if (this.key && status === "succeeded") this.key.state = structuredClone(this.outcome);
+    if (this.key && status === "failed") this.stopsKey = (outcome as { reason: string }).reason !== "invalid_input";
     if (status === "succeeded") this.signals = []; // otherwise they wait for a retry
     if (status === "failed") {
       const { reason } = outcome as Divergence;
@@ -773,6 +819,7 @@ export class TestRun<Out = unknown> {
       max_attempts: this.maxAttempts,
       now: this.runner.now.toISOString(),
       input: this.input,
+      ...(this.entity && { entity: this.entity }),
       ...(this.kafkaRecord && this.link === 1 ? { record: this.kafkaRecord } : {}),
       journal: this.journal,
       ...this.news(),
@@ -798,6 +845,7 @@ export class TestRun<Out = unknown> {
 
   private async execute(): Promise<void> {
     const { runner } = this;
+    if (this.key) this.entity ??= { state: this.key.state };
     const context = this.history();
     const run = new Execution(context, (started) => runTask(this.task, started));
     run.timeoutMs = Number(this.task.options.timeout_ms ?? run.timeoutMs);
@@ -905,6 +953,7 @@ export class Runner {
   private points = 0;
   private settled: Promise<void> = Promise.resolve();
   private readonly runs: TestRun[] = [];
+  private readonly keys = new Map<string, KeyQueue>();
   private readonly unknown = new Map<string, boolean>();
   /** The next lookup of each unknown call, and how many may follow before a run counts as blocked. */
   private readonly due = new Map<Call, { atMs: number; left: number }>();
@@ -938,10 +987,27 @@ export class Runner {
       input,
       options.taskId,
       options.maxAttempts,
+      options.record && wireRecord(options.record),
     );
-    run.kafkaRecord = options.record && wireRecord(options.record);
     await this.settle();
     return run;
+  }
+
+  /** Returns the state of a key, or the initial state if it has none. */
+  entityState<State>(entity: Task<never, State>, key: EntityKey): State {
+    return readState(entity, this.keyQueue(entity, key).state) as State;
+  }
+
+  /** Sets the state that the key's next event receives. */
+  setEntityState<State>(entity: Task<never, State>, key: EntityKey, state: NoInfer<State>): void {
+    this.keyQueue(entity, key).state = encodeState(entity, state);
+  }
+
+  /** @internal */
+  keyQueue({ name }: Task, key: EntityKey): KeyQueue {
+    const id = `${name}/${keyText(key)}`;
+    if (!this.keys.has(id)) this.keys.set(id, { events: [] });
+    return this.keys.get(id)!;
   }
 
   /** Lets time pass. */
@@ -973,18 +1039,22 @@ export class Runner {
   }
 
   /** @internal */
-  create<Out>(name: string, input: unknown, taskId = `task-${this.runs.length + 1}`, maxAttempts?: number): TestRun<Out> {
+  create<Out>(name: string, input: unknown, taskId = `task-${this.runs.length + 1}`, maxAttempts?: number, record?: WireRecord): TestRun<Out> {
     const task = this.app.tasks.get(name);
     if (!task) throw new RangeError(`the app has no task "${name}"`);
     for (const option of unaccepted("task", task.options)) this.refuse("task", name, option);
     maxAttempts ??= Number(task.options.max_attempts ?? 3);
     const run = new TestRun<Out>(this, task, plainInput(task, input), taskId, maxAttempts);
+    run.kafkaRecord = record;
+    if (task.entity) run.joinKey();
     this.runs.push(run);
     return run;
   }
 
-  /** @internal Returns whether earlier runs hold its concurrency key. */
-  isQueued({ concurrency, began }: TestRun): boolean {
+  /** @internal Returns whether earlier runs hold its entity's key or its concurrency key. */
+  isQueued(queued: TestRun): boolean {
+    const { concurrency, began } = queued;
+    if (queued.ahead()) return true;
     if (!concurrency) return false;
     const earlier = this.runs.filter((run) => run.concurrency?.key === concurrency.key && run.began < began);
     return earlier.filter((run) => run.status === "running" || run.isSendingUndos()).length >= concurrency.limit;

@@ -77,3 +77,18 @@ export async function preserved(pool: Pool, connection: PoolClient, client: Clie
   // @ts-expect-error the input has another type
   await enqueue(connection, task, { at: "today" });
 }
+
+export async function entities(own: App, client: Client): Promise<[number, string[], Date]> {
+  const keyBy = "/id";
+  const counter = own.entity("counter", { keyBy, initial: 0 }, (_ctx, n, event: { by: number }) => n + event.by);
+  const cart = own.entity("cart", { keyBy, initial: { items: [] } }, async (_ctx, state: { items: string[] }, event: { item: string }) => ({
+    items: [...state.items, event.item],
+  }));
+  const parsed = own.entity("parsed", { keyBy, initial: new Date(0), state: { parse: (at) => new Date(String(at)) } }, (_ctx, at) => at);
+  const unparsed = own.entity("unparsed", { keyBy, initial: new Date(0) }, (_ctx, at) => at);
+  // @ts-expect-error the state would arrive as a string
+  await client.entityState(unparsed, 1);
+  // @ts-expect-error the event has another type
+  await client.submit(counter, { by: "one" });
+  return [await client.entityState(counter, 1), (await client.entityState(cart, "a")).items, await client.entityState(parsed, true)];
+}
