@@ -7,7 +7,7 @@ enum { KEY_BY_MAX_BYTES = 500 };
 
 bool config_keeps_order(const struct config_handler *h)
 {
-    return h->ordered || h->debounce_ms > 0;
+    return h->ordered || h->stop_on_failure || h->entity || h->debounce_ms > 0;
 }
 
 bool config_has_flow_control(const struct config_handler *h)
@@ -15,11 +15,11 @@ bool config_has_flow_control(const struct config_handler *h)
     return config_keeps_order(h) || h->key_rate_limit > 0 || h->batch_size > 0;
 }
 
-static bool worker_takes_batches(const struct loading *l, const char *section)
+static bool worker_declares(const struct loading *l, const char *section, const char *option)
 {
     for (size_t i = 0; i < l->n_declarations; i++)
         if (strcmp(l->declarations[i].section, section) == 0 &&
-            strcmp(l->declarations[i].name, "batch_size") == 0)
+            strcmp(l->declarations[i].name, option) == 0)
             return true;
     return false;
 }
@@ -48,8 +48,14 @@ void config_check_flow(struct loading *l, const char *section, const struct conf
          "cannot be combined with debounce_ms"},
         {h->batch_size > 0 && h->kind == HANDLER_PLAN, "batch_size",
          "cannot be used with kind = plan, because each input is a plan of its own"},
-        {h->batch_size > 0 && h->kind == HANDLER_WORKER && !worker_takes_batches(l, section),
+        {h->batch_size > 0 && h->kind == HANDLER_WORKER &&
+             !worker_declares(l, section, "batch_size"),
          "batch_size", "needs a task that its code registers as a batch"},
+        {h->entity && !keyed, "entity", "needs key_by"},
+        {h->entity && (h->batch_size > 0 || h->debounce_ms > 0 || h->kind == HANDLER_PLAN),
+         "entity", "cannot be combined with batch_size, debounce_ms or kind = plan"},
+        {h->kind == HANDLER_WORKER && h->entity != worker_declares(l, section, "entity"), "entity",
+         "is set by the code that registers the task"},
     };
     for (size_t i = 0; i < COUNT_OF(rules); i++)
         if (rules[i].wrong)

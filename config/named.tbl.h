@@ -175,6 +175,8 @@ NAMED(handler, rate_burst, INT, "0", 0, 1000000, "", 0, "Invocations that may st
 NAMED(handler, key_by, TEXT, "", 0, 0, "", 0,
       "Selects the key for [flow control](flow-control.md#keys), such as /customer_id. Empty: all runs of a tenant have one key")
 NAMED(handler, ordered, BOOL, "false", 0, 0, "", 0, "Runs of one key execute one at a time, in the order of their submission")
+NAMED(handler, stop_on_failure, BOOL, "false", 0, 0, "", 0, "A run that fails for good stops its key until it is retried or skipped. Implies ordered")
+NAMED(handler, entity, BOOL, "false", 0, 0, "", 0, "Each run receives the output of its key's last successful run as its state. Implies stop_on_failure")
 NAMED(handler, key_rate_limit, INT, "0", 0, 1000000, "", 0, "Runs of one key that may start per key_rate_period_ms across all pods. 0: no limit")
 NAMED(handler, key_rate_period_ms, INT, "1000", 1000, 86400000, "ms", 0, "Period of key_rate_limit")
 NAMED(handler, key_rate_burst, INT, "0", 0, 1000000, "", 0, "Runs of one key that may start at once after an idle time. 0: one second's worth, at least 1")

@@ -229,6 +229,7 @@ void sealed_open_acquired(const struct seal *seal, struct fence_acquired *rows, 
         if (row->outcome == OUTCOME_ACQUIRED)
             (void)(open_one(seal, row, &row->input, row->first_run_id, "input", arena) &&
                    open_checkpoint(seal, row, arena) && open_kafka_record(seal, row, arena) &&
+                   open_list(seal, row, &row->entity_state, arena) &&
                    open_list(seal, row, &row->operations, arena) &&
                    open_list(seal, row, &row->signals, arena) &&
                    open_list(seal, row, &row->earlier, arena));

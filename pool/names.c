@@ -64,7 +64,11 @@ struct json_node *flow_declaration(const struct config_handler *h, struct json_b
     struct json_node *d = json_new_object(b);
     if (h->key_by[0] != '\0')
         json_put_text(b, d, "key_by", span_of(h->key_by));
-    json_put_bool(b, d, "ordered", h->ordered);
+    json_put_bool(b, d, "ordered", h->ordered || h->stop_on_failure || h->entity);
+    if (h->stop_on_failure || h->entity)
+        json_put_bool(b, d, "stop_on_failure", true);
+    if (h->entity)
+        json_put_bool(b, d, "entity", true);
     for (size_t i = 0; i < COUNT_OF(numbers); i++)
         if (numbers[i].value > 0)
             json_put_integer(b, d, numbers[i].name, numbers[i].value);

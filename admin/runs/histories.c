@@ -2,6 +2,7 @@
 
 #include "admin/query_int.h"
 #include "fence/calls/open_runs.h"
+#include "schemas/messages/entity.h"
 #include "schemas/messages/journal.h"
 #include "schemas/protect/seal.h"
 
@@ -61,6 +62,10 @@ static const struct json_value *open_row(const struct reader *r, const struct op
         parse(r->admin, span_is_null(input) ? SPAN_LIT("{}") : input, arena);
     if (rest == NULL || value == NULL)
         return NULL;
+    const struct json_value *entity = json_get(rest, "entity");
+    if (entity != NULL)
+        rest = value_with(arena, rest, "entity",
+                          parse(r->admin, entity_context(json_write(entity, arena), arena), arena));
     struct span rows = journal_for_sdk(json_write(json_get(rest, "journal"), arena), arena);
     return value_with(arena, value_with(arena, rest, "input", value), "journal",
                       parse(r->admin, rows, arena));

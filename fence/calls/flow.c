@@ -142,6 +142,9 @@ static struct span select_key(const struct round *r, const struct payload *p,
         b, selected, "bytes",
         (int64_t)(BATCH_ENTRY_BYTES + p->task_id.n + p->value.text.n + p->record.text.n));
     const struct json_value *record = parse(p->record.text, 0, r->arena);
+    struct span record_key = selector_text("key", input, record, r->arena);
+    if (span_eq_text(p->kind, "batch_key") && record_key.n > 0)
+        json_put_text(b, selected, "record_key", digest_span(record_key, r->arena));
     struct json_node *digests = json_new_object(b);
     bool found = false;
     for (size_t i = 0; i < p->selectors.n; i++) {
@@ -207,11 +210,9 @@ static void assemble_batch(struct round *r, struct payload *rows, size_t n)
             encrypt(r, batch_input(entries, n, r->arena), rows->run_id, "input"));
 }
 
-static bool rejects_input(const struct round *r, const struct payload *p)
+static bool rejects_input(const struct round *r, struct span failed)
 {
-    return span_eq_text(p->kind, "failed") &&
-           span_eq_text(json_text(json_get(parse(p->value.text, 0, r->arena), "reason")),
-                        "invalid_input");
+    return span_eq_text(json_text(json_get(parse(failed, 0, r->arena), "reason")), "invalid_input");
 }
 
 /* Adds the reports that requeue_replaced() reads. */
@@ -240,7 +241,7 @@ static void share_result(struct round *r, struct payload *p)
         p->value.text = failure("sealed_value_refused", r->why, r->arena);
     }
     bool is_batch = p->items.n > 0;
-    if (!is_batch && rejects_input(r, p)) {
+    if (!is_batch && span_eq_text(p->kind, "failed") && rejects_input(r, p->value.text)) {
         requeue_replaced(r, p);
         return;
     }
@@ -259,8 +260,10 @@ static void share_result(struct round *r, struct payload *p)
         struct span value = p->value.text;
         if (results != NULL) {
             CHECK(p->items.v[i] < p->batch_size);
-            kind = results[p->items.v[i]].failed ? "failed" : "succeeded";
             value = results[p->items.v[i]].value;
+            kind = !results[p->items.v[i]].failed ? "succeeded"
+                   : rejects_input(r, value)      ? "rejected"
+                                                  : "failed";
         }
         add(r, kind, p->members.v[i], encrypt(r, value, p->members.v[i], "output"));
     }

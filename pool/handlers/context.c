@@ -4,6 +4,7 @@
 #include "pool/handlers/signals_int.h"
 #include "pool/ingest/replay_int.h"
 #include "schemas/codec/rfc3339.h"
+#include "schemas/messages/entity.h"
 
 static void put_json(struct json_builder *b, struct json_node *o, const char *key, struct span json,
                      const char *absent)
@@ -60,6 +61,8 @@ void context_write(const struct session *s, struct text *t)
         put_json(b, c, "input", s->input, "{}");
     if ((!s->live.changes_only || s->live.echo) && !span_is_null(s->kafka_record))
         json_put_raw(b, c, "record", s->kafka_record);
+    if ((!s->live.changes_only || s->live.echo) && !span_is_null(s->entity_state))
+        json_put_raw(b, c, "entity", entity_context(s->entity_state, arena));
     put_json(b, c, "checkpoint", s->checkpoint, "{}");
     put_json(b, c, "operations", s->operations, "[]");
     put_json(b, c, "signals", s->signals, "[]");

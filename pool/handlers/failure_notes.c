@@ -32,7 +32,7 @@ static const char *failure_class(const struct decision *d, struct arena *arena)
     if (span_eq_text(reason, "call_failed") || span_eq_text(reason, "child_failed") ||
         span_eq_text(reason, "step_failed") || span_eq_text(reason, "signal_timeout"))
         return "call";
-    return NULL;
+    return span_eq_text(reason, "invalid_input") ? "input" : NULL;
 }
 
 /* Most decisions have no notes, so each part is created on first use. */

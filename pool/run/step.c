@@ -91,6 +91,8 @@ void step_hints(struct pool *p, const struct session *s, const struct commit_req
     struct uuid next;
     if (span_eq_text(r->code, "next_run") && uuid_parse(r->detail, &next))
         hint_run(p, next, 1, SPAN_NULL);
+    if (span_eq_text(r->code, "next_of_key") && uuid_parse(r->detail, &next))
+        hint_run(p, next, 1, s->handler);
 }
 
 /* ---- refusals ---- */
@@ -351,12 +353,23 @@ static bool refuses_retry(struct session *s, struct decision *ret)
     return true;
 }
 
+/* Without its key, the run would start from the initial state and its result would be lost. */
+static bool lacks_state(struct session *s, struct decision *ret)
+{
+    if (s->config == NULL || !s->config->entity || !span_is_null(s->entity_state))
+        return false;
+    struct span detail = SPAN_LIT("the run was ready before its task became an entity; retry it");
+    *ret = decision_fail(decision_failure(session_step(s), "invalid_state", detail));
+    ret->by_pool = true;
+    return true;
+}
+
 static void start_handler(struct pool *p, struct session *s)
 {
     s->step_started_us = clock_mono_us();
     struct decision rewind;
-    if (!s->prev_run_id.is_null &&
-        (refuses_retry(s, &rewind) || signals_rewind(s, session_step(s), &rewind)))
+    if (lacks_state(s, &rewind) || (!s->prev_run_id.is_null &&
+        (refuses_retry(s, &rewind) || signals_rewind(s, session_step(s), &rewind))))
         step_commit(p, s, &rewind, answered);
     else if (!fail_for_omitted_result(p, s))
         handler_kind_of(s->config)->start(p, s);

@@ -10,3 +10,10 @@
 -- Pages of waiting runs. Only the operator queries state this predicate, so the protocol's lookups by run cannot use the index.
 CREATE INDEX IF NOT EXISTS agent_runs_parked_idx ON @schema@.agent_runs (has_waited, created_at) WHERE num_nulls(wait_mode) = 0;
 DROP INDEX IF EXISTS @schema@.agent_runs_waiting_idx;
+
+-- With one index for both, the planner may look for the holder of a key by reading its whole queue.
+CREATE INDEX IF NOT EXISTS flow_runs_waiting_idx ON @schema@.flow_runs (key, position) WHERE state = 'waiting';
+CREATE INDEX IF NOT EXISTS flow_runs_active_idx ON @schema@.flow_runs (key) WHERE state IN ('forming', 'admitted', 'charged', 'sharing');
+DROP INDEX IF EXISTS @schema@.flow_runs_queue_idx;
+
+CREATE INDEX IF NOT EXISTS flow_runs_row_idx ON @schema@.flow_runs (row_key, position) WHERE row_key IS NOT NULL AND state <> 'waiting';

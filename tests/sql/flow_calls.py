@@ -1,5 +1,7 @@
 """The rounds of flow control as a pod without encryption makes them, and a clock for them."""
 
+import hashlib
+
 import workflow_calls
 from psycopg.types.json import Jsonb
 
@@ -8,13 +10,20 @@ def declare(db, flow=None):
     workflow_calls.declare(db, **({"flow": {"key_by": "/k"} | flow} if flow else {}))
 
 
+def digest(text):
+    return text and "sha256:" + hashlib.sha256(text.encode()).hexdigest()
+
+
 def items_of(row):
     if row.kind.endswith("key"):
-        return [("key", row.run_id, {"bytes": 1, "digests": {s: row.value.get(s[1:]) for s in row.selectors}})]
+        digests = {s: digest(row.value.get(s[1:])) for s in row.selectors}
+        return [("key", row.run_id, {"bytes": 1, "digests": digests, "record_key": row.value.get("row")})]
     if row.kind == "journal":
         return [("steps", row.run_id, {"number": row.items[0], "steps": [row.task_id + s for s in row.value]})]
     if row.value == {"reason": "invalid_input"}:
         return [("invalid_input", run, {"from": str(row.run_id), "failure": row.value}) for run in row.members]
+    if isinstance(row.value, dict) and "outcomes" in row.value:
+        return [(row.value["outcomes"][n], member, {}) for n, member in zip(row.items, row.members, strict=True)]
     kind = "batch_failed" if row.batch_size and row.kind == "failed" else row.kind
     return [(kind, member, row.value) for member in row.members]
 

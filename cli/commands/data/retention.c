@@ -55,6 +55,8 @@ static void print_purge(const struct admin_reply *reply)
         const char *key, *meaning;
     } reasons[] = {
         {"active", "the run, a retry or a child task is still running"},
+        {"stopped", "it stops its key; retry or skip it"},
+        {"state", "its output is the state of an entity"},
         {"unsettled", "a tool call or compensation is not settled; see holdfast op list"},
         {"recent", "the run, a retry or a tool call changed after that time"},
         {"related", "the parent task or an earlier run of the task is kept"},

@@ -124,6 +124,7 @@ BEGIN
                    'earlier', CASE WHEN r.prev_run_id IS NULL THEN '[]' ELSE @schema@.earlier_runs(r.run_id, r.first_run_id) END,
                    'undos', @schema@.stored_undos(r.first_run_id))
                    || @schema@.undo_tools(r.first_run_id) END
+                   || CASE WHEN r.entity_key IS NULL THEN '{}' ELSE jsonb_build_object('entity', @schema@.entity_state(r.entity_key)) END
           INTO first_run_id, input, kafka_record, context
           FROM @schema@.agent_runs r LEFT JOIN @schema@.run_data d ON d.run_id = r.run_id
          WHERE r.run_id = v_run

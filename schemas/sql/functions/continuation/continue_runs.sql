@@ -22,6 +22,8 @@ BEGIN
         p_problems[n] := @schema@.commit_problem('invalid', CASE
             WHEN p_finish[n] IS NULL THEN 'only a run that ends can continue'
             WHEN (SELECT f.batch_size > 0 FROM @schema@.flow_runs f WHERE f.run_id = p_run_ids[n]) THEN 'a batch cannot continue as new'
+            WHEN (SELECT r.entity_key IS NOT NULL FROM @schema@.agent_runs r WHERE r.run_id = p_run_ids[n])
+                THEN 'an entity cannot continue as new; return the next state'
             WHEN @schema@.as_uuid(p_next[n] ->> 'run_id') IS NULL OR jsonb_typeof(p_next[n] -> 'input') IS DISTINCT FROM 'object'
                 THEN 'the next run needs an ID, and an object as its input'
             WHEN pg_column_size(p_next[n] -> 'input') > p_max_bytes THEN 'the input is larger than ' || p_max_bytes || ' bytes' END);
@@ -63,6 +65,11 @@ BEGIN
         PERFORM @schema@.create_runs(t, ARRAY[v_next], ARRAY[r.tenant_id], ARRAY[r.task_id], ARRAY[r.handler], ARRAY[r.priority],
             ARRAY[r.max_attempts], ARRAY[r.deadline], NULL, NULL, NULL, NULL, ARRAY[p_next[n] -> 'input'], ARRAY[d.labels],
             ARRAY[d.traceparent], ARRAY[d.tracestate], ARRAY[jsonb_build_object('continued_from', r.run_id)]);
+        -- The advisory lock keeps two commits from waiting for each other's row.
+        INSERT INTO @schema@.stateful_handlers SELECT r.handler
+        WHERE CASE WHEN NOT EXISTS (SELECT FROM @schema@.stateful_handlers h WHERE h.handler = r.handler)
+                        AND EXISTS (SELECT FROM @schema@.signals s WHERE s.consumed_by = r.run_id)
+                   THEN pg_try_advisory_xact_lock(hashtextextended('@schema@.stateful_handlers', 0)) END ON CONFLICT DO NOTHING;
         IF p_next[n] ? 'drop_earlier' THEN
             PERFORM @schema@.drop_earlier_input(r.first_run_id);
         END IF;

@@ -27,13 +27,21 @@ BEGIN
        AND EXISTS (SELECT FROM @schema@.lost_calls c WHERE c.run_id = l.run_id AND c.status = 'succeeded');
 END $$;
 
+-- key_depends_on: the finished run has to pass through its key's queue again, to change the entity's state or to stop the key.
+CREATE OR REPLACE FUNCTION @schema@.key_depends_on(l @schema@.lost_runs) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (SELECT CASE l.ending WHEN 'succeeded' THEN p.entity WHEN 'failed' THEN @schema@.stops_on_failure(p) END FROM @schema@.flow_policies p
+            WHERE p.handler = (SELECT r.handler FROM @schema@.agent_runs r WHERE r.run_id = l.run_id)) IS TRUE;
+END $$;
+
 -- note_returning_run: for a run that has just been created and may_be_lost().
 CREATE OR REPLACE FUNCTION @schema@.note_returning_run(p_run_id uuid, p_tenant text, p_task text) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     v_epoch bigint;
 BEGIN
-    UPDATE @schema@.lost_runs l SET applied = true, task_id = p_task, rebuild = l.rebuild OR @schema@.parent_may_undo(l)
+    UPDATE @schema@.lost_runs l SET applied = true, task_id = p_task, rebuild = l.rebuild OR @schema@.parent_may_undo(l) OR @schema@.key_depends_on(l)
     WHERE l.run_id = p_run_id RETURNING l.epoch INTO v_epoch;
     IF NOT FOUND AND EXISTS (SELECT FROM @schema@.unreached_lost_calls(p_tenant, p_task, NULL)) THEN
         INSERT INTO @schema@.lost_runs (run_id, tenant_id, task_id, applied) VALUES (p_run_id, p_tenant, p_task, true);

@@ -146,10 +146,14 @@ BEGIN
 END $$;
 
 -- mark_rebuilds: an ended run executes again if it left work that only its code can set up: the undos of a failed run, or a child
--- that is lost and has work left itself. See also parent_may_undo(). Internal.
+-- that is lost and has work left itself. Kafka does not name a child's handler, so any lost child may be the event of an entity.
+-- See also parent_may_undo() and key_depends_on(). Internal.
 CREATE OR REPLACE FUNCTION @schema@.mark_rebuilds() RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_entities boolean := EXISTS (SELECT FROM @schema@.flow_policies p WHERE p.entity);
 BEGIN
+    UPDATE @schema@.lost_runs l SET rebuild = true WHERE NOT l.applied AND NOT l.rebuild AND @schema@.key_depends_on(l);
     LOOP
         UPDATE @schema@.lost_runs l SET rebuild = true
         WHERE NOT l.applied AND NOT l.rebuild AND l.ending IN ('succeeded', 'failed') AND EXISTS (
@@ -160,7 +164,7 @@ BEGIN
                                         AND x.run_id > l.run_id AND x.run_id <> @schema@.derived_run_id(l.run_id, 'retry') OFFSET 0)
                 WHEN c.tool_name = 'holdfast.task' AND c.remote_id IS NOT NULL
                 THEN NOT EXISTS (SELECT FROM @schema@.agent_tasks k WHERE k.tenant_id = l.tenant_id AND k.task_id = c.remote_id OFFSET 0)
-                     AND (SELECT bool_and(x.ending IS NOT NULL AND NOT x.rebuild) FROM @schema@.lost_runs x
+                     AND (SELECT bool_and(x.ending IS NOT NULL AND NOT x.rebuild AND NOT v_entities) FROM @schema@.lost_runs x
                           WHERE x.tenant_id = l.tenant_id AND x.task_id = c.remote_id) IS NOT TRUE END OFFSET 0);
         EXIT WHEN NOT FOUND;
     END LOOP;

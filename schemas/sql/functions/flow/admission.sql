@@ -95,9 +95,16 @@ DECLARE
     v_runs        uuid[];
     x             record;
 BEGIN
-    -- A debounced run without effects keeps the key while its merged runs may still return to the queue.
+    IF p.stops_until IS NOT NULL THEN
+        UPDATE @schema@.flow_keys k SET due_at = NULL WHERE k.key = p_key AND EXISTS (SELECT FROM @schema@.flow_stops s WHERE s.key = p_key);
+        IF FOUND THEN
+            RETURN NULL;
+        END IF;
+    END IF;
+    -- A debounced run without effects keeps the key while its merged runs may still return to the queue, and a batch while its
+    -- members may still stop it.
     PERFORM FROM @schema@.flow_runs f WHERE f.key = p_key AND f.state IN ('forming', 'admitted', 'charged', 'sharing')
-        AND (f.state <> 'sharing' OR (f.batch_size IS NULL AND f.effects IS NULL)) LIMIT 1;
+        AND (f.state <> 'sharing' OR (f.batch_size IS NULL AND f.effects IS NULL) OR @schema@.stops_on_failure(p)) LIMIT 1;
     v_active := FOUND;
     IF p.rate_interval IS NOT NULL THEN
         SELECT * INTO v_full_at, v_reserved, v_reserved_at FROM @schema@.charge_starts(p_key, p.rate_interval);
@@ -151,9 +158,14 @@ BEGIN
         RETURN v_runs;
     END IF;
     WITH queued AS (UPDATE @schema@.keyed_runs c SET state = 'waiting' WHERE c.run_id = ANY (v_runs) RETURNING c.run_id, c.tenant_id, c.key),
-    announced AS (INSERT INTO @schema@.followups (kind, subject, tenant_id) SELECT DISTINCT 'admit_key', q.key, q.tenant_id FROM queued q)
+    announced AS (INSERT INTO @schema@.followups (kind, subject, tenant_id) SELECT DISTINCT 'admit_key', q.key, q.tenant_id FROM queued q),
+    admitted AS (
+        UPDATE @schema@.agent_runs r
+        SET wait_mode = CASE WHEN r.run_id IN (SELECT q.run_id FROM queued q) THEN r.wait_mode END, woke_reason = NULL, updated_at = t,
+            admitted = true, entity_key = CASE WHEN r.handler = ANY (ARRAY(SELECT p.handler FROM @schema@.flow_policies p WHERE p.entity))
+                                               THEN (SELECT f.key FROM @schema@.flow_runs f WHERE f.run_id = r.run_id) END
+        WHERE r.run_id = ANY (v_runs))
     SELECT ARRAY(SELECT unnest(v_runs) EXCEPT SELECT q.run_id FROM queued q) INTO v_runs;
-    UPDATE @schema@.agent_runs r SET wait_mode = NULL, woke_reason = NULL, updated_at = t WHERE r.run_id = ANY (v_runs);
     PERFORM @schema@.requeue_pending(v_runs);
     PERFORM @schema@.delay_starts(v_runs);
     RETURN v_runs;

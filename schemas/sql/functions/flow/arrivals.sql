@@ -7,7 +7,7 @@ CREATE OR REPLACE FUNCTION @schema@.hold_for_flow(t timestamptz, p_items integer
     p_not_before timestamptz[], p_deadlines timestamptz[], p_prev uuid[], p_fresh boolean[], p_inputs jsonb[]) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
-    INSERT INTO @schema@.flow_runs (run_id, position, at, key, merged_into, item, batch_size, inherited, retry, state, tenant_id, handler)
+    INSERT INTO @schema@.flow_runs (run_id, position, at, key, merged_into, item, batch_size, inherited, retry, state, tenant_id, handler, row_key)
     SELECT p_run_ids[n],
            coalesce(e.position, nextval('@schema@.flow_position_seq') - CASE WHEN p_prev[n] IS NULL THEN 0 ELSE 1::bigint << 52 END),
            greatest(t, p_not_before[n]),
@@ -16,13 +16,17 @@ BEGIN
            CASE WHEN p_not_before[n] > t THEN 'delayed' WHEN e.rejoins THEN 'rejoining'
                 WHEN @schema@.awaited_undos(p_run_ids[n]) IS NULL OR @schema@.is_ordered(p_handlers[n]) THEN 'new'
                 ELSE 'delayed' END, -- in the queue, it would reserve a token that other runs can use
-           p_tenants[n], p_handlers[n]
+           p_tenants[n], p_handlers[n], e.row_key
     FROM unnest(p_items) n
     LEFT JOIN LATERAL (SELECT x.*, x.merged_into IS NOT NULL AND (x.item IS NOT NULL OR NOT @schema@.is_batch(x.merged_into))
                               AND p_fresh[n] IS NOT TRUE AND @schema@.same_value(p_inputs[n],
                                   (SELECT d.input FROM @schema@.run_data d WHERE d.run_id = x.run_id)) AS rejoins
                        FROM @schema@.flow_runs x WHERE x.run_id = p_prev[n] OFFSET 0) e ON true
     ORDER BY n;
+    IF num_nonnulls(VARIADIC p_prev) > 0 THEN
+        UPDATE @schema@.flow_stops s SET run_id = p_run_ids[array_position(p_prev, s.run_id)], state = 'retried'
+        WHERE s.run_id = ANY (ARRAY(SELECT p_prev[n] FROM unnest(p_items) n));
+    END IF;
     IF num_nonnulls(VARIADIC p_deadlines) > 0 THEN
         INSERT INTO @schema@.timers (run_id, at) SELECT p_run_ids[n], p_deadlines[n] FROM unnest(p_items) n WHERE p_deadlines[n] IS NOT NULL;
     END IF;
@@ -73,6 +77,16 @@ LANGUAGE sql STABLE
 RETURN encode(substr(sha256(convert_to(p_tenant || '/' || p_handler || '/' || p_key_by || '/'
                                        || CASE p_key_by WHEN '' THEN '' ELSE p_digests ->> p_key_by END, 'UTF8')), 1, 16), 'hex')::uuid;
 
+-- policy_key: as flow_key(), except that the keys of an entity depend only on the selected value.
+CREATE OR REPLACE FUNCTION @schema@.policy_key(p @schema@.flow_policies, p_tenant text, p_key_by text, p_digests jsonb) RETURNS uuid
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    IF p.entity THEN
+        RETURN @schema@.flow_key(p_tenant, p.handler, p.entity_key_by, jsonb_build_object(p.entity_key_by, p_digests -> nullif(p_key_by, '')));
+    END IF;
+    RETURN @schema@.flow_key(p_tenant, p.handler, p_key_by, p_digests);
+END $$;
+
 -- arrival_failure: why a retry, or a run without a key, cannot be queued; or NULL. p_former: only an earlier key_by found a key.
 CREATE OR REPLACE FUNCTION @schema@.arrival_failure(p_run_id uuid, p_key uuid, p_other_keys jsonb, p_former boolean) RETURNS jsonb
 LANGUAGE plpgsql STABLE AS $$
@@ -84,14 +98,16 @@ BEGIN
     ELSIF NOT @schema@.allows_superseded(p_run_id) THEN
         v_why := coalesce(@schema@.why_superseded(p_run_id, (SELECT r.fresh FROM @schema@.agent_runs r WHERE r.run_id = p_run_id),
                                                   @schema@.followed_by(p_run_id), p_key || ARRAY(SELECT o.value::uuid FROM jsonb_each_text(p_other_keys) o)),
-                          CASE WHEN p_former THEN 'key_by has changed, so later runs may have superseded this one; '
-                                                  'to apply the older input anyway, retry with --allow-superseded' END);
+                          CASE WHEN p_former AND NOT @schema@.stops_key(p_run_id)
+                               THEN 'key_by has changed, so later runs may have superseded this one; '
+                                    'to apply the older input anyway, retry with --allow-superseded' END);
     END IF;
+    v_why := coalesce((SELECT @schema@.event_refusal(p_run_id, false) FROM @schema@.agent_runs r WHERE r.run_id = p_run_id AND NOT r.fresh), v_why);
     RETURN CASE WHEN v_why IS NOT NULL THEN jsonb_build_object('reason', 'superseded', 'detail', v_why) END;
 END $$;
 
 -- assign_keys: queues new runs under the keys that a pod has selected, or fails them. Returns how many it handled.
--- p_selected: {digests, label, bytes}, or {failure}. A run stays new if key_by has changed since the pod read it.
+-- p_selected: {digests, label, bytes, record_key}, or {failure}. A run stays new if key_by has changed since the pod read it.
 CREATE OR REPLACE FUNCTION @schema@.assign_keys(t timestamptz, p_run_ids uuid[], p_selected jsonb[]) RETURNS integer
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
@@ -99,6 +115,7 @@ DECLARE
 BEGIN
     WITH arrived AS MATERIALIZED (
         SELECT u.run_id, f.tenant_id, f.handler, k.key, u.selected ->> 'label' AS label, (u.selected ->> 'bytes')::integer AS bytes,
+               CASE WHEN s.serial THEN hashtextextended(u.selected ->> 'record_key', 0) END AS row_key,
                s.key_by, k.others, CASE WHEN s.serial AND (f.retry OR (SELECT true FROM @schema@.child_runs c WHERE c.run_id = u.run_id LIMIT 1))
                                         THEN t + interval '1 second' END AS check_at, CASE
                    WHEN u.selected ? 'failure' THEN u.selected -> 'failure'
@@ -106,7 +123,7 @@ BEGIN
                        THEN jsonb_build_object('reason', 'invalid_key', 'detail',
                            'a handler with batch_size takes no concurrency_key; declare key_by and ordered on the handler')
                    WHEN k.key IS NULL OR (s.serial AND f.retry)
-                       THEN @schema@.arrival_failure(u.run_id, k.key, k.others, s.key_by <> coalesce(p.key_by, ''))
+                       THEN @schema@.arrival_failure(u.run_id, k.key, k.others, NOT p.entity AND s.key_by <> coalesce(p.key_by, ''))
                END AS failure
         FROM unnest(p_run_ids, p_selected) AS u(run_id, selected)
         CROSS JOIN LATERAL (SELECT * FROM @schema@.flow_runs x WHERE x.run_id = u.run_id OFFSET 0) f
@@ -117,8 +134,8 @@ BEGIN
                         ELSE (SELECT o FROM unnest(p.former_key_by) o WHERE o = '' OR u.selected -> 'digests' ->> o IS NOT NULL LIMIT 1) END
             OFFSET 0) AS s(serial, key_by)
         CROSS JOIN LATERAL (
-            SELECT coalesce(f.key, @schema@.flow_key(f.tenant_id, f.handler, s.key_by, u.selected -> 'digests')),
-                   CASE WHEN s.serial AND p.former_key_by <> '{}' THEN
+            SELECT coalesce(f.key, @schema@.policy_key(p, f.tenant_id, s.key_by, u.selected -> 'digests')),
+                   CASE WHEN s.serial AND NOT p.entity AND p.former_key_by <> '{}' THEN
                        (SELECT jsonb_object_agg(o, @schema@.flow_key(f.tenant_id, f.handler, o, u.selected -> 'digests'))
                         FROM unnest(coalesce(p.key_by, '') || p.former_key_by) o WHERE o <> s.key_by) END OFFSET 0) AS k(key, others)
         WHERE f.state = 'new' AND (f.key IS NOT NULL OR NOT u.selected ? 'digests'
@@ -130,7 +147,8 @@ BEGIN
         ON CONFLICT (key) DO UPDATE SET due_at = least(k.due_at, t), check_at = least(k.check_at, excluded.check_at)
         WHERE (k.due_at <= t) IS NOT TRUE OR excluded.check_at IS NOT NULL
     ), queued AS (
-        UPDATE @schema@.flow_runs f SET state = 'waiting', key = x.key, other_keys = x.others, bytes = x.bytes, at = t, unreadable_at = NULL
+        UPDATE @schema@.flow_runs f
+        SET state = 'waiting', key = x.key, other_keys = x.others, bytes = x.bytes, row_key = x.row_key, at = t, unreadable_at = NULL
         FROM arrived x WHERE f.run_id = x.run_id AND x.failure IS NULL)
     SELECT count(*) FILTER (WHERE x.failure IS NULL) AS queued, array_agg(x.run_id) FILTER (WHERE x.failure IS NOT NULL) AS failed,
            array_agg(x.failure) FILTER (WHERE x.failure IS NOT NULL) AS failures

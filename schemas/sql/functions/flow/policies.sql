@@ -1,21 +1,22 @@
 -- The flow control options of handlers, and the reason why one of their runs waits. Internal.
 
 -- keep_flow_policies: stores the "flow" field of handler declarations. When it is removed, queued runs keep their order.
--- During a rollout, old and new pods store their options in turn, every 30 s. A removed order or selector therefore stays for 90 s.
+-- During a rollout, old and new pods store their options in turn, every 30 s. A removed order, stop or selector therefore stays for 90 s.
 CREATE OR REPLACE FUNCTION @schema@.keep_flow_policies(p_names text[], p_declarations jsonb[]) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     ms constant interval := '1 millisecond';
 BEGIN
     INSERT INTO @schema@.flow_policies AS p (handler, enabled, key_by, ordered, rate_interval, rate_burst, debounce, debounce_max,
-                                             batch_size, batch_wait)
+                                             batch_size, batch_wait, entity, entity_key_by, stops_until)
     SELECT i.name, i.declaration ? 'flow', o.key_by, o.ordered IS TRUE, ms * o.key_rate_period_ms / o.key_rate_limit,
            greatest(1, coalesce(o.key_rate_burst, o.key_rate_limit * 1000 / o.key_rate_period_ms)),
-           ms * o.debounce_ms, ms * coalesce(o.debounce_max_ms, 10 * o.debounce_ms), o.batch_size, ms * coalesce(o.batch_wait_ms, 0)
+           ms * o.debounce_ms, ms * coalesce(o.debounce_max_ms, 10 * o.debounce_ms), o.batch_size, ms * coalesce(o.batch_wait_ms, 0),
+           o.entity IS TRUE, CASE WHEN o.entity THEN o.key_by END, CASE WHEN o.stop_on_failure THEN timestamptz 'infinity' END
     FROM unnest(p_names, p_declarations) AS i(name, declaration),
          jsonb_to_record(coalesce(i.declaration -> 'flow', '{}')) AS o(key_by text, ordered boolean, key_rate_limit bigint,
              key_rate_period_ms bigint, key_rate_burst bigint, debounce_ms bigint, debounce_max_ms bigint, batch_size integer,
-             batch_wait_ms bigint)
+             batch_wait_ms bigint, entity boolean, stop_on_failure boolean)
     WHERE i.declaration ? 'flow' OR EXISTS (SELECT FROM @schema@.flow_policies x WHERE x.handler = i.name)
     ORDER BY i.name
     ON CONFLICT (handler) DO UPDATE
@@ -31,7 +32,10 @@ BEGIN
         changed = true, key_by = CASE WHEN excluded.enabled THEN excluded.key_by ELSE p.key_by END,
         ordered = excluded.ordered OR (excluded.debounce IS NULL AND (p.ordered OR p.debounce IS NOT NULL)),
         rate_interval = excluded.rate_interval, rate_burst = excluded.rate_burst, debounce = excluded.debounce,
-        debounce_max = excluded.debounce_max, batch_size = excluded.batch_size, batch_wait = excluded.batch_wait;
+        debounce_max = excluded.debounce_max, batch_size = excluded.batch_size, batch_wait = excluded.batch_wait,
+        entity = excluded.entity, entity_key_by = coalesce(p.entity_key_by, excluded.entity_key_by),
+        stops_until = coalesce(excluded.stops_until, nullif(p.stops_until, 'infinity'),
+                               CASE WHEN p.stops_until IS NOT NULL THEN clock_timestamp() + interval '90 seconds' END);
 END $$;
 
 -- apply_policy_changes: makes the keys of changed handlers due. A bucket is never emptier than the new limit allows.
@@ -70,8 +74,12 @@ BEGIN
                                 SELECT k.key FROM @schema@.flow_keys k
                                 WHERE o.key IS NULL AND k.handler = f.handler AND k.key_by = o.key_by AND k.tenant_id = f.tenant_id OFFSET 0) k(key)
             CROSS JOIN LATERAL (SELECT x.run_id FROM @schema@.flow_runs x
-                                WHERE x.key = k.key AND x.state IN ('waiting', 'forming', 'admitted', 'charged', 'sharing')
-                                  AND x.position < f.position LIMIT 1) e LIMIT 1);
+                                WHERE x.key = k.key AND x.state IN ('forming', 'admitted', 'charged', 'sharing') AND x.position < f.position
+                                UNION ALL
+                                SELECT x.run_id FROM @schema@.flow_stops x WHERE x.key = k.key AND x.position < f.position
+                                UNION ALL
+                                SELECT x.run_id FROM @schema@.flow_runs x WHERE x.key = k.key AND x.state = 'waiting' AND x.position < f.position
+                                LIMIT 1) e LIMIT 1);
 END $$;
 
 -- flow_limit: as run_limit(), for flow control.
@@ -82,6 +90,7 @@ DECLARE
     p        @schema@.flow_policies;
     v_key    text;
     v_holder text;
+    v_stop   text;
     v_ahead  bigint;
     v_limit  text[];
 BEGIN
@@ -97,7 +106,12 @@ BEGIN
                          FROM @schema@.agent_runs r WHERE r.run_id = x.run_id) FROM @schema@.flow_runs x
                  WHERE x.key = f.key AND x.state IN ('admitted', 'charged') LIMIT 1);
     v_ahead := (SELECT count(*) FROM @schema@.flow_runs x WHERE x.key = f.key AND x.state = 'waiting' AND x.position < f.position);
+    v_stop := (SELECT s.task_id FROM @schema@.flow_stops s
+               WHERE s.key = coalesce(f.key, (SELECT b.key FROM @schema@.flow_runs b WHERE b.run_id = f.merged_into)) AND s.state = 'stopped'
+               ORDER BY s.position LIMIT 1);
     v_limit := CASE
+        WHEN v_stop IS NOT NULL THEN ARRAY['stopped', format('task %s has failed and stops %s; retry or skip it. Waiting runs ahead: %s',
+                                                             v_stop, v_key, v_ahead)]
         WHEN f.state = 'delayed' THEN ARRAY['key', format('it joins the queue of its key at its not_before, %s', f.at)]
         WHEN f.state = 'merged' THEN ARRAY['merged', format('it receives its result from task %s',
             coalesce((SELECT r.task_id FROM @schema@.agent_runs r WHERE r.run_id = f.merged_into), 'batch:' || f.merged_into))]
@@ -108,7 +122,9 @@ BEGIN
             THEN ARRAY['ordered', format('task %s holds %s; waiting runs ahead: %s', v_holder, v_key, v_ahead)]
         WHEN @schema@.former_blocker(f) IS NOT NULL THEN ARRAY['ordered', format('task %s was queued earlier, under another key_by',
             (SELECT r.task_id FROM @schema@.agent_runs r WHERE r.run_id = @schema@.former_blocker(f)))]
-        WHEN (SELECT k.full_at FROM @schema@.flow_keys k WHERE k.key = f.key) > clock_timestamp() + p.rate_interval * (p.rate_burst - 1)
+        -- Starts are charged late, so the bucket alone does not show the limit.
+        WHEN (p.rate_interval IS NOT NULL AND p.debounce IS NULL AND (v_ahead < p.batch_size) IS NOT TRUE)
+             OR (SELECT k.full_at FROM @schema@.flow_keys k WHERE k.key = f.key) > clock_timestamp() + p.rate_interval * (p.rate_burst - 1)
             THEN ARRAY['key_rate', format('%s is at its key_rate_limit; waiting runs ahead: %s', v_key, v_ahead)]
         WHEN p.debounce IS NOT NULL THEN ARRAY['debounce', format('%s has not been quiet for debounce_ms yet', v_key)]
         WHEN p.batch_size IS NOT NULL THEN ARRAY['batch', format('the batch of %s is not full, and batch_wait_ms has not passed', v_key)]

@@ -61,8 +61,8 @@ BEGIN
     WITH ended AS (
         UPDATE @schema@.flow_runs f SET state = 'ended'
         WHERE f.run_id = p_run_id AND NOT EXISTS (SELECT FROM @schema@.flow_runs m WHERE m.merged_into = p_run_id AND m.state = 'merged')
-        RETURNING f.key, f.effects)
-    UPDATE @schema@.flow_keys k SET due_at = least(k.due_at, now()) WHERE k.key = (SELECT e.key FROM ended e WHERE e.effects IS NULL);
+        RETURNING f.key)
+    UPDATE @schema@.flow_keys k SET due_at = least(k.due_at, now()) WHERE k.key = (SELECT e.key FROM ended e);
 END $$;
 
 -- requeue_replaced: the run that replaced these has failed with invalid_input, so they return to the queue. They share its failure
@@ -99,7 +99,7 @@ END $$;
 
 -- finish_unexecuted: ends pending runs in the flow state p_state without invoking their handler. Returns how many.
 --   p_outcomes  succeeded, failed, cancelled; batch_failed if the failure is that of the whole batch; refused if the run fails,
---               but its retry can still collect its result from the batch
+--               but its retry can still collect its result from the batch; rejected if a member fails with invalid_input
 --   p_results   the output or failure, encrypted for the run
 -- Locks: runs (SKIP LOCKED).
 CREATE OR REPLACE FUNCTION @schema@.finish_unexecuted(p_run_ids uuid[], p_outcomes text[], p_results jsonb[], p_state text) RETURNS integer
@@ -112,6 +112,7 @@ BEGIN
         SELECT u.*, r.tenant_id, r.task_id, r.revision, f.merged_into, u.outcome <> 'cancelled' AS has_result,
                CASE u.outcome WHEN 'succeeded' THEN 'succeeded' ELSE 'failed' END AS status,
                f.merged_into IS NOT NULL AND f.item IS NULL AS debounced,
+               p_state = 'merged' AND f.item IS NOT NULL AND u.outcome NOT IN ('succeeded', 'rejected') AS stops,
                f.item IS NOT NULL AND u.outcome IN ('cancelled', 'batch_failed') AS inherited
         FROM unnest(p_run_ids, p_outcomes, p_results) AS u(run_id, outcome, result)
         CROSS JOIN LATERAL (SELECT * FROM @schema@.flow_runs x WHERE x.run_id = u.run_id OFFSET 0) f
@@ -131,7 +132,8 @@ BEGIN
                  array_agg(CASE WHEN l.merged_into IS NOT NULL THEN jsonb_build_object('merged_into', l.merged_into) END) AS details,
                  array_agg(jsonb_build_object(CASE l.status WHEN 'succeeded' THEN 'output' ELSE 'failure' END, l.result)
                            || jsonb_strip_nulls(jsonb_build_object('merged_into', l.merged_into))) AS bodies,
-                 array_agg(l.run_id) FILTER (WHERE l.status = 'failed' AND NOT l.debounced) AS hooked
+                 array_agg(l.run_id) FILTER (WHERE l.status = 'failed' AND NOT l.debounced) AS hooked,
+                 array_agg(l.run_id) FILTER (WHERE l.stops) AS stopping
           FROM locked l WHERE l.has_result) a,
          (SELECT array_agg(l.run_id) AS cancelled, array_agg(format('it was merged into run %s, which was cancelled', l.merged_into)) AS reasons
           FROM locked l WHERE NOT l.has_result) c;
@@ -148,6 +150,7 @@ BEGIN
         SET output = CASE WHEN u.status = 'succeeded' THEN u.result END, failure = CASE WHEN u.status = 'failed' THEN u.result END
         FROM unnest(h.run_ids, h.statuses, h.results) AS u(run_id, status, result) WHERE d.run_id = u.run_id;
         PERFORM @schema@.queue_failure_hooks(h.hooked) WHERE h.hooked IS NOT NULL;
+        PERFORM @schema@.stop_keys(h.stopping) WHERE h.stopping IS NOT NULL;
         PERFORM @schema@.runs_ended(h.run_ids);
         INSERT INTO @schema@.run_events (at, tenant_id, task_id, run_id, kind, from_status, to_status, epoch, revision, detail)
         SELECT t, u.tenant_id, u.task_id, u.run_id, e.*

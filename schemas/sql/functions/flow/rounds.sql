@@ -14,6 +14,7 @@ SET enable_bitmapscan = off
 AS $$
 BEGIN
     RETURN least((SELECT t FROM @schema@.flow_runs f WHERE f.state IN ('new', 'rejoining', 'forming', 'sharing') ORDER BY f.handler LIMIT 1),
+                 (SELECT t FROM @schema@.flow_stops s WHERE s.state <> 'stopped' ORDER BY s.position LIMIT 1),
                  (SELECT min(CASE WHEN p.changed THEN t ELSE p.settles_at END) FROM @schema@.flow_policies p),
                  (SELECT greatest(t, e.due_at) FROM @schema@.flow_endings e ORDER BY e.due_at LIMIT 1),
                  (SELECT k.due_at FROM @schema@.flow_keys k WHERE k.due_at IS NOT NULL ORDER BY k.due_at LIMIT 1),
@@ -121,7 +122,7 @@ END $$;
 --                      invalid_input: see requeue_replaced(); steps: see record_steps(); otherwise see finish_unexecuted()
 -- applied: 0 if nothing changed. due: runs that became ready. wait_ms: until a round has work; NULL if none is expected.
 -- It does nothing while the gate is closed or another call is running.
--- Errors: 22023, 25001. Locks: gate (shared), one advisory lock; tasks, leases and runs (SKIP LOCKED).
+-- Errors: 22023, 25001. Locks: gate (shared), two advisory locks; tasks, leases and runs (SKIP LOCKED).
 CREATE OR REPLACE FUNCTION @iface@.flow_apply(p_limit integer, p_kinds text[], p_run_ids uuid[], p_values jsonb[])
 RETURNS TABLE (applied integer, due uuid[], wait_ms integer)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -140,6 +141,7 @@ BEGIN
         RETURN QUERY SELECT 0, '{}'::uuid[], 0;
         RETURN;
     END IF;
+    PERFORM pg_advisory_xact_lock(@schema@.queues_lock()); -- waits only for hand-overs that have begun
     t := clock_timestamp();
     PERFORM @schema@.apply_policy_changes(t);
     applied := CASE WHEN 'steps' = ANY (p_kinds) THEN @schema@.record_steps(p_kinds, p_run_ids, p_values) ELSE 0 END;
@@ -165,6 +167,7 @@ BEGIN
     SELECT applied + count(*) FILTER (WHERE CASE WHEN f.item IS NULL THEN @schema@.rejoin_debounced(f) ELSE @schema@.rejoin_batch(f) END)
            + (SELECT count(*) FROM (SELECT FROM @schema@.flow_keys k WHERE k.due_at <= t LIMIT 1) x) INTO applied
     FROM @schema@.flow_policies p, @schema@.flow_work(p.handler, 'rejoining', v_limit) f;
+    applied := applied + @schema@.release_stops(t, v_limit);
     due := due || @schema@.admit_due_keys(t, v_limit);
     applied := applied + cardinality(due);
     t := @schema@.flow_next_at(t);

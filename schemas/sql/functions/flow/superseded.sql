@@ -55,6 +55,29 @@ BEGIN
     RETURN (SELECT min(e.detail ->> 'followed_by') FILTER (WHERE e.kind = 'created') FROM @schema@.run_events e WHERE e.run_id = p_run_id)::uuid;
 END $$;
 
+-- rows_overwritten: for a batch or its member, whether a later input with the record key of one of its inputs may have been written
+-- and will not be written again. NULL if an input has no record key, so that any later input may be the same row.
+CREATE OR REPLACE FUNCTION @schema@.rows_overwritten(f @schema@.flow_runs, p_followed_by uuid) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_followed bigint := (SELECT x.position FROM @schema@.flow_runs x WHERE x.run_id = p_followed_by);
+    v_stopped  boolean := @schema@.stops_key(f.run_id);
+    v_rows     bigint[];
+    v_last     bigint;
+BEGIN
+    SELECT array_agg(m.row_key), max(m.position) INTO v_rows, v_last
+    FROM (SELECT f.row_key, f.position WHERE f.batch_size IS NULL UNION ALL SELECT x.row_key, x.position FROM @schema@.members_of(f.run_id) x) m;
+    IF (num_nulls(VARIADIC v_rows) = 0) IS NOT TRUE THEN
+        RETURN NULL;
+    END IF;
+    RETURN EXISTS (
+        SELECT FROM unnest(v_rows) AS u(row_key)
+        CROSS JOIN LATERAL (SELECT * FROM @schema@.flow_runs x WHERE x.row_key = u.row_key AND x.position > v_last AND x.state <> 'waiting' OFFSET 0) l
+        WHERE l.tenant_id = f.tenant_id AND l.handler = f.handler
+          AND (l.effects IS NOT NULL OR (NOT v_stopped AND (l.state = 'merged' OR (l.attempted AND (
+                   (l.position <= v_followed) IS NOT TRUE OR (l.item IS NOT NULL AND @schema@.batch_has_effects(l.merged_into))))))));
+END $$;
+
 -- why_superseded: NULL, or the reason not to execute the input of this run now. p_keys: its keys besides those of its chain.
 -- Every later run that has started counts. So that the runs of an outage can be retried in order, those that are being retried, or
 -- are not after p_followed_by, count only for effects that their retries would adopt and this run would still have.
@@ -68,11 +91,16 @@ DECLARE
     v_first uuid := (SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id);
     v_made  text[];
     v_gone  boolean;
+    v_newer boolean;
     v_later uuid;
 BEGIN
     SELECT * INTO f FROM @schema@.flow_runs x WHERE x.run_id = p_run_id;
     SELECT * INTO p FROM @schema@.flow_policies x WHERE x.handler = f.handler AND x.enabled AND (x.ordered OR x.debounce IS NOT NULL);
     IF NOT FOUND THEN
+        RETURN NULL;
+    END IF;
+    v_newer := @schema@.rows_overwritten(f, p_followed_by);
+    IF v_newer IS NOT TRUE AND @schema@.stops_key(p_run_id) THEN
         RETURN NULL;
     ELSIF f.batch_size IS NOT NULL AND f.position < p.rekeyed_position THEN
         RETURN 'key_by has changed, so later runs may have superseded this batch' || v_fix;
@@ -80,6 +108,9 @@ BEGIN
     v_made := coalesce(CASE WHEN p_repeats IS NOT TRUE THEN array_remove(@schema@.chain_effects(p_run_id), '*') END, '{}');
     SELECT p_keys || array_agg(x.key), bool_or(x.superseded) INTO p_keys, v_gone
     FROM @schema@.flow_runs x WHERE x.run_id = ANY (ARRAY(SELECT @schema@.chain_of(v_first)));
+    IF NOT v_newer AND NOT v_gone THEN
+        RETURN NULL;
+    END IF;
     SELECT l.run_id INTO v_later FROM (SELECT DISTINCT unnest(p_keys)) k(key) CROSS JOIN LATERAL (
         SELECT x.run_id FROM @schema@.flow_runs x
         WHERE x.key = k.key AND x.state IN ('forming', 'admitted', 'charged', 'sharing') AND x.position > f.position

@@ -39,7 +39,7 @@ BEGIN
             PERFORM @schema@.set_aside_signals(t, r.run_id, ARRAY[s.ctid], 'unconsumed');
         ELSIF @schema@.reads_signal(r.first_run_id, s.name) THEN
             CONTINUE;
-        ELSIF r.status = 'failed' AND @schema@.has_journal(r.first_run_id) THEN
+        ELSIF r.status = 'failed' AND r.entity_key IS NULL AND @schema@.has_journal(r.first_run_id) THEN
             CONTINUE;
         ELSIF s.is_input AND r.status <> 'succeeded' AND (SELECT l.epoch = 0 FROM @schema@.worker_leases l WHERE l.run_id = r.run_id) THEN
             PERFORM @schema@.set_aside_signals(t, r.run_id, ARRAY[s.ctid], 'not_started');
@@ -104,6 +104,9 @@ BEGIN
         IF r.status <> 'succeeded' THEN
             UPDATE @schema@.signals s SET failed_once = true WHERE s.consumed_by = r.run_id AND s.start IS NOT NULL;
             PERFORM @schema@.note_stalled(t, r);
+            -- With stop_on_failure, only a stop holds the later events.
+            INSERT INTO @schema@.followups (kind, subject, tenant_id) SELECT 'next_run', r.run_id || ' 0', r.tenant_id
+            FROM @schema@.flow_policies p WHERE p.handler = r.handler AND @schema@.stops_on_failure(p);
             CONTINUE;
         END IF;
         IF p_offered[n] ? 'offered' THEN

@@ -1,14 +1,17 @@
 -- Starts a task's next run for the signal_or_start signals that its last run has left. Internal.
 
--- awaits_retry: r has failed, and continue_as_new gave it its input. That input is the task's state, which a run started by a
--- signal would lack, so signals wait for a retry or a submission.
+-- awaits_retry: r has failed, and stops its key or has state that a run started by a signal would lack. Signals then wait for the
+-- operator. It has state if continue_as_new gave it its input, or if its handler is known to continue and it has received a signal.
 CREATE OR REPLACE FUNCTION @schema@.awaits_retry(r @schema@.agent_runs) RETURNS boolean
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
     IF r.status IS DISTINCT FROM 'failed' THEN
         RETURN false;
     END IF;
-    RETURN EXISTS (SELECT FROM @schema@.run_links l WHERE l.run_id = r.first_run_id) AND NOT @schema@.is_erased(r.run_id);
+    RETURN NOT @schema@.is_erased(r.run_id) AND (@schema@.stops_key(r.run_id) OR @schema@.is_later_link(r.first_run_id)
+        OR (EXISTS (SELECT FROM @schema@.stateful_handlers h WHERE h.handler = r.handler)
+            AND EXISTS (SELECT FROM @schema@.signals s WHERE s.consumed_by = ANY (@schema@.retries_of(r.run_id))
+                           AND s.set_aside IS NULL AND s.consumed_decision <> 'input')));
 END $$;
 
 -- next_starter: the oldest waiting signal that can start a run after r, or NULL. One that has already started a run qualifies

@@ -47,7 +47,8 @@ BEGIN
             WHERE p_attempts[n] IS NULL AND (p_details[n] ?| '{batch_size,continued_from}') IS NOT TRUE
                AND (p_handlers[n] = ANY (ARRAY(SELECT p.handler FROM @schema@.flow_policies p WHERE p.enabled))
                     OR (p_prev[n] IS NOT NULL AND (SELECT coalesce(f.batch_size, f.item) FROM @schema@.flow_runs f
-                                                   WHERE f.run_id = p_prev[n]) IS NOT NULL)));
+                                                   WHERE f.run_id = p_prev[n]) IS NOT NULL)
+                    OR (p_prev[n] IS NOT NULL AND @schema@.stops_key(p_prev[n]))));
     END IF;
     -- A start in the future is a wait for a time, like any other.
     INSERT INTO @schema@.agent_runs (run_id, tenant_id, task_id, handler, priority, max_attempts, deadline, first_run_id,

@@ -213,6 +213,10 @@ BEGIN
     ELSIF v_doubt IS NOT NULL AND NOT p_options @> '{"allow_unsettled": true}' THEN
         RETURN jsonb_build_object('outcome', 'unsettled_operations', 'operations', v_doubt);
     END IF;
+    v_why := CASE WHEN NOT v_fresh THEN @schema@.event_refusal(r.run_id, p_options @> '{"allow_superseded": true}' AND p_options ->> 'from' IS NULL) END;
+    IF v_why IS NOT NULL THEN
+        RETURN jsonb_build_object('outcome', 'not_allowed', 'warning', v_why, 'detail', v_why);
+    END IF;
     v_why := CASE WHEN NOT p_options @> '{"allow_superseded": true}'
                   THEN @schema@.superseded_refusal(r.run_id, v_fresh OR p_options ->> 'from' IS NOT NULL, (p_options ->> 'followed_by')::uuid) END;
     IF v_why IS NOT NULL THEN

@@ -98,6 +98,9 @@ BEGIN
         WHEN v_parent IS NOT NULL THEN ARRAY['not_allowed', format('its parent holds copies of the payloads; erase task %s', v_parent)]
         WHEN 'active' = ANY (v_blockers) OR v_tasks <> @schema@.task_family(v_tenant, v_task)
             THEN ARRAY['task_active', 'the task or one of its children is still running; cancel it or wait for it to stop']
+        WHEN 'stopped' = ANY (v_blockers) THEN ARRAY['not_allowed', 'the task or one of its children stops a key; retry or skip it first']
+        WHEN 'state' = ANY (v_blockers)
+            THEN ARRAY['not_allowed', 'the output of the task or one of its children is the state of an entity; see holdfast entity erase']
         WHEN 'unsettled' = ANY (v_blockers)
             THEN ARRAY['unsettled_operations', 'a tool call or compensation is not settled; see holdfast op list']
         WHEN EXISTS (SELECT FROM @schema@.outbox_events v WHERE v.run_id = ANY (v_runs))

@@ -7,7 +7,7 @@ LANGUAGE sql STABLE AS $$
      CROSS JOIN LATERAL (SELECT * FROM @schema@.agent_runs x WHERE x.run_id = h.run_id OFFSET 0) r
 $$;
 
--- chain_blockers: for each chain that exists, why it must stay (active, recent, unsettled, signals), or NULL.
+-- chain_blockers: for each chain that exists, why it must stay (active, recent, unsettled, stopped, state, signals), or NULL.
 CREATE OR REPLACE FUNCTION @schema@.chain_blockers(p_chains uuid[], p_before timestamptz)
 RETURNS TABLE (chain uuid, blocker text)
 LANGUAGE sql STABLE AS $$
@@ -21,6 +21,8 @@ LANGUAGE sql STABLE AS $$
                WHEN bool_or(o.child_active) THEN 'active'
                WHEN bool_or(r.status = 'failed' AND r.run_id::text IN (
                    SELECT split_part(f.subject, ' ', 1) FROM @schema@.followups f WHERE f.kind = 'failure_hook')) THEN 'active'
+               WHEN bool_or(r.status <> 'succeeded' AND (SELECT true FROM @schema@.flow_stops s WHERE s.run_id = r.run_id)) THEN 'stopped'
+               WHEN bool_or((SELECT e.run_id = r.run_id FROM @schema@.entities e WHERE e.key = r.entity_key)) THEN 'state'
                WHEN bool_or(@schema@.holds_signals(r)) THEN 'signals'
                WHEN max(greatest(r.updated_at, o.changed_at)) >= p_before THEN 'recent' END
       FROM @schema@.runs_of_chains(p_chains) r

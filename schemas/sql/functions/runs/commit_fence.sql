@@ -22,7 +22,7 @@ BEGIN
             @schema@.may_stay_live(r.max_attempts, r.deadline, m.paused OR z.paused, m.max_concurrency, m.rate_per_s, t),
             m.paused OR z.paused,
             EXISTS (SELECT FROM @schema@.event_waits w WHERE w.run_id = r.run_id OFFSET 0),
-            l.epoch = 1 AND r.started_by = l.owner AND t <= r.created_at + @schema@.short_run())::@schema@.fenced_run
+            l.epoch = 1 AND r.started_by = l.owner AND t <= r.created_at + @schema@.short_run(), r.admitted)::@schema@.fenced_run
         FROM unnest(p_run_ids) WITH ORDINALITY AS u(run_id, n)
         LEFT JOIN @schema@.agent_runs r ON r.run_id = u.run_id
         LEFT JOIN @schema@.worker_leases l ON l.run_id = u.run_id

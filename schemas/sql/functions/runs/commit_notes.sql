@@ -1,6 +1,7 @@
 -- apply_notes: stores what the pod has read in a decision of a locked run. The database cannot read that, because it may be encrypted.
 -- Internal. "rollback" is the request that a retry keeps. "step_failures" counts the steps and waits that failed. "failure" is "interrupted"
--- if the attempt timed out or lost its process, and "call" if the failure of an action ended it. For the rest, see note_steps().
+-- if the attempt timed out or lost its process, "call" if the failure of an action ended it, and "input" for invalid_input.
+-- For the rest, see note_steps().
 CREATE OR REPLACE FUNCTION @schema@.apply_notes(p_t timestamptz, p_run_id uuid, p_notes jsonb) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
@@ -13,6 +14,7 @@ BEGIN
             step_failed_at = CASE WHEN NOT p_notes ? 'step_failures' THEN r.step_failed_at
                                   WHEN p_notes -> 'step_failures' = '1' AND r.step_failed_at IS NULL THEN p_t ELSE 'infinity' END,
             interrupted_at = CASE WHEN p_notes ->> 'failure' = 'interrupted' THEN p_t ELSE r.interrupted_at END,
+            input_rejected = nullif(p_notes ->> 'failure' = 'input' AND r.status = 'failed', false),
             failed_by_call = nullif(p_notes ->> 'failure' = 'call' AND r.status = 'failed', false)
         WHERE r.run_id = p_run_id;
     END IF;

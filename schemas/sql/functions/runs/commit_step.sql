@@ -37,6 +37,7 @@
 -- code: changed_request for an intent_conflict in which a retry changes the request of a call that succeeded;
 --       paused for an ok item whose handler is paused, so that its holder starts nothing more (its new calls wait);
 --       next_run if waiting signals have started the task's next run, whose ID is in detail;
+--       next_of_key if the next run of its ordered key is now ready, whose ID is in detail;
 --       history_large for the first item of a run that has p_large.
 -- adopted: intents that an earlier run of the submission has answered; they are not sent.
 -- claimed, claimed_at, timeline: the intents that the caller now has to send, and when and on which timeline they were claimed.
@@ -110,12 +111,14 @@ DECLARE
     v_waits     boolean[];
     v_live      boolean[];
     v_next      uuid[];    -- the run that its mailbox started
+    v_handed    jsonb;     -- by run: the next run of its key
     -- Lists of items or of their runs.
     v_ok        integer[];
     v_refused   integer[];
     v_ended     integer[];
     v_retried   integer[];
     v_released  uuid[];
+    v_holders   uuid[];
     v_parked    uuid[];
     v_ready     uuid[];
     v_listening uuid[];
@@ -215,12 +218,17 @@ BEGIN
             v_end[n] := coalesce(p_finish[n], 'failed');
             IF f.epoch >= @schema@.failover_epochs() AND p_next[n] IS NULL THEN -- a result that is already in Kafka stands
                 FOR a IN SELECT l.ending, l.result FROM @schema@.lost_runs l WHERE l.run_id = f.run_id AND l.ending IN ('succeeded', 'failed') LOOP
+                    -- The events of an entity can return in another order, so its state is computed again.
+                    CONTINUE WHEN a.ending = v_end[n] AND (SELECT r.entity_key IS NOT NULL FROM @schema@.agent_runs r WHERE r.run_id = f.run_id);
                     v_end[n] := a.ending;
                     p_outputs[n] := coalesce(a.result, p_outputs[n]);
                 END LOOP;
             END IF;
             v_waits[n] := false;
             v_ended := v_ended || n;
+            IF f.admitted AND v_end[n] = 'succeeded' AND p_next[n] IS NULL AND f.paused IS NOT TRUE THEN
+                v_holders := v_holders || f.run_id;
+            END IF;
         ELSIF v_waits[n] AND p_stay[n] AND p_retry_ms[n] IS NULL AND v_gate_open AND f.may_stay THEN
             v_live[n] := true;
             -- A wait for nothing but calls that this commit has just registered cannot be over.
@@ -315,11 +323,14 @@ BEGIN
         IF v_continues THEN
             PERFORM @schema@.continue_runs(t, v_ended, p_run_ids, p_next);
         END IF;
+        IF v_holders IS NOT NULL THEN
+            v_handed := @schema@.hand_over_keys(t, v_holders);
+        END IF;
         followups := @schema@.commit_endings(t, v_ended, v_runs, p_commit_ids, v_end, p_outputs, p_next,
                                              v_has_open OR v_intents IS NOT NULL) OR followups;
         m := @schema@.close_mailboxes(t, p_run_ids, p_mailbox, v_ended);
         v_next := m.o_next;
-        followups := followups OR m.o_queued;
+        followups := followups OR m.o_queued OR (v_handed IS NOT NULL AND v_next IS NOT NULL);
     END IF;
     IF v_retried IS NOT NULL THEN
         UPDATE @schema@.run_data d SET failure = p_outputs[k.n] FROM unnest(v_retried) AS k(n) WHERE d.run_id = p_run_ids[k.n];
@@ -352,8 +363,9 @@ BEGIN
         revision := f.revision + v_write[n]::integer;
         current_epoch := f.epoch;
         current_owner := @schema@.pod_of(f.owner);
-        detail := coalesce(v_problem[n] ->> 'detail', v_next[n]::text);
+        detail := coalesce(v_problem[n] ->> 'detail', v_handed ->> f.run_id::text, v_next[n]::text);
         code := CASE WHEN v_problem[n] IS NOT NULL THEN v_problem[n] ->> 'code'
+                     WHEN v_handed ->> f.run_id::text IS NOT NULL THEN 'next_of_key'
                      WHEN v_next[n] IS NOT NULL THEN 'next_run'
                      WHEN f.paused THEN 'paused'
                      WHEN p_large[n] AND v_write[n] THEN CASE WHEN @schema@.note_large_history(t, f.run_id) THEN 'history_large' END END;

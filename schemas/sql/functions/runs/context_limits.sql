@@ -14,6 +14,7 @@ BEGIN
     -- Read one after the other, no more than are looked at.
     FOR x IN
         SELECT (SELECT coalesce(@schema@.body_bytes(r.checkpoint), 0) + coalesce(@schema@.body_bytes(d.input), 0)
+                       + CASE WHEN r.entity_key IS NULL THEN 0 ELSE pg_column_size(@schema@.entity_state(r.entity_key)) END
                        + coalesce((SELECT @schema@.history_bytes(o.result) FROM @schema@.tool_operations o
                                    WHERE o.run_id = r.run_id AND NOT f.deferred), 0)
                        + CASE WHEN r.prev_run_id IS NULL OR f.deferred THEN 0 ELSE coalesce((

@@ -10,7 +10,8 @@ RETURN (lpad(to_hex((extract(epoch FROM clock_timestamp()) * 1000)::bigint), 12,
 CREATE OR REPLACE FUNCTION @schema@.runs_ended(p_run_ids uuid[]) RETURNS boolean
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
-    v_queued boolean;
+    v_queued  boolean;
+    v_holders uuid[];
 BEGIN
     WITH unwaited AS (DELETE FROM @schema@.event_waits w WHERE w.run_id = ANY (p_run_ids)),
     freed AS (UPDATE @schema@.keyed_runs k
@@ -21,8 +22,8 @@ BEGIN
                                          FROM @schema@.agent_runs r WHERE r.run_id = k.run_id)
                                THEN 'ended' ELSE 'stopping' END
               WHERE k.run_id = ANY (p_run_ids) RETURNING k.tenant_id, k.key),
-    flowing AS (INSERT INTO @schema@.flow_endings (run_id)
-                SELECT f.run_id FROM @schema@.flow_runs f WHERE f.run_id = ANY (p_run_ids) AND f.state NOT IN ('sharing', 'ended') RETURNING 1),
+    flowing AS (SELECT f.run_id, f.state FROM @schema@.flow_runs f WHERE f.run_id = ANY (p_run_ids) AND f.state NOT IN ('sharing', 'ended')),
+    noted AS (INSERT INTO @schema@.flow_endings (run_id) SELECT f.run_id FROM flowing f),
     queued AS (
     INSERT INTO @schema@.followups (kind, subject, tenant_id)
     SELECT DISTINCT 'admit_key', k.key, k.tenant_id FROM freed k
@@ -33,7 +34,11 @@ BEGIN
     WHERE c.parent_run_id = ANY (p_run_ids)
       AND (SELECT o.status = 'dispatching' AND NOT o.detached FROM @schema@.tool_operations o WHERE o.operation_id = c.operation_id)
     RETURNING 1)
-    SELECT EXISTS (SELECT FROM queued) OR EXISTS (SELECT FROM flowing) INTO v_queued;
+    SELECT EXISTS (SELECT FROM queued) OR EXISTS (SELECT FROM flowing), ARRAY(SELECT f.run_id FROM flowing f WHERE f.state IN ('admitted', 'charged'))
+    INTO v_queued, v_holders;
+    IF v_holders <> '{}' THEN
+        PERFORM @schema@.save_states(v_holders), @schema@.stop_keys(v_holders);
+    END IF;
     RETURN v_queued;
 END $$;
 

@@ -1,0 +1,74 @@
+-- A failure stops its key until the run is retried or skipped. Internal.
+
+CREATE OR REPLACE FUNCTION @schema@.stops_on_failure(p @schema@.flow_policies) RETURNS boolean
+LANGUAGE sql STABLE AS $$
+    SELECT (p.stops_until > now()) IS TRUE
+$$;
+
+-- stop_keys: stops the keys of those of these runs that have just failed, if their handlers ask for that. Each run still holds its
+-- key, or its batch does, so nothing can be admitted meanwhile. A batch is represented by its members.
+CREATE OR REPLACE FUNCTION @schema@.stop_keys(p_run_ids uuid[]) RETURNS void
+LANGUAGE plpgsql VOLATILE AS $$
+BEGIN
+    INSERT INTO @schema@.flow_stops (run_id, key, position, since, tenant_id, task_id, handler)
+    SELECT r.run_id, k.key, f.position, r.updated_at, r.tenant_id, r.task_id, r.handler
+    FROM (SELECT * FROM @schema@.agent_runs x WHERE x.run_id = ANY (p_run_ids) OFFSET 0) r
+    CROSS JOIN LATERAL (SELECT * FROM @schema@.flow_runs x WHERE x.run_id = r.run_id OFFSET 0) f
+    CROSS JOIN LATERAL (SELECT coalesce(f.key, (SELECT b.key FROM @schema@.flow_runs b WHERE b.run_id = f.merged_into))) k(key)
+    WHERE r.status = 'failed' AND r.continued_as IS NULL AND r.input_rejected IS NULL AND f.batch_size IS NULL AND k.key IS NOT NULL
+      AND (SELECT @schema@.stops_on_failure(p) FROM @schema@.flow_policies p WHERE p.handler = r.handler)
+    ON CONFLICT (run_id) DO UPDATE SET state = 'stopped';
+END $$;
+
+-- stops_key: whether the key waits for this run, or for a member of this batch.
+CREATE OR REPLACE FUNCTION @schema@.stops_key(p_run_id uuid) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN EXISTS (SELECT FROM (SELECT p_run_id UNION ALL SELECT m.run_id FROM @schema@.members_of(p_run_id) m) x(run_id)
+                   WHERE (SELECT s.state <> 'skipped' FROM @schema@.flow_stops s WHERE s.run_id = x.run_id));
+END $$;
+
+-- release_stops: removes up to p_limit stops that were skipped, or whose retry has taken its place in the queue. A retry that ended
+-- before that keeps the key stopped. Returns how many changed. The caller holds the lock of flow_apply().
+CREATE OR REPLACE FUNCTION @schema@.release_stops(t timestamptz, p_limit integer) RETURNS integer
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_count integer := 0;
+    s       record;
+BEGIN
+    FOR s IN SELECT x.run_id, x.key, d.released FROM @schema@.flow_stops x
+             CROSS JOIN LATERAL (SELECT CASE WHEN x.state = 'skipped' THEN true ELSE (
+                 SELECT CASE WHEN r.status <> 'pending' THEN r.status NOT IN ('failed', 'cancelled')
+                             WHEN (SELECT q.state FROM @schema@.flow_runs q WHERE q.run_id = (
+                                       SELECT CASE f.state WHEN 'merged' THEN f.merged_into ELSE f.run_id END
+                                       FROM @schema@.flow_runs f WHERE f.run_id = r.run_id)) IN ('waiting', 'admitted', 'charged') THEN true END
+                 FROM @schema@.agent_runs r WHERE r.run_id = x.run_id) END OFFSET 0) d(released)
+             WHERE x.state <> 'stopped' AND d.released IS NOT NULL ORDER BY x.position LIMIT p_limit FOR UPDATE OF x SKIP LOCKED
+    LOOP
+        IF s.released THEN
+            DELETE FROM @schema@.flow_stops x WHERE x.run_id = s.run_id;
+            UPDATE @schema@.flow_keys k SET due_at = t WHERE k.key = s.key AND (k.due_at <= t) IS NOT TRUE;
+        ELSE
+            UPDATE @schema@.flow_stops x SET state = 'stopped' WHERE x.run_id = s.run_id;
+        END IF;
+        v_count := v_count + 1;
+    END LOOP;
+    RETURN v_count;
+END $$;
+
+-- skip_task: lets a key go on without the task's failed run. Returns that run, or NULL if the task stops no key.
+-- Locks: the task; those of advance_mailbox().
+CREATE OR REPLACE FUNCTION @schema@.skip_task(p_tenant text, p_task text) RETURNS uuid
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_last uuid;
+    v_runs uuid[];
+BEGIN
+    SELECT k.active_run_id INTO v_last FROM @schema@.agent_tasks k WHERE k.tenant_id = p_tenant AND k.task_id = p_task FOR NO KEY UPDATE;
+    WITH skipped AS (UPDATE @schema@.flow_stops s SET state = 'skipped'
+                     WHERE s.tenant_id = p_tenant AND s.task_id = p_task AND s.state = 'stopped' RETURNING s.run_id)
+    SELECT array_agg(s.run_id) INTO v_runs FROM skipped s;
+    UPDATE @schema@.flow_runs f SET skipped = true WHERE f.run_id = ANY (v_runs);
+    PERFORM @schema@.advance_mailbox(clock_timestamp(), r) FROM @schema@.agent_runs r WHERE r.run_id = v_last AND v_last = ANY (v_runs);
+    RETURN v_runs[1];
+END $$;
