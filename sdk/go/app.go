@@ -108,9 +108,10 @@ func (a *App) around(ctx context.Context, invocation *Invocation, fn func(contex
 type Task[In, Out any] struct {
 	name    string
 	ordered bool
+	initial string // of an entity, as JSON
 }
 
-// Ordered reports whether this program has registered the task as ordered or debounced.
+// Ordered reports whether this program has registered the task with an option that implies order, or as an entity.
 func (t *Task[In, Out]) Ordered() bool { return t.ordered }
 
 // Name returns the task's handler name.
@@ -161,6 +162,8 @@ type TaskOpts struct {
 	KeyBy string `option:"key_by"`
 	// Ordered executes the runs of a key one at a time, in the order of their submission.
 	Ordered bool `option:"ordered"`
+	// StopOnFailure is like Ordered, but a run that fails for good stops its key until it is retried or skipped.
+	StopOnFailure bool `option:"stop_on_failure"`
 	// KeyRateLimit is the number of runs of one key that may start per KeyRatePeriod, in all pods.
 	KeyRateLimit  int           `option:"key_rate_limit"`
 	KeyRatePeriod time.Duration `option:"key_rate_period_ms"`
@@ -214,13 +217,13 @@ func NewTask[In, Out any](app *App, name string, fn func(*Context, In) (Out, err
 	if chosen.Options["batch_size"] != nil {
 		panic(fmt.Sprintf("holdfast: task %s has the option batch_size; pass the size to NewBatch", name))
 	}
+	if chosen.Options["entity"] != nil {
+		panic(fmt.Sprintf("holdfast: task %s has the option entity; register it with NewEntity", name))
+	}
 	execute := func(ctx context.Context, r *run, text json.RawMessage) (json.RawMessage, error) {
-		if err := refuseBatch(r, text); err != nil {
-			return nil, err
-		}
-		input, err := jsonvalue.Accept[In](text)
+		input, err := acceptInput[In](r, text)
 		if err != nil {
-			return nil, &FailError{Reason: reasonInvalidInput, Err: err, incompatible: true}
+			return nil, err
 		}
 		var output Out
 		err = app.around(ctx, &r.invocation, func(ctx context.Context) (err error) {
@@ -237,7 +240,17 @@ func NewTask[In, Out any](app *App, name string, fn func(*Context, In) (Out, err
 	}
 	register(app.tasks, name, &taskHandler{declare(chosen, chosen.Options), fn, execute})
 	options := app.tasks[name].options
-	return &Task[In, Out]{name, options["ordered"] == true || options["debounce_ms"] != nil}
+	return &Task[In, Out]{name: name, ordered: options["ordered"] == true || options["stop_on_failure"] == true || options["debounce_ms"] != nil}
+}
+
+func acceptInput[In any](r *run, text json.RawMessage) (input In, err error) {
+	if err := refuseBatch(r, text); err != nil {
+		return input, err
+	}
+	if input, err = jsonvalue.Accept[In](text); err != nil {
+		err = &FailError{Reason: reasonInvalidInput, Err: err, incompatible: true}
+	}
+	return input, err
 }
 
 func canBeObject(t reflect.Type) bool {

@@ -23,6 +23,7 @@ type run struct {
 	app         *App
 	invocation  Invocation
 	kafkaRecord *wire.Record
+	entity      *wire.Entity
 	batch       []*wire.Record  // the records of a batch's inputs; set before the function starts
 	ctx         context.Context // cancelled when the run closes
 	cancel      context.CancelFunc
@@ -127,7 +128,7 @@ func newRun(app *App, task *taskHandler, start *wire.Context) *run {
 		ended := slices.ContainsFunc(row.Entries, func(e *wire.Entry) bool { return e != nil && e.Type == "reset" })
 		r.failedBefore = r.failedBefore || ended
 	}
-	r.kafkaRecord = start.Record
+	r.kafkaRecord, r.entity = start.Record, start.Entity
 	input := start.Input
 	r.root = &branch{source: task.source, fn: func() (err error) {
 		r.output, err = task.execute(r.ctx, r, jsonvalue.Ordered(input))

@@ -125,7 +125,7 @@ func (t *task) admit(call *Call) {
 	case earlier != nil:
 		call.child = earlier
 	default:
-		call.child = r.create(intent.Handler, call.Request, t.id+":"+call.Name, intent.MaxAttempts)
+		call.child = r.create(intent.Handler, call.Request, t.id+":"+call.Name, intent.MaxAttempts, nil)
 		call.child.parent = t
 		call.child.key, call.child.keyLimit = intent.ConcurrencyKey, cmp.Or(intent.ConcurrencyLimit, 1)
 		call.started()

@@ -36,6 +36,8 @@ var accepted = map[string][]string{
 		allow_private state state_succeeded state_failed tag owner owner_is spec spec_is`),
 }
 
+var ofEntities = []string{"entity", "key_by", "ordered", "stop_on_failure"}
+
 const defaultCompensation = `{"operation_id":{"$ref":"/operation_id"},"key":{"$ref":"/key"},` +
 	`"remote_id":{"$ref":"/remote_id"},"result":{"$ref":"/result"}}`
 
@@ -51,7 +53,7 @@ func (r *Runner) refuse(kind, name, option, context string) {
 
 func (r *Runner) checkOptions(kind, name string, options wire.Options) {
 	for _, option := range slices.Sorted(maps.Keys(options)) {
-		if !slices.Contains(accepted[kind], option) {
+		if !slices.Contains(accepted[kind], option) && (options["entity"] != true || !slices.Contains(ofEntities, option)) {
 			r.refuse(kind, name, option, "")
 		}
 	}

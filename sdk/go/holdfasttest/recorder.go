@@ -90,7 +90,7 @@ func (r *Recorder) RunEnqueued() (runs []*Run[any]) {
 	for _, task := range r.Enqueued() {
 		r.started[task.runID] = true
 		r.runner.Advance(max(task.NotBefore.Sub(r.runner.Now()), 0))
-		runs = append(runs, &Run[any]{r.runner.create(task.Handler, task.Input, task.TaskID, task.MaxAttempts)})
+		runs = append(runs, &Run[any]{r.runner.create(task.Handler, task.Input, task.TaskID, task.MaxAttempts, nil)})
 		r.runner.settle()
 	}
 	return runs

@@ -81,6 +81,7 @@ func (t *task) restart(steps []string) {
 	}
 	t.rewind(steps, t.status == "cancelled")
 	t.begin()
+	t.joinKey()
 	if name := t.standingStep(); name != "" && isPlain {
 		detail := fmt.Sprintf("%q was not undone; retry from that step to repeat it", name)
 		t.end("failed", jsonvalue.Must(map[string]string{"reason": "step_not_undone", "detail": detail}))

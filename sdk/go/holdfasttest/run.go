@@ -60,6 +60,11 @@ func (t *task) blocked() error {
 }
 
 func (t *task) waits() string {
+	if ahead := t.ahead(); ahead != nil && ahead.stopsKey {
+		return ahead.id + ", which has failed and stops its key"
+	} else if ahead != nil {
+		return ahead.id + ", which holds its key"
+	}
 	var waits []string
 	for _, name := range t.awaitedSignals {
 		waits = append(waits, fmt.Sprintf("signal %q", name))

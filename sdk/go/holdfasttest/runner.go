@@ -33,6 +33,7 @@ type Runner struct {
 	children map[string]wire.Harness // replacements
 	nowMS    int64
 	tasks    []*task
+	keys     map[string]*keyQueue
 	events   []keyedEvent
 	lose     map[string]bool // by call: whether it is executed first
 
@@ -48,7 +49,7 @@ type keyedEvent struct {
 // NewRunner returns a Runner whose clock starts at the current time.
 func NewRunner(app *holdfast.App) *Runner {
 	return &Runner{
-		app: wire.Open(app), tools: map[string]wire.Harness{}, lookups: map[string]wire.Harness{},
+		app: wire.Open(app), tools: map[string]wire.Harness{}, lookups: map[string]wire.Harness{}, keys: map[string]*keyQueue{},
 		children: map[string]wire.Harness{}, guarded: map[string]bool{}, lose: map[string]bool{}, nowMS: time.Now().UnixMilli(), crashAt: -1,
 	}
 }
@@ -112,8 +113,7 @@ func Start[In, Out any](r *Runner, task *holdfast.Task[In, Out], input In, opts 
 	for _, chosen = range opts {
 	}
 	id := cmp.Or(chosen.TaskID, fmt.Sprintf("task-%d", len(r.tasks)+1))
-	run := &Run[Out]{r.create(task.Name(), must(jsonvalue.EncodeObject("the input", input)), id, chosen.MaxAttempts)}
-	run.kafkaRecord = wireRecord(chosen.Record)
+	run := &Run[Out]{r.create(task.Name(), must(jsonvalue.EncodeObject("the input", input)), id, chosen.MaxAttempts, wireRecord(chosen.Record))}
 	r.settle()
 	return run
 }
@@ -158,17 +158,18 @@ func (r *Runner) signal(name string, payload any) wire.Signal {
 	return wire.Signal{ID: names.UUID(), Name: name, Payload: must(jsonvalue.Encode("the payload", payload)), At: r.Now()}
 }
 
-func (r *Runner) create(handler string, input json.RawMessage, id string, maxAttempts int) *task {
+func (r *Runner) create(handler string, input json.RawMessage, id string, maxAttempts int, record *wire.Record) *task {
 	options, ok := r.app.Task(handler)
 	if !ok && r.children[handler] == nil {
 		panic(fmt.Sprintf("holdfasttest: the app has no task %q; supply it with holdfasttest.ReplaceTask", handler))
 	}
 	r.checkOptions("task", handler, options)
 	t := &task{
-		runner: r, id: id, handler: handler, options: options, input: input, consumed: map[string]bool{},
+		runner: r, id: id, handler: handler, options: options, input: input, kafkaRecord: record, consumed: map[string]bool{},
 		maxAttempts: cmp.Or(maxAttempts, int(number(options, "max_attempts", 3))),
 	}
 	t.begin()
+	t.joinKey()
 	r.tasks = append(r.tasks, t)
 	return t
 }

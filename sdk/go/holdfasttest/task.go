@@ -34,6 +34,11 @@ type task struct {
 	key         string // of concurrency
 	keyLimit    int
 
+	// Of an entity's event.
+	queue    *keyQueue
+	entity   *wire.Entity // once it has had its turn
+	stopsKey bool
+
 	journal                []wire.Row
 	signals                []wire.Signal
 	consumed               map[string]bool
@@ -91,7 +96,11 @@ func (t *task) end(status string, outcome json.RawMessage) {
 	if status == "succeeded" { // otherwise they wait for a retry
 		t.signals = nil
 	}
+	if status == "succeeded" && t.queue != nil {
+		t.queue.state = t.outcome
+	}
 	if failure, _ := jsonvalue.Decode[holdfast.Failure](outcome); status == "failed" {
+		t.stopsKey = t.queue != nil && failure.Reason != "invalid_input"
 		t.diverged = failure.Reason == "replay_diverged" ||
 			slices.ContainsFunc(t.calls, func(c *Call) bool { return c.child != nil && c.Status == "failed_final" && c.child.diverged })
 		if len(t.failedAt) == 1 && slices.Contains([]string{"call_failed", "child_failed", "step_failed", "signal_timeout"}, failure.Reason) {
@@ -118,7 +127,7 @@ func (t *task) end(status string, outcome json.RawMessage) {
 	t.rollingBack = t.rollingBack || cause != "" && wanted && !t.diverged && !t.hasSucceeded
 	if hook := t.options["on_failure"]; hook != nil && status == "failed" && !strings.HasPrefix(t.id, "failure:") {
 		failed := map[string]any{"task_id": t.id, "run_id": t.runID, "handler": t.handler, "input": t.input, "failure": t.outcome}
-		t.hook = t.runner.create(fmt.Sprint(hook), jsonvalue.Must(failed), "failure:"+t.runID, 0)
+		t.hook = t.runner.create(fmt.Sprint(hook), jsonvalue.Must(failed), "failure:"+t.runID, 0, nil)
 		t.hook.hookOf = t
 	}
 }
@@ -126,8 +135,11 @@ func (t *task) end(status string, outcome json.RawMessage) {
 // app returns the one that has the task's function.
 func (t *task) app() wire.Harness { return cmp.Or(t.runner.children[t.handler], t.runner.app) }
 
-// queued reports whether earlier runs hold the concurrency key.
+// queued reports whether earlier runs hold the entity's key or the concurrency key.
 func (t *task) queued() bool {
+	if t.ahead() != nil {
+		return true
+	}
 	if t.key == "" {
 		return false
 	}
@@ -255,7 +267,7 @@ func (t *task) context() *wire.Context {
 	return &wire.Context{
 		TenantID: "default", TaskID: t.id, RunID: t.runID, Handler: t.handler, Epoch: 1, Revision: t.revision,
 		Failures: t.failures, MaxAttempts: t.maxAttempts, Now: t.runner.Now(), Input: t.input, Journal: t.journal, News: *t.news(),
-		Record: t.kafkaRecord,
+		Record: t.kafkaRecord, Entity: t.entity,
 	}
 }
 
@@ -340,6 +352,9 @@ func (t *task) execute() {
 	r, in := t.runner, &inbox{filled: make(chan struct{}, 1)}
 	timeoutMS := number(t.options, "timeout_ms", 300_000)
 	t.discardChunks(func(string) bool { return true })
+	if t.queue != nil && t.entity == nil {
+		t.entity = &wire.Entity{State: t.queue.state}
+	}
 	execution := t.app().Start(t.context(), timeoutMS, in.send)
 	timer := time.NewTimer(never)
 	t.executing = true

@@ -21,12 +21,18 @@ type Context struct {
 	SinceEpoch  *int64          `json:"since_epoch,omitempty"`
 	Input       json.RawMessage `json:"input"`
 	Record      *Record         `json:"record,omitempty"`
+	Entity      *Entity         `json:"entity,omitempty"`
 	Journal     []Row           `json:"journal"`
 	Traceparent string          `json:"traceparent,omitempty"`
 	Masked      bool            `json:"masked,omitempty"`
 	Earlier     []News          `json:"earlier,omitempty"`
 	Undos       []StoredUndo    `json:"undos,omitempty"`
 	News
+}
+
+// Entity has the state to which an event applies, or nil if the key has none.
+type Entity struct {
+	State json.RawMessage `json:"state,omitempty"`
 }
 
 // StoredUndo is an undo that a rollback of a checked run would send.

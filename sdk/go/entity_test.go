@@ -1,0 +1,106 @@
+package holdfast_test
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	hf "holdfast.local/holdfast"
+	"holdfast.local/holdfast/holdfasttest"
+)
+
+type posting struct {
+	ID    any
+	Cents int
+}
+
+// newAccount keeps each amount by its position, and fails for the amounts in outage.
+func newAccount(outage map[int]bool) (*hf.App, *hf.Task[posting, map[int]int]) {
+	app := hf.NewApp()
+	return app, hf.NewEntity(app, "account", map[int]int{}, func(ctx *hf.Context, state map[int]int, p posting) (map[int]int, error) {
+		state[len(state)] = p.Cents
+		if outage[p.Cents] {
+			return state, hf.Fail(errors.New("unavailable"))
+		}
+		ctx.Sleep(time.Second)
+		return state, nil
+	}, hf.TaskOpts{KeyBy: "/ID"})
+}
+
+func wantEnding[Out any](t *testing.T, run *holdfasttest.Run[Out], want string) {
+	t.Helper()
+	output, err := run.Result()
+	got := fmt.Sprint(output, err)
+	if failed := (*hf.TaskError)(nil); errors.As(err, &failed) {
+		got = failed.Failure.Reason
+	}
+	if !strings.Contains(got, want) {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func TestEntityAppliesEventsOnceAndInOrder(t *testing.T) {
+	app, account := newAccount(nil)
+	for runner := range holdfasttest.EachCrash(app) {
+		for i, id := range []any{7, true, "7"} {
+			holdfasttest.Start(runner, account, posting{id, 10 + i})
+		}
+		runner.Advance(time.Minute)
+		for key, want := range map[any]string{7: "map[0:10 1:12]", true: "map[0:11]", "c": "map[]"} {
+			if got := holdfasttest.EntityState(runner, account, key); got == nil || fmt.Sprint(got) != want {
+				t.Errorf("key %v has %#v", key, got)
+			}
+		}
+	}
+}
+
+func TestEntityStopsItsKeyUntilRetryOrSkip(t *testing.T) {
+	outage := map[int]bool{20: true, -1: true}
+	app, account := newAccount(outage)
+	runner, untyped := holdfasttest.NewRunner(app), hf.TaskNamed[map[string]any, any]("account")
+	book := func(id, cents any) *holdfasttest.Run[any] {
+		return holdfasttest.Start(runner, untyped, map[string]any{"ID": id, "Cents": cents})
+	}
+	holdfasttest.SetEntityState(runner, account, "a", map[int]int{0: 1})
+	wantEnding(t, book("a", "many"), "invalid_input")
+	wantEnding(t, book(nil, 1), "invalid_key")
+	book("a", 9).Cancel()
+	first, second, third := book("a", 20), book("a", -1), book("a", 3)
+	wantEnding(t, third, "task-4, which has failed")
+	wantEnding(t, book("b", 5), "map[0:5]")
+	outage[20] = false
+	first.Retry()
+	wantEnding(t, second, "failed")
+	second.Skip()
+	wantEnding(t, third, "map[0:1 1:20 2:3]")
+	second.Retry()
+	wantEnding(t, second, "superseded")
+	wantEnding(t, book("a", 4), "map[0:1 1:20 2:3 3:4]")
+	holdfasttest.SetEntityState(runner, untyped, "c", "text")
+	wantEnding(t, book("c", 1), "invalid_state")
+
+	if err := holdfasttest.Replay(app, third.History()); err != nil {
+		t.Error(err)
+	}
+	stateless := bytes.Replace(third.History(), []byte(`"entity"`), []byte(`"other"`), 1)
+	if err := holdfasttest.Replay(app, stateless); !errors.Is(err, holdfasttest.ErrDiverged) {
+		t.Errorf("a history without the state gave %v", err)
+	}
+}
+
+func TestEntityMustReturnAState(t *testing.T) {
+	app := hf.NewApp()
+	entity := hf.NewEntity(app, "it", []int{}, func(ctx *hf.Context, state []int, p posting) ([]int, error) {
+		if p.Cents > 0 {
+			return state, ctx.ContinueAsNew(p)
+		}
+		return nil, nil
+	}, hf.TaskOpts{KeyBy: "key:/id"})
+	opts := holdfasttest.StartOpts{Record: &hf.KafkaRecord{Key: `{"id":1}`}}
+	for cents, reason := range []string{"invalid_result", "invalid_use"} {
+		wantEnding(t, holdfasttest.Start(holdfasttest.NewRunner(app), entity, posting{Cents: cents}, opts), reason)
+	}
+}
