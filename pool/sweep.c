@@ -6,6 +6,7 @@
 #include "base/metric.h"
 #include "base/startup.h"
 #include "base/stop_point.h"
+#include "fence/calls/idle.h"
 #include "fence/calls/presence.h"
 #include "fence/poll_filter.h"
 #include "pool/event_expiry_int.h"
@@ -22,6 +23,8 @@
 #define RECHECK_MIN_US (50 * CLOCK_MS)
 /* Hints a sweep sends; a pod that hears one takes what is ready, not only that run. */
 enum { HINTS_MAX = 64, LETTERS_MAX = 256 };
+/* Without urgent work, one round in so many sweeps. */
+enum { QUIET_ROUNDS = 10 };
 
 struct sweep {
     struct pool *pool;
@@ -29,6 +32,8 @@ struct sweep {
     struct arena *arena;
     struct span owner;
     int64_t epoch; /* of the service lease; 0: not held */
+    int64_t renewed_us; /* when that lease was last requested */
+    int quiet_left;     /* rounds that may still skip the sweep */
     int64_t look_us, register_us;
     struct report_timer report;
     struct retention_pass retention;
@@ -46,6 +51,7 @@ static bool holds(struct sweep *s)
 {
     int64_t ttl_ms = s->pool->cfg->sweep.ttl_ms;
     struct fence_service row;
+    s->renewed_us = clock_mono_us();
     if (s->epoch != 0) {
         if (fence_service_renew(s->fence, service, s->owner, s->epoch, ttl_ms, s->arena, &row) ==
                 OUTCOME_OK &&
@@ -160,6 +166,7 @@ static bool sweep_once(struct sweep *s)
         s->epoch = 0;
         return false;
     }
+    s->quiet_left = QUIET_ROUNDS - 1;
     count_parts(&row);
     count_doubtful(s, &row.doubtful);
     if (row.deadlines > 0 || row.exhausted > 0 || row.leases_expired > 0 || row.claims_expired > 0)
@@ -249,6 +256,32 @@ static bool takes_part(struct sweep *s)
             poll_admit(&s->poll, "sweep", config->interval_ms * CLOCK_MS));
 }
 
+/* True if this pod holds the sweep, and a probe shows that it can wait. */
+static bool is_quiet(struct sweep *s)
+{
+    const struct config_sweep *config = &s->pool->cfg->sweep;
+    if (s->epoch == 0 || s->quiet_left == 0 || s->rechecks ||
+        !fence_sweep_idle(s->fence, s->arena) || s->generation != fence_generation(s->fence))
+        return false;
+    s->quiet_left--;
+    int64_t next_age_ms = (clock_mono_us() - s->renewed_us) / CLOCK_MS + config->interval_ms;
+    return next_age_ms < config->ttl_ms * 3 / 4 || holds(s);
+}
+
+/* True: there is more. */
+static bool sweep_all(struct sweep *s, int64_t *ret_recheck_us)
+{
+    s->quiet_left = 0;
+    *ret_recheck_us = expire_dead_pods(s);
+    s->rechecks = *ret_recheck_us != CLOCK_FOREVER;
+    bool more = holds(s) && sweep_once(s);
+    if (s->epoch != 0)
+        more |= event_expiry_step(s->fence, (int32_t)s->pool->cfg->sweep.batch, s->arena);
+    if (more)
+        s->quiet_left = 0;
+    return more;
+}
+
 void *sweep_run(void *pool)
 {
     startup_wait();
@@ -270,13 +303,8 @@ void *sweep_run(void *pool)
             look(&s);
             progress_report(p->progress, s.fence);
             acknowledge(&s);
-            if (takes_part(&s)) {
-                recheck_us = expire_dead_pods(&s);
-                s.rechecks = recheck_us != CLOCK_FOREVER;
-                more = holds(&s) && sweep_once(&s);
-            }
+            more = takes_part(&s) && !is_quiet(&s) && sweep_all(&s, &recheck_us);
             if (s.epoch != 0) {
-                more |= event_expiry_step(s.fence, (int32_t)p->cfg->sweep.batch, s.arena);
                 int64_t purge_us = retention_step(&s.retention, s.fence, s.arena);
                 recheck_us = purge_us < recheck_us ? purge_us : recheck_us;
             }

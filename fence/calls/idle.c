@@ -32,3 +32,13 @@ bool fence_operations_idle(struct fence *f, struct arena *arena)
 {
     return is_idle(f, SPAN_LIT("operations"), arena);
 }
+
+bool fence_pool_idle(struct fence *f, struct arena *arena)
+{
+    return is_idle(f, SPAN_LIT("pool"), arena);
+}
+
+bool fence_sweep_idle(struct fence *f, struct arena *arena)
+{
+    return is_idle(f, SPAN_LIT("sweep"), arena);
+}

@@ -8,6 +8,10 @@
 // made and reports it.
 bool fence_runs_idle(struct fence *f, struct arena *arena);
 bool fence_operations_idle(struct fence *f, struct arena *arena);
+// Like fence_runs_idle(), and no follow-up is due either.
+bool fence_pool_idle(struct fence *f, struct arena *arena);
+// No pod is missing, and the sweep has no urgent work.
+bool fence_sweep_idle(struct fence *f, struct arena *arena);
 
 extern const struct db_call work_waiting;
 

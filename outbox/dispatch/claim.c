@@ -208,7 +208,43 @@ static bool look(struct claimer *c, enum ledger_kind kind, struct tool *const *t
     return more;
 }
 
-// Tools with room for a whole batch share one call; one with less room gets a call of its own, cut
+static int64_t batch_room(const struct outbox *outbox, const struct tool *tool)
+{
+    return least(least(tool_room(tool), outbox->config->dispatch.batch), claim_room(outbox));
+}
+
+// Until a backlog is known, half of the room stays free for claims made in commits.
+static int64_t first_limit(const struct outbox *outbox, const struct tool *tool)
+{
+    return (batch_room(outbox, tool) + 1) / 2;
+}
+
+// For tools without a known backlog. Those whose claims last equally long share one statement,
+// with the smallest of their limits. Only if that is reached does each get its own.
+static void look_together(struct claimer *c, enum ledger_kind kind, struct tool **tools, size_t n)
+{
+    const struct config *config = c->outbox->config;
+    for (size_t same; n > 0; tools += same, n -= same) {
+        int64_t ttl_ms = config_tool_claim_ms(config, tools[0]->config), limit = INT64_MAX;
+        same = 0;
+        for (size_t i = 0; i < n; i++) {
+            struct tool *tool = tools[i];
+            if (config_tool_claim_ms(config, tool->config) == ttl_ms) {
+                limit = least(limit, first_limit(c->outbox, tool));
+                tools[i] = tools[same];
+                tools[same++] = tool;
+            }
+        }
+        if (same > 1 && !look(c, kind, tools, same, limit)) {
+            continue;
+        }
+        for (size_t i = 0; i < same; i++) {
+            tools[i]->more[kind] = look(c, kind, &tools[i], 1, first_limit(c->outbox, tools[i]));
+        }
+    }
+}
+
+// Tools with room for a whole batch share one call; one with less room gets a call that is cut
 // to that room, and is remembered if that may have left some behind. Not `all`: only those that
 // are. True: there is more than a whole batch.
 static bool look_for(struct claimer *c, enum ledger_kind kind, bool all)
@@ -216,7 +252,8 @@ static bool look_for(struct claimer *c, enum ledger_kind kind, bool all)
     struct outbox *outbox = c->outbox;
     const int64_t batch = outbox->config->dispatch.batch;
     struct tool **wide = arena_array(c->arena, outbox->tools_n + 1, sizeof *wide);
-    size_t wide_n = 0;
+    struct tool **narrow = arena_array(c->arena, outbox->tools_n + 1, sizeof *narrow);
+    size_t wide_n = 0, narrow_n = 0;
     for (size_t i = 0; i < outbox->tools_n; i++) {
         struct tool *tool = &outbox->tools[i];
         if (claim_ack_blocks(outbox, tool)) {
@@ -227,15 +264,17 @@ static bool look_for(struct claimer *c, enum ledger_kind kind, bool all)
         if (!all && !tool->more[kind]) {
             continue;
         }
-        int64_t own = tool_room(tool), room = least(least(own, batch), claim_room(outbox));
+        int64_t own = tool_room(tool), room = batch_room(outbox, tool);
         if (own >= batch && !claim_is_extended(outbox, tool)) {
             wide[wide_n++] = tool;
             tool->more[kind] = false;
+        } else if (tool->more[kind] || room == 0) {
+            tool->more[kind] = look(c, kind, &tool, 1, room);
         } else {
-            // Until a backlog is known, half of the room stays free for claims made in commits.
-            tool->more[kind] = look(c, kind, &tool, 1, tool->more[kind] ? room : (room + 1) / 2);
+            narrow[narrow_n++] = tool;
         }
     }
+    look_together(c, kind, narrow, narrow_n);
     return wide_n > 0 && look(c, kind, wide, wide_n, batch);
 }
 

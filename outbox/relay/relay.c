@@ -19,6 +19,7 @@ enum {
     LINGER_MOST_US = 100 * 1000,
     SILENCE_US = 2 * 1000 * 1000,
     SILENT_FACTOR = 8,
+    ALONE_US = 500 * 1000,
     FIRST_LIMIT = 16, // events may be large; it doubles while they are not
 };
 
@@ -300,7 +301,11 @@ static int64_t wait_us(struct relay_lane *lane)
 {
     int64_t longest = lane->relay->outbox->config->relay.interval_ms * CLOCK_MS;
     if (!expects_others(lane)) {
-        return longest * SILENT_FACTOR;
+        longest *= SILENT_FACTOR;
+        // The events of other pods are results that somebody waits for.
+        bool alone = atomic_load(&lane->relay->pods) == 1;
+        bool idle = alone && clock_mono_us() - lane->worked_us > SILENCE_US;
+        return idle && longest < ALONE_US ? ALONE_US : longest;
     }
     int64_t wait = lane->idle_us < longest ? lane->idle_us : longest;
     lane->idle_us = lane->idle_us < longest ? lane->idle_us * 2 : longest;

@@ -97,14 +97,16 @@ void *relay_keeper(void *argument)
     struct relay *relay = argument;
     struct arena *arena = arena_new();
     struct fence *lane = NULL;
-    int64_t pause_us = relay->outbox->config->relay.shard_ttl_ms * CLOCK_MS / 3;
+    int64_t ttl_us = relay->outbox->config->relay.shard_ttl_ms * CLOCK_MS;
     CHECK(fence_open(relay->outbox->config, "relay keeper", 0, &lane) == OUTCOME_OK);
     while (!atomic_load(&relay->stop)) {
         arena_reset(arena);
-        int64_t next_us = clock_deadline_us(pause_us);
+        int64_t begun_us = clock_mono_us();
         renew_all(relay, lane, arena);
         learn_share(relay, lane, arena);
         relay_learn_routes(relay, lane, arena);
+        // A single pod needs less margin: it regains an expired lease without a restart.
+        int64_t next_us = begun_us + ttl_us / (atomic_load(&relay->pods) == 1 ? 2 : 3);
         LOCK_SCOPE(&relay->keeper_lock);
         while (!atomic_load(&relay->stop) &&
                condition_wait_until(&relay->keeper_told, &relay->keeper_lock, next_us)) {

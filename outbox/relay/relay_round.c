@@ -20,7 +20,7 @@ enum {
     TYPES_COUNTED = 16,
     DEFER_MS = 100,
     DEFER_BYTES = 64 << 10, // deferred rows are read again in every round
-    PROBE_MS = 1000, // only a full read notices a closed gate or a lost lease
+    PROBE_MS = 3000, // only a full read notices a closed gate or a lost lease
 };
 
 // ---- reading ----

@@ -22,6 +22,7 @@
 
 /* How often an idle pod looks at what is ready; hints and the sweep make it look at once. */
 #define CLAIM_IDLE_US (500 * CLOCK_MS)
+#define AFTER_PROBE_US (50 * CLOCK_MS)
 /* The commit lanes do not announce their connections. */
 #define CONNECTING_US (10 * CLOCK_MS)
 #define CLAIM_REFUSED_US CLOCK_SECOND
@@ -310,6 +311,17 @@ static bool may_fill(const struct fence_session *offer, size_t n)
     return false;
 }
 
+/* While follow-ups are idle too, one probe replaces both polls. */
+static bool is_idle(struct acquire *a)
+{
+    if (!a->followups.idle)
+        return fence_runs_idle(a->fence, a->arena);
+    if (!fence_pool_idle(a->fence, a->arena))
+        return false;
+    a->followups.next_us = clock_deadline_us(CLAIM_IDLE_US + AFTER_PROBE_US);
+    return true;
+}
+
 static void claim(struct acquire *a, size_t room)
 {
     size_t limit = room < a->batch ? room : a->batch;
@@ -324,7 +336,7 @@ static void claim(struct acquire *a, size_t room)
     struct fence_acquired *rows = NULL;
     size_t n = 0;
     enum outcome o;
-    bool idle = a->claim_us != 0 && a->found_none && fence_runs_idle(a->fence, a->arena);
+    bool idle = a->claim_us != 0 && a->found_none && is_idle(a);
     do {
         o = idle ? OUTCOME_OK
                  : fence_claim(a->fence, &term.session, (int32_t)limit, a->arena, &rows, &n);

@@ -227,6 +227,15 @@ static void renew(struct beat *b, int64_t left_us)
         handlers_nudge(p);
 }
 
+/* A pod without runs loses little if it reconnects too late. */
+static int64_t watch_interval_us(struct pool *p)
+{
+    int64_t idle_us = p->cfg->lease.takeover_grace_ms * CLOCK_MS / 2;
+    if (sessions_count(p->sessions) > 0 || atomic_load(&p->heart_away) || idle_us < WATCH_US)
+        return WATCH_US;
+    return idle_us < 4 * WATCH_US ? idle_us : 4 * WATCH_US;
+}
+
 void *heart_run(void *pool)
 {
     struct pool *p = pool;
@@ -247,7 +256,8 @@ void *heart_run(void *pool)
         int64_t now_us = clock_mono_us();
         if (now_us < next_us && !reconnected && !b.soon &&
             !atomic_exchange(&p->heart_soon, false)) {
-            pool_sleep_until(p, wakes, next_us < now_us + WATCH_US ? next_us : now_us + WATCH_US);
+            int64_t watch_us = now_us + watch_interval_us(p);
+            pool_sleep_until(p, wakes, next_us < watch_us ? next_us : watch_us);
             continue;
         }
         bool regular = now_us >= next_us;

@@ -48,7 +48,7 @@ IDLE_S = 4.0
 BY_CLOCK = {("pg", kind) for kind in (
     "events_read", "relay_position", "sweep", "renew", "service_renew", "service_acquire", "server_facts", "stats", "handler_backlog", "workflow_problems", "pod_report",
     "claim", "claim_operations", "claim_unknown", "claim_queries", "register", "gate_status", "barrier",
-    "events_waiting", "work_waiting", "presence_check", "followups_due", "retention_sweep", "take_notices")} | {
+    "events_waiting", "work_waiting", "presence_check", "followups_due", "retention_sweep", "take_notices", "expire_events")} | {
     ("kafka", kind) for kind in ("Fetch", "Heartbeat", "Metadata", "ApiVersions", "ListOffsets", "OffsetFetch", "FindCoordinator")}
 # Without these there is no run.
 CORE = {("pg", kind) for kind in ("submit", "commit_step", "record_result", "events_read",

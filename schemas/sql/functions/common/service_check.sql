@@ -12,7 +12,7 @@ DECLARE
 BEGIN
     PERFORM @schema@.read_committed(p_verb);
     SELECT * INTO STRICT c FROM @schema@.control;
-    IF NOT coalesce(p_name = 'sweep' OR @schema@.is_shard(substring(p_name FROM '^shard:(0|[1-9][0-9]{0,8})$')::integer), false) THEN
+    IF NOT coalesce(p_name IN ('sweep', 'shard:0') OR @schema@.is_shard(substring(p_name FROM '^shard:(0|[1-9][0-9]{0,8})$')::integer), false) THEN
         RAISE EXCEPTION '%: % is not a service of this installation', p_verb, quote_nullable(p_name)
             USING ERRCODE = '22023';
     END IF;

@@ -20,8 +20,12 @@ BEGIN
         UPDATE @schema@.service_leases s
            SET expires_at = clock_timestamp() + p_ttl_ms * interval '1 millisecond', updated_at = clock_timestamp()
          WHERE s.name = p_name;
+        outcome := 'renewed';
+        epoch := p_epoch;
+    ELSE
+        outcome := 'lost';
+        epoch := (SELECT s.epoch FROM @schema@.service_leases s WHERE s.name = p_name);
     END IF;
-    RETURN QUERY SELECT CASE WHEN v_holds THEN 'renewed' ELSE 'lost' END,
-                        (SELECT s.epoch FROM @schema@.service_leases s WHERE s.name = p_name);
+    RETURN NEXT;
 END
 $$;

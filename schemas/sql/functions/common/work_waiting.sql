@@ -2,7 +2,8 @@
 --
 -- False if the gate is open and no claim of 'runs' or 'operations' could find anything. Idle pods poll with this, because even
 -- an empty claim writes its token. It is only a hint: true does not mean that the caller may take the work.
--- Errors: 22023 for another kind, 25001. Locks: none. Tables: control, ready, tool_operations.
+-- 'pool' covers 'runs' and followups_due(); for 'sweep', see sweep_is_urgent().
+-- Errors: 22023 for another kind, 25001. Locks: those of sweep_is_urgent().
 CREATE OR REPLACE FUNCTION @iface@.work_waiting(p_kind text)
 RETURNS TABLE (waiting boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -14,9 +15,17 @@ DECLARE
     t timestamptz := clock_timestamp();
 BEGIN
     PERFORM @schema@.read_committed('work_waiting');
-    IF p_kind = 'runs' THEN
+    IF p_kind IN ('runs', 'pool') THEN
         PERFORM FROM @schema@.ready y ORDER BY y.handler LIMIT 1; -- by the index whose dead entries claims have marked
         waiting := FOUND;
+        IF p_kind = 'pool' AND NOT waiting THEN
+            waiting := coalesce((SELECT true FROM @schema@.followups f WHERE f.due_at <= t ORDER BY f.due_at LIMIT 1),
+                                (SELECT true FROM @schema@.schedules s WHERE s.next_at <= t AND (s.next_at > s.declared_until) IS NOT TRUE
+                                 ORDER BY s.next_at LIMIT 1),
+                                (SELECT @schema@.flow_next_at(t) < t + interval '1 second' FROM @schema@.flow_policies LIMIT 1), false);
+        END IF;
+    ELSIF p_kind = 'sweep' THEN
+        waiting := @schema@.sweep_is_urgent(t);
     ELSIF p_kind = 'operations' THEN
         SELECT o.priority IS NOT NULL INTO waiting FROM @schema@.tool_operations o WHERE o.status = 'prepared' LIMIT 1;
         IF NOT waiting THEN -- that call waits for approval; skip all such calls with one index probe per tool
@@ -29,9 +38,9 @@ BEGIN
                 OR EXISTS (SELECT FROM @schema@.throttled_calls)
                 OR EXISTS (SELECT FROM @schema@.tool_operations o WHERE o.status = 'unknown' AND o.not_before <= t);
     ELSE
-        RAISE EXCEPTION 'work_waiting: the kind must be runs or operations, not %', p_kind USING ERRCODE = '22023';
+        RAISE EXCEPTION 'work_waiting: the kind must be runs, pool, operations or sweep, not %', p_kind USING ERRCODE = '22023';
     END IF;
-    waiting := waiting OR @schema@.gate_reason() IS NOT NULL;
+    waiting := waiting OR @schema@.why_closed(@schema@.read_control(false)) IS NOT NULL;
     RETURN NEXT;
 END
 $$;

@@ -35,10 +35,12 @@ BEGIN
         VALUES (p_owner, t + p_ttl_ms * interval '1 millisecond')
             ON CONFLICT (owner) DO UPDATE SET expires_at = excluded.expires_at;
     END IF;
-    UPDATE @schema@.relay_pods r SET out_until = t + p_out_ms * interval '1 millisecond'
-     WHERE r.owner = p_owner AND p_out_ms IS NOT NULL
-       AND EXISTS (SELECT FROM @schema@.relay_pods o
-                    WHERE o.owner <> p_owner AND @schema@.service_runs(o.expires_at, t) AND coalesce(o.out_until <= t, true));
+    IF p_out_ms IS NOT NULL THEN
+        UPDATE @schema@.relay_pods r SET out_until = t + p_out_ms * interval '1 millisecond'
+         WHERE r.owner = p_owner
+           AND EXISTS (SELECT FROM @schema@.relay_pods o
+                        WHERE o.owner <> p_owner AND @schema@.service_runs(o.expires_at, t) AND coalesce(o.out_until <= t, true));
+    END IF;
     DELETE FROM @schema@.relay_pods r
      WHERE r.owner IN (SELECT g.owner FROM @schema@.relay_pods g
                         WHERE g.expires_at < t - interval '1 minute' FOR UPDATE SKIP LOCKED);

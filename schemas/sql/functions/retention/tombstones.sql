@@ -30,9 +30,10 @@ END $$;
 
 -- request_horizon: request keys and tombstones from before this time can be deleted.
 CREATE OR REPLACE FUNCTION @schema@.request_horizon(p_t timestamptz) RETURNS timestamptz
-LANGUAGE sql STABLE AS $$
-    SELECT @schema@.oldest_record(p_t) - c.request_skew_ms * interval '1 millisecond' FROM @schema@.control c
-$$;
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN @schema@.oldest_record(p_t) - c.request_skew_ms * interval '1 millisecond' FROM @schema@.control c;
+END $$;
 
 -- prune_tombstones: deletes up to p_limit expired tombstones of each kind. True if there may be more.
 CREATE OR REPLACE FUNCTION @schema@.prune_tombstones(p_t timestamptz, p_limit integer) RETURNS boolean

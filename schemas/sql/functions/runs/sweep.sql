@@ -167,3 +167,30 @@ BEGIN
     END IF;
 END
 $$;
+
+-- sweep_is_urgent: whether sweep(), presence_check() or expire_events() may have work that should not wait. A pod calls them
+-- in every tenth round regardless, so a condition that is missing here delays work and loses none. Internal.
+-- Locks: presence (advisory), of missing pods only; never waits.
+CREATE OR REPLACE FUNCTION @schema@.sweep_is_urgent(t timestamptz) RETURNS boolean
+LANGUAGE plpgsql VOLATILE AS $$
+BEGIN
+    -- Each ORDER BY selects the index that the sweep uses.
+    RETURN coalesce(
+        (SELECT true FROM @schema@.timers m WHERE m.at <= t ORDER BY m.at LIMIT 1),
+        (SELECT true FROM @schema@.worker_leases l WHERE l.owner IS NOT NULL AND l.expires_at <= t LIMIT 1),
+        (SELECT true FROM @schema@.deadlines d WHERE d.at <= t ORDER BY d.at LIMIT 1),
+        (SELECT true FROM @schema@.requests q WHERE q.outcome = 'waiting' AND q.waiting_until <= t ORDER BY q.waiting_until LIMIT 1),
+        (SELECT true FROM @schema@.requests q WHERE q.letter_due <= t ORDER BY q.letter_due LIMIT 1),
+        (SELECT true FROM @schema@.tool_operations o WHERE o.status = 'dispatching' AND o.dispatch_until <= t ORDER BY o.dispatch_until LIMIT 1),
+        (SELECT true FROM @schema@.tool_operations o WHERE o.status = 'unknown' AND o.escalate_at <= t ORDER BY o.escalate_at LIMIT 1),
+        (SELECT true FROM @schema@.tool_operations o
+         WHERE o.status = 'failed_final' AND o.detached AND o.compensates IS NOT NULL AND o.escalated_at IS NULL LIMIT 1),
+        (SELECT true FROM @schema@.keyed_events e WHERE e.expires_at <= t ORDER BY e.expires_at LIMIT 1),
+        (SELECT true FROM @schema@.intake_topics k WHERE k.read_until < t - @schema@.intake_grace() AND k.routes <> '{}' LIMIT 1),
+        (SELECT true FROM @schema@.held_timeouts LIMIT 1),
+        (SELECT true FROM @schema@.pending_approvals LIMIT 1),
+        (SELECT true FROM @schema@.paused_calls LIMIT 1),
+        (SELECT true FROM @schema@.tenant_pauses LIMIT 1),
+        (SELECT true FROM @schema@.pod_presence p WHERE pg_try_advisory_xact_lock(@schema@.presence_key(p.process_id)) LIMIT 1),
+        false);
+END $$;
