@@ -1,5 +1,6 @@
 """Builds the search index of the site in the folder that the argument names."""
 
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -16,16 +17,19 @@ APIS = {
 }
 
 
-def mark(pages: str, element: str, attributes: str = "") -> None:
-    """Makes Pagefind index the first such element of each page."""
-    for page in SITE.glob(f"{pages}.html"):
-        page.write_text(page.read_text().replace(element, f"{element} data-pagefind-body {attributes}", 1))
+def mark(page: Path, element: str, attributes: str) -> None:
+    """Makes Pagefind index the first such element of the page."""
+    page.write_text(page.read_text().replace(element, f"{element} data-pagefind-body {attributes}", 1))
 
 
+# Pagefind ranks a match in metadata higher, so a section can beat a short page that only mentions its subject.
 for pages in MANUAL:
-    mark(pages, "<article")
+    for page in SITE.glob(f"{pages}.html"):
+        headings = " ".join(re.findall(r'<h[23] id="([\w-]+)"', page.read_text())).replace("-", " ")
+        mark(page, "<article", f'data-pagefind-meta="headings:{headings}"')
 # With their own titles and full weight, classes such as Task and Retry would outrank the pages that explain them.
 for language, (pages, element) in APIS.items():
-    mark(pages, element, f'data-pagefind-weight="0.2" data-pagefind-meta="title:{language} SDK"')
+    for page in SITE.glob(f"{pages}.html"):
+        mark(page, element, f'data-pagefind-weight="0.2" data-pagefind-meta="title:{language} SDK"')
 command = [sys.executable, "-m", "pagefind", "--quiet", "--site", str(SITE), "--exclude-selectors", ".headerlink"]
 subprocess.run(command, check=True)

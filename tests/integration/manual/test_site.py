@@ -51,3 +51,5 @@ def test_each_sdk_has_an_api_reference(tmp_path):
     for index in (site / link for link in links):
         assert index.is_file()
         assert any(re.search("(?i)continue_?as_?new", page.read_text()) for page in index.parent.rglob("*.html"))
+    indexed = b"".join(gzip.decompress(path.read_bytes()) for path in (site / "pagefind/fragment").iterdir())
+    assert set(re.findall(rb'"url":"/api/(\w+)/', indexed)) == {b"python", b"typescript", b"go", b"java"}
