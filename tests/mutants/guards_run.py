@@ -9,9 +9,9 @@ WORD = "effects/test_undo_word.py::test_"
 
 ACQUIRE = (
     Mutant("gate_acquire", "gate at acquire", "a run is taken up by its name while the gate is closed",
-           without("acquire", "IF NOT @schema@.gate_open() THEN", "IF false THEN"), sql(LIFE + "gate_closed")),
+           without("acquire", "IF @schema@.why_closed(v_control) IS NOT NULL THEN", "IF false THEN"), sql(LIFE + "gate_closed")),
     Mutant("gate_claim", "gate at claim", "ready runs are taken up while the gate is closed",
-           without("claim", "IF NOT @schema@.gate_open() THEN", "IF false THEN"), sql(LIFE + "gate_closed")),
+           without("claim", "IF @schema@.why_closed(v_control) IS NOT NULL THEN", "IF false THEN"), sql(LIFE + "gate_closed")),
     Mutant("held", "one holder", "a run that somebody holds is taken from him",
            without("take_runs", "                      WHEN l.owner IS NOT NULL AND l.expires_at > p_t THEN 'busy'\n"),
            sql(LIFE + "acquire_outcomes")),

@@ -12,6 +12,7 @@ ALTER TABLE @schema@.flow_runs
 ALTER TABLE @schema@.agent_runs
     ADD COLUMN admitted       boolean, -- by flow control
     ADD COLUMN entity_key     uuid,    -- the entity whose state it receives and replaces
+    ADD COLUMN result_of      uuid,    -- the run that it was merged into; with it, succeeded_at also stands for its 'started' row
     ADD COLUMN input_rejected boolean; -- it failed with invalid_input; the failure itself may be encrypted
 ALTER TYPE @schema@.fenced_run ADD ATTRIBUTE admitted boolean;
 
@@ -44,5 +45,5 @@ CREATE INDEX entities_handler_idx ON @schema@.entities (handler, tenant_id, key)
 -- Handlers of which a run has consumed signals and continued as new.
 CREATE TABLE @schema@.stateful_handlers (handler text PRIMARY KEY);
 
--- These gain a column.
-DROP FUNCTION IF EXISTS @iface@.acquire, @iface@.claim, @schema@.step_contexts, @schema@.take_again;
+-- These change their results.
+DROP FUNCTION IF EXISTS @schema@.lease_check, @iface@.acquire, @iface@.claim, @schema@.step_contexts, @schema@.take_again;

@@ -1,6 +1,7 @@
 """The timing rules of flow control, with the stored times moved instead of waiting."""
 
 import retention_calls
+import pytest
 from flow_calls import HOUR, apply, claim, declare, elapse, submit, tasks
 from workflow_calls import commit, drain, miss_three
 
@@ -164,3 +165,21 @@ def test_the_queues_show_waiting_runs_by_key(db):
         ("key", "a", 2),
         ("key", "b", 1),
     ]
+
+
+@pytest.mark.parametrize("key_by", ["/k", None])
+def test_a_member_has_its_whole_history_and_is_erased_with_its_batch(db, key_by):
+    declare(db, {"batch_size": 2, "key_by": key_by})
+    submit(db, "a0", "a1")
+    db.sql("UPDATE @schema@.agent_runs SET created_at = created_at - interval '1 hour' WHERE task_id = 'a0'")
+    [batch] = claim(db)
+    commit(db, batch, finish="succeeded")
+    claim(db)
+    for task in ("a0", "a1"):
+        history = db.sql("SELECT * FROM @schema@.run_history WHERE task_id = %s ORDER BY history_id", task)
+        assert [(row.kind, row.epoch, row.revision, row.detail) for row in history] == [
+            ("created", 0, 0, None),
+            ("started", 0, 1, None),
+            ("succeeded", 0, 2, {"merged_into": str(batch.run_id)}),
+        ]
+        assert db.one("SELECT @schema@.task_family('default', %s)", task) == [task, batch.task_id]

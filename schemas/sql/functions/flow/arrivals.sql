@@ -14,6 +14,7 @@ BEGIN
            CASE WHEN e.batch_size IS NOT NULL THEN e.key END, CASE WHEN e.rejoins THEN e.merged_into END, CASE WHEN e.rejoins THEN e.item END,
            e.batch_size, (e.rejoins AND e.inherited) IS TRUE, p_prev[n] IS NOT NULL,
            CASE WHEN p_not_before[n] > t THEN 'delayed' WHEN e.rejoins THEN 'rejoining'
+                WHEN (SELECT r.after_undos_of IS NULL FROM @schema@.agent_runs r WHERE r.run_id = p_run_ids[n]) THEN 'new'
                 WHEN @schema@.awaited_undos(p_run_ids[n]) IS NULL OR @schema@.is_ordered(p_handlers[n]) THEN 'new'
                 ELSE 'delayed' END, -- in the queue, it would reserve a token that other runs can use
            p_tenants[n], p_handlers[n], e.row_key

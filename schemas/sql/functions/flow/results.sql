@@ -106,25 +106,31 @@ CREATE OR REPLACE FUNCTION @schema@.finish_unexecuted(p_run_ids uuid[], p_outcom
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     h record;
-    t timestamptz;
+    t timestamptz := clock_timestamp();
 BEGIN
+    -- A quick success is written once, and its row stands for its history. Without a key or an order, nothing needs its flow row again.
     WITH locked AS MATERIALIZED (
         SELECT u.*, r.tenant_id, r.task_id, r.revision, f.merged_into, u.outcome <> 'cancelled' AS has_result,
                CASE u.outcome WHEN 'succeeded' THEN 'succeeded' ELSE 'failed' END AS status,
                f.merged_into IS NOT NULL AND f.item IS NULL AS debounced,
                p_state = 'merged' AND f.item IS NOT NULL AND u.outcome NOT IN ('succeeded', 'rejected') AS stops,
-               f.item IS NOT NULL AND u.outcome IN ('cancelled', 'batch_failed') AS inherited
+               f.item IS NOT NULL AND u.outcome IN ('cancelled', 'batch_failed') AS inherited, r.quick,
+               r.quick AND f.item IS NOT NULL
+                   AND f.handler = ANY (ARRAY(SELECT p.handler FROM @schema@.flow_policies p WHERE p.key_by IS NULL AND NOT p.ordered)) AS dropped
         FROM unnest(p_run_ids, p_outcomes, p_results) AS u(run_id, outcome, result)
         CROSS JOIN LATERAL (SELECT * FROM @schema@.flow_runs x WHERE x.run_id = u.run_id OFFSET 0) f
-        CROSS JOIN LATERAL (SELECT x.tenant_id, x.task_id, x.revision, x.status FROM @schema@.agent_runs x
-                            WHERE x.run_id = u.run_id AND f.state = p_state FOR NO KEY UPDATE SKIP LOCKED OFFSET 0) r
+        CROSS JOIN LATERAL (SELECT x.tenant_id, x.task_id, x.revision, x.status,
+                                   u.outcome = 'succeeded' AND x.inline_created AND x.revision = 0 AND t <= x.created_at + @schema@.short_run() AS quick
+                            FROM @schema@.agent_runs x WHERE x.run_id = u.run_id AND f.state = p_state FOR NO KEY UPDATE SKIP LOCKED OFFSET 0) r
         WHERE r.status = 'pending'
+    ), dropped AS (
+        DELETE FROM @schema@.flow_runs f WHERE f.run_id = ANY (ARRAY(SELECT l.run_id FROM locked l WHERE l.dropped))
     ), ended AS (
         UPDATE @schema@.flow_runs f SET inherited = l.inherited, item = CASE WHEN l.inherited OR l.outcome = 'refused' THEN f.item END,
             effects = CASE WHEN l.outcome = 'succeeded' AND NOT l.debounced THEN '{*}'::text[] END,
             attempted = l.outcome <> 'succeeded' AND f.item IS NOT NULL,
             state = coalesce((SELECT 'sharing' FROM @schema@.flow_runs m WHERE m.merged_into = f.run_id AND m.state = 'merged' LIMIT 1), 'ended')
-        FROM locked l WHERE f.run_id = l.run_id)
+        FROM locked l WHERE f.run_id = l.run_id AND NOT l.dropped)
     SELECT a.*, c.* INTO h
     FROM (SELECT array_agg(l.run_id) AS run_ids, array_agg(l.tenant_id) AS tenants, array_agg(l.task_id) AS tasks,
                  array_agg(l.status) AS statuses, array_agg('run.' || l.status) AS types, array_agg(l.revision + 2) AS revisions,
@@ -133,17 +139,19 @@ BEGIN
                  array_agg(jsonb_build_object(CASE l.status WHEN 'succeeded' THEN 'output' ELSE 'failure' END, l.result)
                            || jsonb_strip_nulls(jsonb_build_object('merged_into', l.merged_into))) AS bodies,
                  array_agg(l.run_id) FILTER (WHERE l.status = 'failed' AND NOT l.debounced) AS hooked,
-                 array_agg(l.run_id) FILTER (WHERE l.stops) AS stopping
+                 array_agg(l.run_id) FILTER (WHERE l.stops) AS stopping,
+                 array_agg(CASE WHEN l.quick THEN l.merged_into END) AS sources, array_agg(l.run_id) FILTER (WHERE NOT l.quick) AS stored
           FROM locked l WHERE l.has_result) a,
          (SELECT array_agg(l.run_id) AS cancelled, array_agg(format('it was merged into run %s, which was cancelled', l.merged_into)) AS reasons
           FROM locked l WHERE NOT l.has_result) c;
-    t := clock_timestamp();
     PERFORM @schema@.cancel_runs(t, h.cancelled, h.reasons, NULL) WHERE h.cancelled IS NOT NULL;
     IF h.run_ids IS NOT NULL THEN
         -- A pending run passes through running, as the state machine requires.
-        UPDATE @schema@.agent_runs r SET status = 'running', wait_mode = NULL, woke_reason = NULL WHERE r.run_id = ANY (h.run_ids);
-        UPDATE @schema@.agent_runs r SET status = u.status, revision = r.revision + 2, updated_at = t
-        FROM unnest(h.run_ids, h.statuses) AS u(run_id, status) WHERE r.run_id = u.run_id;
+        UPDATE @schema@.agent_runs r SET status = 'running', wait_mode = NULL, woke_reason = NULL WHERE r.run_id = ANY (h.stored);
+        UPDATE @schema@.agent_runs r
+        SET status = u.status, revision = r.revision + 2, wait_mode = NULL, woke_reason = NULL, updated_at = t, result_of = u.source,
+            succeeded_at = CASE WHEN u.source IS NOT NULL THEN t END
+        FROM unnest(h.run_ids, h.statuses, h.sources) AS u(run_id, status, source) WHERE r.run_id = u.run_id;
         DELETE FROM @schema@.ready y WHERE y.run_id = ANY (h.run_ids);
         DELETE FROM @schema@.timers m WHERE m.run_id = ANY (h.run_ids);
         UPDATE @schema@.run_data d
@@ -155,7 +163,8 @@ BEGIN
         INSERT INTO @schema@.run_events (at, tenant_id, task_id, run_id, kind, from_status, to_status, epoch, revision, detail)
         SELECT t, u.tenant_id, u.task_id, u.run_id, e.*
         FROM unnest(h.run_ids, h.tenants, h.tasks, h.statuses, h.revisions, h.details) AS u(run_id, tenant_id, task_id, status, revision, detail),
-             LATERAL (VALUES ('started', 'pending', 'running', 0, u.revision - 1, NULL), (u.status, 'running', u.status, 0, u.revision, u.detail)) e;
+             LATERAL (VALUES ('started', 'pending', 'running', 0, u.revision - 1, NULL), (u.status, 'running', u.status, 0, u.revision, u.detail)) e
+        WHERE u.run_id = ANY (h.stored);
         PERFORM @schema@.emit(t, h.run_ids, h.tenants, h.tasks, h.types, NULL, h.revisions, h.bodies);
         PERFORM @schema@.close_mailboxes(t, h.run_ids);
     END IF;

@@ -5,11 +5,12 @@ LANGUAGE sql STABLE AS $$
         SELECT k.task_id FROM @schema@.agent_tasks k WHERE k.tenant_id = p_tenant AND k.task_id = p_task
         UNION
         SELECT (SELECT y.task_id FROM @schema@.agent_runs y WHERE y.run_id = c.run_id) FROM family f
-         CROSS JOIN LATERAL (SELECT x.run_id FROM @schema@.agent_runs x WHERE x.tenant_id = p_tenant AND x.task_id = f.task_id OFFSET 0) r
+         CROSS JOIN LATERAL (SELECT x.run_id, x.result_of FROM @schema@.agent_runs x WHERE x.tenant_id = p_tenant AND x.task_id = f.task_id OFFSET 0) r
          CROSS JOIN LATERAL (SELECT x.run_id FROM @schema@.child_runs x WHERE x.parent_run_id = r.run_id
                              UNION ALL
-                             SELECT x.merged_into FROM @schema@.flow_runs x WHERE x.run_id = r.run_id
-                                AND (SELECT b.batch_size > 0 AND b.state <> 'forming' FROM @schema@.flow_runs b WHERE b.run_id = x.merged_into)
+                             SELECT x.run_id
+                               FROM coalesce(r.result_of, (SELECT m.merged_into FROM @schema@.flow_runs m WHERE m.run_id = r.run_id)) x(run_id)
+                              WHERE (SELECT b.batch_size > 0 AND b.state <> 'forming' FROM @schema@.flow_runs b WHERE b.run_id = x.run_id)
                              UNION ALL
                              SELECT x.active_run_id FROM @schema@.agent_tasks x
                              WHERE x.tenant_id = p_tenant AND x.task_id = @schema@.hook_task_id(r.run_id) OFFSET 0) c)

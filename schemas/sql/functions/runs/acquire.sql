@@ -35,22 +35,24 @@ SET lock_timeout = '5s'
 AS $$
 #variable_conflict use_column
 DECLARE
-    v_n    integer := @schema@.batch_check('acquire', ARRAY[cardinality(p_run_ids)]);
+    v_control @schema@.control := @schema@.lease_check('acquire', p_owner, p_token, p_ttl_ms);
+    v_n    integer := @schema@.batch_size('acquire', ARRAY[cardinality(p_run_ids)], v_control.max_batch);
     t      timestamptz;
     v_wait bigint;
     k      record;
 BEGIN
-    PERFORM @schema@.lease_check('acquire', p_owner, p_token, p_ttl_ms);
     PERFORM @schema@.check_capacity('acquire', p_handlers, p_slots, p_prefetch);
-    IF (SELECT count(DISTINCT i.run_id) <> count(i.run_id) FROM unnest(p_run_ids) AS i(run_id)) THEN
-        RAISE EXCEPTION 'acquire: a run is named twice' USING ERRCODE = '22023';
+    IF v_n > 1 THEN
+        IF (SELECT count(DISTINCT i.run_id) <> count(i.run_id) FROM unnest(p_run_ids) AS i(run_id)) THEN
+            RAISE EXCEPTION 'acquire: a run is named twice' USING ERRCODE = '22023';
+        END IF;
     END IF;
 
     IF EXISTS (SELECT 1 FROM @schema@.claims c WHERE c.token = p_token) THEN
         RETURN QUERY SELECT a.*, NULL::bigint FROM @schema@.take_again(p_owner, p_token, p_run_ids, p_defer) a;
         RETURN;
     END IF;
-    IF NOT @schema@.gate_open() THEN
+    IF @schema@.why_closed(v_control) IS NOT NULL THEN
         PERFORM @schema@.keep_empty_token(clock_timestamp(), p_owner, p_token, true);
         RETURN QUERY SELECT c.*, NULL::bigint FROM @schema@.step_contexts(@schema@.ordinals(v_n), p_run_ids,
             array_fill('gate_closed'::text, ARRAY[v_n]), NULL, NULL, NULL) c;

@@ -32,6 +32,7 @@ SET enable_sort = off
 AS $$
 #variable_conflict use_column
 DECLARE
+    v_control  @schema@.control := @schema@.lease_check('claim', p_owner, p_token, p_ttl_ms);
     v_handlers text[];
     v_except   uuid[] := coalesce(p_except, '{}');
     v_ids      uuid[];
@@ -42,9 +43,8 @@ DECLARE
     t          timestamptz;
     k          record;
 BEGIN
-    PERFORM @schema@.lease_check('claim', p_owner, p_token, p_ttl_ms);
     PERFORM @schema@.check_capacity('claim', p_handlers, p_slots, p_prefetch);
-    IF coalesce(p_limit, 0) <= 0 OR p_limit > (SELECT c.max_batch FROM @schema@.control c) THEN
+    IF coalesce(p_limit, 0) <= 0 OR p_limit > v_control.max_batch THEN
         RAISE EXCEPTION 'claim: the limit must be between 1 and control.max_batch, not %', p_limit USING ERRCODE = '22023';
     END IF;
 
@@ -52,7 +52,7 @@ BEGIN
         RETURN QUERY SELECT a.* FROM @schema@.take_again(p_owner, p_token, NULL, p_defer) a;
         RETURN;
     END IF;
-    IF NOT @schema@.gate_open() THEN
+    IF @schema@.why_closed(v_control) IS NOT NULL THEN
         PERFORM @schema@.keep_empty_token(clock_timestamp(), p_owner, p_token, true);
         RETURN QUERY SELECT c.* FROM @schema@.step_contexts('{1}', '{NULL}', '{gate_closed}', NULL, NULL, NULL) c;
         RETURN;

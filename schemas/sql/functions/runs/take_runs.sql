@@ -24,7 +24,7 @@ DECLARE
     v_fail    uuid[];
     v_free    uuid[];
     v_reasons text[];
-    e         record;
+    v_events  @schema@.new_event[];
     v_until   timestamptz := p_t + p_ttl_ms * interval '1 millisecond';
 BEGIN
     SELECT array_agg(d.outcome),
@@ -74,7 +74,9 @@ BEGIN
         SELECT array_agg(u.run_id), array_agg(u.reason) INTO v_fail, v_reasons
         FROM unnest(v_fail, v_reasons) AS u(run_id, reason) WHERE u.run_id = ANY (v_free);
     END IF;
-    PERFORM @schema@.fail_runs(p_t, v_fail, v_reasons);
+    IF v_fail IS NOT NULL THEN
+        PERFORM @schema@.fail_runs(p_t, v_fail, v_reasons);
+    END IF;
     IF v_take IS NULL THEN
         PERFORM @schema@.keep_empty_token(p_t, p_owner, p_token, v_fail IS NULL);
         RETURN;
@@ -97,11 +99,10 @@ BEGIN
                    jsonb_strip_nulls(u.takeover || jsonb_build_object('from_owner', u.owner))
             FROM begun u WHERE NOT u.inline
         )
-        SELECT array_agg(u.run_id) AS run_ids, array_agg(u.tenant_id) AS tenants, array_agg(u.task_id) AS tasks,
-               array_agg('run.' || u.kind) AS types, array_agg(u.epoch + 1) AS epochs, array_agg(u.revision) AS revisions,
-               array_agg(CASE WHEN u.takeover IS NOT NULL THEN jsonb_build_object('takeover', u.takeover) END) AS bodies
-        INTO e FROM begun u;
-        PERFORM @schema@.emit(p_t, e.run_ids, e.tenants, e.tasks, e.types, e.epochs, e.revisions, e.bodies);
+        SELECT array_agg(ROW(u.run_id, u.tenant_id, u.task_id, 'run.' || u.kind, u.epoch + 1, u.revision,
+                             CASE WHEN u.takeover IS NOT NULL THEN jsonb_build_object('takeover', u.takeover) END)::@schema@.new_event)
+        INTO v_events FROM begun u;
+        PERFORM @schema@.emit_events(p_t, v_events);
     END IF;
 
     -- A first acquisition is in run_history, so a run with one step writes nothing here.
