@@ -48,10 +48,10 @@ DECLARE
     h record;
 BEGIN
     SELECT array_agg(e.seq) AS seqs, array_agg(e.tenant_id) AS tenants, array_agg(s.name) AS names INTO h
-    FROM @schema@.signals s
+    FROM unnest(p_tasks) u (id)
+    CROSS JOIN LATERAL (SELECT * FROM @schema@.signals x WHERE x.tenant_id = p_tenant AND x.task_id = u.id OFFSET 0) s
     CROSS JOIN LATERAL (SELECT * FROM @schema@.keyed_events x
-                        WHERE x.tenant_id = p_tenant AND x.name = s.name COLLATE "C" AND x.signal_id = s.signal_id OFFSET 0) e
-    WHERE s.tenant_id = p_tenant AND s.task_id = ANY (p_tasks);
+                        WHERE x.tenant_id = p_tenant AND x.name = s.name COLLATE "C" AND x.signal_id = s.signal_id OFFSET 0) e;
     PERFORM @schema@.lock_event_names(h.tenants, h.names, true);
     IF EXISTS (SELECT FROM @schema@.keyed_events e WHERE e.seq = ANY (h.seqs) AND @schema@.is_awaited(e)) THEN
         RETURN false;

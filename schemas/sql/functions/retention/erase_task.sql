@@ -67,6 +67,7 @@ DECLARE
     v_tenant   text := coalesce(p_query ->> 'tenant', 'default');
     v_task     text := p_query ->> 'task';
     v_tasks    text[];
+    v_member   text;
     v_runs     uuid[];
     v_chains   uuid[];
     v_own      uuid[];
@@ -77,11 +78,14 @@ DECLARE
 BEGIN
     PERFORM @schema@.read_committed('erase_task');
     v_tasks := @schema@.task_family(v_tenant, v_task);
-    PERFORM FROM @schema@.agent_tasks k WHERE k.tenant_id = v_tenant AND k.task_id = ANY (v_tasks) ORDER BY k.task_id FOR NO KEY UPDATE;
+    -- Tasks are looked up one by one: with stale statistics, "task_id = ANY" reads all of the tenant's index entries.
+    PERFORM FROM unnest(v_tasks) u (id),
+        LATERAL (SELECT FROM @schema@.agent_tasks k WHERE k.tenant_id = v_tenant AND u.id = k.task_id FOR NO KEY UPDATE) l;
     SELECT array_agg(r.run_id), array_agg(DISTINCT r.first_run_id),
            array_agg(r.run_id) FILTER (WHERE r.task_id = v_task)
-      INTO v_runs, v_chains, v_own FROM @schema@.agent_runs r
-     WHERE FOUND AND r.tenant_id = v_tenant AND r.task_id = ANY (v_tasks); -- a task created since then is not locked
+      INTO v_runs, v_chains, v_own FROM unnest(v_tasks) u (id),
+           LATERAL (SELECT * FROM @schema@.agent_runs x WHERE x.tenant_id = v_tenant AND x.task_id = u.id OFFSET 0) r
+     WHERE FOUND; -- a task created since then is not locked
     -- A spawner never receives the task's result. Its only copy is the input, in the operations that started the task.
     SELECT array_agg(o.operation_id), min(p.task_id) FILTER (WHERE NOT o.declaration @> '{"detached": true}')
       INTO v_spawns, v_parent FROM @schema@.child_runs c
@@ -117,18 +121,20 @@ BEGIN
 
     PERFORM @schema@.erase_runs(v_runs);
     UPDATE @schema@.tool_operations o SET request_body = '{"$erased": true}' WHERE o.operation_id = ANY (v_spawns);
-    -- A later submission must not receive a signal whose payload is gone.
-    UPDATE @schema@.signals s
-       SET payload = NULL, start = NULL, start_input = NULL, start_record = NULL, signal_record = NULL,
-           consumed_at = coalesce(s.consumed_at, clock_timestamp()),
-           set_aside = CASE WHEN s.consumed_by IS NULL OR s.set_aside IS NOT NULL THEN 'erased' END,
-           consumed_by = coalesce(s.consumed_by, (SELECT k.active_run_id FROM @schema@.agent_tasks k
-                                                   WHERE k.tenant_id = v_tenant AND k.task_id = s.task_id))
-     WHERE s.tenant_id = v_tenant AND s.task_id = ANY (v_tasks);
-    DELETE FROM @schema@.uploads u WHERE u.tenant_id = v_tenant AND u.task_id = ANY (v_tasks) AND u.content IS NOT NULL;
-    DELETE FROM @schema@.stalled_tasks k WHERE k.tenant_id = v_tenant AND k.task_id = ANY (v_tasks);
+    FOREACH v_member IN ARRAY v_tasks LOOP
+        -- A later submission must not receive a signal whose payload is gone.
+        UPDATE @schema@.signals s
+           SET payload = NULL, start = NULL, start_input = NULL, start_record = NULL, signal_record = NULL,
+               consumed_at = coalesce(s.consumed_at, clock_timestamp()),
+               set_aside = CASE WHEN s.consumed_by IS NULL OR s.set_aside IS NOT NULL THEN 'erased' END,
+               consumed_by = coalesce(s.consumed_by, (SELECT k.active_run_id FROM @schema@.agent_tasks k
+                                                       WHERE k.tenant_id = v_tenant AND k.task_id = s.task_id))
+         WHERE s.tenant_id = v_tenant AND s.task_id = v_member;
+        DELETE FROM @schema@.uploads u WHERE u.tenant_id = v_tenant AND u.task_id = v_member AND u.content IS NOT NULL;
+        DELETE FROM @schema@.stalled_tasks k WHERE k.tenant_id = v_tenant AND k.task_id = v_member;
+    END LOOP;
     UPDATE @schema@.requests q SET payload = NULL, signal_record = NULL
-     WHERE q.task_id = ANY (v_tasks) AND q.outcome <> 'created' AND q.tenant_id = v_tenant
+     WHERE q.task_id = ANY (v_tasks) AND q.outcome <> 'created' AND q.tenant_id || '' = v_tenant -- rules out the primary key
        AND q.outcome = 'missing' AND coalesce(q.payload, q.signal_record) IS NOT NULL;
     RETURN QUERY SELECT jsonb_build_object('outcome', 'ok', 'tasks', cardinality(v_tasks), 'runs', cardinality(v_runs), 'detail', NULL,
                                            'run_ids', v_runs);
