@@ -3,31 +3,63 @@
 import contextlib
 import functools
 import itertools
+import json
+import re
 import subprocess
 import uuid
 from collections.abc import Callable, Iterator
 from pathlib import Path
+from typing import Any
 from urllib.parse import quote
 
 import pytest
 
 from tests.lib.aged import age, make_run
 from tests.lib.api_stack import OPERATIONS, OPERATOR, send
-from tests.lib.installation import FullPods
-from tests.lib.stack import Kafka, Postgres, wait_until
+from tests.lib.deployment import execute
+from tests.lib.installation import Database, FullPods, intent, item
+from tests.lib.stack import Kafka, Postgres, Redis, wait_until
 
-SMALL, AGED = 150, 6000  # runs of each kind; the small database already fills every page
-# Meant to scan, and so left out: op find, op export, rekey, purge, replay, bulk actions and failover audit. Searches, and the
-# grouping of failures, stop after a fixed number of runs.
-COMMANDS = """status, doctor, disk, queues, list, list --status pending, list --status running, list --status failed,
-    list --status succeeded, failures --ended-since 1h, show {task_id}, steps {task_id}, wait {task_id}, audit, op list,
-    op show {operation_id}, approval list, mailbox list, event list, schedule list, retention show, gate status"""
-NOT_PAGES = {"streamTask", "streamRun", "getDeadLetter", "listFailures"}
-FILTERS = ("status=cancelled", "ended_since=1h", "since=1h", "task={task_id}")
+COMMANDS = """status, doctor, disk, queues, list, failures --ended-since 1h, show {task_id}, steps {task_id}, wait {task_id},
+    stream {task_id}, audit, op list, op show {operation_id}, approval list, mailbox list, event list, schedule list,
+    retention show, retention set off, gate status, erase {finished} --reason test"""
+# These share their statements with a route, which is cheaper to call.
+COMMANDS_BY_ROUTE = (
+    "serve run submit cancel retry signal rollback state mailbox handler tenant tool schedule approval op"
+)
+# Also op find, op export and an exact status.
+COMMANDS_THAT_SCAN = "bulk replay purge rekey failover"
+COMMANDS_WITHOUT_RUNS = "up tail dlq migrate topics config decrypt drill man docs completion"
+# Rare repairs, and routes that read only Kafka.
+OTHER_ROUTES = """getDeadLetter replayDeadLetter closeGate openGate bulkResolve adoptOperation undoEarlierEffect raiseOperation
+    compensateOperation closeCompensation liftApproval"""
+POD_ROUTES = "submitTask cancelTask retryTask signalTask cancelRun retryRun signalRun requestTask"
+STATUSES = ("pending", "running", "succeeded", "failed", "cancelled&limit=1")
+QUERIES = {
+    "getStatus": ["quick=true"],
+    "listFailures": ["ended_since=1h", "limit=100", "search=failed&limit=100"],
+    "listRuns": [
+        *(
+            "",
+            "ended_since=1h",
+            "since=1h",
+            "task={task_id}",
+            "search={run_id}",
+            "search=sleeping",
+            "search=absent&since=1h",
+        ),
+        *("handler=plan", "tenant=default", *(f"status={status}" for status in STATUSES)),
+    ],
+}
+# These stop after 10,000 failures or about 22,000 runs, so only a database of that size is a fair baseline.
+CAPPED_QUERIES = {"listFailures": [""], "listRuns": ["search=absent", "label=absent", "handler=absent"]}
+CAP = 10000
 POD = """
     [api]
     listen = 127.0.0.1:0
     operator_tokens = ops:{token}
+    [redis]
+    url = {redis}
     [tool.echo]
     kind = exec
     command = echo {{}}
@@ -42,9 +74,16 @@ SLEEPER = """
 # Blocks of holdfast's tables and indexes. Those of the catalog depend on the age of the session instead.
 BLOCKS = """SELECT sum(pg_stat_get_blocks_fetched(oid))::bigint FROM pg_class
             WHERE relnamespace = '@schema@'::regnamespace"""
-# A sequential scan reads too few buffers to stand out from planning. The gauges count the timers.
-SCANNED = f"""SELECT coalesce(sum(pg_stat_get_tuples_returned(oid)), 0)::bigint FROM pg_class
-              WHERE relnamespace = '@schema@'::regnamespace AND relkind = 'r' AND reltuples >= {AGED} AND relname <> 'timers'"""
+# A sequential scan reads too few buffers to stand out from planning.
+SCANNED = """SELECT coalesce(sum(pg_stat_get_tuples_returned(oid)), 0)::bigint FROM pg_class
+              WHERE relnamespace = '@schema@'::regnamespace AND relkind = 'r' AND reltuples >= 1000"""
+ACTIVE_RUN = "SELECT active_run_id FROM @schema@.agent_tasks WHERE tenant_id = 'default' AND task_id = %s"
+# Takes the runs of earlier rounds out of the lists of the last hour.
+BACKDATE = """UPDATE @schema@.agent_runs SET created_at = created_at - interval '2 h' WHERE created_at > now() - interval '1 h';
+              UPDATE @schema@.run_events SET at = at - interval '2 h' WHERE at > now() - interval '1 h'"""
+ADD_SIGNALS = """INSERT INTO @schema@.signals (tenant_id, task_id, signal_id, name, consumed_by, consumed_at)
+                 SELECT tenant_id, task_id, 'old', 'go', run_id, updated_at FROM @schema@.agent_runs WHERE status = 'succeeded'
+                 ON CONFLICT DO NOTHING"""
 PLANNING = 2000  # buffers of the catalog
 STATEMENTS = r"""
     SELECT substring(query FROM 'holdfast_v1"?\."?(\w+)') AS name,
@@ -73,11 +112,20 @@ def statements_of(site: FullPods, action: Callable[[], object]) -> dict[str, int
     return {row.name: row.buffers for row in site.db.sql(STATEMENTS)}
 
 
+def keep_count(db: Database) -> None:
+    """One caller a minute counts the waiting runs for all. This extends that minute, however slow the test is."""
+    db.sql("UPDATE @schema@.wait_counts SET at = now() WHERE at IS NOT NULL")
+
+
 def measure_commands(site: FullPods, ids: dict[str, str]) -> dict[str, int]:
     def run(command: str) -> None:
-        done = site.holdfast(*command.format(**ids).split(), dsn=site.boss_dsn, code=None)
+        keep_count(site.db)
+        done = site.holdfast(*command.format(**ids, finished=finished).split(), dsn=site.boss_dsn, code=None)
         assert done.returncode == 0 or (command, done.returncode) == ("doctor", 1), done
 
+    finished = uuid.uuid4().hex
+    make_run(site.db, finished, "finished")
+    site.db.sql("DELETE FROM @schema@.outbox_events")
     site.until("count(*) = 0 FROM pg_stat_activity WHERE usename IN ('pod', 'boss')")
     site.db.sql("SELECT pg_stat_force_next_flush()")
     return {
@@ -85,35 +133,120 @@ def measure_commands(site: FullPods, ids: dict[str, str]) -> dict[str, int]:
     }
 
 
-def measure_pages(site: FullPods, ids: dict[str, str]) -> dict[str, int]:
-    def get(path: str) -> None:
-        target = path.format(**{name: quote(value, safe="") for name, value in ids.items()})
-        response = send(url, "GET", target, headers={"Authorization": f"Bearer {OPERATOR}"})
-        assert response.status in (200, 404), response.text
+class Api:
+    def __init__(self, site: FullPods, url: str) -> None:
+        self.site, self.url = site, url
+        self.costs: dict[str, int] = {}
 
-    paths = [path for name, (method, path, _) in OPERATIONS.items() if method == "GET" and name not in NOT_PAGES]
-    paths += [f"/api/v1/runs?{query}" for query in FILTERS]
+    def call(self, route: str, key: object = "", query: str = "", expect: int = 0, **fields: object) -> None:
+        method, path, _ = OPERATIONS[route]
+        target = re.sub(r"{\w+}", quote(str(key), safe=""), path)
+        body = json.dumps({"reason": "test"} | fields) if method == "POST" else None
+        headers = {"Authorization": f"Bearer {OPERATOR}", "Content-Type": "application/json"}
+        keep_count(self.site.db)
+        response = send(self.url, method, f"{target}?{query}", body, headers)
+        assert response.status < 300 or response.status == expect, (route, response.text)
+
+    def measure(self, route: str, key: object = "", query: str = "", **fields: Any) -> None:
+        costs = statements_of(self.site, functools.partial(self.call, route, key, query, **fields))
+        self.costs[f"{route} {query}"] = sum(costs.values())
+
+
+@contextlib.contextmanager
+def serving(site: FullPods) -> Iterator[Api]:
     command = [site.binary, "serve", "-c", site.config, "--set", f"postgres.dsn={site.boss_dsn}"]
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as server, contextlib.ExitStack() as cleanup:
         cleanup.callback(server.terminate)
-        url = server.stdout.readline().split()[-1]
-        return {path: sum(statements_of(site, functools.partial(get, path)).values()) for path in paths}
+        yield Api(site, server.stdout.readline().split()[-1])
+
+
+def measure_pages(api: Api, ids: dict[str, str], more: dict[str, list[str]]) -> None:
+    for route, (method, path, _) in OPERATIONS.items():
+        if method == "GET" and route not in OTHER_ROUTES.split():
+            key = next((value for name, value in ids.items() if name in path), "")
+            for query in QUERIES.get(route, [""]) + more.get(route, []):
+                api.measure(route, key, query.format(**ids), expect=404 if route.endswith("State") else 0)
+    for build in "old", "new":
+        worker = {"worker": "app", "build": build, "handlers": ["plan"], "tools": [], "waits": []}
+        report = {"pod": build, "token": str(uuid.uuid4()), "ttl_ms": 600000, "workers": [worker]}
+        api.site.db.sql("SELECT @iface@.build_report(%s)", json.dumps(report))
+    rollout = statements_of(api.site, functools.partial(api.call, "getStatus", query="quick=true"))
+    api.costs["getStatus with two builds"] = rollout["admin_status"]
+    api.site.db.sql("DELETE FROM @schema@.pod_builds")
+
+
+def measure_operation_writes(api: Api) -> None:
+    def evidence(operation: str) -> dict[str, Any]:
+        revision = db.one("SELECT revision FROM @schema@.tool_operations WHERE operation_id = %s", operation)
+        return {"revision": revision, "evidence": "test"}
+
+    db, task = api.site.db, uuid.uuid4().hex
+    run = api.site.run_of(task)
+    calls = [intent(run, "lost"), *(intent(run, step, declaration={"approval": "required"}) for step in "ab")]
+    db.commit(item(run, "test/1", intents=calls))
+    lost, approved, denied = (call["operation_id"] for call in calls)
+    [claim] = db.dispatch("test/1", lost)
+    db.not_answered(
+        "record_unknown",
+        {"operation_id": lost, "owner": "test/1", "revision": claim.revision, "attempt": claim.attempt},
+    )
+    for route in "listOperations", "listApprovals":
+        api.measure(route, query="tool=pay")
+    api.measure("approveOperation", approved, request_digest="sha256:1")
+    api.measure("denyOperation", denied, request_digest="sha256:1")
+    api.measure("cancelOperation", approved, **evidence(approved))
+    api.measure("resolveOperation", lost, verdict="succeeded", result={}, **evidence(lost))
+    api.measure("bulkCancel", filter={"task": task})
+    api.measure("correctOperation", lost, verdict="failed", **evidence(lost))
+
+
+def measure_writes(api: Api) -> None:
+    def new(kind: str) -> tuple[str, uuid.UUID]:
+        task = uuid.uuid4().hex
+        return task, make_run(api.site.db, task, kind)
+
+    api.measure("rollbackTask", new("failed")[0])
+    api.measure("rollbackRun", new("failed")[1])
+    api.measure("bulkRetry", filter={"task": new("failed")[0], "status": "failed"})
+    api.measure("uploadRecord", task_id=uuid.uuid4().hex, handler="plan", input={})
+    task, _ = new("failed")
+    api.site.db.sql(
+        "INSERT INTO @schema@.signals (tenant_id, task_id, signal_id, name) VALUES ('default', %s, 's', 'n')", task
+    )
+    api.measure("setAsideSignals", task)
+    api.measure("replaySignals", task, signal_ids=["s"])
+    for kind, name in ("Handler", "plan"), ("Tenant", "default"), ("Tool", "echo"):
+        api.measure(f"pause{kind}", name)
+        api.measure(f"resume{kind}", name)
+    name = uuid.uuid4().hex
+    api.measure("setSchedule", name, schedule={"cron": "@yearly", "handler": "plan", "input": {"steps": []}})
+    for verb in "run", "pause", "resume", "delete":
+        api.measure(f"{verb}Schedule", name)
 
 
 def measure_pod(site: FullPods) -> dict[str, int]:
+    """Also measures POD_ROUTES, which wait for a pod."""
+
+    def control(api: Api, target: str) -> None:
+        task = uuid.uuid4().hex
+        api.call("submitTask", task_id=task, handler="sleeper")
+        site.await_run(task, "running")
+        for verb, status in ("cancel", "cancelled"), ("retry", "running"), ("signal", "succeeded"):
+            run = site.db.one(ACTIVE_RUN, task)
+            if (verb, target) == ("signal", "Task"):
+                api.call("requestTask", task, name="unanswered", timeout_ms=100)
+            api.call(verb + target, task if target == "Task" else run, **({"name": "go"} if verb == "signal" else {}))
+            site.await_run(task, status)
+
     def work() -> None:
         site.full_pod(site.config)
-        task, sleeper = uuid.uuid4().hex, uuid.uuid4().hex
+        task = uuid.uuid4().hex
         site.submit(task, "plan", steps=[{"id": "a", "tool": "echo", "request": {}}])
         site.await_run(task, "succeeded")
-        site.submit(sleeper, "sleeper")
-        site.await_run(sleeper, "running")
-        site.produce("tasks", sleeper, {"task_id": sleeper, "type": "cancel"})
-        site.await_run(sleeper, "cancelled")
-        site.produce("tasks", sleeper, {"task_id": sleeper, "type": "retry"})
-        site.await_run(sleeper, "running")
-        site.produce("tasks", sleeper, {"task_id": sleeper, "type": "signal", "name": "go"})
-        site.await_run(sleeper, "succeeded")
+        with serving(site) as api:
+            control(api, "Task")
+            control(api, "Run")
+        keep_count(site.db)
         wait_until(lambda: "\nholdfast_runs_parked" in site.get("/metrics"), 60, "the gauges", every=0.3)
         site.until("NOT EXISTS (SELECT FROM @schema@.outbox_events)")
         site.end_pods()
@@ -121,15 +254,30 @@ def measure_pod(site: FullPods) -> dict[str, int]:
     site.db.sql("DELETE FROM @schema@.gauges")
     before = site.db.one(SCANNED)
     costs = statements_of(site, work)
-    site.until("count(*) = 0 FROM pg_stat_activity WHERE usename = 'pod'")
+    site.until("count(*) = 0 FROM pg_stat_activity WHERE usename IN ('pod', 'boss')")
     costs["rows scanned"] = site.db.one(SCANNED) - before
     # The number of calls varies, and with it the share of the first call's planning in the mean.
     return {name: max(cost, PLANNING) for name, cost in costs.items()}
 
 
-def test_costs_do_not_grow(build: str, postgres: Postgres, kafka: Kafka, tmp_path: Path) -> None:
-    with FullPods(build, postgres, kafka, tmp_path) as site:
-        site.config = site.write_config(site.admin_section() + POD.format(token=OPERATOR, folder=tmp_path))
+def test_every_command_is_considered(build: str) -> None:
+    listed = re.findall(r"^  ([a-z]+) ", execute([f"{build}/cli/holdfast", "help", "--all"]).stdout, re.MULTILINE)
+    measured = {command.split()[0] for command in COMMANDS.split(",")}
+    assert set(listed) - measured <= {
+        *f"holdfast {COMMANDS_BY_ROUTE} {COMMANDS_THAT_SCAN} {COMMANDS_WITHOUT_RUNS}".split()
+    }
+    assert measured <= set(listed)
+
+
+# Runs of each kind. The smallest database already fills every page.
+@pytest.mark.parametrize(("first", "added"), [(300, 4000), pytest.param(CAP, 2 * CAP, marks=pytest.mark.full)])
+def test_costs_do_not_grow(
+    build: str, postgres: Postgres, kafka: Kafka, tmp_path: Path, first: int, added: int
+) -> None:
+    with Redis() as redis, FullPods(build, postgres, kafka, tmp_path) as site:
+        site.config = site.write_config(
+            site.admin_section() + POD.format(token=OPERATOR, folder=tmp_path, redis=redis.url)
+        )
         (tmp_path / "sleeper").write_text(SLEEPER)
         site.db.sql("CREATE EXTENSION pg_stat_statements")
         site.db.sql("SET enable_seqscan = off; SET jit = off")  # the test's own polling must not count as a scan
@@ -137,19 +285,29 @@ def test_costs_do_not_grow(build: str, postgres: Postgres, kafka: Kafka, tmp_pat
         ids = {"task_id": "shown", "run_id": str(run), "operation_id": f"default/{run}/pay/1"}
 
         def measure(maintenance: str) -> dict[str, int]:
+            site.db.sql(BACKDATE)
+            site.db.sql(ADD_SIGNALS)
             site.db.sql(maintenance)
-            return measure_commands(site, ids) | measure_pages(site, ids) | measure_pod(site)
+            site.db.sql("SELECT @schema@.count_waits()")
+            costs = measure_commands(site, ids) | measure_pod(site)
+            with serving(site) as api:
+                measure_pages(api, ids, CAPPED_QUERIES if first >= CAP else {})
+                measure_writes(api)
+                measure_operation_writes(api)
+            return costs | api.costs
 
+        site.db.sql(ADD_SIGNALS)
         site.db.sql("ANALYZE")  # of nearly empty tables
-        age(site.db, finished=SMALL, failed=SMALL, sleeping=SMALL)
+        age(site.db, finished=first, failed=first, sleeping=first)
         small = measure("VACUUM")
-        age(site.db, finished=AGED, failed=AGED, sleeping=AGED)
+        age(site.db, finished=added, failed=added, sleeping=added)
         aged = {"stale": measure("VACUUM"), "fresh": measure("VACUUM ANALYZE")}
     assert {"submit", "commit_step", "record_result", "sweep", "stats", "events_read"} <= small.keys()
-    # Indexes get one level deeper, and the gauges count the sleeping runs in about one page for each hundred.
+    assert not OPERATIONS.keys() - {name.split()[0] for name in small} - {*f"{POD_ROUTES} {OTHER_ROUTES}".split()}
+    # Indexes get one level deeper.
     grown = {
         f"{name}, {statistics}": (small[name], costs[name])
         for (statistics, costs), name in itertools.product(aged.items(), small)
-        if costs.get(name, 0) > 2 * small[name] + AGED / 20
+        if costs.get(name, 0) > 2 * small[name] + 100
     }
     assert not grown
