@@ -1,5 +1,6 @@
 """The pytest fixtures that the suites share. HOLDFAST_BUILD selects the programs under test (default build/debug)."""
 
+import functools
 import os
 import tempfile
 import types
@@ -10,7 +11,7 @@ import pytest
 
 from tests.lib import stack
 from tests.lib.api_stack import running_stack
-from tests.lib.installation import FullPods, Installation
+from tests.lib.installation import Installation
 from tests.lib.stack import ROOT
 
 
@@ -64,16 +65,14 @@ def console(build, request):
 def new_site(build, postgres, kafka):
     """`with new_site(folder) as site:` provides a database, topics and consumer groups, and stops its pods at the end.
 
-    For pods with an SDK worker, use `new_site(folder, Cluster, command)`. See Installation for the options.
+    For pods with an SDK worker, use `new_site(folder, with_worker, command)`. See Installation for the options.
     """
 
-    def make(folder, kind=FullPods, *arguments, **options):
-        return kind(build, postgres, kafka, folder, *arguments, **options)
-
-    return make
+    return functools.partial(Installation, build, postgres, kafka)
 
 
 @pytest.fixture
 def house(build, postgres, kafka, tmp_path):
-    with Installation(build, postgres, kafka, tmp_path) as made:
+    """For outbox probes, which read no tasks."""
+    with Installation(build, postgres, kafka, tmp_path, topic_names=("intents", "wakeups", "dead-letters")) as made:
         yield made

@@ -1,7 +1,8 @@
 """The installation of one test: a database and topics on shared servers, its configuration, commands and pods.
 
-The pods of Installation are processes of tests/integration/probes/outbox_probe.c; those of FullPods are `holdfast run`.
+pod() starts tests/integration/probes/outbox_probe.c; start() and start_pod() start `holdfast run`.
 """
+import contextlib
 import hashlib
 import json
 import os
@@ -14,6 +15,7 @@ import urllib.error
 import urllib.request
 import uuid
 from functools import cached_property
+from pathlib import Path
 
 from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import (AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, ConfigSource, NewTopic,
@@ -98,17 +100,20 @@ class Installation(Deployment):
     log_level = "debug"
     environment = {}  # of commands and whole pods
     replicas = 1  # of each topic
-    topic_names = ("intents", "wakeups", "dead-letters")
+    topic_names = ("tasks", "intents", "wakeups", "dead-letters")
+    shipped_settings = False  # True: the setup function keeps the default leases, timeouts and delays
+    expects_clean_exit = False  # True: a `with` block ends with finish()
 
-    def __init__(self, build, postgres, kafka, folder, **options):
-        """`options` replace the class attributes above."""
+    def __init__(self, build, postgres, kafka, folder, setup=None, *arguments, **options):
+        """`options` replace the class attributes above. setup(site, *arguments) adds a suite's settings and clients."""
         for name, value in options.items():
             assert hasattr(self, name), f"unknown option {name}"
             setattr(self, name, value)
         self.build, self.postgres, self.kafka, self.folder = build, postgres, kafka, str(folder)
         self.stops = os.path.join(self.folder, "stops")
         os.makedirs(self.stops)
-        self.pods, self.remotes = [], []
+        self.pods, self.processes, self.remotes = [], [], []
+        self.settings, self.cleanup = {}, contextlib.ExitStack()
         self.database = f"d{uuid.uuid4().hex[:12]}"
         postgres.copy_database(template(postgres), self.database)
         super().__init__(os.path.join(build, "cli", self.program), postgres.url(self.database, "pod"), kafka.bootstrap)
@@ -116,12 +121,17 @@ class Installation(Deployment):
         self.db = Database(postgres.url(self.database))
         self.admin = AdminClient({"bootstrap.servers": kafka.bootstrap})
         self.make_topics()
+        if setup:
+            setup(self, *arguments)
 
     def __enter__(self):
         return self
 
     def __exit__(self, *_):
-        self.close()
+        if self.expects_clean_exit:
+            self.finish()
+        else:
+            self.close()
 
     def reconnect(self):
         self.db.close()
@@ -297,21 +307,7 @@ class Installation(Deployment):
         return self.db.sql("SELECT kind, attempt, detail FROM @schema@.operation_evidence WHERE operation_id = %s "
                            "ORDER BY evidence_id", operation_id)
 
-    def close(self):
-        for pod in self.pods:
-            pod.kill()
-        for remote in self.remotes:
-            remote.close()
-        self.db.close()
-
-
-class FullPods(Installation):
-    """An installation whose pods are whole ones: `holdfast run`."""
-    topic_names = ("tasks", *Installation.topic_names)
-
-    def __init__(self, build, postgres, kafka, folder, **options):
-        super().__init__(build, postgres, kafka, folder, **options)
-        self.processes = []
+    # Whole pods
 
     @cached_property
     def port(self):
@@ -375,13 +371,46 @@ class FullPods(Installation):
         except Exception as error:
             raise AssertionError(f"{error}: {self.run_status(task)}\n{self.logs()[-6000:]}") from None
 
+    def command(self, *words, settings=None):
+        return self.argv(*words, settings=self.settings | (settings or {}))
+
+    def start(self, settings=None, flags=(), stop_at=None):
+        """Starts a pod with self.settings and `settings`."""
+        name = f"p{len(self.pods) + 1}"
+        pod = Pod(name, f"{self.folder}/{name}.log", f"{self.stops}/{name}")
+        if stop_at:
+            Path(pod.stops, f"{stop_at}.stop").touch()
+        self.pods.append(pod)
+        return pod.launch(self.command("run", "--name", name, *flags, settings=settings))
+
+    def finish(self):
+        """Checks that the pods shut down cleanly, which includes leak detection in a sanitizer build."""
+        try:
+            alive = [pod for pod in self.pods if pod.alive()]
+            for pod in alive:
+                if not pod.events("pod.signal"):
+                    pod.signal(signal.SIGTERM)
+                pod.signal(signal.SIGCONT)
+            for pod in alive:
+                assert pod.wait(120) == 0, pod.tail()
+        finally:
+            self.close()
+
     def close(self):
         for process in self.processes:
             if process.poll() is None:
                 process.send_signal(signal.SIGCONT)
                 process.kill()
                 process.wait(60)
-        super().close()
+        for pod in self.pods:
+            pod.kill()
+        for remote in self.remotes:
+            remote.close()
+        self.db.close()
+        self.cleanup.close()
+
+
+FullPods = Installation
 
 
 def digest_of(body):

@@ -8,7 +8,6 @@ import sys
 
 from confluent_kafka import Producer
 
-from tests.lib.installation import FullPods
 from tests.lib.stack import wait_until
 
 CONFIG = """\
@@ -66,82 +65,90 @@ for line in sys.stdin:
 """
 
 
-class Sealed(FullPods):
-    """A whole installation with full pods, keys in files and the commands."""
+def with_canaries(site):
+    """A setup function for new_site: writes the handler and the tool that sealed_config() declares."""
+    site.keys = {}
+    for file, text in (("tool.py", TOOL), ("agent.py", AGENT)):
+        with open(os.path.join(site.folder, file), "w", encoding="utf-8") as out:
+            out.write(text)
 
-    def __init__(self, build, postgres, kafka, folder, **options):
-        super().__init__(build, postgres, kafka, folder, **options)
-        self.keys, self.name = {}, self.database
-        for file, text in (("tool.py", TOOL), ("agent.py", AGENT)):
-            with open(os.path.join(self.folder, file), "w", encoding="utf-8") as out:
-                out.write(text)
 
-    def key(self, name, as_hex=False):
-        raw = os.urandom(32)
-        text = raw.hex() if as_hex else base64.b64encode(raw).decode()
-        with open(os.path.join(self.folder, name), "w", encoding="utf-8") as out:
-            out.write(text + "\n")
-        self.keys[name] = text
+def add_key(site, name, as_hex=False):
+    raw = os.urandom(32)
+    text = raw.hex() if as_hex else base64.b64encode(raw).decode()
+    with open(os.path.join(site.folder, name), "w", encoding="utf-8") as out:
+        out.write(text + "\n")
+    site.keys[name] = text
 
-    def config(self, name, keys, write, dsn=None, more=""):
-        text = CONFIG.format(python=sys.executable, folder=self.folder)
-        text += "".join(f"[key.{key}]\nfile = {self.folder}/{key}\n" for key in keys)
-        text += f"[encryption]\nwrite_key = {write}\n" if write else ""
-        return self.write_config(text + more, name, dsn)
 
-    def await_published(self):
-        wait_until(lambda: not self.db.sql("SELECT 1 FROM @schema@.outbox_events"), 60, "everything is published")
+def sealed_config(site, name, keys, write, dsn=None, more=""):
+    text = CONFIG.format(python=sys.executable, folder=site.folder)
+    text += "".join(f"[key.{key}]\nfile = {site.folder}/{key}\n" for key in keys)
+    text += f"[encryption]\nwrite_key = {write}\n" if write else ""
+    return site.write_config(text + more, name, dsn)
 
-    def command(self, config, *arguments, code=0):
-        done = self.holdfast(*arguments, config=config, code=code)
-        return done.stdout + (done.stderr if code != 0 else "")
 
-    def dump(self):
-        """Every row of every table, as text."""
-        text = subprocess.run(
-            [os.path.join(self.postgres.bindir(), "pg_dump"), "--data-only", "--inserts", self.postgres.url(self.name)],
-            capture_output=True,
-            text=True,
-            check=True,
-            timeout=60,
-        ).stdout
-        return "\n".join(line for line in text.splitlines() if not line.startswith("\\"))  # random words of pg_dump
+def await_published(site):
+    wait_until(lambda: not site.db.sql("SELECT 1 FROM @schema@.outbox_events"), 60, "everything is published")
 
-    def submit_under(self, key, tasks, **members):
-        """Runs that are sealed with this key, and wait for somebody who takes them."""
-        self.full_pod(self.config(f"submits-{key}", [key], key, more="[pool]\nenabled = false\n"))
-        producer = Producer({"bootstrap.servers": self.kafka.bootstrap})
-        for task in tasks:
-            record = {"task_id": task, "handler": "plan", "input": {"steps": []}} | members
-            producer.produce(self.topic("tasks"), key=task, value=json.dumps(record))
-        assert producer.flush(60) == 0
-        wait_until(
-            lambda: {row.task_id for row in self.db.sql("SELECT task_id FROM @schema@.agent_runs")} >= set(tasks),
-            60,
-            "they are submitted",
-        )
-        self.end_pods()
 
-    def tell(self, task, payload):
-        self.produce(
-            "tasks",
-            task,
-            {"type": "signal", "task_id": task, "name": "go", "signal_id": f"go-{task}", "payload": payload},
-        )
+def run_command(site, config, *arguments, code=0):
+    done = site.holdfast(*arguments, config=config, code=code)
+    return done.stdout + (done.stderr if code != 0 else "")
 
-    def parked(self, task):
-        rows = self.db.sql("SELECT wait_signal FROM @schema@.agent_runs WHERE task_id = %s", task)
-        return rows and rows[0].wait_signal == "go"
 
-    def waits_again(self, task):
-        return self.db.sql(
-            "SELECT 1 FROM @schema@.agent_runs WHERE task_id = %s AND wait_signal = 'go' AND prev_run_id IS NOT NULL",
-            task,
-        )
+def dump_rows(site):
+    """Every row of every table, as text."""
+    text = subprocess.run(
+        [os.path.join(site.postgres.bindir(), "pg_dump"), "--data-only", "--inserts", site.postgres.url(site.database)],
+        capture_output=True,
+        text=True,
+        check=True,
+        timeout=60,
+    ).stdout
+    return "\n".join(line for line in text.splitlines() if not line.startswith("\\"))  # random words of pg_dump
 
-    def events_of(self, run_id):
-        found = [json.loads(record.value()) for record in self.read("results", 1, settle=True)]
-        return {event["type"]: event for event in found if event.get("run_id") == run_id}
 
-    def keys_in_use(self):
-        return {row.key for row in self.db.sql("SELECT DISTINCT key FROM @iface@.sealed_keys()")}
+def submit_under(site, key, tasks, **members):
+    """Runs that are sealed with this key, and wait for somebody who takes them."""
+    site.full_pod(sealed_config(site, f"submits-{key}", [key], key, more="[pool]\nenabled = false\n"))
+    producer = Producer({"bootstrap.servers": site.kafka.bootstrap})
+    for task in tasks:
+        record = {"task_id": task, "handler": "plan", "input": {"steps": []}} | members
+        producer.produce(site.topic("tasks"), key=task, value=json.dumps(record))
+    assert producer.flush(60) == 0
+    wait_until(
+        lambda: {row.task_id for row in site.db.sql("SELECT task_id FROM @schema@.agent_runs")} >= set(tasks),
+        60,
+        "they are submitted",
+    )
+    site.end_pods()
+
+
+def tell(site, task, payload):
+    site.produce(
+        "tasks",
+        task,
+        {"type": "signal", "task_id": task, "name": "go", "signal_id": f"go-{task}", "payload": payload},
+    )
+
+
+def parked(site, task):
+    rows = site.db.sql("SELECT wait_signal FROM @schema@.agent_runs WHERE task_id = %s", task)
+    return rows and rows[0].wait_signal == "go"
+
+
+def waits_again(site, task):
+    return site.db.sql(
+        "SELECT 1 FROM @schema@.agent_runs WHERE task_id = %s AND wait_signal = 'go' AND prev_run_id IS NOT NULL",
+        task,
+    )
+
+
+def events_of(site, run_id):
+    found = [json.loads(record.value()) for record in site.read("results", 1, settle=True)]
+    return {event["type"]: event for event in found if event.get("run_id") == run_id}
+
+
+def keys_in_use(site):
+    return {row.key for row in site.db.sql("SELECT DISTINCT key FROM @iface@.sealed_keys()")}

@@ -12,7 +12,7 @@ import holdfast
 from tests.lib.pod import Pod
 from tests.lib.stack import wait_until
 from tests.sdk.cluster import PATIENCE, ROOT, run
-from tests.sdk.connecting import Listening, begin, unblock
+from tests.sdk.connecting import begin, unblock, with_socket
 from tests.sdk.languages import command
 from tests.sdk.local import await_output
 from tests.sdk.remote import PRODUCTION, assert_ends_before_next_attempt, listen, serving
@@ -48,7 +48,7 @@ def there():
 def test_a_worker_stops_before_its_run_starts_elsewhere(request, new_site, tmp_path, there, language, loss):
     words = command(request, language, "attempts")
     sides = {"to-pod": [[]], "to-worker": [there]}.get(loss, [[], there])
-    with new_site(tmp_path, Listening) as cluster:
+    with new_site(tmp_path, with_socket) as cluster:
         cluster.settings |= PRODUCTION
         pod = listen(cluster, f"tcp://{HERE}", allow_plaintext="true")
         with serving(cluster, [*there, *words]) as first:

@@ -7,8 +7,6 @@ from pathlib import Path
 
 import holdfast
 from tests.lib.deployment import execute
-from tests.lib.installation import FullPods
-from tests.lib.pod import Pod
 from tests.lib.stack import wait_until
 
 ROOT = Path(__file__).parents[2]
@@ -37,42 +35,13 @@ def python_worker(site, app):
     return f"PYTHONPATH={site} exec {sys.executable} -m holdfast {app}"
 
 
-class Cluster(FullPods):
-    program = "holdfast-test"
-
-    def __init__(self, build, postgres, kafka, folder, command, *, shipped_settings=False):
-        super().__init__(build, postgres, kafka, folder)
-        self.client = holdfast.Client(kafka.bootstrap, topic_prefix=self.prefix)
-        self.settings = self.base_settings() | {"worker.app.command": f"D={folder} {command}"}
-        self.settings |= {} if shipped_settings else TEST_SETTINGS
-
-    def __exit__(self, *_):
-        self.finish()
-
-    def command(self, *words, settings=None):
-        return self.argv(*words, settings=self.settings | (settings or {}))
-
-    def start(self, settings=None, flags=(), stop_at=None):
-        name = f"p{len(self.pods) + 1}"
-        pod = Pod(name, f"{self.folder}/{name}.log", f"{self.stops}/{name}")
-        if stop_at:
-            Path(pod.stops, f"{stop_at}.stop").touch()
-        self.pods.append(pod)
-        return pod.launch(self.command("run", "--name", name, *flags, settings=settings))
-
-    def finish(self):
-        """Checks that the pods shut down cleanly, which includes leak detection in a sanitizer build."""
-        try:
-            alive = [pod for pod in self.pods if pod.alive()]
-            for pod in alive:
-                if not pod.events("pod.signal"):
-                    pod.signal(signal.SIGTERM)
-                pod.signal(signal.SIGCONT)
-            for pod in alive:
-                assert pod.wait(PATIENCE) == 0, pod.tail()
-        finally:
-            self.client.close()
-            self.close()
+def with_worker(site, command):
+    """A setup function for new_site: the pods start `command` as their worker, and site.client submits tasks."""
+    site.binary, site.expects_clean_exit = os.path.join(site.build, "cli/holdfast-test"), True
+    site.client = holdfast.Client(site.kafka.bootstrap, topic_prefix=site.prefix)
+    site.cleanup.callback(lambda: site.client.close())  # a test may replace the client
+    site.settings = site.base_settings() | {"worker.app.command": f"D={site.folder} {command}"}
+    site.settings |= {} if site.shipped_settings else TEST_SETTINGS
 
 
 def is_running(pid):

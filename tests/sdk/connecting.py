@@ -8,43 +8,40 @@ from pathlib import Path
 
 from tests.lib.pod import Pod
 from tests.lib.stack import wait_until
-from tests.sdk.cluster import PATIENCE, Cluster
+from tests.sdk.cluster import PATIENCE, with_worker
 
 
-class Listening(Cluster):
-    def __init__(self, build, postgres, kafka, folder):
-        super().__init__(build, postgres, kafka, folder, "")
-        self.sockets = tempfile.TemporaryDirectory(dir="/tmp")  # the path of a socket must be short
-        self.socket = Path(self.sockets.name, "worker.sock")
-        self.settings |= {"worker.app.command": "", "worker.app.listen": self.socket, "pool.grace_ms": 60000}
-        self.numbers = itertools.count()
+def with_socket(site):
+    """A setup function for new_site: the pods wait for workers on site.socket."""
+    with_worker(site, "")
+    folder = site.cleanup.enter_context(tempfile.TemporaryDirectory(dir="/tmp"))  # the path of a socket must be short
+    site.socket, site.numbers = Path(folder, "worker.sock"), itertools.count()
+    site.settings |= {"worker.app.command": "", "worker.app.listen": site.socket, "pool.grace_ms": 60000}
 
-    def finish(self):
-        with self.sockets:
-            super().finish()
 
-    @contextlib.contextmanager
-    def application(self, words, until="worker.serving", **environment):
-        """Starts a process, waits until the last pod has logged the event `until` for it, and kills it at the end."""
-        app = Pod("app", Path(self.folder, f"app{next(self.numbers)}.log"))
-        environment |= {"HOLDFAST_WORKER_SOCKET": str(self.socket), "D": str(self.folder)}
-        app.launch(words, environment, stdin=subprocess.PIPE)
-        app.pid = app.process.pid
-        try:
-            if until:
-                self.await_event(until, app)
-            yield app
-        finally:
-            app.kill()
-            app.process.stdin.close()
+@contextlib.contextmanager
+def running_app(site, words, until="worker.serving", **environment):
+    """Starts a process, waits until the last pod has logged the event `until` for it, and kills it at the end."""
+    app = Pod("app", Path(site.folder, f"app{next(site.numbers)}.log"))
+    environment |= {"HOLDFAST_WORKER_SOCKET": str(site.socket), "D": str(site.folder)}
+    app.launch(words, environment, stdin=subprocess.PIPE)
+    app.pid = app.process.pid
+    try:
+        if until:
+            await_event(site, until, app)
+        yield app
+    finally:
+        app.kill()
+        app.process.stdin.close()
 
-    def await_event(self, name, app):
-        def logged():
-            assert app.alive(), app.tail()
-            assert self.pods[-1].alive(), self.pods[-1].tail()
-            return any(event["pid"] == app.pid for event in self.pods[-1].events(name))
 
-        wait_until(logged, PATIENCE, name)
+def await_event(site, name, app):
+    def logged():
+        assert app.alive(), app.tail()
+        assert site.pods[-1].alive(), site.pods[-1].tail()
+        return any(event["pid"] == app.pid for event in site.pods[-1].events(name))
+
+    wait_until(logged, PATIENCE, name)
 
 
 def notes(cluster, task_id):

@@ -7,90 +7,97 @@ from pathlib import Path
 
 import holdfast
 from tests.lib.stack import HOST, free_port, wait_until
-from tests.sdk.cluster import PATIENCE, Cluster
+from tests.sdk.cluster import PATIENCE, with_worker
 
 OPERATOR, ACME = "operator-token-0123456789", "acme-token-0123456789"
 
 
-class Site(Cluster):
-    def __init__(self, build, postgres, kafka, folder, command, redis):
-        super().__init__(build, postgres, kafka, folder, command)
-        self.redis, self.server, self.address = redis, None, f"{HOST}:{free_port()}"
-        Path(folder, "key").write_text("ab" * 32)
-        Path(folder, "key").chmod(0o600)
-        self.settings |= {
-            "redis.url": redis.url,
-            "redis.prefix": self.prefix,
-            "key.k1.file": f"{folder}/key",
-            "encryption.write_key": "k1",
-            "privacy.mask": "/card",
-        }
-        self.operator = {"postgres.dsn": self.boss_dsn}
-        self.client.close()
-        self.client = self.connect()
+def with_streams(site, command, redis):
+    """A setup function for new_site. site.client uses the API once serve() has started it."""
+    with_worker(site, command)
+    site.redis, site.server, site.address = redis, None, f"{HOST}:{free_port()}"
+    site.cleanup.callback(stop_serving, site)
+    key = Path(site.folder, "key")
+    key.write_text("ab" * 32)
+    key.chmod(0o600)
+    site.settings |= {
+        "redis.url": redis.url,
+        "redis.prefix": site.prefix,
+        "key.k1.file": str(key),
+        "encryption.write_key": "k1",
+        "privacy.mask": "/card",
+    }
+    site.operator = {"postgres.dsn": site.boss_dsn}
+    site.client.close()
+    site.client = connect(site)
 
-    def connect(self, kind=holdfast.Client, token=OPERATOR, **options):
-        url = f"http://{self.address}"
-        return kind(self.kafka.bootstrap, topic_prefix=self.prefix, api=url, token=token, **options)
 
-    def serve(self, settings=None):
-        """Starts the API, or restarts it on the same address."""
-        self.stop_serving()
-        access = {"api.listen": self.address, "api.operator_tokens": f"ops:{OPERATOR} ann[acme]:{ACME}"}
-        command = self.command("serve", settings=self.operator | access | (settings or {}))
-        self.server = subprocess.Popen(command, stdout=subprocess.PIPE)
-        assert b"listening" in self.server.stdout.readline()
+def connect(site, kind=holdfast.Client, token=OPERATOR, **options):
+    url = f"http://{site.address}"
+    return kind(site.kafka.bootstrap, topic_prefix=site.prefix, api=url, token=token, **options)
 
-    def stop_serving(self):
-        if server := self.server:
-            self.server = None
-            with server:
-                server.terminate()
-            assert server.returncode == 0
 
-    def operate(self, *words, code=0, redis=None):
-        command = self.command(*words, settings=self.operator | ({} if redis is None else {"redis.url": redis}))
-        done = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE, check=False)
-        assert done.returncode == code, done.stdout + done.stderr
-        return done
+def serve(site, settings=None):
+    """Starts the API, or restarts it on the same address."""
+    stop_serving(site)
+    access = {"api.listen": site.address, "api.operator_tokens": f"ops:{OPERATOR} ann[acme]:{ACME}"}
+    command = site.command("serve", settings=site.operator | access | (settings or {}))
+    site.server = subprocess.Popen(command, stdout=subprocess.PIPE)
+    assert b"listening" in site.server.stdout.readline()
 
-    def redis_cli(self, *words):
-        command = ["redis-cli", "-h", HOST, "-p", str(self.redis.port), *words]
-        return subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE, check=True).stdout
 
-    def stream_key(self, task_id, kind="chunks"):
-        return f"{self.prefix}{kind}:{self.client.status(task_id).run_id}"
+def stop_serving(site):
+    if server := site.server:
+        site.server = None
+        with server:
+            server.terminate()
+        assert server.returncode == 0
 
-    def await_stream(self, task_id, entry_type, kind="chunks"):
-        key = self.stream_key(task_id, kind)
-        wait_until(lambda: f"\nt\n{entry_type}\n" in self.redis_cli("XRANGE", key, "-", "+"), PATIENCE, entry_type)
 
-    def await_relay(self):
-        wait_until(lambda: not self.db.one("SELECT count(*) FROM @schema@.outbox_events"), PATIENCE, "the relay")
+def operate(site, *words, code=0, redis=None):
+    command = site.command(*words, settings=site.operator | ({} if redis is None else {"redis.url": redis}))
+    done = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE, check=False)
+    assert done.returncode == code, done.stdout + done.stderr
+    return done
 
-    @contextlib.contextmanager
-    def request(self, path, token=OPERATOR, body=None, **headers):
-        """Yields the response, which is that to a POST if there is a body."""
-        headers |= {"Authorization": f"Bearer {token}", "Content-Type": "application/json"}
-        with contextlib.closing(http.client.HTTPConnection(self.address, timeout=PATIENCE)) as connection:
-            connection.request("POST" if body else "GET", f"/api/v1/{path}", body, headers)
-            with connection.getresponse() as response:
-                yield response
 
-    def begin(self, handler, **options):
-        """Returns the ID of a new task once it is stored."""
-        task_id = self.client.submit(handler, options, max_attempts=10).task_id
-        wait_until(lambda: self.run_status(task_id), PATIENCE, "the task is stored")
-        return task_id
+def redis_cli(site, *words):
+    command = ["redis-cli", "-h", HOST, "-p", str(site.redis.port), *words]
+    return subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE, check=True).stdout
 
-    def release(self, task_id):
-        Path(self.folder, f"{task_id}.go").touch()
 
-    def finish(self):
-        try:
-            self.stop_serving()
-        finally:
-            super().finish()
+def stream_key(site, task_id, kind="chunks"):
+    return f"{site.prefix}{kind}:{site.client.status(task_id).run_id}"
+
+
+def await_stream(site, task_id, entry_type, kind="chunks"):
+    key = stream_key(site, task_id, kind)
+    wait_until(lambda: f"\nt\n{entry_type}\n" in redis_cli(site, "XRANGE", key, "-", "+"), PATIENCE, entry_type)
+
+
+def await_relay(site):
+    wait_until(lambda: not site.db.one("SELECT count(*) FROM @schema@.outbox_events"), PATIENCE, "the relay")
+
+
+@contextlib.contextmanager
+def api_request(site, path, token=OPERATOR, body=None, **headers):
+    """Yields the response, which is that to a POST if there is a body."""
+    headers |= {"Authorization": f"Bearer {token}", "Content-Type": "application/json"}
+    with contextlib.closing(http.client.HTTPConnection(site.address, timeout=PATIENCE)) as connection:
+        connection.request("POST" if body else "GET", f"/api/v1/{path}", body, headers)
+        with connection.getresponse() as response:
+            yield response
+
+
+def begin(site, handler, **options):
+    """Returns the ID of a new task once it is stored."""
+    task_id = site.client.submit(handler, options, max_attempts=10).task_id
+    wait_until(lambda: site.run_status(task_id), PATIENCE, "the task is stored")
+    return task_id
+
+
+def release(site, task_id):
+    Path(site.folder, f"{task_id}.go").touch()
 
 
 def until(stream, wanted):

@@ -8,7 +8,7 @@ import os
 import pytest
 
 import holdfast
-from tests.sdk.cluster import PATIENCE, Cluster
+from tests.sdk.cluster import PATIENCE, with_worker
 from tests.sdk.languages import LANGUAGES, worker
 
 pytestmark = pytest.mark.timeout(600)
@@ -18,7 +18,7 @@ VALUES = {"big": 2**63 - 1, "odd": 2**53 + 1, "half": 0.5, "text": "é\u2028😀
 @pytest.mark.full_cases("java")
 @pytest.mark.parametrize("language", [item for item in LANGUAGES if item not in ("python", "typescript")])
 def test_children_cross_languages_in_both_directions(new_site, request, language, tmp_path):
-    with new_site(tmp_path, Cluster, worker(request, language, "polyglot")) as cluster:
+    with new_site(tmp_path, with_worker, worker(request, language, "polyglot")) as cluster:
         (tmp_path / "key").write_text(os.urandom(32).hex())
         cluster.settings |= {"key.k.file": tmp_path / "key", "encryption.write_key": "k"}
         cluster.settings["worker.python.command"] = worker(request, "python", "polyglot")
@@ -38,7 +38,7 @@ def test_children_cross_languages_in_both_directions(new_site, request, language
 @pytest.mark.full
 @pytest.mark.java
 def test_children_cross_between_java_and_go(new_site, request, tmp_path):
-    with new_site(tmp_path, Cluster, worker(request, "java", "polyglot")) as cluster:
+    with new_site(tmp_path, with_worker, worker(request, "java", "polyglot")) as cluster:
         cluster.settings["worker.go.command"] = worker(request, "go", "polyglot")
         cluster.start().await_events("pod.running", PATIENCE)
         for parent, peer in ("java", "go"), ("go", "java"):

@@ -10,7 +10,7 @@ import pytest
 import holdfast
 from tests.lib.deployment import execute
 from tests.lib.stack import wait_until
-from tests.sdk.cluster import PATIENCE, Cluster, replace_worker, run, worker_pid
+from tests.sdk.cluster import PATIENCE, replace_worker, run, with_worker, worker_pid
 from tests.sdk.connecting import begin, notes, unblock
 from tests.sdk.languages import PYTHON_BY_DEFAULT, worker
 
@@ -20,7 +20,7 @@ pytestmark = pytest.mark.timeout(600)
 @pytest.fixture(scope="module", params=PYTHON_BY_DEFAULT)
 def cluster(new_site, request, tmp_path_factory):
     folder = tmp_path_factory.mktemp("attempts")
-    with new_site(folder, Cluster, worker(request, request.param, "attempts")) as made:
+    with new_site(folder, with_worker, worker(request, request.param, "attempts")) as made:
         (folder / "key").write_text("ab" * 32)
         (folder / "key").chmod(0o600)
         made.settings |= {"worker.app.stop_timeout_ms": 100, "key.k.file": folder / "key", "encryption.write_key": "k"}

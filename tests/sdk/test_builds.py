@@ -6,7 +6,7 @@ import pytest
 
 import holdfast
 from tests.lib.stack import wait_until
-from tests.sdk.cluster import PATIENCE, ROOT, Cluster, python_worker, run
+from tests.sdk.cluster import PATIENCE, ROOT, python_worker, run, with_worker
 
 APP = """
 import os, holdfast
@@ -36,7 +36,7 @@ async def impatient(ctx):
 def test_work_waits_for_a_build_that_can_take_it(new_site, tmp_path):
     (tmp_path / "app.py").write_text(APP)
     worker = python_worker(ROOT / "sdk/python/src", tmp_path / "app.py")
-    with new_site(tmp_path, Cluster, worker) as cluster:
+    with new_site(tmp_path, with_worker, worker) as cluster:
 
         def start(code):
             return cluster.start({"worker.app.command": f"CODE={code} {worker}", "worker.app.build": code})
@@ -67,7 +67,7 @@ def test_work_waits_for_a_build_that_can_take_it(new_site, tmp_path):
 def test_a_pod_that_only_dispatches_rejects_a_call_that_no_build_accepts(new_site, tmp_path):
     (tmp_path / "app.py").write_text(APP)
     worker = "CODE=old " + python_worker(ROOT / "sdk/python/src", tmp_path / "app.py")
-    with new_site(tmp_path, Cluster, worker) as cluster:
+    with new_site(tmp_path, with_worker, worker) as cluster:
         cluster.start({"dispatch.enabled": "false"})
         cluster.start({f"{part}.enabled": "false" for part in ("pool", "ingest", "sweep")})
         wait_until(lambda: json.loads(run(*cluster.command("status", "--json")))["lag"] is not None, PATIENCE, "topics")

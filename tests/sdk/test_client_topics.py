@@ -15,7 +15,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 import holdfast
 from holdfast import _reader
 from tests.lib import stack
-from tests.sdk.cluster import APPS, NODE_MODULES, PATIENCE, TEST_MODULES, Cluster, node_tests, python_worker, run
+from tests.sdk.cluster import APPS, NODE_MODULES, PATIENCE, TEST_MODULES, node_tests, python_worker, run, with_worker
 
 pytestmark = pytest.mark.timeout(600)
 PROGRAM = """
@@ -41,7 +41,7 @@ def address(kafka, prefix):
 
 @pytest.fixture(scope="module")
 def cluster(new_site, kafka, python_site, tmp_path_factory):
-    with new_site(tmp_path_factory.mktemp("pod"), Cluster, python_worker(python_site, APPS / "clients.py")) as made:
+    with new_site(tmp_path_factory.mktemp("pod"), with_worker, python_worker(python_site, APPS / "clients.py")) as made:
         made.control, made.acme = made.prefix + "control", made.prefix + "acme"
         create_topic(kafka, made.control)
         create_topic(kafka, made.acme)

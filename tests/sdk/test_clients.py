@@ -15,7 +15,7 @@ import pytest
 import holdfast
 from holdfast import events
 from tests.lib.stack import wait_until
-from tests.sdk.cluster import APPS, PATIENCE, PIP_OFFLINE, ROOT, Cluster, python_worker, run
+from tests.sdk.cluster import APPS, PATIENCE, PIP_OFFLINE, ROOT, python_worker, run, with_worker
 
 pytestmark = pytest.mark.timeout(600)
 
@@ -23,7 +23,7 @@ pytestmark = pytest.mark.timeout(600)
 @pytest.fixture(scope="module")
 def cluster(new_site, python_site, tmp_path_factory):
     with new_site(
-        tmp_path_factory.mktemp("cluster"), Cluster, python_worker(python_site, APPS / "conformance.py")
+        tmp_path_factory.mktemp("cluster"), with_worker, python_worker(python_site, APPS / "conformance.py")
     ) as made:
         made.start().await_events("pod.running", PATIENCE)
         yield made
@@ -154,7 +154,7 @@ def test_the_sdks_refuse_a_pod_that_is_too_old(python_site, node_project):
 
 @pytest.mark.full
 def test_a_pod_stops_while_its_worker_is_starting(new_site, tmp_path):
-    cluster = new_site(tmp_path, Cluster, "echo loading; exec sleep 600")
+    cluster = new_site(tmp_path, with_worker, "echo loading; exec sleep 600")
     try:
         pod = cluster.start({"worker.app.start_timeout_ms": 300000})
         pod.await_events("worker.output", PATIENCE)

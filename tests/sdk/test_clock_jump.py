@@ -3,7 +3,7 @@
 import pytest
 
 from tests.lib.clock import Clock
-from tests.sdk.cluster import APPS, PATIENCE, Cluster, python_worker
+from tests.sdk.cluster import APPS, PATIENCE, python_worker, with_worker
 
 
 @pytest.mark.full
@@ -14,7 +14,7 @@ def test_a_timer_fires_although_the_worker_is_a_day_ahead(new_site, request, lan
     else:
         command = f"exec node {request.getfixturevalue('node_project')}/conformance.mjs"
     with Clock() as clock:
-        with new_site(tmp_path, Cluster, f"LD_PRELOAD={clock.library} CLOCK_SHIFT_S=86400 {command}") as cluster:
+        with new_site(tmp_path, with_worker, f"LD_PRELOAD={clock.library} CLOCK_SHIFT_S=86400 {command}") as cluster:
             cluster.start()
             submitted = cluster.client.submit("signals", task_id="t")
             for name in ("go", "item", "item", "other"):

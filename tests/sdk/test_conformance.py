@@ -13,7 +13,7 @@ import pytest
 
 import holdfast
 from tests.lib.stack import freeze, wait_until
-from tests.sdk.cluster import PATIENCE, Cluster, replace_worker, run, worker_pid
+from tests.sdk.cluster import PATIENCE, replace_worker, run, with_worker, worker_pid
 from tests.sdk.languages import LANGUAGES, worker
 
 pytestmark = pytest.mark.timeout(600)
@@ -59,7 +59,7 @@ class Case:
 @pytest.fixture(scope="module", params=LANGUAGES)
 def cluster(new_site, request, tmp_path_factory):
     command = worker(request, request.param, "conformance")
-    with new_site(tmp_path_factory.mktemp("cluster"), Cluster, command) as made:
+    with new_site(tmp_path_factory.mktemp("cluster"), with_worker, command) as made:
         made.settings |= {"handler.flaky.kind": "worker", "handler.flaky.mask": "/secret", "pool.grace_ms": 60000}
         made.start().await_events("pod.running", PATIENCE)
         yield made

@@ -12,7 +12,7 @@ import pytest
 from tests.lib.deployment import execute
 from tests.lib.stack import free_port, wait_until
 from tests.sdk.cluster import PATIENCE, ROOT
-from tests.sdk.connecting import Listening, begin, notes, unblock
+from tests.sdk.connecting import begin, notes, running_app, unblock, with_socket
 from tests.sdk.languages import PYTHON_BY_DEFAULT, command
 from tests.sdk.local import await_output
 
@@ -35,7 +35,7 @@ def as_script(words):
 
 @pytest.fixture(scope="module")
 def cluster(new_site, words, tmp_path_factory):
-    with new_site(tmp_path_factory.mktemp("connected"), Listening) as made:
+    with new_site(tmp_path_factory.mktemp("connected"), with_socket) as made:
         made.settings |= {"tool.slow.kind": "worker", "tool.slow.timeout_ms": 120000}
         made.start()
         yield made
@@ -50,11 +50,11 @@ def epoch(cluster, task_id):
 
 def test_a_stopping_process_finishes_its_work_and_a_stopped_worker_keeps_a_run_whose_code_goes_on(cluster, words):
     in_background = [*as_script(words), "background"]
-    with cluster.application(words) as first:
+    with running_app(cluster, words) as first:
         work = begin(cluster, "neighbour", "graceful")
         wait_until(lambda: {"call 1", "step"} == set(notes(cluster, "graceful")), PATIENCE, "the call and the step")
         first.signal(signal.SIGTERM)
-        with cluster.application(in_background) as web:
+        with running_app(cluster, in_background) as web:
             unblock(cluster, "graceful")
             assert work.result(PATIENCE) == [first.pid, first.pid]
             assert first.wait(PATIENCE) in (0, 143), first.tail()  # 143 is the JVM's
@@ -64,7 +64,7 @@ def test_a_stopping_process_finishes_its_work_and_a_stopped_worker_keeps_a_run_w
             web.process.stdin.flush()
             await_output(web, "worker stopped")
             assert "connected: true" in web.log.read_text().lower()
-            with cluster.application(words) as last:
+            with running_app(cluster, words) as last:
                 await_output(web, "task kept was told to stop")
                 assert epoch(cluster, "kept") == 1
                 unblock(cluster, "kept")
@@ -72,7 +72,7 @@ def test_a_stopping_process_finishes_its_work_and_a_stopped_worker_keeps_a_run_w
 
 
 def test_after_the_death_of_its_pod_a_process_reconnects_once_its_code_has_stopped(cluster, words):
-    with cluster.application(words) as app:
+    with running_app(cluster, words) as app:
         work = begin(cluster, "long", "orphan")
         cluster.pods[-1].kill()
         await_output(app, "lost the pod")
@@ -94,7 +94,7 @@ def test_without_a_pod_or_a_socket_a_released_entry_point_still_exits(language, 
 def test_a_refused_process_says_why_and_exits(cluster, words):
     cluster.pods[-1].signal(signal.SIGTERM)
     assert cluster.pods[-1].wait(PATIENCE) == 0
-    with cluster.application(words, until=None) as app:
+    with running_app(cluster, words, until=None) as app:
         await_output(app, "waiting for a pod")
         cluster.start({"tool.misspelt.kind": "worker", "pod.development": "false"})
         assert app.wait(PATIENCE) == 2
@@ -108,13 +108,13 @@ def test_the_web_server_of_the_guide(new_site, request, language, started_by, tm
         with contextlib.suppress(OSError), urllib.request.urlopen(f"http://127.0.0.1:{port}", timeout=10) as response:
             return response.read() in (b"", b"connected", b"connected: true")
 
-    port, cluster = free_port(), new_site(tmp_path, Listening)
+    port, cluster = free_port(), new_site(tmp_path, with_socket)
     request.addfinalizer(cluster.finish)
     own, words = started_by == "itself", command(request, language, "web")
     web = ["env", f"PORT={port}", *map(str, as_script(words) if own else words)]
     settings = {} if own else {"worker.app.listen": "", "worker.app.command": "exec " + shlex.join(web)}
     pod = cluster.start(settings)
-    with cluster.application(web) if own else contextlib.nullcontext(pod) as owner:
+    with running_app(cluster, web) if own else contextlib.nullcontext(pod) as owner:
         wait_until(healthy, PATIENCE, "the web server")
         assert cluster.client.submit("greet", {"name": "Ada"}).result(PATIENCE) == "Hello Ada"
         if not own:  # a second process, which asks for the same port

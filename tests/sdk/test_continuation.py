@@ -9,7 +9,7 @@ import pytest
 from tests.lib import stack
 from tests.lib.stack import wait_until
 from tests.sdk.cluster import APPS, PATIENCE, python_worker
-from tests.sdk.streaming import Site
+from tests.sdk.streaming import operate, serve, with_streams
 
 pytestmark = pytest.mark.timeout(600)
 COUNTDOWN = """
@@ -27,13 +27,13 @@ def site(new_site, tmp_path_factory, python_site):
     folder, command = tmp_path_factory.mktemp("site"), python_worker(python_site, APPS / "continuation.py")
     (folder / "countdown.py").write_text(COUNTDOWN)
     with stack.Redis() as redis:
-        with new_site(folder, Site, command, redis) as site:
+        with new_site(folder, with_streams, command, redis) as site:
             site.settings |= {
                 "handler.countdown.kind": "exec",
                 "handler.countdown.command": shlex.join([sys.executable, f"{folder}/countdown.py"]),
             }
             site.start()
-            site.serve()
+            serve(site)
             yield site
 
 
@@ -51,19 +51,19 @@ def test_replies_state_streams_and_waits_follow_the_links(site):
     assert client.request("talk", "ask", "two") == 2
     assert client.state("talk") == {"turn": 2}
     assert client.status("talk").status in ("pending", "running")
-    site.operate("signal", first, "ask")
+    operate(site, "signal", first, "ask")
     assert submission.result(PATIENCE) == client.task("talk").result(PATIENCE) == 2
     last = client.status("talk").run_id
     assert [event.data for event in stream if event.type == "end"] == [{"run_id": last, "status": "succeeded"}]
 
-    lines = [json.loads(line) for line in site.operate("stream", first, "--json").stdout.splitlines()]
+    lines = [json.loads(line) for line in operate(site, "stream", first, "--json").stdout.splitlines()]
     chunks = [line for line in lines if line["type"] == "chunk"]
     assert [(chunk["step"], chunk["data"]) for chunk in chunks] == [("say", "one"), ("say@2", "two")]
-    resumed = site.operate("stream", first, "--json", "--after", chunks[1]["position"]).stdout
+    resumed = operate(site, "stream", first, "--json", "--after", chunks[1]["position"]).stdout
     assert "chunk" not in resumed
     assert last in resumed
-    assert json.loads(site.operate("wait", first, "--json").stdout)["run_id"] == last
-    assert f"as run {last}" in site.operate("show", "talk").stdout
+    assert json.loads(operate(site, "wait", first, "--json").stdout)["run_id"] == last
+    assert f"as run {last}" in operate(site, "show", "talk").stdout
 
 
 @pytest.mark.full
@@ -85,7 +85,7 @@ def test_a_large_history_is_reported_once(site):
     submission = site.client.submit("hoard", task_id="hoard")
     parked = "SELECT count(*) FROM @schema@.runs_view WHERE task_id = 'hoard' AND condition = 'parked'"
     wait_until(lambda: site.db.one(parked), PATIENCE, "the run waits")
-    assert "use continue_as_new" in site.operate("show", "hoard").stdout
+    assert "use continue_as_new" in operate(site, "show", "hoard").stdout
     site.client.signal("hoard", "go")
     submission.result(PATIENCE)
     assert [event["task_id"] for event in site.pods[0].events("run.history_large")] == ["hoard"]

@@ -7,7 +7,7 @@ import pytest
 
 import holdfast
 from tests.lib.stack import wait_until
-from tests.sdk.cluster import PATIENCE, ROOT, Cluster, python_worker, run
+from tests.sdk.cluster import PATIENCE, ROOT, python_worker, run, with_worker
 
 APP = """
 import os, typing, holdfast, pydantic
@@ -53,7 +53,7 @@ async def renames(ctx):
 def test_an_old_build_neither_repeats_drops_nor_loses_anything(new_site, tmp_path):
     (tmp_path / "app.py").write_text(APP)
     worker = python_worker(ROOT / "sdk/python/src", tmp_path / "app.py")
-    with new_site(tmp_path, Cluster, worker) as cluster:
+    with new_site(tmp_path, with_worker, worker) as cluster:
         client = cluster.client
 
         def start(code, **more):

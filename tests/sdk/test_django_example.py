@@ -11,7 +11,7 @@ import pytest
 
 from tests.lib.pod import Pod
 from tests.lib.stack import free_port, wait_until
-from tests.sdk.cluster import PATIENCE, ROOT, Cluster, run
+from tests.sdk.cluster import PATIENCE, ROOT, run, with_worker
 from tests.sdk.frameworks.commits import application_url, held_commit
 
 pytestmark = pytest.mark.timeout(900)
@@ -21,7 +21,7 @@ MANAGE = [sys.executable, str(ROOT / "examples/django/manage.py")]
 @pytest.mark.full_cases("IMMEDIATE")
 @pytest.mark.parametrize("when", ["DEFERRED", "IMMEDIATE"])
 def test_orders_are_written_once(new_site, python_site, project, request, when):
-    cluster, address = new_site(project, Cluster, ""), f"127.0.0.1:{free_port()}"
+    cluster, address = new_site(project, with_worker, ""), f"127.0.0.1:{free_port()}"
     request.addfinalizer(cluster.finish)
     url, socket = application_url(cluster), str(project / "worker.sock")
     del cluster.settings["worker.app.command"], cluster.settings["lease.heartbeat_timeout_ms"]

@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 from confluent_kafka.admin import NewTopic
 
-from tests.lib.sealed import Sealed
+from tests.lib.sealed import add_key, await_published, dump_rows, run_command, sealed_config, tell, with_canaries
 from tests.lib.stack import free_port, wait_until
 from tests.lib.web_api import WebApi, reply
 from tests.sdk.cluster import APPS, PATIENCE, python_worker
@@ -78,7 +78,7 @@ with open(__file__, encoding="utf-8") as source:
 
 
 def configure(site, name, keys, dsn=None, more=""):
-    return site.config(name, keys, keys[-1] if keys else "", dsn, site.options + more)
+    return sealed_config(site, name, keys, keys[-1] if keys else "", dsn, site.options + more)
 
 
 def operation(site, step):
@@ -106,8 +106,8 @@ def store_markers(site, keys):
         "rejected": {"handler": "plan", "input": {"MARK-rejected-key": "\0"}},
     }.items():
         site.produce("tasks", task, {"task_id": task, "handler": task, "max_attempts": 1} | record)
-    site.tell("finishes", "MARK-signal")
-    site.tell("absent", "MARK-early-signal")
+    tell(site, "finishes", "MARK-signal")
+    tell(site, "absent", "MARK-early-signal")
     site.produce("events", "k", {"key": "PLAIN-event-key", "text": "MARK-source-event"})
 
     accepted = operation(site, "accepts")
@@ -120,18 +120,18 @@ def store_markers(site, keys):
     operation(site, "declines")
     raised = operation(site, "raises")
     words = f"--succeeded --revision {raised.revision} --reason MARK-operator-reason --evidence MARK-seen"
-    site.command(operator, "op", "resolve", raised.operation_id, *words.split(), "--result", '"MARK-resolved"')
+    run_command(site, operator, "op", "resolve", raised.operation_id, *words.split(), "--result", '"MARK-resolved"')
     site.produce("tasks", "stuck", {"type": "cancel", "task_id": "stuck", "reason": LONGEST_REASON})
     schedule = ("--cron", "0 0 29 2 *", "--handler", "child", "--input", '{"text": "MARK-schedule"}')
-    site.command(operator, "schedule", "set", "rare", *schedule)
-    site.command(operator, "schedule", "run", "rare")
+    run_command(site, operator, "schedule", "set", "rare", *schedule)
+    run_command(site, operator, "schedule", "run", "rare")
     wait_until(lambda: site.db.sql("SELECT 1 FROM @schema@.keyed_events"), PATIENCE, "the event is stored")
     repair(site, operator)
     for status, tasks in ("succeeded", "finishes accepts without_id"), ("failed", "crashes gives_up refuses typed"):
         for task in tasks.split():
             site.await_run(task, status, PATIENCE)
     site.await_run("stuck", "cancelled", PATIENCE)
-    site.command(operator, "retry", "gives_up", "--reason", "MARK-retry-reason")
+    run_command(site, operator, "retry", "gives_up", "--reason", "MARK-retry-reason")
     site.db.sql("""SELECT @iface@.enqueue('child', '{"text": "MARK-enqueued"}', 'enqueued')""")
     site.await_run("enqueued", "succeeded", PATIENCE)
     idle = "SELECT NOT EXISTS (SELECT FROM @schema@.followups UNION SELECT FROM @schema@.agent_runs WHERE status IN ('pending', 'running'))"
@@ -139,9 +139,9 @@ def store_markers(site, keys):
     if keys:
         wait_until(lambda: '"tool.stderr"' in site.logs(), PATIENCE, "the tool's unfinished line is logged")
     site.end_pods()
-    site.command(operator, "tool", "pause", "accepts", "--reason", "MARK-pause-reason")
-    site.command(operator, "handler", "pause", "child", "--reason", "MARK-pause-reason")
-    site.command(operator, "gate", "close", "--reason", "MARK-gate-reason")
+    run_command(site, operator, "tool", "pause", "accepts", "--reason", "MARK-pause-reason")
+    run_command(site, operator, "handler", "pause", "child", "--reason", "MARK-pause-reason")
+    run_command(site, operator, "gate", "close", "--reason", "MARK-gate-reason")
     site.raised, site.accepted = raised.operation_id, accepted.operation_id
 
 
@@ -149,12 +149,12 @@ def repair(site, operator):
     lost = operation(site, "lost").operation_id
     for verb, result in ("resolve", "MARK-mistaken"), ("correct", "MARK-corrected"):
         words = f"--revision {site.db.operation(lost).revision} --reason MARK-why --evidence MARK-statement"
-        site.command(operator, "op", verb, lost, "--succeeded", *words.split(), "--result", f'"{result}"')
+        run_command(site, operator, "op", verb, lost, "--succeeded", *words.split(), "--result", f'"{result}"')
         if verb == "resolve":
-            site.command(operator, "signal", "repaired", "go", "--payload", '"MARK-operator-signal"')
+            run_command(site, operator, "signal", "repaired", "go", "--payload", '"MARK-operator-signal"')
             site.await_run("repaired", "succeeded", PATIENCE)
-    site.command(operator, "rollback", "repaired", "--reason", "MARK-rollback-reason")
-    site.command(operator, "bulk", "cancel", "--label", "a=PLAIN-filter", "--reason", "MARK-bulk-reason")
+    run_command(site, operator, "rollback", "repaired", "--reason", "MARK-rollback-reason")
+    run_command(site, operator, "bulk", "cancel", "--label", "a=PLAIN-filter", "--reason", "MARK-bulk-reason")
 
 
 def own_log(site):
@@ -164,30 +164,30 @@ def own_log(site):
 
 def reasons(site, config):
     commands = ("show", "stuck"), ("show", "gives_up"), ("op", "show", site.raised), ("status",)
-    return markers("".join(site.command(config, *words, "--json", code=None) for words in commands)) & REASONS
+    return markers("".join(run_command(site, config, *words, "--json", code=None) for words in commands)) & REASONS
 
 
 def shown_markers(site, config):
-    return markers("".join(site.command(config, "op", "show", o) for o in (site.raised, site.accepted)))
+    return markers("".join(run_command(site, config, "op", "show", o) for o in (site.raised, site.accepted)))
 
 
 @pytest.fixture
 def site(new_site, tmp_path, python_site):
-    with WebApi() as api, new_site(tmp_path, Sealed) as made:
+    with WebApi() as api, new_site(tmp_path, with_canaries) as made:
         api.scripts["accepts"] = [reply({"id": "PLAIN-remote-id", "a": "MARK-body"}, 202, Location="/MARK-header")]
         api.scripts["refuses"] = [reply({"error": "MARK-refusal"}, 400)]
         api.scripts["private"] = [reply({"id": "MARK-private-id"})]
         made.port, events, worker = free_port(), made.topic("events"), python_worker(python_site, APP)
         made.admin.create_topics([NewTopic(events, 1, 1)])[events].result(PATIENCE)
         made.options = OPTIONS.format(port=made.port, worker=worker, api=api.url, folder=made.folder, events=events)
-        made.key("k1")
-        made.key("k2")
+        add_key(made, "k1")
+        add_key(made, "k2")
         yield made
 
 
 def test_no_payload_is_stored_or_logged_in_plaintext(site):
     store_markers(site, ["k1"])
-    dump = site.dump()
+    dump = dump_rows(site)
     assert markers(dump) == markers(site.logs()) == set()
     assert markers(dump, "PLAIN") == DOCUMENTED_PLAINTEXT
 
@@ -196,11 +196,11 @@ def test_no_payload_is_stored_or_logged_in_plaintext(site):
     printed = markers(str([json.loads(line) for line in log.splitlines()]))
     assert printed >= {"MARK-stderr", "MARK-child-exception", "MARK-tool-stderr"}
 
-    site.command(configure(site, "both", ["k1", "k2"], site.boss_dsn), "rekey")
+    run_command(site, configure(site, "both", ["k1", "k2"], site.boss_dsn), "rekey")
     assert {row.part for row in site.db.sql("SELECT * FROM @iface@.sealed_keys() WHERE key = 'k1'")} <= {"waiting"}
     operator = configure(site, "new", ["k2"], site.boss_dsn)
     assert shown_markers(site, operator) >= {"MARK-tool-exception", "MARK-header"}
-    assert "MARK-tool-exception" in site.command(operator, "show", "stuck")
+    assert "MARK-tool-exception" in run_command(site, operator, "show", "stuck")
     assert reasons(site, operator) == REASONS
     masked = configure(site, "masked", ["k2"], site.boss_dsn, "[privacy]\nmask = /card\n")
     assert "MARK-tool-exception" not in shown_markers(site, masked)
@@ -218,14 +218,14 @@ def test_the_output_of_an_application_that_cannot_start_is_encrypted(site):
     wait_until(lambda: '"pod.running"' in site.logs(), PATIENCE, "the pod runs")
     Path(site.folder, "broken").touch()
     os.kill(started()[0], signal.SIGKILL)
-    printed = site.command(config, "run", "--name", "second", "--set", "admin.listen=", code=2)
+    printed = run_command(site, config, "run", "--name", "second", "--set", "admin.listen=", code=2)
     reports = "SELECT count(*) FROM @schema@.pod_reports WHERE worker_errors #>> '{app,detail}' ^@ '$sealed:'"
     wait_until(lambda: site.db.one(reports) == 2, PATIENCE, "both pods have reported")
-    assert markers(site.dump() + site.logs(), "START") == set()
+    assert markers(dump_rows(site) + site.logs(), "START") == set()
     assert '"START-output' not in printed
-    shown = site.command(configure(site, "operator", ["k1"], site.boss_dsn), "status", code=None)
+    shown = run_command(site, configure(site, "operator", ["k1"], site.boss_dsn), "status", code=None)
     assert "| START-output" in shown and "exit code 1" in shown
-    assert "$sealed:v1.k1." in site.command(configure(site, "keyless", [], site.boss_dsn), "status", code=None)
+    assert "$sealed:v1.k1." in run_command(site, configure(site, "keyless", [], site.boss_dsn), "status", code=None)
 
 
 @pytest.mark.full
@@ -235,7 +235,7 @@ def test_events_carry_the_decrypted_reason(site):
     site.produce("tasks", "stuck", {"task_id": "stuck", "handler": "stuck"})
     site.produce("tasks", "stuck", {"type": "cancel", "task_id": "stuck", "reason": LONGEST_REASON})
     site.await_run("stuck", "cancelled", PATIENCE)
-    site.await_published()
+    await_published(site)
     events = [json.loads(record.value()) for record in site.read("results", 1, settle=True)]
     [event] = [event for event in events if event["type"] == "run.cancelled"]
     assert event["failure"]["detail"] == LONGEST_REASON
@@ -256,17 +256,17 @@ def test_the_largest_values_can_be_encrypted(site):
 @pytest.mark.full
 def test_rekey_and_erase_reach_what_was_stored_in_plaintext(site):
     store_markers(site, [])
-    assert markers(site.dump()) == MARKERS
+    assert markers(dump_rows(site)) == MARKERS
     assert markers(own_log(site)) == set()
     # Neither command changes unpublished events, waiting requests or stored rejections.
     site.db.sql("DELETE FROM @schema@.outbox_events")
     site.db.sql("DELETE FROM @schema@.requests WHERE task_id IN ('absent', 'rejected')")
     operator = configure(site, "operator", ["k1"], site.boss_dsn)
     assert shown_markers(site, operator) >= {"MARK-tool-exception", "MARK-header"}
-    site.command(operator, "rekey", "--plain")
-    assert markers(site.dump()) == set()
+    run_command(site, operator, "rekey", "--plain")
+    assert markers(dump_rows(site)) == set()
     assert shown_markers(site, operator) >= {"MARK-tool-exception", "MARK-header"}
     assert reasons(site, operator) == REASONS
     for task in "stuck", "accepts":
-        site.command(operator, "erase", task, "--reason", "requested")
+        run_command(site, operator, "erase", task, "--reason", "requested")
     assert shown_markers(site, operator) == {"MARK-operator-reason"}

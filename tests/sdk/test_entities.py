@@ -11,7 +11,7 @@ from confluent_kafka import Producer
 
 from tests.lib.stack import wait_until
 from tests.lib.topics import read_all
-from tests.sdk.cluster import PATIENCE, ROOT, Cluster, python_worker, run
+from tests.sdk.cluster import PATIENCE, ROOT, python_worker, run, with_worker
 
 pytestmark = pytest.mark.timeout(600)
 EXAMPLE = ROOT / "examples/entities"
@@ -57,7 +57,7 @@ def failed_run(site, account):
 @pytest.fixture(scope="module")
 def bank(new_site, python_site, tmp_path_factory):
     folder = tmp_path_factory.mktemp("bank")
-    with new_site(folder, Cluster, python_worker(python_site, EXAMPLE / "app.py"), shipped_settings=True) as made:
+    with new_site(folder, with_worker, python_worker(python_site, EXAMPLE / "app.py"), shipped_settings=True) as made:
         made.create_topics("entries")
         (folder / "key").write_text(os.urandom(32).hex())
         example = configparser.ConfigParser()

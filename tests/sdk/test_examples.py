@@ -16,7 +16,7 @@ import pytest
 from tests.lib.pod import Pod
 from tests.lib.stack import free_port, wait_until
 from tests.sdk import languages
-from tests.sdk.cluster import APPS, PATIENCE, ROOT, Cluster, python_worker, run, worker_pid
+from tests.sdk.cluster import APPS, PATIENCE, ROOT, python_worker, run, with_worker, worker_pid
 
 pytestmark = pytest.mark.timeout(900)
 EXAMPLES = ROOT / "examples"
@@ -147,7 +147,7 @@ def world(new_site, request, example, point, how, tmp_path):
         else:
             worker = python_worker(request.getfixturevalue("python_site"), FOLDERS[example] / "app.py")
         worker = f"SHOP_URL={url} OPENAI_BASE_URL={url} OPENAI_MODEL=test {worker}"
-        cluster = new_site(tmp_path, Cluster, worker)
+        cluster = new_site(tmp_path, with_worker, worker)
         cluster.settings |= SHORT_TIMES | {"ingest.enabled": "false", "relay.enabled": "false", "sweep.ttl_ms": 1000}
         if point == "worker" and how == "SIGSTOP":
             cluster.settings["worker.app.heartbeat_timeout_ms"] = 1500

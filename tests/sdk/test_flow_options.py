@@ -11,12 +11,14 @@ import holdfast
 from holdfast.testing import NotModelled, Runner
 from tests.sdk import languages
 from tests.sdk.apps import flow
-from tests.sdk.cluster import PATIENCE, ROOT, Cluster, run
+from tests.sdk.cluster import PATIENCE, ROOT, run, with_worker
 
 
 @pytest.fixture(scope="module", params=languages.PYTHON_BY_DEFAULT)
 def site(new_site, request, tmp_path_factory):
-    with new_site(tmp_path_factory.mktemp("flow"), Cluster, languages.worker(request, request.param, "flow")) as made:
+    with new_site(
+        tmp_path_factory.mktemp("flow"), with_worker, languages.worker(request, request.param, "flow")
+    ) as made:
         made.create_topics("products", partitions=1)
         made.settings |= {
             "source.p.topic": made.topic("products"),

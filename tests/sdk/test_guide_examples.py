@@ -13,7 +13,7 @@ import pytest
 import holdfast
 from tests.lib.stack import wait_until
 from tests.lib.topics import read_all
-from tests.sdk.cluster import NODE_MODULES, PATIENCE, ROOT, Cluster, run
+from tests.sdk.cluster import NODE_MODULES, PATIENCE, ROOT, run, with_worker
 from tests.sdk.languages import PYTHON_BY_DEFAULT
 
 pytestmark = pytest.mark.timeout(900)
@@ -68,7 +68,7 @@ def printed(site, text):
 
 @pytest.fixture(scope="module")
 def shop(new_site, program, tmp_path_factory):
-    with new_site(tmp_path_factory.mktemp("guides"), Cluster, "exec " + shlex.join(map(str, program[0]))) as made:
+    with new_site(tmp_path_factory.mktemp("guides"), with_worker, "exec " + shlex.join(map(str, program[0]))) as made:
         made.start().await_events("worker.started", PATIENCE)
         yield made
 

@@ -11,7 +11,7 @@ import pytest
 import holdfast
 from tests.lib.schema_registry import Registry
 from tests.lib.stack import wait_until
-from tests.sdk.cluster import APPS, PATIENCE, Cluster, python_worker, run
+from tests.sdk.cluster import APPS, PATIENCE, python_worker, run, with_worker
 
 pytestmark = pytest.mark.timeout(600)
 WAITS = ("keyed", "plain", "race", "busy")
@@ -26,7 +26,7 @@ def registry():
 @pytest.fixture(scope="module")
 def cluster(new_site, tmp_path_factory, python_site, registry):
     worker = python_worker(python_site, APPS / "held_timeouts.py")
-    with new_site(tmp_path_factory.mktemp("held"), Cluster, worker, shipped_settings=True) as made:
+    with new_site(tmp_path_factory.mktemp("held"), with_worker, worker, shipped_settings=True) as made:
         made.create_topics("payments")
         source = {
             "topic": made.topic("payments"),

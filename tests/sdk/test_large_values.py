@@ -14,7 +14,7 @@ import pytest
 
 import holdfast
 from tests.lib.stack import free_port, wait_until
-from tests.sdk.cluster import PATIENCE, Cluster, replace_worker, run
+from tests.sdk.cluster import PATIENCE, replace_worker, run, with_worker
 from tests.sdk.languages import LANGUAGES, command, worker
 
 pytestmark = pytest.mark.timeout(900)
@@ -37,7 +37,7 @@ def uploads(site, task):
 @contextlib.contextmanager
 def started(request, start_worker, settings=None):
     folder = request.getfixturevalue("tmp_path_factory").mktemp("large")
-    site = Cluster(*map(request.getfixturevalue, ("build", "postgres", "kafka")), folder, start_worker)
+    site = request.getfixturevalue("new_site")(folder, with_worker, start_worker)
     for key in ("k1", "k2"):
         (folder / key).write_bytes(base64.b64encode(os.urandom(32)))
         site.settings[f"key.{key}.file"] = folder / key

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.sdk.cluster import PATIENCE, Cluster
+from tests.sdk.cluster import PATIENCE, with_worker
 from tests.sdk.languages import LANGUAGES, worker
 
 pytestmark = pytest.mark.timeout(300)
@@ -15,7 +15,7 @@ def command(request):
 
 @pytest.mark.full_except("python")
 def test_an_accepted_call_is_looked_up(new_site, command, tmp_path):
-    cluster, account = new_site(tmp_path, Cluster, command), 1234567890123456789
+    cluster, account = new_site(tmp_path, with_worker, command), 1234567890123456789
     try:
         cluster.start().await_events("pod.running", PATIENCE)
         empties = cluster.client.submit("empties")
@@ -33,7 +33,7 @@ def test_an_accepted_call_is_looked_up(new_site, command, tmp_path):
 
 @pytest.mark.full
 def test_an_absent_call_is_sent_again_only_after_its_function_has_ended(new_site, command, tmp_path):
-    with new_site(tmp_path, Cluster, command) as cluster:
+    with new_site(tmp_path, with_worker, command) as cluster:
         pod = cluster.start()
         pod.await_events("pod.running", PATIENCE)
         assert cluster.client.submit("absent").result(PATIENCE) == {"first_is_alive": False}

@@ -4,7 +4,7 @@ import collections
 
 import pytest
 
-from tests.sdk.cluster import PATIENCE, Cluster
+from tests.sdk.cluster import PATIENCE, with_worker
 from tests.sdk.languages import worker
 
 pytestmark = [pytest.mark.full, pytest.mark.timeout(900)]
@@ -12,7 +12,7 @@ pytestmark = [pytest.mark.full, pytest.mark.timeout(900)]
 
 @pytest.mark.parametrize("handler", ["order", "saga"])
 def test_two_live_builds_refund_each_order_once(new_site, handler, request, tmp_path):
-    with new_site(tmp_path, Cluster, worker(request, "python", "refunds")) as site:
+    with new_site(tmp_path, with_worker, worker(request, "python", "refunds")) as site:
         orders = []
         for name in ("old", "new"):
             command = f"BUILD={name} {site.settings['worker.app.command']}"

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from tests.sdk.cluster import PATIENCE, TEST_MODULES, Cluster, node_tests, run
+from tests.sdk.cluster import PATIENCE, TEST_MODULES, node_tests, run, with_worker
 
 pytestmark = pytest.mark.timeout(600)
 
@@ -15,7 +15,7 @@ def test_values_in_the_runner(node_project):
 
 @pytest.mark.full
 def test_values_on_a_pod(new_site, kafka, node_project, tmp_path):
-    with new_site(tmp_path, Cluster, f"exec node {node_project}/values.mjs") as cluster:
+    with new_site(tmp_path, with_worker, f"exec node {node_project}/values.mjs") as cluster:
         cluster.start().await_events("pod.running", PATIENCE)
         env = {"HOLDFAST_KAFKA_BOOTSTRAP_SERVERS": kafka.bootstrap, "HOLDFAST_TOPICS_PREFIX": cluster.prefix}
         node_tests(node_project, "pod:", env, file="values.test.mjs")

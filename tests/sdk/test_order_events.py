@@ -17,7 +17,7 @@ from confluent_kafka.admin import OffsetSpec
 from tests.lib.stack import wait_until
 from tests.lib.topics import read_all
 from tests.sdk import languages
-from tests.sdk.cluster import PATIENCE, ROOT, Cluster, python_worker, run
+from tests.sdk.cluster import PATIENCE, ROOT, python_worker, run, with_worker
 
 pytestmark = pytest.mark.timeout(1200)
 EXAMPLE = ROOT / "examples/orders"
@@ -113,7 +113,7 @@ def test_one_shipped_event_for_each_order(new_site, request, language, kafka, tm
             worker = python_worker(request.getfixturevalue("python_site"), EXAMPLE / "app.py")
         else:
             worker = languages.worker(request, language, "orders")
-        with new_site(tmp_path, Cluster, f"SHOP_URL={shop_url} {worker}") as cluster:
+        with new_site(tmp_path, with_worker, f"SHOP_URL={shop_url} {worker}") as cluster:
             cluster.settings |= SETTINGS | {"schema_registry.url": registry_url}
             orders = Orders(cluster, registry_url)
             orders.sender["create_topics"](kafka.bootstrap)

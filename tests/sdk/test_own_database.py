@@ -21,11 +21,11 @@ from tests.sdk.cluster import (
     NODE_MODULES,
     PATIENCE,
     ROOT,
-    Cluster,
     node_tests,
     python_worker,
     replace_worker,
     run,
+    with_worker,
 )
 from tests.sdk.frameworks.commits import application_url, held_commit
 
@@ -111,7 +111,7 @@ def test_values_with_the_lowest_versions(file):
 
 @pytest.mark.parametrize("language", ["python", "typescript"])
 def test_an_order_is_enqueued_and_written_once(new_site, kafka, tmp_path, request, monkeypatch, language):
-    cluster = new_site(tmp_path, Cluster, "", shipped_settings=True)
+    cluster = new_site(tmp_path, with_worker, "", shipped_settings=True)
     request.addfinalizer(cluster.finish)
     url = application_url(cluster)
     monkeypatch.setenv("DATABASE_URL", url)

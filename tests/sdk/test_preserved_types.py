@@ -15,7 +15,7 @@ import pytest
 
 import holdfast
 from holdfast.testing import Runner, TypeChangeWarning, replay
-from tests.sdk.cluster import APPS, PATIENCE, ROOT, Cluster, python_worker
+from tests.sdk.cluster import APPS, PATIENCE, ROOT, python_worker, with_worker
 
 LEAVES = [
     *(Decimal("12.50"), Decimal("1E+30"), uuid.UUID(int=7), b"text", b"\0\xff", 7, "12", None, 1.5, 1e22, (1, "a")),
@@ -129,7 +129,7 @@ def test_a_providers_object_does_not_make_a_call_unknown(caplog):
 
 
 def test_types_survive_a_pod(new_site, tmp_path):
-    with new_site(tmp_path, Cluster, python_worker(ROOT / "sdk/python/src", APPS / "preserved.py")) as cluster:
+    with new_site(tmp_path, with_worker, python_worker(ROOT / "sdk/python/src", APPS / "preserved.py")) as cluster:
         value = {"id": uuid.UUID(int=7), "all": dict(enumerate(LEAVES))}
         cluster.start()
         relay = runpy.run_path(APPS / "preserved.py")["relay"]

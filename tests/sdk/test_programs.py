@@ -21,7 +21,7 @@ import pytest
 from referencing import Registry, Resource
 
 from tests.lib.stack import wait_until
-from tests.sdk.cluster import PATIENCE, ROOT, Cluster, replace_worker, run
+from tests.sdk.cluster import PATIENCE, ROOT, replace_worker, run, with_worker
 from tests.sdk.languages import LANGUAGES, command
 from tests.sdk.programs import generate, model
 
@@ -168,7 +168,7 @@ def check_back_off(messages):
 )
 def test_pods_match_the_model(new_site, interpreter, tmp_path, seeds, harsh):
     relay = [sys.executable, Path(generate.__file__).with_name("relay.py"), *interpreter.worker]
-    cluster, batch = new_site(tmp_path, Cluster, f"exec {shlex.join(map(str, relay))}"), cases(seeds)
+    cluster, batch = new_site(tmp_path, with_worker, f"exec {shlex.join(map(str, relay))}"), cases(seeds)
     cluster.settings |= {"dispatch.retry_max_ms": 200}
     if harsh:
         (tmp_path / "key").write_text(os.urandom(32).hex())

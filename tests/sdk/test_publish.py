@@ -10,7 +10,7 @@ from confluent_kafka.admin import NewTopic
 
 import holdfast
 from holdfast.testing import Runner
-from tests.sdk.cluster import APPS, PATIENCE, Cluster, python_worker, run
+from tests.sdk.cluster import APPS, PATIENCE, python_worker, run, with_worker
 
 ROUTED = ["run.started", "run.failed", "run.started", "run.succeeded"]
 
@@ -22,7 +22,7 @@ def test_messages_are_published_once_through_a_retry(new_site, language, request
         command = python_worker(request.getfixturevalue("python_site"), APPS / "publish.py")
     else:
         command = f"exec node {request.getfixturevalue('node_project')}/publish.mjs"
-    with new_site(tmp_path, Cluster, command) as cluster:
+    with new_site(tmp_path, with_worker, command) as cluster:
         topic = cluster.topic("orders")
         (tmp_path / "key").write_bytes(base64.b64encode(bytes(range(32))))
         cluster.settings |= {

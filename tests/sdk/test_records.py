@@ -19,7 +19,7 @@ import holdfast
 from holdfast import _source_types, testing
 from tests.lib.schema_registry import Registry
 from tests.lib.stack import wait_until
-from tests.sdk.cluster import PATIENCE, ROOT, Cluster, replace_worker, run
+from tests.sdk.cluster import PATIENCE, ROOT, replace_worker, run, with_worker
 from tests.sdk.languages import PYTHON_BY_DEFAULT, worker
 from tests.sdk.source_types import TYPES, UUID, connect, event, parsed, record
 
@@ -69,7 +69,7 @@ def output(site, task):
 def shop(new_site, request, kafka, tmp_path_factory):
     folder, command = tmp_path_factory.mktemp("records"), worker(request, request.param, "records")
     with contextlib.closing(Registry()) as registry:
-        with new_site(folder, Cluster, command) as made:
+        with new_site(folder, with_worker, command) as made:
             made.language, made.registry = request.param, registry
             made.producer = Producer({"bootstrap.servers": kafka.bootstrap})
             made.create_topics("book", "describe", "typed", "every", "raw")

@@ -16,7 +16,7 @@ from tests.lib.certificates import certificates  # noqa: F401
 from tests.lib.deployment import execute
 from tests.lib.stack import SHARED_KAFKA, wait_until
 from tests.sdk.cluster import PATIENCE, ROOT, run
-from tests.sdk.connecting import Listening, begin, notes, unblock
+from tests.sdk.connecting import begin, notes, running_app, unblock, with_socket
 from tests.sdk.languages import LANGUAGES, command
 from tests.sdk.local import await_output
 from tests.sdk.remote import PRODUCTION, TOKEN, listen, serving
@@ -26,7 +26,7 @@ pytestmark = pytest.mark.timeout(1800)
 
 @pytest.fixture
 def cluster(new_site, tmp_path):
-    with new_site(tmp_path, Listening) as made:
+    with new_site(tmp_path, with_socket) as made:
         yield made
 
 
@@ -38,7 +38,7 @@ def test_a_worker_checks_the_certificate_presents_its_token_and_drains(request, 
     served.write_text((files / "name.both").read_text())
     cluster.settings |= {"tool.slow.kind": "worker", "tool.slow.timeout_ms": 120000}
     pod = listen(cluster, "tls://127.0.0.1", cert_file=served, key_file=served)
-    with cluster.application(words, None, HOLDFAST_WORKER_TOKEN=TOKEN.upper(), **trust) as app:
+    with running_app(cluster, words, None, HOLDFAST_WORKER_TOKEN=TOKEN.upper(), **trust) as app:
         await_output(app, "waiting for a pod")
         assert "HOLDFAST_WORKER_TOKEN" not in app.log.read_text() and not pod.events("worker.not_authenticated")
         (tmp_path / "new.pem").write_text((files / "good.both").read_text())

@@ -11,7 +11,7 @@ from confluent_kafka import Producer
 
 import holdfast
 from tests.lib.stack import wait_until
-from tests.sdk.cluster import APPS, PATIENCE, Cluster, python_worker, replace_worker
+from tests.sdk.cluster import APPS, PATIENCE, python_worker, replace_worker, with_worker
 
 TRACE = "0af7651916cd43dd8448eb211c80319c"
 DONE = ["do reserve", "do pay", "do ship"]
@@ -83,7 +83,7 @@ def site(new_site, request, tmp_path_factory):
         command = python_worker(request.getfixturevalue("python_site"), APPS / "repairs.py")
     else:
         command = f"exec node {request.getfixturevalue('node_project')}/repairs.mjs"
-    with new_site(folder, Cluster, command) as made:
+    with new_site(folder, with_worker, command) as made:
         (folder / "key").write_text(os.urandom(32).hex())
         (folder / "label").write_text("first")
         made.settings |= {"key.k1.file": folder / "key", "encryption.write_key": "k1", "privacy.mask": "/card"}

@@ -13,7 +13,7 @@ from psycopg.conninfo import make_conninfo
 
 import holdfast
 from tests.lib.stack import wait_until
-from tests.sdk.cluster import PATIENCE, ROOT, Cluster, python_worker, run
+from tests.sdk.cluster import PATIENCE, ROOT, python_worker, run, with_worker
 
 PYTHON = """
 import os, pathlib, holdfast
@@ -112,7 +112,7 @@ def deployment(new_site, request, tmp_path_factory):
         app = request.getfixturevalue("node_project") / "replayed.js"
         app.write_text(JAVASCRIPT)
         worker = f"exec node {app}"
-    with new_site(folder, Cluster, worker) as cluster:
+    with new_site(folder, with_worker, worker) as cluster:
         (folder / "key").write_bytes(base64.b64encode(os.urandom(32)))
         cluster.settings |= {"key.k1.file": folder / "key", "encryption.write_key": "k1", "privacy.mask": "/card"}
         made = Deployment(cluster, app, worker)

@@ -11,7 +11,7 @@ import pytest
 
 import holdfast
 from tests.lib.stack import wait_until
-from tests.sdk.cluster import PATIENCE, ROOT, Cluster, python_worker, replace_worker
+from tests.sdk.cluster import PATIENCE, ROOT, python_worker, replace_worker, with_worker
 
 APP = """
 import os, pathlib, holdfast
@@ -131,7 +131,7 @@ def site(new_site, kafka, tmp_path_factory):
     folder = tmp_path_factory.mktemp("effects")
     (folder / "app.py").write_text(APP)
     (folder / "key").write_text(os.urandom(32).hex())
-    made = new_site(folder, Cluster, python_worker(ROOT / "sdk/python/src", folder / "app.py"))
+    made = new_site(folder, with_worker, python_worker(ROOT / "sdk/python/src", folder / "app.py"))
     made.settings |= {"key.k1.file": folder / "key", "encryption.write_key": "k1"}
     made.pod = made.start()
     serve = made.command("serve", settings={"postgres.dsn": made.db.dsn, "api.listen": "127.0.0.1:0"})

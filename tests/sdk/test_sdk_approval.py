@@ -10,7 +10,7 @@ import pytest
 import holdfast
 from holdfast.testing import Blocked, Runner, each_crash
 from tests.lib.stack import wait_until
-from tests.sdk.cluster import APPS, PATIENCE, Cluster, node_tests, python_worker
+from tests.sdk.cluster import APPS, PATIENCE, node_tests, python_worker, with_worker
 
 app = runpy.run_path(str(APPS / "approval.py"))["app"]
 DENIED = {"reason": "approval_denied", "detail": "too much"}
@@ -72,7 +72,7 @@ def site(new_site, request, kafka, tmp_path_factory):
         command = python_worker(request.getfixturevalue("python_site"), APPS / "approval.py")
     else:
         command = f"exec node {request.getfixturevalue('node_project')}/approval.mjs"
-    made = new_site(tmp_path_factory.mktemp("approval"), Cluster, command)
+    made = new_site(tmp_path_factory.mktemp("approval"), with_worker, command)
     made.start()
     serve = made.command("serve", settings={"postgres.dsn": made.db.dsn, "api.listen": "127.0.0.1:0"})
     with subprocess.Popen(serve, stdout=subprocess.PIPE, text=True) as server:

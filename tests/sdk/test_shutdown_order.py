@@ -6,21 +6,21 @@ import time
 import pytest
 
 from tests.lib.stack import wait_until
-from tests.sdk.cluster import APPS, PATIENCE, python_worker
-from tests.sdk.saga_shop import Shop
+from tests.sdk.cluster import APPS, PATIENCE, python_worker, with_worker
+from tests.sdk.saga_shop import await_operation, await_task, begin, effects_of, rolled_back
 
 
 @pytest.fixture
 def shop(new_site, tmp_path, python_site):
-    with new_site(tmp_path, Shop, python_worker(python_site, APPS / "shutdown_order.py")) as made:
+    with new_site(tmp_path, with_worker, python_worker(python_site, APPS / "shutdown_order.py")) as made:
         yield made
 
 
 def start_sagas(shop, tasks, settings=None):
     pod = shop.start(settings)
     for task in tasks:
-        shop.begin(task, "saga")
-    wait_until(lambda: all(map(shop.effects, tasks)), PATIENCE, "the first attempts")
+        begin(shop, task, "saga")
+    wait_until(lambda: all(effects_of(shop, task) for task in tasks), PATIENCE, "the first attempts")
     return pod
 
 
@@ -29,11 +29,11 @@ def test_a_stopping_pod_claims_no_call(shop):
     old.signal(signal.SIGTERM)
     old.await_events("pod.signal", PATIENCE)
     shop.start({"dispatch.enabled": "false"})
-    shop.begin("payment", "payment")
-    shop.operation("payment", "true")
+    begin(shop, "payment", "payment")
+    await_operation(shop, "payment", "true")
     time.sleep(1)  # ten dispatch intervals
     old.kill()
-    assert shop.operation("payment", "true").attempts == 0
+    assert await_operation(shop, "payment", "true").attempts == 0
 
 
 @pytest.mark.full
@@ -42,8 +42,8 @@ def test_a_step_is_handed_over_after_its_process_has_ended_although_a_call_is_in
     shop.start().await_events("pod.running", PATIENCE)
     old.signal(signal.SIGTERM)
     for task in ("step", "call"):
-        shop.rolled_back(task)
-        assert shop.effects(task) == ["reserve", "reserve", "release"]
+        rolled_back(shop, task)
+        assert effects_of(shop, task) == ["reserve", "reserve", "release"]
 
 
 @pytest.mark.full
@@ -51,19 +51,19 @@ def test_an_undo_waits_for_a_call_that_a_shutdown_has_abandoned(shop):
     old = start_sagas(shop, ["call"], {"pool.grace_ms": 100})
     shop.start().await_events("pod.running", PATIENCE)
     old.signal(signal.SIGTERM)
-    shop.until("call", "r.status = 'failed'")
+    await_task(shop, "call", "r.status = 'failed'")
     assert old.wait(PATIENCE) == 0
     assert shop.db.sql(
         "UPDATE @schema@.lingering_calls SET expires_at = now() WHERE expires_at > now() RETURNING attempt"
     )
-    shop.rolled_back("call")
-    assert shop.effects("call")[-1] == "release"
+    rolled_back(shop, "call")
+    assert effects_of(shop, "call")[-1] == "release"
 
 
 @pytest.mark.full
 def test_a_tool_function_that_never_returns_is_ended_before_its_undo(shop):
     start_sagas(shop, ["timeout"])
-    shop.until("timeout", "r.status = 'failed'")
+    await_task(shop, "timeout", "r.status = 'failed'")
     shop.db.sql("UPDATE @schema@.lingering_calls SET since = since - interval '10 min'")
-    shop.rolled_back("timeout")
-    assert shop.effects("timeout")[-2:] == ["reserve-overlaps", "release"]
+    rolled_back(shop, "timeout")
+    assert effects_of(shop, "timeout")[-2:] == ["reserve-overlaps", "release"]

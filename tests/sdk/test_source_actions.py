@@ -13,7 +13,7 @@ from confluent_kafka.admin import NewTopic
 import holdfast
 from tests.lib.pod import Pod
 from tests.lib.stack import wait_until
-from tests.sdk.cluster import APPS, PATIENCE, Cluster, python_worker, run
+from tests.sdk.cluster import APPS, PATIENCE, python_worker, run, with_worker
 from tests.upgrade.release import released_binary
 
 pytestmark = pytest.mark.timeout(600)
@@ -74,7 +74,7 @@ def dead_letter(site, reason):
 @pytest.fixture(scope="module")
 def shop(new_site, tmp_path_factory, python_site, node_project):
     folder = tmp_path_factory.mktemp("shop")
-    with new_site(folder, Cluster, python_worker(python_site, APPS / "keyed_events.py")) as made:
+    with new_site(folder, with_worker, python_worker(python_site, APPS / "keyed_events.py")) as made:
         topic = made.topic("shop")
         made.admin.create_topics([NewTopic(topic, 1, 1)])[topic].result(PATIENCE)
         (folder / "key").write_text(os.urandom(32).hex())
@@ -232,7 +232,7 @@ def test_dead_letters_of_sources_are_replayed(shop, key, tmp_path):
 
 @pytest.mark.full
 def test_a_pod_of_release_0_2_0_loses_nothing(new_site, tmp_path):
-    with new_site(tmp_path, Cluster, "") as shop:
+    with new_site(tmp_path, with_worker, "") as shop:
         del shop.settings["worker.app.command"], shop.settings["pool.undo_delay_ms"]
         topic = shop.topic("shop")
         shop.admin.create_topics([NewTopic(topic, 4, 1)])[topic].result(PATIENCE)

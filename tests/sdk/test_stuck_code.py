@@ -14,7 +14,7 @@ import pytest
 import holdfast
 from tests.lib.stack import wait_until
 from tests.sdk.cluster import PATIENCE, ROOT, is_running
-from tests.sdk.connecting import Listening, begin, notes, unblock
+from tests.sdk.connecting import begin, notes, running_app, unblock, with_socket
 from tests.sdk.languages import LANGUAGES, command
 
 pytestmark = pytest.mark.timeout(600)
@@ -23,7 +23,7 @@ STUCK_STATUS = 75
 
 @pytest.fixture
 def cluster(new_site, tmp_path):
-    with new_site(tmp_path, Listening) as made:
+    with new_site(tmp_path, with_socket) as made:
         made.settings |= {"worker.app.on_stuck": "exit", "lease.ttl_ms": 15000, "lease.heartbeat_timeout_ms": 6900}
         yield made
 
@@ -42,7 +42,7 @@ def with_subprocess(cluster, words):
     """Yields an application that has a child and a grandchild, and a function that tells whether the latter runs."""
     mark = Path(cluster.folder, "subprocess.pid")
     script = f"""timeout 600 sh -c 'echo $$ >{mark}; exec sleep 600' & exec "$@" """
-    with cluster.application(["sh", "-c", script, "sh", *words]) as app:
+    with running_app(cluster, ["sh", "-c", script, "sh", *words]) as app:
         pid = int(wait_until(mark.read_text, PATIENCE, "the subprocess"))
         try:
             yield app, lambda: is_running(pid)
@@ -58,10 +58,10 @@ def test_a_process_that_loses_its_pod_exits_before_the_next_attempt(request, clu
     words, pod = command(request, language, "attempts"), cluster.start({"pool.grace_ms": 100})
     with with_subprocess(cluster, words) as (first, subprocess_runs), contextlib.ExitStack() as others:
         work = begin(cluster, "long", "orphan")
-        idle = others.enter_context(cluster.application(words))
+        idle = others.enter_context(running_app(cluster, words))
         cluster.socket = cluster.socket.with_name("other.sock")
         cluster.start({"worker.app.listen": cluster.socket})
-        with cluster.application(words) as second:
+        with running_app(cluster, words) as second:
             pod.signal(signal.Signals[end])
             await_next_attempt(cluster, "orphan", first)
             assert (work.result(PATIENCE), first.wait(PATIENCE)) == (second.pid, STUCK_STATUS)
@@ -99,10 +99,10 @@ def test_every_sdk_ends_subprocesses_with_the_same_script():
 def test_a_stuck_process_finishes_its_other_work_and_exits(request, cluster):
     words = command(request, "python", "attempts")
     pod = cluster.start({"worker.app.stop_timeout_ms": 4000})
-    with cluster.application(words) as first:
+    with running_app(cluster, words) as first:
         other, job = begin(cluster, "long", "other"), begin(cluster, "job", "job", {})
         pod.await_events("attempt.stuck", PATIENCE)
-        with cluster.application(words) as second:
+        with running_app(cluster, words) as second:
             assert not pod.events("worker.evicted")
             unblock(cluster, "other")
             assert other.result(PATIENCE) == first.pid
@@ -117,7 +117,7 @@ def test_a_process_whose_event_loop_stays_blocked_exits(request, cluster, langua
     cluster.start({"worker.app.stop_timeout_ms": 4000})
     with with_subprocess(cluster, words) as (first, subprocess_runs):
         work = begin(cluster, "render", "render", {"timeout": "1s"})
-        with cluster.application(words) as second:
+        with running_app(cluster, words) as second:
             await_next_attempt(cluster, "render", first)
             assert work.result(PATIENCE) == second.pid
             wait_until(lambda: not subprocess_runs(), 10, "the end of the subprocess")
@@ -143,12 +143,12 @@ def frozen(pid):
 def test_a_frozen_process_keeps_its_run_and_then_shuts_down_gracefully(request, cluster, language):
     words, pod = command(request, language, "attempts"), cluster.start({"worker.app.stop_timeout_ms": 4000})
     in_background = [*(word for word in words if word not in ("-m", "holdfast")), "background"]
-    with cluster.application(in_background) as first, contextlib.ExitStack() as others:
+    with running_app(cluster, in_background) as first, contextlib.ExitStack() as others:
         # Node.js may be computing, so it is evicted only after the step's timeout.
         work = begin(cluster, "long", "frozen", {"timeout": "5s"} if language == "typescript" else None)
         with frozen(first.pid):
             pod.await_events("worker.evicted", PATIENCE)
-            second = others.enter_context(cluster.application(words))
+            second = others.enter_context(running_app(cluster, words))
             time.sleep(5)  # a pod that trusted exit_ms would now start the next attempt before the exit
         await_next_attempt(cluster, "frozen", first)
         assert "shutting down" in first.log.read_text()
@@ -158,7 +158,7 @@ def test_a_frozen_process_keeps_its_run_and_then_shuts_down_gracefully(request, 
 @pytest.mark.full
 def test_abandoned_code_ends_no_process_and_its_run_fails(request, cluster):
     cluster.start({"worker.app.on_stuck": "abandon", "worker.app.stop_timeout_ms": 100})
-    with cluster.application(command(request, "python", "attempts")) as app:
+    with running_app(cluster, command(request, "python", "attempts")) as app:
         with pytest.raises(holdfast.TaskFailed, match="timeout"):
             begin(cluster, "job", "job", {}).result(PATIENCE)
         assert app.alive()
@@ -194,10 +194,10 @@ def await_undo(cluster, task_id):
 def test_a_tool_function_that_holds_up_an_undo_ends_its_process(request, cluster, language):
     words = command(request, language, "attempts")
     cluster.start({"tool.slow.kind": "worker", "tool.slow.timeout_ms": 1000})
-    with cluster.application(words) as first:
+    with running_app(cluster, words) as first:
         begin(cluster, "undone", "order")
         resolve_call(cluster)
-        with cluster.application(words):
+        with running_app(cluster, words):
             cluster.db.sql("UPDATE holdfast.lingering_calls SET since = since - interval '10 min'")
             assert first.wait(PATIENCE) == STUCK_STATUS
             await_undo(cluster, "order")
@@ -208,13 +208,13 @@ def test_an_undo_waits_for_the_timeout_of_a_tool_function_whose_pod_has_stopped(
     words = command(request, "python", "attempts")
     cluster.settings["worker.app.on_stuck"] = "abandon"
     pod = cluster.start({"tool.slow.kind": "worker", "tool.slow.timeout_ms": 300000, "pool.grace_ms": 100})
-    with cluster.application(words) as first:
+    with running_app(cluster, words) as first:
         begin(cluster, "undone", "order")
         pod.signal(signal.SIGTERM)
         assert pod.wait(PATIENCE) == 0
         assert cluster.db.sql("SELECT 1 FROM holdfast.lingering_calls WHERE expires_at > now() + interval '3 min'")
         cluster.start()
-        with cluster.application(words):
+        with running_app(cluster, words):
             resolve_call(cluster)
             time.sleep(1)  # ten dispatch intervals
             first.kill()
@@ -228,7 +228,7 @@ def test_a_tool_function_that_loses_its_pod_ends_before_its_undo(request, cluste
     words = command(request, language, "attempts")
     cluster.settings |= {"tool.slow.kind": "worker", "tool.slow.timeout_ms": 5000, "dispatch.claim_ttl_ms": 6000}
     pod = cluster.start({"pool.grace_ms": 100, "pool.live_ms": live_ms})
-    with cluster.application(words) as first:
+    with running_app(cluster, words) as first:
         begin(cluster, "undone", "order")
         wait_until(lambda: cluster.db.sql("SELECT 1 FROM holdfast.lingering_calls"), PATIENCE, "the report")
         assert cluster.db.sql("SELECT 1 FROM holdfast.tool_operations WHERE status = 'dispatching'")
@@ -236,7 +236,7 @@ def test_a_tool_function_that_loses_its_pod_ends_before_its_undo(request, cluste
         assert first.wait(PATIENCE) == STUCK_STATUS
         assert cluster.db.sql("SELECT 1 FROM holdfast.lingering_calls WHERE expires_at > now()")
     cluster.start()
-    with cluster.application(words):
+    with running_app(cluster, words):
         resolve_call(cluster)
         await_undo(cluster, "order")
 
@@ -261,13 +261,13 @@ def test_a_tool_function_that_loses_its_pod_ends_before_an_undo_that_is_deployed
     words[-1].write_text(SAGA)
     cluster.settings |= {"tool.slow.kind": "worker", "tool.slow.timeout_ms": 1000}
     pod = cluster.start({"pool.grace_ms": 100})
-    with cluster.application(words):
+    with running_app(cluster, words):
         begin(cluster, "order", "order")
         wait_until(lambda: cluster.db.sql("SELECT 1 FROM holdfast.lingering_calls"), PATIENCE, "the report")
         pod.signal(signal.SIGKILL)
         pod.wait(PATIENCE)
         cluster.start()
-        with cluster.application(words, UNDO="1"):
+        with running_app(cluster, words, UNDO="1"):
             resolve_call(cluster)
             wait_until(lambda: "released" in notes(cluster, "order"), PATIENCE, "the undo")
             time.sleep(0.5)  # a function that still executes would write again
@@ -278,7 +278,7 @@ def test_a_tool_function_that_loses_its_pod_ends_before_an_undo_that_is_deployed
 def test_a_tool_function_that_is_safe_to_repeat_outlives_its_pod(request, cluster):
     cluster.settings |= {"tool.slow.kind": "worker", "tool.slow.capability": "safe_to_repeat"}
     pod = cluster.start({"lease.ttl_ms": 6000, "lease.heartbeat_timeout_ms": 2000})
-    with cluster.application(command(request, "python", "attempts")) as app:
+    with running_app(cluster, command(request, "python", "attempts")) as app:
         begin(cluster, "called", "order")
         pod.signal(signal.SIGKILL)
         time.sleep(4)  # beyond the time for which a step may go on

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from tests.lib.stack import wait_until
-from tests.sdk.cluster import APPS, PATIENCE, Cluster, is_running, python_worker, replace_worker
+from tests.sdk.cluster import APPS, PATIENCE, is_running, python_worker, replace_worker, with_worker
 
 pytestmark = pytest.mark.timeout(600)
 
@@ -35,7 +35,7 @@ fi
 def cluster(new_site, tmp_path_factory, python_site):
     folder = tmp_path_factory.mktemp("subprocesses")
     (folder / "program.sh").write_text(PROGRAM)
-    with new_site(folder, Cluster, python_worker(python_site, APPS / "subprocesses.py")) as made:
+    with new_site(folder, with_worker, python_worker(python_site, APPS / "subprocesses.py")) as made:
         made.settings |= {
             "worker.app.stop_timeout_ms": 100,
             "handler.command.kind": "command",

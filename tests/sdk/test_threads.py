@@ -6,7 +6,7 @@ import pytest
 
 from holdfast._threads import Threads
 from tests.lib.stack import wait_until
-from tests.sdk.cluster import APPS, PATIENCE, ROOT, Cluster, python_worker, replace_worker
+from tests.sdk.cluster import APPS, PATIENCE, ROOT, python_worker, replace_worker, with_worker
 
 
 def test_the_threads_of_a_burst_end():
@@ -20,7 +20,7 @@ def test_the_threads_of_a_burst_end():
 
 @pytest.mark.full
 def test_waiting_for_a_thread_uses_no_timeout(new_site, tmp_path):
-    with new_site(tmp_path, Cluster, python_worker(ROOT / "sdk/python/src", APPS / "bounded.py")) as cluster:
+    with new_site(tmp_path, with_worker, python_worker(ROOT / "sdk/python/src", APPS / "bounded.py")) as cluster:
         client = cluster.client
 
         def parked(task_id):

@@ -7,7 +7,7 @@ import pytest
 import holdfast
 from tests.lib.proxy import Wire
 from tests.lib.stack import wait_until
-from tests.sdk.cluster import PATIENCE, ROOT, Cluster, replace_worker, run
+from tests.sdk.cluster import PATIENCE, ROOT, replace_worker, run, with_worker
 from tests.sdk.languages import worker
 
 pytestmark = pytest.mark.timeout(600)
@@ -27,7 +27,7 @@ DRIVERS = [
 def cluster(new_site, request, postgres, tmp_path_factory):
     command = worker(request, "java" if request.param == "jdbc" else "go", "database")
     with Wire(postgres.port) as wire:
-        with new_site(tmp_path_factory.mktemp("database"), Cluster, command) as made:
+        with new_site(tmp_path_factory.mktemp("database"), with_worker, command) as made:
             made.wire, wire.protocol = wire, "pg"
             made.driver = request.param
             made.db.sql(TABLES)

@@ -8,7 +8,7 @@ import pytest
 
 import holdfast
 from holdfast.testing import Runner
-from tests.sdk.cluster import PATIENCE, Cluster
+from tests.sdk.cluster import PATIENCE, with_worker
 from tests.sdk.languages import worker
 
 VALUE = {"amount": Decimal("12"), "at": datetime(2026, 1, 2, tzinfo=UTC), "by_year": {2026: uuid.UUID(int=1)}}
@@ -41,7 +41,7 @@ def test_a_configured_tool_gets_plain_json_and_a_warning():
 @pytest.mark.full
 @pytest.mark.timeout(600)
 def test_a_client_follows_the_app_of_its_process(new_site, request, tmp_path):
-    cluster = new_site(tmp_path, Cluster, worker(request, "python", "preserved"))
+    cluster = new_site(tmp_path, with_worker, worker(request, "python", "preserved"))
     request.addfinalizer(cluster.finish)
     cluster.start()
     submission = cluster.client.submit("signalled", {"amount": Decimal("12")})

@@ -9,7 +9,7 @@ import pytest
 import holdfast
 from holdfast.testing import Blocked, Runner, each_crash, replay
 from tests.lib.stack import wait_until
-from tests.sdk.cluster import APPS, PATIENCE, Cluster, python_worker, run
+from tests.sdk.cluster import APPS, PATIENCE, python_worker, run, with_worker
 from tests.sdk.single_task import TOOLS, app_of, start
 
 
@@ -135,7 +135,7 @@ def test_late_futures_and_the_configured_timeout_on_a_pod(new_site, request, tmp
         command = python_worker(request.getfixturevalue("python_site"), APPS / "waits.py")
     else:
         command = f"exec node {request.getfixturevalue('node_project')}/waits.mjs"
-    with new_site(tmp_path, Cluster, command) as cluster:
+    with new_site(tmp_path, with_worker, command) as cluster:
         cluster.settings |= {"handler.hangs.kind": "worker", "handler.hangs.timeout_ms": 6000}
         cluster.start().await_events("pod.running", PATIENCE)
         late, hangs = cluster.client.submit("late"), cluster.client.submit("hangs")

@@ -14,7 +14,7 @@ import pytest
 
 from tests.lib.stack import free_port, wait_until
 from tests.sdk.cluster import NODE_MODULES, PATIENCE, ROOT, run
-from tests.sdk.connecting import Listening
+from tests.sdk.connecting import await_event, running_app, with_socket
 from tests.sdk.frameworks.commits import application_url, held_commit
 from tests.sdk.frameworks.node import MODULES, OFFLINE
 
@@ -49,8 +49,8 @@ def prepare(request, framework, url, port):
 
 @pytest.mark.full_except("fastapi")
 @pytest.mark.parametrize("framework", ["fastapi", "express", "next"])
-def test_each_order_has_one_payment(build, postgres, kafka, tmp_path, request, framework):
-    cluster, port = Listening(build, postgres, kafka, tmp_path), free_port()
+def test_each_order_has_one_payment(new_site, tmp_path, request, framework):
+    cluster, port = new_site(tmp_path, with_socket), free_port()
     request.addfinalizer(cluster.finish)
     url, orders = application_url(cluster), []
     words = prepare(request, framework, url, port)
@@ -66,7 +66,7 @@ def test_each_order_has_one_payment(build, postgres, kafka, tmp_path, request, f
 
     @contextlib.contextmanager
     def service():
-        with cluster.application(words, DATABASE_URL=url, **OFFLINE) as web, ThreadPoolExecutor(4) as threads:
+        with running_app(cluster, words, DATABASE_URL=url, **OFFLINE) as web, ThreadPoolExecutor(4) as threads:
             wait_until(listens, PATIENCE, "the web server")
             list(threads.map(place, range(8)))
             cluster.until("NOT EXISTS (SELECT FROM @schema@.agent_runs WHERE status <> 'succeeded')")
@@ -82,7 +82,7 @@ def test_each_order_has_one_payment(build, postgres, kafka, tmp_path, request, f
             place()
             wait_until(reached, PATIENCE, "the tool writes")
             web.signal(signal.SIGTERM)
-            cluster.await_event("worker.draining", web)
+            await_event(cluster, "worker.draining", web)
         assert web.wait(PATIENCE) in (0, 143, -signal.SIGTERM), web.tail()
     cluster.until("(SELECT count(*) FROM @schema@.tool_operations WHERE status = 'succeeded') = 27")
     for rows in "SELECT array_agg(id) FROM orders", "SELECT array_agg(order_id) FROM payments":

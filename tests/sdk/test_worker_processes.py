@@ -8,7 +8,7 @@ import pytest
 import holdfast
 from tests.lib.deployment import execute
 from tests.lib.stack import free_port, wait_until
-from tests.sdk.cluster import PATIENCE, Cluster, worker_pid
+from tests.sdk.cluster import PATIENCE, with_worker, worker_pid
 from tests.sdk.connecting import begin, notes, unblock
 from tests.sdk.languages import worker
 
@@ -17,7 +17,7 @@ pytestmark = pytest.mark.timeout(600)
 
 @pytest.fixture
 def cluster(new_site, request, tmp_path):
-    with new_site(tmp_path, Cluster, f"LISTEN={free_port()} {worker(request, *request.param)}") as made:
+    with new_site(tmp_path, with_worker, f"LISTEN={free_port()} {worker(request, *request.param)}") as made:
         made.settings |= {"pool.grace_ms": 60000}
         yield made
 

@@ -8,8 +8,8 @@ import pytest
 
 import holdfast
 from tests.lib.stack import wait_until
-from tests.sdk.cluster import PATIENCE, Cluster, worker_pid
-from tests.sdk.connecting import Listening, begin, notes, unblock
+from tests.sdk.cluster import PATIENCE, with_worker, worker_pid
+from tests.sdk.connecting import begin, notes, running_app, unblock, with_socket
 from tests.sdk.languages import LANGUAGES, command, worker
 
 pytestmark = pytest.mark.timeout(600)
@@ -18,7 +18,7 @@ pytestmark = pytest.mark.timeout(600)
 @pytest.fixture
 def start(new_site, request, tmp_path):
     def start(line, grace_ms=300000):
-        cluster = new_site(tmp_path, Cluster, line)
+        cluster = new_site(tmp_path, with_worker, line)
         request.addfinalizer(cluster.finish)
         settings = {"pool.grace_ms": grace_ms, "tool.slow.kind": "worker", "tool.slow.timeout_ms": 120000}
         return cluster, cluster.start(settings)
@@ -88,7 +88,7 @@ def test_the_grace_period_limits_the_drain(request, start):
 
 @pytest.fixture
 def cluster(new_site, request, tmp_path):
-    made = new_site(tmp_path, Listening)
+    made = new_site(tmp_path, with_socket)
     request.addfinalizer(made.finish)
     made.start({"pool.grace_ms": 100})
     return made
@@ -99,7 +99,7 @@ def cluster(new_site, request, tmp_path):
 def test_a_run_that_always_shuts_its_application_down_fails(request, cluster, language):
     words, work = command(request, language, "attempts"), None
     for _ in range(10):
-        with cluster.application(words, until=None if work else "worker.serving") as app:
+        with running_app(cluster, words, until=None if work else "worker.serving") as app:
             work = work or cluster.client.submit("quits")
             assert app.wait(PATIENCE) is not None
     with pytest.raises(holdfast.TaskFailed, match="keeps shutting down"):
@@ -108,6 +108,6 @@ def test_a_run_that_always_shuts_its_application_down_fails(request, cluster, la
 
 @pytest.mark.full
 def test_a_task_can_terminate_its_forked_children(request, cluster):
-    with cluster.application(command(request, "python", "hosted")) as app:
+    with running_app(cluster, command(request, "python", "hosted")) as app:
         assert cluster.client.submit("forks").result(PATIENCE) == [-signal.SIGTERM] * 2
         assert cluster.client.submit("pid").result(PATIENCE) == app.pid

@@ -14,7 +14,7 @@ from tests.lib.deployment import execute
 from tests.lib.pod import Pod
 from tests.lib.stack import wait_until
 from tests.sdk.cluster import PATIENCE
-from tests.sdk.connecting import Listening, begin, notes, unblock
+from tests.sdk.connecting import await_event, begin, notes, running_app, unblock, with_socket
 from tests.sdk.languages import command
 from tests.sdk.local import await_output, up
 
@@ -28,16 +28,16 @@ def words(request):
 
 @pytest.fixture(scope="module")
 def cluster(new_site, tmp_path_factory):
-    with new_site(tmp_path_factory.mktemp("socket"), Listening) as made:
+    with new_site(tmp_path_factory.mktemp("socket"), with_socket) as made:
         made.settings |= {"dispatch.claim_ttl_ms": 5000}
         made.start().await_events("worker.listening", PATIENCE)
         yield made
 
 
 def test_a_new_build_takes_over_without_interrupting_a_step_and_the_old_one_returns(cluster, words):
-    with cluster.application(words) as old:
+    with running_app(cluster, words) as old:
         running = begin(cluster, "long", "running")
-        with cluster.application(words, until="worker.standby", EXTRA="added") as new:
+        with running_app(cluster, words, until="worker.standby", EXTRA="added") as new:
             added = cluster.client.submit("added", task_id="added")
             cluster.await_run("added", "pending", PATIENCE)
             unblock(cluster, "running")
@@ -49,7 +49,7 @@ def test_a_new_build_takes_over_without_interrupting_a_step_and_the_old_one_retu
 
 @pytest.mark.full
 def test_the_next_attempt_waits_for_code_that_cannot_be_interrupted(cluster, words):
-    with cluster.application(words) as app:
+    with running_app(cluster, words) as app:
         job = begin(cluster, "job", "job", {})
         await_output(app, "task job was told to stop")
         assert notes(cluster, "job") == ["1 false"]
@@ -60,11 +60,11 @@ def test_the_next_attempt_waits_for_code_that_cannot_be_interrupted(cluster, wor
 
 @pytest.mark.full
 def test_a_paused_process_keeps_its_work_and_a_call_that_it_had_not_entered_is_sent_again(cluster, words):
-    with cluster.application(words) as app:
+    with running_app(cluster, words) as app:
         step, call = begin(cluster, "long", "paused"), begin(cluster, "welcome", "late")
         app.freeze()
-        cluster.await_event("worker.unresponsive", app)
-        with cluster.application(words) as other:
+        await_event(cluster, "worker.unresponsive", app)
+        with running_app(cluster, words) as other:
             assert {cluster.client.submit("pid").result(PATIENCE) for _ in range(6)} == {other.pid}
             unblock(cluster, "paused")
             unblock(cluster, "late")
@@ -75,7 +75,7 @@ def test_a_paused_process_keeps_its_work_and_a_call_that_it_had_not_entered_is_s
 
 @pytest.mark.full
 def test_a_python_process_that_exits_drains_while_executors_still_work(cluster, words):
-    with cluster.application([word for word in words if word not in ("-m", "holdfast")]) as app:
+    with running_app(cluster, [word for word in words if word not in ("-m", "holdfast")]) as app:
         work = begin(cluster, "pooled", "pooled")
         app.process.stdin.close()
         unblock(cluster, "pooled")
@@ -85,7 +85,7 @@ def test_a_python_process_that_exits_drains_while_executors_still_work(cluster, 
 
 @pytest.mark.full
 def test_an_option_that_needs_a_kill_is_refused_by_name(cluster, words):
-    with cluster.application(words, until=None, NEEDS_KILL="1") as app:
+    with running_app(cluster, words, until=None, NEEDS_KILL="1") as app:
         assert app.wait(PATIENCE) == 2
         assert "absent_is_final_after_ms needs a worker that the pod can kill" in app.log.read_text()
     for option in "heartbeat_timeout_ms", "processes":
@@ -117,10 +117,10 @@ def test_an_invalid_greeting_ends_only_its_connection(cluster, line):
 
 @pytest.mark.full
 def test_replay_waits_for_the_application_to_connect(cluster, words):
-    with cluster.application(words):
+    with running_app(cluster, words):
         begin(cluster, "welcome", "open")
     path = cluster.socket.with_name("replay.sock")
-    with cluster.application(["env", f"HOLDFAST_WORKER_SOCKET={path}", *words], until=None):
+    with running_app(cluster, ["env", f"HOLDFAST_WORKER_SOCKET={path}", *words], until=None):
         report = json.loads(execute(cluster.command("replay", "--json", settings={"worker.app.listen": path})).stdout)
     assert (report["checked"], report["diverged"]) == (1, 0)
 
@@ -130,7 +130,7 @@ def test_no_tool_is_entered_after_the_connection_is_lost(cluster, words):
     cluster.pods[-1].signal(signal.SIGTERM)
     assert cluster.pods[-1].wait(PATIENCE) == 0
     pod = cluster.start({"tool.mail.kind": "worker", "tool.mail.timeout_ms": 120000, "dispatch.claim_ttl_ms": 300000})
-    with cluster.application(words) as app:
+    with running_app(cluster, words) as app:
         begin(cluster, "welcome", "cut")
         pod.kill()
         await_output(app, "lost the pod")

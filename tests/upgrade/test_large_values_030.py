@@ -6,7 +6,7 @@ import uuid
 import pytest
 
 from tests.lib.fixtures import build, kafka, postgres  # noqa: F401
-from tests.lib.installation import FullPods
+from tests.lib.installation import Installation
 from tests.lib.stack import wait_until
 from tests.sdk.cluster import python_worker
 from tests.upgrade.release import released_binary, released_clients
@@ -33,7 +33,7 @@ def fetch(ctx):
 def test_an_old_pod_never_misreads_a_large_value(build, postgres, kafka, tmp_path):  # noqa: F811
     (tmp_path / "app.py").write_text(APP)
     worker = python_worker(released_clients("0.3.0") / "sdk/python/src", tmp_path / "app.py")
-    with FullPods(build, postgres, kafka, tmp_path) as site:
+    with Installation(build, postgres, kafka, tmp_path) as site:
         current, site.binary = site.binary, released_binary("0.3.0")
         site.start_pod(f"[ingest]\nignore_unknown_fields = true\n[worker.app]\ncommand = {worker}\n")
         site.binary, value = current, json.dumps({"text": "x" * 3_000_000})
@@ -54,7 +54,7 @@ def test_an_old_pod_leaves_a_run_with_an_omitted_result_to_a_new_one(build, post
     worker = python_worker(released_clients("0.3.0") / "sdk/python/src", tmp_path / "app.py")
     settings = f"[worker.app]\ncommand = {worker}\n"
     failed = "count(*) = {} FROM @schema@.run_data WHERE failure ->> 'reason' = 'result_too_large'"
-    with FullPods(build, postgres, kafka, tmp_path) as site:
+    with Installation(build, postgres, kafka, tmp_path) as site:
         site.start_pod(settings)
         site.until("EXISTS (SELECT FROM @schema@.registry WHERE name = 'fetch')")
         site.submit("t", "fetch")

@@ -3,7 +3,7 @@
 import pytest
 
 from tests.lib.fixtures import build, kafka, postgres  # noqa: F401
-from tests.lib.installation import FullPods
+from tests.lib.installation import Installation
 from tests.sdk.cluster import ROOT, python_worker
 from tests.upgrade.release import released_binary, released_clients
 
@@ -52,7 +52,7 @@ def test_an_old_worker_leaves_a_retry_that_adopted_a_call_with_an_undo(build, po
     (tmp_path / "new.py").write_text(COMMON + NEW)
     old = python_worker(released_clients("0.3.0") / "sdk/python/src", tmp_path / "old.py")
     new = python_worker(ROOT / "sdk/python/src", tmp_path / "new.py")
-    with FullPods(build, postgres, kafka, tmp_path) as site:
+    with Installation(build, postgres, kafka, tmp_path) as site:
         current = site.binary
 
         def deploy(command, binary=current):

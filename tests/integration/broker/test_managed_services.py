@@ -13,7 +13,7 @@ from redis import Redis
 
 from tests.integration.broker.kafka_pods import current_librdkafka, published, start
 from tests.lib import stack
-from tests.lib.installation import FullPods
+from tests.lib.installation import Installation
 
 
 class ManagedKafka(stack.Kafka):
@@ -52,7 +52,7 @@ def managed():
 
 @pytest.fixture
 def pods(build, postgres, managed, tmp_path):
-    with FullPods(build, postgres, managed, tmp_path, program="holdfast-test") as made:
+    with Installation(build, postgres, managed, tmp_path, program="holdfast-test") as made:
         yield made
 
 

@@ -21,7 +21,7 @@ import pytest
 from confluent_kafka import Consumer, TopicPartition
 
 from examples.http_handler.service import is_authentic
-from tests.lib.sealed import Sealed
+from tests.lib.sealed import add_key, dump_rows, run_command, with_canaries
 from tests.lib.stack import ROOT, wait_until
 
 HERE = Path(__file__).parent
@@ -94,7 +94,7 @@ def begin(site, handler, script=None, attempts=1, **value):
 
 def result(site, task, status):
     site.await_run(task, status)
-    run = json.loads(site.command(site.conf, "show", task, "--json"))["runs"][-1]
+    run = json.loads(run_command(site, site.conf, "show", task, "--json"))["runs"][-1]
     return run["output" if status == "succeeded" else "failure"]
 
 
@@ -125,12 +125,12 @@ def site(new_site, build, tmp_path_factory):
     resource.setrlimit(resource.RLIMIT_NOFILE, (min(hard, max(soft, 2 * CROWD)), hard))
     build_plugins(build, folder)
     with contextlib.ExitStack() as stack:
-        made = stack.enter_context(new_site(folder, Sealed, log_level="info"))
+        made = stack.enter_context(new_site(folder, with_canaries, log_level="info"))
         made.service = stack.enter_context(contextlib.closing(Service()))
         made.reserved = stack.enter_context(socket.socket())  # refuses connections until the example listens
         made.reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         made.reserved.bind(("127.0.0.1", 0))
-        made.key("k")
+        add_key(made, "k")
         file(made, "secret").write_text(SECRET + "\n")
         made.shell = f"kind = command\ncommand = cd {folder} && sh ./$HOLDFAST_TASK_ID"
         python = f"command = {sys.executable} -S {HERE}/kinds_handler.py\nprocesses = 1"
@@ -201,7 +201,7 @@ def test_command_that_exits_cleanly_after_its_timeout_fails(site):
 def test_cancelled_command_can_clean_up(site):
     task = begin(site, "shell", "trap 'sleep 0.2; touch cleaned' TERM; sleep 600 & touch started; wait")
     wait_until(file(site, "started").exists, 60, "the command starts")
-    site.command(site.conf, "cancel", task)
+    run_command(site, site.conf, "cancel", task)
     wait_until(file(site, "cleaned").exists, 60, "the trap runs")
     assert site.run_status(task).status == "cancelled"
 
@@ -312,7 +312,7 @@ def test_exec_timeout_names_the_usual_causes(site, mode, hint):
 def test_exec_keeps_an_early_signal(site):
     task = begin(site, "python", mode="waits_late")
     for name in ("go", "first"):
-        site.command(site.conf, "signal", task, name)
+        run_command(site, site.conf, "signal", task, name)
     assert result(site, task, "succeeded") == "waits_late"
 
 
@@ -322,8 +322,8 @@ def test_traceback_is_shown_published_masked_and_encrypted(site):
     failure = result(site, task, "failed")
     assert failure["stderr"].startswith(f"stderr of {task}\nTraceback")
     assert "stdout" not in failure
-    assert "\n    | ValueError: declined: [masked]\n" in site.command(site.conf, "show", task)
-    assert "ValueError" not in site.dump()
+    assert "\n    | ValueError: declined: [masked]\n" in run_command(site, site.conf, "show", task)
+    assert "ValueError" not in dump_rows(site)
     with contextlib.closing(Consumer({"bootstrap.servers": site.kafka.bootstrap, "group.id": task})) as consumer:
         consumer.assign([TopicPartition(site.topic("results"), partition, 0) for partition in (0, 1)])
 
@@ -350,7 +350,7 @@ def test_http_request_is_signed_and_ends_on_cancellation(site):
     [(headers, body)] = wait_until(lambda: site.service.requests.get(task), 60, "the request arrives")
     assert is_authentic(SECRET, headers, body)
     assert not is_authentic(SECRET, headers, body + b" ")
-    site.command(site.conf, "cancel", task)
+    run_command(site, site.conf, "cancel", task)
     wait_until(lambda: task in site.service.dropped, 60, "the connection ends")
 
 

@@ -12,7 +12,7 @@ import urllib.request
 
 import pytest
 
-from tests.lib.installation import FullPods
+from tests.lib.installation import Installation
 from tests.lib.pooler import Pooler
 from tests.lib.stack import HOST, Postgres, free_port, freeze, wait_until
 from tests.lib.tool_config import section
@@ -104,7 +104,7 @@ def server():
 
 @pytest.fixture
 def cluster(build, server, kafka, tmp_path):
-    with FullPods(build, server, kafka, tmp_path, program="holdfast-test") as made:
+    with Installation(build, server, kafka, tmp_path, program="holdfast-test") as made:
         path(made, "handler.py").write_text(HANDLER)
         path(made, "starts").touch()
         yield made

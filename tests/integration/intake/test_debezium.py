@@ -13,7 +13,7 @@ from confluent_kafka.schema_registry import SchemaRegistryClient
 from confluent_kafka.schema_registry.avro import AvroSerializer
 from confluent_kafka.serialization import MessageField, SerializationContext
 
-from tests.integration.intake.format_stack import FormatPods
+from tests.integration.intake.format_stack import dead_letters, input_of, rejection, send, start_sources, with_producer
 from tests.lib.stack import DEPS, HOST, Kafka, Postgres, Server, free_port, wait_until
 
 LIBS = Path(DEPS, "debezium/libs").resolve()
@@ -136,8 +136,8 @@ def registry():
 
 @pytest.fixture(scope="module")
 def pods(new_site, registry, tmp_path_factory):
-    with new_site(tmp_path_factory.mktemp("debezium"), FormatPods) as made:
-        made.start(SOURCES.format(url=registry.url, prefix=made.prefix), "public.orders", "bills")
+    with new_site(tmp_path_factory.mktemp("debezium"), with_producer) as made:
+        start_sources(made, SOURCES.format(url=registry.url, prefix=made.prefix), "public.orders", "bills")
         yield made
 
 
@@ -153,12 +153,12 @@ def test_snapshot_rows_and_changes(pods, registry):
             f" FROM generate_series(1, {ROWS}) n"
         )
         with Debezium(pods, database, registry) as debezium:
-            wait_until(lambda: pods.run_status("row-1") or pods.letters(), 300, "a snapshot row")
-            assert not pods.letters(), debezium.log_tail()
+            wait_until(lambda: pods.run_status("row-1") or dead_letters(pods), 300, "a snapshot row")
+            assert not dead_letters(pods), debezium.log_tail()
             for n in range(1, ROWS + 1):
                 total = str(Decimal("9007199254740993.10") + n)
                 row = {"id": n, "total": total, "placed": "2031-02-03T04:05:06.789Z", "note": "é"}
-                assert pods.input(f"row-{n}")["after"] == row
+                assert input_of(pods, f"row-{n}")["after"] == row
             database.psql("UPDATE orders SET total = -0.05 WHERE id = 1; DELETE FROM orders WHERE id = 2")
             database.psql("ALTER TABLE orders ADD gift boolean; INSERT INTO orders (id, gift) VALUES (99, true)")
             wait_until(lambda: len(changes()) == 3, 300, "three changes")
@@ -166,7 +166,7 @@ def test_snapshot_rows_and_changes(pods, registry):
     assert found["u"]["after"]["total"] == "-0.05"
     assert (found["d"]["before"]["id"], found["d"]["after"]) == (2, None)
     assert found["c"]["after"] == {"id": 99, "total": "0.00", "placed": None, "note": None, "gift": True}
-    assert not pods.letters()
+    assert not dead_letters(pods)
 
 
 def test_confluents_serializer_and_a_missing_schema(pods, registry):
@@ -174,9 +174,9 @@ def test_confluents_serializer_and_a_missing_schema(pods, registry):
     serializer = AvroSerializer(
         SchemaRegistryClient({"url": registry.url}), json.dumps(schema), conf={"subject.name.strategy.type": "TOPIC"}
     )
-    pods.send("bills", serializer({"id": "bill"}, SerializationContext("bills", MessageField.VALUE)))
-    assert pods.input("bill") == {"id": "bill"}
-    assert "is not in the registry" in pods.rejection("bills", b"\0\0\1\0\0")["detail"]
+    send(pods, "bills", serializer({"id": "bill"}, SerializationContext("bills", MessageField.VALUE)))
+    assert input_of(pods, "bill") == {"id": "bill"}
+    assert "is not in the registry" in rejection(pods, "bills", b"\0\0\1\0\0")["detail"]
 
 
 def test_a_reference(pods, registry):
@@ -184,5 +184,5 @@ def test_a_reference(pods, registry):
     fields = [{"name": "id", "type": "string"}, {"name": "state", "type": "shop.State"}]
     references = [{"name": "shop.State", "subject": "state", "version": 1}]
     number = registry.register("referring", {"type": "record", "name": "R", "fields": fields}, references)
-    pods.send("bills", b"\0" + number.to_bytes(4, "big") + b"\6ref\2")
-    assert pods.input("ref") == {"id": "ref", "state": "B"}
+    send(pods, "bills", b"\0" + number.to_bytes(4, "big") + b"\6ref\2")
+    assert input_of(pods, "ref") == {"id": "ref", "state": "B"}

@@ -21,7 +21,15 @@ from confluent_kafka.schema_registry.json_schema import JSONSerializer
 from confluent_kafka.schema_registry.protobuf import ProtobufSerializer
 from confluent_kafka.serialization import MessageField, SerializationContext
 
-from tests.integration.intake.format_stack import FormatPods
+from tests.integration.intake.format_stack import (
+    dead_letters,
+    input_of,
+    output_of,
+    rejection,
+    send,
+    start_sources,
+    with_producer,
+)
 from tests.lib.schema_registry import Registry
 from tests.lib.stack import ROOT, free_port, wait_until
 
@@ -108,7 +116,7 @@ def waiting(site):
 @pytest.fixture(scope="module")
 def pods(new_site, tmp_path_factory):
     folder = tmp_path_factory.mktemp("formats")
-    with contextlib.closing(Registry()) as registry, new_site(folder, FormatPods) as made:
+    with contextlib.closing(Registry()) as registry, new_site(folder, with_producer) as made:
         made.registry, made.client = registry, SchemaRegistryClient({"url": registry.url})
         made.password = folder / "password"
         made.password.write_text("s3:cret\n")
@@ -120,7 +128,7 @@ def pods(new_site, tmp_path_factory):
             url=registry.url, prefix=made.prefix, path=path, python=sys.executable, example=EXAMPLE
         )
         sources += (EXAMPLE / "holdfast.conf").read_text().replace("fridge.", made.prefix)
-        made.start(sources, "keyed", "events", "raw", "readings", "settled")
+        start_sources(made, sources, "keyed", "events", "raw", "readings", "settled")
         yield made
         made.end_pods()
         assert [process.returncode for process in made.processes[-1:]] == [0], made.logs()[-4000:]
@@ -153,8 +161,8 @@ def test_every_type_keeps_its_value(pods):
         "chain": (record("Link", rest=["null", "Link"]), *[{"rest": {"rest": None}}] * 2),
     }
     schema, sent, expected = ({name: case[i] for name, case in cases.items()} for i in range(3))
-    pods.send("events", serialize(pods, record("All", **schema), sent), headers={"content-type": "application/avro"})
-    assert pods.input("types-é") == expected
+    send(pods, "events", serialize(pods, record("All", **schema), sent), headers={"content-type": "application/avro"})
+    assert input_of(pods, "types-é") == expected
 
 
 def test_random_decimals_and_timestamps_are_exact(pods):
@@ -168,8 +176,8 @@ def test_random_decimals_and_timestamps_are_exact(pods):
         moments={"type": "array", "items": logical("long", "timestamp-micros")},
     )
     decimals = [Decimal(f"{number}e-7") for number in numbers]
-    pods.send("events", serialize(pods, schema, {"id": "random", "numbers": decimals, "moments": moments}))
-    found = pods.input("random")
+    send(pods, "events", serialize(pods, schema, {"id": "random", "numbers": decimals, "moments": moments}))
+    found = input_of(pods, "random")
     assert found["numbers"] == [f"{number:f}" for number in decimals]
     assert [datetime.fromisoformat(moment) for moment in found["moments"]] == moments
 
@@ -181,16 +189,16 @@ def test_selectors_read_the_decoded_key_and_value(pods, place):
         headers = [] if place == "header" else None
         key = serialize(pods, record("Key", id="string"), {"id": f"{place}{number}"}, MessageField.KEY, headers)
         value = serialize(pods, record("Order", status=status), {"status": state}, headers=headers)
-        pods.send("keyed", value, key=key, headers=headers)
-    pods.send("keyed", None, key=b"\0\0\1\0\0")
-    assert pods.input(f"key-{place}1") == {"status": "PAID"}
+        send(pods, "keyed", value, key=key, headers=headers)
+    send(pods, "keyed", None, key=b"\0\0\1\0\0")
+    assert input_of(pods, f"key-{place}1") == {"status": "PAID"}
     assert not pods.run_status(f"key-{place}0")
 
 
 def test_an_avro_number_is_the_key_of_a_keyed_event(pods):
     value = serialize(pods, record("Settled", ok="boolean"), {"ok": True})
-    pods.send("settled", value, key=serialize(pods, "long", 2**62 + 1, MessageField.KEY))
-    wait_until(lambda: str(2**62 + 1) in pods.cli("event", "list", "--kept"), 60, "the event")
+    send(pods, "settled", value, key=serialize(pods, "long", 2**62 + 1, MessageField.KEY))
+    wait_until(lambda: str(2**62 + 1) in output_of(pods, "event", "list", "--kept"), 60, "the event")
 
 
 def test_references_are_fetched_once_and_schemas_are_cached(pods):
@@ -204,8 +212,8 @@ def test_references_are_fetched_once_and_schemas_are_cached(pods):
     price = {"amount": Decimal("1.50")}
     pods.registry.requests.clear()
     for name in "bill-1", "bill-2":
-        pods.send("events", serialize(pods, schema, {"id": name, "line": {"price": price}, "total": price}))
-        assert pods.input(name) == {"id": name, "line": {"price": {"amount": "1.50"}}, "total": {"amount": "1.50"}}
+        send(pods, "events", serialize(pods, schema, {"id": name, "line": {"price": price}, "total": price}))
+        assert input_of(pods, name) == {"id": name, "line": {"price": {"amount": "1.50"}}, "total": {"amount": "1.50"}}
     assert [path for path, *_ in pods.registry.requests][1:] == [
         "subjects/line/versions/1",
         "subjects/common/money v1/versions/1",
@@ -214,11 +222,11 @@ def test_references_are_fetched_once_and_schemas_are_cached(pods):
 
 def test_json_and_a_guid_prefix_are_read_on_an_avro_topic(pods):
     serializer = JSONSerializer('{"title": "T", "type": "object"}', pods.client)
-    pods.send("events", serializer({"id": "framed"}, SerializationContext("json", MessageField.VALUE)))
-    pods.send("events", b'{"id": "plain"}', key=(5).to_bytes(8, "big"))
-    pods.send("events", b"\1" + uuid.UUID(new_schema(pods)["guid"]).bytes + text("guid"))
+    send(pods, "events", serializer({"id": "framed"}, SerializationContext("json", MessageField.VALUE)))
+    send(pods, "events", b'{"id": "plain"}', key=(5).to_bytes(8, "big"))
+    send(pods, "events", b"\1" + uuid.UUID(new_schema(pods)["guid"]).bytes + text("guid"))
     for name in "framed", "plain", "guid":
-        assert pods.input(name) == {"id": name}
+        assert input_of(pods, name) == {"id": name}
 
 
 @pytest.mark.parametrize(
@@ -233,66 +241,66 @@ def test_json_and_a_guid_prefix_are_read_on_an_avro_topic(pods):
 )
 def test_only_the_partition_waits_for_the_registry(pods, fault):
     name, known, unknown = uuid.uuid4().hex, new_schema(pods), new_schema(pods)
-    pods.send("events", framed(known, text(f"{name}-0")))
-    pods.input(f"{name}-0")
-    letters = len(pods.letters())
+    send(pods, "events", framed(known, text(f"{name}-0")))
+    input_of(pods, f"{name}-0")
+    letters = len(dead_letters(pods))
     pods.registry.requests.clear()
     pods.registry.fault = fault
     try:
         for number in range(1, 20):
-            pods.send("events", framed(known if number > 1 else unknown, text(f"{name}-{number}")), **OLD)
+            send(pods, "events", framed(known if number > 1 else unknown, text(f"{name}-{number}")), **OLD)
         wait_until(lambda: len(pods.registry.requests) >= 2, 60, "a repeated request")
-        pods.send("events", framed(known, text(f"{name}-other")), partition=1)
-        pods.input(f"{name}-other")
+        send(pods, "events", framed(known, text(f"{name}-other")), partition=1)
+        input_of(pods, f"{name}-other")
         assert waiting(pods) == 1
         assert "schema_registry.failed" in pods.logs()
         assert not pods.run_status(f"{name}-2")
     finally:
         pods.registry.fault = None
     for number in range(1, 20):
-        pods.input(f"{name}-{number}")
+        input_of(pods, f"{name}-{number}")
     assert waiting(pods) == 0
-    assert len(pods.letters()) == letters
+    assert len(dead_letters(pods)) == letters
 
 
 @pytest.mark.full
 def test_waiting_events_survive_a_restart(pods):
     pods.registry.fault = 500, b""
     try:
-        pods.send("events", framed(new_schema(pods), text("restart")))
+        send(pods, "events", framed(new_schema(pods), text("restart")))
         wait_until(lambda: waiting(pods), 60, "a waiting partition")
         pods.end_pods()
         assert pods.processes[-1].returncode == 0
     finally:
         pods.registry.fault = None
     pods.full_pod(pods.config)
-    assert pods.input("restart") == {"id": "restart"}
+    assert input_of(pods, "restart") == {"id": "restart"}
 
 
 def test_a_rotated_password_is_used(pods):
     pods.registry.accepted = {basic("pod", "new")}
-    pods.send("events", framed(new_schema(pods), text("rotated")))
+    send(pods, "events", framed(new_schema(pods), text("rotated")))
     wait_until(lambda: "status 401; check the credentials" in pods.logs(), 60, "the refusal")
     pods.password.write_text("new")
-    assert pods.input("rotated") == {"id": "rotated"}
+    assert input_of(pods, "rotated") == {"id": "rotated"}
     assert "s3:cret" not in pods.logs()
 
 
 def test_a_schema_that_reaches_the_registry_late_is_awaited(pods):
     pods.registry.requests.clear()
-    pods.send("events", framed({"id": len(pods.registry.schemas) + 1}, text("late")))
+    send(pods, "events", framed({"id": len(pods.registry.schemas) + 1}, text("late")))
     wait_until(lambda: pods.registry.requests, 60, "the first request")
     new_schema(pods)
-    assert pods.input("late") == {"id": "late"}
+    assert input_of(pods, "late") == {"id": "late"}
 
 
 def test_a_dead_letter_is_replayed_once_its_schema_exists(pods):
-    letter = pods.rejection("events", framed({"id": len(pods.registry.schemas) + 1}, text("imported")), **OLD)
+    letter = rejection(pods, "events", framed({"id": len(pods.registry.schemas) + 1}, text("imported")), **OLD)
     assert "is not in the registry" in letter["detail"]
-    assert "is not in the registry" in pods.cli("dlq", "replay", letter["id"], "--reason", "early", ok=False)
+    assert "is not in the registry" in output_of(pods, "dlq", "replay", letter["id"], "--reason", "early", ok=False)
     new_schema(pods)
-    pods.cli("dlq", "replay", letter["id"], "--reason", "imported")
-    assert pods.input("imported") == {"id": "imported"}
+    output_of(pods, "dlq", "replay", letter["id"], "--reason", "imported")
+    assert input_of(pods, "imported") == {"id": "imported"}
 
 
 def test_undecodable_events_are_named(pods):
@@ -314,10 +322,12 @@ def test_undecodable_events_are_named(pods):
         (b"\xc3\1" + bytes(9), {}, "content_type", "single-object"),
     ]
     for number, (value, headers, *_) in enumerate(cases):
-        pods.send("events", value, headers=headers | {"case": f"named-{number}"}, **OLD)
-    pods.send("events", b'{"id": "after-rejections"}')
-    pods.input("after-rejections")
-    letters = wait_until(lambda: pods.letters().get(f"named-{len(cases) - 1}") and pods.letters(), 60, "all letters")
+        send(pods, "events", value, headers=headers | {"case": f"named-{number}"}, **OLD)
+    send(pods, "events", b'{"id": "after-rejections"}')
+    input_of(pods, "after-rejections")
+    letters = wait_until(
+        lambda: dead_letters(pods).get(f"named-{len(cases) - 1}") and dead_letters(pods), 60, "all letters"
+    )
     for number, (value, _, reason, detail) in enumerate(cases):
         letter = letters[f"named-{number}"]
         assert (letter["reason"], letter["value"] or b"") == (reason, value)
@@ -326,7 +336,7 @@ def test_undecodable_events_are_named(pods):
 
 def test_an_undecodable_key_is_a_dead_letter(pods):
     key = framed(new_schema(pods), b"\x7f")
-    assert "the key cannot be decoded" in pods.rejection("keyed", b'{"status": "PAID"}', key=key)["detail"]
+    assert "the key cannot be decoded" in rejection(pods, "keyed", b'{"status": "PAID"}', key=key)["detail"]
 
 
 def test_bytes_are_passed_on_unchanged(pods):
@@ -335,22 +345,22 @@ def test_bytes_are_passed_on_unchanged(pods):
 
     for name, key, value in ("all", b"\0\xff", bytes(range(256))), ("empty", None, b""), ("json", b"", b'"{}"'):
         headers = [("id", name.encode()), ("content-type", b"application/x-protobuf"), ("x", b"\xff"), ("x", None)]
-        pods.send("raw", None, headers={"id": name})
-        pods.send("raw", value, key=key, headers=headers)
-        assert pods.input(f"raw-{name}") == {
+        send(pods, "raw", None, headers={"id": name})
+        send(pods, "raw", value, key=key, headers=headers)
+        assert input_of(pods, f"raw-{name}") == {
             "value": encoded(value),
             "key": encoded(key),
             "headers": [{"name": header, "value": encoded(data)} for header, data in headers],
         }
-    assert pods.rejection("raw", bytes(680_000))["reason"] == "too_large"
+    assert rejection(pods, "raw", bytes(680_000))["reason"] == "too_large"
 
 
 def test_the_protobuf_example(pods, monkeypatch):
     monkeypatch.syspath_prepend(pods.folder)
     message = importlib.import_module("reading_pb2").Reading
     serializer = ProtobufSerializer(message, pods.client)
-    pods.send("readings", message(sensor="plain", celsius=9.5).SerializeToString())
-    pods.send("readings", serializer(message(sensor="framed"), SerializationContext("readings", MessageField.VALUE)))
+    send(pods, "readings", message(sensor="plain", celsius=9.5).SerializeToString())
+    send(pods, "readings", serializer(message(sensor="framed"), SerializationContext("readings", MessageField.VALUE)))
     query = "SELECT output FROM @schema@.run_data WHERE output->>'reading' IS NOT NULL ORDER BY output->>'too_warm'"
     wait_until(lambda: len(pods.db.sql(query)) == 2, 60, "both outputs")
     assert [row.output for row in pods.db.sql(query)] == [
@@ -413,4 +423,4 @@ def test_tls_with_a_client_certificate(pods, tmp_path):
     ],
 )
 def test_mistakes_are_reported(pods, setting, message):
-    assert message in pods.cli("config", "check", "--set", setting, ok=False)
+    assert message in output_of(pods, "config", "check", "--set", setting, ok=False)

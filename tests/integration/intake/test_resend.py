@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.lib.sealed import Sealed
+from tests.lib.sealed import add_key, await_published, events_of, keys_in_use, run_command, sealed_config, with_canaries
 from tests.lib.stack import wait_until
 
 HANDLER = """
@@ -48,18 +48,18 @@ processes = 1
 def start(site, key=None, more=""):
     Path(site.folder, "handler.py").write_text(HANDLER)
     if key:
-        site.key(key)
+        add_key(site, key)
     more += CONFIG.format(folder=site.folder, python=sys.executable)
-    site.operator = site.config("operator", site.keys, key, site.boss_dsn, more)
+    site.operator = sealed_config(site, "operator", site.keys, key, site.boss_dsn, more)
     site.full_pod(
-        site.config("pod", site.keys, key, more=more),
+        sealed_config(site, "pod", site.keys, key, more=more),
         HOLDFAST_LEASE_TTL_MS="45000",
         HOLDFAST_LEASE_HEARTBEAT_TIMEOUT_MS="20000",
     )
 
 
 def cli(site, *arguments, code=0):
-    return site.command(site.operator, *arguments, code=code)
+    return run_command(site, site.operator, *arguments, code=code)
 
 
 def ended(site, task, status, runs=1):
@@ -78,7 +78,7 @@ def payments(site, task):
 
 @pytest.fixture
 def shop(new_site, tmp_path):
-    with new_site(tmp_path, Sealed) as made:
+    with new_site(tmp_path, with_canaries) as made:
         yield made
 
 
@@ -99,9 +99,9 @@ def test_only_a_fresh_retry_pays_again(shop, key):
     if key:
         shop.end_pods()
         start(shop, "k2")
-        shop.await_published()
+        await_published(shop)
         cli(shop, "rekey")
-        assert shop.keys_in_use() == {"k2"}
+        assert keys_in_use(shop) == {"k2"}
     cli(shop, "retry", "order", "--resume")
     assert ended(shop, "order", "succeeded", 4)["output"] == receipt
     assert "not shown" not in cli(shop, "show", "order")
@@ -123,7 +123,7 @@ def test_a_resent_task_pays_once(shop, per_topic):
     cli(shop, "submit", records, *on)
     run_id = ended(shop, "order", "succeeded")["run_id"]
     cli(shop, "submit", records, *on)
-    wait_until(lambda: "submission.duplicate" in shop.events_of(run_id), 60, "the duplicate is reported")
+    wait_until(lambda: "submission.duplicate" in events_of(shop, run_id), 60, "the duplicate is reported")
     assert payments(shop, "order") == 1
     cli(shop, "submit", records, *off)
     ended(shop, "order", "succeeded", 2)

@@ -10,7 +10,15 @@ from decimal import Decimal
 import pytest
 from confluent_kafka import Consumer, TopicPartition
 
-from tests.integration.intake.format_stack import FormatPods
+from tests.integration.intake.format_stack import (
+    dead_letters,
+    input_of,
+    output_of,
+    rejection,
+    send,
+    start_sources,
+    with_producer,
+)
 from tests.lib.schema_registry import Registry
 from tests.lib.stack import wait_until
 
@@ -46,13 +54,13 @@ def pods(new_site, tmp_path_factory):
     folder = tmp_path_factory.mktemp("records")
     with (
         contextlib.closing(Registry()) as registry,
-        new_site(folder, FormatPods) as made,
+        new_site(folder, with_producer) as made,
     ):
         made.registry, text = registry, f"[schema_registry]\nurl = {registry.url}\n"
         for name, own in SOURCES.items():
             options = {"handler": "echo", "task_id_prefix": f"{name}-"} | own | {"topic": made.topic(own["topic"])}
             text += f"[source.{name}]\n" + "".join(f"{option} = {value}\n" for option, value in options.items())
-        made.start(text, *{options["topic"] for options in SOURCES.values()})
+        start_sources(made, text, *{options["topic"] for options in SOURCES.values()})
         yield made
         made.end_pods()
         assert made.processes[-1].returncode == 0, made.logs()[-4000:]
@@ -79,30 +87,30 @@ def connect(fields, payload):
 
 def test_filter_lists_binary_keys_and_tombstones(pods):
     for key, op in (5, "d"), (6, "a"), (-(2**63), "c"), (2**63 - 1, "u"), (0, "a,b"):
-        pods.send("rows", json.dumps({"op": op}), key=key.to_bytes(8, "big", signed=True))
-    pods.send("rows", None, key=b"\xff" * 4)
-    assert [pods.input(f"changes-{key}")["op"] for key in (-(2**63), 2**63 - 1, 0)] == ["c", "u", "a,b"]
-    assert (pods.input("deletes--1"), records(pods, "deletes--1")[0]["tombstone"]) == ({}, True)
+        send(pods, "rows", json.dumps({"op": op}), key=key.to_bytes(8, "big", signed=True))
+    send(pods, "rows", None, key=b"\xff" * 4)
+    assert [input_of(pods, f"changes-{key}")["op"] for key in (-(2**63), 2**63 - 1, 0)] == ["c", "u", "a,b"]
+    assert (input_of(pods, "deletes--1"), records(pods, "deletes--1")[0]["tombstone"]) == ({}, True)
     assert records(pods, "changes-5") == records(pods, "changes-6") == []
-    assert "use key:int" in pods.rejection("rows", '{"op": "c"}', key=bytes(4))["detail"]
+    assert "use key:int" in rejection(pods, "rows", '{"op": "c"}', key=bytes(4))["detail"]
     wait_until(lambda: '"read": 6' in pods.db.one("SELECT @schema@.source_counts()::text"), 60, "the pod's report")
     checks = json.loads(pods.holdfast("doctor", "--json", code=None).stdout.splitlines()[-1])["checks"]
     assert [c["check"] for c in checks if "selected none" in c["says"] and c["result"] == "warn"] == ["source.typo"]
     # As in release 0.3.0, filter_value is one value.
-    pods.send("rows", '{"op": "d,a"}', key="whole")
-    assert pods.input("typo-whole") == {"op": "d,a"}
+    send(pods, "rows", '{"op": "d,a"}', key="whole")
+    assert input_of(pods, "typo-whole") == {"op": "d,a"}
     assert "source.typo.filter_value: the comma is part of one value" in pods.logs()
 
 
 def test_each_source_with_fan_out_has_its_own_outcome(pods, tmp_path):
     for _ in range(2):
-        pods.send("orders", '{"id": 1, "bill": 1}')
-    letter = pods.rejection("orders", '{"id": 2}', key="k")
+        send(pods, "orders", '{"id": 1, "bill": 1}')
+    letter = rejection(pods, "orders", '{"id": 2}', key="k")
     (tmp_path / "fixed").write_text('{"id": 3, "bill": 2}')
     for _ in range(2):
-        pods.cli("dlq", "replay", letter["id"], "--record", tmp_path / "fixed", "--reason", "fixed")
+        output_of(pods, "dlq", "replay", letter["id"], "--record", tmp_path / "fixed", "--reason", "fixed")
     for task in "mail-1", "mail-2", "bill-1", "bill-2", "audit-0", "audit-1", "audit-2":
-        pods.input(task)
+        input_of(pods, task)
         assert len(records(pods, task)) == 1
     assert records(pods, "bill-2") == records(pods, "mail-2")
     assert records(pods, "mail-3") == []
@@ -114,8 +122,8 @@ def test_each_source_with_fan_out_has_its_own_outcome(pods, tmp_path):
 
 
 def test_two_sources_can_signal_one_task_and_each_run_has_its_record(pods):
-    pods.send("transfers", '{"from": "a", "to": "b"}')
-    pods.send("transfers", '{"from": "a", "to": "a"}')
+    send(pods, "transfers", '{"from": "a", "to": "b"}')
+    send(pods, "transfers", '{"from": "a", "to": "a"}')
     query = "SELECT task_id, name, start_record -> 'offset' AS at FROM @schema@.signals ORDER BY task_id, seq"
     wait_until(lambda: len(pods.db.sql(query)) == 4, 60, "the signals")
     assert [f"{row.task_id[-1]} {row.name} {row.at}" for row in pods.db.sql(query)] == [
@@ -159,12 +167,12 @@ def test_connect_types(pods):
     }
     fields, sent, converted = ({name: case[i] for name, case in (decimals | others).items()} for i in range(3))
     for topic in "all", "default":
-        pods.send(topic, connect(fields, dict(sorted(sent.items()))), key="row")
-    assert pods.input("all-row") == converted
-    assert pods.input("default-row") == sent
+        send(pods, topic, connect(fields, dict(sorted(sent.items()))), key="row")
+    assert input_of(pods, "all-row") == converted
+    assert input_of(pods, "default-row") == sent
     assert records(pods, "default-row")[0]["numeric_times"] == list("bcdefghijkl")
     assert "source.unconverted" in pods.logs()
-    assert '"total"' in pods.rejection("all", connect(fields, {"total": "?"}), key="bad")["detail"]
+    assert '"total"' in rejection(pods, "all", connect(fields, {"total": "?"}), key="bad")["detail"]
 
 
 def test_an_unconverted_decimal_never_looks_like_a_number(pods):
@@ -173,8 +181,8 @@ def test_an_unconverted_decimal_never_looks_like_a_number(pods):
 
     texts = ["1234", "1e10", "+1E5", "123d", "0x1f", "Infinity", "00000000"]
     fields = {"id": DECIMAL, "list": {"items": DECIMAL}, "at": {"name": "io.debezium.time.Timestamp"}}
-    pods.send("amounts", connect(fields, {"id": "1234", "list": texts, "at": 253402214400000}))
-    received = pods.input("amounts-1234")["list"]
+    send(pods, "amounts", connect(fields, {"id": "1234", "list": texts, "at": 253402214400000}))
+    received = input_of(pods, "amounts-1234")["list"]
     assert [(unscaled(text), text[-1]) for text in received] == [(unscaled(text), "=") for text in texts]
     assert "numeric_times" not in records(pods, "amounts-1234")[0]
 
@@ -191,35 +199,37 @@ def test_an_id_and_its_references_are_read_in_the_context_of_the_subject(pods):
         ("schemas/ids/100", None): {"schema": schema("us")},
     }
     pods.registry.fault = lambda *request: request in replies and (200, replies[request])
-    pods.send("us", framed(100), key=framed(100), headers={"id": "1"})
-    assert pods.input("us-1") == records(pods, "us-1")[0]["key"] == {"us": 1}
-    pods.send("eu", framed(100), key="1")
-    pods.send("eu", None, key=framed(pods.registry.add("key", '"int"')["id"])[:-1] + b"\4")
-    assert [pods.input("eu-1"), pods.input("eu-2")] == [{"eu": {"part": 1}}, {}]
+    send(pods, "us", framed(100), key=framed(100), headers={"id": "1"})
+    assert input_of(pods, "us-1") == records(pods, "us-1")[0]["key"] == {"us": 1}
+    send(pods, "eu", framed(100), key="1")
+    send(pods, "eu", None, key=framed(pods.registry.add("key", '"int"')["id"])[:-1] + b"\4")
+    assert [input_of(pods, "eu-1"), input_of(pods, "eu-2")] == [{"eu": {"part": 1}}, {}]
 
 
 def test_a_refused_schema_is_a_dead_letter_only_if_the_registry_works(pods):
     good, hidden = (pods.registry.add("s", schema(name))["id"] for name in ("good", "hidden"))
     pods.registry.fault = 403, {"error_code": 40301}
-    pods.send("us", framed(good), headers={"id": "waited"}, **OLD)
+    send(pods, "us", framed(good), headers={"id": "waited"}, **OLD)
     wait_until(lambda: "status 403; check the credentials" in pods.logs(), 60, "the refusal")
     pods.registry.fault = lambda path, _: (404, b"") if "guids" in path else path.endswith(f"/{hidden}") and (403, b"")
-    assert pods.input("us-waited") == {"good": 1}
+    assert input_of(pods, "us-waited") == {"good": 1}
     for name in "xy":
-        pods.send("us", framed(hidden), headers={"id": name, "case": name}, **OLD)
-    assert "status 404" in pods.rejection("us", b"\1" + bytes(20), **OLD)["detail"]
-    wait_until(lambda: {"x", "y"} <= pods.letters().keys(), 60, "the dead letters")
+        send(pods, "us", framed(hidden), headers={"id": name, "case": name}, **OLD)
+    assert "status 404" in rejection(pods, "us", b"\1" + bytes(20), **OLD)["detail"]
+    wait_until(lambda: {"x", "y"} <= dead_letters(pods).keys(), 60, "the dead letters")
     pods.registry.fault = None
     for command in ["list"], ["replay", "--reason", "granted"]:
         lines = pods.holdfast("dlq", *command, "--search", "status 403", "--since", "1d", "--json", code=None).stdout
-        assert {json.loads(line)["id"] for line in lines.splitlines()} == {pods.letters()[name]["id"] for name in "xy"}
-    assert pods.input("us-x") == pods.input("us-y") == {"hidden": 1}
-    assert "give either IDs" in pods.cli("dlq", "replay", "--reason", "all", ok=False)
+        assert {json.loads(line)["id"] for line in lines.splitlines()} == {
+            dead_letters(pods)[name]["id"] for name in "xy"
+        }
+    assert input_of(pods, "us-x") == input_of(pods, "us-y") == {"hidden": 1}
+    assert "give either IDs" in output_of(pods, "dlq", "replay", "--reason", "all", ok=False)
 
 
 def test_a_schema_that_encrypts_fields_is_refused(pods):
     entry = pods.registry.add("s", schema("ssn"), ruleSet={"domainRules": [{"name": "pii", "type": "ENCRYPT"}]})
-    assert 'rule "pii", which encrypts' in pods.rejection("us", framed(entry["id"]))["detail"]
+    assert 'rule "pii", which encrypts' in rejection(pods, "us", framed(entry["id"]))["detail"]
 
 
 @pytest.mark.parametrize(
@@ -235,4 +245,4 @@ def test_a_schema_that_encrypts_fields_is_refused(pods):
     ],
 )
 def test_mistakes_are_reported(pods, setting, message):
-    assert message in pods.cli("config", "check", "--set", setting, ok=False)
+    assert message in output_of(pods, "config", "check", "--set", setting, ok=False)

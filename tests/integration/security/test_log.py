@@ -5,7 +5,7 @@ import sys
 
 import pytest
 
-from tests.lib.sealed import Sealed
+from tests.lib.sealed import dump_rows, sealed_config, with_canaries
 from tests.lib.stack import wait_until
 
 TOOL = r"""
@@ -90,13 +90,13 @@ def log_events(site, event):
 
 @pytest.fixture
 def house(new_site, tmp_path):
-    with new_site(tmp_path, Sealed) as made:
+    with new_site(tmp_path, with_canaries) as made:
         prepare(made)
         yield made
 
 
 def test_no_line_has_what_somebody_said(house):
-    house.full_pod(house.config("pod", [], "", more=MORE.format(python=sys.executable, folder=house.folder)),
+    house.full_pod(sealed_config(house, "pod", [], "", more=MORE.format(python=sys.executable, folder=house.folder)),
                    HOLDFAST_LEASE_TTL_MS="45000", HOLDFAST_LEASE_HEARTBEAT_TIMEOUT_MS="20000")  # no step ends but by itself
     for how in HOWS:
         house.submit(how, "said", how=how, mark=os.path.join(house.folder, how), secret="CANARY-INPUT")
@@ -128,7 +128,7 @@ def test_no_line_has_what_somebody_said(house):
     letters = house.read("dead-letters", len(RECORDS) + 5)
     for word in ("CONSTRAINT", "CAST", "KEY", "PRIORITY", "TEXT", "TWICE", "INTENT", "COMPLETION", "STORED"):
         assert any(f"CANARY-{word}".encode() in letter.value() for letter in letters), word
-    dump = house.dump()
+    dump = dump_rows(house)
     assert all(f"CANARY-{word}" in dump for word in ("INPUT", "REQUEST", "BODY"))
     headers = json.dumps([[value.decode() for name, value in letter.headers() if name == "detail"] for letter in letters])
     assert "CANARY-CAST" not in headers and "CANARY-CONSTRAINT" not in headers and "CANARY-STORED" not in headers

@@ -10,7 +10,7 @@ import pytest
 
 import holdfast
 from tests.lib.stack import wait_until
-from tests.sdk.cluster import PATIENCE, ROOT, Cluster, replace_worker, run
+from tests.sdk.cluster import PATIENCE, ROOT, replace_worker, run, with_worker
 from tests.sdk.go.fixtures import MODULE
 from tests.sdk.local import await_output, edit, up
 
@@ -118,7 +118,7 @@ def test_the_first_example_installs_from_git_and_reloads(build, project, tmp_pat
 @pytest.fixture(scope="module")
 def cluster(new_site, go_app, tmp_path_factory):
     folder = tmp_path_factory.mktemp("shop")
-    with new_site(folder, Cluster, f"exec {go_app('shop')[0]}") as made:
+    with new_site(folder, with_worker, f"exec {go_app('shop')[0]}") as made:
         (folder / "key").write_text(os.urandom(32).hex())
         made.settings |= {"key.k.file": folder / "key", "encryption.write_key": "k", "privacy.mask": "/card"}
         made.settings |= {

@@ -14,9 +14,9 @@ from confluent_kafka.admin import NewTopic
 import holdfast
 from tests.lib import stack
 from tests.lib.stack import wait_until
-from tests.sdk.cluster import PATIENCE, Cluster, replace_worker, run
+from tests.sdk.cluster import PATIENCE, replace_worker, run, with_worker
 from tests.sdk.java.fixtures import QUICK, class_path, pack
-from tests.sdk.streaming import OPERATOR, Site
+from tests.sdk.streaming import OPERATOR, serve, with_streams
 
 pytestmark = [pytest.mark.java, pytest.mark.timeout(900)]
 CARD = "4242-0000-1111"
@@ -68,7 +68,7 @@ def redis():
 @pytest.fixture(scope="module")
 def cluster(new_site, redis, java_app, tmp_path_factory):
     folder = tmp_path_factory.mktemp("shop")
-    with new_site(folder, Site, "exec " + shlex.join(java_app("shop")), redis) as made:
+    with new_site(folder, with_streams, "exec " + shlex.join(java_app("shop")), redis) as made:
         made.settings |= {
             "results.encoding": "msgpack",
             "results.handler_topics": "echo",
@@ -83,7 +83,7 @@ def cluster(new_site, redis, java_app, tmp_path_factory):
         made.admin.create_topics([NewTopic(made.topic("mended"), 1, 1)])[made.topic("mended")].result(PATIENCE)
         run(*made.command("topics", "apply"))
         made.start().await_events("pod.running", PATIENCE)
-        made.serve()
+        serve(made)
         yield made
 
 
@@ -185,6 +185,6 @@ def newer_java():
 @pytest.mark.full
 def test_virtual_threads_are_used_where_they_exist(new_site, java_app, tmp_path):
     java_app.test("--exclude-tag=pod", program=newer_java())
-    with new_site(tmp_path, Cluster, "exec " + shlex.join(java_app("shop", newer_java()))) as cluster:
+    with new_site(tmp_path, with_worker, "exec " + shlex.join(java_app("shop", newer_java()))) as cluster:
         cluster.start().await_events("pod.running", PATIENCE)
         assert cluster.client.submit("threads").result(PATIENCE).startswith("VirtualThread")

@@ -16,7 +16,7 @@ import subprocess
 
 from tests.lib.deployment import execute
 from tests.lib.stack import wait_until
-from tests.sdk.cluster import PATIENCE, Cluster
+from tests.sdk.cluster import PATIENCE, with_worker
 from tests.sdk.languages import command, worker
 from tests.sdk.programs.recovery import DECLARATIONS
 
@@ -216,8 +216,7 @@ class OnPod:
 def on_pod(request, language, folder, settings=()):
     folder.mkdir(exist_ok=True)
     (folder / "declarations.json").write_text(json.dumps(DECLARATIONS))
-    servers = map(request.getfixturevalue, ("build", "postgres", "kafka"))
-    cluster = Cluster(*servers, folder, worker(request, language, "recovery"))
+    cluster = request.getfixturevalue("new_site")(folder, with_worker, worker(request, language, "recovery"))
     cluster.settings |= {"dispatch.retry_max_ms": 200, "pool.live_ms": 0} | dict(settings)
     try:
         cluster.start().await_events("pod.running", PATIENCE)

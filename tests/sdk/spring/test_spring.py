@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from tests.lib.stack import wait_until
-from tests.sdk.cluster import PATIENCE, ROOT, Cluster, run
+from tests.sdk.cluster import PATIENCE, ROOT, run, with_worker
 from tests.sdk.java.fixtures import QUICK, class_path, jars, javac
 from tests.sdk.spring.billing import billing
 
@@ -43,7 +43,7 @@ def java(java_app, tmp_path_factory):
 
 @pytest.fixture
 def cluster(new_site, postgres, tmp_path):
-    with new_site(tmp_path, Cluster, "") as made:
+    with new_site(tmp_path, with_worker, "") as made:
         del made.settings["worker.app.command"]
         made.environment = {
             "SPRING_DATASOURCE_URL": f"jdbc:postgresql://127.0.0.1:{postgres.port}/{made.database}?user=postgres",
