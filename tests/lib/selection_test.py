@@ -65,6 +65,11 @@ def test_the_scenarios_of_the_guarantees_run_by_default(cited):
     assert [name for name in scenarios if is_full_scenario(ROOT / f"tests/scenario/{name}.scn")] == []
 
 
+def test_the_scenarios_of_the_guarantees_use_the_shipped_leases(cited):
+    texts = {name: (ROOT / f"tests/scenario/{name}.scn").read_text() for name in cited if "/" not in name}
+    assert [name for name, text in texts.items() if re.search(r"shorten leases|ttl_ms|undo_delay_ms", text)] == []
+
+
 def test_the_other_tests_of_the_guarantees_run_by_default(cited):
     """Suites are collected separately, because their modules have the same names."""
     paths = sorted(name for name in cited if "/" in name)

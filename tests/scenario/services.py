@@ -29,7 +29,8 @@ class Services:
         self.clock = Clock()
         # Most of the broker's CPU time goes into creating and syncing the files of each scenario's topics.
         self.kafka_data = tempfile.TemporaryDirectory(prefix="holdfast-kafka-", dir=stack.memory_folder())
-        self.stack = stack.Stack("pg", "kafka", folder=os.path.join(directory, "stack"), pg={"clock": self.clock},
+        self.stack = stack.Stack("pg", "kafka", folder=os.path.join(directory, "stack"),
+                                 pg={"clock": self.clock, "settings": {"autovacuum_naptime": "1d"}},
                                  kafka={"settings": {"log.dirs": self.kafka_data.name}})
         self.redis_servers, self.templates = {}, {}
         self.psql = os.path.join(stack.Postgres.bindir(), "psql")
@@ -60,7 +61,7 @@ class Services:
         name = re.sub(r"\W", "_", world.name.lower())
         world.database = f"scene_{name}"
         self.stack.pg.psql(f'drop database if exists "{world.database}" with (force)')
-        self.stack.pg.psql(f'create database "{world.database}" template {self.template(world.binary)}')
+        self.stack.pg.copy_database(self.template(world.binary), world.database)
         world.server, world.dsn = self.stack.pg, self.stack.pg.url(world.database)
         world.schema, world.bootstrap, world.prefix = "holdfast", self.stack.kafka.bootstrap, f"{name}."
         redis = stack.Redis(os.path.join(world.dir, "redis"))
@@ -68,8 +69,6 @@ class Services:
         self.redis_servers[world] = redis
         world.sections = Deployment(world.binary, world.dsn, world.bootstrap, prefix=world.prefix).sections({
             "redis.url": redis.url, "topics.partitions": "4", "topics.replication_factor": "1",
-            "lease.ttl_ms": "5000", "lease.heartbeat_ms": "500", "lease.heartbeat_timeout_ms": "1500",
-            "sweep.interval_ms": "200", "sweep.ttl_ms": "1500", "dispatch.claim_ttl_ms": "8000",
             "admin.listen": "127.0.0.1:0", "log.level": "debug"})
         world.variables.update(HANDLERS=HANDLERS, SCHEMA=world.schema, PREFIX=world.prefix, DIR=world.dir)
         world.run_command("topics", "apply", within=60)

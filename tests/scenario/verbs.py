@@ -59,6 +59,12 @@ def config(world, words, _limit):
     world.set(section, name, " ".join(w.text for w in words[2:]))
 
 
+@verb("shorten")
+def shorten(world, _words, _limit):
+    """shorten leases   (to 5 s, and claims to 8 s; not in a scenario that the guarantees cite)"""
+    world.shorten_leases()
+
+
 @verb("handler")
 def handler(world, words, _limit):
     """handler NAME {options}   (one a line: name = value)"""
@@ -545,6 +551,14 @@ def lasts(world, words, _limit):
 def rewind(world, words, limit):
     """rewind TOPIC [within TIME]   (the pods' group reads it again from its beginning; no pod runs)"""
     world.services.rewind(world, words[0].text, limit)
+
+
+@verb("expire")
+def expire(world, words, _limit):
+    """expire leases|claims   (all that are held, as if their time were over)"""
+    change = {"leases": "worker_leases set expires_at = clock_timestamp() where owner is not null",
+              "claims": "tool_operations set dispatch_until = clock_timestamp() where status = 'dispatching'"}
+    world.query(f"update {world.schema}.{change[words[0].text]}")
 
 
 @verb("passed")

@@ -12,12 +12,15 @@ import threading
 import time
 
 from language import SceneError
+from observer import Observer
 from tests.lib.deployment import write_sections
 from tests.lib.pod import Pod
 from tests.lib.remote_client import Remote
 from topics import read_all
 
 POLL = 0.05
+SHORT_LEASES = {"lease": {"ttl_ms": "5000", "heartbeat_ms": "500", "heartbeat_timeout_ms": "1500"},
+                "sweep": {"interval_ms": "200", "ttl_ms": "1500"}, "dispatch": {"claim_ttl_ms": "8000"}}
 
 
 class SceneFailed(Exception):
@@ -135,7 +138,7 @@ class World:
         self.journal = Journal()
         self.variables, self.pods, self.remotes, self.sessions, self.readers = {}, {}, {}, {}, {}
         self.sections = {}
-        self.psql = services.psql
+        self.psql, self.observer = services.psql, Observer()
         self.races = []
         self.standby, self.link, self.standbys = None, None, []   # of a scene that promotes
         self.unfinished = set()   # runs that the scene leaves open on purpose
@@ -156,12 +159,12 @@ class World:
             raise SceneFailed(f"holdfast {' '.join(arguments)} ended with {done.returncode}: {done.stderr.strip()}")
         return done
 
-    def query(self, sql, dsn=None):
-        done = subprocess.run([self.psql, "-X", "-q", "-A", "-t", "-v", "ON_ERROR_STOP=1", dsn or self.dsn, "-c", sql],
-                              capture_output=True, text=True, timeout=30, check=False)
-        if done.returncode != 0:
-            raise SceneError(f"SQL failed: {done.stderr.strip()}\n{sql}")
-        return done.stdout.strip()
+    def query(self, sql):
+        return self.observer.query(self.dsn, sql)
+
+    def shorten_leases(self):
+        for section, settings in SHORT_LEASES.items():
+            self.sections.setdefault(section, {}).update(settings)
 
     def reader(self, topic):
         if topic not in self.readers:
@@ -190,14 +193,15 @@ class World:
 
     def wait(self, what, fact, limit):
         """Until fact() is true. `what` is asked for words only when it never was."""
-        end = min(time.monotonic() + limit, self.deadline)
+        began = time.monotonic()
+        end = min(began + limit, self.deadline)
         while True:
             if fact():
                 return
             if time.monotonic() >= end:
                 scene_over = " (the scene's own limit)" if end == self.deadline else ""
                 raise SceneFailed(f"{what() if callable(what) else what} after {limit:g} s{scene_over}")
-            time.sleep(POLL)
+            time.sleep(POLL if time.monotonic() < began + 2 else 4 * POLL)
 
     def end(self):
         for group, end in ((self.pods, Pod.kill), (self.sessions, Session.end), (self.readers, Reader.end),
@@ -207,6 +211,7 @@ class World:
                     end(actor)
                 except (OSError, subprocess.SubprocessError) as error:
                     self.journal.add("runner", f"ending {actor}: {error}")
+        self.observer.close()
         self.services.take_back(self)
 
     def interleaved(self):
