@@ -65,6 +65,7 @@ def test_node_postgres(lossy, node_project):
     node_tests(node_project, "tool:", lossy, file="database.test.mjs")
 
 
+@pytest.mark.full
 def test_drizzle_prisma_and_an_adapter(lossy, node_example):
     node_tests(node_example, "", lossy, file="orms.test.mjs")
 
