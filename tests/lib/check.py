@@ -25,9 +25,10 @@ from tests.upgrade.release import COMMITS, LATEST  # noqa: E402
 LOGS = os.path.join(ROOT, "build", "logs")
 PYTHON = os.path.join(ROOT, ".venv", "bin", "python")
 CORES = os.cpu_count() or 2
-SLOTS = 6  # test processes that run at once; each waits more than it computes
+# Test processes that run at once. More of them only make each test last longer, while its pods and servers poll.
+SLOTS = 4
 # Linux can share CPU time per session, and each PostgreSQL backend is one. Several whole SQL suites at once starve the other stages.
-FULL_SQL_SLOTS = 3
+FULL_SQL_SLOTS = 2
 QUICK = ("unit asan", "sql")
 TAIL = 60
 # Whole pods under the thread sanitizer: every thread of a pod has work in these.
@@ -260,6 +261,8 @@ def stages(full):
             "ASAN_OPTIONS": "detect_leaks=1:abort_on_error=0", "UBSAN_OPTIONS": "print_stacktrace=1",
             # A version manager's python3 shim costs several times as much CPU as the handler that it starts.
             "PATH": os.path.dirname(PYTHON) + os.pathsep + os.environ["PATH"]}
+    # With extra certificates, every start of Node.js parses all certificates. These stages download nothing with it.
+    local = asan if full else asan | {"NODE_EXTRA_CA_CERTS": ""}
     selection = '--durations-file="$DURATIONS"' + ("" if full else " -m 'not full'")
     pytest = f"{PYTHON} -m pytest -q --tb=short {selection}"
     integration_workers = 3 if full else 2  # each with its own servers
@@ -271,7 +274,7 @@ def stages(full):
         """The last -m counts."""
         parallel = f"-n {workers} --dist loadfile --max-worker-restart 0" if workers > 1 else ""
         return Stage(name, f"{pytest} {parallel} -k '{files}' -m '{markers}{'' if full else ' and not full'}' tests/sdk",
-                     ["build asan"], count_summary, 7200, environment=asan, slots=workers, shares_kafka=True, **options)
+                     ["build asan"], count_summary, 7200, environment=local, slots=workers, shares_kafka=True, **options)
 
     return [
         # What takes longest begins first.
@@ -280,14 +283,14 @@ def stages(full):
               slots=FULL_SQL_SLOTS if full else 1),
         Stage("build tsan", build("tsan"), limit=2400, fills=True, full=True),
         Stage("integration", f"{pytest} -n {integration_workers} --dist loadfile --max-worker-restart 0 --ignore={drill} "
-              "tests/integration tests/chaos tests/lib tests/lint", ["build asan"], count_summary, 5400, environment=asan, slots=integration_workers),
+              "tests/integration tests/chaos tests/lib tests/lint", ["build asan"], count_summary, 5400, environment=local, slots=integration_workers),
         sdk_stage("sdk", "not go and not java", *((3, f"not ({SDK_FAULTS})") if full else (2,))),
         sdk_stage("sdk faults", "not go and not java", 2, SDK_FAULTS, full=True),
         Stage("scenes", f"{PYTHON} tests/scenario/run.py -j 2 {'' if full else '--skip-full'}", ["build asan"], count_summary, 2400,
               environment=asan, slots=2),
         sdk_stage("sdk go", "go"),
         sdk_stage("sdk java", "java"),
-        Stage("agents", f"{pytest} tests/agents", ["build asan"], count_summary, 2400, environment=asan),
+        Stage("agents", f"{pytest} tests/agents", ["build asan"], count_summary, 2400, environment=local),
         Stage("drill", f"{pytest} {drill}", ["build asan"], count_summary, 2400, environment=asan, shares_kafka=not full),
         Stage("upgrade", f"{pytest} tests/upgrade", ["build asan"], count_summary, 1800, environment=asan),
         Stage("browser", f"node --test --test-concurrency=1 --test-reporter=tap tests/browser/{'*' if full else 'console'}.test.mjs",

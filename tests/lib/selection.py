@@ -2,6 +2,7 @@
 
 import collections
 import contextlib
+import gc
 import os
 from pathlib import Path
 
@@ -91,6 +92,7 @@ def pytest_addoption(parser):
 
 
 def pytest_configure(config):
+    gc.set_threshold(50_000)  # by default, importing the frameworks spends much of its time in collections
     if config.option.durations_file:
         config.pluginmanager.register(CpuMeter())
     if config.option.durations_file and not hasattr(config, "workerinput"):

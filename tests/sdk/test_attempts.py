@@ -51,6 +51,7 @@ def test_a_job_that_times_out_runs_alone_and_then_starts_its_hook(cluster):
     assert shown["runs"][0]["output"] == ["job", "job", {"card": "4111"}, "timeout"]
 
 
+@pytest.mark.full
 def test_the_worker_of_a_hung_step_is_replaced_once_its_neighbours_have_finished(cluster):
     [pod] = cluster.pods
     old = worker_pid(pod)
@@ -95,12 +96,14 @@ def final_notes(cluster, task_id):
     return notes(cluster, task_id)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("response", ["rollback", "call"])
 def test_cleanup_waits_for_a_timed_out_step_beside_another_step(cluster, response):
     cluster.client.submit("overdue", task_id=response).result(PATIENCE)
     assert final_notes(cluster, response) == ["step", "released"]
 
 
+@pytest.mark.full
 def test_an_undo_waits_for_a_step_that_a_successful_child_abandoned(cluster):
     parent = begin(cluster, "parent", "child")
     [child] = sql(cluster, "SELECT task_id FROM holdfast.agent_runs WHERE task_id ^@ 'child:'")
@@ -109,6 +112,7 @@ def test_an_undo_waits_for_a_step_that_a_successful_child_abandoned(cluster):
     assert final_notes(cluster, "child") == ["step", "released"]
 
 
+@pytest.mark.full
 def test_a_success_does_not_wait_for_a_step_without_an_undo_but_warns(cluster):
     [pod] = cluster.pods
     raced = begin(cluster, "raced", "loser", {"id": "loser"})
@@ -122,6 +126,7 @@ def test_a_success_does_not_wait_for_a_step_without_an_undo_but_warns(cluster):
     assert wait_until(levels, PATIENCE, "the warning") == ["warn"]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("cluster", ["python"], indirect=True)
 @pytest.mark.parametrize("where", ["in-job", "in-step", "own-pool"])
 def test_the_next_attempt_waits_for_a_thread_that_wait_for_gave_up(cluster, where):
@@ -129,6 +134,7 @@ def test_the_next_attempt_waits_for_a_thread_that_wait_for_gave_up(cluster, wher
     assert len(final_notes(cluster, where)) == 2
 
 
+@pytest.mark.full
 def test_a_retry_keeps_the_generated_defaults_of_the_input(request, cluster):
     if request.node.callspec.params["cluster"] == "go":
         pytest.skip("a missing field is zero")
@@ -155,6 +161,7 @@ def approve(cluster, call):
     run(*cluster.command(*words, settings={"postgres.dsn": cluster.db.dsn}))
 
 
+@pytest.mark.full
 def test_a_losing_branch_withdraws_its_approval_and_a_losing_handle_does_not(cluster):
     offer = cluster.client.submit("offer", task_id="offer")
     wait_until(lambda: len(calls(cluster, "offer")) == 2, PATIENCE, "both requests")
@@ -166,6 +173,7 @@ def test_a_losing_branch_withdraws_its_approval_and_a_losing_handle_does_not(clu
     assert calls(cluster, "offer")["branch"].attempts == 0
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("cluster", ["python"], indirect=True)
 def test_a_retry_after_a_hook_needs_a_confirmation(cluster):
     assert reason(cluster.client.submit("hooked", task_id="hooked")) == "gave_up"

@@ -65,6 +65,7 @@ def test_the_client_under_load_and_without_answers(cluster, node_project):
     node_tests(node_project, "slow pod:", cluster.env)
 
 
+@pytest.mark.full
 def test_the_python_client_on_a_pod(cluster, monkeypatch):
     options = {"topic_prefix": cluster.prefix, "control_topic": cluster.control}
     with holdfast.Client(cluster.kafka.bootstrap, tenant_id="acme", tasks_topic=cluster.acme, **options) as client:

@@ -71,6 +71,7 @@ def test_a_stopping_process_finishes_its_work_and_a_stopped_worker_keeps_a_run_w
                 assert kept.result(PATIENCE) == last.pid
 
 
+@pytest.mark.full
 def test_after_the_death_of_its_pod_a_process_reconnects_once_its_code_has_stopped(cluster, words):
     with running_app(cluster, words) as app:
         work = begin(cluster, "long", "orphan")

@@ -185,6 +185,7 @@ def site(new_site, tmp_path, python_site):
         yield made
 
 
+@pytest.mark.full
 def test_no_payload_is_stored_or_logged_in_plaintext(site):
     store_markers(site, ["k1"])
     dump = dump_rows(site)

@@ -31,16 +31,14 @@ POINTS = (
     "remote",
     "worker",
 )
-DEFAULT = {
-    ("agent", "commit.after_write", "SIGKILL"),
-    ("agent", "remote", "SIGSTOP"),
-    ("orders", "remote", "SIGKILL"),
-    ("orders", "worker", "SIGSTOP"),
-    ("orders-go", "worker", "SIGKILL"),
-    ("orders-java", "remote", "SIGKILL"),
-}
 ORDERS = ("orders", "orders-go", "orders-java")  # "orders-LANGUAGE" is the application "orders" of that language
-CASES = [(example, point, how) for example in ("agent", *ORDERS) for point in POINTS for how in ("SIGKILL", "SIGSTOP")]
+# A pod behaves alike at its failpoints whatever the language, so Go and Java get only the faults during their own code.
+CASES = [
+    (example, point, how)
+    for example in ("agent", *ORDERS)
+    for point in (("remote", "worker") if "-" in example else POINTS)
+    for how in ("SIGKILL", "SIGSTOP")
+]
 SHORT_TIMES = {"lease.ttl_ms": 3100, "lease.heartbeat_timeout_ms": 1000, "dispatch.claim_ttl_ms": 3000}
 
 
@@ -170,8 +168,8 @@ def world(new_site, request, example, point, how, tmp_path):
 
 
 def marked(case):
-    names = [case[0].partition("-")[2], None if case in DEFAULT else "full"]
-    return pytest.param(*case, marks=[getattr(pytest.mark, name) for name in names if name])
+    language = case[0].partition("-")[2]
+    return pytest.param(*case, marks=[getattr(pytest.mark, language)] if language else [])
 
 
 @pytest.mark.full

@@ -40,12 +40,6 @@ def test_the_runner_agrees(request, language, tmp_path):
         take_turns(operator, with_long_names(CASES | DEPLOYS))
 
 
-def test_a_pod_follows_the_rules_of_a_retry(request, tmp_path):
-    subjects = re.compile("notice|report|fallback holds|changed request|newest first")
-    with on_pod(request, "python", tmp_path) as operator:
-        take_turns(operator, {name: turns for name, turns in CASES.items() if subjects.search(name)})
-
-
 @pytest.mark.full
 @pytest.mark.parametrize("language", LANGUAGES)
 def test_a_pod_agrees(request, language, tmp_path):

@@ -128,6 +128,7 @@ def test_a_providers_object_does_not_make_a_call_unknown(caplog):
     assert "the result of charge will not arrive as it was returned" in caplog.text
 
 
+@pytest.mark.full
 def test_types_survive_a_pod(new_site, tmp_path):
     with new_site(tmp_path, with_worker, python_worker(ROOT / "sdk/python/src", APPS / "preserved.py")) as cluster:
         value = {"id": uuid.UUID(int=7), "all": dict(enumerate(LEAVES))}

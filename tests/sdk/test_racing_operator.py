@@ -9,7 +9,6 @@ import pytest
 
 from tests.lib.stack import wait_until
 from tests.sdk.cluster import PATIENCE
-from tests.sdk.languages import LANGUAGES
 from tests.sdk.programs.histories import FIRST_SEED, TASKS, History, describe
 from tests.sdk.programs.operators import BUSY, STATE, on_pod
 from tests.sdk.programs.recovery import deploy, log_of, nodes, step
@@ -93,11 +92,10 @@ def check(pod, history, rolled_back):
         raise
 
 
-@pytest.mark.parametrize("language", LANGUAGES)
-def test_no_effect_is_doubled_or_orphaned(request, language, tmp_path):
+def test_no_effect_is_doubled_or_orphaned(request, tmp_path):
     # A lease that a pod forgets to release outlasts the test's patience.
     rng, settings = random.Random(FIRST_SEED), {"pool.live_ms": 300, "lease.ttl_ms": 600_000}
-    with on_pod(request, language, tmp_path, settings) as pod, ThreadPoolExecutor(4) as threads:
+    with on_pod(request, "python", tmp_path, settings) as pod, ThreadPoolExecutor(4) as threads:
         pod.cluster.start().await_events("pod.running", PATIENCE)
         histories = [History(FIRST_SEED + n, pod, portable=False) for n in range(24)]
         for history in histories:

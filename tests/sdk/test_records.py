@@ -100,6 +100,8 @@ def shop(new_site, request, kafka, tmp_path_factory):
             yield made
 
 
+@pytest.mark.full
+@pytest.mark.only("python")
 def test_the_avro_type_tells_equal_events_apart(shop):
     types = [record(f"shop.{name}", {"account": "string", "cents": "int"}) for name in ("Charged", "Refunded")]
     payment = {"account": "a", "cents": 50}
@@ -151,6 +153,7 @@ def test_the_record_is_encrypted_and_survives_a_retry_rekey_and_replay(shop, tmp
     assert shop.db.one(stored, task) is None
 
 
+@pytest.mark.full
 def test_signals_and_keyed_events_carry_their_records(shop):
     def send(name):
         produce(
@@ -188,6 +191,7 @@ def test_signals_and_keyed_events_carry_their_records(shop):
     assert keys() == ["", "", ""]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("shop", ["python"], indirect=True)
 def test_a_typed_signal_does_not_take_days_for_seconds(shop):
     day = {"type": "int", "connect.name": DEBEZIUM + "Date"}
@@ -197,6 +201,7 @@ def test_a_typed_signal_does_not_take_days_for_seconds(shop):
     assert task.result(PATIENCE) == 19000
 
 
+@pytest.mark.full
 def test_a_typed_input_gets_the_written_value_or_is_refused(shop):
     values = {name: row[4] for name, row in ROW.items()}
     avro = {name: {"type": row[0], "logicalType": row[1], "precision": 9, "scale": 2} for name, row in ROW.items()}
@@ -227,6 +232,7 @@ def test_every_type_reaches_a_typed_input(shop, form):
     assert parsed(output(shop, f"every-{form}")) == parsed(expected)
 
 
+@pytest.mark.full
 def test_a_value_that_the_declared_type_cannot_hold_is_refused(shop):
     nanos = connect("int64", DEBEZIUM + "NanoTime"), 1, "00:00:00.000000001"
     cases = [

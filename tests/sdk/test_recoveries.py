@@ -129,17 +129,10 @@ def test_a_step_that_a_retry_leaves_out_is_left_over(request, encrypted, tmp_pat
             assert {case: pod.left_over_steps(case) for case in cases} == {case: row[2] for case, row in cases.items()}
 
 
-def test_no_effect_is_doubled_or_orphaned(request, tmp_path):
-    operate(request, "python", 10, 6, tmp_path)
-
-
 @pytest.mark.full
 @pytest.mark.parametrize("language", LANGUAGES)
-def test_longer_histories(request, language, tmp_path):
-    operate(request, language, 40, 12, tmp_path)
-
-
-def operate(request, language, count, turns, tmp_path):
+def test_no_effect_is_doubled_or_orphaned(request, language, tmp_path):
+    count, turns = (40, 12) if language == "python" else (10, 6)  # most of the rules are in SQL
     with on_pod(request, language, tmp_path) as pod:
         sagas, history = [Saga(seed, pod) for seed in range(count)], []
         for turn in range(turns):

@@ -91,6 +91,7 @@ def scripted_worker(cluster, skew_ms=0):
         yield expect
 
 
+@pytest.mark.full
 def test_connections_without_the_token_get_nothing_and_are_limited(cluster):
     listen(cluster)
     tokens = [f"0 token {json.dumps({'token': token})}\n" for token in ("", None, TOKEN[:-1], TOKEN + "x")]
@@ -114,6 +115,7 @@ def test_a_deadline_is_given_by_the_clock_of_the_worker(cluster):
         assert -PATIENCE < expect("invoke")["start_before_ms"] / 1000 - (time.time() - 3600) <= 100
 
 
+@pytest.mark.full
 def test_the_pod_keeps_the_runs_of_a_closed_connection_for_a_lease(cluster):
     cluster.settings |= PRODUCTION
     listen(cluster)

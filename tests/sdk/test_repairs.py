@@ -189,6 +189,7 @@ def test_a_retry_from_a_step_executes_it_again_and_pays_once(site):
     assert effects(site, "street") == ["do pay", "do fee", "do right"]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("mistake", [{"id": "wrong"}, "failed"], ids=["result", "verdict"])
 def test_a_resolution_is_checked_and_can_be_corrected(site, mistake):
     task = "verdict" if mistake == "failed" else "result"

@@ -146,6 +146,7 @@ def test_replay_groups_divergent_runs_and_executes_nothing(deployment, code, gro
     assert Path(deployment.cluster.folder, "effects").read_text() == "." * 6
 
 
+@pytest.mark.full
 @pytest.mark.only("python")
 def test_replay_needs_only_a_read_only_login(deployment):
     db, login = deployment.cluster.db, f"ci_{deployment.app.suffix[1:]}"

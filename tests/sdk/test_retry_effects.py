@@ -181,6 +181,7 @@ def test_a_call_that_is_sent_anyway_leaves_the_earlier_charge_over(site):
     assert "--undo payment or --leave payment" in preview
 
 
+@pytest.mark.full
 def test_one_decision_covers_a_bulk_retry(site):
     choices = {"reuse": ("payment=charge", []), "undo": ("charge", ["refund", "charge"])}
     fail(site, "order", *(f"{choice}-{n}" for choice in choices for n in (1, 2)))
@@ -234,6 +235,7 @@ def test_a_bulk_approval_sends_held_calls_unless_the_request_is_the_same(site):
     assert (effects(site, "other"), effects(site, "same")) == (["sorry", "receipt"], ["hello"])
 
 
+@pytest.mark.full
 def test_a_bulk_retry_takes_a_rolled_back_run_only_if_asked(site):
     fail(site, "order", "bulk-kept", "bulk-undone")
     cli(site, "rollback", "bulk-undone", "--reason", "withdrawn")

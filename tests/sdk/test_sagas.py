@@ -40,6 +40,7 @@ def shop(new_site, request, tmp_path_factory):
         yield made
 
 
+@pytest.mark.only("python")
 def test_a_saga_that_succeeds_undoes_nothing(shop):
     begin(shop, "fine", "order")
     assert await_task(shop, "fine", "r.status = 'succeeded'").rollback is None
@@ -79,6 +80,7 @@ def test_the_undo_of_a_cancelled_step_follows_its_effect(shop):
     assert effects_of(shop, "cancelled") == ["reserve", "reserved", "release"]
 
 
+@pytest.mark.full
 def test_the_undo_of_a_step_that_a_failure_has_stopped_is_unconfirmed(shop):
     begin(shop, "abandoned", "parallel", "hold", "refuse-ship")
     begin(shop, "reserved", "order", "refuse-ship")
@@ -88,6 +90,7 @@ def test_the_undo_of_a_step_that_a_failure_has_stopped_is_unconfirmed(shop):
         assert (ended.step_interrupted_at is None) == (unconfirmed is None)
 
 
+@pytest.mark.full
 def test_a_retry_does_not_forget_a_step_that_responded_to_the_failure(shop):
     begin(shop, "manual", "manual", "refuse-ship")
     begin(shop, "interrupted", "manual", "refuse-ship", "hold-release")
@@ -99,6 +102,7 @@ def test_a_retry_does_not_forget_a_step_that_responded_to_the_failure(shop):
         assert "ship" not in effects_of(shop, task)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("shop", ["python"], indirect=True)
 def test_a_retry_that_tries_nothing_again_names_the_command_that_would(shop):
     begin(shop, "warned", "manual", "refuse-ship")
@@ -107,6 +111,7 @@ def test_a_retry_that_tries_nothing_again_names_the_command_that_would(shop):
     assert "warning" not in run(*shop.command("retry", "warned", "--from", "reserve", "--dry-run"))
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("shop", ["python"], indirect=True)
 def test_replay_reports_a_removed_undo_tool_and_retry_a_forgotten_signal(shop, tmp_path):
     begin(shop, "signed", "signed", "refuse-ship")
@@ -127,6 +132,7 @@ def test_replay_reports_a_removed_undo_tool_and_retry_a_forgotten_signal(shop, t
     await_task(shop, "signed", "r.status = 'succeeded'")
 
 
+@pytest.mark.full
 def test_replay_reports_a_stored_undo_that_its_tool_refuses(shop, tmp_path):
     begin(shop, "stored", "order", "hold")
     undo = await_operation(shop, "stored", "o.step_id = 'reserve.undo'")
@@ -143,6 +149,7 @@ def test_replay_reports_a_stored_undo_that_its_tool_refuses(shop, tmp_path):
     await_task(shop, "stored", "r.status = 'succeeded'")
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("shop", ["python"], indirect=True)
 def test_replay_warns_of_a_compensation_that_open_runs_lack(shop, tmp_path):
     for task in "early1", "early2":
@@ -156,11 +163,13 @@ def test_replay_warns_of_a_compensation_that_open_runs_lack(shop, tmp_path):
         assert re.findall(r'compensation of tool "(\w+)"', checked.stderr) == tools
 
 
+@pytest.mark.full
 def test_a_divergence_names_cleanup_code(shop):
     with pytest.raises(Exception, match="replay diverged.*an earlier attempt started this in response to an error"):
         shop.client.submit("cleanup", {}, task_id="cleanup").result(PATIENCE)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("shop", ["python"], indirect=True)
 def test_a_refund_in_the_function_is_not_repeated_by_rollback_on(shop):
     begin(shop, "twice", "twice")
@@ -168,6 +177,7 @@ def test_a_refund_in_the_function_is_not_repeated_by_rollback_on(shop):
     assert effects_of(shop, "twice") == ["pay", "repay", "p1"]
 
 
+@pytest.mark.full
 def test_a_call_without_arguments_or_result_is_compensated(shop):
     begin(shop, "locked", "locked", "refuse-ship")
     rolled_back(shop, "locked")
@@ -183,6 +193,7 @@ def test_a_compensation_receives_the_exact_result(shop):
         assert effects_of(shop, name) == ["True"], name
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("shop", [pytest.param("go", marks=pytest.mark.go)], indirect=True)
 def test_an_undo_with_a_null_request_is_sent(shop):
     begin(shop, "bare", "bare", "refuse-ship")
@@ -190,6 +201,7 @@ def test_an_undo_with_a_null_request_is_sent(shop):
     assert effects_of(shop, "bare") == ["reserve", "lock"]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("shop", ["python"], indirect=True)
 def test_an_operator_compensates_a_call_that_returned_nothing(shop):
     begin(shop, "kept", "kept")
@@ -199,6 +211,7 @@ def test_an_operator_compensates_a_call_that_returned_nothing(shop):
     assert effects_of(shop, "kept") == ["lock", "unlock"]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("shop", ["python"], indirect=True)
 def test_a_call_that_was_resolved_with_null_is_compensated(shop):
     begin(shop, "resolved", "locked", "lose-lock", "refuse-ship")
@@ -217,6 +230,7 @@ def test_a_call_that_was_resolved_with_null_is_compensated(shop):
     assert effects_of(shop, "resolved") == ["lock", "unlock"]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("shop", ["python"], indirect=True)
 def test_a_dropped_result_is_not_taken_for_null(shop):
     limit = shop.db.one("SELECT max_body_bytes FROM @schema@.control")
@@ -230,6 +244,7 @@ def test_a_dropped_result_is_not_taken_for_null(shop):
     assert effects_of(shop, "dropped-long") == []
 
 
+@pytest.mark.full
 def test_a_step_does_not_execute_under_the_undo_of_another_request(shop):
     task_file(shop, "drifting", "crash").touch()
     with pytest.raises(Exception, match='(?i)recorded undo "reserve.undo" now has a different request.id'):
@@ -241,7 +256,7 @@ def test_a_step_does_not_execute_under_the_undo_of_another_request(shop):
     assert effects_of(shop, "drifting") == effects_of(shop, "drifting-b") == ["reserve", "release"]
 
 
-@pytest.mark.full_except("python")
+@pytest.mark.full
 def test_a_crash_after_the_effect_of_a_step_loses_no_undo(shop):
     begin(shop, "crashed", "order", "crash", max_attempts=1)
     assert rolled_back(shop, "crashed").status == "failed"

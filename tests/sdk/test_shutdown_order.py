@@ -24,6 +24,7 @@ def start_sagas(shop, tasks, settings=None):
     return pod
 
 
+@pytest.mark.full
 def test_a_stopping_pod_claims_no_call(shop):
     old = start_sagas(shop, ["step"], {"pool.grace_ms": 300000})
     old.signal(signal.SIGTERM)

@@ -112,6 +112,7 @@ def test_events_reach_every_run_once_in_any_order(shop, language, key):
         assert "MARK" not in str(shop.db.sql(f"SELECT * FROM @schema@.{table}"))
 
 
+@pytest.mark.full
 @LANGUAGES
 def test_an_event_arrives_while_a_step_executes(shop, language, key):
     assert shop.client.submit(f"{language}-busy", {"key": key, "timeout": "0s"}).result(PATIENCE) == "timeout"
@@ -136,6 +137,7 @@ def test_a_retry_after_a_timeout_gets_only_the_late_event(shop, language, key):
     assert shop.client.retry(task.task_id, fresh=True).result(PATIENCE) == [1, 2]
 
 
+@pytest.mark.full
 def test_a_handler_waits_for_an_integer_key(shop):
     task = shop.client.submit("exec", {"key": 41})
     waiting(shop, 41)
@@ -143,6 +145,7 @@ def test_a_handler_waits_for_an_integer_key(shop):
     assert task.result(PATIENCE) == 5
 
 
+@pytest.mark.full
 def test_unclaimed_events_are_listed(shop, key):
     send(shop, "brief", key)
     until(shop, "unclaimed_events", "true")

@@ -96,6 +96,7 @@ def test_every_sdk_ends_subprocesses_with_the_same_script():
     assert len({tuple(script.split()) for script in scripts}) == 1
 
 
+@pytest.mark.full
 def test_a_stuck_process_finishes_its_other_work_and_exits(request, cluster):
     words = command(request, "python", "attempts")
     pod = cluster.start({"worker.app.stop_timeout_ms": 4000})

@@ -87,6 +87,7 @@ def test_a_crash_ends_it_but_spares_daemons_and_the_processes_of_earlier_work(cl
             os.kill(pid, signal.SIGKILL)
 
 
+@pytest.mark.full
 def test_a_shutdown_ends_it(cluster):
     cluster.pods[0].signal(signal.SIGTERM)
     assert cluster.pods[0].wait(PATIENCE) == 0

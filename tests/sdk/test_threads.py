@@ -9,6 +9,7 @@ from tests.lib.stack import wait_until
 from tests.sdk.cluster import APPS, PATIENCE, ROOT, python_worker, replace_worker, with_worker
 
 
+@pytest.mark.full
 def test_the_threads_of_a_burst_end():
     pool, together = Threads(idle_seconds=0.05), threading.Barrier(50, timeout=120)
     jobs = [pool.submit(lambda: (together.wait(), threading.current_thread())[1]) for _ in range(50)]

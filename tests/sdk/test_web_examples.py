@@ -89,6 +89,7 @@ def test_each_order_has_one_payment(new_site, tmp_path, request, framework):
         assert sorted(cluster.db.one(rows)) == sorted(orders)
 
 
+@pytest.mark.full
 def test_fastapi_is_tested_without_holdfast_and_alembic_sees_no_change(postgres):
     env = {"DATABASE_URL": postgres.create_database("fastapi_test"), "PYTHONPATH": f"{ROOT}/sdk/python/src"}
     options = {"cwd": ROOT / "examples/fastapi", "env": os.environ | env}

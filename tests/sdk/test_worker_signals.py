@@ -37,7 +37,7 @@ def signal_during_work(cluster, pod, task_id, *others):
     return work, pid
 
 
-@pytest.mark.full_except("python")
+@pytest.mark.full
 @pytest.mark.parametrize("language", LANGUAGES)
 def test_a_signalled_worker_finishes_its_work_and_is_restarted(request, start, language):
     cluster, pod = start(worker(request, language, "attempts"))

@@ -34,6 +34,7 @@ def cluster(new_site, tmp_path_factory):
         yield made
 
 
+@pytest.mark.full
 def test_a_new_build_takes_over_without_interrupting_a_step_and_the_old_one_returns(cluster, words):
     with running_app(cluster, words) as old:
         running = begin(cluster, "long", "running")
@@ -95,6 +96,7 @@ def test_an_option_that_needs_a_kill_is_refused_by_name(cluster, words):
     assert "takeover_grace_ms needs a worker" in execute(cluster.command("run", settings=production), 2).stderr
 
 
+@pytest.mark.full
 def test_the_socket_is_private_and_replaces_no_other_file(cluster):
     assert stat.S_IMODE(cluster.socket.stat().st_mode) == 0o600
     file = cluster.socket.with_name("file")
@@ -105,6 +107,7 @@ def test_the_socket_is_private_and_replaces_no_other_file(cluster):
     assert cluster.socket.is_socket()
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("line", ["GET / HTTP/1.1", "0 hello {", '0 hello {"protocol":2}', '0 hello {"protocol":3}'])
 def test_an_invalid_greeting_ends_only_its_connection(cluster, line):
     with socket.socket(socket.AF_UNIX) as peer:

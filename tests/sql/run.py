@@ -10,7 +10,6 @@
 Exit 0: all passed; 1: something failed; 2: could not run.
 """
 import argparse
-import gc
 import os
 import pathlib
 import sys
@@ -59,7 +58,6 @@ def main():
     if args.dsn:
         os.environ["HOLDFAST_TEST_PG"] = args.dsn
     sys.dont_write_bytecode = False  # or pytest rewrites the assertions of every file on every run
-    gc.set_threshold(50_000)
     count = Count()
     named = any(pathlib.Path(word.split("::")[0]).exists() for word in args.rest)
     everything = [] if named else [str(HERE), str(HERE / "random_verbs.py")]

@@ -84,6 +84,7 @@ def test_nginx_sub_path(console, tmp_path):
         assert web.get(f"{api}/session", headers={"Origin": "http://console.example"}).ok
 
 
+@pytest.mark.full
 def test_a_stream_passes_two_nginx_proxies_before_it_ends(console, tmp_path):
     console.submit("waits", {"decide": {"decision": "wait_signal", "name": "go"}})
     console.await_run("waits", "running")

@@ -88,6 +88,7 @@ def test_files_as_spreadsheets_save_them(shop, form):
     assert preview(shop, "shop", SAVED[form], **RULES) == {"a": ("matched", "succeeded"), "b": ("matched", "failed")}
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     "rows", ["müller-1,12.5,paid\n7,3,paid", 'Mu\u0308ller-1,12.5,paid\n007,"3,000",paid', "M?ller-1,,\n7.0,,"]
 )
@@ -96,6 +97,7 @@ def test_a_similar_row_is_never_taken_for_absence(shop, rows):
     assert set(found.values()) == {("ambiguous", None)}
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("statement", "message"),
     [
@@ -115,6 +117,7 @@ def test_a_damaged_file_is_refused(shop, statement, message):
     assert message in preview(shop, "shop", statement, expect=400, **RULES)
 
 
+@pytest.mark.full
 def test_a_cell_can_be_read_as_json(shop):
     def result(template, expect):
         body = {"filter": {"tenant": "shop", "task": "a"}, "dry_run": True, "result": template} | RULES
@@ -127,17 +130,20 @@ def test_a_cell_can_be_read_as_json(shop):
     assert "/Typo is not a column" in result({"$ref": "/Typo"}, 400)["detail"]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("rows", ["", ",12.5,paid", "ch_1,12.5,paid"])
 def test_absence_needs_one_row_that_matches(shop, rows):
     assert "may be wrong" in preview(shop, "shop", f"order,sum,status\n{rows}", 400, absent_failed=True, **RULES)
 
 
+@pytest.mark.full
 def test_a_success_without_an_identifier_rules_out_absence(shop):
     rows = "order,sum,status\n007,3,declined\n,15.5,\n"
     assert preview(shop, "shop", rows, absent_failed=True, **RULES)["a"] == ("absent", "failed")
     assert "line 4 shows a success" in preview(shop, "shop", rows + ",12.5,paid", 400, absent_failed=True, **RULES)
 
 
+@pytest.mark.full
 def test_case_is_ignored_beyond_ascii(shop):
     rules = {"match": ["/order=größe"], "succeeded_if": ["status=ausgeführt"]}
     assert preview(shop, "shop", "GRÖßE,Status\n007,AUSGEFÜHRT", **rules)["b"] == ("matched", "succeeded")
@@ -181,6 +187,7 @@ def bank(console):
     return console
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("row", "tasks"),
     [
@@ -203,11 +210,13 @@ def test_a_damaged_identifier_is_not_absent(bank, row, tasks):
     assert found == expected | {"known": ("matched", "succeeded")}
 
 
+@pytest.mark.full
 def test_rows_sorted_above_the_header_are_not_absent(bank):
     found = preview(bank, "bank", "42,paid\norder,status\nK,paid\n", absent_failed=True, **STATUS)
     assert (found["short"], found["plain"]) == (("ambiguous", None), ("absent", "failed"))
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("row", "message"),
     [
@@ -226,6 +235,7 @@ def test_a_row_that_could_be_any_call_rules_out_absence(bank, row, message):
     assert "line 3" in detail and message in detail
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("use", [{"remote_id_column": "id"}, {"result": {"$ref": "/id"}}])
 def test_a_damaged_cell_is_not_stored(bank, use):
     def match(rest):
@@ -242,6 +252,7 @@ def test_a_damaged_cell_is_not_stored(bank, use):
         assert match(rest) == "matched", rest
 
 
+@pytest.mark.full
 def test_a_damaged_condition_or_amount_decides_nothing(bank):
     def match(row, **rules):
         return preview(bank, "bank", f"order;status;more\nK;{row}\n", **STATUS | rules)["known"][0]
@@ -254,6 +265,7 @@ def test_a_damaged_condition_or_amount_decides_nothing(bank):
     assert [match(f"paid;{cell}", result=amount) for cell in ("1.25", "1.250")] == ["matched", "ambiguous"]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("identifier", ["L_x000D_", "NULL", "undefined"])
 def test_a_row_without_a_usable_identifier_keeps_absent_calls_from_failing(bank, identifier):
     assert "line 2" in preview(
@@ -261,12 +273,14 @@ def test_a_row_without_a_usable_identifier_keeps_absent_calls_from_failing(bank,
     )
 
 
+@pytest.mark.full
 def test_too_many_columns_are_named_as_the_limit(bank):
     header = "order,status" + ",x" * 998
     assert preview(bank, "bank", f"{header}\nK,paid", **STATUS)["known"] == ("matched", "succeeded")
     assert "more than 1,000 columns" in preview(bank, "bank", f"{header},x\nK,paid", 400, **STATUS)
 
 
+@pytest.mark.full
 def test_commands_outside_the_default_tenant(console):
     lose(console, "far", {"lost": {}})
     assert [row["task_id"] for row in console.lines("op", "list", "--tenant", "far")] == ["lost"]

@@ -94,6 +94,7 @@ def test_a_cancelled_wait_is_unknown_and_not_success(primary, probe, synchronous
     assert answer["outcome"] == "db_unknown" and not answer["connected"]
 
 
+@pytest.mark.full
 def test_several_hosts_lead_to_the_primary(build, primary, standby):
     lane = Probe(build, re.sub(r"@[^/]*/", f"@{stack.HOST}:{standby.port},{stack.HOST}:{primary.port}/", primary.dsn))
     assert lane.ask("connect")["outcome"] == "ok"

@@ -326,6 +326,7 @@ def test_another_system_is_refused_until_a_person_has_confirmed_it(pair):
     pod.stop()
 
 
+@pytest.mark.full
 def test_the_audit_puts_an_orphan_effect_into_the_ledger(pair):
     """async. The very registration is lost; Kafka holds the claim. The run waits until somebody has settled the effect, and
     meets it when it plans the same again: one effect."""

@@ -51,6 +51,7 @@ def test_a_silent_first_host_is_tried_once(build, primary):
             silent.accept()
 
 
+@pytest.mark.full
 def test_a_replaced_primary_is_left(build, primary):
     with (
         Wire(primary.port) as link,

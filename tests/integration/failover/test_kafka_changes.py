@@ -12,6 +12,7 @@ from tests.lib.stack import Kafka, wait_until
 pytestmark = pytest.mark.timeout(600)
 
 
+@pytest.mark.full
 def test_no_claim_is_held_while_kafka_hangs(build, kafka, tmp_path):
     with Shop(build, kafka, tmp_path) as shop:
         shop.start_pod()

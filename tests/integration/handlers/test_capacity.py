@@ -135,6 +135,7 @@ def test_a_failing_script_without_a_kind_runs_at_most_max_attempts_times(cluster
     assert received(cluster) == [["acted"]]
 
 
+@pytest.mark.full
 def test_a_process_is_replaced_after_max_steps(cluster):
     enqueue(cluster, "t", 10, max_attempts=1)
     start(cluster, "processes = 1\nmax_steps = 3")

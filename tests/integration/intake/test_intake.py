@@ -179,6 +179,7 @@ def test_transaction_gaps_are_not_lost_records(intake):
     assert events(intake, "kafka.topic_recreated") == []
 
 
+@pytest.mark.full
 def test_ready_runs_and_oldest_wait_are_exported_per_handler(intake):
     def backlog(handler):
         return tuple(

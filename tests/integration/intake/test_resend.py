@@ -113,7 +113,7 @@ def test_only_a_fresh_retry_pays_again(shop, key):
     assert payments(shop, "order") == 2
 
 
-@pytest.mark.full_cases("False")
+@pytest.mark.full
 @pytest.mark.parametrize("per_topic", [False, True])
 def test_a_resent_task_pays_once(shop, per_topic):
     start(shop, more=f"[ingest]\ndedup_topics = {shop.topic('tasks')}\n" if per_topic else "")

@@ -98,6 +98,7 @@ class Terminals:
     ("page", "heading"),
     [("README.md", "## Your first task"), ("docs/guides/tutorial.md", "## 1."), ("docs/guides/handlers.md", "# ")],
 )
+@pytest.mark.full_except("README.md")
 def test_commands_print_what_the_page_shows(page, heading, build):
     text = Path(ROOT, page).read_text(encoding="utf-8").replace("8089", str(free_port()))
     blocks = BLOCK.findall(text[text.index(heading) :])

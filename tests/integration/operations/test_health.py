@@ -95,6 +95,7 @@ def test_a_pod_that_is_denied_its_group(site, operation, running):
     assert f"group {group}" not in doctor(site)
 
 
+@pytest.mark.full
 def test_a_pod_whose_handler_cannot_start(site, tmp_path):
     program = tmp_path / "handler"
     site.full_pod(configure(site, f"[handler.late]\nkind = exec\ncommand = {program}\n"))
@@ -372,7 +373,7 @@ def test_status_names_a_failing_kafka_and_a_redis_that_refuses_scripts(site, kaf
         wait_until(lambda: "Kafka" not in outages(), 90, "the outage ends", every=2)
 
 
-@pytest.mark.full_except("intents")
+@pytest.mark.full
 @pytest.mark.parametrize("name", ["intents", "results", "relay-0"])
 def test_a_denied_write_is_named(site, name):
     kind, access = ("transactional_id", "transaction") if name == "relay-0" else ("topic", "topic")
@@ -400,6 +401,7 @@ def test_doctor_finds_denied_transactions_without_a_pod(site):
     assert site.written("results") == [0, 0], "the probes write nothing"
 
 
+@pytest.mark.full
 def test_a_full_disk_is_named(site):
     site.db.sql("CREATE FUNCTION no_space() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RAISE disk_full; END'")
     for table in "agent_runs", "activity":
@@ -412,6 +414,7 @@ def test_a_full_disk_is_named(site):
     assert doctor(site, "--fail-on-outage")["outage Database disk"]["result"] == "fail"
 
 
+@pytest.mark.full
 def test_a_snapshot_that_holds_back_vacuum_is_named(site):
     def horizon():
         return sum(

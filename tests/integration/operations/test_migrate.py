@@ -47,6 +47,7 @@ def install_release(db: Database, version: str, folder: Path) -> None:
     db.connection.execute(execute([sys.executable, folder / "tests/lib/install.py"]).stdout)
 
 
+@pytest.mark.full
 def test_nothing_to_do_waits_for_no_session_but_damage_is_repaired(build: str, db: Database) -> None:
     migrate(build, db.dsn)
     db.sql("GRANT SELECT ON @schema@.runs_view TO pg_monitor")
@@ -65,7 +66,7 @@ def test_nothing_to_do_waits_for_no_session_but_damage_is_repaired(build: str, d
         assert db.one("SELECT has_function_privilege('holdfast_worker', '@iface@.stats()', 'EXECUTE')")
 
 
-@pytest.mark.full_cases("0.3.0")
+@pytest.mark.full
 @pytest.mark.parametrize("version", ["0.3.0", "0.4.0"])
 def test_an_upgrade_reads_no_large_table_while_it_holds_locks(
     build: str, db: Database, postgres: Postgres, tmp_path: Path, version: str
@@ -122,6 +123,7 @@ def test_a_blocked_migration_names_the_blocker_and_lets_others_work(build: str, 
     assert "lock timeout" in output and "postgres.dsn" not in output
 
 
+@pytest.mark.full
 def test_a_statement_timeout_is_named(build: str, db: Database) -> None:
     db.sql("CREATE FUNCTION slow() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_sleep(60); END'")
     db.sql("CREATE EVENT TRIGGER slow ON ddl_command_end EXECUTE FUNCTION slow()")
@@ -130,6 +132,7 @@ def test_a_statement_timeout_is_named(build: str, db: Database) -> None:
     assert "statement_timeout=0" in output and "postgres.dsn" not in output
 
 
+@pytest.mark.full
 def test_a_login_that_cannot_create_roles(build: str, postgres: Postgres, kafka: Kafka, tmp_path: Path) -> None:
     with FullPods(build, postgres, kafka, tmp_path) as site:
         site.db.sql(f"CREATE ROLE lone LOGIN; GRANT CREATE ON DATABASE {site.database} TO lone")

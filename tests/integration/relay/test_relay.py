@@ -60,7 +60,7 @@ def test_identities_name_what_was_published(house):
     assert named and named <= expected
 
 
-@pytest.mark.full_except("relay.after_kafka_commit")
+@pytest.mark.full
 @pytest.mark.parametrize("point", ["relay.after_read", "relay.before_kafka_commit", "relay.after_kafka_commit",
                                    "relay.after_delete"])
 def test_killed_at_each_step(house, point):

@@ -144,6 +144,7 @@ def test_a_pod_that_is_cut_off_from_kafka_leaves_its_shards_to_others(house, cut
     lonely.stop()
 
 
+@pytest.mark.full
 def test_the_size_limit_of_the_topic_aborts_no_transaction(house):
     """Three events exceed it alone, and the others only together."""
     house.set_topic("results", "max.message.bytes", "5000")

@@ -270,6 +270,7 @@ def test_a_doubtful_undoing_stays_in_doubt(house):
         pod.stop()
 
 
+@pytest.mark.full
 def test_a_request_that_could_never_be_made_is_refused_at_start(house):
     remote = house.remote()
     with pytest.raises(AssertionError) as refused:

@@ -262,11 +262,13 @@ def test_new_intents_do_not_put_off_what_is_to_be_sent_again(house):
     wait_until(settled, 60, "its key is sent again", every=0.1)
 
 
+@pytest.mark.full
 def test_without_a_token_nobody_completes(house):
     pod = CallbackPod(house, token=None)
     assert pod.post({}, None) == 403
 
 
+@pytest.mark.full
 def test_every_declared_option_is_stored_with_the_intent(house, build):
     """Through the whole pod, of each option that docs/reference/configuration.md calls declared or kept by the database."""
     page = subprocess.check_output([os.path.join(build, "cli", "holdfast"), "config", "docs"], text=True)

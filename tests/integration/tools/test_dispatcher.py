@@ -69,6 +69,7 @@ def test_without_hints_the_look_finds_what_is_due(house, remote):
     pod.stop()
 
 
+@pytest.mark.full
 def test_limits_of_tool_and_pod_are_kept(house, remote):
     ids = house.register(house.run_of("t1"), [f"s{n}" for n in range(20)])
     pod = house.pod(ONLY_DISPATCH, BY_SWEEP, tool(remote, "/pay?fault=hang", max_in_flight=3))
@@ -359,6 +360,7 @@ def test_a_kept_connection_that_executes_and_closes(house, remote):
     pod.stop()
 
 
+@pytest.mark.full
 def test_a_changed_request_is_not_sent(house, remote):
     """What is sent is what was registered: the bytes' digest is compared with the ledger's right before."""
     [operation] = house.register(house.run_of("t1"), ["a"])
@@ -575,6 +577,7 @@ def test_postgres_away_while_an_answer_comes(house, remote, postgres):
     pod.stop()
 
 
+@pytest.mark.full
 def test_the_gate_stops_claims(house, remote):
     [operation] = house.register(house.run_of("t1"), ["a"])
     house.db.call("gate_close", p_by=("test", "text"), p_reason=("test", "text"))
@@ -586,6 +589,7 @@ def test_the_gate_stops_claims(house, remote):
     pod.stop()
 
 
+@pytest.mark.full
 def test_async_failover_acknowledges_claims_of_none_on_kafka(house, remote):
     [operation] = house.register(house.run_of("t1"), ["a"])
     pod = house.pod(ONLY_DISPATCH, BY_SWEEP, "[failover]\nmode = async", tool(remote))

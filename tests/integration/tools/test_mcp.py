@@ -298,7 +298,7 @@ def test_a_400_in_a_session_that_lives_is_about_the_call(house):
 
 # ---- faults ----
 
-@pytest.mark.full_except("http-npm")
+@pytest.mark.full
 @BOTH
 @EACH
 def test_a_timeout_is_unknown_and_the_key_settles_it(house, sdk, transport):
@@ -412,7 +412,7 @@ def test_what_an_error_of_the_tool_means_is_declared(house, sdk, transport):
 
 # ---- tasks ----
 
-@pytest.mark.full_except("http-pypi")
+@pytest.mark.full
 @BOTH
 @EACH
 def test_a_task_is_stored_by_its_name_and_asked_about(house, sdk, transport):
@@ -482,7 +482,7 @@ def test_pings_inside_a_stream_are_answered_and_not_without_end(house):
     assert all(a["error"]["code"] == -32601 for a in answers if a["id"] == "s-1"), "we are no sampling client"
 
 
-@pytest.mark.full_except("localhost")
+@pytest.mark.full
 @pytest.mark.parametrize("host", ["127.0.0.1", "localhost", "[::ffff:127.0.0.1]", "0.0.0.0", "2130706433"])
 def test_a_private_address_is_refused_where_it_is_not_allowed(house, host):
     """By whatever name: what counts is the address that would be connected to, each time anew."""
@@ -527,7 +527,7 @@ def test_many_calls_at_once(house, transport):
     pod.stop()
 
 
-@pytest.mark.full_cases("http")
+@pytest.mark.full
 @EACH
 def test_hostile_answers_are_bounded_and_unknown(house, transport):
     server = house.server("hostile", transport)

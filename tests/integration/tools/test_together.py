@@ -92,6 +92,7 @@ def test_a_limit_holds_over_all_pods(house, remote):
         pod.stop()
 
 
+@pytest.mark.full
 def test_a_rate_holds_over_all_pods(house, remote):
     rate, burst = 20, 5
     declare(house, "pay", rate_per_s=rate, rate_burst=burst)
