@@ -36,7 +36,8 @@ static bool kafka_is_failing(const struct json_value *status)
 
 struct admin_reply admin_status(struct admin *a, bool quick)
 {
-    struct admin_reply status = admin_query(a, &query_status, quick ? value_with_true(a->arena, NULL, "quick") : NULL);
+    struct admin_reply status =
+        admin_query(a, &query_status, quick ? value_with_true(a->arena, NULL, "quick") : NULL);
     if (status.error != NULL)
         return status;
     if (clock_mono_us() >= a->lag_expires_us) {

@@ -152,6 +152,7 @@ int command_status(struct invocation *inv)
     if (!session_begin(inv, CONFIG_NEEDS_POSTGRES, &a))
         return EXIT_CANNOT_RUN;
     // Scripts decide from the JSON whether a build can stop, so it is exact by default.
-    bool quick = !invocation_flag(inv, "exact") && (invocation_flag(inv, "quick") || !invocation_flag(inv, "json"));
+    bool quick = !invocation_flag(inv, "exact") &&
+                 (invocation_flag(inv, "quick") || !invocation_flag(inv, "json"));
     return session_finish(inv, admin_status(&a, quick), print_status);
 }
