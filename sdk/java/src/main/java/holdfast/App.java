@@ -1,5 +1,6 @@
 package holdfast;
 
+import holdfast.internal.Entities;
 import holdfast.internal.Logs;
 import holdfast.internal.Registry;
 import holdfast.internal.Serving;
@@ -25,6 +26,12 @@ public final class App {
     @FunctionalInterface
     public interface TaskFunction<I, O> {
         O run(Context ctx, I input) throws Exception;
+    }
+
+    /** The function of an entity. It returns the next state, which may be its modified argument but not null. */
+    @FunctionalInterface
+    public interface EntityFunction<E, S> {
+        S run(Context ctx, S state, E event) throws Exception;
     }
 
     /** The function of a batch task. It returns one result for each input, in order, or null if all succeed with null. */
@@ -105,9 +112,24 @@ public final class App {
         return this;
     }
 
+    /**
+     * Registers the function of a task with {@link Task#entity}. A key handles its events in order. A failure keeps the
+     * state and stops the key, unless its reason is "invalid_input".
+     */
+    public <E, S> App entity(Task<E, S> task, EntityFunction<E, S> function) {
+        S initial = task.initialState();
+        if (initial == null || !task.options().containsKey("key_by")) {
+            throw new IllegalArgumentException("entity " + task + " needs Task.entity and Task.keyBy");
+        }
+        var entity =
+                new Entities.Declared<>(Objects.requireNonNull(function, "function"), Entities.encode(task, initial));
+        registry.add(new Registry.TaskEntry<>(task, null, null, entity));
+        return this;
+    }
+
     /** Registers the function of a task with {@link Task#batch}. An input of another type fails alone and is not passed. */
     public <I, O> App batch(Task<I, O> task, BatchFunction<I, O> function) {
-        registry.add(new Registry.TaskEntry<>(task, null, Objects.requireNonNull(function, "function")));
+        registry.add(new Registry.TaskEntry<>(task, null, Objects.requireNonNull(function, "function"), null));
         return this;
     }
 

@@ -1,6 +1,7 @@
 package holdfast;
 
 import com.fasterxml.jackson.core.type.TypeReference;
+import holdfast.internal.Entities;
 import holdfast.internal.Json;
 import holdfast.internal.Names;
 import holdfast.internal.Values;
@@ -9,6 +10,7 @@ import java.time.Duration;
 import java.time.ZoneId;
 import java.time.ZoneOffset;
 import java.util.Map;
+import java.util.Objects;
 
 /**
  * A task's name, types and options. Pass it to {@link App#task}, {@link Context#child}, a client or the test runner.
@@ -25,29 +27,32 @@ public final class Task<I, O> extends Definition<Task<I, O>> {
         CANCEL_OR_FAILURE
     }
 
-    private Task(String name, Type input, Type output, Map<String, Object> options) {
+    private final O initial; // of an entity; never handed out
+
+    private Task(String name, Type input, Type output, Map<String, Object> options, O initial) {
         super(name, input, output, options);
+        this.initial = initial;
     }
 
     public static <I, O> Task<I, O> of(String name, Class<I> input, Class<O> output) {
-        return new Task<>(name, input, output, Map.of());
+        return new Task<>(name, input, output, Map.of(), null);
     }
 
     public static <I, O> Task<I, O> of(String name, Class<I> input, TypeReference<O> output) {
-        return new Task<>(name, input, output.getType(), Map.of());
+        return new Task<>(name, input, output.getType(), Map.of(), null);
     }
 
     public static <I, O> Task<I, O> of(String name, TypeReference<I> input, Class<O> output) {
-        return new Task<>(name, input.getType(), output, Map.of());
+        return new Task<>(name, input.getType(), output, Map.of(), null);
     }
 
     public static <I, O> Task<I, O> of(String name, TypeReference<I> input, TypeReference<O> output) {
-        return new Task<>(name, input.getType(), output.getType(), Map.of());
+        return new Task<>(name, input.getType(), output.getType(), Map.of(), null);
     }
 
     @Override
     protected Task<I, O> copy(Map<String, Object> changed) {
-        return new Task<>(name(), inputType(), outputType(), changed);
+        return new Task<>(name(), inputType(), outputType(), changed, initial);
     }
 
     /** Limits how long the task may execute without recording anything. Default: 5 minutes. */
@@ -68,6 +73,27 @@ public final class Task<I, O> extends Definition<Task<I, O>> {
     /** Executes the runs of a key one at a time, in the order of their submission. */
     public Task<I, O> ordered() {
         return with("ordered", true);
+    }
+
+    /** Like {@link #ordered}, but a run that fails for good stops its key until it is retried or skipped. */
+    public Task<I, O> stopOnFailure() {
+        return with("stop_on_failure", true);
+    }
+
+    /**
+     * Makes the input an event, and the output the next state of its key. It needs {@link #keyBy} and implies {@link
+     * #stopOnFailure}. Register the function with {@link App#entity}.
+     *
+     * @param state the state of a key that has none; each execution gets a copy
+     */
+    public Task<I, O> entity(O state) {
+        Objects.requireNonNull(state, "state");
+        return new Task<I, O>(name(), inputType(), outputType(), options(), state).with("entity", true);
+    }
+
+    /** Returns a copy of the state that was passed to {@link #entity}, or else null. */
+    public O initialState() {
+        return initial == null ? null : Values.decode(Entities.encode(this, initial), outputType());
     }
 
     /** Limits the runs of one key that start per period on all pods. */

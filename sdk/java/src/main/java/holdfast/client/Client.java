@@ -10,6 +10,7 @@ import holdfast.NoReplyException;
 import holdfast.Options;
 import holdfast.Task;
 import holdfast.Tool;
+import holdfast.internal.Entities;
 import holdfast.internal.Json;
 import holdfast.internal.Names;
 import holdfast.internal.Values;
@@ -43,6 +44,7 @@ public final class Client implements AutoCloseable {
     private static final int MAX_RECORD_BYTES = 900_000;
     private static final Duration STATUS_GRACE = Duration.ofSeconds(2);
     private static final String REASON = "SDK client";
+    private static final List<String> ORDERING_OPTIONS = List.of("ordered", "stop_on_failure", "entity");
 
     final String tenantId;
     final Api api; // or null
@@ -193,7 +195,8 @@ public final class Client implements AutoCloseable {
         ObjectNode record = start(task, input, options)
                 .put("dedup", replaces ? "none" : "task_id")
                 .put("request_id", requestId);
-        if (Boolean.TRUE.equals(task.options().get("ordered")) || task.options().containsKey("debounce_ms")) {
+        if (ORDERING_OPTIONS.stream().map(task.options()::get).anyMatch(Boolean.TRUE::equals)
+                || task.options().containsKey("debounce_ms")) {
             record.put("ordered", true);
         }
         record.putIfAbsent("task_id", Json.node(requestId));
@@ -292,6 +295,22 @@ public final class Client implements AutoCloseable {
             }
         } while (Instant.now().isBefore(deadline));
         throw new TimeoutException("task \"" + taskId + "\" has not replied to \"" + name + '"');
+    }
+
+    /**
+     * Returns the committed state of a key, or {@link Task#initialState} if it has none. Events that are still queued
+     * are not in it. Needs the API, which refuses if it cannot show the state unchanged, as with a mask.
+     *
+     * @param key a value whose JSON is a string, integer or boolean
+     */
+    public <S> S entityState(Task<?, S> entity, Object key) {
+        JsonNode stored = api().get(Map.of("key", Entities.keyText(key)), "entities", entity.name());
+        return stored.has("state") ? Values.decode(stored.get("state"), entity.outputType()) : entity.initialState();
+    }
+
+    /** Deletes the state of a key, if it has one. Needs the API, which answers 409 while a run holds or stops the key. */
+    public void deleteEntity(Task<?, ?> entity, Object key) {
+        api().post(Json.object("key", Entities.keyText(key), "reason", REASON), "entities", entity.name(), "delete");
     }
 
     /** Returns what the task's latest run last passed to {@link Context#setState}. Needs the API. */

@@ -26,14 +26,18 @@ public final class Registry {
     public final List<App.Work> stopHooks = new ArrayList<>();
     public final List<App.Middleware> middleware = new ArrayList<>();
 
-    /** A task and its function, which is one of the two kinds. */
-    public record TaskEntry<I, O>(Task<I, O> task, App.TaskFunction<I, O> function, App.BatchFunction<I, O> batch) {
+    /** A task and its function, which is one of the three kinds. */
+    public record TaskEntry<I, O>(
+            Task<I, O> task,
+            App.TaskFunction<I, O> function,
+            App.BatchFunction<I, O> batch,
+            Entities.Declared<I, O> entity) {
         public TaskEntry(Task<I, O> task, App.TaskFunction<I, O> function) {
-            this(task, function, null);
+            this(task, function, null, null);
         }
 
         Object code() {
-            return batch == null ? function : batch;
+            return entity != null ? entity.function() : batch == null ? function : batch;
         }
     }
 
@@ -105,6 +109,9 @@ public final class Registry {
         if (entry.task.options().containsKey("batch_size") != (entry.batch != null)) {
             throw new IllegalArgumentException(
                     "task " + entry.task + " needs both Task.batch and App.batch, or neither");
+        }
+        if (entry.task.options().containsKey("entity") && entry.entity == null) {
+            throw new IllegalArgumentException("task " + entry.task + " is an entity; register it with App.entity");
         }
         put(tasks, entry.task.name(), entry);
     }

@@ -100,10 +100,11 @@ public final class Run {
         events = new EventWaits(journal, replay.waits.values());
         var task = registry.tasks.get(context.get("handler").asText());
         JsonNode input = context.path("input");
-        branches.start(null, () -> enter(task, input));
+        JsonNode entity = context.path("entity");
+        branches.start(null, () -> enter(task, input, entity));
     }
 
-    private <I, O> JsonNode enter(Registry.TaskEntry<I, O> entry, JsonNode json) throws Exception {
+    private <I, O> JsonNode enter(Registry.TaskEntry<I, O> entry, JsonNode json, JsonNode entity) throws Exception {
         Task<I, O> task = entry.task();
         if (entry.batch() != null) {
             return (JsonNode) around(
@@ -121,9 +122,11 @@ public final class Run {
             asBranch(branch -> replay.inputRejected = true);
             throw Failures.refused("invalid_input", e);
         }
+        var function =
+                entry.entity() == null ? entry.function() : Entities.withState(task, entry.entity(), this, entity);
         Object output = around(Invocation.Kind.TASK, task.name(), () -> {
             try {
-                O returned = entry.function().run(new TaskContext(this), input);
+                O returned = function.run(new TaskContext(this), input);
                 if (replay.continuing) {
                     throw Failures.invalidUse("the task returned after continueAsNew; catch Exception, not Throwable");
                 }
@@ -137,7 +140,9 @@ public final class Run {
             return null;
         }
         try {
-            return Values.encode("the task's output", output, task.outputType());
+            return entry.entity() != null
+                    ? Entities.encode(task, output)
+                    : Values.encode("the task's output", output, task.outputType());
         } catch (IllegalArgumentException e) { // another attempt would repeat a plain job for nothing
             throw Failures.refused("invalid_result", e);
         }

@@ -23,6 +23,8 @@ final class ModelledOptions {
             allow_private state state_succeeded state_failed tag owner owner_is spec spec_is
             """));
 
+    private static final Set<String> OF_ENTITIES = words("entity key_by ordered stop_on_failure");
+
     final Set<String> ignored = new HashSet<>();
 
     private static Set<String> words(String text) {
@@ -31,7 +33,8 @@ final class ModelledOptions {
 
     void check(String kind, String name, Map<String, Object> options) {
         for (String option : options.keySet()) {
-            if (!ACCEPTED.get(kind).contains(option)) {
+            if (!ACCEPTED.get(kind).contains(option)
+                    && !(options.containsKey("entity") && OF_ENTITIES.contains(option))) {
                 refuse(kind, name, option, "");
             }
         }

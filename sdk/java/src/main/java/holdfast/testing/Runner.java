@@ -8,6 +8,7 @@ import holdfast.KafkaRecord;
 import holdfast.Task;
 import holdfast.Tool;
 import holdfast.internal.Checks;
+import holdfast.internal.Entities;
 import holdfast.internal.Json;
 import holdfast.internal.KafkaRecords;
 import holdfast.internal.Names;
@@ -19,7 +20,9 @@ import java.nio.file.Path;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.ArrayList;
+import java.util.HashMap;
 import java.util.List;
+import java.util.Map;
 import java.util.Optional;
 import java.util.UUID;
 
@@ -41,6 +44,7 @@ public final class Runner {
     long sequence;
 
     private final List<TestRun<?>> runs = new ArrayList<>();
+    private final Map<String, KeyQueue> keys = new HashMap<>();
     private int crashPoint = -1;
     private int points;
 
@@ -150,10 +154,25 @@ public final class Runner {
     /** Starts a task as a source would, with the record that its context returns. */
     public <I, O> TestRun<O> start(Task<I, O> task, I input, KafkaRecord record) {
         JsonNode json = Values.object("the input", input, task.inputType());
-        TestRun<O> run = create(task.name(), json, "task-" + (runs.size() + 1), 0);
-        run.kafkaRecord = KafkaRecords.write(record);
+        TestRun<O> run = create(task.name(), json, "task-" + (runs.size() + 1), 0, KafkaRecords.write(record));
         settle();
         return run;
+    }
+
+    /** Returns the state of a key, or the initial state if it has none. */
+    public <S> S entityState(Task<?, S> entity, Object key) {
+        JsonNode state = keyQueue(entity, key).state;
+        return state == null ? entity.initialState() : Values.decode(state, entity.outputType());
+    }
+
+    /** Sets the state that the key's next event receives. */
+    public <S> Runner setEntityState(Task<?, S> entity, Object key, S state) {
+        keyQueue(entity, key).state = Entities.encode(entity, state);
+        return this;
+    }
+
+    KeyQueue keyQueue(Task<?, ?> entity, Object key) {
+        return keys.computeIfAbsent(entity.name() + "/" + Entities.keyText(key), id -> new KeyQueue());
     }
 
     /** Returns the simulated time. */
@@ -207,6 +226,10 @@ public final class Runner {
     }
 
     <O> TestRun<O> create(String name, JsonNode input, String taskId, int maxAttempts) {
+        return create(name, input, taskId, maxAttempts, null);
+    }
+
+    private <O> TestRun<O> create(String name, JsonNode input, String taskId, int maxAttempts, JsonNode record) {
         var entry = registry.tasks.get(name);
         if (entry == null) {
             throw new IllegalStateException("the app has no task \"" + name + "\"; supply one with runner.task");
@@ -215,12 +238,17 @@ public final class Runner {
         Number declared = (Number) entry.task().options().getOrDefault("max_attempts", 3);
         var run =
                 new TestRun<O>(this, entry.task(), input, taskId, maxAttempts > 0 ? maxAttempts : declared.intValue());
+        run.kafkaRecord = record;
+        run.joinKey();
         runs.add(run);
         return run;
     }
 
-    /** Returns whether earlier runs hold the concurrency key of this one. */
+    /** Returns whether earlier runs hold the entity's key or the concurrency key of this one. */
     boolean isQueued(TestRun<?> run) {
+        if (run.ahead().isPresent()) {
+            return true;
+        }
         return run.key != null
                 && runs.stream()
                                 .filter(other -> run.key.equals(other.key) && other.began < run.began)

@@ -56,6 +56,8 @@ public final class TestRun<O> {
     String key; // of concurrency; may be null
     int keyLimit;
     long began; // a sequence number
+    JsonNode entity; // the context's field, once an entity's event has had its turn
+    boolean stopsKey;
 
     private final Runner runner;
     private final Task<?, ?> task;
@@ -75,6 +77,7 @@ public final class TestRun<O> {
     private int link = 1;
     private JsonNode firstInput; // once it has continued
     private TestRun<?> hook;
+    private KeyQueue queue; // of an entity's event
     private JsonNode state;
     private String runId;
     private String status;
@@ -176,6 +179,10 @@ public final class TestRun<O> {
     }
 
     private String waits() {
+        TestRun<?> ahead = ahead().orElse(null);
+        if (ahead != null) {
+            return ahead.taskId + ", which " + (ahead.stopsKey ? "has failed and stops" : "holds") + " its key";
+        }
         Stream<String> names = Json.items(decision.path("signals")).map(name -> "signal " + name);
         return Stream.concat(names, awaitedCalls().map(TestRun::describeWait)).collect(Collectors.joining(", "));
     }
@@ -275,6 +282,38 @@ public final class TestRun<O> {
         runner.settle();
     }
 
+    /** Lets an entity's key go on without this failed event, like {@code holdfast skip}. */
+    public void skip() {
+        if (!stopsKey) {
+            throw new IllegalStateException(taskId + " stops no key");
+        }
+        stopsKey = false;
+        runner.settle();
+    }
+
+    /** Queues the run if it is an entity's event. A retry keeps its place. */
+    void joinKey() {
+        if (queue != null) {
+            if (queue.isSuperseded(this)) {
+                end("failed", Json.object("reason", "superseded", "detail", "a later event of the key has started"));
+            }
+            stopsKey = false;
+        } else if (task.options().containsKey("entity")) {
+            JsonNode selected = KeyQueue.select(task, input, kafkaRecord, runner.options);
+            if (selected.isValueNode() && !selected.isNull()) {
+                queue = runner.keyQueue(task, selected.asText());
+                queue.events.add(this);
+            } else {
+                String detail = "key_by finds no string, number or boolean";
+                end("failed", Json.object("reason", "invalid_key", "detail", detail));
+            }
+        }
+    }
+
+    Optional<TestRun<?>> ahead() {
+        return queue == null ? Optional.empty() : queue.ahead(this);
+    }
+
     /** Cancels the run if it is active, and undoes its effects, like {@code holdfast rollback}. */
     public void rollback() {
         if (effects.parentReliesOn()) {
@@ -347,6 +386,7 @@ public final class TestRun<O> {
                         .toList(),
                 status.equals("cancelled"));
         begin();
+        joinKey();
         if (steps.isEmpty() && effects.hasUndos()) {
             Rewind.standingStep(journal, effects.all)
                     .map("\"%s\" was not undone; retry from that step to repeat it"::formatted)
@@ -366,7 +406,7 @@ public final class TestRun<O> {
 
     /** Returns what the run has recorded, for {@link Runner#replay}. */
     public ObjectNode history() {
-        ObjectNode context = Json.object("handler", task.name(), "input", input, "journal", journal)
+        ObjectNode context = Json.object("handler", task.name(), "input", input, "entity", entity, "journal", journal)
                 .put("epoch", 1)
                 .put("revision", revision)
                 .put("failures", failures)
@@ -422,11 +462,15 @@ public final class TestRun<O> {
         }
         status = newStatus;
         outcome = Json.stored(result);
+        if (queue != null && status.equals("succeeded")) {
+            queue.state = outcome;
+        }
         if (status.equals("succeeded")) { // otherwise they wait for a retry
             signals.clear();
         }
         if (status.equals("failed")) {
             String reason = result.path("reason").asText();
+            stopsKey = queue != null && !reason.equals("invalid_input");
             effects.noteFailure(reason);
             effects.diverged = reason.equals("replay_diverged")
                     || calls.values().stream()
@@ -734,6 +778,9 @@ public final class TestRun<O> {
     private void execute() throws InterruptedException {
         BlockingQueue<Message> messages = new LinkedBlockingQueue<>();
         chunks.removeIf(chunk -> entry("done", chunk.step).isEmpty()); // a crash has interrupted those steps
+        if (queue != null && entity == null) {
+            entity = Json.object("state", queue.state);
+        }
         ObjectNode context = history();
         var run = new Run(runner.registry, context, Run.Mode.TEST);
         long timeoutMs = option("timeout_ms", TIMEOUT_MS);

@@ -1,6 +1,7 @@
 package holdfast.spring;
 
 import com.fasterxml.jackson.databind.JavaType;
+import holdfast.Context;
 import holdfast.Definition;
 import holdfast.internal.Values;
 import java.lang.reflect.AnnotatedElement;
@@ -53,9 +54,30 @@ record BeanMethod(Object bean, Class<?> owner, Method method) {
 
     /** Checks the signature. Each parameter has one of the supplied types, except for one that takes the input. */
     Invoker invoker(JavaType input, ResolvableType output, Class<?>... supplied) {
-        int[] sources = Arrays.stream(method.getParameterTypes())
+        return invoker(input, output, sources(supplied));
+    }
+
+    /** The same for an entity. The invoker is supplied with the context and then the state. */
+    Invoker entityInvoker(JavaType event, ResolvableType state) {
+        int[] sources = sources(Context.class);
+        int first = sources.length > 0 && sources[0] == 0 ? 1 : 0;
+        if (first == sources.length
+                || !boxed(ResolvableType.forMethodParameter(method, first, owner))
+                        .isAssignableFrom(state)) {
+            throw refusal("is an entity, so it must take the state, a " + state + ", before the event");
+        }
+        sources[first] = 1;
+        return invoker(event, state, sources);
+    }
+
+    /** Returns the index of each parameter among the supplied objects, or -1. */
+    private int[] sources(Class<?>... supplied) {
+        return Arrays.stream(method.getParameterTypes())
                 .mapToInt(List.of(supplied)::indexOf)
                 .toArray();
+    }
+
+    private Invoker invoker(JavaType input, ResolvableType output, int[] sources) {
         int inputs = 0;
         for (int i = 0; i < sources.length; i++) {
             ResolvableType type = ResolvableType.forMethodParameter(method, i, owner);

@@ -8,7 +8,8 @@ import java.lang.annotation.Target;
 
 /**
  * Makes a bean's method the function of a task. Its parameters are a {@link holdfast.Context} and the input, both
- * optional. Neither the method nor its class may be {@code @Transactional}.
+ * optional. The method of an {@link holdfast.Task#entity entity} takes the state before the input.
+ * Neither the method nor its class may be {@code @Transactional}.
  */
 @Documented
 @Retention(RetentionPolicy.RUNTIME)

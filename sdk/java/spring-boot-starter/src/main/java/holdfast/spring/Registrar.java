@@ -78,6 +78,11 @@ final class Registrar implements SmartInitializingSingleton {
                             + " waits, and repeat its writes in every replay. Write in a @TransactionalTool");
         }
         Task<Object, Object> task = method.definition(Task.class, annotation.value(), annotation.definedIn());
+        if (task.options().containsKey("entity")) {
+            var invoker = method.entityInvoker(task.inputType(), BeanMethod.resolvable(task.outputType()));
+            app.entity(task, (ctx, state, event) -> invoker.call(event, ctx, state));
+            return;
+        }
         var invoker = method.invoker(task.inputType(), BeanMethod.resolvable(task.outputType()), Context.class);
         app.task(task, (ctx, input) -> invoker.call(input, ctx));
     }

@@ -1,0 +1,111 @@
+package unit;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static unit.Tasks.assertContains;
+import static unit.Tasks.assertFails;
+
+import holdfast.App;
+import holdfast.FailException;
+import holdfast.KafkaRecord;
+import holdfast.Task;
+import holdfast.testing.BlockedException;
+import holdfast.testing.DivergedException;
+import holdfast.testing.Runner;
+import java.math.BigDecimal;
+import java.time.Duration;
+import java.time.LocalDate;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import org.junit.jupiter.api.Test;
+
+class EntityTest {
+    record Entry(Object id, int cents) {}
+
+    record Account(List<Integer> entries) {
+        static Account of(Integer... cents) {
+            return new Account(List.of(cents));
+        }
+    }
+
+    record Rich(BigDecimal total, Map<Integer, Set<LocalDate>> days) {}
+
+    private static final Task<Entry, Account> ACCOUNT =
+            Task.of("account", Entry.class, Account.class).entity(Account.of()).keyBy("/id");
+    private static final Task<Object, Object> UNTYPED = Task.of("account", Object.class, Object.class);
+
+    private final Set<Integer> outage = new HashSet<>(Set.of(20, -1));
+    private final App app = new App().entity(ACCOUNT, (ctx, state, entry) -> {
+        state.entries().add(entry.cents());
+        ctx.sleep(Duration.ofSeconds(1));
+        if (outage.contains(entry.cents())) {
+            throw new FailException("unavailable");
+        }
+        return state;
+    });
+
+    @Test
+    void eachKeyAppliesItsEventsOnceAndInOrder() throws Exception {
+        Runner.eachCrash(app, runner -> {
+            runner.start(ACCOUNT, new Entry(7, 1));
+            runner.start(ACCOUNT, new Entry(true, 2));
+            runner.start(ACCOUNT, new Entry("7", 3));
+            runner.advance(Duration.ofMinutes(1));
+            assertEquals(Account.of(1, 3), runner.entityState(ACCOUNT, 7));
+            assertEquals(Account.of(2), runner.entityState(ACCOUNT, true));
+            assertEquals(Account.of(), runner.entityState(ACCOUNT, "c"));
+        });
+    }
+
+    @Test
+    void aFailureStopsTheKeyUntilItIsRetriedOrSkipped() {
+        var runner = new Runner(app).setEntityState(ACCOUNT, "a", Account.of(1));
+        assertFails(runner.start(UNTYPED, Map.of("id", "a", "cents", "many")), "invalid_input", "cents");
+        assertFails(runner.start(ACCOUNT, new Entry(null, 1)), "invalid_key", "key_by");
+        runner.start(ACCOUNT, new Entry("a", 9)).cancel();
+        var first = runner.start(ACCOUNT, new Entry("a", 20));
+        var second = runner.start(ACCOUNT, new Entry("a", -1));
+        var third = runner.start(ACCOUNT, new Entry("a", 3));
+        assertContains(assertThrows(BlockedException.class, third::result).getMessage(), "task-4, which has failed");
+        assertEquals(Account.of(5), runner.start(ACCOUNT, new Entry("b", 5)).result());
+        outage.remove(20);
+        first.retry();
+        assertFails(second, "failed", "unavailable");
+        second.skip();
+        assertEquals(Account.of(1, 20, 3), third.result());
+        second.retry();
+        assertFails(second, "superseded", "a later event");
+        assertEquals(
+                Account.of(1, 20, 3, 4),
+                runner.start(ACCOUNT, new Entry("a", 4)).result());
+        Runner.replay(app, third.history());
+        var stateless = third.history().remove(List.of("entity"));
+        assertThrows(DivergedException.class, () -> Runner.replay(app, stateless));
+    }
+
+    @Test
+    void theStateKeepsItsTypesUnderTheKeyOfARecord() {
+        var state = new Rich(new BigDecimal("0.10"), Map.of(1, Set.of(LocalDate.EPOCH)));
+        var task = Task.of("rich", Void.class, Rich.class).keyBy("key:/id").entity(state);
+        var runner = new Runner(
+                new App().entity(task, (ctx, old, event) -> new Rich(old.total().add(old.total()), old.days())));
+        for (int i = 0; i < 2; i++) {
+            runner.start(task, null, KafkaRecord.of("{\"id\":1}", null));
+        }
+        assertEquals(new Rich(new BigDecimal("0.40"), state.days()), runner.entityState(task, 1));
+    }
+
+    @Test
+    void misuseIsRefused() {
+        var runner = new Runner(
+                new App().entity(ACCOUNT, (ctx, state, entry) -> entry.cents() == 0 ? null : ctx.continueAsNew(entry)));
+        assertFails(runner.start(ACCOUNT, new Entry("a", 0)), "invalid_result", "return the next state");
+        assertFails(runner.start(ACCOUNT, new Entry("b", 1)), "invalid_use", "cannot continue");
+        runner.setEntityState(UNTYPED, "c", Map.of("entries", "text"));
+        assertFails(runner.start(ACCOUNT, new Entry("c", 1)), "invalid_state", "entries");
+        assertThrows(IllegalArgumentException.class, () -> new App().task(ACCOUNT, (ctx, entry) -> null));
+        assertThrows(IllegalArgumentException.class, () -> new App().entity(UNTYPED.entity(0), (ctx, n, event) -> n));
+    }
+}
