@@ -172,8 +172,8 @@ def test_wrong_declarations_are_refused():
         declare(lambda ctx, state, event: 1, key_by="topic")[0].start("it")
 
 
-def test_a_client_does_not_take_a_withheld_state_for_the_initial_one(monkeypatch):
-    stored = {"1": {}, "true": {"run_id": "r", "state": {"entries": [1]}}, "x": {"run_id": "r"}}
+def test_a_client_sends_keys_as_text_and_decodes_the_state(monkeypatch):
+    stored = {"1": {}, "true": {"state": {"entries": [1]}}, "x": {"state": 5}}
     monkeypatch.setattr("holdfast.api.Api.request", lambda *path, query: stored[query["key"]])
 
     async def read(entity, key):
@@ -182,7 +182,7 @@ def test_a_client_does_not_take_a_withheld_state_for_the_initial_one(monkeypatch
 
     assert [asyncio.run(read(account, key)) for key in (1, True)] == [Account(), Account([1])]
     assert [asyncio.run(read("account", key)) for key in (1, True)] == [None, {"entries": [1]}]
-    with pytest.raises(holdfast.ResultGone):
+    with pytest.raises(ValueError, match="does not match"):
         asyncio.run(read(account, enum.Enum("Key", {"X": "x"}, type=str).X))
 
 

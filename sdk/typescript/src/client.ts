@@ -251,17 +251,15 @@ export class Client {
   }
 
   /**
-   * Returns the committed state of a key, with the API's masks. Events that are still queued are not in it. A key without
-   * one has the initial state, or null if `entity` is a name. Throws ApiError, ResultGone if the API withholds the state,
-   * or TypeError if it does not match its schema.
+   * Returns the committed state of a key. Events that are still queued are not in it. A key without
+   * one has the initial state, or null if `entity` is a name. Throws TypeError if the state does not match its schema,
+   * or ApiError, also if the API cannot show it unchanged, as with a mask.
    */
   entityState<State>(entity: Task<never, State>, key: EntityKey): Promise<State>;
   entityState<State = unknown>(entity: string, key: EntityKey): Promise<State | null>;
   async entityState(entity: Task | string, key: EntityKey): Promise<unknown> {
     const name = nameOf(entity);
     const stored = await this.needApi().request(["entities", name], { query: { key: keyText(key) } });
-    if (stored.run_id && stored.state == null)
-      throw new ResultGone(`the API withholds the state of ${name}; check the token's role and the encryption keys`);
     return readState(typeof entity === "string" ? { name } : entity, stored.state);
   }
 

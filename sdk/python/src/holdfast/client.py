@@ -379,15 +379,13 @@ class Client:
     @overload
     def entity_state(self, entity: str, key: str | int) -> Any: ...
     def entity_state(self, entity: Task[Any, Any] | str, key: str | int) -> Any:
-        """Return the committed state of a key, with the API's masks. Events that are still queued are not in it.
+        """Return the committed state of a key. Events that are still queued are not in it.
 
-        A key without one has the initial state, or None if `entity` is a name. Raises ApiError, ResultGone if the API
-        withholds the state, or ValueError if it does not match its type.
+        A key without one has the initial state, or None if `entity` is a name. Raises ValueError if the state does
+        not match its type, or ApiError, also if the API cannot show it unchanged, as with a mask.
         """
         name = entity if isinstance(entity, str) else entity.name
         stored = self._need_api().request("entities", name, query={"key": _entity.key_text(key)})
-        if "run_id" in stored and stored.get("state") is None:
-            raise ResultGone(f"the API withholds the state of {name}; check the token's role and the encryption keys")
         return convert_result(None, stored.get("state")) if isinstance(entity, str) else _entity.read(entity, stored)
 
     def delete_entity(self, entity: Task[Any, Any] | str, key: str | int) -> None:
