@@ -1,7 +1,6 @@
-"""examples/entities on two encrypting pods: every event is booked once and in order, through a crash, failures and repairs."""
+"""A loop over signals on two encrypting pods: every event is booked once and in order, through a crash, failures and repairs."""
 
 import collections
-import configparser
 import json
 import os
 import signal
@@ -11,10 +10,10 @@ from confluent_kafka import Producer
 
 from tests.lib.stack import wait_until
 from tests.lib.topics import read_all
-from tests.sdk.cluster import PATIENCE, ROOT, python_worker, run, with_worker
+from tests.sdk.cluster import APPS, PATIENCE, python_worker, run, with_worker
 
 pytestmark = pytest.mark.timeout(600)
-EXAMPLE = ROOT / "examples/entities"
+SOURCE = {"action": "signal_or_start", "signal": "entry", "handler": "account", "task_id": "/account"}
 
 
 def send(site, account, *amounts):
@@ -57,23 +56,17 @@ def failed_run(site, account):
 @pytest.fixture(scope="module")
 def bank(new_site, python_site, tmp_path_factory):
     folder = tmp_path_factory.mktemp("bank")
-    with new_site(folder, with_worker, python_worker(python_site, EXAMPLE / "app.py"), shipped_settings=True) as made:
+    with new_site(
+        folder, with_worker, python_worker(python_site, APPS / "signal_loop.py"), shipped_settings=True
+    ) as made:
         made.create_topics("entries")
         (folder / "key").write_text(os.urandom(32).hex())
-        example = configparser.ConfigParser()
-        example.read(EXAMPLE / "holdfast.conf")
-        made.settings |= {f"source.entries.{name}": value for name, value in example["source.entries"].items()}
+        made.settings |= {f"source.entries.{name}": value for name, value in SOURCE.items()}
         made.settings |= {"source.entries.topic": made.topic("entries")}
         made.settings |= {"key.k1.file": folder / "key", "encryption.write_key": "k1"}
         made.start({"admin.listen": f"127.0.0.1:{made.port}"})
         made.start({"admin.listen": ""})
         yield made
-
-
-def test_the_guide_shows_the_example():
-    guide = (ROOT / "docs/guides/entities.md").read_text()
-    assert "@app.task" + (EXAMPLE / "app.py").read_text().partition("@app.task")[2] in guide
-    assert (EXAMPLE / "holdfast.conf").read_text() in guide
 
 
 def test_a_failure_keeps_the_queue_and_its_event_can_be_replayed(bank):

@@ -49,6 +49,9 @@ def test_the_options_reach_the_database(site):
         "load": "f 100 00:00:00.5",
         "offsets": "f 3 00:10:00",
     }
+    assert site.db.one(
+        "SELECT array_agg(handler) FROM @schema@.flow_policies p WHERE @schema@.stops_on_failure(p)"
+    ) == ["update"]
     assert results(site, "update", 1, 2) + results(site, "announce", 3) == [1, 2, 3]
     assert results(site, "reindex", 1, 2, 3) == [3, 3, 3]
 

@@ -1,6 +1,5 @@
 """examples/guides: each language's program does what the guides say, and the guides show its code."""
 
-import json
 import os
 import re
 import shlex
@@ -12,7 +11,6 @@ import pytest
 
 import holdfast
 from tests.lib.stack import wait_until
-from tests.lib.topics import read_all
 from tests.sdk.cluster import NODE_MODULES, PATIENCE, ROOT, run, with_worker
 from tests.sdk.languages import PYTHON_BY_DEFAULT
 
@@ -115,14 +113,11 @@ def test_a_new_run_takes_the_patched_branch(shop):
     assert printed(shop, "scanned me.jpg") == 1
 
 
-def test_an_account_books_its_entries_in_order(shop):
-    def booked():
-        [records] = read_all(shop.kafka.bootstrap, [shop.topic("results")]).values()
-        events = [json.loads(value) for _, value, _ in records]
-        return [event["data"]["cents"] for event in events if event["type"] == "entry.booked"]
-
-    for cents in (3, 1, 2):
-        entry = {"account": "a", "cents": cents}
-        shop.client.signal_or_start("a", "entry", entry, task="account", input=entry)
-    wait_until(lambda: len(booked()) >= 3, PATIENCE, "three entries", every=0.5)
-    assert booked() == [3, 1, 2]
+def test_an_account_keeps_its_balance_and_refuses_bad_entries(shop):
+    entries = [{"account": "a", "cents": cents} for cents in (3, -4, "many", -1)]
+    first, *refused, last = (shop.client.submit("account", entry, ordered=True) for entry in entries)
+    assert [first.result(PATIENCE), last.result(PATIENCE)] == [{"balance": 3}, {"balance": 2}]
+    for submission in refused:
+        with pytest.raises(holdfast.TaskFailed) as failed:
+            submission.result(PATIENCE)
+        assert failed.value.failure["reason"] == "invalid_input"

@@ -127,32 +127,18 @@ var Avatar = holdfast.NewTask(app, "avatar", func(ctx *holdfast.Context, photo P
 
 // docs/guides/entities.md
 
-var Account = holdfast.NewTask(app, "account", func(ctx *holdfast.Context, _ Entry) (any, error) {
-	for range 100 {
-		entry, err := holdfast.Signal[Entry](ctx, "entry", holdfast.Timeout(5*time.Second))
-		if errors.Is(err, holdfast.ErrSignalTimeout) {
-			break
-		} else if err != nil {
-			return nil, err
-		}
-		if _, err := holdfast.Step(ctx, "validate", entry.check); err != nil {
-			return nil, err
-		}
-		if err := ctx.Emit("entry.booked", map[string]int{"cents": entry.Cents}); err != nil {
-			return nil, err
-		}
-	}
-	return nil, nil
-})
-
 type Entry struct {
 	Account string `json:"account"`
 	Cents   int    `json:"cents"`
 }
 
-func (e Entry) check(context.Context) (any, error) {
-	if e.Cents == 0 {
-		return nil, holdfast.Fail(errors.New("an entry needs an amount"))
-	}
-	return nil, nil
+type Account struct {
+	Balance int `json:"balance"`
 }
+
+var Accounts = holdfast.NewEntity(app, "account", Account{}, func(_ *holdfast.Context, state Account, entry Entry) (Account, error) {
+	if state.Balance+entry.Cents < 0 {
+		return state, &holdfast.FailError{Err: errors.New("insufficient funds"), Reason: "invalid_input"}
+	}
+	return Account{state.Balance + entry.Cents}, nil
+}, holdfast.TaskOpts{KeyBy: "/account"})

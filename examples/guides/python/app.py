@@ -97,17 +97,13 @@ class Entry:
     cents: int
 
 
-def validate(entry: Entry) -> None:
-    if entry.cents == 0:
-        raise holdfast.Fail("an entry needs an amount")
+@dataclass
+class Account:
+    balance: int = 0
 
 
-@app.task
-async def account(ctx: holdfast.Context, first: Entry) -> None:
-    for _ in range(100):
-        try:
-            entry = await ctx.signal("entry", type=Entry, timeout="5s")
-        except holdfast.SignalTimeout:
-            return
-        await ctx.step("validate", validate, entry)
-        ctx.emit("entry.booked", {"cents": entry.cents})
+@app.entity(key_by="/account", initial=Account())
+async def account(ctx: holdfast.Context, state: Account, entry: Entry) -> Account:
+    if state.balance + entry.cents < 0:
+        raise holdfast.Fail("insufficient funds", reason="invalid_input")
+    return Account(state.balance + entry.cents)

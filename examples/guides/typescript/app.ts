@@ -74,22 +74,12 @@ export const avatar = app.task("avatar", async (ctx, photo: { name: string }) =>
 });
 
 // docs/guides/entities.md
-export const account = app.task("account", async (ctx) => {
-  try {
-    for (let i = 0; i < 100; i++) {
-      const entry = await ctx.signal<Entry>("entry", { timeout: "5s" });
-      await ctx.step("validate", () => validate(entry));
-      ctx.emit("entry.booked", { cents: entry.cents });
-    }
-  } catch (error) {
-    if (!(error instanceof SignalTimeout)) throw error;
-  }
-});
-
 type Entry = { account: string; cents: number };
 
-function validate(entry: Entry): void {
-  if (entry.cents === 0) throw new Fail("an entry needs an amount");
-}
+export const account = app.entity("account", { keyBy: "/account", initial: { balance: 0 } }, (_ctx, state, entry: Entry) => {
+  if (!Number.isInteger(entry.cents)) throw new Fail("cents must be an integer", { reason: "invalid_input" });
+  if (state.balance + entry.cents < 0) throw new Fail("insufficient funds", { reason: "invalid_input" });
+  return { balance: state.balance + entry.cents };
+});
 
 app.serve();

@@ -11,7 +11,7 @@ const Product = {
 const save = app.tool("save", (op, product) => product.cents);
 const saveAll = app.tool("save_all", (op, { products }) => products.length);
 
-app.task("update", { keyBy: "/id", ordered: true }, (ctx, product) => ctx.call("save", save, product));
+app.task("update", { keyBy: "/id", stopOnFailure: true }, (ctx, product) => ctx.call("save", save, product));
 
 app.task("announce", { keyBy: "/id", keyRateLimit: 30, keyRatePeriodMs: 60_000 }, (ctx, product) =>
   ctx.call("save", save, product),

@@ -23,7 +23,7 @@ async def save_all(op: holdfast.Operation, products: list[Product]) -> int:
     return len(products)
 
 
-@app.task(key_by="/id", ordered=True)
+@app.task(key_by="/id", stop_on_failure=True)
 async def update(ctx: holdfast.Context, product: Product) -> int:
     return await ctx.call("save", save, product)
 

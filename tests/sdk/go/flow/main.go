@@ -30,7 +30,7 @@ var saveAll = holdfast.NewTool(app, "save_all", func(_ context.Context, _ *holdf
 
 var Update = holdfast.NewTask(app, "update", func(ctx *holdfast.Context, p Product) (int, error) {
 	return holdfast.Call(ctx, "save", save, p)
-}, holdfast.TaskOpts{KeyBy: "/id", Ordered: true})
+}, holdfast.TaskOpts{KeyBy: "/id", StopOnFailure: true})
 
 var Announce = holdfast.NewTask(app, "announce", func(ctx *holdfast.Context, p Product) (int, error) {
 	return holdfast.Call(ctx, "save", save, p)

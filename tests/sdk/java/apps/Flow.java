@@ -26,7 +26,7 @@ public final class Flow {
         app.tool(SAVE_ALL, (op, all) -> all.products().size());
 
         var update =
-                Task.of("update", Product.class, Integer.class).keyBy("/id").ordered();
+                Task.of("update", Product.class, Integer.class).keyBy("/id").stopOnFailure();
         app.task(update, (ctx, product) -> ctx.call("save", SAVE, product));
 
         var announce =

@@ -14,7 +14,6 @@ import holdfast.client.Client;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
-import java.util.Map;
 
 /** The tasks that the guides show. */
 final class Tasks {
@@ -145,27 +144,19 @@ final class Tasks {
     }
 
     // docs/guides/entities.md
+    record Entry(String account, long cents) {}
+
+    record Account(long balance) {}
+
+    static final Task<Entry, Account> ACCOUNT =
+            Task.of("account", Entry.class, Account.class).keyBy("/account").entity(new Account(0));
+
     static void registerAccount(App app) {
-        app.task(Task.of("account", Entry.class, Void.class), (ctx, first) -> {
-            for (int i = 0; i < 100; i++) {
-                Entry entry;
-                try {
-                    entry = ctx.signal("entry", Entry.class, Duration.ofSeconds(5));
-                } catch (SignalTimeoutException e) {
-                    break;
-                }
-                ctx.step("validate", () -> validate(entry));
-                ctx.emit("entry.booked", Map.of("cents", entry.cents()));
+        app.entity(ACCOUNT, (ctx, state, entry) -> {
+            if (state.balance() + entry.cents() < 0) {
+                throw new FailException("insufficient funds", "invalid_input", null);
             }
-            return null;
+            return new Account(state.balance() + entry.cents());
         });
-    }
-
-    record Entry(String account, int cents) {}
-
-    static void validate(Entry entry) {
-        if (entry.cents() == 0) {
-            throw new FailException("an entry needs an amount");
-        }
     }
 }
