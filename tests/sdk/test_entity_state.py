@@ -1,0 +1,73 @@
+"""An entity and a client of each SDK on an encrypting pod, with the source of examples/entities."""
+
+import asyncio
+import configparser
+import os
+
+import pytest
+
+import holdfast
+from tests.lib import stack
+from tests.sdk import languages
+from tests.sdk.apps.accounts import Entry, account, use_client
+from tests.sdk.cluster import PATIENCE, ROOT, run
+from tests.sdk.streaming import OPERATOR, connect, serve, with_streams
+
+pytestmark = pytest.mark.timeout(600)
+EXAMPLE = ROOT / "examples/entities"
+
+
+@pytest.fixture
+def site(new_site, request, language, tmp_path):
+    worker, example = languages.worker(request, language, "accounts"), configparser.ConfigParser()
+    example.read(EXAMPLE / "holdfast.conf")
+    with stack.Redis() as redis, new_site(tmp_path, with_streams, worker, redis) as made:
+        made.create_topics("entries")
+        made.settings |= {f"source.entries.{name}": value for name, value in example["source.entries"].items()}
+        made.settings["source.entries.topic"] = made.topic("entries")
+        made.start().await_events("worker.started", PATIENCE)
+        serve(made)
+        made.until("count(*) = 1 FROM @schema@.flow_policies")
+        yield made
+
+
+def reason(submission):
+    with pytest.raises(holdfast.TaskFailed) as failed:
+        submission.result(PATIENCE)
+    return failed.value.failure["reason"]
+
+
+@pytest.mark.parametrize("language", languages.PYTHON_BY_DEFAULT)
+def test_an_account_keeps_its_balance_through_a_failure(site, request, language, tmp_path):
+    client, key = site.client, "a &+é"
+    site.produce("entries", key, {"account": key, "cents": 1})
+    stack.wait_until(lambda: client.entity_state(account, key) == 101, PATIENCE, "the source's event")
+    assert reason(client.submit("account", {"account": key, "cents": "many"}, ordered=True)) == "invalid_input"
+    assert client.submit(account, Entry(key, 2)).result(PATIENCE) == 103
+
+    (outage := tmp_path / f"{key}.down").touch()
+    failing, behind = (client.submit(account, Entry(key, cents)) for cents in (10, 20))
+    assert reason(failing) == "step_failed"
+    outage.unlink()
+    assert client.submit(account, Entry("other", 7)).result(PATIENCE) == 107
+    assert (client.status(behind.task_id).status, client.entity_state(account, key)) == ("pending", 103)
+    with pytest.raises(holdfast.ApiError) as refused:
+        client.delete_entity(account, key)
+    assert refused.value.status == 409
+    assert [client.retry(failing.task_id).result(PATIENCE), behind.result(PATIENCE)] == [113, 133]
+
+    if language == "python":
+        printed = asyncio.run(use_client(connect(site, holdfast.AsyncClient), key))
+    else:
+        kafka = {"HOLDFAST_KAFKA_BOOTSTRAP_SERVERS": site.kafka.bootstrap, "HOLDFAST_TOPICS_PREFIX": site.prefix}
+        api = {"HOLDFAST_CLIENT_API": f"http://{site.address}", "HOLDFAST_CLIENT_TOKEN": OPERATOR}
+        printed = run(*languages.command(request, language, "accounts"), key, env=os.environ | kafka | api)
+    assert "138 138 100" in printed
+    assert client.entity_state("account", key) is None
+    assert client.submit(account, Entry(key, 1)).result(PATIENCE) == 101
+
+
+def test_the_guide_shows_the_example():
+    guide = (ROOT / "docs/guides/entities.md").read_text()
+    assert "@dataclass" + (EXAMPLE / "app.py").read_text().partition("@dataclass")[2] in guide
+    assert (EXAMPLE / "holdfast.conf").read_text() in guide
