@@ -4,6 +4,7 @@ import contextlib
 
 from tests.lib.stack import free_port, wait_until
 from tests.sdk.cluster import PATIENCE
+from tests.sdk.connecting import running_app
 
 TOKEN = "a-token-for-the-tests"
 # The pod may be silent for 4.75 s, and code may go on for as long again.
@@ -22,7 +23,7 @@ def listen(cluster, host="tcp://127.0.0.1", **options):
 
 @contextlib.contextmanager
 def serving(cluster, words, **environment):
-    with cluster.application(words, None, HOLDFAST_WORKER_TOKEN=TOKEN, **environment) as app:
+    with running_app(cluster, words, None, HOLDFAST_WORKER_TOKEN=TOKEN, **environment) as app:
         wait_until(lambda: "is serving" in app.log.read_text() or not app.alive(), PATIENCE, "the connection")
         assert app.alive(), app.tail()
         yield app
