@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 
 	"holdfast.local/holdfast/internal/jsonvalue"
 )
@@ -72,7 +73,17 @@ func currentState[State any](r *run, initial json.RawMessage) (state State, err 
 		text = initial
 	}
 	if state, err = jsonvalue.Accept[State](jsonvalue.Ordered(text)); err != nil {
-		err = fmt.Errorf("the state of %s does not match its type: %w", r.invocation.Name, err)
+		return state, fmt.Errorf("the state of %s does not match its type: %w", r.invocation.Name, err)
+	}
+	var stored, kept map[string]json.RawMessage
+	again, err := jsonvalue.EncodeState(state)
+	if json.Unmarshal(text, &stored) == nil && json.Unmarshal(again, &kept) == nil {
+		omitted := []string{"null", "0", "false", `""`, "[]", "{}"} // by omitempty
+		for name, value := range stored {
+			if kept[name] == nil && !slices.Contains(omitted, string(value)) {
+				return state, fmt.Errorf("the state of %s would lose its field %q; keep it in the type", r.invocation.Name, name)
+			}
+		}
 	}
 	return state, err
 }

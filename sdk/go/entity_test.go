@@ -104,3 +104,12 @@ func TestEntityMustReturnAState(t *testing.T) {
 		wantEnding(t, holdfasttest.Start(holdfasttest.NewRunner(app), entity, posting{Cents: cents}, opts), reason)
 	}
 }
+
+func TestEntityTypeCannotDropAStoredValue(t *testing.T) {
+	app := hf.NewApp()
+	keep := func(_ *hf.Context, state, _ posting) (posting, error) { return state, nil }
+	entity := hf.NewEntity(app, "account", posting{}, keep, hf.TaskOpts{KeyBy: "/ID"})
+	runner := holdfasttest.NewRunner(app)
+	holdfasttest.SetEntityState(runner, hf.TaskNamed[any, any]("account"), "a", any(map[string]int{"Renamed": 5}))
+	wantEnding(t, holdfasttest.Start(runner, entity, posting{ID: "a"}), "invalid_state")
+}

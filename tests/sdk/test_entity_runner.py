@@ -136,10 +136,12 @@ def test_the_state_of_an_earlier_deployment_gets_stable_defaults_or_is_refused()
 
     runner, entity = declare(tagged, Tagged())
     _, earlier = declare(lambda ctx, state, event: state)
-    runner.set_entity_state(earlier, 1, {})
+    runner.set_entity_state(earlier, 1, {"removed": None})
     runner.set_entity_state(earlier, 2, {"tag": 5})
     assert {runner.start(entity, {"id": 1}).result().tag} == seen
     assert reason(runner.start(entity, {"id": 2})) == "invalid_state"
+    runner.set_entity_state(earlier, 3, {"renamed": 5})
+    assert reason(runner.start(entity, {"id": 3})) == "invalid_state"
 
 
 def test_a_history_has_the_state_before_its_event():

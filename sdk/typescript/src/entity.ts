@@ -56,10 +56,20 @@ export function readState({ name, entity }: Entity, stored: unknown, run?: Run):
   }
 }
 
+/** A schema drops the fields that it does not know, as after a rename or in an older build. */
+function wholeState(task: Entity, stored: unknown, run: Run): unknown {
+  const state = readState(task, stored, run);
+  if (!task.entity?.schema || typeof stored !== "object" || !stored || Array.isArray(stored)) return state;
+  const kept = Object(encodeState(task, state));
+  const lost = Object.entries(stored).find(([name, value]) => value !== null && !Object.hasOwn(kept, name));
+  if (lost) throw new TypeError(`the state of ${task.name} would lose its field "${lost[0]}"; keep it in the schema`);
+  return state;
+}
+
 function currentState(run: Run): unknown {
   try {
     // Without the field, the initial state could overwrite a stored one.
-    if (run.context.entity) return readState(run.task!, run.context.entity.state, run);
+    if (run.context.entity) return wholeState(run.task!, run.context.entity.state, run);
     throw new TypeError(`the run has no state, because the pod did not start ${run.context.handler} as an entity`);
   } catch (error) {
     run.inputRejected = true;

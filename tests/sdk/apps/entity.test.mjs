@@ -79,3 +79,11 @@ test("runner: the state of an earlier deployment gets stable defaults or is refu
   runner.setEntityState(declare(() => 1)[1], 2, "text");
   assert.equal(await outcome(runner.start(entity, { id: 2 })), "invalid_state");
 });
+
+test("runner: a schema cannot drop a stored value", async () => {
+  const [runner, entity] = declare((_ctx, state) => state, { initial: { cents: 0 }, state: { parse: ({ cents = 0 }) => ({ cents }) } });
+  runner.setEntityState(declare(() => 1)[1], 1, { balance: 5 });
+  runner.setEntityState(declare(() => 1)[1], 2, { balance: null });
+  assert.equal(await outcome(runner.start(entity, { id: 1 })), "invalid_state");
+  assert.deepEqual(await outcome(runner.start(entity, { id: 2 })), { cents: 0 });
+});

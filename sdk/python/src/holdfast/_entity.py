@@ -42,7 +42,12 @@ def current(task: "Task[Any, Any]", run: "Run") -> Any:
     try:
         if "entity" not in run.context:  # the initial state could overwrite a stored one
             raise ValueError(f"the run has no state, because the pod did not start {task.name} as an entity")
-        return read(task, run.context["entity"], run)
+        state, stored = read(task, run.context["entity"], run), run.context["entity"].get("state")
+        if isinstance(stored, dict) and isinstance(kept := encode(task, state), dict):
+            for name, value in stored.items():
+                if value is not None and name not in kept:
+                    raise ValueError(f'the state of {task.name} would lose its field "{name}"; keep it in the type')
+        return state
     except ValueError as error:
         run.input_rejected = True
         raise Fail(str(error), reason="invalid_state") from None

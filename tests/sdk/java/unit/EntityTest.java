@@ -105,6 +105,8 @@ class EntityTest {
         assertFails(runner.start(ACCOUNT, new Entry("b", 1)), "invalid_use", "cannot continue");
         runner.setEntityState(UNTYPED, "c", Map.of("entries", "text"));
         assertFails(runner.start(ACCOUNT, new Entry("c", 1)), "invalid_state", "entries");
+        runner.setEntityState(UNTYPED, "d", Map.of("entries", List.of(), "renamed", 5));
+        assertFails(runner.start(ACCOUNT, new Entry("d", 1)), "invalid_state", "renamed");
         assertThrows(IllegalArgumentException.class, () -> new App().task(ACCOUNT, (ctx, entry) -> null));
         assertThrows(IllegalArgumentException.class, () -> new App().entity(UNTYPED.entity(0), (ctx, n, event) -> n));
     }

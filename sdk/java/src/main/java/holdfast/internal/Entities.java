@@ -39,6 +39,13 @@ public final class Entities {
             }
             JsonNode json = field.has("state") ? field.get("state") : entity.initial();
             state = GeneratedDefaults.decode(run, "state", Json.text(Json.stored(json)), task.outputType());
+            JsonNode kept = encode(task, state);
+            json.fieldNames().forEachRemaining(name -> {
+                if (json.hasNonNull(name) && !kept.has(name)) {
+                    throw new IllegalArgumentException(
+                            "the state of " + task + " would lose its field \"" + name + "\"; keep it in the type");
+                }
+            });
         } catch (IllegalArgumentException e) {
             run.asBranch(branch -> run.replay.inputRejected = true);
             throw Failures.refused("invalid_state", e);
