@@ -17,7 +17,9 @@ BEGIN
 END $$;
 
 -- emit_events: emit() for rows. p_publishes: some of them may be messages for a topic of their own.
-CREATE OR REPLACE FUNCTION @schema@.emit_events(t timestamptz, p_events @schema@.new_event[], p_publishes boolean DEFAULT false)
+-- p_traced: some of their runs may have a trace context.
+CREATE OR REPLACE FUNCTION @schema@.emit_events(t timestamptz, p_events @schema@.new_event[], p_publishes boolean DEFAULT false,
+    p_traced boolean DEFAULT true)
 RETURNS void LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     -- The transaction needs its ID before a sequence number is drawn: the relay uses it to tell which events may still arrive.
@@ -33,7 +35,7 @@ BEGIN
            e.tenant_id, e.task_id, e.run_id, e.type, coalesce(e.epoch, 0), coalesce(e.revision, 0),
            v_timeline, t, coalesce(e.body, '{}'), d.traceparent, d.tracestate
     FROM unnest(p_events) WITH ORDINALITY e
-    LEFT JOIN LATERAL (SELECT x.traceparent, x.tracestate FROM @schema@.run_data x WHERE x.run_id = e.run_id OFFSET 0) d ON true
+    LEFT JOIN LATERAL (SELECT x.traceparent, x.tracestate FROM @schema@.run_data x WHERE p_traced AND x.run_id = e.run_id OFFSET 0) d ON true
     WHERE CASE WHEN e.epoch >= @schema@.failover_epochs() THEN NOT @schema@.was_published(e.run_id, e.type, e.body) ELSE true END
     ORDER BY e.ordinality;
 END $$;

@@ -65,10 +65,11 @@ AS $$
 DECLARE
     v_n integer := @schema@.batch_check(p_verb, p_lengths);
 BEGIN
-    IF EXISTS (SELECT FROM unnest(p_shards) s (n), @schema@.control c WHERE coalesce(s.n NOT BETWEEN 0 AND c.shards - 1 AND NOT @schema@.is_shard(s.n), true))
-       OR v_n <> (SELECT count(DISTINCT s.n) FROM unnest(p_shards) s (n)) THEN
-        RAISE EXCEPTION '%: % must be distinct shards of this installation', p_verb, p_shards USING ERRCODE = '22023';
-    END IF;
+    FOR n IN 1 .. v_n LOOP
+        IF ((p_shards[n] = 0 OR @schema@.is_shard(p_shards[n])) AND array_position(p_shards, p_shards[n]) = n) IS NOT TRUE THEN
+            RAISE EXCEPTION '%: % must be distinct shards of this installation', p_verb, p_shards USING ERRCODE = '22023';
+        END IF;
+    END LOOP;
     IF coalesce(p_owner, '') = '' OR length(p_owner) > 200 THEN
         RAISE EXCEPTION '%: an owner of 1 to 200 characters must be given', p_verb USING ERRCODE = '22023';
     END IF;
@@ -88,7 +89,7 @@ LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, @schema@, pg_temp
 AS $$
 DECLARE
-    v_names text[] := ARRAY(SELECT 'shard:' || s.n FROM unnest(p_shards) s (n));
+    v_names text[] := string_to_array('shard:' || array_to_string(p_shards, ',shard:'), ',');
     v_mine  text[];
     t       timestamptz;
 BEGIN

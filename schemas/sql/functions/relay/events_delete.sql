@@ -28,6 +28,7 @@ DECLARE
     v_n       integer;
     v_start   timestamptz := pg_postmaster_start_time();
     v_wrong   text;
+    v_leases  record;
     v_held    integer[];
     v_busy    integer[];
     v_deleted integer[];
@@ -36,7 +37,9 @@ BEGIN
         ARRAY[cardinality(p_shards), cardinality(p_epochs), cardinality(p_batches)]);
     PERFORM @schema@.check_group('events_delete', 'rows',
         ARRAY[cardinality(p_seqs), cardinality(p_event_ids), cardinality(p_items)], p_items, v_n, 10000);
-    SELECT s.held, s.busy INTO v_held, v_busy FROM @schema@.services_held(p_shards, p_owner, p_epochs) s;
+    v_leases := @schema@.services_held(p_shards, p_owner, p_epochs);
+    v_held := v_leases.held;
+    v_busy := v_leases.busy;
     SELECT string_agg(format('batch %s of shard %s, whose last one is %s', i.batch, i.shard, coalesce(q.last_batch, 0)), ', ')
       INTO v_wrong
       FROM unnest(p_shards, p_batches) WITH ORDINALITY i (shard, batch, n)
@@ -71,10 +74,12 @@ BEGIN
             v_held := ARRAY(SELECT h FROM unnest(v_held) h WHERE h <> ALL (v_busy));
         END;
     END LOOP;
-    RETURN QUERY
-    SELECT n, CASE WHEN n = ANY (v_held) THEN 'deleted' WHEN n = ANY (v_busy) THEN 'busy' ELSE 'not_holder' END,
-           coalesce(cardinality(array_positions(v_deleted, n)), 0)
-      FROM generate_series(1, v_n) n;
+    FOR k IN 1 .. v_n LOOP
+        item := k;
+        outcome := CASE WHEN k = ANY (v_held) THEN 'deleted' WHEN k = ANY (v_busy) THEN 'busy' ELSE 'not_holder' END;
+        deleted := coalesce(cardinality(array_positions(v_deleted, k)), 0);
+        RETURN NEXT;
+    END LOOP;
 END
 $$;
 

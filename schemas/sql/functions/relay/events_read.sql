@@ -43,12 +43,17 @@ DECLARE
     v_line   bigint := @schema@.server_timeline();
     v_writer bigint := @schema@.oldest_writer();
     v_open   boolean;
-    v_system text;
+    v_system text := @schema@.server_system()::text;
+    v_n      integer;
+    v_total  bigint := 0;
     v_held   integer[];
 BEGIN
-    PERFORM @schema@.shards_check('events_read', p_shards, p_owner,
+    v_n := @schema@.shards_check('events_read', p_shards, p_owner,
         ARRAY[cardinality(p_shards), cardinality(p_epochs), cardinality(p_afters), cardinality(p_limits)]);
-    IF NOT coalesce((SELECT bool_and(l >= 1) AND sum(l) <= 10000 FROM unnest(p_limits) l), false) THEN
+    FOR n IN 1 .. v_n LOOP
+        v_total := v_total + p_limits[n];
+    END LOOP;
+    IF (1 <= ALL (p_limits) AND v_total BETWEEN 1 AND 10000) IS NOT TRUE THEN
         RAISE EXCEPTION 'events_read: the limits % must be positive and total at most 10000', p_limits USING ERRCODE = '22023';
     END IF;
     v_open := @schema@.gate_open();
@@ -58,12 +63,12 @@ BEGIN
       FROM unnest(p_shards, p_epochs) WITH ORDINALITY i (shard, epoch, n)
       JOIN @schema@.service_leases s ON s.name = 'shard:' || i.shard
      WHERE s.owner = p_owner AND s.epoch = i.epoch AND s.expires_at > clock_timestamp();
-    RETURN QUERY
-    SELECT n, CASE WHEN n = ANY (v_held) THEN 'gate_closed' ELSE 'not_holder' END, NULL::bigint, NULL::uuid, NULL::text, NULL::text,
-           NULL::uuid, NULL::text, NULL::bigint, NULL::bigint, NULL::bigint, NULL::timestamptz, NULL::jsonb, NULL::text,
-           NULL::text, NULL::text, NULL::text, NULL::bigint, NULL::timestamptz, NULL::bigint, NULL::bigint, NULL::text
-      FROM generate_series(1, cardinality(p_shards)) n WHERE NOT v_open OR n <> ALL (v_held);
-    SELECT c.system_identifier::text INTO v_system FROM pg_control_system() c;
+    FOR n IN 1 .. v_n LOOP
+        CONTINUE WHEN v_open AND n = ANY (v_held);
+        item := n;
+        outcome := CASE WHEN n = ANY (v_held) THEN 'gate_closed' ELSE 'not_holder' END;
+        RETURN NEXT;
+    END LOOP;
     -- An index scan per shard, which gives the order of the sequence.
     RETURN QUERY
     SELECT i.n::integer, 'ok', q.seq, q.event_id, q.tenant_id, q.task_id, q.run_id, q.type, q.epoch,

@@ -53,12 +53,13 @@ BEGIN
     -- A start in the future is a wait for a time, like any other.
     INSERT INTO @schema@.agent_runs (run_id, tenant_id, task_id, handler, priority, max_attempts, deadline, first_run_id,
                                      prev_run_id, fresh, wait_mode, wait_until, created_at, updated_at, inline_created,
-                                     status, revision, attempts, commit_epoch, started_at, started_by)
+                                     status, revision, attempts, commit_epoch, started_at, started_by, plain)
     SELECT p_run_ids[n], p_tenants[n], p_tasks[n], p_handlers[n], coalesce(p_priorities[n], 0), p_max_attempts[n],
            p_deadlines[n], coalesce(p_first[n], p_run_ids[n]), p_prev[n], coalesce(p_fresh[n], false),
            CASE WHEN held OR p_not_before[n] > p_t THEN 'none' END, CASE WHEN NOT held AND p_not_before[n] > p_t THEN p_not_before[n] END, p_t, p_t,
            p_details[n] IS NULL, CASE WHEN leased THEN 'running' ELSE 'pending' END, leased::integer, coalesce(p_attempts[n], 0),
-           CASE WHEN leased THEN 1 END, CASE WHEN leased THEN p_t END, CASE WHEN leased THEN p_owner END
+           CASE WHEN leased THEN 1 END, CASE WHEN leased THEN p_t END, CASE WHEN leased THEN p_owner END,
+           p_new_tasks AND NOT held AND p_details[n] IS NULL
     FROM (SELECT n, p_attempts[n] IS NOT NULL AS leased, n = ANY (v_held) AS held FROM unnest(v_items) n) i;
     INSERT INTO @schema@.run_data (run_id, input, labels, traceparent, tracestate, kafka_record)
     SELECT p_run_ids[n], coalesce(p_inputs[n], '{}'), p_labels[n], p_traceparents[n], p_tracestates[n], p_kafka_records[n]
@@ -67,8 +68,9 @@ BEGIN
     SELECT p_run_ids[n], CASE WHEN leased THEN p_owner END, leased::integer, CASE WHEN leased THEN p_until ELSE 'epoch' END, p_t
     FROM (SELECT n, p_attempts[n] IS NOT NULL AS leased FROM unnest(v_items) n) i;
     IF v_leased < cardinality(v_items) THEN
-        PERFORM @schema@.note_returning_run(p_run_ids[n], p_tenants[n], p_tasks[n]) FROM @schema@.control c, unnest(v_items) n
-        WHERE c.lost_before IS NOT NULL AND p_attempts[n] IS NULL AND @schema@.may_be_lost(p_run_ids[n], p_tenants[n], p_tasks[n], c.lost_before);
+        PERFORM @schema@.note_returning_run(p_run_ids[n], p_tenants[n], p_tasks[n])
+        FROM @schema@.control c, unnest(CASE WHEN c.lost_before IS NOT NULL THEN v_items END) n
+        WHERE p_attempts[n] IS NULL AND @schema@.may_be_lost(p_run_ids[n], p_tenants[n], p_tasks[n], c.lost_before);
     END IF;
     IF NOT p_new_tasks THEN
         PERFORM @schema@.note_pending_undos(v_items, p_run_ids, p_tenants, p_tasks);
@@ -101,6 +103,6 @@ BEGIN
         PERFORM @schema@.reopen_mailboxes(p_t, array_agg(p_run_ids[n])) FROM unnest(v_items) n;
     END IF;
     IF v_leased > 0 THEN
-        PERFORM @schema@.emit_events(p_t, v_events);
+        PERFORM @schema@.emit_events(p_t, v_events, p_traced => num_nonnulls(VARIADIC p_traceparents || p_tracestates) > 0);
     END IF;
 END $$;

@@ -114,7 +114,7 @@ BEGIN
     v_unusual := ARRAY(
         SELECT n FROM unnest(v_new) n
         WHERE tasks.o_made[n] IS NULL OR p_reason[n] IS NOT NULL OR @schema@.record_too_old(p_source[n], v_oldest)
-           OR (p_dedup[n] AND (SELECT true FROM @schema@.purged_runs p WHERE p.task = @schema@.task_key(p_tenant[n], p_task[n]) LIMIT 1))
+           OR (p_dedup[n] IS TRUE AND (SELECT true FROM @schema@.purged_runs p WHERE p.task = @schema@.task_key(p_tenant[n], p_task[n]) LIMIT 1))
            OR (SELECT true FROM @schema@.requests q WHERE q.tenant_id = p_tenant[n] AND q.request_key = v_keys[n]));
     v_plain := cardinality(v_unusual) = 0 AND NOT tasks.o_controls AND (num_nonnulls(VARIADIC p_concurrency_key) > 0) IS NOT TRUE;
     IF c.lost_before IS NOT NULL THEN

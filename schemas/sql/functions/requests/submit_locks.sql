@@ -8,18 +8,24 @@ LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     v_items   integer[] := coalesce(array_positions(p_bad, NULL), '{}');
     v_timeout text := @schema@.shorten_lock_wait(p_wait_ms);
-    v_item    integer;
+    v_made    uuid[];
+    v_run     uuid;
     v_locked  integer;
     v_prev    uuid[];
 BEGIN
     LOOP
-        FOR v_item IN
+        WITH made AS (
             INSERT INTO @schema@.agent_tasks (tenant_id, task_id, active_run_id)
             SELECT p_tenant[n], p_task[n], p_run_id[n] FROM unnest(v_items) n
             WHERE NOT EXISTS (SELECT FROM @schema@.agent_tasks k WHERE k.tenant_id = p_tenant[n] AND k.task_id = p_task[n] OFFSET 0)
-            ORDER BY 1, 2 ON CONFLICT DO NOTHING RETURNING array_position(p_run_id, active_run_id)
-        LOOP
-            o_made[v_item] := true;
+            ORDER BY 1, 2 ON CONFLICT DO NOTHING RETURNING active_run_id)
+        SELECT coalesce(array_agg(m.active_run_id), '{}') INTO v_made FROM made m;
+        IF cardinality(v_made) = cardinality(p_task) THEN
+            o_made := array_fill(true, ARRAY[cardinality(p_task)]);
+            EXIT;
+        END IF;
+        FOREACH v_run IN ARRAY v_made LOOP
+            o_made[array_position(p_run_id, v_run)] := true;
         END LOOP;
         EXIT WHEN num_nonnulls(VARIADIC o_made) = cardinality(p_task);
         PERFORM FROM unnest(v_items) n JOIN @schema@.agent_tasks k ON k.tenant_id = p_tenant[n] AND k.task_id = p_task[n]
@@ -33,7 +39,8 @@ BEGIN
     END IF;
     PERFORM FROM unnest(v_items) n
     CROSS JOIN LATERAL (SELECT FROM @schema@.requests q
-                        WHERE q.tenant_id = p_tenant[n] AND q.task_id = p_task[n] AND q.outcome = 'waiting' OFFSET 0) q;
+                        WHERE q.tenant_id = p_tenant[n] AND q.task_id = p_task[n] AND q.outcome = 'waiting' OFFSET 0) q
+    WHERE cardinality(v_items) = 1 OR (SELECT true FROM @schema@.requests w WHERE w.outcome = 'waiting' ORDER BY w.waiting_until LIMIT 1);
     IF FOUND THEN -- rare; a plan for this join that was made on an empty table may read all requests
         PERFORM FROM unnest(v_items) n
         JOIN @schema@.requests q ON q.tenant_id = p_tenant[n] AND q.task_id = p_task[n] AND q.outcome = 'waiting'

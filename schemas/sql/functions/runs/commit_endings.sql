@@ -5,7 +5,9 @@ CREATE OR REPLACE FUNCTION @schema@.commit_endings(t timestamptz, p_ended intege
     p_end text[], p_outputs jsonb[], p_next jsonb[], p_has_open boolean) RETURNS boolean
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
-    v_followups boolean;
+    v_followups boolean := false;
+    v_linked    uuid[];    -- the runs that are not plain
+    v_untraced  bigint;
     v_run_ids   uuid[];
     v_owners    text[];
     v_stored    integer[]; -- the items whose ending the run's row cannot show
@@ -17,6 +19,9 @@ BEGIN
     FOREACH n IN ARRAY p_ended LOOP
         r := p_runs[n];
         v_run_ids := v_run_ids || r.run_id;
+        IF r.plain IS NOT TRUE THEN
+            v_linked := v_linked || r.run_id;
+        END IF;
         v_body := CASE WHEN p_next[n] IS NOT NULL THEN jsonb_build_object('continued_as', (p_next[n] ->> 'run_id')::uuid)
                        ELSE jsonb_set('{}', CASE p_end[n] WHEN 'succeeded' THEN '{output}'::text[] ELSE '{failure}' END,
                                       coalesce(p_outputs[n], 'null')) END;
@@ -33,7 +38,9 @@ BEGIN
     IF p_has_open THEN
         PERFORM @schema@.cancel_open(t, v_run_ids);
     END IF;
-    v_followups := @schema@.runs_ended(v_run_ids) IS TRUE;
+    IF v_linked IS NOT NULL THEN
+        v_followups := @schema@.runs_ended(v_linked) IS TRUE;
+    END IF;
     IF 'failed' = ANY (p_end) THEN
         -- The task of a run that continues has not failed, and the run's effects are final.
         v_run_ids := ARRAY(SELECT p_runs[k].run_id FROM unnest(p_ended) k WHERE p_next[k] IS NULL);
@@ -41,14 +48,17 @@ BEGIN
         v_followups := @schema@.queue_failure_hooks(v_run_ids, v_owners) OR v_followups;
         v_followups := @schema@.start_declared_rollbacks(t, v_run_ids, v_owners) OR v_followups;
     END IF;
-    UPDATE @schema@.run_data d
-    SET output = CASE WHEN p_end[k] = 'succeeded' THEN p_outputs[k] END, failure = CASE WHEN p_end[k] = 'failed' THEN p_outputs[k] END
-    FROM unnest(p_ended) k WHERE d.run_id = p_runs[k].run_id AND coalesce(p_outputs[k], d.failure) IS NOT NULL;
+    WITH stored AS (
+        UPDATE @schema@.run_data d
+        SET output = CASE WHEN p_end[k] = 'succeeded' THEN p_outputs[k] END, failure = CASE WHEN p_end[k] = 'failed' THEN p_outputs[k] END
+        FROM unnest(p_ended) k WHERE d.run_id = p_runs[k].run_id AND coalesce(p_outputs[k], d.failure) IS NOT NULL
+        RETURNING coalesce(d.traceparent, d.tracestate) IS NULL AS untraced)
+    SELECT count(*) INTO v_untraced FROM stored s WHERE s.untraced;
     IF v_stored IS NOT NULL THEN
         INSERT INTO @schema@.run_events (at, tenant_id, task_id, run_id, kind, from_status, to_status, epoch, revision, owner, commit_id)
         SELECT t, p_runs[k].tenant_id, p_runs[k].task_id, p_runs[k].run_id, p_end[k], 'running', p_end[k], p_runs[k].epoch,
                p_runs[k].revision + 1, p_runs[k].owner, p_commit_ids[k] FROM unnest(v_stored) k;
     END IF;
-    PERFORM @schema@.emit_events(t, v_events);
+    PERFORM @schema@.emit_events(t, v_events, p_traced => v_untraced < cardinality(p_ended));
     RETURN v_followups;
 END $$;

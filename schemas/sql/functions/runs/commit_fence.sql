@@ -1,6 +1,7 @@
 -- commit_fence: the fencing check of commit_step(), with one element per item. Internal.
 -- The caller holds the locks of the leases and runs, and read t after them.
 -- The outcomes are those of commit_step(), with `incomplete` and `reused` for the two kinds of `invalid`.
+-- Limits and pauses are read once for the batch. may_stay leaves out pauses.
 CREATE OR REPLACE FUNCTION @schema@.commit_fence(t timestamptz, p_run_ids uuid[], p_owners text[], p_epochs bigint[],
     p_revisions bigint[], p_commit_ids uuid[], p_digests text[]) RETURNS @schema@.fenced_run[]
 LANGUAGE plpgsql VOLATILE AS $$
@@ -19,15 +20,15 @@ BEGIN
             CASE WHEN b.previous THEN r.prev_commit_revision WHEN b.latest THEN r.commit_revision ELSE r.revision END,
             l.epoch, l.owner, b.holds, r.tenant_id, r.task_id, r.priority, r.first_run_id, r.prev_run_id IS NOT NULL, r.below_retry,
             r.failures + 1 >= r.max_attempts,
-            @schema@.may_stay_live(r.max_attempts, r.deadline, m.paused OR z.paused, m.max_concurrency, m.rate_per_s, t),
-            m.paused OR z.paused,
-            EXISTS (SELECT FROM @schema@.event_waits w WHERE w.run_id = r.run_id OFFSET 0),
-            l.epoch = 1 AND r.started_by = l.owner AND t <= r.created_at + @schema@.short_run(), r.admitted)::@schema@.fenced_run
+            @schema@.may_stay_live(r.max_attempts, r.deadline, NULL, NULL, NULL, t) AND r.handler <> ALL (ARRAY(
+                SELECT m.handler FROM @schema@.handler_limits m WHERE num_nonnulls(m.max_concurrency, m.rate_per_s) > 0)),
+            r.handler = ANY (ARRAY(SELECT m.handler FROM @schema@.handler_limits m WHERE m.paused))
+                OR r.tenant_id = ANY (ARRAY(SELECT z.tenant_id FROM @schema@.tenant_pauses z WHERE z.paused)),
+            r.plain IS NOT TRUE AND EXISTS (SELECT FROM @schema@.event_waits w WHERE w.run_id = r.run_id OFFSET 0),
+            l.epoch = 1 AND r.started_by = l.owner AND t <= r.created_at + @schema@.short_run(), r.admitted, r.plain)::@schema@.fenced_run
         FROM unnest(p_run_ids) WITH ORDINALITY AS u(run_id, n)
         LEFT JOIN @schema@.agent_runs r ON r.run_id = u.run_id
         LEFT JOIN @schema@.worker_leases l ON l.run_id = u.run_id
-        LEFT JOIN @schema@.handler_limits m ON m.handler = r.handler
-        LEFT JOIN @schema@.tenant_pauses z ON z.tenant_id = r.tenant_id
         -- latest, previous: the item repeats the last write of this epoch, or of the one before.
         CROSS JOIN LATERAL (SELECT coalesce(l.owner = p_owners[n] AND l.epoch = p_epochs[n] AND l.expires_at > t, false) AS holds,
                                    r.commit_id = p_commit_ids[n] AND r.commit_epoch = p_epochs[n] AS latest,

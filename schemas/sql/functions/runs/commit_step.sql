@@ -116,6 +116,7 @@ DECLARE
     v_ok        integer[];
     v_refused   integer[];
     v_ended     integer[];
+    v_linked    integer[]; -- ended, and not the success of a plain run
     v_retried   integer[];
     v_released  uuid[];
     v_holders   uuid[];
@@ -226,10 +227,13 @@ BEGIN
             END IF;
             v_waits[n] := false;
             v_ended := v_ended || n;
+            IF (f.plain AND v_end[n] = 'succeeded' AND p_next[n] IS NULL) IS NOT TRUE THEN
+                v_linked := v_linked || n;
+            END IF;
             IF f.admitted AND v_end[n] = 'succeeded' AND p_next[n] IS NULL AND f.paused IS NOT TRUE THEN
                 v_holders := v_holders || f.run_id;
             END IF;
-        ELSIF v_waits[n] AND p_stay[n] AND p_retry_ms[n] IS NULL AND v_gate_open AND f.may_stay THEN
+        ELSIF v_waits[n] AND p_stay[n] AND p_retry_ms[n] IS NULL AND v_gate_open AND f.may_stay AND NOT f.paused THEN
             v_live[n] := true;
             -- A wait for nothing but calls that this commit has just registered cannot be over.
             IF v_known OR NOT v_own_waits OR num_nonnulls(p_wait_signal[n], p_wait_until[n], p_wait_ms[n], p_withdraw[n]) > 0 THEN
@@ -328,7 +332,9 @@ BEGIN
         END IF;
         followups := @schema@.commit_endings(t, v_ended, v_runs, p_commit_ids, v_end, p_outputs, p_next,
                                              v_has_open OR v_intents IS NOT NULL) OR followups;
-        m := @schema@.close_mailboxes(t, p_run_ids, p_mailbox, v_ended);
+    END IF;
+    IF v_linked IS NOT NULL THEN
+        m := @schema@.close_mailboxes(t, p_run_ids, p_mailbox, v_linked);
         v_next := m.o_next;
         followups := followups OR m.o_queued OR (v_handed IS NOT NULL AND v_next IS NOT NULL);
     END IF;
@@ -385,10 +391,12 @@ BEGIN
             woke_reason := CASE WHEN due OR live THEN woke_reason END;
         END IF;
         IF v_write[n] AND v_known IS NOT TRUE THEN
-            FOREACH g IN ARRAY array_positions(p_i_item, n) LOOP
-                CONTINUE WHEN v_claimed[g] IS NULL;
-                claimed := claimed || p_i_operation_id[g];
-            END LOOP;
+            IF v_claimed IS NOT NULL THEN
+                FOREACH g IN ARRAY array_positions(p_i_item, n) LOOP
+                    CONTINUE WHEN v_claimed[g] IS NULL;
+                    claimed := claimed || p_i_operation_id[g];
+                END LOOP;
+            END IF;
         ELSIF outcome = 'ok' AND n = ANY (p_i_item) THEN
             -- Read back, so that a repeated write gets the claims that it still holds.
             SELECT array_agg(o.operation_id ORDER BY k) FILTER (WHERE o.adopted_from IS NOT NULL),

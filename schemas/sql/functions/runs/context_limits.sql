@@ -29,7 +29,7 @@ BEGIN
                                     OFFSET 0) AS f(deferred)
                 WHERE r.run_id = u.run_id) AS bytes,
                (SELECT @schema@.signal_bytes(r.run_id, r.tenant_id, r.task_id, r.handler, p_owner) FROM @schema@.agent_runs r
-                WHERE r.run_id = u.run_id
+                WHERE r.run_id = u.run_id AND r.plain IS NOT TRUE
                   AND EXISTS (SELECT FROM @schema@.signals s
                               WHERE s.tenant_id = r.tenant_id AND s.task_id = r.task_id AND s.consumed_by IS NULL OFFSET 0)) AS signals
         FROM unnest(p_run_ids) AS u(run_id)

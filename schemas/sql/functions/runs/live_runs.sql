@@ -29,8 +29,12 @@ BEGIN
                @schema@.may_stay_live(a.max_attempts, a.deadline, m.paused OR z.paused, m.max_concurrency, m.rate_per_s, t) AS may_stay,
                a.revision >= 16 OR a.prev_run_id IS NOT NULL
                    OR EXISTS (SELECT FROM @schema@.run_journal j WHERE j.run_id = a.run_id OFFSET 0) AS deferred,
-               EXISTS (SELECT FROM @schema@.signals s
-                       WHERE s.tenant_id = a.tenant_id AND s.task_id = a.task_id AND s.consumed_by IS NULL OFFSET 0) AS signalled
+               a.plain IS NOT TRUE AND EXISTS (SELECT FROM @schema@.signals s
+                       WHERE s.tenant_id = a.tenant_id AND s.task_id = a.task_id AND s.consumed_by IS NULL OFFSET 0) AS signalled,
+               -- The usual wait, for one small result, needs no statement of its own.
+               (SELECT @schema@.operation_context(x) FROM @schema@.tool_operations x
+                WHERE a.woke_reason IS NOT NULL AND cardinality(a.wait_operations) = 1 AND x.operation_id = a.wait_operations[1]
+                  AND pg_column_compression(x.result) IS NULL AND coalesce(pg_column_size(x.result), 0) < 2000) AS single
         FROM @schema@.agent_runs a LEFT JOIN @schema@.handler_limits m ON m.handler = a.handler
         LEFT JOIN @schema@.tenant_pauses z ON z.tenant_id = a.tenant_id WHERE a.run_id = ANY (p_run_ids)
     LOOP
@@ -42,6 +46,10 @@ BEGIN
                 IF NOT r.deferred THEN
                     r.ids := ARRAY(SELECT x.operation_id FROM @schema@.tool_operations x WHERE x.run_id = r.run_id
                                    ORDER BY x.created_at, x.step_id, x.effect_version);
+                ELSIF r.single IS NOT NULL THEN
+                    r.ids := '{}';
+                    v_contexts := ARRAY[r.single];
+                    v_left := v_left - pg_column_size(r.single);
                 ELSIF cardinality(r.ids) > 1 THEN
                     r.ids := ARRAY(SELECT x.operation_id FROM @schema@.tool_operations x WHERE x.operation_id = ANY (r.ids)
                                    ORDER BY x.created_at, x.step_id, x.effect_version);

@@ -6,7 +6,7 @@ RETURNS TABLE (item integer, outcome text, run_id uuid, epoch bigint, revision b
     handler text, attempt integer, failures integer, takeover boolean, takeover_ms bigint, started boolean,
     checkpoint jsonb, input jsonb, woke_reason text, operations jsonb, signals jsonb, earlier jsonb,
     deadline timestamptz, first_run_id uuid, prev_run_id uuid, traceparent text, tracestate text, history_deferred boolean,
-    as_of timestamptz, max_attempts integer, kafka_record jsonb, entity_state jsonb)
+    as_of timestamptz, max_attempts integer, kafka_record jsonb, entity_state jsonb, priority integer)
 LANGUAGE plpgsql VOLATILE AS $$
 #variable_conflict use_column
 DECLARE
@@ -20,6 +20,7 @@ BEGIN
            (SELECT jsonb_agg(@schema@.operation_context(o) ORDER BY o.created_at, o.step_id, o.effect_version)
             FROM @schema@.tool_operations o WHERE o.run_id = r.run_id AND NOT x.deferred),
            CASE WHEN y.as_of IS NOT NULL THEN y.signals
+                WHEN r.plain THEN NULL
                 WHEN EXISTS (SELECT FROM @schema@.signals s
                              WHERE s.tenant_id = r.tenant_id AND s.task_id = r.task_id AND s.consumed_by IS NULL OFFSET 0)
                 THEN @schema@.pending_signals(r.run_id, r.tenant_id, r.task_id, coalesce(r.wait_signal, r.awaited_signal)) END,
@@ -29,7 +30,7 @@ BEGIN
                                       FROM @schema@.chain_of(r.first_run_id) AS h(run_id))
                 ELSE @schema@.earlier_runs(r.run_id, r.first_run_id) END,
            r.deadline, r.first_run_id, r.prev_run_id, d.traceparent, d.tracestate, x.deferred, coalesce(y.as_of, v_as_of), r.max_attempts,
-           d.kafka_record, @schema@.entity_state(r.entity_key)
+           d.kafka_record, @schema@.entity_state(r.entity_key), r.priority
     FROM unnest(p_items, p_run_ids, p_outcomes, p_takeovers, p_takeover_ms, p_started)
          AS u(item, run_id, outcome, takeover, takeover_ms, started)
     LEFT JOIN @schema@.worker_leases l ON l.run_id = u.run_id

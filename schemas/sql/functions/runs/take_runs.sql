@@ -50,7 +50,7 @@ BEGIN
                       WHEN l.refused_by IS NOT NULL AND @schema@.is_for_another_build(l.refused_by,
                            (SELECT @schema@.builds_seen_by(p_owner, 'handler')) -> r.handler) THEN 'not_ready'
                       WHEN r.handler = ANY (v_queued) THEN 'not_ready'
-                      WHEN (SELECT z.paused FROM @schema@.tenant_pauses z WHERE z.tenant_id = r.tenant_id) THEN 'not_ready'
+                      WHEN r.tenant_id = ANY (ARRAY(SELECT z.tenant_id FROM @schema@.tenant_pauses z WHERE z.paused)) THEN 'not_ready'
                       ELSE coalesce(i.too_much, 'acquired') END AS outcome
           FROM unnest(p_run_ids, @schema@.context_limits(p_run_ids, p_defer, p_owner)) WITH ORDINALITY AS i(run_id, too_much, ord)
           LEFT JOIN @schema@.worker_leases l ON l.run_id = i.run_id
