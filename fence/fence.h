@@ -244,6 +244,7 @@ struct fence_acquired {
     int64_t takeover_ms; /* since the previous lease ran out */
     struct json_span checkpoint, input, kafka_record;
     struct json_span entity_state; /* see entity_state() in SQL; null unless the run is an entity's */
+    int32_t priority;
     struct span woke_reason;
     struct json_span operations, signals, earlier;
     bool history_deferred; /* operations, earlier and journal come from fence_history() */

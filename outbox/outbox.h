@@ -76,7 +76,8 @@ void outbox_unreserve_call(struct outbox *outbox, struct span tool_name);
 void outbox_send_call(struct outbox *outbox, struct span owner, const struct ledger_claimed *claim,
                       int64_t asked_us);
 
-// Receives the updates of runs that this process holds. Borrows `update`.
+// Receives the updates of runs that this process holds. Borrows `update`. NULL ends a batch of
+// results, whose tool slots are now free.
 typedef void outbox_run_updated(void *opaque, const struct fence_update *update);
 
 // Reports runs that a tool's result made ready to `run_due` instead of Kafka; NULL switches back.

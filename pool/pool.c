@@ -48,7 +48,10 @@ void pool_wake_sleepers(struct pool *p)
 
 void pool_run_updated(struct pool *p, const struct fence_update *update)
 {
-    live_hand_over(p->live, update);
+    if (update != NULL)
+        live_hand_over(p->live, update);
+    else
+        call_lines_serve(p->call_lines);
 }
 
 int64_t pool_database_now_us(const struct pool *p)
@@ -118,6 +121,7 @@ static void make_shared(struct pool *p)
     p->histories = history_cache_new();
     p->sessions = sessions_new(max_running);
     p->live = live_new(p);
+    p->call_lines = call_lines_new(p, step_write);
     /* Half: below it a full intake opens again, whatever becomes of the letters. */
     p->dead = dead_new(p->dead_topic, p->producer, (size_t)cfg->ingest.max_bytes / 2);
     p->workers = memory_new((size_t)cfg->pool.workers + 1, sizeof(*p->workers));
@@ -233,6 +237,7 @@ static void stop_taking(struct pool *p)
     handlers_nudge(p);
     join(p->acquire, &p->acquire_runs);
     live_drain(p->live);
+    call_lines_serve(p->call_lines);
 }
 
 /* Handlers may finish; then they are told to stop; then the database is not waited for any longer.
@@ -269,6 +274,7 @@ static void free_shared(struct pool *p)
     history_cache_free(p->histories);
     sessions_free(p->sessions);
     live_free(p->live);
+    call_lines_free(p->call_lines);
     queue_free(p->records);
     queue_free(p->steps);
     condition_destroy(&p->wake_sleepers);

@@ -67,6 +67,7 @@ bool pool_is_registered(const struct pool *p);
 void pool_run_due(struct pool *p, struct uuid run_id, int64_t epoch);
 
 /* A result was recorded for a run that this pod holds. Borrows `update` and does not block.
+ * NULL ends a batch of results, whose tool slots are now free.
  * Thread: any, until pool_stop() is called. */
 void pool_run_updated(struct pool *p, const struct fence_update *update);
 

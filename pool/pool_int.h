@@ -19,6 +19,7 @@
 #include "pool/wake/wakeups_int.h"
 #include "pool/run/isolation_int.h"
 #include "pool/run/left_int.h"
+#include "pool/run/call_line_int.h"
 #include "pool/run/live_int.h"
 
 enum { COMMIT_LANES = 2 };
@@ -43,6 +44,7 @@ struct pool {
     struct history_cache *histories;
     struct sessions *sessions;
     struct live *live;
+    struct call_lines *call_lines;
     struct commit_lane *commits[COMMIT_LANES];
     struct capacity *capacity;
     struct isolation *isolation;
@@ -154,6 +156,8 @@ void step_release(struct pool *p, struct session *s);
 /* Sends what the step has decided to the run's commit lane. */
 void step_commit(struct pool *p, struct session *s, const struct decision *d,
                  void (*done)(struct commit_request *));
+/* The second half of step_commit(), once the commit has left its call line. */
+void step_write(struct pool *p, struct session *s);
 /* The session is over for this pod. */
 void step_end(struct pool *p, struct session *s);
 /* Counts, logs and classifies what the database refused. */

@@ -353,6 +353,7 @@ static void settle(struct settler *s, void *const *taken, size_t n)
             record(s, (enum ledger_verb)verb, groups[verb] + at, part);
         }
     }
+    outbox_send_update(s->outbox, NULL);
     if (s->handed_over < n) { // otherwise the relay's next poll is early enough
         relay_notify(s->outbox->relay);
     }

@@ -403,6 +403,7 @@ static void look(struct acquire *a, struct hint *hints)
     bool claim_first = room > 0 && a->claim_us < a->followups.next_us;
     int64_t until_us = claim_first ? a->claim_us : a->followups.next_us;
     int64_t notices_us = notices_poll(&a->notices, p, a->arena);
+    call_lines_serve(p->call_lines); /* the notices bring this thread here while runs are held */
     int64_t live_us = live_serve(p->live, a->arena);
     until_us = notices_us < until_us ? notices_us : until_us;
     int64_t wait_us = (live_us < until_us ? live_us : until_us) - clock_mono_us();

@@ -300,6 +300,8 @@ static struct session *apply(struct live *l, const struct fence_update *update, 
 void live_hand_over(struct live *l, const struct fence_update *update)
 {
     struct session *s = apply(l, update, 0);
+    if (s != NULL)
+        call_lines_note_result(l->pool->call_lines, s);
     if (s == NULL || resume_at_once(l->pool, s, update))
         return;
     {

@@ -110,6 +110,7 @@ struct session *session_new(const struct fence_acquired *row, struct span owner,
     s->input = pack(&p, row->input.text);
     s->kafka_record = pack(&p, row->kafka_record.text);
     s->entity_state = pack(&p, row->entity_state.text);
+    s->priority = row->priority;
     s->operations = pack(&p, row->operations.text);
     s->signals = pack(&p, row->signals.text);
     s->earlier = pack(&p, row->earlier.text);

@@ -42,6 +42,7 @@ struct session {
     struct uuid_opt prev_run_id;
     int64_t epoch;
     struct span owner, tenant, task, handler, trace_id, traceparent, tracestate;
+    int32_t priority;
     struct span entity_state;    /* JSON, as in struct fence_acquired */
     struct span kafka_record;    /* JSON; the null span unless a source started the run */
     struct span run_traceparent; /* as submitted; `traceparent` is that of the step */

@@ -182,7 +182,11 @@ void step_commit(struct pool *p, struct session *s, const struct decision *d,
     };
     run_stream_prepare(s, &s->commit.decision);
     continuation_note_size(s, &s->commit.decision);
-    calls_reserve(p, &s->commit);
+    call_lines_enter(p->call_lines, s);
+}
+
+void step_write(struct pool *p, struct session *s)
+{
     if (s->max_attempts == 1 && !s->reserved)
         s->commit.followers = capacity_about_to_end(p->capacity, s->config);
     commit_prepare(&s->commit);
