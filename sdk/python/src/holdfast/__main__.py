@@ -42,6 +42,7 @@ def main() -> None:
             f'a pod must start this command or listen for it: run "holdfast up {target}", '
             'start "holdfast up" in this folder first, or set HOLDFAST_WORKER_SOCKET'
         )
+    gc.set_threshold(10_000, 5, 5)  # by default, suspended runs are scanned many times; the application may override it
     app = load(target)
     gc.freeze()  # imported modules need not be scanned again
     serving.serve_imported(app)

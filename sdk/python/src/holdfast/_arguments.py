@@ -6,14 +6,13 @@ A replay compares that digest and plans the recorded values, so a generated or n
 """
 
 import dataclasses
-import hashlib
 import json
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
 import pydantic_core
 
-from . import _annotations, _forms, _json, _sender
+from . import _annotations, _forms, _json, _requests, _sender
 from ._annotations import Declared
 from ._forms import Form
 from ._values import (
@@ -22,6 +21,7 @@ from ._values import (
     Object,
     Receiver,
     choose_for,
+    copied,
     dumps,
     input_receiver,
     input_type,
@@ -46,6 +46,8 @@ class Request(NamedTuple):
     """The value of the start entry."""
     regenerated: bool = False
     """The body has a recorded default for which the function's object has another value."""
+    text: str | None = None
+    """The canonical JSON of the body, if the arguments were plain."""
 
 
 def _has_changed(before: Object, after: Object) -> bool:
@@ -55,7 +57,7 @@ def _has_changed(before: Object, after: Object) -> bool:
 
 
 def _digest(body: Object) -> str:
-    return hashlib.sha256(_sorted_json(body).encode()).hexdigest()[:32]
+    return _requests.digest_of(_sorted_json(body))
 
 
 def _pydantic_form(value: object) -> Any:
@@ -100,8 +102,9 @@ def _request(
     receiver: Receiver | None = None,
 ) -> Request:
     if is_plain_for(receiver, value):
-        body = target | {field: json.loads(limited(what, value))}
-        return Request(body, _digest(body))
+        body = target | {field: copied(what, value)}
+        text = _sorted_json(body)
+        return Request(body, _requests.digest_of(text), text=text)
     value = _forms.without_iterators(value)
     try:
         former = target | {field: json.loads(_pydantic_json(value))}

@@ -44,8 +44,14 @@ def _parse_float(text: str) -> float:
     return long
 
 
-parse = json.JSONDecoder(parse_float=_parse_float).decode
+_decoder = json.JSONDecoder(parse_float=_parse_float)
+parse = _decoder.decode
 """Decodes JSON text that another language may have written."""
+
+
+def parse_message(body: bytes) -> Any:
+    """Like parse(), for the pod's messages, whose surroundings need no check."""
+    return _decoder.raw_decode(body.decode().lstrip())[0]
 
 
 def has_long_float(value: Any) -> bool:

@@ -68,7 +68,7 @@ class Link:
                     self._watch(status.get("exit_ms", 0))
                     on_status(verb.decode(), status)
                 else:
-                    self.worker.receive(int(call_id), verb.decode(), _json.parse(body.decode()))
+                    self.worker.receive(int(call_id), verb.decode(), _json.parse_message(body))
         except ConnectionError:
             pass
         finally:

@@ -304,7 +304,7 @@ class Run:
         return Handle(self, action)
 
     def add_call(self, action: Action, sent: _arguments.Request, source: Object, **options: Any) -> Handle[Any]:
-        request = Request(sent.body, sent.body | source)
+        request = Request(sent.body, sent.body | source, text=sent.text)
         value, version = request.value, options.get("effect_version", 1)
         entry = self.recorded_start(action)
         if entry is None:

@@ -49,7 +49,7 @@ def stored_name(name: str) -> str:
     return f"{re.sub(r'[^A-Za-z0-9_.:-]', '_', name)[:39]}-{suffix}"
 
 
-def _digest(text: str) -> str:
+def digest_of(text: str) -> str:
     return hashlib.sha256(text.encode()).hexdigest()[:32]
 
 
@@ -136,16 +136,17 @@ def _edited(request: Object, remove: list[Path], add: list[Any]) -> Object:
 class Request:
     """`value` is {"tool", "request"} or {"handler", "input"} as JSON; `source` has the objects that it was made from."""
 
-    def __init__(self, value: Object, source: Object, *, exact: bool = False) -> None:
-        """With `exact`, a generated default must also keep its value."""
+    def __init__(self, value: Object, source: Object, *, exact: bool = False, text: str | None = None) -> None:
+        """With `exact`, a generated default must also keep its value. `text` is the canonical JSON of plain arguments."""
         self.value, self._source, self._exact = value, source, exact
-        text = _canonical(value)
-        self.digest, self.size = _digest(text), len(text)
+        self._may_have_defaults = text is None or "null" in text
+        text = text or _canonical(value)
+        self.digest, self.size = digest_of(text), len(text)
 
     def record(self, with_defaults: bool) -> Object:
         """Return the members of the call's `start` entry."""
         entry: Object = {"digest": self.digest, "fields": json.dumps(_fields(self.value))}
-        if with_defaults and (found := _defaults(self._source, self.value, (), [])):
+        if with_defaults and self._may_have_defaults and (found := _defaults(self._source, self.value, (), [])):
             text = json.dumps([(default.path, default.value) for default in found])
             if len(text) <= _MAX_DEFAULTS_BYTES:
                 entry["defaults"] = text
@@ -156,7 +157,7 @@ class Request:
         if entry["digest"] == self.digest:
             return self.value
         for candidate in itertools.islice(self._candidates(entry), _MAX_GUESSES):
-            if _digest(_canonical(candidate)) == entry["digest"]:
+            if digest_of(_canonical(candidate)) == entry["digest"]:
                 return candidate
         return None
 

@@ -10,10 +10,14 @@ from typing import Any
 log = logging.getLogger("holdfast")
 
 
-@contextlib.contextmanager
-def isolated() -> Iterator[None]:
+def isolated() -> contextlib.AbstractContextManager[None]:
     """Give the block its own user, tags and breadcrumbs."""
-    sentry: Any = sys.modules.get("sentry_sdk")
+    sentry = sys.modules.get("sentry_sdk")
+    return _own_scope(sentry) if sentry else contextlib.nullcontext()
+
+
+@contextlib.contextmanager
+def _own_scope(sentry: Any) -> Iterator[None]:
     with contextlib.ExitStack() as stack:
         if hasattr(sentry, "isolation_scope"):
             stack.enter_context(sentry.isolation_scope()).clear_breadcrumbs()

@@ -45,7 +45,7 @@ class _Deferred(_InvalidArguments):
 
 
 def _check_dropped(tool: Tool[..., Any], call: Object, arguments: Object) -> None:
-    if call.get("can_defer") and (field := _dropped.dropped_field(call["request"], arguments)):
+    if arguments and call.get("can_defer") and (field := _dropped.dropped_field(call["request"], arguments)):
         if _dropped.defer_once(call["operation_id"]):
             raise _Deferred(f"this build does not know the field {field}")
         log.warning(
@@ -53,10 +53,10 @@ def _check_dropped(tool: Tool[..., Any], call: Object, arguments: Object) -> Non
         )
 
 
-def _arguments(function: Callable[..., Any], signature: inspect.Signature, request: Any) -> Object:
-    name = None
+def _arguments(tool: Tool[..., Any], request: Any) -> Object:
+    function, signature, name = tool.function, tool.signature, None
     try:
-        signature.bind(**request)
+        tool._check_arguments((), request)
         if getattr(function, "takes_json", False):  # an agent adapter decodes the request itself
             return dict(request)
         arguments = {}
@@ -72,7 +72,7 @@ def _arguments(function: Callable[..., Any], signature: inspect.Signature, reque
 def check_undo(tool: Tool[..., Any], request: Object) -> None:
     """Raise TypeError if the tool would refuse the request. A rollback would find that out only after the effect."""
     try:
-        _arguments(tool.function, tool.signature, copy.deepcopy(request))  # a validator may change its input
+        _arguments(tool, copy.deepcopy(request))  # a validator may change its input
     except _InvalidArguments as error:
         raise TypeError(f"the undo {tool.name} has an {error}") from None
 
@@ -154,7 +154,7 @@ async def _run_tool(tool: Tool[..., Any], call: Object) -> tuple[str, Any]:
         nonlocal entered
         if entered:
             raise RuntimeError("a middleware called proceed() twice; only the ledger may repeat a tool")
-        arguments = _arguments(tool.function, tool.signature, call["request"])
+        arguments = _arguments(tool, call["request"])
         _check_dropped(tool, call, arguments)
         if time.time() * 1000 >= call["start_before_ms"]:
             raise errors.NotSent("the call reached the function after its deadline")
@@ -165,7 +165,7 @@ async def _run_tool(tool: Tool[..., Any], call: Object) -> tuple[str, Any]:
 
     try:
         try:
-            result = await _execute(tool, "tool", op, enter, inspect.iscoroutinefunction(tool.function), call)
+            result = await _execute(tool, "tool", op, enter, tool._is_async, call)
         except BaseException:
             if not (attempt and entered):
                 raise
@@ -196,7 +196,7 @@ async def run_lookup(tool: Tool[..., Any], call: Object) -> tuple[str, Any]:
     takes_all = any(p.kind is p.VAR_KEYWORD for p in signature.parameters.values())
 
     def enter() -> Any:
-        arguments = _arguments(tool.function, tool.signature, call["request"])
+        arguments = _arguments(tool, call["request"])
         defaults = {p.name: p.default for p in tool.signature.parameters.values() if p.default is not p.empty}
         return function(
             op, **{k: v for k, v in (defaults | arguments).items() if takes_all or k in signature.parameters}

@@ -77,6 +77,7 @@ def _jsonable(value: object) -> Any:
     return pydantic_core.to_jsonable_python(value)
 
 
+_SMALL = 100  # characters or fields
 _encode = json.JSONEncoder(separators=(",", ":"), allow_nan=False, ensure_ascii=False, default=_jsonable).encode
 
 # The forms to try for a receiver with an annotation. The last is also for one without.
@@ -196,6 +197,20 @@ def limited(what: str, value: object, limit: int | None = None) -> str:
     return text
 
 
+def _is_small_scalar(value: object) -> bool:
+    kind = type(value)
+    return value is None or kind in (bool, int, float) or (kind is str and len(str(value)) <= _SMALL)
+
+
+def copied(what: str, value: Any) -> Any:
+    """Return a copy of a plain value, or raise ValueError if it is too large. Small, flat values need no text."""
+    if _is_small_scalar(value):
+        return value
+    if type(value) is dict and len(value) <= _SMALL and all(map(_is_small_scalar, (*value, *value.values()))):
+        return dict(value)
+    return json.loads(limited(what, value))
+
+
 def encode(
     what: str,
     value: object,
@@ -217,7 +232,7 @@ def encode(
 
 def plain(what: str, value: object, declared: Declared | None = None, forms: tuple[Form, ...] = _PUBLISHED) -> Any:
     """Return a copy made of JSON types. By default it is for publication, so secrets are masked."""
-    return json.loads(encode(what, value, declared, forms))
+    return copied(what, value) if _json.is_plain(value) else json.loads(encode(what, value, declared, forms))
 
 
 def plain_object(
@@ -270,6 +285,8 @@ def plain_output(
     function: Callable[..., Any] | None, value: object, *, exclude_unset: bool = False, receiver: Receiver | None = None
 ) -> Any:
     """Return a task's output, which is published."""
+    if is_plain_for(receiver, value):
+        return copied("the task's output", value)
     forms = _SPARSE_OUTPUT if exclude_unset else _OUTPUT
     return json.loads(encode("the task's output", value, _annotations.of(function, "return"), forms, receiver))
 
@@ -309,8 +326,8 @@ def plain_reply(
                     raise
                 encoded = _salvage.salvage(value, Form(secrets="mask", typed=preserve))
             log.warning("%s will not arrive as it was returned: %s", what, error)
-        value = encoded
-    return json.loads(limited(what, value))
+        return json.loads(limited(what, encoded))
+    return copied(what, value)
 
 
 def without_none(**fields: object) -> Object:

@@ -29,7 +29,7 @@ async def run_task(task: Task[Any, Any], run: Run) -> Any:
     _sentry.isolate_task()
     _logs.enter_task(run.context, run.is_repeating)
     run.preserve_types = task.hooks.preserve_types
-    is_async = inspect.iscoroutinefunction(task.function) or inspect.iscoroutinefunction(inspect.unwrap(task.function))
+    is_async = task._is_async or inspect.iscoroutinefunction(inspect.unwrap(task.function))
 
     async def call(*args: Any) -> Any:
         enter = functools.partial(_jobs.invoke, task.function, Context(run) if is_async else SyncContext(run), *args)

@@ -48,6 +48,7 @@ class Operation:
     """A later completion must quote it, with `id` and `run_id`."""
     remote_id: str | None = None
     """In a lookup, the ID that the tool reported with Accepted."""
+_MAX_SHAPES = 64
 
 
 class _Registered:
@@ -62,6 +63,17 @@ class _Registered:
         if not parameters:
             raise TypeError(f"{self.name} needs a first parameter: ctx for a task, op for a tool")
         self.signature = inspect.Signature(parameters[1:])
+        self._is_async = inspect.iscoroutinefunction(function)
+        self._accepted: set[tuple[object, ...]] = set()
+
+    def _check_arguments(self, args: tuple[Any, ...], kwargs: Object) -> None:
+        """Raise TypeError unless they fit the signature. Only their number and names matter, so each shape is bound once."""
+        shape = (len(args), *kwargs) if type(kwargs) is dict else ()
+        if shape not in self._accepted:
+            self.signature.bind(*args, **kwargs)
+            # The names that **kwargs takes are data, of any number and size.
+            if shape and len(self._accepted) < _MAX_SHAPES and kwargs.keys() <= self.signature.parameters.keys():
+                self._accepted.add(shape)
 
 
 class Task(_Registered, Generic[In, Out]):
@@ -101,8 +113,8 @@ class Tool(_Registered, Generic[P, Out]):
 
     def request(self, /, *args: P.args, **kwargs: P.kwargs) -> Object:
         """Return the request that the ledger stores for these arguments."""
-        self.signature.bind(*args, **kwargs)
-        return dict(zip(self.signature.parameters, args, strict=False)) | kwargs
+        self._check_arguments(args, kwargs)
+        return dict(zip(self.signature.parameters, args, strict=False)) | kwargs if args else kwargs
 
 
 class _TaskDecorator(Protocol):
