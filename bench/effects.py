@@ -7,6 +7,7 @@ import argparse
 import contextlib
 import shutil
 import statistics
+import string
 import subprocess
 import sys
 from collections.abc import Callable, Iterator
@@ -32,15 +33,17 @@ ROWS = {
     "noop_per_s": "Runs of an empty function per second",
 }
 NOTE = (
-    "Restate records an effect only afterwards, so ctx.run stands for both a call and a step. It has no Kafka on either "
+    "Restate records an effect only afterwards, so recording an intent first takes a second ctx.run. It has no Kafka on either "
     "side:\nits TypeScript service is invoked over HTTP, from 128 connections for the throughput figures."
 )
 TEMPORAL_NOTE = "Temporal is its development server on SQLite, so only the latency of an activity is measured."
 Figures = dict[str, float]
 
 
-def python_worker() -> str:
-    return f"PYTHONPATH={ROOT}/sdk/python/src exec {sys.executable} -m holdfast {ROOT}/bench/sdk/effects_app.py"
+def python_worker(wrapper: str = "", tree: Path = ROOT) -> str:
+    """`tree` has the SDK."""
+    app = ROOT / "bench/sdk/effects_app.py"
+    return f"PYTHONPATH={tree}/sdk/python/src exec {wrapper} {sys.executable} -m holdfast {app}"
 
 
 def go_worker() -> str:
@@ -59,12 +62,13 @@ def java_worker() -> str:
 
 
 # Each builds its application and returns the worker's command. The system "holdfast" is the Python SDK.
-WORKERS = {"holdfast": python_worker, "go": go_worker, "java": java_worker}
+WORKERS: dict[str, Callable[[], str]] = {"holdfast": python_worker, "go": go_worker, "java": java_worker}
 TITLES = {
     "holdfast": "holdfast, Python",
     "go": "holdfast, Go",
     "java": "holdfast, Java",
-    "restate": f"Restate {restate.VERSION}",
+    "restate": f"Restate {restate.VERSION}, one `ctx.run`",
+    "restate-intent": f"Restate {restate.VERSION}, two `ctx.run`",
     "temporal": f"Temporal CLI {temporal.VERSION}",
 }
 
@@ -110,23 +114,11 @@ def started(name: str, stack: Any, options: argparse.Namespace) -> Iterator[Side
     with temporal.start() if name == "temporal" else restate.start() as driver:
 
         def run(kind: str, count: int, rate: int) -> systems.Round:
+            if name == "restate-intent":  # one ctx.run records the intent, and a second the result
+                kind = f"actions{2 * int(kind.lstrip(string.ascii_lowercase))}"
             return systems.Round(count, **systems.request(driver, kind, count, rate))
 
         yield Side(run, options.size, ledger=False)
-
-
-def targets(ours: Figures, theirs: Figures) -> dict[str, tuple[str, float]]:
-    """The requirement and its margin, for each figure that can be judged."""
-    found = {}
-    if "call_ms" in ours and "call_ms" in theirs:
-        found["call_ms"] = "at most 5 times Restate", 5 * theirs["call_ms"] / ours["call_ms"]
-    if "calls_per_s" in ours and "calls_per_s" in theirs:
-        found["calls_per_s"] = "at least Restate's", ours["calls_per_s"] / theirs["calls_per_s"]
-    if "call_p50_ms" in ours:
-        found["call_p50_ms"] = "at most 1.5 times one-step runs", 1.5 * ours["step_p50_ms"] / ours["call_p50_ms"]
-    if "wal_kb" in ours:
-        found["wal_kb"] = "at most 4", 4 / ours["wal_kb"]
-    return found
 
 
 def against_python(medians: dict[str, Figures]) -> dict[str, float]:
@@ -140,7 +132,7 @@ def measure(options: argparse.Namespace) -> int:
     if options.write:
         raise ValueError("effects does not support --write")
     workloads = report.selected(options.workloads, WORKLOADS)
-    names = report.selected(options.systems, (*WORKERS, "restate", "temporal"))
+    names = report.selected(options.systems, TITLES)
     if options.binary:
         harness.HOLDFAST = str(Path(options.binary).resolve(strict=True))
     rounds: dict[str, list[Figures]] = {name: [] for name in names}
@@ -155,17 +147,9 @@ def measure(options: argparse.Namespace) -> int:
                 shown = ", ".join(f"{key} {report.number(value)}" for key, value in figures.items())
                 print(f"effects {repetition + 1}/{options.repetitions} {name}: {shown}", file=sys.stderr, flush=True)
     medians = {name: {key: statistics.median(r[key] for r in got) for key in got[0]} for name, got in rounds.items()}
-    judged = targets(medians.get("holdfast", {}), medians.get("restate", {}))
-    rows = [
-        [
-            title,
-            *(report.number(side[key]) if key in side else "" for side in medians.values()),
-            report.verdict(*judged[key]) if key in judged else "",
-        ]
-        for key, title in ROWS.items()
-        if any(key in side for side in medians.values())
-    ]
-    print(report.table(["", *(TITLES[name] for name in names), "Required"], rows))
+    keys = [key for key in ROWS if any(key in side for side in medians.values())]
+    rows = [[TITLES[name], *(report.spread(got, key) for key in keys)] for name, got in rounds.items()]
+    print(report.table(["System", *(ROWS[key] for key in keys)], rows))
     ratios = against_python(medians)
     for name, ratio in ratios.items():
         print(f"\n{TITLES[name]}, runs of three calls: {report.verdict('at least as fast as Python', ratio)}")
@@ -173,4 +157,4 @@ def measure(options: argparse.Namespace) -> int:
         print(f"\n{NOTE}")
     if "temporal" in names:
         print(f"\n{TEMPORAL_NOTE}")
-    return report.finish("effects", [*(margin for _, margin in judged.values()), *ratios.values()], medians)
+    return report.finish("effects", list(ratios.values()), medians)

@@ -301,7 +301,7 @@ class Effects:
 
 
 class Cost:
-    """CPU per run at ordinary load against release 0.2.0, no-op runs against graphile-worker, and 12 pods with and without Redis."""
+    """Statements, buffers and instructions of plain runs; rates and CPU time against the latest release; 12 pods with and without Redis."""
 
     @staticmethod
     def measure_with(options):
@@ -369,9 +369,9 @@ def main():
     group = parser.add_argument_group("peers, scale, capacity, effects and cost")
     group.add_argument("--workloads", metavar="A,B", help="peers: noop, checkpoints, latency, idle; "
                        "scale: leases, sleeping, once, history; effects: sequence, latency, throughput; "
-                       "cost: calls, once, load, noop, fleet (default: all)")
+                       "cost: counts, instructions, backlog, calls, once, load, fleet (default: all)")
     group.add_argument("--systems", metavar="A,B", help="peers: holdfast, graphile, river, dbos; "
-                       "effects: holdfast, go, java, restate, temporal; cost: holdfast, 0.3.0, graphile (default: all)")
+                       "effects: holdfast, go, java, restate, restate-intent, temporal; cost: holdfast, 0.4.0 (default: all)")
     group.add_argument("--binary", metavar="PATH", help="effects, cost: the holdfast program (default: that of the bench build)")
     group.add_argument("--size", type=float, default=1.0, help="factor for the number of runs (default 1)")
     group.add_argument("--set", type=setting, action="append", default=[], metavar="NAME=VALUE", help="an option of the pods")

@@ -2,6 +2,7 @@
 
 import json
 import re
+import statistics
 from collections.abc import Collection
 from pathlib import Path
 
@@ -19,6 +20,15 @@ def selected(names: str | None, known: Collection[str]) -> list[str]:
 
 def number(value: float) -> str:
     return f"{value:,.{0 if value >= 100 or isinstance(value, int) else 1 if value >= 1 else 2}f}"
+
+
+def spread(rounds: list[dict[str, float]], key: str) -> str:
+    """The median and range of a figure; empty if no round has it."""
+    values = [figures[key] for figures in rounds if key in figures]
+    if not values:
+        return ""
+    middle, low, high = (number(pick(values)) for pick in (statistics.median, min, max))
+    return middle if low == high else f"{middle} ({low} to {high})"
 
 
 def verdict(target: str, margin: float) -> str:

@@ -18,7 +18,7 @@ import tempfile
 import time
 import urllib.request
 import uuid
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
@@ -151,8 +151,8 @@ def exec_handler(name: str, saves: int) -> dict[str, str]:
 
 
 @contextlib.contextmanager
-def holdfast(stack: Any, options: dict[str, str], pods: int = 1) -> Iterator[System]:
-    """An installation with default settings, apart from addresses, the log level and `options`."""
+def holdfast(stack: Any, options: dict[str, str], pods: int = 1, wrapper: Sequence[str] = ()) -> Iterator[System]:
+    """An installation with default settings, apart from addresses, the log level and `options`. `wrapper` starts each pod."""
     with database(stack) as db, contextlib.ExitStack() as running:
         settings = {"redis.url": stack.redis.url, "log.level": "warn"} | options
         site = Deployment(harness.HOLDFAST, stack.pg.url(db.info.dbname), stack.kafka.bootstrap, settings)
@@ -160,7 +160,7 @@ def holdfast(stack: Any, options: dict[str, str], pods: int = 1) -> Iterator[Sys
         prefix = site.prefix
         addresses = [f"{servers.HOST}:{servers.free_port()}" for _ in range(pods)]
         workers = [
-            running.enter_context(process(*site.argv("run", "--set", f"admin.listen={address}"))).pid
+            running.enter_context(process(*wrapper, *site.argv("run", "--set", f"admin.listen={address}"))).pid
             for address in addresses
         ]
         with process(PROGRAMS / "kafka_driver", stack.kafka.bootstrap, prefix + "tasks", prefix + "results") as driver:
