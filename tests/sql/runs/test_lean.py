@@ -23,7 +23,7 @@ def state(db, run_id):
     ]
     varying = ("_id", "at", "seq", "shard")
     return [
-        {k: v is None if k.endswith(varying) else v for k, v in vars(row).items() if k != "succeeded_at"}
+        {k: v is None if k.endswith(varying) else v for k, v in vars(row).items() if k not in ("succeeded_at", "plain")}
         for row in rows
     ]
 
