@@ -30,9 +30,10 @@ const struct json_value *admin_audit_target(struct admin *a, const struct json_v
 struct admin_reply admin_submit_confirmed(struct admin *a, struct span record, const char *dedup,
                                           int64_t deadline_us);
 
-// Retries or cancels one page of runs. `request` has filter, and optionally dry_run, limit, cursor,
+enum bulk_action { BULK_CANCEL, BULK_RETRY, BULK_SKIP };
+// Cancels, retries or skips one page of runs. `request` has filter, and optionally dry_run, limit, cursor,
 // resume and fresh. Each run is a transaction of its own.
-struct admin_reply admin_bulk(struct admin *a, struct admin_actor who, bool retry,
+struct admin_reply admin_bulk(struct admin *a, struct admin_actor who, enum bulk_action action,
                               const struct json_value *request);
 
 // Stores why the workers of this pod did not start (workers_errors()), if the database is

@@ -21,6 +21,8 @@
     {"build", 0, "ID", "only runs that this build executed last"}, \
     {"tenant", 't', "NAME", "only this tenant (default: all tenants)"}, \
     {"task", 0, "TASK", "only this task"}, \
+    {"key", 0, "KEY", "only runs with this value of key_by, or this concurrency key"}, \
+    {"stopped", 0, NULL, "only failed runs that stop their key"}, \
     {"search", 0, "TEXT", "only task IDs that contain TEXT, ignoring case"}, \
     {"label", 'l', "KEY[=VALUE]", "only runs with this label; may be repeated"}, \
     {"since", 0, "TIME", "created at or after TIME: RFC 3339, or an age such as 15m, 2h or 7d"}, \
@@ -233,6 +235,11 @@ const struct command command_table[] = {
          {"holdfast retry newsletter-7 --request-id resend-7 "
           "--allow-unsettled --reason 'a second mail does no harm'",
           "accept a possible duplicate"})},
+    {"skip", "TASK|RUN", 1, 1, command_skip, "let a stopped key go on without a run (operator)",
+     "The run stays failed, its effects remain, and bulk retry no longer selects it. The key goes on\n"
+     "once every run that stopped it has been retried or skipped. Needs --reason.",
+     OPTIONS(OPTION_TENANT, OPTION_RECORD_REASON, OPTION_BY),
+     EXAMPLES_AND_JSON({"holdfast skip entry-91 --reason 'booked twice'", "give up on an event"})},
     {"signal", "TASK|RUN NAME", 2, 2, command_signal, "send a signal to a run",
      "A signal is delivered once per --signal-id. If the task does not exist, the signal is kept\n"
      "for a minute in case it arrives.",
@@ -297,6 +304,9 @@ const struct command command_table[] = {
      OPTIONS(OPTIONS_BULK),
      EXAMPLES_AND_JSON(
          {"holdfast bulk cancel --label import=42 --reason 'wrong file'", "stop an import"})},
+    {"bulk skip", "", 0, 0, command_bulk_skip, "skip the runs that match a filter (operator)",
+     "Only failed runs that stop their key match. Needs --reason.", OPTIONS(OPTIONS_BULK),
+     EXAMPLES_AND_JSON({"holdfast bulk skip --key orders --reason 'table reloaded'", "give up on a failed batch"})},
     {"handler pause", "NAME", 1, 1, command_handler_pause, "pause a handler on all pods (operator)",
      "Running handlers finish. Submissions are still accepted and wait in the queue. Needs --reason.",
      OPTIONS(OPTION_RECORD_REASON, OPTION_BY),
@@ -326,6 +336,27 @@ const struct command command_table[] = {
      "Also ends an automatic hold after an authentication or rate limit error.",
      OPTIONS(OPTION_RECORD_REASON, OPTION_BY),
      EXAMPLES_AND_JSON({"holdfast tool resume payments", "send the queued calls"})},
+
+    {"entity show", "NAME KEY", 2, 2, command_entity_show, "print the state of an entity",
+     "Also shows how many events wait, and the task that stops the key. Masks apply, and a viewer\n"
+     "login is refused.",
+     OPTIONS(OPTION_TENANT),
+     EXAMPLES_AND_JSON({"holdfast entity show account acc-7 --json | jq .state", "read a state"}),
+     .section = "Entities"},
+    {"entity list", "NAME", 1, 1, command_entity_list, "list the keys that have a state",
+     "A key is hidden if it is long, or if payloads are encrypted or masked.",
+     OPTIONS(OPTION_TENANT, {"limit", 'n', "N", "at most N (default: 50)"}),
+     EXAMPLES_AND_JSON({"holdfast entity list account", "the accounts of the default tenant"})},
+    {"entity delete", "NAME KEY", 2, 2, command_entity_delete, "delete the state of an entity (operator)",
+     "The next event receives the initial state. Refused while a run holds or stops the key. Needs\n"
+     "--reason.",
+     OPTIONS(OPTION_TENANT, OPTION_RECORD_REASON, OPTION_BY),
+     EXAMPLES_AND_JSON({"holdfast entity delete account acc-7 --reason closed", "let retention remove it"})},
+    {"entity erase", "NAME KEY", 2, 2, command_entity_erase, "delete a state and erase its events (operator)",
+     "Does entity delete, and then erase for every stored task of the key. Refused tasks are listed,\n"
+     "and the exit code is then 1. The command can be repeated. Needs --reason.",
+     OPTIONS(OPTION_TENANT, OPTION_RECORD_REASON, OPTION_BY),
+     EXAMPLES({"holdfast entity erase account acc-7 --reason 'erasure request'", "remove a customer's data"})},
 
     {"schedule set", "NAME", 1, 1, command_schedule_set,
      "create or replace a cron schedule (operator)",

@@ -1,6 +1,7 @@
 // Cancel, retry and signal. Records pass through the decoder of the tasks topic.
 #include "admin/repair_int.h"
 #include "fence/calls/keyed_events.h"
+#include "fence/calls/keys.h"
 #include "schemas/codec/canon.h"
 #include "schemas/messages/message.h"
 #include "schemas/messages/upload.h"
@@ -197,6 +198,8 @@ struct admin_reply admin_control(struct admin *a, struct span record, const char
                                       json_get(request, "run_id") != NULL ? "Run" : "Task");
     if (!admin_audit_begin(a, a->actor, action, admin_audit_target(a, NULL, request)))
         return a->failure;
+    if (span_eq_text(type, "skip"))
+        return admin_audit_end(a, admin_act(a, &request_skip, admin_run_query(a, request)));
     return admin_audit_end(a, rollback ? admin_rollback(a, request)
                                        : apply_record(a, request, via, by));
 }

@@ -91,7 +91,8 @@ struct admin_reply admin_describe(struct admin *a, struct span tenant, const cha
         json_set(b, run, SPAN_LIT("parent"), json_new_copy(b, json_get(extra, "parent")));
         json_set(b, run, SPAN_LIT("rollback"), json_new_copy(b, json_get(extra, "rollback")));
         for (struct json_iter field = json_iter(extra); json_next(&field);)
-            if (span_starts_with(field.key, SPAN_LIT("left_over")))
+            if (span_starts_with(field.key, SPAN_LIT("left_over")) ||
+                span_starts_with(field.key, SPAN_LIT("stop")))
                 json_set(b, run, field.key, json_new_copy(b, field.value));
         if (json_bool(json_get(extra, "has_steps")))
             admin_put_steps(a, b, run, value_text(it.value, "run_id"), &step_bytes);

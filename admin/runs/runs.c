@@ -1,4 +1,4 @@
-// Lists runs by filter, and retries or cancels them in bulk.
+// Lists runs by filter, and retries, cancels or skips them in bulk.
 #include "admin/runs/failures_int.h"
 
 #include "admin/repair_int.h"
@@ -112,20 +112,24 @@ struct span admin_preview_code(struct span selection, struct arena *arena)
     return arena_dup(arena, (struct span){digest.text + strlen("sha256:"), CODE_DIGITS});
 }
 
-static struct admin_reply bulk_targets(struct admin *a, bool retry,
+static const char *const verbs[] = {[BULK_CANCEL] = "cancel", [BULK_RETRY] = "retry", [BULK_SKIP] = "skip"};
+
+static struct admin_reply bulk_targets(struct admin *a, enum bulk_action action,
                                        const struct json_value *request)
 {
-    const struct json_value *query =
-        value_with_true(a->arena, json_get(request, "filter"), "last_only");
+    const struct json_value *query = json_get(request, "filter");
+    if (action == BULK_SKIP && json_get(query, "stopped") != NULL && !json_bool(json_get(query, "stopped")))
+        return admin_fail(a, OUTCOME_INVALID, NULL, "only runs that stop a key can be skipped");
+    query = value_with_true(a->arena, query, action == BULK_SKIP ? "stopped" : "last_only");
     struct span status = value_text(query, "status");
-    if (span_is_null(status))
-        query =
-            value_with_text(a->arena, query, "status", span_of(retry ? "failed" : "unfinished"));
-    else if (retry ? !is_finished(status) : !is_unfinished(status))
-        return admin_fail(a, OUTCOME_INVALID, NULL, "status must be %s",
-                          retry ? "failed, cancelled or succeeded to retry"
-                                : "pending or running to cancel");
-    query = value_with_text(a->arena, query, "bulk", span_of(retry ? "retry" : "cancel"));
+    bool cancel = action == BULK_CANCEL;
+    if (!span_is_null(status) && (cancel ? !is_unfinished(status) : !is_finished(status)))
+        return admin_fail(a, OUTCOME_INVALID, NULL, "status must be %s to %s",
+                          cancel ? "pending or running" : "failed, cancelled or succeeded", verbs[action]);
+    // A retry that was cancelled before it was queued still stops its key.
+    if (span_is_null(status) && (cancel || !json_bool(json_get(query, "stopped"))))
+        query = value_with_text(a->arena, query, "status", span_of(cancel ? "unfinished" : "failed"));
+    query = value_with_text(a->arena, query, "bulk", span_of(verbs[action]));
     if (json_bool(json_get(request, "dry_run")))
         query = value_with_true(a->arena, query, "dry_run");
     int64_t limit;
@@ -153,7 +157,7 @@ static const struct json_value *listed(struct admin *a, const struct json_value 
     struct json_node *ids = json_new_array(b);
     json_push(b, ids, json_new_text(b, id));
     filter = value_with(a->arena, filter, "run", json_seal(b, ids));
-    struct admin_reply page = bulk_targets(a, true, value_with(a->arena, NULL, "filter", filter));
+    struct admin_reply page = bulk_targets(a, BULK_RETRY, value_with(a->arena, NULL, "filter", filter));
     const struct json_value *run = json_at(json_get(page.value, "items"), 0);
     return span_eq(value_text(run, "run_id"), id) ? run : NULL;
 }
@@ -192,21 +196,21 @@ static bool also_retries(struct admin *a, const struct json_value *request, stru
 }
 
 // Names the run, so a task that was resubmitted since it was listed is left alone.
-static struct admin_reply apply_to_run(struct admin *a, struct admin_actor who, bool retry,
+static struct admin_reply apply_to_run(struct admin *a, struct admin_actor who, enum bulk_action action,
                                        const struct json_value *request,
                                        const struct json_value *run, struct followers *known)
 {
     char id[UUID_TEXT_SIZE];
     struct json_builder *b = json_builder_new(a->arena);
     struct json_node *record = json_new_object(b);
-    json_put_text(b, record, "type", span_of(retry ? "retry" : "cancel"));
+    json_put_text(b, record, "type", span_of(verbs[action]));
     json_put_text(b, record, "tenant_id", value_text(run, "tenant_id"));
     json_put_text(b, record, "run_id", value_text(run, "run_id"));
     json_put_text(b, record, "request_id", span_of(uuid_format(uuid_v7(), id)));
     json_put_text(b, record, "by", value_utf8(a->arena, span_of(who.by)));
     if (who.reason != NULL)
         json_put_text(b, record, "reason", value_utf8(a->arena, span_of(who.reason)));
-    if (retry) {
+    if (action == BULK_RETRY) {
         static const char *const options[] = {
             "resume",           "fresh",           "from", "reuse", "undo", "leave",
             "allow_superseded", "allow_after_hook"};
@@ -236,10 +240,10 @@ static struct admin_reply apply_to_run(struct admin *a, struct admin_actor who, 
                         dry_run ? SPAN_NULL : span_of(outcome_word(reply.outcome))));
 }
 
-struct admin_reply admin_bulk(struct admin *a, struct admin_actor who, bool retry,
+struct admin_reply admin_bulk(struct admin *a, struct admin_actor who, enum bulk_action action,
                               const struct json_value *request)
 {
-    struct admin_reply page = bulk_targets(a, retry, request);
+    struct admin_reply page = bulk_targets(a, action, request);
     if (page.error != NULL)
         return page;
     bool dry_run = json_bool(json_get(request, "dry_run"));
@@ -250,8 +254,8 @@ struct admin_reply admin_bulk(struct admin *a, struct admin_actor who, bool retr
     for (struct json_iter it = json_iter(json_get(page.value, "items")); json_next(&it);
          matched++) {
         struct admin_reply reply = {0};
-        if (!dry_run || (retry && json_bool(json_get(request, "preview"))))
-            reply = apply_to_run(a, who, retry, request, it.value, known);
+        if (!dry_run || (action == BULK_RETRY && json_bool(json_get(request, "preview"))))
+            reply = apply_to_run(a, who, action, request, it.value, known);
         if (reply.error != NULL)
             return reply;
         if (!dry_run) {

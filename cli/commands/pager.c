@@ -74,3 +74,9 @@ int pager_list_oldest(const struct invocation *inv, const struct admin *a, pager
 {
     return list(inv, a, "oldest", source, filter, print, if_empty);
 }
+
+int pager_list_unordered(const struct invocation *inv, const struct admin *a, pager_source *source,
+                         const struct json_value *filter, pager_printer *print, const char *if_empty)
+{
+    return list(inv, a, "first", source, filter, print, if_empty);
+}

@@ -28,5 +28,8 @@ int pager_list(const struct invocation *inv, const struct admin *a, pager_source
 // The same for a source that lists the oldest items first.
 int pager_list_oldest(const struct invocation *inv, const struct admin *a, pager_source *source,
                       const struct json_value *filter, pager_printer *print, const char *if_empty);
+// The same for a source whose order has no meaning.
+int pager_list_unordered(const struct invocation *inv, const struct admin *a, pager_source *source,
+                         const struct json_value *filter, pager_printer *print, const char *if_empty);
 
 #endif

@@ -2,6 +2,7 @@
 #include "console/api/api_int.h"
 
 #include "admin/approval.h"
+#include "admin/entities.h"
 #include "admin/live.h"
 #include "admin/queries.h"
 #include "admin/repair.h"
@@ -157,7 +158,13 @@ static struct admin_reply stream(struct api_call *c)
 
 static struct admin_reply bulk(struct api_call *c)
 {
-    return admin_bulk(c->admin, c->who, operation_starts_with(c, "bulkRetry"), c->body);
+    enum bulk_action action = operation_starts_with(c, "bulkRetry") ? BULK_RETRY : operation_starts_with(c, "bulkSkip") ? BULK_SKIP : BULK_CANCEL;
+    return admin_bulk(c->admin, c->who, action, c->body);
+}
+
+static struct admin_reply delete_entity(struct api_call *c)
+{
+    return admin_delete_entity(c->admin, value_with(c->arena, c->params, "key", json_get(c->body, "key")));
 }
 
 static struct admin_reply export_operations(struct api_call *c)
@@ -365,6 +372,11 @@ static const struct route {
     {"streamRun", .run = stream, .shows_payloads = true},
     {"bulkCancel", .run = bulk},
     {"bulkRetry", .run = bulk},
+    {"bulkSkip", .run = bulk},
+    {"skipRun", .run = control},
+    {"skipTask", .run = control},
+    {"getEntity", .query = admin_entity, .shows_payloads = true},
+    {"deleteEntity", .run = delete_entity},
     {"listOperations", .query = admin_operations},
     {"exportOperations", .run = export_operations, .shows_payloads = true},
     {"bulkResolve", .run = bulk_resolve},

@@ -1,4 +1,4 @@
-// Retries or cancels many runs. The preview collects their IDs, and the action takes exactly those.
+// Retries, cancels or skips many runs. The preview collects their IDs, and the action takes exactly those.
 import { action } from "./actions.js";
 import { post } from "./api.js";
 import { small } from "./components.js";
@@ -10,6 +10,7 @@ import { retryModes, withMode } from "./run-actions.js";
 
 const CHUNK = 100;
 const NAMED = 5;
+const PAST = { retry: "retried", cancel: "cancelled", skip: "skipped" };
 
 /** @param {string} verb @param {Record<string, unknown>} filter @param {AbortSignal} closed @param {(n: number) => void} progress */
 async function preview(verb, filter, closed, progress) {
@@ -33,9 +34,9 @@ function names(runs) {
   return runs.length > 0 && small(first.join(", ") + (runs.length > NAMED ? ` and ${count(runs.length - NAMED)} more` : ""));
 }
 
-/** @param {"retry" | "cancel"} verb @param {import("./filters.js").Filter} selection @returns {import("./actions.js").Dialog} */
+/** @param {keyof typeof PAST} verb @param {import("./filters.js").Filter} selection @returns {import("./actions.js").Dialog} */
 function bulkDialog(verb, selection) {
-  const past = verb === "retry" ? "retried" : "cancelled";
+  const past = PAST[verb];
   const filter = bodyFilter(selection);
   // An age would move on while the dialog is open. The IDs have replaced it.
   const lasting = Object.fromEntries(Object.entries(filter).filter(([name]) => !/(since|until)$/.test(name)));
@@ -46,11 +47,14 @@ function bulkDialog(verb, selection) {
     title: `${capitalize(verb)} runs`,
     text,
     confirm: `${capitalize(verb)} runs`,
-    danger: verb === "cancel",
+    danger: verb !== "retry",
     fields: [describeFilter(selection), ...(verb === "retry" ? [retryModes(), afterHookChoice()] : [])],
     async prepare(closed) {
       runs = await preview(verb, filter, closed, (n) => patch(text, `Counting… ${count(n)}`));
-      const rule = `Only the latest run of a task is affected, and a child task is ${past} through its parent.`;
+      const rule =
+        verb === "skip" || filter.stopped
+          ? "Only runs that stop a key are affected."
+          : `Only the latest run of a task is affected, and a child task is ${past} through its parent.`;
       const leftOut = verb === "retry" && !filter.rolled_back ? " Runs that were rolled back are left out." : "";
       const refused = runs.filter((run) => run.refusal);
       const why = refused.length ? ` Without an option, ${count(refused.length)} will be refused: ${refused[0]?.refusal}.` : "";
@@ -79,7 +83,7 @@ function bulkDialog(verb, selection) {
 }
 
 /**
- * @param {"retry" | "cancel"} verb @param {string} label
+ * @param {keyof typeof PAST} verb @param {string} label
  * @param {() => import("./filters.js").Filter} selection read when the button is pressed @param {Attributes} [attributes]
  */
 export const bulkAction = (verb, label, selection, attributes) => action(label, () => bulkDialog(verb, selection()), attributes);

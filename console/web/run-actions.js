@@ -1,4 +1,4 @@
-// Retry, cancel and signal, for one run.
+// Retry, skip, cancel and signal, for one run.
 import { action, field, jsonField, radios } from "./actions.js";
 import { path, post } from "./api.js";
 import { retryAction, rollbackAction, rollbackChoice } from "./repair.js";
@@ -18,10 +18,21 @@ export const retryModes = () =>
 export const withMode = ({ mode, ...values }) => (mode === "resume" || mode === "fresh" ? { ...values, [mode]: true } : values);
 
 /** @param {Task} task @param {Run} run */
+const skipAction = (task, run) =>
+  run.stop === "stopped" &&
+  action("Skip", () => ({
+    title: `Skip ${task.task_id}`,
+    text: "The run stays failed, and its key goes on without it. The effects that it has had remain.",
+    confirm: "Skip",
+    danger: true,
+    run: (values) => post(path`/runs/${run.run_id}/skip`, values).then(() => "Skipped the run."),
+  }));
+
+/** @param {Task} task @param {Run} run */
 export function runActions(task, run) {
   const url = path`/runs/${run.run_id}`;
-  if (run.run_id !== task.active_run_id) return null;
-  if (run.condition === "ended") return [rollbackAction(task, run), retryAction(task, run)];
+  if (run.run_id !== task.active_run_id) return skipAction(task, run);
+  if (run.condition === "ended") return [rollbackAction(task, run), skipAction(task, run), retryAction(task, run)];
   const awaited = run.waits_for?.signal?.split(" ") ?? [];
   return [
     action("Send signal", () => ({

@@ -28,6 +28,12 @@ interface Queue extends TaskReference, Record<"kind" | "name" | "waits_for" | "s
   tenant_paused: boolean;
 }
 
+interface Entity extends Partial<Record<"task_id" | "run_id" | "updated_at", string>> {
+  state?: unknown;
+  stopped_by: string[];
+  waiting: number;
+}
+
 interface Status {
   config_differences?: { setting: string; groups: string[][] }[];
   now: string;
@@ -60,6 +66,7 @@ type Point = Record<"seconds" | "submitted" | "succeeded" | "failed" | "cancelle
 type Activity = { step_seconds: number; points: Point[] };
 
 interface RunState {
+  stop?: "stopped" | "skipped" | null;
   continued_as: string | null;
   run_id: string;
   handler: string;
@@ -108,6 +115,7 @@ interface Run extends RunState, Record<"input" | "output" | "failure" | "last_fa
   waits_for: { signal: string | null } | null;
   waiting: { reason: string; message: string; advice: string | null } | null;
   parent: { task_id: string; run_id: string } | null;
+  stopped_key?: { key?: string; waiting: number; failed: number };
   left_over?: EarlierEffect[];
   left_over_truncated?: boolean;
   link: number;

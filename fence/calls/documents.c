@@ -1,5 +1,6 @@
 #include "fence/calls/documents.h"
 
+#include "fence/calls/keys.h"
 #include "fence/fence.h"
 
 static const struct db_param params[] = {DB_SCALAR(struct document_in, query)};
@@ -15,6 +16,11 @@ const struct db_call query_find_operations =
     DB_CALL("admin_find_operations", params, columns, DB_READ);
 const struct db_call query_disk_use = DB_CALL("admin_disk_use", params, columns, DB_READ);
 const struct db_call query_queues = DB_CALL("admin_queues", params, columns, DB_READ);
+const struct db_call request_skip = DB_CALL("admin_skip", params, columns, 0);
+const struct db_call query_entity = DB_CALL("admin_entity", params, columns, DB_READ);
+const struct db_call query_entities = DB_CALL("admin_entities", params, columns, DB_READ);
+const struct db_call query_entity_tasks = DB_CALL("admin_entity_tasks", params, columns, DB_READ);
+const struct db_call request_delete_entity = DB_CALL("admin_delete_entity", params, columns, 0);
 const struct db_call query_outages = DB_CALL("admin_outages", params, columns, DB_READ);
 const struct db_call query_health = DB_CALL("admin_health", params, columns, DB_READ);
 const struct db_call query_signal_payloads =

@@ -17,3 +17,6 @@ CREATE INDEX IF NOT EXISTS flow_runs_active_idx ON @schema@.flow_runs (key) WHER
 DROP INDEX IF EXISTS @schema@.flow_runs_queue_idx;
 
 CREATE INDEX IF NOT EXISTS flow_runs_row_idx ON @schema@.flow_runs (row_key, position) WHERE row_key IS NOT NULL AND state <> 'waiting';
+
+-- The ended runs of a concurrency key, for the filter "key".
+CREATE INDEX IF NOT EXISTS keyed_runs_ended_idx ON @schema@.keyed_runs (tenant_id, key) WHERE state = 'ended';

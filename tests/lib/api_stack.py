@@ -75,7 +75,7 @@ class ApiStack:
         defaults = {"Content-Type": "application/json"} | ({"Authorization": f"Bearer {token}"} if token else {})
         return send(self.url, method, path, body, defaults | headers)
 
-    def call(self, operation_id, key="", body=None, expect=200, token=OPERATOR, **query):
+    def call(self, operation_id, key="", /, body=None, expect=200, token=OPERATOR, **query):
         """Calls an operation, and checks the response against the OpenAPI document."""
         method, path, operation = OPERATIONS[operation_id]
         path = "/".join(quote(key, safe="") if part.startswith("{") else part for part in path.split("/"))
@@ -160,7 +160,7 @@ def running_stack(build, kafka, folder, *settings):
             assert up.alive(), up.tail()
             stack = ApiStack(program, json.loads(facts.read_text()), remote)
             assert stack.url in up.log.read_text()
-            stack.cli("submit", "--task", "warm-up", "--handler", "job", "--wait")
+            stack.cli("submit", "--task", "warm-up", "--handler", "job", "--input", '{"account": 0}', "--wait")
             yield stack
         finally:
             up.process.terminate()

@@ -68,6 +68,12 @@ static void print_answer(const struct admin_reply *r)
                "  --allow-unsettled repeats the call although it may have been executed\n");
 }
 
+static void print_skip(const struct admin_reply *r)
+{
+    printf("%s: %s\n", r->outcome == OUTCOME_OK ? "skipped" : outcome_word(r->outcome),
+           field_text(r->value, "detail"));
+}
+
 // A signal of any name is stored, so a misspelled one would otherwise look like a success.
 static void note_other_signal(struct admin *a, const char *run_id, const char *signal_id,
                               const char *name)
@@ -124,7 +130,10 @@ static int control(struct invocation *inv, const char *type)
     bool dry_run = invocation_flag(inv, "dry-run");
     if (json_get(reply.value, "rollback") != NULL)
         return session_finish(inv, reply, dry_run ? print_rollback_preview : print_rollback);
-    int code = session_finish(inv, reply, dry_run ? print_retry_preview : print_answer);
+    int code = session_finish(inv, reply,
+                              strcmp(type, "skip") == 0 ? print_skip
+                              : dry_run                 ? print_retry_preview
+                                                        : print_answer);
     if (!is_run && (reply.outcome == OUTCOME_MISSING || reply.outcome == OUTCOME_WAITING) &&
         !invocation_flag(inv, "json"))
         say_error(NULL, "%s",
@@ -146,6 +155,11 @@ int command_rollback(struct invocation *inv)
     if (!invocation_flag(inv, "dry-run") && !session_has_reason(inv))
         return EXIT_CANNOT_RUN;
     return control(inv, "rollback");
+}
+
+int command_skip(struct invocation *inv)
+{
+    return session_has_reason(inv) ? control(inv, "skip") : EXIT_CANNOT_RUN;
 }
 
 int command_signal(struct invocation *inv)

@@ -1,4 +1,4 @@
-// holdfast list, failures, bulk retry and bulk cancel: the commands that select runs by filter.
+// holdfast list, failures, and bulk retry, cancel and skip: the commands that select runs by filter.
 #include <limits.h>
 
 #include "admin/queries.h"
@@ -36,6 +36,8 @@ static void print_run(const struct invocation *inv, const struct json_value *run
     print_safely(stdout, field_text(run, "task_id"));
     if (!json_bool(json_get(run, "is_last")))
         (void)fputs("  (has a newer run)", stdout);
+    if (*field_text(run, "stop") != '\0')
+        printf("  (%s)", span_eq_text(value_text(run, "stop"), "stopped") ? "stops its key" : "skipped");
     const char *rollback = field_text(run, "rollback");
     if (*rollback != '\0')
         printf("  (%s)", strcmp(rollback, "ended") == 0       ? "rolled back"
@@ -110,9 +112,17 @@ int command_failures(struct invocation *inv)
     return code;
 }
 
+static const struct {
+    const char *operation, *outcome, *past;
+} actions[] = {
+    [BULK_CANCEL] = {"bulkCancel", "cancelled", "cancelled"},
+    [BULK_RETRY] = {"bulkRetry", "created", "retried"},
+    [BULK_SKIP] = {"bulkSkip", "ok", "skipped"},
+};
+
 struct bulk {
     const struct invocation *inv;
-    bool retry;
+    enum bulk_action action;
     const struct json_value *request;
     struct pager pager;
     size_t refusals; // that a dry run has found
@@ -140,7 +150,7 @@ static struct admin_reply select_runs(struct bulk *b, const struct json_value *p
     long matched = 0;
     bool more = true;
     while (more && matched < limit) {
-        struct admin_reply page = admin_bulk(&b->pager.admin, b->pager.admin.actor, b->retry,
+        struct admin_reply page = admin_bulk(&b->pager.admin, b->pager.admin.actor, b->action,
                                              pager_query(&b->pager, preview, limit - matched));
         if (page.error != NULL)
             return page;
@@ -213,17 +223,17 @@ static struct admin_reply apply_to_selection(struct bulk *b)
     find_complete(b);
     do {
         size_t to = from + BULK_CHUNK < n ? from + BULK_CHUNK : n;
-        struct admin_reply page = admin_bulk(a, a->actor, b->retry, chunk_request(b, from, to));
+        struct admin_reply page = admin_bulk(a, a->actor, b->action, chunk_request(b, from, to));
         if (page.error != NULL)
             return page;
         for (struct json_iter it = json_iter(json_get(page.value, "items")); json_next(&it);)
             if (invocation_flag(b->inv, "json") || json_get(it.value, "warning") != NULL ||
-                !span_eq_text(value_text(it.value, "outcome"), b->retry ? "created" : "cancelled"))
+                !span_eq_text(value_text(it.value, "outcome"), actions[b->action].outcome))
                 print_run(b->inv, it.value, printed++);
         from = to;
         (void)fflush(stdout);
         (void)fprintf(stderr, "%lld %s, %lld refused%s\n", (long long)a->audit.applied,
-                      b->retry ? "retried" : "cancelled", (long long)a->audit.refused,
+                      actions[b->action].past, (long long)a->audit.refused,
                       from < n ? " so far" : "");
     } while (from < n);
     long long changed = (long long)n - a->audit.applied - a->audit.refused;
@@ -237,7 +247,7 @@ static struct admin_reply apply_to_selection(struct bulk *b)
 static struct admin_reply report_rolled_back(struct bulk *b, struct admin *a)
 {
     const struct json_value *filter = json_get(b->request, "filter");
-    if (!b->retry || json_get(filter, "rolled_back") != NULL)
+    if (b->action != BULK_RETRY || json_get(filter, "rolled_back") != NULL)
         return (struct admin_reply){0};
     const struct json_value *request =
         value_with(a->arena, value_with_true(a->arena, b->request, "dry_run"), "filter",
@@ -245,7 +255,7 @@ static struct admin_reply report_rolled_back(struct bulk *b, struct admin *a)
     long long left_out = 0;
     for (bool more = true; more;) {
         struct admin_reply page =
-            admin_bulk(&b->pager.admin, a->actor, true, pager_query(&b->pager, request, LONG_MAX));
+            admin_bulk(&b->pager.admin, a->actor, BULK_RETRY, pager_query(&b->pager, request, LONG_MAX));
         if (page.error != NULL)
             return page;
         left_out += field_integer(page.value, "matched");
@@ -271,7 +281,7 @@ static int preview_and_apply(struct bulk *b, struct admin *a, long limit)
                       "to act only if the same runs still match, add --expect %s\n"
                       "dry run: %zu would be %s%s\n",
                       code.p, b->ids.n / ID_LENGTH - b->refusals,
-                      b->retry ? "retried" : "cancelled",
+                      actions[b->action].past,
                       b->refusals > 0 ? arena_printf(a->arena, ", %zu refused", b->refusals) : "");
         return EXIT_HOLDS;
     }
@@ -281,7 +291,7 @@ static int preview_and_apply(struct bulk *b, struct admin *a, long limit)
         return EXIT_HOLDS_NOT;
     }
     struct admin *actor = &b->pager.admin;
-    if (!admin_audit_begin(actor, a->actor, b->retry ? "bulkRetry" : "bulkCancel", b->request))
+    if (!admin_audit_begin(actor, a->actor, actions[b->action].operation, b->request))
         return session_finish(b->inv, actor->failure, NULL);
     reply = admin_audit_end(actor, apply_to_selection(b));
     if (reply.error != NULL)
@@ -289,7 +299,7 @@ static int preview_and_apply(struct bulk *b, struct admin *a, long limit)
     return reply.outcome == OUTCOME_OK ? EXIT_HOLDS : EXIT_HOLDS_NOT;
 }
 
-static int bulk(struct invocation *inv, bool retry)
+static int bulk(struct invocation *inv, enum bulk_action action)
 {
     long limit = LONG_MAX;
     struct admin a CLEANUP(admin_close) = {0};
@@ -310,16 +320,21 @@ static int bulk(struct invocation *inv, bool retry)
     put_retry_options(inv, builder, options);
     const struct json_value *request = json_seal(builder, options);
     struct bulk b CLEANUP(bulk_close) = {
-        .inv = inv, .retry = retry, .request = request, .pager = pager_open(&a)};
+        .inv = inv, .action = action, .request = request, .pager = pager_open(&a)};
     return preview_and_apply(&b, &a, limit);
 }
 
 int command_bulk_retry(struct invocation *inv)
 {
-    return bulk(inv, true);
+    return bulk(inv, BULK_RETRY);
 }
 
 int command_bulk_cancel(struct invocation *inv)
 {
-    return bulk(inv, false);
+    return bulk(inv, BULK_CANCEL);
+}
+
+int command_bulk_skip(struct invocation *inv)
+{
+    return bulk(inv, BULK_SKIP);
 }

@@ -250,6 +250,24 @@ static void add_condition(struct text *t, const struct json_value *run)
     }
 }
 
+static void add_stop(struct text *t, const struct json_value *run)
+{
+    const struct json_value *key = json_get(run, "stopped_key");
+    const char *id = text_of(run, "run_id").p;
+    if (span_eq_text(text_of(run, "stop"), "skipped"))
+        text_addf(t, "  %-10s An operator skipped this run; see holdfast audit.\n", "skipped");
+    if (key == NULL)
+        return;
+    text_addf(t, "  %-10s This run stops its key%s", "stopped", has(key, "key") ? " " : "");
+    add_text(t, text_of(key, "key"));
+    text_addf(t, "; waiting runs: %lld.\n", number_of(key, "waiting"));
+    text_addf(t, "  %-10s Execute it again: holdfast retry %s\n", "", id);
+    text_addf(t, "  %-10s Go on without it: holdfast skip %s --reason TEXT\n", "", id);
+    if (number_of(key, "failed") > 1)
+        text_addf(t, "  %-10s %lld runs stop this key; see holdfast list --stopped.\n", "",
+                  number_of(key, "failed"));
+}
+
 static void add_run(struct text *t, const struct json_value *run, struct arena *arena)
 {
     text_addf(t, "\nrun %.*s: %.*s, epoch %lld, revision %lld\n", SPAN_ARG(text_of(run, "run_id")),
@@ -276,6 +294,7 @@ static void add_run(struct text *t, const struct json_value *run, struct arena *
                      "or store large results elsewhere\n", "warning");
     if (!span_eq_text(text_of(run, "condition"), "ended"))
         add_condition(t, run);
+    add_stop(t, run);
     if (has(run, "parent"))
         text_addf(t, "  %-10s task %s\n", "parent", text_of(json_get(run, "parent"), "task_id").p);
     add_json(t, "labels", json_get(run, "labels"), arena);

@@ -53,6 +53,15 @@ function notices(task, run) {
   return [
     run.run_id !== task.active_run_id &&
       notice("info", run.continued_as ? "This run continued as new." : "This task has a newer run.", link(taskUrl(task), "Show the latest run")),
+    run.stopped_key &&
+      notice("bad", "This run stops its key.", [
+        `Waiting runs: ${count(run.stopped_key.waiting)}. They go on once you retry or skip `,
+        run.stopped_key.failed > 1
+          ? link(withQuery("#/runs", { tenant: task.tenant_id, handler: run.handler, key: run.stopped_key.key, stopped: "true" }), "all failed runs of the key")
+          : "this run",
+        ".",
+      ]),
+    run.stop === "skipped" && notice("info", "An operator skipped this run."),
     run.history_warned_at &&
       !run.continued_as &&
       notice("warn", "The run's history has passed 24 MiB, of at most 96 MiB.", "Use continue_as_new, or store large results elsewhere."),

@@ -1,4 +1,4 @@
-import { get, isOperator } from "../api.js";
+import { get, isOperator, seesPayloads } from "../api.js";
 import { bulkAction } from "../bulk-runs.js";
 import { code, empty, errorText, labels, link, pager, runBadge, small, table, tabs, taskLink, time } from "../components.js";
 import { h } from "../dom.js";
@@ -34,6 +34,7 @@ const fields = (route, status) => [
     : textFilter(route, "Handler", "handler", { maxlength: 200, placeholder: "Any handler" }),
   textFilter(route, "Tenant", "tenant", { maxlength: 64, placeholder: "Any tenant" }),
   textFilter(route, "Label", "label", { maxlength: 400, placeholder: "key=value" }),
+  seesPayloads() && textFilter(route, "Key", "key", { placeholder: "Any key" }),
   selectFilter(route, "Created", "since", Object.entries(AGES)),
   textFilter(route, "Created before", "until", { maxlength: 40, placeholder: "2030-01-31T08:00:00Z" }),
   textFilter(route, "Build", "build", { maxlength: 200, placeholder: "Any build" }),
@@ -41,6 +42,10 @@ const fields = (route, status) => [
   selectFilter(route, "Rolled back", "rolled_back", [
     ["", "Show"],
     ["false", "Hide"],
+    ["true", "Only"],
+  ]),
+  selectFilter(route, "Stopping a key", "stopped", [
+    ["", "Show"],
     ["true", "Only"],
   ]),
   selectFilter(route, "Continued runs", "continued", [
@@ -95,8 +100,9 @@ export async function runsPage(route) {
   const [status, page] = await Promise.all([route.status.catch(() => undefined), findRuns(filter, route.query.get("cursor"))]);
   const now = status ? Date.parse(status.now) : Date.now();
   const filtered = Object.keys(filter).length > 0;
-  const verb = ["failed", "cancelled"].includes(filter.status?.[0]) ? "retry" : "cancel";
-  const retriable = (/** @type {RunSummary} */ run) => !run.rollback || filter.rolled_back?.[0] === "true";
+  const stopped = filter.stopped?.[0] === "true";
+  const verb = stopped || ["failed", "cancelled"].includes(filter.status?.[0]) ? "retry" : "cancel";
+  const retriable = (/** @type {RunSummary} */ run) => run.stop !== "skipped" && (!run.rollback || filter.rolled_back?.[0] === "true");
   const eligible = page.items.filter((run) => run.is_last && (verb === "retry" ? retriable(run) : run.condition !== "ended"));
   const stillTicked = eligible.map(({ run_id }) => run_id).filter((id) => ticked.hash === location.hash && ticked.ids.has(id));
   Object.assign(ticked, { hash: location.hash, ids: new Set(stillTicked) });
@@ -110,6 +116,7 @@ export async function runsPage(route) {
     ],
     Status: (run) => [
       runBadge(run),
+      run.stop && small(run.stop === "stopped" ? "stops its key" : "skipped"),
       run.rollback && small(ROLLBACKS[run.rollback]),
       !run.is_last ? small(run.continued_as ? "continued as new" : "has a newer run") : run.failures > 0 && small(plural(run.failures, "failed attempt")),
     ],
@@ -124,6 +131,8 @@ export async function runsPage(route) {
     title: "Runs",
     actions: [
       ticked.ids.size > 0 && bulkAction(verb, `${label} ${ticked.ids.size} selected`, () => ({ ...filter, run: [...ticked.ids] })),
+      stopped && ticked.ids.size > 0 && bulkAction("skip", `Skip ${ticked.ids.size} selected`, () => ({ ...filter, run: [...ticked.ids] })),
+      stopped && page.items.length > 0 && bulkAction("skip", "Skip all matching", () => shownFilter(route)),
       filtered && anyEligible && bulkAction(verb, `${label} all matching`, () => shownFilter(route)),
     ],
     body: [

@@ -22,10 +22,10 @@ SETTINGS = [
 ]
 LOST = {"steps": [{"id": "pay", "tool": "lost", "request": {"amount": 12}}]}
 SCHEDULE = {"cron": "0 0 29 2 *", "handler": "job", "input": {"card": "4111", "report": "sales"}}
-OBJECTS = ("{run_id}", "{operation_id}", "{task_id}", "/schedules/{name}")
+OBJECTS = ("{run_id}", "{operation_id}", "{task_id}", "/schedules/{name}", "/entities/{name}")
 LISTS = {"listRuns", "listFailures", "listOperations", "listFailedCompensations", "exportOperations", "listSchedules"}
 LISTS |= {"listSignals", "listUnclaimedEvents", "listApprovals", "listQueues"}
-BULK = {"bulkCancel", "bulkRetry", "bulkResolve"}
+BULK = {"bulkCancel", "bulkRetry", "bulkResolve", "bulkSkip"}
 RECORDS = {"submitTask", "uploadRecord"}
 
 
@@ -98,7 +98,7 @@ def test_a_scoped_token_works_in_its_tenant(console, other):
         text = console.send("GET", OPERATIONS[name][1], token=ACME).text
         assert "other-" not in text and ("acme-" in text or '"items":[]' in text), name
         assert "name one of your tenants" in console.call(name, token=BOTH, expect=403)["detail"]
-    for name in BULK:
+    for name in BULK - {"bulkSkip"}:  # see test_stopped_keys.py
         body = {"filter": {}, "dry_run": True} | ({"verdict": "failed"} if name == "bulkResolve" else {})
         assert [item["tenant_id"] for item in console.call(name, body=body, token=ACME)["items"]] == ["acme"]
     console.call("submitTask", body={"task_id": "own", "handler": "job"}, token=ACME, expect=(201, 202))

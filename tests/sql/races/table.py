@@ -97,6 +97,8 @@ ELSEWHERE = {
     "record_query": "gives back a query's claim, which only its holder has", "legacy_digests": "reads",
     "relay_position": "reads", "server_facts": "reads", "service_acquire": "ledger/test_races.py: a shard's takeover",
     "service_release": "ledger/services.sql", "service_renew": "ledger/services.sql", "stats": "reads", "backlog": "reads",
+    "admin_entity": "reads", "admin_entities": "reads", "admin_entity_tasks": "reads",
+    "admin_skip": "no run's rows", "admin_delete_entity": "no run's rows",
     "handler_backlog": "reads", "workflow_problems": "reads",
     "story": "reads", "undo_due": "reads", "audit_runs": "reads", "audit_operations": "reads", "audit_pods": "reads",
     "events_waiting": "reads", "work_waiting": "reads",

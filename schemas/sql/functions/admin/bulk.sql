@@ -71,13 +71,13 @@ END $$;
 
 -- left_to_parent: whether the bulk action p_query.bulk leaves this child run to its parent. A retried parent retries its
 -- children, and no parent receives the result of a child that is retried alone. A cancelled parent cancels its children, and
--- cancelling one of them first would wake it.
+-- cancelling one of them first would wake it. The filter "stopped" selects children, because it cannot select their parents.
 CREATE OR REPLACE FUNCTION @schema@.left_to_parent(p_run_id uuid, p_query jsonb) RETURNS boolean
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
     p @schema@.agent_runs;
 BEGIN
-    IF p_query ? 'task' OR @schema@.as_uuid(p_query ->> 'search') IS NOT NULL THEN
+    IF p_query ? 'task' OR p_query @> '{"stopped": true}' OR @schema@.as_uuid(p_query ->> 'search') IS NOT NULL THEN
         RETURN false;
     ELSIF p_query ->> 'bulk' = 'retry' THEN
         RETURN @schema@.child_retry_warning(p_run_id) IS NOT NULL;
@@ -96,9 +96,20 @@ BEGIN
                AND p.created_at >= coalesce((p_query ->> 'since')::timestamptz, '-infinity')
                AND p.created_at < coalesce((p_query ->> 'until')::timestamptz, 'infinity')
                AND (NOT p_query ? 'run' OR p.run_id = ANY (@schema@.listed_runs(p_query)))
+               AND (NOT p_query ? 'key' OR @schema@.has_key(p.run_id, p_query ->> 'key'))
                AND strpos(lower(p.task_id), lower(coalesce(p_query ->> 'search', ''))) > 0) THEN
             RETURN true;
         END IF;
         p_run_id := p.run_id;
     END LOOP;
+END $$;
+
+-- left_out_of_retry: a bulk retry never takes a skipped run. It takes a batch only by its ID, because the retries of its members
+-- repeat the batch where that is needed.
+CREATE OR REPLACE FUNCTION @schema@.left_out_of_retry(p_run_id uuid, p_query jsonb) RETURNS boolean
+LANGUAGE plpgsql STABLE @plan_once@ AS $$
+BEGIN
+    RETURN @schema@.stop_state(p_run_id) IS NOT DISTINCT FROM 'skipped'
+        OR (@schema@.is_batch(p_run_id)
+            AND (p_query ?| '{task,run}' OR p_query ->> 'search' ^@ 'batch' OR @schema@.as_uuid(p_query ->> 'search') = p_run_id) IS NOT TRUE);
 END $$;

@@ -116,6 +116,7 @@ BEGIN
             CASE v_limit ->> 'limit' WHEN 'paused' THEN 'Resume it with holdfast handler resume ' || r.handler
                                      WHEN 'concurrency_key' THEN 'Wait for the earlier runs with this key, or cancel them.'
                                      WHEN 'ordered' THEN 'Wait for that task, or cancel it.'
+                                     WHEN 'stopped' THEN 'Retry or skip the failed runs; holdfast list --stopped shows them.'
                                      WHEN 'merged' THEN 'Look at that task.'
                                      WHEN 'key' THEN NULL WHEN 'debounce' THEN NULL WHEN 'batch' THEN NULL
                                      ELSE 'Wait, or raise the limit in the handler''s configuration.' END);
@@ -140,7 +141,8 @@ END $$;
 
 -- admin_run_details(p_query) → document                                 interface; worker, operator, viewer
 --
--- Maps each ID in "runs" to {waiting, parent, rollback, left_over, has_steps, input}. The input is null unless "input" is true and the login is an operator.
+-- Maps each ID in "runs" to {waiting, parent, rollback, left_over, has_steps, input} and its stop_report().
+-- The input is null unless "input" is true and the login is an operator.
 -- Errors: 25001. Locks: none.
 CREATE OR REPLACE FUNCTION @iface@.admin_run_details(p_query jsonb)
 RETURNS TABLE (document jsonb)
@@ -160,6 +162,7 @@ BEGIN
                'has_steps', EXISTS (SELECT FROM @schema@.run_journal j WHERE j.run_id = d.run_id),
                'input', CASE WHEN v_input AND d.run_id::text = p_query #>> '{runs,0}' THEN d.input
                              WHEN v_input THEN @schema@.abridged(d.input, 'the run ' || d.run_id) END)
+               || @schema@.stop_report(d.run_id)
                || coalesce((SELECT @schema@.left_over(r.run_id, r.first_run_id) FROM @schema@.agent_runs r
                             WHERE r.run_id = d.run_id AND r.prev_run_id IS NOT NULL AND r.status NOT IN ('pending', 'running')
                               AND r.run_id = @schema@.last_of_chain(r.first_run_id)), '{}')), '{}')

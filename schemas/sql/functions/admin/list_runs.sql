@@ -36,6 +36,13 @@ BEGIN
         v_ids := ARRAY(
             SELECT r.run_id FROM @schema@.agent_runs r
              WHERE r.tenant_id = ANY (@schema@.tenants()) AND r.task_id = p_query ->> 'task');
+    ELSIF p_query @> '{"stopped": true}' OR p_query ? 'key' THEN
+        v_ids := CASE WHEN p_query @> '{"stopped": true}' THEN ARRAY(SELECT s.run_id FROM @schema@.flow_stops s WHERE s.state = 'stopped')
+                      ELSE @schema@.runs_of_key(p_query) END;
+        IF p_query ->> 'bulk' = 'retry' THEN
+            RETURN QUERY SELECT * FROM @schema@.retry_candidates(p_query || jsonb_build_object('run', v_ids), p_at, p_id, p_limit);
+            RETURN;
+        END IF;
     ELSIF v_status IN ('pending', 'running', 'unfinished') THEN
         v_ids := ARRAY(SELECT y.run_id FROM @schema@.ready y
                        UNION SELECT l.run_id FROM @schema@.worker_leases l WHERE l.owner IS NOT NULL
@@ -116,7 +123,7 @@ END $$;
 -- admin_runs(p_query) → document                                        interface; worker, operator, viewer
 --
 -- One page of runs: {items, next_cursor}. Filters: status (also "unfinished"), handler, build, tenant, task, search, label
--- (["key=value" or "key"]), run ([IDs]), since, until, ended_since, last_only, continued, bulk (bulk.sql), rolled_back (false in a
+-- (["key=value" or "key"]), run ([IDs]), key, stopped, since, until, ended_since, last_only, continued, bulk (bulk.sql), rolled_back (false in a
 -- bulk retry unless it is given). With "failures", each item also has
 -- its cursor and its failure as JSON text. A call examines a bounded number of runs, so a short page can have a
 -- next one. Errors: 22023, 25001. Locks: none.
@@ -148,6 +155,9 @@ DECLARE
     m        record;
 BEGIN
     PERFORM @schema@.read_committed('admin_runs');
+    IF p_query ? 'key' AND NOT v_values THEN
+        RAISE EXCEPTION 'a viewer cannot filter by key, because keys are part of the input' USING ERRCODE = '22023';
+    END IF;
     FOREACH v_slice IN ARRAY ARRAY[2 * v_page.size, 2000, 20000] LOOP
         SELECT array_agg(x.at) AS times, array_agg(x.run_id) AS ids INTO c
           FROM @schema@.run_candidates(p_query, v_page.at, v_page.uuid, v_slice) x;
@@ -170,6 +180,9 @@ BEGIN
                AND (NOT p_query @> '{"continued": false}' OR r.continued_as IS NULL OR r.status = 'failed')
                AND (NOT p_query ? 'build' OR @schema@.run_build(r.run_id, 'infinity', NULL) = p_query ->> 'build')
                AND (NOT p_query ? 'bulk' OR NOT @schema@.left_to_parent(r.run_id, p_query))
+               AND (p_query ->> 'bulk' IS DISTINCT FROM 'retry' OR NOT @schema@.left_out_of_retry(r.run_id, p_query))
+               AND (NOT p_query ? 'key' OR @schema@.has_key(r.run_id, p_query ->> 'key'))
+               AND (NOT p_query ? 'stopped' OR (p_query -> 'stopped')::boolean = (@schema@.stop_state(r.run_id) IS NOT DISTINCT FROM 'stopped'))
                AND (v_undone IS NULL OR v_undone = (@schema@.listed_rollback(r.run_id, r.status) IS NOT NULL))
              ORDER BY u.n LIMIT v_page.size + 1 - cardinality(v_found)
         LOOP
@@ -198,6 +211,7 @@ BEGIN
                            v.epoch, @schema@.pod_of(v.owner) AS owner, v.created_at,
                            CASE WHEN v.condition = 'ended' THEN v.updated_at END AS ended_at,
                            @schema@.listed_rollback(v.run_id, v.status) AS rollback,
+                           CASE WHEN v.status IN ('failed', 'cancelled') THEN @schema@.stop_state(v.run_id) END AS stop,
                            (SELECT r.continued_as FROM @schema@.agent_runs r WHERE r.run_id = u.id) AS continued_as,
                            (SELECT d.labels FROM @schema@.run_data d WHERE d.run_id = u.id) AS labels
                       FROM @schema@.runs_view v WHERE v.run_id = u.id OFFSET 0) x;
