@@ -57,8 +57,8 @@ struct admin_reply admin_value_reply(struct admin *a, enum outcome outcome,
 
 // The history of a task or run, decrypted and masked. A null tenant is the default tenant.
 struct admin_reply admin_show(struct admin *a, struct span tenant, const char *task_or_run);
-// Applies a cancel, retry, skip, signal or rollback record at once. `via` names the front end and `by`
-// the operator. Unlike on the tasks topic, a cancel may have "rollback", a retry "from", and a
+// Applies a cancel, retry, skip, signal or rollback record at once. `via` names the front end and
+// `by` the operator. Unlike on the tasks topic, a cancel may have "rollback", a retry "from", and a
 // retry or rollback "dry_run".
 struct admin_reply admin_control(struct admin *a, struct span record, const char *via,
                                  const char *by);

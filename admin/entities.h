@@ -1,5 +1,5 @@
-// The states of entities. Ownership, threads and errors are as in admin.h. Each query has "name" and
-// optionally "tenant". A name that is not an entity's is the error OUTCOME_MISSING.
+// The states of entities. Ownership, threads and errors are as in admin.h. Each query has "name"
+// and optionally "tenant". A name that is not an entity's is the error OUTCOME_MISSING.
 #ifndef HOLDFAST_ADMIN_ENTITIES_H
 #define HOLDFAST_ADMIN_ENTITIES_H
 

@@ -59,7 +59,9 @@ METRIC(COUNTER, HEARTBEATS_LATE, "holdfast_heartbeats_late_total", "", "Renewals
 /* Backlog, from the database */
 METRIC(GAUGE, RUNS_DUE, "holdfast_runs_due", "", "Runs that may be claimed now.")
 METRIC(GAUGE, HANDLER_READY, "holdfast_handler_ready_runs", "handler", "Runs that wait for a free handler slot on any pod.")
-METRIC(GAUGE, HANDLER_OLDEST_WAIT, "holdfast_handler_oldest_wait_seconds", "handler", "Longest current wait of a ready run; 0 if there is none.")
+METRIC(GAUGE, HANDLER_OLDEST_WAIT, "holdfast_handler_oldest_wait_seconds", "handler", "Longest current wait for a slot, for a key or in a mailbox; 0 if there is none.")
+METRIC(GAUGE, HANDLER_KEY_BACKLOG, "holdfast_handler_key_backlog", "handler", "Runs and signals that are due, but wait for a key or in a mailbox. Above 1,000, it can be a minute old; it stops counting at 100,000 of each kind.")
+METRIC(GAUGE, KEYS_STOPPED, "holdfast_keys_stopped", "handler", "Keys that wait until a failed run is retried or skipped.")
 METRIC(GAUGE, RUNS_DIVERGED, "holdfast_runs_diverged", "name", "Runs that wait for a build that can take them, by handler or tool.")
 METRIC(GAUGE, RUNS_HELD_ALL, "holdfast_runs_held_all", "", "Runs held by all pods.")
 METRIC(GAUGE, RUNS_PARKED, "holdfast_runs_parked", "", "Runs that wait for an operation, a signal or a time.")

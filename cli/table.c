@@ -316,7 +316,8 @@ const struct command command_table[] = {
      NULL, OPTIONS(OPTION_RECORD_REASON, OPTION_BY),
      EXAMPLES_AND_JSON({"holdfast handler resume invoice", "start the queued runs"})},
     {"queues", "[NAME]", 0, 1, command_queues, "show which tenants and keys fill the queues",
-     "Groups the waiting runs and calls of all handlers and tools, or of the one named, largest first.",
+     "Groups the waiting runs, signals and calls of all handlers and tools, or of the one named.\n"
+     "Stopped keys come first, then the largest groups.",
      OPTIONS({"tenant", 't', "NAME", "only this tenant (default: all tenants)"},
              {"limit", 'n', "N", "at most N, up to 500 (default: 50)"}),
      EXAMPLES_AND_JSON({"holdfast queues payments", "find the source of a backlog"})},

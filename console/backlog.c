@@ -23,7 +23,7 @@ struct answer {
     size_t problem_count;
     struct mailbox_stats_row *mailboxes;
     size_t mailbox_count;
-    const struct json_value *vacuum; /* NULL: not known */
+    const struct json_value *health; /* NULL: not known */
     struct fence_gate gate;
     bool gate_known;
 };
@@ -50,7 +50,7 @@ enum outcome console_check(struct fence *lane)
 
 /* ---- asking: the thread ---- */
 
-static const struct json_value *ask_vacuum(struct fence *lane, struct arena *arena)
+static const struct json_value *ask_health(struct fence *lane, struct arena *arena)
 {
     const struct document_in in = {{SPAN_LIT("{}")}};
     struct document_row *row;
@@ -60,7 +60,7 @@ static const struct json_value *ask_vacuum(struct fence *lane, struct arena *are
     if (fence_call(lane, &query_health, &in, NULL, arena, &row, &n) != OUTCOME_OK || n != 1 ||
         !json_parse(row->document.text, NULL, arena, &health, &problem))
         return NULL;
-    return json_get(health, "vacuum");
+    return health;
 }
 
 static void ask(struct fence *lane, struct answer *ret)
@@ -80,7 +80,7 @@ static void ask(struct fence *lane, struct answer *ret)
     if (fence_call(lane, &call_mailbox_stats, NULL, NULL, ret->arena, &ret->mailboxes,
                    &ret->mailbox_count) != OUTCOME_OK)
         ret->mailbox_count = 0;
-    ret->vacuum = ask_vacuum(lane, ret->arena);
+    ret->health = ask_health(lane, ret->arena);
     ret->gate_known = fence_gate_status(lane, ret->arena, &ret->gate) == OUTCOME_OK;
 }
 
@@ -129,6 +129,8 @@ static const enum metric_id gauges[] = {
     METRIC_APPROVAL_OLDEST,
     METRIC_HANDLER_READY,
     METRIC_HANDLER_OLDEST_WAIT,
+    METRIC_HANDLER_KEY_BACKLOG,
+    METRIC_KEYS_STOPPED,
     METRIC_SCHEDULE_FAILING,
     METRIC_SCHEDULE_SKIPPED,
     METRIC_SCHEDULE_MISSED,
@@ -206,7 +208,15 @@ static void set_gauges(const struct answer *answer)
         const struct handler_row *h = &answer->handlers[i];
         struct metric_labels labels = LABELS(arena_dup_text(arena, h->handler));
         metric_set(METRIC_HANDLER_READY, labels, (double)h->ready);
-        metric_set(METRIC_HANDLER_OLDEST_WAIT, labels, h->oldest_seconds);
+        const struct json_value *keys =
+            json_get_span(json_get(answer->health, "key_backlog"), h->handler);
+        double key_wait = json_number(json_get(keys, "oldest_seconds"));
+        metric_set(METRIC_HANDLER_OLDEST_WAIT, labels,
+                   key_wait > h->oldest_seconds ? key_wait : h->oldest_seconds);
+        if (answer->health == NULL)
+            continue;
+        metric_set(METRIC_HANDLER_KEY_BACKLOG, labels, json_number(json_get(keys, "waiting")));
+        metric_set(METRIC_KEYS_STOPPED, labels, json_number(json_get(keys, "stopped_keys")));
     }
     for (size_t i = 0; i < answer->problem_count; i++)
         set_problem(&answer->problems[i], arena);
@@ -218,9 +228,9 @@ static void set_gauges(const struct answer *answer)
             metric_set(METRIC_SIGNALS_SET_ASIDE, LABELS(arena_dup_text(arena, m->reason)),
                        (double)m->count);
     }
-    if (answer->vacuum != NULL)
+    if (answer->health != NULL)
         metric_set(METRIC_VACUUM_HORIZON, NO_LABELS,
-                   json_number(json_get(answer->vacuum, "transactions")));
+                   json_number(json_get(json_get(answer->health, "vacuum"), "transactions")));
     if (answer->gate_known)
         metric_set(METRIC_GATE_OPEN, NO_LABELS, answer->gate.open ? 1 : 0);
 }

@@ -212,7 +212,13 @@ groups:
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: "A run of {{ $labels.handler }} has been ready for more than 15 minutes: add pods or handler processes"
+          summary: "A run of {{ $labels.handler }} has waited more than 15 minutes for a slot or a key: see holdfast queues"
+      - alert: HoldfastKeyStopped
+        expr: max by (handler) (holdfast_keys_stopped) > 0
+        for: 1m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Failures have stopped {{ $value }} keys of {{ $labels.handler }}: retry or skip the runs of holdfast list --stopped"
       - alert: HoldfastRunsDiverged
         expr: max by (name) (holdfast_runs_diverged) > 0
         for: 5m

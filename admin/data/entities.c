@@ -36,7 +36,8 @@ static bool open_state(struct admin *a, const struct json_value *entity, struct 
         admin_fail(a, OUTCOME_CHECK_FAILED, NULL, "cannot read the state: %s", problem.detail.p);
         return false;
     }
-    *ret = json_write(mask_run_value(a->cfg, value_text(entity, "name"), state, a->arena), a->arena);
+    *ret =
+        json_write(mask_run_value(a->cfg, value_text(entity, "name"), state, a->arena), a->arena);
     *ret_masked = !span_eq(*ret, json_write(state, a->arena));
     return true;
 }
@@ -54,7 +55,8 @@ struct admin_reply admin_entity(struct admin *a, const struct json_value *query)
     if (masked && !json_bool(json_get(query, "allow_masked")))
         return admin_fail(a, OUTCOME_NOT_ALLOWED,
                           "use the result of an event, or pass allow_masked=true to read the rest",
-                          "a mask hides part of the state of entity %s", value_text(query, "name").p);
+                          "a mask hides part of the state of entity %s",
+                          value_text(query, "name").p);
     struct json_builder *b = json_builder_new(a->arena);
     struct json_node *entity = json_new_object(b);
     for (struct json_iter it = json_iter(reply.value); json_next(&it);)

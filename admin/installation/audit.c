@@ -7,9 +7,9 @@
 const struct json_value *admin_audit_target(struct admin *a, const struct json_value *target,
                                             const struct json_value *request)
 {
-    static const char *const identifiers[] = {"task_id", "run_id", "tenant_id",
-                                              "name",    "filter", "verdict",
-                                              "tool",    "from",   "request_digest", "key"};
+    static const char *const identifiers[] = {"task_id",        "run_id",  "tenant_id", "name",
+                                              "filter",         "verdict", "tool",      "from",
+                                              "request_digest", "key"};
     for (struct json_iter it = json_iter(request); json_next(&it);) {
         bool logged = json_bool(it.value) && !span_eq_text(it.key, "payload") &&
                       !span_eq_text(it.key, "result") && !span_eq_text(it.key, "request");
@@ -22,10 +22,12 @@ const struct json_value *admin_audit_target(struct admin *a, const struct json_v
 }
 
 // A key is part of an input, and the log is neither encrypted nor erased.
-static const struct json_value *with_key_digest(struct arena *arena, const struct json_value *object)
+static const struct json_value *with_key_digest(struct arena *arena,
+                                                const struct json_value *object)
 {
     struct span key = value_text(object, "key");
-    return span_is_null(key) ? object : value_with_text(arena, object, "key", digest_span(key, arena));
+    return span_is_null(key) ? object
+                             : value_with_text(arena, object, "key", digest_span(key, arena));
 }
 
 bool admin_audit_begin(struct admin *a, struct admin_actor who, const char *action,
@@ -41,7 +43,8 @@ bool admin_audit_begin(struct admin *a, struct admin_actor who, const char *acti
         target = value_with_text(a->arena, target, "verdict", SPAN_LIT("failed"));
     target = with_key_digest(a->arena, target);
     if (json_get(target, "filter") != NULL)
-        target = value_with(a->arena, target, "filter", with_key_digest(a->arena, json_get(target, "filter")));
+        target = value_with(a->arena, target, "filter",
+                            with_key_digest(a->arena, json_get(target, "filter")));
     const struct json_value *entry = value_with(
         a->arena, NULL, "target", target != NULL ? target : json_seal(b, json_new_object(b)));
     entry = value_with_text(a->arena, entry, "id", span_of(uuid_format(uuid_v7(), a->audit.id)));

@@ -291,6 +291,11 @@ static void check_health(struct doctor *d)
                       json_number(json_get(vacuum, "transactions")),
                       SPAN_ARG(value_text(vacuum, "holder"))),
          "end that transaction or the standby's query, or drop the slot if it is unused");
+    for (struct json_iter it = json_iter(json_get(health.value, "key_backlog")); json_next(&it);)
+        if (json_number(json_get(it.value, "stopped_keys")) > 0)
+            found(d, VERDICT_WARN, arena_printf(d->arena, "keys of %s", it.key.p),
+                  "retry or skip the runs of holdfast list --stopped",
+                  "%.0f stopped by a failed run", json_number(json_get(it.value, "stopped_keys")));
     for (struct json_iter it = json_iter(json_get(health.value, "outages")); json_next(&it);) {
         struct span name = value_text(it.value, "dependency");
         found(d, span_eq_text(name, "Redis") ? VERDICT_WARN : d->outage,

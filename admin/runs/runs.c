@@ -112,23 +112,27 @@ struct span admin_preview_code(struct span selection, struct arena *arena)
     return arena_dup(arena, (struct span){digest.text + strlen("sha256:"), CODE_DIGITS});
 }
 
-static const char *const verbs[] = {[BULK_CANCEL] = "cancel", [BULK_RETRY] = "retry", [BULK_SKIP] = "skip"};
+static const char *const verbs[] = {
+    [BULK_CANCEL] = "cancel", [BULK_RETRY] = "retry", [BULK_SKIP] = "skip"};
 
 static struct admin_reply bulk_targets(struct admin *a, enum bulk_action action,
                                        const struct json_value *request)
 {
     const struct json_value *query = json_get(request, "filter");
-    if (action == BULK_SKIP && json_get(query, "stopped") != NULL && !json_bool(json_get(query, "stopped")))
+    if (action == BULK_SKIP && json_get(query, "stopped") != NULL &&
+        !json_bool(json_get(query, "stopped")))
         return admin_fail(a, OUTCOME_INVALID, NULL, "only runs that stop a key can be skipped");
     query = value_with_true(a->arena, query, action == BULK_SKIP ? "stopped" : "last_only");
     struct span status = value_text(query, "status");
     bool cancel = action == BULK_CANCEL;
     if (!span_is_null(status) && (cancel ? !is_unfinished(status) : !is_finished(status)))
         return admin_fail(a, OUTCOME_INVALID, NULL, "status must be %s to %s",
-                          cancel ? "pending or running" : "failed, cancelled or succeeded", verbs[action]);
+                          cancel ? "pending or running" : "failed, cancelled or succeeded",
+                          verbs[action]);
     // A retry that was cancelled before it was queued still stops its key.
     if (span_is_null(status) && (cancel || !json_bool(json_get(query, "stopped"))))
-        query = value_with_text(a->arena, query, "status", span_of(cancel ? "unfinished" : "failed"));
+        query =
+            value_with_text(a->arena, query, "status", span_of(cancel ? "unfinished" : "failed"));
     query = value_with_text(a->arena, query, "bulk", span_of(verbs[action]));
     if (json_bool(json_get(request, "dry_run")))
         query = value_with_true(a->arena, query, "dry_run");
@@ -157,7 +161,8 @@ static const struct json_value *listed(struct admin *a, const struct json_value 
     struct json_node *ids = json_new_array(b);
     json_push(b, ids, json_new_text(b, id));
     filter = value_with(a->arena, filter, "run", json_seal(b, ids));
-    struct admin_reply page = bulk_targets(a, BULK_RETRY, value_with(a->arena, NULL, "filter", filter));
+    struct admin_reply page =
+        bulk_targets(a, BULK_RETRY, value_with(a->arena, NULL, "filter", filter));
     const struct json_value *run = json_at(json_get(page.value, "items"), 0);
     return span_eq(value_text(run, "run_id"), id) ? run : NULL;
 }
@@ -196,8 +201,8 @@ static bool also_retries(struct admin *a, const struct json_value *request, stru
 }
 
 // Names the run, so a task that was resubmitted since it was listed is left alone.
-static struct admin_reply apply_to_run(struct admin *a, struct admin_actor who, enum bulk_action action,
-                                       const struct json_value *request,
+static struct admin_reply apply_to_run(struct admin *a, struct admin_actor who,
+                                       enum bulk_action action, const struct json_value *request,
                                        const struct json_value *run, struct followers *known)
 {
     char id[UUID_TEXT_SIZE];

@@ -76,7 +76,8 @@ int pager_list_oldest(const struct invocation *inv, const struct admin *a, pager
 }
 
 int pager_list_unordered(const struct invocation *inv, const struct admin *a, pager_source *source,
-                         const struct json_value *filter, pager_printer *print, const char *if_empty)
+                         const struct json_value *filter, pager_printer *print,
+                         const char *if_empty)
 {
     return list(inv, a, "first", source, filter, print, if_empty);
 }

@@ -30,6 +30,7 @@ int pager_list_oldest(const struct invocation *inv, const struct admin *a, pager
                       const struct json_value *filter, pager_printer *print, const char *if_empty);
 // The same for a source whose order has no meaning.
 int pager_list_unordered(const struct invocation *inv, const struct admin *a, pager_source *source,
-                         const struct json_value *filter, pager_printer *print, const char *if_empty);
+                         const struct json_value *filter, pager_printer *print,
+                         const char *if_empty);
 
 #endif

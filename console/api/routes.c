@@ -158,13 +158,16 @@ static struct admin_reply stream(struct api_call *c)
 
 static struct admin_reply bulk(struct api_call *c)
 {
-    enum bulk_action action = operation_starts_with(c, "bulkRetry") ? BULK_RETRY : operation_starts_with(c, "bulkSkip") ? BULK_SKIP : BULK_CANCEL;
+    enum bulk_action action = operation_starts_with(c, "bulkRetry")  ? BULK_RETRY
+                              : operation_starts_with(c, "bulkSkip") ? BULK_SKIP
+                                                                     : BULK_CANCEL;
     return admin_bulk(c->admin, c->who, action, c->body);
 }
 
 static struct admin_reply delete_entity(struct api_call *c)
 {
-    return admin_delete_entity(c->admin, value_with(c->arena, c->params, "key", json_get(c->body, "key")));
+    return admin_delete_entity(c->admin,
+                               value_with(c->arena, c->params, "key", json_get(c->body, "key")));
 }
 
 static struct admin_reply export_operations(struct api_call *c)

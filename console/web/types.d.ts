@@ -26,6 +26,7 @@ interface Queue extends TaskReference, Record<"kind" | "name" | "waits_for" | "s
   key: string | null;
   waiting: number;
   tenant_paused: boolean;
+  stopped: boolean;
 }
 
 interface Entity extends Partial<Record<"task_id" | "run_id" | "updated_at", string>> {
@@ -39,6 +40,8 @@ interface Status {
   now: string;
   gate: { open: boolean; reason: string | null };
   runs: { ready: number; running: number; waiting: number };
+  key_backlog: number;
+  stopped_keys: number;
   unknown_operations: number;
   pending_approvals: number;
   unpublished_events: number;
@@ -47,7 +50,7 @@ interface Status {
   paused_tenants: Pausable[];
   lag: number | null;
   pods: { name: string; version: string | null; running: number; handlers: { name: string; slots: number; busy: number }[] }[];
-  handlers: (Pausable & { ready: number; running: number; oldest_seconds: number; pods: number; down: boolean })[];
+  handlers: (Pausable & { ready: number; key_backlog: number; running: number; oldest_seconds: number; pods: number; down: boolean })[];
   outages: { dependency: string; pods?: string[]; detail?: string; message: string }[];
   workers_down: { name: string; handlers: string[]; tools: string[]; detail: string; output: string | null }[];
   tools: (Pausable & {
@@ -61,7 +64,7 @@ interface Status {
   })[];
 }
 
-type Point = Record<"seconds" | "submitted" | "succeeded" | "failed" | "cancelled" | "ready" | "running", number> &
+type Point = Record<"seconds" | "submitted" | "succeeded" | "failed" | "cancelled" | "ready" | "running" | "key_backlog", number> &
   Record<"p50_ms" | "p95_ms", number | null> & { at: string };
 type Activity = { step_seconds: number; points: Point[] };
 

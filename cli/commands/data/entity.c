@@ -19,7 +19,8 @@ static const struct json_value *read_query(const struct invocation *inv, struct 
     }
     const struct json_value *query =
         value_with_text(a->arena, NULL, "name", span_of(invocation_argument(inv, 0)));
-    query = value_with_text(a->arena, query, "tenant", span_of(tenant != NULL ? tenant : "default"));
+    query =
+        value_with_text(a->arena, query, "tenant", span_of(tenant != NULL ? tenant : "default"));
     query = value_with_text(a->arena, query, "key", span_of(key));
     if (key == NULL || span_eq_text(value_text(query, "key"), key))
         return query;
@@ -45,7 +46,8 @@ int command_entity_show(struct invocation *inv)
     const struct json_value *query = read_query(inv, &a);
     if (query == NULL)
         return EXIT_CANNOT_RUN;
-    return session_finish(inv, admin_entity(&a, value_with_true(a.arena, query, "allow_masked")), print_entity);
+    return session_finish(inv, admin_entity(&a, value_with_true(a.arena, query, "allow_masked")),
+                          print_entity);
 }
 
 static void print_key(const struct invocation *inv, const struct json_value *entity, long index)
@@ -84,7 +86,8 @@ int command_entity_delete(struct invocation *inv)
 }
 
 // Each task is a transaction and an audit entry of its own.
-static int erase_tasks(const struct invocation *inv, struct pager *pager, const struct json_value *query)
+static int erase_tasks(const struct invocation *inv, struct pager *pager,
+                       const struct json_value *query)
 {
     struct admin *a = &pager->admin;
     size_t erased = 0, refused = 0;
@@ -104,7 +107,8 @@ static int erase_tasks(const struct invocation *inv, struct pager *pager, const 
             } else if (reply.outcome != OUTCOME_MISSING) { // purged in the meantime
                 refused++;
                 say_error(NULL, "task %s: %s", task,
-                          has_stream ? "Redis may still hold its stream" : field_text(reply.value, "detail"));
+                          has_stream ? "Redis may still hold its stream"
+                                     : field_text(reply.value, "detail"));
             }
         }
     } while (pager_advance(pager, page.value));

@@ -13,12 +13,14 @@ static void print_queue(const struct invocation *inv, const struct json_value *q
     if (index == 0)
         printf("%8s  %-7s  %-20s  %-16s  %-20s  %-19s  OLDEST TASK\n", "WAITING", "KIND", "NAME",
                "TENANT", "KEY", "SINCE (UTC)");
-    const char *key = span_eq_text(value_text(q, "waits_for"), "capacity") ? "-"
-                      : span_is_null(value_text(q, "key"))                 ? "(hidden)"
+    const char *key = span_eq_text(value_text(q, "waits_for"), "capacity")  ? "-"
+                      : span_eq_text(value_text(q, "waits_for"), "mailbox") ? "(signals)"
+                      : span_is_null(value_text(q, "key"))                  ? "(hidden)"
                                                            : field_line(q, "key", arena);
-    printf("%8lld  %-7s  %-20s  %-16s  %-20s  %-19.19s  %s%s\n", field_integer(q, "waiting"),
+    printf("%8lld  %-7s  %-20s  %-16s  %-20s  %-19.19s  %s%s%s\n", field_integer(q, "waiting"),
            field_text(q, "kind"), field_line(q, "name", arena), field_text(q, "tenant_id"), key,
            field_text(q, "since"), field_line(q, "task_id", arena),
+           json_bool(json_get(q, "stopped")) ? "  (stops the key; retry or skip it)" : "",
            json_bool(json_get(q, "tenant_paused")) ? "  (tenant paused)" : "");
 }
 

@@ -38,6 +38,8 @@ static void print_handlers(const struct json_value *handlers)
                field_integer(h.value, "ready"), field_integer(h.value, "running"),
                field_integer(h.value, "slots"), json_number(json_get(h.value, "oldest_seconds")),
                field_integer(h.value, "pods") == 0 ? "  no pod serves it" : "");
+        if (field_integer(h.value, "key_backlog") > 0)
+            printf("  %lld behind keys", field_integer(h.value, "key_backlog"));
         if (json_bool(json_get(h.value, "down")))
             fputs("  DOWN on every pod", stdout);
         print_pause(h.value);
@@ -117,6 +119,11 @@ static void print_status(const struct admin_reply *reply)
     printf("\nRuns                %lld ready, %lld running, %lld waiting\n",
            field_integer(runs, "ready"), field_integer(runs, "running"),
            field_integer(runs, "waiting"));
+    if (field_integer(s, "key_backlog") > 0)
+        printf("Behind keys         %lld; see holdfast queues\n", field_integer(s, "key_backlog"));
+    if (field_integer(s, "stopped_keys") > 0)
+        printf("Stopped keys        %lld; see holdfast list --stopped\n",
+               field_integer(s, "stopped_keys"));
     if (json_is(json_get(s, "lag"), JSON_NUMBER))
         printf("Kafka lag           %lld\n", field_integer(s, "lag"));
     else

@@ -1,4 +1,5 @@
-// holdfast list, failures, and bulk retry, cancel and skip: the commands that select runs by filter.
+// holdfast list, failures, and bulk retry, cancel and skip: the commands that select runs by
+// filter.
 #include <limits.h>
 
 #include "admin/queries.h"
@@ -37,7 +38,8 @@ static void print_run(const struct invocation *inv, const struct json_value *run
     if (!json_bool(json_get(run, "is_last")))
         (void)fputs("  (has a newer run)", stdout);
     if (*field_text(run, "stop") != '\0')
-        printf("  (%s)", span_eq_text(value_text(run, "stop"), "stopped") ? "stops its key" : "skipped");
+        printf("  (%s)",
+               span_eq_text(value_text(run, "stop"), "stopped") ? "stops its key" : "skipped");
     const char *rollback = field_text(run, "rollback");
     if (*rollback != '\0')
         printf("  (%s)", strcmp(rollback, "ended") == 0       ? "rolled back"
@@ -254,8 +256,8 @@ static struct admin_reply report_rolled_back(struct bulk *b, struct admin *a)
                    value_with_true(a->arena, filter, "rolled_back"));
     long long left_out = 0;
     for (bool more = true; more;) {
-        struct admin_reply page =
-            admin_bulk(&b->pager.admin, a->actor, BULK_RETRY, pager_query(&b->pager, request, LONG_MAX));
+        struct admin_reply page = admin_bulk(&b->pager.admin, a->actor, BULK_RETRY,
+                                             pager_query(&b->pager, request, LONG_MAX));
         if (page.error != NULL)
             return page;
         left_out += field_integer(page.value, "matched");
@@ -280,8 +282,7 @@ static int preview_and_apply(struct bulk *b, struct admin *a, long limit)
         (void)fprintf(stderr,
                       "to act only if the same runs still match, add --expect %s\n"
                       "dry run: %zu would be %s%s\n",
-                      code.p, b->ids.n / ID_LENGTH - b->refusals,
-                      actions[b->action].past,
+                      code.p, b->ids.n / ID_LENGTH - b->refusals, actions[b->action].past,
                       b->refusals > 0 ? arena_printf(a->arena, ", %zu refused", b->refusals) : "");
         return EXIT_HOLDS;
     }

@@ -24,7 +24,7 @@ function charts(period) {
       { name: "Succeeded", tone: "good", value: rate("succeeded") },
     ]),
     chart("Backlog", period, compact, [
-      { name: "Queued", tone: "warn", value: (point) => point.ready },
+      { name: "Queued", tone: "warn", value: (point) => point.ready + point.key_backlog },
       { name: "Running", tone: "info", value: (point) => point.running },
     ]),
     chart("Latency", period, duration, [
@@ -82,8 +82,8 @@ function handlersAndTools(status) {
       ((handler.down || isDown(status, "handlers", handler.name)) && badge("down", "bad")) ||
       (handler.pods ? badge("active", "good") : badge("no pod", handler.ready ? "bad" : "neutral")),
     Running: ({ running }) => count(running),
-    Queued: ({ ready }) => count(ready),
-    "Longest wait": ({ ready, oldest_seconds }) => (ready ? duration(1000 * oldest_seconds) : "–"),
+    Queued: ({ ready, key_backlog }) => count(ready + key_backlog),
+    "Longest wait": ({ ready, key_backlog, oldest_seconds }) => (ready + key_backlog ? duration(1000 * oldest_seconds) : "–"),
     Actions: ({ name, paused }) => pauseAction("handler", name, paused),
   });
   const toolTable = table(tools, {
@@ -134,8 +134,8 @@ export async function overviewPage(route) {
   const failed = activity.points.reduce((sum, point) => sum + point.failed, 0);
   const stats = [
     stat("Running", status.runs.running, `on ${plural(status.pods.length, "pod")}`),
-    stat("Queued", status.runs.ready, "for a free slot"),
-    stat("Waiting", status.runs.waiting, "for an event or time"),
+    stat("Queued", status.runs.ready + status.key_backlog, status.key_backlog ? `${compact(status.key_backlog)} behind keys` : "for a free slot", "#/queues"),
+    stat("Waiting", status.runs.waiting, "for an event, time or key"),
     stat("Failed", failed, `in the last ${duration(1000 * seconds)}`, `#/failures?ended_since=${seconds % 3600 ? `${Math.ceil(seconds / 60)}m` : `${seconds / 3600}h`}`, "bad"),
     stat("Unknown", status.unknown_operations, "operation outcomes", "#/operations", "warn"),
     stat("Kafka lag", status.lag, "records to read"),
@@ -148,6 +148,8 @@ export async function overviewPage(route) {
     actions: tabs(route, "window", WINDOWS),
     body: [
       differences(status.config_differences ?? []),
+      status.stopped_keys > 0 &&
+        notice("bad", `Failures have stopped ${plural(status.stopped_keys, "key")}.`, link("#/runs?stopped=true", "Retry or skip the runs")),
       h("div.stats", {}, stats),
       h("div.columns", {}, charts({ ...activity, from, to })),
       card("Pods", pods, small("Busy slots by handler")),

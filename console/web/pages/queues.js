@@ -17,7 +17,10 @@ export async function queuesPage(route) {
   const rows = table(items, {
     Queue: ({ name, kind }) => [name, small(kind)],
     Tenant: ({ tenant_id, tenant_paused }) => [tenant_id, " ", tenant_paused && badge("paused", "warn")],
-    Key: ({ waits_for, key }) => (waits_for === "capacity" ? "–" : key === null ? "hidden" : code(key)),
+    Key: ({ waits_for, key, stopped }) => [
+      waits_for === "capacity" ? "–" : waits_for === "mailbox" ? "signals" : key === null ? "hidden" : code(key),
+      stopped && [" ", badge("stopped", "bad")],
+    ],
     Waiting: ({ waiting }) => count(waiting),
     Since: ({ since }) => time(since),
     "Oldest task": taskLink,
@@ -25,7 +28,7 @@ export async function queuesPage(route) {
   });
   return {
     title: "Queues",
-    subtitle: "The tenants and keys with the most waiting runs and calls.",
+    subtitle: "The tenants and keys with the most waiting runs, signals and calls.",
     body: h("div.card", {}, filters, rows || empty("Nothing is waiting", "Runs and calls appear here while they wait for a slot or a limit.")),
   };
 }

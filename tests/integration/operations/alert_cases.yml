@@ -113,6 +113,9 @@ HoldfastKafkaLag:
 HoldfastRunsWaiting:
   fires: {'holdfast_handler_oldest_wait_seconds{handler="work"}': 0+60x40}
   quiet: {'holdfast_handler_oldest_wait_seconds{handler="work"}': 0+20x40}
+HoldfastKeyStopped:
+  fires: {'holdfast_keys_stopped{handler="account"}': 0x35 1x4}
+  quiet: {'holdfast_keys_stopped{handler="account"}': 1x35 0x4}
 HoldfastRunsDiverged:
   fires: {'holdfast_runs_diverged{name="work"}': 2x40}
   quiet: {'holdfast_runs_diverged{name="work"}': 0x38 2x1}

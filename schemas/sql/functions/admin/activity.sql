@@ -19,10 +19,11 @@ BEGIN
             SELECT 'succeeded', r.succeeded_at, r.run_id FROM @schema@.agent_runs r
              WHERE r.created_at >= v_at - @schema@.short_run() AND r.created_at < v_at + v_step
                AND r.succeeded_at >= v_at AND r.succeeded_at < v_at + v_step)
-        INSERT INTO @schema@.activity (at, submitted, succeeded, failed, cancelled, ready, running, p50_ms, p95_ms)
+        INSERT INTO @schema@.activity (at, submitted, succeeded, failed, cancelled, ready, running, p50_ms, p95_ms, key_backlog)
         SELECT v_at, (SELECT count(*) FROM @schema@.agent_runs r WHERE r.created_at >= v_at AND r.created_at < v_at + v_step),
                e.succeeded, e.failed, e.cancelled, (SELECT count(*) FROM @schema@.ready),
-               (SELECT count(*) FROM @schema@.worker_leases l WHERE l.owner IS NOT NULL), p.ms[1], p.ms[2]
+               (SELECT count(*) FROM @schema@.worker_leases l WHERE l.owner IS NOT NULL), p.ms[1], p.ms[2],
+               (SELECT coalesce(sum((b.value ->> 'waiting')::bigint), 0) FROM jsonb_each(@schema@.count_key_backlog()) b)
           FROM (SELECT count(*) FILTER (WHERE h.kind = 'succeeded') AS succeeded, count(*) FILTER (WHERE h.kind = 'failed') AS failed,
                        count(*) FILTER (WHERE h.kind = 'cancelled') AS cancelled FROM ended h) e,
                (SELECT percentile_disc('{0.5,0.95}'::float8[]) WITHIN GROUP (ORDER BY 1000 * extract(epoch FROM
@@ -90,7 +91,7 @@ BEGIN
     SELECT jsonb_build_object('step_seconds', v_step, 'points', coalesce(jsonb_agg(to_jsonb(p) ORDER BY p.at), '[]'))
       FROM (SELECT date_bin(v_step * interval '1 s', a.at, 'epoch') AS at, 5 * count(*) AS seconds, sum(a.submitted) AS submitted,
                    sum(a.succeeded) AS succeeded, sum(a.failed) AS failed, sum(a.cancelled) AS cancelled,
-                   max(a.ready) AS ready, max(a.running) AS running,
+                   max(a.ready) AS ready, max(a.running) AS running, max(a.key_backlog) AS key_backlog,
                    round((sum(a.p50_ms * a.succeeded) / nullif(sum(a.succeeded), 0))::numeric, 1) AS p50_ms,
                    round((sum(a.p95_ms * a.succeeded) / nullif(sum(a.succeeded), 0))::numeric, 1) AS p95_ms
               FROM @schema@.activity a WHERE a.at >= now() - v_window * interval '1 s' GROUP BY 1) p;

@@ -18,7 +18,7 @@ $$;
 --
 -- Pods, handlers, tools and the gate. Counts the waiting runs, and reads every open run if several builds are live.
 -- With {quick: true}, it uses count_waits(), and compares builds only up to 1,000 open runs. "brief" leaves out both.
--- Errors: 25001. Locks: with quick, those of count_waits().
+-- Errors: 25001. Locks: wait_counts (SKIP LOCKED).
 CREATE OR REPLACE FUNCTION @iface@.admin_status(p_query jsonb)
 RETURNS TABLE (document jsonb)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -54,8 +54,11 @@ BEGIN
                 UNION SELECT @schema@.pod_of(r.owner) FROM @schema@.relay_pods r WHERE r.expires_at > now()) n
           LEFT JOIN @schema@.pod_reports p ON p.pod = n.pod),
     handlers AS (
-        SELECT b.handler AS name, b.ready, b.oldest_seconds, u.*, coalesce(m.paused, false) AS paused, m.paused_by, m.pause_reason
+        SELECT b.handler AS name, b.ready, greatest(b.oldest_seconds, k.oldest_seconds) AS oldest_seconds,
+               coalesce(k.waiting, 0) AS key_backlog, coalesce(k.stopped_keys, 0) AS stopped_keys,
+               u.*, coalesce(m.paused, false) AS paused, m.paused_by, m.pause_reason
           FROM @iface@.handler_backlog() b
+          LEFT JOIN @schema@.key_backlog() k ON k.handler = b.handler
           LEFT JOIN @iface@.handler_limits() m ON m.handler = b.handler,
                LATERAL (SELECT count(*) AS pods, coalesce(sum(s.slots), 0) AS slots, coalesce(sum(s.running), 0) AS running,
                                coalesce(bool_and(s.slots IS NOT DISTINCT FROM 0), false) AS down
@@ -73,6 +76,8 @@ BEGIN
                'now', clock_timestamp(), 'gate', jsonb_build_object('open', g.reason IS NULL, 'reason', g.reason),
                'runs', (SELECT jsonb_build_object('ready', coalesce(sum(h.ready), 0), 'running', coalesce(sum(h.running), 0),
                                    'waiting', v_waiting) FROM handlers h),
+               'key_backlog', (SELECT coalesce(sum(h.key_backlog), 0) FROM handlers h),
+               'stopped_keys', (SELECT coalesce(sum(h.stopped_keys), 0) FROM handlers h),
                'unknown_operations', v_operations.unknown, 'unpublished_events', (SELECT count(*) FROM @schema@.outbox_events),
                'pending_approvals', (SELECT count(*) FROM @schema@.pending_approvals p WHERE NOT p.quiet),
                'builds', CASE WHEN p_query -> 'brief' IS NULL THEN @schema@.build_status(v_compare) END,
