@@ -47,8 +47,6 @@ CREATE TABLE @schema@.stateful_handlers (handler text PRIMARY KEY);
 
 -- These change their results.
 DROP FUNCTION IF EXISTS @schema@.lease_check, @iface@.acquire, @iface@.claim, @schema@.step_contexts, @schema@.take_again;
--- These gain a column.
-DROP FUNCTION IF EXISTS @iface@.acquire, @iface@.claim, @schema@.step_contexts, @schema@.take_again;
 
 -- The last large result of key_backlog().
 ALTER TABLE @schema@.wait_counts ADD COLUMN keys_at timestamptz, ADD COLUMN key_backlog jsonb;

@@ -25,18 +25,19 @@ COMMANDS = """status, doctor, disk, queues, list, failures --ended-since 1h, sho
     retention show, retention set off, gate status, erase {finished} --reason test"""
 # These share their statements with a route, which is cheaper to call.
 COMMANDS_BY_ROUTE = (
-    "serve run submit cancel retry signal rollback state mailbox handler tenant tool schedule approval op"
+    "serve run submit cancel retry signal rollback state mailbox handler tenant tool schedule approval op skip entity"
 )
 # Also op find, op export and an exact status.
 COMMANDS_THAT_SCAN = "bulk replay purge rekey failover"
 COMMANDS_WITHOUT_RUNS = "up tail dlq migrate topics config decrypt drill man docs completion"
 # Rare repairs, and routes that read only Kafka.
 OTHER_ROUTES = """getDeadLetter replayDeadLetter closeGate openGate bulkResolve adoptOperation undoEarlierEffect raiseOperation
-    compensateOperation closeCompensation liftApproval"""
+    compensateOperation closeCompensation liftApproval skipRun skipTask"""
 POD_ROUTES = "submitTask cancelTask retryTask signalTask cancelRun retryRun signalRun requestTask"
 STATUSES = ("pending", "running", "succeeded", "failed", "cancelled&limit=1")
 QUERIES = {
     "getStatus": ["quick=true"],
+    "getEntity": ["key=k"],
     "listFailures": ["ended_since=1h", "limit=100", "search=failed&limit=100"],
     "listRuns": [
         *(
@@ -48,7 +49,7 @@ QUERIES = {
             "search=sleeping",
             "search=absent&since=1h",
         ),
-        *("handler=plan", "tenant=default", *(f"status={status}" for status in STATUSES)),
+        *("handler=plan", "tenant=default", "key=k", "stopped=true", *(f"status={status}" for status in STATUSES)),
     ],
 }
 # These stop after 10,000 failures or about 22,000 runs, so only a database of that size is a fair baseline.
@@ -138,17 +139,17 @@ class Api:
         self.site, self.url = site, url
         self.costs: dict[str, int] = {}
 
-    def call(self, route: str, key: object = "", query: str = "", expect: int = 0, **fields: object) -> None:
+    def call(self, route: str, name: object = "", query: str = "", expect: int = 0, **fields: object) -> None:
         method, path, _ = OPERATIONS[route]
-        target = re.sub(r"{\w+}", quote(str(key), safe=""), path)
+        target = re.sub(r"{\w+}", quote(str(name), safe=""), path)
         body = json.dumps({"reason": "test"} | fields) if method == "POST" else None
         headers = {"Authorization": f"Bearer {OPERATOR}", "Content-Type": "application/json"}
         keep_count(self.site.db)
         response = send(self.url, method, f"{target}?{query}", body, headers)
         assert response.status < 300 or response.status == expect, (route, response.text)
 
-    def measure(self, route: str, key: object = "", query: str = "", **fields: Any) -> None:
-        costs = statements_of(self.site, functools.partial(self.call, route, key, query, **fields))
+    def measure(self, route: str, name: object = "", query: str = "", **fields: Any) -> None:
+        costs = statements_of(self.site, functools.partial(self.call, route, name, query, **fields))
         self.costs[f"{route} {query}"] = sum(costs.values())
 
 
@@ -208,6 +209,8 @@ def measure_writes(api: Api) -> None:
     api.measure("rollbackTask", new("failed")[0])
     api.measure("rollbackRun", new("failed")[1])
     api.measure("bulkRetry", filter={"task": new("failed")[0], "status": "failed"})
+    api.measure("bulkSkip", filter={})
+    api.measure("deleteEntity", "account", key="k")
     api.measure("uploadRecord", task_id=uuid.uuid4().hex, handler="plan", input={})
     task, _ = new("failed")
     api.site.db.sql(
@@ -282,7 +285,9 @@ def test_costs_do_not_grow(
         site.db.sql("CREATE EXTENSION pg_stat_statements")
         site.db.sql("SET enable_seqscan = off; SET jit = off")  # the test's own polling must not count as a scan
         run = make_run(site.db, "shown", "finished")
-        ids = {"task_id": "shown", "run_id": str(run), "operation_id": f"default/{run}/pay/1"}
+        ids = {"task_id": "shown", "run_id": str(run), "operation_id": f"default/{run}/pay/1", "name": "account"}
+        entity = json.dumps({"flow": {"entity": True, "ordered": True, "key_by": "/k"}})
+        site.db.sql("SELECT @schema@.keep_flow_policies('{account}', ARRAY[%s::jsonb])", entity)
 
         def measure(maintenance: str) -> dict[str, int]:
             site.db.sql(BACKDATE)
