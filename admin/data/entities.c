@@ -44,8 +44,6 @@ static bool open_state(struct admin *a, const struct json_value *entity, struct 
 
 struct admin_reply admin_entity(struct admin *a, const struct json_value *query)
 {
-    if (json_get(query, "key") == NULL)
-        return admin_fail(a, OUTCOME_INVALID, NULL, "key is required");
     struct admin_reply reply = query_named(a, &query_entity, query);
     if (json_get(reply.value, "state") == NULL)
         return reply;

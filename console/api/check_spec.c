@@ -69,10 +69,7 @@ static const char *check_operation(const struct json_value *spec,
     const struct json_value *parts[] = {json_get(operation, "parameters"), content};
     for (size_t i = 0; i < COUNT_OF(parts); i++)
         for (struct json_iter it = json_iter(parts[i]); error == NULL && json_next(&it);)
-            error = i == 0 && json_bool(json_get(it.value, "required")) &&
-                            !span_eq_text(value_text(it.value, "in"), "path")
-                        ? "required query parameters are not supported"
-                        : check_schema(spec, json_get(it.value, "schema"), 0, arena);
+            error = check_schema(spec, json_get(it.value, "schema"), 0, arena);
     return error;
 }
 

@@ -62,7 +62,8 @@ def request_for(name, other):
         example(operation["requestBody"]["content"]["application/json"]["schema"]) if "requestBody" in operation else {}
     )
     body |= {"filter": {"tenant": "other"}} if name in BULK else {"tenant_id": "other"} if name in RECORDS else {}
-    return key, body, {"tenant": "other"} if "tenant" in parameters else {}
+    query = {"key": "k"} if name == "getEntity" else {}
+    return key, body, query | ({"tenant": "other"} if "tenant" in parameters else {})
 
 
 def test_no_route_reaches_another_tenant(console, other):

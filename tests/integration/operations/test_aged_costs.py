@@ -17,7 +17,7 @@ import pytest
 from tests.lib.aged import age, make_run
 from tests.lib.api_stack import OPERATIONS, OPERATOR, send
 from tests.lib.deployment import execute
-from tests.lib.installation import Database, FullPods, intent, item
+from tests.lib.installation import Database, Installation, intent, item
 from tests.lib.stack import Kafka, Postgres, Redis, wait_until
 
 COMMANDS = """status, doctor, disk, queues, list, failures --ended-since 1h, show {task_id}, steps {task_id}, wait {task_id},
@@ -98,7 +98,7 @@ def postgres() -> Iterator[Postgres]:
         yield server
 
 
-def buffers_of(site: FullPods, action: Callable[[], object]) -> int:
+def buffers_of(site: Installation, action: Callable[[], object]) -> int:
     """A session reports its counters when it ends."""
     before = site.db.one(BLOCKS)
     action()
@@ -106,7 +106,7 @@ def buffers_of(site: FullPods, action: Callable[[], object]) -> int:
     return site.db.one(BLOCKS) - before
 
 
-def statements_of(site: FullPods, action: Callable[[], object]) -> dict[str, int]:
+def statements_of(site: Installation, action: Callable[[], object]) -> dict[str, int]:
     """The mean buffers of each function that is called during the action."""
     site.db.sql("SELECT pg_stat_statements_reset()")
     action()
@@ -118,7 +118,7 @@ def keep_count(db: Database) -> None:
     db.sql("UPDATE @schema@.wait_counts SET at = now() WHERE at IS NOT NULL")
 
 
-def measure_commands(site: FullPods, ids: dict[str, str]) -> dict[str, int]:
+def measure_commands(site: Installation, ids: dict[str, str]) -> dict[str, int]:
     def run(command: str) -> None:
         keep_count(site.db)
         done = site.holdfast(*command.format(**ids, finished=finished).split(), dsn=site.boss_dsn, code=None)
@@ -135,7 +135,7 @@ def measure_commands(site: FullPods, ids: dict[str, str]) -> dict[str, int]:
 
 
 class Api:
-    def __init__(self, site: FullPods, url: str) -> None:
+    def __init__(self, site: Installation, url: str) -> None:
         self.site, self.url = site, url
         self.costs: dict[str, int] = {}
 
@@ -154,7 +154,7 @@ class Api:
 
 
 @contextlib.contextmanager
-def serving(site: FullPods) -> Iterator[Api]:
+def serving(site: Installation) -> Iterator[Api]:
     command = [site.binary, "serve", "-c", site.config, "--set", f"postgres.dsn={site.boss_dsn}"]
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as server, contextlib.ExitStack() as cleanup:
         cleanup.callback(server.terminate)
@@ -227,7 +227,7 @@ def measure_writes(api: Api) -> None:
         api.measure(f"{verb}Schedule", name)
 
 
-def measure_pod(site: FullPods) -> dict[str, int]:
+def measure_pod(site: Installation) -> dict[str, int]:
     """Also measures POD_ROUTES, which wait for a pod."""
 
     def control(api: Api, target: str) -> None:
@@ -277,7 +277,7 @@ def test_every_command_is_considered(build: str) -> None:
 def test_costs_do_not_grow(
     build: str, postgres: Postgres, kafka: Kafka, tmp_path: Path, first: int, added: int
 ) -> None:
-    with Redis() as redis, FullPods(build, postgres, kafka, tmp_path) as site:
+    with Redis() as redis, Installation(build, postgres, kafka, tmp_path) as site:
         site.config = site.write_config(
             site.admin_section() + POD.format(token=OPERATOR, folder=tmp_path, redis=redis.url)
         )

@@ -69,8 +69,7 @@ def test_an_early_signal_counts_only_behind_a_failure(db):
 
 def test_a_bulk_retry_leaves_a_batch_to_its_members(db):
     declare(db, {"ordered": True, "stop_on_failure": True, "batch_size": 2})
-    key = db.one("SELECT 'sha256:' || encode(sha256('a'), 'hex')")
-    submit(db, "a0", "a1", input={"k": key})
+    submit(db, "a0", "a1")
     [batch] = claim(db)
     assert sorted(listed(db, key="a")) == ["a0", "a1", batch.task_id]
     commit(db, batch, finish="failed")
