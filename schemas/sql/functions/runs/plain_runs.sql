@@ -1,5 +1,6 @@
 -- A plain run (agent_runs.plain) has no signal, event wait, key, flow control, parent or child, so its commits skip their tables.
 -- Only the first run of a new task starts as plain. Triggers clear the mark, so that no writer of those tables has to know of it.
+-- create_runs() itself does not mark a run under flow control.
 -- The writers already hold the run's lock, which orders them with its ending.
 
 -- unmark_run: for a row that names one run.
@@ -38,7 +39,6 @@ BEGIN
     IF NOT EXISTS (SELECT FROM pg_catalog.pg_trigger WHERE tgrelid = '@schema@.signals'::regclass AND tgname = 'unmark') THEN
         CREATE TRIGGER unmark AFTER INSERT ON @schema@.event_waits FOR EACH ROW EXECUTE FUNCTION @schema@.unmark_run();
         CREATE TRIGGER unmark AFTER INSERT ON @schema@.keyed_runs FOR EACH ROW EXECUTE FUNCTION @schema@.unmark_run();
-        CREATE TRIGGER unmark AFTER INSERT ON @schema@.flow_runs FOR EACH ROW EXECUTE FUNCTION @schema@.unmark_run();
         CREATE TRIGGER unmark AFTER INSERT ON @schema@.child_runs FOR EACH ROW EXECUTE FUNCTION @schema@.unmark_family();
         CREATE TRIGGER unmark AFTER INSERT OR UPDATE OF consumed_by ON @schema@.signals
         FOR EACH ROW WHEN (NEW.consumed_by IS NULL) EXECUTE FUNCTION @schema@.unmark_task();
