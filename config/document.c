@@ -67,7 +67,10 @@ static void add_row(struct text *t, const struct option *o)
     text_addf(t, "| `%s` | %s%s%s | ", o->name, o->preset[0] ? "`" : "", o->preset,
               o->preset[0] ? "`" : "");
     add_range(t, o);
-    text_addf(t, " | %s.%s%s%s |\n", o->sentence, o->flags & REQUIRED ? " Required." : "",
+    text_add_str(t, " | ");
+    for (const char *p = o->sentence; *p; p++)
+        text_add(t, *p == '|' ? "\\|" : p, *p == '|' ? 2 : 1);
+    text_addf(t, ".%s%s%s |\n", o->flags & REQUIRED ? " Required." : "",
               o->flags & SECRET ? " Secret." : "",
               o->flags & DECLARED  ? " Declared: stored with each operation."
               : o->flags & OVERALL ? " Kept by the database."

@@ -1,7 +1,7 @@
 """The timing rules of flow control, with the stored times moved instead of waiting."""
 
-import retention_calls
 import pytest
+import retention_calls
 from flow_calls import HOUR, apply, claim, declare, elapse, submit, tasks
 from workflow_calls import commit, drain, miss_three
 
