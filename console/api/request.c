@@ -135,7 +135,8 @@ static bool parse_body(struct api_call *call)
 
 static bool has_required_parameters(struct api_call *call)
 {
-    for (struct json_iter it = json_iter(json_get(call->operation, "parameters")); json_next(&it);) {
+    for (struct json_iter it = json_iter(json_get(call->operation, "parameters"));
+         json_next(&it);) {
         const char *name = value_text(it.value, "name").p;
         if (json_bool(json_get(it.value, "required")) && json_get(call->params, name) == NULL)
             return api_problem(call, 400, "invalid", "%s is required", name);
@@ -163,5 +164,6 @@ bool api_parse_request(struct api_call *call)
             return false;
         }
     }
-    return (in_path.name.n == 0 || add_parameter(call, in_path)) && has_required_parameters(call) && parse_body(call);
+    return (in_path.name.n == 0 || add_parameter(call, in_path)) && has_required_parameters(call) &&
+           parse_body(call);
 }

@@ -139,17 +139,17 @@ class Api:
         self.site, self.url = site, url
         self.costs: dict[str, int] = {}
 
-    def call(self, route: str, name: object = "", query: str = "", expect: int = 0, **fields: object) -> None:
+    def call(self, route: str, of: object = "", query: str = "", expect: int = 0, **fields: object) -> None:
         method, path, _ = OPERATIONS[route]
-        target = re.sub(r"{\w+}", quote(str(name), safe=""), path)
+        target = re.sub(r"{\w+}", quote(str(of), safe=""), path)
         body = json.dumps({"reason": "test"} | fields) if method == "POST" else None
         headers = {"Authorization": f"Bearer {OPERATOR}", "Content-Type": "application/json"}
         keep_count(self.site.db)
         response = send(self.url, method, f"{target}?{query}", body, headers)
         assert response.status < 300 or response.status == expect, (route, response.text)
 
-    def measure(self, route: str, name: object = "", query: str = "", **fields: Any) -> None:
-        costs = statements_of(self.site, functools.partial(self.call, route, name, query, **fields))
+    def measure(self, route: str, of: object = "", query: str = "", **fields: Any) -> None:
+        costs = statements_of(self.site, functools.partial(self.call, route, of, query, **fields))
         self.costs[f"{route} {query}"] = sum(costs.values())
 
 
@@ -273,7 +273,8 @@ def test_every_command_is_considered(build: str) -> None:
 
 
 # Runs of each kind. The smallest database already fills every page.
-@pytest.mark.parametrize(("first", "added"), [(300, 4000), pytest.param(CAP, 2 * CAP, marks=pytest.mark.full)])
+@pytest.mark.full
+@pytest.mark.parametrize(("first", "added"), [(300, 4000), (CAP, 2 * CAP)])
 def test_costs_do_not_grow(
     build: str, postgres: Postgres, kafka: Kafka, tmp_path: Path, first: int, added: int
 ) -> None:
