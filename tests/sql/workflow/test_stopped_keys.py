@@ -180,3 +180,32 @@ def test_a_run_behind_a_rate_limit_names_it(db):
     submit(db, "a0", "a1")
     claim(db)
     assert limit(db, "a1")["limit"] == "key_rate"
+
+
+@pytest.mark.parametrize("mode", [{}, BATCHES])
+@pytest.mark.parametrize("decision", ["retry", "skip", "cancel"])
+def test_a_parent_waits_until_its_stopped_child_is_decided(db, mode, decision):
+    """Otherwise a transfer would refund its debit, and the operator would then retry its credit."""
+    declare(db, STOPS | mode | {"key_by": None})
+    db.submit(task="parent", handler="other")
+    [call] = workflow_calls.spawn(db, *claim(db), "credit")
+    drain(db)
+    finish(db, "failed")
+    [child] = stopping(db)
+    assert db.retry(task=child)[0].warning is None
+    db.cancel(task=child)
+    assert claim(db) == [] and stopping(db) == [child]
+    db.retry(task=child)
+    finish(db, "failed")
+    drain(db)
+    assert db.operation(call).status == "dispatching"
+    if decision == "retry":
+        db.retry(task=child)
+        finish(db)
+    elif decision == "skip":
+        skip(db, child)
+    else:
+        db.cancel(task="parent")
+    drain(db)
+    assert db.operation(call).status == ("succeeded" if decision == "retry" else "failed_final")
+    assert stopping(db) == [] and workflow_calls.due(db)[1:] == []

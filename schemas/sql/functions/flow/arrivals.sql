@@ -25,8 +25,7 @@ BEGIN
                        FROM @schema@.flow_runs x WHERE x.run_id = p_prev[n] OFFSET 0) e ON true
     ORDER BY n;
     IF num_nonnulls(VARIADIC p_prev) > 0 THEN
-        UPDATE @schema@.flow_stops s SET run_id = p_run_ids[array_position(p_prev, s.run_id)], state = 'retried'
-        WHERE s.run_id = ANY (ARRAY(SELECT p_prev[n] FROM unnest(p_items) n));
+        PERFORM @schema@.move_stops(array_agg(p_run_ids[n]), array_agg(p_prev[n])) FROM unnest(p_items) n;
     END IF;
     IF num_nonnulls(VARIADIC p_deadlines) > 0 THEN
         INSERT INTO @schema@.timers (run_id, at) SELECT p_run_ids[n], p_deadlines[n] FROM unnest(p_items) n WHERE p_deadlines[n] IS NOT NULL;

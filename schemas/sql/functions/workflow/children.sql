@@ -17,13 +17,14 @@ LANGUAGE sql STABLE AS $$
 $$;
 
 -- child_retry_warning: NULL unless the run belongs to a child task that is not detached. The parent's operation settles once, with
--- the result of the run that it started.
+-- the result of the run that it started, unless that stops its key.
 CREATE OR REPLACE FUNCTION @schema@.child_retry_warning(p_run_id uuid) RETURNS text
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN (SELECT format('the parent run %s will not receive the result of this retry; a retry of the parent will', c.parent_run_id)
             FROM @schema@.child_runs c
-            WHERE c.run_id = (SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id)
+            WHERE c.run_id IN (p_run_id, (SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id))
+              AND NOT EXISTS (SELECT FROM @schema@.flow_stops s WHERE s.run_id = p_run_id AND s.state = 'stopped')
               AND (SELECT NOT o.detached AND NOT o.declaration @> '{"detached": true}'
                    FROM @schema@.tool_operations o WHERE o.operation_id = c.operation_id)
             ORDER BY c.parent_run_id DESC LIMIT 1);
@@ -229,7 +230,13 @@ BEGIN
                                             FOR NO KEY UPDATE SKIP LOCKED));
     PERFORM @schema@.cancel_runs(clock_timestamp(), array_agg(r.run_id), array_agg('the parent run ended'::text), NULL)
     FROM @schema@.agent_runs r WHERE r.run_id = ANY (v_locked) AND r.status IN ('pending', 'running');
-    -- A child that continued before it was locked is cancelled in the next round.
+    PERFORM @schema@.skip_task(k.tenant_id, k.task_id) FROM @schema@.flow_stops s
+    CROSS JOIN LATERAL (SELECT x.tenant_id, x.task_id FROM @schema@.agent_tasks x WHERE x.tenant_id = s.tenant_id AND x.task_id = s.task_id
+                        FOR NO KEY UPDATE SKIP LOCKED) k
+    WHERE s.run_id = ANY (v_locked);
+    -- A child that continued or was retried before it was locked is cancelled in the next round.
     o_done := ARRAY(SELECT u.id FROM unnest(v_ids, v_runs) AS u(id, run_id)
-                    WHERE u.run_id = ANY (v_locked) AND @schema@.current_run(u.run_id) = u.run_id);
+                    WHERE u.run_id = ANY (v_locked) AND @schema@.current_run(u.run_id) = u.run_id
+                      AND EXISTS (SELECT FROM @schema@.child_runs c WHERE c.run_id = u.run_id OFFSET 0)
+                      AND NOT EXISTS (SELECT FROM @schema@.flow_stops s WHERE s.run_id = u.run_id AND s.state = 'stopped' OFFSET 0));
 END $$;
