@@ -82,10 +82,14 @@ char *arena_vprintf(struct arena *arena, const char *format, va_list args)
 {
     va_list again;
     va_copy(again, args);
-    int n = vsnprintf(NULL, 0, format, args);
+    char small[256]; /* most texts fit, and are formatted once */
+    int n = vsnprintf(small, sizeof(small), format, args);
     CHECK(n >= 0);
     char *p = arena_alloc(arena, (size_t)n + 1);
-    n = vsnprintf(p, (size_t)n + 1, format, again);
+    if ((size_t)n < sizeof(small))
+        memcpy(p, small, (size_t)n + 1);
+    else
+        n = vsnprintf(p, (size_t)n + 1, format, again);
     va_end(again);
     CHECK(n >= 0);
     return p;

@@ -48,10 +48,14 @@ void text_vaddf(struct text *t, const char *format, va_list args)
 {
     va_list again;
     va_copy(again, args);
-    int n = vsnprintf(NULL, 0, format, args);
+    char small[256]; /* most texts fit, and are formatted once */
+    int n = vsnprintf(small, sizeof(small), format, args);
     CHECK(n >= 0);
     char *to = text_reserve(t, (size_t)n);
-    n = vsnprintf(to, (size_t)n + 1, format, again);
+    if ((size_t)n < sizeof(small))
+        memcpy(to, small, (size_t)n + 1);
+    else
+        n = vsnprintf(to, (size_t)n + 1, format, again);
     va_end(again);
     CHECK(n >= 0);
     t->n += (size_t)n;

@@ -173,7 +173,11 @@ def measure(options: argparse.Namespace) -> int:
     medians = {name: {key: statistics.median(r[key] for r in got) for key in got[0]} for name, got in rounds.items()}
     judged = targets(medians)
     rows = [
-        [title, *(report.spread(got, key) for got in rounds.values()), report.verdict(*judged[key]) if key in judged else ""]
+        [
+            title,
+            *(report.spread(got, key) for got in rounds.values()),
+            report.verdict(*judged[key]) if key in judged else "",
+        ]
         for key, title in ROWS.items()
         if any(key in side for side in medians.values())
     ]

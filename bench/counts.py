@@ -39,7 +39,7 @@ Counts = Iterator[tuple[Case, dict[str, float]]]
 @contextlib.contextmanager
 def installed(counted: bool) -> Iterator[tuple[Any, Path]]:
     """Yields a PlainWork on a server of its own, and the folder of its dumps."""
-    with instructions.CountedPostgres(settings={"jit": "off", "autovacuum": "off"}) as pg:
+    with instructions.CountedPostgres(settings={"jit": "off", "autovacuum": "off"}) as pg:  # type: ignore[no-untyped-call]
         script = subprocess.check_output([sys.executable, effects.ROOT / "tests/lib/install.py"], text=True)
         pg.psql(script, pg.database, extra=["--single-transaction"])
         work = plain_work.PlainWork(database.Database(pg.dsn))

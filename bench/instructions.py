@@ -31,4 +31,4 @@ class CountedPostgres(servers.Postgres):
 
     def command(self) -> list[str]:
         wrapper = callgrind(Path(str(self.data)), "--dump-before=pg_sleep") if self.counted else []
-        return [*wrapper, *super().command()]
+        return [*wrapper, *super().command()]  # type: ignore[no-untyped-call]

@@ -1,8 +1,8 @@
 /* Holds a live run's commit until its tool has a free slot, so that the commit can claim the call.
  *
  * A call that is queued in the ledger needs a third transaction. Only that queue orders tenants and
- * priorities and is seen by other pods, so a line exists only while calls of one tenant and priority
- * finish quickly. All functions are thread-safe and do not block. */
+ * priorities and is seen by other pods, so a line exists only while calls of one tenant and
+ * priority finish quickly. All functions are thread-safe and do not block. */
 #ifndef HOLDFAST_POOL_RUN_CALL_LINE_INT_H
 #define HOLDFAST_POOL_RUN_CALL_LINE_INT_H
 

@@ -18,7 +18,8 @@
 #include "fence/prefilter.h"
 #include "pool/run/calls_int.h"
 
-#define GROUP_WAIT_US CLOCK_MS
+#define GROUP_GAP_US CLOCK_MS /* a longer pause between two requests ends a group */
+#define GROUP_WAIT_US (4 * CLOCK_MS)
 #define RELEASE_TRIES 3
 
 struct commit_lane {
@@ -312,6 +313,7 @@ static void wait_for_group(struct commit_lane *lane, size_t expected)
     int64_t deadline_us = clock_deadline_us(GROUP_WAIT_US);
     while (lane->pending_n < expected && lane->pending_n < lane->limits.items) {
         int64_t left_us = deadline_us - clock_mono_us();
+        left_us = left_us < GROUP_GAP_US ? left_us : GROUP_GAP_US;
         struct commit_request *r = left_us > 0 ? queue_pop(lane->queue, left_us) : NULL;
         if (r == NULL)
             return;

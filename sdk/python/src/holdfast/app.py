@@ -48,6 +48,8 @@ class Operation:
     """A later completion must quote it, with `id` and `run_id`."""
     remote_id: str | None = None
     """In a lookup, the ID that the tool reported with Accepted."""
+
+
 _MAX_SHAPES = 64
 
 
