@@ -3,7 +3,6 @@
 import contextlib
 import importlib
 import shlex
-import subprocess
 import sys
 import tempfile
 from collections.abc import Iterator
@@ -39,10 +38,8 @@ Counts = Iterator[tuple[Case, dict[str, float]]]
 @contextlib.contextmanager
 def installed(counted: bool) -> Iterator[tuple[Any, Path]]:
     """Yields a PlainWork on a server of its own, and the folder of its dumps."""
-    with instructions.CountedPostgres(settings={"jit": "off", "autovacuum": "off"}) as pg:  # type: ignore[no-untyped-call]
-        script = subprocess.check_output([sys.executable, effects.ROOT / "tests/lib/install.py"], text=True)
-        pg.psql(script, pg.database, extra=["--single-transaction"])
-        work = plain_work.PlainWork(database.Database(pg.dsn))
+    with instructions.CountedPostgres(settings=plain_work.SETTINGS) as pg:  # type: ignore[no-untyped-call]
+        work = plain_work.PlainWork(plain_work.install(pg))
         work.db.close()
         pg.counted = counted
         pg.restart()

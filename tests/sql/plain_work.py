@@ -1,15 +1,26 @@
 """The SQL calls that a pod makes for plain runs, and what they cost. Shared by the budget test and `bench/run cost`."""
 
 import json
+import subprocess
+import sys
 import types
 import uuid
 from collections.abc import Callable, Iterator
+from pathlib import Path
 from typing import Any
 
 from database import Database, intent, item
 
+SETTINGS = {"jit": "off", "autovacuum": "off"}
 KINDS = ("noop", "queued", "step", "call")
 HISTORY = 500  # ended runs, so that the indexes have more than one level
+
+
+def install(pg: Any) -> Database:
+    """Use a server of its own: work in other databases invalidates plans, which changes the counts."""
+    script = subprocess.check_output([sys.executable, Path(__file__).parents[1] / "lib/install.py"], text=True)
+    pg.psql(script, pg.database, extra=["--single-transaction"])
+    return Database(pg.dsn)
 
 
 class PlainWork:
@@ -18,8 +29,6 @@ class PlainWork:
     def __init__(self, db: Database) -> None:
         self.db, self.token, self.runs, self.batch, self.after = db, uuid.UUID(int=1), 0, 0, 0
         self.owner = f"pod/{self.token}"
-        for table in db.one("SELECT array_agg(tablename::text) FROM pg_tables WHERE schemaname = '@schema@'"):
-            db.sql(f"ALTER TABLE @schema@.{table} SET (autovacuum_enabled = off)")
         db.sql("UPDATE @schema@.control SET shards = 1")
         self.epoch = db.one("SELECT epoch FROM @iface@.service_acquire('shard:0', %s, 2000)", self.owner)
         db.sql("UPDATE @schema@.service_leases SET expires_at = now() + interval '1 hour'")
@@ -87,7 +96,7 @@ class PlainWork:
 
     def plans(self, kind: str, count: int) -> list[Any]:
         """The executed plan of every statement of one batch, including nested ones."""
-        plans = []
+        plans: list[Any] = []
 
         def collect(notice: Any) -> None:
             plans.append(json.loads(notice.message_primary.partition("plan:")[2]))
@@ -98,6 +107,8 @@ class PlainWork:
         for setting in ("timing = off", "format = json", "level = notice", "min_duration = 0"):
             self.db.sql(f"SET auto_explain.log_{setting}")
         self.db.connection.add_notice_handler(collect)
+        self.run(kind, 1)  # explaining a statement for the first time reads the catalog
+        plans.clear()
         self.run(kind, count)
         self.db.connection.remove_notice_handler(collect)
         self.db.sql("SET auto_explain.log_min_duration = -1")

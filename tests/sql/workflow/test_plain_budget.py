@@ -4,30 +4,28 @@ import contextlib
 
 import plain_work
 import pytest
-from database import Database
+from stack import Postgres
 
 # Statements, buffers and WAL bytes for a whole batch. The last two have a margin, because they depend on PostgreSQL's version.
 BUDGET = {
-    ("noop", 1): (44, 210, 3_300),
+    ("noop", 1): (44, 140, 3_300),
     ("noop", 100): (47, 9_400, 295_000),
-    ("queued", 1): (67, 270, 4_600),
-    ("queued", 100): (70, 16_800, 400_000),
-    ("step", 1): (51, 180, 4_100),
+    ("queued", 1): (64, 220, 4_600),
+    ("queued", 100): (67, 16_800, 400_000),
+    ("step", 1): (51, 165, 4_100),
     ("step", 100): (55, 11_800, 355_000),
-    ("call", 1): (69, 320, 7_900),
+    ("call", 1): (69, 285, 7_900),
     ("call", 100): (273, 22_200, 765_000),
 }
 FEATURE_TABLES = {"child_runs", "event_waits", "flow_endings", "flow_runs", "followups", "keyed_runs", "signals"}
 
 
 @pytest.fixture(scope="module")
-def plans(server):
-    name = server.fresh()
-    with contextlib.closing(Database(server.of(name))) as db:
+def plans():
+    with Postgres(in_memory=True, settings=plain_work.SETTINGS) as pg, contextlib.closing(plain_work.install(pg)) as db:
         work = plain_work.PlainWork(db)
         work.warm_up()
-        yield {case: work.plans(*case) for case in BUDGET}
-    server.admin(f"DROP DATABASE {name} WITH (FORCE)")
+        return {case: work.plans(*case) for case in BUDGET}
 
 
 def test_plain_runs_stay_within_their_budget(plans):
