@@ -9,6 +9,7 @@ HELD = ("adopted", "approved")
 FAILING = (*HELD, "failed", "undoing")
 QUEUED = ("waiting", "second", "third")
 PARKS = (*FAILING, "continued", *QUEUED)
+LISTED = "SELECT task_id FROM holdfast.pending_approvals WHERE NOT quiet"  # a held call is hidden at first
 ACTIVE = """
     SELECT k.task_id FROM holdfast.agent_tasks k JOIN holdfast.agent_runs r ON r.run_id = k.active_run_id
       LEFT JOIN holdfast.rollbacks b ON b.run_id = r.run_id WHERE """
@@ -73,7 +74,7 @@ class Rollout040(Rollout030):
         self.await_all(self.tasks(parks=FAILING), "r.status = 'failed'")
         for task in self.tasks(parks=HELD):
             self.cli(self.old, "retry", task, "--from", "name")
-        self.await_all(self.tasks(parks=HELD), "k.task_id IN (SELECT task_id FROM holdfast.pending_approvals)")
+        self.await_all(self.tasks(parks=HELD), f"k.task_id IN ({LISTED})")
         refused = (
             "(SELECT count(*) FROM holdfast.tool_operations o WHERE o.run_id = r.run_id AND o.status = 'failed_final')"
         )
