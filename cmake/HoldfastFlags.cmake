@@ -19,11 +19,14 @@ find_package(Threads REQUIRED)
 target_link_libraries(holdfast_flags INTERFACE Threads::Threads ${CMAKE_DL_LIBS})
 
 if(SANITIZE)
-    target_compile_options(holdfast_flags INTERFACE -fsanitize=${SANITIZE} -fno-sanitize-recover=all -O1 -g1)
+    target_compile_options(holdfast_flags INTERFACE -fsanitize=${SANITIZE} -fno-sanitize-recover=all -g1
+        $<IF:$<C_COMPILER_ID:GNU>,-Og,-O1>)
     # Instrumentation misleads gcc's flow analysis. The release build keeps these warnings.
     if(CMAKE_C_COMPILER_ID STREQUAL "GNU")
         target_compile_options(holdfast_flags INTERFACE -Wno-maybe-uninitialized -Wno-format-truncation -Wno-format-overflow
             -Wno-stringop-overflow -Wno-stringop-overread -Wno-stringop-truncation -Wno-array-bounds -Wno-nonnull)
+        # Compiling inline checks costs more than they save in the tests.
+        target_compile_options(holdfast_flags INTERFACE --param=asan-instrumentation-with-call-threshold=0)
     endif()
     target_link_options(holdfast_flags INTERFACE -fsanitize=${SANITIZE})
 elseif(CMAKE_BUILD_TYPE STREQUAL "Release")
