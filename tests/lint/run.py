@@ -20,6 +20,7 @@ RUFF = (sys.executable, "-m", "ruff")
 LANGUAGES = {".c": "c", ".h": "c", ".py": "python", ".pyi": "python", ".sh": "shell", ".bash": "shell", ".go": "go"}
 LANGUAGES |= dict.fromkeys((".js", ".mjs", ".cjs", ".jsx", ".ts", ".mts", ".cts", ".tsx"), "js")
 LANGUAGES[".java"] = "java"
+FEWER_COLLECTIONS = {"GOGC": "400", "NODE_OPTIONS": "--max-semi-space-size=64"}  # trades memory for CPU time
 QUICK_JVM = ("-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC")
 JAVA = ("java", *QUICK_JVM, "-cp", f"{DEPS}/java-tools/libs/*")
 JAVAC_PARTS = ("api", "code", "file", "main", "parser", "tree", "util")  # the formatter uses the compiler's parser
@@ -105,14 +106,15 @@ def js_commands(files):
         yield tsc + (["--project", folder] if folder else standalone)
 
 
-def go_commands(files):
+def go_commands(files, analyzer):
     def module(path):
         return next(folder for folder in Path(path).parents if (folder / "go.mod").exists())
 
     yield ["sh", "-c", 'gofmt -d "$@" 2>&1 | { ! grep ^; }', "gofmt", *files]  # any output is a finding
     for folder in grouped(files, module):
         yield ["go", "vet", "-C", folder, "./..."]
-        yield ["env", "-C", folder, Path(DEPS, "staticcheck/staticcheck").resolve(), "./..."]
+        if analyzer:
+            yield ["env", "-C", folder, Path(DEPS, "staticcheck/staticcheck").resolve(strict=True), "./..."]
 
 
 def fix(files):
@@ -136,6 +138,7 @@ def passes(command):
 
 
 def lint(options):
+    os.environ.update(FEWER_COLLECTIONS | os.environ)
     everything, exempt = project_files(ROOT), exempt_files(ROOT)
     chosen = everything - exempt
     if options.since:
@@ -158,7 +161,7 @@ def lint(options):
     if files["js"]:
         commands += js_commands(files["js"])
     if files["go"]:
-        commands += go_commands(files["go"])
+        commands += go_commands(files["go"], not options.no_analyzer)
     if files["sql"]:
         commands.append([sys.executable, "-m", "tests.lint.sql", *files["sql"]])
     if files["c"]:
@@ -174,7 +177,7 @@ def main():
     parser.add_argument("paths", nargs="*", type=Path, help="files or folders, relative to the repository root")
     parser.add_argument("--since", metavar="BRANCH", help="only files changed since this branch forked from BRANCH")
     parser.add_argument("--fix", action="store_true", help="format and apply automatic fixes first")
-    parser.add_argument("--no-analyzer", action="store_true", help="skip the slow path analysis of clang-tidy")
+    parser.add_argument("--no-analyzer", action="store_true", help="skip staticcheck and clang's static analyzer")
     parser.add_argument("--list", action="store_true", help="print the files instead of checking them")
     try:
         return lint(parser.parse_args())
@@ -183,7 +186,7 @@ def main():
         if "ls-tree" in error.cmd:
             print("lint needs the history since 0.1.0; in a shallow clone, run git fetch --unshallow", file=sys.stderr)
     except FileNotFoundError as error:
-        print(f"lint: {error.filename} not found; scripts/deps --tests installs the linters", file=sys.stderr)
+        print(f"lint: {error.filename} not found; scripts/deps --extras installs all linters", file=sys.stderr)
     return 2
 
 
