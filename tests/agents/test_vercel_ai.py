@@ -11,6 +11,7 @@ from tests.lib.stack import free_port
 from tests.sdk.cluster import node_tests, run
 
 pytestmark = pytest.mark.timeout(600)
+SLOW = "a crash|a chat that is full|bad messages|a tool reads a full chat|an effect whose result is too large"
 
 
 def test_the_adapter_under_the_test_runner(ai_project, model, tmp_path):
@@ -22,7 +23,7 @@ def test_the_adapter_under_the_test_runner(ai_project, model, tmp_path):
 
 
 @pytest.mark.parametrize(
-    "names", ["(?!a crash|a chat that is full)", pytest.param("(a crash|a chat that is full)", marks=pytest.mark.full)]
+    "names", [f"(?!{SLOW})", pytest.param(f"({SLOW})", marks=pytest.mark.full)], ids=["quick", "slow"]
 )
 def test_chats_and_replays_under_the_test_runner(ai_project, model, names):
     node_tests(ai_project, names, {"MODEL_URL": model.url}, file="chat.test.mjs")

@@ -2,24 +2,23 @@
 
 # CPU seconds in a fresh clone on two cores. Another machine scales all of them alike.
 SHARES = {
-    "build asan": 190,
+    "build asan": 170,
     "build release": 150,
-    "lint": 130,
-    "unit asan": 40,
-    "sql": 270,
-    "integration": 330,
+    "lint": 190,
+    "unit asan": 50,
+    "sql": 260,
+    "integration": 230,
     "scenes": 150,
-    "drill": 30,
+    "drill": 10,
     "browser": 40,
-    "sdk": 300,
-    "sdk go": 70,
-    "sdk java": 90,
-    "agents": 130,
-    "upgrade": 190,
+    "sdk": 290,
+    "sdk go": 60,
+    "sdk java": 110,
+    "agents": 120,
+    "upgrade": 260,
     "package": 30,
-    "cut points": 30,
-    "demo": 10,
-    "shared kafka": 60,
+    "demo": 20,
+    "shared kafka": 100,
 }
 
 # Each part may take 45 minutes, including the builds that it needs.

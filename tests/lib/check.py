@@ -259,13 +259,14 @@ def stages(full):
     asan = {"HOLDFAST_BUILD": os.path.join(ROOT, "build", "asan"),
             "HOLDFAST_TEST_BINARY": os.path.join(ROOT, "build", "asan", "cli", "holdfast-test"),
             "ASAN_OPTIONS": "detect_leaks=1:abort_on_error=0", "UBSAN_OPTIONS": "print_stacktrace=1",
+            **({} if full else {"GOGC": "400"}),  # Go's compiler spends less time in its garbage collector
             # A version manager's python3 shim costs several times as much CPU as the handler that it starts.
             "PATH": os.path.dirname(PYTHON) + os.pathsep + os.environ["PATH"]}
     # With extra certificates, every start of Node.js parses all certificates. These stages download nothing with it.
     local = asan if full else asan | {"NODE_EXTRA_CA_CERTS": ""}
     selection = '--durations-file="$DURATIONS"' + ("" if full else " -m 'not full'")
     pytest = f"{PYTHON} -m pytest -q --tb=short {selection}"
-    integration_workers = 3 if full else 2  # each with its own servers
+    integration_workers = 3 if full else 2  # each with its own PostgreSQL
     drill = "tests/integration/operations/test_drill.py"
     # The full check also tries messages that do not occur in every run, and replaces those that did not.
     cuts, least = ("--side-by-side 20", 320) if full else ("--certain --calm-runs 1 --side-by-side 3 --seed 1", 9)
@@ -283,7 +284,8 @@ def stages(full):
               slots=FULL_SQL_SLOTS if full else 1),
         Stage("build tsan", build("tsan"), limit=2400, fills=True, full=True),
         Stage("integration", f"{pytest} -n {integration_workers} --dist loadfile --max-worker-restart 0 --ignore={drill} "
-              "tests/integration tests/chaos tests/lib tests/lint", ["build asan"], count_summary, 5400, environment=local, slots=integration_workers),
+              "tests/integration tests/chaos tests/lib tests/lint", ["build asan"], count_summary, 5400, environment=local,
+              slots=integration_workers, shares_kafka=not full),
         sdk_stage("sdk", "not go and not java", *((3, f"not ({SDK_FAULTS})") if full else (2,))),
         sdk_stage("sdk faults", "not go and not java", 2, SDK_FAULTS, full=True),
         Stage("scenes", f"{PYTHON} tests/scenario/run.py -j 2 {'' if full else '--skip-full'}", ["build asan"], count_summary, 2400,
@@ -308,7 +310,8 @@ def stages(full):
         Stage("package", f"{pytest} -rsfE tests/package", ["build release"], count_summary, 3000),
         Stage("demo", "scripts/demo", ["build release"], limit=600, alone=True),  # its leases last 3 s
         Stage("cut points", f"{PYTHON} tests/cut/run.py --binary build/release/cli/holdfast --limit {least} {cuts}",
-              ["build release"], functools.partial(count_cases, least=least), 1800, slots=3, alone=full),  # beside other stages, 20 pods miss their 2 s leases
+              ["build release"], functools.partial(count_cases, least=least), 1800, slots=3, full=True,
+              alone=full),  # beside other stages, 20 pods miss their 2 s leases
         Stage("build clang", build("clang"), limit=2400, fills=True, full=True),
         Stage("model", f"{PYTHON} tests/model/run.py", count=count_searches, limit=2400, fills=True, full=True),
         Stage("random faults", "scripts/chaos --check --binary build/release/cli/holdfast", ["build release"], count_faults, 1500,

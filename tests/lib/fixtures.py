@@ -25,9 +25,9 @@ def build(_servers):
 
 @pytest.fixture(scope="session")
 def kafka(_servers):
-    """In tests/sdk, other processes may use the same broker. A test there that disturbs it must start its own."""
+    """Other processes may use the same broker. Only the full-only integration tests may disturb it."""
     if port := os.environ.get(stack.SHARED_KAFKA):
-        yield types.SimpleNamespace(port=int(port), bootstrap=f"{stack.HOST}:{port}")
+        yield types.SimpleNamespace(port=int(port), bootstrap=f"{stack.HOST}:{port}", cluster=stack.Kafka.cluster)
     else:
         with stack.scratch_kafka() as server:
             yield server

@@ -407,6 +407,7 @@ class Installation(Deployment):
         for remote in self.remotes:
             remote.close()
         self.db.close()
+        self.admin = None  # ends its threads, which would otherwise run until the next garbage collection
         self.cleanup.close()
 
 

@@ -75,6 +75,7 @@ def test_the_tests_of_the_testing_guide_pass(program):
     program[2]()
 
 
+@pytest.mark.full
 def test_a_payment_whose_response_is_lost_is_made_once(shop):
     assert '"pay-1"' in follow(shop, "payments")
     assert result(shop, "checkout", {"card": "expired", "cents": 5}) == "declined"
@@ -82,6 +83,7 @@ def test_a_payment_whose_response_is_lost_is_made_once(shop):
     assert printed(shop, "charged flaky 1200") == 1
 
 
+@pytest.mark.full
 def test_an_email_is_sent_retried_refused_or_left_to_an_operator(shop):
     follow(shop, "email")
     shop.client.submit("onboard", {"email": "flaky@example.com"})
@@ -95,6 +97,7 @@ def test_an_email_is_sent_retried_refused_or_left_to_an_operator(shop):
     assert printed(shop, "mailed ada@example.com Welcome") == printed(shop, "mailed flaky@example.com Welcome") == 1
 
 
+@pytest.mark.full
 def test_the_client_submits_a_job_and_delivers_a_webhook(shop, program):
     follow(shop, "webhooks")
     assert printed(shop, "checking check-7") == 1
@@ -103,16 +106,19 @@ def test_the_client_submits_a_job_and_delivers_a_webhook(shop, program):
     assert shop.client.task("check-7").result(timeout=PATIENCE) == "passed"
 
 
+@pytest.mark.full
 def test_a_fan_out_returns_its_results_in_order(shop):
     assert re.findall(r"small-(\w)\.jpg", follow(shop, "fan-out")) == ["a", "b", "c"]
     assert result(shop, "album", {"photos": []}) == []
 
 
+@pytest.mark.full
 def test_a_new_run_takes_the_patched_branch(shop):
     assert result(shop, "avatar", {"name": "me.jpg"}) == "small-me.jpg"
     assert printed(shop, "scanned me.jpg") == 1
 
 
+@pytest.mark.full
 def test_an_account_keeps_its_balance_and_refuses_bad_entries(shop):
     entries = [{"account": "a", "cents": cents} for cents in (3, -4, "many", -1)]
     first, *refused, last = (shop.client.submit("account", entry, ordered=True) for entry in entries)

@@ -146,6 +146,7 @@ def site(new_site, kafka, tmp_path_factory):
             made.finish()
 
 
+@pytest.mark.full_cases("api")
 @pytest.mark.parametrize("way", ["cli", "api"])
 def test_a_renamed_call_adopts_the_earlier_charge(site, way):
     held = hold(site, way)

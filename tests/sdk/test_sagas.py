@@ -40,6 +40,7 @@ def shop(new_site, request, tmp_path_factory):
         yield made
 
 
+@pytest.mark.full
 @pytest.mark.only("python")
 def test_a_saga_that_succeeds_undoes_nothing(shop):
     begin(shop, "fine", "order")
@@ -184,6 +185,7 @@ def test_a_call_without_arguments_or_result_is_compensated(shop):
     assert effects_of(shop, "locked") == ["lock", "unlock"]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("shop", ["python"], indirect=True)
 def test_a_compensation_receives_the_exact_result(shop):
     for name in VALUES:

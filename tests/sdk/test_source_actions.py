@@ -276,6 +276,7 @@ def test_a_pod_of_release_0_2_0_loses_nothing(new_site, tmp_path):
         assert tasks[8].result(PATIENCE) == 8
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("options", "problem"),
     [

@@ -56,6 +56,7 @@ def await_program(cluster, name):
     wait_until(Path(cluster.folder, f"{name}.pid").read_text, PATIENCE, f"the program {name}")
 
 
+@pytest.mark.full
 def test_a_timeout_ends_it(cluster):
     submit = cluster.client.submit
     runs = {name: submit(name, {}) for name in ("command", "replaced", "exec")}

@@ -50,6 +50,7 @@ def test_the_example_service(stack):
         asyncio.run(example.client().close())
 
 
+@pytest.mark.full
 def test_lists_and_schedules(stack):
     with holdfast.Client(tenant_id="lists") as client:
         assert client.submit("count_words", {"text": "x"}, task_id="a/b", labels={"k": "v"}).result(PATIENCE) == 1

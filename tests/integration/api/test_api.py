@@ -41,6 +41,7 @@ def test_wait_prints_the_output_of_its_own_submission(stack):
     assert "does not exist" in stack.cli("wait", "nothing", "--timeout", "1", code=2).stderr
 
 
+@pytest.mark.full
 def test_timeouts_accept_units(stack):
     assert "timed out" in stack.cli("wait", "nothing", "--timeout", "200ms", code=2).stderr
     for timeout, seconds in (("1", "1"), ("0.01m", "0.6")):
@@ -74,6 +75,7 @@ def test_a_rejected_submission_is_explained(stack):
     assert hint in stack.cli("show", "typo").stdout
 
 
+@pytest.mark.full
 def test_following_the_advice_of_show_unblocks_a_run(stack):
     stack.submit("approval", WAIT, tenant_id="acme")
     waiting = stack.await_run("approval", "signal", "acme")["waiting"]
@@ -128,6 +130,7 @@ def test_ids_with_reserved_characters(stack):
     assert "cancelled" in stack.cli("wait", task, code=1).stderr
 
 
+@pytest.mark.full
 def test_list_and_bulk(stack):
     for n in range(6):
         stack.submit(f"batch-{n}", FAIL if n < 3 else WAIT, labels={"batch": "7"} if n % 3 else {})
@@ -174,6 +177,7 @@ def test_resolving_an_unknown_operation(stack):
     assert stack.pages("listOperations") == stack.pages("listFailedCompensations") == []
 
 
+@pytest.mark.full
 def test_a_replay_takes_effect_once(stack):
     submit_and_wait(stack, "early", {"card": "4111"}, "--request-id", "early", handler="later", code=1)
     key = dead_letter(stack, "early")["id"]
@@ -197,6 +201,7 @@ def test_a_replay_takes_effect_once(stack):
     assert stack.pages("listDeadLetters", limit=2) == stack.pages("listDeadLetters")
 
 
+@pytest.mark.full
 def test_a_submission_for_an_ordered_task_of_another_pod_is_accepted(stack):
     with psycopg.connect(stack.dsn) as db:
         db.execute(

@@ -101,6 +101,7 @@ def test_roles_and_tenants(console):
     assert console.pages("listApprovals", tenant="other") == []
 
 
+@pytest.mark.full
 def test_commands_events_and_metrics(console):
     first, second = pending(console, "first", "script"), pending(console, "second", "script")
     assert console.lines("approval", "list", "--tool", "script") == [first, second]
@@ -140,6 +141,7 @@ def test_commands_events_and_metrics(console):
     assert types[1:4] == ["operation.approval_requested", "operation.approved", "operation.succeeded"]
 
 
+@pytest.mark.full
 def test_the_approver_sees_invisible_characters(console):
     request = {"to": "a\u200bb\U000e0041\ufe0f\u3164\xa0é"}
     approval = pending(console, "invisible", request=request)

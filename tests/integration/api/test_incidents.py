@@ -108,6 +108,7 @@ def test_a_repeated_filter_is_refused(console):
         assert "given twice" in console.cli(*command, "-t", "a", "-t", "b", code=2).stderr
 
 
+@pytest.mark.full
 def test_payloads_cannot_control_the_terminal(console):
     hazards = "\x1b[2J\x9b1m\x7f\r\u202e\u2066"
     console.submit_all([failing("escape", {"detail": hazards}, "terminal", labels={"note": "\u202e"})])
@@ -121,6 +122,7 @@ def test_payloads_cannot_control_the_terminal(console):
             assert not set(done.stdout + done.stderr) & set("\x1b\x9b\x7f\u202e\u2066"), command
 
 
+@pytest.mark.full
 def test_every_command_is_audited_once_with_its_login(console):
     console.submit("paid")
     console.submit_all({"task_id": f"lost-{n}", "handler": "plan", "input": LOST} for n in range(2))

@@ -65,6 +65,7 @@ def client(**headers):
     return session
 
 
+@pytest.mark.full
 def test_nginx_sub_path(console, tmp_path):
     task = "a//b/../c?d%/cancel"
     console.submit(task, {"steps": [{"id": "pay", "tool": "lost", "request": {}}]}, handler="plan")
@@ -113,6 +114,7 @@ def session_status(console, headers, query=""):
         return connection.getresponse().status
 
 
+@pytest.mark.full
 def test_what_proxies_and_browsers_send(console):
     ann, helper = ("X-Forwarded-Email", "ann@example.com"), ("X-Forwarded-Email", "bob@help.example")
     assert [session_status(console, [user]) for user in (ann, helper)] == [403, 200]

@@ -2,6 +2,8 @@
 
 import json
 
+import pytest
+
 from tests.lib.api_stack import VIEWER
 from tests.lib.stack import wait_until
 
@@ -26,6 +28,7 @@ def test_a_key_at_its_limit_is_listed_and_delays_no_other(console):
     assert console.call("listQueues", name="pay", token=VIEWER)["items"] == [queue | {"key": None}]
 
 
+@pytest.mark.full
 def test_a_paused_tenant_waits_for_its_resume(console):
     console.cli("tenant", "pause", "acme", "-r", "flood", code=1)
     pay(console, "before", "a", "acme")

@@ -295,6 +295,7 @@ def test_commands_outside_the_default_tenant(console):
     console.await_run("waits", "succeeded", "far")
 
 
+@pytest.mark.full
 def test_tasks_are_erased_by_filter(console):
     waits = {"decide": {"decision": "wait_signal", "name": "go"}}
     for task, value, customer in (("e1", {"a": 1}, "42"), ("e2", waits, "42"), ("e3", {"a": 1}, "7")):
@@ -312,6 +313,7 @@ def test_tasks_are_erased_by_filter(console):
     assert outputs == [{"$erased": True}, {"a": 1}]
 
 
+@pytest.mark.full
 def test_a_providers_id_is_found_and_the_archive_can_be_decrypted(console, tmp_path):
     lose(console, "archive", {"sold": {"order": 'a "{b}'}})
     result = {"charge": {"id": "ch_77"}, "number": 7788, "card": "4111"}

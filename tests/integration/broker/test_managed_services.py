@@ -69,7 +69,7 @@ def token(seconds):
     return "".join(base64.urlsafe_b64encode(json.dumps(part).encode()).decode().rstrip("=") + "." for part in parts)
 
 
-@pytest.mark.full_cases("password-system")
+@pytest.mark.full
 @pytest.mark.parametrize(
     "source,library",
     [
@@ -124,6 +124,7 @@ def test_running_clients_follow_a_replaced_secret(pods, managed, tmp_path, sourc
     assert old not in pods.logs() and new not in pods.logs()
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     "settings,message",
     [

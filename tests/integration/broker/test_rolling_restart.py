@@ -10,7 +10,7 @@ import pytest
 from confluent_kafka import Producer
 
 from tests.integration.broker.kafka_pods import current_librdkafka, published, start
-from tests.lib.installation import FullPods
+from tests.lib.installation import Installation
 from tests.lib.stack import HOST, Kafka, wait_until
 
 pytestmark = pytest.mark.full
@@ -91,7 +91,9 @@ def test_every_result_is_published_once_with_both_client_versions(build, postgre
     with contextlib.suppress(pytest.skip.Exception):
         environments.append(current_librdkafka())
     for environment in environments:
-        pods = FullPods(build, postgres, cluster, tmp_path_factory.mktemp("pods"), program="holdfast-test", replicas=3)
+        pods = Installation(
+            build, postgres, cluster, tmp_path_factory.mktemp("pods"), program="holdfast-test", replicas=3
+        )
         request.addfinalizer(pods.close)
         start(pods, **environment)
         installations.append(pods)
@@ -134,7 +136,7 @@ def test_an_idle_pod_reports_too_few_replicas(build, postgres, brokers, tmp_path
         wait_until(lambda: line in pods.get("/metrics"), 180, line, every=1)
 
     cluster = types.SimpleNamespace(bootstrap=",".join(node.bootstrap for node in brokers))
-    with FullPods(build, postgres, cluster, tmp_path, replicas=3) as pods:
+    with Installation(build, postgres, cluster, tmp_path, replicas=3) as pods:
         pods.set_topic("results", "min.insync.replicas", "3")  # the controllers would not survive a second loss
         pods.start_pod(pods.admin_section())
         for n in range(3):

@@ -197,6 +197,7 @@ def test_malformed_inputs_of_a_debounce_fail_alone(site):
     assert invocations(site, "v") == [[3], [2], [1]]
 
 
+@pytest.mark.full
 def test_a_waiting_run_holds_only_its_key(site):
     enqueue(site, "ordered", "a", {"do": "hold"}, {}, {"do": "hold"}, {})
     enqueue(site, "ordered", "b", {})
@@ -348,6 +349,7 @@ def test_a_member_that_is_cancelled_too_late_is_not_executed_again(site):
     assert result(site, "o1")["n"] == 1 and invocations(site, "o") == [[0, 1]]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("options", "message"),
     [

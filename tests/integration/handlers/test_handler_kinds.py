@@ -176,12 +176,14 @@ def test_command_output(site, script, output):
     assert output_of(site, "shell", script, text="$(false) " * 30000) == output
 
 
+@pytest.mark.full
 def test_a_command_can_keep_a_large_output(site):
     assert output_of(site, "shell_keep", "printf %600000s") == " " * 600_000
     failure = failure_of(site, "shell_keep", "echo ran >> flooded; head -c 17000000 /dev/zero", attempts=2)
     assert (failure["reason"], file(site, "flooded").read_text()) == ("invalid_result", "ran\n")
 
 
+@pytest.mark.full
 def test_failed_command_is_retried_and_reports_the_end_of_stderr(site):
     failure = failure_of(site, "shell", "printf '%99999s' end$HOLDFAST_FAILURES >&2; echo out; exit 7", attempts=2)
     assert (failure["exit_code"], failure["stdout"], failure["stderr"]) == (7, "out\n", "end1".rjust(4096))
@@ -198,6 +200,7 @@ def test_command_that_exits_cleanly_after_its_timeout_fails(site):
     assert failure_of(site, "shell_short", "trap 'exit 0' TERM; sleep 600 & wait")["reason"] == "timeout"
 
 
+@pytest.mark.full
 def test_cancelled_command_can_clean_up(site):
     task = begin(site, "shell", "trap 'sleep 0.2; touch cleaned' TERM; sleep 600 & touch started; wait")
     wait_until(file(site, "started").exists, 60, "the command starts")
@@ -297,6 +300,7 @@ def test_explicit_exec_needs_a_decision(site):
     assert "set kind = command" in failure_of(site, "strict")["detail"]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("mode", ["prints", "no_newline"])
 def test_exec_tolerates(site, mode):
     assert output_of(site, "python", mode=mode) == mode
@@ -309,6 +313,7 @@ def test_exec_timeout_names_the_usual_causes(site, mode, hint):
     assert hint in failure_of(site, "python_short", mode=mode)["detail"]
 
 
+@pytest.mark.full
 def test_exec_keeps_an_early_signal(site):
     task = begin(site, "python", mode="waits_late")
     for name in ("go", "first"):
@@ -345,6 +350,7 @@ def test_http_example_gets_its_runs_once_it_is_reachable(site):
             service.kill()
 
 
+@pytest.mark.full
 def test_http_request_is_signed_and_ends_on_cancellation(site):
     task = begin(site, "web", hang=True)
     [(headers, body)] = wait_until(lambda: site.service.requests.get(task), 60, "the request arrives")
@@ -391,6 +397,7 @@ def test_plugin_failures(site):
     assert failure_of(site, "spins")["reason"] == "timeout"
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(("library", "error"), [("missing.so", "missing.so"), ("faulty.so", "licence file not found")])
 def test_pod_does_not_start_with_a_broken_plugin(site, library, error):
     options = f"kind = plugin\nlibrary = {file(site, library)}\nargument = refuses"

@@ -24,6 +24,7 @@ def configure(pods, name, options):
     return pods.write_config("[admin]\nlisten = 127.0.0.1:0\n" + handler + STALL_TOLERANT, name)
 
 
+@pytest.mark.full
 def test_no_firing_is_lost_or_doubled(pods):
     def firings():
         return pods.db.sql(

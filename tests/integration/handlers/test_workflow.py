@@ -90,6 +90,7 @@ def test_cancelling_a_parent_cancels_its_children(cluster):
     cluster.until(f"{children} AND status = 'cancelled'")
 
 
+@pytest.mark.full
 def test_a_combined_wait_ends_by_signal_or_time(cluster):
     enqueue(cluster, "signalled", "work", do="wait")
     enqueue(cluster, "timed", "work", do="wait", timeout=True)
@@ -128,6 +129,7 @@ def test_a_schedule_fires_once_for_each_second(cluster):
     assert "no schedule" in cli(cluster, "schedule", "pause", "tick", code=1)
 
 
+@pytest.mark.full
 def test_records_with_one_key_run_in_submission_order(cluster):
     fields = {"handler": "work", "concurrency_key": "account/7", "input": {"seconds": 0.03}}
     cli(cluster, "submit", "-", stdin="".join(json.dumps({"task_id": f"key{n}"} | fields) + "\n" for n in range(8)))

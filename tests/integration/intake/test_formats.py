@@ -165,6 +165,7 @@ def test_every_type_keeps_its_value(pods):
     assert input_of(pods, "types-é") == expected
 
 
+@pytest.mark.full
 def test_random_decimals_and_timestamps_are_exact(pods):
     rng = random.Random(27)
     numbers = [rng.randint(-(2**bits), 2**bits) for bits in range(0, 1300, 5)] + [-(2**bits) for bits in range(70)]
@@ -195,12 +196,14 @@ def test_selectors_read_the_decoded_key_and_value(pods, place):
     assert not pods.run_status(f"key-{place}0")
 
 
+@pytest.mark.full
 def test_an_avro_number_is_the_key_of_a_keyed_event(pods):
     value = serialize(pods, record("Settled", ok="boolean"), {"ok": True})
     send(pods, "settled", value, key=serialize(pods, "long", 2**62 + 1, MessageField.KEY))
     wait_until(lambda: str(2**62 + 1) in output_of(pods, "event", "list", "--kept"), 60, "the event")
 
 
+@pytest.mark.full
 def test_references_are_fetched_once_and_schemas_are_cached(pods):
     def register(subject, schema, *references):
         pods.client.register_schema(subject, Schema(json.dumps(schema), "AVRO", list(references)))
@@ -220,6 +223,7 @@ def test_references_are_fetched_once_and_schemas_are_cached(pods):
     ]
 
 
+@pytest.mark.full
 def test_json_and_a_guid_prefix_are_read_on_an_avro_topic(pods):
     serializer = JSONSerializer('{"title": "T", "type": "object"}', pods.client)
     send(pods, "events", serializer({"id": "framed"}, SerializationContext("json", MessageField.VALUE)))
@@ -277,6 +281,7 @@ def test_waiting_events_survive_a_restart(pods):
     assert input_of(pods, "restart") == {"id": "restart"}
 
 
+@pytest.mark.full
 def test_a_rotated_password_is_used(pods):
     pods.registry.accepted = {basic("pod", "new")}
     send(pods, "events", framed(new_schema(pods), text("rotated")))
@@ -286,6 +291,7 @@ def test_a_rotated_password_is_used(pods):
     assert "s3:cret" not in pods.logs()
 
 
+@pytest.mark.full
 def test_a_schema_that_reaches_the_registry_late_is_awaited(pods):
     pods.registry.requests.clear()
     send(pods, "events", framed({"id": len(pods.registry.schemas) + 1}, text("late")))
@@ -294,6 +300,7 @@ def test_a_schema_that_reaches_the_registry_late_is_awaited(pods):
     assert input_of(pods, "late") == {"id": "late"}
 
 
+@pytest.mark.full
 def test_a_dead_letter_is_replayed_once_its_schema_exists(pods):
     letter = rejection(pods, "events", framed({"id": len(pods.registry.schemas) + 1}, text("imported")), **OLD)
     assert "is not in the registry" in letter["detail"]
@@ -334,6 +341,7 @@ def test_undecodable_events_are_named(pods):
         assert detail in letter["detail"]
 
 
+@pytest.mark.full
 def test_an_undecodable_key_is_a_dead_letter(pods):
     key = framed(new_schema(pods), b"\x7f")
     assert "the key cannot be decoded" in rejection(pods, "keyed", b'{"status": "PAID"}', key=key)["detail"]
@@ -398,6 +406,7 @@ def test_doctor_checks_each_kind_of_authentication(pods):
         assert (token["target-sr-cluster"], schema["target-sr-cluster"]) == (None, "lsrc-1")
 
 
+@pytest.mark.full
 def test_tls_with_a_client_certificate(pods, tmp_path):
     cert, key = tmp_path / "cert.pem", tmp_path / "key.pem"
     request = "openssl req -x509 -newkey ed25519 -nodes -subj /CN=registry -addext subjectAltName=IP:127.0.0.1"
@@ -411,6 +420,7 @@ def test_tls_with_a_client_certificate(pods, tmp_path):
         assert doctor(pods, url=registry.url, ca_file=cert, cert_file=cert, key_file=key)[0] == "ok"
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("setting", "message"),
     [

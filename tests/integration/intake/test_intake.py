@@ -71,7 +71,7 @@ def intake(new_site, tmp_path):
         made.assert_clean_exit()
 
 
-@pytest.mark.full_except("running-300")
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("state", "count"),
     [

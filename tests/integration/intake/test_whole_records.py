@@ -121,6 +121,7 @@ def test_each_source_with_fan_out_has_its_own_outcome(pods, tmp_path):
         )
 
 
+@pytest.mark.full
 def test_two_sources_can_signal_one_task_and_each_run_has_its_record(pods):
     send(pods, "transfers", '{"from": "a", "to": "b"}')
     send(pods, "transfers", '{"from": "a", "to": "a"}')
@@ -175,6 +176,7 @@ def test_connect_types(pods):
     assert '"total"' in rejection(pods, "all", connect(fields, {"total": "?"}), key="bad")["detail"]
 
 
+@pytest.mark.full
 def test_an_unconverted_decimal_never_looks_like_a_number(pods):
     def unscaled(text):
         return int.from_bytes(base64.b64decode(text), "big", signed=True)
@@ -187,6 +189,7 @@ def test_an_unconverted_decimal_never_looks_like_a_number(pods):
     assert "numeric_times" not in records(pods, "amounts-1234")[0]
 
 
+@pytest.mark.full
 def test_an_id_and_its_references_are_read_in_the_context_of_the_subject(pods):
     eu = pods.topic("eu") + "-value"
     replies = {
@@ -206,6 +209,7 @@ def test_an_id_and_its_references_are_read_in_the_context_of_the_subject(pods):
     assert [input_of(pods, "eu-1"), input_of(pods, "eu-2")] == [{"eu": {"part": 1}}, {}]
 
 
+@pytest.mark.full
 def test_a_refused_schema_is_a_dead_letter_only_if_the_registry_works(pods):
     good, hidden = (pods.registry.add("s", schema(name))["id"] for name in ("good", "hidden"))
     pods.registry.fault = 403, {"error_code": 40301}
@@ -227,11 +231,13 @@ def test_a_refused_schema_is_a_dead_letter_only_if_the_registry_works(pods):
     assert "give either IDs" in output_of(pods, "dlq", "replay", "--reason", "all", ok=False)
 
 
+@pytest.mark.full
 def test_a_schema_that_encrypts_fields_is_refused(pods):
     entry = pods.registry.add("s", schema("ssn"), ruleSet={"domainRules": [{"name": "pii", "type": "ENCRYPT"}]})
     assert 'rule "pii", which encrypts' in rejection(pods, "us", framed(entry["id"]))["detail"]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("setting", "message"),
     [

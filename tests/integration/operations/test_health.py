@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from confluent_kafka import admin
 
-from tests.lib.installation import FullPods
+from tests.lib.installation import Installation
 from tests.lib.pooler import Pooler
 from tests.lib.replica import Standby
 from tests.lib.stack import HOST, ROOT, Kafka, Redis, wait_until
@@ -43,7 +43,7 @@ def doctor(site, *options):
 
 @pytest.fixture
 def site(build, postgres, kafka, tmp_path):
-    with FullPods(build, postgres, kafka, tmp_path) as made:
+    with Installation(build, postgres, kafka, tmp_path) as made:
         yield made
 
 
@@ -147,6 +147,7 @@ def test_an_application_that_no_longer_starts(site, tmp_path):
     await_metric(site, "holdfast_pod_ready 1")
 
 
+@pytest.mark.full
 def test_doctor_finds_commands_that_do_not_exist(site):
     configure(
         site,
@@ -350,6 +351,7 @@ def test_retrying_a_child_alone_warns(site):
     assert done.returncode == 0 and "warning: the parent run" in done.stdout, done
 
 
+@pytest.mark.full
 def test_status_names_a_failing_kafka_and_a_redis_that_refuses_scripts(site, kafka, build):
     def outages():
         command = [f"{build}/cli/holdfast", "status", "--json", "-c", site.config]

@@ -13,7 +13,7 @@ import pytest
 from tests.lib import install
 from tests.lib.aged import age
 from tests.lib.deployment import execute
-from tests.lib.installation import Database, FullPods
+from tests.lib.installation import Database, Installation
 from tests.lib.stack import Kafka, Postgres, wait_until
 from tests.upgrade.release import extract
 
@@ -108,6 +108,7 @@ def test_an_interrupted_index_build_blocks_no_write_and_is_repeated(build: str, 
     assert db.one("SELECT bool_and(indisvalid) FROM pg_index")
 
 
+@pytest.mark.full
 def test_a_blocked_migration_names_the_blocker_and_lets_others_work(build: str, db: Database) -> None:
     migrate(build, db.dsn)
     db.sql("DROP FUNCTION @iface@.stats")
@@ -134,7 +135,7 @@ def test_a_statement_timeout_is_named(build: str, db: Database) -> None:
 
 @pytest.mark.full
 def test_a_login_that_cannot_create_roles(build: str, postgres: Postgres, kafka: Kafka, tmp_path: Path) -> None:
-    with FullPods(build, postgres, kafka, tmp_path) as site:
+    with Installation(build, postgres, kafka, tmp_path) as site:
         site.db.sql(f"CREATE ROLE lone LOGIN; GRANT CREATE ON DATABASE {site.database} TO lone")
         site.db.schema, site.db.iface, site.pod_dsn = "lone", "lone_v1", postgres.url(site.database, "lone")
         site.overrides |= {"postgres.schema": "lone", "postgres.role_prefix": "lone_"}

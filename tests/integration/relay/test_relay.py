@@ -227,6 +227,7 @@ def test_recovery_when_the_identity_is_missing(house):
     pod.stop()
 
 
+@pytest.mark.full
 def test_a_position_ahead_of_the_database_closes_the_gate(house):
     """The database was set back to a snapshot: the WAL position that Kafka remembers lies in its future."""
     expected = publish_all(house)

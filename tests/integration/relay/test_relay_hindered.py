@@ -158,6 +158,7 @@ def test_the_size_limit_of_the_topic_aborts_no_transaction(house):
     pod.stop()
 
 
+@pytest.mark.full
 def test_a_compressed_event_over_the_limit_aborts_one_transaction(house):
     house.set_topic("results", "max.message.bytes", "5000")
     noise, fits = random.Random(1).randbytes(10000).hex(), "x" * 20000

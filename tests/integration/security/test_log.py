@@ -95,6 +95,7 @@ def house(new_site, tmp_path):
         yield made
 
 
+@pytest.mark.full
 def test_no_line_has_what_somebody_said(house):
     house.full_pod(sealed_config(house, "pod", [], "", more=MORE.format(python=sys.executable, folder=house.folder)),
                    HOLDFAST_LEASE_TTL_MS="45000", HOLDFAST_LEASE_HEARTBEAT_TIMEOUT_MS="20000")  # no step ends but by itself

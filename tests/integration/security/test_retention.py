@@ -80,6 +80,7 @@ def test_purge_deletes_only_what_it_archived(site, tmp_path):
     assert run_ids(site) == []
 
 
+@pytest.mark.full
 def test_a_pod_applies_the_policy(site):
     assert "after 30d" in cli(site, "retention", "show")
     cli(site, "retention", "set", "off")

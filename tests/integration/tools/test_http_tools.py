@@ -124,6 +124,7 @@ def test_parameters_arrive_unchanged(site):
     assert [(r.method, r.path, r.body) for r in site.api.seen["delete"]] == [("DELETE", "/delete/7", b"")]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     "tool,fields,words",
     [
@@ -142,6 +143,7 @@ def test_a_request_that_cannot_be_encoded_fails_unsent(site, tool, fields, words
     assert site.api.seen[tool] == []
 
 
+@pytest.mark.full
 def test_nested_forms(site):
     call(site, "form", items=[{"price": "a&b"}, {"n": 2}], tags=["x"])
     request = site.api.seen["form"][-1]
@@ -186,6 +188,7 @@ def test_show_explains_an_unknown_outcome(site, tool, response, words):
     assert words in site.cli("show", str(operation.run_id))
 
 
+@pytest.mark.full
 def test_a_private_address_names_the_option(site):
     assert "allow_private" in explanation(site, begin(site, "private"))
     assert site.api.seen["private"] == []
@@ -209,6 +212,7 @@ def test_an_oversized_json_response_is_a_success_without_a_result(site):
     assert call(site, "keyed", "succeeded").result == {"$result_too_large": True}
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     "statuses,status,result",
     [
@@ -291,6 +295,7 @@ def test_a_day_of_rate_limits_fails_the_call_by_default(site):
     assert site.db.operation(stuck).result["error"] == "rate_limited"
 
 
+@pytest.mark.full
 def test_permanent_rate_limits_fail_the_call(site):
     site.api.scripts["bounded"] = [reply({}, 429)]
     assert call(site, "bounded", "failed_final").result == {"error": "rate_limited", "attempts": 2, "status": 429}
@@ -300,6 +305,7 @@ def test_permanent_rate_limits_fail_the_call(site):
     assert (failed.attempts, failed.result) == (2, {"status": 429, "body": no_credit})
 
 
+@pytest.mark.full
 def test_the_payment_example_follows_the_retry_header(site):
     site.api.scripts["v1"] = [reply({}, 424, Stripe_Should_Retry="false")]
     assert call(site, "create_payment", "failed_final").attempts == 1
@@ -314,6 +320,7 @@ def test_the_payment_example_follows_the_retry_header(site):
     assert unquote(site.api.seen["v1"][-1].path) == "/v1/payment_intents/pi_1?expand[0]=customer"
 
 
+@pytest.mark.full
 def test_a_token_of_another_type_is_not_sent(site):
     assert "token_type" in explanation(site, begin(site, "dpop"))
     assert site.api.seen["dpop"] == []
@@ -324,6 +331,7 @@ def accept_only(token):
     return [lambda request: reply({}, 200 if request.headers["Authorization"] == f"Bearer {token}" else 401)]
 
 
+@pytest.mark.full
 def test_calls_wait_for_a_rotated_credential_and_run_once(site):
     site.api.scripts["rotated"] = accept_only("new")
     operations = [begin(site, "rotated", n=n) for n in range(5)]

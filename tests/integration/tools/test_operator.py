@@ -37,6 +37,7 @@ def act(house, verb, operation, *more, code=0, revision=None):
     return house.command("op", verb, operation, "--revision", str(seen), "--reason", "asked them", "--by", "ann", *more, code=code)
 
 
+@pytest.mark.full
 def test_what_a_person_does_about_operations(house):
     got = house.run_of("t1")
     policy = {"on_cancel": "compensate", "compensate_tool": "refund"}
