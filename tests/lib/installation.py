@@ -411,9 +411,6 @@ class Installation(Deployment):
         self.cleanup.close()
 
 
-FullPods = Installation
-
-
 def digest_of(body):
     """Canonical JSON of what these tests use: plain keys, texts and small numbers."""
     text = json.dumps(body, sort_keys=True, separators=(",", ":"), ensure_ascii=False)
