@@ -156,7 +156,7 @@ const struct command command_table[] = {
      "Prints runs, leases, operations with their evidence, and refused writes, or the reason why\n"
      "the submission was rejected. A UUID is looked up as a run ID first. A viewer login sees no\n"
      "payloads.",
-     OPTIONS(OPTION_TENANT),
+     OPTIONS(OPTION_TENANT, {"input", 0, NULL, "also print the input; needs an operator login"}),
      EXAMPLES_AND_JSON(
          {"holdfast show invoice-2041", "every run of the task"},
          {"holdfast show 01890a5d-ac96-774b-bcce-b302099a8057 --json | jq '.runs[0].operations'",

@@ -11,7 +11,7 @@ int command_show(struct invocation *inv)
         return EXIT_CANNOT_RUN;
     a.any_server = true;
     struct admin_reply reply = admin_describe(&a, span_of(invocation_value(inv, "tenant")),
-                                              invocation_argument(inv, 0), false);
+                                              invocation_argument(inv, 0), invocation_flag(inv, "input"));
     if (reply.error != NULL || invocation_flag(inv, "json"))
         return session_finish(inv, reply, NULL);
     if (reply.value == NULL) {

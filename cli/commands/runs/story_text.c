@@ -298,6 +298,7 @@ static void add_run(struct text *t, const struct json_value *run, struct arena *
     if (has(run, "parent"))
         text_addf(t, "  %-10s task %s\n", "parent", text_of(json_get(run, "parent"), "task_id").p);
     add_json(t, "labels", json_get(run, "labels"), arena);
+    add_json(t, "input", json_get(run, "input"), arena);
     add_json(t, "output", json_get(run, "output"), arena);
     add_failure(t, "failure", json_get(run, "failure"), arena);
     add_failure(t, "last error", json_get(run, "last_failure"), arena);

@@ -32,7 +32,8 @@ def tasks(console, *words):
 def test_a_stopped_key_is_reported_until_it_is_skipped(console):
     stop(console, "a")
     run = console.await_run("a-2", "failed")["run_id"]
-    shown = console.cli("show", "a-2").stdout
+    shown = console.cli("show", "a-2", "--input").stdout
+    assert '"account"' in shown
     assert "stops its key; waiting runs: 1" in shown and f"retry {run}" in shown and f"skip {run}" in shown
     assert "a-2  (stops the key" in console.cli("queues").stdout
     assert "Stopped keys        1" in console.cli("status").stdout
