@@ -120,7 +120,8 @@ BEGIN
             ready_at = excluded.ready_at, pod = excluded.pod, cause = excluded.cause;
     END IF;
 
-    WITH leased AS (
+    WITH dequeued AS (DELETE FROM @schema@.ready y WHERE y.run_id = ANY (v_take)),
+    leased AS (
         UPDATE @schema@.worker_leases l
         SET owner = p_owner, epoch = l.epoch + 1, expires_at = v_until, ran_out = false, lapsed_at = NULL, updated_at = p_t
         WHERE l.run_id = ANY (v_take) RETURNING l.run_id, l.epoch)
@@ -139,7 +140,6 @@ BEGIN
         commit_id = NULL, commit_epoch = l.epoch, commit_revision = NULL, commit_digest = NULL, updated_at = p_t
     FROM unnest(v_take, v_epochs) AS l(run_id, epoch)
     WHERE r.run_id = l.run_id;
-    DELETE FROM @schema@.ready y WHERE y.run_id = ANY (v_take);
 END $$;
 
 -- A token that took nothing is kept too: a call that arrives late, after its repetition was answered, must not take
