@@ -4,11 +4,11 @@ import uuid
 
 import pytest
 import retention_calls
-from database import Database, item
+from database import Database, intent, item
 from flow_calls import claim, declare, submit
 from mailbox_calls import step
 from test_lost_writes import ended, recover, run_id
-from workflow_calls import call
+from workflow_calls import call, drain
 
 ENTITY = {"ordered": True, "stop_on_failure": True, "entity": True}
 KEY = "@schema@.key_of('default', 'plan', 'a')"
@@ -72,6 +72,23 @@ def test_the_state_survives_retention_and_a_new_key_by_until_it_is_deleted(db):
     retention_calls.publish(db)
     retention_calls.purge(db)
     assert db.one("SELECT count(*) FROM @schema@.agent_runs") == 0
+
+
+def test_erasing_the_sender_of_an_event_leaves_only_the_state(db):
+    declare(db, ENTITY)
+    db.submit(task="transfer", handler="other")
+    [parent] = claim(db)
+    credit = intent(parent, "credit", tool="holdfast.task", body={"k": "a"}, declaration={"handler": "plan"})
+    step(db, parent, intents=[credit], waits=[credit["operation_id"]], wait_mode="all")
+    drain(db)
+    add(db)
+    drain(db)
+    step(db, *claim(db), finish="succeeded")
+    retention_calls.publish(db)
+    [child] = state(db)
+    assert call(db, "erase_task", task="transfer")["outcome"] == "ok" and state(db) == [child]
+    assert delete(db) == call(db, "erase_task", task=child)["outcome"] == "ok"
+    assert db.one("SELECT count(*) FROM @schema@.run_data WHERE output <> input") == 0
 
 
 def test_a_retry_neither_applies_an_event_twice_nor_replays_an_old_state(db):

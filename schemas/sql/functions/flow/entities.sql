@@ -17,6 +17,13 @@ BEGIN
                      FROM @schema@.entities e WHERE e.key = p_key), '{}');
 END $$;
 
+CREATE OR REPLACE FUNCTION @schema@.holds_state(p_run_id uuid) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (SELECT e.run_id = p_run_id FROM @schema@.entities e
+            WHERE e.key = (SELECT r.entity_key FROM @schema@.agent_runs r WHERE r.run_id = p_run_id)) IS TRUE;
+END $$;
+
 -- save_states: called in the transaction that ends these runs.
 CREATE OR REPLACE FUNCTION @schema@.save_states(p_run_ids uuid[]) RETURNS boolean
 LANGUAGE plpgsql VOLATILE STRICT AS $$

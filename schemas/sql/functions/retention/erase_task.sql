@@ -21,7 +21,7 @@ CREATE OR REPLACE FUNCTION @schema@.is_erased(p_run_id uuid) RETURNS boolean
 LANGUAGE sql STABLE
 RETURN EXISTS (SELECT FROM @schema@.run_data d WHERE d.run_id = p_run_id AND d.erased_at IS NOT NULL);
 
--- erase_runs: overwrites the payloads of locked runs. Internal.
+-- erase_runs: overwrites the payloads of locked runs, except an output that is an entity's state. Internal.
 CREATE OR REPLACE FUNCTION @schema@.erase_runs(p_runs uuid[]) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
@@ -29,7 +29,7 @@ DECLARE
 BEGIN
     UPDATE @schema@.agent_runs r SET checkpoint = '{}' WHERE r.run_id = ANY (p_runs);
     UPDATE @schema@.run_data d
-       SET input = v_mark, output = CASE WHEN d.output IS NOT NULL THEN v_mark END,
+       SET input = v_mark, output = CASE WHEN @schema@.holds_state(d.run_id) THEN d.output WHEN d.output IS NOT NULL THEN v_mark END,
            failure = CASE WHEN d.failure IS NOT NULL THEN v_mark || '{"reason": "erased"}' END,
            labels = NULL, kafka_record = NULL, tracestate = NULL, erased_at = coalesce(d.erased_at, clock_timestamp())
      WHERE d.run_id = ANY (p_runs);
@@ -87,7 +87,7 @@ BEGIN
            LATERAL (SELECT * FROM @schema@.agent_runs x WHERE x.tenant_id = v_tenant AND x.task_id = u.id OFFSET 0) r
      WHERE FOUND; -- a task created since then is not locked
     -- A spawner never receives the task's result. Its only copy is the input, in the operations that started the task.
-    SELECT array_agg(o.operation_id), min(p.task_id) FILTER (WHERE NOT o.declaration @> '{"detached": true}')
+    SELECT array_agg(o.operation_id), min(p.task_id) FILTER (WHERE NOT o.declaration @> '{"detached": true}' AND NOT @schema@.is_erased(p.run_id))
       INTO v_spawns, v_parent FROM @schema@.child_runs c
      CROSS JOIN LATERAL (SELECT * FROM @schema@.agent_runs x WHERE x.run_id = c.parent_run_id OFFSET 0) p
      CROSS JOIN LATERAL @schema@.operations_of_chain(p.first_run_id) o
@@ -104,8 +104,8 @@ BEGIN
         WHEN 'active' = ANY (v_blockers) OR v_tasks <> @schema@.task_family(v_tenant, v_task)
             THEN ARRAY['task_active', 'the task or one of its children is still running; cancel it or wait for it to stop']
         WHEN 'stopped' = ANY (v_blockers) THEN ARRAY['not_allowed', 'the task or one of its children stops a key; retry or skip it first']
-        WHEN 'state' = ANY (v_blockers)
-            THEN ARRAY['not_allowed', 'the output of the task or one of its children is the state of an entity; see holdfast entity erase']
+        WHEN (SELECT bool_or(@schema@.holds_state(x)) FROM unnest(v_own) x)
+            THEN ARRAY['not_allowed', 'its output is the state of an entity; see holdfast entity erase']
         WHEN 'unsettled' = ANY (v_blockers)
             THEN ARRAY['unsettled_operations', 'a tool call or compensation is not settled; see holdfast op list']
         WHEN EXISTS (SELECT FROM @schema@.outbox_events v WHERE v.run_id = ANY (v_runs))
