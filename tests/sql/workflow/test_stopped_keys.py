@@ -117,7 +117,7 @@ def test_every_input_is_applied_once_and_in_order_unless_it_is_skipped(db, mode)
             mailbox_calls.step(db, run, finish="failed" if fails else "succeeded")
         if waiting := stopping(db):
             task = rng.choice(waiting)
-            if rng.random() < 0.25:
+            if rng.random() < 0.25 and mode != "batch with a call":
                 assert skip(db, task)
                 skipped.append(task)
             else:
@@ -209,3 +209,39 @@ def test_a_parent_waits_until_its_stopped_child_is_decided(db, mode, decision):
     drain(db)
     assert db.operation(call).status == ("succeeded" if decision == "retry" else "failed_final")
     assert stopping(db) == [] and workflow_calls.due(db)[1:] == []
+
+
+@pytest.mark.parametrize("work", ["step", "call"])
+@pytest.mark.parametrize("retried_first", [False, True])
+def test_a_skipped_member_is_never_executed(db, work, retried_first):
+    declare(db, STOPS | BATCHES)
+    submit(db, "a0", "a1")
+    [batch] = claim(db)
+    if work == "call":
+        effect(db, batch, "write", {})
+    commit(db, batch, finish="failed", journal=["prepare"])
+    submit(db, "a2")
+    claim(db)
+    if retried_first:
+        db.retry(task="a0")
+        claim(db)
+    skip(db, "a1")
+    assert claim(db) == [] and stopping(db) == ["a0"]
+    if work == "call":
+        assert "repeat the call write" in db.retry(task="a0")[0].warning
+    db.retry(task="a0", fresh=work == "call")
+    [batch] = claim(db)
+    assert batch.prev_run_id is None and inputs(db, batch) == ["a0", "a2"]
+
+
+def test_a_skip_can_be_taken_back_while_the_key_is_stopped(db):
+    declare(db, STOPS | BATCHES)
+    submit(db, "a0", "a1")
+    finish(db, "failed")
+    skip(db, "a0")
+    db.retry(task="a1")
+    finish(db, "failed")
+    db.retry(task="a0")
+    claim(db)
+    skip(db, "a1")
+    assert inputs(db, *claim(db)) == ["a0"]

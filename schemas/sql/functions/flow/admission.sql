@@ -52,6 +52,12 @@ BEGIN
         o_later := t + least(interval '50 milliseconds' + (t - p_first.at) / 4, interval '10 seconds');
         RETURN;
     END IF;
+    IF p_first.batch_size IS NOT NULL AND @schema@.skipped_member(p_first.run_id) IS NOT NULL THEN
+        PERFORM @schema@.fail_unexecuted(ARRAY[p_first.run_id], 'waiting', 'batch_not_retried',
+            format('task %s was skipped after the retry; retry the other tasks again', @schema@.skipped_member(p_first.run_id)));
+        o_later := t + interval '50 milliseconds';
+        RETURN;
+    END IF;
     IF p.batch_size IS NOT NULL AND p_first.batch_size IS NULL THEN
         o_later := @schema@.close_batch(t, p, p_first);
         RETURN;

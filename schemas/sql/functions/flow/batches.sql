@@ -29,6 +29,27 @@ BEGIN
             FROM @schema@.tool_operations o WHERE o.run_id = p_run_id) IS TRUE;
 END $$;
 
+-- skipped_member: a task whose input a retry of this batch would execute although it was skipped, or NULL.
+CREATE OR REPLACE FUNCTION @schema@.skipped_member(p_run_id uuid) RETURNS text
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (SELECT min((SELECT r.task_id FROM @schema@.agent_runs r WHERE r.run_id = m.run_id))
+            FROM @schema@.members_of(p_run_id) m WHERE m.skipped AND m.item IS NOT NULL);
+END $$;
+
+-- regroup_refusal: a batch with a skipped member is never retried, and its members join new batches. Returns why that would repeat
+-- an effect, or NULL.
+CREATE OR REPLACE FUNCTION @schema@.regroup_refusal(p_run_id uuid) RETURNS text
+LANGUAGE plpgsql STABLE STRICT AS $$
+BEGIN
+    RETURN (SELECT 'task ' || @schema@.skipped_member(p_run_id) || ' was skipped, and a new batch without it would repeat the call '
+                   || o.step_id || '; to accept that, retry with --fresh'
+            FROM @schema@.agent_runs r, @schema@.operations_of_chain(r.first_run_id) o
+            WHERE r.run_id = p_run_id AND o.capability <> 'safe_to_repeat' AND o.compensates IS NULL AND NOT @schema@.is_bookkeeping(o)
+              AND (o.status IN ('dispatching', 'unknown') OR (o.tool_name = 'holdfast.task' AND o.remote_id IS NOT NULL)
+                   OR @schema@.effect_remains(o)) LIMIT 1);
+END $$;
+
 -- close_batch: makes a batch of the first waiting runs of a key. Returns NULL, or when to try again.
 CREATE OR REPLACE FUNCTION @schema@.close_batch(t timestamptz, p @schema@.flow_policies, p_first @schema@.flow_runs) RETURNS timestamptz
 LANGUAGE plpgsql VOLATILE AS $$
@@ -103,7 +124,9 @@ BEGIN
     SELECT CASE WHEN (f.inherited AND r.run_id = f.merged_into) OR @schema@.is_erased(r.run_id) THEN 'failed' ELSE r.status END
     INTO v_status FROM @schema@.agent_runs r WHERE r.run_id = v_batch;
     IF coalesce(v_status, 'failed') IN ('failed', 'cancelled') THEN
-        IF NOT @schema@.batch_has_effects(v_batch) THEN
+        IF @schema@.regroup_refusal(v_batch) IS NOT NULL THEN
+            RETURN @schema@.fail_unexecuted(ARRAY[f.run_id], 'rejoining', 'batch_not_retried', @schema@.regroup_refusal(v_batch)) > 0;
+        ELSIF NOT @schema@.batch_has_effects(v_batch) OR @schema@.skipped_member(v_batch) IS NOT NULL THEN
             UPDATE @schema@.flow_runs m SET state = 'new', merged_into = NULL, item = NULL, inherited = false WHERE m.run_id = f.run_id;
             RETURN true;
         END IF;

@@ -123,7 +123,7 @@ BEGIN
                       (SELECT ' (task ' || r.task_id || ')' FROM @schema@.agent_runs r WHERE r.run_id = v_later), v_fix);
     END IF;
     v_later := @schema@.last_attempted(p_run_id, p_keys);
-    IF (SELECT x.position FROM @schema@.flow_runs x WHERE x.run_id = v_later)
+    IF @schema@.stops_key(v_later) OR (SELECT x.position FROM @schema@.flow_runs x WHERE x.run_id = v_later)
        <= (SELECT x.position FROM @schema@.flow_runs x WHERE x.run_id = p_followed_by) THEN
         RETURN NULL;
     END IF;
