@@ -135,6 +135,7 @@ static int set_up(void **state)
     pool.capacity = capacity_new(&pool);
     pool.isolation = isolation_new();
     pool.hints = hints_new(4);
+    pool.call_lines = call_lines_new(&pool, step_write);
     assert_int_equal(handlers_open(&pool), OUTCOME_OK);
     for (size_t i = 0; i < COMMIT_LANES; i++) {
         assert_int_equal(commit_open(cfg, "commit", &pool.commits[i]), OUTCOME_OK);
@@ -148,6 +149,7 @@ static int tear_down(void **state)
     (void)state;
     for (size_t i = 0; i < COMMIT_LANES; i++)
         commit_close(pool.commits[i]);
+    call_lines_free(pool.call_lines);
     handlers_close(&pool);
     capacity_free(pool.capacity);
     isolation_free(pool.isolation);
