@@ -91,6 +91,31 @@ func TestEntityStopsItsKeyUntilRetryOrSkip(t *testing.T) {
 	}
 }
 
+func TestEntityParentWaitsWhileItsChildStopsAKey(t *testing.T) {
+	outage := map[int]bool{30: true}
+	app, account := newAccount(outage)
+	deposit := hf.NewTask(app, "deposit", func(ctx *hf.Context, p posting) (map[int]int, error) {
+		return hf.Child(ctx, "book", account, p)
+	})
+	runner := holdfasttest.NewRunner(app)
+	start := func() *holdfasttest.Run[map[int]int] { return holdfasttest.Start(runner, deposit, posting{"a", 30}) }
+	cancelled, skipped, retried := start(), start(), start()
+	wantEnding(t, cancelled, "task-1:book has failed")
+	cancelled.Cancel()
+	skipped.Call("book").Child().Skip()
+	wantEnding(t, skipped, "child_failed")
+	outage[30] = false
+	child := retried.Call("book").Child()
+	child.Retry()
+	wantEnding(t, retried, "map[0:30]")
+	defer func() {
+		if got := fmt.Sprint(recover()); !strings.Contains(got, "already applied") {
+			t.Errorf("the retry of an applied event gave %s", got)
+		}
+	}()
+	child.Retry()
+}
+
 func TestEntityMustReturnAState(t *testing.T) {
 	app := hf.NewApp()
 	entity := hf.NewEntity(app, "it", []int{}, func(ctx *hf.Context, state []int, p posting) ([]int, error) {

@@ -82,6 +82,25 @@ def test_a_failure_stops_the_key_until_it_is_retried_or_skipped():
     assert runner.start(deposit, Entry("a", 4)).result() == 28
 
 
+def test_a_parent_waits_while_its_child_stops_a_key():
+    runner = Runner(app)
+    outage.add(30)
+    cancelled, skipped, retried = (runner.start(deposit, Entry("a", 30)) for _ in range(3))
+    with pytest.raises(Blocked, match="task-1:book has failed"):
+        cancelled.result()
+    cancelled.cancel()
+    runner.advance("1m")
+    skipped.calls["book"].child.skip()
+    assert reason(skipped) == "child_failed"
+    runner.advance("1m")
+    outage.clear()
+    child = retried.calls["book"].child
+    child.retry()
+    assert retried.result() == 30
+    with pytest.raises(ValueError, match="already applied"):
+        child.retry()
+
+
 def test_malformed_and_cancelled_events_stop_nothing():
     runner = Runner(app)
     assert reason(runner.start("account", {"account": "a", "cents": "many"})) == "invalid_input"

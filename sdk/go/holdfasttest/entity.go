@@ -51,7 +51,9 @@ func (r *Runner) keyQueue(handler string, key any) *keyQueue {
 func (t *task) joinKey() {
 	if t.queue != nil {
 		later := t.queue.events[slices.Index(t.queue.events, t)+1:]
-		if slices.ContainsFunc(later, func(other *task) bool { return other.entity != nil }) {
+		if t.applied {
+			t.end("failed", []byte(`{"reason":"superseded","detail":"the entity has already applied this event"}`))
+		} else if slices.ContainsFunc(later, func(other *task) bool { return other.entity != nil }) {
 			t.end("failed", []byte(`{"reason":"superseded","detail":"a later event of the key has started"}`))
 		}
 		t.stopsKey = false

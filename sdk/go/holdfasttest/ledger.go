@@ -174,7 +174,7 @@ func (t *task) advance(call *Call) {
 		t.compensate(call)
 	case call.child != nil && call.open() && call.child.status == "succeeded":
 		call.Status, call.Result = "succeeded", call.child.outcome
-	case call.child != nil && call.open() && call.child.status != running &&
+	case call.child != nil && call.open() && call.child.status != running && !call.child.stopsKey &&
 		!slices.ContainsFunc(call.child.family(), (*task).sendingUndos): // the response to a failure must not overtake an undo
 		call.Status, call.Result = "failed_final", call.child.outcome
 	}

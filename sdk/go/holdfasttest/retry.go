@@ -30,6 +30,9 @@ func (t *task) RetryFrom(step string) {
 func (t *task) AllowAfterHook() { t.afterHook = true }
 
 func (t *task) retry(steps []string) {
+	if t.applied {
+		panic("holdfasttest: the entity has already applied this event; to apply it twice, start it again")
+	}
 	if !t.canRetry() {
 		panic("holdfasttest: only a run that has ended without unknown outcomes or unfinished undos can be retried")
 	}

@@ -73,7 +73,9 @@ func (t *task) waits() string {
 		state := t.named[name].Status
 		if t.named[name].Approval == "pending" {
 			state = "needs approval"
-		} else if child := t.named[name].child; child != nil && child.status == "running" {
+		} else if child := t.named[name].child; child != nil && child.stopsKey {
+			state = child.id + " has failed and stops its key"
+		} else if child != nil && child.status == "running" {
 			if below := child.waits(); below != "" {
 				state = "waits for " + below
 			}

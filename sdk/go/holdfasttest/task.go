@@ -38,6 +38,7 @@ type task struct {
 	queue    *keyQueue
 	entity   *wire.Entity // once it has had its turn
 	stopsKey bool
+	applied  bool // to the state
 
 	journal                []wire.Row
 	signals                []wire.Signal
@@ -97,7 +98,7 @@ func (t *task) end(status string, outcome json.RawMessage) {
 		t.signals = nil
 	}
 	if status == "succeeded" && t.queue != nil {
-		t.queue.state = t.outcome
+		t.queue.state, t.applied = t.outcome, true
 	}
 	if failure, _ := jsonvalue.Decode[holdfast.Failure](outcome); status == "failed" {
 		t.stopsKey = t.queue != nil && failure.Reason != "invalid_input"
@@ -117,6 +118,7 @@ func (t *task) end(status string, outcome json.RawMessage) {
 		} else if call.child != nil && call.open() && status != "succeeded" {
 			call.child.diverged = call.child.diverged || t.diverged
 			call.child.end("cancelled", cancelled)
+			call.child.stopsKey = false
 		} else if call.Status == "unknown" && status == "cancelled" && t.runner.option(call, "on_cancel") == "remote_cancel" {
 			t.runner.refuse("tool", call.Tool, "remote_cancel_tool", "")
 		}

@@ -192,6 +192,8 @@ export class TestRun<Out = unknown> {
   /** The context's field, once the event has had its turn. */
   private entity?: StepContext["entity"];
   private stopsKey = false;
+  /** To the entity's state. */
+  private applied = false;
   private rollingBack = false;
   /** And has not been rolled back since. */
   private hasSucceeded = false;
@@ -320,6 +322,7 @@ export class TestRun<Out = unknown> {
   /** @internal Queues an entity's event. A retry keeps its place. */
   joinKey(): void {
     if (this.key) {
+      if (this.applied) this.end("failed", { reason: "superseded", detail: "the entity has already applied this event" });
       if (this.key.events.slice(this.key.events.indexOf(this) + 1).some((run) => run.entity))
         this.end("failed", { reason: "superseded", detail: "a later event of the key has started" });
       this.stopsKey = false;
@@ -358,6 +361,7 @@ export class TestRun<Out = unknown> {
 
   /** Continues from the recorded steps, like `holdfast retry`. `fromStep` and later work are executed again. */
   async retry({ fromStep, allowAfterHook }: { fromStep?: string; allowAfterHook?: boolean } = {}): Promise<void> {
+    if (this.applied) throw new RangeError("the entity has already applied this event; to apply it twice, start it again");
     if (!this.canRetry())
       throw new RangeError("only a run that has ended without unknown outcomes or unfinished undos can be retried");
     if (fromStep !== undefined && !recordedNames(this.journal).has(fromStep))
@@ -439,6 +443,7 @@ export class TestRun<Out = unknown> {
     const ahead = this.ahead();
     if (ahead) return `${ahead.taskId}, which ${ahead.stopsKey ? "has failed and stops" : "holds"} its key`;
     const calls = this.awaitedCalls.map(({ name, child, approval, status }) => {
+      if (child?.stopsKey) return `"${name}" (${child.taskId} has failed and stops its key)`;
       const below = child?.status === "running" && child.waits();
       return `"${name}" (${below ? `waits for ${below}` : approval === "pending" ? "needs approval" : status})`;
     });
@@ -449,7 +454,10 @@ export class TestRun<Out = unknown> {
     if (this.status !== "running") return;
     this.status = status;
     this.outcome = inStoredOrder(outcome);
-    if (this.key && status === "succeeded") this.key.state = structuredClone(this.outcome);
+    if (this.key && status === "succeeded") {
+      this.key.state = structuredClone(this.outcome);
+      this.applied = true;
+    }
     if (this.key && status === "failed") this.stopsKey = (outcome as { reason: string }).reason !== "invalid_input";
     if (status === "succeeded") this.signals = []; // otherwise they wait for a retry
     if (status === "failed") {
@@ -464,7 +472,10 @@ export class TestRun<Out = unknown> {
       if (call.child && isOpen(call)) call.child.diverged ||= this.diverged;
       if (call.approval === "pending") call.approval = "withdrawn";
       if (call.status === "prepared") call.status = "cancelled";
-      else if (isOpen(call) && status !== "succeeded") call.child?.end("cancelled", { reason: "cancelled" });
+      else if (call.child && isOpen(call) && status !== "succeeded") {
+        call.child.end("cancelled", { reason: "cancelled" });
+        call.child.stopsKey = false;
+      }
       if (call.status === "unknown" && status === "cancelled" && this.runner.optionsOf(call).on_cancel === "remote_cancel")
         this.runner.refuse("tool", call.tool, "remote_cancel_tool");
     }
@@ -921,7 +932,7 @@ export class TestRun<Out = unknown> {
       }
       if (call.status === "unknown" && (await this.runner.lookUp(this, call)) && this.status === "cancelled")
         this.compensate(call);
-      if (call.child && call.status === "dispatching" && call.child.hasResult()) {
+      if (call.child && call.status === "dispatching" && !call.child.stopsKey && call.child.hasResult()) {
         call.status = call.child.status === "succeeded" ? "succeeded" : "failed_final";
         call.result = call.child.outcome;
       }

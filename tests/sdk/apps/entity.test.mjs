@@ -15,6 +15,7 @@ const account = app.entity("account", { keyBy: "/id", initial: [], input }, asyn
   await ctx.step(`entry ${state.length}`, () => null);
   return state;
 });
+const deposit = app.task("deposit", (ctx) => ctx.child("book", account, { id: "a", cents: 30 }));
 
 const outcome = async (run) => (await run).result().catch((error) => error.failure.reason);
 
@@ -52,6 +53,23 @@ test("runner: a failure stops the key until it is retried or skipped", async () 
   assert.deepEqual(await outcome(book(4)), [1, 20, 3, 4]);
   await replay(app, third.history());
   await assert.rejects(replay(app, { ...third.history(), entity: undefined }), /has no state/);
+});
+
+test("runner: a parent waits while its child stops a key", async () => {
+  const runner = new Runner(app);
+  outage.add(30);
+  const [cancelled, skipped, retried] = [await runner.start(deposit), await runner.start(deposit), await runner.start(deposit)];
+  await assert.rejects(cancelled.result(), /task-1:book has failed/);
+  await cancelled.cancel();
+  await runner.advance("1m");
+  await skipped.calls.get("book").child.skip();
+  assert.equal(await outcome(skipped), "child_failed");
+  await runner.advance("1m");
+  outage.delete(30);
+  const { child } = retried.calls.get("book");
+  await child.retry();
+  assert.deepEqual(await retried.result(), [30]);
+  await assert.rejects(child.retry(), /already applied/);
 });
 
 test("runner: the state keeps its types, under the key of a record", async () => {

@@ -153,6 +153,8 @@ def _reached(old: Call, calls: Mapping[str, Call]) -> bool:
 
 
 def _state(call: Call) -> str:
+    if call.child and call.child._stops_key:
+        return f"{call.child.task_id} has failed and stops its key"
     if call.child and call.child.status == "running" and (waits := call.child._waits()):
         return f"waits for {waits}"
     return "needs approval" if call.approval == "pending" else call.status
@@ -191,6 +193,7 @@ class Run(Generic[Out]):
         self._key: tuple[str | None, int] = None, 1  # the concurrency key and its limit
         self._entity_key: tuple[str, str] | None = None  # the entity's name and the event's key
         self._entity: Object | None = None  # the context's field, once the event has had its turn
+        self._applied = False  # to the entity's state
         self._executing = False
         self._begin()
 
@@ -322,6 +325,8 @@ class Run(Generic[Out]):
 
     def retry(self, *, from_step: str | None = None, allow_after_hook: bool = False) -> None:
         """Continue from the recorded steps, like `holdfast retry`. `from_step` and later work are executed again."""
+        if self._applied:
+            raise ValueError("the entity has already applied this event; to apply it twice, start it again")
         if not self._can_retry():
             raise ValueError("only a run that has ended without unknown outcomes or unfinished undos can be retried")
         recorded = (entry.get("name") for row in self._journal for entry in row["entries"])
@@ -361,8 +366,11 @@ class Run(Generic[Out]):
         if self._task.is_entity and self._entity_key is None:
             self._join_key()
         later = itertools.takewhile(lambda run: run is not self, reversed(self._same_key()))
-        if any(run._entity is not None for run in later):
-            self._end("failed", {"reason": "superseded", "detail": "a later event of the key has started"})
+        if self._applied or any(run._entity is not None for run in later):
+            why = (
+                "the entity has already applied this event" if self._applied else "a later event of the key has started"
+            )
+            self._end("failed", {"reason": "superseded", "detail": why})
             self._stops_key = False
         if is_plain and any(call._registered for call in self._effects):
             if name := standing_step(self._journal, {call.name: call._remains() for call in self._effects}):
@@ -388,6 +396,7 @@ class Run(Generic[Out]):
             self._stops_key = status == "failed" and outcome.get("reason") != "invalid_input"
             if status == "succeeded":
                 self._runner._entities[self._entity_key] = {"state": self._outcome}
+                self._applied = True
         if status == "succeeded":  # otherwise they wait for a retry
             self._signals = []
         if status == "failed":
@@ -402,6 +411,7 @@ class Run(Generic[Out]):
             elif call.child and call.status in _OPEN and status != "succeeded":
                 call.child._diverged |= self._diverged
                 call.child._end("cancelled", {"reason": "cancelled"})
+                call.child._stops_key = False
             elif call.status == "unknown" and status == "cancelled":
                 if self._runner._options(call).get("on_cancel") == "remote_cancel":
                     self._runner._refuse("tool", call.tool, "remote_cancel_tool")
@@ -663,7 +673,7 @@ class Run(Generic[Out]):
         """Return whether its parent may continue. The response to a failure must not overtake an undo."""
         if self.status in ("running", "succeeded"):
             return self.status == "succeeded"
-        return not any(run._is_sending_undos() for run in self._family())
+        return not self._stops_key and not any(run._is_sending_undos() for run in self._family())
 
     def _join_key(self) -> None:
         name, key_by = self._task.name, self._task.options["key_by"]
@@ -679,7 +689,7 @@ class Run(Generic[Out]):
     def _ahead(self) -> "Run[Any] | None":
         """Return the earlier event that holds or stops the entity's key."""
         earlier = itertools.takewhile(lambda run: run is not self, self._same_key())
-        return next((run for run in earlier if run._stops_key or not run._has_result()), None)
+        return next((run for run in earlier if not run._has_result()), None)
 
     def _is_queued(self) -> bool:
         if self.status == "running" and self._ahead():

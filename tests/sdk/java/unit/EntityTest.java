@@ -86,6 +86,26 @@ class EntityTest {
     }
 
     @Test
+    void aParentWaitsWhileItsChildStopsAKey() {
+        var deposit = Task.of("deposit", Void.class, Account.class);
+        var runner = new Runner(app.task(deposit, (ctx, none) -> ctx.child("book", ACCOUNT, new Entry("a", 20))));
+        var cancelled = runner.start(deposit, null);
+        var skipped = runner.start(deposit, null);
+        var retried = runner.start(deposit, null);
+        assertContains(assertThrows(BlockedException.class, cancelled::result).getMessage(), "task-1:book has failed");
+        cancelled.cancel();
+        runner.advance(Duration.ofMinutes(1));
+        skipped.calls().get("book").child().skip();
+        assertFails(skipped, "child_failed", "book");
+        runner.advance(Duration.ofMinutes(1));
+        outage.clear();
+        var child = retried.calls().get("book").child();
+        child.retry();
+        assertEquals(Account.of(20), retried.result());
+        assertContains(assertThrows(IllegalStateException.class, child::retry).getMessage(), "already applied");
+    }
+
+    @Test
     void theStateKeepsItsTypesUnderTheKeyOfARecord() {
         var state = new Rich(new BigDecimal("0.10"), Map.of(1, Set.of(LocalDate.EPOCH)));
         var task = Task.of("rich", Void.class, Rich.class).keyBy("key:/id").entity(state);

@@ -78,6 +78,7 @@ public final class TestRun<O> {
     private JsonNode firstInput; // once it has continued
     private TestRun<?> hook;
     private KeyQueue queue; // of an entity's event
+    private boolean applied; // to the entity's state
     private JsonNode state;
     private String runId;
     private String status;
@@ -189,6 +190,9 @@ public final class TestRun<O> {
 
     private static String describeWait(Call call) {
         TestRun<?> child = call.child;
+        if (child != null && child.stopsKey) {
+            return '"' + call.name + "\" (" + child.taskId + " has failed and stops its key)";
+        }
         String below = child != null && child.isRunning() && child.decision != null ? child.waits() : "";
         return below.isEmpty() ? call.toString() : '"' + call.name + "\" (waits for " + below + ")";
     }
@@ -294,7 +298,11 @@ public final class TestRun<O> {
     /** Queues the run if it is an entity's event. A retry keeps its place. */
     void joinKey() {
         if (queue != null) {
-            if (queue.isSuperseded(this)) {
+            if (applied) {
+                end(
+                        "failed",
+                        Json.object("reason", "superseded", "detail", "the entity has already applied this event"));
+            } else if (queue.isSuperseded(this)) {
                 end("failed", Json.object("reason", "superseded", "detail", "a later event of the key has started"));
             }
             stopsKey = false;
@@ -365,6 +373,10 @@ public final class TestRun<O> {
     }
 
     private void retry(List<String> steps) {
+        if (applied) {
+            throw new IllegalStateException(
+                    "the entity has already applied this event; to apply it twice, start it again");
+        }
         if (!canRetry()) {
             throw new IllegalStateException(
                     "only a run that has ended without unknown outcomes or unfinished undos can be retried");
@@ -464,6 +476,7 @@ public final class TestRun<O> {
         outcome = Json.stored(result);
         if (queue != null && status.equals("succeeded")) {
             queue.state = outcome;
+            applied = true;
         }
         if (status.equals("succeeded")) { // otherwise they wait for a retry
             signals.clear();
@@ -484,6 +497,7 @@ public final class TestRun<O> {
             } else if (call.child != null && call.isOpen() && !status.equals("succeeded")) {
                 call.child.effects.diverged |= effects.diverged;
                 call.child.end("cancelled", Json.object("reason", "cancelled"));
+                call.child.stopsKey = false;
             } else if (call.isOpen()
                     && status.equals("cancelled")
                     && runner.dispatcher.option(call, "on_cancel").equals("remote_cancel")) {
@@ -743,7 +757,7 @@ public final class TestRun<O> {
             } else if (before.equals("unknown") && call.lookupMs <= runner.nowMs) {
                 runner.dispatcher.lookUp(identity(), call);
                 effects.compensate(call);
-            } else if (call.child != null && call.isOpen() && call.child.effects.hasResult()) {
+            } else if (call.child != null && call.isOpen() && !call.child.stopsKey && call.child.effects.hasResult()) {
                 call.settle(call.child.status.equals("succeeded"), call.child.outcome);
             }
             if (Values.OMITTED.equals(call.result)) {
