@@ -1,6 +1,5 @@
 """Builds the packages of the Python and TypeScript SDKs."""
 
-import json
 import shutil
 import sys
 from pathlib import Path
@@ -26,9 +25,6 @@ def node_package() -> Path:
         generated = shutil.ignore_patterns("node_modules", "dist", "*.tgz")
         source = shutil.copytree(ROOT / "sdk/typescript", folder / "source", ignore=generated)
         (source / "node_modules").symlink_to(NODE_MODULES)
-        config = json.loads((source / "tsconfig.json").read_text())
-        config["compilerOptions"]["noCheck"] = True  # the output is the same, and scripts/lint checks the types
-        (source / "tsconfig.json").write_text(json.dumps(config))
         run("npm", "pack", "--offline", cwd=source)
         [packed] = source.glob("*.tgz")
         run("tar", "-xf", packed.rename(folder / "holdfast-sdk.tgz"), cwd=folder)
