@@ -103,8 +103,8 @@ def reset(installation):
     with psycopg.connect(installation, autocommit=True) as connection:
         connection.execute("SET session_replication_role = replica")  # no foreign key checks, so any order works
         tables = [name for name, in connection.execute("SELECT name FROM public.empty_at_install")]
-        script = "".join(f"DELETE FROM holdfast.{table};" for table in [*tables, "control", "recovery"])
-        script += "INSERT INTO holdfast.recovery DEFAULT VALUES;"
+        script = "".join(f"DELETE FROM holdfast.{table};" for table in [*tables, "control", "recovery", "wait_counts"])
+        script += "INSERT INTO holdfast.recovery DEFAULT VALUES; INSERT INTO holdfast.wait_counts DEFAULT VALUES;"
 
         def clear():
             connection.execute(script + "INSERT INTO holdfast.control SELECT * FROM public.control_at_install")

@@ -5,9 +5,9 @@ import uuid
 import pytest
 import retention_calls
 from database import Database, intent, item
+from failover_calls import ended, recover, run_id
 from flow_calls import claim, declare, submit
 from mailbox_calls import step
-from test_lost_writes import ended, recover, run_id
 from workflow_calls import call, drain
 
 ENTITY = {"ordered": True, "stop_on_failure": True, "entity": True}

@@ -1,6 +1,5 @@
 """Runs and calls that Kafka knows and the database has lost."""
 
-import time
 import uuid
 
 import flow_calls
@@ -8,43 +7,16 @@ import psycopg
 import pytest
 import workflow_calls
 from database import intent, item, of_claim
-from psycopg.types.json import Jsonb
+from failover_calls import ago, ask, ended, recover, run_id
 from retention_calls import purge
 
 OWNER = "pod/1"
 KEYED = {"capability": "idempotency_key", "declaration": {"retention_ms": 3600000}}
 
 
-def ask(db, function, **query):
-    return db.one(f"SELECT document FROM @iface@.{function}(%s)", Jsonb(query))
-
-
-def ago(seconds):
-    return int((time.time() - seconds) * 1000)
-
-
-def run_id(db, seconds=10):
-    return db.one("SELECT @schema@.hashed_run_id(%s, %s)", ago(seconds), str(uuid.uuid4()))
-
-
-def ended(run, ending="succeeded", task="t"):
-    facts = {"tenant_id": "default", "task_id": task, "epoch": 3, "revision": 7, "at_ms": ago(5), "result": {"n": 1}}
-    return {"run_id": str(run), "ending": ending} | facts
-
-
 def call(run, step="pay", **facts):
     usual = {"task_id": "t", "tool": "pay", "digest": "sha256:1", "attempts": 1, "status": "succeeded", "at_ms": ago(6)}
     return {"operation_id": f"default/{run}/{step}/1", "result": {"paid": True}} | usual | facts
-
-
-def recover(db, runs=(), calls=(), all_claims=True):
-    db.sql("SELECT @iface@.gate_close('test', 'restored', true)")
-    for _ in range(2):  # as after an interruption
-        ask(db, "failover_record", runs=list(runs), calls=list(calls))
-        step = {}
-        while step := ask(db, "failover_apply", all_claims=all_claims, **step):
-            pass
-    assert db.one("SELECT outcome FROM @iface@.gate_open('test', 'recovered', p_pods_ended => true)") == "ok"
 
 
 def start(db, run, task="t"):
