@@ -15,8 +15,9 @@ SHARES = {
     "sdk go": 60,
     "sdk java": 110,
     "agents": 120,
-    "upgrade": 260,
+    "upgrade": 230,
     "package": 30,
+    "cut points": 30,
     "demo": 20,
     "shared kafka": 100,
 }

@@ -310,7 +310,7 @@ def stages(full):
         Stage("package", f"{pytest} -rsfE tests/package", ["build release"], count_summary, 3000),
         Stage("demo", "scripts/demo", ["build release"], limit=600, alone=True),  # its leases last 3 s
         Stage("cut points", f"{PYTHON} tests/cut/run.py --binary build/release/cli/holdfast --limit {least} {cuts}",
-              ["build release"], functools.partial(count_cases, least=least), 1800, slots=3, full=True,
+              ["build release"], functools.partial(count_cases, least=least), 1800, slots=3,
               alone=full),  # beside other stages, 20 pods miss their 2 s leases
         Stage("build clang", build("clang"), limit=2400, fills=True, full=True),
         Stage("model", f"{PYTHON} tests/model/run.py", count=count_searches, limit=2400, fills=True, full=True),
