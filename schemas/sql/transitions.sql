@@ -101,10 +101,9 @@ DECLARE
     v_steps text;
 BEGIN
     FOR g IN SELECT * FROM (VALUES ('agent_runs', 'run_transition', 'run', 'run_id',
-                                    'NEW.status = ''running'' AND NEW.started_at IS NOT NULL',
-                                    'OLD.status = ''pending'' AND NEW.status = ''succeeded'' AND NEW.result_of IS NOT NULL'),
-                                   ('tool_operations', 'operation_transition', 'operation', 'operation_id', 'false', 'false'))
-                           AS v(rows_of, steps, what, key, created_leased, merged) -- the last two write two steps at once
+                                    'NEW.status = ''running'' AND NEW.started_at IS NOT NULL'),
+                                   ('tool_operations', 'operation_transition', 'operation', 'operation_id', 'false'))
+                           AS v(rows_of, steps, what, key, created_leased)
     LOOP
         EXECUTE format($q$SELECT string_agg(DISTINCT quote_literal(x.to_status), ', ') FROM @schema@.%I x
                           WHERE x.from_status = ''$q$, g.steps) INTO STRICT v_first;
@@ -117,8 +116,8 @@ BEGIN
             WHEN (NEW.status NOT IN (%s) AND NOT (%s)) EXECUTE FUNCTION @schema@.guard_transition(%L, %L)',
             g.rows_of, v_first, g.created_leased, g.what, g.key);
         EXECUTE format('CREATE OR REPLACE TRIGGER guard_step AFTER UPDATE OF status ON @schema@.%I FOR EACH ROW
-            WHEN (NEW.status IS DISTINCT FROM OLD.status AND NOT (%s OR %s)) EXECUTE FUNCTION @schema@.guard_transition(%L, %L)',
-            g.rows_of, v_steps, g.merged, g.what, g.key);
+            WHEN (NEW.status IS DISTINCT FROM OLD.status AND NOT (%s)) EXECUTE FUNCTION @schema@.guard_transition(%L, %L)',
+            g.rows_of, v_steps, g.what, g.key);
     END LOOP;
 END $$;
 DROP FUNCTION IF EXISTS @schema@.guard_run_transition(), @schema@.guard_operation_transition();

@@ -108,7 +108,7 @@ DECLARE
     h record;
     t timestamptz := clock_timestamp();
 BEGIN
-    -- A quick success is written once, and its row stands for its history. Without a key or an order, nothing needs its flow row again.
+    -- The row of a quick success stands for its history. Without a key or an order, nothing needs its flow row again.
     WITH locked AS MATERIALIZED (
         SELECT u.*, r.tenant_id, r.task_id, r.revision, f.merged_into, u.outcome <> 'cancelled' AS has_result,
                CASE u.outcome WHEN 'succeeded' THEN 'succeeded' ELSE 'failed' END AS status,
@@ -147,9 +147,9 @@ BEGIN
     PERFORM @schema@.cancel_runs(t, h.cancelled, h.reasons, NULL) WHERE h.cancelled IS NOT NULL;
     IF h.run_ids IS NOT NULL THEN
         -- A pending run passes through running, as the state machine requires.
-        UPDATE @schema@.agent_runs r SET status = 'running', wait_mode = NULL, woke_reason = NULL WHERE r.run_id = ANY (h.stored);
+        UPDATE @schema@.agent_runs r SET status = 'running', wait_mode = NULL, woke_reason = NULL WHERE r.run_id = ANY (h.run_ids);
         UPDATE @schema@.agent_runs r
-        SET status = u.status, revision = r.revision + 2, wait_mode = NULL, woke_reason = NULL, updated_at = t, result_of = u.source,
+        SET status = u.status, revision = r.revision + 2, updated_at = t, result_of = u.source,
             succeeded_at = CASE WHEN u.source IS NOT NULL THEN t END
         FROM unnest(h.run_ids, h.statuses, h.sources) AS u(run_id, status, source) WHERE r.run_id = u.run_id;
         DELETE FROM @schema@.ready y WHERE y.run_id = ANY (h.run_ids);
