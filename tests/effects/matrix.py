@@ -19,11 +19,7 @@ import tempfile
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 sys.path.insert(0, ROOT)
-import psycopg  # noqa: E402
-from confluent_kafka import Producer  # noqa: E402
-from psycopg.rows import namedtuple_row  # noqa: E402
-
-from tests.lib.deployment import Deployment  # noqa: E402
+from tests.lib.installation import Installation  # noqa: E402
 from tests.lib.options import Options  # noqa: E402
 from tests.lib.pod import Pod  # noqa: E402
 from tests.lib.remote_client import Remote  # noqa: E402
@@ -140,62 +136,47 @@ def start_pod(house, name, text, stops=(), dispatches=True):
     return pod.launch([house.binary, "run", "--config", config])
 
 
-class House(Deployment):
-    """Schema, topics, remotes and pods."""
+def with_quick_retries(house, binary):
+    house.binary = binary
+    house.overrides = {"admin.listen": "", "dispatch.claim_ttl_ms": CLAIM_TTL_MS, "dispatch.interval_ms": 100,
+                       "dispatch.retry_ms": 50, "dispatch.retry_max_ms": 300, "sweep.interval_ms": 200}
 
-    def __init__(self, binary, postgres, kafka, folder):
-        super().__init__(binary, postgres.url("matrix", "matrix_pod"), kafka.bootstrap, {
-            "topics.partitions": 4, "topics.replication_factor": 1, "admin.listen": "", "dispatch.claim_ttl_ms": CLAIM_TTL_MS,
-            "dispatch.interval_ms": 100, "dispatch.retry_ms": 50, "dispatch.retry_max_ms": 300, "sweep.interval_ms": 200},
-            "holdfast.")
-        self.folder = folder
-        dsn = postgres.create_database("matrix")
-        self.install({"postgres.dsn": dsn})
-        postgres.psql("CREATE ROLE matrix_pod LOGIN IN ROLE holdfast_worker", "matrix")
-        self.db = psycopg.connect(dsn, autocommit=True, row_factory=namedtuple_row)
-        self.producer = Producer({"bootstrap.servers": kafka.bootstrap})
 
-    def submit(self, cells):
-        for cell in cells:
-            name = tool_name(cell)
-            task = {"task_id": name, "handler": "plan",
-                    "input": {"steps": [{"id": "act", "tool": name, "request": {"cell": name}}]}}
-            self.producer.produce("holdfast.tasks", key=name, value=json.dumps(task))
-        if self.producer.flush(30):
-            raise StackError("Kafka did not take the submissions")
+def submit(house, cells):
+    for cell in cells:
+        name = tool_name(cell)
+        house.submit(name, "plan", steps=[{"id": "act", "tool": name, "request": {"cell": name}}])
 
-    def operations(self):
-        rows = self.db.execute(
-            "SELECT r.task_id, o.operation_id, o.status, o.attempts, o.attempts_not_sent FROM holdfast.tool_operations o "
-            "JOIN holdfast.agent_runs r USING (run_id) WHERE o.compensates IS NULL").fetchall()
-        return {row.task_id: row for row in rows}
 
-    def undoings(self):
-        """What compensates the operation of each task; of one that is compensated twice the newer, and that is an error."""
-        rows = self.db.execute(
-            "SELECT r.task_id, o.operation_id, o.status, o.attempts, o.attempts_not_sent FROM holdfast.tool_operations o "
-            "JOIN holdfast.agent_runs r USING (run_id) WHERE o.compensates IS NOT NULL").fetchall()
-        if len({row.task_id for row in rows}) != len(rows):
-            raise StackError(f"compensated twice: {rows}")
-        return {row.task_id: row for row in rows}
+def operations_of(house):
+    rows = house.db.sql(
+        "SELECT r.task_id, o.operation_id, o.status, o.attempts, o.attempts_not_sent FROM holdfast.tool_operations o "
+        "JOIN holdfast.agent_runs r USING (run_id) WHERE o.compensates IS NULL")
+    return {row.task_id: row for row in rows}
 
-    def cancel(self, cells):
-        for cell in cells:
-            self.producer.produce("holdfast.tasks", key=tool_name(cell), value=json.dumps({"type": "cancel", "task_id": tool_name(cell)}))
-        if self.producer.flush(30):
-            raise StackError("Kafka did not take the cancels")
-        names = [tool_name(cell) for cell in cells]
-        ended = "SELECT count(*) FROM holdfast.agent_runs WHERE status = 'cancelled' AND task_id = ANY (%s)"
-        wait_until(lambda: self.db.execute(ended, [names]).fetchone()[0] == len(names), 60, "the runs are cancelled")
 
-    def evidence(self, operation_id):
-        return self.db.execute("SELECT at::time, kind, detail::text FROM holdfast.operation_evidence WHERE operation_id = %s "
-                               "ORDER BY evidence_id", [operation_id]).fetchall()
+def undoings(house):
+    """What compensates the operation of each task; of one that is compensated twice the newer, and that is an error."""
+    rows = house.db.sql(
+        "SELECT r.task_id, o.operation_id, o.status, o.attempts, o.attempts_not_sent FROM holdfast.tool_operations o "
+        "JOIN holdfast.agent_runs r USING (run_id) WHERE o.compensates IS NOT NULL")
+    if len({row.task_id for row in rows}) != len(rows):
+        raise StackError(f"compensated twice: {rows}")
+    return {row.task_id: row for row in rows}
 
-    def looked_at(self, cells):
-        """The operation that each cell is about."""
-        plain, undone = self.operations(), self.undoings()
-        return {tool_name(c): (undone if c[1] == "undo" else plain).get(tool_name(c)) for c in cells}
+
+def cancel(house, cells):
+    for cell in cells:
+        house.produce("tasks", tool_name(cell), {"type": "cancel", "task_id": tool_name(cell)})
+    names = [tool_name(cell) for cell in cells]
+    ended = "SELECT count(*) FROM holdfast.agent_runs WHERE status = 'cancelled' AND task_id = ANY (%s)"
+    wait_until(lambda: house.db.one(ended, names) == len(names), 60, "the runs are cancelled")
+
+
+def looked_at(house, cells):
+    """The operation that each cell is about."""
+    plain, undone = operations_of(house), undoings(house)
+    return {tool_name(c): (undone if c[1] == "undo" else plain).get(tool_name(c)) for c in cells}
 
 
 def section(cell, url):
@@ -251,17 +232,17 @@ def play(house, cells, closing):
         closing.callback(pod.kill)
     wait_until(lambda: all("pod.running" in open(pod.log, encoding="utf-8", errors="replace").read() for pod in pods), 60,
                "the pods run")
-    house.submit(cells)
-    wait_until(lambda: len(house.operations()) == len(cells), 60, "every operation is registered")
+    submit(house, cells)
+    wait_until(lambda: len(operations_of(house)) == len(cells), 60, "every operation is registered")
 
     def executed(chosen):
-        ids, counts = house.operations(), remote.ledger()["by_key"]
+        ids, counts = operations_of(house), remote.ledger()["by_key"]
         return all(counts.get(ids[tool_name(c)].operation_id) for c in chosen)
     wait_until(lambda: executed(undos), 60, "the effects that are compensated")
-    house.cancel(undos)
+    cancel(house, undos)
     for cell in undos:
         remote.ask("/_release", {"path": path_of(cell)})
-    wait_until(lambda: all(house.operations()[tool_name(c)].attempts_not_sent > 0 for c in befores), 60,
+    wait_until(lambda: all(operations_of(house)[tool_name(c)].attempts_not_sent > 0 for c in befores), 60,
                "connections were tried and not made")
     hole.close()
     second = Remote(hole.port)
@@ -272,29 +253,29 @@ def play(house, cells, closing):
     closing.callback(pods[-1].kill)
     wait_until(lambda: executed(lates) and (pods[3].reached(point) or not lates), LIMIT_S, "the effects of the pod that is late")
     expired = "SELECT count(DISTINCT operation_id) FROM holdfast.operation_evidence WHERE kind = 'expired' AND operation_id = ANY (%s)"
-    late_ids = [house.operations()[tool_name(c)].operation_id for c in lates]
-    wait_until(lambda: house.db.execute(expired, [late_ids]).fetchone()[0] == len(late_ids), 60, "their claims ended")
+    late_ids = [operations_of(house)[tool_name(c)].operation_id for c in lates]
+    wait_until(lambda: house.db.one(expired, late_ids) == len(late_ids), 60, "their claims ended")
     if ("safe_to_repeat", "late") in cells:  # otherwise its retry would race the late response
-        repeated = house.operations()["safe_to_repeat-late"].operation_id
+        repeated = operations_of(house)["safe_to_repeat-late"].operation_id
         wait_until(lambda: remote.ledger()["by_key"][repeated] == 2, 60, "the repeated call")
     pods[3].let_go(point)
     remote.ask("/_release", {})
 
     def settled():
-        rows = house.looked_at(cells)
+        rows = looked_at(house, cells)
         return all(rows[tool_name(c)] and rows[tool_name(c)].status == expected(*c)[0] for c in cells)
     with contextlib.suppress(StackError):  # what is not as promised is judged, not waited for
         wait_until(settled, LIMIT_S, "the promised states")
     # What must stay in doubt must still be so when everything that could move it had its time.
-    until = house.db.execute("SELECT clock_timestamp() + interval '5 seconds'").fetchone()[0]
-    wait_until(lambda: house.db.execute("SELECT clock_timestamp() > %s", [until]).fetchone()[0], 20, "five seconds more")
+    until = house.db.one("SELECT clock_timestamp() + interval '5 seconds'")
+    wait_until(lambda: house.db.one("SELECT clock_timestamp() > %s", until), 20, "five seconds more")
     counts = remote.ledger()["by_key"]
     counts.update(second.ledger()["by_key"])
-    effects = house.operations()
+    effects = operations_of(house)
     for cell in undos:  # what is compensated has happened, once
         if (effects[tool_name(cell)].status, counts.get(effects[tool_name(cell)].operation_id, 0)) != DONE:
             raise StackError(f"{tool_name(cell)} is {effects[tool_name(cell)]}, executed {counts.get(effects[tool_name(cell)].operation_id)}")
-    return house.looked_at(cells), counts, pods
+    return looked_at(house, cells), counts, pods
 
 
 def judge(house, cells, operations, counts):
@@ -313,7 +294,7 @@ def judge(house, cells, operations, counts):
         print(f"{cell[0]:17} {FAULTS[cell[1]][1]:40} {got[0]:13} {got[1]:7} {row.attempts:8} "
               f"{row.attempts - row.attempts_not_sent:4}  {'yes' if good else 'NO: %s, %d' % expected(*cell)}")
         if not good:
-            print("".join(f"    {at} {kind} {detail}\n" for at, kind, detail in house.evidence(row.operation_id)))
+            print("".join(f"    {attempt} {kind} {detail}\n" for kind, attempt, detail in house.evidence(row.operation_id)))
     return wrong, duplicates
 
 
@@ -334,7 +315,7 @@ def main():
     pods = []
     try:
         with Postgres() as postgres, Kafka() as kafka, contextlib.ExitStack() as closing:
-            house = House(os.path.abspath(options.binary), postgres, kafka, folder)
+            house = closing.enter_context(Installation(ROOT, postgres, kafka, folder, with_quick_retries, os.path.abspath(options.binary)))
             operations, counts, pods = play(house, cells, closing)
             wrong, duplicates = judge(house, cells, operations, counts)
             if wrong:
