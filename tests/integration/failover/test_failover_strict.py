@@ -5,7 +5,9 @@ import uuid
 
 import pytest
 
-from tests.integration.failover.standby_pair import DISPATCH, RELAY, gated
+from tests.integration.failover.standby_pair import (DISPATCH, RELAY, as_operator, be_strict, counts, gate_state, gated,
+                                                     look_at, open_gate, pay_tools, published, started, strands, unacknowledged,
+                                                     waiting_for_standby)
 from tests.lib.replica import Standby
 from tests.lib.stack import wait_until
 
@@ -19,19 +21,19 @@ pytestmark = pytest.mark.timeout(300)
 def test_after_an_unacknowledged_commit_both_outcomes_are_real(pair, there):  # noqa: F811
     """The promoted server has the write if only its acknowledgement was lost, and has it not if the wire was cut. The same
     commit_id asked again hears the same in both cases, and it has happened once."""
-    pair.be_strict()
+    be_strict(pair)
     held = pair.run_of("held")
     if there:
         pair.link.deafen()
     else:
         pair.link.cut()
     write = item(held, "test/1", checkpoint={"n": 2}, events=[("note", {})], commit_id=uuid.uuid4())
-    with pair.unacknowledged(write):
+    with unacknowledged(pair, write):
         if there:
             wait_until(lambda: pair.standby.psql("SELECT revision FROM holdfast.agent_runs", pair.database)
                        == str(held.revision + 1), 60, "the standby has it")
     pair.standby.promote()
-    db = pair.at(pair.standby)
+    db = look_at(pair, pair.standby)
     assert db.run(held.run_id).revision == held.revision + there
     [again] = db.commit(write)
     assert (again.outcome, again.revision) == ("ok", held.revision + 1)
@@ -43,7 +45,7 @@ def test_after_an_unacknowledged_commit_both_outcomes_are_real(pair, there):  # 
 def test_an_answer_given_again_is_as_durable_as_the_first(pair):  # noqa: F811
     """What was committed while nobody waited for the standby can be read, and may still be lost. Whoever asks for it again has
     no answer before the standby has it."""
-    pair.be_strict()
+    be_strict(pair)
     db = pair.db
     held = pair.run_of("held")
     [one] = pair.register(pair.run_of("parked"), ["a"])
@@ -77,7 +79,7 @@ def test_an_answer_given_again_is_as_durable_as_the_first(pair):  # noqa: F811
     with concurrent.futures.ThreadPoolExecutor(len(calls)) as threads:
         again = {name: threads.submit(ask_again, ask) for name, ask in calls.items()}
         try:
-            wait_until(lambda: pair.waiting_for_standby() == len(calls) or any(one.done() for one in again.values()), 60,
+            wait_until(lambda: waiting_for_standby(pair) == len(calls) or any(one.done() for one in again.values()), 60,
                        "each waits for the standby, or has its answer")
             early = [name for name, one in again.items() if one.done()]
         finally:
@@ -95,27 +97,27 @@ def test_a_synchronous_promotion_loses_nothing(pair):  # noqa: F811
     """strict. What was acknowledged is there; what was not acknowledged is there or not, and the same commit_id tells."""
     remote = pair.remote()
     db = pair.db
-    pair.be_strict()
+    be_strict(pair)
     got = pair.run_of("t")
     [one] = pair.register(got, ["a"])
     held = pair.run_of("held")
-    pod = pair.pod("[failover]\nmode = strict\n" + DISPATCH, pair.tool(remote))
+    pod = pair.pod("[failover]\nmode = strict\n" + DISPATCH, pay_tools(remote))
     pair.await_status(one, "succeeded")
     epochs = {run.run_id: run.epoch for run in db.sql("SELECT run_id, epoch FROM holdfast.worker_leases")}
     relay = pair.pod("[failover]\nmode = strict\n" + RELAY, name="relay")
-    pair.published(3)
+    published(pair, 3)
     relay.stop()
 
     pair.link.cut()
     write = item(held, "test/1", checkpoint={"n": 2}) | {"commit_id": uuid.uuid4(), "digest": "d2"}
-    with pair.unacknowledged(write):
+    with unacknowledged(pair, write):
         pass
     pair.standby.promote()
-    db = pair.at(pair.standby)
+    db = look_at(pair, pair.standby)
     db.sql("SET synchronous_commit = 'local'")  # there is no standby yet to wait for
 
-    assert pair.counts(one) == ("succeeded", 1, 0), "acknowledged, and there"
-    assert pair.gate() == "other_timeline"
+    assert counts(pair, one) == ("succeeded", 1, 0), "acknowledged, and there"
+    assert gate_state(pair) == "other_timeline"
     assert gated(db, held.run_id) == {"gate_closed"}
     assert db.run(held.run_id).revision == held.revision, "not acknowledged, and not there"
     [again] = db.commit(write)
@@ -124,21 +126,21 @@ def test_a_synchronous_promotion_loses_nothing(pair):  # noqa: F811
     db.sql("ALTER SYSTEM SET synchronous_standby_names = ''")
     db.sql("SELECT pg_reload_conf()")
     wait_until(lambda: db.one("SHOW synchronous_standby_names") == "", 60, "the configuration is read")
-    assert (pair.open_gate().outcome, pair.gate()) == ("not_allowed", "other_timeline")
-    third = pair.started(Standby(pair.standby))
+    assert (open_gate(pair).outcome, gate_state(pair)) == ("not_allowed", "other_timeline")
+    third = started(pair, Standby(pair.standby))
     db.sql("ALTER SYSTEM SET synchronous_standby_names = '*'")
     db.sql("SELECT pg_reload_conf()")
-    db = pair.at(pair.standby)
+    db = look_at(pair, pair.standby)
     third.caught_up()
     wait_until(lambda: db.one("SHOW synchronous_standby_names") == "*", 60, "the configuration is read")
     # Nothing can have been lost, and Kafka knows of nothing that is: the audit opens the gate by itself.
     for flags, gate in ((["--keep-closed"], "closed"), ([], "open")):
-        code, [*found, end] = pair.command("failover", "audit", *flags)
+        code, [*found, end] = as_operator(pair, "failover", "audit", *flags)
         assert (code, end["runs"], end["forks"], end["orphans"], end["gate"]) == (0, 2, 0, 0, gate), found
-    assert pair.gate() == "open"
+    assert gate_state(pair) == "open"
     assert {r.run_id: r.epoch for r in db.sql("SELECT run_id, epoch FROM holdfast.worker_leases")} == epochs
     assert db.renew({"run_id": held.run_id, "owner": "test/1", "epoch": held.epoch})[0].outcome == "renewed"
-    assert remote.ledger()["by_key"] == {one: 1} and pair.strands() == []
+    assert remote.ledger()["by_key"] == {one: 1} and strands(pair) == []
     pod.stop()
 
     # Where Kafka has heard more of a run than this server it leaves that to a person.
@@ -147,8 +149,8 @@ def test_a_synchronous_promotion_loses_nothing(pair):  # noqa: F811
     pair.produce("results", "held", {
         "event_id": str(uuid.uuid4()), "type": "note", "tenant_id": "default", "task_id": "held", "run_id": str(held.run_id),
         "epoch": run.epoch, "revision": run.revision + 1, "timeline": 2, "time": "2026-01-01T00:00:00Z"})
-    code, [*found, end] = pair.command("failover", "audit")
+    code, [*found, end] = as_operator(pair, "failover", "audit")
     assert [(f["run_id"], f["verdict"]) for f in found if "run_id" in f] == [(str(held.run_id), "behind")]
-    assert (code, end["forks"], end["gate"], pair.gate()) == (1, 1, "closed", "once more")
-    answer = pair.open_gate()
+    assert (code, end["forks"], end["gate"], gate_state(pair)) == (1, 1, "closed", "once more")
+    answer = open_gate(pair)
     assert (answer.outcome, answer.epochs_raised, answer.operations_doubted) == ("ok", 0, 0), "a person may"
