@@ -101,6 +101,7 @@ class Installation(Deployment):
     environment = {}  # of commands and whole pods
     replicas = 1  # of each topic
     topic_names = ("tasks", "intents", "wakeups", "dead-letters")
+    installed = True  # False: the test creates the schema and the topics
     shipped_settings = False  # True: the setup function keeps the default leases, timeouts and delays
     expects_clean_exit = False  # True: a `with` block ends with finish()
 
@@ -115,12 +116,13 @@ class Installation(Deployment):
         self.pods, self.processes, self.remotes = [], [], []
         self.settings, self.cleanup = {}, contextlib.ExitStack()
         self.database = f"d{uuid.uuid4().hex[:12]}"
-        postgres.copy_database(template(postgres), self.database)
+        postgres.copy_database(template(postgres) if self.installed else "template1", self.database)
         super().__init__(os.path.join(build, "cli", self.program), postgres.url(self.database, "pod"), kafka.bootstrap)
         self.boss_dsn = postgres.url(self.database, "boss")  # an operator who may also do what a pod does
         self.db = Database(postgres.url(self.database))
         self.admin = AdminClient({"bootstrap.servers": kafka.bootstrap})
-        self.make_topics()
+        if self.installed:
+            self.make_topics()
         if setup:
             setup(self, *arguments)
 

@@ -8,7 +8,8 @@ from pathlib import Path
 import pytest
 
 from tests.lib import stack
-from tests.package.installation import DEPLOY, ROOT, SERVICES, UNPRIVILEGED, PackageInstallation, run, tool
+from tests.lib.installation import Installation
+from tests.package.installation import DEPLOY, ROOT, SERVICES, UNPRIVILEGED, from_package, run, tool
 
 
 @pytest.fixture(scope="session")
@@ -55,6 +56,5 @@ def postgres():
 def site(package, postgres, kafka, outside):
     folder = Path(tempfile.mkdtemp(dir=outside))
     os.chown(folder, UNPRIVILEGED.get("user", -1), -1)
-    installation = PackageInstallation(package, postgres, kafka, folder)
-    yield installation
-    installation.close()
+    with Installation(package, postgres, kafka, folder, from_package, package, installed=False) as made:
+        yield made

@@ -5,13 +5,12 @@ import re
 import shutil
 import sys
 import urllib.request
-import uuid
 from pathlib import Path
 
 import pytest
 import yaml
 
-from tests.lib.deployment import Deployment, execute
+from tests.lib.deployment import execute
 from tests.lib.pod import Pod
 from tests.lib.stack import DEPS, die_with_parent, wait_until
 
@@ -57,56 +56,53 @@ def await_ready(pod):
     return pod
 
 
-class PackageInstallation(Deployment):
-    """Configured through the environment, as the unit file, the image and the chart are."""
+def from_package(site, package):
+    """A setup function. Processes are configured through the environment, as in the unit file, the image and the chart."""
+    site.folder, site.pod_dsn = Path(site.folder), dsn(site, "holdfast_pod")
+    site.overrides = {
+        "topics.partitions": 1,
+        "topics.replication_factor": 1,
+        # For a loaded machine.
+        "postgres.connect_timeout_ms": "60s",
+        "postgres.call_timeout_ms": "60s",
+        "lease.heartbeat_timeout_ms": "50s",
+        "lease.ttl_ms": "120s",
+    }
+    site.base = {name: value for name, value in site.as_environment().items() if name not in UNDER_TEST}
+    site.base["PATH"] = f"{package}/usr/bin:/usr/bin:/bin"
+    site.cleanup.callback(lambda: print(*(pod.tail() for pod in site.pods), file=sys.stderr))
 
-    def __init__(self, package, postgres, kafka, folder):
-        self.postgres, self.folder, self.pods = postgres, folder, []
-        self.name = f"d{uuid.uuid4().hex[:12]}"
-        postgres.create_database(self.name)
-        options = {
-            "topics.partitions": 1,
-            "topics.replication_factor": 1,
-            # For a loaded machine.
-            "postgres.connect_timeout_ms": "60s",
-            "postgres.call_timeout_ms": "60s",
-            "lease.heartbeat_timeout_ms": "50s",
-            "lease.ttl_ms": "120s",
-        }
-        super().__init__("holdfast", self.dsn("holdfast_pod"), kafka.bootstrap, options)
-        self.base = {name: value for name, value in self.as_environment().items() if name not in UNDER_TEST}
-        self.base["PATH"] = f"{package}/usr/bin:/usr/bin:/bin"
 
-    def dsn(self, login):
-        return self.postgres.url(self.name, login)
+def dsn(site, login):
+    return site.postgres.url(site.database, login)
 
-    def settings(self, login):
-        return self.as_environment({"postgres.dsn": self.dsn(login)})
 
-    def sql(self, text):
-        return self.postgres.psql(text, self.name)
+def login_settings(site, login):
+    return site.as_environment({"postgres.dsn": dsn(site, login)})
 
-    def run(self, command, env):
-        return run(*command, env=self.base | env, cwd=self.folder, **UNPRIVILEGED)
 
-    def cli(self, *arguments, login="holdfast_oncall"):
-        return self.run(["holdfast", *arguments], self.settings(login))
+def psql(site, text):
+    return site.postgres.psql(text, site.database)
 
-    def migrate(self):
-        self.cli("migrate", login="postgres")
-        self.cli("topics", "apply")
 
-    def start(self, command, env, user=UNPRIVILEGED):
-        pod = Pod("pod", self.folder / f"{len(self.pods)}.log")
-        self.pods.append(pod)
-        return pod.launch(command, self.base | env, cwd=self.folder, preexec_fn=die_with_parent, **user)
+def run_packaged(site, command, env):
+    return run(*command, env=site.base | env, cwd=site.folder, **UNPRIVILEGED)
 
-    def execute(self, handler, value):
-        return self.cli(
-            "submit", "--task", "t1", "--handler", handler, "-i", value, "--wait", "--timeout", str(PATIENCE)
-        )
 
-    def close(self):
-        for pod in self.pods:
-            pod.kill()
-            print(pod.tail(), file=sys.stderr)
+def cli(site, *arguments, login="holdfast_oncall"):
+    return run_packaged(site, ["holdfast", *arguments], login_settings(site, login))
+
+
+def migrate(site):
+    cli(site, "migrate", login="postgres")
+    cli(site, "topics", "apply")
+
+
+def start(site, command, env, user=UNPRIVILEGED):
+    pod = Pod("pod", site.folder / f"{len(site.pods)}.log")
+    site.pods.append(pod)
+    return pod.launch(command, site.base | env, cwd=site.folder, preexec_fn=die_with_parent, **user)
+
+
+def run_task(site, handler, value):
+    return cli(site, "submit", "--task", "t1", "--handler", handler, "-i", value, "--wait", "--timeout", str(PATIENCE))

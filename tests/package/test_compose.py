@@ -8,7 +8,19 @@ from pathlib import Path
 import pytest
 
 from tests.lib.stack import Redis, free_port, wait_until
-from tests.package.installation import DEPLOY, PATIENCE, SERVICES, await_ready, get, run, tool
+from tests.package.installation import (
+    DEPLOY,
+    PATIENCE,
+    SERVICES,
+    await_ready,
+    get,
+    psql,
+    run,
+    run_packaged,
+    run_task,
+    start,
+    tool,
+)
 
 
 @pytest.mark.full
@@ -43,21 +55,21 @@ def test_services_run_the_example_application(package, site, pod):
         local = {
             "kafka:9094": site.bootstrap,
             "redis:6379": f"127.0.0.1:{redis.port}",
-            "postgres:5432/holdfast": f"127.0.0.1:{site.postgres.port}/{site.name}",
+            "postgres:5432/holdfast": f"127.0.0.1:{site.postgres.port}/{site.database}",
             "/run/holdfast": str(site.folder),
             "0.0.0.0:7420": console,
         }
-        site.run(SERVICES["setup"]["entrypoint"], environment("setup"))
+        run_packaged(site, SERVICES["setup"]["entrypoint"], environment("setup"))
         # As this user, because the interpreter may be in a private folder.
         if pod == "sidecar":
-            site.start(SERVICES["app"]["entrypoint"], environment("app") | python, user={})
+            start(site, SERVICES["app"]["entrypoint"], environment("app") | python, user={})
         for name in ("console", pod):
-            process = site.start(
-                ["holdfast", *map(localize, SERVICES[name]["command"])], environment(name) | python, user={}
+            process = start(
+                site, ["holdfast", *map(localize, SERVICES[name]["command"])], environment(name) | python, user={}
             )
         await_ready(process)
         declared = "SELECT name FROM holdfast.registry"  # a development pod is ready before its application connects
-        wait_until(lambda: "greet" in site.sql(declared), PATIENCE, "the task is declared")
-        assert json.loads(site.execute("greet", '{"name": "Ada"}')) == "Hello Ada"
+        wait_until(lambda: "greet" in psql(site, declared), PATIENCE, "the task is declared")
+        assert json.loads(run_task(site, "greet", '{"name": "Ada"}')) == "Hello Ada"
         token = environment("console")["HOLDFAST_API_OPERATOR_TOKENS"].split(":")[1]
         assert "Hello Ada" in wait_until(lambda: get(console, "/api/v1/tasks/t1", token), PATIENCE, "the console")

@@ -7,7 +7,19 @@ import signal
 
 import pytest
 
-from tests.package.installation import DEPLOY, PATIENCE, ROOT, VERSION, await_ready, run, tool
+from tests.package.installation import (
+    DEPLOY,
+    PATIENCE,
+    ROOT,
+    VERSION,
+    await_ready,
+    login_settings,
+    migrate,
+    run,
+    run_task,
+    start,
+    tool,
+)
 
 UNIT = "usr/lib/systemd/system/holdfast.service"
 
@@ -63,8 +75,8 @@ def test_service_command_runs_a_task_without_root(package, site):
     command = re.search(r"^ExecStart=(.*)", (package / UNIT).read_text(), re.M)[1].split()
     command = [f"{package}{word}" if word.startswith("/") else word for word in command]
     handler = ["--set", "handler.uid.kind=command", "--set", "handler.uid.command=id -u"]
-    site.migrate()
-    pod = await_ready(site.start(command + handler, site.settings("holdfast_pod")))
-    assert int(json.loads(site.execute("uid", "{}"))) != 0
+    migrate(site)
+    pod = await_ready(start(site, command + handler, login_settings(site, "holdfast_pod")))
+    assert int(json.loads(run_task(site, "uid", "{}"))) != 0
     pod.signal(signal.SIGTERM)
     assert pod.wait(PATIENCE) == 0

@@ -11,7 +11,7 @@ import yaml
 
 from tests.lib.stack import free_port, wait_until
 from tests.package.chart import CHART, EVERYTHING, MINIMAL, TOKEN
-from tests.package.installation import PATIENCE, ROOT, await_ready, get, run, tool
+from tests.package.installation import PATIENCE, ROOT, await_ready, cli, dsn, get, run, run_packaged, start, tool
 
 SERIES = 'namespace="prod",service="shop-holdfast"'
 
@@ -164,18 +164,18 @@ def test_rendered_release_migrates_runs_a_task_and_drains(site):
         EVERYTHING | {"bootstrapServers": site.bootstrap, "config": config, "drainSeconds": 1000, "secret": secret}
     )
     data = {name: item["data"] for (kind, name), item in objects.items() if kind == "ConfigMap"} | {
-        "holdfast": {"postgres.dsn": site.dsn("holdfast_pod"), "admin.token": TOKEN, "kafka.client.rack": "rack-7"},
-        "holdfast-migration": {"postgres.dsn": site.dsn("postgres")},
-        "holdfast-console": {"postgres.dsn": site.dsn("holdfast_oncall"), "api.operator_tokens": f"ann:{TOKEN}"},
+        "holdfast": {"postgres.dsn": dsn(site, "holdfast_pod"), "admin.token": TOKEN, "kafka.client.rack": "rack-7"},
+        "holdfast-migration": {"postgres.dsn": dsn(site, "postgres")},
+        "holdfast-console": {"postgres.dsn": dsn(site, "holdfast_oncall"), "api.operator_tokens": f"ann:{TOKEN}"},
     }
     spec = objects["Job", "shop-holdfast-migration"]["spec"]["template"]["spec"]
     for container in spec["initContainers"] + spec["containers"]:
-        site.run(*localize(site, spec, container, data)[:2])
+        run_packaged(site, *localize(site, spec, container, data)[:2])
     del data["holdfast-migration"]
 
     spec = objects["Deployment", "shop-holdfast-console"]["spec"]["template"]["spec"]
     command, env, console = localize(site, spec, spec["containers"][0], data)
-    site.start(command, env)
+    start(site, command, env)
     del data["holdfast-console"]
     wait_until(
         lambda: get(console, spec["containers"][0]["readinessProbe"]["httpGet"]["path"]), PATIENCE, "the console"
@@ -183,9 +183,9 @@ def test_rendered_release_migrates_runs_a_task_and_drains(site):
 
     spec = objects["Deployment", "shop-holdfast"]["spec"]["template"]["spec"]
     command, env, address = localize(site, spec, spec["containers"][0], data)
-    assert "rack-7" in site.run(["holdfast", "config", "print"], env)
+    assert "rack-7" in run_packaged(site, ["holdfast", "config", "print"], env)
     assert spec["terminationGracePeriodSeconds"] > int(env["HOLDFAST_POOL_GRACE_MS"]) / 1000 + 20
-    pod = await_ready(site.start(command, env))
+    pod = await_ready(start(site, command, env))
     for probe in ("startupProbe", "livenessProbe", "readinessProbe"):
         wait_until(lambda probe=probe: get(address, spec["containers"][0][probe]["httpGet"]["path"]), PATIENCE, probe)
     (endpoint,) = objects["ServiceMonitor", "shop-holdfast"]["spec"]["endpoints"]
@@ -193,7 +193,7 @@ def test_rendered_release_migrates_runs_a_task_and_drains(site):
     # The scaling query has no value unless an idle pod reports this gauge.
     assert "\nholdfast_runs_held 0" in get(address, endpoint["path"], data[credentials["name"]][credentials["key"]])
 
-    site.cli("submit", "--task", "t1", "--handler", "slow", "--input", "{}")
+    cli(site, "submit", "--task", "t1", "--handler", "slow", "--input", "{}")
     wait_until((site.folder / "started").exists, PATIENCE, "the step starts")
     pod.signal(signal.SIGTERM)
     pod.await_events("pod.signal", PATIENCE)
@@ -222,7 +222,9 @@ def test_the_pod_can_be_a_sidecar_of_the_application(site):
     assert all({"name": "socket", "mountPath": str(socket.parent)} in each["volumeMounts"] for each in (app, sidecar))
 
     data = {name: item["data"] for (kind, name), item in objects.items() if kind == "ConfigMap"}
-    data["holdfast"] = {"postgres.dsn": site.dsn("holdfast_pod"), "admin.token": TOKEN}
-    assert f"listen = {socket}" in site.run(["holdfast", "config", "print"], localize(site, spec, sidecar, data)[1])
+    data["holdfast"] = {"postgres.dsn": dsn(site, "holdfast_pod"), "admin.token": TOKEN}
+    assert f"listen = {socket}" in run_packaged(
+        site, ["holdfast", "config", "print"], localize(site, spec, sidecar, data)[1]
+    )
     replay = objects["Job", "shop-holdfast-replay"]["spec"]["template"]["spec"]
     assert replay["initContainers"] == [app | {"restartPolicy": "Always"}]

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.package.installation import PATIENCE, ROOT, VERSION, await_ready, run, tool
+from tests.package.installation import PATIENCE, ROOT, VERSION, await_ready, login_settings, run, run_task, start, tool
 from tests.package.rootfs import Builder
 
 pytestmark = pytest.mark.full
@@ -35,20 +35,20 @@ def images(outside):
 
 def test_python_image_runs_a_task_as_pid_1_on_a_read_only_root(images, site):
     def container(login, *arguments):
-        env = site.base | site.settings(login) | image.env
+        env = site.base | login_settings(site, login) | image.env
         return image.command(site.folder / "container", image.entrypoint + arguments, env, read_only=True)
 
     image = images["app"]
     run(*container("postgres", "migrate"))
     run(*container("postgres", "topics", "apply"))
-    pod = site.start(container("holdfast_pod", *image.cmd), {"PATH": os.environ["PATH"]}, user={})
+    pod = start(site, container("holdfast_pod", *image.cmd), {"PATH": os.environ["PATH"]}, user={})
     pod.await_events("console.listening", PATIENCE)
     pid = int(run("pgrep", "-P", str(pod.process.pid)))
     try:
         await_ready(pod)
         status = Path(f"/proc/{pid}/status").read_text()
         assert re.search(r"^Uid:\t10001\t", status, re.M) and re.search(r"^NSpid:.*\t1$", status, re.M)
-        assert json.loads(site.execute("greet", '{"name": "Ada"}')) == "Hello Ada"
+        assert json.loads(run_task(site, "greet", '{"name": "Ada"}')) == "Hello Ada"
     finally:
         os.kill(pid, signal.SIGTERM)
     assert pod.wait(PATIENCE) == 0

@@ -11,7 +11,18 @@ import pytest
 
 from tests.lib.remote_client import Remote
 from tests.lib.stack import wait_until
-from tests.package.installation import PATIENCE, ROOT, await_ready
+from tests.package.installation import (
+    PATIENCE,
+    ROOT,
+    await_ready,
+    cli,
+    dsn,
+    login_settings,
+    migrate,
+    psql,
+    run_packaged,
+    start,
+)
 
 JOBS = 30
 OLD_SYSTEM = f"""
@@ -35,10 +46,10 @@ class Runbook:
         """Runs the code blocks of the next section, and returns their outputs."""
         section = self.sections.pop(0)
         assert title in section.splitlines()[0]
-        env = self.site.settings("holdfast_oncall") | {"ADMIN_DSN": self.site.dsn("postgres")}
+        env = login_settings(self.site, "holdfast_oncall") | {"ADMIN_DSN": dsn(self.site, "postgres")}
         env["PATH"] = f"{self.site.postgres.bindir()}:{self.site.base['PATH']}"
         return [
-            self.site.sql(code) if language == "sql" else self.site.run(["sh", "-ec", code], env)
+            psql(self.site, code) if language == "sql" else run_packaged(self.site, ["sh", "-ec", code], env)
             for language, code in re.findall(r"^```(\w+)\n(.*?)^```", section, re.M | re.S)
         ]
 
@@ -54,22 +65,22 @@ def test_rollout_and_rollback_pay_each_job_once(site, payments):
     def start_pod():
         tool = (f"url={payments.url}/pay", "allow_private=true", "timeout_ms=4m", "max_in_flight=1")
         flags = [word for option in tool for word in ("--set", f"tool.payments.{option}")]
-        return await_ready(site.start(["holdfast", "run", *flags], site.settings("holdfast_pod")))
+        return await_ready(start(site, ["holdfast", "run", *flags], login_settings(site, "holdfast_pod")))
 
     def paid():
         return sorted(json.loads(execution["body"])["job"] for execution in payments.ledger()["executions"])
 
     def await_count(rows, n):
-        wait_until(lambda: site.sql(f"SELECT count(*) FROM holdfast.{rows}") == str(n), PATIENCE, rows, every=0.5)
+        wait_until(lambda: psql(site, f"SELECT count(*) FROM holdfast.{rows}") == str(n), PATIENCE, rows, every=0.5)
 
-    site.migrate()
-    site.sql(OLD_SYSTEM)
+    migrate(site)
+    psql(site, OLD_SYSTEM)
     runbook = Runbook(site)
     assert runbook.follow("Inventory")[0].split() == ["old_worker", "postgres"]
 
     pod = start_pod()
     assert re.search(r"warn +roles.direct_writes .*: old_worker$", runbook.follow("Coexistence")[0], re.M)
-    with contextlib.closing(psycopg.connect(site.dsn("old_worker"), autocommit=True)) as old:
+    with contextlib.closing(psycopg.connect(dsn(site, "old_worker"), autocommit=True)) as old:
         for job in (1, 2):
             old.execute("UPDATE jobs SET status = 'running' WHERE id = %s", [job])
             payments.ask("/pay", {"job": job})
@@ -82,7 +93,7 @@ def test_rollout_and_rollback_pay_each_job_once(site, payments):
     assert re.search(r"ok +roles.direct_writes", report) and re.search(
         r"roles.administrators .*: postgres$", report, re.M
     )
-    assert site.sql("SELECT has_table_privilege('old_worker', 'jobs', 'UPDATE')") == "f"
+    assert psql(site, "SELECT has_table_privilege('old_worker', 'jobs', 'UPDATE')") == "f"
 
     runbook.follow("Move a few")
     await_count("runs_view WHERE status = 'succeeded'", 5)
@@ -111,9 +122,9 @@ def test_rollout_and_rollback_pay_each_job_once(site, payments):
     runbook.follow("Resume")
     start_pod()
     await_count("runs_view WHERE status = 'succeeded'", JOBS - 3)
-    revision = site.sql("SELECT revision FROM holdfast.unknown_operations")
+    revision = psql(site, "SELECT revision FROM holdfast.unknown_operations")
     evidence = ("--evidence", "statement", "--reason", "found at the provider", "--result", "null")
-    site.cli("op", "resolve", unknown["operation_id"], "--succeeded", "--revision", revision, *evidence)
+    cli(site, "op", "resolve", unknown["operation_id"], "--succeeded", "--revision", revision, *evidence)
     await_count("runs_view WHERE status = 'succeeded'", JOBS - 2)
     assert paid() == list(range(1, JOBS + 1))
     assert runbook.sections == []
