@@ -6,7 +6,7 @@ import pytest
 
 from tests.lib.fixtures import build, kafka, new_site, postgres  # noqa: F401
 from tests.sdk.cluster import APPS, NODE_MODULES, TEST_MODULES, run
-from tests.sdk.frameworks.node import node_example  # noqa: F401
+from tests.sdk.frameworks.node import express_example, node_example  # noqa: F401
 from tests.sdk.go.fixtures import go_app  # noqa: F401
 from tests.sdk.java.fixtures import java_app  # noqa: F401
 from tests.sdk.local import project  # noqa: F401

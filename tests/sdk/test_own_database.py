@@ -65,9 +65,13 @@ def test_node_postgres(lossy, node_project):
     node_tests(node_project, "tool:", lossy, file="database.test.mjs")
 
 
+def test_drizzle(lossy, express_example):
+    node_tests(express_example, "drizzle", lossy | {"WITHOUT_PRISMA": "1"}, file="orms.test.mjs")
+
+
 @pytest.mark.full
-def test_drizzle_prisma_and_an_adapter(lossy, node_example):
-    node_tests(node_example, "", lossy, file="orms.test.mjs")
+def test_prisma_and_an_adapter(lossy, node_example):
+    node_tests(node_example, "(?!drizzle)", lossy, file="orms.test.mjs")
 
 
 @pytest.mark.full

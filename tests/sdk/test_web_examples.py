@@ -47,7 +47,7 @@ def prepare(request, framework, url, port):
     return ["env", "-C", folder / "next", MODULES / ".bin/next", "start", "--hostname=127.0.0.1", f"--port={port}"]
 
 
-@pytest.mark.full
+@pytest.mark.full_except("fastapi")
 @pytest.mark.parametrize("framework", ["fastapi", "express", "next"])
 def test_each_order_has_one_payment(new_site, tmp_path, request, framework):
     cluster, port = new_site(tmp_path, with_socket), free_port()

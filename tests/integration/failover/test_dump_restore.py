@@ -10,8 +10,8 @@ from tests.lib.deployment import Deployment, execute
 from tests.lib.stack import Postgres, wait_until
 
 
-@pytest.mark.full
 @pytest.mark.timeout(300)
+@pytest.mark.full_cases("SUPERUSER")
 @pytest.mark.parametrize("attribute", ["CREATEROLE", "SUPERUSER"])
 def test_a_dump_is_restored_with_its_logins(build, kafka, tmp_path, attribute):
     blocks = re.findall(r"```sh\n(.*?)```", (ROOT / "docs/operations/failover.md").read_text(), re.S)

@@ -2,8 +2,6 @@
 
 import contextlib
 
-import pytest
-
 from tests.lib.stack import wait_until
 
 CONFIG = """
@@ -17,7 +15,6 @@ command = true
 """
 
 
-@pytest.mark.full
 def test_a_failed_registration_loses_no_hook(new_site, tmp_path):
     with new_site(tmp_path) as site, contextlib.closing(site.db.another()) as holder:
         [run] = site.db.submit(task="t", handler="job", max_attempts=1)

@@ -110,7 +110,7 @@ def cluster(build, server, kafka, tmp_path):
         yield made
 
 
-@pytest.mark.full
+@pytest.mark.full_cases("started later")
 @pytest.mark.parametrize("successor", ["running", "started later"])
 def test_a_killed_pod_is_taken_over(cluster, successor):
     first = start(cluster)

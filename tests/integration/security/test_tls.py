@@ -103,7 +103,6 @@ def secure_kafka(certificates):
         yield ports
 
 
-@pytest.mark.full
 def test_kafka(build, certificates, secure_kafka):
     def topics(listener, authority="ca", password="open sesame"):
         login = {"kafka.sasl.mechanism": "PLAIN", "kafka.sasl.username": "pod", "kafka.sasl.password": password}

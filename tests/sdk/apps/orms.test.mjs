@@ -4,14 +4,14 @@ import { after, test } from "node:test";
 import { App, enqueue, Rejected } from "holdfast-sdk";
 import { eachCrash, Recorder, Runner } from "holdfast-sdk/testing";
 import { db } from "./express/shop.js";
-import { prisma } from "./next/shop.js";
 import { runTool } from "./node_modules/holdfast-sdk/dist/tools.js";
 
+const { prisma } = process.env.WITHOUT_PRISMA ? {} : await import("./next/shop.js");
 const WRITE = "INSERT INTO payments DEFAULT VALUES";
 const takeWrites = async () => (await db.execute("DELETE FROM payments")).rowCount;
 await db.execute("CREATE TABLE payments (id serial, order_id int)");
 db.$client.on("connect", (client) => client.on("error", () => {}));
-after(() => Promise.all([db.$client.end(), prisma.$disconnect()]));
+after(() => Promise.all([db.$client.end(), prisma?.$disconnect()]));
 console.warn = () => {};
 
 const adapter = {
@@ -27,7 +27,7 @@ const LIBRARIES = {
     escapes: [() => db.execute(WRITE), () => db.$client.query(WRITE), () => db.transaction((tx) => tx.execute(WRITE))],
   },
   prisma: {
-    database: prisma.$extends({}),
+    database: prisma?.$extends({}),
     sql: raw,
     transaction: adapter.transaction,
     escapes: [

@@ -13,12 +13,18 @@ OFFLINE = {"CHECKPOINT_DISABLE": "1", "NEXT_TELEMETRY_DISABLED": "1", "PRISMA_SC
 
 
 @pytest.fixture(scope="session")
-def node_example(node_project, tmp_path_factory):
+def express_example(node_project, tmp_path_factory):
+    """Without Prisma's client, which needs scripts/deps --full."""
     ignore = shutil.ignore_patterns("node_modules", ".*", "generated")
     root = shutil.copytree(ROOT / "examples/node", tmp_path_factory.mktemp("example") / "node", ignore=ignore)
     shutil.copytree(node_project / "node_modules/holdfast-sdk", root / "node_modules/holdfast-sdk")
     for module in MODULES.iterdir():
         (root / "node_modules" / module.name).symlink_to(module)
     shutil.copy(APPS / "orms.test.mjs", root)
-    run(MODULES / ".bin/prisma", "generate", "--no-hints", cwd=root / "next", env=os.environ | OFFLINE)
     return root
+
+
+@pytest.fixture(scope="session")
+def node_example(express_example):
+    run(MODULES / ".bin/prisma", "generate", "--no-hints", cwd=express_example / "next", env=os.environ | OFFLINE)
+    return express_example
