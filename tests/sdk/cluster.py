@@ -65,7 +65,8 @@ def replace_worker(pod):
 def node_tests(project, pattern, env=None, cwd=None, file="client.test.mjs"):
     """Runs the tests whose names start with `pattern`. The process must also exit by itself."""
     options = {"cwd": cwd or project, "env": os.environ | (env or {}), "timeout": 540}
-    printed = run("node", f"--test-name-pattern=^{pattern}", project / file, **options)
+    # Node.js also matches the name of a test's parent, so a negative pattern would select every test.
+    printed = run("node", f"--test-name-pattern=^(?!<root>){pattern}", project / file, **options)
     assert "# pass 0" not in printed, printed
 
 
