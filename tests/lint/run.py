@@ -100,10 +100,21 @@ def js_commands(files):
         return next((folder for folder in Path(path).parents if (folder / "tsconfig.json").exists()), None)
 
     yield [NODE_MODULES / ".bin/eslint", "--max-warnings=0", *files]
-    tsc = [NODE_MODULES / ".bin/tsc", "--noEmit", "--strict", "--skipLibCheck", "--typeRoots", NODE_MODULES / "@types"]
+    # One process checks all projects, so that it parses the libraries' declarations once.
+    strict = {"noEmit": True, "strict": True, "skipLibCheck": True, "typeRoots": [str(NODE_MODULES / "@types")]}
+    strict["tsBuildInfoFile"] = "tsbuildinfo"
+    standalone = {"allowJs": True, "checkJs": True, "target": "es2022", "module": "nodenext", "types": ["node"]}
+    projects = []
     for folder, group in grouped(sources(files), project).items():
-        standalone = ["--allowJs", "--checkJs", "--target", "es2022", "--module", "nodenext", "--types", "node", *group]
-        yield tsc + (["--project", folder] if folder else standalone)
+        if folder:
+            config = {"extends": str(Path(ROOT, folder, "tsconfig.json")), "compilerOptions": strict}
+        else:
+            config = {"files": [str(Path(ROOT, path)) for path in group], "compilerOptions": strict | standalone}
+        projects.append(Path(BUILD, "tsc", folder or "", "tsconfig.json"))
+        projects[-1].parent.mkdir(parents=True, exist_ok=True)
+        projects[-1].write_text(json.dumps(config))
+    if projects:
+        yield [NODE_MODULES / ".bin/tsc", "--build", "--force", *projects]
 
 
 def go_commands(files, analyzer):
