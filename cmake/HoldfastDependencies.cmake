@@ -47,7 +47,7 @@ if(yyjson_FOUND)
 elseif(EXISTS "${HOLDFAST_DEPS}/yyjson/yyjson.c")
     add_library(yyjson_source STATIC "${HOLDFAST_DEPS}/yyjson/yyjson.c")
     target_include_directories(yyjson_source SYSTEM PUBLIC "${HOLDFAST_DEPS}/yyjson")
-    target_compile_options(yyjson_source PRIVATE -O2 -w)
+    target_compile_options(yyjson_source PRIVATE -O2 -w $<$<CONFIG:Debug>:-g1>)
     # Forced inlining makes this file compile several times more slowly.
     target_compile_definitions(yyjson_source PRIVATE $<$<CONFIG:Debug>:yyjson_inline=inline>)
     if(HOLDFAST_FUZZ) # coverage and addresses; the rest would take minutes in its huge inline functions

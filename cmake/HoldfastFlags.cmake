@@ -29,6 +29,12 @@ if(SANITIZE)
         target_compile_options(holdfast_flags INTERFACE --param=asan-instrumentation-with-call-threshold=0)
     endif()
     target_link_options(holdfast_flags INTERFACE -fsanitize=${SANITIZE})
+    # gold links the test programs in half the time.
+    include(CheckLinkerFlag)
+    check_linker_flag(C -fuse-ld=gold HAVE_GOLD)
+    if(HAVE_GOLD AND SANITIZE STREQUAL "address,undefined")
+        target_link_options(holdfast_flags INTERFACE -fuse-ld=gold)
+    endif()
 elseif(CMAKE_BUILD_TYPE STREQUAL "Release")
     include(CheckCCompilerFlag)
     check_c_compiler_flag(-fcf-protection HAVE_CF_PROTECTION) # x86 only
