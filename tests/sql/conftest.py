@@ -105,9 +105,12 @@ def reset(installation):
         tables = [name for name, in connection.execute("SELECT name FROM public.empty_at_install")]
         script = "".join(f"DELETE FROM holdfast.{table};" for table in [*tables, "control", "recovery", "wait_counts"])
         script += "INSERT INTO holdfast.recovery DEFAULT VALUES; INSERT INTO holdfast.wait_counts DEFAULT VALUES;"
+        script += "INSERT INTO holdfast.control SELECT * FROM public.control_at_install;"
+        # In a function, the statements are planned once.
+        connection.execute(f"CREATE FUNCTION pg_temp.clear() RETURNS void LANGUAGE plpgsql AS $$ BEGIN {script} END $$")
 
         def clear():
-            connection.execute(script + "INSERT INTO holdfast.control SELECT * FROM public.control_at_install")
+            connection.execute("SELECT pg_temp.clear()")
             # TRUNCATE invalidates cached plans, so it only pays once dead rows slow the scans down.
             if connection.execute("SELECT pg_relation_size('holdfast.agent_runs') > 200000").fetchone()[0]:
                 with contextlib.suppress(psycopg.errors.LockNotAvailable):

@@ -84,9 +84,10 @@ class Database:
     def sql(self, text, *parameters):
         cursor = self.connection.execute(text.replace("@schema@", self.schema).replace("@iface@", self.iface),
                                          parameters or None)
-        if cursor.description is None:
+        result = cursor.pgresult  # cursor.description also looks up each column's type
+        if result.status != psycopg.pq.ExecStatus.TUPLES_OK:
             return []
-        names = [column.name for column in cursor.description]
+        names = [result.fname(column).decode() for column in range(result.nfields)]
         return [types.SimpleNamespace(**dict(zip(names, row))) for row in cursor.fetchall()]
 
     def one(self, text, *parameters):

@@ -22,6 +22,7 @@ def test_a_lease_that_ran_out_during_the_wait(raced, verb, refusal, table):
     end = time.monotonic() + STEP_SECONDS
     while driver.one("SELECT expires_at > clock_timestamp() FROM holdfast.worker_leases"):
         assert time.monotonic() < end
+        time.sleep(0.1)
     driver.gate.execute("COMMIT")
     assert session.answer().startswith(refusal)
     driver.close()
