@@ -24,6 +24,7 @@ DECLARE
     t timestamptz;
 BEGIN
     PERFORM @schema@.service_check('relay_share', 'shard:0', p_owner, coalesce(p_ttl_ms, 1));
+    PERFORM set_config('synchronous_commit', 'off', true); -- the next call replaces a lost write
     IF p_out_ms IS NOT NULL THEN -- of two that fail at once the second sees the first
         PERFORM FROM @schema@.control FOR NO KEY UPDATE;
     END IF;
