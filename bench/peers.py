@@ -75,8 +75,8 @@ class Workloads:
 
     def idle(self) -> dict[str, float]:
         self.system.db.execute("VACUUM ANALYZE")  # otherwise autovacuum's work on earlier jobs would count
-        time.sleep(2)
-        result = self.system.observe(5)
+        time.sleep(6)  # ANALYZE makes every periodic statement plan again, and some run only every 5 s
+        result = self.system.observe(10)
         cpu = {f"idle_cpu_{group}": 100 * used / result.seconds for group, used in result.cpu.items()}
         threads = usage.status(self.system.groups["worker"][0], "Threads")
         return cpu | {"idle": cpu["idle_cpu_worker"] + cpu["idle_cpu_PostgreSQL"], "threads": threads}
