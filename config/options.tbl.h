@@ -83,7 +83,8 @@ OPTION(pool, live_ms, INT, "1000", 0, 60000, "ms", 0,
        "Time for which a waiting run keeps its lease before it parks. 0: it parks at once, and its calls are claimed separately")
 OPTION(pool, undo_delay_ms, INT, "30000", 0, 3600000, "ms", 0,
        "Time that a task's undos wait after a step was interrupted, so that its request cannot arrive after them")
-OPTION(pool, batch, INT, "256", 1, 1000, "", 0, "Maximum number of runs in one commit, acquire or renew statement")
+OPTION(pool, batch, INT, "256", 1, 1000, "", 0,
+       "Maximum number of runs in one commit, acquire or renew statement. No run of a handler is leased while this many wait for tool slots")
 
 OPTION(ingest, enabled, BOOL, "true", 0, 0, "", 0, "Consume the tasks topic on this pod")
 OPTION(ingest, max_due, INT, "100000", 1, 1000000000, "", 0,

@@ -67,8 +67,8 @@ void outbox_notify_intents(struct outbox *outbox);
 
 // The prefix of such a claim's owner.
 struct span outbox_dispatcher(const struct outbox *outbox);
-// Reserves capacity for one call. Returns the duration of its claim in milliseconds, or 0 if this
-// pod cannot send it now.
+// Reserves capacity for one call. Returns the duration of its claim in milliseconds, -1 if the
+// tool has no free slot, or 0 if this pod does not send its calls now.
 int64_t outbox_reserve_call(struct outbox *outbox, struct span tool_name);
 // Ends a reservation, after outbox_send_call() if the call was claimed.
 void outbox_unreserve_call(struct outbox *outbox, struct span tool_name);

@@ -32,11 +32,12 @@ struct span outbox_dispatcher(const struct outbox *outbox)
 int64_t outbox_reserve_call(struct outbox *outbox, struct span tool_name)
 {
     struct tool *tool = outbox->dispatching ? tools_find(outbox, tool_name) : NULL;
-    // Calls that are waiting for capacity go first.
-    if (tool == NULL || atomic_load(&outbox->stop_claiming) || tool->more[LEDGER_FIRST] ||
-        tool->more[LEDGER_AGAIN] || atomic_load(&outbox->backlog) ||
-        claim_reserve(outbox, &tool, 1, 1) == 0)
+    if (tool == NULL || atomic_load(&outbox->stop_claiming) || claim_ack_blocks(outbox, tool))
         return 0;
+    // Calls that are waiting for capacity go first.
+    if (tool->more[LEDGER_FIRST] || tool->more[LEDGER_AGAIN] || atomic_load(&outbox->backlog) ||
+        claim_reserve(outbox, &tool, 1, 1) == 0)
+        return -1;
     return config_tool_claim_ms(outbox->config, tool->config);
 }
 

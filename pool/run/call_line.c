@@ -7,10 +7,7 @@
 #include "base/memory.h"
 #include "pool/run/calls_int.h"
 
-/* Each result keeps the line open a little longer, so it takes 200 results a second. */
-#define RESULT_US (5 * CLOCK_MS)
-#define MAX_LEAD_US (500 * CLOCK_MS)
-#define MAX_WAIT_US (3 * CLOCK_SECOND)
+#define MAX_WAIT_MS 1000
 
 struct session_list {
     struct session *first, *last; /* linked by `queued` */
@@ -20,7 +17,7 @@ struct call_line {
     struct session_list waiting;
     struct text tenant; /* with `priority`: of the tool's latest call */
     int32_t priority;
-    int64_t open_until_us;
+    bool mixed; /* others have called since the tool last had a free slot */
 };
 
 struct call_lines {
@@ -84,14 +81,15 @@ static bool belongs(const struct call_line *line, const struct session *s)
 /* Needs the lock. */
 static void advance(struct pool *p, struct call_line *line, struct session_list *leaving)
 {
+    int64_t wait_ms = p->cfg->pool.live_ms < MAX_WAIT_MS ? p->cfg->pool.live_ms : MAX_WAIT_MS;
     while (line->waiting.first != NULL) {
         struct session *s = line->waiting.first;
-        calls_reserve(p, &s->commit);
-        int64_t now_us = clock_mono_us();
-        if (s->commit.decision.intents[0].claim_ms == 0 && now_us < line->open_until_us &&
-            now_us - s->live.joined_us < MAX_WAIT_US && !atomic_load(&p->stopping))
+        bool full = calls_reserve(p, &s->commit);
+        if (full && !line->mixed && clock_mono_us() - s->live.since_us < wait_ms * CLOCK_MS)
             return;
+        capacity_set_lacks_slot(p->capacity, s, full);
         append(leaving, take_first(&line->waiting));
+        line->mixed &= full || line->waiting.first != NULL;
     }
 }
 
@@ -103,36 +101,28 @@ static void let_go(struct call_lines *lines, struct session_list *leaving)
 
 void call_lines_enter(struct call_lines *lines, struct session *s)
 {
-    struct call_line *line = s->live.line = line_of(lines, &s->commit.decision);
+    struct call_line *line = line_of(lines, &s->commit.decision);
+    s->live.since_us = clock_mono_us();
     if (line == NULL) {
-        calls_reserve(lines->pool, &s->commit);
+        capacity_set_lacks_slot(lines->pool->capacity, s,
+                                calls_reserve(lines->pool, &s->commit) && s->commit.decision.stay);
         lines->leave(lines->pool, s);
         return;
     }
     struct session_list leaving = {0};
-    s->live.joined_us = clock_mono_us();
     lock_take(&lines->lock);
     if (!belongs(line, s)) {
-        line->open_until_us = 0;
+        line->mixed = line->tenant.n > 0;
         line->priority = s->priority;
         text_reset(&line->tenant);
         text_add_span(&line->tenant, s->tenant);
     }
     append(&line->waiting, s);
     advance(lines->pool, line, &leaving);
+    if (line->waiting.first != NULL)
+        capacity_set_lacks_slot(lines->pool->capacity, s, true);
     lock_drop(&lines->lock);
     let_go(lines, &leaving);
-}
-
-void call_lines_note_result(struct call_lines *lines, const struct session *s)
-{
-    struct call_line *line = s->live.line;
-    LOCK_SCOPE(&lines->lock);
-    if (line == NULL || !belongs(line, s))
-        return;
-    int64_t now_us = clock_mono_us();
-    int64_t lead_us = (line->open_until_us > now_us ? line->open_until_us - now_us : 0) + RESULT_US;
-    line->open_until_us = now_us + (lead_us < MAX_LEAD_US ? lead_us : MAX_LEAD_US);
 }
 
 void call_lines_serve(struct call_lines *lines)

@@ -3,16 +3,20 @@
 #include "base/clock.h"
 #include "base/stop_point.h"
 
-void calls_reserve(struct pool *p, struct commit_request *r)
+bool calls_reserve(struct pool *p, struct commit_request *r)
 {
     const struct decision *d = &r->decision;
     bool may_claim = p->told.reserve != NULL && p->cfg->pool.live_ms > 0 &&
                      span_is_null(d->finish) && !atomic_load(&p->stopping);
     r->dispatcher = p->told.dispatcher;
     r->asked_us = clock_mono_us();
-    for (size_t i = 0; i < d->intent_n; i++)
-        d->intents[i].claim_ms =
-            may_claim ? p->told.reserve(p->told.opaque, d->intents[i].tool) : 0;
+    bool full = false;
+    for (size_t i = 0; i < d->intent_n; i++) {
+        int64_t claim_ms = may_claim ? p->told.reserve(p->told.opaque, d->intents[i].tool) : 0;
+        full |= claim_ms < 0;
+        d->intents[i].claim_ms = claim_ms < 0 ? 0 : claim_ms;
+    }
+    return full;
 }
 
 static struct span claim_owner(const struct commit_request *r)

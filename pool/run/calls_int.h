@@ -4,8 +4,9 @@
 
 #include "pool/pool_int.h"
 
-/* Reserves dispatcher capacity for the request's intents, and marks those to be claimed. */
-void calls_reserve(struct pool *p, struct commit_request *r);
+/* Reserves dispatcher capacity for the request's intents, and marks those to be claimed.
+ * Returns true if the tool of one of them has no free slot. */
+bool calls_reserve(struct pool *p, struct commit_request *r);
 /* For an answered commit that is in doubt: gives back what a lost response had claimed and the
  * answer no longer grants. Safe to repeat, but the commit must not be offered again afterwards. */
 enum outcome calls_release_ungranted(struct fence *lane, const struct commit_request *r);

@@ -23,8 +23,9 @@ enum backlog {
 
 struct handler_load {
     const struct config_handler *config;
-    int64_t reserved; /* leased runs that are executing or waiting for a slot */
-    int64_t step_us;  /* moving average of the step duration */
+    int64_t reserved;   /* leased runs that are executing or waiting for a slot */
+    int64_t step_us;    /* moving average of the step duration */
+    int64_t lack_slots; /* leased runs whose latest call found no free slot of its tool */
     enum backlog backlog;
     bool once; /* its latest run has max_attempts = 1 */
 };
@@ -112,11 +113,23 @@ static struct free_capacity free_capacity(const struct capacity *c, const struct
     };
 }
 
+/* Further runs would only lengthen the tools' queues, until waits outlast pool.live_ms. */
+static bool is_congested(const struct capacity *c, const struct handler_load *load)
+{
+    return load->lack_slots >= c->pool->cfg->pool.batch;
+}
+
+/* For runs that the pod does not hold yet. */
+static struct free_capacity leasable(const struct capacity *c, const struct handler_load *load)
+{
+    return is_congested(c, load) ? (struct free_capacity){0} : free_capacity(c, load);
+}
+
 static bool wants_claim(const struct capacity *c, const struct handler_load *load)
 {
     if (load->backlog == BACKLOG_NONE)
         return false;
-    struct free_capacity spare = free_capacity(c, load);
+    struct free_capacity spare = leasable(c, load);
     /* Refilling at half keeps the batches large. */
     return spare.slots > 0 ||
            (load->backlog == BACKLOG_MORE && spare.prefetch > spare.prefetch_limit / 2);
@@ -179,7 +192,7 @@ static bool begin_grant(struct capacity *c)
 static size_t grant_to_handler(struct capacity *c, struct handler_load *load,
                                struct capacity_request **requests, size_t n, size_t limit)
 {
-    struct free_capacity spare = free_capacity(c, load);
+    struct free_capacity spare = leasable(c, load);
     size_t fitting = 0;
     while (fitting < n && fitting < limit &&
            (int64_t)fitting < spare.slots + (requests[fitting]->may_wait ? spare.prefetch : 0))
@@ -254,7 +267,7 @@ void capacity_offer(struct capacity *c, bool by_name, struct arena *arena,
     for (size_t i = 0; i < n; i++) {
         struct free_capacity spare = {0};
         if (!by_name || c->loads[i].backlog == BACKLOG_NONE)
-            spare = free_capacity(c, &c->loads[i]);
+            spare = leasable(c, &c->loads[i]);
         handlers[i] = span_of(c->loads[i].config->name);
         slots[i] = spare.slots;
         prefetch[i] = spare.prefetch;
@@ -330,6 +343,23 @@ bool capacity_resume(struct capacity *c, struct session *s)
     s->reserved = true;
     load->reserved++;
     return true;
+}
+
+void capacity_set_lacks_slot(struct capacity *c, struct session *s, bool lacks)
+{
+    if (s->lacks_slot == lacks)
+        return;
+    s->lacks_slot = lacks;
+    struct handler_load *load = load_of(c, s->config);
+    bool relieved = false;
+    {
+        LOCK_SCOPE(&c->lock);
+        relieved = is_congested(c, load);
+        load->lack_slots += lacks ? 1 : -1;
+        relieved = relieved && wants_claim(c, load);
+    }
+    if (relieved)
+        hints_wake(c->pool->hints);
 }
 
 static void measure(struct handler_load *load, const struct session *s)

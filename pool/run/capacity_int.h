@@ -68,6 +68,10 @@ void capacity_reserve(struct capacity *c, struct session *s);
  * under way may take it. */
 MUST_CHECK bool capacity_resume(struct capacity *c, struct session *s);
 
+/* Records whether the run's latest call has found its tool full. No further run of a handler is
+ * leased while pool.batch of them have. The caller owns the session, and clears this at its end. */
+void capacity_set_lacks_slot(struct capacity *c, struct session *s, bool lacks);
+
 /* Frees the session's reservation, if it still has one, and wakes the acquire thread if needed. */
 void capacity_release(struct capacity *c, struct session *s);
 

@@ -168,7 +168,8 @@ void live_wait(struct live *l, struct session *s, const struct commit_request *r
         if (!l->draining) {
             set_mode(l, s, LIVE_WAITING);
             set_due(s, end_us, now_us);
-            s->live.since_us = clock_mono_us();
+            if (!s->lacks_slot) /* otherwise the wait began before the commit */
+                s->live.since_us = clock_mono_us();
             s->live.queued = queued;
             s->live.stale |= woken;
             watch(l, s);
@@ -300,8 +301,6 @@ static struct session *apply(struct live *l, const struct fence_update *update, 
 void live_hand_over(struct live *l, const struct fence_update *update)
 {
     struct session *s = apply(l, update, 0);
-    if (s != NULL)
-        call_lines_note_result(l->pool->call_lines, s);
     if (s == NULL || resume_at_once(l->pool, s, update))
         return;
     {

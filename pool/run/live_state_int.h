@@ -6,7 +6,6 @@
 #include "fence/calls/live.h"
 #include "pool/run/sent_signals_int.h"
 
-struct call_line;
 struct session;
 
 enum live_mode {
@@ -47,8 +46,6 @@ struct live_state {
     size_t transit;      /* see transit_set() */
     bool has_input;      /* the worker has kept the input of an earlier lease */
     struct sent_signals sent;
-    struct call_line *line; /* of the tool whose call the last commit registered, or NULL */
-    int64_t joined_us;      /* when that commit began to wait in it */
 };
 
 #endif

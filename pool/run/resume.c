@@ -103,6 +103,7 @@ static void replace_context(struct session *s, const struct fence_acquired *row,
 static void resume(struct pool *p, struct session *s, const struct fence_acquired *row, bool loaded)
 {
     replace_context(s, row, loaded);
+    capacity_set_lacks_slot(p->capacity, s, false);
     s->live.resumed = true;
     s->live.cached = false;
     s->live.keep = false;

@@ -70,6 +70,7 @@ struct session {
     int64_t step_started_us;
     int64_t handler_us; /* how long it occupied a slot; 0 until it has left one */
     bool reserved;      /* counted against the capacity of its handler */
+    bool lacks_slot;    /* see capacity_set_lacks_slot() */
     bool traced;        /* the span of its step has ended */
     struct commit_request commit;
     bool undos_checked, has_undos, forgotten_noted; /* see pool/handlers/undos_int.h */

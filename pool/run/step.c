@@ -48,6 +48,7 @@ void step_end(struct pool *p, struct session *s)
     bool was_full = pool_is_full(p);
     bool limited = capacity_is_limited(s->config);
     capacity_release(p->capacity, s);
+    capacity_set_lacks_slot(p->capacity, s, false);
     sessions_end(p->sessions, s);
     if (was_full || limited)
         hints_nudge(p->hints);

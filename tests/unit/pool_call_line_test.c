@@ -6,7 +6,6 @@
 
 #include <cmocka.h>
 
-#include <poll.h>
 #include <string.h>
 
 #include "base/clock.h"
@@ -15,20 +14,32 @@
 enum { RUNS = 4, CLAIM_MS = 1000 };
 
 static struct config_tool tool = {.name = "pay"};
-static struct config cfg = {.tools = &tool, .n_tools = 1, .pool.live_ms = 1000};
+static struct config_handler handler = {.name = "work", .kind = HANDLER_PLUGIN, .threads = 4};
+static struct config cfg = {.tools = &tool,
+                            .n_tools = 1,
+                            .handlers = &handler,
+                            .n_handlers = 1,
+                            .pool = {.live_ms = 60000, .batch = RUNS}};
 static struct pool pool = {.cfg = &cfg};
 static struct session runs[RUNS];
 static struct fence_intent intents[RUNS];
 static char left[RUNS + 1]; /* a letter for each run that has left; upper case with a slot */
-static int free_slots;
+static int free_slots;      /* negative: the pod does not send this tool's calls */
 
 static int64_t reserve(void *opaque, struct span name)
 {
     (void)opaque, (void)name;
-    if (free_slots == 0)
-        return 0;
+    if (free_slots <= 0)
+        return free_slots < 0 ? 0 : -1;
     free_slots--;
     return CLAIM_MS;
+}
+
+/* However slow the machine, no wait ends by itself. */
+static void enter(struct session *s)
+{
+    call_lines_enter(pool.call_lines, s);
+    s->live.since_us += 3600 * CLOCK_SECOND;
 }
 
 static void leave(struct pool *p, struct session *s)
@@ -37,24 +48,19 @@ static void leave(struct pool *p, struct session *s)
     left[strlen(left)] = (intents[s - runs].claim_ms > 0 ? "ABCD" : "abcd")[s - runs];
 }
 
-static void finish_many_calls(void)
-{
-    for (int i = 0; i < 1000; i++)
-        call_lines_note_result(pool.call_lines, &runs[0]);
-}
-
-/* The first run finds no line, because no call has finished yet. The next two wait. */
+/* The first run takes the only slot, and the next two wait. */
 static int form_line(void **state)
 {
     (void)state;
     memset(left, 0, sizeof left);
     atomic_store(&pool.stopping, false);
+    free_slots = 1;
     pool.told.reserve = reserve;
+    pool.capacity = capacity_new(&pool);
     pool.call_lines = call_lines_new(&pool, leave);
     for (size_t i = 0; i < RUNS; i++) {
         intents[i] = (struct fence_intent){.tool = SPAN_LIT("pay")};
-        runs[i].tenant = SPAN_LIT("default");
-        runs[i].priority = 0;
+        runs[i] = (struct session){.config = &handler, .tenant = SPAN_LIT("default")};
         runs[i].commit.decision = (struct decision){.stay = true,
                                                     .intents = &intents[i],
                                                     .intent_n = 1,
@@ -62,11 +68,10 @@ static int form_line(void **state)
                                                     .wait_ms.is_null = true,
                                                     .wait_until.is_null = true};
     }
-    for (size_t i = 0; i < RUNS - 1; i++) {
-        call_lines_enter(pool.call_lines, &runs[i]);
-        finish_many_calls();
-    }
-    assert_string_equal(left, "a");
+    for (size_t i = 0; i < RUNS - 1; i++)
+        enter(&runs[i]);
+    assert_string_equal(left, "A");
+    assert_true(!runs[0].lacks_slot && runs[1].lacks_slot && runs[2].lacks_slot);
     return 0;
 }
 
@@ -74,6 +79,7 @@ static int free_line(void **state)
 {
     (void)state;
     call_lines_free(pool.call_lines);
+    capacity_free(pool.capacity);
     return 0;
 }
 
@@ -81,54 +87,70 @@ static void slots_are_given_in_order(void **state)
 {
     (void)state;
     free_slots = 1;
-    call_lines_enter(pool.call_lines, &runs[3]);
-    assert_string_equal(left, "aB");
+    enter(&runs[3]);
+    assert_string_equal(left, "AB");
     free_slots = 2;
     call_lines_serve(pool.call_lines);
-    assert_string_equal(left, "aBCD");
+    assert_string_equal(left, "ABCD");
+    assert_false(runs[1].lacks_slot || runs[2].lacks_slot || runs[3].lacks_slot);
 }
 
 static void another_priority_ends_the_line(void **state)
 {
     (void)state;
     runs[3].priority = 1;
-    call_lines_enter(pool.call_lines, &runs[3]);
-    assert_string_equal(left, "abcd");
+    enter(&runs[3]);
+    assert_string_equal(left, "Abcd");
 }
 
 static void another_tenant_ends_the_line(void **state)
 {
     (void)state;
     runs[3].tenant = SPAN_LIT("other");
-    call_lines_enter(pool.call_lines, &runs[3]);
-    assert_string_equal(left, "abcd");
+    enter(&runs[3]);
+    assert_string_equal(left, "Abcd");
 }
 
 static void a_commit_with_a_timer_does_not_wait(void **state)
 {
     (void)state;
     runs[3].commit.decision.wait_ms.is_null = false;
-    call_lines_enter(pool.call_lines, &runs[3]);
-    assert_string_equal(left, "ad");
+    enter(&runs[3]);
+    assert_string_equal(left, "Ad");
 }
 
 static void old_commits_leave_and_all_do_at_shutdown(void **state)
 {
     (void)state;
-    runs[1].live.joined_us -= 3 * CLOCK_SECOND;
+    runs[1].live.since_us = clock_mono_us() - CLOCK_SECOND;
     call_lines_serve(pool.call_lines);
-    assert_string_equal(left, "ab");
+    assert_string_equal(left, "Ab");
+    assert_true(runs[1].lacks_slot);
     atomic_store(&pool.stopping, true);
     call_lines_serve(pool.call_lines);
-    assert_string_equal(left, "abc");
+    assert_string_equal(left, "Abc");
 }
 
-static void a_stalled_tool_ends_the_line(void **state)
+static void no_line_forms_again_until_the_tool_has_had_a_free_slot(void **state)
 {
     (void)state;
-    (void)poll(NULL, 0, 501); /* the longest lead */
+    runs[3].priority = 1;
+    enter(&runs[3]);
+    memset(left, 0, sizeof left);
+    enter(&runs[3]);
+    free_slots = 1;
+    enter(&runs[0]);
+    enter(&runs[1]);
+    assert_string_equal(left, "dA");
+}
+
+static void no_commit_waits_for_a_tool_that_the_pod_does_not_call(void **state)
+{
+    (void)state;
+    free_slots = -1;
     call_lines_serve(pool.call_lines);
-    assert_string_equal(left, "abc");
+    assert_string_equal(left, "Abc");
+    assert_false(runs[1].lacks_slot);
 }
 
 #define LINE_TEST(name) cmocka_unit_test_setup_teardown(name, form_line, free_line)
@@ -141,7 +163,8 @@ int main(void)
         LINE_TEST(another_tenant_ends_the_line),
         LINE_TEST(a_commit_with_a_timer_does_not_wait),
         LINE_TEST(old_commits_leave_and_all_do_at_shutdown),
-        LINE_TEST(a_stalled_tool_ends_the_line),
+        LINE_TEST(no_line_forms_again_until_the_tool_has_had_a_free_slot),
+        LINE_TEST(no_commit_waits_for_a_tool_that_the_pod_does_not_call),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,4 @@
-/* When a claim and a commit wait for other single-attempt runs. */
+/* When a claim and a commit wait for other runs. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -11,7 +11,8 @@
 
 static struct config_handler handler = {
     .name = "work", .kind = HANDLER_PLUGIN, .threads = 4, .prefetch_ms = 50};
-static struct config config = {.handlers = &handler, .n_handlers = 1, .pool.max_running = 1000};
+static struct config config = {
+    .handlers = &handler, .n_handlers = 1, .pool = {.max_running = 1000, .batch = 3}};
 static struct pool pool = {.cfg = &config};
 static struct session sessions[4];
 
@@ -96,6 +97,34 @@ static void nothing_waits_for_runs_with_more_attempts(void **state)
     assert_int_equal(capacity_about_to_end(pool.capacity, &handler), 0);
 }
 
+static int64_t offered_slots(void)
+{
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
+    struct fence_session offer = {0};
+    capacity_offer(pool.capacity, false, arena, &offer);
+    return offer.slots[0] + offer.prefetch[0];
+}
+
+static void nothing_is_leased_while_a_batch_of_runs_lacks_tool_slots(void **state)
+{
+    (void)state;
+    claim(4, 3, CLOCK_SECOND);
+    for (size_t i = 0; i < 4; i++)
+        capacity_release(pool.capacity, &sessions[i]);
+    for (size_t i = 0; i < 3; i++) {
+        assert_int_equal(offered_slots(), 4);
+        capacity_set_lacks_slot(pool.capacity, &sessions[i], true);
+        capacity_set_lacks_slot(pool.capacity, &sessions[i], true);
+    }
+    assert_int_equal(offered_slots(), 0);
+    assert_false(capacity_wants_claim(pool.capacity));
+    assert_true(capacity_resume(pool.capacity, &sessions[3]));
+
+    capacity_set_lacks_slot(pool.capacity, &sessions[0], false);
+    assert_int_equal(offered_slots(), 3);
+    assert_true(capacity_wants_claim(pool.capacity));
+}
+
 #define WITH_POOL(test) cmocka_unit_test_setup_teardown(test, open_pool, close_pool)
 
 int main(void)
@@ -105,6 +134,7 @@ int main(void)
         WITH_POOL(a_claim_waits_for_them_and_then_gives_up),
         WITH_POOL(nothing_waits_without_a_backlog),
         WITH_POOL(nothing_waits_for_slow_runs),
+        WITH_POOL(nothing_is_leased_while_a_batch_of_runs_lacks_tool_slots),
         WITH_POOL(nothing_waits_for_runs_with_more_attempts),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
