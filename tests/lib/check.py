@@ -294,7 +294,7 @@ def stages(full):
         sdk_stage("sdk java", "java"),
         Stage("agents", f"{pytest} tests/agents", ["build asan"], count_summary, 2400, environment=local),
         Stage("drill", f"{pytest} {drill}", ["build asan"], count_summary, 2400, environment=asan, shares_kafka=not full),
-        Stage("upgrade", f"{pytest} tests/upgrade", ["build asan"], count_summary, 1800, environment=asan),
+        Stage("upgrade", f"{pytest} tests/upgrade", ["build asan"], count_summary, 1800, environment=asan, shares_kafka=not full),
         Stage("browser", f"node --test --test-concurrency=1 --test-reporter=tap tests/browser/{'*' if full else 'console'}.test.mjs",
               ["build asan"], count_tap, 900, environment=asan, slots=2),
         Stage("unit asan", unit("asan"), ["build asan"], count_cmocka, 900, environment=asan),
@@ -310,7 +310,7 @@ def stages(full):
         Stage("package", f"{pytest} -rsfE tests/package", ["build release"], count_summary, 3000),
         Stage("demo", "scripts/demo", ["build release"], limit=600, alone=True),  # its leases last 3 s
         Stage("cut points", f"{PYTHON} tests/cut/run.py --binary build/release/cli/holdfast --limit {least} {cuts}",
-              ["build release"], functools.partial(count_cases, least=least), 1800, slots=3,
+              ["build release"], functools.partial(count_cases, least=least), 1800, slots=3, shares_kafka=not full,
               alone=full),  # beside other stages, 20 pods miss their 2 s leases
         Stage("build clang", build("clang"), limit=2400, fills=True, full=True),
         Stage("model", f"{PYTHON} tests/model/run.py", count=count_searches, limit=2400, fills=True, full=True),

@@ -3,7 +3,6 @@
 import functools
 import os
 import tempfile
-import types
 import uuid
 from pathlib import Path
 
@@ -26,8 +25,8 @@ def build(_servers):
 @pytest.fixture(scope="session")
 def kafka(_servers):
     """Other processes may use the same broker. Only the full-only integration tests may disturb it."""
-    if port := os.environ.get(stack.SHARED_KAFKA):
-        yield types.SimpleNamespace(port=int(port), bootstrap=f"{stack.HOST}:{port}", cluster=stack.Kafka.cluster)
+    if stack.SHARED_KAFKA in os.environ:
+        yield stack.SharedKafka()
     else:
         with stack.scratch_kafka() as server:
             yield server

@@ -494,6 +494,21 @@ class Kafka(Server):
 SHARED_KAFKA = "TEST_KAFKA_PORT"   # set by scripts/check for the stages that share a broker
 
 
+class SharedKafka:
+    """The broker of scripts/check. It has no method that would disturb the other stages."""
+
+    cluster = Kafka.cluster
+
+    def __init__(self):
+        self.port = int(os.environ[SHARED_KAFKA])
+        self.bootstrap = f"{HOST}:{self.port}"
+
+    def alive(self):
+        return True
+
+    launch = wait_ready = resume = discard = close = lambda self: None
+
+
 @contextlib.contextmanager
 def scratch_kafka(**options):
     """A broker with its data in memory. On disk, most of its CPU time goes into creating and syncing each test's topics."""
@@ -506,7 +521,9 @@ KINDS = {"pg": Postgres, "redis": Redis, "kafka": Kafka}
 
 
 class Stack:
-    """Several servers, started side by side. `stack.pg`, `stack.redis`, `stack.kafka`."""
+    """Several servers, started side by side. `stack.pg`, `stack.redis`, `stack.kafka`.
+
+    In a stage that shares a broker, `stack.kafka` is that broker, and its options are ignored."""
 
     def __init__(self, *kinds, folder=None, **options):
         self.own_folder = folder is None
@@ -514,6 +531,8 @@ class Stack:
         os.makedirs(self.folder, exist_ok=True)
         self.servers = {kind: KINDS[kind](os.path.join(self.folder, kind), **options.get(kind, {}))
                         for kind in kinds or KINDS}
+        if "kafka" in self.servers and SHARED_KAFKA in os.environ:
+            self.servers["kafka"] = SharedKafka()
 
     def __getattr__(self, kind):
         try:
