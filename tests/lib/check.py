@@ -26,7 +26,7 @@ LOGS = os.path.join(ROOT, "build", "logs")
 PYTHON = os.path.join(ROOT, ".venv", "bin", "python")
 CORES = os.cpu_count() or 2
 # Test processes that run at once. More of them only make each test last longer, while its pods and servers poll.
-SLOTS = 4
+SLOTS = 5
 # Linux can share CPU time per session, and each PostgreSQL backend is one. Several whole SQL suites at once starve the other stages.
 FULL_SQL_SLOTS = 2
 QUICK = ("unit asan", "sql")
@@ -153,9 +153,16 @@ def durations(log, file):
     return [(float(s), f"scenario/{name}.scn") for name, s in scenes] + [(float(s), f"unit/{name}") for name, s in units]
 
 
+def lower_priority():
+    """Where Linux shares CPU time per session, a process's priority counts only within its stage."""
+    os.nice(15)
+    with contextlib.suppress(OSError):
+        pathlib.Path("/proc/self/autogroup").write_text("15")
+
+
 class Stage:
     def __init__(self, name, command, after=(), count=count_stage, limit=600, fills=False, alone=False, environment=None,
-                 slots=1, full=False, late=False, shares_kafka=False):
+                 slots=1, full=False, shares_kafka=False):
         self.name, self.command, self.after, self.count = name, command, tuple(after), count
         self.limit, self.slots = limit, slots
         self.full = full  # runs only with --full or --only
@@ -163,7 +170,6 @@ class Stage:
         self.available = True  # False: an optional dependency is missing
         self.fills = fills  # only computes: beside the others, one at a time, with what they leave of the processors
         self.alone = alone  # judges how much is done in a time: after all others
-        self.late = late  # starts after the other stages have started, and uses the cores that the last of them leave idle
         self.environment = {**os.environ, **(environment or {})}
         self.environment.pop("PYTHONDONTWRITEBYTECODE", None)  # or each pytest process rewrites every test's assertions
         self.log = os.path.join(LOGS, name.replace(" ", "-") + ".log")
@@ -183,7 +189,7 @@ class Stage:
             self.process = subprocess.Popen(
                 self.command, shell=True, executable="/bin/bash", cwd=ROOT, stdin=subprocess.DEVNULL, stdout=log,
                 stderr=subprocess.STDOUT, start_new_session=True, env=self.environment,
-                preexec_fn=(lambda: os.nice(15)) if self.fills else None)
+                preexec_fn=lower_priority if self.fills else None)
 
     def poll(self):
         """True when it has ended."""
@@ -283,18 +289,19 @@ def stages(full):
         Stage("sql", f"{PYTHON} tests/sql/run.py -- {selection}", count=count_summary, limit=1800,
               slots=FULL_SQL_SLOTS if full else 1),
         Stage("build tsan", build("tsan"), limit=2400, fills=True, full=True),
+        # Each job starts its own servers, and the default scenarios mostly wait.
+        Stage("scenes", f"{PYTHON} tests/scenario/run.py {'-j 2' if full else '--skip-full'}", ["build asan"], count_summary, 2400,
+              environment=asan, slots=2 if full else 1),
         Stage("integration", f"{pytest} -n {integration_workers} --dist loadfile --max-worker-restart 0 --ignore={drill} "
               "tests/integration tests/chaos tests/lib tests/lint", ["build asan"], count_summary, 5400, environment=local,
               slots=integration_workers, shares_kafka=not full),
         sdk_stage("sdk", "not go and not java", *((3, f"not ({SDK_FAULTS})") if full else (2,))),
         sdk_stage("sdk faults", "not go and not java", 2, SDK_FAULTS, full=True),
-        Stage("scenes", f"{PYTHON} tests/scenario/run.py -j 2 {'' if full else '--skip-full'}", ["build asan"], count_summary, 2400,
-              environment=asan, slots=2),
-        sdk_stage("sdk go", "go"),
-        sdk_stage("sdk java", "java"),
-        Stage("agents", f"{pytest} tests/agents", ["build asan"], count_summary, 2400, environment=local),
-        Stage("drill", f"{pytest} {drill}", ["build asan"], count_summary, 2400, environment=asan, shares_kafka=not full),
         Stage("upgrade", f"{pytest} tests/upgrade", ["build asan"], count_summary, 1800, environment=asan, shares_kafka=not full),
+        Stage("agents", f"{pytest} tests/agents", ["build asan"], count_summary, 2400, environment=local),
+        sdk_stage("sdk java", "java"),
+        sdk_stage("sdk go", "go"),
+        Stage("drill", f"{pytest} {drill}", ["build asan"], count_summary, 2400, environment=asan, shares_kafka=not full),
         Stage("browser", f"node --test --test-concurrency=1 --test-reporter=tap tests/browser/{'*' if full else 'console'}.test.mjs",
               ["build asan"], count_tap, 900, environment=asan, slots=2),
         Stage("unit asan", unit("asan"), ["build asan"], count_cmocka, 900, environment=asan),
@@ -306,7 +313,7 @@ def stages(full):
         Stage("mutants", f"{PYTHON} tests/mutants/run.py --pick 2", ["sql"], count_mutants, 900, slots=2, full=True),
         Stage("build release", build("release") + " && DESTDIR=build/install cmake --install build/release",
               limit=2400, fills=True),
-        Stage("lint", "scripts/lint" + ("" if full else f" --no-analyzer --since {COMMITS[LATEST]}"), limit=2400, fills=True, late=not full),
+        Stage("lint", "scripts/lint" + ("" if full else f" --no-analyzer --since {COMMITS[LATEST]}"), limit=2400, fills=True),
         Stage("package", f"{pytest} -rsfE tests/package", ["build release"], count_summary, 3000),
         Stage("demo", "scripts/demo", ["build release"], limit=600, alone=True),  # its leases last 3 s
         Stage("cut points", f"{PYTHON} tests/cut/run.py --binary build/release/cli/holdfast --limit {least} {cuts}",
@@ -322,8 +329,6 @@ def stages(full):
 def has_room(running, todo, stage):
     if stage.alone:
         return not running and all(other.alone for other in todo)
-    if stage.late and not all(other.late or other.alone for other in todo):
-        return False
     return stage.slots + sum(other.slots for other in running if other.fills == stage.fills) <= (1 if stage.fills else SLOTS)
 
 
