@@ -1,25 +1,25 @@
 """How long the check may take: each default stage's share of CPU time, and the parts of --full."""
 
-# CPU seconds in a fresh clone on two cores. Another machine scales all of them alike.
+# CPU seconds in a fresh clone on two cores, where 15 minutes have 1,800. Another machine scales all of them alike.
 SHARES = {
-    "build asan": 170,
-    "build release": 150,
-    "lint": 190,
-    "unit asan": 50,
-    "sql": 260,
-    "integration": 230,
-    "scenes": 150,
+    "build asan": 120,
+    "build release": 125,
+    "lint": 130,
+    "unit asan": 40,
+    "sql": 200,
+    "integration": 195,
+    "scenes": 100,
     "drill": 10,
-    "browser": 40,
-    "sdk": 290,
-    "sdk go": 60,
-    "sdk java": 110,
-    "agents": 120,
-    "upgrade": 230,
-    "package": 30,
-    "cut points": 30,
+    "browser": 35,
+    "sdk": 225,
+    "sdk go": 70,
+    "sdk java": 80,
+    "agents": 80,
+    "upgrade": 150,
+    "package": 25,
+    "cut points": 20,
     "demo": 20,
-    "shared kafka": 100,
+    "shared kafka": 105,
 }
 
 # Each part may take 45 minutes, including the builds that it needs.
