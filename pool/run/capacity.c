@@ -80,16 +80,21 @@ static struct handler_load *load_of(struct capacity *c, const struct config_hand
     return &c->loads[config - c->pool->cfg->handlers];
 }
 
+static bool has_limit(const struct config_handler *config)
+{
+    return config->max_concurrency > 0 || config->rate_limit > 0;
+}
+
 bool capacity_is_limited(const struct config_handler *config)
 {
-    return config != NULL && (config->max_concurrency > 0 || config->rate_limit > 0);
+    return config != NULL && has_limit(config);
 }
 
 int64_t capacity_poll_us(const struct capacity *c, int64_t idle_us)
 {
     for (size_t i = 0; i < c->pool->cfg->n_handlers; i++) {
         const struct config_handler *h = c->loads[i].config;
-        if (capacity_is_limited(h))
+        if (has_limit(h))
             idle_us = clamp(idle_us, MIN_POLL_US, LIMITED_POLL_US);
         /* Tokens are lost while a small bucket is full. */
         if (h->rate_limit > 0 && h->rate_burst > 0)
@@ -102,8 +107,7 @@ int64_t capacity_poll_us(const struct capacity *c, int64_t idle_us)
 static struct free_capacity free_capacity(const struct capacity *c, const struct handler_load *load)
 {
     int64_t slots = (int64_t)handler_kind_of(load->config)->slots(c->pool, load->config);
-    int64_t window_us =
-        capacity_is_limited(load->config) ? 0 : load->config->prefetch_ms * CLOCK_MS;
+    int64_t window_us = has_limit(load->config) ? 0 : load->config->prefetch_ms * CLOCK_MS;
     int64_t limit = load->step_us < window_us ? slots * window_us / (load->step_us + 1) : 0;
     limit = clamp(limit, 0, c->pool->cfg->pool.max_running / 2);
     return (struct free_capacity){
@@ -226,7 +230,7 @@ void capacity_grant(struct capacity *c, struct capacity_request *requests, size_
         for (size_t i = 0; i < n; i++)
             if (requests[i].handler == load->config)
                 own[own_n++] = &requests[i];
-        if (own_n > 0 && load->backlog != BACKLOG_MORE && !capacity_is_limited(load->config))
+        if (own_n > 0 && load->backlog != BACKLOG_MORE && !has_limit(load->config))
             granted += grant_to_handler(c, load, own, own_n, limit - granted);
     }
     atomic_store(&c->pool->granted_leases, granted);
