@@ -14,7 +14,8 @@ import pytest
 from confluent_kafka import TopicPartition
 from confluent_kafka.admin import OffsetSpec
 
-from tests.lib.stack import wait_until
+from tests.lib.installation import Installation
+from tests.lib.stack import scratch_kafka, wait_until
 from tests.lib.topics import read_all
 from tests.sdk import languages
 from tests.sdk.cluster import PATIENCE, ROOT, python_worker, run, with_worker
@@ -42,6 +43,13 @@ SETTINGS = {
     "kafka.consumer.session.timeout.ms": 3000,
     "kafka.consumer.heartbeat.interval.ms": 500,
 }
+
+
+@pytest.fixture
+def kafka(_servers):
+    """The example's topics have fixed names, so each language needs its own broker."""
+    with scratch_kafka() as server:
+        yield server
 
 
 @contextlib.contextmanager
@@ -104,7 +112,7 @@ class Orders:
 @pytest.mark.parametrize(
     "language", ["python", pytest.param("go", marks=pytest.mark.go), pytest.param("java", marks=pytest.mark.java)]
 )
-def test_one_shipped_event_for_each_order(new_site, request, language, kafka, tmp_path):
+def test_one_shipped_event_for_each_order(build, postgres, kafka, request, language, tmp_path):
     random.seed(27)
     shop = runpy.run_path(EXAMPLE / "shop.py")["Handler"]
     registry = runpy.run_path(EXAMPLE / "registry.py")["Handler"]
@@ -113,7 +121,7 @@ def test_one_shipped_event_for_each_order(new_site, request, language, kafka, tm
             worker = python_worker(request.getfixturevalue("python_site"), EXAMPLE / "app.py")
         else:
             worker = languages.worker(request, language, "orders")
-        with new_site(tmp_path, with_worker, f"SHOP_URL={shop_url} {worker}") as cluster:
+        with Installation(build, postgres, kafka, tmp_path, with_worker, f"SHOP_URL={shop_url} {worker}") as cluster:
             cluster.settings |= SETTINGS | {"schema_registry.url": registry_url}
             orders = Orders(cluster, registry_url)
             orders.sender["create_topics"](kafka.bootstrap)
