@@ -4,6 +4,7 @@ import asyncio
 import json
 import socket
 import sys
+import threading
 import time
 
 import pytest
@@ -130,3 +131,13 @@ def test_a_test_does_not_find_the_development_pod(project):
         with holdfast.App().connect() as implicit, holdfast.App().connect("pod") as explicit:
             assert implicit.problem.startswith("a test connects to a pod only if")
             assert explicit.problem.startswith("waiting for a pod at pod")
+
+
+@pytest.mark.usefixtures("project")
+def test_a_worker_that_stops_starts_no_thread(monkeypatch):
+    before, started, start = set(threading.enumerate()), [], threading.Thread.start
+    with holdfast.App().connect():
+        [serving] = [thread for thread in set(threading.enumerate()) - before if thread.name == "holdfast-worker"]
+        monkeypatch.setattr(threading.Thread, "start", lambda thread: (started.append(thread), start(thread)))
+    serving.join(60)
+    assert (serving.is_alive(), started) == (False, [])

@@ -78,6 +78,9 @@ class Loop(asyncio.SelectorEventLoop):
         super().__init__()
         self.set_default_executor(Threads())
 
+    async def shutdown_default_executor(self, *_: object, **__: object) -> None:
+        """Threads has nothing to join, and asyncio's thread for this can crash an interpreter that is exiting."""
+
     def create_task(self, coro: Any, *, context: contextvars.Context | None = None, **options: Any) -> Any:
         activity = current.get() if context is None else context.get(current)
         if activity is None:
