@@ -51,7 +51,7 @@ def decide(pod, case):
 def settle(pod, histories):
     def is_settled():
         time.sleep(0.5)
-        if not all(pod.db.sql(STATE, one.case) for one in histories) or any(pod.db.sql(BUSY) for _ in range(3)):
+        if not all(pod.db.sql(STATE, one.case) for one in histories) or not pod.is_idle():
             return False
         return not sum(decide(pod, one.case) for one in histories) and not pod.db.sql(UNFINISHED)
 

@@ -105,12 +105,18 @@ WITH_OPTION = {
 class OnPod:
     def __init__(self, cluster, folder):
         self.cluster, self.db, self.folder = cluster, cluster.db, folder
+        # As in the public functions. BUSY calls internal ones, where planning and compiling would take most of the time.
+        self.db.sql("SET plan_cache_mode = force_generic_plan; SET jit = off")
+
+    def is_idle(self):
+        """Asks several times, because the functions of BUSY see later snapshots than its tables."""
+        return not any(self.db.sql(f"{BUSY} LIMIT 1") for _ in range(3))
 
     def act(self, commands):
         refusals = {case: self.ask(case, *words.partition(" ")[::2]) for case, words in commands.items()}
         wait_until(lambda: all(self.db.sql(STATE, case) for case in commands), PATIENCE, "every task exists")
-        try:  # several times, because the functions of BUSY see later snapshots than its tables
-            wait_until(lambda: not any(self.db.sql(BUSY) for _ in range(3)), PATIENCE, "the pod is idle")
+        try:
+            wait_until(self.is_idle, PATIENCE, "the pod is idle")
         except Exception as error:
             raise AssertionError(f"{error}: {self.db.sql(BUSY)}\n{self.cluster.pods[0].tail()}") from None
         return {case: self.state(case) | refusal for case, refusal in refusals.items()}
