@@ -76,35 +76,20 @@ FLOWS["parked"] = FLOWS["plan"]
 Point = collections.namedtuple("Point", "flow protocol kind number")
 
 
-class CasePod(Pod):
-    def __init__(self, case, name):
-        super().__init__(name, os.path.join(case.dir, f"{name}.log"))
-        self.case = case
-        self.stopped = False
-
-    async def start(self, direct):
-        config = self.case.deployment(direct).config_file(os.path.join(self.case.dir, f"{self.name}.conf"))
-        self.launch([self.case.binary, "run", "--config", config, "--name", self.name], cwd=self.case.dir,
-                    preexec_fn=stack.die_with_parent)
-
-    def signal(self, number):
-        super().signal(number)
-        self.stopped = number == signal.SIGSTOP
-
-    async def ready(self):
-        """Its console answers 200 to /readyz."""
-        address = self.admin_address()
-        if not address:
-            return False
-        host, port = address.rsplit(":", 1)
-        try:
-            reader, writer = await asyncio.wait_for(asyncio.open_connection(host, int(port)), 2)
-            writer.write(b"GET /readyz HTTP/1.0\r\n\r\n")
-            line = await asyncio.wait_for(reader.readline(), 2)
-            writer.close()
-        except (OSError, asyncio.TimeoutError):
-            return False
-        return b" 200" in line
+async def ready(pod):
+    """Its console answers 200 to /readyz."""
+    address = pod.admin_address()
+    if not address:
+        return False
+    host, port = address.rsplit(":", 1)
+    try:
+        reader, writer = await asyncio.wait_for(asyncio.open_connection(host, int(port)), 2)
+        writer.write(b"GET /readyz HTTP/1.0\r\n\r\n")
+        line = await asyncio.wait_for(reader.readline(), 2)
+        writer.close()
+    except (OSError, asyncio.TimeoutError):
+        return False
+    return b" 200" in line
 
 
 class Case:
@@ -115,7 +100,7 @@ class Case:
         self.binary = world.binary
         self.dir = os.path.join(world.dir, name)
         self.database, self.prefix, self.task = f"cut_{name}", f"{name}.", f"t-{name}"
-        self.fronts, self.pods = {}, []
+        self.fronts, self.pods, self.stopped = {}, [], False
         self.counts = collections.Counter()
         self.since_start = collections.Counter()
         self.counting, self.fired = False, asyncio.Event()
@@ -137,7 +122,7 @@ class Case:
         if self.action == "kill":
             return lambda link: self.pods[0].signal(signal.SIGKILL)
         if self.action == "stop":
-            return lambda link: self.pods[0].signal(signal.SIGSTOP)
+            return self.stop_first_pod
         return self.action
 
     def note(self, text):
@@ -186,10 +171,8 @@ class Case:
             done = await self.world.in_thread(execute, apply, None)
         if done.returncode:
             raise Broken(f"topics apply ended with {done.returncode}: {done.stdout}{done.stderr}")
-        pod = CasePod(self, "p1")
-        self.pods.append(pod)
-        await pod.start(direct=False)
-        await self.until(pod.ready, CASE_LIMIT, "p1 is ready", Broken)
+        pod = self.next_pod(direct=False)
+        await self.until(lambda: ready(pod), CASE_LIMIT, "p1 is ready", Broken)
 
         async def assigned():
             return self.since_start["kafka", "OffsetFetch"] >= CONSUMERS
@@ -241,10 +224,10 @@ class Case:
                 await self.pods[0].exited(10)
             elif self.action == "stop":   # once the answer has come; later it would never be continued
                 await self.until(self.is_stopped, CASE_LIMIT, "p1 is stopped")
-            await self.next_pod()
+            self.next_pod()
         await self.until(self.over, CASE_LIMIT, "the run has ended and its events are published")
         self.note("over")
-        if self.pods[0].stopped:
+        if self.stopped:
             self.pods[0].signal(signal.SIGCONT)
             self.note("p1 continued")
         # What a pod still had to say it says when it ends, and that may open the question again (a request that it
@@ -253,20 +236,27 @@ class Case:
         while not await self.over():
             if len(self.pods) > 4:
                 raise Wrong("the run is open again after every pod that finished it")
-            await self.next_pod()
+            self.next_pod()
             await self.until(self.over, CASE_LIMIT, "the run has ended after the pods' last words")
             await self.hand_back()
         await judge(self)
         return reached
 
     async def is_stopped(self):
-        return self.pods[0].stopped
+        return self.stopped
 
-    async def next_pod(self):
-        pod = CasePod(self, f"p{len(self.pods) + 1}")
+    def stop_first_pod(self, _link):
+        self.pods[0].signal(signal.SIGSTOP)
+        self.stopped = True
+
+    def next_pod(self, direct=True):
+        name = f"p{len(self.pods) + 1}"
+        config = self.deployment(direct).config_file(os.path.join(self.dir, f"{name}.conf"))
+        pod = Pod(name, os.path.join(self.dir, f"{name}.log"))
         self.pods.append(pod)
-        await pod.start(direct=True)
-        self.note(f"{pod.name} started")
+        pod.launch([self.binary, "run", "--config", config, "--name", name], cwd=self.dir, preexec_fn=stack.die_with_parent)
+        self.note(f"{name} started")
+        return pod
 
     async def hand_back(self):
         """SIGTERM to every pod; each must end by itself, in order and within what docs/operations/deployment.md promises."""

@@ -3,13 +3,11 @@ import json
 import os
 import re
 import subprocess
-import urllib.error
-import urllib.request
 import uuid
 
 import pytest
+import requests
 
-from tests.lib.pod import Pod
 from tests.lib.stack import wait_until
 
 SETTINGS = """\
@@ -27,53 +25,39 @@ replication_factor = 1
 """
 
 
-class CallbackPod(Pod):
-    """holdfast run."""
+def start(house, *sections, token="s3cret", interval_ms=50):
+    """Returns the process of a running pod."""
+    admin = house.admin_section() + (f"token = {token}\n" if token else "")
+    pod = house.start_pod(SETTINGS.replace("interval_ms = 50", f"interval_ms = {interval_ms}") + admin + "\n".join(sections))
+    wait_until(lambda: pod.poll() is not None or ('"pod.running"' in house.logs() and house.get("/livez")), 60, "the pod runs")
+    assert pod.poll() is None, house.logs()
+    return pod
 
-    def __init__(self, house, *sections, token="s3cret", interval_ms=50):
-        name = f"whole-{len(house.pods) + 1}"
-        admin = "[admin]\nlisten = 127.0.0.1:0\n" + (f"token = {token}\n" if token else "")
-        super().__init__(name, os.path.join(house.folder, f"{name}.log"))
-        text = SETTINGS.replace("interval_ms = 50", f"interval_ms = {interval_ms}") + admin + "\n".join(sections)
-        path = house.write_config(text, name)
-        self.launch([os.path.join(house.build, "cli", "holdfast-test"), "run", "--config", path])
-        house.pods.append(self)
-        wait_until(self.is_up, 60, f"the pod runs: {self.tail()}")
-        self.url = "http://" + wait_until(self.admin_address, 60, "the admin port is open")
 
-    def is_up(self):
-        assert self.process.poll() is None, self.tail()
-        return self.events("pod.running")
+def fetch(house, path, data=None, token="s3cret"):
+    """The admin listener's response, whatever its status."""
+    headers = {"Authorization": f"Bearer {token}"} if token else {}
+    return requests.request("GET" if data is None else "POST", f"http://127.0.0.1:{house.port}{path}", data=data, headers=headers, timeout=60)
 
-    def post(self, body, token="s3cret"):
-        raw = body if isinstance(body, bytes) else json.dumps(body).encode()
-        headers = {"Authorization": f"Bearer {token}"} if token else {}
-        try:
-            with urllib.request.urlopen(urllib.request.Request(self.url + "/v1/completions", data=raw, headers=headers), timeout=60) as answer:
-                return answer.status
-        except urllib.error.HTTPError as refused:
-            self.retry_after = refused.headers.get("Retry-After")
-            return refused.code
 
-    def tell(self, body, token="s3cret"):
-        """As a remote does: what is answered 503 is said again."""
-        return wait_until(lambda: (status := self.post(body, token)) != 503 and status, 60, "an answer")
+def post(house, body, token="s3cret"):
+    return fetch(house, "/v1/completions", body if isinstance(body, bytes) else json.dumps(body), token)
 
-    def get(self, path):
-        request = urllib.request.Request(self.url + path, headers={"Authorization": "Bearer s3cret"})
-        with urllib.request.urlopen(request, timeout=60) as answer:
-            return answer.status
 
-    def metrics(self):
-        request = urllib.request.Request(self.url + "/metrics", headers={"Authorization": "Bearer s3cret"})
-        with urllib.request.urlopen(request, timeout=60) as answer:
-            return answer.read().decode().splitlines()
+def tell(house, body, token="s3cret"):
+    """As a remote does: what is answered 503 is said again."""
+    return wait_until(lambda: (status := post(house, body, token).status_code) != 503 and status, 60, "an answer")
 
-    def metric(self, name, **labels):
-        for line in self.metrics():
-            if line.startswith(name) and all(f'{key}="{value}"' in line for key, value in labels.items()):
-                return float(line.rsplit(" ", 1)[1])
-        return 0
+
+def metrics(house):
+    return fetch(house, "/metrics").text.splitlines()
+
+
+def metric(house, name, **labels):
+    for line in metrics(house):
+        if line.startswith(name) and all(f'{key}="{value}"' in line for key, value in labels.items()):
+            return float(line.rsplit(" ", 1)[1])
+    return 0
 
 
 @pytest.fixture
@@ -106,8 +90,8 @@ def test_a_completion_by_http_from_end_to_end(house):
     house.db.sql("UPDATE @schema@.control SET max_body_bytes = 150000")
     remote = house.remote()
     remote.script("/pay", *["close_after"] * 3)
-    pod = CallbackPod(house, section("pay", remote.url + "/pay"))
-    assert 'holdfast_key_conflicts_total{tool="pay"} 0' in pod.metrics(), "an alert sees the first one as a rise"
+    start(house, section("pay", remote.url + "/pay"))
+    assert 'holdfast_key_conflicts_total{tool="pay"} 0' in metrics(house), "an alert sees the first one as a rise"
     submit(house, "t1", "pay")
     row = await_operation(house, "t1", "unknown")
     run = str(row.run_id)
@@ -123,22 +107,22 @@ def test_a_completion_by_http_from_end_to_end(house):
                "more than the ledger holds": (400, good | {"result": [1] * 100000}, "s3cret"),
                "no such attempt": (404, good | {"attempt": 9}, "s3cret")}
     for why, (status, body, token) in refused.items():
-        assert pod.tell(body, token) == status, why
+        assert tell(house, body, token) == status, why
     assert operation_of(house, "t1").status == "unknown", "nothing forged moved it"
 
-    assert pod.tell(good) == 200
+    assert tell(house, good) == 200
     row = await_operation(house, "t1", "succeeded")
     assert (row.remote_id, row.result) == ("c-1", {"paid": 7})
     wait_until(lambda: house.db.run(row.run_id).status == "succeeded", 60, "its run goes on and ends")
-    assert pod.tell(good) == 200, "said twice: harmless"
+    assert tell(house, good) == 200, "said twice: harmless"
     house.produce("completions", run, good)              # and over the other way in
-    wait_until(lambda: pod.metric("holdfast_completions_total", source="kafka", outcome="settled") == 1, 60, "Kafka's copy is read")
-    assert pod.tell(good | {"verdict": "failed_final"}) in (200, 409)
+    wait_until(lambda: metric(house, "holdfast_completions_total", source="kafka", outcome="settled") == 1, 60, "Kafka's copy is read")
+    assert tell(house, good | {"verdict": "failed_final"}) in (200, 409)
     assert operation_of(house, "t1").status == "succeeded", "a settled operation is not overwritten"
     kinds = [e.kind for e in house.evidence(row.operation_id)]
     assert kinds.count("converged") == 1 and kinds.count("contradiction") >= 1
-    wait_until(lambda: pod.metric("holdfast_operations_contradicted", tool="pay") == 1, 60, "/metrics says so")
-    assert pod.metric("holdfast_completions_total", source="http", outcome="settled") >= 2
+    wait_until(lambda: metric(house, "holdfast_operations_contradicted", tool="pay") == 1, 60, "/metrics says so")
+    assert metric(house, "holdfast_completions_total", source="http", outcome="settled") >= 2
 
 
 @pytest.mark.full
@@ -146,7 +130,7 @@ def test_a_late_completion_of_an_old_run_moves_no_other(house):
     """The seed's experiment G: the task was cancelled and submitted anew; then the first run's callback arrives."""
     remote = house.remote()
     remote.script("/pay", "close_after", "close_after")
-    pod = CallbackPod(house, section("pay", remote.url + "/pay"))
+    start(house, section("pay", remote.url + "/pay"))
     submit(house, "t1", "pay")
     old = await_operation(house, "t1", "unknown")
     house.db.cancel(run_id=old.run_id)
@@ -157,7 +141,7 @@ def test_a_late_completion_of_an_old_run_moves_no_other(house):
                60, "the new run's own effect is in doubt")
     late = {"operation_id": old.operation_id, "run_id": str(old.run_id), "request_digest": old.request_digest,
             "verdict": "succeeded", "remote_id": "late"}
-    assert pod.tell(late) == 200
+    assert tell(house, late) == 200
     assert house.db.operation(old.operation_id).status == "succeeded"
     [new] = house.db.sql("SELECT status, remote_id FROM @schema@.tool_operations WHERE run_id = %s", made.run_id)
     assert (new.status, new.remote_id) == ("unknown", None) and house.db.run(made.run_id).status == "running"
@@ -167,7 +151,7 @@ def standing(house, *sections):
     """A pod, and what completes its operation: the database does not answer that before the test lets go of 4711."""
     remote = house.remote()
     remote.script("/pay", *["close_after"] * 3)
-    pod = CallbackPod(house, "[postgres]\ncall_timeout_ms = 120000", section("pay", remote.url + "/pay"), *sections)
+    pod = start(house, "[postgres]\ncall_timeout_ms = 120000", section("pay", remote.url + "/pay"), *sections)
     submit(house, "t1", "pay")
     row = await_operation(house, "t1", "unknown")
     house.db.sql("""CREATE FUNCTION public.stand() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
@@ -180,24 +164,24 @@ def standing(house, *sections):
 
 @pytest.mark.full
 def test_a_callback_that_the_database_keeps_waiting_holds_nothing_else(house):
-    pod, said = standing(house)
+    _, said = standing(house)
     for why in ("late", "behind one that is late"):
-        assert pod.post(said) == 503, why
-        assert pod.retry_after == "2", why
+        response = post(house, said)
+        assert (response.status_code, response.headers["Retry-After"]) == (503, "2"), why
         for path in ("/livez", "/readyz", "/metrics"):
-            assert pod.get(path) == 200, path
+            assert fetch(house, path).status_code == 200, path
     assert operation_of(house, "t1").status == "unknown", "it still stands"
     house.db.sql("SELECT pg_advisory_unlock(4711)")
     await_operation(house, "t1", "succeeded")   # the one that was late is carried out all the same
-    wait_until(lambda: pod.post(said) == 200, 60, "and the remote is told when it says it again")
+    wait_until(lambda: post(house, said).status_code == 200, 60, "and the remote is told when it says it again")
 
 
 @pytest.mark.full
 def test_a_pod_ends_while_a_callback_stands(house):
     pod, said = standing(house, "[pool]\ngrace_ms = 1000")
-    assert pod.post(said) == 503
-    pod.process.terminate()
-    assert pod.process.wait(1 + 20 + 9) == 0, pod.tail()   # grace_ms and 20 s are promised
+    assert post(house, said).status_code == 503
+    pod.terminate()
+    assert pod.wait(1 + 20 + 9) == 0, house.logs()[-4000:]   # grace_ms and 20 s are promised
 
 
 @pytest.mark.full
@@ -205,13 +189,13 @@ def test_a_completion_waits_while_the_database_refuses_the_pod(house):
     """What is wrong with the installation is no fault of the record: the remote says it once."""
     remote = house.remote()
     remote.script("/pay", *["close_after"] * 3)
-    pod = CallbackPod(house, section("pay", remote.url + "/pay"))
+    start(house, section("pay", remote.url + "/pay"))
     submit(house, "t1", "pay")
     row = await_operation(house, "t1", "unknown")
     house.db.sql("REVOKE EXECUTE ON FUNCTION @iface@.converge FROM holdfast_worker")
     house.produce("completions", str(row.run_id), {"operation_id": row.operation_id, "run_id": str(row.run_id),
                                                    "request_digest": row.request_digest, "verdict": "succeeded"})
-    wait_until(lambda: '"completions.wait"' in open(pod.log, encoding="utf-8", errors="replace").read(), 60, "it waits")
+    wait_until(lambda: '"completions.wait"' in house.logs(), 60, "it waits")
     assert operation_of(house, "t1").status == "unknown"
     house.db.sql("GRANT EXECUTE ON FUNCTION @iface@.converge TO holdfast_worker")
     await_operation(house, "t1", "succeeded")
@@ -222,7 +206,7 @@ def test_one_that_the_schema_does_not_let_pass_holds_up_no_other(house):
     """A trigger of somebody's is broken for one task. What is said of that one waits, in its order."""
     remote = house.remote()
     remote.script("/pay", *["close_after"] * 9)
-    pod = CallbackPod(house, section("pay", remote.url + "/pay"))
+    start(house, section("pay", remote.url + "/pay"))
     said = {}
     for task in ("t1", "t2", "t3"):
         submit(house, task, "pay")
@@ -235,7 +219,7 @@ def test_one_that_the_schema_does_not_let_pass_holds_up_no_other(house):
         house.produce("completions", said[task]["run_id"], said[task] | {"verdict": verdict})
     await_operation(house, "t2", "succeeded")
     await_operation(house, "t3", "succeeded")
-    log = wait_until(lambda: (text := open(pod.log, encoding="utf-8", errors="replace").read()).count("completions.set_aside") and text,
+    log = wait_until(lambda: (text := house.logs()).count("completions.set_aside") and text,
                      60, "it is set aside")
     assert "dead_lettered" not in log and operation_of(house, "t1").status == "unknown"
     house.db.sql("DROP TRIGGER of_one ON @schema@.tool_operations")
@@ -250,7 +234,7 @@ def test_new_intents_do_not_put_off_what_is_to_be_sent_again(house):
     remote = house.remote()
     remote.script("/idem/pay", "close_after")
     key = {"capability": "idempotency_key", "retention_ms": 3600000}
-    CallbackPod(house, section("pay", remote.url + "/idem/pay", **key), section("busy", remote.url + "/busy"), interval_ms=2000)
+    start(house, section("pay", remote.url + "/idem/pay", **key), section("busy", remote.url + "/busy"), interval_ms=2000)
     submit(house, "doubt", "pay")
     doubt = wait_until(lambda: operation_of(house, "doubt"), 60, "it is registered").operation_id
     wait_until(lambda: "unknown" in [e.kind for e in house.evidence(doubt)], 60, "its first response is lost")
@@ -264,8 +248,8 @@ def test_new_intents_do_not_put_off_what_is_to_be_sent_again(house):
 
 @pytest.mark.full
 def test_without_a_token_nobody_completes(house):
-    pod = CallbackPod(house, token=None)
-    assert pod.post({}, None) == 403
+    start(house, token=None)
+    assert post(house, {}, None).status_code == 403
 
 
 @pytest.mark.full
@@ -298,7 +282,7 @@ def test_every_declared_option_is_stored_with_the_intent(house, build):
         out.write("s3cret")
     only_mcp = {"operation_argument", "honest_errors", "tool_errors"}
     assert declared - only_mcp <= set().union(*tools.values()), declared - only_mcp - set().union(*tools.values())
-    CallbackPod(house, section("refund", remote.url + "/refund"), *(section(name, remote.url + "/" + name, **members) for name, members in tools.items()))
+    start(house, section("refund", remote.url + "/refund"), *(section(name, remote.url + "/" + name, **members) for name, members in tools.items()))
     for name, members in tools.items():
         submit(house, name, name)
         wait_until(lambda: operation_of(house, name) is not None, 60, "it is registered")
