@@ -94,7 +94,10 @@ static const char *said(const struct sql_session *s)
 bool act(struct letter *l, struct sql_session *s, const char *what, const char *sql,
          const char *wanted)
 {
-    (void)sql_session_run(s, sql, ACT_US);
+    int64_t end = clock_deadline_us(ACT_US);
+    do // renew() skips a locked lease, and a pod then calls it again
+        (void)sql_session_run(s, sql, ACT_US);
+    while (strcmp(said(s), "busy") == 0 && clock_mono_us() < end && drill_nap(l->drill, LOOK_US));
     return letter_asserts(l, strcmp(said(s), wanted) == 0, what, wanted, said(s));
 }
 

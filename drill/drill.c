@@ -113,6 +113,8 @@ static void try_letter(struct drill *d, struct letter *l)
     l->settled = false;
     l->n_asserted = l->n_steps = l->n_missing = 0;
     name_groups(d, l->id);
+    // After H, a run whose ID seems older than the failover would not start at epoch 1.
+    (void)ask(d, "update control set lost_before = null where lost_before is not null");
     l->row->run(d, l);
     letter_gives_back(l);
     pods_end_all(d);
