@@ -23,7 +23,7 @@ CALLS = {"safe": "safe", "bare": "bare", "refused": "strict", "doubt": "lost", "
          "unsent": "shut", "closed": "closed", "queued": "narrow", "absent": "asked", "told": "told", "told_no": "told_no", "denied": "denied",
          "gated": "gated"}
 # Those that a person may have to decide about, if the machine is slow.
-ALONE = [row for row in MIX if row[0] not in ("entry", "flow", "told_no", "refused", "gated", "gated_later")]
+ALONE = [row for row in MIX if row[0] not in ("entry", "flow", "told_no", "refused", "gated", "gated_later", "orphan")]
 MISTAKES = ("open", "conflict", "doubt", "large", "invalid")
 
 
@@ -48,7 +48,6 @@ class Load:
         self.orphans = set()                    # (partition, offset) of controls whose task never comes
         self.expected = {}                      # task -> what only its submitter knows: signals, ms, not_before, deadline
         self.later, self.order = [], itertools.count()   # what is to be sent at a time
-        self.orphan_until = None                # of the monotonic clock; None: none are sent
         self.stopping = threading.Event()
         self.thread = None
         self.feed = Feed(self)
@@ -313,12 +312,11 @@ class Load:
 
     def orphan(self, _):
         """A control for a task that never comes."""
-        if self.orphan_until and time.monotonic() < self.orphan_until:
-            task = f"orphan-{self.sent}"
-            if self.rng.random() < 0.5:
-                self.signal(task, 0, "orphan")
-            else:
-                self.control("cancel", f"c-{self.sent}", task, "orphan")
+        task = f"orphan-{self.sent}"
+        if self.rng.random() < 0.5:
+            self.signal(task, 0, "orphan")
+        else:
+            self.control("cancel", f"c-{self.sent}", task, "orphan")
 
     def doubt(self, _):
         """A call whose answer is always lost; then it is cancelled, and retried: refused, and again in spite of that."""

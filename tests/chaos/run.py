@@ -39,7 +39,7 @@ import workflows  # noqa: E402
 from coverage_rules import Coverage  # noqa: E402
 from faults import Nemesis            # noqa: E402
 from options import Options    # noqa: E402
-from world import CONTROL_GRACE_S, CannotRun, World    # noqa: E402
+from world import CannotRun, World    # noqa: E402
 
 CALM_S = 10.0
 # What a whole run is: a fault begins every so many seconds and lasts no longer than so many; beside the rate of submissions there
@@ -116,7 +116,6 @@ async def coverage(options, world, nemesis, decrypted):
 async def make_faults(options, world, nemesis, rng):
     """For the time that was asked for, and if need be until the volume is there, and each dangerous state."""
     due = look = begin = time.monotonic()
-    world.load.orphan_until = begin + options.minutes * 60 - CONTROL_GRACE_S
     end = begin + (options.minutes + options.more) * 60
 
     def owes_faults():
@@ -139,11 +138,10 @@ async def play(options, world):
     rng = random.Random(options.seed)
     nemesis = Nemesis(world, rng)
     await world.set_up()
-    watchers = [asyncio.ensure_future(watch) for watch in (watch_ourselves(world), world.watch_ends())]
+    watchers = [asyncio.ensure_future(watch) for watch in (watch_ourselves(world), world.watch_ends(), world.expire_orphans())]
     world.say(f"seed {options.seed}, commit {options.commit}, {len(nemesis.kinds)} kinds of faults")
 
     await until(world.relays, "the calm pods do not take the relay's shards")
-    world.load.orphan_until = time.monotonic() + 60
     world.load.start()   # first records also warm what is cold: the calm rate is taken after them
     await until(world.has_published, "the calm pods do not work")
     before, began = await world.ends(), time.monotonic()

@@ -34,7 +34,6 @@ TTL_MS = 2000
 PREFIX = "chaos."
 KEY = {"capability": "idempotency_key", "retention_ms": "36000000"}
 GRACE_MS = 4000
-CONTROL_GRACE_S = 120   # a control waits so long for its task: beyond the longest time that nothing is taken from Kafka
 
 
 class CannotRun(Exception):
@@ -266,7 +265,7 @@ class World:
                        " $$begin raise 'could not extend file: No space left on device' using errcode = '53100'; end$$")
         await self.sql(WITNESS)
         # Tokens are what the histories of leases are read from: keep them all.
-        await self.sql(f"update holdfast.control set token_keep_ms = 86400000, control_grace_ms = {CONTROL_GRACE_S * 1000}")
+        await self.sql("update holdfast.control set token_keep_ms = 86400000, control_grace_ms = 86400000")
         # Its calls stay prepared however long their runs wait for a slot.
         await self.sql("insert into holdfast.tool_pauses (tool_name, paused) values ('paused', true)")
         # No pod's configuration has this requirement, as during a rolling deploy.
@@ -297,6 +296,15 @@ class World:
                 self.ended = (await self.sql(
                     "select count(*) from holdfast.agent_runs where status not in ('pending', 'running')", patience=0))[0][0]
             await asyncio.sleep(0.5)
+
+    async def expire_orphans(self):
+        """Faults can stall a partition for any length of time, so only requests for tasks that are never sent may expire."""
+        while True:
+            with contextlib.suppress(psycopg.OperationalError, OSError):
+                await self.sql("update holdfast.requests set waiting_until = clock_timestamp() where (tenant_id, request_key) in"
+                               " (select tenant_id, request_key from holdfast.requests where outcome = 'waiting' and task_id ^@ 'orphan-'"
+                               "  and waiting_until > clock_timestamp() for no key update skip locked)", patience=0)
+            await asyncio.sleep(5)
 
     def lag(self):
         """Records of the task topic that the pods' group has not stored as done."""
