@@ -354,6 +354,15 @@ class Postgres(Server):
                 with contextlib.suppress(ProcessLookupError):
                     os.kill(int(child), signal.SIGKILL)
 
+    def discard(self):
+        """An immediate shutdown. SIGKILL would leave the server's shared memory behind, until /dev/shm is full."""
+        if self.alive():
+            self.resume()
+            self.signal(self.stop_signals[-2])
+            with contextlib.suppress(subprocess.TimeoutExpired):
+                self.process.wait(15)
+            self.kill()
+
     def pause(self):
         freeze(*self._family())
 
