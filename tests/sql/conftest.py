@@ -119,10 +119,26 @@ def reset(installation):
         yield clear
 
 
+@pytest.fixture(scope="session")
+def idle_server(server):
+    """A server of this process alone. A transaction in any database keeps dead rows from being pruned, which adds reads."""
+    if os.environ.get("HOLDFAST_TEST_PG"):
+        yield server
+    else:
+        with Postgres(in_memory=True, settings={"autovacuum": "off"}) as pg:
+            yield Server(pg.url("postgres"))
+
+
 @pytest.fixture
-def dsn(installation, reset):
-    reset()
-    return installation
+def dsn(request, installation, reset):
+    if request.node.get_closest_marker("cost"):
+        server = request.getfixturevalue("idle_server")
+        name = server.fresh()
+        yield server.of(name)
+        server.admin(f"DROP DATABASE {name} WITH (FORCE)")
+    else:
+        reset()
+        yield installation
 
 
 @pytest.fixture(scope="session")
@@ -136,12 +152,15 @@ def db(dsn, session_pool):
     """The database of this test. At its end nothing may be stranded or orphaned, whatever the test did.
 
     The session keeps the cached plans of earlier tests. Database(dsn) opens a new one."""
-    database = session_pool.borrow()
+    pool = session_pool if dsn == session_pool.dsn else SessionPool(dsn)
+    database = pool.borrow()
     yield database
     try:
         stranded = database.sql("SELECT * FROM @schema@.stranded")
         orphans = database.sql("SELECT * FROM @schema@.orphans")
     finally:
-        session_pool.reclaim()
+        pool.reclaim()
+        if pool is not session_pool:
+            pool.close()
     assert not stranded, stranded
     assert not orphans, orphans

@@ -337,6 +337,7 @@ def test_the_inbox_is_filtered_and_paged(db):
     assert inbox(db) == [mail]
 
 
+@pytest.mark.cost
 def test_waiting_calls_are_not_queued_and_cost_no_polling(db):
     def buffers():
         queries = [

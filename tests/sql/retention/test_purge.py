@@ -1,11 +1,9 @@
 """What a purge deletes and what it must keep."""
 
-import contextlib
 import uuid
 
 import psycopg
 import pytest
-from database import Database
 from retention_calls import call, dispatch, export, finish, plan, purge, race, spawn, start, sweep, transaction
 from verbs import answered, close_undo, converge, said, signal, undo_refused
 from workflow_calls import claim, commit, drain
@@ -183,18 +181,9 @@ def test_the_policy_works_in_batches_past_runs_that_stay(db):
     assert [batch.runs for batch in batches] == [0, 150, 150]
 
 
-@pytest.fixture
-def new_db(server):
-    """Unlike the shared database, it has no dead rows from other tests."""
-    name = server.fresh()
-    with contextlib.closing(Database(server.of(name))) as db:
-        yield db
-    server.admin(f"DROP DATABASE {name} WITH (FORCE)")
-
-
-def test_a_batch_reads_no_other_runs(new_db):
+@pytest.mark.cost
+def test_a_batch_reads_no_other_runs(db):
     """The plans are cached while the tables are almost empty."""
-    db = new_db
     for task in ("warm", "t"):
         purge(db)
         run = start(db, task)

@@ -3,6 +3,7 @@
 import json
 import random
 
+import pytest
 from database import intent, item
 
 
@@ -119,6 +120,7 @@ def test_activity_counts_each_run_once(db):
     assert db.one("SELECT count(*) FROM @schema@.activity") == 1
 
 
+@pytest.mark.cost
 def test_the_protocol_does_not_scan_the_listing_indexes(db):
     db.begin()
     for n in range(8):  # enough calls for PostgreSQL to cache generic plans

@@ -64,6 +64,7 @@ def steps_of(db, name):
 
 
 @pytest.mark.parametrize("small", (0, 60))
+@pytest.mark.cost
 def test_no_verb_reads_a_big_table(dsn, small):
     """The worst a planner can be told: that the tables are as small as they were when somebody counted. And the plans of a
     session can be of that time: it keeps them until somebody counts again."""

@@ -3,6 +3,7 @@
 import contextlib
 import uuid
 
+import pytest
 from database import Database, intent, item
 from workflow_calls import claim, declare, due, spawn
 
@@ -12,28 +13,26 @@ def buffers(db, query, *parameters):
     return plan["Shared Hit Blocks"] + plan["Shared Read Blocks"]
 
 
-def test_starting_children_in_a_database_without_statistics(server):
-    name, costs = server.fresh(), []
-    with contextlib.closing(Database(server.of(name))) as db:
-        for table in db.one("SELECT array_agg(tablename::text) FROM pg_tables WHERE schemaname = '@schema@'"):
-            db.sql(f"ALTER TABLE @schema@.{table} SET (autovacuum_enabled = off)")
-        declare(db, "child")
-        for n in range(12):
-            db.submit(task=f"parent{n}")
-            spawn(db, claim(db, handlers=["plan"])[0], *map(str, range(200)), handler="child")
-            cost = buffers(db, "SELECT * FROM @iface@.followups_due(256)")
-            rows = due(db)
-            cost += buffers(
-                db,
-                "SELECT * FROM @iface@.followups_apply(%s, %s, %s, array_fill('{}'::jsonb, '{200}'))",
-                *([getattr(row, column) for row in rows] for column in ("id", "run_id", "to_place")),
-            )
-            costs.append(cost)
-        assert db.one("SELECT count(*) FROM @schema@.child_runs") == 2400
-    server.admin(f"DROP DATABASE {name} WITH (FORCE)")
+@pytest.mark.cost
+def test_starting_children_in_a_database_without_statistics(db):
+    costs = []
+    declare(db, "child")
+    for n in range(12):
+        db.submit(task=f"parent{n}")
+        spawn(db, claim(db, handlers=["plan"])[0], *map(str, range(200)), handler="child")
+        cost = buffers(db, "SELECT * FROM @iface@.followups_due(256)")
+        rows = due(db)
+        cost += buffers(
+            db,
+            "SELECT * FROM @iface@.followups_apply(%s, %s, %s, array_fill('{}'::jsonb, '{200}'))",
+            *([getattr(row, column) for row in rows] for column in ("id", "run_id", "to_place")),
+        )
+        costs.append(cost)
+    assert db.one("SELECT count(*) FROM @schema@.child_runs") == 2400
     assert costs[-1] < 1.25 * costs[2], costs
 
 
+@pytest.mark.cost
 def test_a_claim_does_not_examine_runs_that_it_cannot_prefetch(db):
     db.submit(*[{"task": f"t{n}", "max_attempts": 1} for n in range(200)])
     query = (

@@ -144,6 +144,7 @@ def test_a_commit_admits_the_next_run_unless_it_would_have_to_wait(db, lock):
 
 
 @pytest.mark.parametrize("status", ["succeeded", "failed"])
+@pytest.mark.cost
 def test_the_next_run_is_found_without_reading_the_queue(db, status):
     """The statistics say that every key has one run."""
     reads = """SELECT sum(pg_stat_get_xact_tuples_returned(c.oid))::bigint FROM pg_class c

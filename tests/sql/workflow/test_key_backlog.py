@@ -81,6 +81,7 @@ def test_a_bulk_retry_leaves_a_batch_to_its_members(db):
     assert call(db, "admin_status")["stopped_keys"] == 1
 
 
+@pytest.mark.cost
 def test_a_large_backlog_is_not_read_by_each_scrape_or_for_another_key(db):
     def buffers(query):
         plan = [db.one(f"EXPLAIN (ANALYZE, BUFFERS, FORMAT JSON) SELECT {query}") for _ in range(2)][1][0]["Plan"]

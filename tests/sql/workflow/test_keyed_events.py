@@ -327,6 +327,7 @@ def test_rekey_reaches_stored_events(db):
 
 @pytest.mark.parametrize("sizes", [(1000, 9000), pytest.param((10_000, 90_000), marks=pytest.mark.full)], ids=str)
 @pytest.mark.parametrize("analyzed", [False, True])
+@pytest.mark.cost
 def test_matching_does_not_read_other_waits(db, sizes, analyzed):
     session, buffers = Database(db.dsn), []
 
@@ -348,7 +349,6 @@ def test_matching_does_not_read_other_waits(db, sizes, analyzed):
         return total
 
     with session.connection.transaction(force_rollback=True):
-        session.sql("TRUNCATE @schema@.event_waits")  # forgets the row count that autovacuum has left
         if analyzed:
             many_waiting(session, 1, "'alone'")
             session.sql("ANALYZE @schema@.event_waits")
