@@ -5,6 +5,8 @@ from database import Database
 from mailbox_calls import end, send, shown, step, take
 from workflow_calls import declare
 
+pytestmark = pytest.mark.cost
+
 READS = """SELECT sum(pg_stat_get_xact_blocks_fetched(c.oid))::bigint FROM pg_class c
            WHERE c.relnamespace = '@schema@'::regnamespace AND c.relname LIKE 'signals%%'"""
 
@@ -42,9 +44,20 @@ def buffers_of_one_signal(db, n):
     return db.one(READS) - before
 
 
-@pytest.mark.parametrize("analyzed", [False, True])
-def test_waiting_signals_are_not_read(db, analyzed):
+def analyze_short_mailboxes(db):
+    db.submit(*({"task": f"other{n}", "not_before": "2999-01-01Z"} for n in range(4)))
+    db.sql(
+        "INSERT INTO @schema@.signals (tenant_id, task_id, signal_id, name) "
+        "SELECT 'default', 'other' || mod(n, 4), gen_random_uuid(), 'item' FROM generate_series(1, 300) n"
+    )
+    db.sql("VACUUM ANALYZE @schema@.signals")
+
+
+@pytest.mark.parametrize("statistics", ["none", "stale", "current"])
+def test_waiting_signals_are_not_read(db, statistics):
     declare(db, signal_window=100)
+    if statistics == "stale":
+        analyze_short_mailboxes(db)
     costs = []
     for n, count in enumerate((200, 200, 20_000)):
         send(db, f"first{n}")
@@ -53,7 +66,7 @@ def test_waiting_signals_are_not_read(db, analyzed):
             "SELECT 'default', 't', gen_random_uuid(), 'item', '{\"handler\": \"plan\"}', '{}' FROM generate_series(1, %s)",
             count,
         )
-        if analyzed:
+        if statistics == "current":
             db.sql("ANALYZE @schema@.signals")
         with db.connection.transaction():
             costs.append(buffers_of_one_signal(db, n))

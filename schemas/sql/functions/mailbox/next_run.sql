@@ -17,7 +17,10 @@ END $$;
 -- next_starter: the oldest waiting signal that can start a run after r, or NULL. One that has already started a run qualifies
 -- only if r reads its name; otherwise an input that always fails would be run again after every later signal.
 CREATE OR REPLACE FUNCTION @schema@.next_starter(r @schema@.agent_runs) RETURNS @schema@.signals
-LANGUAGE plpgsql STABLE AS $$
+LANGUAGE plpgsql STABLE
+@plan_by_index@
+SET enable_sort = off -- with stale statistics, sorting a whole mailbox looks as cheap as reading its oldest signal
+AS $$
 BEGIN
     RETURN (SELECT s FROM @schema@.signals s
             WHERE s.tenant_id = r.tenant_id AND s.task_id = r.task_id AND s.consumed_by IS NULL AND s.seq >= 0

@@ -64,7 +64,10 @@ END $$;
 
 -- has_signal: whether the run can consume a signal with one of p_names, which are separated by spaces.
 CREATE OR REPLACE FUNCTION @schema@.has_signal(p_run_id uuid, p_tenant text, p_task text, p_names text) RETURNS boolean
-LANGUAGE plpgsql STABLE STRICT AS $$
+LANGUAGE plpgsql STABLE STRICT
+@plan_by_index@
+SET enable_sort = off -- with stale statistics, sorting a whole mailbox looks as cheap as reading its oldest signal
+AS $$
 BEGIN
     RETURN EXISTS (SELECT FROM unnest(string_to_array(p_names, ' ')) AS w(name), LATERAL (
         SELECT FROM @schema@.signals s WHERE s.tenant_id = p_tenant AND s.task_id = p_task AND s.name = w.name
