@@ -199,7 +199,11 @@ def test_an_undoing_that_fails_is_a_persons_business_and_not_tried_again(house):
     ids, pods = in_doubt(house, 1, DECLARED["compensate"], section("refund", remote.url + "/refund?status=422"), remote)
     learn(house, ids)
     wait_until(lambda: [u.status for u in undone(house, ids[0])] == ["failed_final"], 60, "the remote refused it")
-    assert house.db.sweep().escalated == 1 and house.db.sweep().escalated == 0
+    # A sweep skips the run while a slower pod locks it to register the same compensation.
+    wait_until(lambda: house.db.sweep().escalated == 1, 60, "it is escalated")
+    assert house.db.sweep().escalated == 0
+    [undoing] = undone(house, ids[0])
+    assert [row.kind for row in house.evidence(undoing.operation_id)].count("escalated") == 1
     [shown] = house.db.sql("SELECT * FROM @schema@.failed_undos")
     assert (shown.operation_id, shown.state) == (ids[0], "failed_final")
     assert remote.executions(f"{ids[0].rsplit('/', 2)[0]}/a.compensate/1") == 1

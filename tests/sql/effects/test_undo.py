@@ -395,6 +395,11 @@ def test_a_refused_undoing_is_escalated_once(db):
     assert db.sweep().escalated == 0
     answered(db, claim(db)[0], "failed_final", digest="sha256:u")
     assert failed_undos(db) == [(one, "compensate", "failed_final", done.operation_id)]
+    slower_pod = db.another()
+    slower_pod.begin()
+    assert compensate(slower_pod, undo(one))[0].operation_id == done.operation_id
+    assert db.sweep().escalated == 0, "a locked run is left to the next sweep"
+    slower_pod.end()
     assert db.sweep().escalated == 1 and db.sweep().escalated == 0
     assert evidence(db, done.operation_id)[-1] == "escalated" and told(db, done.operation_id) == ["operation.failed"]
     assert close_undo(db, one, "stands").outcome == "ok" and failed_undos(db) == []
