@@ -4,7 +4,8 @@
 SHARES = {
     "build asan": 120,
     "build release": 125,
-    "lint": 130,
+    "lint": 125,
+    "lint sql": 5,
     "unit asan": 40,
     "sql": 200,
     "integration": 195,
@@ -25,7 +26,7 @@ SHARES = {
 # Each part may take 45 minutes, including the builds that it needs.
 PARTS = {
     "sql": ("sql", "sql 16", "sql 17", "sql 18", "mutants"),
-    "static": ("lint", "build clang", "model"),
+    "static": ("lint", "lint sql", "build clang", "model"),
     "integration": ("integration",),
     "scenarios": ("unit asan", "scenes", "drill", "browser"),
     "sdk": ("sdk",),

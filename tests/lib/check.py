@@ -272,6 +272,7 @@ def stages(full):
     local = asan if full else asan | {"NODE_EXTRA_CA_CERTS": ""}
     selection = '--durations-file="$DURATIONS"' + ("" if full else " -m 'not full'")
     pytest = f"{PYTHON} -m pytest -q --tb=short {selection}"
+    lint = "scripts/lint" + ("" if full else f" --no-analyzer --since {COMMITS[LATEST]}")
     integration_workers = 3 if full else 2  # each with its own PostgreSQL
     drill = "tests/integration/operations/test_drill.py"
     # The full check also tries messages that do not occur in every run, and replaces those that did not.
@@ -313,7 +314,8 @@ def stages(full):
         Stage("mutants", f"{PYTHON} tests/mutants/run.py --pick 2", ["sql"], count_mutants, 900, slots=2, full=True),
         Stage("build release", build("release") + " && DESTDIR=build/install cmake --install build/release",
               limit=2400, fills=True),
-        Stage("lint", "scripts/lint" + ("" if full else f" --no-analyzer --since {COMMITS[LATEST]}"), limit=2400, fills=True),
+        Stage("lint", f"{lint} --no-sql", limit=2400, fills=True),
+        Stage("lint sql", f"{lint} schemas/sql"),  # at low priority, its server does not start in time
         Stage("package", f"{pytest} -rsfE tests/package", ["build release"], count_summary, 3000),
         Stage("demo", "scripts/demo", ["build release"], limit=600, alone=True),  # its leases last 3 s
         Stage("cut points", f"{PYTHON} tests/cut/run.py --binary build/release/cli/holdfast --limit {least} {cuts}",

@@ -173,7 +173,7 @@ def lint(options):
         commands += js_commands(files["js"])
     if files["go"]:
         commands += go_commands(files["go"], not options.no_analyzer)
-    if files["sql"]:
+    if files["sql"] and not options.no_sql:
         commands.append([sys.executable, "-m", "tests.lint.sql", *files["sql"]])
     if files["c"]:
         commands += c_commands(files["c"], everything, not options.no_analyzer)
@@ -189,6 +189,7 @@ def main():
     parser.add_argument("--since", metavar="BRANCH", help="only files changed since this branch forked from BRANCH")
     parser.add_argument("--fix", action="store_true", help="format and apply automatic fixes first")
     parser.add_argument("--no-analyzer", action="store_true", help="skip staticcheck and clang's static analyzer")
+    parser.add_argument("--no-sql", action="store_true", help="skip plpgsql_check, which starts a PostgreSQL server")
     parser.add_argument("--list", action="store_true", help="print the files instead of checking them")
     try:
         return lint(parser.parse_args())
