@@ -7,7 +7,7 @@ import pytest
 
 from tests.lib.installation import digest_of
 from tests.lib.stack import ROOT, wait_until
-from tests.sql.effects.verbs import close_undo, converge
+from tests.sql.effects.verbs import close_undo, converge, undo_due
 
 ONLY_DISPATCH = "[relay]\nenabled = false"
 BY_SWEEP = "[dispatch]\ninterval_ms = 50\nretry_ms = 50\nretry_max_ms = 200\nclaim_ttl_ms = 30000"  # half of it is shorter than the time-out of most tools here: they are asked to cancel in mid-request
@@ -219,12 +219,15 @@ def test_a_request_that_cannot_be_made_is_told_and_not_tried_again(house):
     ids, pods = in_doubt(house, 1, declaration, section("refund", remote.url + "/refund"), remote)
     learn(house, ids)
     wait_until(lambda: house.db.sql("SELECT * FROM @schema@.failed_undos"), 60, "a person is told")
-    wait_until(lambda: sum(len(pod.events("undo.refused")) for pod in pods) == 1, 60, "its pod says so")
+    wait_until(lambda: any(pod.events("undo.refused") for pod in pods), 60, "a pod logs it")
+    assert undo_due(house.db) == []
+    for pod in pods:
+        pod.stop()
+    # undo_refused() is idempotent, so every pod that had already listed the operation logs it. The ledger records it once.
+    assert max(len(pod.events("undo.refused")) for pod in pods) == 1
     [why] = [row.detail["why"] for row in house.evidence(ids[0]) if row.kind == "undo_refused"]
     assert why == '/line: "/result/line" does not exist in this operation'
     assert undone(house, ids[0]) == []
-    for pod in pods:
-        pod.stop()
 
 
 @pytest.mark.full
