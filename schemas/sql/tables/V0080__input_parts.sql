@@ -1,10 +1,11 @@
--- The large strings in the inputs of a chat, such as attachments. Its runs share them; see continuation/input_parts.sql.
+-- The large strings in the inputs and journals of a chat, such as attachments. Its runs share them; see continuation/input_parts.sql.
 CREATE TABLE @schema@.input_parts (
     id      text    COLLATE "C" PRIMARY KEY,
-    holders integer NOT NULL, -- how many rows of run_data name it
+    holders integer NOT NULL, -- how many rows of run_data and run_journal name it
     value   text    NOT NULL  -- as JSON
 );
 
 -- NULL if the input is whole. Otherwise {mark, ids, bytes}: a string of the input that is the mark and an ID stands for that part,
 -- and bytes is the size of the whole input.
 ALTER TABLE @schema@.run_data ADD COLUMN input_parts jsonb;
+ALTER TABLE @schema@.run_journal ADD COLUMN input_parts jsonb; -- the same for entries

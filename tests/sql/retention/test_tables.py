@@ -16,7 +16,7 @@ BOUNDED = {
     "until the loss is dismissed, and the deduplication window": "loss_findings lost_holds",
     "always empty": "barrier_writes",
     "an index of tool_operations, purged with it": "remote_ids sibling_effects",
-    "while a row of run_data names it": "input_parts",
+    "while a row of run_data or run_journal names it": "input_parts",
     "one row per set of tools that release 0.4.0 saw": "tool_sets",
     "one row per run under flow control, purged with it": "flow_runs",
     "one row per handler, key in use, or run that has just ended": "flow_policies flow_keys flow_endings",

@@ -1,4 +1,4 @@
-"""The runs of a chat share the large strings of their inputs, and every reader gets the whole input."""
+"""The runs of a chat share the large strings of their inputs and journals, and every reader gets the whole value."""
 
 import base64
 import json
@@ -8,6 +8,7 @@ import pytest
 from database import item
 from psycopg.types.json import Jsonb
 from retention_calls import call, dump, export, finish, plan, publish, purge, race, start
+from verbs import signal
 from workflow_calls import claim, commit, declare, due
 
 
@@ -37,13 +38,13 @@ def holders(db):
     return {json.loads(row.value): row.holders for row in db.sql("SELECT * FROM @schema@.input_parts")}
 
 
-def sealed_values(db):
-    return db.sql("SELECT * FROM @iface@.sealed_values('input', NULL, 100, 'k', true)")
+def sealed_values(db, part="input"):
+    return db.sql("SELECT * FROM @iface@.sealed_values(%s, NULL, 100, 'k', true)", part)
 
 
-def encrypt(db, row):
-    replace = "SELECT outcome FROM @iface@.sealed_replace('input', %s::text[], %s::text[], %s::jsonb[])"
-    return db.one(replace, [row.id], [row.mark], [Jsonb({"$sealed": "v1.k.m.n"})])
+def encrypt(db, row, part="input"):
+    replace = "SELECT outcome FROM @iface@.sealed_replace(%s, %s::text[], %s::text[], %s::jsonb[])"
+    return db.one(replace, part, [row.id], [row.mark], [Jsonb({"$sealed": "v1.k.m.n"})])
 
 
 @pytest.mark.cost
@@ -133,3 +134,59 @@ def test_a_failure_hook_a_replay_and_a_retry_get_the_whole_input(db):
     assert retried.input == HISTORY
     turns(db, retried, HISTORY, HISTORY)
     assert holders(db) == {A: 2, B: 2}
+
+
+def answer(db, run, url):
+    """Commits a message's two journal rows, as a chat's turn does, and returns their entries."""
+    rows = [[{"type": "done", "value": {"url": url}}], [{"type": "state", "value": [url, "turn-start"]}]]
+    signal(db, task=run.task_id, signal_id=str(run.run_id), payload={"url": url})
+    commit(db, run, journal=rows[0], signals=[str(run.run_id)])
+    commit(db, run, journal=rows[1])
+    return rows
+
+
+def test_a_turns_journal_shares_its_message_with_the_next_input(db):
+    run = start(db)
+    written = answer(db, run, A)
+    turns(db, run, {"turns": [A]})
+    assert holders(db) == {A: 3}
+    assert A not in str(db.sql("SELECT entries FROM @schema@.run_journal"))
+    replay = "SELECT journal FROM @iface@.step_history(%s, %s, '{NULL}', '{}', '{}')"
+    for rows in (
+        db.one(replay, [run.run_id], [run.revision]),
+        call(db, "admin_journal", run=str(run.run_id))["rows"],
+        call(db, "admin_reply_rows", run=str(run.run_id), revision=0)["rows"],
+    ):
+        assert [row["entries"] for row in rows] == written
+
+
+def test_the_journal_of_a_run_without_a_large_signal_stays_whole(db):
+    commit(db, start(db), journal=[{"value": A}])
+    assert holders(db) == {} and db.one("SELECT entries FROM @schema@.run_journal") == [{"value": A}]
+
+
+def test_a_purge_archives_whole_journals_and_deletes_their_parts(db):
+    run = start(db)
+    written = answer(db, run, A)
+    finish(db, run)
+    publish(db)
+    [archived] = export(db, plan(db)["chains"])
+    assert [row["entries"] for row in json.loads(archived.lines)["journal"]] == written
+    assert purge(db) == 1 and holders(db) == {}
+
+
+def test_erasure_removes_the_parts_of_a_journal(db):
+    run = start(db)
+    answer(db, run, A)
+    finish(db, run)
+    publish(db)
+    assert call(db, "erase_task", task="t")["outcome"] == "ok"
+    assert A not in str(dump(db))
+
+
+def test_encrypting_a_stored_journal_leaves_no_plain_part(db):
+    written = answer(db, start(db), A)
+    rows = sealed_values(db, "journal")
+    assert [row.value for row in rows] == written
+    assert [encrypt(db, row, "journal") for row in rows] == ["replaced", "replaced"]
+    assert holders(db) == {} and [row.keys for row in sealed_values(db, "journal")] == [["k"], ["k"]]

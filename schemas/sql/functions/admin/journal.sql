@@ -30,7 +30,7 @@ BEGIN
         v_left := v_left - @schema@.body_bytes(j.entries);
         v_truncated := cardinality(v_rows) > 0 AND (v_left < 0 OR cardinality(v_rows) >= (p_query ->> 'rows')::integer) IS TRUE;
         EXIT WHEN v_truncated;
-        v_rows := v_rows || (SELECT jsonb_build_object('run_id', x.run_id, 'revision', x.revision, 'at', x.at, 'entries', x.entries,
+        v_rows := v_rows || (SELECT jsonb_build_object('run_id', x.run_id, 'revision', x.revision, 'at', x.at, 'entries', j.entries,
                                                        'build', @schema@.run_build(x.run_id, x.at, NULL))
                              FROM @schema@.run_journal x WHERE x.run_id = j.run_id AND x.revision = j.revision);
     END LOOP;

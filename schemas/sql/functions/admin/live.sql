@@ -76,7 +76,8 @@ BEGIN
     END IF;
     RETURN QUERY SELECT coalesce((
         SELECT jsonb_build_object('run_id', r.run_id, 'handler', r.handler, 'ended', r.status NOT IN ('pending', 'running'),
-                   'rows', ARRAY(SELECT jsonb_build_object('revision', j.revision, 'entries', j.entries) FROM @schema@.run_journal j
+                   'rows', ARRAY(SELECT jsonb_build_object('revision', j.revision, 'entries', @schema@.whole_input(j.entries, j.input_parts))
+                                 FROM @schema@.run_journal j
                                  WHERE j.run_id = r.run_id AND j.revision > v_after ORDER BY j.revision LIMIT 16),
                    'retry', CASE WHEN r.status NOT IN ('pending', 'running')
                                  THEN (SELECT n.run_id FROM @schema@.runs_of_chains(ARRAY[r.first_run_id]) n

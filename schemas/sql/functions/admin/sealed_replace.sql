@@ -18,8 +18,9 @@ SET enable_mergejoin = off
 AS $$
 #variable_conflict use_column
 DECLARE
-    v_n    integer := @schema@.batch_check('sealed_replace', ARRAY[cardinality(p_ids), cardinality(p_marks), cardinality(p_values)]);
-    v_done text[];
+    v_n     integer := @schema@.batch_check('sealed_replace', ARRAY[cardinality(p_ids), cardinality(p_marks), cardinality(p_values)]);
+    v_done  text[];
+    v_parts jsonb[];
 BEGIN
     IF EXISTS (SELECT FROM unnest(p_values) AS u(value) WHERE @schema@.keys_of(u.value) IS NULL) THEN
         RAISE EXCEPTION 'sealed_replace: a value is not encrypted' USING ERRCODE = '22023';
@@ -120,8 +121,13 @@ BEGIN
         WITH done AS (
             UPDATE @schema@.run_journal j SET entries = u.value FROM unnest(p_ids, p_marks, p_values) AS u(id, mark, value)
             WHERE j.run_id = split_part(u.id, '/', 1)::uuid AND j.revision = split_part(u.id, '/', 2)::bigint
-              AND @schema@.digest_of(j.entries::text) = u.mark RETURNING u.id)
-        SELECT array_agg(done.id) INTO v_done FROM done;
+              AND @schema@.digest_of(@schema@.whole_input(j.entries, j.input_parts)::text) = u.mark RETURNING u.id, j.input_parts)
+        SELECT array_agg(done.id), array_agg(done.input_parts) FILTER (WHERE done.input_parts IS NOT NULL) INTO v_done, v_parts FROM done;
+        IF v_parts IS NOT NULL THEN
+            UPDATE @schema@.run_journal j SET input_parts = NULL FROM unnest(v_done) AS u(id)
+            WHERE j.run_id = split_part(u.id, '/', 1)::uuid AND j.revision = split_part(u.id, '/', 2)::bigint;
+            PERFORM @schema@.release_input_parts('{}', v_parts);
+        END IF;
     WHEN 'schedule' THEN
         WITH done AS (
             UPDATE @schema@.schedules s SET input = u.value FROM unnest(p_ids, p_marks, p_values) AS u(id, mark, value)

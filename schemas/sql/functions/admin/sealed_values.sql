@@ -30,10 +30,13 @@ BEGIN
             USING ERRCODE = '22023';
     END IF;
     FOR v IN SELECT * FROM @schema@.sealed_page(p_part, v_run, p_after, p_limit) x WHERE x.id IS NOT NULL LOOP
-        -- Inputs are joined one by one, because p_bytes may end the page early.
+        -- Values are joined one by one, because p_bytes may end the page early.
         IF p_part = 'input' THEN
             v.value := coalesce((SELECT @schema@.whole_input(d.input, d.input_parts) FROM @schema@.run_data d
                                  WHERE d.run_id = v.id::uuid), v.value);
+        ELSIF p_part = 'journal' THEN
+            v.value := coalesce((SELECT @schema@.whole_input(j.entries, j.input_parts) FROM @schema@.run_journal j
+                                 WHERE j.run_id = split_part(v.id, '/', 1)::uuid AND j.revision = split_part(v.id, '/', 2)::bigint), v.value);
         END IF;
         id := v.id;
         place := v.place;

@@ -1,6 +1,6 @@
 -- Stores each large string of a chat's history once, although every turn's input repeats it. Internal.
--- Read a later link's input with whole_input(), and call release_input_parts() when it is replaced or deleted.
--- Locks: run_data, then input_parts by ID.
+-- Read a later link's input or a journal row with whole_input(), and call release_input_parts() when it is replaced or deleted.
+-- Locks: run_journal, run_data, then input_parts by ID.
 
 CREATE OR REPLACE FUNCTION @schema@.is_large_value(p_value jsonb) RETURNS boolean
 LANGUAGE sql STABLE
@@ -31,7 +31,7 @@ BEGIN
     END CASE;
 END $$;
 
--- split_input: stores the parts of an input that are new, and holds all of them. The caller must write the results to run_data.
+-- split_input: stores the parts of an input that are new, and holds all of them. The caller must write both results to one row.
 CREATE OR REPLACE FUNCTION @schema@.split_input(p_origin uuid, p_input jsonb, OUT o_input jsonb, OUT o_parts jsonb)
 LANGUAGE plpgsql VOLATILE
 SET work_mem = '64MB' -- or the strings would be written to temporary files
@@ -73,20 +73,59 @@ BEGIN
     RETURN array_to_string(v_pieces, '')::jsonb;
 END $$;
 
--- whole_input: takes two columns of run_data, which the calling statement must have read itself: parts vanish with their last holder.
+-- whole_input: takes two columns of one row, which the calling statement must have read itself: parts vanish with their last holder.
 CREATE OR REPLACE FUNCTION @schema@.whole_input(p_input jsonb, p_parts jsonb) RETURNS jsonb
 LANGUAGE sql STABLE
 RETURN CASE WHEN p_parts IS NULL THEN p_input ELSE @schema@.join_input(p_input, p_parts ->> 'mark') END;
 
--- release_input_parts: these runs stop holding their parts. A part that no other run holds is deleted.
-CREATE OR REPLACE FUNCTION @schema@.release_input_parts(p_run_ids uuid[]) RETURNS void
+-- append_large_journals: the part of commit_step() that writes large journal rows. A chat's turn records its message twice, and passes
+-- it to the next turn. So a run that consumes a signal in this commit (p_consumers), or has consumed a large one, shares its parts.
+CREATE OR REPLACE FUNCTION @schema@.append_large_journals(p_items integer[], p_run_ids uuid[], p_revisions bigint[], p_journals jsonb[],
+    p_consumers integer[])
+RETURNS void LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    n         integer;
+    v_entries jsonb;
+    v_parts   jsonb;
+BEGIN
+    FOREACH n IN ARRAY p_items LOOP
+        v_entries := p_journals[n];
+        v_parts := NULL;
+        CONTINUE WHEN @schema@.is_large_value(v_entries) IS NOT TRUE;
+        IF n = ANY (p_consumers)
+           OR EXISTS (SELECT FROM @schema@.signals s WHERE s.consumed_by = p_run_ids[n] AND @schema@.is_large_value(s.payload)) THEN
+            PERFORM FROM @schema@.run_data x WHERE x.run_id = p_run_ids[n] FOR NO KEY UPDATE; -- the commit may need it later
+            SELECT s.* INTO v_entries, v_parts
+            FROM @schema@.agent_runs r, @schema@.split_input(@schema@.origin_of(r.first_run_id), v_entries) s WHERE r.run_id = p_run_ids[n];
+        END IF;
+        INSERT INTO @schema@.run_journal (run_id, revision, entries, input_parts) VALUES (p_run_ids[n], p_revisions[n] + 1, v_entries, v_parts);
+    END LOOP;
+END $$;
+
+-- delete_journals: returns the input_parts of the deleted rows, which the caller must pass to release_input_parts().
+CREATE OR REPLACE FUNCTION @schema@.delete_journals(p_run_ids uuid[]) RETURNS jsonb[]
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_parts jsonb[];
+BEGIN
+    WITH gone AS (DELETE FROM @schema@.run_journal j WHERE j.run_id = ANY (p_run_ids) RETURNING j.input_parts)
+    SELECT array_agg(g.input_parts) INTO v_parts FROM gone g WHERE g.input_parts IS NOT NULL;
+    RETURN v_parts;
+END $$;
+
+-- release_input_parts: the inputs of these runs, and the journal rows that had p_journal_parts, stop holding their parts. A part that
+-- has no other holder is deleted.
+CREATE OR REPLACE FUNCTION @schema@.release_input_parts(p_run_ids uuid[], p_journal_parts jsonb[] DEFAULT NULL) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     v_id text;
 BEGIN
     FOREACH v_id IN ARRAY ARRAY(
-        SELECT i.id FROM (SELECT d.input_parts FROM @schema@.run_data d WHERE d.run_id = ANY (p_run_ids) AND d.input_parts IS NOT NULL
-                          ORDER BY d.run_id FOR NO KEY UPDATE) h, jsonb_array_elements_text(h.input_parts -> 'ids') AS i(id)
+        SELECT i.id
+        FROM unnest(p_journal_parts || ARRAY(SELECT d.input_parts FROM @schema@.run_data d
+                                             WHERE d.run_id = ANY (p_run_ids) AND d.input_parts IS NOT NULL
+                                             ORDER BY d.run_id FOR NO KEY UPDATE)) AS h(parts),
+             jsonb_array_elements_text(h.parts -> 'ids') AS i(id)
         ORDER BY i.id COLLATE "C")
     LOOP
         UPDATE @schema@.input_parts p SET holders = p.holders - 1 WHERE p.id = v_id;

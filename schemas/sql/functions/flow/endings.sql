@@ -33,7 +33,7 @@ BEGIN
     IF (SELECT r.status <> 'succeeded' AND @schema@.is_ordered(r.handler) AND @schema@.unfinished_work(t, r.run_id) IS NULL
         FROM @schema@.agent_runs r WHERE r.run_id = e.run_id) THEN
         RETURN QUERY
-        SELECT row_number() OVER (ORDER BY n.path, n.run_id, j.revision), n.run_id, n.path, j.entries
+        SELECT row_number() OVER (ORDER BY n.path, n.run_id, j.revision), n.run_id, n.path, @schema@.whole_input(j.entries, j.input_parts)
         FROM @schema@.attached_runs(e.run_id, false) n
         CROSS JOIN LATERAL (SELECT * FROM @schema@.run_journal x WHERE x.run_id = n.run_id OFFSET 0) j
         ORDER BY 1 OFFSET e.read_rows LIMIT p_limit;

@@ -33,12 +33,11 @@ BEGIN
            failure = CASE WHEN d.failure IS NOT NULL THEN v_mark || '{"reason": "erased"}' END,
            labels = NULL, kafka_record = NULL, tracestate = NULL, erased_at = coalesce(d.erased_at, clock_timestamp())
      WHERE d.run_id = ANY (p_runs);
-    PERFORM @schema@.release_input_parts(p_runs);
+    PERFORM @schema@.release_input_parts(p_runs, @schema@.delete_journals(p_runs));
     UPDATE @schema@.flow_keys k SET label = NULL
      WHERE k.key = ANY (ARRAY(SELECT x.key FROM @schema@.flow_keys x
                                WHERE x.key = ANY (ARRAY(SELECT f.key FROM @schema@.flow_runs f WHERE f.run_id = ANY (p_runs)))
                                  FOR NO KEY UPDATE SKIP LOCKED));
-    DELETE FROM @schema@.run_journal j WHERE j.run_id = ANY (p_runs);
     UPDATE @schema@.lost_runs l SET result = NULL, facts = l.facts - 'label' WHERE l.run_id = ANY (p_runs);
     UPDATE @schema@.lost_calls c SET result = NULL WHERE c.run_id = ANY (p_runs);
     WITH erased AS (

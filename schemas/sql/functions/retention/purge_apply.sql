@@ -52,8 +52,7 @@ BEGIN
     DELETE FROM @schema@.refusals x WHERE x.run_id = ANY (v_runs);
     DELETE FROM @schema@.run_epochs x WHERE x.run_id = ANY (v_runs);
     DELETE FROM @schema@.run_events x WHERE x.run_id = ANY (v_runs);
-    DELETE FROM @schema@.run_journal x WHERE x.run_id = ANY (v_runs);
-    PERFORM @schema@.release_input_parts(v_runs);
+    PERFORM @schema@.release_input_parts(v_runs, @schema@.delete_journals(v_runs));
     DELETE FROM @schema@.run_data x WHERE x.run_id = ANY (v_runs);
     DELETE FROM @schema@.worker_leases x WHERE x.run_id = ANY (v_runs);
     WITH gone AS (DELETE FROM @schema@.agent_runs x WHERE x.run_id = ANY (v_runs) RETURNING x.run_id, x.handler)

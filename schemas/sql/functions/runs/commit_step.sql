@@ -97,6 +97,7 @@ DECLARE
     v_twice     jsonb;     -- has the key item/step for each step with several intents
     v_intents   @schema@.intent[];
     v_claimed   boolean[]; -- by intent
+    v_appended  integer;   -- journal rows
     t           timestamptz;
     f           @schema@.fenced_run;
     i           @schema@.intent;
@@ -276,7 +277,12 @@ BEGIN
     FROM unnest(v_ok) AS k(n) WHERE r.run_id = p_run_ids[k.n];
     IF num_nonnulls(VARIADIC p_journals) > 0 THEN
         INSERT INTO @schema@.run_journal (run_id, revision, entries)
-        SELECT p_run_ids[k.n], p_revisions[k.n] + 1, p_journals[k.n] FROM unnest(v_ok) AS k(n) WHERE p_journals[k.n] IS NOT NULL;
+        SELECT p_run_ids[k.n], p_revisions[k.n] + 1, p_journals[k.n] FROM unnest(v_ok) AS k(n)
+        WHERE NOT @schema@.is_large_value(p_journals[k.n]);
+        GET DIAGNOSTICS v_appended = ROW_COUNT;
+        IF v_appended < num_nonnulls(VARIADIC p_journals) AND v_ok IS NOT NULL THEN
+            PERFORM @schema@.append_large_journals(v_ok, p_run_ids, p_revisions, p_journals, p_s_item);
+        END IF;
     END IF;
     IF v_released IS NOT NULL THEN
         UPDATE @schema@.worker_leases l SET owner = NULL, expires_at = t, updated_at = t WHERE l.run_id = ANY (v_released);

@@ -16,7 +16,7 @@ LANGUAGE sql STABLE AS $$
         UNION ALL
         SELECT c.depth + 1, (SELECT r.prev_run_id FROM @schema@.agent_runs r WHERE r.run_id = c.run_id AND NOT r.fresh)
         FROM chain c WHERE c.run_id IS NOT NULL AND p_since IS NULL)
-    SELECT c.depth, j.run_id, j.revision, j.entries
+    SELECT c.depth, j.run_id, j.revision, @schema@.whole_input(j.entries, j.input_parts)
     FROM chain c CROSS JOIN LATERAL (SELECT * FROM @schema@.run_journal x
                                      WHERE x.run_id = c.run_id AND x.revision > coalesce(p_since, 0) OFFSET 0) j
     WHERE c.depth > 0 OR j.revision <= p_until
