@@ -298,6 +298,11 @@ static void events_committed(void *outbox)
     outbox_notify_events(outbox);
 }
 
+static void starts_committed(void *outbox)
+{
+    outbox_notify_starts(outbox);
+}
+
 static void intents_committed(void *outbox)
 {
     outbox_notify_intents(outbox);
@@ -373,9 +378,10 @@ static bool start_rooms(struct pod *pod)
         (pod->cfg->dispatch.enabled && pod->cfg->n_workers > 0))
         outcome = pool_start(pod->cfg, pod->broker, pod->workers,
                              outbox != NULL
-                                 ? &(struct pool_told){outbox, events_committed, intents_committed,
-                                                       outbox_dispatcher(outbox), reserve_call,
-                                                       unreserve_call, send_call, awaits_calls}
+                                 ? &(struct pool_told){outbox, events_committed, starts_committed,
+                                                       intents_committed, outbox_dispatcher(outbox),
+                                                       reserve_call, unreserve_call, send_call,
+                                                       awaits_calls}
                                  : NULL,
                              &pool);
     if (outcome != OUTCOME_OK) {

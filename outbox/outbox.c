@@ -182,6 +182,11 @@ const char *outbox_add_build(struct outbox *outbox, const struct worker_build *b
     return NULL;
 }
 
+void outbox_notify_starts(struct outbox *outbox)
+{
+    relay_notify_starts(outbox->relay);
+}
+
 void outbox_notify_events(struct outbox *outbox)
 {
     relay_notify(outbox->relay);

@@ -62,6 +62,9 @@ MUST_CHECK enum outcome outbox_start(const struct config *config, struct broker 
 // at once instead of at the next poll. Only saves latency. Thread: any.
 void outbox_notify_events(struct outbox *outbox);
 void outbox_notify_intents(struct outbox *outbox);
+// Runs have started. Their events are read with the next announced event, or after 100 ms.
+// Thread: any.
+void outbox_notify_starts(struct outbox *outbox);
 
 // For calls that are claimed in the commit that registers them. These do not block, and may be used
 // by any thread until outbox_stop() is called.

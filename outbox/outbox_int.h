@@ -106,6 +106,7 @@ void *settle_thread(void *outbox);
 MUST_CHECK enum outcome relay_start(struct outbox *outbox, struct relay **ret,
                                     const char **ret_reason);
 void relay_notify(struct relay *relay);
+void relay_notify_starts(struct relay *relay);
 void relay_health(struct relay *relay, struct outbox_health *ret);
 void relay_stop(struct relay *relay);
 

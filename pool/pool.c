@@ -68,6 +68,12 @@ void pool_tell_events(const struct pool *p)
         p->told.events(p->told.opaque);
 }
 
+void pool_tell_starts(const struct pool *p)
+{
+    if (p->told.starts != NULL)
+        p->told.starts(p->told.opaque);
+}
+
 void pool_tell_intents(const struct pool *p)
 {
     if (p->told.intents != NULL)

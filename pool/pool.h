@@ -34,6 +34,7 @@ struct worker_build;
 struct pool_told {
     void *opaque;
     void (*events)(void *opaque);  /* event rows were committed */
+    void (*starts)(void *opaque);  /* the same, by a statement that only created or started runs */
     void (*intents)(void *opaque); /* operations that are to be sent were committed */
     /* For claiming calls in their commit; all or none. See outbox_reserve_call(). */
     struct span dispatcher;

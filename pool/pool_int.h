@@ -146,6 +146,7 @@ void pool_wake_sleepers(struct pool *p);
 
 /* To the pod: rows to publish, or to send, were committed. Thread: any. */
 void pool_tell_events(const struct pool *p);
+void pool_tell_starts(const struct pool *p);
 void pool_tell_intents(const struct pool *p);
 
 /* ---- steps (step.c) ---- */

@@ -324,9 +324,14 @@ static void wait_for_work(struct relay_lane *lane, int64_t round_us)
     }
     lane_rests(lane, deadline);
     LOCK_SCOPE(&lane->lock);
-    while (!atomic_load(&lane->look) && condition_wait_until(&lane->told, &lane->lock, deadline)) {
-    }
-    lane->notified = atomic_exchange(&lane->look, false);
+    do {
+        if (lane->starts_due_us != 0 && lane->starts_due_us < deadline) {
+            deadline = lane->starts_due_us;
+        }
+    } while (!atomic_load(&lane->look) && condition_wait_until(&lane->told, &lane->lock, deadline));
+    lane->defer_until_us = lane->starts_due_us;
+    lane->starts_due_us = 0;
+    lane->notified = atomic_exchange(&lane->look, false) || lane->defer_until_us != 0;
     if (lane->notified) {
         lane->idle_us = IDLE_FIRST_US;
         log_event(LOG_DEBUG, "relay.told", LOG_INT("lane", lane->index));
@@ -372,6 +377,7 @@ static void round_of(struct relay_lane *lane)
         k = together(lane, lane->batches + at, n - at);
         worked = publish_together(lane, lane->batches + at, k) || worked;
     }
+    lane->defer_until_us = 0;
     if (worked) {
         lane->idle_us = IDLE_FIRST_US;
         lane->worked_us = clock_mono_us();
@@ -497,6 +503,19 @@ void relay_notify(struct relay *relay)
 {
     for (size_t i = 0; relay != NULL && i < relay->lanes_n; i++) {
         tell(&relay->lanes[i]);
+    }
+}
+
+// Reading now would only defer them, and most runs end before that time is over.
+void relay_notify_starts(struct relay *relay)
+{
+    for (size_t i = 0; relay != NULL && i < relay->lanes_n; i++) {
+        struct relay_lane *lane = &relay->lanes[i];
+        LOCK_SCOPE(&lane->lock);
+        if (lane->starts_due_us == 0 && !atomic_load(&lane->look)) {
+            lane->starts_due_us = clock_deadline_us(RELAY_DEFER_MS * CLOCK_MS);
+            condition_signal(&lane->told);
+        }
     }
 }
 

@@ -15,6 +15,7 @@
 #include "schemas/messages/intent.h"
 
 enum { RELAY_SHARDS_MAX = 256, RELAY_ROUTES_MAX = RELAY_SHARDS_MAX };
+enum { RELAY_DEFER_MS = 100 }; // how long routine events wait for another event
 
 // Where shards are published: the results topic, or the topic of a route.
 struct relay_destination {
@@ -121,6 +122,8 @@ struct relay_lane {
     struct lock lock;
     struct condition told; // notify or stop
     atomic_bool look;      // set under the lock
+    int64_t starts_due_us; // under the lock: when to read announced starts; 0: there are none
+    int64_t defer_until_us; // its value for this round
     int64_t worked_us;     // when something was published last
     int64_t unannounced_us; // when a poll last found events that this pod had not announced
     size_t read_n;         // rows of the last read

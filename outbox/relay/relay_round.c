@@ -18,7 +18,6 @@ enum {
     DELETE_AGAIN_MS = 100,
     LOCKED_MS = 100,
     TYPES_COUNTED = 16,
-    DEFER_MS = 100,
     DEFER_BYTES = 64 << 10, // deferred rows are read again in every round
     PROBE_MS = 3000, // only a full read notices a closed gate or a lost lease
 };
@@ -176,7 +175,9 @@ static bool defer(const struct relay_lane *lane, const struct relay_batch *b, si
         routine = bytes <= DEFER_BYTES && is_routine(b->rows[i].type);
     }
     if (routine && s->deferred_until_us == 0) {
-        s->deferred_until_us = clock_deadline_us(DEFER_MS * CLOCK_MS);
+        s->deferred_until_us = lane->defer_until_us != 0
+                                   ? lane->defer_until_us
+                                   : clock_deadline_us(RELAY_DEFER_MS * CLOCK_MS);
     }
     if (!routine || clock_mono_us() >= s->deferred_until_us) {
         s->deferred_until_us = 0;

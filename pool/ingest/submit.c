@@ -43,6 +43,7 @@ struct submit {
     int64_t order_warning_us;   /* no record.order_not_kept before this time */
     uint64_t connection;        /* the fence_generation() on which intake_state() was read */
     bool has_receipt;           /* of the statement under way */
+    bool only_created;          /* it has created a run for each of its records */
     bool given_up; /* the pod ends, and a record was left for another: no later one overtakes it */
 };
 
@@ -409,7 +410,9 @@ static enum outcome offer_submits(struct submit *s, struct task_record **records
     if (o != OUTCOME_OK)
         return o;
     STOP_POINT("submit.durable");
+    s->only_created = true;
     for (size_t i = 0; i < n; i++) {
+        s->only_created &= rows[i].outcome == OUTCOME_CREATED;
         trace_submission(records[i], rows[i].outcome);
         metric_add(METRIC_SUBMIT, LABELS(outcome_word(rows[i].outcome)), 1);
         log_answer(records[i], rows[i].outcome, rows[i].run_id);
@@ -609,14 +612,17 @@ static void offer_all(struct submit *s, const struct verb *verb, struct task_rec
             return;
         }
         arena_reset(s->call);
-        s->has_receipt = false;
+        s->has_receipt = s->only_created = false;
         bool was_aside = any_was_aside(records, n); /* an answered record is gone */
         enum outcome o = verb->offer(s, records, n);
         if (o == OUTCOME_OK) {
             note_answer(s);
             if (was_aside)
                 aside_worked(&s->aside);
-            pool_tell_events(s->pool);
+            if (s->only_created)
+                pool_tell_starts(s->pool);
+            else
+                pool_tell_events(s->pool);
             return;
         }
         enum outcome_class class = outcome_class(o);

@@ -177,6 +177,17 @@ static bool take_answer(struct acquire *a, const struct term *term,
     return false;
 }
 
+/* A run that was not acquired may have ended, and its result should not wait. */
+static void announce(struct acquire *a, const struct fence_acquired *rows, size_t n)
+{
+    for (size_t i = 0; i < n; i++)
+        if (rows[i].outcome != OUTCOME_ACQUIRED) {
+            pool_tell_events(a->pool);
+            return;
+        }
+    pool_tell_starts(a->pool);
+}
+
 /* Whether the same call should be made again, with the same token: an unknown outcome must be asked
  * for as long as the leases it may have taken can still be valid, whatever a repetition is answered
  * meanwhile but that it is refused; after that they run out by themselves. */
@@ -282,7 +293,7 @@ static size_t acquire_for(struct acquire *a, const struct lease_group *g, struct
         if (rows[i].outcome == OUTCOME_NOT_READY)
             hints[left++] = (struct hint){runs[i], keys[i].epoch, NULL};
     }
-    pool_tell_events(a->pool); /* what was taken has started, or ended */
+    announce(a, rows, n);
     prefilter_drop(a->prefilter, keys, vain);
     return left;
 }
@@ -401,8 +412,8 @@ static int64_t claim(struct acquire *a, struct lease_group *g, size_t room, bool
         (void)take_answer(a, &term, &rows[i], histories[i], false);
     if (sessions_count(a->pool->sessions) == 0)
         startup_release();
-    if (n > 0)
-        pool_tell_events(a->pool);
+    if (o == OUTCOME_OK && n > 0)
+        announce(a, rows, n);
     if (a->gate_told && !a->gate_closed && o == OUTCOME_OK) {
         log_event(LOG_INFO, "acquire.gate_open");
         a->gate_told = false;
