@@ -4,6 +4,7 @@ import argparse
 import math
 import re
 import shlex
+import statistics
 import sys
 import time
 from pathlib import Path
@@ -14,24 +15,31 @@ import systems
 
 ROOT = Path(__file__).resolve().parents[1]
 PAGE = ROOT / "docs/operations/scaling.md"
-COLUMNS = ["PostgreSQL CPU (ms)", "Pod and SDK CPU (ms)", "WAL (kB)", "Disk (kB)"]
-PER_RUN = 5  # steps or calls of a task in sdk/capacity_app.py
+CPU = ("PostgreSQL", "worker", "Kafka")
+COLUMNS = ["PostgreSQL CPU (ms)", "Pod and SDK CPU (ms)", "Kafka CPU (ms)", "WAL (kB)", "Disk (kB)"]
+ORDINARY_RATE = 20  # runs per second
 LEASES_PER_POD, HEARTBEAT_S, CONNECTIONS_PER_POD = 1000, 5, 15
-# The example workload that the page describes.
+# The example workload that the page describes. The tasks of sdk/capacity_app.py have as many steps or calls.
 ACTIVE = (30_000, 300_000, 3_000_000)
 DURATION_S, STEPS, CALLS, EXECUTING = 600, 5, 2, 0.1
-# CPU milliseconds that bench/run cost measured at ordinary load, where batches are small (docs/reference/benchmarks.md).
-EMPTY_RUN_AT_20 = 23.5  # of PostgreSQL, the pod and Kafka together
-ONE_STEP_RUN_AT_100 = (5.1, 4.6, 5.1)  # of each of them
+TASKS = ("empty", "steps", "calls")
 
 Costs = dict[str, list[float]]
 
 
-def totals(used: systems.Round, disk_bytes: int = 0) -> list[float]:
-    return [1000 * used.cpu["PostgreSQL"], 1000 * used.cpu["worker"], used.wal_bytes / 1000, disk_bytes / 1000]
+def cpu_ms(used: systems.Round, count: int) -> list[float]:
+    return [1000 * used.cpu[part] / count for part in CPU]
 
 
-def run_cost(system: systems.System, task: str, count: int) -> list[float]:
+def ordinary_cpu(system: systems.System, size: float) -> Costs:
+    """The CPU time of one run of each task, with batches as small as at ordinary load."""
+    count = max(10, round(200 * size))
+    return {task: cpu_ms(system.run(task, count, ORDINARY_RATE), count) for task in TASKS}
+
+
+def written_kb(system: systems.System, task: str, count: int) -> list[float]:
+    """WAL and disk of one run. They come from a backlog, because a few runs would not fill whole pages."""
+
     def size() -> int:
         system.db.execute("VACUUM")
         return system.number("SELECT pg_database_size(current_database())")
@@ -40,7 +48,7 @@ def run_cost(system: systems.System, task: str, count: int) -> list[float]:
     before = size()
     system.db.execute("CHECKPOINT")
     used = system.run(task, count)
-    return [total / count for total in totals(used, size() - before)]
+    return [total / count / 1000 for total in (used.wal_bytes, size() - before)]
 
 
 def renewal_cost(system: systems.System) -> list[float]:
@@ -48,28 +56,31 @@ def renewal_cost(system: systems.System) -> list[float]:
     held = "SELECT count(*) FROM holdfast.leases_view"
     servers.wait_until(lambda: system.number(held) == LEASES_PER_POD, 120, "all runs are leased", every=0.5)
     time.sleep(HEARTBEAT_S)
-    return [total / (2 * LEASES_PER_POD) for total in totals(system.observe(2 * HEARTBEAT_S))]
+    used, count = system.observe(2 * HEARTBEAT_S), 2 * LEASES_PER_POD
+    database, pod, _ = cpu_ms(used, count)  # Kafka has no part in a renewal
+    return [database, pod, 0, used.wal_bytes / count / 1000, 0]
 
 
 def unit_costs(options: argparse.Namespace) -> Costs:
     app = [f"PYTHONPATH={ROOT}/sdk/python/src", sys.executable, "-m", "holdfast", f"{ROOT}/bench/sdk/capacity_app.py"]
     settings = {"worker.app.command": "exec env " + shlex.join(app)} | dict(options.set)
-    with systems.start_servers() as stack, systems.holdfast(stack, settings) as system:
-        costs = {"Run": run_cost(system, "empty", max(10, round(5000 * options.size)))}
-        for unit, task in (("Recorded step", "steps"), ("Tool call", "calls")):
-            whole = run_cost(system, task, max(10, round(1000 * options.size)))
-            costs[unit] = [(total - run) / PER_RUN for total, run in zip(whole, costs["Run"], strict=True)]
-        return costs | {"Lease renewal": renewal_cost(system)}
-
-
-def at_ordinary_load(batched: Costs) -> Costs:
-    """Replaces the CPU costs for a pod that gets about 20 runs a second. Renewals are batched at any load."""
-    costs = {unit: list(cost) for unit, cost in batched.items()}
-    for column, measured in enumerate(ONE_STEP_RUN_AT_100[:2]):
-        costs["Run"][column] = EMPTY_RUN_AT_20 * measured / sum(ONE_STEP_RUN_AT_100)
-        for unit in ("Recorded step", "Tool call"):
-            costs[unit][column] *= measured / (batched["Run"][column] + batched["Recorded step"][column])
-    return costs
+    with systems.start_servers() as stack:
+        with systems.holdfast(stack, settings) as system:
+            systems.warm_up_kafka(lambda: system.run("calls", 200, 50), options.size)
+        with systems.holdfast(stack, settings) as system:
+            for task in TASKS:
+                system.run(task, 50, 50)  # PostgreSQL plans the statements
+            rounds = [ordinary_cpu(system, options.size) for _ in range(options.repetitions)]
+            whole = {
+                task: [statistics.median(cpu[task][part] for cpu in rounds) for part in range(len(CPU))]
+                + written_kb(system, task, max(10, round((5000 if task == "empty" else 2000) * options.size)))
+                for task in TASKS
+            }
+            renewal = renewal_cost(system)
+    costs = {"Run": whole["empty"]}
+    for unit, task, count in (("Recorded step", "steps", STEPS), ("Tool call", "calls", CALLS)):
+        costs[unit] = [max(0, total - run) / count for total, run in zip(whole[task], costs["Run"], strict=True)]
+    return costs | {"Lease renewal": renewal}
 
 
 def two_digits(value: float) -> str:
@@ -84,7 +95,8 @@ def estimate(costs: Costs, active: int) -> dict[str, str]:
         "Tool call": runs * CALLS,
         "Lease renewal": leases / HEARTBEAT_S,
     }
-    database, pod, wal, disk = (sum(rates[unit] * costs[unit][i] for unit in rates) / 1000 for i in range(len(COLUMNS)))
+    totals = (sum(rates[unit] * costs[unit][i] for unit in rates) / 1000 for i in range(len(COLUMNS)))
+    database, pod, _, wal, disk = totals
     pods = math.ceil(max(leases / LEASES_PER_POD, 2 * pod)) + 1
     return {
         "Runs per second": two_digits(runs),
@@ -101,13 +113,10 @@ def estimate(costs: Costs, active: int) -> dict[str, str]:
 
 def tables(costs: Costs) -> dict[str, str]:
     """The page's tables, by their first heading."""
-    ordinary = at_ordinary_load(costs)
-    estimates = [estimate(ordinary, active) for active in ACTIVE]
+    estimates = [estimate(costs, active) for active in ACTIVE]
     rows = [[name, *(each[name] for each in estimates)] for name in estimates[0]]
-    cpu = [[unit, *map(two_digits, cost[:2])] for unit, cost in ordinary.items()]
     return {
         "Unit": report.table(["Unit", *COLUMNS], [[unit, *map(two_digits, cost)] for unit, cost in costs.items()]),
-        "At 20 runs/s per pod": report.table(["At 20 runs/s per pod", *COLUMNS[:2]], cpu),
         "Active runs": report.table(["Active runs", *(f"{active:,}" for active in ACTIVE)], rows),
     }
 

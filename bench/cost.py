@@ -26,7 +26,6 @@ release = importlib.import_module("tests.upgrade.release")  # mypy would see tes
 
 RELEASE = release.LATEST
 PODS = 12
-KAFKA_WARM_UP_S = 240  # until its compiler has finished, whose CPU time would count
 FRACTIONS = {"call_cpu_ms": 0.75, "busy_p50_ms": 0.6}
 Figures = dict[str, float]
 COUNTED = ("counts", "instructions")
@@ -171,19 +170,15 @@ def targets(medians: dict[str, Figures]) -> dict[str, tuple[str, float]]:
 
 def measure(options: argparse.Namespace) -> int:
     workloads = report.selected(options.workloads, COUNTED + TIMED)
-    if options.binary:
-        harness.HOLDFAST = str(Path(options.binary).resolve(strict=True))
     if counted := [name for name in workloads if name in COUNTED]:
         print(counts.table(counted), end="\n\n")
     if counted == workloads:
         return report.finish("cost", [], {})
     with systems.start_servers() as stack:
         measured = sides(stack, options)
-        warm_at = time.monotonic() + KAFKA_WARM_UP_S * options.size
         warming = [run for load, run in next(iter(measured.values())).items() if load in workloads and load in WARMED]
-        while warming and time.monotonic() < warm_at:
-            for run in warming:
-                run()
+        if warming:
+            systems.warm_up_kafka(lambda: [run() for run in warming], options.size)
         rounds: dict[str, list[Figures]] = {name: [] for name in measured}
         for repetition in range(options.repetitions):
             for name in list(measured)[:: -1 if repetition % 2 else 1]:

@@ -14,7 +14,6 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
-import harness
 import report
 import restate
 import stack as servers
@@ -133,10 +132,11 @@ def measure(options: argparse.Namespace) -> int:
         raise ValueError("effects does not support --write")
     workloads = report.selected(options.workloads, WORKLOADS)
     names = report.selected(options.systems, TITLES)
-    if options.binary:
-        harness.HOLDFAST = str(Path(options.binary).resolve(strict=True))
     rounds: dict[str, list[Figures]] = {name: [] for name in names}
     with systems.start_servers() as stack:
+        if WORKERS.keys() & names:
+            with started("holdfast", stack, options) as side:
+                systems.warm_up_kafka(side.latency, options.size)
         for repetition in range(options.repetitions):
             for name in names[:: -1 if repetition % 2 else 1]:
                 loads = [load for load in workloads if name != "temporal" or load == "sequence"]

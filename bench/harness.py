@@ -380,22 +380,24 @@ def setting(text):
 
 
 def main():
+    global HOLDFAST
     parser = Options({"name": None}, __doc__, "bench/run")
     parser.add_argument("name", nargs="?", choices=[*BENCHES, "--list"])
     parser.add_argument("--list", action="store_true", help="the names, a line each")
     parser.add_argument("--repetitions", type=int, default=3, help="pairs of product and other (default 3)")
     parser.add_argument("--seconds", type=int, help="length of a timed side (default 10) or of the soak (default 1200)")
+    parser.add_argument("--binary", metavar="PATH", default=HOLDFAST, help="the holdfast program (default: that of the bench build)")
     group = parser.add_argument_group("peers, scale, capacity, effects and cost")
     group.add_argument("--workloads", metavar="A,B", help="peers: noop, checkpoints, latency, idle; "
                        "scale: leases, sleeping, once, history; effects: sequence, latency, throughput; "
                        "incidents: 503, slow, bug and others; cost: counts, instructions, backlog, calls, once, load, ordinary, fleet (default: all)")
     group.add_argument("--systems", metavar="A,B", help="peers: holdfast, graphile, river, dbos; "
                        "effects: holdfast, go, java, restate, restate-intent, temporal; cost: holdfast, 0.5.0 (default: all)")
-    group.add_argument("--binary", metavar="PATH", help="effects, cost: the holdfast program (default: that of the bench build)")
     group.add_argument("--size", type=float, default=1.0, help="factor for the number of runs (default 1)")
     group.add_argument("--set", type=setting, action="append", default=[], metavar="NAME=VALUE", help="an option of the pods")
-    group.add_argument("--write", action="store_true", help="put the results into the docs")
+    group.add_argument("--write", action="store_true", help="peers, capacity: put the results into the docs")
     arguments = parser.parse_args()
+    HOLDFAST = os.path.abspath(arguments.binary)
     if arguments.seconds is None:
         arguments.seconds = 1200 if arguments.name == "soak" else 10
     arguments.repetitions = max(1, arguments.repetitions)
@@ -415,4 +417,5 @@ def main():
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    import harness  # the benchmarks read HOLDFAST from that module, not from __main__
+    sys.exit(harness.main())

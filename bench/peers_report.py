@@ -17,11 +17,12 @@ ROWS = {
     "result_p99": "Submit to result read, p99 (ms)",
     "transaction_p50": "Bare Kafka transaction, p50 (ms)",
     "transaction_p99": "Bare Kafka transaction, p99 (ms)",
-    "noop_wal": "WAL per no-op run (kB)",
-    "disk": "Disk per no-op run (kB)",
+    "noop_wal": "WAL per no-op run, relative to the first column",
+    "disk": "Disk per no-op run, relative to the first column",
     "idle": "Idle worker and PostgreSQL (% of a core)",
     "threads": "Threads of the idle worker",
 }
+RELATIVE = ("noop_wal", "disk")  # the manual gives kilobytes once, in its sizing table
 CPU_ROWS = {
     "noop": "Seconds per 10,000 no-op runs",
     "checkpoints": "Seconds per 10,000 checkpoint runs",
@@ -35,13 +36,13 @@ TARGETS: dict[str, tuple[str, Callable[[Figures, Figures], float]]] = {
     "start_p99": ("≤ 2 × graphile-worker", lambda _, peer: 2 * peer["start_p99"]),
     "result_p50": ("≤ 2 × (start + transaction)", lambda own, _: 2 * (own["start_p50"] + own["transaction_p50"])),
     "result_p99": ("≤ 2 × (start + transaction)", lambda own, _: 2 * (own["start_p99"] + own["transaction_p99"])),
-    "disk": ("≤ 1.8", lambda *_: 1.8),
+    "disk": ("≤ 1.8 kB", lambda *_: 1.8),
     "idle": ("≤ 2", lambda *_: 2),
 }
 
 
-def cell(figures: Figures, key: str) -> str:
-    return report.number(figures[key]) if key in figures else ""
+def cell(figures: Figures, key: str, unit: float | None = None) -> str:
+    return report.number(figures[key] / unit if unit else figures[key]) if key in figures else ""
 
 
 def tables(figures: dict[str, Figures]) -> tuple[str, list[float]]:
@@ -54,7 +55,8 @@ def tables(figures: dict[str, Figures]) -> tuple[str, list[float]]:
             ratio = figures["holdfast"][key] / limit(figures["holdfast"], figures.get("graphile", {}))
             margins.append(ratio if target.startswith("≥") else 1 / ratio)
             verdict = report.verdict(target, margins[-1])
-        if any(cells := [cell(system, key) for system in figures.values()]):
+        unit = next(iter(figures.values())).get(key) if key in RELATIVE else None
+        if any(cells := [cell(system, key, unit) for system in figures.values()]):
             rows.append([title, *cells, verdict])
     cpu = [
         [title if index == 0 else "", SYSTEMS[name], *(cell(system, f"{key}_cpu_{group}") for group in GROUPS)]

@@ -1,4 +1,8 @@
-"""holdfast with many ended runs, sleeping runs and leases. docs/reference/benchmarks.md describes the method."""
+"""holdfast with many ended runs, sleeping runs and leases.
+
+Leased and sleeping runs have each recorded one step. Memory excludes the SDK process, and nothing scrapes /metrics. The ended runs
+are copies of 10,000 real ones, and new task IDs share a prefix; random IDs would touch more index pages.
+"""
 
 import argparse
 import shlex
@@ -186,6 +190,4 @@ def measure(options: argparse.Namespace) -> int:
             figures[name] = getattr(workloads, name)()
             print(f"{name} took {time.monotonic() - begin:.0f} s: {figures[name]}", file=sys.stderr)
     print(workloads.tables())
-    if options.write:
-        report.write("scale", workloads.tables())
     return report.finish("scale", workloads.margins, figures)

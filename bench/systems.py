@@ -18,7 +18,7 @@ import tempfile
 import time
 import urllib.request
 import uuid
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
@@ -35,6 +35,7 @@ INSTALLED = Path(servers.DEPS, "bench-peers").resolve()
 NODE = "node-linux-" + ("arm64" if platform.machine() == "aarch64" else "x64")  # graphile-worker needs Node.js 22
 PACKAGES = [f"{NODE}@22.23.5", "graphile-worker@0.18.0", "@dbos-inc/dbos-sdk@5.3.0", "pg@8.23.1"]
 ROUND_TIMEOUT_S = 180
+KAFKA_WARM_UP_S = 240
 
 
 @dataclass
@@ -136,6 +137,13 @@ def start_servers(pg_settings: dict[str, str] | None = None, kafka_settings: dic
     return servers.Stack(
         pg={"durable": True, "settings": settings}, kafka={"optimize": True, "settings": kafka_settings}
     )
+
+
+def warm_up_kafka(load: Callable[[], object], size: float) -> None:
+    """Repeats `load` until the broker's compiler has finished, whose CPU time would count. `size` scales that time."""
+    warm_at = time.monotonic() + KAFKA_WARM_UP_S * size
+    while time.monotonic() < warm_at:
+        load()
 
 
 @contextlib.contextmanager

@@ -6,11 +6,9 @@ Both sides connect through the same proxy, so they differ only in its delay. The
 import argparse
 import statistics
 import subprocess
-from pathlib import Path
 from typing import Any
 
 import effects
-import harness
 import report
 import stack as servers
 import systems
@@ -34,8 +32,6 @@ def one_round(stack: Any, dsn_port: int, options: argparse.Namespace) -> dict[st
 
 
 def measure(options: argparse.Namespace) -> int:
-    if options.binary:
-        harness.HOLDFAST = str(Path(options.binary).resolve(strict=True))
     program = effects.ROOT / "build/front"
     subprocess.run(
         ["go", "build", "-mod=readonly", "-o", program, "./front"], cwd=effects.ROOT / "tests/chaos", check=True

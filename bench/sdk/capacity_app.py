@@ -29,7 +29,7 @@ async def steps(ctx: holdfast.Context, _: object) -> None:
 
 @app.task
 async def calls(ctx: holdfast.Context, _: object) -> None:
-    for n in range(5):
+    for n in range(2):
         await ctx.call(f"call-{n}", echo, n)
 
 
