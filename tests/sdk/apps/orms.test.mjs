@@ -69,7 +69,8 @@ for (const [name, { database, sql, transaction, escapes }] of Object.entries(LIB
   });
 
   test(`${name}: a read-only connection is discarded`, async () => {
-    await transaction((tx) => sql(tx, "SELECT set_config('default_transaction_read_only', 'on', false)"));
+    const begin = database === adapter ? adapter.transaction : transaction; // sql() needs Prisma's own transaction
+    await begin((tx) => sql(tx, "SELECT set_config('default_transaction_read_only', 'on', false)"));
     assert.deepEqual([await send(() => 7, {}), await takeWrites()], [["succeeded", 7], 1]);
   });
 

@@ -25,7 +25,7 @@ BEGIN
             'link', (SELECT to_jsonb(k) FROM @schema@.run_links k WHERE k.run_id = r.run_id),
             'history', ARRAY(SELECT to_jsonb(h) FROM @schema@.run_history h WHERE h.run_id = r.run_id ORDER BY h.history_id),
             'epochs', ARRAY(SELECT to_jsonb(e) FROM @schema@.run_epochs e WHERE e.run_id = r.run_id ORDER BY e.epoch),
-            'journal', ARRAY(SELECT to_jsonb(j) - 'input_parts' || jsonb_build_object('entries', @schema@.whole_input(j.entries, j.input_parts))
+            'journal', ARRAY(SELECT to_jsonb(j) || jsonb_build_object('entries', @schema@.whole_input(j.entries, j.input_parts), 'input_parts', NULL)
                                FROM @schema@.run_journal j WHERE j.run_id = r.run_id ORDER BY j.revision),
             'refusals', ARRAY(SELECT to_jsonb(f) FROM @schema@.refusals f WHERE f.run_id = r.run_id ORDER BY f.first_at, 1),
             'children', ARRAY(SELECT to_jsonb(c) FROM @schema@.child_runs c WHERE c.parent_run_id = r.run_id ORDER BY 1),
