@@ -826,7 +826,7 @@ static void check_topics(struct doctor *d, struct broker *broker)
               error.text);
         return;
     }
-    bool writable[BROKER_TOPICS_MAX];
+    bool writable[BROKER_TOPICS_MAX] = {false};
     enum verdict failure = VERDICT_FAIL;
     for (size_t i = 0; i < n; i++)
         if (states[i].exists &&
