@@ -267,7 +267,7 @@ REQUESTS_KEPT = (
            without("apply_waiting", " AND q.waiting_until > p_t) d;", ") d;"),
            sql(RECORDS + "a_cancel_past_its_grace_is_not_applied")),
     Mutant("cancel_waits", "control grace", "a cancel and the submission of its task at one moment miss each other",
-           without("controls", "        WHERE NOT p_bad[g.n] AND p_run_id[g.n] IS NULL AND k.tenant_id IS NULL\n", "        WHERE false\n")
+           without("controls", "        WHERE NOT p_bad[g.n] AND p_run_id[g.n] IS NULL\n", "        WHERE false\n")
            + without("controls", "EXIT WHEN v_locked @>", "EXIT WHEN true OR v_locked @>"),
            sql(RECORDS + "a_cancel_and_the_submission_of_its_task_at_one_moment")),
     Mutant("letter_told", "dead letters", "a dead letter whose sweep was lost is never sent",

@@ -86,6 +86,8 @@ def test_no_plan_reads_a_growing_table_whole(dsn, work):
         tables = [f"{db.schema}.{name}" for name in GROWING.split()]
         first_columns = {index.name.partition(".")[2]: index.first for index in db.sql(INDEXES, tables)}
         db.sql("VACUUM ANALYZE")
+        # With lookups this expensive, the planner reads a table whole wherever the statement allows it, on every version.
+        db.sql("SET random_page_cost = 1000; SET effective_cache_size = 1")
         db.sql("LOAD 'auto_explain'")
         for setting in ("nested_statements = on", "format = json", "level = notice", "min_duration = 0"):
             db.sql(f"SET auto_explain.log_{setting}")

@@ -8,8 +8,8 @@ LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
     PERFORM 1 FROM unnest(p_run_ids, p_next) AS u(run_id, next)
     CROSS JOIN LATERAL (SELECT x.tenant_id, x.task_id FROM @schema@.agent_runs x WHERE x.run_id = u.run_id OFFSET 0) r
-    JOIN @schema@.agent_tasks k ON k.tenant_id = r.tenant_id AND k.task_id = r.task_id
-    WHERE u.next IS NOT NULL ORDER BY k.tenant_id, k.task_id FOR NO KEY UPDATE OF k;
+    JOIN @schema@.agent_tasks k ON k.tenant_id = ANY (ARRAY[r.tenant_id]) AND k.task_id = r.task_id
+    WHERE u.next IS NOT NULL ORDER BY k.tenant_id || '', k.task_id FOR NO KEY UPDATE OF k;
 END $$;
 
 -- continuation_problems: see commit_problems.sql.

@@ -64,7 +64,7 @@ BEGIN
         SELECT r.prev_run_id INTO p_run_id FROM @schema@.agent_runs r
         WHERE r.run_id = p_run_id AND NOT r.fresh
           AND (@schema@.has_journal(r.first_run_id)
-               OR EXISTS (SELECT FROM @schema@.run_events h WHERE h.run_id = r.run_id AND h.kind = 'created' AND h.detail ? 'resumed_from'));
+               OR EXISTS (SELECT FROM @schema@.run_events h WHERE h.run_id = r.run_id AND h.kind = 'created' AND h.detail ? 'resumed_from' OFFSET 0));
         EXIT WHEN p_run_id IS NULL;
         v_runs := v_runs || p_run_id;
     END LOOP;

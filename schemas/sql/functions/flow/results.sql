@@ -130,7 +130,7 @@ BEGIN
             effects = CASE WHEN l.outcome = 'succeeded' AND NOT l.debounced THEN '{*}'::text[] END,
             attempted = l.outcome <> 'succeeded' AND f.item IS NOT NULL,
             state = coalesce((SELECT 'sharing' FROM @schema@.flow_runs m WHERE m.merged_into = f.run_id AND m.state = 'merged' LIMIT 1), 'ended')
-        FROM locked l WHERE f.run_id = l.run_id AND NOT l.dropped)
+        FROM locked l WHERE f.run_id = ANY (ARRAY[l.run_id]) AND NOT l.dropped)
     SELECT a.*, c.* INTO h
     FROM (SELECT array_agg(l.run_id) AS run_ids, array_agg(l.tenant_id) AS tenants, array_agg(l.task_id) AS tasks,
                  array_agg(l.status) AS statuses, array_agg('run.' || l.status) AS types, array_agg(l.revision + 2) AS revisions,
@@ -156,7 +156,7 @@ BEGIN
         DELETE FROM @schema@.timers m WHERE m.run_id = ANY (h.run_ids);
         UPDATE @schema@.run_data d
         SET output = CASE WHEN u.status = 'succeeded' THEN u.result END, failure = CASE WHEN u.status = 'failed' THEN u.result END
-        FROM unnest(h.run_ids, h.statuses, h.results) AS u(run_id, status, result) WHERE d.run_id = u.run_id;
+        FROM unnest(h.run_ids, h.statuses, h.results) AS u(run_id, status, result) WHERE d.run_id = ANY (ARRAY[u.run_id]);
         PERFORM @schema@.queue_failure_hooks(h.hooked) WHERE h.hooked IS NOT NULL;
         PERFORM @schema@.stop_keys(h.stopping) WHERE h.stopping IS NOT NULL;
         PERFORM @schema@.runs_ended(h.run_ids);

@@ -58,7 +58,7 @@ BEGIN
                               THEN 'claimed' ELSE 'token_used' END ORDER BY i.ord)
           INTO v_outcomes
           FROM unnest(v_ids, v_claim.revisions) WITH ORDINALITY AS i(id, number, ord)
-          LEFT JOIN @schema@.tool_operations o ON o.operation_id = i.id;
+          LEFT JOIN @schema@.tool_operations o ON o.operation_id = ANY (ARRAY[i.id]);
     ELSIF NOT @schema@.gate_open() THEN
         PERFORM @schema@.claim_take(p_owner, p_token, NULL, clock_timestamp(), NULL);
         v_ids := ARRAY[NULL::text];
@@ -116,6 +116,6 @@ BEGIN
     INSERT INTO @schema@.claims (token, owner, operations, revisions, made_at)
     SELECT p_token, p_owner, p_ids, array_agg(o.queries ORDER BY i.ord), t
       FROM unnest(p_ids) WITH ORDINALITY AS i(id, ord)
-      JOIN @schema@.tool_operations o ON o.operation_id = i.id;
+      JOIN @schema@.tool_operations o ON o.operation_id = ANY (ARRAY[i.id]);
 END
 $$;

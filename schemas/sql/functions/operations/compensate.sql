@@ -159,7 +159,7 @@ LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
     PERFORM FROM @schema@.tool_operations o
        CROSS JOIN LATERAL (SELECT x.tenant_id, x.task_id FROM @schema@.agent_runs x WHERE x.run_id = o.run_id OFFSET 0) r
-       JOIN @schema@.agent_tasks k ON k.tenant_id = r.tenant_id AND k.task_id = r.task_id
+       JOIN @schema@.agent_tasks k ON k.tenant_id = ANY (ARRAY[r.tenant_id]) AND k.task_id = r.task_id
       WHERE o.operation_id = ANY (p_operation_ids)
       ORDER BY k.tenant_id || '', k.task_id FOR NO KEY UPDATE OF k;
     PERFORM FROM @schema@.agent_runs r

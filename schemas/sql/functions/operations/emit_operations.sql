@@ -14,9 +14,9 @@ BEGIN
             SELECT ROW(o.run_id, r.tenant_id, r.task_id, p_types[i.ord], l.epoch, r.revision,
                        @schema@.operation_event(o, p_details[i.ord]))::@schema@.new_event
               FROM unnest(p_operation_ids) WITH ORDINALITY i (operation_id, ord)
-              JOIN @schema@.tool_operations o ON o.operation_id = i.operation_id
-              JOIN @schema@.agent_runs r ON r.run_id = o.run_id
-              JOIN @schema@.worker_leases l ON l.run_id = o.run_id
+              JOIN @schema@.tool_operations o ON o.operation_id = ANY (ARRAY[i.operation_id])
+              JOIN @schema@.agent_runs r ON r.run_id = ANY (ARRAY[o.run_id])
+              JOIN @schema@.worker_leases l ON l.run_id = ANY (ARRAY[o.run_id])
              ORDER BY i.ord));
     END IF;
 END $$;

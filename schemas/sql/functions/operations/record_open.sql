@@ -45,7 +45,7 @@ BEGIN
                    ELSE 'late' END AS outcome
               FROM unnest(p_operation_ids, p_owners, p_revisions, p_attempts) WITH ORDINALITY
                    i (operation_id, owner, revision, attempt, ord)
-              LEFT JOIN @schema@.tool_operations o ON o.operation_id = i.operation_id
+              LEFT JOIN @schema@.tool_operations o ON o.operation_id = ANY (ARRAY[i.operation_id])
              CROSS JOIN LATERAL (SELECT coalesce(o.dispatch_owner = i.owner AND o.claimed_revision = i.revision
                                                  AND o.claimed_attempt = i.attempt, false)) c (latest)
              CROSS JOIN LATERAL (SELECT o.status <> 'dispatching' AND c.latest AND EXISTS (
@@ -81,12 +81,12 @@ BEGIN
                remote_id = coalesce(i.remote_id, o.remote_id), revision = o.revision + 1, updated_at = t
           FROM unnest(p_operation_ids, p_retry_ms, p_remote_ids, v_outcomes) WITH ORDINALITY
                i (operation_id, retry_ms, remote_id, outcome, ord)
-          JOIN @schema@.tool_operations b ON b.operation_id = i.operation_id
-          JOIN @schema@.agent_runs r ON r.run_id = b.run_id
+          JOIN @schema@.tool_operations b ON b.operation_id = ANY (ARRAY[i.operation_id])
+          JOIN @schema@.agent_runs r ON r.run_id = ANY (ARRAY[b.run_id])
          CROSS JOIN LATERAL (SELECT v_not_sent AND b.attempts = b.attempts_not_sent + 1,
                                     least(greatest(coalesce(i.retry_ms, @schema@.back_off_ms(b.attempts)), 0),
                                           86400000)) n (unsent, retry_ms)
-         WHERE i.outcome = 'apply' AND o.operation_id = b.operation_id
+         WHERE i.outcome = 'apply' AND o.operation_id = ANY (ARRAY[b.operation_id])
         RETURNING o.operation_id, i.ord, o.status, o.attempts > o.attempts_not_sent AS in_doubt,
                   b.claimed_attempt - b.attempts_not_sent = 1 AS first
     )
@@ -103,7 +103,7 @@ BEGIN
         UPDATE @schema@.tool_operations o SET remote_id = i.remote_id
           FROM unnest(p_operation_ids, p_owners, p_attempts, p_remote_ids, v_outcomes)
                i (operation_id, owner, attempt, remote_id, outcome)
-         WHERE i.outcome = 'late' AND o.operation_id = i.operation_id AND o.status = 'unknown' AND o.remote_id IS NULL
+         WHERE i.outcome = 'late' AND o.operation_id = ANY (ARRAY[i.operation_id]) AND o.status = 'unknown' AND o.remote_id IS NULL
            AND o.dispatch_owner = i.owner AND o.claimed_attempt = i.attempt AND i.remote_id IS NOT NULL;
     END IF;
     IF num_nonnulls(VARIADIC p_remote_ids) > 0 THEN
@@ -122,8 +122,8 @@ BEGIN
            || CASE WHEN i.remote_id IS NULL THEN '{}' ELSE jsonb_build_object('remote_id', i.remote_id) END
       FROM unnest(p_operation_ids, p_owners, p_revisions, p_attempts, p_evidence, p_remote_ids, v_outcomes) WITH ORDINALITY
            i (operation_id, owner, revision, attempt, evidence, remote_id, outcome, ord)
-      JOIN @schema@.tool_operations o ON o.operation_id = i.operation_id
-      LEFT JOIN @schema@.worker_leases l ON l.run_id = o.run_id
+      JOIN @schema@.tool_operations o ON o.operation_id = ANY (ARRAY[i.operation_id])
+      LEFT JOIN @schema@.worker_leases l ON l.run_id = ANY (ARRAY[o.run_id])
      WHERE i.outcome <> 'recorded'
      ORDER BY i.ord;
     PERFORM @schema@.refuse_operations(t, p_verb, p_operation_ids, p_owners, v_outcomes);
@@ -132,8 +132,8 @@ BEGIN
     SELECT i.ord::integer, CASE i.outcome WHEN 'apply' THEN 'recorded' ELSE i.outcome END, o.run_id, false, l.epoch,
            o.status
       FROM unnest(p_operation_ids, v_outcomes) WITH ORDINALITY i (operation_id, outcome, ord)
-      LEFT JOIN @schema@.tool_operations o ON o.operation_id = i.operation_id
-      LEFT JOIN @schema@.worker_leases l ON l.run_id = o.run_id
+      LEFT JOIN @schema@.tool_operations o ON o.operation_id = ANY (ARRAY[i.operation_id])
+      LEFT JOIN @schema@.worker_leases l ON l.run_id = ANY (ARRAY[o.run_id])
      ORDER BY i.ord;
 END
 $$;

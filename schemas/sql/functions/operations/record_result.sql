@@ -79,7 +79,7 @@ BEGIN
                SET status = i.verdict, remote_id = coalesce(i.remote_id, o.remote_id), result = p_results[i.item], dispatch_until = NULL,
                    revision = o.revision + 1, updated_at = t, settled_at = t
               FROM unnest(v_results) i
-             WHERE o.operation_id = i.operation_id
+             WHERE o.operation_id = ANY (ARRAY[i.operation_id])
                -- In a CASE, so that no plan reads the index of all dispatching operations.
                AND CASE WHEN o.status = 'dispatching' AND o.request_digest = i.digest
                              AND @schema@.is_latest_claim(o, i.owner, i.revision, i.attempt)

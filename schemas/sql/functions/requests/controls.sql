@@ -52,23 +52,23 @@ BEGIN
             INSERT INTO @schema@.agent_tasks (tenant_id, task_id)
             SELECT p_tenant[g.n], p_task[g.n]
             FROM generate_series(1, v_n) AS g(n)
-            LEFT JOIN @schema@.agent_tasks k ON k.tenant_id = p_tenant[g.n] AND k.task_id = p_task[g.n]
-            WHERE NOT p_bad[g.n] AND p_run_id[g.n] IS NULL AND k.tenant_id IS NULL
+            WHERE NOT p_bad[g.n] AND p_run_id[g.n] IS NULL
+              AND NOT EXISTS (SELECT FROM @schema@.agent_tasks k WHERE k.tenant_id = p_tenant[g.n] AND k.task_id = p_task[g.n] OFFSET 0)
             ORDER BY p_tenant[g.n], p_task[g.n]
             ON CONFLICT DO NOTHING
             RETURNING tenant_id, task_id)
         SELECT o_made_tenants || array_agg(m.tenant_id), o_made_tasks || array_agg(m.task_id)
         INTO o_made_tenants, o_made_tasks FROM made m;
         v_locked := ARRAY(SELECT g.n FROM generate_series(1, v_n) AS g(n)
-                          JOIN @schema@.agent_tasks k ON k.tenant_id = p_tenant[g.n] AND k.task_id = p_tasks[g.n]
-                          ORDER BY k.tenant_id, k.task_id FOR NO KEY UPDATE OF k);
+                          JOIN @schema@.agent_tasks k ON k.tenant_id = ANY (ARRAY[p_tenant[g.n]]) AND k.task_id = p_tasks[g.n]
+                          ORDER BY k.tenant_id || '', k.task_id FOR NO KEY UPDATE OF k);
         -- Repeat if a purge deleted a task between the two statements.
         EXIT WHEN v_locked @> ARRAY(SELECT g.n FROM generate_series(1, v_n) AS g(n) WHERE NOT p_bad[g.n] AND p_run_id[g.n] IS NULL);
     END LOOP;
     PERFORM set_config('lock_timeout', v_timeout, true) WHERE v_timeout IS NOT NULL;
     SELECT array_agg(coalesce(@schema@.current_run(p_run_id[g.n]), k.active_run_id) ORDER BY g.n) INTO o_runs
     FROM generate_series(1, v_n) AS g(n)
-    LEFT JOIN @schema@.agent_tasks k ON k.tenant_id = p_tenant[g.n] AND k.task_id = p_tasks[g.n];
+    LEFT JOIN @schema@.agent_tasks k ON k.tenant_id = ANY (ARRAY[p_tenant[g.n]]) AND k.task_id = p_tasks[g.n];
     PERFORM 1 FROM @schema@.agent_runs r WHERE r.run_id = ANY (o_runs) ORDER BY r.run_id FOR NO KEY UPDATE;
 END $$;
 
@@ -77,5 +77,5 @@ CREATE OR REPLACE FUNCTION @schema@.forget_tasks(p_tenants text[], p_tasks text[
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
     DELETE FROM @schema@.agent_tasks k USING unnest(p_tenants, p_tasks) AS m(tenant_id, task_id)
-    WHERE k.tenant_id = m.tenant_id AND k.task_id = m.task_id;
+    WHERE k.tenant_id = ANY (ARRAY[m.tenant_id]) AND k.task_id = m.task_id;
 END $$;

@@ -76,7 +76,7 @@ BEGIN
     IF NOT p_new_tasks THEN
         PERFORM @schema@.note_pending_undos(v_items, p_run_ids, p_tenants, p_tasks);
         UPDATE @schema@.agent_tasks k SET active_run_id = p_run_ids[n], updated_at = p_t FROM unnest(v_items) n
-        WHERE k.tenant_id = p_tenants[n] AND k.task_id = p_tasks[n] AND k.active_run_id IS DISTINCT FROM p_run_ids[n];
+        WHERE k.tenant_id = ANY (ARRAY[p_tenants[n]]) AND k.task_id = p_tasks[n] AND k.active_run_id IS DISTINCT FROM p_run_ids[n];
     END IF;
 
     IF v_held <> '{}' THEN

@@ -72,8 +72,8 @@ BEGIN
     -- Lock.
     v_timeout := @schema@.shorten_lock_wait(p_task_wait_ms);
     v_locked := ARRAY(SELECT g.n FROM generate_series(1, v_n) AS g(n)
-                      JOIN @schema@.agent_tasks k ON k.tenant_id = p_tenant[g.n] AND k.task_id = v_tasks[g.n]
-                      ORDER BY k.tenant_id, k.task_id FOR NO KEY UPDATE OF k);
+                      JOIN @schema@.agent_tasks k ON k.tenant_id = ANY (ARRAY[p_tenant[g.n]]) AND k.task_id = v_tasks[g.n]
+                      ORDER BY k.tenant_id || '', k.task_id FOR NO KEY UPDATE OF k);
     PERFORM set_config('lock_timeout', v_timeout, true) WHERE v_timeout IS NOT NULL;
     t := clock_timestamp();
     v_oldest := @schema@.oldest_record(t);
@@ -127,7 +127,7 @@ BEGIN
                               AND NOT (o.compensates IS NOT NULL AND o.detached)) END AS again -- no step of a run undoes
                 FROM generate_series(1, v_n) AS g(n)
                 LEFT JOIN @schema@.requests q ON q.tenant_id = p_tenant[g.n] AND q.request_key = v_keys[g.n]
-                LEFT JOIN @schema@.agent_tasks k ON k.tenant_id = p_tenant[g.n] AND k.task_id = v_tasks[g.n]
+                LEFT JOIN @schema@.agent_tasks k ON k.tenant_id = ANY (ARRAY[p_tenant[g.n]]) AND k.task_id = v_tasks[g.n]
                 LEFT JOIN @schema@.agent_runs r ON r.run_id = coalesce(p_run_id[g.n], k.active_run_id)
                 OFFSET 0) b ORDER BY b.n OFFSET 0) d;
 
@@ -150,8 +150,8 @@ BEGIN
                array_agg(v_detail[k.n] ORDER BY k.ord) AS details
         INTO h
         FROM unnest(v_new) WITH ORDINALITY AS k(n, ord)
-        JOIN @schema@.agent_runs r ON r.run_id = v_prev[k.n]
-        JOIN @schema@.run_data d ON d.run_id = r.run_id;
+        JOIN @schema@.agent_runs r ON r.run_id = ANY (ARRAY[v_prev[k.n]])
+        JOIN @schema@.run_data d ON d.run_id = ANY (ARRAY[r.run_id]);
         PERFORM @schema@.decide_signals(v_prev[k.n], p_decisions[k.n]) FROM unnest(v_new) AS k(n) WHERE p_decisions[k.n] <> '[]';
         PERFORM @schema@.create_runs(t, h.run_ids, h.tenants, h.tasks, h.handlers, h.priorities, h.attempts, h.deadlines,
             h.not_before, h.firsts, h.prevs, h.fresh, h.inputs, h.labels, h.traceparents, h.tracestates, h.details,

@@ -83,7 +83,7 @@ BEGIN
                    AND (p_run_id[g.n] IS NOT NULL OR NOT @schema@.outlives_run(r, p_source[g.n])) THEN 'terminal'
               ELSE 'delivered' END AS outcome
           FROM generate_series(1, v_n) AS g(n)
-          LEFT JOIN @schema@.requests q ON q.tenant_id = p_tenant[g.n] AND q.request_key = v_keys[g.n]
+          LEFT JOIN @schema@.requests q ON q.tenant_id = ANY (ARRAY[p_tenant[g.n]]) AND q.request_key = v_keys[g.n]
           LEFT JOIN @schema@.agent_tasks k ON k.tenant_id = p_tenant[g.n] AND k.task_id = v_tasks[g.n]
           LEFT JOIN @schema@.agent_runs r ON r.run_id = v_lock.o_runs[g.n]
           LEFT JOIN @schema@.signals s ON s.tenant_id = p_tenant[g.n] AND s.task_id = v_tasks[g.n]
@@ -123,7 +123,7 @@ BEGIN
     UPDATE @schema@.requests q SET payload = p_payload[g.n], signal_record = p_signal_record[g.n]
     FROM generate_series(1, v_n) AS g(n)
     WHERE v_outcome[g.n] = 'waiting' AND coalesce(p_payload[g.n], p_signal_record[g.n]) IS NOT NULL
-      AND q.tenant_id = p_tenant[g.n] AND q.request_key = v_keys[g.n];
+      AND q.tenant_id = ANY (ARRAY[p_tenant[g.n]]) AND q.request_key = v_keys[g.n];
     v_woken := @schema@.wake_runs(
         (SELECT array_agg(v_run[g.n]) FROM generate_series(1, v_n) AS g(n) WHERE v_outcome[g.n] = 'delivered'), t);
 

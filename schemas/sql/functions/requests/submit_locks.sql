@@ -28,8 +28,8 @@ BEGIN
             o_made[array_position(p_run_id, v_run)] := true;
         END LOOP;
         EXIT WHEN num_nonnulls(VARIADIC o_made) = cardinality(p_task);
-        PERFORM FROM unnest(v_items) n JOIN @schema@.agent_tasks k ON k.tenant_id = p_tenant[n] AND k.task_id = p_task[n]
-        ORDER BY k.tenant_id, k.task_id FOR NO KEY UPDATE OF k;
+        PERFORM FROM unnest(v_items) n JOIN @schema@.agent_tasks k ON k.tenant_id = ANY (ARRAY[p_tenant[n]]) AND k.task_id = p_task[n]
+        ORDER BY k.tenant_id || '', k.task_id FOR NO KEY UPDATE OF k;
         -- Repeat if a purge deleted a task between the two statements.
         GET DIAGNOSTICS v_locked = ROW_COUNT;
         EXIT WHEN v_locked = cardinality(v_items);

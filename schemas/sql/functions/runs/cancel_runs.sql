@@ -23,8 +23,8 @@ BEGIN
                      ORDER BY u.ord) AS bodies
     INTO h
     FROM unnest(p_run_ids, p_reasons, p_bys) WITH ORDINALITY AS u(run_id, reason, by, ord)
-    JOIN @schema@.agent_runs r ON r.run_id = u.run_id
-    JOIN @schema@.worker_leases l ON l.run_id = u.run_id;
+    JOIN @schema@.agent_runs r ON r.run_id = ANY (ARRAY[u.run_id])
+    JOIN @schema@.worker_leases l ON l.run_id = ANY (ARRAY[u.run_id]);
 
     UPDATE @schema@.agent_runs r
     SET status = 'cancelled', revision = r.revision + 1, updated_at = p_t,
@@ -43,7 +43,7 @@ BEGIN
       AND CASE @schema@.undo_of(o.declaration) WHEN 'remote_cancel' THEN true
                WHEN 'compensate' THEN NOT EXISTS (SELECT FROM @schema@.call_undo(o)) END; -- new code may have added one
     UPDATE @schema@.run_data d SET failure = u.detail
-    FROM unnest(h.run_ids, h.details) AS u(run_id, detail) WHERE d.run_id = u.run_id;
+    FROM unnest(h.run_ids, h.details) AS u(run_id, detail) WHERE d.run_id = ANY (ARRAY[u.run_id]);
 
     PERFORM @schema@.history(p_t, h.run_ids, h.tenants, h.tasks, h.kinds, h.befores, h.kinds, h.epochs, h.revisions,
                              h.owners, h.commits, h.details);
@@ -73,7 +73,7 @@ RETURN o.status = 'succeeded'
 -- is none.
 CREATE OR REPLACE FUNCTION @schema@.in_doubt(p_run_id uuid) RETURNS text[]
 LANGUAGE sql STABLE AS $$
-    SELECT array_agg(o.operation_id ORDER BY o.operation_id) FROM @schema@.tool_operations o
+    SELECT array_agg(o.operation_id ORDER BY o.operation_id || '') FROM @schema@.tool_operations o
     WHERE o.run_id = p_run_id
       AND (o.status = 'dispatching' OR (o.status = 'unknown' AND o.attempts <> o.attempts_not_sent)
            OR (((o.status IN ('prepared', 'unknown') AND o.detached) OR @schema@.is_to_be_undone(o))

@@ -51,7 +51,7 @@ BEGIN
     WITH stored AS (
         UPDATE @schema@.run_data d
         SET output = CASE WHEN p_end[k] = 'succeeded' THEN p_outputs[k] END, failure = CASE WHEN p_end[k] = 'failed' THEN p_outputs[k] END
-        FROM unnest(p_ended) k WHERE d.run_id = p_runs[k].run_id AND coalesce(p_outputs[k], d.failure) IS NOT NULL
+        FROM unnest(p_ended) k WHERE d.run_id = ANY (ARRAY[p_runs[k].run_id]) AND coalesce(p_outputs[k], d.failure) IS NOT NULL
         RETURNING coalesce(d.traceparent, d.tracestate) IS NULL AS untraced)
     SELECT count(*) INTO v_untraced FROM stored s WHERE s.untraced;
     IF v_stored IS NOT NULL THEN

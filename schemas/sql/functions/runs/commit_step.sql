@@ -274,7 +274,7 @@ BEGIN
         succeeded_at = CASE WHEN v_end[k.n] = 'succeeded' AND v_runs[k.n].short THEN t END,
         commit_id = p_commit_ids[k.n], commit_epoch = p_epochs[k.n], commit_revision = r.revision + 1,
         commit_digest = p_digests[k.n], updated_at = t
-    FROM unnest(v_ok) AS k(n) WHERE r.run_id = p_run_ids[k.n];
+    FROM unnest(v_ok) AS k(n) WHERE r.run_id = ANY (ARRAY[p_run_ids[k.n]]);
     IF num_nonnulls(VARIADIC p_journals) > 0 THEN
         INSERT INTO @schema@.run_journal (run_id, revision, entries)
         SELECT p_run_ids[k.n], p_revisions[k.n] + 1, p_journals[k.n] FROM unnest(v_ok) AS k(n)
@@ -309,7 +309,7 @@ BEGIN
     END IF;
     IF num_nonnulls(VARIADIC p_mailbox) > 0 THEN
         PERFORM @schema@.rewind_signals(t, r, p_mailbox[k.n] -> 'kept')
-        FROM unnest(v_ok) AS k(n) JOIN @schema@.agent_runs r ON r.run_id = p_run_ids[k.n] WHERE p_mailbox[k.n] ? 'kept';
+        FROM unnest(v_ok) AS k(n) JOIN @schema@.agent_runs r ON r.run_id = ANY (ARRAY[p_run_ids[k.n]]) WHERE p_mailbox[k.n] ? 'kept';
         p_notes := coalesce(p_notes, p_mailbox);
     END IF;
     IF num_nonnulls(VARIADIC p_notes) > 0 THEN
@@ -338,7 +338,7 @@ BEGIN
         followups := followups OR m.o_queued OR (v_handed IS NOT NULL AND v_next IS NOT NULL);
     END IF;
     IF v_retried IS NOT NULL THEN
-        UPDATE @schema@.run_data d SET failure = p_outputs[k.n] FROM unnest(v_retried) AS k(n) WHERE d.run_id = p_run_ids[k.n];
+        UPDATE @schema@.run_data d SET failure = p_outputs[k.n] FROM unnest(v_retried) AS k(n) WHERE d.run_id = ANY (ARRAY[p_run_ids[k.n]]);
     END IF;
     IF v_listens THEN
         PERFORM @schema@.set_event_waits(t, array_agg(p_run_ids[k.n]), array_agg(p_listen[k.n]))

@@ -53,8 +53,8 @@ BEGIN
                                             ORDER BY o.created_at, o.step_id, o.effect_version)
                            FROM @schema@.tool_operations o WHERE o.run_id = c.run_id), '[]')) ORDER BY c.created_at)
             FROM @schema@.chain_of(p_first_run_id) AS h(run_id)
-            JOIN @schema@.agent_runs c ON c.run_id = h.run_id
-            LEFT JOIN @schema@.run_data cd ON cd.run_id = h.run_id
+            JOIN @schema@.agent_runs c ON c.run_id = ANY (ARRAY[h.run_id])
+            LEFT JOIN @schema@.run_data cd ON cd.run_id = ANY (ARRAY[h.run_id])
             WHERE c.run_id <> p_run_id);
 END $$;
 

@@ -118,7 +118,7 @@ BEGIN
                CASE WHEN l.ran_out OR l.owner IS NOT NULL THEN 'taken_over'
                     WHEN r.commit_id IS NULL THEN NULL
                     WHEN r.failures > 0 AND r.wait_until IS NOT NULL THEN 'retry' ELSE r.woke_reason END
-        FROM @schema@.worker_leases l JOIN @schema@.agent_runs r USING (run_id)
+        FROM @schema@.worker_leases l JOIN @schema@.agent_runs r ON r.run_id = ANY (ARRAY[l.run_id])
         WHERE l.run_id = ANY (v_take) AND r.status <> 'pending'
         ON CONFLICT (run_id, slot) DO UPDATE
         SET epoch = excluded.epoch, at = excluded.at, previous_ended_at = excluded.previous_ended_at,
@@ -148,7 +148,7 @@ BEGIN
         prev_commit_digest = r.commit_digest,
         commit_id = NULL, commit_epoch = l.epoch, commit_revision = NULL, commit_digest = NULL, updated_at = p_t
     FROM unnest(v_take, v_epochs) AS l(run_id, epoch)
-    WHERE r.run_id = l.run_id;
+    WHERE r.run_id = ANY (ARRAY[l.run_id]);
 END $$;
 
 -- A token that took nothing is kept too: a call that arrives late, after its repetition was answered, must not take

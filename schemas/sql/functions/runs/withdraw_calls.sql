@@ -11,7 +11,7 @@ BEGIN
           WHERE x.run_id = ANY (p_run_ids) AND x.approval = 'pending' AND x.status IN ('prepared', 'unknown')
             AND x.attempts = x.attempts_not_sent AND x.compensates IS NULL
             AND x.step_id = ANY (string_to_array(p_steps[array_position(p_run_ids, x.run_id)], ' '))
-          ORDER BY x.operation_id FOR NO KEY UPDATE) o;
+          ORDER BY x.operation_id || '' FOR NO KEY UPDATE) o;
     PERFORM @schema@.cancel_operations(t, w.ids);
     -- The holder of a run that goes on executing gets a notice.
     PERFORM @schema@.wake_runs(array_agg(r.run_id), t) FROM @schema@.agent_runs r WHERE r.run_id = ANY (w.runs) AND r.wait_mode IS NULL;

@@ -82,7 +82,7 @@ BEGIN
     END IF;
     SELECT NOT z.fresh AND o.request_digest = (SELECT e.request_digest FROM @schema@.operations_of_chain(r.first_run_id, o.step_id) e
                                                WHERE e.remote_id = c.task_id ORDER BY e.created_at DESC LIMIT 1) AS same,
-           EXISTS (SELECT FROM @schema@.run_events h WHERE h.run_id = r.run_id AND h.detail ? 'resumed_from') AS resumed,
+           EXISTS (SELECT FROM @schema@.run_events h WHERE h.run_id = r.run_id AND h.detail ? 'resumed_from' OFFSET 0) AS resumed,
            z.fresh
     INTO p
     FROM @schema@.tool_operations o LEFT JOIN @schema@.agent_runs r ON r.run_id = o.run_id
