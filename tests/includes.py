@@ -9,6 +9,7 @@ no unbounded string functions; no SQL in C outside of db; every SQL function in 
 that nothing reads.
 """
 import fnmatch
+import os
 import pathlib
 import re
 import sys
@@ -69,10 +70,11 @@ class Table:
 
 
 def files(root):
-    for path in sorted(root.rglob("*")):
-        relative = path.relative_to(root)
-        if not SKIPPED & set(relative.parts) and path.is_file() and (path.suffix in SOURCES or path.name == "CMakeLists.txt"):
-            yield path, relative
+    for folder, folders, names in os.walk(root):
+        folders[:] = sorted(set(folders) - SKIPPED)
+        for path in (pathlib.Path(folder, name) for name in sorted(names)):
+            if path.is_file() and (path.suffix in SOURCES or path.name == "CMakeLists.txt"):
+                yield path, path.relative_to(root)
 
 
 def without_comments(text):

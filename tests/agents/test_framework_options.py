@@ -8,6 +8,7 @@ from pathlib import Path
 
 import agents
 import pydantic_ai
+import pytest
 import tomllib
 from pydantic_ai import capabilities, toolsets
 
@@ -28,6 +29,7 @@ def python_options():
     return options | {f"{name(one)}()": list(inspect.signature(one).parameters) for one in takers}
 
 
+@pytest.mark.full
 def test_every_option_of_the_frameworks_is_known(ai_project):
     printed = subprocess.check_output(["node", "options.mjs", NODE_MODULES / "typescript"], cwd=ai_project)
     options = python_options() | json.loads(printed)

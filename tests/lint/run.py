@@ -62,9 +62,10 @@ def c_commands(files, everything, analyzer):
     units = {next((unit for unit, text in texts.items() if f'#include "{path}"' in text), path) for path in files}
     only = json.dumps([{"name": f"/{path}"} for path in files])
     checks = [] if analyzer else ["--checks=-clang-analyzer-*"]
-    for unit in sorted(units):
-        if not unit.endswith(".tbl.h"):
-            yield ["clang-tidy", "--quiet", "-p", BUILD, f"--line-filter={only}", *checks, unit]
+    units = sorted(unit for unit in units if not unit.endswith(".tbl.h"))
+    size = 1 if analyzer else 10  # saves process starts, but the analyzer carries state from one file to the next
+    for start in range(0, len(units), size):
+        yield ["clang-tidy", "--quiet", "-p", BUILD, f"--line-filter={only}", *checks, *units[start : start + size]]
 
 
 def python_commands(files, exempt):

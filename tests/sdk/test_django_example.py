@@ -18,7 +18,7 @@ pytestmark = pytest.mark.timeout(900)
 MANAGE = [sys.executable, str(ROOT / "examples/django/manage.py")]
 
 
-@pytest.mark.full_cases("IMMEDIATE")
+@pytest.mark.full
 @pytest.mark.parametrize("when", ["DEFERRED", "IMMEDIATE"])
 def test_orders_are_written_once(new_site, python_site, project, request, when):
     cluster, address = new_site(project, with_worker, ""), f"127.0.0.1:{free_port()}"

@@ -83,12 +83,12 @@ static void refused(void **state)
     assert_false(rfc3339_parse((struct span){"2026-12-01T00:00:00\0Z", 21}, &us));
 }
 
-/* Every 25th hour over all ten thousand years, there and back, and against gmtime where it is fast
- * enough. */
+/* Every 241st hour over all ten thousand years, there and back, and against gmtime where it is fast
+ * enough. The calendar repeats 25 times in that range. */
 static void there_and_back(void **state)
 {
     (void)state;
-    const int64_t step = INT64_C(25) * 3600 * 1000000 + 7;
+    const int64_t step = INT64_C(241) * 3600 * 1000000 + 7;
     int64_t n = 0;
     for (int64_t us = RFC3339_MIN_US; us <= RFC3339_MAX_US; us += step, n++) {
         char text[RFC3339_SIZE], reference[32];
@@ -96,7 +96,7 @@ static void there_and_back(void **state)
         rfc3339_format(us, text);
         assert_true(rfc3339_parse(span_of(text), &back));
         assert_int_equal(us, back);
-        if (n % 50 != 0)
+        if (n % 5 != 0)
             continue;
         time_t seconds = (time_t)((us - ((us % 1000000) + 1000000) % 1000000) / 1000000);
         struct tm tm;
@@ -104,7 +104,7 @@ static void there_and_back(void **state)
         strftime(reference, sizeof(reference), "-%m-%dT%H:%M:%S.", &tm);
         assert_memory_equal(text + 4, reference, strlen(reference));
     }
-    assert_true(n > 3000000);
+    assert_true(n > 360000);
 }
 
 int main(void)

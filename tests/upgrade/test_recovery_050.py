@@ -9,7 +9,7 @@ from tests.lib.stack import wait_until
 from tests.upgrade.release import released_binary, released_clients
 
 
-@pytest.mark.full_cases("recorded")
+@pytest.mark.full
 @pytest.mark.parametrize("stage", ["recorded", "read again"])
 def test_a_half_finished_recovery(build, kafka, tmp_path, stage):  # noqa: F811
     """`failover audit` records the loss and leaves the gate closed. A pod then reads the lost records, but executes nothing."""

@@ -33,6 +33,7 @@ def order(site, suffix):
         site.await_run(f"{language}-{suffix}", "succeeded", PATIENCE)
 
 
+@pytest.mark.full
 @pytest.mark.timeout(900)
 def test_released_workers_serve_reconnect_and_drain(request, tmp_path):
     commands, effects = released_workers(tmp_path), tmp_path / "effects"

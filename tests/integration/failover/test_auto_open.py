@@ -19,6 +19,7 @@ def site(build, kafka, tmp_path):
         yield made
 
 
+@pytest.mark.full
 def test_async_promotion_with_a_frozen_primary(site):
     pair = site.enter_context(Pair())
     site.install(pair.dsn, "async", SHORT_CLAIMS)

@@ -69,7 +69,7 @@ def denied(site, kind, name, operation):
     site.admin.delete_acls([ours])[ours].result(60)
 
 
-@pytest.mark.full_cases("all")
+@pytest.mark.full
 @pytest.mark.parametrize("operation,running", [("read", False), ("all", False), ("all", True)])
 def test_a_pod_that_is_denied_its_group(site, operation, running):
     group = site.prefix + "pods"
