@@ -21,6 +21,7 @@ struct claim_ack {
     int64_t give_up_us;
     _Atomic int64_t stall_us; // when claiming stops because of it
     char operation_id[201];
+    bool expired; // before Kafka was asked, as in a pod that was paused
     atomic_bool taken;
     atomic_int holders;
 };
@@ -106,6 +107,7 @@ void claim_ack_ask(struct dispatch *d, bool registers)
     int64_t soon_us = clock_deadline_us(GIVE_UP_MS * CLOCK_MS);
     ack->d = d;
     ack->give_up_us = dispatch_until_us(d) < soon_us ? dispatch_until_us(d) : soon_us;
+    ack->expired = clock_mono_us() >= ack->give_up_us;
     (void)snprintf(ack->operation_id, sizeof ack->operation_id, "%.*s",
                    SPAN_ARG(d->claim.operation_id));
     atomic_init(&ack->stall_us, clock_deadline_us(STALL_MS * CLOCK_MS));
@@ -135,8 +137,9 @@ void claim_ack_sweep(struct outbox *outbox, bool give_up_all)
             claim_probe_begin(outbox, span_of(ack->operation_id));
         }
         if (over && take(ack)) {
-            dispatch_not_sent(ack->d, "claim_not_acknowledged",
-                              "Kafka did not confirm the claim in time");
+            dispatch_not_sent(ack->d, ack->expired ? "deadline" : "claim_not_acknowledged",
+                              ack->expired ? "the claim expired before the call could start"
+                                           : "Kafka did not confirm the claim in time");
         }
         if (over || atomic_load(&ack->taken)) {
             *at = ack->next;
