@@ -272,7 +272,7 @@ def test_every_declared_option_is_stored_with_the_intent(house, build):
                   "rate_per_s": 500, "rate_burst": 50, "timeout_ms": 20000, "on_cancel": "remote_cancel", "compensate_tool": "refund",
                   "compensate_request": '{"a": 1}', "remote_id": "/other", "remote_cancel_tool": "refund",
                   "remote_cancel_request": '{"b": 2}'} | asks,
-        "read": {"capability": "safe_to_repeat", "max_attempts": 7, "notice": "true"},
+        "read": {"capability": "safe_to_repeat", "max_attempts": 7, "notice": "true", "defaults": "0.6"},
         "held": {"approval": "required", "approval_timeout_ms": 600000},
         "limited": {"key_by": "/account", "key_rate_limit": 5, "key_rate_period_ms": 2000, "key_rate_burst": 3},
         "named": {"capability": "deterministic_id", "tag": "/tag", "owner": "/owner", "owner_is": "us", "spec": "/spec",
