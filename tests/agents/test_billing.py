@@ -163,7 +163,8 @@ def check_limits_and_losses(stack, chats, model, monkeypatch):
     """A chat with a photo, whose reader gets no chunks, and whose task is cancelled and retried."""
     follow = streams.follow
     monkeypatch.setattr(streams, "follow", lambda *args: ([e for e in b if e.type != "chunk"] for b in follow(*args)))
-    photo = {"type": "file", "mediaType": "image/png", "url": "data:image/png;base64," + "QUJD" * 500_000}
+    data = base64.b64encode(b"ABCABC" + random.Random(0).randbytes(1_500_000)).decode()  # like a photo, incompressible
+    photo = {"type": "file", "mediaType": "image/png", "url": f"data:image/png;base64,{data}"}
 
     def send(id, *parts):
         message = {"id": id, "role": "user", "parts": [{"type": "text", "text": id}, *parts]}
@@ -171,6 +172,11 @@ def check_limits_and_losses(stack, chats, model, monkeypatch):
 
     asked = model.script("photo", {"text": "a fine photo"})
     assert b"a fine photo" in send("photo", photo) and b"a fine photo" in send("photo", photo) and asked == [0]
+    copies = """SELECT count(*) FROM (SELECT value FROM holdfast.input_parts
+                                      UNION ALL SELECT entries::text FROM holdfast.run_journal
+                                      UNION ALL SELECT input::text FROM holdfast.run_data) s
+                WHERE value LIKE '%QUJDQUJD%'"""
+    assert stack.one(copies) == 1  # besides the signal
     with pytest.raises(ChatError, match="too large"):
         send("another", *[photo] * 9)
     stack.client._api.request("tasks", "support:big", "cancel", body={"reason": "test"})

@@ -35,7 +35,7 @@ def turns(db, run, *inputs):
 
 
 def holders(db):
-    return {json.loads(row.value): row.holders for row in db.sql("SELECT * FROM @schema@.input_parts")}
+    return {json.loads(f'"{row.value}"'): row.holders for row in db.sql("SELECT * FROM @schema@.input_parts")}
 
 
 def sealed_values(db, part="input"):
@@ -58,7 +58,7 @@ def test_eleven_turns_write_a_photo_once(db):
 
 def test_any_input_is_read_as_it_was_written(db):
     rng = random.Random(88)
-    strings = [A, B, '"\\\n\x01é😀' * 3000, f'"{A}"', "", *("x" * n for n in range(16370, 16374))]
+    strings = [A, B, '"\\\n\x01é😀' * 3000, f'"{A}"', "", *("x" * n for n in (16371, 16372, 16383, 16384))]
 
     def value(depth):
         match rng.randrange(4 if depth else 2):
@@ -138,7 +138,7 @@ def test_a_failure_hook_a_replay_and_a_retry_get_the_whole_input(db):
 
 def answer(db, run, url):
     """Commits a message's two journal rows, as a chat's turn does, and returns their entries."""
-    rows = [[{"type": "done", "value": {"url": url}}], [{"type": "state", "value": [url, "turn-start"]}]]
+    rows = [[{"type": "done", "value": json.dumps(value)}] for value in ({"url": url}, [url, "turn-start"])]
     signal(db, task=run.task_id, signal_id=str(run.run_id), payload={"url": url})
     commit(db, run, journal=rows[0], signals=[str(run.run_id)])
     commit(db, run, journal=rows[1])
@@ -158,6 +158,16 @@ def test_a_turns_journal_shares_its_message_with_the_next_input(db):
         call(db, "admin_reply_rows", run=str(run.run_id), revision=0)["rows"],
     ):
         assert [row["entries"] for row in rows] == written
+
+
+def test_any_journal_is_read_as_it_was_written(db):
+    rng, run = random.Random(88), start(db)
+    answer(db, run, A)
+    pieces = [A, B, '"', '"', "\\", "\\\n\x01é😀" * 2000, "", "x"]
+    rows = [[{"value": "".join(rng.choices(pieces, k=8))}] for _ in range(25)]
+    for row in rows:
+        commit(db, run, journal=row)
+    assert [row["entries"] for row in call(db, "admin_journal", run=str(run.run_id))["rows"][2:]] == rows
 
 
 def test_the_journal_of_a_run_without_a_large_signal_stays_whole(db):
