@@ -22,9 +22,8 @@ def test_the_adapter_under_the_test_runner(ai_project, model, tmp_path):
     node_tests(ai_project, "", environment, file="vercel.test.mjs")
 
 
-@pytest.mark.parametrize(
-    "names", [f"(?!{SLOW})", pytest.param(f"({SLOW})", marks=pytest.mark.full)], ids=["quick", "slow"]
-)
+@pytest.mark.full
+@pytest.mark.parametrize("names", [f"(?!{SLOW})", f"({SLOW})"], ids=["quick", "slow"])
 def test_chats_and_replays_under_the_test_runner(ai_project, model, names):
     node_tests(ai_project, names, {"MODEL_URL": model.url}, file="chat.test.mjs")
 

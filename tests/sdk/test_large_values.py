@@ -73,8 +73,8 @@ def site(request):
         yield site
 
 
-@pytest.mark.full_except("python")
-@pytest.mark.parametrize("size", [1_000_000, pytest.param(LIMIT - 100, marks=pytest.mark.full)])
+@pytest.mark.full
+@pytest.mark.parametrize("size", [1_000_000, LIMIT - 100])
 @pytest.mark.parametrize("language", LANGUAGES)
 def test_every_kind_of_value(request, language, size):
     with started(request, recorded(request, language)) as site:

@@ -37,6 +37,7 @@ def stack(build, python_site):
                 up.terminate()
 
 
+@pytest.mark.full
 def test_the_example_service(stack):
     spec = importlib.util.spec_from_file_location("web_example", f"{stack}/app.py")
     example = importlib.util.module_from_spec(spec)

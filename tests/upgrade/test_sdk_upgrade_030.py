@@ -8,6 +8,7 @@ from rollout import NEW, installation, releases_since
 from rollout_030 import COHORTS, Rollout030, call
 from world import always
 
+pytestmark = pytest.mark.full
 ITEMS = ["pay", "secret 0", "go", "secret 1", "secret 2", "secret 3", "close"]
 ENDS = {
     "signals": [ITEMS],

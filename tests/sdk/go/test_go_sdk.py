@@ -132,6 +132,7 @@ def cluster(new_site, go_app, tmp_path_factory):
         yield made
 
 
+@pytest.mark.full
 def test_the_client_with_routed_messagepack_results(cluster, client_tests):
     client_tests(
         "TestAPI", HOLDFAST_KAFKA_BOOTSTRAP_SERVERS=cluster.kafka.bootstrap, HOLDFAST_TOPICS_PREFIX=cluster.prefix

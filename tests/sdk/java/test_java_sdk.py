@@ -168,6 +168,7 @@ def test_the_client_with_routed_messagepack_results(cluster, java_app):
     assert (tombstone.key(), tombstone.value()) == (b"fix", None)
 
 
+@pytest.mark.full
 def test_the_client_with_the_http_api(cluster, java_app):
     kafka = {"HOLDFAST_KAFKA_BOOTSTRAP_SERVERS": cluster.kafka.bootstrap, "HOLDFAST_TOPICS_PREFIX": cluster.prefix}
     api = {"HOLDFAST_CLIENT_API": f"http://{cluster.address}", "HOLDFAST_CLIENT_TOKEN": OPERATOR}
