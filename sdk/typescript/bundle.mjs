@@ -1,4 +1,4 @@
-// Bundles the client's libraries into dist/kafka/library.js, and the parser into dist/misuses.js, after tsc has run.
+// Bundles the client's libraries into dist/kafka/library.js, and the parser into dist/run/misuses.js, after tsc has run.
 // @platformatic/kafka is an ES module for Node.js 22 that reads a WebAssembly file from its folder. Bundled, it also
 // loads in Node.js 20, in Jest and in an application's own bundle.
 import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -32,8 +32,8 @@ const { metafile } = await build({
 rmSync("dist/kafka/shims.js");
 
 const parser = await build({
-  entryPoints: ["src/misuses.ts"],
-  outfile: "dist/misuses.js",
+  entryPoints: ["src/run/misuses.ts"],
+  outfile: "dist/run/misuses.js",
   bundle: true,
   minify: true,
   platform: "node",

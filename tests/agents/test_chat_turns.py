@@ -115,7 +115,7 @@ def test_a_failed_turn_withdraws_its_unapproved_calls(llm, model):
 
 
 def test_bad_messages_are_refused_and_a_long_answer_is_shortened(model, monkeypatch):
-    monkeypatch.setattr("holdfast._json.MAX_PAYLOAD_BYTES", 800_000)
+    monkeypatch.setattr("holdfast._values._json.MAX_PAYLOAD_BYTES", 800_000)
     app = holdfast.App()
 
     @chat_task(app)
@@ -226,7 +226,7 @@ def photo(size, letter="A"):
 
 
 def test_a_full_chat_answers_every_message_and_marks_each_removal(monkeypatch):
-    monkeypatch.setattr("holdfast._json.MAX_PAYLOAD_BYTES", 200_000)
+    monkeypatch.setattr("holdfast._values._json.MAX_PAYLOAD_BYTES", 200_000)
     app, rng = holdfast.App(), random.Random(42)
 
     @chat_task(app)
@@ -245,7 +245,7 @@ def test_a_full_chat_answers_every_message_and_marks_each_removal(monkeypatch):
 
 
 def test_a_tool_reads_a_full_chat_and_the_journal_has_each_file_once(llm, model, monkeypatch):
-    monkeypatch.setattr("holdfast._json.MAX_PAYLOAD_BYTES", 1_600_000)
+    monkeypatch.setattr("holdfast._values._json.MAX_PAYLOAD_BYTES", 1_600_000)
     shop, seen = Shop(llm, {"tools": {"look": {"approval": "required"}}}), []
 
     @shop.agent.tool

@@ -35,7 +35,7 @@ from pydantic_ai.providers.openai import OpenAIProvider
 from pydantic_ai.toolsets import AbstractToolset, DynamicToolset
 
 import holdfast
-from holdfast import _replay
+from holdfast._run import _replay
 from holdfast.pydantic_ai import HoldfastDurability, current_operation
 from holdfast.testing import Blocked, Runner, each_crash, replay
 from tests.agents.model_server import RETRY_AFTER_S

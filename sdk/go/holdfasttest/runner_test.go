@@ -1,4 +1,4 @@
-// Features that only Go's runner has. tests/sdk/test_ledger_cases.py covers those of all runners.
+// Features that only Go's runner has. tests/sdk/tools/test_ledger_cases.py covers those of all runners.
 
 package holdfasttest_test
 

@@ -5,8 +5,8 @@ import https from "node:https";
 import { text } from "node:stream/consumers";
 import { HoldfastError } from "./errors.js";
 import type { ResultEvent } from "./events.js";
-import { parse, stringify } from "./json.js";
-import { encode } from "./values.js";
+import { parse, stringify } from "./values/json.js";
+import { encode } from "./values/values.js";
 
 const TIMEOUT_MS = 15_000;
 /** For a run, whose input and output can have 16 MiB each. */

@@ -1,15 +1,15 @@
 // Registration of tasks and tools.
-import { type BatchFunction, batched } from "./batch.js";
+import { type BatchFunction, batched } from "./run/batch.js";
 import type { Context } from "./context.js";
 import type { Pool } from "./database/connection.js";
 import type { AnyDatabase, TransactionOf } from "./database/libraries.js";
 import { declare, type TransactionalToolOptions } from "./database/tool.js";
-import { encodeState, type EntityFunction, type EntityOptions, withState } from "./entity.js";
+import { encodeState, type EntityFunction, type EntityOptions, withState } from "./run/entity.js";
 import type { Middleware } from "./hooks.js";
-import type { Known, Receiving } from "./json.js";
+import type { Known, Receiving } from "./values/json.js";
 import { connect, type ConnectOptions, serve, type Worker } from "./serving.js";
-import { preserving } from "./type-changes.js";
-import { type Duration, optionalMs, plainInput, snakeCase } from "./values.js";
+import { preserving } from "./values/type-changes.js";
+import { type Duration, optionalMs, plainInput, snakeCase } from "./values/values.js";
 
 /** The first argument of a tool function. */
 export interface Operation {

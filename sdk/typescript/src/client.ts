@@ -15,20 +15,20 @@ import {
   TaskNotFound,
 } from "./api.js";
 import type { Task } from "./app.js";
-import { type EntityKey, keyQuery, keyText, readState } from "./entity.js";
+import { type EntityKey, keyQuery, keyText, readState } from "./run/entity.js";
 import { HoldfastError, TaskFailed } from "./errors.js";
 import { parseEvent, type ResultEvent } from "./events.js";
-import { type Json, type Known, parse } from "./json.js";
+import { type Json, type Known, parse } from "./values/json.js";
 import { Connection, type OutgoingRecord } from "./kafka/connection.js";
 import { GroupMember } from "./kafka/group.js";
 import { type KafkaOptions, warn } from "./kafka/options.js";
 import { type Message, type Offsets, POLL_MS, TopicReader } from "./kafka/reader.js";
-import { Poller } from "./poller.js";
-import { Results } from "./results.js";
+import { Poller } from "./client/poller.js";
+import { Results } from "./client/results.js";
 import { follow, request as sendRequest, type StreamEvent, type StreamOptions } from "./streams.js";
-import { revive } from "./type-changes.js";
-import { type Duration, encode, identifier, optionalMs, plainInput, plainPayload, snakeCase } from "./values.js";
-import { type SentRequest, Wait } from "./wait.js";
+import { revive } from "./values/type-changes.js";
+import { type Duration, encode, identifier, optionalMs, plainInput, plainPayload, snakeCase } from "./values/values.js";
+import { type SentRequest, Wait } from "./client/wait.js";
 
 const MAX_RECORD_BYTES = 900_000;
 const ORDERING_OPTIONS = ["ordered", "debounce_ms", "stop_on_failure", "entity"];

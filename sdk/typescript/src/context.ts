@@ -1,22 +1,22 @@
 import { createHash, randomUUID } from "node:crypto";
-import type { Action, Handle } from "./action.js";
+import type { Action, Handle } from "./run/action.js";
 import type { Task, Tool } from "./app.js";
-import { ContinueAsNew } from "./continuation.js";
+import { ContinueAsNew } from "./run/continuation.js";
 import { Fail } from "./errors.js";
-import { type EventKey, signalName } from "./event-waits.js";
+import { type EventKey, signalName } from "./run/event-waits.js";
 import { around, stepMiddleware } from "./hooks.js";
-import { digest, type MessageHeaders, publication, PUBLISH } from "./publish.js";
-import { type Json, type Known, withIntegers } from "./json.js";
-import { encodeLive, plainState, REPLY, type Request as SignalRequest } from "./live.js";
-import { race } from "./race.js";
+import { digest, type MessageHeaders, publication, PUBLISH } from "./run/publish.js";
+import { type Json, type Known, withIntegers } from "./values/json.js";
+import { encodeLive, plainState, REPLY, type Request as SignalRequest } from "./run/live.js";
+import { race } from "./run/race.js";
 import { type KafkaRecord, kafkaRecord, type WireRecord } from "./records.js";
-import type { Run } from "./replay.js";
-import { operationName, Request } from "./requests.js";
-import { insideStep } from "./scope.js";
-import type { Retry } from "./steps.js";
-import { namedReceiver, receiverOf } from "./type-changes.js";
-import { checkUndo, rollBack, type Undo } from "./undo.js";
-import { type Duration, identifier, milliseconds, optionalMs, plain, plainEvent, plainObject, snakeCase } from "./values.js";
+import type { Run } from "./run/replay.js";
+import { operationName, Request } from "./tools/requests.js";
+import { insideStep } from "./run/scope.js";
+import type { Retry } from "./run/steps.js";
+import { namedReceiver, receiverOf } from "./values/type-changes.js";
+import { checkUndo, rollBack, type Undo } from "./tools/undo.js";
+import { type Duration, identifier, milliseconds, optionalMs, plain, plainEvent, plainObject, snakeCase } from "./values/values.js";
 
 const MAX_EFFECT_VERSION = 1_000_000;
 

@@ -1,7 +1,7 @@
 // Errors that application code throws or catches.
 import { inspect, types } from "node:util";
-import { stringify } from "./json.js";
-import { type Duration, isObject, plain, retryDelayMs, toolDelayMs } from "./values.js";
+import { stringify } from "./values/json.js";
+import { type Duration, isObject, plain, retryDelayMs, toolDelayMs } from "./values/values.js";
 
 export class HoldfastError extends Error {
   override name = this.constructor.name;

@@ -1,5 +1,5 @@
 // Events on the results topic. Field names are those of the record; see docs/reference/messages.md.
-import { parse } from "./json.js";
+import { parse } from "./values/json.js";
 import { HoldfastError } from "./errors.js";
 import { library } from "./kafka/connection.js";
 

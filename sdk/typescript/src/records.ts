@@ -1,5 +1,5 @@
 // The Kafka record from which a source started a run or sent a signal.
-import { withSortedKeys } from "./json.js";
+import { withSortedKeys } from "./values/json.js";
 
 /** Everything about a source's record except its value, which is the input or the signal's payload. */
 export interface KafkaRecord {

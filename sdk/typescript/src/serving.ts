@@ -7,15 +7,15 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { App } from "./app.js";
 import { ActionFailed, warn } from "./errors.js";
 import { runStopHooks } from "./hooks.js";
-import { inNext, inTest, stopBeforeHandlers } from "./host.js";
-import { stringify } from "./json.js";
-import { captureOutput } from "./logs.js";
-import { isRemote, RemoteSocket } from "./remote.js";
-import { scope } from "./scope.js";
-import { Tickets, type Write } from "./tickets.js";
-import { type Duration, MAX_TIMER_MS, milliseconds } from "./values.js";
-import { WatchedSocket } from "./watchdog.js";
-import { hello, PROTOCOL, Router, type Status } from "./worker.js";
+import { inNext, inTest, stopBeforeHandlers } from "./worker/host.js";
+import { stringify } from "./values/json.js";
+import { captureOutput } from "./worker/logs.js";
+import { isRemote, RemoteSocket } from "./worker/remote.js";
+import { scope } from "./run/scope.js";
+import { Tickets, type Write } from "./worker/tickets.js";
+import { type Duration, MAX_TIMER_MS, milliseconds } from "./values/values.js";
+import { WatchedSocket } from "./worker/watchdog.js";
+import { hello, PROTOCOL, Router, type Status } from "./worker/worker.js";
 
 /** Longer lines are written at once, and as bytes: together they could exceed the size of a string. */
 const LONG_LINE = 65_536;

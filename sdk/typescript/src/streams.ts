@@ -2,7 +2,7 @@
 import { setTimeout as delay } from "node:timers/promises";
 import { type Api, ApiError, type RunStatus, TaskNotFound } from "./api.js";
 import { HoldfastError } from "./errors.js";
-import { parse } from "./json.js";
+import { parse } from "./values/json.js";
 
 const OUTAGE_MS = 60_000;
 const RETRY_MS = 500;

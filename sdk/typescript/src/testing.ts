@@ -3,31 +3,31 @@
 import { randomUUID } from "node:crypto";
 import { readFile } from "node:fs/promises";
 import { isDeepStrictEqual } from "node:util";
-import { NO_LIMIT } from "./attempts.js";
-import { Errors } from "./testing-errors.js";
+import { NO_LIMIT } from "./run/attempts.js";
+import { Errors } from "./testing/testing-errors.js";
 import type { App, Task, Tool } from "./app.js";
 import { transactional } from "./database/tool.js";
-import { watchTaskFunctions } from "./determinism.js";
-import { encodeState, type EntityKey, keyText, readState } from "./entity.js";
+import { watchTaskFunctions } from "./run/determinism.js";
+import { encodeState, type EntityKey, keyText, readState } from "./run/entity.js";
 import { HoldfastError, TaskFailed } from "./errors.js";
-import { type EventKey, signalName } from "./event-waits.js";
-import type { Decision, Divergence, Intent, JournalRow, Message, Signal, StepContext } from "./protocol.js";
-import { message, type Published } from "./publish.js";
+import { type EventKey, signalName } from "./run/event-waits.js";
+import type { Decision, Divergence, Intent, JournalRow, Message, Signal, StepContext } from "./worker/protocol.js";
+import { message, type Published } from "./run/publish.js";
 import { type KafkaRecord, type WireRecord, wireRecord } from "./records.js";
-import { check, type History } from "./replay-check.js";
-import { Run } from "./replay.js";
-import { inStoredOrder, type Json, type Known, parse, stringify, withSortedKeys } from "./json.js";
-import { REPLY } from "./live.js";
-import { operationName, storedName } from "./requests.js";
+import { check, type History } from "./run/replay-check.js";
+import { Run } from "./run/replay.js";
+import { inStoredOrder, type Json, type Known, parse, stringify, withSortedKeys } from "./values/json.js";
+import { REPLY } from "./run/live.js";
+import { operationName, storedName } from "./tools/requests.js";
 import { NoReply } from "./streams.js";
-import { compensationRequest, type Kind, NotModelled, selectKey, unaccepted } from "./testing-options.js";
-import { beforeKeptRollback, recordedNames, rewind, standingStep } from "./testing-rewind.js";
-import { clearTimeout, setTimeout } from "./timers.js";
-import { OMITTED, runLookup, runTool } from "./tools.js";
-import { revive } from "./type-changes.js";
-import { EVENT_PREFIX } from "./undo.js";
-import { type Duration, MAX_TIMER_MS, milliseconds, plain, plainInput, plainPayload } from "./values.js";
-import { runTask } from "./worker.js";
+import { compensationRequest, type Kind, NotModelled, selectKey, unaccepted } from "./testing/testing-options.js";
+import { beforeKeptRollback, recordedNames, rewind, standingStep } from "./testing/testing-rewind.js";
+import { clearTimeout, setTimeout } from "./run/timers.js";
+import { OMITTED, runLookup, runTool } from "./tools/tools.js";
+import { revive } from "./values/type-changes.js";
+import { EVENT_PREFIX } from "./tools/undo.js";
+import { type Duration, MAX_TIMER_MS, milliseconds, plain, plainInput, plainPayload } from "./values/values.js";
+import { runTask } from "./worker/worker.js";
 
 /** Built-in tools. */
 const UNDO = "holdfast.undo";
@@ -54,7 +54,7 @@ const LOOKUP_MAX_MS = 3_600_000;
 const STALL_MS = 5000;
 
 export { type History, NotModelled };
-export { type EnqueuedTask, Recorder } from "./testing-recorder.js";
+export { type EnqueuedTask, Recorder } from "./testing/testing-recorder.js";
 
 /** The code cannot replay a recorded history. `failure.step` names the first action that differs. */
 export class Diverged extends HoldfastError {

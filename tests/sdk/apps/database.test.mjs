@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { after, test } from "node:test";
 import { App, enqueue, Rejected } from "holdfast-sdk";
 import { eachCrash } from "holdfast-sdk/testing";
-import { runTool } from "./node_modules/holdfast-sdk/dist/tools.js";
+import { runTool } from "./node_modules/holdfast-sdk/dist/tools/tools.js";
 import { fulfil, pool } from "./stock.mjs";
 
 const WRITE = "INSERT INTO writes VALUES (NULL)";

@@ -4,7 +4,7 @@ import { after, test } from "node:test";
 import { App, enqueue, Rejected } from "holdfast-sdk";
 import { eachCrash, Recorder, Runner } from "holdfast-sdk/testing";
 import { db } from "./express/shop.js";
-import { runTool } from "./node_modules/holdfast-sdk/dist/tools.js";
+import { runTool } from "./node_modules/holdfast-sdk/dist/tools/tools.js";
 
 const { prisma } = process.env.WITHOUT_PRISMA ? {} : await import("./next/shop.js");
 const WRITE = "INSERT INTO payments DEFAULT VALUES";

@@ -25,7 +25,8 @@ from django.test.utils import setup_test_environment
 from sqlalchemy.ext.asyncio import create_async_engine
 
 import holdfast
-from holdfast import _loop, _tools
+from holdfast._run import _loop
+from holdfast._tools import _tools
 from holdfast.testing import Runner, each_crash
 
 URL = os.environ["DATABASE_URL"]

@@ -1,16 +1,16 @@
 """Durable tasks as ordinary functions."""
 
-from . import events
-from ._actions import Retry
+from . import _recorded_names, events  # noqa: F401
 from ._database.enqueue import Enqueued, EnqueueOptions, enqueue, enqueue_async
-from ._forms import register_converter
-from ._live import Request, write_chunk
-from ._logs import log_context
-from ._replay import Handle
-from ._stack import database_url
-from ._tools import Accepted
-from ._undo import Undo
-from ._values import Duration
+from ._run._actions import Retry
+from ._run._live import Request, write_chunk
+from ._run._replay import Handle
+from ._tools._tools import Accepted
+from ._tools._undo import Undo
+from ._values._forms import register_converter
+from ._values._values import Duration
+from ._worker._logs import log_context
+from ._worker._stack import database_url
 from .api import ApiError, Approval, ResultGone, RunInfo, TaskNotFound
 from .app import App, Operation, Task, Tool
 from .client import AsyncClient, Client, Submission

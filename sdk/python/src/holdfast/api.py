@@ -9,8 +9,8 @@ from datetime import datetime
 from typing import Any, Literal, TypedDict
 from urllib.parse import quote, urlencode, urlsplit
 
-from . import _json
-from ._values import Object, encode
+from ._values import _json
+from ._values._values import Object, encode
 from .errors import HoldfastError
 
 Status = Literal["pending", "running", "succeeded", "failed", "cancelled"]

@@ -9,10 +9,13 @@ from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Concatenate, Generic, Literal, ParamSpec, Protocol, TypeVar, Unpack, overload
 
-from . import _annotations, _defaults, _entity, _json, _sender, _service_loop
+from . import _defaults
 from ._database.tool import Transactions
-from ._slots import Slots
-from ._values import Duration, Object, dumps, milliseconds, plain_input, without_none
+from ._run import _entity
+from ._values import _annotations, _json, _sender
+from ._values._values import Duration, Object, dumps, milliseconds, plain_input, without_none
+from ._worker import _service_loop
+from ._worker._slots import Slots
 from .context import Context, SyncContext
 from .hooks import Hooks, Middleware, ThreadMiddleware
 from .options import TaskOptions, ToolOptions, TransactionalToolOptions

@@ -17,12 +17,13 @@ from typing import Any, Generic, Literal, Self, TypedDict, TypeVar, Unpack, cast
 
 from confluent_kafka import OFFSET_BEGINNING, KafkaError, KafkaException, TopicPartition
 
-from . import _entity, events, streams
-from ._connection import Connection
-from ._poller import Poll, Poller
-from ._reader import REFRESH_SECONDS, Offsets, Wait, decode, is_group_denied
-from ._topics import Partition, ResultTopics
-from ._values import (
+from . import events, streams
+from ._client._connection import Connection
+from ._client._poller import Poll, Poller
+from ._client._reader import REFRESH_SECONDS, Offsets, Wait, decode, is_group_denied
+from ._client._topics import Partition, ResultTopics
+from ._run import _entity
+from ._values._values import (
     Duration,
     Object,
     TooLarge,

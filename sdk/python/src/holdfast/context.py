@@ -16,15 +16,18 @@ from collections.abc import Awaitable, Callable
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, NoReturn, ParamSpec, TypedDict, TypeVar, TypeVarTuple, Unpack, cast, overload
 
-from . import _annotations, _arguments, _awaits, _jobs, _lingering, _live, _loop, _publish, _race, _undo
-from ._actions import Action, Retry
-from ._continuation import ContinueAsNew
-from ._event_waits import EventKey, signal_name
-from ._live import Request
-from ._replay import Handle, Run
-from ._requests import operation_name
-from ._undo import Undo
-from ._values import Duration, Object, epoch_ms, identifier, milliseconds, named_receiver, plain_event
+from ._run import _awaits, _live, _loop, _publish, _race
+from ._run._actions import Action, Retry
+from ._run._continuation import ContinueAsNew
+from ._run._event_waits import EventKey, signal_name
+from ._run._live import Request
+from ._run._replay import Handle, Run
+from ._tools import _arguments, _undo
+from ._tools._requests import operation_name
+from ._tools._undo import Undo
+from ._values import _annotations
+from ._values._values import Duration, Object, epoch_ms, identifier, milliseconds, named_receiver, plain_event
+from ._worker import _jobs, _lingering
 from .errors import Fail
 from .hooks import around_step
 from .records import KafkaRecord, from_json

@@ -5,7 +5,7 @@ import traceback
 from pathlib import Path
 from typing import Any
 
-from ._values import Duration, Object, plain, retry_delay_ms, tool_delay_ms, without_none
+from ._values._values import Duration, Object, plain, retry_delay_ms, tool_delay_ms, without_none
 
 _PACKAGE = str(Path(__file__).parent)
 

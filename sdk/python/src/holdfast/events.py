@@ -4,7 +4,7 @@ from dataclasses import dataclass, field, fields
 from datetime import datetime
 from typing import Any
 
-from ._values import Object
+from ._values._values import Object
 
 
 @dataclass(frozen=True)

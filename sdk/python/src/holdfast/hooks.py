@@ -10,10 +10,10 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Container
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Literal
 
-from . import _service_loop
+from ._worker import _service_loop
 
 if TYPE_CHECKING:
-    from ._slots import Slots
+    from ._worker._slots import Slots
     from .app import Operation
 
 log = logging.getLogger("holdfast")

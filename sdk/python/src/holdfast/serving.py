@@ -16,10 +16,11 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Self
 
-from . import _identity, _link, _logs, _loop, _os_signals, _remote, _service_loop, _stack, _worker
 from ._database import pools
-from ._tickets import Tickets
-from ._values import Duration, Object, milliseconds
+from ._run import _loop
+from ._values._values import Duration, Object, milliseconds
+from ._worker import _identity, _link, _logs, _os_signals, _remote, _service_loop, _stack, _worker
+from ._worker._tickets import Tickets
 from .app import App
 from .errors import HoldfastError
 

@@ -11,8 +11,8 @@ from dataclasses import dataclass
 from http import HTTPStatus
 from typing import Any, Literal, TypeVar, get_args
 
-from ._forms import revive
-from ._values import Object, without_none
+from ._values._forms import revive
+from ._values._values import Object, without_none
 from .api import Api, ApiError, TaskNotFound
 from .errors import HoldfastError
 

@@ -20,31 +20,21 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, Generic, TypeVar, cast, overload
 
-from . import (
-    _django_connections,
-    _entity,
-    _live,
-    _loop,
-    _publish,
-    _replay,
-    _replay_check,
-    _testing_options,
-    _tools,
-    _worker,
-)
-from ._actions import NO_LIMIT
-from ._event_waits import EventKey, signal_name
-from ._json import stored
-from ._requests import operation_name, stored_name
-from ._service_loop import refuse_blocking
-from ._testing_errors import Errors
-from ._testing_options import NotModelled as NotModelled
-from ._testing_recorder import EnqueuedTask as EnqueuedTask
-from ._testing_recorder import Recorder as Recorder
-from ._testing_rewind import before_kept_rollback, rewind, standing_step
-from ._type_changes import TypeChangeWarning as TypeChangeWarning
-from ._undo import EVENT_PREFIX
-from ._values import (
+from ._run import _entity, _live, _loop, _publish, _replay, _replay_check
+from ._run._actions import NO_LIMIT
+from ._run._event_waits import EventKey, signal_name
+from ._testing import _testing_options
+from ._testing._testing_errors import Errors
+from ._testing._testing_options import NotModelled as NotModelled
+from ._testing._testing_recorder import EnqueuedTask as EnqueuedTask
+from ._testing._testing_recorder import Recorder as Recorder
+from ._testing._testing_rewind import before_kept_rollback, rewind, standing_step
+from ._tools import _tools
+from ._tools._requests import operation_name, stored_name
+from ._tools._undo import EVENT_PREFIX
+from ._values._json import stored
+from ._values._type_changes import TypeChangeWarning as TypeChangeWarning
+from ._values._values import (
     Duration,
     Object,
     convert_result,
@@ -56,6 +46,8 @@ from ._values import (
     plain_payload,
     signal_payload,
 )
+from ._worker import _django_connections, _worker
+from ._worker._service_loop import refuse_blocking
 from .app import App, Task, Tool
 from .errors import HoldfastError, TaskFailed
 from .records import KafkaRecord, to_json

@@ -2,7 +2,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { asSchema } from "ai";
 import { Rejected } from "../errors.js";
-import { isObject } from "../values.js";
+import { isObject } from "../values/values.js";
 import { fromJson, toJson } from "./response.js";
 import { misuse } from "./task.js";
 

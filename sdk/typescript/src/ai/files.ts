@@ -1,6 +1,6 @@
 // Keeps each file of a conversation in the journal once, however many tool calls receive the conversation.
 import { createHash } from "node:crypto";
-import type { Run } from "../replay.js";
+import type { Run } from "../run/replay.js";
 
 const MIN_CHARACTERS = 50_000;
 

@@ -1,8 +1,8 @@
 // The application's functions that the AI SDK calls in the task function. Each is recorded, or else named.
 import { transcripts } from "../chat/transcript.js";
 import { warn } from "../errors.js";
-import { scope } from "../scope.js";
-import { isObject } from "../values.js";
+import { scope } from "../run/scope.js";
+import { isObject } from "../values/values.js";
 import { type Codec, memoized } from "./memo.js";
 import { fromJson, toJson } from "./response.js";
 import { hasOwnCode } from "./schemas.js";

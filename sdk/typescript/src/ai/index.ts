@@ -2,7 +2,7 @@
 import * as ai from "ai";
 import type { App } from "../app.js";
 import type { StepOptions } from "../context.js";
-import { scope } from "../scope.js";
+import { scope } from "../run/scope.js";
 import { checkPure, refuse, telemetry, unrecorded, withRecorded } from "./functions.js";
 import { durableModel, isDurableModel } from "./model.js";
 import { acceptingRecorded, removedTools, withStandIns } from "./removed.js";

@@ -3,9 +3,9 @@
 // Unlike a step, a memo need not be reached again, so a later build may drop the function.
 import { transcripts } from "../chat/transcript.js";
 import { Fail, warn } from "../errors.js";
-import type { Run } from "../replay.js";
-import { scope } from "../scope.js";
-import { isObject, MAX_PAYLOAD_BYTES } from "../values.js";
+import type { Run } from "../run/replay.js";
+import { scope } from "../run/scope.js";
+import { isObject, MAX_PAYLOAD_BYTES } from "../values/values.js";
 import { storable } from "./arguments.js";
 import { watch } from "./changes.js";
 import { fromJson } from "./response.js";

@@ -1,13 +1,13 @@
 // Model requests as steps.
 import { APICallError, gateway, wrapLanguageModel } from "ai";
-import { defaultAttempts, ModelBusy } from "../attempts.js";
-import type { Action } from "../action.js";
+import { defaultAttempts, ModelBusy } from "../run/attempts.js";
+import type { Action } from "../run/action.js";
 import type { App } from "../app.js";
 import { type AddText, transcripts } from "../chat/transcript.js";
 import type { StepOptions } from "../context.js";
 import { Fail, StepFailed } from "../errors.js";
-import { writeChunk } from "../live.js";
-import { isObject } from "../values.js";
+import { writeChunk } from "../run/live.js";
+import { isObject } from "../values/values.js";
 import { type Attempt, type ProviderModel, Watch } from "./endings.js";
 import { entryName } from "./records.js";
 import { append, asGenerated, asStreamed, expanded, fromJson, type Part, type Response, separateCallIds, toJson } from "./response.js";

@@ -2,8 +2,8 @@
 //
 // An entry is named after the model's step and the call's ID.
 import { isDeepStrictEqual } from "node:util";
-import type { Run } from "../replay.js";
-import { operationName } from "../requests.js";
+import type { Run } from "../run/replay.js";
+import { operationName } from "../tools/requests.js";
 import { parsed } from "./arguments.js";
 import type { AgentTask } from "./task.js";
 

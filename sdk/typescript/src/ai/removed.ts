@@ -2,7 +2,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { asSchema, jsonSchema } from "ai";
 import type { App } from "../app.js";
-import { scope } from "../scope.js";
+import { scope } from "../run/scope.js";
 import { parsed } from "./arguments.js";
 import { findRecord, toolsInJournal } from "./records.js";
 import { validateOnce } from "./schemas.js";

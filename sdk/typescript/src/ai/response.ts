@@ -1,5 +1,5 @@
 // The form in which a model's response is recorded: JSON, with each text once and without the request.
-import { isObject } from "../values.js";
+import { isObject } from "../values/values.js";
 
 /** A content part or stream part of the AI SDK's provider specification. */
 export interface Part {

@@ -3,7 +3,7 @@ import { createHash } from "node:crypto";
 import { isDeepStrictEqual } from "node:util";
 import { asSchema, type Validation } from "ai";
 import { warn } from "../errors.js";
-import { isObject } from "../values.js";
+import { isObject } from "../values/values.js";
 import { difference, type Difference, parsed, patched, storable } from "./arguments.js";
 import { type Codec, memoized } from "./memo.js";
 import { fromJson } from "./response.js";

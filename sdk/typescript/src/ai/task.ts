@@ -1,13 +1,13 @@
 // Finds the task that an agent runs in. The AI SDK has no argument that could carry the context.
 import { createHash, randomUUID } from "node:crypto";
-import type { Action } from "../action.js";
+import type { Action } from "../run/action.js";
 import { transcripts } from "../chat/transcript.js";
 import { Context } from "../context.js";
 import { Fail } from "../errors.js";
 import { stepMiddleware } from "../hooks.js";
 import type { App } from "../app.js";
-import type { Run } from "../replay.js";
-import { scope } from "../scope.js";
+import type { Run } from "../run/replay.js";
+import { scope } from "../run/scope.js";
 import type { ModelCall } from "./records.js";
 
 export interface AgentTask {

@@ -1,5 +1,5 @@
 // Recognizes the errors of a request that never left the process.
-import { isObject } from "../values.js";
+import { isObject } from "../values/values.js";
 
 const BEFORE_SENDING =
   /^(UND_ERR_CONNECT_TIMEOUT|CERT_HAS_EXPIRED|ERR_TLS_CERT_ALTNAME_INVALID|UNABLE_TO_VERIFY_LEAF_SIGNATURE|.*SELF_SIGNED_CERT.*)$/;

@@ -1,7 +1,7 @@
 // The HTTP responses that useChat expects.
 import { ApiError } from "../api.js";
 import { warn } from "../errors.js";
-import { stringify } from "../json.js";
+import { stringify } from "../values/json.js";
 
 const KEEPALIVE_MS = 3000;
 const STREAM_HEADERS = {

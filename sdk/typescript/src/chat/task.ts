@@ -2,12 +2,12 @@
 import type { App, Task, TaskOptions } from "../app.js";
 import type { Context } from "../context.js";
 import { describe, Fail, StepFailed, unwrap, warn } from "../errors.js";
-import { sizeOf } from "../journal.js";
-import type { Request } from "../live.js";
-import type { Run } from "../replay.js";
-import { scope } from "../scope.js";
-import { report } from "../sentry.js";
-import { MAX_PAYLOAD_BYTES } from "../values.js";
+import { sizeOf } from "../run/journal.js";
+import type { Request } from "../run/live.js";
+import type { Run } from "../run/replay.js";
+import { scope } from "../run/scope.js";
+import { report } from "../worker/sentry.js";
+import { MAX_PAYLOAD_BYTES } from "../values/values.js";
 import { type Status, Transcript, transcripts } from "./transcript.js";
 import { trimmed } from "./trim.js";
 import { checkedMessage, dump, hasSent, IRREVERSIBLE, isId, load, type Message, type StoredTurn, Turn } from "./turn.js";

@@ -1,13 +1,13 @@
 // The events of a chat's turn. Steps publish them, so each is both a chunk and a recorded result.
 //
 // docs/guides/chat.md lists them. The server's masks know "tool-call" and "tool-result".
-import type { Action } from "../action.js";
+import type { Action } from "../run/action.js";
 import type { Context } from "../context.js";
 import { ActionFailed, StepFailed } from "../errors.js";
-import { stringify } from "../json.js";
-import { writeChunk } from "../live.js";
-import type { Run } from "../replay.js";
-import { isObject, plain } from "../values.js";
+import { stringify } from "../values/json.js";
+import { writeChunk } from "../run/live.js";
+import type { Run } from "../run/replay.js";
+import { isObject, plain } from "../values/values.js";
 import type { Message } from "./turn.js";
 
 export type ToolErrorReason = "denied" | "expired" | "withdrawn" | "failed";

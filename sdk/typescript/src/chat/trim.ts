@@ -1,8 +1,8 @@
 // Makes room in a full history. Each removal leaves a notice that the page and the model both see.
 import { warn } from "../errors.js";
-import { sizeOf } from "../journal.js";
-import { stringify } from "../json.js";
-import { MAX_PAYLOAD_BYTES } from "../values.js";
+import { sizeOf } from "../run/journal.js";
+import { stringify } from "../values/json.js";
+import { MAX_PAYLOAD_BYTES } from "../values/values.js";
 import { clipped, shown, storable } from "./transcript.js";
 import type { Message, StoredTurn } from "./turn.js";
 

@@ -1,8 +1,8 @@
 // A user's message with its answer, and the form in which the next run receives them.
 import { Fail } from "../errors.js";
-import { parse, stringify } from "../json.js";
-import { scope } from "../scope.js";
-import { plain } from "../values.js";
+import { parse, stringify } from "../values/json.js";
+import { scope } from "../run/scope.js";
+import { plain } from "../values/values.js";
 import { type ChatEvent, MAX_NOTED, type Status, storable, type Transcript, transcripts, wellFormed } from "./transcript.js";
 
 type MessagePart = { type: "text"; text: string } | { type: "file"; mediaType: string; url: string; filename?: string };

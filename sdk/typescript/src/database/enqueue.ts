@@ -4,9 +4,9 @@ import { types } from "node:util";
 import type { Task } from "../app.js";
 import type { SubmitOptions } from "../client.js";
 import { Fail, HoldfastError } from "../errors.js";
-import { stringify } from "../json.js";
-import { scope } from "../scope.js";
-import { plainInput, snakeCase } from "../values.js";
+import { stringify } from "../values/json.js";
+import { scope } from "../run/scope.js";
+import { plainInput, snakeCase } from "../values/values.js";
 import { errorCodes, select, type SqlClient } from "./adapter.js";
 import { type AnyTransaction, clientOf } from "./libraries.js";
 

@@ -1,7 +1,7 @@
 // The table holdfast_tool_results, which has the outcome of each call of a transactional tool.
 import { describe, Fail, NotSent, warn } from "../errors.js";
-import { parse, stringify } from "../json.js";
-import { performance } from "../timers.js";
+import { parse, stringify } from "../values/json.js";
+import { performance } from "../run/timers.js";
 import { type Database, errorCodes, select, type SqlClient } from "./adapter.js";
 import { unconfined } from "./confinement.js";
 

@@ -1,11 +1,11 @@
 // One attempt of a transactional tool (sdk/worker-protocol.md, "Transactional tools").
-import { isReported, NO_LIMIT } from "../attempts.js";
+import { isReported, NO_LIMIT } from "../run/attempts.js";
 import type { Operation, Schema, Tool, ToolOptions } from "../app.js";
 import { causeOf, describe, Fail, NotSent, Rejected, warn } from "../errors.js";
-import { parseChecked, stringify } from "../json.js";
-import type { Invocation } from "../protocol.js";
-import { report } from "../sentry.js";
-import { type Duration, encode, isObject } from "../values.js";
+import { parseChecked, stringify } from "../values/json.js";
+import type { Invocation } from "../worker/protocol.js";
+import { report } from "../worker/sentry.js";
+import { type Duration, encode, isObject } from "../values/values.js";
 import { errorCodes } from "./adapter.js";
 import { type AnyDatabase, databaseOf } from "./libraries.js";
 import { type Reply, Results, type Table } from "./results.js";

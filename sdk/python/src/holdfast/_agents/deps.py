@@ -5,9 +5,9 @@ from typing import Any
 
 import pydantic
 
-from .. import _annotations
-from .._forms import Form, parts
-from .._values import choose, decode
+from .._values import _annotations
+from .._values._forms import Form, parts
+from .._values._values import choose, decode
 from ..errors import Fail
 from .task import task_run
 

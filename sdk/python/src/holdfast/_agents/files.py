@@ -4,7 +4,7 @@ import hashlib
 import json
 import re
 
-from .._replay import Run
+from .._run._replay import Run
 
 _BASE64 = re.compile(r'"[A-Za-z0-9+/=_-]{50000,}')
 

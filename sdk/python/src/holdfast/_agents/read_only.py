@@ -4,8 +4,8 @@ import contextlib
 from collections.abc import Awaitable, Callable, Collection
 from typing import Any
 
-from .. import _lingering
-from .._memo import Watch
+from .._run._memo import Watch
+from .._worker import _lingering
 from ..context import Context
 from ..errors import Fail, StepFailed
 from .task import log, task_run

@@ -5,8 +5,8 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from typing import Any
 
-from .._memo import Memo
-from .._values import Object
+from .._run._memo import Memo
+from .._values._values import Object
 from ..errors import Fail
 from . import snapshot, transcript
 from .task import log, task_run

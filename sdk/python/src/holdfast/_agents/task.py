@@ -10,11 +10,12 @@ import threading
 from collections.abc import Callable, Collection
 from typing import Any
 
-from .. import _json, _loop
-from .._actions import DefaultAttempts, Retry
-from .._live import write_chunk
-from .._replay import Run, current_run
-from .._requests import operation_name
+from .._run import _loop
+from .._run._actions import DefaultAttempts, Retry
+from .._run._live import write_chunk
+from .._run._replay import Run, current_run
+from .._tools._requests import operation_name
+from .._values import _json
 from ..app import Operation
 from ..errors import Fail
 

@@ -10,10 +10,10 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
-from .._actions import Action
-from .._live import write_chunk
-from .._replay import Handle
-from .._values import Object, encode
+from .._run._actions import Action
+from .._run._live import write_chunk
+from .._run._replay import Handle
+from .._values._values import Object, encode
 from ..context import Context
 from ..errors import ActionFailed, StepFailed
 from .task import on_text, refusal

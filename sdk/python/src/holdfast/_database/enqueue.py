@@ -11,8 +11,8 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, TypedDict, TypeVar, Unpack
 
-from .. import _loop
-from .._values import Object, dumps, epoch_ms, plain_input
+from .._run import _loop
+from .._values._values import Object, dumps, epoch_ms, plain_input
 from ..app import Task
 from ..errors import Fail, HoldfastError
 from .base import library, on_cursor, sqlstate

@@ -8,7 +8,8 @@ import sys
 import weakref
 from typing import Any
 
-from .. import _loop, _service_loop
+from .._run import _loop
+from .._worker import _service_loop
 
 _copies: weakref.WeakKeyDictionary[Any, weakref.WeakKeyDictionary[_loop.Loop, Any]] = weakref.WeakKeyDictionary()
 _is_copy: weakref.WeakSet[Any] = weakref.WeakSet()

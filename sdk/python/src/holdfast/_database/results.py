@@ -6,7 +6,7 @@ import time
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from .. import _json
+from .._values import _json
 from ..errors import Fail, NotSent, describe
 from .base import Database, Execute, sqlstate
 

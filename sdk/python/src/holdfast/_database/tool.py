@@ -6,9 +6,11 @@ import time
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
-from .. import _json, _sentry, errors
-from .._actions import NO_LIMIT, is_reported
-from .._values import Object, dumps, plain_reply
+from .. import errors
+from .._run._actions import NO_LIMIT, is_reported
+from .._values import _json
+from .._values._values import Object, dumps, plain_reply
+from .._worker import _sentry
 from .base import Database, Execute, library, sqlstate
 from .results import Reply, Results, Table
 

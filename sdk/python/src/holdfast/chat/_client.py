@@ -12,7 +12,7 @@ from typing import Any
 
 from .. import streams
 from .._agents.transcript import STEP
-from .._values import Object, TooLarge, encode, plain_payload, without_none
+from .._values._values import Object, TooLarge, encode, plain_payload, without_none
 from ..api import ApiError, Approval
 from ..app import Task
 from ..client import Client

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 
 from .._agents.transcript import STEP
-from .._values import Object
+from .._values._values import Object
 from ..api import Api, ApiError
 from ._turn import checked_message, has_sent, is_id
 

@@ -5,10 +5,12 @@ import logging
 from collections.abc import Awaitable, Callable
 from typing import Any, NoReturn, Unpack
 
-from .. import _json, _loop, _sentry
 from .._agents import transcript
-from .._live import Request
-from .._values import Duration, Object, without_none
+from .._run import _loop
+from .._run._live import Request
+from .._values import _json
+from .._values._values import Duration, Object, without_none
+from .._worker import _sentry
 from ..app import App, Task
 from ..context import Context
 from ..errors import Fail, StepFailed, describe, unwrap

@@ -2,10 +2,10 @@
 
 import json
 
-from .. import _json
 from .._agents.task import log
 from .._agents.transcript import clipped, shown
-from .._values import Object, dumps
+from .._values import _json
+from .._values._values import Object, dumps
 
 _SLACK_BYTES = 5000
 _GAP = {"type": "text", "text": "[Earlier messages were removed, because the chat was full.]"}

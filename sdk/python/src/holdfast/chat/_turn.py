@@ -7,8 +7,8 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from .._agents import transcript
-from .._memo import note_action
-from .._values import Object, plain, without_none
+from .._run._memo import note_action
+from .._values._values import Object, plain, without_none
 from ..errors import Fail
 
 ID = re.compile(r"[A-Za-z0-9_.-]{1,100}")

@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterator
 
-from .._values import Object
+from .._values._values import Object
 
 FAILED = "The answer failed. Check any action that it shows before you ask again."
 _KINDS = ("reasoning", "text")

@@ -2,8 +2,9 @@
 
 from django.apps import AppConfig
 
-from .. import _defaults, _django_connections
-from .._slots import Slots
+from .. import _defaults
+from .._worker import _django_connections
+from .._worker._slots import Slots
 from ._project import app, setting
 
 

@@ -10,7 +10,7 @@ from django.db import DEFAULT_DB_ALIAS
 from django.utils import timezone
 from django.utils.module_loading import import_string
 
-from .. import _loop
+from .._run import _loop
 from ..app import App
 from ..context import SyncContext
 from ..errors import Fail, RetryAfter

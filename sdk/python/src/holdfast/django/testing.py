@@ -12,9 +12,9 @@ from typing import Any
 from django.db import DEFAULT_DB_ALIAS
 from django.utils import timezone
 
-from .._testing_recorder import EnqueuedTask as EnqueuedTask
-from .._testing_recorder import describe, start
-from .._values import Object
+from .._testing._testing_recorder import EnqueuedTask as EnqueuedTask
+from .._testing._testing_recorder import describe, start
+from .._values._values import Object
 from ..testing import Run, Runner
 from ._project import load
 from .models import ToolResult

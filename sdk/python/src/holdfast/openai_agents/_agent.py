@@ -8,12 +8,12 @@ from typing import Any
 import agents
 from agents import Agent, FunctionTool, Handoff, RunConfig, RunHooks, RunResult
 
-from .. import _foreign
-from .._actions import Retry
 from .._agents.deps import Deps
 from .._agents.task import MODEL_RETRY, task_run, unrecorded
-from .._replay import current_run
-from .._values import Duration, Object
+from .._run import _foreign
+from .._run._actions import Retry
+from .._run._replay import current_run
+from .._values._values import Duration, Object
 from ..app import App
 from ..chat import Turn
 from ..context import Context

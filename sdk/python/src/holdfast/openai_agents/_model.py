@@ -20,10 +20,10 @@ from agents import (
 )
 from openai.types.responses import Response
 
-from .._actions import Retry
 from .._agents import transcript
 from .._agents.task import task_run, warn_of_retries, write_text
-from .._values import Duration, Object
+from .._run._actions import Retry
+from .._values._values import Duration, Object
 from ..context import Context
 from ..errors import Fail, ModelBusy
 

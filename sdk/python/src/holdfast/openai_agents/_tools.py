@@ -12,14 +12,14 @@ from agents import FunctionTool, ModelBehaviorError
 from agents.tool import set_function_tool_failure_error_function
 from agents.tool_context import ToolContext
 
-from .._actions import Retry
 from .._agents.deps import Deps
 from .._agents.read_only import ReadOnly
 from .._agents.recorded import Result
 from .._agents.task import TOO_LARGE, call_name, fits, ledger_name, operation, refusal, task_run
 from .._agents.transcript import ToolCall, watched, well_formed
 from .._agents.transport import never_sent
-from .._values import Duration, Object
+from .._run._actions import Retry
+from .._values._values import Duration, Object
 from ..app import App, Capability, Operation, Tool
 from ..context import Context
 from ..errors import CallFailed, NotSent, Rejected, StepFailed

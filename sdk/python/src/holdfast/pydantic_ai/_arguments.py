@@ -10,9 +10,9 @@ from typing import Any
 
 from pydantic_ai import RunContext, ToolsetTool
 
-from .. import _json
-from .._forms import Form
-from .._values import Object
+from .._values import _json
+from .._values._forms import Form
+from .._values._values import Object
 
 _FORM = Form("validation", tags=False)
 

@@ -29,13 +29,13 @@ from pydantic_ai.agent import AbstractAgent, EventStreamHandler
 from pydantic_ai.models import Model
 from pydantic_ai.tools import AgentDepsT
 
-from .. import _foreign
-from .._actions import Retry
 from .._agents import transcript
 from .._agents.recorded import Function
 from .._agents.task import MODEL_RETRY, task_run, unrecorded, write_text
-from .._replay import current_run
-from .._values import Duration
+from .._run import _foreign
+from .._run._actions import Retry
+from .._run._replay import current_run
+from .._values._values import Duration
 from ..app import App
 from ..context import Context
 from ..errors import Fail

@@ -43,14 +43,14 @@ from pydantic_ai.durable_exec import (
 from pydantic_ai.models import Model
 from pydantic_ai.toolsets import DynamicToolset
 
-from .. import _json, _key_order
-from .._actions import Retry
 from .._agents import files
 from .._agents.deps import Deps
 from .._agents.task import TOO_LARGE, call_name, fits, operation, refusal, task_run
 from .._agents.transcript import ToolCall, watched, well_formed
 from .._agents.transport import never_sent
-from .._values import Object
+from .._run._actions import Retry
+from .._values import _json, _key_order
+from .._values._values import Object
 from ..app import App, Operation
 from ..context import Context
 from ..errors import CallFailed, Fail, NotSent, Rejected

@@ -12,9 +12,9 @@ from typing import Any, Literal
 from pydantic_ai import ModelResponse, RunContext
 
 from .._agents.task import MAX_CALL_ID, task_run
-from .._replay import Run
-from .._requests import operation_name
-from .._values import Object
+from .._run._replay import Run
+from .._tools._requests import operation_name
+from .._values._values import Object
 from ..errors import Fail
 
 Role = Literal["check", "arguments", "run"]

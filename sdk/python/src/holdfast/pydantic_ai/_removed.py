@@ -9,8 +9,8 @@ from pydantic_ai import RunContext, ToolCallPart, ToolDefinition, ToolFailed, To
 from pydantic_ai.tool_manager import ToolManager
 from pydantic_ai.toolsets.external import TOOL_SCHEMA_VALIDATOR
 
-from .._actions import Retry
 from .._agents.task import task_run
+from .._run._actions import Retry
 from ..context import Context
 from . import _records
 from ._ledger import GONE, Ledger

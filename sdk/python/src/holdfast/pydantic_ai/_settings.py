@@ -14,7 +14,7 @@ from pydantic_ai.toolsets import DynamicToolset
 
 from .. import app
 from .._agents.task import ledger_name
-from .._values import Duration
+from .._values._values import Duration
 from ..options import ToolOptions
 
 AGENT_TOOLSET = "<agent>"

@@ -16,12 +16,12 @@ from pydantic_ai.durable_exec import (
     model_error_retry_after,
 )
 
-from .._actions import Retry
 from .._agents import transcript
 from .._agents.read_only import ReadOnly
 from .._agents.task import task_run
 from .._agents.transcript import ToolCall, ToolError, watched
-from .._values import MAX_PAYLOAD_BYTES, Duration, Object
+from .._run._actions import Retry
+from .._values._values import MAX_PAYLOAD_BYTES, Duration, Object
 from ..context import Context
 from ..errors import Fail, ModelBusy, RetryAfter, StepFailed
 from . import _endings

@@ -1,0 +1,1 @@
+"""How the client reads results."""

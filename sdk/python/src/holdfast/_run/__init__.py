@@ -1,0 +1,1 @@
+"""Executes a task function against its journal."""

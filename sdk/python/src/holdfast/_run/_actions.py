@@ -1,0 +1,122 @@
+"""The work that a task function has started."""
+
+import asyncio
+import contextvars
+import random
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass, field
+from typing import Any
+
+from .. import errors
+from .._values._annotations import Declared
+from .._values._values import MAX_RETRY_MS, Duration, Object, milliseconds
+from .._worker._lingering import Jobs
+from ._loop import Branch
+
+NO_LIMIT = 2**31 - 1  # the max_attempts of a run that has no limit
+_REPORTED_ATTEMPT = 3
+
+
+class DefaultAttempts(int):
+    """A number that the program has not chosen, and that the new defaults replace."""
+
+
+class _DefaultDelay(str):
+    __slots__ = ()
+
+
+_ATTEMPTS, _MAX_DELAY = DefaultAttempts(3), _DefaultDelay("1m")
+
+
+@dataclass(frozen=True)
+class Retry:
+    """How often a step is attempted. The delay doubles after each failure, with jitter.
+
+    With App(defaults="0.6"), `attempts` defaults to the run's limit, usually none, and `max_delay` to an hour.
+    """
+
+    attempts: int = _ATTEMPTS
+    delay: Duration = "1s"
+    max_delay: Duration = _MAX_DELAY
+
+    def __post_init__(self) -> None:
+        if self.attempts < 1:
+            raise ValueError("attempts must be at least 1")
+        milliseconds(self.delay)
+        milliseconds(self.max_delay)
+
+
+def with_new_defaults(retry: Retry, max_attempts: int) -> Retry:
+    return Retry(
+        max_attempts if isinstance(retry.attempts, DefaultAttempts) else retry.attempts,
+        retry.delay,
+        "1h" if isinstance(retry.max_delay, _DefaultDelay) else retry.max_delay,
+    )
+
+
+def is_reported(attempt: int, limit: int) -> bool:
+    """Return whether this failed attempt goes to Sentry: the last one or, without a limit, the third."""
+    return attempt == _REPORTED_ATTEMPT if limit == NO_LIMIT else attempt >= limit
+
+
+def backoff_ms(retry: Retry, failures: int, error: BaseException) -> int:
+    if isinstance(error, errors.RetryAfter):
+        return error.delay_ms
+    longest = min(milliseconds(retry.delay) << min(failures, 30), milliseconds(retry.max_delay), MAX_RETRY_MS)
+    return random.randint(longest // 2, longest)
+
+
+@dataclass(eq=False, slots=True)
+class Action:
+    """Something that the task function started: a step, call, child, sleep, signal wait, event or recorded value."""
+
+    name: str
+    kind: str
+    index: int
+    branch: Branch | None
+    function: Callable[..., Any] | None = None  # its return annotation types the result
+    intent: Object | None = None
+    size: int = 0  # of the intent, in bytes
+    signal: str | None = None
+    payload: Declared | None = None  # the type of the signal's payload
+    as_request: Callable[[Any, Object], Any] | None = None  # makes the result from the payload and its entry
+    until: int | None = None
+    recorded: bool = False  # its start was found in the journal
+    detached: bool = False
+    abandoned: bool = False  # the function has stopped waiting for it
+    withdrawn: bool = False  # the pod was asked to cancel it if it waits for approval
+    given_up: bool = False  # a call is withdrawn as if it had lost a race, even while it is awaited
+    abortable: bool = False  # a step's attempt is cancelled once nothing wants its result
+    observed: bool = False  # the function has received the result
+    done: bool = False
+    value: Any = None
+    error: errors.ActionFailed | None = None
+    order: tuple[int, bool, int] = (0, False, 0)  # the result's time in microseconds, whether it is a timer, a sequence
+    position: int = 0  # how many actions existed when the function received the result
+    waiters: dict[asyncio.Future[None], Branch | None] = field(default_factory=dict)
+
+    def unwanted_call(self, leaving: bool) -> bool:
+        """True for a call or child that a losing branch started, unless it is detached or other code awaits it.
+
+        Once the function is `leaving`, by its return or a rollback, a handle that it stopped waiting for counts too.
+        """
+        lost = (self.branch and self.branch.lost) or (leaving and self.abandoned)
+        return bool(self.intent and (self.given_up or (lost and not self.waiters)) and not self.detached)
+
+    @property
+    def wanted(self) -> bool:
+        """False for the work of a losing branch, unless something awaits it again."""
+        return bool(self.waiters) or not (self.abandoned or (self.branch and self.branch.lost))
+
+
+@dataclass(eq=False)
+class Step:
+    action: Action
+    execute: Callable[[], Awaitable[Any]]
+    retry: Retry
+    timeout_ms: int | None
+    context: contextvars.Context
+    task: asyncio.Task[None] | None = None  # the attempt that is executing
+    threads: Jobs = field(default_factory=Jobs)  # of that attempt
+    timer: asyncio.TimerHandle | None = None
+    started_at: float = 0.0  # monotonic

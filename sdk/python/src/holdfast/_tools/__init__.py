@@ -1,0 +1,1 @@
+"""Calls, undos and the execution of tool functions."""

@@ -1,0 +1,1 @@
+"""Encoding, decoding and validation of the application's values."""

@@ -1,0 +1,1 @@
+"""The process that serves an application: its connection, threads and logs."""

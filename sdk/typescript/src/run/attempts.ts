@@ -1,0 +1,25 @@
+// What the new defaults change about attempts.
+import { RetryAfter } from "../errors.js";
+import type { Run } from "./replay.js";
+
+/** The max_attempts of a run that has no limit. */
+export const NO_LIMIT = 2 ** 31 - 1;
+const REPORTED_ATTEMPT = 3;
+
+/** A model's error with a Retry-After header. It uses an attempt, so that a chat's turn still ends. */
+export class ModelBusy extends RetryAfter {}
+
+/** The attempts of a step for which the program has chosen none. */
+export function defaultAttempts(run: Run, otherwise: number): number {
+  return run.task?.newDefaults ? (run.context.max_attempts ?? otherwise) : otherwise;
+}
+
+/** Whether the error asks for a retry that uses no attempt. */
+export function isRequested(run: Run, error: unknown): boolean {
+  return Boolean(run.task?.newDefaults) && error instanceof RetryAfter && !(error instanceof ModelBusy);
+}
+
+/** Whether this failed attempt goes to Sentry: the last one or, without a limit, the third. */
+export function isReported(attempt: number, limit: number): boolean {
+  return limit === NO_LIMIT ? attempt === REPORTED_ATTEMPT : attempt >= limit;
+}

@@ -1,0 +1,63 @@
+// Which options of tasks and tools the test runner accepts, and the request of a compensation.
+import { HoldfastError } from "../errors.js";
+
+/** Each of these is modelled, cannot change a result, or is refused at the point where it would. */
+const ACCEPTED = {
+  task: `timeout_ms retry_ms retry_max_ms rollback_on max_attempts on_failure
+    schedule schedule_time_zone schedule_input schedule_tenant schedule_missed schedule_overlap schedule_name
+    schedule_renamed_from
+    key_rate_limit key_rate_period_ms key_rate_burst debounce_max_ms batch_size batch_wait_ms
+    max_in_flight max_concurrency rate_limit rate_period_ms rate_burst signals mask on_diverged`.split(/\s+/),
+  tool: `capability max_attempts fixed_retention replays_errors lookup query approval approval_timeout_ms on_cancel
+    notice hold_on_failure compensate_tool compensate_request max_response_bytes
+    timeout_ms retention_ms escalate_after_ms max_in_flight max_in_flight_total rate_per_s rate_burst scope
+    key_by key_rate_limit key_rate_period_ms key_rate_burst
+    key_scope key_length key_secret_env key_secret_file remote_id result_schema mask
+    absent_is_final_after_ms remote_cancel_tool remote_cancel_request query_url query_found query_absent
+    allow_private state state_succeeded state_failed tag owner owner_is spec spec_is`.split(/\s+/),
+};
+const OF_ENTITIES = ["entity", "key_by", "ordered", "stop_on_failure"];
+const DEFAULT_COMPENSATION = Object.fromEntries(
+  ["operation_id", "key", "remote_id", "result"].map((field) => [field, { $ref: `/${field}` }]),
+);
+
+export type Kind = keyof typeof ACCEPTED;
+
+/** On a pod, the result would depend on an option that the runner does not model. */
+export class NotModelled extends HoldfastError {}
+
+export function unaccepted(kind: Kind, options: Record<string, unknown>): string[] {
+  const accepted = [...ACCEPTED[kind], ...(options.entity ? OF_ENTITIES : [])];
+  return Object.keys(options).filter((option) => options[option] !== undefined && !accepted.includes(option));
+}
+
+/** Returns the text of the key that a JSON pointer, "key" or "key:POINTER" selects, if there is one. */
+export function selectKey(keyBy: string, input: unknown, record?: { key?: unknown }): string | undefined {
+  try {
+    const key = fill({ $ref: keyBy.startsWith("/") ? `/input${keyBy}` : `/key${keyBy.slice(4)}` }, { input, key: record?.key });
+    return typeof key === "object" ? undefined : String(key);
+  } catch {
+    return undefined;
+  }
+}
+
+/** Fills in compensate_request. Throws RangeError if it refers to a value that the original call lacks. */
+export function compensationRequest(template: unknown, original: object): unknown {
+  return fill(typeof template === "string" && template ? JSON.parse(template) : (template ?? DEFAULT_COMPENSATION), original);
+}
+
+function fill(template: unknown, original: object): unknown {
+  if (Array.isArray(template)) return template.map((item) => fill(item, original));
+  if (typeof template !== "object" || template === null) return template;
+  const fields = Object.entries(template);
+  const pointer = fields.length === 1 && "$ref" in template ? String(template.$ref) : "";
+  if (!pointer.startsWith("/")) return Object.fromEntries(fields.map(([key, value]) => [key, fill(value, original)]));
+  let value: unknown = original;
+  for (const token of pointer.split("/").slice(1)) {
+    const key = token.replaceAll("~1", "/").replaceAll("~0", "~");
+    if (typeof value !== "object" || value === null || !Object.hasOwn(value, key))
+      throw new RangeError(`compensate_request refers to no value: ${pointer}`);
+    value = (value as Record<string, unknown>)[key];
+  }
+  return value ?? null;
+}
