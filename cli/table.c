@@ -77,7 +77,8 @@ const struct command command_table[] = {
          {"holdfast up --pods 3 --dir ./stack --set lease.ttl_ms=3000 --set lease.heartbeat_ms=500 "
           "--set lease.heartbeat_timeout_ms=500",
           "start three pods with three-second leases"},
-         {"holdfast up --dir .holdfast", "keep the data, for an application that you start yourself"},
+         {"holdfast up --dir .holdfast",
+          "keep the data, for an application that you start yourself"},
          {"holdfast up app.py",
           "run an SDK application, reload it on edits, and keep data in .holdfast"},
          {"holdfast up ./cmd/worker", "the same for a Go package, which it builds"},
@@ -110,25 +111,26 @@ const struct command command_table[] = {
      "submitted. Returns when Kafka has the records. A pod can still reject one or drop it as a\n"
      "duplicate. To report that for the first 100, the command waits up to 5 s at a terminal, or\n"
      "30 s in the folder of holdfast up. Otherwise, use --wait or holdfast show.",
-     OPTIONS({"task", 0, "TASK", "the task ID"},
-             {"handler", 0, "NAME", "the handler that executes it (default: plan)"},
-             {"input", 'i', "JSON", "the handler's input (\"-\": read it from standard input)"},
-             OPTION_TENANT,
-             {"request-id", 0, "ID", "idempotency key: the same key never submits twice"},
-             {"dedup", 0, "MODE",
-              "task_id: skip a task that already has a run (also for FILE); none: do not"},
-             {"priority", 0, "N", "-1000 to 1000; higher runs first (default: 0)"},
-             {"not-before", 0, "TIME", "earliest start (RFC 3339)"},
-             {"deadline", 0, "TIME", "fail the run if it has not finished by then (RFC 3339)"},
-             {"concurrency-key", 0, "KEY", "limit how many runs with this key are active at once"},
-             {"ordered", 0, NULL, "the task is ordered or debounced; needed only without PostgreSQL"},
-             {"concurrency-limit", 0, "N", "the limit for --concurrency-key (default: 1)"},
-             {"max-attempts", 0, "N", "attempts before the run fails (default: 3)"},
-             {"cancel-previous", 0, NULL, "cancel the task's active run instead of being refused"},
-             {"allow-unsettled", 0, NULL,
-              "proceed despite an unknown operation, whose effect may be repeated"},
-             {"wait", 'w', NULL, "wait for the run and print its output, like holdfast wait"},
-             OPTION_TIMEOUT, OPTION_RECORD_REASON, OPTION_BY),
+     OPTIONS(
+         {"task", 0, "TASK", "the task ID"},
+         {"handler", 0, "NAME", "the handler that executes it (default: plan)"},
+         {"input", 'i', "JSON", "the handler's input (\"-\": read it from standard input)"},
+         OPTION_TENANT,
+         {"request-id", 0, "ID", "idempotency key: the same key never submits twice"},
+         {"dedup", 0, "MODE",
+          "task_id: skip a task that already has a run (also for FILE); none: do not"},
+         {"priority", 0, "N", "-1000 to 1000; higher runs first (default: 0)"},
+         {"not-before", 0, "TIME", "earliest start (RFC 3339)"},
+         {"deadline", 0, "TIME", "fail the run if it has not finished by then (RFC 3339)"},
+         {"concurrency-key", 0, "KEY", "limit how many runs with this key are active at once"},
+         {"ordered", 0, NULL, "the task is ordered or debounced; needed only without PostgreSQL"},
+         {"concurrency-limit", 0, "N", "the limit for --concurrency-key (default: 1)"},
+         {"max-attempts", 0, "N", "attempts before the run fails (default: 3)"},
+         {"cancel-previous", 0, NULL, "cancel the task's active run instead of being refused"},
+         {"allow-unsettled", 0, NULL,
+          "proceed despite an unknown operation, whose effect may be repeated"},
+         {"wait", 'w', NULL, "wait for the run and print its output, like holdfast wait"},
+         OPTION_TIMEOUT, OPTION_RECORD_REASON, OPTION_BY),
      EXAMPLES_AND_JSON(
          {"holdfast submit --task invoice-2041 --dedup task_id --input "
           "'{\"steps\":[{\"id\":\"pay\",\"tool\":\"payments\","
@@ -154,10 +156,12 @@ const struct command command_table[] = {
     {"list", "", 0, 0, command_list, "list runs, newest first",
      "With --status failed or cancelled, the most recently ended come first. --json prints a run "
      "per line.",
-     OPTIONS(OPTIONS_FILTER, OPTION_LATEST, {"limit", 'n', "N", "show at most N runs (default: 50)"}),
+     OPTIONS(OPTIONS_FILTER, OPTION_LATEST,
+             {"limit", 'n', "N", "show at most N runs (default: 50)"}),
      EXAMPLES_AND_JSON({"holdfast list --status failed --ended-since 2h", "recent failures"},
                        {"holdfast list --label customer=acme --json", "one customer's runs"})},
-    {"failures", "", 0, 0, command_failures, "group failed runs, failing runs and failing calls by error",
+    {"failures", "", 0, 0, command_failures,
+     "group failed runs, failing runs and failing calls by error",
      "Errors that differ only in numbers and IDs form one group. The largest group comes first.\n"
      "Pass the ID of a group of runs to list, bulk retry or bulk cancel, and that of calls to\n"
      "op export or bulk resolve, as --group. Only --handler, --tenant and --task filter calls.",
@@ -186,14 +190,16 @@ const struct command command_table[] = {
                        {"holdfast steps order-7 address --json | jq '.items[-1].result'",
                         "the result of one step"})},
     {"stream", "TASK|RUN", 1, 1, command_stream, "print the chunks of a run as they are written",
-     "Prints text chunks as they are and other chunks as lines of JSON. Resets, gaps, states and log\n"
+     "Prints text chunks as they are and other chunks as lines of JSON. Resets, gaps, states and "
+     "log\n"
      "lines go to standard error. Exits when the run ends, with 1 unless it has succeeded.",
      OPTIONS(OPTION_TENANT, {"logs", 0, NULL, "also print the run's log lines"},
              {"after", 0, "POSITION", "continue after an event that --json printed"},
              OPTION_TIMEOUT),
      EXAMPLES_AND_JSON({"holdfast stream chat-7 --logs", "watch an agent's answer and its log"})},
     {"state", "TASK|RUN", 1, 1, command_state, "print the state that a run has set",
-     "Prints the last committed value as JSON, or null. It needs no worker.", OPTIONS(OPTION_TENANT),
+     "Prints the last committed value as JSON, or null. It needs no worker.",
+     OPTIONS(OPTION_TENANT),
      EXAMPLES_AND_JSON({"holdfast state import-7 | jq .rows", "see how far an import is"})},
     {"tail", "", 0, 0, command_tail, "print result events as they are committed", NULL,
      OPTIONS({"from-beginning", 0, NULL, "start with the oldest event"},
@@ -215,29 +221,32 @@ const struct command command_table[] = {
      EXAMPLES_AND_JSON({"holdfast cancel invoice-2041 --reason 'customer withdrew'",
                         "cancel the task's active run"}),
      .section = "Control work"},
-    {"rollback", "TASK|RUN", 1, 1, command_rollback, "undo the effects of a finished task (operator)",
+    {"rollback", "TASK|RUN", 1, 1, command_rollback,
+     "undo the effects of a finished task (operator)",
      "The pods compensate the tool calls that succeeded, including those of children, one at a\n"
      "time and newest first. A call whose tool declares no compensation is kept. The rollback\n"
      "waits for unknown calls and failed compensations. Needs --reason.",
      OPTIONS(OPTION_TENANT, OPTION_RECORD_REASON, OPTION_BY,
              {"resend", 0, NULL, "send a failed compensation again, and continue the rollback"},
              {"dry-run", 0, NULL, "only list the calls"}),
-     EXAMPLES_AND_JSON({"holdfast rollback order-7 --dry-run", "preview"},
-                       {"holdfast rollback order-7 --reason 'out of stock'", "start the rollback"})},
+     EXAMPLES_AND_JSON(
+         {"holdfast rollback order-7 --dry-run", "preview"},
+         {"holdfast rollback order-7 --reason 'out of stock'", "start the rollback"})},
     {"retry", "TASK|RUN", 1, 1, command_retry, "start a new run of a finished task",
      "The results of successful tool calls are reused. A new call is held while an earlier effect\n"
      "stands that the retry has not reached; --dry-run lists those effects. A retry is refused\n"
      "while an operation has an unknown outcome or a failed compensation: check the remote\n"
      "system, record the result with op resolve or op undone, and retry again.\n"
-     "With defaults 0.6, an open run that waits after an error is tried again at once instead.",
+     "With the current defaults, an open run that waits after an error is tried again at once "
+     "instead.",
      OPTIONS(
          OPTION_TENANT, OPTION_RECORD_REASON, OPTION_BY,
          {"resume", 0, NULL, "start from the previous checkpoint, with the results so far"},
-         {"fresh", 0, NULL, "repeat tool calls that already succeeded"},
-         OPTIONS_CUT,
+         {"fresh", 0, NULL, "repeat tool calls that already succeeded"}, OPTIONS_CUT,
          {"dry-run", 0, NULL, "only list what would be reused and what would be repeated"},
          {"allow-superseded", 0, NULL, "apply an older input of an ordered key after a newer one"},
-         {"allow-after-hook", 0, NULL, "confirm that the failure hook undoes no work that the retry reuses"},
+         {"allow-after-hook", 0, NULL,
+          "confirm that the failure hook undoes no work that the retry reuses"},
          {"allow-unsettled", 0, NULL,
           "proceed despite an unknown operation, whose effect may be repeated (needs --reason)"},
          {"request-id", 0, "ID", "idempotency key (default: a new one)"}),
@@ -249,14 +258,16 @@ const struct command command_table[] = {
           "--allow-unsettled --reason 'a second mail does no harm'",
           "accept a possible duplicate"})},
     {"skip", "TASK|RUN", 1, 1, command_skip, "let a stopped key go on without a run (operator)",
-     "The run stays failed, its effects remain, and bulk retry no longer selects it. The key goes on\n"
+     "The run stays failed, its effects remain, and bulk retry no longer selects it. The key goes "
+     "on\n"
      "once every run that stopped it has been retried or skipped. Needs --reason.",
      OPTIONS(OPTION_TENANT, OPTION_RECORD_REASON, OPTION_BY),
      EXAMPLES_AND_JSON({"holdfast skip entry-91 --reason 'booked twice'", "give up on an event"})},
     {"signal", "TASK|RUN NAME", 2, 2, command_signal, "send a signal to a run",
      "A signal is delivered once per --signal-id. If the task does not exist, the signal is kept\n"
      "for a minute in case it arrives.",
-     OPTIONS(OPTION_TENANT, OPTION_BY, {"payload", 'p', "JSON", "data for the handler (\"-\": read it from standard input)"},
+     OPTIONS(OPTION_TENANT, OPTION_BY,
+             {"payload", 'p', "JSON", "data for the handler (\"-\": read it from standard input)"},
              {"signal-id", 0, "ID", "idempotency key, unique in the tenant (default: a new one)"},
              {"start", 0, "HANDLER", "start a run with the signal if the task has no active one"},
              {"input", 0, "JSON", "the input of that run (default: {})"},
@@ -266,7 +277,8 @@ const struct command command_table[] = {
                         "wake a run that waits for approval"})},
     {"mailbox list", "[TASK]", 0, 1, command_mailbox_list, "list signals and their states",
      "A signal is waiting, consumed by a run, or set aside. Without a task, lists those that need\n"
-     "an operator: the signals that were set aside, that a failed run consumed, or that wait behind one.",
+     "an operator: the signals that were set aside, that a failed run consumed, or that wait "
+     "behind one.",
      OPTIONS({"state", 0, "STATE", "only waiting, consumed or set_aside"},
              {"run", 0, "RUN", "only those that this run consumed"},
              {"tenant", 't', "NAME", "the task's tenant; without a task, only this tenant"},
@@ -277,11 +289,13 @@ const struct command command_table[] = {
                        {"holdfast mailbox list account-7 --state waiting", "show a task's queue"})},
     {"mailbox replay", "TASK [SIGNAL_ID...]", 1, 1001, command_mailbox_replay,
      "deliver signals to a task again (operator)",
-     "Replays the named signals, or else all that were set aside. A consumed signal can be replayed\n"
+     "Replays the named signals, or else all that were set aside. A consumed signal can be "
+     "replayed\n"
      "if its run failed or was cancelled. If the task has no active run, its oldest waiting\n"
      "signal_or_start signal starts one. Needs --reason.",
      OPTIONS(OPTION_TENANT, OPTION_RECORD_REASON, OPTION_BY,
-             {"run", 0, "RUN", "replay every signal that this run consumed, also those that it finished"}),
+             {"run", 0, "RUN",
+              "replay every signal that this run consumed, also those that it finished"}),
      EXAMPLES_AND_JSON({"holdfast mailbox replay account-7 entry-91 --reason 'parser fixed'",
                         "process an event that made a run fail"})},
     {"mailbox set-aside", "TASK [SIGNAL_ID...]", 1, 1001, command_mailbox_set_aside,
@@ -298,16 +312,21 @@ const struct command command_table[] = {
              {"tenant", 0, "NAME", "only this tenant"}, {"name", 0, "NAME", "only this event name"},
              {"key", 0, "KEY", "only this key"}, {"limit", 'n', "N", "at most N (default: 50)"},
              {"cursor", 0, "CURSOR", "continue an earlier list"}),
-     EXAMPLES_AND_JSON({"holdfast event list --name payment.settled", "find payments without a run"})},
+     EXAMPLES_AND_JSON(
+         {"holdfast event list --name payment.settled", "find payments without a run"})},
     {"bulk retry", "", 0, 0, command_bulk_retry, "retry the runs that match a filter (operator)",
      "Only a task's latest run matches, and --status defaults to failed. Needs --reason. Progress "
      "goes\n"
-     "to standard error. Refused runs are listed, and the exit code is then 1. Runs that were rolled\n"
+     "to standard error. Refused runs are listed, and the exit code is then 1. Runs that were "
+     "rolled\n"
      "back are left out unless --rolled-back selects them.",
-     OPTIONS(OPTIONS_BULK, OPTIONS_CUT, {"resume", 0, NULL, "continue each run from its last checkpoint"},
-             {"allow-superseded", 0, NULL, "apply an older input of an ordered key after a newer one"},
-             {"allow-after-hook", 0, NULL, "confirm that the failure hook undoes no work that the retry reuses"},
-             {"fresh", 0, NULL, "repeat tool calls that already succeeded"}),
+     OPTIONS(
+         OPTIONS_BULK, OPTIONS_CUT,
+         {"resume", 0, NULL, "continue each run from its last checkpoint"},
+         {"allow-superseded", 0, NULL, "apply an older input of an ordered key after a newer one"},
+         {"allow-after-hook", 0, NULL,
+          "confirm that the failure hook undoes no work that the retry reuses"},
+         {"fresh", 0, NULL, "repeat tool calls that already succeeded"}),
      EXAMPLES_AND_JSON(
          {"holdfast bulk retry --handler invoice --ended-since 2h --dry-run", "preview"},
          {"holdfast bulk retry --group 3f9c2a71d0be --reason 'fix deployed'", "retry"})},
@@ -319,9 +338,11 @@ const struct command command_table[] = {
          {"holdfast bulk cancel --label import=42 --reason 'wrong file'", "stop an import"})},
     {"bulk skip", "", 0, 0, command_bulk_skip, "skip the runs that match a filter (operator)",
      "Only failed runs that stop their key match. Needs --reason.", OPTIONS(OPTIONS_BULK),
-     EXAMPLES_AND_JSON({"holdfast bulk skip --key orders --reason 'table reloaded'", "give up on a failed batch"})},
+     EXAMPLES_AND_JSON({"holdfast bulk skip --key orders --reason 'table reloaded'",
+                        "give up on a failed batch"})},
     {"handler pause", "NAME", 1, 1, command_handler_pause, "pause a handler on all pods (operator)",
-     "Running handlers finish. Submissions are still accepted and wait in the queue. Needs --reason.",
+     "Running handlers finish. Submissions are still accepted and wait in the queue. Needs "
+     "--reason.",
      OPTIONS(OPTION_RECORD_REASON, OPTION_BY),
      EXAMPLES_AND_JSON(
          {"holdfast handler pause invoice --reason 'bad deploy'", "start no new work"})},
@@ -338,14 +359,16 @@ const struct command command_table[] = {
      "Running handlers and calls finish. Its other runs and calls wait, and submissions are still\n"
      "accepted. Needs --reason.",
      OPTIONS(OPTION_RECORD_REASON, OPTION_BY),
-     EXAMPLES_AND_JSON({"holdfast tenant pause acme --reason 'runaway import'", "start no new work"})},
+     EXAMPLES_AND_JSON(
+         {"holdfast tenant pause acme --reason 'runaway import'", "start no new work"})},
     {"tenant resume", "NAME", 1, 1, command_tenant_resume, "resume a paused tenant (operator)",
      NULL, OPTIONS(OPTION_RECORD_REASON, OPTION_BY),
      EXAMPLES_AND_JSON({"holdfast tenant resume acme", "start its queued runs and calls"})},
     {"tool pause", "NAME", 1, 1, command_tool_pause, "pause a tool on all pods (operator)",
      "Calls in flight finish, and new ones wait. Needs --reason.",
      OPTIONS(OPTION_RECORD_REASON, OPTION_BY),
-     EXAMPLES_AND_JSON({"holdfast tool pause payments --reason 'provider outage'", "send no new calls"})},
+     EXAMPLES_AND_JSON(
+         {"holdfast tool pause payments --reason 'provider outage'", "send no new calls"})},
     {"tool resume", "NAME", 1, 1, command_tool_resume, "resume a paused tool (operator)",
      "Also ends an automatic hold after an authentication or rate limit error.",
      OPTIONS(OPTION_RECORD_REASON, OPTION_BY),
@@ -357,27 +380,38 @@ const struct command command_table[] = {
      OPTIONS(OPTION_TENANT),
      EXAMPLES_AND_JSON({"holdfast entity show account acc-7 --json | jq .state", "read a state"}),
      .section = "Entities"},
-    {"entity list", "NAME", 1, 1, command_entity_list, "list the keys of an entity, stopped ones first",
+    {"entity list", "NAME", 1, 1, command_entity_list,
+     "list the keys of an entity, stopped ones first",
      "A key is hidden if it is long, or if payloads are encrypted or masked.",
      OPTIONS(OPTION_TENANT, {"limit", 'n', "N", "at most N (default: 50)"}),
      EXAMPLES_AND_JSON({"holdfast entity list account", "the accounts of the default tenant"})},
-    {"entity set", "NAME KEY", 2, 2, command_entity_set, "correct the state of an entity (operator)",
+    {"entity set", "NAME KEY", 2, 2, command_entity_set,
+     "correct the state of an entity (operator)",
      "Replaces the whole state, also of a stopped key. The correction is stored as a task of the\n"
      "entity and in the audit log. Refused while an event is in progress. Needs --reason.",
-     OPTIONS(OPTION_TENANT, {"state", 0, "JSON", "the new state; - reads standard input"},
-             {"if-run", 0, "RUN", "only if this is still the run_id that entity show --json prints"},
-             OPTION_RECORD_REASON, OPTION_BY),
-     EXAMPLES_AND_JSON({"holdfast entity set account acc-7 --state '{\"balance\": 500}' --reason 'ticket 81'", "correct a balance"})},
-    {"entity delete", "NAME KEY", 2, 2, command_entity_delete, "delete the state of an entity (operator)",
-     "The next event receives the initial state. Refused while a run holds or stops the key. Needs\n"
+     OPTIONS(
+         OPTION_TENANT, {"state", 0, "JSON", "the new state; - reads standard input"},
+         {"if-run", 0, "RUN", "only if this is still the run_id that entity show --json prints"},
+         OPTION_RECORD_REASON, OPTION_BY),
+     EXAMPLES_AND_JSON(
+         {"holdfast entity set account acc-7 --state '{\"balance\": 500}' --reason 'ticket 81'",
+          "correct a balance"})},
+    {"entity delete", "NAME KEY", 2, 2, command_entity_delete,
+     "delete the state of an entity (operator)",
+     "The next event receives the initial state. Refused while a run holds or stops the key. "
+     "Needs\n"
      "--reason.",
      OPTIONS(OPTION_TENANT, OPTION_RECORD_REASON, OPTION_BY),
-     EXAMPLES_AND_JSON({"holdfast entity delete account acc-7 --reason closed", "let retention remove it"})},
-    {"entity erase", "NAME KEY", 2, 2, command_entity_erase, "delete a state and erase its events (operator)",
-     "Does entity delete, and then erase for every stored task of the key. Refused tasks are listed,\n"
+     EXAMPLES_AND_JSON(
+         {"holdfast entity delete account acc-7 --reason closed", "let retention remove it"})},
+    {"entity erase", "NAME KEY", 2, 2, command_entity_erase,
+     "delete a state and erase its events (operator)",
+     "Does entity delete, and then erase for every stored task of the key. Refused tasks are "
+     "listed,\n"
      "and the exit code is then 1. The command can be repeated. Needs --reason.",
      OPTIONS(OPTION_TENANT, OPTION_RECORD_REASON, OPTION_BY),
-     EXAMPLES({"holdfast entity erase account acc-7 --reason 'erasure request'", "remove a customer's data"})},
+     EXAMPLES({"holdfast entity erase account acc-7 --reason 'erasure request'",
+               "remove a customer's data"})},
 
     {"schedule set", "NAME", 1, 1, command_schedule_set,
      "create or replace a cron schedule (operator)",
@@ -419,8 +453,9 @@ const struct command command_table[] = {
      EXAMPLES_AND_JSON({"holdfast approval list --tool payments", "review the requests"}),
      .section = "Approvals"},
     {"approval approve", "OPERATION", 1, 1, command_approval_approve,
-     "let a call be sent (operator)", 
-     "Needs --digest and --reason. A call of a retry that is held because it may repeat an earlier\n"
+     "let a call be sent (operator)",
+     "Needs --digest and --reason. A call of a retry that is held because it may repeat an "
+     "earlier\n"
      "effect also needs --anyway or --leave-earlier.",
      OPTIONS(OPTION_DIGEST, {"anyway", 0, NULL, "send a held call"},
              {"leave-earlier", 0, NULL, "the same, and hold no other call for those effects"},
@@ -431,25 +466,29 @@ const struct command command_table[] = {
      "give a held call an earlier result (operator)",
      "States that a held call of a retry is the same effect as an operation of an earlier run.\n"
      "Nothing is sent. Needs --from, --digest and --reason.",
-     OPTIONS({"from", 0, "OPERATION", "the earlier operation"}, OPTION_DIGEST,
-             OPTION_RECORD_REASON, OPTION_BY),
-     EXAMPLES_AND_JSON({"holdfast approval adopt $OP --from $EARLIER --digest $DIGEST --reason renamed",
-                        "do not pay again"})},
+     OPTIONS({"from", 0, "OPERATION", "the earlier operation"}, OPTION_DIGEST, OPTION_RECORD_REASON,
+             OPTION_BY),
+     EXAMPLES_AND_JSON(
+         {"holdfast approval adopt $OP --from $EARLIER --digest $DIGEST --reason renamed",
+          "do not pay again"})},
     {"approval undo", "OPERATION", 1, 1, command_approval_undo,
      "undo the effect that holds a call (operator)",
-     "Sends the undo or compensation of an operation of an earlier run. The held call is sent once\n"
+     "Sends the undo or compensation of an operation of an earlier run. The held call is sent "
+     "once\n"
      "nothing holds it. Needs --from, --digest and --reason.",
-     OPTIONS({"from", 0, "OPERATION", "the earlier operation"}, OPTION_DIGEST,
-             OPTION_RECORD_REASON, OPTION_BY),
-     EXAMPLES_AND_JSON({"holdfast approval undo $OP --from $EARLIER --digest $DIGEST --reason replaced",
-                        "refund the earlier charge first"})},
+     OPTIONS({"from", 0, "OPERATION", "the earlier operation"}, OPTION_DIGEST, OPTION_RECORD_REASON,
+             OPTION_BY),
+     EXAMPLES_AND_JSON(
+         {"holdfast approval undo $OP --from $EARLIER --digest $DIGEST --reason replaced",
+          "refund the earlier charge first"})},
     {"approval deny", "OPERATION", 1, 1, command_approval_deny,
      "fail a call without sending it (operator)",
      "Needs --digest and --reason. The task receives the reason.",
      OPTIONS(OPTION_DIGEST, OPTION_RECORD_REASON, OPTION_BY),
      EXAMPLES_AND_JSON({"holdfast approval deny $OP --digest $DIGEST --reason 'wrong account'",
                         "refuse this request"})},
-    {"bulk approve", "", 0, 0, command_bulk_approve, "approve the calls that a dry run listed (operator)",
+    {"bulk approve", "", 0, 0, command_bulk_approve,
+     "approve the calls that a dry run listed (operator)",
      "Needs --reason, and the --expect code of a dry run, which lists the oldest 10,000 requests.\n"
      "Refused calls are listed, and the exit code is then 1.",
      OPTIONS(OPTIONS_APPROVALS, {"dry-run", 0, NULL, "list the requests and change nothing"},
@@ -494,24 +533,27 @@ const struct command command_table[] = {
      EXAMPLES_AND_JSON({"holdfast op export --tool payments > unknown.csv", "for the provider"})},
     {"bulk resolve", "", 0, 0, command_bulk_resolve,
      "resolve unknown operations by filter or statement (operator)",
-     "Without --statement, every operation that matches the filter gets the same verdict. With it,\n"
+     "Without --statement, every operation that matches the filter gets the same verdict. With "
+     "it,\n"
      "an operation is resolved if exactly one row matches it. Ambiguous and absent ones stay\n"
      "unknown. Needs --evidence and --reason. See docs/operations/managing-runs.md.",
-     OPTIONS(OPTIONS_OPERATIONS, {"all", 0, NULL, "proceed without a filter or statement"},
-             {"succeeded", 0, NULL, "every match succeeded"},
-             {"failed", 0, NULL, "every match failed, and never will succeed"},
-             {"not-sent", 0, NULL, "no match was executed; send them again"},
-             {"result", 0, "JSON", "the response of a success; {\"$ref\": \"/COLUMN\"} inserts a cell"},
-             {"statement", 0, "FILE", "the provider's CSV or JSON Lines file (\"-\": standard input)"},
-             {"match", 'm', "FIELD=COLUMN",
-              "key, remote_id, operation_id, task_id or /request/field; may be repeated"},
-             {"succeeded-if", 0, "COLUMN=VALUE", "a row that shows a success; may be repeated"},
-             {"failed-if", 0, "COLUMN=VALUE", "a row that shows a failure; may be repeated"},
-             {"remote-id-column", 0, "COLUMN", "record this cell as the remote ID"},
-             {"absent-failed", 0, NULL, "the statement is complete, so absent calls failed (needs --tool)"},
-             {"evidence", 0, "TEXT", "what you checked, and where"},
-             {"dry-run", 0, NULL, "list the decisions and change nothing"}, OPTION_EXPECT,
-             OPTION_RECORD_REASON, OPTION_BY),
+     OPTIONS(
+         OPTIONS_OPERATIONS, {"all", 0, NULL, "proceed without a filter or statement"},
+         {"succeeded", 0, NULL, "every match succeeded"},
+         {"failed", 0, NULL, "every match failed, and never will succeed"},
+         {"not-sent", 0, NULL, "no match was executed; send them again"},
+         {"result", 0, "JSON", "the response of a success; {\"$ref\": \"/COLUMN\"} inserts a cell"},
+         {"statement", 0, "FILE", "the provider's CSV or JSON Lines file (\"-\": standard input)"},
+         {"match", 'm', "FIELD=COLUMN",
+          "key, remote_id, operation_id, task_id or /request/field; may be repeated"},
+         {"succeeded-if", 0, "COLUMN=VALUE", "a row that shows a success; may be repeated"},
+         {"failed-if", 0, "COLUMN=VALUE", "a row that shows a failure; may be repeated"},
+         {"remote-id-column", 0, "COLUMN", "record this cell as the remote ID"},
+         {"absent-failed", 0, NULL,
+          "the statement is complete, so absent calls failed (needs --tool)"},
+         {"evidence", 0, "TEXT", "what you checked, and where"},
+         {"dry-run", 0, NULL, "list the decisions and change nothing"}, OPTION_EXPECT,
+         OPTION_RECORD_REASON, OPTION_BY),
      EXAMPLES_AND_JSON(
          {"holdfast bulk resolve --tool payments --statement bank.csv --match key=Reference "
           "--succeeded-if Status=paid --result '{\"id\": {\"$ref\": \"/Charge\"}}' --dry-run",
@@ -540,16 +582,18 @@ const struct command command_table[] = {
                         "7' --result '{\"id\": \"p-7\"}' --reason 'bank statement'",
                         "let the run continue with this result"})},
     {"op correct", "OPERATION", 1, 1, command_op_correct, "correct a wrong resolution (operator)",
-     "Replaces the result or the verdict that an operator gave with op resolve. Both decisions stay\n"
+     "Replaces the result or the verdict that an operator gave with op resolve. Both decisions "
+     "stay\n"
      "in the evidence. It also supplies a result that was too large to store.\n"
      "The run must have ended; retry it afterwards.",
-     OPTIONS({"succeeded", 0, NULL, "the effect happened"},
-             {"failed", 0, NULL, "the effect did not happen and never will"},
-             {"evidence", 0, "TEXT", "what you checked, and where"},
-             {"revision", 0, "N", "the revision that op show printed"},
-             {"remote-id", 0, "ID", "the remote system's ID for the effect"},
-             {"result", 0, "JSON", "the response that a retry receives (required with --succeeded)"},
-             OPTION_RECORD_REASON, OPTION_BY),
+     OPTIONS(
+         {"succeeded", 0, NULL, "the effect happened"},
+         {"failed", 0, NULL, "the effect did not happen and never will"},
+         {"evidence", 0, "TEXT", "what you checked, and where"},
+         {"revision", 0, "N", "the revision that op show printed"},
+         {"remote-id", 0, "ID", "the remote system's ID for the effect"},
+         {"result", 0, "JSON", "the response that a retry receives (required with --succeeded)"},
+         OPTION_RECORD_REASON, OPTION_BY),
      EXAMPLES_AND_JSON({"holdfast op correct $OP --succeeded --revision 4 --evidence 'ledger line "
                         "8' --result '{\"id\": \"p-8\"}' --reason 'wrong line'",
                         "replace the result"})},
@@ -594,9 +638,10 @@ const struct command command_table[] = {
                         "--reason 'refunded by hand'",
                         "after a compensation was refused"})},
     {"dlq list", "", 0, 0, command_dlq_list, "list rejected records (dead letters)", NULL,
-     OPTIONS({"search", 0, "TEXT", "only if the key, topic, reason or detail has TEXT, ignoring case"},
-             {"since", 0, "TIME", "rejected at or after TIME: RFC 3339, or an age such as 2h"},
-             {"limit", 'n', "N", "at most the last N (default: 50)"}),
+     OPTIONS(
+         {"search", 0, "TEXT", "only if the key, topic, reason or detail has TEXT, ignoring case"},
+         {"since", 0, "TIME", "rejected at or after TIME: RFC 3339, or an age such as 2h"},
+         {"limit", 'n', "N", "at most the last N (default: 50)"}),
      EXAMPLES_AND_JSON(
          {"holdfast dlq list", "see their IDs and reasons"},
          {"holdfast dlq list --json | jq -r .reason | sort | uniq -c", "reasons by count"})},
@@ -608,14 +653,17 @@ const struct command command_table[] = {
      "Fix the cause first, or pass a corrected record. Needs --reason. The record gets a new "
      "request ID\n"
      "derived from the original, so repeating a successful replay does nothing.",
-     OPTIONS({"record", 0, "FILE", "send this JSON record instead (\"-\": standard input)"},
-             {"search", 0, "TEXT", "instead of IDs: those whose key, topic, reason or detail has TEXT"},
-             {"since", 0, "TIME", "instead of IDs: those rejected at or after TIME, or an age such as 2h"},
-             {"limit", 'n', "N", "instead of IDs: at most the last N (default: all that match)"},
-             OPTION_RECORD_REASON, OPTION_BY),
+     OPTIONS(
+         {"record", 0, "FILE", "send this JSON record instead (\"-\": standard input)"},
+         {"search", 0, "TEXT", "instead of IDs: those whose key, topic, reason or detail has TEXT"},
+         {"since", 0, "TIME",
+          "instead of IDs: those rejected at or after TIME, or an age such as 2h"},
+         {"limit", 'n', "N", "instead of IDs: at most the last N (default: all that match)"},
+         OPTION_RECORD_REASON, OPTION_BY),
      EXAMPLES_AND_JSON(
          {"holdfast dlq replay 0:17 3:2 --reason 'handler deployed'", "replay unchanged"},
-         {"holdfast dlq replay --search bad_schema --since 2h -r imported", "replay all that match"},
+         {"holdfast dlq replay --search bad_schema --since 2h -r imported",
+          "replay all that match"},
          {"holdfast dlq replay 0:17 --record fixed.json --reason typo", "replay corrected"})},
 
     {"migrate", "", 0, 0, command_migrate, "install or upgrade the schema in PostgreSQL",
@@ -703,15 +751,16 @@ const struct command command_table[] = {
      "from Redis. IDs, statuses and times remain. An erased task cannot be retried. Needs\n"
      "--reason. Exits with 1 if the task is in use, or if Redis cannot be reached.",
      OPTIONS(OPTION_TENANT, OPTION_RECORD_REASON, OPTION_BY),
-     EXAMPLES_AND_JSON({"holdfast erase signup-17 --reason 'ticket 4711'", "remove personal data"})},
+     EXAMPLES_AND_JSON(
+         {"holdfast erase signup-17 --reason 'ticket 4711'", "remove personal data"})},
     {"bulk erase", "", 0, 0, command_bulk_erase, "erase the tasks that match a filter (operator)",
      "Erases each task that has a matching run, as holdfast erase does. Needs --reason, and the\n"
      "--expect code of a dry run. At most 100,000 runs may match. Refused tasks are listed, and\n"
      "the exit code is then 1.",
      OPTIONS(OPTIONS_FILTER, {"dry-run", 0, NULL, "list the matching tasks and change nothing"},
              OPTION_EXPECT, OPTION_RECORD_REASON, OPTION_BY),
-     EXAMPLES_AND_JSON({"holdfast bulk erase --label customer=42 --dry-run",
-                        "list a customer's tasks"})},
+     EXAMPLES_AND_JSON(
+         {"holdfast bulk erase --label customer=42 --dry-run", "list a customer's tasks"})},
     {"rekey", "", 0, 0, command_rekey, "re-encrypt stored data with the current key (operator)",
      "Use it after rotating a key or enabling encryption. It works in batches while pods run,\n"
      "and can be interrupted and repeated. Prints how many values each key still encrypts. Exits\n"
@@ -723,8 +772,9 @@ const struct command command_table[] = {
     {"decrypt", "", 0, 0, command_decrypt, "decrypt a log or a purge archive",
      "Copies standard input to standard output. Needs only the keys. Exits with 1 if some text\n"
      "cannot be decrypted.",
-     NULL, EXAMPLES({"holdfast decrypt < pod.log", "read a worker's tracebacks"},
-                    {"holdfast decrypt < runs.jsonl", "read an archive of holdfast purge"})},
+     NULL,
+     EXAMPLES({"holdfast decrypt < pod.log", "read a worker's tracebacks"},
+              {"holdfast decrypt < runs.jsonl", "read an archive of holdfast purge"})},
     {"drill", "LETTER...|all|none", 0, 15, command_drill,
      "run fault experiments against your own servers",
      "For a staging environment. Creates its own schema, roles, topics and groups under one\n"
@@ -743,14 +793,16 @@ const struct command command_table[] = {
               {"holdfast drill A B C D", "run the lease experiments"},
               {"holdfast drill all --commands commands.toml --report drill.json",
                "with promotions, restarts and clocks"},
-              {"holdfast drill none --prefix holdfast_drill_1a2b3c", "remove the objects that --keep retained"}),
+              {"holdfast drill none --prefix holdfast_drill_1a2b3c",
+               "remove the objects that --keep retained"}),
      .cannot = drill_cannot},
 
     {"gate status", "", 0, 0, command_gate_status, "show whether the failover gate is open",
      "Exits with 1 if the gate is closed.", NULL,
      EXAMPLES_AND_JSON({"holdfast gate status", "open or closed"}), .section = "Database failover"},
     {"gate close", "", 0, 0, command_gate_close, "stop all pods from taking new work",
-     "Running handlers continue. No run is leased and no tool call is claimed until the gate opens.",
+     "Running handlers continue. No run is leased and no tool call is claimed until the gate "
+     "opens.",
      OPTIONS(OPTION_RECORD_REASON, OPTION_BY,
              {"set-back", 0, NULL,
               "the database was restored, so operations marked unsent may have been sent"}),
@@ -772,7 +824,8 @@ const struct command command_table[] = {
          {"holdfast gate open --restored --reason 'backup of 02:00'", "after a restore"})},
     {"failover recover", "", 0, 0, command_failover_recover,
      "recover lost writes from Kafka and open the gate (operator)",
-     "Shows what a failover or restore lost, and asks for confirmation. It then records the results\n"
+     "Shows what a failover or restore lost, and asks for confirmation. It then records the "
+     "results\n"
      "that Kafka has, lets the pods read the lost records again, and opens the gate. It can be\n"
      "interrupted and repeated. Afterwards it lists what could not be restored.\n"
      "Exits with 1 if a recovery is needed and was not confirmed.",
@@ -784,22 +837,29 @@ const struct command command_table[] = {
                        {"holdfast failover recover --restored --pods-ended", "after a restore"})},
     {"failover dismiss", "[TASK]", 0, 1, command_failover_dismiss,
      "remove entries from the list of failover recover (operator)",
-     "Use it once you have dealt with the losses of a task. Calls that wait for its lost calls are\n"
+     "Use it once you have dealt with the losses of a task. Calls that wait for its lost calls "
+     "are\n"
      "then sent, and a key that it stopped resumes, so deny unwanted calls first. The retry of a\n"
      "recovered task waits too, although it is not listed; naming that task releases it.",
-     OPTIONS(OPTION_TENANT, OPTION_RECORD_REASON, OPTION_BY, {"all", 0, NULL, "every entry of every tenant"}),
-     EXAMPLES_AND_JSON({"holdfast failover dismiss order-17 --reason 'charge refunded'", "one task"})},
+     OPTIONS(OPTION_TENANT, OPTION_RECORD_REASON, OPTION_BY,
+             {"all", 0, NULL, "every entry of every tenant"}),
+     EXAMPLES_AND_JSON(
+         {"holdfast failover dismiss order-17 --reason 'charge refunded'", "one task"})},
     {"failover mode", "strict|storage|async", 1, 1, command_failover_mode,
      "change the failover mode (operator)",
-     "strict needs a synchronous standby. storage declares that the service replicates its storage\n"
+     "strict needs a synchronous standby. storage declares that the service replicates its "
+     "storage\n"
      "synchronously. async may lose writes. Set failover.mode on the pods as well: after this\n"
      "command, but before it when you leave strict. holdfast gate status shows the mode.",
      OPTIONS(OPTION_RECORD_REASON, OPTION_BY),
-     EXAMPLES_AND_JSON({"holdfast failover mode storage --reason 'RDS Multi-AZ'", "on a managed service"})},
+     EXAMPLES_AND_JSON(
+         {"holdfast failover mode storage --reason 'RDS Multi-AZ'", "on a managed service"})},
     {"failover kafka", "", 0, 0, command_failover_kafka,
      "accept another Kafka cluster or topic prefix (operator)",
-     "Makes the configured cluster and topics the database's own, after a move or for a copy of the\n"
-     "database. Its open runs then continue, and send their calls. Pods skip mirrored records that\n"
+     "Makes the configured cluster and topics the database's own, after a move or for a copy of "
+     "the\n"
+     "database. Its open runs then continue, and send their calls. Pods skip mirrored records "
+     "that\n"
      "were already stored. Stop this database's pods on the previous topics first.",
      OPTIONS(OPTION_RECORD_REASON, OPTION_BY,
              {"not-mirrored", 0, NULL, "the pods will read no copies of stored records"}),

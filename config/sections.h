@@ -8,6 +8,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "config/defaults.h"
+
 struct config_postgres {
     const char *dsn;
     const char *dsn_file; /* where dsn was read from, or NULL; change both together */
@@ -247,7 +249,6 @@ enum config_mcp_revision {
     REVISION_2026_07_28,
     REVISION_2024_11_05
 };
-enum config_defaults { DEFAULTS_0_5, DEFAULTS_0_6 };
 enum { CONFIG_NO_ATTEMPT_LIMIT = INT32_MAX }; /* no_attempt_limit() in SQL */
 enum { CONFIG_LONGEST_BACKOFF_MS = 3600000 };
 struct config_tool {

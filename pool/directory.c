@@ -101,7 +101,8 @@ const struct plan_tool *directory_tools(const struct pool *p, const struct sessi
     struct directory *d = p->directory;
     *ret_n = p->tool_n;
     /* A released application may rely on the failure of a call to a tool that it has removed. */
-    if (d == NULL || (!config_listens(p->cfg) && s->config->defaults != DEFAULTS_0_6))
+    if (d == NULL || (!config_listens(p->cfg) &&
+                      !defaults_have(s->config->defaults, SETTING_tools_of_other_pods)))
         return p->tools;
     const struct names *names = capacity_group_of(p->capacity, s->config)->names;
     size_t own_n = 0;

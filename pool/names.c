@@ -26,7 +26,7 @@ struct names {
     struct arena *known; /* of the sets */
     struct name_set handlers, known_tools;
     const char **order_keys; /* parallel to handlers; see names_order_key() */
-    int64_t refreshed_us; /* when that was begun */
+    int64_t refreshed_us;    /* when that was begun */
 };
 
 /* ---- what this pod declares ---- */
@@ -78,15 +78,14 @@ struct json_node *flow_declaration(const struct config_handler *h, struct json_b
 enum { DEFAULT_UNDO_DELAY_MS = 30000 }; /* interrupted_task() has it too */
 
 static struct span handler_declaration(const struct config *cfg,
-                                       const struct config_handler *handler,
-                                       struct arena *arena)
+                                       const struct config_handler *handler, struct arena *arena)
 {
     struct json_builder *b = json_builder_new(arena);
     struct json_node *d = json_new_object(b);
     json_put_text(b, d, "kind", span_of(handler_kind_word(handler->kind)));
     json_put_integer(b, d, "timeout_ms", handler->timeout_ms);
-    if (handler->defaults == DEFAULTS_0_6)
-        json_put_text(b, d, "defaults", SPAN_LIT("0.6"));
+    if (handler->defaults != DEFAULTS_UNSET)
+        json_put_text(b, d, "defaults", config_defaults_version(handler->defaults));
     if (handler->max_concurrency > 0)
         json_put_integer(b, d, "max_concurrency", handler->max_concurrency);
     if (handler->rate_limit > 0) {
@@ -100,7 +99,8 @@ static struct span handler_declaration(const struct config *cfg,
     /* A worker's is reported with its build. */
     if (handler->kind != HANDLER_WORKER && handler->signal_window < CONFIG_MAX_SIGNAL_WINDOW)
         json_put_integer(b, d, "signal_window", handler->signal_window);
-    if (handler->max_attempts != MESSAGE_DEFAULT_ATTEMPTS || handler->defaults == DEFAULTS_0_6)
+    if (handler->max_attempts != MESSAGE_DEFAULT_ATTEMPTS ||
+        defaults_have(handler->defaults, SETTING_unlimited_attempts))
         json_put_integer(b, d, "max_attempts", handler->max_attempts);
     if (handler->on_failure[0] != '\0')
         json_put_text(b, d, "on_failure", span_of(handler->on_failure));

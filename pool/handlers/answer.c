@@ -158,8 +158,10 @@ static bool read_listen(struct reading *r)
     if (names != NULL && !json_is(names, JSON_ARRAY))
         return refuse(r, "\"listen\" must be an array of at most %d names", LISTEN_MAX);
     if (json_count(names) > LISTEN_MAX)
-        return refuse(r, "the run waits for %zu events, but the limit is %d at once (\"listen\"); "
-                      "wait in batches or in child tasks", json_count(names), LISTEN_MAX);
+        return refuse(r,
+                      "the run waits for %zu events, but the limit is %d at once (\"listen\"); "
+                      "wait in batches or in child tasks",
+                      json_count(names), LISTEN_MAX);
     for (struct json_iter it = json_iter(names); json_next(&it);) {
         if (!event_signal_name_valid(json_text(it.value), r->arena))
             return refuse(r, "\"listen\": item %zu must be NAME@KEY", it.index);
@@ -324,10 +326,16 @@ static bool intent_fields_fit(struct reading *r, const struct json_value *v)
                                           {"after_settled", 13},
                                           {"compensates", 11},
                                           {"undo", 4}};
-    static const struct span of_child[] = {
-        {"id", 2},       {"handler", 7},       {"input", 5},    {"effect_version", 14},
-        {"priority", 8}, {"max_attempts", 12}, {"detached", 8}, {"concurrency_key", 15},
-        {"concurrency_limit", 17}, {"undo", 4}};
+    static const struct span of_child[] = {{"id", 2},
+                                           {"handler", 7},
+                                           {"input", 5},
+                                           {"effect_version", 14},
+                                           {"priority", 8},
+                                           {"max_attempts", 12},
+                                           {"detached", 8},
+                                           {"concurrency_key", 15},
+                                           {"concurrency_limit", 17},
+                                           {"undo", 4}};
     if (json_get(v, "handler") != NULL)
         return known_fields(r, v, "child task", of_child, COUNT_OF(of_child));
     return known_fields(r, v, "intent", of_call, COUNT_OF(of_call));
@@ -417,7 +425,8 @@ static bool add_undo(struct reading *r, const struct json_value *v, struct fence
         return refuse(r, "undo \"%.*s\" needs \"tool\"", SPAN_ARG(undo.step));
     bool is_event = span_starts_with(name, SPAN_LIT(INTENT_EVENT_PREFIX));
     struct span entity = is_event ? span_of(name.p + strlen(INTENT_EVENT_PREFIX)) : SPAN_NULL;
-    if (is_event && !(identifier_valid(entity, MESSAGE_MAX_HANDLER) && json_is(request, JSON_OBJECT)))
+    if (is_event &&
+        !(identifier_valid(entity, MESSAGE_MAX_HANDLER) && json_is(request, JSON_OBJECT)))
         return refuse(r, "undo \"%.*s\" needs the name of an entity, and an object as its event",
                       SPAN_ARG(undo.step));
     if (!is_event && tool_named(r, name) == NULL)
@@ -436,32 +445,43 @@ static bool add_undo(struct reading *r, const struct json_value *v, struct fence
 
 static bool read_listed_undos(struct reading *r, const struct json_value *undos)
 {
-    static const struct span of_step[] = {{"tool", 4}, {"request", 7}, {"id", 2}, {"after", 5}, {"nth", 3}};
+    static const struct span of_step[] = {
+        {"tool", 4}, {"request", 7}, {"id", 2}, {"after", 5}, {"nth", 3}};
     static const struct span of_call[] = {{"tool", 4}, {"request", 7}, {"call", 4}};
     struct undo_position last = {0};
     struct span last_id = SPAN_NULL;
     for (struct json_iter it = json_iter(undos); json_next(&it);) {
-        const struct json_value *call = optional(it.value, "call"), *after = optional(it.value, "after");
+        const struct json_value *call = optional(it.value, "call"),
+                                *after = optional(it.value, "after");
         struct span id = json_text(call != NULL ? call : json_get(it.value, "id"));
         struct undo_position position = {json_text(call), json_text(after), 1};
         if (span_is_null(id) || !identifier_valid(id, MESSAGE_MAX_STEP))
-            return refuse(r, "undo %zu needs \"id\" or \"call\": 1 to %d characters out of A-Z a-z 0-9 _ . : -",
-                          it.index, MESSAGE_MAX_STEP);
-        if (after != NULL && (span_is_null(position.after) ||
-                              (position.after.n > 0 && !identifier_valid(position.after, MESSAGE_MAX_STEP))))
-            return refuse(r, "undo %zu: \"after\" must be the id of an intent or undo, or empty", it.index);
+            return refuse(
+                r,
+                "undo %zu needs \"id\" or \"call\": 1 to %d characters out of A-Z a-z 0-9 _ . : -",
+                it.index, MESSAGE_MAX_STEP);
+        if (after != NULL &&
+            (span_is_null(position.after) ||
+             (position.after.n > 0 && !identifier_valid(position.after, MESSAGE_MAX_STEP))))
+            return refuse(r, "undo %zu: \"after\" must be the id of an intent or undo, or empty",
+                          it.index);
         const struct json_value *nth = optional(it.value, "nth");
-        if (nth != NULL && (after == NULL || !json_integer(nth, &position.nth) || position.nth < 1 || position.nth > 1000000))
-            return refuse(r, "undo %zu: \"nth\" needs \"after\", and is an integer from 1 to 1000000", it.index);
-        if (after != NULL) { /* consecutive ones share an operation, so that SQL follows no long chain */
+        if (nth != NULL && (after == NULL || !json_integer(nth, &position.nth) ||
+                            position.nth < 1 || position.nth > 1000000))
+            return refuse(r,
+                          "undo %zu: \"nth\" needs \"after\", and is an integer from 1 to 1000000",
+                          it.index);
+        if (after !=
+            NULL) { /* consecutive ones share an operation, so that SQL follows no long chain */
             if (!span_is_null(last_id) && span_eq(position.after, last_id))
-                position = (struct undo_position){.after = last.after, .nth = last.nth + position.nth};
+                position =
+                    (struct undo_position){.after = last.after, .nth = last.nth + position.nth};
             last = position;
             last_id = id;
         }
-        struct fence_intent undo = {
-            .step = span_of(arena_printf(r->arena, "%.*s%s", SPAN_ARG(id), call != NULL ? ".undo" : "")),
-            .version = 1};
+        struct fence_intent undo = {.step = span_of(arena_printf(r->arena, "%.*s%s", SPAN_ARG(id),
+                                                                 call != NULL ? ".undo" : "")),
+                                    .version = 1};
         if (!known_fields(r, it.value, "undo", call != NULL ? of_call : of_step,
                           call != NULL ? COUNT_OF(of_call) : COUNT_OF(of_step)) ||
             !add_undo(r, it.value, undo, position))
@@ -495,10 +515,11 @@ static bool read_undos(struct reading *r)
         if (span_eq_text(call->tool, INTENT_ROLLBACK_TOOL))
             return refuse(r, "intent %zu: a rollback cannot have an undo", it.index);
         if (span_eq_text(call->capability, "safe_to_repeat"))
-            return refuse(r,
-                          "call \"%.*s\" cannot have an undo, because a safe_to_repeat tool can fail "
-                          "after it has acted; use another capability, or a step with an undo",
-                          SPAN_ARG(call->step));
+            return refuse(
+                r,
+                "call \"%.*s\" cannot have an undo, because a safe_to_repeat tool can fail "
+                "after it has acted; use another capability, or a step with an undo",
+                SPAN_ARG(call->step));
         struct fence_intent undo = {
             .step = span_of(arena_printf(r->arena, "%.*s.undo", SPAN_ARG(call->step))),
             .version = call->version};
@@ -574,8 +595,7 @@ static bool decide_plan(struct reading *r)
     }
     if (none && d->intent_n == 0 && span_is_null(d->checkpoint.text) && d->event_n == 0 &&
         d->detach_n == 0 && span_is_null(d->journal.text) && optional(r->line, "undos") == NULL)
-        return refuse(r,
-                      "an empty \"plan\" would repeat the step forever");
+        return refuse(r, "an empty \"plan\" would repeat the step forever");
     d->release = true;
     if (none)
         return true;
@@ -652,7 +672,7 @@ static bool decide_fail(struct reading *r)
                       (long long)SLEEP_MAX_MS);
     const struct config_handler *config = r->session->config;
     r->d->requested = after != NULL && config != NULL && config->kind == HANDLER_WORKER &&
-                      config->defaults == DEFAULTS_0_6;
+                      defaults_have(config->defaults, SETTING_free_retry_after);
     r->d->word = "retry";
     r->d->release = true;
     r->d->retry_ms = DB_INT(ms);
@@ -711,16 +731,18 @@ static const struct kind {
     {{"wait_event", 10}, {{"name", 4}, {"key", 3}, {"ms", 2}, {"until", 5}}, decide_wait_event},
     {{"succeed", 7}, {{"output", 6}}, decide_succeed},
     {{"continue_as_new", 15}, {{"input", 5}, {"failure", 7}}, decide_continue_as_new},
-    {{"fail", 4}, {{"failure", 7}, {"retry_after_ms", 14}, {"retry", 5}, {"incompatible", 12}}, decide_fail},
+    {{"fail", 4},
+     {{"failure", 7}, {"retry_after_ms", 14}, {"retry", 5}, {"incompatible", 12}},
+     decide_fail},
     {{"reload", 6}, {{0}}, decide_reload},
 };
 
 static bool fields_fit(struct reading *r, const struct kind *kind)
 {
-    struct span names[FIELDS_MAX + 11] = {
-        {"decision", 8}, {"checkpoint", 10}, {"events", 6}, {"detach", 6}, {"consume", 7},
-        {"journal", 7}, {"keep", 4}, {"publish", 7}, {"listen", 6}, {"undos", 5},
-        {"withdraw", 8}};
+    struct span names[FIELDS_MAX + 11] = {{"decision", 8}, {"checkpoint", 10}, {"events", 6},
+                                          {"detach", 6},   {"consume", 7},     {"journal", 7},
+                                          {"keep", 4},     {"publish", 7},     {"listen", 6},
+                                          {"undos", 5},    {"withdraw", 8}};
     size_t n = 11;
     for (size_t i = 0; i < FIELDS_MAX && !span_is_null(kind->fields[i]); i++)
         names[n++] = kind->fields[i];
@@ -744,9 +766,10 @@ static bool read_decision(struct reading *r)
     }
     struct span near = span_is_null(word) ? SPAN_NULL : nearest_name(word, words, COUNT_OF(words));
     if (span_is_null(near))
-        return refuse(
-            r, "\"%.*s\" is not a decision; use continue, plan, sleep, wait_signal, wait_event, succeed, continue_as_new or fail",
-            SPAN_ARG(word));
+        return refuse(r,
+                      "\"%.*s\" is not a decision; use continue, plan, sleep, wait_signal, "
+                      "wait_event, succeed, continue_as_new or fail",
+                      SPAN_ARG(word));
     return refuse(r, "\"%.*s\" is not a decision; did you mean \"%.*s\"?", SPAN_ARG(word),
                   SPAN_ARG(near));
 }
@@ -769,8 +792,8 @@ static bool check_sizes(struct reading *r)
            check_size(r, "the input", r->d->successor.input, VALUE_MAX_BYTES);
 }
 
-bool answer_read(const struct pool *p, struct session *s, struct arena *arena,
-                 struct decision *ret, struct span *ret_why)
+bool answer_read(const struct pool *p, struct session *s, struct arena *arena, struct decision *ret,
+                 struct span *ret_why)
 {
     *ret = decision_empty("");
     struct reading r = {.pool = p, .session = s, .arena = arena, .d = ret, .listen = TEXT_EMPTY};

@@ -108,7 +108,7 @@ static bool tracks_skipped_work(struct session *s)
 {
     const struct pool *p = s->pool;
     if (s->prev_run_id.is_null || s->config == NULL || s->config->kind != HANDLER_WORKER ||
-        s->config->defaults == DEFAULTS_0_6 || p->cfg->n_keys == 0)
+        defaults_have(s->config->defaults, SETTING_exact_retry_rules) || p->cfg->n_keys == 0)
         return false;
     char run_id[UUID_TEXT_SIZE];
     if (s->skipped == NULL && session_since_epoch(s) == 0)

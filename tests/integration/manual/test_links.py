@@ -67,8 +67,9 @@ def test_generated_pages_are_current():
 
 
 def test_a_stale_page_is_reported_and_regenerated(tmp_path):
-    for name in ("scripts/reference", "base/metric.tbl.h", "config/holdfast.conf", "docs/reference/cli.md"):
-        (tmp_path / name).parent.mkdir(parents=True)
+    defaults = ("config/defaults.tbl.h", "tests/lib/defaults_table.py", "docs/reference/defaults.md")
+    for name in ("scripts/reference", "base/metric.tbl.h", "config/holdfast.conf", *defaults):
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(ROOT / name, tmp_path / name)
     (tmp_path / "docs/reference/cli.md").write_text("# Commands\n")
     environment = {**os.environ, "HOLDFAST_BUILD": str(ROOT / os.environ.get("HOLDFAST_BUILD", "build/debug"))}

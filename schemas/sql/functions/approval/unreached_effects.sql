@@ -50,7 +50,7 @@ END $$;
 CREATE OR REPLACE FUNCTION @schema@.is_exempt(e @schema@.tool_operations) RETURNS boolean
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
-    RETURN @schema@.follows_failure(e) AND NOT @schema@.run_has_new_defaults(e.run_id) AND NOT EXISTS (
+    RETURN @schema@.follows_failure(e) AND NOT @schema@.run_has(e.run_id, @with_exact_retry_rules@) AND NOT EXISTS (
         SELECT FROM @schema@.unreached_calls(@schema@.sending_chain(e.operation_id), NULL) x
         WHERE CASE WHEN x.created_at < e.created_at THEN @schema@.is_standing(x) AND NOT @schema@.follows_failure(x) END);
 END $$;

@@ -79,7 +79,7 @@ END $$;
 CREATE OR REPLACE FUNCTION @schema@.mismatch_stops_key(r @schema@.agent_runs) RETURNS boolean
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
-    RETURN @schema@.run_has_new_defaults(r.run_id) AND (
+    RETURN @schema@.run_has(r.run_id, @with_strict_entity_events@) AND (
         SELECT count(*) > 1 AND max(d.since) > (SELECT x.created_at FROM @schema@.agent_runs x WHERE x.run_id = r.first_run_id)
         FROM (SELECT min(b.since) AS since FROM @schema@.pod_builds b WHERE r.handler = ANY (b.handlers) GROUP BY b.build) d);
 END $$;

@@ -34,7 +34,7 @@ LANGUAGE plpgsql STABLE AS $$
 DECLARE
     v_name text;
 BEGIN
-    IF NOT @schema@.run_has_new_defaults(r.run_id) THEN
+    IF NOT @schema@.run_has(r.run_id, @with_exact_retry_rules@) THEN
         RETURN NULL;
     ELSIF jsonb_typeof(p_decisions) = 'array' THEN
         SELECT min(d ->> 'signal') INTO v_name FROM jsonb_array_elements(p_decisions) d WHERE d ->> 'decision' IS NULL;

@@ -162,7 +162,7 @@ END $$;
 CREATE OR REPLACE FUNCTION @schema@.cleanup_doubt(o @schema@.tool_operations) RETURNS text
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
-    IF @schema@.choosing_rollback(o) IS NULL OR @schema@.run_has_new_defaults(o.run_id) THEN
+    IF @schema@.choosing_rollback(o) IS NULL OR @schema@.run_has(o.run_id, @with_exact_retry_rules@) THEN
         RETURN NULL;
     ELSIF @schema@.has_named_cleanup(o) THEN
         RETURN format('the task went on to a step or call named %s, which may have done the work of that tool; '
@@ -181,7 +181,7 @@ LANGUAGE plpgsql STABLE AS $$
 DECLARE
     v_chain uuid := (SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id AND NOT r.fresh);
 BEGIN
-    IF p_tool = 'holdfast.task' OR @schema@.run_has_new_defaults(p_run_id)
+    IF p_tool = 'holdfast.task' OR @schema@.run_has(p_run_id, @with_exact_retry_rules@)
        OR EXISTS (SELECT FROM @schema@.operations_of_chain(v_chain, p_step) x WHERE x.run_id <> p_run_id AND x.attempts > 0) THEN
         RETURN NULL;
     END IF;

@@ -1,13 +1,6 @@
 -- The events that a task sends to entities. Each is a child task, but once it is applied, retries and rollbacks treat it as one call.
 -- An undo that is an event has the compensate_tool holdfast.task/ENTITY. Internal.
 
-CREATE OR REPLACE FUNCTION @schema@.run_has_new_defaults(p_run_id uuid) RETURNS boolean
-LANGUAGE plpgsql STABLE AS $$
-BEGIN
-    RETURN (SELECT g.declaration ->> 'defaults' = '0.6' FROM @schema@.registry g
-            WHERE g.kind = 'handler' AND g.name = (SELECT r.handler FROM @schema@.agent_runs r WHERE r.run_id = p_run_id)) IS TRUE;
-END $$;
-
 CREATE OR REPLACE FUNCTION @schema@.is_entity(p_handler text) RETURNS boolean
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
@@ -31,7 +24,7 @@ BEGIN
     IF NOT @schema@.is_event(o.tool_name, o.declaration) THEN
         RETURN false;
     END IF;
-    RETURN @schema@.run_has_new_defaults(o.run_id) OR EXISTS (SELECT FROM @schema@.call_undo(o));
+    RETURN @schema@.run_has(o.run_id, @with_exact_retry_rules@) OR EXISTS (SELECT FROM @schema@.call_undo(o));
 END $$;
 
 CREATE OR REPLACE FUNCTION @schema@.chain_has_succeeded(p_run_id uuid) RETURNS boolean
