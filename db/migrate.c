@@ -133,7 +133,14 @@ static enum outcome check_shards(struct migration *m)
 static enum outcome run_file(struct migration *m, const struct embedded_sql *file)
 {
     struct text sql CLEANUP(text_free) = TEXT_EMPTY;
+    if (m->compares_signatures) {
+        text_addf(&sql, "SELECT %s.rename_outdated_functions($whole_file$", m->options->schema);
+        migrate_add_file(&sql, m, file);
+        text_add_str(&sql, "$whole_file$);\n");
+    }
     migrate_add_file(&sql, m, file);
+    if (strcmp(file->path, "functions/common/signatures.sql") == 0)
+        m->compares_signatures = m->has_tables;
     if (migrate_file_version(file))
         migrate_add_version_row(&sql, file, m->options);
     return run_text(m, file->path, &sql);

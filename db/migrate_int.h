@@ -28,6 +28,7 @@ struct migration {
     int64_t lock_timeout_ms;
     bool has_versions;
     bool has_tables;
+    bool compares_signatures; /* an upgrade has installed signatures.sql */
     bool prebuilt; /* the index of V0047 exists under another name */
 };
 

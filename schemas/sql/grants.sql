@@ -75,6 +75,8 @@ DECLARE
     v_role     text;
     v_owner    regrole := (SELECT nspowner FROM pg_catalog.pg_namespace WHERE nspname = '@schema@');
 BEGIN
+    PERFORM @schema@.drop_outdated_functions();
+
     -- Everything belongs to the owner, whoever ran the script.
     FOR v_object IN
         SELECT CASE c.relkind WHEN 'S' THEN 'SEQUENCE' WHEN 'v' THEN 'VIEW' WHEN 'c' THEN 'TYPE' ELSE 'TABLE' END AS kind,

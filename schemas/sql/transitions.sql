@@ -120,4 +120,3 @@ BEGIN
             g.rows_of, v_steps, g.what, g.key);
     END LOOP;
 END $$;
-DROP FUNCTION IF EXISTS @schema@.guard_run_transition(), @schema@.guard_operation_transition();

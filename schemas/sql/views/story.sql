@@ -53,7 +53,6 @@ $$;
 
 -- story_of_run(p_run, p_now, p_values) → jsonb: one run's part of a story; p_values: with what it was given and gave. Internal.
 -- Large tool results are abridged, and so is a large output unless p_recent.
-DROP FUNCTION IF EXISTS @schema@.story_of_run;
 CREATE OR REPLACE FUNCTION @schema@.story_of_run(p_run uuid, p_now timestamptz, p_values boolean, p_recent boolean) RETURNS jsonb
 LANGUAGE sql VOLATILE
 SET search_path = pg_catalog, @schema@, pg_temp

@@ -10,7 +10,6 @@
 -- Errors: 22023, also without who, why or evidence; 25001; 54000.
 -- Locks: runs, operations (in key order), then ready, timers by wake_runs().
 -- Tables: control, agent_runs, worker_leases, tool_operations, operation_evidence, ready, timers, signals, outbox_events.
-DROP FUNCTION IF EXISTS @iface@.cancel_operation(text[], bigint[], text[], text[]);
 CREATE OR REPLACE FUNCTION @iface@.cancel_operation(p_operation_ids text[], p_revisions bigint[], p_who text[], p_why text[],
     p_evidence jsonb[])
 RETURNS TABLE (item integer, outcome text, run_id uuid, woke boolean, epoch bigint, status text, revision bigint, policy text,

@@ -10,7 +10,6 @@
 -- place: of the value, or (evidence, event) the identity that its values belong to. mark: what sealed_replace() compares.
 -- It only informs. Errors: 22023, 25001. Locks: none.
 -- Tables: agent_runs, run_data, tool_operations, operation_evidence, signals, outbox_events.
-DROP FUNCTION IF EXISTS @iface@.sealed_values(text, text, integer, text, boolean);
 CREATE OR REPLACE FUNCTION @iface@.sealed_values(p_part text, p_after text, p_limit integer, p_key text, p_plain boolean,
     p_bytes bigint DEFAULT NULL)
 RETURNS TABLE (id text, place text, keys text[], mark text, value jsonb)

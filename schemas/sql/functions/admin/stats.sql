@@ -90,7 +90,6 @@ BEGIN
 END $$;
 
 -- stats_of_runs(p_parked, OUT parked, OUT stranded): counted now, or by whoever counted last.
-DROP FUNCTION IF EXISTS @schema@.stats_of_runs();
 CREATE OR REPLACE FUNCTION @schema@.stats_of_runs(p_parked bigint, OUT parked bigint, OUT stranded bigint)
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, @schema@, pg_temp

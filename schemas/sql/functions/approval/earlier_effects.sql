@@ -53,7 +53,6 @@ END $$;
 
 -- is_forgotten_step: whether the operation is the unsent undo of a step that a later run has executed again, or has left out.
 -- A retry need not reach a step without an outcome, although that may have acted.
-DROP FUNCTION IF EXISTS @schema@.is_repeated_step;
 CREATE OR REPLACE FUNCTION @schema@.is_forgotten_step(o @schema@.tool_operations, p_first_run_id uuid) RETURNS boolean
 LANGUAGE plpgsql STABLE AS $$
 BEGIN

@@ -2,7 +2,6 @@
 -- all others gave back, and likewise the runs of open calls. last_ran counts the open runs that it executed last.
 -- needed_by_at_most adds those to needed_by, because no other build has replayed them yet.
 -- With a single live build, nothing can replace it, and all are NULL. So they are without p_compare. Internal.
-DROP FUNCTION IF EXISTS @schema@.build_status();
 CREATE OR REPLACE FUNCTION @schema@.build_status(p_compare boolean) RETURNS jsonb
 LANGUAGE sql STABLE AS $$
     WITH live AS MATERIALIZED (SELECT 'handler' AS kind, * FROM @schema@.live_builds('handler')

@@ -42,7 +42,6 @@ BEGIN
 END $$;
 
 -- build_at: the build with which a pod served a handler at a time. NULL if it reported none. p_process selects a connected build.
-DROP FUNCTION IF EXISTS @schema@.build_at(text, text, timestamptz);
 CREATE OR REPLACE FUNCTION @schema@.build_at(p_pod text, p_handler text, p_at timestamptz, p_process text DEFAULT NULL) RETURNS text
 LANGUAGE sql STABLE AS $$
     SELECT b.build FROM @schema@.pod_builds b

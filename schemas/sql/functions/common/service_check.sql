@@ -82,7 +82,6 @@ $$;
 -- names. busy: those whose row somebody else has locked for longer than the caller's lock_timeout. The holder itself renews it
 -- from another connection, which takes a moment.
 -- Locks: service leases. Tables: service_leases.
-DROP FUNCTION IF EXISTS @schema@.services_held(integer[], text, bigint[]);
 CREATE OR REPLACE FUNCTION @schema@.services_held(p_shards integer[], p_owner text, p_epochs bigint[],
                                                   OUT held integer[], OUT busy integer[])
 LANGUAGE plpgsql VOLATILE

@@ -20,7 +20,6 @@
 -- Errors: 22023 without who or why.
 -- Locks: gate (exclusive), leases, runs, operations (each in key order).
 -- Tables: control, gate_log, worker_leases, agent_runs, tool_operations, operation_evidence, outbox_events.
-DROP FUNCTION IF EXISTS @iface@.gate_open(text, text, boolean, boolean);
 CREATE OR REPLACE FUNCTION @iface@.gate_open(p_by text, p_reason text, p_restored boolean DEFAULT false,
                                              p_nothing_lost boolean DEFAULT false,
                                              p_pods_ended boolean DEFAULT false)

@@ -19,7 +19,6 @@ END $$;
 -- last_attempted: of the later inputs of a run's ordered key, the last that a handler has received, that failed or was cancelled,
 -- and that is not being retried. Returns its latest run, or NULL. A batch is represented by its members. p_keys: see why_superseded().
 -- p_first: the first such input instead.
-DROP FUNCTION IF EXISTS @schema@.last_attempted(uuid, uuid[]);
 CREATE OR REPLACE FUNCTION @schema@.last_attempted(p_run_id uuid, p_keys uuid[] DEFAULT NULL, p_first boolean DEFAULT false) RETURNS uuid
 LANGUAGE plpgsql STABLE AS $$
 DECLARE

@@ -143,4 +143,3 @@ BEGIN
     RETURN v_tools;
 END
 $$;
-DROP FUNCTION IF EXISTS @schema@.claim_choose(integer, text[]), @schema@.claim_choose_tool(text, integer, text[], timestamptz);

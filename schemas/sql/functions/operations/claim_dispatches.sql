@@ -3,7 +3,6 @@
 -- claim_operations (p_which 'new') and claim_unknown ('again'): one way to lock, to answer a token that is asked again, and to
 -- share out what a tool may be given. They differ in what may be claimed.
 -- Locks: token (advisory), gate (shared), tool_limits and operations (SKIP LOCKED).
-DROP FUNCTION IF EXISTS @schema@.claim_dispatches(text, text, text, uuid, integer, bigint, text[], text[]);
 CREATE OR REPLACE FUNCTION @schema@.claim_dispatches(p_verb text, p_which text, p_owner text, p_token uuid, p_limit integer,
     p_ttl_ms bigint, p_tools text[], p_operation_ids text[], p_careful boolean)
 RETURNS TABLE (

@@ -23,7 +23,6 @@
 -- Errors: 22023, 25001.
 -- Locks: token (advisory), gate (shared), tool_limits and operations (SKIP LOCKED: never waits for a row).
 -- Tables: control, claims, tool_limits, tool_operations, agent_runs, run_data, worker_leases, operation_evidence.
-DROP FUNCTION IF EXISTS @iface@.claim_operations(text, uuid, integer, bigint, text[], text[]);
 CREATE OR REPLACE FUNCTION @iface@.claim_operations(
     p_owner text, p_token uuid, p_limit integer, p_ttl_ms bigint, p_tools text[], p_operation_ids text[],
     p_careful boolean DEFAULT false)

@@ -18,7 +18,6 @@
 -- Errors: 22023, 25001.
 -- Locks: token (advisory), gate (shared), tool_limits and operations (SKIP LOCKED: never waits for a row).
 -- Tables: control, claims, tool_limits, tool_operations, agent_runs, run_data, worker_leases.
-DROP FUNCTION IF EXISTS @iface@.claim_queries(text, uuid, integer, bigint, text[]);
 CREATE OR REPLACE FUNCTION @iface@.claim_queries(p_owner text, p_token uuid, p_limit integer, p_ttl_ms bigint, p_tools text[],
                                                  p_careful boolean DEFAULT false)
 RETURNS TABLE (

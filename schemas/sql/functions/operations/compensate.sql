@@ -218,7 +218,6 @@ END $$;
 -- identity it will get. It only informs: compensate() decides, and two who do the same do it once. What cannot be registered
 -- is taken off by undo_refused().
 -- Locks: none. Tables: tool_operations, agent_runs.
-DROP FUNCTION IF EXISTS @iface@.undo_due(integer, text[]);
 CREATE OR REPLACE FUNCTION @iface@.undo_due(p_limit integer, p_tools text[], p_after_tool text DEFAULT NULL,
                                             p_after_operation text DEFAULT NULL)
 RETURNS TABLE (operation_id text, kind text, tool_name text, undo_tool text, run_id uuid, tenant_id text, task_id text,

@@ -34,7 +34,6 @@
 -- Locks: gate (shared, only for absent), runs, operations (in key order), then ready, timers by wake_runs().
 -- Tables: control, agent_runs, worker_leases, tool_operations, operation_evidence, ready, timers, signals,
 --         outbox_events, refusals.
-DROP FUNCTION IF EXISTS @iface@.converge(text[], integer[], text[], text[], text[], text[], jsonb[], jsonb[], text[]);
 CREATE OR REPLACE FUNCTION @iface@.converge(
     p_operation_ids text[], p_attempts integer[], p_owners text[], p_digests text[], p_verdicts text[], p_remote_ids text[],
     p_results jsonb[], p_evidence jsonb[], p_by text[], p_kept jsonb[] DEFAULT NULL)

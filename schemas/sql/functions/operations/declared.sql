@@ -16,7 +16,6 @@ RETURN p_capability IN ('query', 'deterministic_id')
 -- deadline and the request time-out) and the tool's absent_is_final_after has passed. A gate that was closed or opened since
 -- may stand for claims of a lost history, so it counts from there, too. NULL: never; only a tool that declared it says so, and
 -- only while its remote has not taken the request: what was taken may be done, and forgotten.
-DROP FUNCTION IF EXISTS @schema@.absent_final_at(text, jsonb, timestamptz, timestamptz);
 CREATE OR REPLACE FUNCTION @schema@.absent_final_at(o @schema@.tool_operations, p_gate_changed_at timestamptz)
 RETURNS timestamptz
 LANGUAGE sql IMMUTABLE

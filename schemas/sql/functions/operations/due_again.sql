@@ -12,7 +12,6 @@ AS $$
                                                   t + p_retry_ms * interval '1 millisecond')
                 THEN t + p_retry_ms * interval '1 millisecond' END
 $$;
-DROP FUNCTION IF EXISTS @schema@.due_again(text, timestamptz, bigint, timestamptz, bigint);
 
 -- back_off_ms(p_attempts) → bigint: where no caller says how long to wait: 2, 4, 8 … seconds, at most 5 minutes.
 CREATE OR REPLACE FUNCTION @schema@.back_off_ms(p_attempts integer) RETURNS bigint

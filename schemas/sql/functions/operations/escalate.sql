@@ -6,7 +6,6 @@
 -- refused (view failed_undos): the same without the event, for operation.failed has been told. For the sweep.
 -- Locks: runs, then operations, both with SKIP LOCKED, as expire_claims.
 -- Tables: agent_runs, worker_leases, tool_operations, operation_evidence, outbox_events.
-DROP FUNCTION IF EXISTS @schema@.escalate(integer);
 CREATE OR REPLACE FUNCTION @schema@.escalate(p_limit integer, p_careful boolean) RETURNS integer
 LANGUAGE plpgsql VOLATILE
 SET enable_sort = off -- the due ones by the order of their index, however few all are believed to be

@@ -8,8 +8,7 @@
 -- Returns how many, and the tool of each operation that is in doubt for the first time. Errors: 22023, 25001.
 -- Locks: runs, then operations, both with SKIP LOCKED: never waits for a row, what it did not get it leaves for later.
 -- Tables: control, agent_runs, worker_leases, tool_operations, operation_evidence, outbox_events.
-DROP FUNCTION IF EXISTS @iface@.expire_claims(integer), @iface@.expire_claims(integer, boolean); -- its result has grown
-CREATE FUNCTION @iface@.expire_claims(p_limit integer, p_careful boolean DEFAULT false)
+CREATE OR REPLACE FUNCTION @iface@.expire_claims(p_limit integer, p_careful boolean DEFAULT false)
 RETURNS TABLE (expired integer, doubtful text[])
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp

@@ -4,8 +4,6 @@
 -- operation. Never back to `prepared`. See those two for what they promise.
 -- Locks: runs, operations (in key order).
 -- Tables: control, agent_runs, worker_leases, tool_operations, operation_evidence, outbox_events, refusals.
-DROP FUNCTION IF EXISTS @schema@.record_open(text, text[], text[], bigint[], integer[], bigint[], jsonb[]);
-DROP FUNCTION IF EXISTS @schema@.record_open(text, text[], text[], bigint[], integer[], bigint[], jsonb[], text[]);
 CREATE OR REPLACE FUNCTION @schema@.record_open(
     p_verb text, p_operation_ids text[], p_owners text[], p_revisions bigint[], p_attempts integer[],
     p_retry_ms bigint[], p_evidence jsonb[], p_remote_ids text[], p_taken boolean[])

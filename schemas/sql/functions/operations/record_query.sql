@@ -10,7 +10,6 @@
 --           came, or it is settled: evidence only), missing (no such operation or query).
 -- Errors: 22023, 25001.
 -- Locks: operations in key order. Tables: control, tool_operations, worker_leases, operation_evidence.
-DROP FUNCTION IF EXISTS @iface@.record_query(text[], text[], integer[], bigint[], jsonb[]);
 CREATE OR REPLACE FUNCTION @iface@.record_query(
     p_operation_ids text[], p_owners text[], p_queries integer[], p_retry_ms bigint[], p_evidence jsonb[],
     p_at_work boolean[] DEFAULT NULL)
@@ -68,7 +67,6 @@ $$;
 
 -- query_over(t, p_operation_ids[], p_retry_ms[], p_at_work[]): these queries were answered and settled nothing. The caller holds the
 -- operations' locks.
-DROP FUNCTION IF EXISTS @schema@.query_over(timestamptz, text[], bigint[]);
 CREATE OR REPLACE FUNCTION @schema@.query_over(t timestamptz, p_operation_ids text[], p_retry_ms bigint[], p_at_work boolean[])
 RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$

@@ -25,7 +25,6 @@
 -- Locks: runs, operations (in key order), then ready, timers by wake_runs().
 -- Tables: control, agent_runs, worker_leases, tool_operations, operation_evidence, ready, timers, signals,
 --         outbox_events, refusals.
-DROP FUNCTION IF EXISTS @iface@.record_result(text[], text[], bigint[], integer[], text[], text[], text[], jsonb[], jsonb[]);
 CREATE OR REPLACE FUNCTION @iface@.record_result(
     p_operation_ids text[], p_owners text[], p_revisions bigint[], p_attempts integer[], p_digests text[],
     p_verdicts text[], p_remote_ids text[], p_results jsonb[], p_evidence jsonb[], p_kept jsonb[] DEFAULT NULL, p_token uuid DEFAULT NULL)

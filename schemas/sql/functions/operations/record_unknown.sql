@@ -11,8 +11,6 @@
 -- Outcomes: recorded (asked again: the same), late (that claim existed; it ran out, or a later one took over:
 --           evidence), missing (no such operation, or, with a status, no such claim).
 -- Errors: 22023, 25001, 54000 (too long or too large). Locks and tables: record_open().
-DROP FUNCTION IF EXISTS @iface@.record_unknown(text[], text[], bigint[], integer[], bigint[], jsonb[]);
-DROP FUNCTION IF EXISTS @iface@.record_unknown(text[], text[], bigint[], integer[], bigint[], jsonb[], text[]);
 CREATE OR REPLACE FUNCTION @iface@.record_unknown(
     p_operation_ids text[], p_owners text[], p_revisions bigint[], p_attempts integer[], p_retry_ms bigint[],
     p_evidence jsonb[], p_remote_ids text[] DEFAULT NULL, p_taken boolean[] DEFAULT NULL)

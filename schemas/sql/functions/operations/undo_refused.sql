@@ -72,7 +72,6 @@ $$;
 -- Errors: 22023, also for an unknown effect and without who, why or evidence; 25001; 54000.
 -- Locks: tasks, runs (all of the submissions), operations (in key order).
 -- Tables: control, agent_tasks, agent_runs, worker_leases, tool_operations, operation_evidence.
-DROP FUNCTION IF EXISTS @iface@.close_undo(text[], bigint[], text[], text[]);
 CREATE OR REPLACE FUNCTION @iface@.close_undo(p_operation_ids text[], p_revisions bigint[], p_effect text[], p_who text[],
     p_why text[], p_evidence jsonb[])
 RETURNS TABLE (item integer, outcome text, status text, revision bigint, detail text)

@@ -15,7 +15,6 @@
 -- Errors: 22023 (unequal lengths, more than 10,000 rows, a shard twice or out of range, a batch out of its
 -- turn), 25001.
 -- Locks: service leases, outbox rows, relay positions. Tables: service_leases, outbox_events, relay_positions, control.
-DROP FUNCTION IF EXISTS @iface@.events_delete(integer, text, bigint, bigint, bigint[], uuid[]);
 CREATE OR REPLACE FUNCTION @iface@.events_delete(p_shards integer[], p_owner text, p_epochs bigint[], p_batches bigint[],
                                                  p_items integer[], p_seqs bigint[], p_event_ids uuid[])
 RETURNS TABLE (item integer, outcome text, deleted integer)

@@ -19,10 +19,6 @@
 -- highest that had ended then; it and later ones may be open, and their events stand among the rows or before them.
 -- Errors: 22023 for arrays of unequal length, a shard twice or out of range, a limit below 1, limits of more than 10,000
 -- together; 25001. Locks: gate (shared). Tables: control, service_leases, outbox_events.
-DROP FUNCTION IF EXISTS @iface@.events_read(integer, text, bigint, bigint, integer);
-DROP FUNCTION IF EXISTS @iface@.events_read(integer, text, bigint, bigint, integer, bigint);
-DROP FUNCTION IF EXISTS @iface@.events_read(integer[], text, bigint[], bigint[], integer[], bigint);
-DROP FUNCTION IF EXISTS @iface@.events_read(integer[], text, bigint[], bigint[], integer[], bigint, boolean);
 CREATE OR REPLACE FUNCTION @iface@.events_read(p_shards integer[], p_owner text, p_epochs bigint[], p_afters bigint[],
                                                p_limits integer[], p_max_age_ms bigint DEFAULT NULL,
                                                p_names_only boolean DEFAULT false)

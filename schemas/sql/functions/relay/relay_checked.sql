@@ -9,7 +9,6 @@
 -- Outcomes: recorded, stale (the server has started again: compare again), not_holder (of that lease at this moment).
 -- Errors: 22023 for a shard out of range, 25001. Locks: service lease, control, relay position.
 -- Tables: service_leases, control, relay_positions.
-DROP FUNCTION IF EXISTS @iface@.relay_checked(integer, text, bigint, timestamptz);
 CREATE OR REPLACE FUNCTION @iface@.relay_checked(p_shard integer, p_owner text, p_epoch bigint,
                                                  p_server_start timestamptz, p_closed_for bigint DEFAULT NULL)
 RETURNS TABLE (outcome text)

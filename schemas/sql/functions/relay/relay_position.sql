@@ -8,9 +8,6 @@
 -- gate_closed_for: what relay_checked() kept; -1 if lost writes were recovered since the server started.
 -- Informs only. One row.
 -- Errors: 22023 for a shard out of range, 25001. Locks: none. Tables: control, relay_positions, outbox_events.
-DROP FUNCTION IF EXISTS @iface@.relay_position(integer);
--- An answer with another column is another type, which CREATE OR REPLACE does not take.
-DROP FUNCTION IF EXISTS @iface@.relay_position(integer, bigint);
 CREATE OR REPLACE FUNCTION @iface@.relay_position(p_shard integer, p_max_age_ms bigint DEFAULT NULL)
 RETURNS TABLE (last_batch bigint, system_identifier text, timeline bigint, lsn text, oldest_at timestamptz,
                oldest_seq bigint, server_start timestamptz, checked boolean, held_back integer, doubted boolean,

@@ -10,7 +10,6 @@
 --
 -- Errors: 22023 for an owner or a TTL that service_acquire() refuses too, 25001.
 -- Locks: control (with p_out_ms); its own row; the rows of pods long gone, which are removed, unless somebody has them. Tables: relay_pods, control.
-DROP FUNCTION IF EXISTS @iface@.relay_share(text, bigint);
 CREATE OR REPLACE FUNCTION @iface@.relay_share(p_owner text, p_ttl_ms bigint, p_out_ms bigint DEFAULT NULL)
 RETURNS TABLE (pods integer, share integer)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER

@@ -26,8 +26,6 @@
 -- Errors: 22023, 25001; 55P03; 40001 as in submit.
 -- Locks: tasks; requests by insert in key order. A run that has ended does not change and is not locked.
 -- Tables: as submit.
-DROP FUNCTION IF EXISTS @iface@.retry(text[], text[], text[], boolean[], text[], text[], text[], uuid[], uuid[], boolean[],
-    boolean[], text[], text[], text[]);
 CREATE OR REPLACE FUNCTION @iface@.retry(
     p_tenant text[], p_task text[], p_key text[], p_own_key boolean[], p_digest text[], p_source text[], p_by text[],
     p_run_id uuid[], p_new_run_id uuid[], p_fresh boolean[], p_allow_unsettled boolean[], p_reason text[],

@@ -30,10 +30,6 @@
 --        A waiting request is locked under its task's lock; the sweep, its only other taker, skips what is locked.
 -- Tables: control, requests, agent_tasks, agent_runs, run_data, worker_leases, ready, timers, tool_operations,
 --         run_history, outbox_events.
-DROP FUNCTION IF EXISTS @iface@.submit(text[], text[], text[], boolean[], text[], text[], text[], jsonb[], text[], uuid[], jsonb[],
-    integer[], timestamptz[], timestamptz[], integer[], boolean[], boolean[], jsonb[], text[], text[]);
-DROP FUNCTION IF EXISTS @iface@.submit(text[], text[], text[], boolean[], text[], text[], text[], jsonb[], text[], uuid[], jsonb[],
-    integer[], timestamptz[], timestamptz[], integer[], boolean[], boolean[], jsonb[], text[], text[], text[]);
 CREATE OR REPLACE FUNCTION @iface@.submit(
     p_tenant text[], p_task text[], p_key text[], p_own_key boolean[], p_digest text[], p_source text[], p_by text[],
     p_reject jsonb[], p_handler text[], p_run_id uuid[], p_input jsonb[], p_priority integer[],

@@ -20,7 +20,6 @@
 --        waits for the transaction of the holder that has validated.
 -- Tables: control, claims, worker_leases, agent_runs, ready, run_data, tool_operations, signals, outbox_events,
 --         run_history.
-DROP FUNCTION IF EXISTS @iface@.acquire(text, uuid, uuid[], bigint, text[]);
 CREATE OR REPLACE FUNCTION @iface@.acquire(p_owner text, p_token uuid, p_run_ids uuid[], p_ttl_ms bigint, p_handlers text[],
     p_slots bigint[] DEFAULT NULL, p_prefetch bigint[] DEFAULT NULL, p_suspects integer DEFAULT NULL, p_defer boolean DEFAULT false)
 RETURNS TABLE (item integer, outcome text, run_id uuid, epoch bigint, revision bigint, tenant_id text, task_id text,

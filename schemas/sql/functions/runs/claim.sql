@@ -14,8 +14,6 @@
 -- Errors: 22023, 25001.
 -- Locks: token (advisory), gate (shared), leases and runs (SKIP LOCKED), operations of runs that it ends.
 -- Tables: as acquire.
-DROP FUNCTION IF EXISTS @iface@.claim(text, uuid, integer, bigint, text[], uuid[]);
-DROP FUNCTION IF EXISTS @iface@.claim(text, uuid, integer, bigint, text[], uuid[], boolean);
 CREATE OR REPLACE FUNCTION @iface@.claim(p_owner text, p_token uuid, p_limit integer, p_ttl_ms bigint, p_handlers text[],
                                          p_except uuid[] DEFAULT NULL, p_careful boolean DEFAULT false,
     p_slots bigint[] DEFAULT NULL, p_prefetch bigint[] DEFAULT NULL, p_suspects integer DEFAULT NULL, p_defer boolean DEFAULT false)

@@ -3,7 +3,6 @@
 -- if the attempt timed out or lost its process, "call" if the failure of an action ended it, and "input" for invalid_input.
 -- "error" is "step", "attempt" or "crash" if the run goes on after the unexpected error p_failure. "requested" marks a retry that
 -- uses no attempt. "mismatch": an entity's event does not match its type. For the rest, see note_steps() and cleanup_guards.sql.
-DROP FUNCTION IF EXISTS @schema@.apply_notes(timestamptz, uuid, jsonb);
 CREATE OR REPLACE FUNCTION @schema@.apply_notes(p_t timestamptz, p_run_id uuid, p_notes jsonb, p_failure jsonb) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN

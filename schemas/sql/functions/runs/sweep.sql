@@ -23,7 +23,6 @@
 -- Locks (all SKIP LOCKED): requests, leases, runs, operations.
 -- Tables: control, service_leases, requests, worker_leases, agent_runs, ready, timers, claims, tool_operations,
 --         operation_evidence, run_history, outbox_events.
-DROP FUNCTION IF EXISTS @iface@.sweep(text, bigint, integer);
 CREATE OR REPLACE FUNCTION @iface@.sweep(p_owner text, p_epoch bigint, p_limit integer, p_careful boolean DEFAULT false)
 RETURNS TABLE (outcome text, leases_expired integer, timers_due integer, deadlines integer, exhausted integer,
     claims_expired integer, requests_missing integer, tokens_pruned integer, due uuid[], missing jsonb, escalated integer,

@@ -7,7 +7,6 @@
 -- Outcomes: acquired, busy, missing, terminal, not_ready, attempts_exhausted, deadline_exceeded, context_too_large. The
 -- last three end the run.
 -- Locks: operations (of runs that end).
-DROP FUNCTION IF EXISTS @schema@.take_runs(timestamptz, text, uuid, uuid[], bigint, text[], boolean);
 CREATE OR REPLACE FUNCTION @schema@.take_runs(p_t timestamptz, p_owner text, p_token uuid, p_run_ids uuid[],
     p_ttl_ms bigint, p_handlers text[], p_skip boolean,
     p_slots bigint[] DEFAULT NULL, p_prefetch bigint[] DEFAULT NULL, p_suspects integer DEFAULT NULL, p_defer boolean DEFAULT false,

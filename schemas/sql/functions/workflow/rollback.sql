@@ -219,7 +219,6 @@ END $$;
 
 -- rollback_summary: the rollback of a run as operators and events show it, or what one would do. Lists the newest 200 calls.
 -- p_until: the end of the rollback. Later work belongs to a retry, or to a function that has continued.
-DROP FUNCTION IF EXISTS @schema@.rollback_summary(uuid, timestamptz);
 CREATE OR REPLACE FUNCTION @schema@.rollback_summary(p_run_id uuid, p_since timestamptz DEFAULT NULL, p_until timestamptz DEFAULT NULL)
 RETURNS jsonb
 LANGUAGE plpgsql VOLATILE AS $$
@@ -289,7 +288,6 @@ END $$;
 
 -- undone_operations: the undone effects of these chains, and the operations that started a child with one somewhere below it.
 -- p_recent leaves out those that a retry has already had to repeat.
-DROP FUNCTION IF EXISTS @schema@.undone_operations(uuid[]);
 CREATE OR REPLACE FUNCTION @schema@.undone_operations(p_chains uuid[], p_recent boolean DEFAULT false) RETURNS text[]
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
@@ -382,7 +380,6 @@ END $$;
 
 -- advance_rollbacks: applies follow-ups that the caller has locked. o_done: those whose rollback has ended.
 -- o_runs: the runs that it has woken.
-DROP FUNCTION IF EXISTS @schema@.advance_rollbacks;
 CREATE OR REPLACE FUNCTION @schema@.advance_rollbacks(p_ids bigint[], OUT o_done bigint[], OUT o_runs uuid[])
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
