@@ -340,21 +340,8 @@ struct fence_commit_item {
     int64_t epoch, revision;     /* revision: the one this write expects */
     struct uuid commit_id;       /* of this attempted write, the same when it is repeated */
     struct span digest;          /* of its whole content */
-    struct json_span checkpoint; /* NULL: unchanged */
-    struct json_span journal;    /* entries to append; NULL: none */
-    struct span finish;          /* NULL, "succeeded", "failed" */
-    struct json_span output;     /* output, or failure */
-    bool release;
-    struct span wait_mode, wait_signal;
-    struct span withdraw; /* step IDs of calls that are no longer wanted, separated by spaces */
-    struct span listen; /* the keyed events that the run waits for, separated by spaces */
-    struct json_span open_waits; /* as track_waits() takes its changes; NULL: none */
-    struct json_span mailbox, notes; /* see commit_step.sql */
-    struct db_time wait_until;
-    struct db_int wait_ms;  /* in place of wait_until: from the write on, by the database's clock */
-    struct db_int retry_ms; /* not NULL: the attempt failed; due again after this time */
-    bool stay;              /* keep the lease during the wait, if the database allows it */
-    bool large;             /* the run's history has passed half of its limit */
+#define FIELD(type, member, parameter) type member;
+#include "fence/commit.tbl.h"
     struct fence_successor successor;
     struct json_span next; /* `successor` as the database takes it; fence_commit() sets it */
 };

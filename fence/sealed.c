@@ -129,10 +129,10 @@ struct fence_commit_batch sealed_commit(const struct seal *seal,
     for (size_t i = 0; i < batch->item_n; i++) {
         struct uuid run = batch->items[i].run_id;
         items[i] = batch->items[i];
-        items[i].checkpoint.text =
-            sealed_run(seal, items[i].checkpoint.text, run, "checkpoint", arena);
-        items[i].journal.text = sealed_run(seal, items[i].journal.text, run, "journal", arena);
-        items[i].output.text = sealed_run(seal, items[i].output.text, run, "output", arena);
+#define FIELD(type, member, parameter)
+#define PAYLOAD(member, parameter)                                                                 \
+    items[i].member.text = sealed_run(seal, items[i].member.text, run, #member, arena);
+#include "fence/commit.tbl.h"
         items[i].next.text = sealed_successor(seal, &items[i].successor, arena);
     }
     for (size_t i = 0; i < batch->intent_n; i++) {

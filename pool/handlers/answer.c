@@ -739,11 +739,13 @@ static const struct kind {
 
 static bool fields_fit(struct reading *r, const struct kind *kind)
 {
-    struct span names[FIELDS_MAX + 11] = {{"decision", 8}, {"checkpoint", 10}, {"events", 6},
-                                          {"detach", 6},   {"consume", 7},     {"journal", 7},
-                                          {"keep", 4},     {"publish", 7},     {"listen", 6},
-                                          {"undos", 5},    {"withdraw", 8}};
-    size_t n = 11;
+    static const char *const common[] = {"decision", "checkpoint", "events",  "detach",
+                                         "consume",  "journal",    "keep",    "publish",
+                                         "listen",   "undos",      "withdraw"};
+    struct span names[COUNT_OF(common) + FIELDS_MAX];
+    size_t n = 0;
+    for (; n < COUNT_OF(common); n++)
+        names[n] = span_of(common[n]);
     for (size_t i = 0; i < FIELDS_MAX && !span_is_null(kind->fields[i]); i++)
         names[n++] = kind->fields[i];
     return known_fields(r, r->line, kind->word.p, names, n);

@@ -28,6 +28,22 @@ static void add_number(struct text *t, bool is_null, int64_t v)
         text_addf(t, "%lld;", (long long)v);
 }
 
+static void add_value(struct text *t, enum db_kind kind, const void *value)
+{
+    if (kind == DB_KIND_BOOL) {
+        add_number(t, false, *(const bool *)value);
+    } else if (kind == DB_KIND_INT_OPT) {
+        const struct db_int *number = value;
+        add_number(t, number->is_null, number->v);
+    } else if (kind == DB_KIND_TIME) {
+        const struct db_time *time = value;
+        add_number(t, time->is_null, time->us);
+    } else {
+        CHECK(kind == DB_KIND_TEXT || kind == DB_KIND_JSON);
+        add_field(t, *(const struct span *)value);
+    }
+}
+
 static void add_intent(struct text *t, const struct fence_intent *i)
 {
     add_field(t, i->operation_id);
@@ -52,19 +68,9 @@ void commit_prepare(struct commit_request *request)
     const struct decision *d = &request->decision;
     struct text t CLEANUP(text_free) = TEXT_EMPTY;
     add_number(&t, false, request->revision);
-    add_field(&t, d->checkpoint.text);
-    add_field(&t, d->journal.text);
-    add_field(&t, d->finish);
-    add_field(&t, d->output.text);
+#define FIELD(type, member, parameter) add_value(&t, DB_KIND_OF(struct decision, member), &d->member);
+#include "fence/commit.tbl.h"
     add_field(&t, d->successor.input);
-    add_number(&t, false, d->release);
-    add_field(&t, d->wait_mode);
-    add_field(&t, d->wait_signal);
-    add_field(&t, d->listen);
-    add_field(&t, d->withdraw);
-    add_number(&t, d->wait_until.is_null, d->wait_until.us);
-    add_number(&t, d->wait_ms.is_null, d->wait_ms.v);
-    add_number(&t, d->retry_ms.is_null, d->retry_ms.v);
     add_number(&t, false, (int64_t)d->intent_n);
     for (size_t i = 0; i < d->intent_n; i++)
         add_intent(&t, &d->intents[i]);
@@ -76,8 +82,6 @@ void commit_prepare(struct commit_request *request)
     add_texts(&t, d->wait_for, d->wait_n);
     add_texts(&t, d->detach, d->detach_n);
     add_texts(&t, d->consume, d->consume_n);
-    add_field(&t, d->mailbox.text);
-    add_field(&t, d->notes.text);
     struct digest digest = digest_bytes(text_span(&t));
     memcpy(request->digest.text, digest.text, sizeof(digest.text));
     /* Stored with every write, and only detects a commit_id reused by mistake: 64 bits suffice. */
@@ -90,8 +94,10 @@ void commit_prepare(struct commit_request *request)
 static size_t size_of(const struct commit_request *r)
 {
     const struct decision *d = &r->decision;
-    size_t n = 512 + d->checkpoint.text.n + d->journal.text.n + d->output.text.n;
-    n += d->successor.input.n + d->successor.checkpoint.n;
+    size_t n = 512 + d->successor.input.n + d->successor.checkpoint.n;
+#define FIELD(type, member, parameter)
+#define PAYLOAD(member, parameter) n += d->member.text.n;
+#include "fence/commit.tbl.h"
     for (size_t i = 0; i < d->intent_n; i++)
         n += 512 + d->intents[i].body.text.n + d->intents[i].declaration.text.n;
     for (size_t i = 0; i < d->event_n; i++)
@@ -153,23 +159,8 @@ static struct fence_commit_item item_of(const struct commit_request *r)
         .revision = r->revision,
         .commit_id = r->commit_id,
         .digest = span_of(r->digest.text),
-        .checkpoint = d->checkpoint,
-        .journal = d->journal,
-        .finish = d->finish,
-        .output = d->output,
-        .release = d->release,
-        .wait_mode = d->wait_mode,
-        .wait_signal = d->wait_signal,
-        .listen = d->listen,
-        .open_waits = d->open_waits,
-        .mailbox = d->mailbox,
-        .notes = d->notes,
-        .withdraw = d->withdraw,
-        .wait_until = d->wait_until,
-        .wait_ms = d->wait_ms,
-        .retry_ms = d->retry_ms,
-        .stay = d->stay,
-        .large = d->large,
+#define FIELD(type, member, parameter) .member = d->member,
+#include "fence/commit.tbl.h"
         .successor = d->successor,
     };
 }

@@ -10,24 +10,12 @@
 struct decision {
     const char *word; /* for log and metric: "continue", "plan", "succeed", … */
     bool by_pool;     /* not a handler's: if it is refused, nothing else is offered instead */
-    struct json_span checkpoint; /* NULL: unchanged */
-    struct json_span journal;    /* array of entries to append; NULL: none */
-    struct span finish;          /* NULL, "succeeded", "failed" */
-    struct json_span output;     /* output, or failure */
+#define FIELD(type, member, parameter) type member;
+#include "fence/commit.tbl.h"
     struct fence_successor successor; /* of continue_as_new */
-    bool large;                       /* see continuation_note_size() */
-    bool release;
     bool keep;   /* the handler keeps the run's history, so its next context may be a delta */
     bool incompatible; /* the worker rejected the input and did not enter the function */
-    bool stay;   /* keep the lease during the wait, if the database allows it */
     bool reload; /* write nothing: the handler needs a full context */
-    struct span wait_mode, wait_signal;
-    struct span withdraw; /* step IDs of calls that are no longer wanted, separated by spaces */
-    struct span listen; /* the keyed events that the run waits for, separated by spaces */
-    struct json_span open_waits; /* derived from the journal; see open_waits_changes() */
-    struct db_time wait_until;
-    struct db_int wait_ms; /* in place of wait_until */
-    struct db_int retry_ms;
     bool requested; /* the task asked for this retry, which uses no attempt */
     struct fence_intent *intents; /* their item is set when the batch is built, as that of events */
     size_t intent_n;
@@ -39,7 +27,6 @@ struct decision {
     size_t detach_n;
     struct span *consume;
     size_t consume_n;
-    struct json_span mailbox, notes; /* p_mailbox and p_notes of commit_step() */
 };
 
 static inline struct decision decision_empty(const char *word)

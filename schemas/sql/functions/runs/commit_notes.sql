@@ -1,8 +1,19 @@
--- apply_notes: stores what the pod has read in a decision of a locked run. The database cannot read that, because it may be encrypted.
--- Internal. "rollback" is the request that a retry keeps. "step_failures" counts the steps and waits that failed. "failure" is "interrupted"
--- if the attempt timed out or lost its process, "call" if the failure of an action ended it, and "input" for invalid_input.
--- "error" is "step", "attempt" or "crash" if the run goes on after the unexpected error p_failure. "requested" marks a retry that
--- uses no attempt. "mismatch": an entity's event does not match its type. For the rest, see note_steps() and cleanup_guards.sql.
+-- apply_notes: stores what the pod has read in the payloads of a commit, which the database cannot read if they are encrypted.
+-- Internal; the run is locked. These are all keys of p_notes. A value that a handler sets itself belongs in fence/commit.tbl.h.
+--
+--   error            "step", "attempt" or "crash": the run goes on after the unexpected error p_failure
+--   requested        the task asked for this retry, which uses no attempt
+--   failure          "interrupted": the attempt timed out or lost its process; "call": the failure of an action ended it;
+--                    "input": invalid_input
+--   mismatch         an entity's event does not match its type
+--   step_failures    the number of steps and waits that failed
+--   failed_steps     the names of the steps with an attempt that raised an unexpected error or timed out
+--   ended_steps      the names of the steps with an outcome
+--   tool_steps       the names of the steps that are named after a tool
+--   function_ended   the SDK has stopped all other steps
+--   forgotten_undos  the undos of earlier runs whose work this retry does not build on
+--   skips_work       whether this retry has forgotten work of an earlier run and not done it again
+--   rollback         the rollback request that this retry keeps
 CREATE OR REPLACE FUNCTION @schema@.apply_notes(p_t timestamptz, p_run_id uuid, p_notes jsonb, p_failure jsonb) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN

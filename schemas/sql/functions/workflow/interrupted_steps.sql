@@ -52,9 +52,7 @@ BEGIN
     SELECT p_t, u.id, 'step_interrupted' FROM unnest(v_ids) AS u(id) WHERE NOT @schema@.has_evidence(u.id, 'step_interrupted');
 END $$;
 
--- note_steps: for a locked SDK run that has committed. In p_notes, "failed_steps" names the steps with an attempt that raised an unexpected
--- error or timed out, and "ended_steps" those with an outcome. "function_ended" means that the SDK has stopped all other steps.
--- "forgotten_undos" names the undos of earlier runs whose work this retry does not build on; they get the evidence "step_forgotten".
+-- note_steps: for a locked SDK run that has committed. Stores the notes on its steps as evidence; see apply_notes().
 CREATE OR REPLACE FUNCTION @schema@.note_steps(p_t timestamptz, p_run_id uuid, p_notes jsonb) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
