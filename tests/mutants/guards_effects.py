@@ -31,7 +31,7 @@ EFFECTS = (
           "held_calls", "CONTINUE WHEN o.status <> 'prepared';", "CONTINUE;"),
     guard("announce", "a held call never reaches the inbox", "a_held_call_of_a_busy_run_is_listed_after_a_minute",
           "sweep_approvals", "PERFORM @schema@.announce_held_calls(p_limit);"),
-    guard("moved", "a call that moves into a child is sent again", MOVED, "commit_step", " OR f.below_retry"),
+    guard("moved", "a call that moves into a child is sent again", MOVED, "commit_intents", " OR f.below_retry"),
     guard("moved_name", "an effect that another task has adopted is left over", MOVED, "adopted_effects", "e.kind = 'moved'", "false"),
     guard("ended_child", "a parent repeats a call that its child has dropped", "a_child_answers_for_its_effects_until_it_ends",
           "children", "SET reached_all = NULL", "SET reached_all = p.reached_all"),
@@ -52,5 +52,5 @@ EFFECTS = (
     guard("divergence", "an incompatible deploy refunds healthy orders", DIVERGENCE,
           "divergence", "WHERE f.diverged", "WHERE false"),
     guard("replayed", "a run that once diverged is never rolled back", DIVERGENCE,
-          "commit_step", "THEN r.diverged END", "THEN r.diverged ELSE r.diverged END"),
+          "commit_writes", "THEN r.diverged END", "THEN r.diverged ELSE r.diverged END"),
 )  # fmt: skip

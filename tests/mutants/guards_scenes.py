@@ -14,7 +14,7 @@ OWN_PRODUCER = (("outbox/relay/relay.c", "sizeof s->transactional_id, \"%s-%d\",
 
 SHOWN = (
     of("A_continuous_checkpoints", "revision", "a write leaves no trace that the next one could tell",
-       without("commit_step", "    SET revision = r.revision + 1,\n", "    SET revision = r.revision,\n")),
+       without("commit_writes", "    SET revision = r.revision + 1,\n", "    SET revision = r.revision,\n")),
     of("B_old_owner_resumes", "owner and epoch", "who was taken over writes on", FENCE),
     of("D_race_after_validation", "lock before validate", "a run that its holder is just ending is taken over, and runs again",
        without("acquire", LOCKED.format("worker_leases l", "l", "l")) + without("acquire", LOCKED.format("agent_runs r", "r", "r"))),

@@ -229,3 +229,33 @@ BEGIN
                                     OR (y.undo = 'remote_cancel' AND y.undo_state = 'registered')))
           ORDER BY x.created_at LIMIT 1), p_operation_id);
 END $$;
+
+-- decide_intents: decide_intent() for each intent of an item that has passed the fence and has no problem yet.
+-- o_retries: an intent belongs to a retry, or to a run below one. o_known: an intent may have a result already.
+CREATE OR REPLACE FUNCTION @schema@.decide_intents(p_runs @schema@.fenced_run[], INOUT p_problems jsonb[], p_i_item integer[],
+    p_i_operation_id text[], p_i_step text[], p_i_version integer[], p_i_tool text[], p_i_digest text[], p_i_body jsonb[],
+    p_i_capability text[], p_i_declaration jsonb[], p_i_external_key text[], p_i_after_settled boolean[], p_i_compensates text[],
+    p_i_claim_ms bigint[], p_max_body_bytes integer, OUT o_intents @schema@.intent[], OUT o_retries boolean, OUT o_known boolean)
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_twice jsonb; -- has the key item/step for each step with several intents
+    f       @schema@.fenced_run;
+    i       @schema@.intent;
+BEGIN
+    IF cardinality(p_i_item) > 1 THEN
+        SELECT jsonb_object_agg(d.key, true) INTO v_twice
+        FROM (SELECT concat(u.item, '/', u.step) FROM unnest(p_i_item, p_i_step) AS u(item, step) GROUP BY 1 HAVING count(*) > 1) AS d(key);
+    END IF;
+    FOR n IN 1 .. cardinality(p_i_item) LOOP
+        f := p_runs[p_i_item[n]];
+        CONTINUE WHEN f.outcome IS NOT NULL OR p_problems[p_i_item[n]] IS NOT NULL;
+        i := @schema@.decide_intent(f, ROW(n, p_i_item[n], p_i_operation_id[n], p_i_step[n], p_i_version[n], p_i_tool[n], p_i_digest[n],
+            @schema@.payload_bytes(p_i_body[n], p_max_body_bytes), coalesce(p_i_capability[n], 'none'), coalesce(p_i_declaration[n], '{}'),
+            p_i_external_key[n], p_i_after_settled[n], p_i_compensates[n], p_i_claim_ms[n], NULL, NULL, NULL, NULL, NULL, NULL),
+            v_twice ? concat(p_i_item[n], '/', p_i_step[n]), p_max_body_bytes);
+        p_problems[i.item] := i.problem;
+        o_intents := o_intents || i;
+        o_retries := o_retries OR f.is_retry OR f.below_retry;
+        o_known := o_known OR o_retries OR i.registered OR i.tool = 'holdfast.undo';
+    END LOOP;
+END $$;

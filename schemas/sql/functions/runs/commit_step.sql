@@ -91,18 +91,16 @@ DECLARE
     v_gate_open boolean := (v_claims OR true = ANY (p_stay)) IS TRUE AND @schema@.why_closed(c) IS NULL;
     v_own_waits boolean := p_w_item = p_i_item AND p_w_operation_id = p_i_operation_id;
     v_has_open  boolean;   -- an operation that this batch must judge is unsettled
-    v_retries   boolean;   -- an intent belongs to a retry, or to a run below one
     v_known     boolean;   -- an intent may have a result already
     v_listens   boolean;   -- a run waits for keyed events, or did so far
-    v_twice     jsonb;     -- has the key item/step for each step with several intents
     v_intents   @schema@.intent[];
     v_claimed   boolean[]; -- by intent
-    v_appended  integer;   -- journal rows
+    v_done      boolean;   -- unused: an assignment is cheaper than PERFORM
     t           timestamptz;
     f           @schema@.fenced_run;
-    i           @schema@.intent;
     g           integer;
     a           record;
+    d           record;
     m           record;
     -- By item.
     v_runs      @schema@.fenced_run[];
@@ -181,22 +179,13 @@ BEGIN
     IF cardinality(p_d_item) > 0 THEN
         v_problem := @schema@.foreign_operations(v_problem, 'detaches', p_run_ids, p_d_item, p_d_operation_id, '{}', '{}');
     END IF;
-    IF v_intent_n > 1 THEN
-        SELECT jsonb_object_agg(d.key, true) INTO v_twice
-        FROM (SELECT concat(u.item, '/', u.step) FROM unnest(p_i_item, p_i_step) AS u(item, step) GROUP BY 1 HAVING count(*) > 1) AS d(key);
+    IF v_intent_n > 0 THEN
+        d := @schema@.decide_intents(v_runs, v_problem, p_i_item, p_i_operation_id, p_i_step, p_i_version, p_i_tool, p_i_digest, p_i_body,
+            p_i_capability, p_i_declaration, p_i_external_key, p_i_after_settled, p_i_compensates, p_i_claim_ms, c.max_body_bytes);
+        v_problem := d.p_problems;
+        v_intents := d.o_intents;
+        v_known := d.o_known;
     END IF;
-    FOR n IN 1 .. v_intent_n LOOP
-        f := v_runs[p_i_item[n]];
-        CONTINUE WHEN f.outcome IS NOT NULL OR v_problem[p_i_item[n]] IS NOT NULL;
-        i := @schema@.decide_intent(f, ROW(n, p_i_item[n], p_i_operation_id[n], p_i_step[n], p_i_version[n], p_i_tool[n], p_i_digest[n],
-            @schema@.payload_bytes(p_i_body[n], c.max_body_bytes), coalesce(p_i_capability[n], 'none'), coalesce(p_i_declaration[n], '{}'),
-            p_i_external_key[n], p_i_after_settled[n], p_i_compensates[n], p_i_claim_ms[n], NULL, NULL, NULL, NULL, NULL, NULL),
-            v_twice ? concat(p_i_item[n], '/', p_i_step[n]), c.max_body_bytes);
-        v_problem[i.item] := i.problem;
-        v_intents := v_intents || i;
-        v_retries := v_retries OR f.is_retry OR f.below_retry;
-        v_known := v_known OR v_retries OR i.registered OR i.tool = 'holdfast.undo';
-    END LOOP;
     IF cardinality(p_e_item) > 0 THEN
         v_problem := @schema@.event_problems(v_problem, p_e_item, p_e_type, p_e_body, c.max_event_bytes);
     END IF;
@@ -248,79 +237,23 @@ BEGIN
     END IF;
 
     -- Write.
-    UPDATE @schema@.agent_runs r
-    SET revision = r.revision + 1,
-        status = coalesce(v_end[k.n], r.status),
-        checkpoint = coalesce(p_checkpoints[k.n], r.checkpoint),
-        attempts = 0,
-        failures = CASE WHEN p_retry_ms[k.n] IS NOT NULL THEN r.failures + ((p_notes[k.n] ? 'requested') IS NOT TRUE)::integer
-                        WHEN p_finish[k.n] IS NULL AND (p_release[k.n] OR v_waits[k.n]) THEN 0
-                        ELSE r.failures END,
-        wait_mode = CASE WHEN v_waits[k.n] THEN coalesce(p_wait_mode[k.n], 'none') END,
-        wait_operations = CASE WHEN k.n = ANY (p_w_item)
-                               THEN ARRAY(SELECT p_w_operation_id[w] FROM unnest(array_positions(p_w_item, k.n)) w) END,
-        wait_signal = p_wait_signal[k.n],
-        has_waited = r.has_waited OR v_waits[k.n] IS TRUE,
-        awaited_signal = CASE WHEN v_end[k.n] IS NULL
-                                   AND (p_retry_ms[k.n] IS NOT NULL OR (p_release[k.n] OR v_waits[k.n]) IS NOT TRUE)
-                              THEN coalesce(r.wait_signal, r.awaited_signal) END,
-        wait_until = CASE WHEN v_end[k.n] IS NULL
-                          THEN coalesce(p_wait_until[k.n], t + coalesce(p_retry_ms[k.n], p_wait_ms[k.n]) * interval '1 millisecond') END,
-        open_waits = CASE WHEN v_end[k.n] IS NULL AND num_nonnulls(r.open_waits, p_open_waits[k.n]) > 0
-                          THEN @schema@.track_waits(r.open_waits, p_open_waits[k.n], v_waits[k.n] AND p_retry_ms[k.n] IS NULL,
-                               p_wait_signal[k.n], coalesce(p_wait_until[k.n], t + p_wait_ms[k.n] * interval '1 millisecond'), t) END,
-        woke_reason = NULL,
-        diverged = CASE WHEN p_journals[k.n] IS NULL AND (p_retry_ms[k.n] IS NOT NULL OR p_finish[k.n] = 'failed') THEN r.diverged END,
-        succeeded_at = CASE WHEN v_end[k.n] = 'succeeded' AND v_runs[k.n].short THEN t END,
-        commit_id = p_commit_ids[k.n], commit_epoch = p_epochs[k.n], commit_revision = r.revision + 1,
-        commit_digest = p_digests[k.n], updated_at = t
-    FROM unnest(v_ok) AS k(n) WHERE r.run_id = ANY (ARRAY[p_run_ids[k.n]]);
-    IF num_nonnulls(VARIADIC p_journals) > 0 THEN
-        INSERT INTO @schema@.run_journal (run_id, revision, entries)
-        SELECT p_run_ids[k.n], p_revisions[k.n] + 1, p_journals[k.n] FROM unnest(v_ok) AS k(n)
-        WHERE NOT @schema@.is_large_value(p_journals[k.n]);
-        GET DIAGNOSTICS v_appended = ROW_COUNT;
-        IF v_appended < num_nonnulls(VARIADIC p_journals) AND v_ok IS NOT NULL THEN
-            PERFORM @schema@.append_large_journals(v_ok, p_run_ids, p_revisions, p_journals, p_s_item);
-        END IF;
-    END IF;
+    v_done := @schema@.advance_runs(t, v_ok, v_runs, v_end, v_waits, p_run_ids, p_epochs, p_revisions, p_commit_ids, p_digests,
+        p_checkpoints, p_journals, p_finish, p_release, p_retry_ms, p_wait_mode, p_wait_signal, p_wait_until, p_wait_ms, p_open_waits,
+        p_w_item, p_w_operation_id, p_s_item, p_notes);
     IF v_released IS NOT NULL THEN
         UPDATE @schema@.worker_leases l SET owner = NULL, expires_at = t, updated_at = t WHERE l.run_id = ANY (v_released);
     END IF;
     followups := false;
     IF v_intents IS NOT NULL THEN
         a := @schema@.register_intents(t, v_runs, p_commit_ids, v_end, v_intents, p_i_body, p_dispatcher,
-                                       CASE WHEN v_gate_open THEN c.max_claim_ttl_ms END, v_retries);
+                                       CASE WHEN v_gate_open THEN c.max_claim_ttl_ms END, d.o_retries);
         v_claimed := a.o_claimed;
         followups := a.o_followups;
     END IF;
-    IF num_nonnulls(VARIADIC p_withdraw) > 0 THEN
-        PERFORM @schema@.withdraw_calls(t, array_agg(p_run_ids[k.n]), array_agg(p_withdraw[k.n]))
-        FROM unnest(v_ok) AS k(n) WHERE p_withdraw[k.n] IS NOT NULL AND v_end[k.n] IS NULL;
-    END IF;
-    IF cardinality(p_d_item) > 0 THEN
-        UPDATE @schema@.tool_operations o SET detached = true, updated_at = t
-        FROM unnest(p_d_item, p_d_operation_id) AS u(item, operation_id)
-        WHERE o.operation_id = u.operation_id AND v_write[u.item]
-          AND o.status IN ('dispatching', 'unknown') AND NOT o.detached;
-    END IF;
-    IF cardinality(p_s_item) > 0 THEN
-        PERFORM @schema@.consume_signals(t, p_run_ids, v_write, v_end, p_retry_ms, p_i_item, p_i_step, p_s_item, p_s_signal_id);
-    END IF;
-    IF num_nonnulls(VARIADIC p_mailbox) > 0 THEN
-        PERFORM @schema@.rewind_signals(t, r, p_mailbox[k.n] -> 'kept')
-        FROM unnest(v_ok) AS k(n) JOIN @schema@.agent_runs r ON r.run_id = ANY (ARRAY[p_run_ids[k.n]]) WHERE p_mailbox[k.n] ? 'kept';
-        p_notes := coalesce(p_notes, p_mailbox);
-    END IF;
-    IF num_nonnulls(VARIADIC p_notes) > 0 THEN
-        PERFORM @schema@.apply_notes(t, p_run_ids[k.n], p_notes[k.n], p_outputs[k.n])
-        FROM unnest(v_ok) AS k(n) WHERE p_notes[k.n] IS NOT NULL;
-    END IF;
-    IF cardinality(p_e_item) > 0 THEN
-        PERFORM @schema@.emit_events(t, ARRAY(
-            SELECT ROW(p_run_ids[e.n], v_runs[e.n].tenant_id, v_runs[e.n].task_id, p_e_type[e.ord], p_epochs[e.n], p_revisions[e.n] + 1,
-                       p_e_body[e.ord])::@schema@.new_event
-            FROM unnest(p_e_item) WITH ORDINALITY AS e(n, ord) WHERE v_write[e.n] ORDER BY e.ord), p_publishes => true);
+    IF greatest(num_nonnulls(VARIADIC p_withdraw), num_nonnulls(VARIADIC p_mailbox), num_nonnulls(VARIADIC p_notes),
+                cardinality(p_d_item), cardinality(p_s_item), cardinality(p_e_item)) > 0 THEN
+        v_done := @schema@.write_optional_parts(t, v_ok, v_write, v_runs, v_end, p_run_ids, p_epochs, p_revisions, p_outputs, p_retry_ms,
+            p_withdraw, p_mailbox, p_notes, p_i_item, p_i_step, p_d_item, p_d_operation_id, p_s_item, p_s_signal_id, p_e_item, p_e_type, p_e_body);
     END IF;
     IF v_ended IS NOT NULL THEN
         IF v_continues THEN
