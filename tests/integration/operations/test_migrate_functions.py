@@ -8,13 +8,12 @@ import pytest
 
 from tests.lib.deployment import execute
 from tests.lib.installation import Database
-from tests.upgrade.release import extract
-from tests.upgrade.rollout import releases_since
+from tests.upgrade.release import COMMITS, LATEST, extract
 
 FUNCTIONS = """
     SELECT pronamespace::regnamespace || '.' || proname AS name, pg_get_function_arguments(oid) AS arguments,
            pg_get_function_result(oid) AS result, md5(pg_get_functiondef(oid)) AS definition
-    FROM pg_proc WHERE pronamespace IN ('@schema@'::regnamespace, '@iface@'::regnamespace)"""
+    FROM pg_proc WHERE prokind = 'f' AND pronamespace IN ('@schema@'::regnamespace, '@iface@'::regnamespace)"""
 # Each interface function by position and by name, with and without its optional arguments.
 CALLS = """
     SELECT DISTINCT 'SELECT FROM @iface@.' || proname || '(' || array_to_string(ARRAY(
@@ -45,11 +44,13 @@ def current(build, postgres):
         return functions(db)
 
 
-@pytest.mark.parametrize("release", releases_since("0.1.0"))
+@pytest.mark.full_except(LATEST)
+@pytest.mark.parametrize("release", COMMITS)
 def test_an_upgrade_leaves_the_functions_of_a_new_installation(build, postgres, current, tmp_path, release):
     extract(release, tmp_path, "schemas/sql", "tests/lib", "config")
+    [installer] = tmp_path.rglob("install.py")
     with database(postgres) as db:
-        db.connection.execute(execute([sys.executable, tmp_path / "tests/lib/install.py"]).stdout)
+        db.connection.execute(execute([sys.executable, installer]).stdout)
         calls = [call.text for call in db.sql(CALLS)]
         migrate(build, db)
         different = sorted(name for name, *_ in functions(db) ^ current)
