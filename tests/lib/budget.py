@@ -16,7 +16,7 @@ SHARES = {
     "sdk go": 70,
     "sdk java": 80,
     "agents": 80,
-    "upgrade": 150,
+    "upgrade": 210,
     "package": 25,
     "cut points": 20,
     "demo": 20,

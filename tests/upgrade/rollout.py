@@ -12,7 +12,7 @@ from pathlib import Path
 
 import psycopg
 import pytest
-from release import COMMITS, LATEST
+from release import COMMITS
 from stack import ROOT, free_port
 from world import ScenePod, World
 
@@ -46,10 +46,13 @@ SQL_INTERFACE = """
      WHERE table_schema LIKE 'holdfast%'"""
 
 
-def releases_since(first):
-    """Fixture parameters. The default check upgrades only from the latest release."""
+def releases_since(first, by_default=("0.5.0",)):
+    """Fixture parameters. Only the full check upgrades from releases other than `by_default`."""
     versions = list(COMMITS)
-    return [*(pytest.param(old, marks=pytest.mark.full) for old in versions[versions.index(first) : -1]), LATEST]
+    return [
+        pytest.param(version, marks=() if version in by_default else pytest.mark.full)
+        for version in versions[versions.index(first) :]
+    ]
 
 
 def leaves(value, path=()):
