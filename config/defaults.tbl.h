@@ -7,15 +7,15 @@
 #define CONFIG_DEFAULTS_VERSIONS "0.5|0.6|0.7"
 
 SETTING(preserve_types, "[`preserve_types`](values.md#preserving-types), in Python and TypeScript", "On", "Off", 0, 1, 1)
-SETTING(unlimited_attempts, "An [unexpected error](../guides/outages.md) in a task or step", "Retried without limit", "Three attempts", 0, 1, 1)
+SETTING(unlimited_attempts, "An [unexpected error](../guides/outages.md) in a task or step, or of a model's provider outside a chat", "Retried without limit", "Three attempts; six for a model", 0, 1, 1)
 SETTING(unlimited_tool_attempts, "An error in a repeatable or transactional tool", "Retried without limit", "Five attempts", 0, 1, 1)
-SETTING(unlimited_model_attempts, "An error of a model's provider, outside a chat", "Retried without limit", "Six attempts", 0, 1, 1)
 SETTING(inherit_attempts, "A task's or submission's `max_attempts`", "Also the default of those steps and tools", "Limits only the task function", 0, 1, 1)
 SETTING(long_backoff, "The longest backoff", "An hour", "A minute", 0, 1, 1)
 SETTING(free_retry_after, "`RetryAfter`", "Uses no attempt", "Uses one", 0, 1, 1)
 SETTING(retry_now, "`holdfast retry` of an open run that waits after an error", "Ends the wait", "Refused", 0, 1, 1)
 SETTING(wait_when_diverged, "A run that diverges (`on_diverged`) or keeps crashing its process", "Waits for a deploy or a retry", "Fails", 0, 1, 1)
 SETTING(hold_on_failure, "A [failing tool](../guides/outages.md#a-failing-tool-is-held) (`hold_on_failure`)", "Held", "Still called", 0, 1, 1)
+SETTING(declare_defaults, "A pod of a release before the application's defaults", "Refuses the application", "Serves it", 0, 1, 1)
 SETTING(limited_slots, "A worker's [slots](workers.md#services-and-slots)", "100", "No limit", 0, 1, 1)
 SETTING(parallel_builds, "[Builds](workers.md#builds) on one address", "Side by side", "The newest", 0, 1, 1)
 SETTING(survive_disconnect, "Work whose [connection ends](workers.md#when-a-connection-ends)", "Continues", "Stops, or its process ends", 0, 1, 1)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"holdfast.local/holdfast/internal/jsonvalue"
+	"holdfast.local/holdfast/internal/setting"
 	"holdfast.local/holdfast/internal/wire"
 )
 
@@ -32,26 +33,26 @@ type App struct {
 
 // AppOpts are the options of [NewApp].
 type AppOpts struct {
-	// Defaults is the release whose defaults apply: "0.6" or "0.5". Give a new application "0.6", with which an
+	// Defaults is the release whose defaults apply. Give a new application "0.7", with which an
 	// unexpected error delays a run instead of failing it.
 	Defaults string
 	// Service names the application among those that share a pod. Default: $HOLDFAST_WORKER_SERVICE.
 	Service string
-	// Slots is how many runs a process executes at once. Default: $HOLDFAST_WORKER_SLOTS, or 100 with Defaults "0.6".
+	// Slots is how many runs a process executes at once. Default: $HOLDFAST_WORKER_SLOTS, or 100 since the defaults "0.6".
 	Slots int
 }
 
 // NewApp returns an App without tasks or tools. It panics if an option is invalid.
 func NewApp(opts ...AppOpts) *App {
 	defaults := only(opts).Defaults
-	if !slices.Contains([]string{"", "0.5", "0.6"}, defaults) {
-		panic(fmt.Sprintf(`holdfast: Defaults must be "0.6" or "0.5", not %q`, defaults))
+	if defaults != "" && !slices.Contains(setting.Versions, defaults) {
+		panic(fmt.Sprintf("holdfast: Defaults must be one of %q, not %q", setting.Versions, defaults))
 	}
 	return &App{tasks: map[string]*taskHandler{}, tools: map[string]*toolHandler{}, defaults: defaults,
 		service: only(opts).Service, slots: only(opts).Slots}
 }
 
-func (a *App) newDefaults() bool { return a.defaults == "0.6" }
+func (a *App) has(s setting.Setting) bool { return s.In(a.defaults) }
 
 // OnStart adds a hook that runs in each worker process before it accepts work. An error ends the process.
 func (a *App) OnStart(hook func(context.Context) error) { a.onStart = append(a.onStart, hook) }
@@ -155,7 +156,7 @@ type TaskOpts struct {
 	// RetryDelay is the back-off after the first failed attempt. It doubles up to RetryMaxDelay.
 	RetryDelay    time.Duration `option:"retry_ms"`
 	RetryMaxDelay time.Duration `option:"retry_max_ms"`
-	// MaxAttempts applies to runs whose submission has none. Default: 3, or no limit with the defaults "0.6".
+	// MaxAttempts applies to runs whose submission has none. Default: 3, or no limit since the defaults "0.6".
 	MaxAttempts int `option:"max_attempts"`
 	// OnFailure names a task that starts with a [FailedRun] when a run of this one has failed for good.
 	OnFailure string `option:"on_failure"`

@@ -10,6 +10,7 @@ import (
 	"log/slog"
 
 	"holdfast.local/holdfast/internal/jsonvalue"
+	"holdfast.local/holdfast/internal/setting"
 )
 
 // NewEntity registers a function from the state of a key and one event to the next state. Submit each event like the
@@ -39,7 +40,7 @@ func NewEntity[Event, State any](app *App, name string, initial State, fn func(*
 		if err != nil {
 			return nil, err
 		}
-		state, err := currentState[State](r, first, app.newDefaults())
+		state, err := currentState[State](r, first, app.has(setting.StrictEntityState))
 		if err != nil {
 			return nil, &FailError{Reason: "invalid_state", Err: err, incompatible: true}
 		}

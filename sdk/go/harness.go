@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"holdfast.local/holdfast/internal/jsonvalue"
+	"holdfast.local/holdfast/internal/setting"
 	"holdfast.local/holdfast/internal/wire"
 )
 
@@ -120,7 +121,7 @@ func (h harness) Rehearse(history *wire.Context) (json.RawMessage, []json.RawMes
 	return produced.output, produced.sent, nil
 }
 
-func (h harness) NewDefaults() bool { return h.app.newDefaults() }
+func (h harness) Has(s setting.Setting) bool { return h.app.has(s) }
 
 func (h harness) Scratch() any {
 	app := NewApp(AppOpts{Defaults: h.app.defaults})

@@ -22,6 +22,7 @@ import (
 	"time"
 
 	"holdfast.local/holdfast/internal/jsonvalue"
+	"holdfast.local/holdfast/internal/setting"
 	"holdfast.local/holdfast/internal/wire"
 )
 
@@ -125,7 +126,7 @@ func (a *App) launch(socket string, foreground bool) (*Worker, error) {
 		return nil, err
 	}
 	w.piped = piped
-	if a.newDefaults() && !piped {
+	if a.has(setting.SurviveDisconnect) && !piped {
 		w.lasting = w.newRouter()
 		w.lasting.tickets = &tickets{kept: map[string]*keptWork{}}
 	}
@@ -155,7 +156,7 @@ func (a *App) startWorker(build string) (w *Worker, err error) {
 		slog.Warn("holdfast: task failures do not reach Sentry; call holdfastsentry.Install(app)")
 	}
 	if a.defaults == "" {
-		slog.Warn(`holdfast: for an outage or a bug to delay runs instead of failing them, use AppOpts{Defaults: "0.6"}; "0.5" hides this hint`)
+		slog.Warn(`holdfast: for an outage or a bug to delay runs instead of failing them, use AppOpts{Defaults: "0.7"}; "0.5" hides this hint`)
 	}
 	if w.hello, err = a.hello(build); err != nil {
 		w.runStopHooks()
@@ -165,7 +166,7 @@ func (a *App) startWorker(build string) (w *Worker, err error) {
 }
 
 func (a *App) withDefaults(options wire.Options) wire.Options {
-	if !a.newDefaults() {
+	if !a.has(setting.DeclareDefaults) {
 		return options
 	}
 	declared := wire.Options{"defaults": a.defaults}
@@ -189,9 +190,12 @@ func (a *App) hello(build string) (json.RawMessage, error) {
 
 // identify adds the service, slots and name of the process.
 func (a *App) identify(hello map[string]any) map[string]any {
-	if a.newDefaults() { // a pod before 0.6.0 would take the name for a declaration, which all processes must share
+	if a.has(setting.DeclareDefaults) { // a pod before 0.6.0 would take the name for a declaration, which all processes must share
 		host, _ := os.Hostname()
-		hello["process"], hello["slots"] = fmt.Sprintf("%s:%d", host, os.Getpid()), defaultSlots
+		hello["process"] = fmt.Sprintf("%s:%d", host, os.Getpid())
+	}
+	if a.has(setting.LimitedSlots) {
+		hello["slots"] = defaultSlots
 	}
 	if service := cmp.Or(a.service, strings.TrimSpace(os.Getenv("HOLDFAST_WORKER_SERVICE"))); service != "" {
 		hello["service"] = service

@@ -11,6 +11,7 @@ import (
 
 	"holdfast.local/holdfast/internal/jsonvalue"
 	"holdfast.local/holdfast/internal/names"
+	"holdfast.local/holdfast/internal/setting"
 	"holdfast.local/holdfast/internal/wire"
 )
 
@@ -18,10 +19,10 @@ const timeoutType = "TimeoutError"
 
 // StepOpts control the attempts of a step.
 type StepOpts struct {
-	// Attempts is the number of attempts. Default: 3; with the defaults "0.6" the limit of the run, usually none.
+	// Attempts is the number of attempts. Default: 3; since the defaults "0.6" the limit of the run, usually none.
 	Attempts int
 	// Delay is the back-off after the first failure. It doubles up to MaxDelay, with jitter. Defaults: 1 s and 1 min,
-	// or 1 hour with the defaults "0.6".
+	// or 1 hour since the defaults "0.6".
 	Delay, MaxDelay time.Duration
 	// Timeout limits each attempt. Default: the task's timeout.
 	Timeout time.Duration
@@ -230,7 +231,9 @@ func (r *run) measured(a *attempt, entry wire.Entry) wire.Entry {
 }
 
 // isRequested reports whether the error asks for a retry that uses no attempt.
-func (r *run) isRequested(v verdict) bool { return r.app.newDefaults() && !v.final && v.delayMS != nil }
+func (r *run) isRequested(v verdict) bool {
+	return r.app.has(setting.FreeRetryAfter) && !v.final && v.delayMS != nil
+}
 
 // isReported reports whether a failed attempt goes to [App.OnError]: the last one or, without a limit, the third.
 func isReported(attempt, limit int) bool {
@@ -250,8 +253,11 @@ func (r *run) attemptFailed(a *attempt, v verdict) {
 	failures := entry.Failures + 1
 	warn(a.ctx, v.failure.Traceback, "attempt %d of step %q failed: %s", failures, a.action.name, v.failure.Detail)
 	attempts, longest := cmp.Or(a.opts.Attempts, 3), time.Minute
-	if r.app.newDefaults() {
-		attempts, longest = cmp.Or(a.opts.Attempts, r.maxAttempts), time.Hour
+	if r.app.has(setting.InheritAttempts) {
+		attempts = cmp.Or(a.opts.Attempts, r.maxAttempts)
+	}
+	if r.app.has(setting.LongBackoff) {
+		longest = time.Hour
 	}
 	requested := r.isRequested(v)
 	if v.final || isReported(failures, attempts) && !requested {

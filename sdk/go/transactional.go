@@ -14,6 +14,7 @@ import (
 
 	"holdfast.local/holdfast/internal/appdb"
 	"holdfast.local/holdfast/internal/jsonvalue"
+	"holdfast.local/holdfast/internal/setting"
 	"holdfast.local/holdfast/internal/wire"
 )
 
@@ -32,7 +33,7 @@ type Database[Tx any] = appdb.Database[Tx]
 // use the pool, or pass its context to another pool.
 //
 // An error or panic rolls the writes back. [Reject] fails the call at once, and any other error does after
-// [ToolOpts.MaxAttempts] attempts: by default 5, or with the defaults "0.6" those of the run.
+// [ToolOpts.MaxAttempts] attempts: by default 5, or since the defaults "0.6" those of the run.
 // [NotSent], deadlocks and serialization failures are always retried.
 // [ToolOpts.Retention] is how long the result is kept, by default 7 days. [ToolOpts.MaxInFlight] defaults to 8.
 //
@@ -51,7 +52,7 @@ func NewTransactionalTool[Tx, Req, Res any](app *App, name string, db Database[T
 		panic(fmt.Sprintf("holdfast: MaxAttempts of tool %s must be from 1 to 1000", name))
 	}
 	chosen.Capability, chosen.ReplaysErrors = IdempotencyKey, true
-	if !app.newDefaults() {
+	if !app.has(setting.UnlimitedToolAttempts) {
 		chosen.MaxAttempts = 0 // earlier pods refuse it
 	}
 	chosen.Retention = cmp.Or(chosen.Retention, 7*24*time.Hour)

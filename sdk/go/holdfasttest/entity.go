@@ -10,6 +10,7 @@ import (
 
 	"holdfast.local/holdfast"
 	"holdfast.local/holdfast/internal/jsonvalue"
+	"holdfast.local/holdfast/internal/setting"
 )
 
 type keyQueue struct {
@@ -105,5 +106,5 @@ func (c *Call) single() bool { return c.child == nil || c.isEvent() && c.Status 
 
 // atomicEvent reports whether the sender's rollback and retry stay outside the event.
 func (c *Call) atomicEvent() bool {
-	return c.isEvent() && (c.owner.runner.app.NewDefaults() || c.registered != nil)
+	return c.isEvent() && (c.owner.runner.app.Has(setting.ExactRetryRules) || c.registered != nil)
 }

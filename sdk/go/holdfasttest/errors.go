@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 
+	"holdfast.local/holdfast/internal/setting"
 	"holdfast.local/holdfast/internal/wire"
 )
 
@@ -17,10 +18,10 @@ type attemptErrors struct {
 	counts  map[string]int
 }
 
-func (t *task) newDefaults() bool { return t.options["defaults"] == "0.6" }
+func (t *task) has(s setting.Setting) bool { return s.In(fmt.Sprint(t.options["defaults"])) }
 
 func (t *task) noteErrors(d *wire.Decision) {
-	if !t.newDefaults() {
+	if !t.has(setting.UnlimitedAttempts) {
 		return
 	}
 	for _, entry := range d.Journal {

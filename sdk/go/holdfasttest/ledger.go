@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"holdfast.local/holdfast/internal/jsonvalue"
+	"holdfast.local/holdfast/internal/setting"
 	"holdfast.local/holdfast/internal/wire"
 )
 
@@ -196,7 +197,7 @@ func (t *task) invocation(call *Call, attempt int) *wire.Call {
 
 func (t *task) attemptsOf(call *Call) int {
 	options, _ := t.runner.app.Tool(call.Tool)
-	if t.newDefaults() {
+	if t.has(setting.UnlimitedToolAttempts) {
 		return cmp.Or(int(number(options, "max_attempts", 0)), t.maxAttempts)
 	}
 	return int(number(options, "max_attempts", 5))

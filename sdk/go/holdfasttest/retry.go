@@ -12,6 +12,7 @@ import (
 
 	"holdfast.local/holdfast/internal/jsonvalue"
 	"holdfast.local/holdfast/internal/names"
+	"holdfast.local/holdfast/internal/setting"
 	"holdfast.local/holdfast/internal/wire"
 )
 
@@ -320,7 +321,7 @@ func (t *task) passesOver(call *Call, since int) bool {
 }
 
 func (c *Call) exempt() bool {
-	return c.followsFailure && !c.owner.runner.app.NewDefaults() &&
+	return c.followsFailure && !c.owner.runner.app.Has(setting.ExactRetryRules) &&
 		!slices.ContainsFunc(c.owner.unreached(nil), func(old *Call) bool { return old.created < c.created && !old.followsFailure })
 }
 

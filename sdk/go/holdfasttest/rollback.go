@@ -11,6 +11,7 @@ import (
 
 	"holdfast.local/holdfast/internal/jsonvalue"
 	"holdfast.local/holdfast/internal/names"
+	"holdfast.local/holdfast/internal/setting"
 	"holdfast.local/holdfast/internal/wire"
 )
 
@@ -148,7 +149,7 @@ func (t *task) startUndo(call *Call, later []*Call) {
 			err = fmt.Errorf("the task called %s itself, with another request", own.Tool)
 		}
 	}
-	if !t.runner.app.NewDefaults() && t.hasNamedCleanup(call, undo.Tool, later) {
+	if !t.runner.app.Has(setting.ExactRetryRules) && t.hasNamedCleanup(call, undo.Tool, later) {
 		err = fmt.Errorf("the task went on to a step or call named %s, which may have done its work", undo.Tool)
 	}
 	call.undo, t.calls, t.named[undo.Name] = undo, append(t.calls, undo), undo

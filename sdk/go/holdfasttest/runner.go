@@ -17,6 +17,7 @@ import (
 	"holdfast.local/holdfast"
 	"holdfast.local/holdfast/internal/jsonvalue"
 	"holdfast.local/holdfast/internal/names"
+	"holdfast.local/holdfast/internal/setting"
 	"holdfast.local/holdfast/internal/wire"
 )
 
@@ -169,7 +170,7 @@ func (r *Runner) create(handler string, input json.RawMessage, id string, maxAtt
 		runner: r, id: id, handler: handler, options: options, input: input, kafkaRecord: record, consumed: map[string]bool{},
 		maxAttempts: cmp.Or(maxAttempts, int(number(options, "max_attempts", 3))),
 	}
-	if t.newDefaults() && maxAttempts == 0 && options["max_attempts"] == nil {
+	if t.has(setting.UnlimitedAttempts) && maxAttempts == 0 && options["max_attempts"] == nil {
 		t.maxAttempts = wire.NoLimit
 	}
 	t.begin()

@@ -12,6 +12,7 @@ import (
 	"holdfast.local/holdfast"
 	"holdfast.local/holdfast/internal/jsonvalue"
 	"holdfast.local/holdfast/internal/names"
+	"holdfast.local/holdfast/internal/setting"
 	"holdfast.local/holdfast/internal/wire"
 )
 
@@ -227,11 +228,11 @@ func (t *task) apply(d *wire.Decision) {
 		t.continueAsNew(d.Input)
 	case d.Decision == "fail":
 		longest := int64(60_000)
-		if t.newDefaults() {
+		if t.has(setting.LongBackoff) {
 			longest = 3_600_000
 		}
 		delay := min(number(t.options, "retry_ms", 1000)<<min(t.failures, 30), number(t.options, "retry_max_ms", longest))
-		if d.RetryAfterMS == nil || !t.newDefaults() {
+		if d.RetryAfterMS == nil || !t.has(setting.FreeRetryAfter) {
 			t.failures++
 		}
 		t.wakeMS = t.runner.nowMS + *cmp.Or(d.RetryAfterMS, &delay)

@@ -1,4 +1,5 @@
 // Registration of tasks and tools.
+import { type Defaults, type DefaultsWith, has, VERSIONS } from "./defaults.js";
 import { type BatchFunction, batched } from "./run/batch.js";
 import type { Context } from "./context.js";
 import type { Pool } from "./database/connection.js";
@@ -128,7 +129,7 @@ export interface ToolOptions<In> {
   absentIsFinalAfterMs?: number;
   /** The tool only notifies. In a retry, its calls hold nothing and are never held. */
   notice?: boolean;
-  /** Whether five failed calls in a row hold the tool until a probe is answered. True with `defaults: "0.6"`. */
+  /** Whether five failed calls in a row hold the tool until a probe is answered. True since the defaults "0.6". */
   holdOnFailure?: boolean;
   replaysErrors?: boolean;
   keyScope?: "run" | "submission";
@@ -141,7 +142,7 @@ export interface Task<In = never, Out = unknown, Preserve extends boolean = bool
   readonly name: string;
   readonly preserveTypes?: Preserve;
   /** @internal */
-  readonly newDefaults?: boolean;
+  readonly defaults?: string;
   readonly options: Record<string, unknown>;
   readonly input?: Schema<unknown>;
   readonly middleware?: readonly Middleware[];
@@ -155,7 +156,7 @@ export interface Tool<In = never, Out = unknown, Preserve extends boolean = bool
   readonly name: string;
   readonly preserveTypes?: Preserve;
   /** @internal */
-  readonly newDefaults?: boolean;
+  readonly defaults?: string;
   readonly options: Record<string, unknown>;
   readonly input?: Schema<unknown>;
   readonly middleware?: readonly Middleware[];
@@ -174,10 +175,10 @@ function add<T extends { name: string }>(registry: Map<string, T>, item: T): T {
   return item;
 }
 
-/** The tasks and tools that one worker serves. `App<true>` and `App<"0.6">` are the type of one that preserves types. */
+/** The tasks and tools that one worker serves. `App<true>` and `App<"0.7">` are the type of one that preserves types. */
 export class App<
-  Setting extends boolean | "0.5" | "0.6" = boolean,
-  Preserve extends boolean = Setting extends boolean ? Setting : Setting extends "0.6" ? true : boolean,
+  Setting extends boolean | Defaults = boolean,
+  Preserve extends boolean = Setting extends boolean ? Setting : Setting extends DefaultsWith<"preserve_types"> ? true : boolean,
 > {
   readonly tasks = new Map<string, Task>();
   readonly tools = new Map<string, Tool>();
@@ -189,14 +190,12 @@ export class App<
   /** @internal */
   readonly defaults?: string;
   /** @internal */
-  readonly newDefaults: boolean;
-  /** @internal */
   readonly service?: string;
   /** @internal */
   readonly slots?: number;
 
   /**
-   * Give a new application `defaults: "0.6"`: an unexpected error then delays a run instead of failing it, and `preserveTypes` is on.
+   * Give a new application `defaults: "0.7"`: an unexpected error then delays a run instead of failing it, and `preserveTypes` is on.
    * With `preserveTypes`, a Date, Buffer, Uint8Array or bigint in an input, request or result keeps its type.
    * `service` names the application among those that share a pod, and `slots` is how many runs a process executes at once.
    * They default to HOLDFAST_WORKER_SERVICE and HOLDFAST_WORKER_SLOTS.
@@ -205,10 +204,9 @@ export class App<
     this.service = options.service;
     this.slots = options.slots;
     this.defaults = options.defaults;
-    if (![undefined, "0.5", "0.6"].includes(this.defaults))
-      throw new RangeError(`defaults must be the string "0.6" or "0.5", not ${JSON.stringify(this.defaults)}`);
-    this.newDefaults = this.defaults === "0.6";
-    this.preserveTypes = options.preserveTypes ?? (this.newDefaults || undefined);
+    if (![undefined, ...VERSIONS].includes(options.defaults))
+      throw new RangeError(`defaults must be one of the strings ${JSON.stringify(VERSIONS)}, not ${JSON.stringify(this.defaults)}`);
+    this.preserveTypes = options.preserveTypes ?? (has(this, "preserve_types") || undefined);
   }
 
   /** Runs `hook` in each worker process before it accepts work. Hooks run in order, and an error ends the process. */
@@ -249,9 +247,9 @@ export class App<
     const declared = snakeCase({ timeoutMs: optionalMs(timeout), ...options });
     if (declared.batch_size) throw new TypeError(`task ${name} has a batchSize; register it with app.batch()`);
     if (declared.entity) throw new TypeError(`task ${name} has the option entity; register it with app.entity()`);
-    const { preserveTypes, newDefaults } = this;
+    const { preserveTypes, defaults } = this;
     if (preserveTypes) preserving.tasks = true;
-    const task = { name, run, input, preserveTypes, newDefaults, middleware: this.wrappers, options: declared };
+    const task = { name, run, input, preserveTypes, defaults, middleware: this.wrappers, options: declared };
     if (declared.schedule_input !== undefined) declared.schedule_input = plainInput(task, declared.schedule_input);
     return add(this.tasks, task);
   }
@@ -277,7 +275,7 @@ export class App<
     const run = args.pop() as TransactionalFunction<Pool, never, unknown>;
     const given: TransactionalToolOptions<never> = args[0] ?? {};
     const [options, direct] = declare(name, database, given, run);
-    return this.tool(name, this.newDefaults && given.maxAttempts ? { ...options, maxAttempts: given.maxAttempts } : options, direct);
+    return this.tool(name, has(this, "unlimited_tool_attempts") && given.maxAttempts ? { ...options, maxAttempts: given.maxAttempts } : options, direct);
   }
 
   /**
@@ -351,7 +349,7 @@ export class App<
       input,
       lookup,
       preserveTypes: this.preserveTypes,
-      newDefaults: this.newDefaults,
+      defaults: this.defaults,
       middleware: this.wrappers,
       options: snakeCase({
         retentionMs: optionalMs(retention),

@@ -20,7 +20,7 @@ export class Fail extends HoldfastError {
 }
 
 /**
- * Throw in a task or step to choose the delay before the next attempt, of up to 366 days. With the defaults "0.6" it uses
+ * Throw in a task or step to choose the delay before the next attempt, of up to 366 days. Since the defaults "0.6" it uses
  * no attempt.
  */
 export class RetryAfter extends HoldfastError {

@@ -4,6 +4,7 @@ import { readFileSync } from "node:fs";
 import { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { setTimeout as sleep } from "node:timers/promises";
+import { has } from "./defaults.js";
 import type { App } from "./app.js";
 import { ActionFailed, warn } from "./errors.js";
 import { runStopHooks } from "./hooks.js";
@@ -132,7 +133,7 @@ class Connection implements Worker {
   ) {
     tolerateRejections(foreground);
     const send: Router["send"] = (id, verb, body) => this.tickets.send(id, verb, frame(id, verb, body));
-    if (app.newDefaults) this.lasting = new Router(app, send, (verb, body) => this.onStatus(verb, body), this.tickets);
+    if (has(app, "survive_disconnect")) this.lasting = new Router(app, send, (verb, body) => this.onStatus(verb, body), this.tickets);
     this.answered = new Promise((resolve) => (this.answer = resolve));
     this.ended = this.stayConnected({ ...hello(app), started_ms: Date.now(), write_probe: 1 }, options);
   }
@@ -203,7 +204,7 @@ class Connection implements Worker {
   }
 
   private async connectOnce(path: string, greeting: object): Promise<void> {
-    const socket = isRemote(path) ? new RemoteSocket(path, this.app.newDefaults) : new WatchedSocket().connect({ path });
+    const socket = isRemote(path) ? new RemoteSocket(path, has(this.app, "survive_disconnect")) : new WatchedSocket().connect({ path });
     const closed = new Promise((resolve) => (socket as Duplex).on("error", () => {}).on("lost", resolve));
     await once(socket, "connect");
     if (!this.needsPod) return void socket.destroy();

@@ -3,6 +3,7 @@
 import { randomUUID } from "node:crypto";
 import { readFile } from "node:fs/promises";
 import { isDeepStrictEqual } from "node:util";
+import { has } from "./defaults.js";
 import { NO_LIMIT } from "./run/attempts.js";
 import { Errors } from "./testing/testing-errors.js";
 import type { App, Task, Tool } from "./app.js";
@@ -425,7 +426,7 @@ export class TestRun<Out = unknown> {
 
   /** Whether the sender's rollback and retry stay outside the event. */
   private isAtomicEvent({ call, registered }: Effect): boolean {
-    return Boolean(call.child?.task.entity && (this.task.newDefaults || registered));
+    return Boolean(call.child?.task.entity && (has(this.task, "exact_retry_rules") || registered));
   }
 
   /** Chooses the calls to replay, and returns what a retry forgets because the task has requested rollbacks. */
@@ -625,7 +626,7 @@ export class TestRun<Out = unknown> {
         throw new RangeError(`the task called ${undo.tool} itself, with another request`);
       const steps = this.root().family().flatMap((run) => run.bareSteps.flatMap(([at, step]) => (at > effect.created ? step : [])));
       const names = [...steps, ...later.filter((other) => !own.includes(other)).map((other) => other.call.name)];
-      if (!this.task.newDefaults && names.some((other) => other.split(/[:#]/)[0] === undo.tool))
+      if (!has(this.task, "exact_retry_rules") && names.some((other) => other.split(/[:#]/)[0] === undo.tool))
         throw new RangeError(`the task went on to a step or call named ${undo.tool}, which may have done its work`);
       this.runner.requestApproval(undo);
       if (undo.tool.startsWith(EVENT_PREFIX)) {
@@ -718,7 +719,7 @@ export class TestRun<Out = unknown> {
   }
 
   private isExempt({ followsFailure = false, created }: Effect): boolean {
-    return followsFailure && !this.task.newDefaults && this.unreached().every(([, other]) => other.created >= created || other.followsFailure);
+    return followsFailure && !has(this.task, "exact_retry_rules") && this.unreached().every(([, other]) => other.created >= created || other.followsFailure);
   }
 
   /** Returns the standing calls of this task and its children that a run with these `calls` has not reached. */
@@ -795,7 +796,7 @@ export class TestRun<Out = unknown> {
       if (entry.type === "done" && entry.error !== undefined) this.failedAt.push(this.runner.sequence++);
       if (entry.type === "done") this.streaming.delete(entry.name);
       else if (entry.type === "attempt") this.reset(entry.name);
-      if (entry.type === "attempt" && this.task.newDefaults)
+      if (entry.type === "attempt" && has(this.task, "unlimited_attempts"))
         this.runner.errors.note(`step "${this.streamName(entry.name)}" of ${this.taskId}`, parse(entry.error!), entry.requested);
     }
     for (const event of decision.events ?? []) this.events.push([event.type, event.body]);
@@ -810,7 +811,7 @@ export class TestRun<Out = unknown> {
     for (const id of decision.consume ?? []) this.consumed.add(id);
     this.listen = decision.listen ?? [];
     this.matchEvents();
-    const { retry_ms = RETRY_MS, retry_max_ms = this.task.newDefaults ? HOUR_MS : RETRY_MAX_MS } = this.task.options;
+    const { retry_ms = RETRY_MS, retry_max_ms = has(this.task, "long_backoff") ? HOUR_MS : RETRY_MAX_MS } = this.task.options;
     const backoffMs = Math.min(Number(retry_ms) * 2 ** this.failures, Number(retry_max_ms));
     this.wakeMs = this.runner.nowMs + (decision.retry_after_ms ?? (decision.retry ? backoffMs : 0));
     if (decision.decision === "succeed") {
@@ -819,9 +820,9 @@ export class TestRun<Out = unknown> {
       this.continueAsNew(decision.input);
     } else if (decision.decision === "fail") {
       const requested = decision.retry_after_ms !== undefined;
-      if (!(requested && this.task.newDefaults)) this.failures++;
+      if (!(requested && has(this.task, "free_retry_after"))) this.failures++;
       if (this.failures >= this.maxAttempts || (!decision.retry && !requested)) this.end("failed", decision.failure);
-      else if (this.task.newDefaults) this.runner.errors.note(this.streamName(this.taskId), decision.failure, requested);
+      else if (has(this.task, "unlimited_attempts")) this.runner.errors.note(this.streamName(this.taskId), decision.failure, requested);
     } else if (decision.wait === "any") {
       this.failures = 0;
       this.idleWakes = decision.journal?.some(({ type }) => type !== "timer") ? 0 : this.idleWakes + 1;
@@ -1099,7 +1100,7 @@ export class Runner {
     const task = this.app.tasks.get(name);
     if (!task) throw new RangeError(`the app has no task "${name}"`);
     for (const option of unaccepted("task", task.options)) this.refuse("task", name, option);
-    maxAttempts ??= Number(task.options.max_attempts ?? (task.newDefaults ? NO_LIMIT : 3));
+    maxAttempts ??= Number(task.options.max_attempts ?? (has(task, "unlimited_attempts") ? NO_LIMIT : 3));
     const run = new TestRun<Out>(this, task, plainInput(task, input), taskId, maxAttempts);
     run.kafkaRecord = record;
     if (task.entity) run.joinKey();
@@ -1234,7 +1235,7 @@ export class Runner {
     const repeatable = options.capability === "idempotency_key" || options.capability === "safe_to_repeat";
     let inDoubt = false;
     call.status = "unknown";
-    const most = Number(transactional.get(run)?.maxAttempts ?? options.max_attempts) || (this.app.newDefaults ? owner.maxAttempts : SAFE_ATTEMPTS);
+    const most = Number(transactional.get(run)?.maxAttempts ?? options.max_attempts) || (has(this.app, "unlimited_tool_attempts") ? owner.maxAttempts : SAFE_ATTEMPTS);
     for (let attempt = 1; attempt < MAX_SENDS + (transactional.has(run) && most !== NO_LIMIT ? most : 1); attempt++) {
       const executed = this.unknown.get(call.name);
       this.unknown.delete(call.name);

@@ -175,7 +175,7 @@ def _optional_ms(duration: Duration | None) -> int | None:
 class App:
     """The tasks and tools that one worker serves.
 
-    Give a new application `defaults="0.6"`: an unexpected error then delays a run instead of failing it, and
+    Give a new application `defaults="0.7"`: an unexpected error then delays a run instead of failing it, and
     `preserve_types` is on.
 
     With `preserve_types`, decimals, times, UUIDs, bytes, tuples, sets and dict keys keep their types without an
@@ -201,7 +201,7 @@ class App:
         self.hooks = Hooks(
             defaults=_defaults.checked(defaults), slots=None if max_threads is None else Slots(max_threads)
         )
-        self.hooks.preserve_types = self.hooks.new_defaults if preserve_types is None else preserve_types
+        self.hooks.preserve_types = self.hooks.has("preserve_types") if preserve_types is None else preserve_types
         self.hooks.tool_names = self.tools
 
     def _add(self, registry: dict[str, Any], item: _Registered) -> Any:
@@ -298,7 +298,7 @@ class App:
         With django.db.connection, the function gets the connection inside atomic(). With an engine or sessionmaker of
         SQLAlchemy it gets a Session, or an AsyncSession. Its result commits with its writes and is kept for `retention`.
         Any exception rolls back. Rejected then fails the call, and so do others from attempt `max_attempts` on.
-        That defaults to the run's limit with defaults="0.6", and otherwise to 5.
+        That defaults to the run's limit since the defaults "0.6", and otherwise to 5.
         """
         if unknown := options.keys() - TransactionalToolOptions.__annotations__.keys():
             raise TypeError(f"a transactional tool has no option {min(unknown)}")

@@ -10,6 +10,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Container
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Literal
 
+from ._defaults import SETTINGS, Setting
 from ._worker import _service_loop
 
 if TYPE_CHECKING:
@@ -63,9 +64,8 @@ class Hooks:
     service_loop: asyncio.AbstractEventLoop | None = None
     """Set inside App.connect_async()."""
 
-    @property
-    def new_defaults(self) -> bool:
-        return self.defaults == "0.6"
+    def has(self, setting: Setting) -> bool:
+        return self.defaults in SETTINGS[setting]
 
     def finish_registration(self) -> None:
         while self.late:

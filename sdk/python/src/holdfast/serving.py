@@ -61,7 +61,7 @@ class Worker:
         self._pid, self._in_test = os.getpid(), _stack.in_test()
         self._loop: asyncio.AbstractEventLoop | None = None
         self._link: _link.Link | None = None
-        self._tickets = Tickets(app) if app.hooks.new_defaults and not piped else None
+        self._tickets = Tickets(app) if app.hooks.has("survive_disconnect") and not piped else None
         self._stop_at = 0.0
         self._grace_ms = _MAX_GRACE_MS if piped else 10_000
         self._foreground = self._refused = self._stopping = self._stuck = False

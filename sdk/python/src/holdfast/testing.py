@@ -132,7 +132,7 @@ class Call:
     def _is_atomic_event(self) -> bool:
         """Return whether the sender's rollback and retry stay outside the event."""
         task = self.child._task if self.child else None
-        return bool(task and task.is_entity and (task.hooks.new_defaults or self._registered))
+        return bool(task and task.is_entity and (task.hooks.has("exact_retry_rules") or self._registered))
 
     def _is_undone(self) -> bool:
         return bool(self._gone or (self._undo and self._undo.status == "succeeded"))
@@ -538,7 +538,9 @@ class Run(Generic[Out]):
                 raise LookupError(f"the task called {tool} itself, with another request")
             steps = [name for run in self._root()._family() for at, name in run._bare_steps if at > call._created]
             names = steps + [other.name for other in later if other.tool != tool]
-            if not self._task.hooks.new_defaults and tool in (name.split(":")[0].split("#")[0] for name in names):
+            if not self._task.hooks.has("exact_retry_rules") and tool in (
+                name.split(":")[0].split("#")[0] for name in names
+            ):
                 raise LookupError(f"the task went on to a step or call named {tool}, which may have done its work")
             self._request_approval(undo)
         except LookupError as error:
@@ -637,7 +639,9 @@ class Run(Generic[Out]):
     def _is_exempt(self, old: Call) -> bool:
         older = (call for _, call in self._unreached({}) if call._created < old._created)
         return (
-            old._follows_failure and not self._task.hooks.new_defaults and all(call._follows_failure for call in older)
+            old._follows_failure
+            and not self._task.hooks.has("exact_retry_rules")
+            and all(call._follows_failure for call in older)
         )
 
     def _unreached(self, calls: Mapping[str, Call]) -> list[tuple["Run[Any]", Call]]:
@@ -777,11 +781,11 @@ class Run(Generic[Out]):
         elif decision["decision"] == "continue_as_new":
             self._continue(decision["input"])
         elif decision["decision"] == "fail":
-            new_defaults = self._task.hooks.new_defaults
-            longest_ms = int(self._task.options.get("retry_max_ms", _HOUR_MS if new_defaults else _RETRY_MAX_MS))
+            has = self._task.hooks.has
+            longest_ms = int(self._task.options.get("retry_max_ms", _HOUR_MS if has("long_backoff") else _RETRY_MAX_MS))
             first_ms = int(self._task.options.get("retry_ms", _RETRY_MS))
             backoff_ms = min(first_ms << min(self._failures, 30), longest_ms)
-            self._failures += not (new_defaults and "retry_after_ms" in decision)
+            self._failures += not (has("free_retry_after") and "retry_after_ms" in decision)
             self._wake_ms = self._runner._now_ms + decision.get("retry_after_ms", backoff_ms)
             if not ("retry" in decision or "retry_after_ms" in decision) or self._failures >= self._max_attempts:
                 self._end("failed", decision["failure"])
@@ -796,7 +800,7 @@ class Run(Generic[Out]):
             ]
 
     def _note_errors(self, decision: Object) -> None:
-        if not self._task.hooks.new_defaults:
+        if not self._task.hooks.has("unlimited_attempts"):
             return
         note = self._runner._errors.note
         for entry in decision.get("journal", ()):
@@ -1097,7 +1101,7 @@ class Runner:
             raise LookupError(f'the app has no task "{name}"')
         task = self._app.tasks[name]
         _testing_options.check("task", name, task.options, self._ignored)
-        declared = task.options.get("max_attempts", NO_LIMIT if task.hooks.new_defaults else 3)
+        declared = task.options.get("max_attempts", NO_LIMIT if task.hooks.has("unlimited_attempts") else 3)
         run = Run(self, task, input, task_id, max_attempts or declared)
         run._kafka_record = to_json(record) if record else None
         if task.is_entity:
@@ -1190,7 +1194,7 @@ class Runner:
         repeatable = capability in ("idempotency_key", "safe_to_repeat")
         call.status, in_doubt = "unknown", False
         own = tool._transactions.max_attempts if tool._transactions else tool.options.get("max_attempts")
-        most = own or (run._max_attempts if self._app.hooks.new_defaults else _SAFE_ATTEMPTS)
+        most = own or (run._max_attempts if self._app.hooks.has("unlimited_tool_attempts") else _SAFE_ATTEMPTS)
         for attempt in range(1, _MAX_SENDS + (most if tool._transactions and most != NO_LIMIT else 1)):
             executed, verb, body = self._unknown.pop(call.name, None), "unknown", None
             if executed is not False:

@@ -11,7 +11,7 @@ import { type AnyDatabase, databaseOf } from "./libraries.js";
 import { type Reply, Results, type Table } from "./results.js";
 
 export interface TransactionalToolOptions<In> {
-  /** From this attempt on, an error fails the call. Default 5; with `defaults: "0.6"` the limit of the run. */
+  /** From this attempt on, an error fails the call. Default 5; since the defaults "0.6" the limit of the run. */
   maxAttempts?: number;
   /** How long a call can be resent, and so how long its result is kept. Default "7d". */
   retention?: Duration;

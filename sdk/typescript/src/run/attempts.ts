@@ -1,4 +1,5 @@
 // What the new defaults change about attempts.
+import { has } from "../defaults.js";
 import { RetryAfter } from "../errors.js";
 import type { Run } from "./replay.js";
 
@@ -11,12 +12,12 @@ export class ModelBusy extends RetryAfter {}
 
 /** The attempts of a step for which the program has chosen none. */
 export function defaultAttempts(run: Run, otherwise: number): number {
-  return run.task?.newDefaults ? (run.context.max_attempts ?? otherwise) : otherwise;
+  return has(run.task, "inherit_attempts") ? (run.context.max_attempts ?? otherwise) : otherwise;
 }
 
 /** Whether the error asks for a retry that uses no attempt. */
 export function isRequested(run: Run, error: unknown): boolean {
-  return Boolean(run.task?.newDefaults) && error instanceof RetryAfter && !(error instanceof ModelBusy);
+  return has(run.task, "free_retry_after") && error instanceof RetryAfter && !(error instanceof ModelBusy);
 }
 
 /** Whether this failed attempt goes to Sentry: the last one or, without a limit, the third. */

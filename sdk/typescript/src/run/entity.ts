@@ -1,5 +1,6 @@
 // The state of an entity, which the pod stores as the output of its last successful run.
 import { createHash } from "node:crypto";
+import { has } from "../defaults.js";
 import type { Schema, Task, TaskOptions } from "../app.js";
 import type { Context } from "../context.js";
 import { Fail } from "../errors.js";
@@ -82,9 +83,9 @@ export function wholeState(task: Task, stored: unknown, run?: Run): unknown {
   const state = readState(task, stored, run);
   if (!task.entity?.schema || typeof stored !== "object") return state;
   const kept = Object(encodeState(task, state));
-  const lost = lostField(stored, kept, !run || Boolean(task.newDefaults));
+  const lost = lostField(stored, kept, !run || has(task, "strict_entity_state"));
   if (lost !== undefined) throw new TypeError(`the state of ${task.name} would lose its field "${lost}"; keep it in the schema`);
-  const nested = task.newDefaults ? undefined : lostField(stored, kept, true);
+  const nested = has(task, "strict_entity_state") ? undefined : lostField(stored, kept, true);
   if (nested !== undefined) console.warn('the state of %s loses its field "%s"; keep it in the schema', task.name, nested);
   return state;
 }

@@ -1,6 +1,7 @@
 // Executes a task function against its journal and turns what it waits for into decisions.
 // Results reach the function one per turn of the event loop, in recorded order, so promise chains replay identically.
 import { AsyncResource } from "node:async_hooks";
+import { has } from "../defaults.js";
 import { isReported, isRequested } from "./attempts.js";
 import { Action, compare, type Handle, type Order, type Waiter } from "./action.js";
 import type { Task } from "../app.js";
@@ -575,7 +576,7 @@ export class Run {
       if (!misuse) continue;
       const { problem, certain } = misuse;
       warnOnce(this.context.handler, problem);
-      if (!certain || !this.task?.newDefaults || this.ending?.decision === "fail") continue;
+      if (!certain || !has(this.task, "strict_await") || this.ending?.decision === "fail") continue;
       this.journal.discard(); // it has what the function started after the mistake
       this.ending = { decision: "fail", failure: describe(new Fail(problem, { reason: "invalid_use" })) };
       this.steps.cancel();

@@ -1,5 +1,6 @@
 // Executes the steps of one run, with their timeouts and retries.
 import type { AsyncResource } from "node:async_hooks";
+import { has } from "../defaults.js";
 import { defaultAttempts, isReported, isRequested } from "./attempts.js";
 import type { Action } from "./action.js";
 import { describe, Fail, RetryAfter, unwrap, warn } from "../errors.js";
@@ -17,11 +18,11 @@ import { type Duration, encode, isObject, MAX_RETRY_MS, MAX_TIMER_MS, millisecon
 
 /** How often a step is attempted. The delay doubles after each failure, with jitter. */
 export interface Retry {
-  /** Default 3; with `defaults: "0.6"` the limit of the run, usually none. */
+  /** Default 3; since the defaults "0.6" the limit of the run, usually none. */
   attempts?: number;
   /** Default "1s". */
   delay?: Duration;
-  /** Default "1m"; with `defaults: "0.6"`, "1h". */
+  /** Default "1m"; since the defaults "0.6", "1h". */
   maxDelay?: Duration;
 }
 
@@ -208,7 +209,7 @@ export class Steps {
     const final = error instanceof Fail || (failures >= limit && !requested);
     if (final || (isReported(failures, limit) && !requested)) inCaller(() => report(error, { ...run.context, step: name }));
     if (final) return run.stepFinished(step.action, { error: stringify(failure), ...measured });
-    const maxDelay = step.retry.maxDelay ?? (run.task?.newDefaults ? "1h" : undefined);
+    const maxDelay = step.retry.maxDelay ?? (has(run.task, "long_backoff") ? "1h" : undefined);
     const until = run.nowMs() + backoffMs({ ...step.retry, maxDelay }, failures - 1, error);
     const summary = { reason: failure.reason, detail: [...String(failure.detail)].slice(0, 1000).join("") }; // the log has the stack
     const entry: AttemptEntry = { type: "attempt", name, failures, until, ms: measured.ms, error: stringify(summary) };

@@ -1,5 +1,6 @@
 // The worker's side of the protocol (sdk/worker-protocol.md).
 import { hostname } from "node:os";
+import { has } from "../defaults.js";
 import type { App, Task, Tool } from "../app.js";
 import { buildId } from "./build.js";
 import { isBatch } from "../run/batch.js";
@@ -51,19 +52,19 @@ export function runTask(task: Task, run: Run): unknown {
 
 function identity(app: App): object {
   const text = process.env.HOLDFAST_WORKER_SLOTS?.trim() || undefined;
-  const slots = app.slots ?? (Number(text) || text); // the pod explains what is wrong with it
+  // The pod explains what is wrong with the text.
+  const slots = app.slots ?? (Number(text) || text) ?? (has(app, "limited_slots") ? DEFAULT_SLOTS : undefined);
   const service = app.service || process.env.HOLDFAST_WORKER_SERVICE?.trim() || undefined;
   // A pod before 0.6.0 would take the name for a declaration, which all processes must share.
-  if (!app.newDefaults) return { service, slots };
-  return { service, slots: slots ?? DEFAULT_SLOTS, process: `${hostname()}:${process.pid}` };
+  return { service, slots, process: has(app, "declare_defaults") ? `${hostname()}:${process.pid}` : undefined };
 }
 
 export function hello(app: App): object {
   if (!app.defaults)
-    warn('holdfast: for an outage or a bug to delay runs instead of failing them, use new App({ defaults: "0.6" }); "0.5" hides this hint');
+    warn('holdfast: for an outage or a bug to delay runs instead of failing them, use new App({ defaults: "0.7" }); "0.5" hides this hint');
   const declare = (items: Map<string, Task | Tool>, common = {}) =>
     Object.fromEntries([...items.keys()].sort().map((name) => [name, { ...common, ...items.get(name)?.options }]));
-  const defaults = app.newDefaults ? { defaults: app.defaults } : {};
+  const defaults = has(app, "declare_defaults") ? { defaults: app.defaults } : {};
   const tasks = declare(app.tasks, { ...defaults, signal_window: SIGNAL_WINDOW });
   return { protocol: PROTOCOL, build: buildId(app), ...identity(app), tasks, tools: declare(app.tools, defaults) };
 }

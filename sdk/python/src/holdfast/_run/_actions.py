@@ -32,7 +32,7 @@ _ATTEMPTS, _MAX_DELAY = DefaultAttempts(3), _DefaultDelay("1m")
 class Retry:
     """How often a step is attempted. The delay doubles after each failure, with jitter.
 
-    With App(defaults="0.6"), `attempts` defaults to the run's limit, usually none, and `max_delay` to an hour.
+    Since the defaults "0.6", `attempts` defaults to the run's limit, usually none, and `max_delay` to an hour.
     """
 
     attempts: int = _ATTEMPTS
@@ -46,11 +46,11 @@ class Retry:
         milliseconds(self.max_delay)
 
 
-def with_new_defaults(retry: Retry, max_attempts: int) -> Retry:
+def with_defaults(retry: Retry, max_attempts: int, max_delay: Duration) -> Retry:
     return Retry(
         max_attempts if isinstance(retry.attempts, DefaultAttempts) else retry.attempts,
         retry.delay,
-        "1h" if isinstance(retry.max_delay, _DefaultDelay) else retry.max_delay,
+        max_delay if isinstance(retry.max_delay, _DefaultDelay) else retry.max_delay,
     )
 
 

@@ -64,9 +64,9 @@ def read_whole(task: "Task[Any, Any]", stored: Object, run: "Run | None" = None)
     """Like read(), but also refuses to drop a field. A run without the new defaults only warns of a nested one."""
     state, value = read(task, stored, run), stored.get("state")
     kept = encode(task, state) if isinstance(value, dict | list) else None
-    if (lost := _lost_field(value, kept, deep=not run or task.hooks.new_defaults)) is not None:
+    if (lost := _lost_field(value, kept, deep=not run or task.hooks.has("strict_entity_state"))) is not None:
         raise ValueError(f'the state of {task.name} would lose its field "{lost}"; keep it in the type')
-    if not task.hooks.new_defaults and (lost := _lost_field(value, kept, deep=True)) is not None:
+    if not task.hooks.has("strict_entity_state") and (lost := _lost_field(value, kept, deep=True)) is not None:
         logging.getLogger("holdfast").warning(
             'the state of %s loses its field "%s"; keep it in the type', task.name, lost
         )

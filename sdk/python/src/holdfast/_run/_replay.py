@@ -17,13 +17,14 @@ from datetime import datetime
 from typing import Any, Generic, NoReturn, Self, TypeVar, cast
 
 from .. import errors
+from .._defaults import SETTINGS, Setting
 from .._tools import _arguments, _undo
 from .._tools._requests import Request
 from .._values import _inputs, _json
 from .._values._values import Object, convert_result, dumps, plain
 from .._worker import _jobs, _lingering, _sentry
 from . import _awaits, _loop, _memo
-from ._actions import Action, Retry, Step, is_reported, with_new_defaults
+from ._actions import Action, Retry, Step, is_reported, with_defaults
 from ._determinism import Watch
 from ._event_waits import EventWaits
 from ._foreign import awaits_external
@@ -100,7 +101,7 @@ class Run:
 
     timeout_ms = 300_000  # the task's, which also applies to steps that have none
     preserve_types = False
-    new_defaults = False
+    defaults: str | None = None
     is_plain = False
     batch_records: tuple[Object | None, ...] = ()
     max_poll_ms = 3_600_000  # between two looks at a future that code outside the run resolves
@@ -327,12 +328,20 @@ class Run:
                 self.journal.add(journal=self._unfollowed[-1])
         return bool(self.actions[name].value)
 
+    def has(self, setting: Setting) -> bool:
+        return self.defaults in SETTINGS[setting]
+
     def policy(self, retry: Retry) -> Retry:
-        return with_new_defaults(retry, self.context.get("max_attempts", 3)) if self.new_defaults else retry
+        attempts = self.context.get("max_attempts", 3) if self.has("inherit_attempts") else retry.attempts
+        return with_defaults(retry, attempts, "1h" if self.has("long_backoff") else retry.max_delay)
 
     def is_requested(self, error: BaseException) -> bool:
         """Return whether the error asks for a retry that uses no attempt."""
-        return self.new_defaults and isinstance(error, errors.RetryAfter) and not isinstance(error, errors.ModelBusy)
+        return (
+            self.has("free_retry_after")
+            and isinstance(error, errors.RetryAfter)
+            and not isinstance(error, errors.ModelBusy)
+        )
 
     def add_step(
         self, action: Action, execute: Callable[[], Awaitable[Any]], retry: Retry, timeout_ms: int | None

@@ -26,7 +26,7 @@ class _Bridge(asyncio.WriteTransport):
         self._output: queue.SimpleQueue[bytes | None] = queue.SimpleQueue()
         self.link = _link.Link(app, self._reader, self)
         self.errors: asyncio.Queue[str | None] = asyncio.Queue()
-        number = 0 if app.hooks.new_defaults else _watchdog.fatal_signal()
+        number = 0 if app.hooks.has("survive_disconnect") else _watchdog.fatal_signal()
         parent = [str(os.getpid()), f"{number:d}", _watchdog.WHY, _watchdog.END_SUBPROCESSES]
         command = [*_watchdog.python(), inspect.getsource(_bridge), address, *parent]
         self._child: Any = subprocess.Popen(

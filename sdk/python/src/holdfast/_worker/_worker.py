@@ -50,7 +50,7 @@ async def run_task(task: Task[Any, Any], run: Run) -> Any:
     _sentry.isolate_task()
     _logs.enter_task(run.context, run.is_repeating)
     run.preserve_types = task.hooks.preserve_types
-    run.new_defaults = task.hooks.new_defaults
+    run.defaults = task.hooks.defaults
     run.is_plain = task.is_plain
     is_async = task._is_async or inspect.iscoroutinefunction(inspect.unwrap(task.function))
 
@@ -82,13 +82,13 @@ async def run_task(task: Task[Any, Any], run: Run) -> Any:
 
 def hello(app: App) -> Object:
     app.hooks.finish_registration()
-    common = {"defaults": app.hooks.defaults} if app.hooks.new_defaults else {}
+    common = {"defaults": app.hooks.defaults} if app.hooks.has("declare_defaults") else {}
     tasks = {
         name: common | {"signal_window": _SIGNAL_WINDOW} | task.options for name, task in sorted(app.tasks.items())
     }
     tools = {name: common | _result_schema.option(t.function) | t.options for name, t in sorted(app.tools.items())}
     for name, tool in app.tools.items():
-        if common and tool._transactions and tool._transactions.max_attempts:
+        if app.hooks.has("unlimited_tool_attempts") and tool._transactions and tool._transactions.max_attempts:
             tools[name]["max_attempts"] = tool._transactions.max_attempts
     if app.hooks.defaults is None:
         _defaults.hint()

@@ -4,6 +4,7 @@ import holdfast.internal.Entities;
 import holdfast.internal.Logs;
 import holdfast.internal.Registry;
 import holdfast.internal.Serving;
+import holdfast.internal.Setting;
 import holdfast.internal.TransactionalCalls;
 import holdfast.internal.Values;
 import java.nio.file.Path;
@@ -23,14 +24,14 @@ public final class App {
     private final Registry registry = new Registry();
 
     /**
-     * Returns an application with the defaults of a release. Give a new application "0.6", with which an unexpected error
+     * Returns an application with the defaults of a release. Give a new application "0.7", with which an unexpected error
      * delays a run instead of failing it.
      *
-     * @throws IllegalArgumentException unless the release is "0.6" or "0.5"
+     * @throws IllegalArgumentException if no release has these defaults
      */
     public static App withDefaults(String release) {
-        if (!"0.6".equals(release) && !"0.5".equals(release)) {
-            throw new IllegalArgumentException("defaults must be \"0.6\" or \"0.5\", not " + release);
+        if (release == null || !Setting.VERSIONS.contains(release)) {
+            throw new IllegalArgumentException("defaults must be one of " + Setting.VERSIONS + ", not " + release);
         }
         var app = new App();
         app.registry.defaults = release;
@@ -43,7 +44,7 @@ public final class App {
         return this;
     }
 
-    /** Sets how many runs a process executes at once: by default {@code HOLDFAST_WORKER_SLOTS}, or 100 with defaults "0.6". */
+    /** Sets how many runs a process executes at once: by default {@code HOLDFAST_WORKER_SLOTS}, or 100 since the defaults "0.6". */
     public App slots(int count) {
         registry.slots = count;
         return this;
@@ -172,7 +173,7 @@ public final class App {
      * the table holdfast_tool_results, and a call that is sent again returns it.
      *
      * <p>An exception rolls the writes back. {@link RejectedException} fails the call at once, and any other does after
-     * {@link Tool#maxAttempts} attempts: by default 5, or with the defaults "0.6" those of the run.
+     * {@link Tool#maxAttempts} attempts: by default 5, or since the defaults "0.6" those of the run.
      * {@link NotSentException}, deadlocks and serialization failures are always retried.
      *
      * @throws IllegalArgumentException if the tool declares a capability or the form of its key, or if

@@ -4,7 +4,7 @@ import holdfast.internal.Names;
 import java.time.Duration;
 
 /**
- * Throw in a task or step to choose the delay before the next attempt, of up to 366 days. With the defaults "0.6" it uses
+ * Throw in a task or step to choose the delay before the next attempt, of up to 366 days. Since the defaults "0.6" it uses
  * no attempt.
  */
 public class RetryAfterException extends HoldfastException {

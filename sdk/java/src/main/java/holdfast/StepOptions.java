@@ -14,7 +14,7 @@ import java.util.Objects;
  */
 public record StepOptions(int attempts, Duration delay, Duration maxDelay, Duration timeout, Undo<?> undo) {
     /**
-     * Three attempts, one second apart at first and at most one minute. With the defaults "0.6": as many attempts as the
+     * Three attempts, one second apart at first and at most one minute. Since the defaults "0.6": as many attempts as the
      * run has, usually without a limit, and at most an hour apart.
      */
     public static final StepOptions DEFAULT = new StepOptions(0, Duration.ofSeconds(1), null, null);

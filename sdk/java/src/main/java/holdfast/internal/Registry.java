@@ -29,8 +29,8 @@ public final class Registry {
     public Integer slots;
     public String defaults; // null if the application has not chosen
 
-    public boolean newDefaults() {
-        return "0.6".equals(defaults);
+    public boolean has(Setting setting) {
+        return defaults != null && setting.versions.contains(defaults);
     }
 
     /** A task and its function, which is one of the three kinds. */
@@ -127,7 +127,7 @@ public final class Registry {
     public void add(ToolEntry<?, ?> entry) {
         // Otherwise this would show only after the effect.
         Values.checkReadable("the result of tool " + entry.tool, entry.tool.outputType());
-        if (newDefaults() && entry.tool.options().containsKey("max_attempts")) { // also of a transactional tool
+        if (has(Setting.UNLIMITED_TOOL_ATTEMPTS) && entry.tool.options().containsKey("max_attempts")) { // also of a transactional tool
             entry.options.put("max_attempts", entry.tool.options().get("max_attempts"));
         }
         put(tools, entry.tool.name(), entry);
@@ -144,14 +144,14 @@ public final class Registry {
     ObjectNode hello() {
         if (defaults == null) {
             Logs.warn(
-                    "for an outage or a bug to delay runs instead of failing them, use App.withDefaults(\"0.6\"), "
+                    "for an outage or a bug to delay runs instead of failing them, use App.withDefaults(\"0.7\"), "
                             + "or holdfast.defaults in Spring; \"0.5\" hides this hint",
                     null);
         }
         ObjectNode hello = Json.object("protocol", Transport.PROTOCOL, "build", BuildId.of(this));
         ObjectNode taskOptions = hello.putObject("tasks");
         ObjectNode toolOptions = hello.putObject("tools");
-        String declared = newDefaults() ? defaults : null;
+        String declared = has(Setting.DECLARE_DEFAULTS) ? defaults : null;
         tasks.forEach((name, entry) -> taskOptions.set(
                 name,
                 Json.object("defaults", declared, "signal_window", SIGNAL_WINDOW)

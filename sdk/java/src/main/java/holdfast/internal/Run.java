@@ -124,7 +124,7 @@ public final class Run {
         }
         var function = entry.entity() == null
                 ? entry.function()
-                : Entities.withState(task, entry.entity(), this, entity, registry.newDefaults());
+                : Entities.withState(task, entry.entity(), this, entity, registry.has(Setting.STRICT_ENTITY_STATE));
         Object output = around(Invocation.Kind.TASK, task.name(), () -> {
             try {
                 O returned = function.run(new TaskContext(this), input);

@@ -42,7 +42,7 @@ public final class Serving implements holdfast.Worker {
     private Serving(Registry registry, String socket) {
         this.registry = registry;
         this.socket = socket;
-        this.tickets = registry.newDefaults() ? new Tickets(registry) : null;
+        this.tickets = registry.has(Setting.SURVIVE_DISCONNECT) ? new Tickets(registry) : null;
     }
 
     /** Serves on this thread, and returns the exit status. */
@@ -135,11 +135,13 @@ public final class Serving implements holdfast.Worker {
     /** Adds the service, slots and name of the process. */
     private ObjectNode identify(ObjectNode fields) {
         var environment = System.getenv();
-        if (registry.newDefaults()) { // a pod before 0.6.0 would take the name for a declaration
+        if (registry.has(Setting.DECLARE_DEFAULTS)) { // a pod before 0.6.0 would take the name for a declaration
             fields.put(
                     "process",
                     environment.getOrDefault("HOSTNAME", "pid") + ":"
                             + ProcessHandle.current().pid());
+        }
+        if (registry.has(Setting.LIMITED_SLOTS)) {
             fields.put("slots", DEFAULT_SLOTS);
         }
         String service = registry.service != null

@@ -222,8 +222,8 @@ final class Steps {
                 error);
         ObjectNode measured = measured(attempt);
         StepOptions options =
-                run.registry.newDefaults() ? step.options.orElse(run.maxAttempts, Duration.ofHours(1)) : step.options;
-        boolean requested = run.registry.newDefaults() && error instanceof RetryAfterException;
+                step.options.orElse(run.registry.has(Setting.INHERIT_ATTEMPTS) ? run.maxAttempts : step.options.attempts(), run.registry.has(Setting.LONG_BACKOFF) ? Duration.ofHours(1) : step.options.maxDelay());
+        boolean requested = run.registry.has(Setting.FREE_RETRY_AFTER) && error instanceof RetryAfterException;
         boolean last = error instanceof FailException || failures >= options.attempts() && !requested;
         if (last || SentryReports.isLasting(failures, options.attempts()) && !requested) {
             SentryReports.report(error == null ? new TimeoutException(detail) : error, run.identity, "step", name);

@@ -5,6 +5,7 @@ import com.fasterxml.jackson.databind.node.ObjectNode;
 import holdfast.internal.Json;
 import holdfast.internal.Message;
 import holdfast.internal.Registry;
+import holdfast.internal.Setting;
 import holdfast.internal.ToolCalls;
 import holdfast.internal.Values;
 import java.util.HashMap;
@@ -52,7 +53,7 @@ final class Dispatcher {
         long maxBytes = ((Number) tool.options.getOrDefault("max_response_bytes", RESPONSE_BYTES)).longValue();
         boolean safe = tool.options.get("capability").equals("safe_to_repeat");
         boolean repeatable = safe || tool.options.get("capability").equals("idempotency_key");
-        long otherwise = runner.registry.newDefaults() ? runAttempts : SAFE_ATTEMPTS;
+        long otherwise = runner.registry.has(Setting.UNLIMITED_TOOL_ATTEMPTS) ? runAttempts : SAFE_ATTEMPTS;
         long most = ((Number) tool.options.getOrDefault("max_attempts", otherwise)).longValue();
         boolean inDoubt = false;
         call.status = "unknown";

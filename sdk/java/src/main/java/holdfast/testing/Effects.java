@@ -7,6 +7,7 @@ import com.fasterxml.jackson.databind.node.ObjectNode;
 import holdfast.internal.Entities;
 import holdfast.internal.Json;
 import holdfast.internal.Names;
+import holdfast.internal.Setting;
 import java.util.ArrayList;
 import java.util.Comparator;
 import java.util.HashMap;
@@ -191,7 +192,7 @@ final class Effects {
 
     /** Returns whether the sender's rollback and retry stay outside the event. */
     private boolean isAtomicEvent(Call call) {
-        return call.event && (runner.registry.newDefaults() || call.registered != null);
+        return call.event && (runner.registry.has(Setting.EXACT_RETRY_RULES) || call.registered != null);
     }
 
     boolean isSpentEvent(Call call) {
@@ -200,7 +201,7 @@ final class Effects {
 
     private boolean isExempt(Call old) {
         return old.followsFailure
-                && !runner.registry.newDefaults()
+                && !runner.registry.has(Setting.EXACT_RETRY_RULES)
                 && old.owner.effects.unreached(Map.of()).stream()
                         .allMatch(other -> other.created >= old.created || other.followsFailure);
     }
@@ -423,7 +424,7 @@ final class Effects {
                 undo.settle(false, Json.object("detail", "the task called " + tool + " itself, with another request"));
             }
         }
-        if (!runner.registry.newDefaults() && hasNamedCleanup(call, tool, later)) {
+        if (!runner.registry.has(Setting.EXACT_RETRY_RULES) && hasNamedCleanup(call, tool, later)) {
             undo.settle(false, Json.object("detail", "the task went on to a step or call named " + tool));
         } else if (tool.startsWith(Entities.EVENT_PREFIX) && undo.isOpen()) {
             String entity = tool.substring(Entities.EVENT_PREFIX.length());

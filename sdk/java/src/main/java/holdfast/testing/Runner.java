@@ -13,6 +13,7 @@ import holdfast.internal.Json;
 import holdfast.internal.KafkaRecords;
 import holdfast.internal.Names;
 import holdfast.internal.Registry;
+import holdfast.internal.Setting;
 import holdfast.internal.Values;
 import java.io.IOException;
 import java.nio.file.Files;
@@ -237,7 +238,7 @@ public final class Runner {
         }
         options.check("task", name, entry.task().options());
         Number declared = (Number)
-                entry.task().options().getOrDefault("max_attempts", registry.newDefaults() ? Integer.MAX_VALUE : 3);
+                entry.task().options().getOrDefault("max_attempts", registry.has(Setting.UNLIMITED_ATTEMPTS) ? Integer.MAX_VALUE : 3);
         var run =
                 new TestRun<O>(this, entry.task(), input, taskId, maxAttempts > 0 ? maxAttempts : declared.intValue());
         run.kafkaRecord = record;

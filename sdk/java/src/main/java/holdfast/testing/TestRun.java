@@ -16,6 +16,7 @@ import holdfast.internal.Message;
 import holdfast.internal.Mistakes;
 import holdfast.internal.Names;
 import holdfast.internal.Run;
+import holdfast.internal.Setting;
 import holdfast.internal.Values;
 import java.time.Instant;
 import java.util.ArrayList;
@@ -665,8 +666,7 @@ public final class TestRun<O> {
                 .filter(call -> call != null && (call.awaitsApproval() || runner.dispatcher.needsApproval(call)))
                 .forEach(Call::cancel);
         wakeMs = 0;
-        boolean newDefaults = runner.registry.newDefaults();
-        if (newDefaults) {
+        if (runner.registry.has(Setting.UNLIMITED_ATTEMPTS)) {
             runner.errors.note(runId, taskId, next);
         }
         if (next.has("output")) {
@@ -676,8 +676,8 @@ public final class TestRun<O> {
         } else if (next.has("failure")) {
             long backOffMs = Math.min(
                     option("retry_ms", RETRY_MS) << Math.min(failures, 20),
-                    option("retry_max_ms", newDefaults ? 3_600_000 : MAX_RETRY_MS));
-            failures += newDefaults && next.has("retry_after_ms") ? 0 : 1;
+                    option("retry_max_ms", runner.registry.has(Setting.LONG_BACKOFF) ? 3_600_000 : MAX_RETRY_MS));
+            failures += runner.registry.has(Setting.FREE_RETRY_AFTER) && next.has("retry_after_ms") ? 0 : 1;
             wakeMs = runner.nowMs + next.path("retry_after_ms").asLong(backOffMs);
             if (!next.has("retry") && !next.has("retry_after_ms") || failures >= maxAttempts) {
                 end("failed", next.get("failure"));
