@@ -15,6 +15,9 @@ enum option_flags {
     DECLARED = 4,
     OVERALL = 8,
     SHOWN = 16,
+    SDK = 32, /* only scripts/sdk-tables reads these three */
+    UNTYPED = 64,
+    UNMODELLED = 128,
     STORED = DECLARED | OVERALL | SHOWN
 };
 

@@ -2,7 +2,10 @@
  * sections that repeat, [tool.NAME] and [handler.NAME]. Kinds as in options.tbl.h, and STATUSES:
  * numbers as "400-404,410". DECLARED: stored with each operation of the tool, and decides about it
  * whatever the file says later. OVERALL: a limit that the database keeps over all pods. SHOWN:
- * stored also where it is the default. */
+ * stored also where it is the default.
+ *
+ * SDK: scripts/sdk-tables declares it in each SDK, unless UNTYPED, and lets the test runners accept
+ * it, unless UNMODELLED. */
 /* clang-format off */
 
 NAMED(tool, kind, CHOICE, "http", 0, 0, "http|mcp|exec|worker", SHOWN, "How the tool is called")
@@ -31,31 +34,31 @@ NAMED(tool, oauth_resource, TEXT, "", 0, 0, "", 0,
       "The resource parameter of the token request (RFC 8707). Empty: url for kind = mcp, otherwise none. none: not sent")
 NAMED(tool, oauth_auth, CHOICE, "basic", 0, 0, "basic|body", 0, "Send the client ID and secret with HTTP Basic authentication or in the form body")
 
-NAMED(tool, capability, CHOICE, "none", 0, 0, "none|idempotency_key|deterministic_id|query|safe_to_repeat", DECLARED | SHOWN,
+NAMED(tool, capability, CHOICE, "none", 0, 0, "none|idempotency_key|deterministic_id|query|safe_to_repeat", DECLARED | SHOWN | SDK,
       "How an unknown outcome is resolved. none: by an operator")
-NAMED(tool, max_attempts, INT, "5", 0, 1000, "", DECLARED,
+NAMED(tool, max_attempts, INT, "5", 0, 1000, "", DECLARED | SDK,
       "capability = safe_to_repeat: attempts before the operation fails. Attempts that were not executed (no connection, 401, 429) do not count. 0, the default with the current defaults: as many as its run has")
-NAMED(tool, hold_on_failure, BOOL, "false", 0, 0, "", 0,
+NAMED(tool, hold_on_failure, BOOL, "false", 0, 0, "", SDK,
       "After five calls in a row have failed, [hold the tool](../guides/outages.md#a-failing-tool-is-held) until a probe is answered. On with the current defaults")
-NAMED(tool, retention_ms, INT, "0", 0, 31536000000, "ms", DECLARED,
+NAMED(tool, retention_ms, INT, "0", 0, 31536000000, "ms", DECLARED | SDK,
       "How long the remote remembers an idempotency key, counted from the first attempt that may have been sent")
-NAMED(tool, fixed_retention, BOOL, "false", 0, 0, "", DECLARED,
+NAMED(tool, fixed_retention, BOOL, "false", 0, 0, "", DECLARED | SDK | UNTYPED,
       "A key's expiry is set when it is first received, so op raise cannot extend the retention of a call that may have been sent. Transactional tools declare it")
-NAMED(tool, scope, CHOICE, "endpoint", 0, 0, "endpoint|account", DECLARED,
+NAMED(tool, scope, CHOICE, "endpoint", 0, 0, "endpoint|account", DECLARED | SDK,
       "Scope in which the service deduplicates keys. Informational: holdfast's keys are unique in both")
-NAMED(tool, key_scope, CHOICE, "run", 0, 0, "run|submission", DECLARED | SHOWN,
+NAMED(tool, key_scope, CHOICE, "run", 0, 0, "run|submission", DECLARED | SHOWN | SDK,
       "submission: a retried run reuses the key of an earlier operation whose outcome is unknown. Other operations get new keys")
 NAMED(tool, idempotency_header, TEXT, "Idempotency-Key", 0, 0, "", DECLARED, "Header that carries the key. Empty: no header")
 NAMED(tool, key_quoted, BOOL, "false", 0, 0, "", DECLARED, "Put the key in double quotes, as the IETF draft specifies")
-NAMED(tool, key_field, TEXT, "", 0, 0, "", DECLARED,
+NAMED(tool, key_field, TEXT, "", 0, 0, "", DECLARED | SDK | UNMODELLED,
       "JSON pointer at which the key is added to the request, such as /metadata/name. The field must not exist yet")
-NAMED(tool, key_length, INT, "0", 0, 51, "characters", DECLARED,
+NAMED(tool, key_length, INT, "0", 0, 51, "characters", DECLARED | SDK,
       "0: send the key itself (up to 200 characters). 16 or more: replace the key and operation ID with this many base32 characters of the key's HMAC-SHA-256")
-NAMED(tool, key_secret_env, TEXT, "", 0, 0, "", 0, "Environment variable that holds the HMAC secret for key_length. Never change it: existing operations are not sent under a different secret")
-NAMED(tool, key_secret_file, TEXT, "", 0, 0, "", 0, "File that holds the HMAC secret for key_length")
-NAMED(tool, notice, BOOL, "false", 0, 0, "", DECLARED,
+NAMED(tool, key_secret_env, TEXT, "", 0, 0, "", SDK, "Environment variable that holds the HMAC secret for key_length. Never change it: existing operations are not sent under a different secret")
+NAMED(tool, key_secret_file, TEXT, "", 0, 0, "", SDK, "File that holds the HMAC secret for key_length")
+NAMED(tool, notice, BOOL, "false", 0, 0, "", DECLARED | SDK,
       "The tool only notifies, as mail and alerts do. In a retry, its calls hold nothing, are never held, and are sent again if their request has changed")
-NAMED(tool, replays_errors, BOOL, "false", 0, 0, "", DECLARED,
+NAMED(tool, replays_errors, BOOL, "false", 0, 0, "", DECLARED | SDK,
       "The service replays its first response to a key even if it was an error, so errors are retried at the maximum back-off")
 NAMED(tool, replayed_header, TEXT, "", 0, 0, "", DECLARED,
       "Header that marks a replayed response, such as Idempotent-Replayed. A marked refusal applies to all attempts and fails the operation")
@@ -64,35 +67,35 @@ NAMED(tool, conflict_statuses, STATUSES, "422", 100, 599, "", DECLARED,
 NAMED(tool, in_progress_statuses, STATUSES, "202,409", 100, 599, "", DECLARED,
       "Statuses for a request that is accepted but unfinished; the operation stays unknown. Omit 202 to treat it as success")
 
-NAMED(tool, query_url, TEXT, "", 0, 0, "", 0,
+NAMED(tool, query_url, TEXT, "", 0, 0, "", SDK,
       "URL of the status query (GET). {operation_id} is the key that was sent; {remote_id} is the service's ID")
-NAMED(tool, lookup, BOOL, "false", 0, 0, "", 0, "kind = worker: the status query is the tool's lookup function. The SDK sets it")
-NAMED(tool, query, BOOL, "false", 0, 0, "", DECLARED, "capability = idempotency_key: query the status before repeating a key")
+NAMED(tool, lookup, BOOL, "false", 0, 0, "", SDK | UNTYPED, "kind = worker: the status query is the tool's lookup function. The SDK sets it")
+NAMED(tool, query, BOOL, "false", 0, 0, "", DECLARED | SDK, "capability = idempotency_key: query the status before repeating a key")
 NAMED(tool, query_found_statuses, STATUSES, "200-299", 100, 599, "", DECLARED, "Statuses of a query response that may contain the operation")
 NAMED(tool, query_absent_statuses, STATUSES, "404,410", 100, 599, "", DECLARED, "Query statuses that mean the operation does not exist")
-NAMED(tool, query_found, TEXT, "", 0, 0, "", DECLARED,
+NAMED(tool, query_found, TEXT, "", 0, 0, "", DECLARED | SDK,
       "JSON pointer to the resource in a query response, which becomes the result. null, false or [] means not found")
-NAMED(tool, query_absent, TEXT, "", 0, 0, "", DECLARED,
+NAMED(tool, query_absent, TEXT, "", 0, 0, "", DECLARED | SDK,
       "JSON pointer into a query response. Any value there except null, false or [] means not found")
-NAMED(tool, state, TEXT, "", 0, 0, "", DECLARED, "JSON pointer to the resource's state. Empty: being found means success")
-NAMED(tool, state_succeeded, TEXT, "succeeded,completed", 0, 0, "", DECLARED, "States that mean success")
-NAMED(tool, state_failed, TEXT, "failed,rejected", 0, 0, "", DECLARED, "States that are a definite failure. Other states are queried again")
-NAMED(tool, absent_is_final_after_ms, INT, "0", 0, 31536000000, "ms", DECLARED,
+NAMED(tool, state, TEXT, "", 0, 0, "", DECLARED | SDK, "JSON pointer to the resource's state. Empty: being found means success")
+NAMED(tool, state_succeeded, TEXT, "succeeded,completed", 0, 0, "", DECLARED | SDK, "States that mean success")
+NAMED(tool, state_failed, TEXT, "failed,rejected", 0, 0, "", DECLARED | SDK, "States that are a definite failure. Other states are queried again")
+NAMED(tool, absent_is_final_after_ms, INT, "0", 0, 31536000000, "ms", DECLARED | SDK,
       "Time after an attempt could last arrive from which not found is trusted and the operation may be sent again. 0: never")
-NAMED(tool, escalate_after_ms, INT, "0", 0, 31536000000, "ms", DECLARED,
+NAMED(tool, escalate_after_ms, INT, "0", 0, 31536000000, "ms", DECLARED | SDK,
       "How long an operation may be unknown before it raises an alert. 0: never")
-NAMED(tool, tag, TEXT, "", 0, 0, "", DECLARED,
+NAMED(tool, tag, TEXT, "", 0, 0, "", DECLARED | SDK,
       "deterministic_id: JSON pointer to the key in the resource")
-NAMED(tool, owner, TEXT, "", 0, 0, "", DECLARED, "deterministic_id: JSON pointer to the resource's owner")
-NAMED(tool, owner_is, TEXT, "", 0, 0, "", DECLARED, "Required value of owner")
-NAMED(tool, spec, TEXT, "", 0, 0, "", DECLARED, "deterministic_id: JSON pointer to the resource's specification")
-NAMED(tool, spec_is, TEXT, "", 0, 0, "", DECLARED,
+NAMED(tool, owner, TEXT, "", 0, 0, "", DECLARED | SDK, "deterministic_id: JSON pointer to the resource's owner")
+NAMED(tool, owner_is, TEXT, "", 0, 0, "", DECLARED | SDK, "Required value of owner")
+NAMED(tool, spec, TEXT, "", 0, 0, "", DECLARED | SDK, "deterministic_id: JSON pointer to the resource's specification")
+NAMED(tool, spec_is, TEXT, "", 0, 0, "", DECLARED | SDK,
       "JSON pointer to the part of the request that the specification must contain. Empty: the whole request")
 
-NAMED(tool, timeout_ms, INT, "10000", 10, 600000, "ms", DECLARED | SHOWN,
+NAMED(tool, timeout_ms, INT, "10000", 10, 600000, "ms", DECLARED | SHOWN | SDK,
       "Request timeout, after which the outcome is unknown")
 NAMED(tool, connect_timeout_ms, INT, "3000", 10, 600000, "ms", 0, "Connection timeout, after which the request counts as not sent")
-NAMED(tool, max_response_bytes, INT, "16777216", 1, 16777216, "bytes", 0, "Maximum response size after decompression")
+NAMED(tool, max_response_bytes, INT, "16777216", 1, 16777216, "bytes", SDK, "Maximum response size after decompression")
 NAMED(tool, final_statuses, STATUSES, "400,402-407,410-417,422", 100, 599, "", DECLARED,
       "Statuses that are a definite refusal: the operation failed")
 NAMED(tool, not_acted_statuses, STATUSES, "429", 100, 599, "", DECLARED,
@@ -111,34 +114,34 @@ NAMED(tool, rate_limit_timeout_ms, INT, "86400000", 0, 31536000000, "ms", 0,
 NAMED(tool, final_exits, STATUSES, "64,65", 1, 255, "", DECLARED, "kind = exec: exit codes that are a definite refusal")
 NAMED(tool, not_acted_exits, STATUSES, "75", 1, 255, "", DECLARED,
       "kind = exec: exit codes that mean the call was not executed. Other non-zero codes are an unknown outcome")
-NAMED(tool, max_in_flight, INT, "100", 1, 100000, "", 0, "Maximum number of concurrent calls to this tool per pod")
-NAMED(tool, max_in_flight_total, INT, "0", 0, 1000000, "", OVERALL, "Maximum number of concurrent calls across all pods. 0: no limit")
-NAMED(tool, rate_per_s, INT, "0", 0, 1000000, "/s", OVERALL, "Requests per second over all pods. 0: no limit")
-NAMED(tool, rate_burst, INT, "0", 0, 1000000, "", OVERALL, "Burst size of the rate limit. 0: equal to rate_per_s")
-NAMED(tool, key_by, TEXT, "", 0, 0, "", OVERALL, "JSON pointer to the [key of a request](tools.md#limits-by-key). A 429 then holds only the calls of its key")
-NAMED(tool, key_rate_limit, INT, "0", 0, 1000000, "", OVERALL, "Requests of one key per key_rate_period_ms over all pods; without key_by, of one tenant. 0: no limit")
-NAMED(tool, key_rate_period_ms, INT, "1000", 1000, 86400000, "ms", OVERALL, "Period of key_rate_limit")
-NAMED(tool, key_rate_burst, INT, "0", 0, 1000000, "", OVERALL, "Requests of one key at once after an idle time. 0: one second's worth, at least 1")
-NAMED(tool, approval, CHOICE, "none", 0, 0, "none|required", DECLARED,
+NAMED(tool, max_in_flight, INT, "100", 1, 100000, "", SDK, "Maximum number of concurrent calls to this tool per pod")
+NAMED(tool, max_in_flight_total, INT, "0", 0, 1000000, "", OVERALL | SDK, "Maximum number of concurrent calls across all pods. 0: no limit")
+NAMED(tool, rate_per_s, INT, "0", 0, 1000000, "/s", OVERALL | SDK, "Requests per second over all pods. 0: no limit")
+NAMED(tool, rate_burst, INT, "0", 0, 1000000, "", OVERALL | SDK, "Burst size of the rate limit. 0: equal to rate_per_s")
+NAMED(tool, key_by, TEXT, "", 0, 0, "", OVERALL | SDK, "JSON pointer to the [key of a request](tools.md#limits-by-key). A 429 then holds only the calls of its key")
+NAMED(tool, key_rate_limit, INT, "0", 0, 1000000, "", OVERALL | SDK, "Requests of one key per key_rate_period_ms over all pods; without key_by, of one tenant. 0: no limit")
+NAMED(tool, key_rate_period_ms, INT, "1000", 1000, 86400000, "ms", OVERALL | SDK, "Period of key_rate_limit")
+NAMED(tool, key_rate_burst, INT, "0", 0, 1000000, "", OVERALL | SDK, "Requests of one key at once after an idle time. 0: one second's worth, at least 1")
+NAMED(tool, approval, CHOICE, "none", 0, 0, "none|required", DECLARED | SDK,
       "required: each call waits until an operator approves its request. Removing the setting does not end this; holdfast approval lift does")
-NAMED(tool, approval_timeout_ms, INT, "0", 0, 31536000000, "ms", DECLARED, "A call that is not approved within this time fails. 0: no limit")
-NAMED(tool, on_cancel, CHOICE, "finish", 0, 0, "finish|remote_cancel|compensate", DECLARED | SHOWN,
+NAMED(tool, approval_timeout_ms, INT, "0", 0, 31536000000, "ms", DECLARED | SDK, "A call that is not approved within this time fails. 0: no limit")
+NAMED(tool, on_cancel, CHOICE, "finish", 0, 0, "finish|remote_cancel|compensate", DECLARED | SHOWN | SDK,
       "What happens to an operation in flight when its run is cancelled")
-NAMED(tool, compensate_tool, TEXT, "", 0, 0, "", DECLARED, "The tool that undoes an effect of this one")
-NAMED(tool, compensate_request, TEXT, "", 0, 0, "", DECLARED,
+NAMED(tool, compensate_tool, TEXT, "", 0, 0, "", DECLARED | SDK, "The tool that undoes an effect of this one")
+NAMED(tool, compensate_request, TEXT, "", 0, 0, "", DECLARED | SDK,
       "JSON template of the compensation request. $ref can name the original's operation_id, key, run_id, tenant_id, task_id, step_id, remote_id, request and result. Empty: operation_id, key, remote_id and result")
-NAMED(tool, remote_id, TEXT, "/id", 0, 0, "", DECLARED, "JSON pointer (RFC 6901) to the service's own ID in the response")
-NAMED(tool, remote_cancel_tool, TEXT, "", 0, 0, "", DECLARED, "The tool that cancels a call of this one")
-NAMED(tool, remote_cancel_request, TEXT, "", 0, 0, "", DECLARED, "JSON template of the cancellation request, as for compensate_request")
-NAMED(tool, result_schema, TEXT, "", 0, 0, "", 0,
+NAMED(tool, remote_id, TEXT, "/id", 0, 0, "", DECLARED | SDK, "JSON pointer (RFC 6901) to the service's own ID in the response")
+NAMED(tool, remote_cancel_tool, TEXT, "", 0, 0, "", DECLARED | SDK, "The tool that cancels a call of this one")
+NAMED(tool, remote_cancel_request, TEXT, "", 0, 0, "", DECLARED | SDK, "JSON template of the cancellation request, as for compensate_request")
+NAMED(tool, result_schema, TEXT, "", 0, 0, "", SDK,
       "JSON Schema that a result must match when an operator supplies it. The SDKs derive it from the tool's result type")
 NAMED(tool, ca_file, TEXT, "", 0, 0, "", 0, "Certificate authorities (PEM) to trust. Empty: the system's")
 NAMED(tool, cert_file, TEXT, "", 0, 0, "", 0, "Client certificate (PEM) for mutual TLS; read again for each connection")
 NAMED(tool, key_file, TEXT, "", 0, 0, "", 0, "Unencrypted private key (PEM) of the client certificate. Empty: it is in cert_file")
 NAMED(tool, proxy, TEXT, "", 0, 0, "", SECRET, "Proxy to tunnel through with CONNECT: http://[user:password@]host:port or https://. Proxy environment variables are ignored")
-NAMED(tool, allow_private, BOOL, "false", 0, 0, "", 0, "The address may be loopback, link-local or private")
+NAMED(tool, allow_private, BOOL, "false", 0, 0, "", SDK, "The address may be loopback, link-local or private")
 
-NAMED(tool, mask, TEXT, "", 0, 0, "", 0,
+NAMED(tool, mask, TEXT, "", 0, 0, "", SDK | UNTYPED,
       "Comma-separated JSON pointers into requests and responses. These values are hidden from operators and omitted from evidence")
 
 NAMED(tool, mcp_tool, TEXT, "", 0, 0, "", 0, "kind = mcp: the tool's name on the server. Empty: the section's name")
@@ -165,53 +168,53 @@ NAMED(handler, secret_env, TEXT, "", 0, 0, "", 0, "kind = http: environment vari
 NAMED(handler, secret_file, TEXT, "", 0, 0, "", 0, "kind = http: file that holds the signing secret")
 NAMED(handler, ca_file, TEXT, "", 0, 0, "", 0, "kind = http: CA certificates that verify the service. Empty: those of the system")
 NAMED(handler, allow_private, BOOL, "true", 0, 0, "", 0, "kind = http: the address may be loopback, link-local or private")
-NAMED(handler, max_in_flight, INT, "500", 1, 100000, "", 0, "kind = http, or worker (default 1000): concurrent invocations per pod, also limited by pool.max_running")
+NAMED(handler, max_in_flight, INT, "500", 1, 100000, "", SDK, "kind = http, or worker (default 1000): concurrent invocations per pod, also limited by pool.max_running")
 NAMED(handler, library, TEXT, "", 0, 0, "", 0, "kind = plugin: path of the shared object")
 NAMED(handler, argument, TEXT, "", 0, 0, "", 0, "kind = plugin: text passed to the plugin's open function")
 NAMED(handler, threads, INT, "16", 1, 1000, "", 0, "kind = plugin: concurrent invocations per pod")
 NAMED(handler, max_steps, INT, "0", 0, 1000000000, "", 0, "Replace a child process after it has executed this many invocations. 0: never")
 NAMED(handler, prefetch_ms, INT, "50", 0, 1000, "ms", 0,
       "If invocations are shorter than this, lease this much work per process in advance. 0: lease a run only when a process is free")
-NAMED(handler, max_concurrency, INT, "0", 0, 1000000, "", 0, "Invocations that may execute at once across all pods. 0: no limit")
-NAMED(handler, rate_limit, INT, "0", 0, 1000000, "", 0, "Invocations that may start per rate_period_ms across all pods. 0: no limit")
-NAMED(handler, rate_period_ms, INT, "1000", 1000, 86400000, "ms", 0, "Period of rate_limit")
-NAMED(handler, rate_burst, INT, "0", 0, 1000000, "", 0, "Invocations that may start at once after an idle time. 0: one second's worth, at least 1")
-NAMED(handler, key_by, TEXT, "", 0, 0, "", 0,
+NAMED(handler, max_concurrency, INT, "0", 0, 1000000, "", SDK, "Invocations that may execute at once across all pods. 0: no limit")
+NAMED(handler, rate_limit, INT, "0", 0, 1000000, "", SDK, "Invocations that may start per rate_period_ms across all pods. 0: no limit")
+NAMED(handler, rate_period_ms, INT, "1000", 1000, 86400000, "ms", SDK, "Period of rate_limit")
+NAMED(handler, rate_burst, INT, "0", 0, 1000000, "", SDK, "Invocations that may start at once after an idle time. 0: one second's worth, at least 1")
+NAMED(handler, key_by, TEXT, "", 0, 0, "", SDK | UNMODELLED,
       "Selects the key for [flow control](flow-control.md#keys), such as /customer_id. Empty: all runs of a tenant have one key")
-NAMED(handler, ordered, BOOL, "false", 0, 0, "", 0, "Runs of one key execute one at a time, in the order of their submission")
-NAMED(handler, stop_on_failure, BOOL, "false", 0, 0, "", 0, "A run that fails for good stops its key until it is retried or skipped. Implies ordered")
-NAMED(handler, entity, BOOL, "false", 0, 0, "", 0, "Each run receives the output of its key's last successful run as its state. Implies stop_on_failure")
-NAMED(handler, key_rate_limit, INT, "0", 0, 1000000, "", 0, "Runs of one key that may start per key_rate_period_ms across all pods. 0: no limit")
-NAMED(handler, key_rate_period_ms, INT, "1000", 1000, 86400000, "ms", 0, "Period of key_rate_limit")
-NAMED(handler, key_rate_burst, INT, "0", 0, 1000000, "", 0, "Runs of one key that may start at once after an idle time. 0: one second's worth, at least 1")
-NAMED(handler, debounce_ms, INT, "0", 0, 604800000, "ms", 0, "Execute only the latest input of a key, once none has arrived for this long. 0: off")
-NAMED(handler, debounce_max_ms, INT, "0", 0, 604800000, "ms", 0, "Longest wait for such a quiet period. 0: ten times debounce_ms")
-NAMED(handler, batch_size, INT, "0", 0, 1000, "", 0, "Execute up to this many inputs of a key in one run. 0: off")
-NAMED(handler, batch_wait_ms, INT, "1000", 0, 86400000, "ms", 0, "Longest wait for a batch to fill")
-NAMED(handler, timeout_ms, INT, "300000", 10, 86400000, "ms", 0, "How long an invocation may take before the attempt fails")
-NAMED(handler, max_attempts, INT, "3", 1, 1000, "", 0, "Attempts before a run fails, unless its submission sets max_attempts. With the current defaults, there is no limit by default")
-NAMED(handler, on_failure, TEXT, "", 0, 0, "", 0,
+NAMED(handler, ordered, BOOL, "false", 0, 0, "", SDK | UNMODELLED, "Runs of one key execute one at a time, in the order of their submission")
+NAMED(handler, stop_on_failure, BOOL, "false", 0, 0, "", SDK | UNMODELLED, "A run that fails for good stops its key until it is retried or skipped. Implies ordered")
+NAMED(handler, entity, BOOL, "false", 0, 0, "", SDK | UNTYPED | UNMODELLED, "Each run receives the output of its key's last successful run as its state. Implies stop_on_failure")
+NAMED(handler, key_rate_limit, INT, "0", 0, 1000000, "", SDK, "Runs of one key that may start per key_rate_period_ms across all pods. 0: no limit")
+NAMED(handler, key_rate_period_ms, INT, "1000", 1000, 86400000, "ms", SDK, "Period of key_rate_limit")
+NAMED(handler, key_rate_burst, INT, "0", 0, 1000000, "", SDK, "Runs of one key that may start at once after an idle time. 0: one second's worth, at least 1")
+NAMED(handler, debounce_ms, INT, "0", 0, 604800000, "ms", SDK | UNMODELLED, "Execute only the latest input of a key, once none has arrived for this long. 0: off")
+NAMED(handler, debounce_max_ms, INT, "0", 0, 604800000, "ms", SDK, "Longest wait for such a quiet period. 0: ten times debounce_ms")
+NAMED(handler, batch_size, INT, "0", 0, 1000, "", SDK | UNTYPED, "Execute up to this many inputs of a key in one run. 0: off")
+NAMED(handler, batch_wait_ms, INT, "1000", 0, 86400000, "ms", SDK, "Longest wait for a batch to fill")
+NAMED(handler, timeout_ms, INT, "300000", 10, 86400000, "ms", SDK, "How long an invocation may take before the attempt fails")
+NAMED(handler, max_attempts, INT, "3", 1, 1000, "", SDK, "Attempts before a run fails, unless its submission sets max_attempts. With the current defaults, there is no limit by default")
+NAMED(handler, on_failure, TEXT, "", 0, 0, "", SDK,
       "The handler of a task that starts when a run has failed for good; see [Failure hooks](tasks.md#failure-hooks)")
-NAMED(handler, schedule, TEXT, "", 0, 0, "", 0, "A cron expression for the times at which a task of this handler starts; see [Schedules](../guides/schedules.md)")
-NAMED(handler, schedule_time_zone, TEXT, "UTC", 0, 0, "", 0, "The time zone of schedule, such as Europe/Berlin")
-NAMED(handler, schedule_input, TEXT, "{}", 0, 0, "", 0, "The input of each scheduled task: a JSON object")
-NAMED(handler, schedule_name, TEXT, "", 0, 0, "", 0, "Required with schedule. Identifies the schedule in the installation, also when the handler is renamed")
-NAMED(handler, schedule_renamed_from, TEXT, "", 0, 0, "", 0, "The former name of a renamed handler, whose schedule it takes over")
-NAMED(handler, schedule_tenant, TEXT, "default", 0, 0, "", 0, "The tenant of the scheduled tasks")
-NAMED(handler, schedule_missed, CHOICE, "latest", 0, 0, "latest|all|skip", 0, "Which of the times that an outage has missed still fire")
-NAMED(handler, schedule_overlap, CHOICE, "allow", 0, 0, "allow|skip|queue", 0, "What a firing does while the previous run is active")
-NAMED(handler, retry_ms, INT, "1000", 10, 86400000, "ms", 0,
+NAMED(handler, schedule, TEXT, "", 0, 0, "", SDK, "A cron expression for the times at which a task of this handler starts; see [Schedules](../guides/schedules.md)")
+NAMED(handler, schedule_time_zone, TEXT, "UTC", 0, 0, "", SDK, "The time zone of schedule, such as Europe/Berlin")
+NAMED(handler, schedule_input, TEXT, "{}", 0, 0, "", SDK, "The input of each scheduled task: a JSON object")
+NAMED(handler, schedule_name, TEXT, "", 0, 0, "", SDK, "Required with schedule. Identifies the schedule in the installation, also when the handler is renamed")
+NAMED(handler, schedule_renamed_from, TEXT, "", 0, 0, "", SDK, "The former name of a renamed handler, whose schedule it takes over")
+NAMED(handler, schedule_tenant, TEXT, "default", 0, 0, "", SDK, "The tenant of the scheduled tasks")
+NAMED(handler, schedule_missed, CHOICE, "latest", 0, 0, "latest|all|skip", SDK, "Which of the times that an outage has missed still fire")
+NAMED(handler, schedule_overlap, CHOICE, "allow", 0, 0, "allow|skip|queue", SDK, "What a firing does while the previous run is active")
+NAMED(handler, retry_ms, INT, "1000", 10, 86400000, "ms", SDK,
       "First back-off after a failed attempt; doubles with every failure")
-NAMED(handler, retry_max_ms, INT, "60000", 10, 86400000, "ms", 0, "Longest back-off. An hour with the current defaults")
-NAMED(handler, signals, CHOICE, "next_decision", 0, 0, "next_decision|until_waited", 0,
+NAMED(handler, retry_max_ms, INT, "60000", 10, 86400000, "ms", SDK, "Longest back-off. An hour with the current defaults")
+NAMED(handler, signals, CHOICE, "next_decision", 0, 0, "next_decision|until_waited", SDK,
       "When a signal is consumed. until_waited (recommended, and the default for kinds other than exec): by the invocation after a wait_signal for its name. next_decision: by the first invocation that sees it")
 NAMED(handler, signal_window, INT, "100000", 1, 100000, "", 0,
       "How many waiting signals of each name a context shows. A small number keeps a long [mailbox](handlers.md#consuming-signals) cheap. The SDKs set it themselves")
-NAMED(handler, on_diverged, CHOICE, "fail", 0, 0, "fail|wait", 0,
+NAMED(handler, on_diverged, CHOICE, "fail", 0, 0, "fail|wait", SDK,
       "kind = worker: what happens when no live build can replay a run or accept one of its calls; see [Changing code](../guides/deploying.md). With the current defaults: wait")
-NAMED(handler, rollback_on, CHOICE, "never", 0, 0, "never|cancel|failure|cancel_or_failure", 0,
+NAMED(handler, rollback_on, CHOICE, "never", 0, 0, "never|cancel|failure|cancel_or_failure", SDK,
       "When a run is [rolled back](../operations/managing-runs.md#rolling-back) automatically: after it is cancelled, after it has failed for good, or both")
-NAMED(handler, mask, TEXT, "", 0, 0, "", 0,
+NAMED(handler, mask, TEXT, "", 0, 0, "", SDK | UNTYPED,
       "JSON pointers into checkpoints, outputs and failures of its runs, separated by commas. These values are hidden from operators")
 
 NAMED(source, topic, TEXT, "", 0, 0, "", REQUIRED, "Full name of an existing topic of your own events; see [Sources](../guides/sources.md)")

@@ -156,51 +156,71 @@ type TaskOpts struct {
 	// RetryDelay is the back-off after the first failed attempt. It doubles up to RetryMaxDelay.
 	RetryDelay    time.Duration `option:"retry_ms"`
 	RetryMaxDelay time.Duration `option:"retry_max_ms"`
-	// MaxAttempts applies to runs whose submission has none. Default: 3, or no limit since the defaults "0.6".
-	MaxAttempts int `option:"max_attempts"`
 	// OnFailure names a task that starts with a [FailedRun] when a run of this one has failed for good.
 	OnFailure string `option:"on_failure"`
-	// MaxInFlight limits the executing runs of one pod, and MaxConcurrency those of all pods.
-	MaxInFlight    int `option:"max_in_flight"`
-	MaxConcurrency int `option:"max_concurrency"`
-	// RateLimit is the number of executions that may start per RatePeriod, in all pods.
-	RateLimit  int           `option:"rate_limit"`
-	RatePeriod time.Duration `option:"rate_period_ms"`
-	RateBurst  int           `option:"rate_burst"`
-	// Schedule is a cron expression for the times at which the task starts, in ScheduleTimeZone (default: UTC).
-	Schedule         string `option:"schedule"`
-	ScheduleTimeZone string `option:"schedule_time_zone"`
-	// ScheduleName is required with Schedule. It identifies the schedule in the installation, also when the task is renamed.
-	ScheduleName string `option:"schedule_name"`
-	// ScheduleRenamedFrom is the former name of a renamed task, whose schedule it takes over.
-	ScheduleRenamedFrom string `option:"schedule_renamed_from"`
-	// ScheduleInput, a struct or map, and ScheduleTenant are those of each scheduled task.
-	ScheduleInput  any    `option:"schedule_input"`
-	ScheduleTenant string `option:"schedule_tenant"`
-	// ScheduleMissed is "latest" (default), "all" or "skip". ScheduleOverlap is "allow" (default), "skip" or "queue".
-	ScheduleMissed  string `option:"schedule_missed"`
-	ScheduleOverlap string `option:"schedule_overlap"`
-	// KeyBy selects the key for Ordered, KeyRateLimit, Debounce and batches, such as "/customer_id".
-	KeyBy string `option:"key_by"`
-	// Ordered executes the runs of a key one at a time, in the order of their submission.
-	Ordered bool `option:"ordered"`
-	// StopOnFailure is like Ordered, but a run that fails for good stops its key until it is retried or skipped.
-	StopOnFailure bool `option:"stop_on_failure"`
-	// KeyRateLimit is the number of runs of one key that may start per KeyRatePeriod, in all pods.
-	KeyRateLimit  int           `option:"key_rate_limit"`
-	KeyRatePeriod time.Duration `option:"key_rate_period_ms"`
-	KeyRateBurst  int           `option:"key_rate_burst"`
-	// Debounce executes only the latest input of a key, once none has arrived for this long, or after DebounceMax.
-	Debounce    time.Duration `option:"debounce_ms"`
-	DebounceMax time.Duration `option:"debounce_max_ms"`
-	// BatchWait is the longest wait for a batch of [NewBatch] to fill. Default: 1 second.
-	BatchWait time.Duration `option:"batch_wait_ms"`
-	// RollbackOn says when the run's calls are compensated: [OnCancel], [OnFailure] or [OnCancelOrFailure].
-	RollbackOn string `option:"rollback_on"`
-	// OnDiverged is "fail" or "wait": what a run does when no live build can replay it.
-	OnDiverged string `option:"on_diverged"`
+	// ScheduleInput, a struct or map, is the input of each scheduled task.
+	ScheduleInput any `option:"schedule_input"`
 	// Options holds any others, by their names in the configuration.
 	Options map[string]any
+
+	// BEGIN scripts/sdk-tables: handler except timeout_ms retry_ms retry_max_ms on_failure schedule_input
+
+	// kind = http, or worker (default 1000): concurrent invocations per pod, also limited by pool.max_running.
+	MaxInFlight int `option:"max_in_flight"`
+	// Invocations that may execute at once across all pods. 0: no limit.
+	MaxConcurrency int `option:"max_concurrency"`
+	// Invocations that may start per rate_period_ms across all pods. 0: no limit.
+	RateLimit int `option:"rate_limit"`
+	// Period of rate_limit. Default: 1000 ms.
+	RatePeriod time.Duration `option:"rate_period_ms"`
+	// Invocations that may start at once after an idle time. 0: one second's worth, at least 1.
+	RateBurst int `option:"rate_burst"`
+	// Selects the key for flow control, such as /customer_id. Empty: all runs of a tenant have one key.
+	KeyBy string `option:"key_by"`
+	// Runs of one key execute one at a time, in the order of their submission.
+	Ordered bool `option:"ordered"`
+	// A run that fails for good stops its key until it is retried or skipped. Implies ordered.
+	StopOnFailure bool `option:"stop_on_failure"`
+	// Runs of one key that may start per key_rate_period_ms across all pods. 0: no limit.
+	KeyRateLimit int `option:"key_rate_limit"`
+	// Period of key_rate_limit. Default: 1000 ms.
+	KeyRatePeriod time.Duration `option:"key_rate_period_ms"`
+	// Runs of one key that may start at once after an idle time. 0: one second's worth, at least 1.
+	KeyRateBurst int `option:"key_rate_burst"`
+	// Execute only the latest input of a key, once none has arrived for this long. 0: off.
+	Debounce time.Duration `option:"debounce_ms"`
+	// Longest wait for such a quiet period. 0: ten times debounce_ms.
+	DebounceMax time.Duration `option:"debounce_max_ms"`
+	// Longest wait for a batch to fill. Default: 1000 ms.
+	BatchWait time.Duration `option:"batch_wait_ms"`
+	// Attempts before a run fails, unless its submission sets max_attempts. With the current defaults, there is no
+	// limit by default.
+	MaxAttempts int `option:"max_attempts"`
+	// A cron expression for the times at which a task of this handler starts.
+	Schedule string `option:"schedule"`
+	// The time zone of schedule, such as Europe/Berlin. Default: UTC.
+	ScheduleTimeZone string `option:"schedule_time_zone"`
+	// Required with schedule. Identifies the schedule in the installation, also when the handler is renamed.
+	ScheduleName string `option:"schedule_name"`
+	// The former name of a renamed handler, whose schedule it takes over.
+	ScheduleRenamedFrom string `option:"schedule_renamed_from"`
+	// The tenant of the scheduled tasks. Default: default.
+	ScheduleTenant string `option:"schedule_tenant"`
+	// Which of the times that an outage has missed still fire. One of latest, all, skip. Default: latest.
+	ScheduleMissed string `option:"schedule_missed"`
+	// What a firing does while the previous run is active. One of allow, skip, queue. Default: allow.
+	ScheduleOverlap string `option:"schedule_overlap"`
+	// When a signal is consumed. until_waited (recommended, and the default for kinds other than exec): by the
+	// invocation after a wait_signal for its name. next_decision: by the first invocation that sees it. One of
+	// next_decision, until_waited.
+	Signals string `option:"signals"`
+	// kind = worker: what happens when no live build can replay a run or accept one of its calls. With the current
+	// defaults: wait. One of fail, wait.
+	OnDiverged string `option:"on_diverged"`
+	// When a run is rolled back automatically: after it is cancelled, after it has failed for good, or both. One
+	// of never, cancel, failure, cancel_or_failure. Default: never.
+	RollbackOn string `option:"rollback_on"`
+	// END scripts/sdk-tables
 }
 
 // FailedRun is the input of a task that [TaskOpts.OnFailure] names. In is the input of the task that failed;
@@ -303,7 +323,7 @@ func declare(opts any, more map[string]any) wire.Options {
 	maps.Copy(options, more)
 	for i := range value.NumField() {
 		if name := value.Type().Field(i).Tag.Get("option"); name != "" && !value.Field(i).IsZero() {
-			options[name] = value.Field(i).Interface()
+			options[name] = reflect.Indirect(value.Field(i)).Interface()
 		}
 	}
 	for name, option := range options {

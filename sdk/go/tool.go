@@ -51,42 +51,122 @@ type Operation struct {
 // ToolOpts are options of the section [tool.NAME]. A zero field has the pod's default.
 type ToolOpts struct {
 	Capability Capability `option:"capability"`
-	// Retention is how long the remote system remembers an idempotency key.
-	Retention time.Duration `option:"retention_ms"`
 	// Timeout is when the outcome becomes unknown; a later result still settles the call. Default: 10 seconds.
 	Timeout time.Duration `option:"timeout_ms"`
-	// ReplaysErrors says that the remote system answers a repeated key with its first response, even a refusal.
-	ReplaysErrors bool `option:"replays_errors"`
-	// Notice declares that the tool only notifies. In a retry, its calls hold nothing and are never held.
-	Notice bool `option:"notice"`
 	// MaxAttempts applies to [SafeToRepeat] and to [NewTransactionalTool].
 	MaxAttempts int `option:"max_attempts"`
-	// MaxInFlight limits the concurrent calls of one pod, and MaxInFlightTotal those of all pods.
-	MaxInFlight      int `option:"max_in_flight"`
-	MaxInFlightTotal int `option:"max_in_flight_total"`
 	// RatePerSecond limits the calls of all pods.
 	RatePerSecond int `option:"rate_per_s"`
-	RateBurst     int `option:"rate_burst"`
-	// KeyBy is a JSON pointer to the key of a request, such as "/account". KeyRateLimit limits the calls of one key in
-	// each KeyRatePeriod (default: one second), across all pods.
-	KeyBy         string        `option:"key_by"`
-	KeyRateLimit  int           `option:"key_rate_limit"`
-	KeyRatePeriod time.Duration `option:"key_rate_period_ms"`
-	KeyRateBurst  int           `option:"key_rate_burst"`
-	// EscalateAfter is how long an outcome may be unknown before it raises an alert.
-	EscalateAfter time.Duration `option:"escalate_after_ms"`
-	// AbsentIsFinalAfter is the time from which [ErrAbsent] lets the call be sent again. Default: never.
-	AbsentIsFinalAfter time.Duration `option:"absent_is_final_after_ms"`
 	// RequireApproval holds each call until an operator approves it. A call that is denied, or not approved within
 	// ApprovalTimeout if that is set, fails with the reason approval_denied or approval_timeout.
 	RequireApproval bool
-	ApprovalTimeout time.Duration `option:"approval_timeout_ms"`
 	// Compensate is a [Tool] whose request is this tool's [Compensation]. It undoes a call in a rollback, or if the
 	// call succeeds after its run was cancelled.
 	Compensate AnyTool
 	// Options holds any others, by their names in the configuration.
 	Options map[string]any
+
+	// BEGIN scripts/sdk-tables: tool except capability timeout_ms max_attempts rate_per_s approval
+
+	// After five calls in a row have failed, hold the tool until a probe is answered. On with the current
+	// defaults.
+	HoldOnFailure *bool `option:"hold_on_failure"`
+	// How long the remote remembers an idempotency key, counted from the first attempt that may have been sent.
+	Retention time.Duration `option:"retention_ms"`
+	// Scope in which the service deduplicates keys. Informational: holdfast's keys are unique in both. One of
+	// endpoint, account. Default: endpoint.
+	Scope string `option:"scope"`
+	// submission: a retried run reuses the key of an earlier operation whose outcome is unknown. Other operations
+	// get new keys. One of run, submission. Default: run.
+	KeyScope string `option:"key_scope"`
+	// JSON pointer at which the key is added to the request, such as /metadata/name. The field must not exist yet.
+	KeyField string `option:"key_field"`
+	// 0: send the key itself (up to 200 characters). 16 or more: replace the key and operation ID with this many
+	// base32 characters of the key's HMAC-SHA-256.
+	KeyLength int `option:"key_length"`
+	// Environment variable that holds the HMAC secret for key_length. Never change it: existing operations are not
+	// sent under a different secret.
+	KeySecretEnv string `option:"key_secret_env"`
+	// File that holds the HMAC secret for key_length.
+	KeySecretFile string `option:"key_secret_file"`
+	// The tool only notifies, as mail and alerts do. In a retry, its calls hold nothing, are never held, and are
+	// sent again if their request has changed.
+	Notice bool `option:"notice"`
+	// The service replays its first response to a key even if it was an error, so errors are retried at the
+	// maximum back-off.
+	ReplaysErrors bool `option:"replays_errors"`
+	// URL of the status query (GET). {operation_id} is the key that was sent; {remote_id} is the service's ID.
+	QueryURL string `option:"query_url"`
+	// capability = idempotency_key: query the status before repeating a key.
+	Query bool `option:"query"`
+	// JSON pointer to the resource in a query response, which becomes the result. null, false or [] means not
+	// found.
+	QueryFound string `option:"query_found"`
+	// JSON pointer into a query response. Any value there except null, false or [] means not found.
+	QueryAbsent string `option:"query_absent"`
+	// JSON pointer to the resource's state. Empty: being found means success.
+	State string `option:"state"`
+	// States that mean success. Default: succeeded,completed.
+	StateSucceeded string `option:"state_succeeded"`
+	// States that are a definite failure. Other states are queried again. Default: failed,rejected.
+	StateFailed string `option:"state_failed"`
+	// Time after an attempt could last arrive from which not found is trusted and the operation may be sent again.
+	// 0: never.
+	AbsentIsFinalAfter time.Duration `option:"absent_is_final_after_ms"`
+	// How long an operation may be unknown before it raises an alert. 0: never.
+	EscalateAfter time.Duration `option:"escalate_after_ms"`
+	// deterministic_id: JSON pointer to the key in the resource.
+	Tag string `option:"tag"`
+	// deterministic_id: JSON pointer to the resource's owner.
+	Owner string `option:"owner"`
+	// Required value of owner.
+	OwnerIs string `option:"owner_is"`
+	// deterministic_id: JSON pointer to the resource's specification.
+	Spec string `option:"spec"`
+	// JSON pointer to the part of the request that the specification must contain. Empty: the whole request.
+	SpecIs string `option:"spec_is"`
+	// Maximum response size after decompression. Default: 16777216.
+	MaxResponseBytes int `option:"max_response_bytes"`
+	// Maximum number of concurrent calls to this tool per pod. Default: 100.
+	MaxInFlight int `option:"max_in_flight"`
+	// Maximum number of concurrent calls across all pods. 0: no limit.
+	MaxInFlightTotal int `option:"max_in_flight_total"`
+	// Burst size of the rate limit. 0: equal to rate_per_s.
+	RateBurst int `option:"rate_burst"`
+	// JSON pointer to the key of a request. A 429 then holds only the calls of its key.
+	KeyBy string `option:"key_by"`
+	// Requests of one key per key_rate_period_ms over all pods; without key_by, of one tenant. 0: no limit.
+	KeyRateLimit int `option:"key_rate_limit"`
+	// Period of key_rate_limit. Default: 1000 ms.
+	KeyRatePeriod time.Duration `option:"key_rate_period_ms"`
+	// Requests of one key at once after an idle time. 0: one second's worth, at least 1.
+	KeyRateBurst int `option:"key_rate_burst"`
+	// A call that is not approved within this time fails. 0: no limit.
+	ApprovalTimeout time.Duration `option:"approval_timeout_ms"`
+	// What happens to an operation in flight when its run is cancelled. One of finish, remote_cancel, compensate.
+	// Default: finish.
+	OnCancel string `option:"on_cancel"`
+	// The tool that undoes an effect of this one.
+	CompensateTool string `option:"compensate_tool"`
+	// JSON template of the compensation request. $ref can name the original's operation_id, key, run_id,
+	// tenant_id, task_id, step_id, remote_id, request and result. Empty: operation_id, key, remote_id and result.
+	CompensateRequest string `option:"compensate_request"`
+	// JSON pointer (RFC 6901) to the service's own ID in the response. Default: /id.
+	RemoteID string `option:"remote_id"`
+	// The tool that cancels a call of this one.
+	RemoteCancelTool string `option:"remote_cancel_tool"`
+	// JSON template of the cancellation request, as for compensate_request.
+	RemoteCancelRequest string `option:"remote_cancel_request"`
+	// JSON Schema that a result must match when an operator supplies it. The SDKs derive it from the tool's result
+	// type.
+	ResultSchema string `option:"result_schema"`
+	// The address may be loopback, link-local or private.
+	AllowPrivate bool `option:"allow_private"`
+	// END scripts/sdk-tables
 }
+
+// Bool returns a pointer for an option whose default may be true, such as [ToolOpts.HoldOnFailure].
+func Bool(on bool) *bool { return &on }
 
 // Compensation is the request of a tool that undoes a call of another.
 type Compensation[Req, Res any] struct {

@@ -57,8 +57,8 @@ func NewTransactionalTool[Tx, Req, Res any](app *App, name string, db Database[T
 	}
 	chosen.Retention = cmp.Or(chosen.Retention, 7*24*time.Hour)
 	t.retentionMS = milliseconds(chosen.Retention)
-	t.maxBytes, _ = chosen.Options["max_response_bytes"].(int)
 	tool := NewTool[Req, Res](app, name, nil, chosen)
+	t.maxBytes, _ = tool.handler.options["max_response_bytes"].(int)
 	tool.handler.transactional = true
 	tool.handler.options["fixed_retention"] = true
 	if tool.handler.options["max_in_flight"] == nil {

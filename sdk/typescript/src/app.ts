@@ -48,55 +48,83 @@ export interface TaskOptions<In> {
   input?: Schema<In>;
   /** How long the task may execute without recording anything. */
   timeout?: Duration;
-  maxInFlight?: number;
-  maxConcurrency?: number;
-  rateLimit?: number;
-  ratePeriodMs?: number;
-  rateBurst?: number;
-  /** Selects the key for `ordered`, `keyRateLimit`, `debounceMs` and batches, such as "/customerId". */
-  keyBy?: string;
-  ordered?: boolean;
-  /** Like `ordered`, but a run that fails for good stops its key until it is retried or skipped. */
-  stopOnFailure?: boolean;
-  keyRateLimit?: number;
-  keyRatePeriodMs?: number;
-  keyRateBurst?: number;
-  debounceMs?: number;
-  debounceMaxMs?: number;
-  batchWaitMs?: number;
-  retryMs?: number;
-  retryMaxMs?: number;
-  /** Default 3. A submission may set its own. */
-  maxAttempts?: number;
   /** A task that starts with a FailedRun when a run of this one has failed for good. */
   onFailure?: { name: string } | string;
-  /** A cron expression for the times at which the task starts. */
-  schedule?: string;
-  /** Default "UTC". */
-  scheduleTimeZone?: string;
   scheduleInput?: object;
-  /** Required with `schedule`. Identifies the schedule in the installation, also when the task is renamed. */
+  signals?: string;
+  // BEGIN scripts/sdk-tables: handler except on_failure schedule_input signals
+  /** kind = http, or worker (default 1000): concurrent invocations per pod, also limited by pool.max_running. */
+  maxInFlight?: number;
+  /** Invocations that may execute at once across all pods. 0: no limit. */
+  maxConcurrency?: number;
+  /** Invocations that may start per rate_period_ms across all pods. 0: no limit. */
+  rateLimit?: number;
+  /** Period of rate_limit. Default: 1000 ms. */
+  ratePeriodMs?: number;
+  /** Invocations that may start at once after an idle time. 0: one second's worth, at least 1. */
+  rateBurst?: number;
+  /** Selects the key for flow control, such as /customer_id. Empty: all runs of a tenant have one key. */
+  keyBy?: string;
+  /** Runs of one key execute one at a time, in the order of their submission. */
+  ordered?: boolean;
+  /** A run that fails for good stops its key until it is retried or skipped. Implies ordered. */
+  stopOnFailure?: boolean;
+  /** Runs of one key that may start per key_rate_period_ms across all pods. 0: no limit. */
+  keyRateLimit?: number;
+  /** Period of key_rate_limit. Default: 1000 ms. */
+  keyRatePeriodMs?: number;
+  /** Runs of one key that may start at once after an idle time. 0: one second's worth, at least 1. */
+  keyRateBurst?: number;
+  /** Execute only the latest input of a key, once none has arrived for this long. 0: off. */
+  debounceMs?: number;
+  /** Longest wait for such a quiet period. 0: ten times debounce_ms. */
+  debounceMaxMs?: number;
+  /** Longest wait for a batch to fill. Default: 1000 ms. */
+  batchWaitMs?: number;
+  /** How long an invocation may take before the attempt fails. Default: 300000 ms. */
+  timeoutMs?: number;
+  /**
+   * Attempts before a run fails, unless its submission sets max_attempts. With the current defaults, there is no
+   * limit by default.
+   */
+  maxAttempts?: number;
+  /** A cron expression for the times at which a task of this handler starts. */
+  schedule?: string;
+  /** The time zone of schedule, such as Europe/Berlin. Default: UTC. */
+  scheduleTimeZone?: string;
+  /** Required with schedule. Identifies the schedule in the installation, also when the handler is renamed. */
   scheduleName?: string;
-  /** The former name of a renamed task, whose schedule it takes over. */
+  /** The former name of a renamed handler, whose schedule it takes over. */
   scheduleRenamedFrom?: string;
+  /** The tenant of the scheduled tasks. Default: default. */
   scheduleTenant?: string;
+  /** Which of the times that an outage has missed still fire. Default: latest. */
   scheduleMissed?: "latest" | "all" | "skip";
+  /** What a firing does while the previous run is active. Default: allow. */
   scheduleOverlap?: "allow" | "skip" | "queue";
+  /** First back-off after a failed attempt; doubles with every failure. Default: 1000 ms. */
+  retryMs?: number;
+  /** Longest back-off. An hour with the current defaults. */
+  retryMaxMs?: number;
+  /**
+   * kind = worker: what happens when no live build can replay a run or accept one of its calls. With the current
+   * defaults: wait.
+   */
   onDiverged?: "fail" | "wait";
-  /** When the calls that succeeded are compensated, newest first. Default "never". */
+  /**
+   * When a run is rolled back automatically: after it is cancelled, after it has failed for good, or both.
+   * Default: never.
+   */
   rollbackOn?: "never" | "cancel" | "failure" | "cancel_or_failure";
+  // END scripts/sdk-tables
   /** Any other option of [handler.NAME], in camelCase. */
   [option: string]: unknown;
 }
 
 export interface ToolOptions<In> {
-  /** What makes a second attempt safe. Default "none": an operator decides an unknown outcome. */
-  capability?: "none" | "idempotency_key" | "safe_to_repeat" | "query" | "deterministic_id";
   /** How long the remote system remembers `op.key`. */
   retention?: Duration;
   timeout?: Duration;
-  /** "required": each call waits until it is approved. It fails if denied, or after `approvalTimeout`. */
-  approval?: "none" | "required";
   approvalTimeout?: Duration;
   /** A JSON Schema, or a schema with `toJSONSchema()` such as Zod's. A result that an operator supplies must match it. */
   resultSchema?: object;
@@ -110,29 +138,125 @@ export interface ToolOptions<In> {
    * Needs the capability "query", "deterministic_id" or "idempotency_key", and must have no side effects.
    */
   lookup?: (op: Operation, request: In) => unknown;
-  maxAttempts?: number;
-  maxInFlight?: number;
-  maxInFlightTotal?: number;
-  maxResponseBytes?: number;
-  ratePerS?: number;
-  rateBurst?: number;
-  /** A JSON pointer to the key of a request, for `keyRateLimit`. */
-  keyBy?: string;
-  keyRateLimit?: number;
-  keyRatePeriodMs?: number;
-  keyRateBurst?: number;
-  escalateAfterMs?: number;
   /**
    * Lets the call be sent again if `lookup` still returns null this long after the last attempt could have arrived.
    * The pod then kills a worker process in which the function runs far past its timeout.
    */
   absentIsFinalAfterMs?: number;
-  /** The tool only notifies. In a retry, its calls hold nothing and are never held. */
-  notice?: boolean;
-  /** Whether five failed calls in a row hold the tool until a probe is answered. True since the defaults "0.6". */
+  compensateRequest?: string | object;
+  remoteCancelRequest?: string | object;
+  /** "finish" (default), "remote_cancel" or "compensate". */
+  onCancel?: string;
+  scope?: string;
+  // BEGIN scripts/sdk-tables: tool except result_schema absent_is_final_after_ms compensate_request remote_cancel_request on_cancel scope
+  /** How an unknown outcome is resolved. none: by an operator. Default: none. */
+  capability?: "none" | "idempotency_key" | "deterministic_id" | "query" | "safe_to_repeat";
+  /**
+   * capability = safe_to_repeat: attempts before the operation fails. Attempts that were not executed (no
+   * connection, 401, 429) do not count. 0, the default with the current defaults: as many as its run has.
+   */
+  maxAttempts?: number;
+  /**
+   * After five calls in a row have failed, hold the tool until a probe is answered. On with the current
+   * defaults.
+   */
   holdOnFailure?: boolean;
-  replaysErrors?: boolean;
+  /** How long the remote remembers an idempotency key, counted from the first attempt that may have been sent. */
+  retentionMs?: number;
+  /**
+   * submission: a retried run reuses the key of an earlier operation whose outcome is unknown. Other operations
+   * get new keys. Default: run.
+   */
   keyScope?: "run" | "submission";
+  /** JSON pointer at which the key is added to the request, such as /metadata/name. The field must not exist yet. */
+  keyField?: string;
+  /**
+   * 0: send the key itself (up to 200 characters). 16 or more: replace the key and operation ID with this many
+   * base32 characters of the key's HMAC-SHA-256.
+   */
+  keyLength?: number;
+  /**
+   * Environment variable that holds the HMAC secret for key_length. Never change it: existing operations are not
+   * sent under a different secret.
+   */
+  keySecretEnv?: string;
+  /** File that holds the HMAC secret for key_length. */
+  keySecretFile?: string;
+  /**
+   * The tool only notifies, as mail and alerts do. In a retry, its calls hold nothing, are never held, and are
+   * sent again if their request has changed.
+   */
+  notice?: boolean;
+  /**
+   * The service replays its first response to a key even if it was an error, so errors are retried at the
+   * maximum back-off.
+   */
+  replaysErrors?: boolean;
+  /** URL of the status query (GET). {operation_id} is the key that was sent; {remote_id} is the service's ID. */
+  queryUrl?: string;
+  /** capability = idempotency_key: query the status before repeating a key. */
+  query?: boolean;
+  /**
+   * JSON pointer to the resource in a query response, which becomes the result. null, false or [] means not
+   * found.
+   */
+  queryFound?: string;
+  /** JSON pointer into a query response. Any value there except null, false or [] means not found. */
+  queryAbsent?: string;
+  /** JSON pointer to the resource's state. Empty: being found means success. */
+  state?: string;
+  /** States that mean success. Default: succeeded,completed. */
+  stateSucceeded?: string;
+  /** States that are a definite failure. Other states are queried again. Default: failed,rejected. */
+  stateFailed?: string;
+  /** How long an operation may be unknown before it raises an alert. 0: never. */
+  escalateAfterMs?: number;
+  /** deterministic_id: JSON pointer to the key in the resource. */
+  tag?: string;
+  /** deterministic_id: JSON pointer to the resource's owner. */
+  owner?: string;
+  /** Required value of owner. */
+  ownerIs?: string;
+  /** deterministic_id: JSON pointer to the resource's specification. */
+  spec?: string;
+  /** JSON pointer to the part of the request that the specification must contain. Empty: the whole request. */
+  specIs?: string;
+  /** Request timeout, after which the outcome is unknown. Default: 10000 ms. */
+  timeoutMs?: number;
+  /** Maximum response size after decompression. Default: 16777216. */
+  maxResponseBytes?: number;
+  /** Maximum number of concurrent calls to this tool per pod. Default: 100. */
+  maxInFlight?: number;
+  /** Maximum number of concurrent calls across all pods. 0: no limit. */
+  maxInFlightTotal?: number;
+  /** Requests per second over all pods. 0: no limit. */
+  ratePerS?: number;
+  /** Burst size of the rate limit. 0: equal to rate_per_s. */
+  rateBurst?: number;
+  /** JSON pointer to the key of a request. A 429 then holds only the calls of its key. */
+  keyBy?: string;
+  /** Requests of one key per key_rate_period_ms over all pods; without key_by, of one tenant. 0: no limit. */
+  keyRateLimit?: number;
+  /** Period of key_rate_limit. Default: 1000 ms. */
+  keyRatePeriodMs?: number;
+  /** Requests of one key at once after an idle time. 0: one second's worth, at least 1. */
+  keyRateBurst?: number;
+  /**
+   * required: each call waits until an operator approves its request. Removing the setting does not end this;
+   * holdfast approval lift does. Default: none.
+   */
+  approval?: "none" | "required";
+  /** A call that is not approved within this time fails. 0: no limit. */
+  approvalTimeoutMs?: number;
+  /** The tool that undoes an effect of this one. */
+  compensateTool?: string;
+  /** JSON pointer (RFC 6901) to the service's own ID in the response. Default: /id. */
+  remoteId?: string;
+  /** The tool that cancels a call of this one. */
+  remoteCancelTool?: string;
+  /** The address may be loopback, link-local or private. */
+  allowPrivate?: boolean;
+  // END scripts/sdk-tables
   /** Any other option of [tool.NAME], in camelCase. */
   [option: string]: unknown;
 }

@@ -6,7 +6,6 @@ import re
 
 import pytest
 
-from tests.sdk.cluster import ROOT
 from tests.sdk.languages import LANGUAGES
 from tests.sdk.programs.ledger_cases import (
     CASES,
@@ -127,15 +126,3 @@ def test_the_runner_names_an_option_that_it_does_not_model(request, language, tm
             refusals = [state.get("not_modelled", "") for state in states]
             assert not any(refusals[:-1]), option
             assert (f"does not model the option {option} of" in refusals[-1]) != ignored, states
-
-
-def test_all_runners_accept_the_same_options():
-    files = [
-        "python/src/holdfast/_testing/_testing_options.py",
-        "typescript/src/testing/testing-options.ts",
-        "go/holdfasttest/options.go",
-        "java/src/main/java/holdfast/testing/ModelledOptions.java",
-    ]
-    texts = [(ROOT / "sdk" / file).read_text() for file in files]
-    accepted = [[words.split() for words in re.findall(r'(?:`|""")([a-z_\s]{100,})(?:`|""")', text)] for text in texts]
-    assert len(accepted[0]) == 2 and accepted == [accepted[0]] * 4

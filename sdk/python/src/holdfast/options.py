@@ -17,46 +17,75 @@ class FailedRun(TypedDict):
 
 
 class TaskOptions(TypedDict, total=False):
-    max_in_flight: int
-    max_concurrency: int
-    rate_limit: int
-    rate_period_ms: int
-    rate_burst: int
-    key_by: str
-    """Selects the key for `ordered`, `key_rate_limit`, `debounce_ms` and batches, such as "/customer_id"."""
-    ordered: bool
-    stop_on_failure: bool
-    """Like `ordered`, but a run that fails for good stops its key until it is retried or skipped."""
-    key_rate_limit: int
-    key_rate_period_ms: int
-    key_rate_burst: int
-    debounce_ms: int
-    debounce_max_ms: int
-    batch_wait_ms: int
-    timeout_ms: int
-    retry_ms: int
-    retry_max_ms: int
-    max_attempts: int
     on_failure: "Task[Any, Any] | str"
     """A task that starts with a FailedRun when a run of this one has failed for good."""
-    schedule: str
-    """A cron expression for the times at which the task starts."""
-    schedule_time_zone: str
     schedule_input: Any
-    schedule_name: str
-    """Required with `schedule`. Identifies the schedule in the installation, also when the task is renamed."""
-    schedule_renamed_from: str
-    """The former name of a renamed task, whose schedule it takes over."""
-    schedule_tenant: str
-    schedule_missed: Literal["latest", "all", "skip"]
-    schedule_overlap: Literal["allow", "skip", "queue"]
-    rollback_on: Literal["never", "cancel", "failure", "cancel_or_failure"]
-    signals: Literal["next_decision", "until_waited"]
-    on_diverged: Literal["fail", "wait"]
     plain: bool
     """The task calls no method of ctx. Under connect_async() it runs on the service's event loop."""
     exclude_unset: bool
     """Leave a model's unset fields out of the published output, so that they arrive unset. The SDK applies it."""
+    # BEGIN scripts/sdk-tables: handler except on_failure schedule_input
+    max_in_flight: int
+    """kind = http, or worker (default 1000): concurrent invocations per pod, also limited by pool.max_running."""
+    max_concurrency: int
+    """Invocations that may execute at once across all pods. 0: no limit."""
+    rate_limit: int
+    """Invocations that may start per rate_period_ms across all pods. 0: no limit."""
+    rate_period_ms: int
+    """Period of rate_limit. Default: 1000 ms."""
+    rate_burst: int
+    """Invocations that may start at once after an idle time. 0: one second's worth, at least 1."""
+    key_by: str
+    """Selects the key for flow control, such as /customer_id. Empty: all runs of a tenant have one key."""
+    ordered: bool
+    """Runs of one key execute one at a time, in the order of their submission."""
+    stop_on_failure: bool
+    """A run that fails for good stops its key until it is retried or skipped. Implies ordered."""
+    key_rate_limit: int
+    """Runs of one key that may start per key_rate_period_ms across all pods. 0: no limit."""
+    key_rate_period_ms: int
+    """Period of key_rate_limit. Default: 1000 ms."""
+    key_rate_burst: int
+    """Runs of one key that may start at once after an idle time. 0: one second's worth, at least 1."""
+    debounce_ms: int
+    """Execute only the latest input of a key, once none has arrived for this long. 0: off."""
+    debounce_max_ms: int
+    """Longest wait for such a quiet period. 0: ten times debounce_ms."""
+    batch_wait_ms: int
+    """Longest wait for a batch to fill. Default: 1000 ms."""
+    timeout_ms: int
+    """How long an invocation may take before the attempt fails. Default: 300000 ms."""
+    max_attempts: int
+    """Attempts before a run fails, unless its submission sets max_attempts. With the current defaults, there is no
+    limit by default."""
+    schedule: str
+    """A cron expression for the times at which a task of this handler starts."""
+    schedule_time_zone: str
+    """The time zone of schedule, such as Europe/Berlin. Default: UTC."""
+    schedule_name: str
+    """Required with schedule. Identifies the schedule in the installation, also when the handler is renamed."""
+    schedule_renamed_from: str
+    """The former name of a renamed handler, whose schedule it takes over."""
+    schedule_tenant: str
+    """The tenant of the scheduled tasks. Default: default."""
+    schedule_missed: Literal["latest", "all", "skip"]
+    """Which of the times that an outage has missed still fire. Default: latest."""
+    schedule_overlap: Literal["allow", "skip", "queue"]
+    """What a firing does while the previous run is active. Default: allow."""
+    retry_ms: int
+    """First back-off after a failed attempt; doubles with every failure. Default: 1000 ms."""
+    retry_max_ms: int
+    """Longest back-off. An hour with the current defaults."""
+    signals: Literal["next_decision", "until_waited"]
+    """When a signal is consumed. until_waited (recommended, and the default for kinds other than exec): by the
+    invocation after a wait_signal for its name. next_decision: by the first invocation that sees it."""
+    on_diverged: Literal["fail", "wait"]
+    """kind = worker: what happens when no live build can replay a run or accept one of its calls. With the current
+    defaults: wait."""
+    rollback_on: Literal["never", "cancel", "failure", "cancel_or_failure"]
+    """When a run is rolled back automatically: after it is cancelled, after it has failed for good, or both.
+    Default: never."""
+    # END scripts/sdk-tables
 
 
 class TransactionalToolOptions(TypedDict, total=False):
@@ -72,49 +101,108 @@ class TransactionalToolOptions(TypedDict, total=False):
 
 
 class ToolOptions(TypedDict, total=False):
+    # BEGIN scripts/sdk-tables: tool except capability
     max_attempts: int
-    max_in_flight: int
-    max_in_flight_total: int
-    max_response_bytes: int
-    rate_per_s: int
-    rate_burst: int
-    key_by: str
-    key_rate_limit: int
-    key_rate_period_ms: int
-    key_rate_burst: int
-    timeout_ms: int
-    retention_ms: int
-    escalate_after_ms: int
-    absent_is_final_after_ms: int
-    scope: Literal["endpoint", "account"]
-    key_scope: Literal["run", "submission"]
-    key_field: str
-    key_length: int
-    key_secret_env: str
-    key_secret_file: str
+    """capability = safe_to_repeat: attempts before the operation fails. Attempts that were not executed (no
+    connection, 401, 429) do not count. 0, the default with the current defaults: as many as its run has."""
     hold_on_failure: bool
+    """After five calls in a row have failed, hold the tool until a probe is answered. On with the current
+    defaults."""
+    retention_ms: int
+    """How long the remote remembers an idempotency key, counted from the first attempt that may have been sent."""
+    scope: Literal["endpoint", "account"]
+    """Scope in which the service deduplicates keys. Informational: holdfast's keys are unique in both. Default:
+    endpoint."""
+    key_scope: Literal["run", "submission"]
+    """submission: a retried run reuses the key of an earlier operation whose outcome is unknown. Other operations
+    get new keys. Default: run."""
+    key_field: str
+    """JSON pointer at which the key is added to the request, such as /metadata/name. The field must not exist yet."""
+    key_length: int
+    """0: send the key itself (up to 200 characters). 16 or more: replace the key and operation ID with this many
+    base32 characters of the key's HMAC-SHA-256."""
+    key_secret_env: str
+    """Environment variable that holds the HMAC secret for key_length. Never change it: existing operations are not
+    sent under a different secret."""
+    key_secret_file: str
+    """File that holds the HMAC secret for key_length."""
     notice: bool
-    """The tool only notifies. In a retry, its calls hold nothing and are never held."""
+    """The tool only notifies, as mail and alerts do. In a retry, its calls hold nothing, are never held, and are
+    sent again if their request has changed."""
     replays_errors: bool
-    remote_id: str
-    query: bool
+    """The service replays its first response to a key even if it was an error, so errors are retried at the
+    maximum back-off."""
     query_url: str
+    """URL of the status query (GET). {operation_id} is the key that was sent; {remote_id} is the service's ID."""
+    query: bool
+    """capability = idempotency_key: query the status before repeating a key."""
     query_found: str
+    """JSON pointer to the resource in a query response, which becomes the result. null, false or [] means not
+    found."""
     query_absent: str
-    allow_private: bool
+    """JSON pointer into a query response. Any value there except null, false or [] means not found."""
     state: str
+    """JSON pointer to the resource's state. Empty: being found means success."""
     state_succeeded: str
+    """States that mean success. Default: succeeded,completed."""
     state_failed: str
+    """States that are a definite failure. Other states are queried again. Default: failed,rejected."""
+    absent_is_final_after_ms: int
+    """Time after an attempt could last arrive from which not found is trusted and the operation may be sent again.
+    0: never."""
+    escalate_after_ms: int
+    """How long an operation may be unknown before it raises an alert. 0: never."""
     tag: str
+    """deterministic_id: JSON pointer to the key in the resource."""
     owner: str
+    """deterministic_id: JSON pointer to the resource's owner."""
     owner_is: str
+    """Required value of owner."""
     spec: str
+    """deterministic_id: JSON pointer to the resource's specification."""
     spec_is: str
-    on_cancel: Literal["finish", "remote_cancel", "compensate"]
-    compensate_tool: str
-    compensate_request: str
-    remote_cancel_tool: str
-    remote_cancel_request: str
-    result_schema: str
+    """JSON pointer to the part of the request that the specification must contain. Empty: the whole request."""
+    timeout_ms: int
+    """Request timeout, after which the outcome is unknown. Default: 10000 ms."""
+    max_response_bytes: int
+    """Maximum response size after decompression. Default: 16777216."""
+    max_in_flight: int
+    """Maximum number of concurrent calls to this tool per pod. Default: 100."""
+    max_in_flight_total: int
+    """Maximum number of concurrent calls across all pods. 0: no limit."""
+    rate_per_s: int
+    """Requests per second over all pods. 0: no limit."""
+    rate_burst: int
+    """Burst size of the rate limit. 0: equal to rate_per_s."""
+    key_by: str
+    """JSON pointer to the key of a request. A 429 then holds only the calls of its key."""
+    key_rate_limit: int
+    """Requests of one key per key_rate_period_ms over all pods; without key_by, of one tenant. 0: no limit."""
+    key_rate_period_ms: int
+    """Period of key_rate_limit. Default: 1000 ms."""
+    key_rate_burst: int
+    """Requests of one key at once after an idle time. 0: one second's worth, at least 1."""
     approval: Literal["none", "required"]
+    """required: each call waits until an operator approves its request. Removing the setting does not end this;
+    holdfast approval lift does. Default: none."""
     approval_timeout_ms: int
+    """A call that is not approved within this time fails. 0: no limit."""
+    on_cancel: Literal["finish", "remote_cancel", "compensate"]
+    """What happens to an operation in flight when its run is cancelled. Default: finish."""
+    compensate_tool: str
+    """The tool that undoes an effect of this one."""
+    compensate_request: str
+    """JSON template of the compensation request. $ref can name the original's operation_id, key, run_id,
+    tenant_id, task_id, step_id, remote_id, request and result. Empty: operation_id, key, remote_id and result."""
+    remote_id: str
+    """JSON pointer (RFC 6901) to the service's own ID in the response. Default: /id."""
+    remote_cancel_tool: str
+    """The tool that cancels a call of this one."""
+    remote_cancel_request: str
+    """JSON template of the cancellation request, as for compensate_request."""
+    result_schema: str
+    """JSON Schema that a result must match when an operator supplies it. The SDKs derive it from the tool's result
+    type."""
+    allow_private: bool
+    """The address may be loopback, link-local or private."""
+    # END scripts/sdk-tables

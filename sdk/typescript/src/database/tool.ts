@@ -1,6 +1,6 @@
 // One attempt of a transactional tool (sdk/worker-protocol.md, "Transactional tools").
 import { isReported, NO_LIMIT } from "../run/attempts.js";
-import type { Operation, Schema, Tool, ToolOptions } from "../app.js";
+import type { Operation, Tool, ToolOptions } from "../app.js";
 import { causeOf, describe, Fail, NotSent, Rejected, warn } from "../errors.js";
 import { parseChecked, stringify } from "../values/json.js";
 import type { Invocation } from "../worker/protocol.js";
@@ -10,7 +10,9 @@ import { errorCodes } from "./adapter.js";
 import { type AnyDatabase, databaseOf } from "./libraries.js";
 import { type Reply, Results, type Table } from "./results.js";
 
-export interface TransactionalToolOptions<In> {
+type Limit = "timeout" | "maxInFlightTotal" | "maxResponseBytes" | "ratePerS" | "rateBurst" | "escalateAfterMs" | "holdOnFailure";
+
+export interface TransactionalToolOptions<In> extends Pick<ToolOptions<In>, Limit | "input" | "compensate" | "approval" | "approvalTimeout"> {
   /** From this attempt on, an error fails the call. Default 5; since the defaults "0.6" the limit of the run. */
   maxAttempts?: number;
   /** How long a call can be resent, and so how long its result is kept. Default "7d". */
@@ -19,16 +21,6 @@ export interface TransactionalToolOptions<In> {
   maxInFlight?: number;
   /** Default: that of the connection. */
   isolationLevel?: (typeof ISOLATION_LEVELS)[number];
-  timeout?: Duration;
-  input?: Schema<unknown>;
-  compensate?: ToolOptions<In>["compensate"];
-  approval?: "none" | "required";
-  approvalTimeout?: Duration;
-  maxInFlightTotal?: number;
-  maxResponseBytes?: number;
-  ratePerS?: number;
-  rateBurst?: number;
-  escalateAfterMs?: number;
 }
 
 type Call = Invocation & { retention_ms?: number; max_response_bytes?: number; max_attempts?: number };

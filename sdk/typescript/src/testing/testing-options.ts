@@ -3,18 +3,22 @@ import { HoldfastError } from "../errors.js";
 
 /** Each of these is modelled, cannot change a result, or is refused at the point where it would. */
 const ACCEPTED = {
-  task: `timeout_ms retry_ms retry_max_ms rollback_on max_attempts on_failure
-    schedule schedule_time_zone schedule_input schedule_tenant schedule_missed schedule_overlap schedule_name
-    schedule_renamed_from
-    key_rate_limit key_rate_period_ms key_rate_burst debounce_max_ms batch_size batch_wait_ms
-    max_in_flight max_concurrency rate_limit rate_period_ms rate_burst signals mask on_diverged`.split(/\s+/),
-  tool: `capability max_attempts fixed_retention replays_errors lookup query approval approval_timeout_ms on_cancel
-    notice hold_on_failure compensate_tool compensate_request max_response_bytes
-    timeout_ms retention_ms escalate_after_ms max_in_flight max_in_flight_total rate_per_s rate_burst scope
-    key_by key_rate_limit key_rate_period_ms key_rate_burst
-    key_scope key_length key_secret_env key_secret_file remote_id result_schema mask
-    absent_is_final_after_ms remote_cancel_tool remote_cancel_request query_url query_found query_absent
-    allow_private state state_succeeded state_failed tag owner owner_is spec spec_is`.split(/\s+/),
+  // BEGIN scripts/sdk-tables: accepted
+  task: `
+    max_in_flight max_concurrency rate_limit rate_period_ms rate_burst key_rate_limit key_rate_period_ms
+    key_rate_burst debounce_max_ms batch_size batch_wait_ms timeout_ms max_attempts on_failure schedule
+    schedule_time_zone schedule_input schedule_name schedule_renamed_from schedule_tenant schedule_missed
+    schedule_overlap retry_ms retry_max_ms signals on_diverged rollback_on mask
+  `.split(/\s+/),
+  tool: `
+    capability max_attempts hold_on_failure retention_ms fixed_retention scope key_scope key_length
+    key_secret_env key_secret_file notice replays_errors query_url lookup query query_found query_absent
+    state state_succeeded state_failed absent_is_final_after_ms escalate_after_ms tag owner owner_is spec
+    spec_is timeout_ms max_response_bytes max_in_flight max_in_flight_total rate_per_s rate_burst key_by
+    key_rate_limit key_rate_period_ms key_rate_burst approval approval_timeout_ms on_cancel compensate_tool
+    compensate_request remote_id remote_cancel_tool remote_cancel_request result_schema allow_private mask
+  `.split(/\s+/),
+  // END scripts/sdk-tables
 };
 const OF_ENTITIES = ["entity", "key_by", "ordered", "stop_on_failure"];
 const DEFAULT_COMPENSATION = Object.fromEntries(

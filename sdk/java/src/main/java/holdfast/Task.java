@@ -60,26 +60,6 @@ public final class Task<I, O> extends Definition<Task<I, O>> {
         return with("timeout_ms", Names.millis(timeout));
     }
 
-    /** Limits the runs that execute at once on all pods. */
-    public Task<I, O> maxConcurrency(int runs) {
-        return with("max_concurrency", runs);
-    }
-
-    /** Selects the key for order, the rate limit by key, debounce and batches, such as "/customerId". */
-    public Task<I, O> keyBy(String selector) {
-        return with("key_by", selector);
-    }
-
-    /** Executes the runs of a key one at a time, in the order of their submission. */
-    public Task<I, O> ordered() {
-        return with("ordered", true);
-    }
-
-    /** Like {@link #ordered}, but a run that fails for good stops its key until it is retried or skipped. */
-    public Task<I, O> stopOnFailure() {
-        return with("stop_on_failure", true);
-    }
-
     /**
      * Makes the input an event, and the output the next state of its key. It needs {@link #keyBy} and implies {@link
      * #stopOnFailure}. Register the function with {@link App#entity}.
@@ -111,11 +91,6 @@ public final class Task<I, O> extends Definition<Task<I, O>> {
         return with("batch_size", size, 1, 1000).with("batch_wait_ms", Names.millis(maxWait));
     }
 
-    /** Applies to runs whose submission has no limit of its own. Default: 3. */
-    public Task<I, O> maxAttempts(int attempts) {
-        return with("max_attempts", attempts);
-    }
-
     /** Starts {@code hook} with a {@link FailedRun} when a run of this task has failed for good. */
     public Task<I, O> onFailure(Task<?, ?> hook) {
         return onFailure(hook.name());
@@ -127,8 +102,7 @@ public final class Task<I, O> extends Definition<Task<I, O>> {
     }
 
     /**
-     * Starts the task at the times of a cron expression, in UTC. Set schedule_missed, schedule_overlap and
-     * schedule_tenant with {@link #option(String, String)}. The name identifies the schedule in the installation,
+     * Starts the task at the times of a cron expression, in UTC. The name identifies the schedule in the installation,
      * also when the task is renamed.
      */
     public Task<I, O> schedule(String name, String cron) {
@@ -139,11 +113,6 @@ public final class Task<I, O> extends Definition<Task<I, O>> {
     public Task<I, O> schedule(String name, String cron, ZoneId zone) {
         return schedule(name, cron)
                 .option("schedule_time_zone", zone.normalized().equals(ZoneOffset.UTC) ? "UTC" : zone.getId());
-    }
-
-    /** Takes over the schedule that this task had under its former name. */
-    public Task<I, O> scheduleRenamedFrom(String task) {
-        return with("schedule_renamed_from", task);
     }
 
     /** Sets the input of each scheduled task. Default: an empty object. */
@@ -159,4 +128,137 @@ public final class Task<I, O> extends Definition<Task<I, O>> {
     public Task<I, O> waitIfDiverged() {
         return with("on_diverged", "wait");
     }
+
+    // BEGIN scripts/sdk-tables: handler except timeout_ms on_failure schedule schedule_name schedule_input rollback_on
+
+    /** kind = http, or worker (default 1000): concurrent invocations per pod, also limited by pool.max_running. */
+    public Task<I, O> maxInFlight(int value) {
+        return with("max_in_flight", value);
+    }
+
+    /** Invocations that may execute at once across all pods. 0: no limit. */
+    public Task<I, O> maxConcurrency(int value) {
+        return with("max_concurrency", value);
+    }
+
+    /** Invocations that may start per rate_period_ms across all pods. 0: no limit. */
+    public Task<I, O> rateLimit(int value) {
+        return with("rate_limit", value);
+    }
+
+    /** Period of rate_limit. Default: 1000 ms. */
+    public Task<I, O> ratePeriod(Duration time) {
+        return with("rate_period_ms", Names.millis(time));
+    }
+
+    /** Invocations that may start at once after an idle time. 0: one second's worth, at least 1. */
+    public Task<I, O> rateBurst(int value) {
+        return with("rate_burst", value);
+    }
+
+    /** Selects the key for flow control, such as /customer_id. Empty: all runs of a tenant have one key. */
+    public Task<I, O> keyBy(String value) {
+        return with("key_by", value);
+    }
+
+    /** Runs of one key execute one at a time, in the order of their submission. */
+    public Task<I, O> ordered() {
+        return with("ordered", true);
+    }
+
+    /** A run that fails for good stops its key until it is retried or skipped. Implies ordered. */
+    public Task<I, O> stopOnFailure() {
+        return with("stop_on_failure", true);
+    }
+
+    /** Runs of one key that may start per key_rate_period_ms across all pods. 0: no limit. */
+    public Task<I, O> keyRateLimit(int value) {
+        return with("key_rate_limit", value);
+    }
+
+    /** Period of key_rate_limit. Default: 1000 ms. */
+    public Task<I, O> keyRatePeriod(Duration time) {
+        return with("key_rate_period_ms", Names.millis(time));
+    }
+
+    /** Runs of one key that may start at once after an idle time. 0: one second's worth, at least 1. */
+    public Task<I, O> keyRateBurst(int value) {
+        return with("key_rate_burst", value);
+    }
+
+    /** Execute only the latest input of a key, once none has arrived for this long. 0: off. */
+    public Task<I, O> debounce(Duration time) {
+        return with("debounce_ms", Names.millis(time));
+    }
+
+    /** Longest wait for such a quiet period. 0: ten times debounce_ms. */
+    public Task<I, O> debounceMax(Duration time) {
+        return with("debounce_max_ms", Names.millis(time));
+    }
+
+    /** Longest wait for a batch to fill. Default: 1000 ms. */
+    public Task<I, O> batchWait(Duration time) {
+        return with("batch_wait_ms", Names.millis(time));
+    }
+
+    /**
+     * Attempts before a run fails, unless its submission sets max_attempts. With the current defaults, there is no
+     * limit by default.
+     */
+    public Task<I, O> maxAttempts(int value) {
+        return with("max_attempts", value);
+    }
+
+    /** The time zone of schedule, such as Europe/Berlin. Default: UTC. */
+    public Task<I, O> scheduleTimeZone(String value) {
+        return with("schedule_time_zone", value);
+    }
+
+    /** The former name of a renamed handler, whose schedule it takes over. */
+    public Task<I, O> scheduleRenamedFrom(String value) {
+        return with("schedule_renamed_from", value);
+    }
+
+    /** The tenant of the scheduled tasks. Default: default. */
+    public Task<I, O> scheduleTenant(String value) {
+        return with("schedule_tenant", value);
+    }
+
+    /** Which of the times that an outage has missed still fire. One of latest, all, skip. Default: latest. */
+    public Task<I, O> scheduleMissed(String value) {
+        return with("schedule_missed", value);
+    }
+
+    /** What a firing does while the previous run is active. One of allow, skip, queue. Default: allow. */
+    public Task<I, O> scheduleOverlap(String value) {
+        return with("schedule_overlap", value);
+    }
+
+    /** First back-off after a failed attempt; doubles with every failure. Default: 1000 ms. */
+    public Task<I, O> retry(Duration time) {
+        return with("retry_ms", Names.millis(time));
+    }
+
+    /** Longest back-off. An hour with the current defaults. */
+    public Task<I, O> retryMax(Duration time) {
+        return with("retry_max_ms", Names.millis(time));
+    }
+
+    /**
+     * When a signal is consumed. until_waited (recommended, and the default for kinds other than exec): by the
+     * invocation after a wait_signal for its name. next_decision: by the first invocation that sees it. One of
+     * next_decision, until_waited.
+     */
+    public Task<I, O> signals(String value) {
+        return with("signals", value);
+    }
+
+    /**
+     * kind = worker: what happens when no live build can replay a run or accept one of its calls. With the current
+     * defaults: wait. One of fail, wait.
+     */
+    public Task<I, O> onDiverged(String value) {
+        return with("on_diverged", value);
+    }
+    // END scripts/sdk-tables
 }

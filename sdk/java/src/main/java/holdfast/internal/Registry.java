@@ -127,7 +127,8 @@ public final class Registry {
     public void add(ToolEntry<?, ?> entry) {
         // Otherwise this would show only after the effect.
         Values.checkReadable("the result of tool " + entry.tool, entry.tool.outputType());
-        if (has(Setting.UNLIMITED_TOOL_ATTEMPTS) && entry.tool.options().containsKey("max_attempts")) { // also of a transactional tool
+        if (has(Setting.UNLIMITED_TOOL_ATTEMPTS)
+                && entry.tool.options().containsKey("max_attempts")) { // also of a transactional tool
             entry.options.put("max_attempts", entry.tool.options().get("max_attempts"));
         }
         put(tools, entry.tool.name(), entry);

@@ -221,8 +221,9 @@ final class Steps {
                 "task " + run.taskId() + ": attempt " + failures + " of step \"" + name + "\" failed: " + detail,
                 error);
         ObjectNode measured = measured(attempt);
-        StepOptions options =
-                step.options.orElse(run.registry.has(Setting.INHERIT_ATTEMPTS) ? run.maxAttempts : step.options.attempts(), run.registry.has(Setting.LONG_BACKOFF) ? Duration.ofHours(1) : step.options.maxDelay());
+        StepOptions options = step.options.orElse(
+                run.registry.has(Setting.INHERIT_ATTEMPTS) ? run.maxAttempts : step.options.attempts(),
+                run.registry.has(Setting.LONG_BACKOFF) ? Duration.ofHours(1) : step.options.maxDelay());
         boolean requested = run.registry.has(Setting.FREE_RETRY_AFTER) && error instanceof RetryAfterException;
         boolean last = error instanceof FailException || failures >= options.attempts() && !requested;
         if (last || SentryReports.isLasting(failures, options.attempts()) && !requested) {

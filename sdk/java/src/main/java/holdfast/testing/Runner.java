@@ -237,8 +237,9 @@ public final class Runner {
             throw new IllegalStateException("the app has no task \"" + name + "\"; supply one with runner.task");
         }
         options.check("task", name, entry.task().options());
-        Number declared = (Number)
-                entry.task().options().getOrDefault("max_attempts", registry.has(Setting.UNLIMITED_ATTEMPTS) ? Integer.MAX_VALUE : 3);
+        Number declared = (Number) entry.task()
+                .options()
+                .getOrDefault("max_attempts", registry.has(Setting.UNLIMITED_ATTEMPTS) ? Integer.MAX_VALUE : 3);
         var run =
                 new TestRun<O>(this, entry.task(), input, taskId, maxAttempts > 0 ? maxAttempts : declared.intValue());
         run.kafkaRecord = record;
