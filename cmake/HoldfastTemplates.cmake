@@ -1,14 +1,19 @@
 # holdfast_templates(ROOT OUTPUT): writes ROOT/LANGUAGE/PATH.in to OUTPUT as the table of cli/dev/templates.h.
+# The project in C is examples/c.
 function(holdfast_templates root output)
-    file(GLOB_RECURSE files CONFIGURE_DEPENDS RELATIVE "${root}" "${root}/*.in")
+    file(GLOB_RECURSE files CONFIGURE_DEPENDS "${root}/*.in")
+    foreach(name Makefile client.h consume.c handler.c invoice.conf produce.c send.sh)
+        list(APPEND files "${CMAKE_SOURCE_DIR}/examples/c/${name}")
+    endforeach()
     set(rows "")
     foreach(file IN LISTS files)
-        set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS "${root}/${file}")
-        file(READ "${root}/${file}" text)
+        set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS "${file}")
+        file(READ "${file}" text)
         string(REPLACE "@VERSION@" "${PROJECT_VERSION}" text "${text}")
         string(HEX "${text}" hex)
         string(REGEX REPLACE "(..)" "0x\\1," bytes "${hex}")
-        string(REGEX MATCH "^([^/]+)/(.+)\\.in$" _ "${file}")
+        string(REGEX REPLACE "^.*/(templates|examples)/|\\.in$" "" name "${file}")
+        string(REGEX MATCH "^([^/]+)/(.+)$" _ "${name}")
         string(APPEND rows "{\"${CMAKE_MATCH_1}\", \"${CMAKE_MATCH_2}\", (const char[]){${bytes}0}},\n")
     endforeach()
     file(CONFIGURE OUTPUT "${output}" @ONLY

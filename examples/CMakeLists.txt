@@ -6,3 +6,15 @@ target_link_libraries(payments PRIVATE holdfast_flags lib::microhttpd)
 add_library(primes MODULE plugin/primes.c)
 target_include_directories(primes PRIVATE "${CMAKE_SOURCE_DIR}/pool/include")
 target_link_libraries(primes PRIVATE holdfast_flags)
+
+# The same for the project of `holdfast init c`, which users build with its Makefile.
+add_library(invoice_example OBJECT c/handler.c c/produce.c c/consume.c)
+target_include_directories(invoice_example PRIVATE "${CMAKE_SOURCE_DIR}/pool/include")
+target_link_libraries(invoice_example PRIVATE holdfast_flags lib::yyjson lib::msgpack lib::rdkafka)
+
+# That Makefile finds these files beside the program's folder, in an installation and in a build.
+configure_file("${CMAKE_SOURCE_DIR}/pool/include/holdfast/plugin.h" "${CMAKE_BINARY_DIR}/include/holdfast/plugin.h" COPYONLY)
+if(TARGET yyjson_source)
+    file(COPY "${HOLDFAST_DEPS}/yyjson/" DESTINATION "${CMAKE_BINARY_DIR}/share/holdfast/yyjson")
+    install(DIRECTORY "${HOLDFAST_DEPS}/yyjson/" DESTINATION share/holdfast/yyjson COMPONENT plugin)
+endif()

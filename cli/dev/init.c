@@ -97,6 +97,24 @@ static void print_next_steps(const struct language *language, struct arena *aren
            language->test, language->app);
 }
 
+/* C has no SDK: its project is a plugin with two Kafka clients. */
+static int init_c(struct arena *arena)
+{
+    if (!write_project("c", arena))
+        return EXIT_CANNOT_RUN;
+    char prefix[PATH_MAX];
+    const char *folder = installation_find("..", prefix) ? prefix : "PATH_TO_HOLDFAST";
+    printf("\nBuild it, with the headers of librdkafka and msgpack-c installed, and start it:\n"
+           "  make HOLDFAST=%s\n"
+           "  holdfast up --dir .holdfast --config invoice.conf\n\n"
+           "In another terminal, in this folder:\n"
+           "  export BROKER=$(cat .holdfast/bootstrap)\n"
+           "  ./produce first 10 500\n"
+           "  ./consume first 10\n",
+           shell_word(span_of(folder), arena));
+    return EXIT_HOLDS;
+}
+
 /* The npm package installs no Python SDK. */
 static const char *default_language(void)
 {
@@ -108,6 +126,8 @@ int command_init(struct invocation *inv)
 {
     const char *name = invocation_count(inv) > 0 ? invocation_argument(inv, 0) : default_language();
     struct arena *arena CLEANUP(arena_drop) = arena_new();
+    if (strcasecmp(name, "c") == 0)
+        return init_c(arena);
     for (size_t i = 0; i < COUNT_OF(languages); i++) {
         if (strcasecmp(name, languages[i].name) != 0)
             continue;
@@ -116,5 +136,5 @@ int command_init(struct invocation *inv)
         print_next_steps(&languages[i], arena);
         return EXIT_HOLDS;
     }
-    return say_usage(inv, "LANGUAGE must be python, typescript, go or java");
+    return say_usage(inv, "LANGUAGE must be c, python, typescript, go or java");
 }

@@ -54,12 +54,17 @@ def grouped(files, key):
     return groups
 
 
+def includes(unit, text, header):
+    """Examples are built outside the repository, so they name a header relative to their own folder."""
+    return any(f'#include "{name}"' in text for name in (header, os.path.relpath(header, Path(unit).parent)))
+
+
 def c_commands(files, everything, analyzer):
     yield ["clang-format", "--dry-run", "--Werror", *files]
     subprocess.run(["cmake", "--preset", "lint"], capture_output=True, text=True, check=True)
     # A header is checked through a source file that includes it; the filter hides findings in exempt files.
     texts = {path: Path(path).read_text() for path in [*files, *sorted(everything)] if path.endswith(".c")}
-    units = {next((unit for unit, text in texts.items() if f'#include "{path}"' in text), path) for path in files}
+    units = {next((unit for unit, text in texts.items() if includes(unit, text, path)), path) for path in files}
     only = json.dumps([{"name": f"/{path}"} for path in files])
     checks = [] if analyzer else ["--checks=-clang-analyzer-*"]
     units = sorted(unit for unit in units if not unit.endswith(".tbl.h"))

@@ -1,5 +1,6 @@
 """Installs the files of scripts/release as an ordinary user in clean Debian roots, and runs a first task."""
 
+import contextlib
 import dataclasses
 import os
 import re
@@ -9,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.lib.terminals import Terminals, blocks_of
 from tests.package import rootfs
 from tests.package.installation import ROOT, VERSION, run, tool
 
@@ -108,6 +110,15 @@ def test_the_archive_has_the_sdk_for_the_hosts_compiler(unpacked, outside, langu
     script = f"{UP}holdfast init {language} >init.log\n{FOLLOW_INIT}"
     assert run("bash", "-ec", script, cwd=folder, env=env).endswith(PAID)
     assert f"SDK={unpacked}/" in (folder / "init.log").read_text()
+
+
+@pytest.mark.timeout(600)
+def test_the_c_guide_works_from_the_archive(unpacked, outside):
+    (folder := outside / "c").mkdir()
+    with contextlib.ExitStack() as cleanup:
+        terminals = Terminals(unpacked / "bin", folder, cleanup)
+        for block in blocks_of("docs/guides/c.md", "# "):
+            terminals.follow(*block)
 
 
 def test_the_server_packages_and_the_sdk_packages_install_together(tmp_path, release, system):
