@@ -47,7 +47,9 @@ def address(path: Path) -> str:
 def markdown(path: Path) -> str:
     """The page for a path. The site has no repository to link to, so it shows the source files that it cites."""
     if path == DOCS / "reference/sdk-api.md" and WITH_API:
-        links = (f'- <a href="../api/{name.lower()}/index.html">{name}</a>' for name in LANGUAGES.values())
+        links = (
+            f'- <a href="../api/{name.lower()}/index.html">{name}</a>' for name in LANGUAGES.values() if name != "Go"
+        )
         return "\n".join([path.read_text(), *links])
     if path.suffix == ".md":
         return EXAMPLES.sub(tabs, path.read_text())
@@ -57,16 +59,6 @@ def markdown(path: Path) -> str:
     names = subprocess.check_output(["git", "ls-files", ":!.*"], cwd=path, text=True).splitlines()
     linked = path.is_relative_to(ROOT / "examples") or path.is_relative_to(ROOT / "schemas")
     return title + "".join(f"- [`{name}`]({path.name}/{name})\n" if linked else f"- `{name}`\n" for name in names)
-
-
-def go_api() -> str:
-    """The output of go doc for each public package."""
-
-    def go(*arguments: str) -> str:
-        return subprocess.check_output(["go", *arguments], cwd=ROOT / "sdk/go", text=True)
-
-    packages = [name for name in go("list", "./...").split() if "/internal" not in name]
-    return "# Go API\n" + "".join(f"\n## {name}\n\n````text\n{go('doc', '-all', name)}````\n" for name in packages)
 
 
 def relink(path: Path, text: str, pages: list[Path]) -> str:
@@ -98,5 +90,3 @@ def on_files(files: Files, config: MkDocsConfig) -> None:
     for path in pages:  # grows as links are followed
         text = relink(path, markdown(path), pages)
         files.append(File.generated(config, address(path), content=text, inclusion=InclusionLevel.NOT_IN_NAV))
-    if WITH_API:
-        files.append(File.generated(config, "api/go/index.md", content=go_api(), inclusion=InclusionLevel.NOT_IN_NAV))

@@ -12,7 +12,7 @@ MANUAL += ["repository/sdk/worker-protocol"]
 APIS = {
     "Python": ("api/python/**/*", '<main class="pdoc"'),
     "TypeScript": ("api/typescript/*/*.*", '<div class="col-content"'),
-    "Go": ("api/go/index", "<article"),
+    "Go": ("reference/api/go", "<article"),
     "Java": ("api/java/holdfast/**/[A-Z]*", "<main"),
 }
 

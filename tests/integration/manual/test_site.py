@@ -45,9 +45,24 @@ def test_a_folder_with_other_files_is_not_replaced(tmp_path):
 def test_each_sdk_has_an_api_reference(tmp_path):
     site = build_site(tmp_path)
     links = re.findall(r'href="\.\./(api/\w+/index.html)"', (site / "reference/sdk-api.html").read_text())
-    assert len(links) == 4
+    assert len(links) == 3
     for index in (site / link for link in links):
         assert index.is_file()
         assert any(re.search("(?i)continue_?as_?new", page.read_text()) for page in index.parent.rglob("*.html"))
     indexed = b"".join(gzip.decompress(path.read_bytes()) for path in (site / "pagefind/fragment").iterdir())
-    assert set(re.findall(rb'"url":"/api/(\w+)/', indexed)) == {b"python", b"typescript", b"go", b"java"}
+    assert set(re.findall(rb'"url":"/api/(\w+)/', indexed)) == {b"python", b"typescript", b"java"}
+    assert b'"url":"/reference/api/go.html' in indexed
+
+
+@pytest.mark.full
+@pytest.mark.timeout(600)
+def test_the_committed_sdk_references_are_current():
+    subprocess.run([ROOT / "scripts/sdk-reference", "--check"], check=True)
+
+
+@pytest.mark.parametrize("language", ["python", "typescript", "go", "java"])
+def test_a_committed_reference_covers_the_client_and_the_context(language):
+    text = (ROOT / f"docs/reference/api/{language}.md").read_text().lower().replace("_", "")
+    assert [
+        name for name in ("setschedule", "labels", "middleware", "childopt", "continueasnew") if name not in text
+    ] == []
