@@ -9,6 +9,8 @@
 
 // {"run", "tenant", "task"}, as the SQL functions name a run.
 const struct json_value *admin_run_query(struct admin *a, const struct json_value *request);
+// The same with the request's author, reason, ID and flags.
+const struct json_value *admin_repair_query(struct admin *a, const struct json_value *request);
 // As admin_query(), with the outcome that the document states. Encrypts "reason".
 struct admin_reply admin_act(struct admin *a, const struct db_call *call,
                              const struct json_value *query);
@@ -52,7 +54,17 @@ void admin_put_steps(struct admin *a, struct json_builder *b, struct json_node *
 const struct json_value *admin_with_payloads(struct admin *a, const struct json_value *document,
                                              const char *list);
 
-// For a retry that names an open run. OUTCOME_RESUMED, or OUTCOME_NOT_ALLOWED with a "warning"; in
+// The "undos" that a cancellation would start.
+struct admin_reply admin_cancel_preview(struct admin *a, const struct json_value *request);
+// Adds them to the reply of a request that has cancelled its run.
+struct admin_reply admin_with_undos(struct admin *a, const struct json_value *request,
+                                    struct admin_reply reply);
+
+// Whether a retry asks for a new run even if the last one is waiting after an error.
+bool retry_replaces_run(const struct json_value *request);
+// A retry with "split". Also reads dry_run.
+struct admin_reply admin_split(struct admin *a, const struct json_value *request);
+// For any other retry of an open run. OUTCOME_RESUMED, or OUTCOME_NOT_ALLOWED with a "warning"; in
 // a dry run, an empty reply or a "refusal".
 struct admin_reply admin_retry_now(struct admin *a, const struct json_value *request, bool dry_run);
 

@@ -48,7 +48,9 @@
 #define OPTION_DIGEST {"digest", 0, "DIGEST", "the digest of the request that you reviewed"}
 #define OPTION_LATEST {"latest", 0, NULL, "hide runs that a retry or resubmission has replaced"}
 #define OPTION_EXPECT {"expect", 0, "CODE", "act only if the selection is that of the dry run that printed CODE"}
+#define OPTION_NO_UNDO {"no-undo", 0, NULL, "start no undos, so that the effects remain (operator)"}
 #define OPTIONS_CUT \
+    {"split", 0, NULL, "give each input of a failing batch a batch of its own (operator)"}, \
     {"from", 0, "STEP", "execute this step of an SDK task and later ones again"}, \
     {"reuse", 0, "[CALL=]NAME", "give a call the result of this earlier effect; signal:NAME delivers a signal again"}, \
     {"undo", 0, "NAME", "undo this earlier effect before any new call"}, \
@@ -213,10 +215,11 @@ const struct command command_table[] = {
 
     {"cancel", "TASK|RUN", 1, 1, command_cancel, "cancel a run",
      "Tool calls that may have been sent keep their status; the tool's on_cancel option decides\n"
-     "whether they are compensated.",
+     "whether they are compensated. The undos that the task has registered are listed and sent.",
      OPTIONS(OPTION_TENANT, OPTION_RECORD_REASON, OPTION_BY,
              {"rollback", 0, NULL, "also undo the calls that succeeded (operator)"},
-             {"dry-run", 0, NULL, "with --rollback: only list the calls"},
+             OPTION_NO_UNDO,
+             {"dry-run", 0, NULL, "only list what would be undone"},
              {"request-id", 0, "ID", "idempotency key (default: a new one)"}),
      EXAMPLES_AND_JSON({"holdfast cancel invoice-2041 --reason 'customer withdrew'",
                         "cancel the task's active run"}),
@@ -232,7 +235,7 @@ const struct command command_table[] = {
      EXAMPLES_AND_JSON(
          {"holdfast rollback order-7 --dry-run", "preview"},
          {"holdfast rollback order-7 --reason 'out of stock'", "start the rollback"})},
-    {"retry", "TASK|RUN", 1, 1, command_retry, "start a new run of a finished task",
+    {"retry", "TASK|RUN", 1, 1, command_retry, "retry a task that has ended, or waits after an error",
      "The results of successful tool calls are reused. A new call is held while an earlier effect\n"
      "stands that the retry has not reached; --dry-run lists those effects. A retry is refused\n"
      "while an operation has an unknown outcome or a failed compensation: check the remote\n"
@@ -257,9 +260,9 @@ const struct command command_table[] = {
          {"holdfast retry newsletter-7 --request-id resend-7 "
           "--allow-unsettled --reason 'a second mail does no harm'",
           "accept a possible duplicate"})},
-    {"skip", "TASK|RUN", 1, 1, command_skip, "let a stopped key go on without a run (operator)",
-     "The run stays failed, its effects remain, and bulk retry no longer selects it. The key goes "
-     "on\n"
+    {"skip", "TASK|RUN", 1, 1, command_skip, "give up a run that is failing or stops its key (operator)",
+     "A run that waits after an error fails, and starts no undo or failure hook. The effects of a\n"
+     "skipped run remain, and bulk retry no longer selects it. A stopped key goes on\n"
      "once every run that stopped it has been retried or skipped. Needs --reason.",
      OPTIONS(OPTION_TENANT, OPTION_RECORD_REASON, OPTION_BY),
      EXAMPLES_AND_JSON({"holdfast skip entry-91 --reason 'booked twice'", "give up on an event"})},
@@ -333,11 +336,12 @@ const struct command command_table[] = {
     {"bulk cancel", "", 0, 0, command_bulk_cancel, "cancel the runs that match a filter (operator)",
      "Only pending and running runs match. Needs --reason. Progress goes to standard error.\n"
      "Refused runs are listed, and the exit code is then 1.",
-     OPTIONS(OPTIONS_BULK),
+     OPTIONS(OPTIONS_BULK, OPTION_NO_UNDO),
      EXAMPLES_AND_JSON(
          {"holdfast bulk cancel --label import=42 --reason 'wrong file'", "stop an import"})},
     {"bulk skip", "", 0, 0, command_bulk_skip, "skip the runs that match a filter (operator)",
-     "Only failed runs that stop their key match. Needs --reason.", OPTIONS(OPTIONS_BULK),
+     "Failed runs that stop their key match; with --failing or a group of open runs, those that wait\n"
+     "after an error. Needs --reason.", OPTIONS(OPTIONS_BULK),
      EXAMPLES_AND_JSON({"holdfast bulk skip --key orders --reason 'table reloaded'",
                         "give up on a failed batch"})},
     {"handler pause", "NAME", 1, 1, command_handler_pause, "pause a handler on all pods (operator)",

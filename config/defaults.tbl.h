@@ -1,8 +1,8 @@
 // What each version of `defaults` turns on. The server, the SDKs and the manual read this table.
 //
 // SETTING(name, subject, when on, when off, 0 or 1 for each version), on one line. A released
-// column never changes. C asks defaults_have(handler->defaults, SETTING_name). In SQL, @with_name@ is
-// a text[] of the versions that have the setting; see common/defaults.sql.
+// column never changes. C asks defaults_have(handler->defaults, SETTING_name). In SQL, @with_name@
+// is a text[] of the versions that have the setting; see common/defaults.sql.
 // clang-format off
 #define CONFIG_DEFAULTS_VERSIONS "0.5|0.6|0.7"
 
@@ -24,3 +24,4 @@ SETTING(strict_await, "A [missing `await`](tasks.md#reported-mistakes), in Pytho
 SETTING(exact_retry_rules, "Retries and rollbacks", "Follow [the rules](retries.md)", "Have [exceptions](../operations/upgrading.md#retries-without-the-new-defaults)", 0, 1, 1)
 SETTING(strict_entity_state, "An entity's state would lose a nested field", "The key stops", "A warning", 0, 1, 1)
 SETTING(strict_entity_events, "An event queued before a deploy no longer matches its type", "The key stops", "It is skipped", 0, 1, 1)
+SETTING(give_way, "A failing debounced run, or firing with `overlap=skip`", "[Gives way](../guides/outages.md) to its successor", "Blocks it", 0, 0, 1)

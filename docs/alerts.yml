@@ -241,7 +241,7 @@ groups:
         annotations:
           summary: "Failures have stopped {{ $value }} keys of {{ $labels.handler }}: retry or skip the runs of holdfast list --stopped"
       - alert: HoldfastRunsRetrying
-        expr: max by (name) (holdfast_failing_oldest_seconds{state="run_retrying"}) > 600
+        expr: max by (name) (holdfast_failing_oldest_seconds{state=~"run_(retrying|replaced)"}) > 600
         labels: {severity: ticket}
         annotations:
           summary: "Runs of {{ $labels.name }} have been failing for ten minutes: holdfast failures"

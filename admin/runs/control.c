@@ -114,8 +114,8 @@ static struct span as_record(const struct json_value *request, struct arena *are
 {
     struct json_builder *b = json_builder_new(arena);
     struct json_node *record = json_new_object(b);
-    static const char *const omitted[] = {"from",  "rollback", "dry_run", "followed_by",
-                                          "reuse", "undo",     "leave",   "in_bulk"};
+    static const char *const omitted[] = {"from", "rollback", "dry_run", "followed_by", "reuse",
+                                          "undo", "leave",    "in_bulk", "split",       "no_undo"};
     for (struct json_iter it = json_iter(request); json_next(&it);) {
         size_t i = 0;
         while (i < COUNT_OF(omitted) && !span_eq_text(it.key, omitted[i]))
@@ -164,7 +164,8 @@ static struct admin_reply apply_record(struct admin *a, const struct json_value 
                   : m.type == MESSAGE_RETRY
                       ? retry(a->lane, &m, from, later, decisions, a->arena, &answer)
                       : signal_run(a->lane, &m, a->arena, &answer);
-    if (outcome == OUTCOME_OK && m.type == MESSAGE_RETRY && answer.outcome == OUTCOME_TASK_ACTIVE) {
+    if (outcome == OUTCOME_OK && m.type == MESSAGE_RETRY && answer.outcome == OUTCOME_TASK_ACTIVE &&
+        !retry_replaces_run(request)) {
         struct admin_reply now = admin_retry_now(a, request, false);
         if (now.error != NULL)
             return now;
@@ -182,6 +183,34 @@ static struct admin_reply apply_record(struct admin *a, const struct json_value 
                       fence_error(a->lane));
 }
 
+static struct admin_reply preview(struct admin *a, struct span type,
+                                  const struct json_value *request)
+{
+    if (span_eq_text(type, "cancel"))
+        return admin_cancel_preview(a, request);
+    if (!span_eq_text(type, "retry"))
+        return admin_fail(a, OUTCOME_INVALID, NULL,
+                          "only a retry, cancel or rollback has a dry run");
+    return json_bool(json_get(request, "split")) ? admin_split(a, request)
+                                                 : admin_retry_preview(a, request);
+}
+
+static struct admin_reply apply(struct admin *a, struct span type, const struct json_value *request,
+                                const char *via, const char *by)
+{
+    if (span_eq_text(type, "skip"))
+        return admin_act(a, &request_skip, admin_run_query(a, request));
+    if (span_eq_text(type, "retry") && json_bool(json_get(request, "split")))
+        return admin_split(a, request);
+    if (!span_eq_text(type, "cancel"))
+        return apply_record(a, request, via, by);
+    return admin_with_undos(
+        a, request,
+        json_bool(json_get(request, "no_undo"))
+            ? admin_act(a, &request_cancel_without_undos, admin_repair_query(a, request))
+            : apply_record(a, request, via, by));
+}
+
 struct admin_reply admin_control(struct admin *a, struct span record, const char *via,
                                  const char *by)
 {
@@ -193,18 +222,14 @@ struct admin_reply admin_control(struct admin *a, struct span record, const char
     if (span_eq_text(type, "signal_or_start"))
         type = SPAN_LIT("signal"); // the same API operation
     bool rollback = span_eq_text(type, "rollback") || json_bool(json_get(request, "rollback"));
+    if (rollback && json_bool(json_get(request, "no_undo")))
+        return admin_fail(a, OUTCOME_INVALID, NULL, "rollback and no_undo exclude each other");
     if (json_bool(json_get(request, "dry_run")))
-        return rollback ? admin_rollback(a, request)
-               : span_eq_text(type, "retry")
-                   ? admin_retry_preview(a, request)
-                   : admin_fail(a, OUTCOME_INVALID, NULL,
-                                "only a retry or a rollback has a dry run");
+        return rollback ? admin_rollback(a, request) : preview(a, type, request);
     const char *action = arena_printf(a->arena, "%.*s%s", SPAN_ARG(type),
                                       json_get(request, "run_id") != NULL ? "Run" : "Task");
     if (!admin_audit_begin(a, a->actor, action, admin_audit_target(a, NULL, request)))
         return a->failure;
-    if (span_eq_text(type, "skip"))
-        return admin_audit_end(a, admin_act(a, &request_skip, admin_run_query(a, request)));
     return admin_audit_end(a, rollback ? admin_rollback(a, request)
-                                       : apply_record(a, request, via, by));
+                                       : apply(a, type, request, via, by));
 }

@@ -1,12 +1,23 @@
-// Ends the backoff of an open run.
+// Ends the backoff of an open run, or splits it.
 #include "admin/repair_int.h"
+
+bool retry_replaces_run(const struct json_value *request)
+{
+    return json_bool(json_get(request, "fresh")) || !span_is_null(value_text(request, "from"));
+}
+
+struct admin_reply admin_split(struct admin *a, const struct json_value *request)
+{
+    if (retry_replaces_run(request) || retry_has_decisions(request) ||
+        json_bool(json_get(request, "resume")))
+        return admin_fail(a, OUTCOME_INVALID, NULL, "split excludes the other options of a retry");
+    return admin_act(a, &request_split, admin_repair_query(a, request));
+}
 
 struct admin_reply admin_retry_now(struct admin *a, const struct json_value *request, bool dry_run)
 {
-    const char *refusal =
-        "the run is open, so the options of a retry do not apply; cancel it first";
-    if (!json_bool(json_get(request, "fresh")) && span_is_null(value_text(request, "from")) &&
-        !retry_has_decisions(request)) {
+    const char *refusal = "the run is open, so --reuse, --undo and --leave need --from";
+    if (!retry_has_decisions(request)) {
         const struct json_value *query = admin_run_query(a, request);
         struct admin_reply reply = admin_act(
             a, &request_retry_now, dry_run ? value_with_true(a->arena, query, "dry_run") : query);

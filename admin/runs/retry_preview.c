@@ -333,7 +333,7 @@ struct admin_reply admin_retry_preview(struct admin *a, const struct json_value 
         return found;
     struct span refusal = refusal_of(found.value);
     bool resumes_open_run = false;
-    if (span_eq_text(value_text(facts, "outcome"), "task_active")) {
+    if (span_eq_text(value_text(facts, "outcome"), "task_active") && !retry_replaces_run(request)) {
         struct admin_reply now = admin_retry_now(a, request, true);
         if (now.error != NULL)
             return now;

@@ -24,15 +24,20 @@ struct admin_reply admin_act(struct admin *a, const struct db_call *call,
     return reply;
 }
 
-struct admin_reply admin_rollback(struct admin *a, const struct json_value *request)
+const struct json_value *admin_repair_query(struct admin *a, const struct json_value *request)
 {
-    static const char *const fields[] = {"by", "reason", "request_id", "dry_run", "resend"};
+    static const char *const fields[] = {"by",      "reason", "request_id",
+                                         "dry_run", "resend", "no_undo"};
     const struct json_value *query = admin_run_query(a, request);
     for (size_t i = 0; i < COUNT_OF(fields); i++)
         query = value_with(a->arena, query, fields[i], json_get(request, fields[i]));
     if (span_eq_text(value_text(request, "type"), "cancel"))
         query = value_with_true(a->arena, query, "cancel");
-    query = value_with_text(a->arena, query, "source",
-                            span_of(arena_printf(a->arena, "%s:%s", a->actor.via, a->actor.by)));
-    return admin_act(a, &request_rollback, query);
+    return value_with_text(a->arena, query, "source",
+                           span_of(arena_printf(a->arena, "%s:%s", a->actor.via, a->actor.by)));
+}
+
+struct admin_reply admin_rollback(struct admin *a, const struct json_value *request)
+{
+    return admin_act(a, &request_rollback, admin_repair_query(a, request));
 }

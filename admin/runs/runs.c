@@ -145,13 +145,18 @@ static struct admin_reply bulk_targets(struct admin *a, enum bulk_action action,
                                        const struct json_value *request)
 {
     const struct json_value *query = json_get(request, "filter");
-    if (action == BULK_SKIP && json_get(query, "stopped") != NULL &&
+    bool failing = selects_failing(query), skips_stopped = action == BULK_SKIP && !failing;
+    if (json_bool(json_get(request, "split")) && !failing)
+        return admin_fail(a, OUTCOME_INVALID, NULL,
+                          "split needs the filter failing, or a group of open runs");
+    if (skips_stopped && json_get(query, "stopped") != NULL &&
         !json_bool(json_get(query, "stopped")))
-        return admin_fail(a, OUTCOME_INVALID, NULL, "only runs that stop a key can be skipped");
-    query = value_with_true(a->arena, query, action == BULK_SKIP ? "stopped" : "last_only");
+        return admin_fail(a, OUTCOME_INVALID, NULL,
+                          "only runs that are failing or stop a key can be skipped");
+    query = value_with_true(a->arena, query, skips_stopped ? "stopped" : "last_only");
     struct span status = value_text(query, "status");
-    bool resumes = action == BULK_RETRY && selects_failing(query);
-    bool takes_open = action == BULK_CANCEL || resumes;
+    bool resumes = action == BULK_RETRY && failing;
+    bool takes_open = action == BULK_CANCEL || failing;
     if (!span_is_null(status) && (takes_open ? !is_unfinished(status) : !is_finished(status)))
         return admin_fail(a, OUTCOME_INVALID, NULL, "status must be %s to %s",
                           takes_open ? "pending or running" : "failed, cancelled or succeeded",
@@ -228,9 +233,10 @@ static bool also_retries(struct admin *a, const struct json_value *request, stru
 }
 
 // Names the run, so a task that was resubmitted since it was listed is left alone.
-static struct admin_reply apply_to_run(struct admin *a, struct admin_actor who,
-                                       enum bulk_action action, const struct json_value *request,
-                                       const struct json_value *run, struct followers *known)
+static const struct json_value *record_for(struct admin *a, struct admin_actor who,
+                                           enum bulk_action action,
+                                           const struct json_value *request,
+                                           const struct json_value *run, struct followers *known)
 {
     char id[UUID_TEXT_SIZE];
     struct json_builder *b = json_builder_new(a->arena);
@@ -242,24 +248,38 @@ static struct admin_reply apply_to_run(struct admin *a, struct admin_actor who,
     json_put_text(b, record, "by", value_utf8(a->arena, span_of(who.by)));
     if (who.reason != NULL)
         json_put_text(b, record, "reason", value_utf8(a->arena, span_of(who.reason)));
+    static const char *const options[] = {
+        "resume",          "fresh", "from",    "reuse",   "undo",
+        "leave",           "split", "no_undo", "dry_run", "allow_superseded",
+        "allow_after_hook"};
+    for (size_t i = 0; i < COUNT_OF(options); i++)
+        if (json_kind(json_get(request, options[i])) != JSON_NULL)
+            json_put_copy(b, record, options[i], json_get(request, options[i]));
     if (action == BULK_RETRY) {
-        static const char *const options[] = {
-            "resume",           "fresh",           "from", "reuse", "undo", "leave",
-            "allow_superseded", "allow_after_hook"};
-        for (size_t i = 0; i < COUNT_OF(options); i++)
-            if (json_kind(json_get(request, options[i])) != JSON_NULL)
-                json_put_copy(b, record, options[i], json_get(request, options[i]));
         json_put_bool(b, record, "in_bulk", true);
         struct span later = value_text(run, "followed_by");
         if (!span_is_null(later) && also_retries(a, request, later, known) &&
             also_retries(a, request, value_text(run, "next_follower"), known))
             json_put_text(b, record, "followed_by", later);
     }
+    return json_seal(b, record);
+}
+
+static struct admin_reply apply_to_run(struct admin *a, struct admin_actor who,
+                                       enum bulk_action action, const struct json_value *request,
+                                       const struct json_value *run)
+{
     bool dry_run = json_bool(json_get(request, "dry_run"));
-    if (action == BULK_RETRY && is_unfinished(value_text(run, "status")))
-        return admin_retry_now(a, json_seal(b, record), dry_run);
-    struct admin_reply reply = dry_run ? admin_retry_summary(a, json_seal(b, record))
-                                       : admin_control(a, json_build(b, record), who.via, who.by);
+    bool retries = action == BULK_RETRY && !json_bool(json_get(request, "split"));
+    if (retries && is_unfinished(value_text(run, "status")) && !retry_replaces_run(request))
+        return admin_retry_now(a, request, dry_run);
+    struct admin_reply reply =
+        dry_run && retries ? admin_retry_summary(a, request)
+                           : admin_control(a, json_write(request, a->arena), who.via, who.by);
+    struct span detail = value_text(reply.value, "detail");
+    if (reply.outcome == OUTCOME_NOT_ALLOWED && detail.n > 0)
+        reply.value =
+            value_with_text(a->arena, reply.value, dry_run ? "refusal" : "warning", detail);
     bool has_names = json_get(request, "from") != NULL || retry_has_decisions(request);
     if (reply.error == NULL ||
         reply.outcome != (has_names ? OUTCOME_INVALID : OUTCOME_CHECK_FAILED))
@@ -288,8 +308,9 @@ struct admin_reply admin_bulk(struct admin *a, struct admin_actor who, enum bulk
     for (struct json_iter it = json_iter(json_get(page.value, "items")); json_next(&it);
          matched++) {
         struct admin_reply reply = {0};
-        if (!dry_run || (action == BULK_RETRY && json_bool(json_get(request, "preview"))))
-            reply = apply_to_run(a, who, action, request, it.value, known);
+        if (!dry_run || (action != BULK_SKIP && json_bool(json_get(request, "preview"))))
+            reply = apply_to_run(a, who, action,
+                                 record_for(a, who, action, request, it.value, known), it.value);
         if (reply.error != NULL)
             return reply;
         if (!dry_run) {
@@ -299,7 +320,9 @@ struct admin_reply admin_bulk(struct admin *a, struct admin_actor who, enum bulk
             a->audit.refused += !done;
         }
         struct json_node *item = json_new_copy(b, it.value);
-        json_put_text(b, item, "outcome", value_text(reply.value, "outcome"));
+        json_put_text(b, item, "outcome", dry_run ? SPAN_NULL : value_text(reply.value, "outcome"));
+        if (json_count(json_get(reply.value, "undos")) > 0)
+            json_put_integer(b, item, "undos", (int64_t)json_count(json_get(reply.value, "undos")));
         if (value_text(reply.value, "refusal").n > 0) {
             json_put_copy(b, item, "refusal", json_get(reply.value, "refusal"));
             refusals++;

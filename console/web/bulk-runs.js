@@ -5,7 +5,7 @@ import { small } from "./components.js";
 import { h, patch } from "./dom.js";
 import { bodyFilter, describeFilter } from "./filters.js";
 import { capitalize, count, plural } from "./format.js";
-import { afterHookChoice, effectChoice, retryRequest } from "./repair.js";
+import { afterHookChoice, effectChoice, noUndoChoice, retryRequest } from "./repair.js";
 import { retryModes } from "./run-actions.js";
 
 const CHUNK = 100;
@@ -17,7 +17,7 @@ const PAST = { retry: "retried", cancel: "cancelled", skip: "skipped" };
 async function preview(verb, request, closed, progress) {
   /** @type {BulkRun[]} */
   const runs = [];
-  const size = verb === "retry" ? { preview: true, limit: CHUNK } : { limit: 1000 };
+  const size = verb !== "skip" ? { preview: true, limit: CHUNK } : { limit: 1000 };
   let cursor = null;
   do {
     /** @type {BulkResult} */
@@ -47,7 +47,8 @@ function bulkDialog(verb, selection) {
   const optionsOf = (/** @type {Record<string, unknown>} */ values) => (verb === "retry" ? retryRequest(values) : values);
   const step = field("Step", "from", { maxlength: 200 });
   const decisions = h("div.fields");
-  const controls = h("div.fields", {}, retryModes(), step, decisions, afterHookChoice());
+  const failing = Boolean(filter.failing) || String(filter.group).startsWith("run-");
+  const controls = h("div.fields", {}, verb === "retry" ? [retryModes(failing), step, decisions, afterHookChoice()] : noUndoChoice());
   let latest = 0;
   step.hidden = true;
 
@@ -62,14 +63,17 @@ function bulkDialog(verb, selection) {
     runs = found;
     const open = new Map(runs.flatMap((run) => run.after_cut ?? []).map((item) => [item.name, item]));
     if (!decisions.hasChildNodes()) decisions.append(...[...open.values()].slice(0, CHOICES).map(effectChoice));
-    const rule =
-      verb === "skip" || filter.stopped
+    const undos = runs.reduce((sum, run) => sum + (run.undos ?? 0), 0);
+    const undone = undos > 0 ? ` This starts ${plural(undos, "undo")}.` : "";
+    const rule = failing
+      ? "Only runs that wait after an error are affected."
+      : verb === "skip" || filter.stopped
         ? "Only runs that stop a key are affected."
         : `Only the latest run of a task is affected, and a child task is ${past} through its parent.`;
-    const leftOut = verb === "retry" && !filter.rolled_back ? " Runs that were rolled back are left out." : "";
+    const leftOut = verb === "retry" && !failing && !filter.rolled_back ? " Runs that were rolled back are left out." : "";
     const refused = runs.filter((run) => run.refusal);
     const why = refused.length ? ` Without an option, ${count(refused.length)} will be refused: ${refused[0]?.refusal}.` : "";
-    patch(text, [`${plural(runs.length - refused.length, "run")} will be ${past}.${why} ${rule}${leftOut}`, names(runs)]);
+    patch(text, [`${plural(runs.length - refused.length, "run")} will be ${past}.${undone}${why} ${rule}${leftOut}`, names(runs)]);
     return runs.length > 0;
   }
 
@@ -78,7 +82,7 @@ function bulkDialog(verb, selection) {
     text,
     confirm: `${capitalize(verb)} runs`,
     danger: verb !== "retry",
-    fields: [describeFilter(selection), verb === "retry" && controls],
+    fields: [describeFilter(selection), verb !== "skip" && controls],
     prepare(closed) {
       controls.onchange = ({ target }) =>
         recount(closed, ["mode", "from"].includes(/** @type {HTMLInputElement} */ (target).name)).catch((error) => patch(text, String(error)));

@@ -34,7 +34,7 @@ const groupTable = (groups, filter) =>
     Actions: (group) =>
       group.tool
         ? group.state === "needs_decision" && resolveGroupAction(selection(filter, group))
-        : bulkAction("retry", "Retry now", () => selection(filter, group)),
+        : [bulkAction("retry", "Retry now", () => selection(filter, group)), " ", bulkAction("skip", "Skip", () => selection(filter, group))],
   });
 
 /** @param {Failing} failing @param {import("./filters.js").Filter} filter */

@@ -118,20 +118,30 @@ function rollbackPreview(rollback) {
   ];
 }
 
-/** A checkbox for the cancel dialog, which previews the rollback. @param {Run} run */
+export const noUndoChoice = () => checkbox("Start no undo", "no_undo", "The effects remain, including those of children.");
+
+/** The choices of the cancel dialog, with a preview of what each undoes. @param {Run} run */
 export function rollbackChoice(run) {
   const preview = h("div.preview", { role: "status" });
-  const box = checkbox("Roll back", "rollback", "Compensate the calls that succeeded, newest first, including those of children.");
-  box.onchange = async () => {
-    const { checked } = /** @type {HTMLInputElement} */ (box.querySelector("input"));
-    preview.hidden = !checked;
-    if (!checked) return;
-    /** @type {Promise<{rollback: RollbackSummary}>} */
-    const request = post(path`/runs/${run.run_id}/cancel`, { ...PREVIEW, rollback: true });
-    patch(preview, await request.then(({ rollback }) => rollbackPreview(rollback), errorNotice));
-  };
-  preview.hidden = true;
-  return [box, preview];
+  const boxes = [checkbox("Roll back", "rollback", "Compensate the calls that succeeded, newest first, including those of children."), noUndoChoice()];
+  const inputs = boxes.map((box) => /** @type {HTMLInputElement} */ (box.querySelector("input")));
+  const undoList = (/** @type {RollbackCall[]} */ undos) =>
+    previewList("Starts these undos", undos.map((call) => [`${call.step_id} `, small(call.compensate_tool ?? "if the call succeeds and has one")]));
+  let latest = 0;
+  async function refresh() {
+    const turn = ++latest;
+    /** @type {Promise<{rollback?: RollbackSummary, undos: RollbackCall[]}>} */
+    const request = post(path`/runs/${run.run_id}/cancel`, { ...PREVIEW, ...Object.fromEntries(inputs.map(({ name, checked }) => [name, checked])) });
+    const content = await request.then(({ rollback, undos }) => (rollback ? rollbackPreview(rollback) : undoList(undos)), errorNotice);
+    if (turn === latest) patch(preview, content);
+  }
+  for (const input of inputs)
+    input.onchange = () => {
+      for (const other of inputs) other.checked &&= other === input;
+      return refresh();
+    };
+  void refresh();
+  return [boxes, preview];
 }
 
 /** @param {Task} task @param {Run} run */
@@ -214,7 +224,7 @@ function retryPreview({ reused, repeated, refusal, warning, resumes, signals }) 
 export function retryAction(task, run) {
   const url = path`/runs/${run.run_id}/retry`;
   const unsettled = run.operations.some(({ status }) => status === "unknown" || status === "dispatching");
-  return action("Retry", () => {
+  return action(run.failing ? "Retry from a step" : "Retry", () => {
     const preview = h("div.preview", { role: "status" }, "Loading the preview…");
     const steps = h("select", { name: "from" });
     const stepField = h("label.field", { hidden: true }, "Step", steps);
@@ -253,7 +263,7 @@ export function retryAction(task, run) {
     for (const control of [modes, steps, allow, afterHook]) if (control) control.onchange = refresh;
     return {
       title: `Retry ${task.task_id}`,
-      text: "This creates a new run with the same input.",
+      text: run.failing ? "This replaces the run by a new one, and starts no undo." : "This creates a new run with the same input.",
       confirm: "Retry",
       fields: [modes, stepField, allow, afterHook, preview],
       async prepare() {
@@ -261,11 +271,13 @@ export function retryAction(task, run) {
         const names = first?.replays ? [...first.reused, ...first.repeated].map(({ name }) => name) : [];
         patch(steps, names.map((name) => h("option", { value: name }, name)));
         fromChoice.hidden = !names.length;
+        if (run.failing && names.length) fromChoice.querySelector("input")?.click();
         return true;
       },
       async run(values, { requestId }) {
-        const { run_id, warning } = await post(url, { ...retryRequest(values), request_id: requestId });
+        const { run_id, warning, outcome } = await post(url, { ...retryRequest(values), request_id: requestId });
         location.hash = taskUrl({ ...task, run_id });
+        if (outcome === "resumed") return "Resumed the run.";
         return warning ? `Created a new run, but ${warning}.` : "Created a new run.";
       },
     };

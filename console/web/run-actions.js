@@ -3,13 +3,14 @@ import { action, field, jsonField, radios } from "./actions.js";
 import { path, post } from "./api.js";
 import { retryAction, rollbackAction, rollbackChoice } from "./repair.js";
 
-export const retryModes = () =>
+/** @param {boolean} failing the runs are open, and wait after an error */
+export const retryModes = (failing) =>
   radios(
     "mode",
     {
-      restart: ["Start again", "Tool calls that succeeded are reused, not repeated."],
+      restart: failing ? ["Try now", "The runs continue without waiting."] : ["Start again", "Tool calls that succeeded are reused, not repeated."],
       from: ["From a step", "That step and later ones are executed again. Unchanged calls are reused."],
-      resume: ["Resume", "Continue from the last checkpoint."],
+      ...(failing ? { split: ["Split batches", "Each input gets a batch of its own."] } : { resume: ["Resume", "Continue from the last checkpoint."] }),
       fresh: ["Repeat everything", "Every tool call is made again, including those that succeeded."],
     },
     "restart",
@@ -17,10 +18,10 @@ export const retryModes = () =>
 
 /** @param {Task} task @param {Run} run */
 const skipAction = (task, run) =>
-  run.stop === "stopped" &&
+  (run.stop === "stopped" || Boolean(run.failing)) &&
   action("Skip", () => ({
     title: `Skip ${task.task_id}`,
-    text: "The run stays failed, and its key goes on without it. The effects that it has had remain.",
+    text: `The run ${run.failing ? "ends as" : "stays"} failed, and its key goes on without it. The effects that it has had remain.`,
     confirm: "Skip",
     danger: true,
     run: (values) => post(path`/runs/${run.run_id}/skip`, values).then(() => "Skipped the run."),
@@ -36,10 +37,20 @@ export function runActions(task, run) {
     (Boolean(run.last_failure) || run.waiting?.reason === "diverged") &&
       action("Retry now", () => ({
         title: `Retry ${task.task_id} now`,
-        text: "The run continues without waiting for its backoff or a new build. This needs defaults 0.6.",
+        text: "The run continues without waiting for its backoff or a new build.",
         confirm: "Retry now",
         run: (values, { requestId }) => post(`${url}/retry`, { ...values, request_id: requestId }).then(() => "Resumed the run."),
       })),
+    run.failing && retryAction(task, run),
+    run.failing &&
+      task.task_id.startsWith("batch:") &&
+      action("Split", () => ({
+        title: `Split ${task.task_id}`,
+        text: "The batch ends, and each input that was not cancelled gets a batch of its own. Its steps are executed again.",
+        confirm: "Split",
+        run: (values) => post(`${url}/retry`, { ...values, split: true }).then(() => "Split the batch."),
+      })),
+    skipAction(task, run),
     action("Send signal", () => ({
       title: `Signal ${task.task_id}`,
       text: awaited.length ? `The run is waiting for ${awaited.join(" or ")}.` : "The run is not waiting for a signal now.",

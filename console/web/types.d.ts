@@ -134,6 +134,8 @@ interface Run extends RunState, Record<"input" | "output" | "failure" | "last_fa
   waits_for: { signal: string | null } | null;
   waiting: { reason: string; message: string; advice: string | null } | null;
   parent: { task_id: string; run_id: string } | null;
+  failing: { state: string; since: string } | null;
+  ended_by: string | null;
   stopped_key?: { key?: string; waiting: number; failed: number };
   left_over?: EarlierEffect[];
   left_over_truncated?: boolean;
@@ -185,7 +187,7 @@ type RollbackSummary = Record<"total" | "undone" | "kept", number> & { calls: Ro
 type Rollback = RollbackSummary & Record<"by" | "reason" | "ended_at", string | null> & Pick<Run, "waiting">;
 type PreviewItem = Record<"name" | "kind" | "note", string> & { operation_id?: string; undoable?: boolean };
 type Decidable = Pick<PreviewItem, "name" | "kind" | "undoable">;
-type BulkRun = TaskReference & { followed_by?: string; next_follower?: string; refusal?: string; after_cut?: Decidable[] };
+type BulkRun = TaskReference & { followed_by?: string; next_follower?: string; undos?: number; refusal?: string; after_cut?: Decidable[] };
 type RetryPreview = Record<"reused" | "repeated", PreviewItem[]> &
   Record<"refusal" | "warning" | "resumes", string | null> & { replays: boolean; signals: { signal: string }[] };
 
@@ -264,6 +266,7 @@ type Schedule = {
   tenant_id: string;
   last_run_id: string | null;
   last_status: string | null;
+  blocked_by: Record<"run_id" | "task_id" | "detail", string> | null;
   cron: string;
   declared: boolean;
   suspended: boolean;

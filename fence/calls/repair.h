@@ -4,6 +4,7 @@
 
 #include "fence/calls/documents.h"
 
-extern const struct db_call query_journal, query_retry_facts, request_rollback, request_correction;
+extern const struct db_call query_journal, query_retry_facts, request_rollback, request_correction,
+    request_split, query_cancel_undos, request_cancel_without_undos;
 
 #endif

@@ -15,6 +15,10 @@ INSERT INTO @schema@.run_transition (from_status, verb, to_status, authority) VA
     ('running', 'claim',   'failed',    'acquire'),
     ('pending', 'sweep',   'running',   'control'), -- only to fail at its deadline
     ('running', 'sweep',   'failed',    'control'), -- deadline_exceeded; attempts_exhausted, found when the last lease ran out
+    ('running', 'retry',       'failed', 'control'), -- it waited after an error: here and in the next three
+    ('running', 'admin_skip',  'failed', 'control'),
+    ('running', 'admin_split', 'failed', 'control'),
+    ('running', 'followups_apply', 'failed', 'control'),
     ('pending', 'cancel',  'cancelled', 'control'),
     ('running', 'cancel',  'cancelled', 'control'),
     ('',        'followups_apply', 'pending',   'control'), -- a child task, or a schedule fires

@@ -217,7 +217,7 @@ REQUESTS_KEPT = (
            without("submit_decision", "ELSIF v_active IS NOT NULL", "ELSIF false"),
            sql(RECORDS + "a_refused_record_is_refused_for_ever")),
     Mutant("task_active_retry", "one run a task", "a run that goes on is retried beside itself",
-           without("retry", "IF r.status IN ('pending', 'running')", "IF false"), sql(RECORDS + "retry_outcomes")),
+           without("retry", "boolean := r.status IN ('pending', 'running')", "boolean := false"), sql(RECORDS + "retry_outcomes")),
     Mutant("retry_last", "run mismatch", "a run is retried that another one has followed",
            without("retry", "\n                   OR b.run_id <> b.active_run_id THEN", " THEN"), sql(RECORDS + "retry_outcomes")),
     Mutant("cancel_run", "run mismatch", "a cancel of one task ends the run of another",

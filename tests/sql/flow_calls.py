@@ -19,7 +19,13 @@ def items_of(row):
         digests = {s: digest(row.value.get(s[1:])) for s in row.selectors}
         return [("key", row.run_id, {"bytes": 1, "digests": digests, "record_key": row.value.get("row")})]
     if row.kind == "journal":
-        return [("steps", row.run_id, {"number": row.items[0], "steps": [row.task_id + s for s in row.value]})]
+        return [
+            (
+                "steps",
+                row.run_id,
+                {"number": row.items[0], "steps": [row.task_id + s for s in row.value if isinstance(s, str)]},
+            )
+        ]
     if row.value == {"reason": "invalid_input"}:
         return [("invalid_input", run, {"from": str(row.run_id), "failure": row.value}) for run in row.members]
     if isinstance(row.value, dict) and "outcomes" in row.value:

@@ -66,6 +66,10 @@ static void print_list(const struct admin_reply *r)
         const struct json_value *input = json_get(it.value, "input");
         if (json_count(input) > 0 || json_is(input, JSON_STRING))
             printf("  input: %s\n", json_write(input, arena).p);
+        const struct json_value *blocker = json_get(it.value, "blocked_by");
+        if (json_is(blocker, JSON_OBJECT))
+            printf("  blocked by task %s: %s\n", field_text(blocker, "task_id"),
+                   field_line(blocker, "detail", arena));
         if (field_integer(it.value, "skipped") > 0)
             printf("  firings skipped because of overlap: %lld\n",
                    (long long)field_integer(it.value, "skipped"));

@@ -58,6 +58,7 @@ static void print_answer(const struct admin_reply *r)
     const char *list = json_get(r->value, "detached") != NULL ? "detached" : "unsettled";
     for (struct json_iter it = json_iter(json_get(r->value, list)); json_next(&it);)
         printf("  %s: %.*s\n", list, SPAN_ARG(json_text(it.value)));
+    print_undos(r->value, "starts");
     if (*field_text(r->value, "warning") != '\0')
         printf("  warning: %s\n", field_text(r->value, "warning"));
     if (r->outcome == OUTCOME_NOT_ALLOWED && *field_text(r->value, "warning") == '\0')
@@ -72,6 +73,22 @@ static void print_skip(const struct admin_reply *r)
 {
     printf("%s: %s\n", r->outcome == OUTCOME_OK ? "skipped" : outcome_word(r->outcome),
            field_text(r->value, "detail"));
+}
+
+static void print_split(const struct admin_reply *r)
+{
+    printf("%s: %s\n", outcome_word(r->outcome), field_text(r->value, "detail"));
+}
+
+static void print_cancel_preview(const struct admin_reply *r)
+{
+    if (r->outcome != OUTCOME_OK) {
+        printf("%s: %s\n", outcome_word(r->outcome), outcome_sentence(r->outcome));
+        return;
+    }
+    printf("run %s would be cancelled%s; nothing was changed\n", field_text(r->value, "run_id"),
+           json_count(json_get(r->value, "undos")) > 0 ? "" : " without an undo");
+    print_undos(r->value, "would start");
 }
 
 // A signal of any name is stored, so a misspelled one would otherwise look like a success.
@@ -131,9 +148,13 @@ static int control(struct invocation *inv, const char *type)
     if (json_get(reply.value, "rollback") != NULL)
         return session_finish(inv, reply, dry_run ? print_rollback_preview : print_rollback);
     int code = session_finish(inv, reply,
-                              strcmp(type, "skip") == 0 ? print_skip
-                              : dry_run                 ? print_retry_preview
-                                                        : print_answer);
+                              strcmp(type, "skip") == 0       ? print_skip
+                              : invocation_flag(inv, "split") ? print_split
+                              : !dry_run                      ? print_answer
+                              : strcmp(type, "cancel") == 0   ? print_cancel_preview
+                                                              : print_retry_preview);
+    if (dry_run && invocation_flag(inv, "split"))
+        say_error(NULL, "dry run: nothing was changed");
     if (!is_run && (reply.outcome == OUTCOME_MISSING || reply.outcome == OUTCOME_WAITING) &&
         !invocation_flag(inv, "json"))
         say_error(NULL, "%s",

@@ -275,3 +275,20 @@ void print_rollback_preview(const struct admin_reply *r)
 {
     print_calls(r, "would be rolled back in this order; nothing was changed");
 }
+
+void print_undos(const struct json_value *cancellation, const char *verb)
+{
+    struct text t CLEANUP(text_free) = TEXT_EMPTY;
+    for (struct json_iter it = json_iter(json_get(cancellation, "undos")); json_next(&it);) {
+        const char *tool = field_text(it.value, "compensate_tool");
+        text_addf(&t, "  %s undo: ", verb);
+        add_name(&t, it.value, "step_id");
+        text_addf(&t, " (tool %s) of task ",
+                  *tool != '\0' ? tool : field_text(it.value, "tool_name"));
+        add_name(&t, it.value, "task_id");
+        text_add_str(&t, is(it.value, "state", "unsettled")
+                             ? ", if the call succeeds and has an undo\n"
+                             : "\n");
+    }
+    print_safely(stdout, text_span(&t).p);
+}

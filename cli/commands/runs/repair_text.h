@@ -16,5 +16,7 @@ void repairs_text(const struct json_value *run, struct arena *arena, struct text
 void print_rollback(const struct admin_reply *r);
 void print_rollback_preview(const struct admin_reply *r);
 void print_retry_preview(const struct admin_reply *r);
+// One line for each of the "undos" of a cancellation or its preview.
+void print_undos(const struct json_value *cancellation, const char *verb);
 
 #endif

@@ -12,6 +12,13 @@
 
 enum { BULK_CHUNK = 200, ID_LENGTH = UUID_TEXT_SIZE - 1 };
 
+static bool was_applied(const struct json_value *run)
+{
+    enum outcome outcome;
+    return outcome_from_word(value_text(run, "outcome"), &outcome) &&
+           outcome_class(outcome) == CLASS_DONE;
+}
+
 static void print_run(const struct invocation *inv, const struct json_value *run, long index)
 {
     if (invocation_flag(inv, "json")) {
@@ -36,8 +43,9 @@ static void print_run(const struct invocation *inv, const struct json_value *run
                          : strcmp(rollback, "child") == 0     ? "a child was rolled back"
                          : strcmp(rollback, "recovered") == 0 ? "succeeded after a rollback"
                                                               : "being rolled back");
-    if (!span_eq_text(value_text(run, "outcome"), "created") &&
-        !span_eq_text(value_text(run, "outcome"), "resumed"))
+    if (field_integer(run, "undos") > 0)
+        printf("  (undos: %lld)", field_integer(run, "undos"));
+    if (!was_applied(run))
         print_field("  refused: ", run, "outcome");
     print_field("  would be refused: ", run, "refusal");
     print_field("  warning: ", run, "warning");
@@ -59,11 +67,11 @@ int command_list(struct invocation *inv)
 }
 
 static const struct {
-    const char *operation, *outcome, *past;
+    const char *operation, *past;
 } actions[] = {
-    [BULK_CANCEL] = {"bulkCancel", "cancelled", "cancelled"},
-    [BULK_RETRY] = {"bulkRetry", "created", "retried"},
-    [BULK_SKIP] = {"bulkSkip", "ok", "skipped"},
+    [BULK_CANCEL] = {"bulkCancel", "cancelled"},
+    [BULK_RETRY] = {"bulkRetry", "retried"},
+    [BULK_SKIP] = {"bulkSkip", "skipped"},
 };
 
 struct bulk {
@@ -166,23 +174,27 @@ static struct admin_reply apply_to_selection(struct bulk *b)
     struct admin *a = &b->pager.admin;
     size_t n = b->ids.n / ID_LENGTH, from = 0;
     long printed = 0;
+    long long undos = 0;
     find_complete(b);
     do {
         size_t to = from + BULK_CHUNK < n ? from + BULK_CHUNK : n;
         struct admin_reply page = admin_bulk(a, a->actor, b->action, chunk_request(b, from, to));
         if (page.error != NULL)
             return page;
-        for (struct json_iter it = json_iter(json_get(page.value, "items")); json_next(&it);)
+        for (struct json_iter it = json_iter(json_get(page.value, "items")); json_next(&it);) {
+            undos += field_integer(it.value, "undos");
             if (invocation_flag(b->inv, "json") || json_get(it.value, "warning") != NULL ||
-                (!span_eq_text(value_text(it.value, "outcome"), actions[b->action].outcome) &&
-                 !span_eq_text(value_text(it.value, "outcome"), "resumed")))
+                !was_applied(it.value))
                 print_run(b->inv, it.value, printed++);
+        }
         from = to;
         (void)fflush(stdout);
         (void)fprintf(stderr, "%lld %s, %lld refused%s\n", (long long)a->audit.applied,
                       actions[b->action].past, (long long)a->audit.refused,
                       from < n ? " so far" : "");
     } while (from < n);
+    if (undos > 0)
+        (void)fprintf(stderr, "undos started: %lld\n", undos);
     long long changed = (long long)n - a->audit.applied - a->audit.refused;
     if (changed > 0)
         (void)fprintf(stderr, "%lld no longer matched and were left alone\n", changed);

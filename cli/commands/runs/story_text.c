@@ -257,6 +257,10 @@ static void add_stop(struct text *t, const struct json_value *run)
     const char *id = text_of(run, "run_id").p;
     if (span_eq_text(text_of(run, "stop"), "skipped"))
         text_addf(t, "  %-10s An operator skipped this run; see holdfast audit.\n", "skipped");
+    if (span_eq_text(text_of(run, "ended_by"), "successor"))
+        text_addf(t, "  %-10s This run gave way to a newer input or firing.\n", "replaced");
+    if (span_eq_text(text_of(run, "ended_by"), "split"))
+        text_addf(t, "  %-10s An operator gave each input a batch of its own.\n", "split");
     if (key == NULL)
         return;
     text_addf(t, "  %-10s This run stops its key%s", "stopped", has(key, "key") ? " " : "");

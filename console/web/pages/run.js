@@ -52,7 +52,7 @@ function notices(task, run) {
   const advice = waiting?.reason === "approval" ? link(inbox, "Review the request") : waiting?.advice;
   return [
     run.run_id !== task.active_run_id &&
-      notice("info", run.continued_as ? "This run continued as new." : "This task has a newer run.", link(taskUrl(task), "Show the latest run")),
+      notice("info", run.continued_as && !run.ended_by ? "This run continued as new." : "This task has a newer run.", link(taskUrl(task), "Show the latest run")),
     run.stopped_key &&
       notice("bad", "This run stops its key.", [
         `Waiting runs: ${count(run.stopped_key.waiting)}. They go on once you retry or skip `,
@@ -61,6 +61,8 @@ function notices(task, run) {
           : "this run",
         ".",
       ]),
+    run.ended_by === "successor" && notice("info", "This run gave way to a newer input or firing."),
+    run.ended_by === "split" && notice("info", "An operator gave each input a batch of its own."),
     run.stop === "skipped" && notice("info", "An operator skipped this run."),
     run.history_warned_at &&
       !run.continued_as &&
@@ -95,7 +97,7 @@ function summary(task, run) {
     Deadline: time(run.deadline),
     Parent: run.parent && taskLink({ ...run.parent, tenant_id: task.tenant_id }),
     Continues: run.continued_from && link(taskUrl({ ...task, run_id: run.continued_from }), `link ${run.link - 1}`),
-    "Continued as": run.continued_as && link(taskUrl({ ...task, run_id: run.continued_as }), `link ${run.link + 1}`),
+    "Continued as": run.continued_as && link(taskUrl({ ...task, run_id: run.continued_as }), run.ended_by ? "its retry" : `link ${run.link + 1}`),
     Links: (run.continued_from || run.continued_as) && link(withQuery("#/runs", { tenant: task.tenant_id, task: task.task_id, continued: "true" }), "show all"),
     Labels: labels(run),
     "Run ID": code(run.run_id),

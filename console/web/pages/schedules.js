@@ -32,8 +32,11 @@ export async function schedulesPage(route) {
   const { items } = await getExact("/schedules", filterOf(route.query));
   const rows = table(items, {
     Schedule: ({ name, tenant_id }) => [name, tenant_id !== "default" && small(tenant_id)],
-    State: ({ paused, error, declared, suspended }) => [
-      paused || suspended ? badge(paused ? "paused" : "suspended", "warn") : error ? badge("failing", "bad") : badge("active", "good"),
+    State: ({ paused, error, declared, suspended, blocked_by, tenant_id }) => [
+      paused || suspended
+        ? badge(paused ? "paused" : "suspended", "warn")
+        : error || blocked_by ? badge(error ? "failing" : "blocked", "bad") : badge("active", "good"),
+      blocked_by && small([link(taskUrl({ ...blocked_by, tenant_id }), "Waits for a run"), `: ${blocked_by.detail}`]),
       declared && small(suspended ? "No live pod declares it" : "Declared by its handler"),
       error !== null && small(error),
     ],

@@ -21,6 +21,7 @@ export const SETTINGS = {
   exact_retry_rules: ["0.6", "0.7"],
   strict_entity_state: ["0.6", "0.7"],
   strict_entity_events: ["0.6", "0.7"],
+  give_way: ["0.7"],
 } as const;
 // END scripts/sdk-tables
 

@@ -90,8 +90,8 @@ for functions in ALLOWED.values():
     functions |= {"admin_runs", "admin_operations", "admin_status", "admin_activity", "admin_run_details", "admin_lookup",
                   "admin_actions", "admin_replays", "admin_schedule_inputs"}
     functions.add("admin_journal")
-WORKER |= {"admin_retry_facts", "admin_retry_now"}
-OPERATOR |= {"admin_retry_now", "resolve_not_sent"}
+WORKER |= {"admin_retry_facts", "admin_retry_now", "admin_cancel_undos"}
+OPERATOR |= {"admin_retry_now", "resolve_not_sent", "admin_split", "admin_cancel_undos", "admin_cancel_without_undos"}
 OPERATOR.add("admin_find_operations")
 WORKER |= {"admin_live", "admin_reply_rows"}
 OPERATOR |= {"admin_live", "admin_reply_rows"}

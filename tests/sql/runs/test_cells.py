@@ -4,9 +4,10 @@ import uuid
 import psycopg
 import pytest
 
+import failing_calls
 from database import intent, item, lease
 from run_calls import commit, held, settle
-from workflow_calls import declare, drain
+from workflow_calls import call, declare, drain, miss_three
 
 RUN_STATUSES = ("pending", "running", "succeeded", "failed", "cancelled")
 OPERATION_STATUSES = ("prepared", "dispatching", "unknown", "succeeded", "failed_final", "cancelled")
@@ -101,8 +102,24 @@ def batch_member(db, outcome):
     db.sql(apply, [outcome], [member.run_id])
 
 
+def failing_task(db, flow=None, scheduled=False):
+    if scheduled:
+        miss_three(db, overlap="skip")
+    failing_calls.declare(db, flow)
+    if not scheduled:
+        db.submit(task="t1", input={"k": "a"})
+    [run] = failing_calls.claim(db)
+    failing_calls.err(db, run)
+    return run.task_id
+
+
 # The steps that only these cells can show are all reached: a row that no verb makes is a lie in the diagram.
 RUN_STEPS = {
+    ("running", "retry", "failed"): lambda db: db.retry(task=failing_task(db), from_step="s"),
+    ("running", "admin_skip", "failed"): lambda db: call(db, "admin_skip", task=failing_task(db)),
+    ("running", "admin_split", "failed"): lambda db: call(db, "admin_split", task=failing_task(db, {"batch_size": 1})),
+    ("running", "followups_apply", "failed"): lambda db: (
+        failing_task(db, scheduled=True), db.sql("UPDATE @schema@.schedules SET next_at = now() - interval '2 s', cron = '* * * * * *'"), drain(db)),
     ("", "flow_apply", "pending"): lambda db: batch_member(db, "succeeded"),
     ("pending", "flow_apply", "running"): lambda db: batch_member(db, "succeeded"),
     ("running", "flow_apply", "succeeded"): lambda db: batch_member(db, "succeeded"),

@@ -123,7 +123,7 @@ BEGIN
         RETURN @schema@.wait_reason(v_limit ->> 'limit', upper(left(v_limit ->> 'detail', 1)) || substr(v_limit ->> 'detail', 2) || '.',
             CASE v_limit ->> 'limit' WHEN 'paused' THEN 'Resume it with holdfast handler resume ' || r.handler
                                      WHEN 'concurrency_key' THEN 'Wait for the earlier runs with this key, or cancel them.'
-                                     WHEN 'ordered' THEN 'Wait for that task, or cancel it.'
+                                     WHEN 'ordered' THEN 'Wait for that task, or cancel it. If it keeps failing, holdfast skip ends it without undos.'
                                      WHEN 'stopped' THEN 'Retry or skip the failed runs; holdfast list --stopped shows them.'
                                      WHEN 'merged' THEN 'Look at that task.'
                                      WHEN 'key' THEN NULL WHEN 'debounce' THEN NULL WHEN 'batch' THEN NULL
@@ -150,7 +150,7 @@ END $$;
 
 -- admin_run_details(p_query) → document                                 interface; worker, operator, viewer
 --
--- Maps each ID in "runs" to {waiting, parent, rollback, left_over, has_steps, input} and its stop_report().
+-- Maps each ID in "runs" to {waiting, parent, rollback, left_over, failing, ended_by, has_steps, input} and its stop_report().
 -- The input is null unless "input" is true and the login is an operator.
 -- Errors: 25001. Locks: none.
 CREATE OR REPLACE FUNCTION @iface@.admin_run_details(p_query jsonb)
@@ -168,6 +168,8 @@ BEGIN
     RETURN QUERY
     SELECT coalesce(jsonb_object_agg(d.run_id, jsonb_build_object('waiting', @schema@.explain_run(d.run_id),
                'parent', @schema@.run_parent(d.run_id), 'rollback', @schema@.rollback_report(d.run_id),
+               'failing', @schema@.failing_state(d.run_id),
+               'ended_by', (SELECT r.ended_by FROM @schema@.agent_runs r WHERE r.run_id = d.run_id),
                'has_steps', EXISTS (SELECT FROM @schema@.run_journal j WHERE j.run_id = d.run_id),
                'input', CASE WHEN v_input AND d.run_id::text = p_query #>> '{runs,0}' THEN @schema@.whole_input(d.input, d.input_parts)
                              WHEN v_input THEN @schema@.abridged(@schema@.whole_input(d.input, d.input_parts), 'the run ' || d.run_id) END)

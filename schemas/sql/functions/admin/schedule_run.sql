@@ -20,7 +20,7 @@ END $$;
 --
 -- Fires {tenant, name} once, as the run {run} with {input} (JSON text, encrypted for that run). The next firing does not
 -- change, and the overlap policy applies. Returns {outcome, run_id, task_id}: created, missing or task_active.
--- Errors: 25001, 55P03. Locks: the schedule.
+-- Errors: 25001, 55P03. Locks: the schedule; those of give_way().
 CREATE OR REPLACE FUNCTION @iface@.admin_run_schedule(p_query jsonb)
 RETURNS TABLE (document jsonb)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -40,6 +40,7 @@ BEGIN
         RETURN QUERY SELECT '{"outcome": "missing"}'::jsonb;
         RETURN;
     END IF;
+    PERFORM @schema@.replace_firing(s);
     t := clock_timestamp();
     IF s.overlap = 'skip' AND @schema@.firing_is_active(s.last_run_id) THEN
         RETURN QUERY SELECT jsonb_build_object('outcome', 'task_active', 'run_id', s.last_run_id,

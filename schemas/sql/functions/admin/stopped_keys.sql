@@ -12,7 +12,8 @@ CREATE OR REPLACE FUNCTION @schema@.stop_state(p_run_id uuid) RETURNS text
 LANGUAGE plpgsql STABLE @plan_once@ AS $$
 BEGIN
     RETURN CASE WHEN (SELECT s.state FROM @schema@.flow_stops s WHERE s.run_id = p_run_id) = 'stopped' THEN 'stopped'
-                WHEN (SELECT f.skipped FROM @schema@.flow_runs f WHERE f.run_id = p_run_id) THEN 'skipped' END;
+                WHEN (SELECT f.skipped FROM @schema@.flow_runs f WHERE f.run_id = p_run_id)
+                     OR (SELECT r.ended_by = 'skip' FROM @schema@.agent_runs r WHERE r.run_id = p_run_id) THEN 'skipped' END;
 END $$;
 
 -- stop_report: {stop}, and while the run stops its key also {stopped_key: {key, waiting, failed}}. Internal.
@@ -30,9 +31,9 @@ END $$;
 
 -- admin_skip(p_query) → document                                        interface; operator
 --
--- Skips the failed run of {tenant, task}, or {run}. Returns {outcome, detail, run_id}.
--- Outcomes: ok; duplicate (it was skipped before); missing; not_allowed (it stops no key).
--- Errors: 25001, 55P03. Locks: task; then as skip_task().
+-- Skips the run of {tenant, task}, or {run}, which stops its key or waits after an error. Returns {outcome, detail, run_id}.
+-- Outcomes: ok; duplicate (it was skipped before); missing; not_allowed (see detail).
+-- Errors: 25001, 55P03. Locks: task, an open run; then as skip_waiting_run().
 CREATE OR REPLACE FUNCTION @iface@.admin_skip(p_query jsonb)
 RETURNS TABLE (document jsonb)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -47,6 +48,8 @@ DECLARE
     v_named   uuid := p_query ->> 'run';
     v_run     uuid;
     v_skipped uuid;
+    v_open    @schema@.agent_runs;
+    v_why     text;
     v_answer  text[]; -- outcome and detail
 BEGIN
     PERFORM @schema@.read_committed('admin_skip');
@@ -58,7 +61,15 @@ BEGIN
     IF v_named IS NULL OR @schema@.stop_state(v_named) = 'stopped' THEN
         v_skipped := @schema@.skip_task(v_tenant, v_task);
     END IF;
+    SELECT * INTO v_open FROM @schema@.agent_runs r WHERE r.run_id = v_run AND r.status IN ('pending', 'running') AND v_skipped IS NULL
+    FOR NO KEY UPDATE;
+    IF FOUND THEN
+        v_why := @schema@.repair_refusal(v_open);
+        PERFORM @schema@.skip_waiting_run(v_open) WHERE v_why IS NULL;
+    END IF;
     v_answer := CASE WHEN v_skipped IS NOT NULL THEN ARRAY['ok', 'the run stays failed, and no longer stops its key']
+                     WHEN v_why IS NOT NULL THEN ARRAY['not_allowed', v_why]
+                     WHEN v_open.run_id IS NOT NULL THEN ARRAY['ok', 'the run has ended as failed, and its effects remain']
                      WHEN v_run IS NULL THEN ARRAY['missing', 'there is no such task or run']
                      WHEN @schema@.stop_state(v_run) = 'skipped' THEN ARRAY['duplicate', 'the run was already skipped']
                      ELSE ARRAY['not_allowed', 'the run stops no key; holdfast list --stopped shows the runs that do'] END;

@@ -51,6 +51,11 @@ BEGIN
         FROM (SELECT 'run_' || (s ->> 'state'), (SELECT r.handler FROM @schema@.agent_runs r WHERE r.run_id = id), (s ->> 'since')::timestamptz
               FROM unnest((@schema@.failing_candidates())[:10000]) id, @schema@.failing_state(id) s WHERE s IS NOT NULL
               UNION ALL
+              SELECT 'run_replaced', f.name, now() - (r.updated_at - f.since) -- its age stands still, because the successor may be healthy
+              FROM (SELECT * FROM @schema@.failing_work x WHERE x.kind = 'handler' LIMIT 10000) f,
+                   LATERAL (SELECT x.ended_by, x.updated_at FROM @schema@.agent_runs x WHERE x.run_id = f.run_id OFFSET 0) r
+              WHERE r.ended_by = 'successor'
+              UNION ALL
               SELECT c.kind || c.state, tool, c.created_at FROM unnest(v_tools) tool, LATERAL (
                   SELECT CASE WHEN o.compensates IS NULL THEN 'call_' ELSE 'undo_' END AS kind, @schema@.call_state(o) AS state, o.created_at
                   FROM @schema@.tool_operations o WHERE o.status = 'unknown' AND o.tool_name = tool LIMIT 10000) c

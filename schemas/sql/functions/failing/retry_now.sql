@@ -99,8 +99,7 @@ DECLARE
 BEGIN
     PERFORM @schema@.read_committed('admin_retry_now');
     PERFORM FROM @schema@.agent_runs r
-    WHERE r.run_id = v_run AND r.tenant_id = v_tenant AND r.status = 'running'
-      AND (r.max_attempts = @schema@.no_attempt_limit() OR @with_retry_now@ && @schema@.failure_option(r.handler, 'defaults', NULL))
+    WHERE r.run_id = v_run AND r.tenant_id = v_tenant AND r.status = 'running' AND @schema@.takes_repairs(r)
     FOR NO KEY UPDATE;
     IF FOUND THEN
         v_failing := @schema@.failing_state(v_run) IS NOT NULL;

@@ -71,7 +71,7 @@ BEGIN
     END IF;
     p_crashes := CASE WHEN p_crashes > 0 AND r.unlimited THEN p_crashes + coalesce(f.crashes, 0) ELSE 0 END;
     INSERT INTO @schema@.failing_work (subject, kind, name, run_id, since, check_at, builds, revision, in_step, crashes)
-    VALUES (p_run_id::text, 'handler', r.handler, p_run_id, coalesce(f.since, t), t + interval '1 minute',
+    VALUES (p_run_id::text, 'handler', r.handler, p_run_id, coalesce(f.since, @schema@.inherited_since(p_run_id), t), t + interval '1 minute',
             CASE WHEN r.unlimited THEN coalesce((SELECT s.builds FROM @schema@.build_sets('handler') s WHERE s.name = r.handler), '') END,
             r.revision, p_in_step, p_crashes);
     UPDATE @schema@.run_data d SET failure = p_failure WHERE d.run_id = p_run_id AND p_failure IS NOT NULL;
@@ -108,5 +108,6 @@ BEGIN
                                                  'Deploy a fix, or use holdfast retry.')
         WHEN 'retrying' THEN @schema@.wait_reason('timer',
             concat('An attempt has failed. The run continues', ' at ' || date_trunc('second', p_until), '.'),
-            'holdfast failures shows the error.') END;
+            CASE WHEN @schema@.is_batch(p_run_id) THEN format('If one input causes the error, use holdfast retry %s --split', p_run_id)
+                 ELSE 'holdfast failures shows the error. Fix its cause, or use holdfast retry --from STEP or holdfast skip.' END) END;
 END $$;

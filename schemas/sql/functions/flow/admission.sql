@@ -119,6 +119,9 @@ BEGIN
     IF p.rate_interval IS NOT NULL THEN
         SELECT * INTO v_full_at, v_reserved, v_reserved_at FROM @schema@.charge_starts(p_key, p.rate_interval);
     END IF;
+    IF v_active AND p.debounce IS NOT NULL AND p_paused IS NOT TRUE THEN
+        v_due := @schema@.replace_debounced(t, p, p_key);
+    END IF;
     WHILE v_due IS NULL AND NOT (v_serial AND v_active) LOOP
         SELECT * INTO v_first FROM @schema@.flow_runs f WHERE f.key = p_key AND f.state = 'waiting' ORDER BY f.position LIMIT 1;
         IF NOT FOUND AND NOT v_active AND (v_full_at > t) IS NOT TRUE THEN

@@ -18,10 +18,14 @@ BEGIN
 END $$;
 
 -- batch_has_effects: whether a batch may have changed something. Only such a batch is retried, and its members stay with it,
--- because a new batch would repeat the effects. The members of any other batch join new ones. Once retried, it stays true.
+-- because a new batch would repeat the effects. The members of any other batch join new ones. Once retried, it stays true
+-- unless the batch is split.
 CREATE OR REPLACE FUNCTION @schema@.batch_has_effects(p_run_id uuid) RETURNS boolean
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
+    IF (SELECT r.ended_by = 'split' FROM @schema@.agent_runs r WHERE r.run_id = p_run_id) THEN
+        RETURN false;
+    END IF;
     RETURN (SELECT r.prev_run_id IS NOT NULL FROM @schema@.agent_runs r WHERE r.run_id = p_run_id) IS TRUE
         OR @schema@.chain_steps(p_run_id) IS NOT NULL
         OR (SELECT bool_or(o.status IN ('dispatching', 'unknown', 'succeeded') OR (o.status = 'prepared' AND o.detached)
@@ -59,12 +63,12 @@ DECLARE
     v_full    boolean;
     v_batch   uuid;
 BEGIN
-    SELECT array_agg(w.run_id ORDER BY w.position) FILTER (WHERE w.fits), count(*) = p.batch_size OR NOT bool_and(w.fits)
+    SELECT array_agg(w.run_id ORDER BY w.position) FILTER (WHERE w.fits), p_first.alone IS TRUE OR count(*) = p.batch_size OR NOT bool_and(w.fits)
     INTO v_members, v_full
     FROM (SELECT f.run_id, f.position, f.run_id = p_first.run_id OR (sum(f.bytes) OVER q <= v_max AND NOT bool_or(
-                     f.batch_size IS NOT NULL OR (f.other_keys IS NOT NULL AND @schema@.former_blocker(f) IS NOT NULL)) OVER q) AS fits
+                     f.alone IS TRUE OR f.batch_size IS NOT NULL OR (f.other_keys IS NOT NULL AND @schema@.former_blocker(f) IS NOT NULL)) OVER q) AS fits
           FROM @schema@.flow_runs f WHERE f.key = p_first.key AND f.state = 'waiting'
-          WINDOW q AS (ORDER BY f.position ROWS UNBOUNDED PRECEDING) ORDER BY f.position LIMIT p.batch_size) w;
+          WINDOW q AS (ORDER BY f.position ROWS UNBOUNDED PRECEDING) ORDER BY f.position LIMIT CASE WHEN p_first.alone THEN 1 ELSE p.batch_size END) w;
     IF NOT v_full AND p_first.at + p.batch_wait > t THEN
         RETURN p_first.at + p.batch_wait;
     ELSIF NOT @schema@.lock_waiting(t, v_members) THEN

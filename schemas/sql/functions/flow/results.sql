@@ -110,7 +110,7 @@ DECLARE
 BEGIN
     -- The row of a quick success stands for its history. Without a key or an order, nothing needs its flow row again.
     WITH locked AS MATERIALIZED (
-        SELECT u.*, r.tenant_id, r.task_id, r.revision, f.merged_into, u.outcome <> 'cancelled' AS has_result,
+        SELECT u.*, r.tenant_id, r.task_id, r.revision, f.merged_into, f.skipped IS TRUE AS skipped, u.outcome <> 'cancelled' AS has_result,
                CASE u.outcome WHEN 'succeeded' THEN 'succeeded' ELSE 'failed' END AS status,
                f.merged_into IS NOT NULL AND f.item IS NULL AS debounced,
                p_state = 'merged' AND f.item IS NOT NULL AND u.outcome NOT IN ('succeeded', 'rejected') AS stops,
@@ -138,8 +138,8 @@ BEGIN
                  array_agg(CASE WHEN l.merged_into IS NOT NULL THEN jsonb_build_object('merged_into', l.merged_into) END) AS details,
                  array_agg(jsonb_build_object(CASE l.status WHEN 'succeeded' THEN 'output' ELSE 'failure' END, l.result)
                            || jsonb_strip_nulls(jsonb_build_object('merged_into', l.merged_into))) AS bodies,
-                 array_agg(l.run_id) FILTER (WHERE l.status = 'failed' AND NOT l.debounced) AS hooked,
-                 array_agg(l.run_id) FILTER (WHERE l.stops) AS stopping,
+                 array_agg(l.run_id) FILTER (WHERE l.status = 'failed' AND NOT l.debounced AND NOT l.skipped) AS hooked,
+                 array_agg(l.run_id) FILTER (WHERE l.stops AND NOT l.skipped) AS stopping,
                  array_agg(CASE WHEN l.quick THEN l.merged_into END) AS sources, array_agg(l.run_id) FILTER (WHERE NOT l.quick) AS stored
           FROM locked l WHERE l.has_result) a,
          (SELECT array_agg(l.run_id) AS cancelled, array_agg(format('it was merged into run %s, which was cancelled', l.merged_into)) AS reasons

@@ -41,11 +41,12 @@ BEGIN
             v_events := v_events || ROW(p_run_ids[m], p_tenants[m], p_tasks[m], 'run.started', 1, 1, NULL)::@schema@.new_event;
         END IF;
     END LOOP;
-    -- A new batch and the next run of continue_as_new already have their key. The retry of a batch or its member always needs it.
+    -- A new batch, the next run of continue_as_new and the retry of a waiting run already have their key. Any other retry of a batch or
+    -- its member needs it.
     IF v_leased < cardinality(v_items) THEN
         v_held := ARRAY(
             SELECT n FROM unnest(v_items) n
-            WHERE p_attempts[n] IS NULL AND (p_details[n] ?| '{batch_size,continued_from}') IS NOT TRUE
+            WHERE p_attempts[n] IS NULL AND (p_details[n] ?| '{batch_size,continued_from,keeps_keys}') IS NOT TRUE
                AND (p_handlers[n] = ANY (ARRAY(SELECT p.handler FROM @schema@.flow_policies p WHERE p.enabled))
                     OR (p_prev[n] IS NOT NULL AND (SELECT coalesce(f.batch_size, f.item) FROM @schema@.flow_runs f
                                                    WHERE f.run_id = p_prev[n]) IS NOT NULL)

@@ -22,9 +22,11 @@
 -- warning: set for a child task, whose parent does not receive the new run's result.
 -- A Kafka record with a request_id that is refused while no run is active emits submission.rejected, because its sender
 -- would otherwise wait for ever.
+-- With p_from, or with p_fresh and p_decisions, a run that waits after an error is ended and replaced (failing/end_waiting.sql). Only an
+-- operator's command passes those; for a record or a script, task_active still protects an open run.
 -- The new run has the old one's handler, input, priority, labels and limits; a deadline that has passed is dropped.
 -- Errors: 22023, 25001; 55P03; 40001 as in submit.
--- Locks: tasks; requests by insert in key order. A run that has ended does not change and is not locked.
+-- Locks: tasks; runs that may be replaced; requests by insert in key order. A run that has ended does not change and is not locked.
 -- Tables: as submit.
 CREATE OR REPLACE FUNCTION @iface@.retry(
     p_tenant text[], p_task text[], p_key text[], p_own_key boolean[], p_digest text[], p_source text[], p_by text[],
@@ -56,6 +58,7 @@ DECLARE
     v_run     uuid[];
     v_prev    uuid[];
     v_new     integer[];
+    v_open    uuid[];
     v_detail  jsonb[];
     t         timestamptz;
     v_oldest  timestamptz;
@@ -73,6 +76,10 @@ BEGIN
                       JOIN @schema@.agent_tasks k ON k.tenant_id = ANY (ARRAY[p_tenant[g.n]]) AND k.task_id = v_tasks[g.n]
                       ORDER BY k.tenant_id || '', k.task_id FOR NO KEY UPDATE OF k);
     PERFORM set_config('lock_timeout', v_timeout, true) WHERE v_timeout IS NOT NULL;
+    v_open := ARRAY(SELECT r.run_id FROM @schema@.agent_runs r WHERE r.run_id = ANY (ARRAY(
+                        SELECT (SELECT k.active_run_id FROM @schema@.agent_tasks k WHERE k.tenant_id = p_tenant[n] AND k.task_id = v_tasks[n])
+                        FROM unnest(v_locked) n WHERE p_from[n] IS NOT NULL OR (p_fresh[n] AND p_decisions[n] IS NOT NULL)))
+                      AND r.status IN ('pending', 'running') ORDER BY r.run_id FOR NO KEY UPDATE);
     t := clock_timestamp();
     v_oldest := @schema@.oldest_record(t);
 
@@ -92,12 +99,13 @@ BEGIN
                WHEN 'created' THEN jsonb_strip_nulls(jsonb_build_object(
                    'retry_of', d.run_id, 'reason', p_reason[d.n], 'by', p_by[d.n], 'from', p_from[d.n],
                    'resumed_from', CASE WHEN p_resume[d.n] THEN @schema@.resume_source(d.run_id) END,
-                   'allow_unsettled', to_jsonb(d.doubt),
+                   'allow_unsettled', to_jsonb(d.doubt), 'keeps_keys', nullif(d.run_id = ANY (v_open), false),
                    'warning', @schema@.retry_warning(d.run_id), 'allow_after_hook', nullif(p_allow_after_hook[d.n], false),
                    'allow_superseded', nullif(p_allow_superseded[d.n], false), 'followed_by', p_followed_by[d.n],
                    'again', CASE WHEN p_fresh[d.n] THEN to_jsonb(d.again) END))
                WHEN 'unsettled_operations' THEN d.refusal - 'outcome'
                WHEN 'not_allowed' THEN nullif(d.refusal - 'outcome', '{}')
+               WHEN 'task_active' THEN nullif(d.refusal - 'outcome', '{}')
                WHEN 'duplicate' THEN d.known_detail END)
     INTO v_outcome, v_first, v_run, v_prev, v_new, v_detail
     FROM (SELECT b.*, CASE
@@ -151,9 +159,12 @@ BEGIN
         JOIN @schema@.agent_runs r ON r.run_id = ANY (ARRAY[v_prev[k.n]])
         JOIN @schema@.run_data d ON d.run_id = ANY (ARRAY[r.run_id]);
         PERFORM @schema@.decide_signals(v_prev[k.n], p_decisions[k.n]) FROM unnest(v_new) AS k(n) WHERE p_decisions[k.n] <> '[]';
+        PERFORM @schema@.end_waiting_run(t, v_prev[n], 'retry', p_new_run_id[n]) FROM unnest(v_new) n WHERE v_prev[n] = ANY (v_open);
         PERFORM @schema@.create_runs(t, h.run_ids, h.tenants, h.tasks, h.handlers, h.priorities, h.attempts, h.deadlines,
             h.not_before, h.firsts, h.prevs, h.fresh, h.inputs, h.labels, h.traceparents, h.tracestates, h.details,
             p_kafka_records => h.kafka_records);
+        PERFORM @schema@.pass_keys(t, v_prev[n], p_new_run_id[n]) FROM unnest(v_new) n WHERE v_prev[n] = ANY (v_open);
+        PERFORM @schema@.pass_task(v_prev[n], p_new_run_id[n]) FROM unnest(v_new) n WHERE v_prev[n] = ANY (v_open);
         PERFORM @schema@.queue_by_key(array_agg(u.run_id), array_agg(k.key), array_agg(k.max_running))
         FROM unnest(h.run_ids, h.prevs) AS u(run_id, prev) LEFT JOIN @schema@.keyed_runs k ON k.run_id = u.prev;
         PERFORM @schema@.resume_runs(t, array_agg(p_new_run_id[k.n]), array_agg((v_detail[k.n] ->> 'resumed_from')::uuid))
@@ -198,13 +209,18 @@ DECLARE
     v_fresh  boolean := p_options @> '{"fresh": true}';
     v_resume boolean := p_options @> '{"resume": true}';
     v_doubt  text[] := @schema@.in_doubt_before(r.run_id);
+    v_open   boolean := r.status IN ('pending', 'running');
     v_why    text;
 BEGIN
-    IF r.status IN ('pending', 'running') THEN
+    IF v_open AND p_options ->> 'from' IS NULL AND NOT (v_fresh AND p_options ->> 'decisions' IS NOT NULL) THEN
         RETURN jsonb_build_object('outcome', 'task_active');
+    END IF;
+    v_why := CASE WHEN v_open THEN @schema@.repair_refusal(r) END;
+    IF v_why IS NOT NULL THEN
+        RETURN jsonb_build_object('outcome', 'task_active', 'warning', v_why);
     ELSIF @schema@.is_erased(r.run_id) THEN
         RETURN jsonb_build_object('outcome', 'not_allowed');
-    ELSIF r.task_id ^@ 'batch:' AND @schema@.is_batch(r.run_id) AND NOT @schema@.batch_has_effects(r.run_id) THEN
+    ELSIF NOT v_open AND r.task_id ^@ 'batch:' AND @schema@.is_batch(r.run_id) AND NOT @schema@.batch_has_effects(r.run_id) THEN
         RETURN jsonb_build_object('outcome', 'not_allowed', 'warning', 'this batch had no effects; retry its tasks, which then join new batches');
     ELSIF @schema@.rolling_back(r.run_id) THEN
         RETURN jsonb_build_object('outcome', 'unsettled_operations', 'operations', coalesce(v_doubt, '{}'),
@@ -221,7 +237,7 @@ BEGIN
     IF v_why IS NOT NULL THEN
         RETURN jsonb_build_object('outcome', 'not_allowed', 'warning', v_why, 'detail', v_why);
     END IF;
-    v_why := CASE WHEN NOT p_options @> '{"allow_superseded": true}'
+    v_why := CASE WHEN NOT p_options @> '{"allow_superseded": true}' AND NOT v_open -- an open run still holds its key
                   THEN @schema@.superseded_refusal(r.run_id, v_fresh OR p_options ->> 'from' IS NOT NULL, (p_options ->> 'followed_by')::uuid) END;
     IF v_why IS NOT NULL THEN
         RETURN jsonb_build_object('outcome', 'not_allowed', 'warning', v_why, 'superseded', true);

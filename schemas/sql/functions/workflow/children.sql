@@ -17,7 +17,7 @@ LANGUAGE sql STABLE AS $$
 $$;
 
 -- child_retry_warning: NULL unless the run belongs to a child task that is not detached. The parent's operation settles once, with
--- the result of the run that it started, unless that stops its key.
+-- the result of the run that it started, unless that stops its key or is still open.
 CREATE OR REPLACE FUNCTION @schema@.child_retry_warning(p_run_id uuid) RETURNS text
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
@@ -25,6 +25,7 @@ BEGIN
             FROM @schema@.child_runs c
             WHERE c.run_id IN (p_run_id, (SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id))
               AND NOT EXISTS (SELECT FROM @schema@.flow_stops s WHERE s.run_id = p_run_id AND s.state = 'stopped')
+              AND (SELECT r.status <> 'running' OR c.run_id <> p_run_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id)
               AND (SELECT NOT o.detached AND NOT o.declaration @> '{"detached": true}'
                    FROM @schema@.tool_operations o WHERE o.operation_id = c.operation_id)
             ORDER BY c.parent_run_id DESC LIMIT 1);

@@ -268,7 +268,8 @@ BEGIN
           WHERE r.run_id = ANY (p_run_ids) AND r.status IN ('failed', 'cancelled') OFFSET 0) d
     WHERE CASE WHEN d.undos OR d.policy IS NOT NULL
                THEN NOT @schema@.rolling_back(d.run_id) AND NOT @schema@.parent_relies_on(d.run_id)
-                    AND NOT @schema@.follows_divergence(d.run_id) AND NOT @schema@.builds_on_success(d.run_id) END;
+                    AND NOT @schema@.follows_divergence(d.run_id) AND NOT @schema@.builds_on_success(d.run_id)
+                    AND NOT @schema@.omits_undos(d.run_id) END;
     RETURN FOUND;
 END $$;
 

@@ -40,6 +40,7 @@ DECLARE
     v_task text;
     v_overlaps boolean;
     v_late boolean;
+    v_failing_since timestamptz;
 BEGIN
     FOR s IN SELECT * FROM @schema@.schedules x WHERE x.firing_id = ANY (p_ids) FOR UPDATE SKIP LOCKED LOOP
         n := array_position(p_ids, s.firing_id);
@@ -51,6 +52,7 @@ BEGIN
         IF v_at > s.next_at THEN
             s.missed_firings := s.missed_firings + @schema@.cron_count(s.cron, s.time_zone, s.next_at, v_at);
         END IF;
+        v_failing_since := CASE WHEN NOT v_late THEN @schema@.replace_firing(s) END;
         v_overlaps := s.overlap = 'skip' AND NOT v_late AND @schema@.firing_is_active(s.last_run_id);
         INSERT INTO @schema@.agent_tasks (tenant_id, task_id, active_run_id)
         SELECT s.tenant_id, v_task, p_run_ids[n]
@@ -61,6 +63,7 @@ BEGIN
                 ARRAY[s.max_attempts], NULL, NULL, NULL, NULL, NULL, p_inputs[n:n], ARRAY[jsonb_build_object('schedule', s.name)],
                 NULL, NULL, NULL);
             PERFORM @schema@.queue_firing(s, p_run_ids[n]) WHERE s.overlap = 'queue';
+            UPDATE @schema@.agent_runs r SET failing_since = v_failing_since WHERE r.run_id = p_run_ids[n] AND v_failing_since IS NOT NULL;
             s.last_at := v_at;
             s.last_run_id := p_run_ids[n];
             o_runs := o_runs || p_run_ids[n];
@@ -68,6 +71,7 @@ BEGIN
         UPDATE @schema@.schedules x
         SET next_at = v_next, firing_id = DEFAULT, error = NULL, last_at = s.last_at,
             last_run_id = s.last_run_id, skipped = s.skipped + v_overlaps::integer,
+            skipped_for = CASE WHEN v_overlaps THEN s.last_run_id END,
             missed_firings = s.missed_firings + v_late::integer
         WHERE x.firing_id = s.firing_id;
         o_done := o_done || s.firing_id;
@@ -77,8 +81,8 @@ END $$;
 -- schedule_json: a schedule as the interface shows it, without its input. Times are in UTC. Internal.
 CREATE OR REPLACE FUNCTION @schema@.schedule_json(s @schema@.schedules) RETURNS jsonb
 LANGUAGE sql STABLE SET TimeZone = 'UTC' AS $$
-    SELECT to_jsonb(s) - 'input' - 'firing_id' - 'declared_until' - 'moved_at' - 'moved_to'
-           || jsonb_build_object('paused', s.next_at IS NULL,
+    SELECT to_jsonb(s) - 'input' - 'firing_id' - 'declared_until' - 'moved_at' - 'moved_to' - 'skipped_for'
+           || jsonb_build_object('paused', s.next_at IS NULL, 'blocked_by', @schema@.schedule_blocker(s),
                'declared', s.declared_until IS NOT NULL, 'suspended', coalesce(s.declared_until <= statement_timestamp(), false),
                'max_attempts', coalesce(s.max_attempts, @schema@.default_attempts(s.handler)),
                'last_status', (SELECT r.status FROM @schema@.agent_runs r WHERE r.run_id = @schema@.current_run(s.last_run_id)))

@@ -31,5 +31,6 @@ var StrictAwait = Setting{"0.6", "0.7"}
 var ExactRetryRules = Setting{"0.6", "0.7"}
 var StrictEntityState = Setting{"0.6", "0.7"}
 var StrictEntityEvents = Setting{"0.6", "0.7"}
+var GiveWay = Setting{"0.7"}
 
 // END scripts/sdk-tables

@@ -25,6 +25,7 @@ Setting = Literal[
     "exact_retry_rules",
     "strict_entity_state",
     "strict_entity_events",
+    "give_way",
 ]
 SETTINGS: dict[Setting, list[Defaults]] = {
     "preserve_types": ["0.6", "0.7"],
@@ -45,6 +46,7 @@ SETTINGS: dict[Setting, list[Defaults]] = {
     "exact_retry_rules": ["0.6", "0.7"],
     "strict_entity_state": ["0.6", "0.7"],
     "strict_entity_events": ["0.6", "0.7"],
+    "give_way": ["0.7"],
 }
 # END scripts/sdk-tables
 

@@ -22,7 +22,8 @@ public enum Setting {
     STRICT_AWAIT("0.6", "0.7"),
     EXACT_RETRY_RULES("0.6", "0.7"),
     STRICT_ENTITY_STATE("0.6", "0.7"),
-    STRICT_ENTITY_EVENTS("0.6", "0.7");
+    STRICT_ENTITY_EVENTS("0.6", "0.7"),
+    GIVE_WAY("0.7");
 
     public static final List<String> VERSIONS = List.of("0.5", "0.6", "0.7");
     // END scripts/sdk-tables

@@ -1,0 +1,119 @@
+-- A debounced run or a firing that waits after an error gives way to the successor that makes it unnecessary. Internal.
+
+-- is_replaceable: whether the handler's debounced runs and firings may give way. stop_on_failure asks for an operator instead.
+CREATE OR REPLACE FUNCTION @schema@.is_replaceable(p_handler text) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN @schema@.handler_has(p_handler, @with_give_way@)
+       AND (SELECT @schema@.stops_on_failure(p) FROM @schema@.flow_policies p WHERE p.handler = p_handler) IS NOT TRUE;
+END $$;
+
+-- give_way: ends the run if it waits after an error and has left nothing behind. Returns the time of its first error, or NULL if it
+-- stays. p_next: see end_waiting_run(). Locks: the task and the run (SKIP LOCKED).
+CREATE OR REPLACE FUNCTION @schema@.give_way(p_run_id uuid, p_next uuid) RETURNS timestamptz
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_since timestamptz := (@schema@.failing_state(p_run_id) ->> 'since')::timestamptz;
+    r       @schema@.agent_runs;
+BEGIN
+    IF v_since IS NULL THEN
+        RETURN NULL;
+    END IF;
+    SELECT * INTO r FROM @schema@.agent_runs x WHERE x.run_id = p_run_id FOR NO KEY UPDATE SKIP LOCKED;
+    PERFORM FROM @schema@.agent_tasks k WHERE k.tenant_id = r.tenant_id AND k.task_id = r.task_id FOR NO KEY UPDATE SKIP LOCKED;
+    IF NOT FOUND OR coalesce(@schema@.repair_refusal(r), @schema@.left_behind(r)) IS NOT NULL THEN
+        RETURN NULL;
+    END IF;
+    PERFORM @schema@.end_waiting_run(clock_timestamp(), p_run_id, 'successor', p_next);
+    -- The gauge counts it for a while, because no scrape may see a run that is replaced quickly.
+    UPDATE @schema@.failing_work f SET check_at = clock_timestamp() + interval '5 minutes' WHERE f.subject = p_run_id::text;
+    RETURN v_since;
+END $$;
+
+-- inherited_since: when the runs that gave way to this one began to fail, or NULL.
+CREATE OR REPLACE FUNCTION @schema@.inherited_since(p_run_id uuid) RETURNS timestamptz
+LANGUAGE plpgsql STABLE @plan_batch@ AS $$
+BEGIN
+    RETURN (SELECT min(r.failing_since) FROM @schema@.agent_runs r WHERE r.run_id = ANY (p_run_id || ARRAY(
+        SELECT m.run_id FROM @schema@.flow_runs m WHERE m.merged_into = p_run_id AND m.state = 'merged' ORDER BY m.position LIMIT 1)));
+END $$;
+
+-- replace_debounced: if a newer input of the key is due, the holder gives way, and its retry takes its place in the queue. That retry is
+-- then debounced away like any other run. Returns when to examine the key again, or NULL. The caller holds the lock of flow_apply().
+CREATE OR REPLACE FUNCTION @schema@.replace_debounced(t timestamptz, p @schema@.flow_policies, p_key uuid) RETURNS timestamptz
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_first  timestamptz := (SELECT f.at FROM @schema@.flow_runs f WHERE f.key = p_key AND f.state = 'waiting' ORDER BY f.position LIMIT 1);
+    v_last   @schema@.flow_runs;
+    v_holder @schema@.flow_runs;
+    v_due    timestamptz;
+    v_since  timestamptz;
+    v_next   uuid;
+BEGIN
+    IF v_first IS NULL OR NOT p.enabled OR NOT @schema@.is_replaceable(p.handler) THEN
+        RETURN NULL;
+    END IF;
+    SELECT * INTO v_last FROM @schema@.flow_runs f WHERE f.key = p_key AND f.state = 'waiting' ORDER BY f.position DESC LIMIT 1;
+    v_due := least(v_last.at + p.debounce, v_first + p.debounce_max);
+    IF v_due > t THEN
+        RETURN v_due;
+    END IF;
+    SELECT * INTO v_holder FROM @schema@.flow_runs f
+    WHERE f.key = p_key AND f.state IN ('admitted', 'charged') AND f.position < v_last.position AND f.batch_size IS NULL LIMIT 1;
+    IF NOT FOUND THEN
+        RETURN NULL;
+    END IF;
+    v_next := @schema@.derived_run_id(v_holder.run_id, 'successor');
+    v_since := @schema@.give_way(v_holder.run_id, v_next);
+    IF v_since IS NULL THEN -- a commit cannot wait for the queues to announce an error, so poll
+        RETURN t + least(interval '500 milliseconds' + (t - v_due) / 4, interval '10 seconds');
+    END IF;
+    PERFORM @schema@.create_runs(clock_timestamp(), ARRAY[v_next], ARRAY[r.tenant_id], ARRAY[r.task_id], ARRAY[r.handler], ARRAY[r.priority],
+        ARRAY[r.max_attempts], ARRAY[r.deadline], NULL, ARRAY[r.first_run_id], ARRAY[r.run_id], NULL,
+        ARRAY[@schema@.whole_input(d.input, d.input_parts)], ARRAY[d.labels], ARRAY[d.traceparent], ARRAY[d.tracestate],
+        ARRAY[jsonb_build_object('retry_of', r.run_id)], p_kafka_records => ARRAY[d.kafka_record])
+    FROM @schema@.agent_runs r, @schema@.run_data d WHERE r.run_id = v_holder.run_id AND d.run_id = v_holder.run_id;
+    UPDATE @schema@.flow_runs f SET state = 'waiting', key = p_key, other_keys = v_holder.other_keys, at = v_first WHERE f.run_id = v_next;
+    UPDATE @schema@.agent_runs r SET failing_since = v_since WHERE r.run_id = v_next;
+    PERFORM @schema@.queue_by_key(ARRAY[v_next], ARRAY[k.key], ARRAY[k.max_running]) FROM @schema@.keyed_runs k WHERE k.run_id = v_holder.run_id;
+    PERFORM @schema@.pass_task(v_holder.run_id, v_next);
+    RETURN NULL;
+END $$;
+
+-- replace_firing: lets the last run of a locked schedule with overlap = skip give way. Returns as give_way().
+CREATE OR REPLACE FUNCTION @schema@.replace_firing(s @schema@.schedules) RETURNS timestamptz
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_run   uuid;
+    v_since timestamptz;
+BEGIN
+    IF s.overlap = 'skip' AND s.missed <> 'all' AND @schema@.is_replaceable(s.handler) THEN
+        v_run := @schema@.last_of_chain(s.last_run_id);
+        v_since := @schema@.give_way(v_run, NULL);
+        PERFORM @schema@.queue_failure_hooks(ARRAY[v_run]) WHERE v_since IS NOT NULL;
+    END IF;
+    RETURN v_since;
+END $$;
+
+-- schedule_blocker: {run_id, task_id, detail} of a failing run that will not give way to the schedule's next firing, or of any open run
+-- for which a firing was skipped; otherwise NULL.
+CREATE OR REPLACE FUNCTION @schema@.schedule_blocker(s @schema@.schedules) RETURNS jsonb
+LANGUAGE plpgsql STABLE @plan_batch@ AS $$
+DECLARE
+    v_run uuid := CASE s.overlap WHEN 'skip' THEN @schema@.last_of_chain(@schema@.last_link(s.last_run_id))
+                                 WHEN 'queue' THEN (SELECT k.run_id FROM @schema@.keyed_runs k WHERE k.tenant_id = s.tenant_id
+                                                       AND k.key = 'schedule:' || s.name AND k.state = 'admitted' LIMIT 1) END;
+    v_why text;
+    r     @schema@.agent_runs;
+BEGIN
+    SELECT * INTO r FROM @schema@.agent_runs x WHERE x.run_id = v_run AND x.status IN ('pending', 'running');
+    IF NOT FOUND THEN
+        RETURN NULL;
+    ELSIF @schema@.failing_state(v_run) IS NOT NULL THEN
+        v_why := 'it waits after an error' || CASE WHEN s.overlap = 'skip' AND s.missed <> 'all' AND @schema@.is_replaceable(s.handler)
+                                                   THEN ', and ' || coalesce(@schema@.open_work(v_run), @schema@.left_behind(r)) ELSE '' END;
+    ELSIF s.skipped_for = s.last_run_id THEN
+        v_why := coalesce(@schema@.open_work(v_run), 'it has not ended');
+    END IF;
+    RETURN CASE WHEN v_why IS NOT NULL THEN jsonb_build_object('run_id', v_run, 'task_id', r.task_id, 'detail', v_why) END;
+END $$;

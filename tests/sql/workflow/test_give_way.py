@@ -1,0 +1,105 @@
+"""A failing debounced run or firing gives way to its successor, unless it has left something behind."""
+
+import pytest
+from database import intent
+from failing_calls import claim, count, declare, err, events
+from flow_calls import HOUR, elapse, submit, tasks
+from mailbox_calls import send
+from rollback_calls import effect
+from workflow_calls import call, commit, define
+
+DEBOUNCE = {"debounce_ms": HOUR}
+
+
+def save(db, task, **fields):
+    submit(db, task, **fields)
+    assert claim(db) == [], "nothing gives way before its successor is due"
+    elapse(db, 2)
+    return claim(db)
+
+
+def fire(db, year):
+    db.sql("UPDATE @schema@.schedules SET next_at = %s, declared_until = %s", *[f"{year}-01-01Z"] * 2)
+    return claim(db)
+
+
+def blocker(db):
+    return db.one("SELECT schedule -> 'blocked_by' FROM @iface@.schedule_list()")
+
+
+def age_errors(db):
+    db.sql("UPDATE @schema@.failing_work SET since = since - interval '6 minutes'")
+
+
+def replaced_for(db):
+    return next(row["oldest_seconds"] for row in call(db, "admin_health")["failing"] if row["state"] == "run_replaced")
+
+
+@pytest.mark.parametrize("key", [None, "shared"])
+def test_debounced_runs_get_the_result_of_their_replacement(db, key):
+    declare(db, DEBOUNCE, on_failure="plan")
+    submit(db, "a0")
+    for task in "a1", "a2":
+        [run] = save(db, task, concurrency_key=key)
+        db.sql("DELETE FROM @schema@.failing_work")
+        err(db, run)
+        age_errors(db)
+    [run] = save(db, "a3", concurrency_key=key)
+    assert run.task_id == "a3" and replaced_for(db) > 720
+    commit(db, run, finish="succeeded", output={"n": 3})
+    assert claim(db) == [] and events(db, "a1") == ["started", "continued", "succeeded"]
+    assert count(db, """run_data WHERE output = '{"n": 3}'""") == 4 and count(db, "flow_keys") == 0
+
+
+def test_a_run_that_fails_after_its_successor_is_due_gives_way_and_returns_if_that_is_invalid(db):
+    declare(db, DEBOUNCE)
+    [run] = save(db, "a0")
+    assert save(db, "a1") == []
+    err(db, run)
+    elapse(db, 1)
+    commit(db, *claim(db), finish="failed", output={"reason": "invalid_input"})
+    returned = claim(db)
+    elapse(db, 2)
+    assert tasks(returned + claim(db)) == ["a0"]
+
+
+@pytest.mark.parametrize("why", ["defaults", "stop", "effect", "call", "undo", "signal", "executing"])
+def test_a_debounced_run_stays(db, why):
+    declare(db, DEBOUNCE | {"stop_on_failure": why == "stop"}, "0.6" if why == "defaults" else "0.7")
+    [run] = save(db, "a0")
+    if why in ("effect", "call"):
+        effect(db, run, "mail", {}, "succeeded" if why == "effect" else None)
+    if why == "undo":
+        commit(db, run, intents=[intent(run, "u", tool="holdfast.undo", declaration={"compensate_tool": "release"})])
+    if why == "signal":
+        send(db, "s", task="a0")
+        commit(db, run, signals=["s"])
+    err(db, run, wait_ms=None if why == "executing" else HOUR)
+    assert save(db, "a1") == [] and events(db, "a0") == ["started"]
+
+
+def test_a_firing_fails_and_stays_retryable(db):
+    declare(db)
+    define(db, overlap="skip")
+    for year in 2001, 2002:
+        [run] = fire(db, year)
+        db.sql("DELETE FROM @schema@.failing_work")
+        err(db, run)
+        age_errors(db)
+    assert blocker(db) is None and len(fire(db, 2003)) == 1 and replaced_for(db) > 720
+    assert events(db, run.task_id) == ["started", "failed"]
+    assert len(call(db, "admin_runs", status="failed", bulk="retry")["items"]) == 2
+    assert db.retry(task=run.task_id)[0].outcome == "created"
+
+
+@pytest.mark.parametrize("why", ["0.6", "all", "queue", "effect", "slow"])
+def test_a_schedule_names_the_run_that_blocks_it(db, why):
+    declare(db, defaults=why if why == "0.6" else "0.7")
+    define(db, overlap=why if why == "queue" else "skip", missed=why if why == "all" else None)
+    [run] = fire(db, 2001)
+    assert blocker(db) is None
+    if why == "effect":
+        effect(db, run, "mail")
+    if why != "slow":
+        err(db, run)
+    assert fire(db, 2002) == [] and blocker(db)["task_id"] == run.task_id
