@@ -31,6 +31,7 @@ services:
     profiles: [sidecar]
     build: {context: ../python, dockerfile: Containerfile}
     entrypoint: [python, -m, holdfast, app]
+    init: true
     environment:
       HOLDFAST_WORKER_SOCKET: /run/holdfast/worker.sock
       HOLDFAST_KAFKA_BOOTSTRAP_SERVERS: kafka:9094

@@ -48,7 +48,7 @@ def images(builder, outside, release):
     }
 
 
-def test_python_image_runs_a_task_as_pid_1_on_a_read_only_root(images, site):
+def test_python_image_runs_a_task_on_a_read_only_root(images, site):
     def container(login, *arguments):
         env = site.base | login_settings(site, login) | image.env
         return image.command(site.folder / "container", image.entrypoint + arguments, env, read_only=True)
