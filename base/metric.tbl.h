@@ -58,6 +58,7 @@ METRIC(GAUGE, WORKER_CERTIFICATE_EXPIRY, "holdfast_worker_certificate_expiry_tim
 METRIC(GAUGE, HANDLER_RUNNING, "holdfast_handler_running_runs", "handler", "Runs that are executing on this pod or its workers, or are about to.")
 METRIC(GAUGE, HANDLER_SLOTS, "holdfast_handler_slots", "handler", "Runs that this pod can execute at once; 0 while the handler cannot start or is unreachable.")
 METRIC(COUNTER, CHILD_RESTARTS, "holdfast_child_restarts_total", "handler", "Restarts of handler processes.")
+METRIC(COUNTER, OOM_KILLS, "holdfast_oom_kills_total", "", "Child processes that the pod killed near its container's memory limit.")
 METRIC(GAUGE, CHILDREN_LOST, "holdfast_children_lost", "handler", "Handler processes that were killed but have not exited (uninterruptible sleep).")
 METRIC(COUNTER, HEARTBEATS_LATE, "holdfast_heartbeats_late_total", "", "Renewals not confirmed in time.")
 

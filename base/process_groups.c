@@ -11,6 +11,7 @@
 
 #include "base/clock.h"
 #include "base/memory.h"
+#include "base/process_tree.h"
 
 enum { MAX_DEPTH = 64, NAME_SIZE = 64, STAT_SIZE = 1024 };
 enum stat_field { STAT_PARENT = 4, STAT_START_TIME = 22, STAT_IGNORED_SIGNALS = 33 };
@@ -90,22 +91,11 @@ static void visit(const struct search *s, pid_t pid, int depth)
         return;
     if (group != s->own_group)
         add(s->groups, group);
-    char name[NAME_SIZE];
-    snprintf(name, sizeof(name), "/proc/%d/task", (int)pid);
-    DIR *threads = depth < MAX_DEPTH ? opendir(name) : NULL;
-    char *word CLEANUP(memory_drop) = NULL;
-    size_t size = 0;
-    for (pid_t thread; (thread = next_pid(threads)) != 0;) {
-        snprintf(name, sizeof(name), "task/%d/children", (int)thread);
-        FILE *children = open_of(pid, name);
-        if (children == NULL)
-            continue;
-        while (getdelim(&word, &size, ' ', children) > 1)
-            visit(s, (pid_t)strtol(word, NULL, 10), depth + 1);
-        (void)fclose(children);
-    }
-    if (threads != NULL)
-        closedir(threads);
+    struct pids children CLEANUP(pids_free) = {0};
+    if (depth < MAX_DEPTH)
+        pids_add_children(&children, pid);
+    for (size_t i = 0; i < children.n; i++)
+        visit(s, children.items[i], depth + 1);
 }
 
 void process_groups_add_descendants(struct process_groups *groups, const struct child *child,

@@ -12,11 +12,13 @@
 #include "admin/auto_open.h"
 #include "admin/durability.h"
 #include "admin/failover/recover.h"
+#include "base/cgroup.h"
 #include "base/clock.h"
 #include "base/ending.h"
 #include "base/lock.h"
 #include "base/log.h"
 #include "base/metric.h"
+#include "base/oom_guard.h"
 #include "base/startup.h"
 #include "base/stop_point.h"
 #include "broker/health.h"
@@ -520,6 +522,15 @@ static int start(struct pod *pod, const sigset_t *signals)
     return EXIT_HOLDS;
 }
 
+static void watch_memory(const struct config *cfg)
+{
+    bool guarded = oom_guard_start(cfg->pod.oom_kill_percent);
+    if (cgroup_memory_limit() > 0)
+        log_event(LOG_INFO, "pod.memory_limit", LOG_INT("bytes", cgroup_memory_limit()),
+                  LOG_INT("max_context_bytes", cfg->pool.max_context_bytes),
+                  LOG_BOOL("kills_largest_child", guarded));
+}
+
 int pod_run(const struct config *cfg)
 {
     log_set_level((enum log_level)cfg->log.level);
@@ -545,6 +556,7 @@ int pod_run(const struct config *cfg)
     struct pod pod = {.cfg = cfg, .drain_ms = config_drain_ms(cfg), .waiting = "starting"};
     lock_init(&pod.lock);
     trace_start(cfg->pod.name);
+    watch_memory(cfg);
     int code = start(&pod, &signals);
     int64_t grace_end_us = 0;
     if (pod.pool != NULL || pod.outbox != NULL) {
@@ -565,6 +577,7 @@ int pod_run(const struct config *cfg)
     broker_health_stop(pod.health);
     broker_close(pod.broker);
     workers_stop(pod.workers, grace_end_us - clock_mono_us());
+    oom_guard_stop();
     stream_writer_stop();
     lock_destroy(&pod.lock);
     log_event(LOG_INFO, "pod.ended", LOG_INT("code", code));

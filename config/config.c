@@ -4,6 +4,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/cgroup.h"
 #include "base/memory.h"
 #include "config/config_int.h"
 #include "config/secret.h"
@@ -79,7 +80,15 @@ static void apply_options(struct loading *l)
     }
 }
 
-/* The one default that is not a constant. */
+static void size_buffers(struct config *cfg)
+{
+    if (!config_is_set(cfg, "pool", "max_context_bytes"))
+        cfg->pool.max_context_bytes =
+            (int64_t)cgroup_buffer_size((size_t)cfg->pool.max_context_bytes);
+    if (!config_is_set(cfg, "ingest", "max_bytes"))
+        cfg->ingest.max_bytes = (int64_t)cgroup_buffer_size((size_t)cfg->ingest.max_bytes);
+}
+
 static void name_pod(struct loading *l)
 {
     char host[64] = "pod";
@@ -106,6 +115,7 @@ static bool finish_loading(struct loading *l, size_t before)
     apply_options(l);
     l->cfg->postgres.dsn_file = config_secret_file(l->cfg, "postgres", "dsn");
     name_pod(l);
+    size_buffers(l->cfg);
     config_apply_kafka(l);
     config_apply_named(l);
     if (l->errors->n == before) /* values that could not be read would only make more noise */

@@ -255,6 +255,7 @@ NAMED(worker, env, TEXT, "", 0, 0, "", 0,
       "Comma-separated environment variables that it inherits besides PATH, HOME, USER, TMPDIR, LANG, LC_* and TZ")
 NAMED(worker, build, TEXT, "", 0, 0, "", 0, "Build ID, up to 100 characters; it must change whenever the code does. Empty: derived from the code")
 NAMED(worker, processes, INT, "1", 1, 256, "", 0, "Processes per pod; each executes many runs at once")
+NAMED(worker, max_memory_bytes, INT, "0", 0, 1099511627776, "bytes", 0, "A process that uses more, with its subprocesses, finishes its work and is replaced. 0: no limit")
 NAMED(worker, start_timeout_ms, INT, "60000", 100, 3600000, "ms", 0, "How long a process may take to declare its tasks")
 NAMED(worker, stop_timeout_ms, INT, "5000", 100, 86400000, "ms", 0,
       "How long an attempt may go on after a timeout or cancellation before its process is [drained and replaced](tasks.md#timeouts). With listen, the default is 300000 and on_stuck applies")

@@ -64,6 +64,8 @@ OPTION(topics, settings, TEXT, "", 0, 0, "", 0,
 OPTION(pod, name, TEXT, "", 0, 0, "", 0, "Name of this pod in logs and as owner of leases. Empty: host name and process id")
 OPTION(pod, development, BOOL, "false", 0, 0, "", 0,
        "Allow setups that can lose data: a single Kafka broker, fsync off, or the embedded broker")
+OPTION(pod, oom_kill_percent, INT, "95", 0, 99, "", 0,
+       "Share of the container's memory limit at which the pod [kills its largest child process](../operations/deployment.md#memory-limits), where the kernel would kill them all. 0: never")
 
 OPTION(lease, ttl_ms, INT, "30000", 500, 600000, "ms", 0,
        "How long a run stays with a pod that does not renew: the takeover time for a frozen or unreachable pod")
@@ -78,7 +80,7 @@ OPTION(pool, workers, INT, "4", 1, 256, "", 0, "Threads that evaluate plans and 
 OPTION(pool, queue, INT, "2048", 1, 1000000, "", 0, "Capacity of each queue between the pool's threads")
 OPTION(pool, max_running, INT, "1000", 1, 100000, "", 0, "Maximum number of runs leased by this pod")
 OPTION(pool, max_context_bytes, INT, "268435456", 1, 1000000000000, "bytes", 0,
-       "Combined size of the run contexts at which this pod stops leasing further runs. The last batch can exceed it")
+       "Combined size of the run contexts at which this pod stops leasing further runs. The last batch can exceed it. The default shrinks under a [memory limit](limits.md#pod-memory) below 4 GiB")
 OPTION(pool, grace_ms, INT, "10000", 0, 3600000, "ms", 0,
        "Time that invocations have to finish after SIGTERM, before their runs are released")
 OPTION(pool, lease_on_submit, BOOL, "true", 0, 0, "", 0, "Start a new task in the transaction that stores it, if its handler has a free slot and no queue")
@@ -94,7 +96,7 @@ OPTION(ingest, max_due, INT, "100000", 1, 1000000000, "", 0,
        "Number of ready runs above which further tasks stay in Kafka. So that cancels still arrive, pods then read control_topic or, if it is not set, at most 100 records a second")
 OPTION(ingest, batch, INT, "500", 1, 1000, "", 0, "Maximum number of records stored by one statement")
 OPTION(ingest, max_bytes, INT, "67108864", 1, 1000000000000, "bytes", 0,
-       "Memory limit for records that are read but not yet stored or dead-lettered. A record takes a few times its size in Kafka. Partitions pause at the limit, and a larger record is processed alone")
+       "Memory limit for records that are read but not yet stored or dead-lettered. A record takes a few times its size in Kafka. Partitions pause at the limit, and a larger record is processed alone. The default shrinks under a [memory limit](limits.md#pod-memory) below 4 GiB")
 OPTION(ingest, control_topic, TEXT, "", 0, 0, "", 0,
        "Full name of a separate topic for cancel, retry and signal records, so that they can have their own ACLs. Empty: the tasks topic")
 OPTION(ingest, tenants, TEXT, "", 0, 0, "", 0,

@@ -43,6 +43,7 @@ struct config_topics {
 struct config_pod {
     const char *name; /* never empty: host-pid when not set */
     bool development;
+    int64_t oom_kill_percent;
 };
 
 struct config_lease {
@@ -373,6 +374,7 @@ struct config_worker {
     enum config_on_stuck on_stuck;
     const char *env; /* names of variables */
     int64_t processes;
+    int64_t max_memory_bytes;
     int64_t start_timeout_ms;
     int64_t stop_timeout_ms;
     int64_t heartbeat_timeout_ms;

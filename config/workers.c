@@ -24,7 +24,8 @@ static void apply_connected(struct loading *l, const char *section, struct confi
 
 void config_check_worker(struct loading *l, struct config_worker *w)
 {
-    static const char *const need_command[] = {"env", "processes", "heartbeat_timeout_ms"};
+    static const char *const need_command[] = {"env", "processes", "heartbeat_timeout_ms",
+                                               "max_memory_bytes"};
     const char *section = arena_printf(l->arena, "worker.%s", w->name);
     bool listens = w->listen[0] != '\0';
     if (listens == (w->command[0] != '\0'))

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "base/cgroup.h"
 #include "base/line_stream.h"
 #include "base/log.h"
 #include "base/memory.h"
@@ -91,7 +92,8 @@ static bool must_write(const struct spool *s, size_t more)
         return false;
     if (s->file != NULL)
         return s->tail.n + more >= BLOCK_BYTES;
-    return s->n >= VALUE_LARGE_BYTES && atomic_load(&in_memory) + more > SPOOL_MEMORY_BYTES;
+    return s->n >= VALUE_LARGE_BYTES &&
+           atomic_load(&in_memory) + more > cgroup_buffer_size(SPOOL_MEMORY_BYTES);
 }
 
 void spool_add(struct spool *s, struct span bytes)

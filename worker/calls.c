@@ -120,6 +120,7 @@ static bool has_room(const struct worker_process *p, const struct worker_call *i
 void calls_activate(struct worker_process *p, struct worker_call *call, uint64_t id)
 {
     append(&p->active, call);
+    p->has_worked = true;
     call->process = p;
     call->id = id;
     call->offset = p->input_total;

@@ -5,6 +5,7 @@
 #include "base/clock.h"
 #include "base/ending.h"
 #include "base/log.h"
+#include "base/oom_guard.h"
 #include "base/process.h"
 #include "base/shell.h"
 #include "worker/worker_int.h"
@@ -30,7 +31,7 @@ void worker_process_reset(struct worker_process *p)
 {
     text_free(&p->os.input); /* lost calls may have added to it */
     p->input_total = 0;
-    p->throttled = false;
+    p->throttled = p->has_worked = p->oversized = false;
     kept_clear(p);
     p->kill_reason = NULL;
     p->trial_us = p->drain_us = 0;
@@ -73,6 +74,8 @@ static void fail(struct worker_process *p, const char *why)
         connection_close(p, why);
         return;
     }
+    if (oom_guard_killed(p->os.child.pid))
+        why = "ran out of memory: it was the largest process near the container's limit";
     if (is_extra(p) && !p->ready)
         forgo_extras(p->worker);
     p->ready = false;

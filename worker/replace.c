@@ -1,7 +1,9 @@
-/* Replaces a process that executes code which cannot be interrupted. The process serves until its
- * successor is ready, then finishes its other calls, and only then is ended. */
+/* Replaces a process that is too large, or executes code which cannot be interrupted. It serves
+ * until its successor is ready, then finishes its other calls, and only then is ended. */
 #include "base/clock.h"
+#include "base/ending.h"
 #include "base/log.h"
+#include "base/process_tree.h"
 #include "worker/worker_int.h"
 
 size_t replace_count_stuck(const struct worker_process *p, enum worker_stuck at_least)
@@ -66,25 +68,52 @@ static void end(struct worker_process *p)
     p->replaces = NULL;
 }
 
+/* An application that is too large from its start must not be replaced before it has done work. */
+static void measure(struct worker_process *p)
+{
+    int64_t max = p->worker->config->max_memory_bytes;
+    if (max == 0 || !p->has_worked || p->oversized || p->on_demand || p->draining ||
+        p->worker->all->purpose != WORKERS_SERVE || ending_has_begun() ||
+        clock_mono_us() < p->measure_us)
+        return;
+    p->measure_us = clock_deadline_us(CLOCK_SECOND);
+    int64_t bytes = process_tree_bytes(p->os.pid);
+    p->oversized = bytes > max;
+    if (p->oversized)
+        log_event(LOG_WARN, "worker.too_large", LOG_TEXT("worker", p->worker->config->name),
+                  LOG_INT("pid", p->os.pid), LOG_INT("bytes", bytes));
+}
+
+static bool must_go(const struct worker_process *p)
+{
+    return p->oversized || replace_count_stuck(p, STUCK_REPLACE) > 0;
+}
+
 void replace_tick(struct worker_process *p)
 {
     if (p->replaces != NULL) {
-        if (replace_count_stuck(p->replaces, STUCK_REPLACE) == 0 || p->worker->extra == EXTRA_FAILS)
+        if (!must_go(p->replaces) || p->worker->extra == EXTRA_FAILS)
             end(p); /* the code has stopped after all, or no successor can start */
         else if (p->ready)
             take_over(p);
         return;
     }
+    measure(p);
     size_t stuck = replace_count_stuck(p, STUCK_REPLACE);
     bool pod_ends = stuck > 0 && replace_count_stuck(p, STUCK_END) > 0;
-    if (stuck > 0 && (p->on_demand || p->worker->extra == EXTRA_FAILS))
+    if (must_go(p) && (p->on_demand || p->worker->extra == EXTRA_FAILS))
         p->draining = true; /* new calls wait until it has restarted */
+    if (p->oversized && p->draining && p->active.n == 0) {
+        drain_start(p); /* gives its stop hooks their time, if its protocol allows */
+        if (p->drain_us != 0)
+            return;
+    }
     if (((p->draining || pod_ends) && stuck == p->active.n) ||
         (pod_ends && replace_count_stuck(p, STUCK_END_NOW) > 0)) {
         log_event(LOG_INFO, "worker.retired", LOG_TEXT("worker", p->worker->config->name),
                   LOG_INT("pid", p->os.pid), LOG_INT("attempts_ended", stuck));
         end(p);
-    } else if (stuck > 0 && !p->draining && !pod_ends) {
+    } else if (must_go(p) && !p->draining && !pod_ends) {
         start_successor(p);
     }
 }

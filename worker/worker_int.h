@@ -129,6 +129,7 @@ struct worker_process {
     bool spare;                      /* not in use */
     bool draining;                   /* it receives no new calls */
     struct worker_process *replaces; /* while it starts as a successor */
+    bool has_worked, oversized;      /* it has had a call; and has exceeded max_memory_bytes */
     struct worker_peer peer;
     struct heartbeat heartbeat;
     char id_variable[64]; /* in its environment, by which its orphans are found */
@@ -143,7 +144,7 @@ struct worker_process {
     uint64_t moved;        /* changes while a large message is being transferred */
     bool throttled;        /* the pod does not read from it */
     /* Monotonic times. */
-    int64_t restart_us, used_us;
+    int64_t restart_us, used_us, measure_us;
     int64_t drain_us; /* if not 0, it has asked to stop and is ended then */
     int64_t trial_us; /* if not 0, an extra process becomes ready by surviving until then */
     int64_t orphans_since_us, orphans_until_us; /* see worker_kill_orphans() */

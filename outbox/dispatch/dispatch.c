@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 
+#include "base/cgroup.h"
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/metric.h"
@@ -22,7 +23,7 @@ int64_t tool_room(const struct tool *tool)
         (!tool_is_served(tool) || !workers_available(tool->workers, tool->config->worker))) {
         return 0;
     }
-    if (atomic_load(&tool->request_bytes) >= 4 * (size_t)VALUE_MAX_BYTES) {
+    if (atomic_load(&tool->request_bytes) >= cgroup_buffer_size(4 * (size_t)VALUE_MAX_BYTES)) {
         return 0;
     }
     // A claim counts as in flight before its reservation ends, so that is read first.

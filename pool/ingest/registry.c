@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/cgroup.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/memory.h"
@@ -182,7 +183,8 @@ static void start_wanted(struct registry *r)
         struct entry *e = *link;
         bool wanted = e->wanted_us != 0 && now_us - e->wanted_us < WANTED_MS * CLOCK_MS;
         bytes += e->arena != NULL ? arena_size(e->arena) : 0;
-        if ((++count > MAX_SCHEMAS || bytes > MAX_CACHE_BYTES) && !wanted && !e->fetching) {
+        if ((++count > MAX_SCHEMAS || bytes > cgroup_buffer_size(MAX_CACHE_BYTES)) && !wanted &&
+            !e->fetching) {
             drop(link);
             continue;
         }

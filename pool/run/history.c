@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/cgroup.h"
 #include "base/clock.h"
 #include "base/lock.h"
 #include "base/log.h"
@@ -88,8 +89,9 @@ static struct history *take(struct history_cache *cache, struct uuid run_id, boo
 static void evict(struct history_cache *cache)
 {
     int64_t now_us = clock_mono_us();
-    while (cache->n > 0 && (cache->n == MAX_RUNS || cache->bytes > MAX_CACHE_BYTES ||
-                            cache->entries[0].expires_us < now_us))
+    while (cache->n > 0 &&
+           (cache->n == MAX_RUNS || cache->bytes > cgroup_buffer_size(MAX_CACHE_BYTES) ||
+            cache->entries[0].expires_us < now_us))
         history_free(remove_at(cache, 0));
 }
 
