@@ -85,6 +85,11 @@ void db_set_deadline(struct db *db, int64_t deadline_us);
  * connect_timeout_ms per address. On anything but OK *ret_again_us is the monotonic time of the
  * next useful try (with jitter, 100 ms to 1 s; up to 5 s after a refusal). */
 MUST_CHECK enum outcome db_reconnect(struct db *db, int64_t *ret_again_us);
+/* The process cannot work without this connection. If a full server keeps refusing it, all that
+ * db_reconnect() has opened are closed until there is room for them. Call it before connecting. */
+void db_make_essential(struct db *db);
+/* Whether that is so now. Thread: any. */
+bool db_gave_way(void);
 
 /* Items of a group. n == 0 is an empty array. items may be NULL then. */
 struct db_group {

@@ -77,6 +77,7 @@ void db_free(struct db *db)
     if (db == NULL)
         return;
     db_close(db);
+    db_set_leave(db);
     for (size_t i = 0; i < db->n_statements; i++)
         free(db->statements[i].sql);
     free(db->statements);
@@ -96,6 +97,7 @@ void db_close(struct db *db)
     if (db->conn == NULL)
         return;
     PQfinish(db->conn);
+    db_set_note_closed(db);
     db->conn = NULL;
     metric_move(METRIC_DB_CONNECTED, NO_LABELS, -1);
 }
@@ -169,6 +171,7 @@ static enum outcome fail_dial(struct db *db, PGconn *conn, const char *otherwise
     const char *message = conn ? PQerrorMessage(conn) : "";
     char code[6] = "";
     login_sqlstate(message, code);
+    db->set.server_full |= strcmp(code, "53300") == 0;
     const char *location = strstr(message, "\nLOCATION:");
     int length = location ? (int)(location - message) : (int)strlen(message);
     while (length > 0 && message[length - 1] == '\n')
@@ -376,7 +379,7 @@ enum outcome db_reconnect(struct db *db, int64_t *ret_again_us)
         *ret_again_us = db->again_us;
         return OUTCOME_DB_DOWN;
     }
-    enum outcome o = db_connect(db);
+    enum outcome o = db_set_connect(db);
     if (o == OUTCOME_OK) {
         db->failures = 0;
         return o;

@@ -3,6 +3,7 @@
 #define HOLDFAST_DB_DB_INT_H
 
 #include <libpq-fe.h>
+#include <sys/queue.h>
 
 #include "base/lock.h"
 #include "base/text.h"
@@ -63,7 +64,19 @@ struct db {
     int64_t again_us;
     int64_t deadline_us; /* see db_set_deadline */
     int64_t anew_us;     /* see fail_call */
+    struct {             /* db_all_or_none.c; its lock guards `link` and `fd` */
+        LIST_ENTRY(db) link;
+        int fd;
+        bool joined, essential, server_full;
+        int64_t give_way_us;
+        uint64_t connects;
+    } set;
 };
+
+/* db_connect() for a connection that the process gives back together with its others. */
+enum outcome db_set_connect(struct db *db);
+void db_set_note_closed(struct db *db);
+void db_set_leave(struct db *db);
 
 enum { DB_NO_DEADLINE = 0 };
 

@@ -76,6 +76,15 @@ enum outcome fence_open(const struct config *cfg, const char *lane, int64_t call
     return OUTCOME_OK;
 }
 
+enum outcome fence_open_essential(const struct config *cfg, const char *lane,
+                                  int64_t call_timeout_ms, struct fence **ret)
+{
+    enum outcome o = fence_open(cfg, lane, call_timeout_ms, ret);
+    if (o == OUTCOME_OK)
+        db_make_essential((*ret)->db);
+    return o;
+}
+
 void fence_close(struct fence *f)
 {
     if (f == NULL)

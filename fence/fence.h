@@ -42,6 +42,9 @@ struct fence;
  * Thread: any. */
 MUST_CHECK enum outcome fence_open(const struct config *cfg, const char *lane,
                                    int64_t call_timeout_ms, struct fence **ret);
+/* The same for a lane that a pod cannot work without; see db_make_essential(). */
+MUST_CHECK enum outcome fence_open_essential(const struct config *cfg, const char *lane,
+                                             int64_t call_timeout_ms, struct fence **ret);
 void fence_close(struct fence *f);
 
 /* Waits until the lane has a connection to a writable primary whose functions match this program,

@@ -148,13 +148,13 @@ static enum outcome open_lanes(struct pool *p)
     }
     prefilter_close(probe);
     if (o == OUTCOME_OK)
-        o = fence_open(cfg, "submit", 0, &p->submit_fence);
+        o = fence_open_essential(cfg, "submit", 0, &p->submit_fence);
     if (o == OUTCOME_OK)
-        o = fence_open(cfg, "acquire", 0, &p->acquire_fence);
+        o = fence_open_essential(cfg, "acquire", 0, &p->acquire_fence);
     if (o == OUTCOME_OK)
-        o = fence_open(cfg, "heart", cfg->lease.heartbeat_timeout_ms, &p->heart_fence);
+        o = fence_open_essential(cfg, "heart", cfg->lease.heartbeat_timeout_ms, &p->heart_fence);
     if (o == OUTCOME_OK)
-        o = fence_open(cfg, "sweep", 0, &p->sweep_fence);
+        o = fence_open_essential(cfg, "sweep", 0, &p->sweep_fence);
     for (size_t i = 0; i < COMMIT_LANES && o == OUTCOME_OK; i++)
         o = commit_open(cfg, names[i], &p->commits[i]);
     if (o == OUTCOME_OK)
@@ -374,6 +374,7 @@ bool pool_ready(struct pool *p, struct text *why)
         {atomic_load(&p->heart_away), "renewals are not confirmed"},
         {!commit_connected(p->commits[0]) || !commit_connected(p->commits[1]),
          "PostgreSQL is not accepting commits"},
+        {db_gave_way(), "PostgreSQL has no room for all connections of this pod"},
         {db_waits_for_standby(), "PostgreSQL waits for a synchronous standby"},
     };
     bool ready = exec_ready(p, why);

@@ -356,7 +356,7 @@ static void look_if_due(struct claimer *c)
 
 static bool open_lane(struct claimer *c)
 {
-    return fence_open(c->outbox->config, "dispatch claim", 0, &c->lane) == OUTCOME_OK;
+    return fence_open_essential(c->outbox->config, "dispatch claim", 0, &c->lane) == OUTCOME_OK;
 }
 
 static int poll_ms(const struct claimer *c)

@@ -441,7 +441,7 @@ static void watch_connection(struct settler *s)
 void *settle_thread(void *argument)
 {
     struct settler s = {.outbox = argument, .call = arena_new(), .give_up_us = CLOCK_FOREVER};
-    CHECK(fence_open(s.outbox->config, "dispatch settle", 0, &s.lane) == OUTCOME_OK);
+    CHECK(fence_open_essential(s.outbox->config, "dispatch settle", 0, &s.lane) == OUTCOME_OK);
     s.large = queue_new(SETTLE_MAX);
     void *taken[SETTLE_MAX];
     for (;;) {

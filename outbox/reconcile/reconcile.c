@@ -430,7 +430,7 @@ void *reconcile_thread(void *argument)
     struct reconciler r = {.outbox = outbox, .arena = arena_new()};
     outbox->reconciler = &r;
     r.http = outbox->query_http;
-    CHECK(fence_open(outbox->config, "reconcile", 0, &r.lane) == OUTCOME_OK);
+    CHECK(fence_open_essential(outbox->config, "reconcile", 0, &r.lane) == OUTCOME_OK);
     struct undoing undoing = {.outbox = outbox, .lane = r.lane};
     while (!is_stopping(&r)) {
         round_of(&r, &undoing);

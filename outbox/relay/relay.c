@@ -466,7 +466,7 @@ static void *lane_thread(void *argument)
 {
     startup_wait();
     struct relay_lane *lane = argument;
-    CHECK(fence_open(lane->relay->outbox->config, "relay", 0, &lane->lane) == OUTCOME_OK);
+    CHECK(fence_open_essential(lane->relay->outbox->config, "relay", 0, &lane->lane) == OUTCOME_OK);
     if (lane->routes) {
         serve_routes(lane);
     }

@@ -98,7 +98,7 @@ void *relay_keeper(void *argument)
     struct arena *arena = arena_new();
     struct fence *lane = NULL;
     int64_t ttl_us = relay->outbox->config->relay.shard_ttl_ms * CLOCK_MS;
-    CHECK(fence_open(relay->outbox->config, "relay keeper", 0, &lane) == OUTCOME_OK);
+    CHECK(fence_open_essential(relay->outbox->config, "relay keeper", 0, &lane) == OUTCOME_OK);
     while (!atomic_load(&relay->stop)) {
         arena_reset(arena);
         int64_t begun_us = clock_mono_us();

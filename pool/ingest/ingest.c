@@ -303,7 +303,7 @@ static bool cannot_store(struct ingest *in)
 {
     if (in->stored_us == 0 || !atomic_load(&in->pool->submit_away))
         in->stored_us = clock_mono_us();
-    return clock_mono_us() - in->stored_us > AWAY_MS * CLOCK_MS;
+    return db_gave_way() || clock_mono_us() - in->stored_us > AWAY_MS * CLOCK_MS;
 }
 
 static bool open_consumer(struct ingest *in)

@@ -296,7 +296,9 @@ static void collect(struct commit_lane *lane)
     /* by themselves: they may fail again */
     size_t n = lane->pending_n == 0 ? aside_due(&lane->aside, taken, room) : 0;
     /* an idle lane without its database looks for it by itself, so that the pod is ready again */
-    int64_t idle_us = atomic_load(&lane->connected) ? aside_timeout_us(&lane->aside) : CLOCK_SECOND;
+    int64_t idle_us = atomic_load(&lane->connected) && lane->aside.n > 0
+                          ? aside_timeout_us(&lane->aside)
+                          : CLOCK_SECOND;
     int64_t timeout_us = lane->pending_n + n > 0 ? 0 : idle_us;
     if (n == 0 && room > 0)
         n = queue_pop_many(lane->queue, taken, room, timeout_us);
@@ -330,8 +332,8 @@ static void *run_lane(void *arg)
         if (lane->pending_n == 0) {
             if (lane->aside.n == 0 && queue_is_closed(lane->queue))
                 return NULL;
-            if (!atomic_load(&lane->connected))
-                atomic_store(&lane->connected, fence_connect(lane->fence, 0) == OUTCOME_OK);
+            /* The pod must not take runs on the strength of a connection that has closed. */
+            atomic_store(&lane->connected, fence_keep_connected(lane->fence) == OUTCOME_OK);
             continue;
         }
         if (!lane->pending[0]->was_aside)
@@ -371,7 +373,7 @@ enum outcome commit_open(const struct config *cfg, const char *name, struct comm
     lane->pending = memory_new(lane->limits.items, sizeof(struct commit_request *));
     lane->arena = arena_new();
     lane->names = arena_new();
-    enum outcome o = fence_open(cfg, name, 0, &lane->fence);
+    enum outcome o = fence_open_essential(cfg, name, 0, &lane->fence);
     if (o == OUTCOME_OK)
         o = prefilter_open(cfg, &lane->prefilter);
     if (o == OUTCOME_OK && !thread_start(&lane->thread, name, run_lane, lane))

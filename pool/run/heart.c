@@ -233,10 +233,13 @@ static void renew(struct beat *b, int64_t left_us)
 static void give_up_without_commits(struct beat *b, int64_t now_us)
 {
     struct pool *p = b->pool;
-    if (b->commits_us == 0 || b->unconfirmed ||
+    if (b->commits_us == 0 || (b->unconfirmed && !db_gave_way()) ||
         (commit_connected(p->commits[0]) && commit_connected(p->commits[1])))
         b->commits_us = now_us;
-    if (now_us - b->commits_us < p->cfg->lease.ttl_ms * CLOCK_MS ||
+    /* Other pods take over early from one that has closed its connections. */
+    bool taken_over = b->registered && db_gave_way();
+    b->registered &= !taken_over;
+    if ((!taken_over && now_us - b->commits_us < p->cfg->lease.ttl_ms * CLOCK_MS) ||
         sessions_count(p->sessions) == 0)
         return;
     b->commits_us = now_us;
