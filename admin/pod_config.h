@@ -8,8 +8,8 @@
 
 // Names each setting that differs and its groups of pods, or says why the comparison failed. The
 // text is in the arena. NULL: the pods agree.
-// If the reports can be read, *ret_sources is the result of the SQL function source_counts().
+// If the reports can be read, *ret_status is the brief result of the SQL function admin_status().
 const char *pod_config_problem(struct db *db, struct arena *arena,
-                               const struct json_value **ret_sources);
+                               const struct json_value **ret_status);
 
 #endif

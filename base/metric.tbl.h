@@ -52,6 +52,7 @@ METRIC(COUNTER, EVENTS_MISMATCHED, "holdfast_entity_events_mismatched_total", "h
 METRIC(COUNTER, TAKEOVERS, "holdfast_takeovers_total", "", "Runs taken over by this pod.")
 METRIC(GAUGE, WORKERS_BUSY, "holdfast_workers_busy", "", "Busy worker threads.")
 METRIC(GAUGE, QUEUE_LENGTH, "holdfast_queue_length", "queue", "Items in an internal queue of this pod.")
+METRIC(GAUGE, SERVICE_WORK, "holdfast_service_work", "service", "Runs, calls, undos, lookups and declared schedules that are due or in progress and need a worker of the service, on all pods.")
 METRIC(GAUGE, WORKER_STUCK, "holdfast_worker_stuck", "", "Steps and calls of connected workers that did not stop, and wait for an operator to restart the process.")
 METRIC(COUNTER, WORKER_HANDSHAKES_FAILED, "holdfast_worker_handshakes_failed_total", "worker", "Connections to a worker address that failed in the TLS handshake or presented no valid token.")
 METRIC(GAUGE, WORKER_CERTIFICATE_EXPIRY, "holdfast_worker_certificate_expiry_timestamp_seconds", "worker", "Unix time at which cert_file expires.")

@@ -485,6 +485,8 @@ static int serve(struct pod *pod, const sigset_t *signals)
     while (!asked_to_end(pod, signals, pod->workers != NULL ? ADMIT_POLL_US : CLOCK_FOREVER)) {
         if (pod->pool == NULL || pool_can_commit(pod->pool))
             workers_note_healthy(pod->workers);
+        else
+            workers_note_outage(pod->workers);
         admit_builds(pod);
     }
     return EXIT_HOLDS;

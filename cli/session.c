@@ -44,8 +44,8 @@ static bool names_a_server(const struct config *cfg)
            config_has(cfg, CONFIG_NEEDS_KAFKA, &ignored);
 }
 
-struct config *session_config_with(const struct invocation *inv, unsigned needs,
-                                   const char *const *more, size_t n)
+static struct config *load(const struct invocation *inv, unsigned needs, const char *const *more,
+                           size_t n, bool quiet)
 {
     const char *values[256];
     struct sets sets = {values, 0};
@@ -67,7 +67,8 @@ struct config *session_config_with(const struct invocation *inv, unsigned needs,
     struct config *cfg = NULL;
     struct text errors CLEANUP(text_free) = TEXT_EMPTY;
     if (!config_load(&source, &cfg, &errors)) {
-        print_lines(&errors, "correct it; holdfast config docs lists every option");
+        if (!quiet)
+            print_lines(&errors, "correct it; holdfast config docs lists every option");
         return NULL;
     }
     // One server from the environment is never combined with the other of a local stack.
@@ -76,16 +77,28 @@ struct config *session_config_with(const struct invocation *inv, unsigned needs,
         setenv("HOLDFAST_CONFIG", found, 1) == 0) {
         found_local_stack = true;
         config_free(cfg);
-        return session_config_with(inv, needs, more, n);
+        return load(inv, needs, more, n, quiet);
     }
     if (!config_has(cfg, needs, &errors)) {
-        print_lines(&errors,
-                    "name a configuration with --config FILE or HOLDFAST_CONFIG, or use --set");
+        if (!quiet)
+            print_lines(&errors,
+                        "name a configuration with --config FILE or HOLDFAST_CONFIG, or use --set");
         config_free(cfg);
         return NULL;
     }
     db_set_password_command(cfg->postgres.password_command);
     return cfg;
+}
+
+struct config *session_config_with(const struct invocation *inv, unsigned needs,
+                                   const char *const *more, size_t n)
+{
+    return load(inv, needs, more, n, false);
+}
+
+struct config *session_config_if_valid(const struct invocation *inv, unsigned needs)
+{
+    return load(inv, needs, NULL, 0, true);
 }
 
 struct config *session_config(const struct invocation *inv, unsigned needs)
@@ -103,9 +116,9 @@ static struct workers *start_workers(const struct config *cfg, enum workers_purp
     return workers;
 }
 
-struct workers *session_workers(const struct config *cfg)
+struct workers *session_workers(const struct config *cfg, bool connected)
 {
-    return start_workers(cfg, WORKERS_REPLAY, NULL);
+    return start_workers(cfg, connected ? WORKERS_REPLAY : WORKERS_DECLARE, NULL);
 }
 
 struct workers *session_pod_workers(const struct config *cfg)

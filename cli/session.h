@@ -22,12 +22,15 @@ enum { SESSION_WANTS_SERVERS = 1 << 8 };
 
 // NULL: errors are printed. `needs` as in config_has().
 MUST_CHECK struct config *session_config(const struct invocation *inv, unsigned needs);
+// Prints nothing.
+MUST_CHECK struct config *session_config_if_valid(const struct invocation *inv, unsigned needs);
 // With more settings than --set gives.
 MUST_CHECK struct config *session_config_with(const struct invocation *inv, unsigned needs,
                                               const char *const *sets, size_t n);
 
 // Starts the configured workers, which declare their handlers and tools. NULL: errors are printed.
-MUST_CHECK struct workers *session_workers(const struct config *cfg);
+// With `connected`, it also waits for those that connect.
+MUST_CHECK struct workers *session_workers(const struct config *cfg, bool connected);
 // The same for a pod: a failure is also stored for holdfast status.
 MUST_CHECK struct workers *session_pod_workers(const struct config *cfg);
 // Adds those declarations to a->cfg. The workers run until admin_close().

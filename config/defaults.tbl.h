@@ -19,6 +19,8 @@ SETTING(declare_defaults, "A pod of a release before the application's defaults"
 SETTING(limited_slots, "A worker's [slots](workers.md#services-and-slots)", "100", "No limit", 0, 1, 1)
 SETTING(parallel_builds, "[Builds](workers.md#builds) on one address", "Side by side", "The newest", 0, 1, 1)
 SETTING(survive_disconnect, "Work whose [connection ends](workers.md#when-a-connection-ends)", "Continues", "Stops, or its process ends", 0, 1, 1)
+SETTING(owned_names, "A service's [names](workers.md#names-belong-to-one-service)", "Its own until they are released", "Its own while a worker is connected", 0, 0, 1)
+SETTING(retire_when_stuck, "A dedicated worker with [code that does not stop](workers.md#code-that-does-not-stop)", "Drains and exits", "Under 0.6, waits for a restart unless `on_stuck = exit` is written", 0, 0, 1)
 SETTING(tools_of_other_pods, "A tool of another pod, for a worker that the pod starts", "Can be called", "Fails the attempt", 0, 1, 1)
 SETTING(strict_await, "A [missing `await`](tasks.md#reported-mistakes), in Python and TypeScript", "Fails the run", "A warning", 0, 1, 1)
 SETTING(exact_retry_rules, "Retries and rollbacks", "Follow [the rules](retries.md)", "Have [exceptions](../operations/upgrading.md#retries-without-the-new-defaults)", 0, 1, 1)

@@ -141,6 +141,8 @@ NAMED(tool, key_file, TEXT, "", 0, 0, "", 0, "Unencrypted private key (PEM) of t
 NAMED(tool, proxy, TEXT, "", 0, 0, "", SECRET, "Proxy to tunnel through with CONNECT: http://[user:password@]host:port or https://. Proxy environment variables are ignored")
 NAMED(tool, allow_private, BOOL, "false", 0, 0, "", SDK, "The address may be loopback, link-local or private")
 
+NAMED(tool, service, TEXT, "", 0, 0, "", 0,
+      "With kind = worker: the [service](workers.md#settings-that-need-a-name) that must declare it. A build of that service without it is refused")
 NAMED(tool, mask, TEXT, "", 0, 0, "", SDK | UNTYPED,
       "Comma-separated JSON pointers into requests and responses. These values are hidden from operators and omitted from evidence")
 
@@ -214,6 +216,8 @@ NAMED(handler, on_diverged, CHOICE, "fail", 0, 0, "fail|wait", SDK,
       "kind = worker: what happens when no live build can replay a run or accept one of its calls; see [Changing code](../guides/deploying.md). With the current defaults: wait")
 NAMED(handler, rollback_on, CHOICE, "never", 0, 0, "never|cancel|failure|cancel_or_failure", SDK,
       "When a run is [rolled back](../operations/managing-runs.md#rolling-back) automatically: after it is cancelled, after it has failed for good, or both")
+NAMED(handler, service, TEXT, "", 0, 0, "", 0,
+      "With kind = worker: the [service](workers.md#settings-that-need-a-name) that must declare it. A build of that service without it is refused")
 NAMED(handler, mask, TEXT, "", 0, 0, "", SDK | UNTYPED,
       "JSON pointers into checkpoints, outputs and failures of its runs, separated by commas. These values are hidden from operators")
 
@@ -260,7 +264,7 @@ NAMED(worker, start_timeout_ms, INT, "60000", 100, 3600000, "ms", 0, "How long a
 NAMED(worker, stop_timeout_ms, INT, "5000", 100, 86400000, "ms", 0,
       "How long an attempt may go on after a timeout or cancellation before its process is [drained and replaced](tasks.md#timeouts). With listen, the default is 300000 and on_stuck applies")
 NAMED(worker, on_stuck, CHOICE, "exit", 0, 0, "exit|abandon", 0,
-      "With listen: what happens to [code that does not stop](workers.md#code-that-does-not-stop). exit: its process ends before the next attempt. abandon: attempts may overlap; the default with pod.development")
+      "With listen: what happens to [code that does not stop](workers.md#code-that-does-not-stop). exit: the next attempt waits, and a dedicated worker exits. abandon: attempts may overlap; the default with pod.development")
 NAMED(worker, heartbeat_timeout_ms, INT, "30000", 0, 86400000, "ms", 0, "A process that does not respond for this long is killed and replaced. 0: never, the default under `holdfast up APP`")
 
 NAMED(key, env, TEXT, "", 0, 0, "", 0, "Environment variable that holds the key: 32 bytes in base64 or hexadecimal")

@@ -354,6 +354,7 @@ struct config_tool {
     enum config_mcp_revision mcp_revision;
     int64_t start_timeout_ms;
 
+    const char *service;
     const char *mask;
     struct config_masks masks;
 };
@@ -372,6 +373,7 @@ struct config_worker {
     bool allow_plaintext;
     enum config_listen_access listen_access;
     enum config_on_stuck on_stuck;
+    bool stands_in; /* holdfast replay starts an application that would otherwise connect */
     const char *env; /* names of variables */
     int64_t processes;
     int64_t max_memory_bytes;
@@ -443,6 +445,7 @@ struct config_handler {
     int64_t timeout_ms;
     int64_t retry_ms;
     int64_t retry_max_ms;
+    const char *service;
     const char *mask;
     struct config_masks masks;
 };

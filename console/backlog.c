@@ -132,6 +132,7 @@ static const enum metric_id gauges[] = {
     METRIC_HANDLER_OLDEST_WAIT,
     METRIC_HANDLER_KEY_BACKLOG,
     METRIC_KEYS_STOPPED,
+    METRIC_SERVICE_WORK,
     METRIC_FAILING,
     METRIC_FAILING_OLDEST,
     METRIC_SCHEDULE_FAILING,
@@ -231,6 +232,8 @@ static void set_gauges(const struct answer *answer)
         metric_set(METRIC_HANDLER_KEY_BACKLOG, labels, json_number(json_get(keys, "waiting")));
         metric_set(METRIC_KEYS_STOPPED, labels, json_number(json_get(keys, "stopped_keys")));
     }
+    for (struct json_iter it = json_iter(json_get(answer->health, "service_work")); json_next(&it);)
+        metric_set(METRIC_SERVICE_WORK, LABELS(arena_dup_text(arena, it.key)), json_number(it.value));
     set_failing(json_get(answer->health, "failing"));
     for (size_t i = 0; i < answer->problem_count; i++)
         set_problem(&answer->problems[i], arena);

@@ -131,10 +131,11 @@ enum outcome db_set_connect(struct db *db)
     if (n > 0)
         retry_us = has_room(&db->options, n) ? 0 : random_deadline_us(ABSENCE_US);
     db->set.server_full = false;
-    enum outcome o = !db_gave_way() ? db_connect(db)
-                                    : db_fail(db, OUTCOME_DB_DOWN,
-                                              "too many connections: PostgreSQL has no room for all "
-                                              "those of this pod");
+    enum outcome o = !db_gave_way()
+                         ? db_connect(db)
+                         : db_fail(db, OUTCOME_DB_DOWN,
+                                   "too many connections: PostgreSQL has no room for all "
+                                   "those of this pod");
     note_attempt(db);
     return o;
 }

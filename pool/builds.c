@@ -7,6 +7,7 @@
 #include "fence/calls/builds.h"
 #include "fence/calls/presence.h"
 #include "fence/poll_filter.h"
+#include "pool/expectations_int.h"
 #include "worker/worker.h"
 
 enum { LIVE_MS = 12000, MISSED_SWEEPS = 3, ADMIT_MS = 5000 };
@@ -40,8 +41,8 @@ static struct json_node *describe(const struct worker_build *build, struct json_
     return o;
 }
 
-static struct span report_of(const struct pool *p, const char *token, struct json_node *workers,
-                             bool live, struct json_builder *b)
+static struct json_node *report_of(const struct pool *p, const char *token,
+                                   struct json_node *workers, bool live, struct json_builder *b)
 {
     struct json_node *report = json_new_object(b);
     json_put_node(b, report, "workers", workers);
@@ -49,15 +50,32 @@ static struct span report_of(const struct pool *p, const char *token, struct jso
     json_put_text(b, report, "token", span_of(token));
     json_put_integer(b, report, "ttl_ms",
                      live ? LIVE_MS + (MISSED_SWEEPS * p->cfg->sweep.interval_ms) : 0);
-    return json_build(b, report);
+    return report;
 }
 
-static struct span report_of_connected(const struct pool *p, const struct worker_build *build,
-                                       bool live, struct json_builder *b)
+/* Unlike describe(), also the names that this pod does not serve. */
+static struct json_node *declared_names(const struct worker_build *build, struct json_builder *b)
+{
+    struct json_node *names = json_new_object(b);
+    struct json_node *handlers = json_new_array(b), *tools = json_new_array(b);
+    for (size_t i = 0; i < build->cfg.n_handlers; i++)
+        json_push(b, handlers, json_new_text(b, span_of(build->cfg.handlers[i].name)));
+    for (size_t i = 0; i < build->cfg.n_tools; i++)
+        json_push(b, tools, json_new_text(b, span_of(build->cfg.tools[i].name)));
+    json_put_node(b, names, "handlers", handlers);
+    json_put_node(b, names, "tools", tools);
+    json_put_bool(b, names, "owns", worker_build_has(build, SETTING_owned_names));
+    return names;
+}
+
+static struct json_node *report_of_connected(const struct pool *p, const struct worker_build *build,
+                                             bool live, struct json_builder *b)
 {
     struct json_node *workers = json_new_array(b);
     json_push(b, workers, describe(build, b));
-    return report_of(p, build->token, workers, live, b);
+    struct json_node *report = report_of(p, build->token, workers, live, b);
+    json_put_node(b, report, "declares", declared_names(build, b));
+    return report;
 }
 
 static void send_report(struct fence *f, struct span report, struct arena *arena)
@@ -93,7 +111,7 @@ void builds_announce(struct pool *p, struct fence *f)
         if (live)
             json_push(b, all, describe(g->build, b));
         if (live || (ended && atomic_exchange(&g->announced, false)))
-            send_report(f, report_of_connected(p, g->build, live, b), arena);
+            send_report(f, json_build(b, report_of_connected(p, g->build, live, b)), arena);
     }
     for (size_t i = 0; i < p->cfg->n_workers; i++) {
         const struct worker_build *build = workers_started_build(p->sdk_workers, i);
@@ -104,8 +122,9 @@ void builds_announce(struct pool *p, struct fence *f)
     }
     poll_filter_set_builds(json_build(b, all));
     char token[UUID_TEXT_SIZE];
-    send_report(f, report_of(p, uuid_format(presence_token(), token), started, !stopping, b),
-                arena);
+    send_report(
+        f, json_build(b, report_of(p, uuid_format(presence_token(), token), started, !stopping, b)),
+        arena);
 }
 
 enum outcome builds_register(struct pool *p, struct fence *f)
@@ -129,15 +148,28 @@ static enum outcome admit(struct pool *p, struct lease_group *g, struct fence *f
 {
     struct arena *arena CLEANUP(arena_drop) = arena_new();
     const struct json_value *reply = NULL;
-    enum outcome o = builds_admit(
-        f, report_of_connected(p, g->build, true, json_builder_new(arena)), arena, &reply);
+    struct json_builder *b = json_builder_new(arena);
+    struct json_node *report = report_of_connected(p, g->build, true, b);
+    json_put_node(b, report, "expects", expectations_describe(p, b));
+    enum outcome o = builds_admit(f, json_build(b, report), arena, &reply);
     if (o != OUTCOME_OK)
         return o;
     if (json_get(reply, "name") != NULL) {
         text_addf(ret_refusal,
-                  "of service %s declares %.*s, which belongs to service %.*s; rename one of them",
+                  "of service %s declares %.*s, which belongs to service %.*s; rename one of them, "
+                  "or use holdfast service move",
                   g->build->service, SPAN_ARG(json_text(json_get(reply, "name"))),
                   SPAN_ARG(json_text(json_get(reply, "service"))));
+        return o;
+    }
+    const struct json_value *dropped = json_get(reply, "dropped");
+    if (dropped != NULL) {
+        text_addf(
+            ret_refusal,
+            "no longer declares %.*s, so the approval or mask of %.*s would apply to nothing; "
+            "restore the name, or change the pods' configuration first",
+            SPAN_ARG(json_text(json_get(dropped, "name"))),
+            SPAN_ARG(json_text(json_get(dropped, "setting"))));
         return o;
     }
     g->announced = true;
@@ -149,6 +181,8 @@ static enum outcome admit(struct pool *p, struct lease_group *g, struct fence *f
 
 bool pool_add_build(struct pool *p, const struct worker_build *build, struct text *ret_refusal)
 {
+    if (!expectations_are_met(p, build, ret_refusal))
+        return true;
     struct lease_group *g = capacity_find_group(p->capacity, build);
     if (g == NULL)
         g = capacity_add_group(p->capacity, build, names_new(&build->cfg, build->token));

@@ -6,6 +6,7 @@
 #include "base/outage.h"
 #include "fence/calls/documents.h"
 #include "pool/builds_int.h"
+#include "pool/expectations_int.h"
 #include "pool/handlers/handler_int.h"
 #include "pool/ingest/peers_int.h"
 #include "pool/schedules_int.h"
@@ -77,6 +78,44 @@ static struct json_node *count_slots(struct pool *p, const struct config *served
     return by_name;
 }
 
+/* See note_availability(). */
+static void add_outage_times(const struct config *cfg, struct json_builder *b,
+                             struct json_node *report)
+{
+    bool waits = false;
+    for (const struct config_worker *w = cfg->workers; w < cfg->workers + cfg->n_workers; w++)
+        waits |= w->listen[0] != '\0' && w->on_stuck != ON_STUCK_ABANDON;
+    int64_t late_ms = (REPORT_MS + cfg->sweep.interval_ms) * 3 / 2, half_ms = cfg->lease.ttl_ms / 2;
+    json_put_integer(b, report, "outage_ms", half_ms > late_ms ? half_ms : late_ms);
+    json_put_integer(b, report, "worker_wait_ms", waits ? cfg->lease.ttl_ms : 0);
+}
+
+static void log_undeclared(const struct json_value *sentences, struct report_timer *timer,
+                           struct arena *arena)
+{
+    struct digest digest = digest_bytes(json_write(sentences, arena));
+    if (strcmp(digest.text, timer->undeclared.text) == 0)
+        return;
+    timer->undeclared = digest;
+    for (struct json_iter it = json_iter(sentences); json_next(&it);)
+        log_event(LOG_WARN, "config.undeclared", LOG_SPAN("detail", json_text(it.value)));
+}
+
+static void read_worker_news(struct pool *p, struct span document, struct report_timer *timer,
+                             struct arena *arena)
+{
+    const struct json_value *reply = NULL;
+    struct json_error error;
+    if (!json_parse(document, NULL, arena, &reply, &error))
+        return;
+    if (json_bool(json_get(reply, "gate_closed")))
+        workers_note_outage(p->sdk_workers);
+    if (json_bool(json_get(reply, "has_workers")))
+        workers_note_elsewhere(p->sdk_workers);
+    if (json_get(reply, "undeclared") != NULL && !workers_awaited(p->sdk_workers))
+        log_undeclared(json_get(reply, "undeclared"), timer, arena);
+}
+
 void report_pod(struct pool *p, struct report_timer *timer, struct arena *arena)
 {
     int64_t now = clock_mono_us();
@@ -101,6 +140,10 @@ void report_pod(struct pool *p, struct report_timer *timer, struct arena *arena)
                                                     : json_new_object(b));
     if (p->sdk_workers != NULL)
         json_put_node(b, report, "workers", workers_describe(p->sdk_workers, b));
+    if (config_listens(p->cfg)) {
+        add_outage_times(p->cfg, b, report);
+        json_put_node(b, report, "expects", expectations_describe(p, b));
+    }
     json_put_text(b, report, "pod", span_of(p->cfg->pod.name));
     json_put_text(b, report, "version", SPAN_LIT(HOLDFAST_VERSION));
     json_put_integer(b, report, "uptime_ms", (now - timer->started_us) / CLOCK_MS);
@@ -124,6 +167,8 @@ void report_pod(struct pool *p, struct report_timer *timer, struct arena *arena)
         timer->next_us = now;
     if (outcome == OUTCOME_OK && n == 1)
         schedules_log_errors(rows->document.text, &timer->schedule_errors, arena);
+    if (outcome == OUTCOME_OK && n == 1 && config_listens(p->cfg))
+        read_worker_news(p, rows->document.text, timer, arena);
     if (outcome != OUTCOME_OK && fence_is_connected(p->sweep_fence))
         log_event(LOG_WARN, "pod.report_failed", LOG_OUTCOME(outcome),
                   LOG_TEXT("detail", fence_error(p->sweep_fence)));

@@ -8,8 +8,8 @@
 /* Monotonic times; zero before the first report. */
 struct report_timer {
     int64_t started_us, next_us;
-    struct digest handlers;        /* of the names that were last reported */
-    struct digest schedule_errors; /* that were last logged */
+    struct digest handlers;                    /* of the names that were last reported */
+    struct digest schedule_errors, undeclared; /* that were last logged */
 };
 
 /* Sends a report if one is due. A stopping pod withdraws its report. Errors are only logged.

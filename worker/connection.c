@@ -25,9 +25,10 @@ int64_t connection_exit_ms(const struct worker *w)
 void connection_tell(struct worker_process *p, const char *verb, const char *detail)
 {
     struct text body CLEANUP(text_free) = TEXT_EMPTY;
-    text_addf(&body, "{\"grace_ms\":%lld,\"exit_ms\":%lld,\"detail\":\"",
+    text_addf(&body, "{\"grace_ms\":%lld,\"exit_ms\":%lld,\"retire_ms\":%lld,\"detail\":\"",
               (long long)p->peer.grace_ms,
-              worker_is_resumable(p) ? 0 : (long long)connection_exit_ms(p->worker));
+              worker_is_resumable(p) ? 0 : (long long)connection_exit_ms(p->worker),
+              (long long)p->peer.retire_ms);
     text_add_json(&body, span_of(detail));
     text_add_str(&body, "\"}");
     calls_write(p, 0, verb, text_span(&body));
@@ -126,6 +127,18 @@ static struct worker_build *find_build(struct worker_process *p, const struct he
     return NULL;
 }
 
+static int64_t retire_ms(const struct worker_process *p)
+{
+    const struct worker *w = p->worker;
+    struct text section CLEANUP(text_free) = TEXT_EMPTY;
+    text_addf(&section, "worker.%s", w->config->name);
+    bool wanted = worker_build_has(p->build, SETTING_retire_when_stuck) ||
+                  config_is_set(w->all->base, section.p, "on_stuck");
+    return wanted && worker_is_resumable(p) && w->config->on_stuck == ON_STUCK_EXIT
+               ? w->config->stop_timeout_ms
+               : 0;
+}
+
 void connection_greet(struct worker_process *p, struct span hello)
 {
     struct worker *w = p->worker;
@@ -147,6 +160,9 @@ void connection_greet(struct worker_process *p, struct span hello)
     p->last_id = (uint64_t)worker_message_integer(hello, "last_id", JSON_SAFE_INTEGER);
     p->peer.connection = read.connection;
     p->peer.resume = read.connection > 0 ? RESUME_DUE : RESUME_OVER;
+    p->peer.retire_ms = retire_ms(p);
+    if (w->all->purpose != WORKERS_SERVE && worker_message_integer(hello, "connection", 1) > 0)
+        calls_write(p, 0, "resume", SPAN_LIT("{}")); /* it answers nothing before that */
     p->peer.serial = ++w->all->last_serial;
     p->peer.connected_us = clock_mono_us();
     p->peer.grace_ms = config_drain_ms(&p->build->cfg);
@@ -191,10 +207,18 @@ static bool is_hung(const struct worker_process *p, int64_t now_us)
            now_us - due_us >= w->config->stop_timeout_ms * CLOCK_MS;
 }
 
+/* A worker that was sent away in an outage cannot move its leases before that is over. */
+static bool may_return(const struct worker_process *p, int64_t now_us)
+{
+    const struct workers *all = p->worker->all;
+    return now_us < p->peer.stopped_us ||
+           (worker_is_resumable(p) && now_us < all->outage_us + all->base->lease.ttl_ms * CLOCK_MS);
+}
+
 void connection_tick(struct worker_process *p, int64_t now_us)
 {
     if (p->peer.evicted) {
-        if (p->peer.evicted_fd < 0 ? now_us >= p->peer.stopped_us || p->active.n == 0
+        if (p->peer.evicted_fd < 0 ? !may_return(p, now_us) || p->active.n == 0
                                    : has_closed(p->peer.evicted_fd))
             forget(p, "the pod has disconnected the worker process; see the pod's log");
         return;

@@ -108,7 +108,9 @@ struct config *worker_apply_hellos(const struct config *cfg, const struct worker
         d.worker = cfg->workers[i].name;
         const struct hello *hello = &workers[i].hello;
         bool shared = worker_is_remote(&workers[i]) || hello->connection > 0 ||
-                      (worker_listens(&workers[i]) && hello->service[0] != '\0');
+                      cfg->workers[i].stands_in ||
+                      (worker_listens(&workers[i]) &&
+                       (hello->service[0] != '\0' || workers[i].all->purpose != WORKERS_SERVE));
         if (hello->declarations.n == 0 || shared) /* another service may bring further names */
             complete = false;
         if (hello->declarations.n > 0)

@@ -234,6 +234,29 @@ void worker_build_id(const struct worker_build *build, char ret[WORKER_BUILD_SIZ
     memcpy(ret, build->id, WORKER_BUILD_SIZE);
 }
 
+bool worker_build_has(const struct worker_build *build, enum defaults_setting setting)
+{
+    const struct config *cfg = &build->cfg;
+    return cfg->n_handlers > 0 ? defaults_have(cfg->handlers->defaults, setting)
+                               : cfg->n_tools > 0 && defaults_have(cfg->tools->defaults, setting);
+}
+
+void workers_note_elsewhere(struct workers *all)
+{
+    all->served_elsewhere = true;
+}
+
+/* holdfast up always listens, also for a project whose handlers need no worker, and only its first
+ * pod gets one. A mistyped name must not stop their intake for good. */
+static bool may_stay_alone(const struct workers *all)
+{
+    const struct config *cfg = all->base;
+    bool alone = all->served_elsewhere;
+    for (size_t i = 0; i < cfg->n_handlers; i++)
+        alone |= cfg->handlers[i].kind != HANDLER_WORKER && cfg->handlers[i].kind != HANDLER_PLAN;
+    return cfg->pod.development && alone;
+}
+
 bool workers_awaited(struct workers *all)
 {
     LOCK_SCOPE(&all->supervisor.lock);
@@ -242,7 +265,7 @@ bool workers_awaited(struct workers *all)
         bool expected = !worker_is_remote(w) ||
                         clock_mono_us() - all->started_us < w->config->start_timeout_ms * CLOCK_MS;
         if (worker_listens(w) && w->admitted == NULL && expected)
-            return !all->base->pod.development;
+            return !may_stay_alone(all);
     }
     return false;
 }

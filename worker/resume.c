@@ -20,6 +20,23 @@ void workers_note_healthy(struct workers *all)
     all->healthy_us = clock_mono_us();
 }
 
+void workers_note_outage(struct workers *all)
+{
+    all->outage_us = clock_mono_us();
+}
+
+bool worker_reachable(const struct worker_call *call)
+{
+    const struct worker_process *p = call->process;
+    return !worker_is_remote(p->worker) || !worker_is_resumable(p) || !p->heartbeat.silent ||
+           clock_mono_us() - p->peer.alive_us < remote_silence_ms(p->worker) * CLOCK_MS / 2;
+}
+
+bool worker_pod_leaves(const struct worker_call *call)
+{
+    return call->process->worker->all->leaving;
+}
+
 bool worker_resumable(const struct worker_call *call)
 {
     return worker_is_resumable(call->process);
@@ -102,6 +119,9 @@ static void resume_one(struct worker_process *p, const struct worker_message *m)
 bool resume_route(struct worker_process *p, const struct worker_message *m)
 {
     if (m->id == 0 && span_eq_text(m->verb, "alive")) {
+        int64_t busy_ms = worker_message_integer(m->body, "busy_ms", MAX_DELAY_MS);
+        if (busy_ms > 0 && clock_deadline_us(busy_ms * CLOCK_MS) > p->heartbeat.busy_us)
+            p->heartbeat.busy_us = clock_deadline_us(busy_ms * CLOCK_MS);
         if (clock_mono_us() < p->heartbeat.busy_us)
             p->peer.alive_us = clock_mono_us();
         return true;
@@ -139,6 +159,16 @@ static void send_away(struct worker_process *p, const char *why)
     connection_disconnect(p, true, why);
 }
 
+/* Only the SDK knows whether its process does anything else, so it may ignore this. */
+static void retire_if_stuck(struct worker_process *p)
+{
+    if (p->peer.retire_ms == 0 || p->peer.retiring || replace_count_stuck(p, STUCK_REPLACE) == 0)
+        return;
+    p->peer.retiring = true;
+    connection_tell(p, "retire",
+                    "draining and exiting, because task code did not stop within stop_timeout_ms");
+}
+
 void resume_tick(struct worker_process *p, int64_t now_us)
 {
     const struct worker *w = p->worker;
@@ -146,6 +176,7 @@ void resume_tick(struct worker_process *p, int64_t now_us)
     bool drains = p->peer.leave_us != 0 && p->peer.resume == RESUME_OVER;
     bool unhealthy =
         now_us - w->all->healthy_us > UNHEALTHY_US && now_us - p->peer.connected_us > UNHEALTHY_US;
+    retire_if_stuck(p);
     if (drains && p->active.n + p->peer.receipts == 0) {
         supervised_flush(&p->os);
         connection_close(p, NULL);

@@ -31,6 +31,8 @@ void workers_on_resume(struct workers *all, enum resume_kind kind, worker_resume
 void workers_send_away(struct workers *all);
 /* The pod can commit. Without this for some seconds, it sends those workers away. Thread: any. */
 void workers_note_healthy(struct workers *all);
+/* No lease can move now, so a disconnected worker gets more time to return. Thread: any. */
+void workers_note_outage(struct workers *all);
 /* Lets the worker forget the ID, and zeroes the receipt. Thread: any. */
 void worker_acknowledge(struct worker_receipt *receipt);
 
@@ -39,6 +41,10 @@ void worker_acknowledge(struct worker_receipt *receipt);
 bool worker_resumable(const struct worker_call *call);
 /* Whether its connection has ended, and the worker may be continuing it on another. */
 bool worker_detached(const struct worker_call *call);
+/* Whether its process is known to be connected. A network can hide the end of a connection. */
+bool worker_reachable(const struct worker_call *call);
+/* Whether workers_send_away() has been called. */
+bool worker_pod_leaves(const struct worker_call *call);
 /* The caller must pass the result to worker_acknowledge() or worker_attach(). */
 struct worker_receipt worker_take_receipt(struct worker_call *call);
 /* Makes a new call active under an ID that has none, without begin(). */

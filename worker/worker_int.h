@@ -50,6 +50,7 @@ struct workers {
 
     int bind_fd; /* ports.c; -1 unless ports are redirected */
 
+    atomic_bool served_elsewhere;
     bool peers_changed;
     uint64_t last_serial;
 
@@ -59,7 +60,7 @@ struct workers {
         void *argument;
     } resumers[RESUME_KINDS];
     struct queue *receipts; /* to acknowledge at the next tick */
-    _Atomic int64_t healthy_us;
+    _Atomic int64_t healthy_us, outage_us;
     bool leaving;
 };
 
@@ -104,6 +105,8 @@ struct worker_peer {
     int evicted_fd;     /* the socket, while `evicted`; -1 for a remote process */
     int64_t stopped_us; /* when the code of an evicted remote process has stopped */
     int64_t keepalive_us, clock_offset_ms;
+    int64_t retire_ms; /* how long its code may be stuck before it is asked to exit; 0: never */
+    bool retiring;
     enum peer_role { PEER_NEW, PEER_SERVING, PEER_STANDBY } role;
 
     /* resume.c */

@@ -7,9 +7,9 @@
 const struct json_value *admin_audit_target(struct admin *a, const struct json_value *target,
                                             const struct json_value *request)
 {
-    static const char *const identifiers[] = {"task_id",        "run_id",  "tenant_id", "name",
-                                              "filter",         "verdict", "tool",      "from",
-                                              "request_digest", "key"};
+    static const char *const identifiers[] = {
+        "task_id", "run_id", "tenant_id",      "name", "filter", "verdict",
+        "tool",    "from",   "request_digest", "key",  "key_id", "key_sha256"};
     for (struct json_iter it = json_iter(request); json_next(&it);) {
         bool logged = json_bool(it.value) && !span_eq_text(it.key, "payload") &&
                       !span_eq_text(it.key, "result") && !span_eq_text(it.key, "request");

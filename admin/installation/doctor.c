@@ -511,11 +511,15 @@ static void check_postgres(struct doctor *d)
     check_login(d, row);
     check_direct_writers(d, db);
     check_health(d);
-    const struct json_value *sources = NULL;
-    const char *differing = pod_config_problem(db, d->arena, &sources);
+    const struct json_value *status = NULL;
+    const char *differing = pod_config_problem(db, d->arena, &status);
     must(d, differing == NULL, VERDICT_WARN, "pods.config", "the live pods agree", differing,
          "finish the deploy, or give every pod the same settings (docs/operations/upgrading.md)");
-    for (struct json_iter it = json_iter(sources); json_next(&it);)
+    for (struct json_iter it = json_iter(json_get(status, "undeclared")); json_next(&it);)
+        found(d, VERDICT_WARN, "workers.undeclared",
+              "correct the name, deploy the worker that has it, or remove the setting", "%.*s",
+              SPAN_ARG(json_text(it.value)));
+    for (struct json_iter it = json_iter(json_get(status, "sources")); json_next(&it);)
         check_source(d, it.value);
     check_workflows(d, db);
     check_retention(d);

@@ -5,7 +5,7 @@
 #include "schemas/codec/json.h"
 
 const char *pod_config_problem(struct db *db, struct arena *arena,
-                               const struct json_value **ret_sources)
+                               const struct json_value **ret_status)
 {
     const struct document_in in = {{SPAN_LIT("{\"brief\":true}")}};
     struct document_row *rows = NULL;
@@ -16,7 +16,7 @@ const char *pod_config_problem(struct db *db, struct arena *arena,
         return arena_printf(arena, "cannot read the pods' reports: %s", db_error(db)->message);
     if (!json_parse(rows->document.text, NULL, arena, &status, &error))
         return arena_printf(arena, "cannot read the pods' reports: %s", error.detail.p);
-    *ret_sources = json_get(status, "sources");
+    *ret_status = status;
     struct text text CLEANUP(text_free) = TEXT_EMPTY;
     const struct json_value *differences = json_get(status, "config_differences");
     for (struct json_iter it = json_iter(differences); json_next(&it);) {

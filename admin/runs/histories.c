@@ -107,7 +107,8 @@ static struct span page_query(const struct config *cfg, const struct json_value 
     struct json_node *query = filter != NULL ? json_new_copy(b, filter) : json_new_object(b);
     struct json_node *handlers = json_new_array(b);
     for (size_t i = 0; i < cfg->n_handlers; i++)
-        if (cfg->handlers[i].kind == HANDLER_WORKER)
+        if (cfg->handlers[i].kind == HANDLER_WORKER &&
+            !config_handler_undeclared(&cfg->handlers[i]))
             json_push(b, handlers, json_new_text(b, span_of(cfg->handlers[i].name)));
     json_put_node(b, query, "handlers", handlers);
     json_put_text(b, query, "after", after);

@@ -8,6 +8,9 @@ static const struct db_call call_run = DB_CALL("give_back_run", params, columns,
 static const struct db_call call_call = DB_CALL("give_back_call", params, columns, 0);
 static const struct db_call call_report = DB_CALL("build_report", params, columns, 0);
 static const struct db_call call_admit = DB_CALL("admit_build", params, columns, 0);
+const struct db_call query_services = DB_CALL("admin_services", params, columns, DB_READ);
+const struct db_call move_names = DB_CALL("admin_move_names", params, columns, 0);
+const struct db_call release_service = DB_CALL("admin_release_service", params, columns, 0);
 
 static enum outcome ask(struct fence *f, const struct db_call *call, struct span query,
                         struct arena *arena, const struct json_value **ret)

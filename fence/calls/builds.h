@@ -6,6 +6,9 @@
 #include "fence/fence.h"
 #include "schemas/codec/json.h"
 
+/* Take and return one document, as in fence/calls/documents.h. */
+extern const struct db_call query_services, move_names, release_service;
+
 /* Calls give_back_run() or give_back_call(). On OK, *ret is released, waiting, no_build or
  * not_holder. */
 MUST_CHECK enum outcome builds_give_back_run(struct fence *f, struct span query,

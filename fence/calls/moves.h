@@ -31,4 +31,15 @@ struct fence_kept_claim {
 MUST_CHECK enum outcome fence_keep_claims(struct fence *f, const struct fence_kept_claim *claims,
                                           size_t n, struct arena *arena);
 
+struct fence_lingering_run {
+    struct uuid run_id;
+    int64_t epoch;
+    bool executing;
+};
+
+/* Calls report_lingering_runs(). BUSY: a lease was locked, so repeat the call. */
+MUST_CHECK enum outcome fence_report_lingering_runs(struct fence *f,
+                                                    const struct fence_lingering_run *runs,
+                                                    size_t n, int64_t ttl_ms);
+
 #endif

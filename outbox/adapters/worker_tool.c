@@ -329,6 +329,8 @@ static void on_tick(struct worker_call *call, int64_t now_us)
 {
     struct invocation *in = (struct invocation *)call;
     if (worker_detached(call) && in->begun) {
+        /* If it is sent here again, the worker did not bring it back. */
+        (void)!suspects_note_crash(&suspects, suspect_id(in->d), worker_count_suspects(call));
         let_go(in);
         return;
     }
@@ -377,9 +379,11 @@ static void on_tick(struct worker_call *call, int64_t now_us)
 static void on_lost(struct worker_call *call, const struct worker_loss *loss)
 {
     struct invocation *in = (struct invocation *)call;
-    if (loss->delivered && !loss->stopping && loss->calls > 0)
-        (void)!suspects_note_crash(&suspects, suspect_id(in->d), loss->calls);
+    bool alone = loss->delivered && !loss->stopping && loss->calls > 0 &&
+                 suspects_note_crash(&suspects, suspect_id(in->d), loss->calls);
     judge_fault(in, "worker_lost", loss->detail, loss->delivered && in->begun);
+    if (alone) /* for note_call_ending() */
+        in->d->evidence = evidence_with(in->d->evidence, "crashed", SPAN_LIT("yes"), in->d->arena);
     if (loss->delivered && in->begun && loss->alive) {
         in->remaining_ms = LINGERING_TTL_MS;
         /* A connected process outlives its pod, so its function goes on for a while. */

@@ -11,7 +11,7 @@ int64_t claim_reserve(struct outbox *outbox, struct tool *const *tools, size_t n
         granted = room < granted ? room : granted;
     }
     for (size_t i = 0; i < n; i++)
-        atomic_fetch_add(&tools[i]->reserved, granted);
+        atomic_fetch_add(&tools[i]->first->reserved, granted);
     atomic_fetch_add(&outbox->reserved, granted);
     return granted;
 }
@@ -20,7 +20,7 @@ void claim_unreserve(struct outbox *outbox, struct tool *const *tools, size_t n,
 {
     LOCK_SCOPE(&outbox->room_lock);
     for (size_t i = 0; i < n; i++)
-        atomic_fetch_sub(&tools[i]->reserved, granted);
+        atomic_fetch_sub(&tools[i]->first->reserved, granted);
     atomic_fetch_sub(&outbox->reserved, granted);
 }
 

@@ -27,8 +27,8 @@ int64_t tool_room(const struct tool *tool)
         return 0;
     }
     // A claim counts as in flight before its reservation ends, so that is read first.
-    int64_t room = tool->config->max_in_flight - (int64_t)atomic_load(&tool->reserved);
-    room -= (int64_t)atomic_load(&tool->in_flight);
+    int64_t room = tool->config->max_in_flight - (int64_t)atomic_load(&tool->first->reserved);
+    room -= (int64_t)atomic_load(&tool->first->in_flight);
     return room > 0 && !oauth_pending(tool->oauth, tool->config) ? room : 0;
 }
 
@@ -81,7 +81,7 @@ struct dispatch *dispatch_new(struct outbox *outbox, struct tool *tool, struct s
     renewal_add(d);
     atomic_fetch_add(&outbox->in_flight, 1);
     if (tool != NULL) {
-        atomic_fetch_add(&tool->in_flight, 1);
+        atomic_fetch_add(&tool->first->in_flight, 1);
         atomic_fetch_add(&tool->request_bytes, d->claim.request_body.text.n);
         metric_move(METRIC_REQUESTS_IN_FLIGHT, LABELS(tool->config->name), 1);
     }
@@ -100,7 +100,7 @@ struct dispatch *dispatch_copy(const struct dispatch *d)
 void dispatch_free(struct dispatch *d)
 {
     if (!d->is_copy && d->tool != NULL) {
-        atomic_fetch_sub(&d->tool->in_flight, 1);
+        atomic_fetch_sub(&d->tool->first->in_flight, 1);
         atomic_fetch_sub(&d->tool->request_bytes, d->claim.request_body.text.n);
         metric_move(METRIC_REQUESTS_IN_FLIGHT, LABELS(d->tool->config->name), -1);
     }

@@ -23,6 +23,7 @@ struct tool {
     const struct worker_build *build; // NULL unless a connected worker declares it
     struct tool *next;
     atomic_int_fast64_t in_flight;
+    struct tool *first; // of this name, whose `in_flight` and `reserved` count for all builds
     atomic_int_fast64_t reserved; // see claim_reserve()
     atomic_size_t request_bytes;  // of the calls in flight
     int64_t questions; // in flight. Thread: reconcile

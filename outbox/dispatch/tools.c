@@ -18,6 +18,8 @@ void tools_add(struct outbox *outbox, const struct config *config, const struct 
         tool->oauth = outbox->oauth;
         tool->workers = outbox->workers;
         tool->build = build;
+        struct tool *same = tools_find(outbox, span_of(section->name));
+        tool->first = same != NULL ? same->first : tool;
         tool->next = outbox->tools;
         outbox->tools = tool;
     }

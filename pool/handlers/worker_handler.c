@@ -10,6 +10,7 @@
 #include "pool/handlers/failure_notes_int.h"
 #include "pool/handlers/handler_int.h"
 #include "pool/handlers/signals_int.h"
+#include "pool/run/lingering_int.h"
 #include "pool/run/moves_int.h"
 #include "pool/run/resume_int.h"
 #include "pool/run/stream_int.h"
@@ -124,6 +125,7 @@ static void let_lease_expire(struct step *step)
     struct fence_lease lease = {s->run_id, s->owner, s->epoch};
     (void)sessions_stop(step->pool->sessions, &lease, SESSION_LOST, step->pool->steps);
     step->phase = SESSION_START;
+    step->session->outlived = true;
 }
 
 static void await_stop(struct step *step, int64_t now_us)
@@ -489,6 +491,9 @@ static void on_tick(struct worker_call *call, int64_t now_us)
         await_move(step);
         return;
     }
+    struct session *s = step->session;
+    if (step->started && (session_stopped(s) == SESSION_LOST || !session_is_valid(s)))
+        lingering_run_executes(call, s->run_id, s->epoch, &s->lingered_us);
     if (step->stopping) {
         await_stop(step, now_us);
         return;
@@ -512,6 +517,7 @@ static void on_tick(struct worker_call *call, int64_t now_us)
 static void on_lost(struct worker_call *call, const struct worker_loss *loss)
 {
     struct step *step = (struct step *)call;
+    step->session->outlived |= step->started && worker_detached(call);
     step->started = false;
     if (step->stopping)
         hand_back(step);

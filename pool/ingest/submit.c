@@ -207,7 +207,7 @@ static bool check_plan(struct submit *s, struct task_record *r)
     if (plan_check_value(input, &tools, r->arena, &fault))
         return true;
     /* perhaps a pod has just declared that tool */
-    bool awaited = awaits_application(s);
+    bool awaited = !s->pool->cfg->pod.development && awaits_application(s);
     if (!refresh_names(s, r->polled_us))
         return false;
     for (;;) {

@@ -24,10 +24,11 @@ enum backlog {
 struct handler_load {
     const struct config_handler *config;
     struct lease_group *group;
-    bool elsewhere;     /* only other groups lease this name */
-    int64_t reserved;   /* leased runs that are executing or waiting for a slot */
-    int64_t step_us;    /* moving average of the step duration */
-    int64_t lack_slots; /* leased runs whose latest call found no free slot of its tool */
+    struct handler_load *sibling; /* a ring of the groups' loads with this name */
+    bool elsewhere;               /* only other groups lease this name */
+    int64_t reserved;             /* leased runs that are executing or waiting for a slot */
+    int64_t step_us;              /* moving average of the step duration */
+    int64_t lack_slots;           /* leased runs whose latest call found no free slot of its tool */
     enum backlog backlog;
     bool once; /* its latest run has max_attempts = 1 */
 };
@@ -65,6 +66,7 @@ static struct lease_group *new_group(const struct config *cfg)
     for (size_t i = 0; i < cfg->n_handlers; i++) {
         g->loads[i].config = &cfg->handlers[i];
         g->loads[i].group = g;
+        g->loads[i].sibling = &g->loads[i];
         g->loads[i].elsewhere = config_handler_undeclared(&cfg->handlers[i]);
         g->loads[i].step_us = max_wait_us(&cfg->handlers[i]); /* slow until measured */
     }
@@ -94,6 +96,19 @@ void capacity_free(struct capacity *c)
     free(c);
 }
 
+static void join_siblings(const struct capacity *c, struct handler_load *load)
+{
+    for (const struct lease_group *g = c->groups; g != c->rest; g = g->next) {
+        const struct config_handler *same = config_handler(g->cfg, load->config->name);
+        if (same != NULL) {
+            struct handler_load *other = &g->loads[same - g->cfg->handlers];
+            load->sibling = other->sibling;
+            other->sibling = load;
+            return;
+        }
+    }
+}
+
 struct lease_group *capacity_add_group(struct capacity *c, const struct worker_build *build,
                                        struct names *names)
 {
@@ -104,6 +119,8 @@ struct lease_group *capacity_add_group(struct capacity *c, const struct worker_b
     for (size_t i = 0; i < c->rest->cfg->n_handlers; i++)
         c->rest->loads[i].elsewhere |=
             config_handler(g->cfg, c->rest->cfg->handlers[i].name) != NULL;
+    for (size_t i = 0; i < g->cfg->n_handlers; i++)
+        join_siblings(c, &g->loads[i]);
     g->next = c->groups;
     c->groups = g;
     return g;
@@ -173,10 +190,19 @@ static int64_t shared_room(const struct lease_group *g, int64_t wanted)
     return shares_slots(g) ? clamp(g->build->leasable - g->reserved, 0, wanted) : wanted;
 }
 
+/* max_in_flight applies to the pod, however many builds have the handler. */
+static int64_t left_by_siblings(const struct handler_load *load)
+{
+    int64_t slots = load->config->max_in_flight;
+    for (const struct handler_load *other = load->sibling; other != load; other = other->sibling)
+        slots -= other->reserved;
+    return slots > 0 ? slots : 0;
+}
+
 static int64_t own_slots(const struct capacity *c, const struct handler_load *load)
 {
     if (load->group->build != NULL)
-        return load->group->build->available ? load->config->max_in_flight : 0;
+        return load->group->build->available ? left_by_siblings(load) : 0;
     return load->elsewhere ? 0
                            : (int64_t)handler_kind_of(load->config)->slots(c->pool, load->config);
 }
@@ -201,6 +227,8 @@ bool capacity_count(struct capacity *c, const struct config_handler *handler, in
     const struct worker_build *build = load->group->build;
     LOCK_SCOPE(&c->lock);
     *slots += clamp(own_slots(c, load), 0, shares_slots(load->group) ? build->slots : INT64_MAX);
+    if (build != NULL && build->available)
+        *slots = clamp(*slots, 0, handler->max_in_flight);
     *runs += load->reserved;
     return build != NULL ? build->state == BUILD_LIVE : !load->elsewhere;
 }
@@ -559,6 +587,9 @@ void capacity_release(struct capacity *c, struct session *s)
         measure(load, s);
         isolation_ended = isolation_leave(c->pool->isolation, s);
         wanted = wants_claim(c, load);
+        for (const struct handler_load *other = load->sibling; other != load;
+             other = other->sibling)
+            wanted |= wants_claim(c, other);
     }
     if (!wanted && shares_slots(load->group))
         wanted = capacity_group_wants_claim(c, load->group);

@@ -9,6 +9,7 @@
 #include "fence/prefilter.h"
 #include "pool/handlers/handler_int.h"
 #include "pool/pool_int.h"
+#include "pool/run/lingering_int.h"
 
 /* A busy lease with little time left, or a lost connection: ask again this soon. */
 #define SOON_US (50 * CLOCK_MS)
@@ -275,6 +276,7 @@ void *heart_run(void *pool)
         if (atomic_load(&p->heart_over))
             break;
         bool reconnected = watch_connection(&b);
+        lingering_runs_report(p->heart_fence, p->cfg->lease.ttl_ms);
         int64_t now_us = clock_mono_us();
         give_up_without_commits(&b, now_us);
         if (now_us < next_us && !reconnected && !b.soon &&
@@ -297,6 +299,7 @@ void *heart_run(void *pool)
         if (b.soon)
             pool_sleep_until(p, wakes, clock_deadline_us(SOON_US));
     }
+    lingering_runs_report(p->heart_fence, p->cfg->lease.ttl_ms);
     /* The relay outlives this thread and keeps its shards until it has finished. */
     if (b.registered && fence_is_connected(p->heart_fence))
         (void)!presence_leave(p->heart_fence, b.arena);

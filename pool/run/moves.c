@@ -6,6 +6,7 @@
 #include "base/log.h"
 #include "fence/calls/moves.h"
 #include "fence/calls/presence.h"
+#include "pool/run/lingering_int.h"
 
 enum { MAX_OWNER_BYTES = 800, MAX_CHUNK_BYTES = 1 << 20 };
 
@@ -17,6 +18,8 @@ struct move {
     struct fence_move request;
     struct text messages;
     atomic_bool lost;
+    bool lingers, stopped;        /* what the worker has said about its code */
+    int64_t refused_us, noted_us; /* 0 until conclude() has told it to stop */
 
     struct session *session; /* NULL: not moved */
     enum move_result result;
@@ -32,47 +35,83 @@ void moves_add_ticket(const struct session *s, struct text *message)
               ",\"owner\":\"",
               message->n > 1 ? "," : "", uuid_format(s->run_id, run_id), s->epoch, s->revision);
     text_add_json(message, s->owner);
+    text_add_str(message, "\",\"task\":\"");
+    text_add_json(message, s->task);
     text_add_str(message, "\"}}");
+}
+
+static void discard(struct move *m)
+{
+    worker_finish(&m->call);
+    text_free(&m->messages);
+    arena_free(m->arena);
 }
 
 static void on_message(struct worker_call *call, struct span verb, struct span body)
 {
     struct move *m = (struct move *)call;
-    if (!span_eq_text(verb, "chunk") || m->messages.n < MAX_CHUNK_BYTES)
+    m->lingers |= span_eq_text(verb, "lingering");
+    m->stopped |= span_eq_text(verb, "stopped") || (span_eq_text(verb, "decide") && !m->lingers);
+    if (m->refused_us == 0 && (!span_eq_text(verb, "chunk") || m->messages.n < MAX_CHUNK_BYTES))
         text_addf(&m->messages, "%.*s %.*s\n", SPAN_ARG(verb), SPAN_ARG(body));
 }
 
 static void on_lost(struct worker_call *call, const struct worker_loss *loss)
 {
     (void)loss;
-    ((struct move *)call)->lost = true;
+    struct move *m = (struct move *)call;
+    m->lost = true;
     worker_finish(call);
+    if (m->refused_us != 0)
+        discard(m);
+}
+
+/* The result of a refused move is dropped, but its code still blocks the run. */
+static void await_stop(struct move *m, int64_t now_us)
+{
+    if (m->stopped || worker_abandons(&m->call)) {
+        lingering_run_stopped(m->request.run_id, m->request.epoch);
+        discard(m);
+        return;
+    }
+    lingering_run_executes(&m->call, m->request.run_id, m->request.epoch, &m->noted_us);
+    if (worker_pod_leaves(&m->call)) {
+        (void)worker_take_receipt(&m->call); /* the worker keeps its ticket for the next pod */
+        discard(m);
+    } else if (now_us - m->refused_us >= worker_stop_timeout_us(&m->call)) {
+        m->call.stuck = STUCK_REPLACE;
+    }
 }
 
 static void on_tick(struct worker_call *call, int64_t now_us)
 {
-    (void)now_us;
+    struct move *m = (struct move *)call;
     if (worker_detached(call))
         on_lost(call, NULL);
+    else if (m->refused_us != 0)
+        await_stop(m, now_us);
 }
 
 static void conclude(void *argument)
 {
     struct move *m = argument;
     struct session *s = m->session;
-    struct worker_receipt receipt = {0};
-    if (m->refused)
+    if (m->refused && !m->lost) {
         worker_send(&m->call, "stop", SPAN_LIT("{}"));
-    else /* without a session, the worker keeps its ticket for the next pod */
-        receipt = worker_take_receipt(&m->call);
+        m->refused_us = clock_mono_us();
+        await_stop(m, m->refused_us);
+        return;
+    }
+    /* Without a session, the worker keeps its ticket for the next pod. */
+    struct worker_receipt receipt = worker_take_receipt(&m->call);
     worker_finish(&m->call);
     if (s != NULL && !m->lost) {
         worker_step_resume(s, receipt, m->result, text_span(&m->messages));
     } else if (s != NULL) { /* the lease stays in place for its next connection */
+        s->outlived = true;
         step_end(s->pool, s);
     }
-    text_free(&m->messages);
-    arena_free(m->arena);
+    discard(m);
 }
 
 static bool resume(void *pool, const struct worker_resumption *r)
@@ -92,6 +131,10 @@ static bool resume(void *pool, const struct worker_resumption *r)
     request.from = arena_dup(arena, owner);
     *m = (struct move){
         .call = {.ops = &ops, .is_run = true}, .arena = arena, .group = group, .request = request};
+    struct span task = json_text(json_get(r->ticket, "task")); /* not in a ticket of 0.6.0 */
+    if (task.n == 0 || task.n > MAX_OWNER_BYTES)
+        task = json_text(json_get(r->ticket, "run"));
+    m->call.stuck_task = arena_dup(arena, task);
     worker_attach(&m->call, r->receipt);
     CHECK(queue_force_push(p->moves, m));
     hints_wake(p->hints);

@@ -77,6 +77,8 @@ struct session {
     struct commit_request commit;
     bool undos_checked, has_undos, forgotten_noted; /* see pool/handlers/undos_int.h */
     struct worker_receipt receipt; /* of the decision that is being committed */
+    int64_t lingered_us;           /* see lingering_run_executes() */
+    bool outlived;                 /* its code may continue on a worker that has disconnected */
     const struct worker_process *home; /* of its last invocation */
     struct skipped_work *skipped; /* owned; see failure_notes.c */
     bool no_build; /* no other live build can take the run */

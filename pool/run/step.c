@@ -17,6 +17,7 @@
 #include "pool/run/continuation_int.h"
 #include "pool/run/followups_int.h"
 #include "pool/run/give_back_int.h"
+#include "pool/run/lingering_int.h"
 #include "pool/run/resume_int.h"
 #include "pool/run/stream_int.h"
 #include "pool/spans_int.h"
@@ -41,9 +42,19 @@ bool pool_is_full(const struct pool *p)
            pool_free_bytes(p) <= 0;
 }
 
+/* Whether PostgreSQL may be waiting to hear that the session's code has stopped. */
+static bool stop_is_awaited(const struct session *s)
+{
+    bool connected = s->build != NULL && s->build->token[0] != '\0';
+    return s->lingered_us != 0 ||
+           (connected && (session_stopped(s) == SESSION_LOST || !session_is_valid(s)));
+}
+
 void step_end(struct pool *p, struct session *s)
 {
     trace_step(s, NULL);
+    if (!s->outlived && stop_is_awaited(s))
+        lingering_run_stopped(s->run_id, s->epoch);
     if (!atomic_load(&p->hurry)) /* otherwise its decision may not be committed */
         worker_acknowledge(&s->receipt);
     live_leave(p->live, s);

@@ -19,6 +19,7 @@ DECLARE
 
         "step_history": "w", "commit_step": "w", "run_updates": "w", "take_notices": "w",
         "admit_build": "w", "move_lease": "w", "keep_claims": "w",
+        "report_lingering_runs": "w", "admin_services": "wov", "admin_move_names": "o", "admin_release_service": "o",
         "build_report": "w", "give_back_run": "w", "give_back_call": "w", "admin_open_runs": "wo", "admin_histories": "wo",
         "schedule_list": "wov",
         "workflow_problems": "wov",
@@ -143,7 +144,7 @@ BEGIN
             CREATE ROLE @role@replayer NOLOGIN;
         END IF;
         GRANT USAGE ON SCHEMA @iface@ TO @role@replayer;
-        GRANT EXECUTE ON FUNCTION @iface@.admin_open_runs, @iface@.admin_histories TO @role@replayer;
+        GRANT EXECUTE ON FUNCTION @iface@.admin_open_runs, @iface@.admin_histories, @iface@.admin_entity_states TO @role@replayer;
     EXCEPTION WHEN insufficient_privilege THEN
         RAISE NOTICE 'role @role@replayer was not created: this login lacks CREATEROLE';
     END;

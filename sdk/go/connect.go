@@ -38,6 +38,7 @@ type Worker struct {
 	grace    atomic.Int64  // nanoseconds
 	changed  chan struct{} // problem was set
 	ended    chan struct{}
+	retired  chan string   // the pod has asked a dedicated worker to exit
 	exitTime time.Duration // belongs to the serving goroutine
 	fatal    error         // belongs to the serving goroutine until ended is closed
 
@@ -108,6 +109,7 @@ func (w *Worker) Stop(ctx context.Context) error {
 
 func newWorker(a *App) *Worker {
 	w := &Worker{app: a, problem: "not connected yet", changed: make(chan struct{}, 1), ended: make(chan struct{})}
+	w.retired = make(chan string, 1)
 	w.ctx, w.cancel = context.WithCancel(context.Background())
 	return w
 }
@@ -164,6 +166,11 @@ func (w *Worker) onStatus(verb string, body []byte) {
 		w.report(slog.LevelError, status.Detail)
 	case "warning":
 		slog.Warn("holdfast: " + status.Detail)
+	case "retire":
+		select {
+		case w.retired <- status.Detail:
+		default:
+		}
 	case "serving":
 		w.setProblem("")
 		slog.Info("holdfast: " + status.Detail)

@@ -30,9 +30,12 @@ const inputFD, outputFD = 3, 4
 
 const defaultSlots = 100
 
+const retireMargin = 10 * time.Second
+
 // Serve executes the app's tasks and tools until the pod that started this process stops it. If no pod started it, Serve
 // connects like [App.Connect] and returns after SIGTERM or SIGINT. Call it last in main. It ends the process with
 // status 2 if it has neither a pod nor the path of a socket, if a start hook fails, or if the pod refuses the app.
+// If task code does not stop, it may drain and exit with status 75 (worker.NAME.on_stuck).
 //
 // In a process that a pod started, and unless the application has set a default logger, Serve installs one that passes
 // the output of log/slog and log to the pod, with the IDs of the task and step and without the lines that a replay repeats.
@@ -56,6 +59,12 @@ func (a *App) serveForeground() error {
 	}
 	select {
 	case <-signals:
+	case why := <-w.retired:
+		slog.Error("holdfast: " + why)
+		endSubprocessesAtExit()
+		// A stop hook may wait for the stuck code.
+		time.AfterFunc(time.Duration(w.grace.Load())+retireMargin, func() { os.Exit(stuckStatus) })
+		defer os.Exit(stuckStatus)
 	case <-w.ended:
 		err = w.fatal
 	}

@@ -220,7 +220,9 @@ func (w *worker) receive(id, verb string, body []byte) error {
 		}
 		return w.start(id, message.Context, timeout, age)
 	case verb == "check":
-		go func() { w.send(id, "checked", map[string]any{"failure": w.app.check(message.Context)}) }()
+		go func() {
+			w.send(id, "checked", map[string]any{"failure": w.app.check(message.Context), "checks_states": true})
+		}()
 	case r == nil:
 	case verb == "saved":
 		r.Saved(message.Drain)

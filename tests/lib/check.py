@@ -330,7 +330,8 @@ def stages(full):
         Stage("model", f"{PYTHON} tests/model/run.py", count=count_searches, limit=2400, fills=True, full=True),
         Stage("random faults", "scripts/chaos --check --binary build/release/cli/holdfast", ["build release"], count_faults, 1500,
               alone=True, full=True),
-        Stage("failovers", f"{PYTHON} tests/chaos/failovers.py --binary build/release/cli/holdfast --failovers 20 --losses 20",
+        Stage("failovers", f"{PYTHON} tests/chaos/failovers.py --binary build/release/cli/holdfast --failovers 20 --losses 20"
+              f" && {PYTHON} tests/chaos/outages.py --binary build/release/cli/holdfast",
               ["build release"], limit=2400, alone=True, full=True),
     ]
 

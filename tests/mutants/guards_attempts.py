@@ -112,7 +112,7 @@ ATTEMPTS = (
         "an undo overtakes a timed-out tool function",
         "a_rollback_waits_for_every_timed_out_attempt",
         "lingering_calls",
-        "l.expires_at > statement_timestamp()",
+        "@schema@.may_last(l.expires_at, statement_timestamp())",
         "false",
         file="undo_order",
     ),

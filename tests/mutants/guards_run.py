@@ -13,7 +13,7 @@ ACQUIRE = (
     Mutant("gate_claim", "gate at claim", "ready runs are taken up while the gate is closed",
            without("claim", "IF @schema@.why_closed(v_control) IS NOT NULL THEN", "IF false THEN"), sql(LIFE + "gate_closed")),
     Mutant("held", "one holder", "a run that somebody holds is taken from him",
-           without("take_runs", "                      WHEN l.owner IS NOT NULL AND l.expires_at > p_t THEN 'busy'\n"),
+           without("take_runs", "                      WHEN @schema@.may_execute(l, p_t) THEN 'busy'\n"),
            sql(LIFE + "acquire_outcomes")),
     Mutant("parked", "one condition (I9)", "a run that waits is taken up by a hint, before what it waits for is there",
            without("take_runs", "                      WHEN l.owner IS NULL AND y.run_id IS NULL THEN 'not_ready'\n")

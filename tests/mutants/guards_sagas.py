@@ -30,7 +30,7 @@ SAGAS = (
     guard("automatic", "a failed saga keeps its effects", "every_bad_ending_runs_the_undos_newest_first",
           "rollback", "CASE WHEN d.undos OR", "CASE WHEN"),
     guard("executing", "an undo overtakes its step", "the_undo_of_a_step_waits_for_the_holder_of_a_cancelled_run",
-          "undos", "l.owner IS NOT NULL AND", "false AND"),
+          "undos", "@schema@.may_execute(l, clock_timestamp())", "false"),
     guard("refused_call", "a charge that failed is refunded", "the_undo_of_a_call_waits_for_its_outcome",
           "rollback", " AND NOT @schema@.is_bookkeeping(o)"),
     guard("second_refund", "a call is compensated beside its undo", ONCE,
@@ -101,6 +101,6 @@ SAGAS = (
              "the_retry_of_a_success_is_rolled_back_only_by_an_operator",
              "rollback", " AND NOT @schema@.builds_on_success(d.run_id)"),
     Mutant("saga_overlap", "compensation", "a retry executes beside the cancelled run",
-           without("stopping", "l.owner IS NOT NULL AND", "false AND"),
+           without("stopping", "@schema@.may_execute(l, clock_timestamp())", "false"),
            sql("workflow/test_attempts.py::test_a_retry_waits_until_the_cancelled_run_has_stopped")),
 )  # fmt: skip

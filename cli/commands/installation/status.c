@@ -173,6 +173,8 @@ static void print_status(const struct admin_reply *reply)
         print_pause(t.value);
         putchar('\n');
     }
+    for (struct json_iter u = json_iter(json_get(s, "undeclared")); json_next(&u);)
+        printf("UNUSED SETTING      %.*s\n", SPAN_ARG(json_text(u.value)));
     print_workers_down(json_get(s, "workers_down"));
     print_pods(json_get(s, "pods"));
     print_workers(json_get(s, "workers"));

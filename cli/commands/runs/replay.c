@@ -26,11 +26,12 @@ struct group {
 struct replay {
     struct admin *admin;
     struct workers *workers;
+    const char *app;                 // the worker that APP stands for, or NULL
     const char *folder;              // of --export, or NULL
     const struct json_value *filter; // NULL unless --failed
     struct group *groups;
     size_t group_n;
-    int64_t checked, diverged, others, states, bad_states, progress_us;
+    int64_t checked, diverged, others, states, bad_states, unconfirmed, progress_us;
     bool *warned; // for each configured tool
 };
 
@@ -81,12 +82,30 @@ static bool export_history(const struct replay *r, const struct json_value *cont
 }
 
 // Any worker can report that a task is no longer declared.
-static const char *worker_of(const struct config *cfg, const char *handler)
+static const char *worker_of(const struct replay *r, const char *handler)
 {
-    for (size_t i = 0; i < cfg->n_handlers; i++)
-        if (cfg->handlers[i].kind == HANDLER_WORKER && strcmp(cfg->handlers[i].name, handler) == 0)
-            return cfg->handlers[i].worker;
-    return cfg->workers[0].name;
+    const struct config *cfg = r->admin->cfg;
+    const struct config_handler *h = config_handler(cfg, handler);
+    if (h != NULL && h->kind == HANDLER_WORKER && !config_handler_undeclared(h))
+        return h->worker;
+    return r->app != NULL ? r->app : cfg->workers[0].name;
+}
+
+static bool has_tool(const struct config *cfg, const char *name)
+{
+    return config_tool(cfg, name) != NULL && !config_tool_undeclared(config_tool(cfg, name));
+}
+
+// An SDK of 0.5.0 reports no failure for any state. One that has versioned defaults is later.
+static bool state_was_checked(const struct replay *r, const struct json_value *context,
+                              const struct worker_check *check, struct arena *arena)
+{
+    const struct config_handler *h = config_handler(r->admin->cfg, field_text(context, "handler"));
+    const struct json_value *reply = NULL;
+    struct json_error error;
+    return h->defaults != DEFAULTS_UNSET ||
+           (json_parse(check->reply, NULL, arena, &reply, &error) &&
+            json_bool(json_get(reply, "checks_states")));
 }
 
 // The divergence, or JSON null. NULL after an error.
@@ -132,8 +151,8 @@ static void check_undo_tools(struct replay *r, const struct json_value *context,
             warn_of_new_compensation(r, of, field_text(context, "task_id"));
             continue;
         }
-        bool is_ours = strcmp(of, "holdfast.undo") == 0 || config_tool(cfg, of) != NULL;
-        if (!is_ours || config_tool(cfg, tool) != NULL ||
+        bool is_ours = strcmp(of, "holdfast.undo") == 0 || has_tool(cfg, of);
+        if (!is_ours || has_tool(cfg, tool) || json_bool(json_get(it.value, "elsewhere")) ||
             span_starts_with(span_of(tool), SPAN_LIT(INTENT_EVENT_PREFIX)))
             continue;
         const char *detail = arena_printf(
@@ -166,7 +185,12 @@ static bool record_reply(struct replay *r, const struct json_value *context,
     }
     if (failure == NULL)
         return false;
-    ++*(json_get(context, "state_only") != NULL ? &r->states : &r->checked);
+    if (json_get(context, "state_only") == NULL)
+        r->checked++;
+    else if (!json_is(failure, JSON_NULL) || state_was_checked(r, context, check, arena))
+        r->states++;
+    else
+        r->unconfirmed++;
     if (!json_is(failure, JSON_NULL))
         add_divergence(r, context, failure);
     else
@@ -184,7 +208,7 @@ static bool check_batch(void *opaque, const struct json_value *const *contexts, 
             !export_history(r, contexts[i], arena))
             return false;
         checks[i] = (struct worker_check){
-            .worker = worker_of(r->admin->cfg, field_text(contexts[i], "handler")),
+            .worker = worker_of(r, field_text(contexts[i], "handler")),
             .request = json_write(value_with(arena, NULL, "context", contexts[i]), arena),
         };
     }
@@ -221,6 +245,8 @@ static void print_json(const struct replay *r)
     json_put_integer(b, report, "other_runs", r->others);
     json_put_integer(b, report, "states", r->states);
     json_put_integer(b, report, "incompatible_states", r->bad_states);
+    if (r->unconfirmed > 0)
+        json_put_integer(b, report, "unconfirmed_states", r->unconfirmed);
     json_put_node(b, report, "groups", groups);
     session_print_json(b, report);
 }
@@ -244,24 +270,57 @@ static void print_text(const struct replay *r)
     if (r->states > 0)
         printf("Entity states checked: %lld. Incompatible: %lld.\n", (long long)r->states,
                (long long)r->bad_states);
+    if (r->unconfirmed > 0)
+        printf("Entity states without a confirmed check: %lld. Upgrade the SDK.\n",
+               (long long)r->unconfirmed);
     if (r->others > 0)
         printf("%s runs of other handlers, not checked: %lld.\n", kind, (long long)r->others);
+}
+
+static const char *app_worker(const struct invocation *inv)
+{
+    const char *worker = invocation_value(inv, "worker");
+    return invocation_count(inv) == 0 ? NULL : worker != NULL ? worker : "app";
+}
+
+// Starts the application in place of a worker that connects. The configuration is still validated
+// as that of a pod which listens, and may have sections for other services.
+static bool stand_in(struct config *cfg, const char *name, const struct app *app,
+                     struct arena *arena)
+{
+    struct config_worker *workers = arena_array(arena, cfg->n_workers + 1, sizeof(*workers));
+    bool found = false;
+    for (size_t i = 0; i < cfg->n_workers; i++) {
+        struct config_worker *w = memcpy(&workers[i], &cfg->workers[i], sizeof(*w));
+        if (strcmp(w->name, name) != 0 || w->listen[0] == '\0')
+            continue;
+        w->command = app->command;
+        w->env = app_environment(cfg, arena);
+        w->listen = "";
+        w->host = NULL;
+        w->stands_in = found = true;
+    }
+    cfg->workers = workers;
+    return found;
 }
 
 // With APP, the worker's command and environment are those that `holdfast up` would use.
 static struct config *load_config(const struct invocation *inv, struct arena *arena)
 {
     const char *path = invocation_argument(inv, 0);
-    const char *worker = invocation_value(inv, "worker");
+    const char *worker = app_worker(inv);
     if (path == NULL)
         return session_config(inv, CONFIG_NEEDS_POSTGRES);
     const struct app *app = app_open(path, arena);
     if (app == NULL || !app_build(app))
         return NULL;
-    worker = worker != NULL ? worker : "app";
+    struct config *cfg = session_config_if_valid(inv, CONFIG_NEEDS_POSTGRES);
+    if (cfg != NULL && stand_in(cfg, worker, app, arena))
+        return cfg;
+    config_free(cfg);
     const char *sets[3] = {arena_printf(arena, "worker.%s.command=%s", worker, app->command),
                            arena_printf(arena, "worker.%s.listen=", worker)};
-    struct config *cfg = session_config_with(inv, CONFIG_NEEDS_POSTGRES, sets, 2);
+    cfg = session_config_with(inv, CONFIG_NEEDS_POSTGRES, sets, 2);
     if (cfg == NULL)
         return NULL;
     sets[2] = arena_printf(arena, "worker.%s.env=%s", worker, app_environment(cfg, arena));
@@ -274,6 +333,7 @@ static bool check_states(struct replay *r)
     const struct config *cfg = r->admin->cfg;
     for (size_t i = 0; i < cfg->n_handlers; i++)
         if (cfg->handlers[i].kind == HANDLER_WORKER && cfg->handlers[i].entity &&
+            !config_handler_undeclared(&cfg->handlers[i]) &&
             !admin_entity_states(r->admin, cfg->handlers[i].name, check_batch, r))
             return false;
     return true;
@@ -325,7 +385,8 @@ int command_replay(struct invocation *inv)
         return say_usage(inv, "name an application, or configure a [worker.NAME] section");
     struct replay r = {
         .admin = &a,
-        .workers = session_workers(cfg),
+        .workers = session_workers(cfg, app_worker(inv) == NULL),
+        .app = app_worker(inv),
         .folder = invocation_value(inv, "export"),
         .filter = invocation_flag(inv, "failed") ? filter : NULL,
         .groups = arena_array(a.arena, MAX_GROUPS, sizeof(*r.groups)),

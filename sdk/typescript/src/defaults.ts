@@ -16,6 +16,8 @@ export const SETTINGS = {
   limited_slots: ["0.6", "0.7"],
   parallel_builds: ["0.6", "0.7"],
   survive_disconnect: ["0.6", "0.7"],
+  owned_names: ["0.7"],
+  retire_when_stuck: ["0.7"],
   tools_of_other_pods: ["0.6", "0.7"],
   strict_await: ["0.6", "0.7"],
   exact_retry_rules: ["0.6", "0.7"],

@@ -15,13 +15,14 @@ import { isRemote, RemoteSocket } from "./worker/remote.js";
 import { scope } from "./run/scope.js";
 import { Tickets, type Write } from "./worker/tickets.js";
 import { type Duration, MAX_TIMER_MS, milliseconds } from "./values/values.js";
-import { WatchedSocket } from "./worker/watchdog.js";
+import { exitWithin, STUCK_STATUS, WatchedSocket } from "./worker/watchdog.js";
 import { hello, PROTOCOL, Router, type Status } from "./worker/worker.js";
 
 /** Longer lines are written at once, and as bytes: together they could exceed the size of a string. */
 const LONG_LINE = 65_536;
 const [INPUT_FD, OUTPUT_FD] = [3, 4];
 const [RETRY_MS, REFUSED_MS, WELCOME_MS, LINGER_MS] = [250, 10_000, 5000, 60_000];
+const RETIRE_MARGIN_MS = 10_000; // a stop hook may wait for the stuck code
 const NETWORK_RETRY_MS = 2000; // each attempt starts a thread
 
 export interface ConnectOptions {
@@ -113,6 +114,7 @@ async function within(ms: number, promise: Promise<unknown>): Promise<void> {
 class Connection implements Worker {
   problem: string | undefined = "not connected yet";
   refused = false;
+  retired = false;
   readonly answered: Promise<void>;
   readonly ended: Promise<void>;
   private answer!: () => void;
@@ -177,6 +179,14 @@ class Connection implements Worker {
     else if (verb === "welcome") this.report(detail, "");
     else if (verb === "standby" || verb === "refused") this.report(detail);
     else if (verb === "warning") warn(`holdfast: ${detail}`);
+    else if (verb === "retire" && this.foreground && !this.stopped) this.retire(detail);
+  }
+
+  private retire(why: string | undefined): void {
+    this.retired = true;
+    warn(`holdfast: ${why}`);
+    exitWithin(this.graceMs + RETIRE_MARGIN_MS);
+    void this.stop().then(() => process.exit(STUCK_STATUS));
   }
 
   private get needsPod(): boolean {
@@ -292,7 +302,7 @@ async function serveInForeground(app: App, options: ConnectOptions, piped?: Pipe
   const connection = new Connection(app, options, true);
   await Promise.race([connection.ended, once(process, "SIGTERM"), once(process, "SIGINT")]);
   await connection.stop();
-  process.exit(connection.refused ? 2 : 0);
+  process.exit(connection.retired ? STUCK_STATUS : connection.refused ? 2 : 0);
 }
 
 export function serve(app: App, options: ConnectOptions & { connect?: boolean }): void {

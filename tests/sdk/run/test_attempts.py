@@ -10,17 +10,22 @@ import pytest
 import holdfast
 from tests.lib.deployment import execute
 from tests.lib.stack import wait_until
-from tests.sdk.cluster import PATIENCE, replace_worker, run, with_worker, worker_pid
+from tests.sdk.cluster import APPS, PATIENCE, replace_worker, run, with_worker, worker_pid
 from tests.sdk.connecting import begin, notes, unblock
 from tests.sdk.languages import PYTHON_BY_DEFAULT, worker
+from tests.sdk.services import CONNECTED, with_services
 
 pytestmark = pytest.mark.timeout(600)
 
 
-@pytest.fixture(scope="module", params=PYTHON_BY_DEFAULT)
+@pytest.fixture(scope="module", params=[*PYTHON_BY_DEFAULT, CONNECTED])
 def cluster(new_site, request, tmp_path_factory):
     folder = tmp_path_factory.mktemp("attempts")
-    with new_site(folder, with_worker, worker(request, request.param, "attempts")) as made:
+    if request.param == "connected":
+        setup = with_services, APPS / "attempts.py"
+    else:
+        setup = with_worker, worker(request, request.param, "attempts")
+    with new_site(folder, *setup) as made:
         (folder / "key").write_text("ab" * 32)
         (folder / "key").chmod(0o600)
         made.settings |= {"worker.app.stop_timeout_ms": 100, "key.k.file": folder / "key", "encryption.write_key": "k"}
@@ -52,6 +57,7 @@ def test_a_job_that_times_out_runs_alone_and_then_starts_its_hook(cluster):
 
 
 @pytest.mark.full
+@pytest.mark.parametrize("cluster", PYTHON_BY_DEFAULT, indirect=True)
 def test_the_worker_of_a_hung_step_is_replaced_once_its_neighbours_have_finished(cluster):
     [pod] = cluster.pods
     old = worker_pid(pod)
@@ -74,7 +80,7 @@ def test_the_worker_of_a_hung_step_is_replaced_once_its_neighbours_have_finished
 
 @pytest.mark.parametrize("ending", ["cancelled", "deadline_exceeded"])
 def test_the_next_holder_of_a_key_starts_after_the_code_has_stopped(cluster, ending):
-    old = worker_pid(cluster.pods[0])
+    old = cluster.service.process.pid if hasattr(cluster, "service") else worker_pid(cluster.pods[0])
     options = {} if ending == "cancelled" else {"deadline": datetime.now(UTC) + timedelta(seconds=3)}
     first = cluster.client.submit("long", task_id=ending, concurrency_key=ending, **options)
     unblock(cluster, f"after-{ending}")
@@ -113,6 +119,7 @@ def test_an_undo_waits_for_a_step_that_a_successful_child_abandoned(cluster):
 
 
 @pytest.mark.full
+@pytest.mark.parametrize("cluster", PYTHON_BY_DEFAULT, indirect=True)
 def test_a_success_does_not_wait_for_a_step_without_an_undo_but_warns(cluster):
     [pod] = cluster.pods
     raced = begin(cluster, "raced", "loser", {"id": "loser"})
@@ -162,6 +169,7 @@ def approve(cluster, call):
 
 
 @pytest.mark.full
+@pytest.mark.parametrize("cluster", PYTHON_BY_DEFAULT, indirect=True)
 def test_a_losing_branch_withdraws_its_approval_and_a_losing_handle_does_not(cluster):
     offer = cluster.client.submit("offer", task_id="offer")
     wait_until(lambda: len(calls(cluster, "offer")) == 2, PATIENCE, "both requests")

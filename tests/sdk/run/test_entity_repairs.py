@@ -198,6 +198,13 @@ def test_every_key_can_be_read_and_deleted(site, key):
     assert balance(site, key) is None
 
 
+def test_the_audit_log_names_the_key_id_of_a_correction(site):
+    key_id = "00000000-0000-4000-8000-000000000001"
+    with pytest.raises(holdfast.ApiError):
+        site.client._api.request("entities", "wallet", "set", body={"key_id": key_id, "state": {}, "reason": "test"})
+    assert key_id in cli(site, "audit --json")
+
+
 @pytest.mark.full_cases("0.5")
 @pytest.mark.parametrize("defaults", ["0.6", "0.5"])
 def test_a_deploy_loses_no_state_or_event_in_silence(new_site, python_site, tmp_path, defaults):

@@ -12,20 +12,23 @@ from holdfast.testing import NotModelled, Runner
 from tests.sdk import languages
 from tests.sdk.apps import flow
 from tests.sdk.cluster import PATIENCE, ROOT, run, with_worker
+from tests.sdk.services import CONNECTED, with_services
 
 
-@pytest.fixture(scope="module", params=languages.PYTHON_BY_DEFAULT)
+@pytest.fixture(scope="module", params=[*languages.PYTHON_BY_DEFAULT, CONNECTED])
 def site(new_site, request, tmp_path_factory):
-    with new_site(
-        tmp_path_factory.mktemp("flow"), with_worker, languages.worker(request, request.param, "flow")
-    ) as made:
+    if request.param == "connected":
+        setup = with_services, flow.__file__
+    else:
+        setup = with_worker, languages.worker(request, request.param, "flow")
+    with new_site(tmp_path_factory.mktemp("flow"), *setup) as made:
         made.create_topics("products", partitions=1)
         made.settings |= {
             "source.p.topic": made.topic("products"),
             "source.p.handler": "offsets",
             "source.p.task_id": "/id",
         }
-        made.start().await_events("worker.started", PATIENCE)
+        made.start().await_events("pod.running", PATIENCE)
         made.until("count(*) = 5 FROM @schema@.flow_policies")
         yield made
 
@@ -63,7 +66,7 @@ def test_bad_inputs_of_a_batch_fail_alone(site):
 
 
 @pytest.mark.only("python")
-@pytest.mark.parametrize("site", ["python"], indirect=True)
+@pytest.mark.parametrize("site", ["python", CONNECTED], indirect=True)
 def test_the_client_keeps_the_order_of_an_ordered_task(site):
     for n in range(0, 12, 2):
         site.client.submit(flow.update, flow.Product("q", n), task_id=f"q{n}")

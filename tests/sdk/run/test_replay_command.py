@@ -14,6 +14,7 @@ from psycopg.conninfo import make_conninfo
 import holdfast
 from tests.lib.stack import wait_until
 from tests.sdk.cluster import PATIENCE, ROOT, python_worker, run, with_worker
+from tests.sdk.services import CONNECTED, with_services
 
 PYTHON = """
 import os, pathlib, holdfast
@@ -101,22 +102,23 @@ class Deployment:
         return subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE, check=False, **options)
 
 
-@pytest.fixture(scope="module", params=["python", pytest.param("typescript", marks=pytest.mark.full)])
+@pytest.fixture(scope="module", params=["python", pytest.param("typescript", marks=pytest.mark.full), CONNECTED])
 def deployment(new_site, request, tmp_path_factory):
     folder = tmp_path_factory.mktemp("replay")
-    if request.param == "python":
+    if request.param != "typescript":
         app = folder / "app.py"
-        app.write_text(PYTHON)
+        app.write_text(PYTHON.replace("App()", 'App(defaults="0.7")') if request.param == "connected" else PYTHON)
         worker = python_worker(ROOT / "sdk/python/src", app)
     else:
         app = request.getfixturevalue("node_project") / "replayed.js"
         app.write_text(JAVASCRIPT)
         worker = f"exec node {app}"
-    with new_site(folder, with_worker, worker) as cluster:
+    setup = (with_services, app, {"CODE": "old"}) if request.param == "connected" else (with_worker, worker)
+    with new_site(folder, *setup) as cluster:
         (folder / "key").write_bytes(base64.b64encode(os.urandom(32)))
         cluster.settings |= {"key.k1.file": folder / "key", "encryption.write_key": "k1", "privacy.mask": "/card"}
         made = Deployment(cluster, app, worker)
-        made.old = made.start("old")
+        made.old = cluster.start() if request.param == "connected" else made.start("old")
         wait_until(lambda: made.status()["builds"] and made.status()["lag"] is not None, PATIENCE, "a pod")
         for n in range(3):
             cluster.client.submit("order", {"card": CARD}, task_id=f"order-{n}")
@@ -149,11 +151,15 @@ def test_replay_groups_divergent_runs_and_executes_nothing(deployment, code, gro
 @pytest.mark.full
 @pytest.mark.only("python")
 def test_replay_needs_only_a_read_only_login(deployment):
-    db, login = deployment.cluster.db, f"ci_{deployment.app.suffix[1:]}"
+    db, login = deployment.cluster.db, f"ci_{deployment.cluster.database}"
     db.sql(f"CREATE ROLE {login} LOGIN IN ROLE holdfast_replayer")
     db.sql(f"ALTER ROLE {login} SET default_transaction_read_only = on")
     allowed = "SELECT proname FROM pg_proc WHERE pronamespace = '@iface@'::regnamespace AND has_function_privilege(%s, oid, 'EXECUTE')"
-    assert {row.proname for row in db.sql(allowed, login)} == {"admin_open_runs", "admin_histories"}
+    assert {row.proname for row in db.sql(allowed, login)} == {
+        "admin_open_runs",
+        "admin_histories",
+        "admin_entity_states",
+    }
     dsn = make_conninfo(deployment.cluster.pod_dsn, user=login)
     done = deployment.replay("new", "--json", settings={"postgres.dsn": dsn})
     assert done.returncode == 0 and json.loads(done.stdout)["checked"] == 4, done.stderr
@@ -175,6 +181,7 @@ def test_exported_histories_are_masked_fixtures(deployment, tmp_path):
 
 
 @pytest.mark.full
+@pytest.mark.parametrize("deployment", ["python", "typescript"], indirect=True)
 def test_a_rejected_input_goes_to_a_build_that_accepts_it(deployment):
     client = deployment.cluster.client
     new = deployment.start("new", **{"ingest.enabled": "false"})

@@ -11,6 +11,7 @@ import holdfast
 from holdfast.testing import Blocked, Runner, each_crash
 from tests.lib.stack import wait_until
 from tests.sdk.cluster import APPS, PATIENCE, node_tests, python_worker, with_worker
+from tests.sdk.services import CONNECTED, with_services
 
 app = runpy.run_path(str(APPS / "approval.py"))["app"]
 DENIED = {"reason": "approval_denied", "detail": "too much"}
@@ -66,13 +67,15 @@ def test_the_typescript_runner(node_project):
     node_tests(node_project, "runner:", file="approval.test.mjs")
 
 
-@pytest.fixture(scope="module", params=["python", pytest.param("node", marks=pytest.mark.full)])
+@pytest.fixture(scope="module", params=["python", pytest.param("node", marks=pytest.mark.full), CONNECTED])
 def site(new_site, request, kafka, tmp_path_factory):
-    if request.param == "python":
-        command = python_worker(request.getfixturevalue("python_site"), APPS / "approval.py")
+    if request.param == "connected":
+        setup = with_services, APPS / "approval.py"
+    elif request.param == "python":
+        setup = with_worker, python_worker(request.getfixturevalue("python_site"), APPS / "approval.py")
     else:
-        command = f"exec node {request.getfixturevalue('node_project')}/approval.mjs"
-    made = new_site(tmp_path_factory.mktemp("approval"), with_worker, command)
+        setup = with_worker, f"exec node {request.getfixturevalue('node_project')}/approval.mjs"
+    made = new_site(tmp_path_factory.mktemp("approval"), *setup)
     made.start()
     serve = made.command("serve", settings={"postgres.dsn": made.db.dsn, "api.listen": "127.0.0.1:0"})
     with subprocess.Popen(serve, stdout=subprocess.PIPE, text=True) as server:
@@ -126,6 +129,7 @@ def test_the_typescript_client(site, node_project):
 
 
 @pytest.mark.full
+@pytest.mark.parametrize("site", ["python", "node"], indirect=True)
 def test_a_build_without_the_option_still_waits_until_an_operator_lifts_it(site):
     site.pods[0].await_events("pod.running", PATIENCE)
     site.pods[0].process.terminate()

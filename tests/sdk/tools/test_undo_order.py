@@ -9,21 +9,22 @@ from tests.lib.deployment import execute
 from tests.lib.stack import wait_until
 from tests.sdk.cluster import PATIENCE, ROOT, python_worker, with_worker
 from tests.sdk.saga_shop import await_operation, await_task, begin, effects_of, rolled_back, task_file
+from tests.sdk.services import CONNECTED, with_services
 
 pytestmark = pytest.mark.full
 APP = ROOT / "tests/sdk/apps/undo_order.py"
 
 
-@pytest.fixture(scope="module")
-def shop(new_site, tmp_path_factory, python_site):
-    worker = python_worker(python_site, APP)
+@pytest.fixture(scope="module", params=["started", CONNECTED])
+def shop(request, new_site, tmp_path_factory, python_site):
+    setup = (with_services, APP) if request.param == "connected" else (with_worker, python_worker(python_site, APP))
     folder = tmp_path_factory.mktemp("order")
-    with new_site(folder, with_worker, worker) as made:
+    with new_site(folder, *setup) as made:
         (folder / "key").write_text(os.urandom(32).hex())
         made.settings |= {"key.k1.file": folder / "key", "encryption.write_key": "k1"}
         made.settings["worker.app.stop_timeout_ms"] = 120000
         for pod in (made.start(), made.start()):
-            pod.await_events("worker.started", PATIENCE)
+            pod.await_events("pod.running", PATIENCE)
         yield made
 
 

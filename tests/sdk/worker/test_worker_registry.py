@@ -123,12 +123,13 @@ def test_a_refusal_says_why_and_leaves_the_other_service_alone(site, words, envi
 
 
 @pytest.mark.full
-def test_a_sidecar_keeps_an_early_task_for_its_first_application(new_site, tmp_path, words):
+@pytest.mark.parametrize("development", ["false", "true"])
+def test_a_sidecar_keeps_an_early_task_for_its_first_application(new_site, tmp_path, words, development):
     with new_site(tmp_path, with_socket) as site:
-        pod = site.start({"pod.development": "false", "admin.listen": "127.0.0.1:0"})
+        pod = site.start({"pod.development": development, "admin.listen": "127.0.0.1:0"})
         early = site.client.submit("e_nap", {})
         wait_until(lambda: any("handler" in event for event in pod.events("pod.waiting")), PATIENCE, "the record")
-        assert page(pod, "/readyz") is None
+        assert development == "true" or page(pod, "/readyz") is None
         with running_app(site, words, PREFIX="e") as app:
             assert early.result(PATIENCE) == app.pid
 

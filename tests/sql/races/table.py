@@ -115,6 +115,8 @@ ELSEWHERE = {
     "report_lingering": "changes no state; workflow/test_undo_order.py",
     "resolve_not_sent": "locks as resolve; effects/test_not_sent.py", "admin_retry_now": "workflow/test_failing_runs.py",
     "release_claims": "calls record_not_sent",
+    "report_lingering_runs": "changes no state; runs/test_lingering_runs.py",
+    **dict.fromkeys(("admin_services", "admin_move_names", "admin_release_service"), "changes no state; runs/test_service_names.py"),
     "move_lease": "changes no state; runs/test_move_lease.py", "keep_claims": "changes no state; runs/test_move_lease.py",
     "admit_build": "calls build_report",
     "renew_claims": "changes no state; effects/test_renew_claims.py",

@@ -40,6 +40,7 @@ END $$;
 -- Records {pod, version, slots, uptime_ms} for ttl_ms (0: the pod is stopping), and samples the activity.
 -- Also records "config", "outages", "workers" and "worker_errors", and returns {others}: the sources of other pods (other_sources).
 -- Passes "token" and "schedules" to declare_schedules(), and returns its errors as {schedule_errors}.
+-- With "expects", returns {undeclared, has_workers}. See also note_availability().
 -- Errors: 25001. Locks: the pod's row of pod_reports, then those of declare_schedules().
 CREATE OR REPLACE FUNCTION @iface@.pod_report(p_query jsonb)
 RETURNS TABLE (document jsonb)
@@ -59,16 +60,22 @@ BEGIN
             t, t + (p_query ->> 'ttl_ms')::bigint * interval '1 ms', p_query -> 'outages')
         ON CONFLICT (pod) DO UPDATE SET version = excluded.version, slots = excluded.slots, started_at = excluded.started_at,
                                         seen_at = excluded.seen_at, expires_at = excluded.expires_at, outages = excluded.outages;
-    UPDATE @schema@.pod_reports p SET config = p_query -> 'config', worker_errors = p_query -> 'worker_errors', workers = p_query -> 'workers'
+    UPDATE @schema@.pod_reports p SET config = p_query -> 'config', worker_errors = p_query -> 'worker_errors', workers = p_query -> 'workers',
+                                      expects = p_query -> 'expects'
      WHERE p.pod = p_query ->> 'pod'
-       AND (p.config, p.worker_errors, p.workers) IS DISTINCT FROM (p_query -> 'config', p_query -> 'worker_errors', p_query -> 'workers');
+       AND (p.config, p.worker_errors, p.workers, p.expects)
+           IS DISTINCT FROM (p_query -> 'config', p_query -> 'worker_errors', p_query -> 'workers', p_query -> 'expects');
     BEGIN
         PERFORM @schema@.sample_activity(t);
     EXCEPTION WHEN disk_full THEN
         NULL; -- the report, which names the full disk, usually fits in its page
     END;
     RETURN QUERY SELECT jsonb_build_object('others', @schema@.other_sources(p_query ->> 'pod'))
-        || jsonb_strip_nulls(jsonb_build_object('schedule_errors', nullif(@schema@.declare_schedules(p_query), '{}')));
+        || jsonb_strip_nulls(jsonb_build_object('schedule_errors', nullif(@schema@.declare_schedules(p_query), '{}')))
+        || @schema@.note_availability(t, p_query)
+        || CASE WHEN p_query ? 'expects' THEN jsonb_build_object(
+               'undeclared', @schema@.undeclared(p_query -> 'expects'),
+               'has_workers', EXISTS (SELECT FROM @schema@.service_declarations d WHERE NOT d.replaced AND d.expires_at > t)) ELSE '{}' END;
 END $$;
 
 -- admin_activity(p_query) → document                                    interface; worker, operator, viewer

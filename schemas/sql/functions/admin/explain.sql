@@ -71,6 +71,10 @@ BEGIN
     ELSIF o.status = 'dispatching' THEN
         RETURN @schema@.wait_reason('operation', format('Step %s is waiting for the response of tool %s.', o.step_id, o.tool_name));
     ELSIF o.attempts > o.attempts_not_sent THEN
+        IF @schema@.keeps_crashing(o) THEN
+            RETURN @schema@.wait_reason('crashing', format('Call %s keeps crashing its worker, and is not sent again by itself.', o.step_id),
+                                        'Deploy a fix, or use holdfast retry.');
+        END IF;
         RETURN @schema@.wait_reason('unknown_operation',
             format('The outcome of step %s is unknown: tool %s may have executed the request.', o.step_id, o.tool_name),
             format(CASE WHEN @schema@.call_state(o) = 'needs_decision'

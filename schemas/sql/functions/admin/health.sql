@@ -47,7 +47,7 @@ END $$;
 
 -- admin_health(p_query) → document                                      interface; worker, operator, viewer
 --
--- {vacuum, outages, has_roles, key_backlog, failing}, and with "keys" also {keys}. Errors: 25001. Locks: wait_counts (SKIP LOCKED).
+-- {vacuum, outages, has_roles, key_backlog, failing, service_work}, and with "keys" also {keys}. Errors: 25001. Locks: wait_counts (SKIP LOCKED).
 CREATE OR REPLACE FUNCTION @iface@.admin_health(p_query jsonb)
 RETURNS TABLE (document jsonb)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -59,7 +59,7 @@ BEGIN
     PERFORM @schema@.read_committed('admin_health');
     RETURN QUERY SELECT jsonb_build_object('vacuum', @schema@.vacuum_horizon(), 'outages', @schema@.outages(),
                                            'has_roles', current_user = '@role@owner', 'failing', @schema@.failing_counts(),
-                                           'has_losses', @schema@.has_losses(),
+                                           'has_losses', @schema@.has_losses(), 'service_work', @schema@.service_work(),
                                            'key_backlog', (SELECT jsonb_object_agg(k.handler, to_jsonb(k)) FROM @schema@.key_backlog() k),
                                            'keys', CASE WHEN p_query ? 'keys' THEN @schema@.sampled_keys() END);
 END $$;

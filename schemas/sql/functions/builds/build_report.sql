@@ -38,6 +38,7 @@ END $$;
 --
 -- Records that the pod {token, pod} runs {workers: [{worker, build, handlers, tools, waits, signal_windows}]} for ttl_ms (0: it is stopping),
 -- and resumes work that waited for a new build. Returns {waiting: {handler or tool: runs}}.
+-- A connected build adds {declares: {handlers, tools, owns}}, for keep_declaration().
 -- Errors: 25001, 55P03. Locks: the process (advisory), its rows of pod_builds, then those of resume_build_waits().
 CREATE OR REPLACE FUNCTION @iface@.build_report(p_query jsonb)
 RETURNS TABLE (document jsonb)
@@ -84,6 +85,9 @@ BEGIN
              WHERE b.process_id = v_process AND b.worker = w.worker AND b.since = v_last.since;
         END IF;
     END LOOP;
+    IF p_query ? 'declares' AND v_until > t THEN
+        PERFORM @schema@.keep_declaration(t, @schema@.declaration_of(p_query), v_until);
+    END IF;
     IF EXISTS (SELECT FROM @schema@.build_waits) THEN
         PERFORM @schema@.resume_build_waits(t);
     END IF;

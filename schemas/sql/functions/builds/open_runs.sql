@@ -67,12 +67,15 @@ BEGIN
 END $$;
 
 -- undo_tools: {"undo_tools": [{tool, of}]} with the tools that a rollback of the chain would call, and the tools whose calls they undo;
--- {} if there are none. A call that nothing would undo has no `tool`. Internal.
+-- {} if there are none. A call that nothing would undo has no `tool`. `elsewhere`: another service declares the tool. Internal.
 CREATE OR REPLACE FUNCTION @schema@.undo_tools(p_chain uuid) RETURNS jsonb
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN (SELECT jsonb_strip_nulls(jsonb_build_object('undo_tools',
-                       jsonb_agg(DISTINCT jsonb_build_object('tool', nullif(o.declaration ->> 'compensate_tool', ''), 'of', o.tool_name))))
+                       jsonb_agg(DISTINCT jsonb_build_object('tool', nullif(o.declaration ->> 'compensate_tool', ''), 'of', o.tool_name,
+                           'elsewhere', (SELECT true FROM @schema@.service_declarations d, @schema@.agent_runs r
+                                         WHERE NOT d.replaced AND o.declaration ->> 'compensate_tool' = ANY (d.tools)
+                                           AND r.run_id = o.run_id AND r.handler <> ALL (d.handlers) LIMIT 1)))))
             FROM @schema@.operations_of_chain(p_chain) o
             WHERE o.status NOT IN ('cancelled', 'failed_final') AND o.adopted_from IS NULL
               AND (o.declaration ->> 'compensate_tool' <> ''

@@ -6,7 +6,7 @@ CREATE OR REPLACE FUNCTION @schema@.call_state(o @schema@.tool_operations) RETUR
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN CASE WHEN o.attempts = o.attempts_not_sent THEN 'resending'
-                WHEN o.escalated_at IS NOT NULL THEN 'needs_decision'
+                WHEN o.escalated_at IS NOT NULL OR @schema@.keeps_crashing(o) THEN 'needs_decision'
                 WHEN o.taken THEN 'accepted'
                 WHEN @schema@.has_query(o.capability, o.declaration) THEN 'resending'
                 WHEN o.not_before IS NOT NULL AND @schema@.may_repeat_key(o, greatest(o.not_before, now())) THEN 'resending'

@@ -24,7 +24,7 @@ CREATE OR REPLACE FUNCTION @schema@.retry_calls_now(t timestamptz, p_operation_i
 LANGUAGE plpgsql VOLATILE @plan_batch@ AS $$
 BEGIN
     UPDATE @schema@.tool_operations o SET not_before = t WHERE o.operation_id = ANY (ARRAY(
-        SELECT x.operation_id FROM @schema@.tool_operations x WHERE x.operation_id = ANY (p_operation_ids) AND x.not_before > t
+        SELECT x.operation_id FROM @schema@.tool_operations x WHERE x.operation_id = ANY (p_operation_ids) AND (x.not_before > t OR @schema@.keeps_crashing(x))
         FOR NO KEY UPDATE SKIP LOCKED));
     UPDATE @schema@.tool_pauses p SET probe_at = t, probes = 0 WHERE p.tool_name = ANY (ARRAY(
         SELECT x.tool_name FROM @schema@.tool_pauses x
@@ -104,7 +104,7 @@ BEGIN
     IF FOUND THEN
         v_failing := @schema@.failing_state(v_run) IS NOT NULL;
         SELECT array_agg(o.operation_id) INTO v_calls FROM @schema@.tool_operations o
-        WHERE o.run_id = v_run AND o.status || '' = 'unknown' AND o.not_before IS NOT NULL AND NOT o.taken;
+        WHERE o.run_id = v_run AND o.status || '' = 'unknown' AND ((o.not_before IS NOT NULL AND NOT o.taken) OR @schema@.keeps_crashing(o));
     END IF;
     IF NOT p_query @> '{"dry_run": true}' THEN
         IF v_failing THEN

@@ -90,7 +90,7 @@ BEGIN
             FROM @schema@.tool_operations o WHERE o.run_id = n.run_id
             UNION ALL
             SELECT CASE WHEN r.status IN ('pending', 'running') OR @schema@.sending_undos(r.run_id)
-                             OR (SELECT l.owner IS NOT NULL AND l.expires_at > t FROM @schema@.worker_leases l WHERE l.run_id = r.run_id)
+                             OR (SELECT @schema@.may_execute(l, t) FROM @schema@.worker_leases l WHERE l.run_id = r.run_id)
                         THEN 'task ' || r.task_id END
             WHERE n.run_id <> p_run_id OFFSET 0) AS w(name)
         WHERE r.status <> 'succeeded' AND w.name IS NOT NULL LIMIT 1);

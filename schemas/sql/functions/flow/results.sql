@@ -14,7 +14,7 @@ BEGIN
         RETURN 0;
     END IF;
     v_done := ARRAY(SELECT l.run_id FROM @schema@.worker_leases l
-                    WHERE l.run_id = ANY (v_due) AND (l.owner IS NULL OR l.expires_at <= t)
+                    WHERE l.run_id = ANY (v_due) AND NOT @schema@.may_execute(l, t)
                       AND (SELECT CASE WHEN r.status = 'succeeded'
                                             AND NOT EXISTS (SELECT FROM @schema@.child_runs c WHERE c.parent_run_id = r.run_id OFFSET 0) THEN true
                                        WHEN @schema@.is_ordered(r.handler) AND @schema@.unfinished_work(t, r.run_id) IS NOT NULL THEN false

@@ -24,7 +24,9 @@ BEGIN
     PERFORM @schema@.batch_check('expire_claims', ARRAY[p_limit]);
     SELECT array_agg(c.operation_id), array_agg(DISTINCT c.run_id) INTO v_ids, v_runs
       FROM (SELECT o.operation_id, o.run_id FROM @schema@.tool_operations o
-             WHERE o.status = 'dispatching' AND o.dispatch_until <= t ORDER BY o.dispatch_until LIMIT p_limit) c;
+             WHERE o.status = 'dispatching' AND o.dispatch_until <= t
+               AND NOT (o.declaration @> '{"kind": "worker"}' AND @schema@.may_last(o.dispatch_until, t)) -- its worker may report
+             ORDER BY o.dispatch_until LIMIT p_limit) c;
     IF v_ids IS NULL THEN
         RETURN QUERY SELECT 0, '{}'::text[];
         RETURN;
@@ -69,6 +71,7 @@ BEGIN
            not_before = @schema@.due_again(o.capability, o.declaration, o.first_sent_at, o.retention_ms, t,
                                            @schema@.back_off_ms(o.attempts))
      WHERE o.operation_id = ANY (p_ids);
+    PERFORM @schema@.note_call_crash(t, id) FROM unnest(p_ids) id;
     SELECT array_agg(o.operation_id ORDER BY o.operation_id), array_agg(o.tool_name) INTO v_told, v_tools
       FROM @schema@.tool_operations o
      WHERE o.operation_id = ANY (p_ids) AND o.claimed_attempt - o.attempts_not_sent = 1; -- in doubt for the first time

@@ -2,6 +2,7 @@
 --
 -- For calls whose worker can deliver the result to any pod: each live claim now ends after p_ttl_ms, which may be earlier than before.
 -- The pod that the worker is connected to repeats this, so a call becomes unknown when its worker is gone. It permits no sending.
+-- After an outage, that includes a claim which expire_claims() has left for its worker.
 -- Returns how many it has changed. Errors: 22023, 25001, 55P03. Locks: runs, operations.
 CREATE OR REPLACE FUNCTION @iface@.keep_claims(p_operation_ids text[], p_owners text[], p_ttl_ms bigint[])
 RETURNS TABLE (kept integer)
@@ -22,7 +23,8 @@ BEGIN
     kept := 0;
     FOR n IN 1..cardinality(p_operation_ids) LOOP
         UPDATE @schema@.tool_operations o SET dispatch_until = t + p_ttl_ms[n] * interval '1 ms'
-        WHERE o.operation_id = p_operation_ids[n] AND (o.status = 'dispatching' AND o.dispatch_owner = p_owners[n] AND o.dispatch_until > t) IS TRUE;
+        WHERE o.operation_id = p_operation_ids[n]
+          AND (o.status = 'dispatching' AND o.dispatch_owner = p_owners[n] AND @schema@.may_last(o.dispatch_until, t)) IS TRUE;
         kept := kept + FOUND::integer;
     END LOOP;
     RETURN NEXT;

@@ -20,7 +20,8 @@ BEGIN
         IF (length(p_operation_ids[n]) <= 200 AND p_attempts[n] > 0 AND p_ttl_ms[n] BETWEEN 0 AND 600000) IS NOT TRUE THEN
             RAISE EXCEPTION 'report_lingering: an operation, an attempt and 0 to 600000 ms are required' USING ERRCODE = '22023';
         END IF;
-        INSERT INTO @schema@.lingering_calls VALUES (p_operation_ids[n], p_attempts[n], t + p_ttl_ms[n] * interval '1 millisecond')
+        INSERT INTO @schema@.lingering_calls
+        VALUES (p_operation_ids[n], p_attempts[n], CASE p_ttl_ms[n] WHEN 0 THEN '-infinity' ELSE t + p_ttl_ms[n] * interval '1 millisecond' END)
         ON CONFLICT (operation_id, attempt) DO UPDATE SET expires_at = excluded.expires_at RETURNING since INTO v_since;
         CONTINUE WHEN p_ttl_ms[n] = 0 OR v_since > t - interval '10 minutes';
         RETURN QUERY SELECT n FROM @schema@.tool_operations o
@@ -31,14 +32,14 @@ BEGIN
         SELECT t, o.operation_id, p_attempts[n], 'abandoned' FROM @schema@.tool_operations o WHERE o.operation_id = p_operation_ids[n];
     END LOOP;
     DELETE FROM @schema@.lingering_calls l
-    WHERE l.ctid = ANY (ARRAY(SELECT x.ctid FROM @schema@.lingering_calls x WHERE x.expires_at <= t FOR UPDATE SKIP LOCKED));
+    WHERE l.ctid = ANY (ARRAY(SELECT x.ctid FROM @schema@.lingering_calls x WHERE NOT @schema@.may_last(x.expires_at, t) FOR UPDATE SKIP LOCKED));
 END $$;
 
 -- is_lingering: whether such an attempt of the operation is executing. Internal.
 CREATE OR REPLACE FUNCTION @schema@.is_lingering(p_operation_id text) RETURNS boolean
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
-    RETURN EXISTS (SELECT FROM @schema@.lingering_calls l WHERE l.operation_id = p_operation_id AND l.expires_at > statement_timestamp());
+    RETURN EXISTS (SELECT FROM @schema@.lingering_calls l WHERE l.operation_id = p_operation_id AND @schema@.may_last(l.expires_at, statement_timestamp()));
 END $$;
 
 -- has_untracked_attempt: for an undo that a deploy has added, whether an attempt of its call may be executing unreported. Internal.

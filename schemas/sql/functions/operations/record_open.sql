@@ -111,6 +111,10 @@ BEGIN
            i (operation_id, taken, outcome) WHERE i.taken AND i.outcome <> 'missing';
     PERFORM @schema@.note_open_attempts(t, array_agg(i.operation_id), array_agg(i.evidence), array_agg(i.taken))
        FROM unnest(p_operation_ids, p_evidence, p_taken, v_outcomes) i (operation_id, evidence, taken, outcome) WHERE i.outcome = 'apply';
+    IF NOT v_not_sent THEN
+        PERFORM @schema@.note_call_ending(t, i.operation_id, i.evidence)
+           FROM unnest(p_operation_ids, p_evidence, v_outcomes) i (operation_id, evidence, outcome) WHERE i.outcome = 'apply';
+    END IF;
 
     INSERT INTO @schema@.operation_evidence (at, operation_id, attempt, dispatch_owner, dispatch_revision, epoch, kind,
                                              detail)

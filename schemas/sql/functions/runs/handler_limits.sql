@@ -37,7 +37,7 @@ LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN m.max_concurrency - (
         SELECT count(*) FROM @schema@.worker_leases l
-        WHERE m.max_concurrency IS NOT NULL AND l.owner IS NOT NULL AND l.expires_at > t
+        WHERE m.max_concurrency IS NOT NULL AND l.owner IS NOT NULL AND @schema@.may_execute(l, t)
           AND (SELECT r.handler = m.handler AND r.status = 'running' FROM @schema@.agent_runs r WHERE r.run_id = l.run_id));
 END $$;
 

@@ -76,7 +76,7 @@ BEGIN
           ORDER BY q.letter_due LIMIT p_limit FOR NO KEY UPDATE SKIP LOCKED) x;
     SELECT array_agg(x.run_id) INTO v_leases
     FROM (SELECT l.run_id FROM @schema@.worker_leases l
-          WHERE l.owner IS NOT NULL AND l.expires_at <= t
+          WHERE l.owner IS NOT NULL AND l.expires_at <= t AND NOT @schema@.may_execute(l, t)
           ORDER BY l.run_id LIMIT p_limit FOR NO KEY UPDATE SKIP LOCKED) x;
     SELECT array_agg(x.run_id) INTO v_leases
     FROM (SELECT r.run_id FROM @schema@.agent_runs r WHERE r.run_id = ANY (v_leases)

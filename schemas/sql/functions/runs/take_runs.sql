@@ -41,7 +41,7 @@ BEGIN
                  CASE WHEN r.run_id IS NULL OR l.run_id IS NULL THEN 'missing'
                       WHEN r.status NOT IN ('pending', 'running') THEN 'terminal'
                       WHEN NOT coalesce(r.handler = ANY (p_handlers), p_handlers IS NULL) THEN 'not_ready'
-                      WHEN l.owner IS NOT NULL AND l.expires_at > p_t THEN 'busy'
+                      WHEN @schema@.may_execute(l, p_t) THEN 'busy'
                       WHEN l.owner IS NULL AND y.run_id IS NULL THEN 'not_ready'
                       WHEN r.wait_mode IS NOT NULL AND r.woke_reason IS NULL THEN 'not_ready' -- the sweep parks it
                       WHEN r.deadline <= p_t THEN 'deadline_exceeded'

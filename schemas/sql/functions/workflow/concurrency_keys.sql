@@ -77,7 +77,7 @@ BEGIN
         WHERE n.run_id <> p_run_id
           AND CASE WHEN (SELECT r.status IN ('pending', 'running') FROM @schema@.agent_runs r WHERE r.run_id = n.run_id)
                    THEN (SELECT k.state = 'waiting' FROM @schema@.keyed_runs k WHERE k.run_id = n.run_id) IS NOT TRUE
-                   ELSE (SELECT l.owner IS NOT NULL AND l.expires_at > clock_timestamp() FROM @schema@.worker_leases l WHERE l.run_id = n.run_id)
+                   ELSE (SELECT @schema@.may_execute(l, clock_timestamp()) FROM @schema@.worker_leases l WHERE l.run_id = n.run_id)
                         OR @schema@.sending_undos(n.run_id) END);
 END $$;
 
@@ -97,7 +97,7 @@ BEGIN
     IF cardinality(v_stopping) > 0 THEN
         UPDATE @schema@.keyed_runs k SET state = 'ended' WHERE k.run_id = ANY (ARRAY(
             SELECT l.run_id FROM @schema@.worker_leases l
-            WHERE l.run_id = ANY (v_stopping) AND (l.owner IS NULL OR l.expires_at <= clock_timestamp())
+            WHERE l.run_id = ANY (v_stopping) AND NOT @schema@.may_execute(l, clock_timestamp())
               AND NOT @schema@.sending_undos(l.run_id) AND NOT @schema@.has_stopping_child(l.run_id) FOR NO KEY UPDATE SKIP LOCKED));
     END IF;
     o_runs := ARRAY(SELECT @schema@.admissible(k.tenant_id, k.subject)

@@ -16,7 +16,7 @@ DECLARE
 BEGIN
     WITH unwaited AS (DELETE FROM @schema@.event_waits w WHERE w.run_id = ANY (p_run_ids)),
     freed AS (UPDATE @schema@.keyed_runs k
-              SET state = CASE WHEN (SELECT l.owner IS NULL FROM @schema@.worker_leases l WHERE l.run_id = k.run_id)
+              SET state = CASE WHEN (SELECT l.owner IS NULL AND l.lingering IS NULL FROM @schema@.worker_leases l WHERE l.run_id = k.run_id)
                                     AND NOT EXISTS (SELECT FROM @schema@.child_runs c WHERE c.parent_run_id = k.run_id OFFSET 0)
                                     AND (SELECT CASE WHEN r.status = 'succeeded' THEN true
                                                      ELSE NOT @schema@.any_has_undos(@schema@.chain_family(r.run_id)) END

@@ -6,7 +6,7 @@ LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
     RETURN EXISTS (SELECT FROM @schema@.agent_runs r, @schema@.chain_of(r.first_run_id) AS h(run_id)
                    WHERE r.run_id = p_run_id AND h.run_id <> p_run_id
-                     AND (SELECT l.owner IS NOT NULL AND l.expires_at > clock_timestamp() FROM @schema@.worker_leases l WHERE l.run_id = h.run_id));
+                     AND (SELECT @schema@.may_execute(l, clock_timestamp()) FROM @schema@.worker_leases l WHERE l.run_id = h.run_id));
 END $$;
 
 -- delay_starts: parks those of these new runs that have to wait. One that is queued for a key is checked at its admission.

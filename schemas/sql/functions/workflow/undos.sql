@@ -189,7 +189,7 @@ LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     v_task text := (SELECT r.task_id FROM @schema@.runs_of_chains(p_chains) r
                     WHERE r.status IN ('failed', 'cancelled')
-                      AND (SELECT l.owner IS NOT NULL AND l.expires_at > clock_timestamp()
+                      AND (SELECT @schema@.may_execute(l, clock_timestamp())
                            FROM @schema@.worker_leases l WHERE l.run_id = r.run_id) LIMIT 1);
 BEGIN
     RETURN CASE WHEN v_task IS NULL THEN NULL WHEN @schema@.any_has_undos(p_chains) THEN v_task END;

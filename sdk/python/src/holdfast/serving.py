@@ -19,7 +19,7 @@ from typing import Self
 from ._database import pools
 from ._run import _loop
 from ._values._values import Duration, Object, milliseconds
-from ._worker import _identity, _link, _logs, _os_signals, _remote, _service_loop, _stack, _worker
+from ._worker import _blocking, _identity, _link, _logs, _os_signals, _remote, _service_loop, _stack, _watchdog, _worker
 from ._worker._tickets import Tickets
 from .app import App
 from .errors import HoldfastError
@@ -27,6 +27,7 @@ from .errors import HoldfastError
 log = logging.getLogger("holdfast")
 _RETRY_SECONDS, _REFUSED_SECONDS, _WELCOME_SECONDS, _LINGER_SECONDS = 0.25, 10, 5, 60
 _NETWORK_RETRY_SECONDS = 2  # each attempt starts a process
+_RETIRE_MARGIN_SECONDS = 10  # a stop hook may wait for the stuck code
 _MAX_GRACE_MS = 3_600_000  # a pod enforces its grace period on a process that it started
 _SIGNALS = (signal.SIGTERM, signal.SIGINT)
 _first: "Worker | None" = None  # only it may use the pipes
@@ -64,7 +65,8 @@ class Worker:
         self._tickets = Tickets(app) if app.hooks.has("survive_disconnect") and not piped else None
         self._stop_at = 0.0
         self._grace_ms = _MAX_GRACE_MS if piped else 10_000
-        self._foreground = self._refused = self._stopping = self._stuck = False
+        self._foreground = self._refused = self._stopping = self._stuck = self._retired = False
+        self._retire_ms = 0
         self._error: BaseException | None = None
         self._over = asyncio.Event()
         self._started, self._answered, self._ended = threading.Event(), threading.Event(), threading.Event()
@@ -127,6 +129,23 @@ class Worker:
         if not (self._foreground or self._stopping) and callable(signal.getsignal(signal.SIGTERM)):
             os.kill(self._pid, signal.SIGTERM)
 
+    def _retire(self, why: str, seconds: float) -> None:
+        self._retired = True
+        log.critical("holdfast: %s", why)
+        _watchdog.exit_within(seconds)
+
+    def _blocking_deadline(self) -> float:
+        source = self._tickets or self._link
+        return source.worker.blocking_deadline(in_function=bool(self._tickets)) if source else 0
+
+    def _interject(self, line: bytes) -> None:
+        if link := self._link:
+            link.interject(line)
+
+    def _on_overdue(self, seconds: float) -> None:
+        if self._foreground and not self._retired and 0 < self._retire_ms <= seconds * 1000 - self._grace_ms:
+            self._retire("exiting, because task code has blocked the event loop for stop_timeout_ms", 1)
+
     def _report(self, problem: str, level: int = logging.WARNING) -> None:
         if problem != self.problem and not self._stopping:
             self.problem = problem
@@ -135,12 +154,16 @@ class Worker:
 
     def _on_status(self, verb: str, body: Object) -> None:
         self._grace_ms = body.get("grace_ms", self._grace_ms)
+        self._retire_ms = body.get("retire_ms", self._retire_ms)
         self._refused = verb == "refused"
         levels = {"welcome": logging.DEBUG, "standby": logging.WARNING, "refused": logging.ERROR}
         if verb in levels:
             self._report(body["detail"], levels[verb])
         elif verb == "warning":
             log.warning("holdfast: %s", body["detail"])
+        elif verb == "retire" and self._foreground and not self._retired:
+            self._retire(body["detail"], self._grace_ms / 1000 + _RETIRE_MARGIN_SECONDS)
+            self._drain(self._grace_ms)
         elif verb == "serving" and not self._stopping:
             self.problem = None
             self._answered.set()
@@ -206,12 +229,15 @@ class Worker:
         async with contextlib.AsyncExitStack() as stack, hooks:
             hello = _worker.hello(self._app) | _identity.of(self._app) | {"started_ms": int(time.time() * 1000)}
             self._started.set()
+            _blocking.watch(self._blocking_deadline, self._interject, self._on_overdue)
             stack.enter_context(_os_signals.handled(self._stop_signals(), self._on_signal))
             serving = asyncio.create_task((self._serve_pipes if self._piped else self._stay_connected)(hello))
             serving.add_done_callback(lambda _: self._over.set())
             await self._over.wait()
             if self._tickets and not self._link:  # or waiting runs would report the end of the loop as their error
                 self._tickets.worker.close()
+        if self._retired:
+            _watchdog.exit_now()
         self._ended.set()
         if serving.done() or not self._foreground:
             await serving

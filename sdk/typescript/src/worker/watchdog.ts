@@ -1,4 +1,5 @@
 // Ends the process if task code outlives its connection to the pod (worker.NAME.on_stuck).
+import { spawn } from "node:child_process";
 import { Socket } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Worker } from "node:worker_threads";
@@ -6,7 +7,7 @@ import { warn } from "../errors.js";
 
 type Handled = { _handle?: { fd: number; readStop(): void } };
 
-const STUCK_STATUS = 75; // EX_TEMPFAIL
+export const STUCK_STATUS = 75; // EX_TEMPFAIL
 const WHY =
   "holdfast: exiting, because task code did not stop after the connection to the pod ended" +
   " and would overlap its next attempt; see worker.NAME.on_stuck";
@@ -60,6 +61,12 @@ const PROBE = `
   setInterval(() => {
     try { writeSync(workerData.fd, ""); } catch (error) { if (error.code === "EPIPE") lost(); }
   }, 500).unref();`;
+
+/** Ends the process after `ms` at the latest, and its subprocesses with it. */
+export function exitWithin(ms: number): void {
+  spawn("/bin/sh", ["-c", END_SUBPROCESSES, "holdfast", String(process.pid)], { stdio: "ignore" }).on("error", () => {});
+  setTimeout(() => process.exit(STUCK_STATUS), ms);
+}
 
 /** Starts the watchdog's thread, with `code` that detects the end of the connection. */
 export function startThread(code: string, data: object): Worker {

@@ -148,7 +148,7 @@ export class Router {
     } else if (verb === "must_stop") {
       if (this.calls.has(id)) this.stopping.add(id);
     } else if (verb === "check") {
-      void check(this.app, body.context).then((failure) => this.send(id, "checked", { failure: failure ?? null }));
+      void check(this.app, body.context).then((failure) => this.send(id, "checked", { failure: failure ?? null, checks_states: true }));
     } else if (verb === "forget") {
       this.parked.get(body.run_id)?.run.close();
       this.parked.delete(body.run_id);

@@ -8,6 +8,7 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.StandardOpenOption;
 import java.time.Duration;
+import java.util.concurrent.locks.LockSupport;
 
 /** tests/sdk/apps/fleet.py in Java. */
 public final class Fleet {
@@ -15,11 +16,12 @@ public final class Fleet {
 
     private Fleet() {}
 
-    private static long hold(String taskId) throws IOException, InterruptedException {
+    private static long hold(String taskId) throws IOException {
         Path notes = Path.of(System.getenv("D"), taskId + ".notes");
         Files.writeString(notes, "began\n", StandardOpenOption.CREATE, StandardOpenOption.APPEND);
         while (!Files.exists(notes.resolveSibling(taskId + ".go"))) {
-            Thread.sleep(50);
+            Thread.interrupted(); // like the other languages, it ignores a cancellation
+            LockSupport.parkNanos(50_000_000);
         }
         Files.writeString(notes, "returned\n", StandardOpenOption.APPEND);
         return ProcessHandle.current().pid();

@@ -131,6 +131,7 @@ class Run:
         self.link_failure: Object | None = None  # the run has failed, although the task continues
         self.input_rejected = False  # or a signal's payload; another build may accept it
         self.mismatch: tuple[Object, str] | None = None  # the first result that did not match its annotation
+        self._created_at = time.monotonic()
         self.progressed_at = 0.0  # the monotonic time at which the journal last grew
         self.activity = _loop.Activity(self._advance, watch)
         self.lingering = _lingering.Lingering(self.activity.touch)
@@ -171,6 +172,11 @@ class Run:
         )
 
     # Messages from the pod.
+
+    def blocking_deadline(self, *, in_function: bool) -> float:
+        """Return the monotonic time until which a step, or also the function, may block the loop. Thread-safe."""
+        own = max(self._created_at, self.progressed_at) + self.timeout_ms / 1000
+        return self._steps.deadline() or (own if in_function else 0)
 
     def resume(self, context: Object, send: Send, age_ms: float = 0) -> None:
         self.context = context if context is self.context else self.context | context

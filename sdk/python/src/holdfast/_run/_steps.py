@@ -62,6 +62,10 @@ class Steps:
         step.task = asyncio.create_task(self._attempt(step), context=step.context.copy())
         step.timer = asyncio.get_running_loop().call_later(self._limit(step), self._expire, step)
 
+    def deadline(self) -> float:
+        """Return the monotonic time at which the last running step times out, or 0. Any thread may call it."""
+        return max((step.timer.when() for step in list(self.running) if step.timer), default=0)
+
     def _limit(self, step: Step) -> float:
         return (self._run.timeout_ms if step.timeout_ms is None else step.timeout_ms) / 1000
 

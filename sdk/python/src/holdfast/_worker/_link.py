@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 import os
 import socket
+import threading
 from collections.abc import AsyncIterator, Callable
 from typing import Any
 
@@ -39,6 +40,7 @@ class Link:
         self._loop = asyncio.get_running_loop()
         self._lines: list[str] = []
         self.closed = False
+        self._writing = threading.Lock()
         self.on_stuck: Callable[[], None] = lambda: None
         self.unwatched_fd: int | None = None
         self.worker = _worker.Worker(app, self.send)
@@ -57,9 +59,21 @@ class Link:
         self._lines.append(line)
 
     def _flush(self) -> None:
-        if not self._output.is_closing():
-            self._output.write("".join(self._lines).encode())
+        with self._writing:
+            if not self._output.is_closing():
+                self._output.write("".join(self._lines).encode())
         self._lines.clear()
+
+    def interject(self, line: bytes) -> None:
+        """Send a short line from another thread, unless part of a message is still unsent."""
+        with self._writing, contextlib.suppress(OSError, ValueError):
+            if self._output.is_closing():
+                return
+            file = self._output.get_extra_info("socket") or self._output.get_extra_info("pipe")
+            if file is None:  # the bridge, which is thread-safe
+                self._output.write(line)
+            elif not self._output.get_write_buffer_size():
+                os.write(file.fileno(), line)
 
     def greet(self, hello: Object, tickets: Tickets | None = None) -> None:
         """With tickets, their worker gets the messages, and its functions outlive the connection."""

@@ -22,6 +22,7 @@ class _Bridge(asyncio.WriteTransport):
     """Uses threads, because an event loop on Windows cannot wait for these pipes."""
 
     def __init__(self, app: App, address: str) -> None:
+        super().__init__()
         self._loop, self._reader = asyncio.get_running_loop(), asyncio.StreamReader(_link.MAX_LINE_BYTES)
         self._output: queue.SimpleQueue[bytes | None] = queue.SimpleQueue()
         self.link = _link.Link(app, self._reader, self)

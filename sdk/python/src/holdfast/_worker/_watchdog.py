@@ -133,6 +133,21 @@ def watch(fd: int, exit_ms: int, link: Watched, private: set[int]) -> None:
     threading.Thread(target=_wait, args=(fd, exit_ms, link, cleanup), name="holdfast-watchdog", daemon=True).start()
 
 
+def exit_within(seconds: float) -> None:
+    """End the process after that time at the latest, and its subprocesses with it. Any thread may call it."""
+    with contextlib.suppress(OSError):
+        subprocess.Popen(["/bin/sh", "-c", END_SUBPROCESSES, "holdfast", str(os.getpid())], stderr=subprocess.DEVNULL)
+    threading.Timer(seconds, os._exit, [_STUCK_STATUS]).start()
+
+
+def exit_now() -> None:
+    """An ordinary exit would wait for the stuck code."""
+    for stream in (sys.stdout, sys.stderr):
+        with contextlib.suppress(Exception):
+            stream.flush()
+    os._exit(_STUCK_STATUS)
+
+
 def _goes_on(link: Watched, until: float) -> bool:
     while (not link.closed or link.in_task()) and time.monotonic() < until:
         time.sleep(0.05)

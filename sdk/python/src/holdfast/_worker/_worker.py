@@ -138,6 +138,9 @@ class Worker:
         for run, _ in self._parked.values():
             run.close()
 
+    def blocking_deadline(self, *, in_function: bool) -> float:
+        return max((run.blocking_deadline(in_function=in_function) for run in list(self._active.values())), default=0)
+
     def is_in_task(self) -> bool:
         return bool(self._active or self._stopping)
 
@@ -146,7 +149,8 @@ class Worker:
 
     async def _invoke(self, call_id: int, verb: str, call: Object) -> None:
         if verb == "check":
-            self._send(call_id, "checked", {"failure": await _replay_check.check_async(self._app, call["context"])})
+            failure = await _replay_check.check_async(self._app, call["context"])
+            self._send(call_id, "checked", {"failure": failure, "checks_states": True})
             return
         _logs.enter_tool(call)
         reply, body = await _tools.answer(self._app.tools[call["tool"]], verb, call)

@@ -218,7 +218,7 @@ public final class App {
      * Executes tasks and tools until the JVM shuts down, or until the pod that started this process stops it. Never
      * returns. Unless a pod started it, the process connects to {@code $HOLDFAST_WORKER_SOCKET} or the {@code holdfast
      * up} of the working directory. It waits for the pod and reconnects. It exits with status 2 if neither names
-     * a socket, or if the pod refuses it.
+     * a socket, or if the pod refuses it. If task code does not stop, it may drain and exit with status 75.
      */
     public void serve() {
         System.exit(Serving.serve(registry));

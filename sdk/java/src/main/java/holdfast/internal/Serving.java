@@ -10,6 +10,7 @@ import java.lang.System.Logger.Level;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.Optional;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.atomic.AtomicBoolean;
 
@@ -19,6 +20,7 @@ public final class Serving implements holdfast.Worker {
     private static final long REFUSED_MS = 10_000;
     private static final long WELCOME_MS = 5000;
     private static final long LINGER_MS = 60_000;
+    private static final long RETIRE_MARGIN_MS = 10_000;
     private static final long MAX_GRACE_MS = 3_600_000; // a pod enforces its own on a process that it started
     private static final int DEFAULT_SLOTS = 100;
     private static final int STUCK_STATUS = 75; // EX_TEMPFAIL
@@ -38,6 +40,8 @@ public final class Serving implements holdfast.Worker {
     private JsonNode hello;
     private long exitMs;
     private boolean refused;
+    private boolean dedicated;
+    private boolean retired;
 
     private Serving(Registry registry, String socket) {
         this.registry = registry;
@@ -66,8 +70,10 @@ public final class Serving implements holdfast.Worker {
             return serving.servePipes(true);
         }
         Runtime.getRuntime().addShutdownHook(new Thread(serving::close, "holdfast-stop"));
+        serving.dedicated = true;
         serving.stayConnected(true);
-        return serving.refused ? 2 : 0;
+        int status = serving.refused ? 2 : 0;
+        return serving.retired ? STUCK_STATUS : status;
     }
 
     /** Serves on a daemon thread. {@code socket} may be null. */
@@ -284,6 +290,7 @@ public final class Serving implements holdfast.Worker {
             case "standby" -> report(Level.WARNING, detail);
             case "refused" -> report(Level.ERROR, detail);
             case "warning" -> Logs.warn(detail, null);
+            case "retire" -> retire(detail);
             case "serving" -> {
                 problem = null;
                 answered.countDown();
@@ -291,6 +298,23 @@ public final class Serving implements holdfast.Worker {
             }
             default -> {} // a later version's
         }
+    }
+
+    private void retire(String why) {
+        if (!dedicated || retired || isStopping()) {
+            return;
+        }
+        retired = true;
+        System.getLogger("holdfast").log(Level.ERROR, why);
+        new Subprocesses().endAtExit();
+        Runnable exit = () -> {
+            close(); // before the application's shutdown hooks close what steps need
+            System.exit(STUCK_STATUS);
+        };
+        new Thread(exit, "holdfast-exit").start();
+        // A hook may wait for the stuck code.
+        CompletableFuture.delayedExecutor(graceMs + RETIRE_MARGIN_MS, MILLISECONDS, Runnable::run)
+                .execute(() -> Runtime.getRuntime().halt(STUCK_STATUS));
     }
 
     private void report(Level level, String text) {

@@ -18,6 +18,8 @@ public enum Setting {
     LIMITED_SLOTS("0.6", "0.7"),
     PARALLEL_BUILDS("0.6", "0.7"),
     SURVIVE_DISCONNECT("0.6", "0.7"),
+    OWNED_NAMES("0.7"),
+    RETIRE_WHEN_STUCK("0.7"),
     TOOLS_OF_OTHER_PODS("0.6", "0.7"),
     STRICT_AWAIT("0.6", "0.7"),
     EXACT_RETRY_RULES("0.6", "0.7"),

@@ -54,7 +54,13 @@ final class Worker {
             case "must_stop" -> calling.replace(id, true);
             case "check" ->
                 Threads.start(() -> pod.send(
-                        id, "checked", Json.object("failure", Json.node(Checks.check(registry, body.get("context"))))));
+                        id,
+                        "checked",
+                        Json.object(
+                                "failure",
+                                Json.node(Checks.check(registry, body.get("context"))),
+                                "checks_states",
+                                true)));
             case "forget" ->
                 Optional.ofNullable(unpark(body.get("run_id").asText())).ifPresent(Run::close);
             case "ping" -> {
