@@ -1,0 +1,24 @@
+"""docs/internals/schema.md shows the tables that the migrations create."""
+
+import re
+import runpy
+
+import install
+import pytest
+
+SCRIPT = runpy.run_path(str(install.SQL.parents[1] / "scripts/schema"))
+
+
+def test_the_page_is_current(db):
+    assert SCRIPT["render"](db.one(SCRIPT["CATALOG"])) == SCRIPT["PAGE"].read_text(), "run scripts/schema"
+
+
+def test_an_undescribed_table_is_refused(db):
+    with pytest.raises(SystemExit, match=r"tables\.toml.*: novel$"):
+        SCRIPT["render"](db.one(SCRIPT["CATALOG"]) | {"novel": {}})
+
+
+def test_no_function_uses_a_retired_column():
+    retired = {column for tables in SCRIPT["SUBJECTS"].values() for about in tables.values() for column in about[2:]}
+    source = "".join(path.read_text() for path in install.files() if not install.number(path))
+    assert retired and not retired & set(re.findall(r"\w+", re.sub(r"--.*|'\w+'", "", source)))
