@@ -11,7 +11,7 @@ import (
 
 // EnqueueOpts are the options of a task that is submitted in a transaction. A zero field has holdfast's default.
 type EnqueueOpts struct {
-	// TaskID defaults to a random one. A second submission with the same ID joins the first.
+	// TaskID defaults to a new UUID. A second submission with the same ID joins the first.
 	TaskID, TenantID    string
 	Priority            int // -1000 to 1000, higher first
 	MaxAttempts         int

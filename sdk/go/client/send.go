@@ -81,7 +81,7 @@ func (c *Client) send(ctx context.Context, r record) error {
 
 // SubmitOpts are the options of a new run. A zero field has holdfast's default.
 type SubmitOpts struct {
-	// TaskID defaults to a random one. A second submission with the same ID joins the first, unless it has OnActive.
+	// TaskID defaults to a new UUID. A second submission with the same ID joins the first, unless it has OnActive.
 	TaskID string
 	// OnActive starts a new run even if the task has had one. If a run is active, "cancel_previous" cancels it and
 	// "reject" refuses the submission.

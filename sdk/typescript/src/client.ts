@@ -1,5 +1,4 @@
 // Submits tasks through Kafka, and reads their results from Kafka or the HTTP API.
-import { randomUUID } from "node:crypto";
 import { existsSync, readFileSync } from "node:fs";
 import { setTimeout as delay } from "node:timers/promises";
 import {
@@ -14,6 +13,7 @@ import {
   type ScheduleOptions,
   TaskNotFound,
 } from "./api.js";
+import { newId } from "./client/ids.js";
 import type { Task } from "./app.js";
 import { type EntityKey, keyQuery, keyText, readState } from "./run/entity.js";
 import { HoldfastError, TaskFailed } from "./errors.js";
@@ -56,7 +56,7 @@ export interface ClientOptions {
 }
 
 export interface SubmitOptions {
-  /** A second submission with the same ID joins the first. Default: random. */
+  /** A second submission with the same ID joins the first. Default: a new UUID. */
   taskId?: string;
   priority?: number;
   maxAttempts?: number;
@@ -160,7 +160,7 @@ export class Client {
   ): Promise<Submission<Json<Out, Preserve>>>;
   submit<In, Out>(task: Task<In, Out> | string, input?: NoInfer<In>, options?: SubmitOptions): Promise<Submission<Out>>;
   async submit(task: Task | string, input?: unknown, options: SubmitOptions = {}): Promise<Submission<unknown>> {
-    const { taskId = randomUUID(), ...fields } = options;
+    const { taskId = newId(), ...fields } = options;
     return this.send(taskId, {
       handler: nameOf(task),
       input: plainInput(task, input, this.preserveTypes),
@@ -227,7 +227,7 @@ export class Client {
       name: identifier("signal name", name),
       payload: plainPayload(name, payload, this.preserveTypes),
       run_id: options.runId,
-      signal_id: options.signalId ?? randomUUID(),
+      signal_id: options.signalId ?? newId(),
     });
     await this.track(() => this.produce(record));
   }
@@ -245,7 +245,7 @@ export class Client {
     const signal = {
       name: identifier("signal name", name),
       payload: plainPayload(name, payload, this.preserveTypes),
-      signal_id: options.signalId ?? randomUUID(),
+      signal_id: options.signalId ?? newId(),
     };
     return revive(await sendRequest(this.needApi(), checkTaskId(taskId), signal, optionalMs(options.timeout))) as Reply;
   }
@@ -293,7 +293,7 @@ export class Client {
 
   /** Signals the task's active run. If there is none, atomically starts `options.task` with this signal. */
   async signalOrStart<In>(taskId: string, name: string, payload: unknown, options: StartOptions<In>): Promise<void> {
-    const { task, input, signalId = randomUUID(), ...fields } = options;
+    const { task, input, signalId = newId(), ...fields } = options;
     const record = this.record(taskId, {
       type: "signal_or_start",
       name: identifier("signal name", name),
@@ -325,7 +325,7 @@ export class Client {
 
   /** Ends the task's active run at once. */
   async cancel(taskId: string, reason?: string): Promise<void> {
-    const record = this.record(taskId, { type: "cancel", reason, request_id: randomUUID() });
+    const record = this.record(taskId, { type: "cancel", reason, request_id: newId() });
     await this.track(() => this.produce(record));
   }
 
@@ -409,7 +409,7 @@ export class Client {
   }
 
   private async send<Out>(taskId: string, fields: Record<string, unknown>): Promise<Submission<Out>> {
-    const id = randomUUID();
+    const id = newId();
     const record = this.record(checkTaskId(taskId), { ...fields, request_id: id });
     const request = await this.track(async () => {
       const handler = typeof fields.handler === "string" ? fields.handler : undefined;

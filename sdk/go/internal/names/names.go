@@ -4,9 +4,11 @@ package names
 import (
 	"crypto/rand"
 	"crypto/sha256"
+	"encoding/binary"
 	"fmt"
 	"regexp"
 	"strings"
+	"time"
 	"unicode/utf8"
 )
 
@@ -60,20 +62,21 @@ func Keyed(name, key string) (string, error) {
 	return name + "@" + keyEscaper.Replace(key), ID("event key", key)
 }
 
-// UUID returns a random UUID.
+// UUID returns a new version 7 UUID. These are ordered by time, so PostgreSQL adds them to index pages that are in its cache.
 func UUID() string {
 	var b [16]byte
-	rand.Read(b[:])
-	return version4(b)
+	binary.BigEndian.PutUint64(b[:], uint64(time.Now().UnixMilli())<<16)
+	rand.Read(b[6:])
+	return formatUUID(7, b)
 }
 
 // HashedUUID returns the same UUID for the same text.
 func HashedUUID(text string) string {
 	sum := sha256.Sum256([]byte(text))
-	return version4([16]byte(sum[:16]))
+	return formatUUID(4, [16]byte(sum[:16]))
 }
 
-func version4(b [16]byte) string {
-	b[6], b[8] = b[6]&0x0f|0x40, b[8]&0x3f|0x80
+func formatUUID(version byte, b [16]byte) string {
+	b[6], b[8] = b[6]&0x0f|version<<4, b[8]&0x3f|0x80
 	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
 }

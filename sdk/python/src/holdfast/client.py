@@ -7,7 +7,6 @@ import itertools
 import json
 import os
 import time
-import uuid
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Generator, Iterator, Mapping
 from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass, field
@@ -19,6 +18,7 @@ from confluent_kafka import OFFSET_BEGINNING, KafkaError, KafkaException, TopicP
 
 from . import events, streams
 from ._client._connection import Connection
+from ._client._ids import new_id
 from ._client._poller import Poll, Poller
 from ._client._reader import REFRESH_SECONDS, Offsets, Wait, decode, is_group_denied
 from ._client._topics import Partition, ResultTopics
@@ -250,12 +250,12 @@ class Client:
     def submit(
         self, task: Task[Any, Any] | str, input: object = None, **options: Unpack[SubmitOptions]
     ) -> Submission[Any]:
-        """Submit a task, by default under a random ID.
+        """Submit a task, by default under a new UUID.
 
         A second submission with the same `task_id` joins the first, unless it has `on_active`.
         """
         replaces = bool(options.get("on_active"))
-        request_id = str(uuid.uuid4())
+        request_id = new_id()
         task_id = options.setdefault("task_id", request_id)
         if not isinstance(task_id, str) or not 0 < len(task_id) <= 200 or not task_id.isprintable():
             raise ValueError(f"task_id {task_id!r} must be a string of 1 to 200 printable characters")
@@ -346,7 +346,7 @@ class Client:
                 "task_id": task_id,
                 "name": identifier("signal name", name),
                 "payload": signal_payload(name, payload, self._preserve_types),
-                "signal_id": signal_id or str(uuid.uuid4()),
+                "signal_id": signal_id or new_id(),
                 **without_none(run_id=run_id),
             }
         )
@@ -372,7 +372,7 @@ class Client:
         signal = {
             "name": identifier("signal name", name),
             "payload": signal_payload(name, payload, self._preserve_types),
-            "signal_id": signal_id or str(uuid.uuid4()),
+            "signal_id": signal_id or new_id(),
         }
         return streams.request(self._need_api(), task_id, signal, None if timeout is None else milliseconds(timeout))
 
@@ -434,7 +434,7 @@ class Client:
                 "task_id": task_id,
                 "name": identifier("signal name", name),
                 "payload": signal_payload(name, payload, self._preserve_types),
-                "signal_id": str(uuid.uuid4()),
+                "signal_id": new_id(),
                 "handler": task if isinstance(task, str) else task.name,
                 "input": plain_input(task, input, self._preserve_types),
                 **options,
@@ -452,7 +452,7 @@ class Client:
         """
         retried = self._ended_run(task_id)
         start = self._connection().end_offsets(0, task_id)
-        request_id = str(uuid.uuid4())
+        request_id = new_id()
         options = without_none(fresh=fresh, allow_after_hook=allow_after_hook or None)
         self._send({"type": "retry", "task_id": task_id, "request_id": request_id, **options})
         return Submission(task_id, self, start, request_id, _retried=retried)

@@ -1,6 +1,6 @@
 // Submits a task in the application's own transaction.
-import { randomUUID } from "node:crypto";
 import { types } from "node:util";
+import { newId } from "../client/ids.js";
 import type { Task } from "../app.js";
 import type { SubmitOptions } from "../client.js";
 import { Fail, HoldfastError } from "../errors.js";
@@ -63,7 +63,7 @@ export async function enqueue<In>(
   input?: NoInfer<In>,
   options: EnqueueOptions = {},
 ): Promise<Enqueued> {
-  const { schema = "holdfast_v1", taskId = randomUUID(), ...others } = options;
+  const { schema = "holdfast_v1", taskId = newId(), ...others } = options;
   const client = clientOf(transaction);
   if (scope.getStore()?.run && !options.taskId) {
     const detail = "enqueue() in a task function would repeat on replay; use ctx.spawn(), or give it a fixed taskId";

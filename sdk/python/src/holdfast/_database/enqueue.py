@@ -5,12 +5,12 @@ import functools
 import inspect
 import re
 import sys
-import uuid
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, TypedDict, TypeVar, Unpack
 
+from .._client._ids import new_id
 from .._run import _loop
 from .._values._values import Object, dumps, epoch_ms, plain_input
 from ..app import Task
@@ -79,7 +79,7 @@ def _statement(task: Task[Any, Any] | str, input: object, options: Mapping[str, 
     schema = given.pop("schema", "holdfast_v1")
     if not re.fullmatch(r"[a-z_][a-z0-9_]{0,62}", schema):
         raise ValueError(f"schema {schema!r} must be a lower-case SQL identifier")
-    given.setdefault("task_id", str(uuid.uuid4()))
+    given.setdefault("task_id", new_id())
     given |= {"handler": task if isinstance(task, str) else task.name, "input": plain_input(task, input)}
     # Every parameter is text, because the drivers convert other types in different ways.
     arguments = ", ".join(f"{name} => CAST(CAST(%({name})s AS text) AS {_TYPES[name]})" for name in given)

@@ -180,7 +180,7 @@ public final class Client implements AutoCloseable {
         }
     }
 
-    /** Submits a task under a random ID. */
+    /** Submits a task under a new UUID. */
     public <I, O> Submission<O> submit(Task<I, O> task, I input) {
         return submit(task, input, SubmitOptions.DEFAULT);
     }
@@ -191,7 +191,7 @@ public final class Client implements AutoCloseable {
             throw new IllegalArgumentException("signalId applies only to signalOrStart");
         }
         boolean replaces = options.options().containsKey("on_active");
-        String requestId = UUID.randomUUID().toString();
+        String requestId = Names.newId();
         ObjectNode record = start(task, input, options)
                 .put("dedup", replaces ? "none" : "task_id")
                 .put("request_id", requestId);
@@ -262,7 +262,7 @@ public final class Client implements AutoCloseable {
     }
 
     private static ObjectNode signalRecord(String type, String name, Object payload, String signalId) {
-        String id = signalId == null ? UUID.randomUUID().toString() : Names.id("signal ID", signalId);
+        String id = signalId == null ? Names.newId() : Names.id("signal ID", signalId);
         return Json.object("type", type, "name", Names.identifier("signal name", name), "signal_id", id)
                 .set("payload", Values.plain("the payload", payload));
     }
@@ -371,7 +371,7 @@ public final class Client implements AutoCloseable {
     private <O> Submission<O> retry(Task<?, O> task, String taskId, ObjectNode options) {
         String retried = endedRun(taskId);
         Map<TopicPartition, Long> position = kafka.endOffsets(Duration.ZERO, taskId);
-        String requestId = UUID.randomUUID().toString();
+        String requestId = Names.newId();
         send(options.put("type", "retry").put("task_id", taskId).put("request_id", requestId));
         return new Submission<>(this, taskId, task.outputType(), position, requestId, false, null, retried);
     }

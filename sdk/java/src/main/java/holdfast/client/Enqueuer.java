@@ -11,7 +11,6 @@ import java.sql.SQLException;
 import java.util.Map;
 import java.util.StringJoiner;
 import java.util.TreeMap;
-import java.util.UUID;
 
 /**
  * Submits tasks in the application's own transactions, on the database that has holdfast's schema. Thread-safe.
@@ -32,7 +31,7 @@ public record Enqueuer(String tenantId, String schema) {
         }
     }
 
-    /** Submits a task under a random ID. */
+    /** Submits a task under a new UUID. */
     public <I> Enqueued enqueue(Connection connection, Task<I, ?> task, I input) throws SQLException {
         return enqueue(connection, task, input, SubmitOptions.DEFAULT);
     }
@@ -52,7 +51,7 @@ public record Enqueuer(String tenantId, String schema) {
                             + " tool");
         }
         Map<String, Object> arguments = new TreeMap<>(options.options());
-        arguments.putIfAbsent("task_id", UUID.randomUUID().toString());
+        arguments.putIfAbsent("task_id", Names.newId());
         arguments.computeIfPresent("labels", (name, labels) -> Json.text(Values.plain("the labels", labels)));
         arguments.put("input", Json.text(Values.object("the input", input, task.inputType())));
         arguments.putAll(Map.of("handler", task.name(), "tenant_id", tenantId));

@@ -18,6 +18,13 @@ public final class Names {
 
     private Names() {}
 
+    /** A version 7 UUID. These are ordered by time, so PostgreSQL adds them to index pages that are in its cache. */
+    public static String newId() {
+        UUID random = UUID.randomUUID();
+        long high = System.currentTimeMillis() << 16 | 0x7000 | random.getMostSignificantBits() & 0xfff;
+        return new UUID(high, random.getLeastSignificantBits()).toString();
+    }
+
     public static String identifier(String what, String name) {
         if (name == null || !IDENTIFIER.matcher(name).matches()) {
             throw invalid(what, name, "1 to 64 characters of A-Z a-z 0-9 _ . : -");
