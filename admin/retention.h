@@ -8,7 +8,8 @@ struct admin_reply admin_retention(struct admin *a);
 // {tables, total_bytes}, as the SQL function admin_disk_use describes them.
 struct admin_reply admin_disk_use(struct admin *a);
 // `keep` is an age such as "30d", or "off".
-struct admin_reply admin_retention_set(struct admin *a, struct admin_actor who, const char *keep);
+struct admin_reply admin_retention_set(struct admin *a, struct admin_actor who, const char *keep,
+                                       const char *handler, const char *status);
 // The field "streams" in the replies of erase and purge: deleted, failed or not_configured.
 const char *admin_streams_word(const struct admin *a, bool deleted);
 // A NULL tenant is the default tenant.

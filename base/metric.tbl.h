@@ -13,6 +13,8 @@ METRIC(HISTOGRAM, WORKFLOW_TAKEOVER_DURATION, "workflow_takeover_duration_second
 METRIC(GAUGE, BUILD_INFO, "holdfast_build_info", "version", "Always 1; the label is the version.")
 METRIC(GAUGE, START_TIME, "holdfast_start_time_seconds", "", "When this pod started, unix time.")
 METRIC(GAUGE, OUTAGE, "holdfast_outage", "dependency", "1 while a dependency fails for this pod, otherwise 0.")
+METRIC(GAUGE, PURGE_LAG, "holdfast_purge_lag_seconds", "", "How far the purge is behind the retention policy. Runs that it has to keep do not count.")
+METRIC(GAUGE, GAUGES_MISSING, "holdfast_gauges_missing", "", "1 if a query for these gauges failed or timed out, so that some of them are absent.")
 METRIC(GAUGE, VACUUM_HORIZON, "holdfast_vacuum_horizon_age", "", "Age, in transactions, of the oldest snapshot, transaction or replication slot that holds back vacuum.")
 METRIC(GAUGE, POD_READY, "holdfast_pod_ready", "", "1 while /readyz responds with 200.")
 METRIC(COUNTER, LOG_DROPPED, "holdfast_log_dropped_total", "", "Log lines that could not be written.")

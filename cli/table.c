@@ -751,9 +751,13 @@ const struct command command_table[] = {
     {"retention set", "AGE|off", 1, 1, command_retention_set,
      "set how long finished runs are kept (operator)",
      "AGE is a number and s, m, h or d. Pods start deleting older runs within seconds, without\n"
-     "an archive. Preview the effect with holdfast purge --older-than AGE --dry-run.",
-     OPTIONS(OPTION_RECORD_REASON, OPTION_BY),
-     EXAMPLES_AND_JSON({"holdfast retention set 7d", "keep finished runs for a week"})},
+     "an archive. Preview the effect with holdfast purge --older-than AGE --dry-run.\n"
+     "With --handler or --status it sets a rule for those runs, and the AGE default removes it.",
+     OPTIONS({"handler", 0, "NAME", "only for the runs of this handler"},
+             {"status", 0, "STATUS", "only for succeeded, failed or cancelled runs"},
+             OPTION_RECORD_REASON, OPTION_BY),
+     EXAMPLES_AND_JSON({"holdfast retention set 7d", "keep finished runs for a week"},
+                       {"holdfast retention set 90d --status failed", "keep failed runs longer"})},
     {"purge", "", 0, 0, command_purge, "delete or archive old finished runs (operator)",
      "Works in small batches while pods run, and can be interrupted and repeated. Keeps runs\n"
      "that are still needed and says why. Progress goes to standard error.",

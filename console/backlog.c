@@ -26,6 +26,7 @@ struct answer {
     const struct json_value *health; /* NULL: not known */
     struct fence_gate gate;
     bool gate_known;
+    bool incomplete; /* a query failed */
 };
 
 struct backlog {
@@ -71,17 +72,16 @@ static void ask(struct fence *lane, struct answer *ret)
     bool known =
         fence_call(lane, &call_stats, NULL, NULL, ret->arena, &row, &n) == OUTCOME_OK && n == 1;
     ret->stats = known ? row : NULL;
-    if (fence_call(lane, &call_handlers, NULL, NULL, ret->arena, &ret->handlers,
-                   &ret->handler_count) != OUTCOME_OK)
-        ret->handler_count = 0;
-    if (fence_call(lane, &call_problems, NULL, NULL, ret->arena, &ret->problems,
-                   &ret->problem_count) != OUTCOME_OK)
-        ret->problem_count = 0;
-    if (fence_call(lane, &call_mailbox_stats, NULL, NULL, ret->arena, &ret->mailboxes,
-                   &ret->mailbox_count) != OUTCOME_OK)
-        ret->mailbox_count = 0;
+    ret->handler_count = ret->problem_count = ret->mailbox_count = 0;
+    known &= fence_call(lane, &call_handlers, NULL, NULL, ret->arena, &ret->handlers,
+                        &ret->handler_count) == OUTCOME_OK;
+    known &= fence_call(lane, &call_problems, NULL, NULL, ret->arena, &ret->problems,
+                        &ret->problem_count) == OUTCOME_OK;
+    known &= fence_call(lane, &call_mailbox_stats, NULL, NULL, ret->arena, &ret->mailboxes,
+                        &ret->mailbox_count) == OUTCOME_OK;
     ret->health = ask_health(lane, ret->arena);
     ret->gate_known = fence_gate_status(lane, ret->arena, &ret->gate) == OUTCOME_OK;
+    ret->incomplete = !known || ret->health == NULL || !ret->gate_known;
 }
 
 static void *backlog_run(void *opaque)
@@ -109,7 +109,7 @@ static void *backlog_run(void *opaque)
 /* ---- telling ---- */
 
 /* The first WITHOUT_LABELS have one series each, the others one a tool or handler. */
-enum { WITHOUT_LABELS = 9 };
+enum { WITHOUT_LABELS = 10 };
 static const enum metric_id gauges[] = {
     METRIC_RUNS_DUE,
     METRIC_RUNS_HELD_ALL,
@@ -120,6 +120,7 @@ static const enum metric_id gauges[] = {
     METRIC_GATE_OPEN,
     METRIC_LOSSES_LISTED,
     METRIC_VACUUM_HORIZON,
+    METRIC_PURGE_LAG,
     METRIC_MAILBOXES_STALLED,
     METRIC_SIGNALS_SET_ASIDE,
     METRIC_OPERATIONS_UNKNOWN,
@@ -251,6 +252,10 @@ static void set_gauges(const struct answer *answer)
     if (answer->health != NULL)
         metric_set(METRIC_LOSSES_LISTED, NO_LABELS,
                    json_bool(json_get(answer->health, "has_losses")));
+    if (answer->health != NULL)
+        metric_set(METRIC_PURGE_LAG, NO_LABELS,
+                   json_number(json_get(answer->health, "purge_lag_seconds")));
+    metric_set(METRIC_GAUGES_MISSING, NO_LABELS, answer->incomplete);
     if (answer->gate_known)
         metric_set(METRIC_GATE_OPEN, NO_LABELS, answer->gate.open ? 1 : 0);
 }

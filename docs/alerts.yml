@@ -117,6 +117,18 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "An old snapshot or replication slot holds back vacuum, which slows every run: holdfast status"
+      - alert: HoldfastPurgeBehind
+        expr: max(holdfast_purge_lag_seconds) > 3600
+        for: 30m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Finished runs are not deleted on time, so the database grows: holdfast doctor"
+      - alert: HoldfastGaugesMissing
+        expr: min(avg_over_time(holdfast_gauges_missing[10m])) > 0.5
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "No pod can read all backlog gauges, so other alerts may not fire"
       - alert: HoldfastGroupDenied
         expr: max by (group) (holdfast_kafka_group_denied) > 0
         for: 2m

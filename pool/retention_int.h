@@ -1,17 +1,19 @@
-// Applies the retention policy in batches between sweeps. Thread: sweep.
+// Applies the retention policy, on spare database connections if there are any. Thread: sweep.
 #ifndef HOLDFAST_POOL_RETENTION_INT_H
 #define HOLDFAST_POOL_RETENTION_INT_H
 
 #include "fence/fence.h"
 
-// Starts zeroed.
-struct retention_pass {
-    char cursor[64];   // empty at the start of a pass
-    int64_t next_us;   // monotonic time of the next batch
-    int64_t wasted_us; // spent in this pass on full batches that deleted nothing
-};
+struct retention;
 
-// Purges one batch if it is due. Returns the monotonic time of the next one. Errors are logged.
-int64_t retention_step(struct retention_pass *pass, struct fence *fence, struct arena *arena);
+// Borrows cfg. Starts no thread and opens no connection yet.
+MUST_CHECK struct retention *retention_new(const struct config *cfg);
+// Waits for the batches in progress.
+void retention_free(struct retention *r);
+
+// Starts the sessions that the purge needs, or without a spare connection purges a few runs on
+// `fence`. The sessions end if this is no longer called. Returns the monotonic time at which to
+// call it again, if that is before the next sweep. Errors are logged.
+int64_t retention_step(struct retention *r, struct fence *fence, struct arena *arena);
 
 #endif

@@ -37,7 +37,7 @@ struct sweep {
     int quiet_left;     /* rounds that may still skip the sweep */
     int64_t look_us, register_us;
     struct report_timer report;
-    struct retention_pass retention;
+    struct retention *retention;
     uint64_t generation; /* of the connection that expire_dead_pods() last used */
     int64_t hold_off_us; /* no pod is declared dead before this time */
     bool rechecks;       /* a missing pod is in its grace period */
@@ -291,6 +291,7 @@ void *sweep_run(void *pool)
     struct arena *own = arena_new();
     char text[UUID_TEXT_SIZE];
     struct sweep s = {.pool = p, .fence = p->sweep_fence, .arena = arena_new()};
+    s.retention = retention_new(p->cfg);
     s.owner =
         span_of(arena_printf(own, "%s/%s", p->cfg->pod.name, uuid_format(presence_token(), text)));
     for (;;) {
@@ -307,7 +308,7 @@ void *sweep_run(void *pool)
             acknowledge(&s);
             more = takes_part(&s) && !is_quiet(&s) && sweep_all(&s, &recheck_us);
             if (s.epoch != 0) {
-                int64_t purge_us = retention_step(&s.retention, s.fence, s.arena);
+                int64_t purge_us = retention_step(s.retention, s.fence, s.arena);
                 recheck_us = purge_us < recheck_us ? purge_us : recheck_us;
             }
         }
@@ -321,6 +322,7 @@ void *sweep_run(void *pool)
         fence_service_release(s.fence, service, s.owner, s.epoch, s.arena, &row) != OUTCOME_OK)
         log_event(LOG_INFO, "sweep.not_released");
     report_pod(p, &s.report, s.arena);
+    retention_free(s.retention);
     arena_free(s.arena);
     arena_free(own);
     return NULL;

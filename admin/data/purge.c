@@ -7,8 +7,8 @@
 #include "fence/calls/retention.h"
 #include "fence/streams/erase.h"
 
-static const char *const reasons[] = {"active",  "unsettled", "recent", "related",
-                                      "signals", "stopped",   "state"};
+static const char *const reasons[] = {"active",  "unsettled", "recent",  "rule",
+                                      "related", "signals",   "stopped", "state"};
 
 struct purge {
     struct admin *admin;

@@ -14,9 +14,14 @@ struct admin_reply admin_disk_use(struct admin *a)
     return admin_query(a, &query_disk_use, NULL);
 }
 
-struct admin_reply admin_retention_set(struct admin *a, struct admin_actor who, const char *keep)
+struct admin_reply admin_retention_set(struct admin *a, struct admin_actor who, const char *keep,
+                                       const char *handler, const char *status)
 {
     const struct json_value *query = value_with_text(a->arena, NULL, "keep", span_of(keep));
+    if (handler != NULL)
+        query = value_with_text(a->arena, query, "handler", span_of(handler));
+    if (status != NULL)
+        query = value_with_text(a->arena, query, "status", span_of(status));
     if (!admin_audit_begin(a, who, "setRetention", query))
         return a->failure;
     return admin_audit_end(a, admin_query(a, &retention_set, query));

@@ -319,6 +319,17 @@ static void check_keys(struct doctor *d, const struct json_value *keys)
             on ? NULL : "set encryption.write_key to encrypt new values");
 }
 
+// Writes slow down long before the identifiers run out, because PostgreSQL searches for a free one.
+static void check_toast(struct doctor *d, const struct json_value *use)
+{
+    double percent = 100 * json_number(json_get(use, "values")) / UINT32_MAX;
+    if (percent >= 25)
+        found(d, VERDICT_WARN, "postgres.toast",
+              "shorten retention, or store large payloads elsewhere; see docs/operations/scaling.md",
+              "table %.*s may have used %.0f%% of PostgreSQL's identifiers for large values",
+              SPAN_ARG(value_text(use, "table")), percent);
+}
+
 static void check_health(struct doctor *d)
 {
     struct admin_reply health =
@@ -333,6 +344,7 @@ static void check_health(struct doctor *d)
               "installed without roles: the pods' login can write to the tables and bypass "
               "fencing, act as an operator and edit the audit log, and no login is read-only");
     check_keys(d, json_get(health.value, "keys"));
+    check_toast(d, json_get(health.value, "toast"));
     const struct json_value *vacuum = json_get(health.value, "vacuum");
     must(d, !json_bool(json_get(vacuum, "held_back")), VERDICT_WARN, "postgres.vacuum",
          "not held back",
@@ -366,7 +378,14 @@ static void check_retention(struct doctor *d)
               "holdfast retention set 30d; see docs/operations/stored-data.md",
               "off: the database grows unless you run holdfast purge");
     else
-        found(d, VERDICT_OK, "retention", NULL, "finished runs are deleted after %s", keep);
+        found(d, VERDICT_OK, "retention", NULL, "finished runs are deleted after %s%s", keep,
+              json_count(json_get(policy.value, "rules")) > 0 ? ", unless a rule applies" : "");
+    double lag = json_number(json_get(policy.value, "lag_seconds"));
+    if (policy.error == NULL)
+        must(d, lag <= 3600, VERDICT_WARN, "retention.lag",
+             "the purge is less than an hour behind",
+             arena_printf(d->arena, "the purge is %.0f hour(s) behind", lag / 3600),
+             "see If the purge falls behind in docs/operations/stored-data.md");
 }
 
 static bool is_reported(const struct json_value *pods, struct span handler)

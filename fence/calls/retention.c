@@ -14,8 +14,9 @@ static const struct db_column export_columns[] = {DB_COLUMN(struct export_row, c
 const struct db_call purge_export =
     DB_CALL("purge_export", params, export_columns, DB_READ | DB_LONG);
 
-static const struct db_param sweep_params[] = {DB_SCALAR(struct retention_sweep_in, cursor)};
+static const struct db_param sweep_params[] = {DB_SCALAR(struct retention_sweep_in, limit)};
 static const struct db_column sweep_columns[] = {DB_COLUMN(struct retention_sweep_row, runs),
-                                                 DB_COLUMN(struct retention_sweep_row, next_cursor),
+                                                 DB_COLUMN(struct retention_sweep_row, spare),
+                                                 DB_COLUMN(struct retention_sweep_row, lag_seconds),
                                                  DB_COLUMN(struct retention_sweep_row, more)};
 const struct db_call retention_sweep = DB_CALL("retention_sweep", sweep_params, sweep_columns, 0);

@@ -13,11 +13,12 @@ struct export_row {
 extern const struct db_call purge_export; // takes struct document_in
 
 struct retention_sweep_in {
-    struct span cursor;
+    int32_t limit;
 };
 struct retention_sweep_row {
     int32_t runs;
-    struct span next_cursor;
+    int32_t spare;
+    int64_t lag_seconds;
     bool more;
 };
 extern const struct db_call retention_sweep;

@@ -230,6 +230,7 @@ static void judge_report(struct invocation *in, struct span verb, struct span bo
     if (span_eq_text(verb, "succeeded")) {
         d->verdict = VERDICT_SUCCEEDED;
         d->result = json_write(value, d->arena);
+        d->result_is_body = true;
         d->remote_id = judge_remote_id(value, d->claim.declaration.text, &d->evidence, d->arena);
     } else if (replayed || span_eq_text(verb, "rejected")) {
         d->verdict = VERDICT_FAILED_FINAL;

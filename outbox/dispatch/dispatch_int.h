@@ -79,6 +79,7 @@ struct dispatch {
     struct span result;    // JSON text
     struct span evidence;  // JSON text
     struct span incompatible; // not sent: the failure of a build that refused the arguments
+    bool result_is_body;   // so the evidence need not repeat it
     struct span kept;      // what evidence holds of the result; null: all of it
     int64_t retry_ms;      // not again before
     int64_t retry_after_ms; // not sent: the wait that the remote asked for, or 0

@@ -41,6 +41,7 @@ static const char *read_result(struct dispatch *d, enum config_response format, 
     if (json_parse(output, NULL, d->arena, &body, &error)) {
         d->remote_id = judge_remote_id(body, d->claim.declaration.text, &d->evidence, d->arena);
         d->result = json_write(body, d->arena);
+        d->result_is_body = true;
         return NULL;
     }
     if (format == RESPONSE_AUTO && plain_text)
@@ -86,6 +87,7 @@ void judge_end(struct dispatch *d, struct arena *own)
 void judge_oversized(struct dispatch *d)
 {
     d->oversized = true;
+    d->result_is_body = false;
     d->result = SPAN_NULL;
     judge_unknown(d, 0);
 }

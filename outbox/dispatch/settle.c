@@ -64,7 +64,9 @@ static struct ledger_record record_of(const struct dispatch *d)
         .result = {d->result},
         .retry_ms = d->retry_ms,
         .taken = d->taken,
-        .evidence = {d->evidence},
+        .evidence = {d->result_is_body
+                         ? evidence_with(d->evidence, "body_is_result", SPAN_LIT("yes"), d->arena)
+                         : d->evidence},
         .kept = {d->kept},
     };
 }
@@ -238,6 +240,7 @@ static bool give_way(struct settler *s, struct dispatch *d)
     if (++d->record_tries >= POISON_TRIES || d->verdict == VERDICT_NOT_SENT) {
         return false;
     }
+    d->result_is_body = false;
     if (d->verdict != VERDICT_UNKNOWN && d->record_tries == 1) {
         d->evidence = evidence_not_storable(d->evidence, "result", d->result, d->arena);
         d->result = d->verdict == VERDICT_SUCCEEDED
@@ -350,6 +353,10 @@ static void settle(struct settler *s, void *const *taken, size_t n)
         policy_apply(d, s->lane);
         d->evidence = mask_evidence(s->outbox->config, tool, d->evidence, d->arena);
         d->kept = mask_result(s->outbox->config, tool, d->result, d->arena);
+        // The database could restore neither a masked body nor an encrypted one.
+        d->result_is_body &= d->verdict == VERDICT_SUCCEEDED &&
+                             !mask_is_on(s->outbox->config, tool) &&
+                             !seal_is_on(fence_seal(s->lane));
         enum ledger_verb verb = verb_of(d->verdict);
         groups[verb][group_n[verb]++] = d;
     }

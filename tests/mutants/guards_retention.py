@@ -41,7 +41,7 @@ RETENTION = (
     guard("purge_gate", "an operator deletes runs before their audit", GATE,
           "purge_apply", "NOT @schema@.gate_open()", "false"),
     guard("purge_gate_policy", "the policy deletes runs before their audit", GATE,
-          "retention_policy", "NOT @schema@.gate_open()", "false"),
+          "purge_queue", "@schema@.gate_open()", "true"),
     guard("purge_dedup", "a resent task runs again", "a_purged_task_is_still_deduplicated",
           "tombstones", "p.run_id < v_below AND "),
     guard("purge_signal", "a resent signal reaches a later run", "a_purged_signal_does_not_reach_a_later_run",

@@ -84,6 +84,12 @@ def eventful_task(db, task="t"):
     return last
 
 
+def buffers(db, statement):
+    for _ in range(3):  # plans it, and marks dead index entries
+        [explained] = db.one(f"EXPLAIN (ANALYZE, BUFFERS, FORMAT JSON) {statement}")
+    return explained["Plan"]["Shared Hit Blocks"] + explained["Plan"]["Shared Read Blocks"]
+
+
 def dump(db):
     """Every table's rows, as text."""
     tables = db.one("SELECT array_agg(tablename::text) FROM pg_tables WHERE schemaname = '@schema@'")

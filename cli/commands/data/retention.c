@@ -6,6 +6,19 @@
 
 #define PROGRESS_US (2 * CLOCK_SECOND)
 
+static void print_rules(const struct json_value *rules)
+{
+    if (json_count(rules) > 0)
+        puts("except for these runs, where the first matching rule applies:");
+    for (struct json_iter it = json_iter(rules); json_next(&it);) {
+        const char *handler = field_text(it.value, "handler");
+        const char *status = field_text(it.value, "status");
+        const char *keep = field_text(it.value, "keep");
+        printf("  %s runs of %s: kept %s\n", *status ? status : "all",
+               *handler ? handler : "any handler", *keep ? keep : "forever");
+    }
+}
+
 static void print_policy(const struct admin_reply *reply)
 {
     const char *keep = field_text(reply->value, "keep");
@@ -13,6 +26,7 @@ static void print_policy(const struct admin_reply *reply)
         puts("retention is off: finished runs are kept until holdfast purge deletes them");
     else
         printf("pods delete finished runs after %s\n", keep);
+    print_rules(json_get(reply->value, "rules"));
     printf("submissions are deduplicated for at least %s\n", field_text(reply->value, "dedup"));
 }
 
@@ -30,7 +44,9 @@ int command_retention_set(struct invocation *inv)
     if (!session_begin(inv, CONFIG_NEEDS_POSTGRES, &a))
         return EXIT_CANNOT_RUN;
     return session_finish(inv,
-                          admin_retention_set(&a, session_actor(inv), invocation_argument(inv, 0)),
+                          admin_retention_set(&a, session_actor(inv), invocation_argument(inv, 0),
+                                              invocation_value(inv, "handler"),
+                                              invocation_value(inv, "status")),
                           print_policy);
 }
 
@@ -59,6 +75,7 @@ static void print_purge(const struct admin_reply *reply)
         {"state", "its output is the state of an entity"},
         {"unsettled", "a tool call or compensation is not settled; see holdfast op list"},
         {"recent", "the run, a retry or a tool call changed after that time"},
+        {"rule", "a retention rule keeps it longer; see holdfast retention show"},
         {"related", "the parent task or an earlier run of the task is kept"},
         {"signals", "signals wait for another run of the task; see holdfast mailbox list"},
         {"busy", "locked or changed during the purge; run it again"},

@@ -130,7 +130,7 @@ AS $$
                                              'dispatch_owner', @schema@.pod_of(e.dispatch_owner), 'epoch', e.epoch,
                                              'detail', CASE WHEN p_values AND e.detail ? 'result' THEN jsonb_set(e.detail, '{result}',
                                                            @schema@.abridged(e.detail -> 'result', 'holdfast op show'))
-                                                       WHEN p_values THEN e.detail END)
+                                                       WHEN p_values THEN @schema@.whole_evidence(e.detail, o.result) END)
                                              ORDER BY e.evidence_id)
                                     FROM @schema@.operation_evidence e WHERE e.operation_id = o.operation_id), '[]'))
                               ORDER BY o.created_at, o.operation_id)

@@ -67,6 +67,12 @@ HoldfastDependencyFailing:
 HoldfastVacuumHeldBack:
   fires: {holdfast_vacuum_horizon_age: 0+5000x40}
   quiet: {holdfast_vacuum_horizon_age: 10x30 90000x9}
+HoldfastPurgeBehind:
+  fires: {holdfast_purge_lag_seconds: 4000+60x40}
+  quiet: {holdfast_purge_lag_seconds: 10x30 90000x9}
+HoldfastGaugesMissing:
+  fires: {holdfast_gauges_missing: 0x20 1x19}
+  quiet: {holdfast_gauges_missing: 0x36 1x3}
 HoldfastGroupDenied:
   fires: {'holdfast_kafka_group_denied{group="pods"}': 0x30 1x9}
   quiet: {'holdfast_kafka_group_denied{group="pods"}': 1x30 0x9}

@@ -98,3 +98,32 @@ def test_a_pod_applies_the_policy(site):
     audit = json.loads(cli(site, "failover", "audit", "--dry-run", "--json").splitlines()[-1])
     assert audit["operations"] > 0
     assert (audit["forks"], audit["orphans"]) == (0, 0)
+
+
+@pytest.mark.full_cases("no_spare_connection")
+@pytest.mark.parametrize("limit", [-1, 40], ids=["spare_connections", "no_spare_connection"])
+def test_a_rule_purges_a_backlog_and_doctor_reports_the_lag(site, limit):
+    def lag():
+        return next(check["result"] for check in site.doctor_checks() if check["check"] == "retention.lag")
+
+    purgers = "FROM pg_stat_activity WHERE application_name ^@ 'holdfast purge' AND datname = current_database()"
+    cli(site, "retention", "set", "30d")
+    site.db.sql(f"ALTER DATABASE {site.database} CONNECTION LIMIT {limit}")
+    site.until(f"count(*) = {int(limit < 0)} {purgers}")
+    tasks = [{"task": f"old{n}", "handler": "nobody"} for n in range(250)]
+    site.db.submit(*tasks)
+    site.db.cancel(*({"task": task["task"]} for task in tasks))
+    site.db.sql(
+        "UPDATE @schema@.agent_runs SET created_at = now() - interval '1 day', updated_at = now() - interval '1 day'"
+    )
+    with site.db.connection.transaction():
+        site.db.sql("SELECT pg_advisory_xact_lock(hashtextextended('@schema@ purge scans', 0))")
+        age = "1h" if limit < 0 else "2h"
+        assert f"cancelled runs of any handler: kept {age}" in cli(
+            site, "retention", "set", age, "--status", "cancelled"
+        )
+        assert lag() == "warn"
+    site.until("count(*) = 0 FROM @schema@.agent_runs WHERE status = 'cancelled'")
+    assert lag() == "ok"
+    assert "cancelled" not in cli(site, "retention", "set", "default", "--status", "cancelled")
+    site.db.sql(f"ALTER DATABASE {site.database} CONNECTION LIMIT -1")

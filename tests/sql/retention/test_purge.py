@@ -178,7 +178,7 @@ def test_the_policy_works_in_batches_past_runs_that_stay(db):
     batches = [sweep(db)]
     while batches[-1].more:
         batches.append(sweep(db, batches[-1].next_cursor))
-    assert [batch.runs for batch in batches] == [0, 150, 150]
+    assert [batch.runs for batch in batches] == [200, 100]
 
 
 @pytest.mark.cost

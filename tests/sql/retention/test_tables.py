@@ -6,7 +6,7 @@ from retention_calls import call, dump, eventful_task, export, plan, purge, swee
 
 PURGED = {
     "agent_tasks", "agent_runs", "run_data", "worker_leases", "run_events", "run_epochs", "run_journal", "refusals",
-    "tool_operations", "operation_evidence", "child_runs", "keyed_runs", "rollbacks", "run_links",
+    "tool_operations", "operation_evidence", "child_runs", "keyed_runs", "rollbacks", "run_links", "run_labels",
 }  # fmt: skip
 EXPIRED = {"requests", "claims", "signals", "purged_runs", "operator_actions"}
 BOUNDED = {
@@ -14,6 +14,7 @@ BOUNDED = {
     "the deduplication window": "unclaimed_events uploads moved_records",
     "the deduplication window, or while the run needs them": "lost_runs lost_calls",
     "until the loss is dismissed, and the deduplication window": "loss_findings lost_holds",
+    "the policy, and the runs that are about to be purged": "retention_rules purge_scans purge_queue history_marks",
     "always empty": "barrier_writes",
     "an index of tool_operations, purged with it": "remote_ids sibling_effects",
     "while a row of run_data or run_journal names it": "input_parts",
@@ -84,6 +85,6 @@ def test_the_archive_has_every_deleted_row(db):
         for line in row.lines.splitlines():
             json.loads(line, object_hook=lambda value: objects.append(value) or value)
     tables = dump(db)
-    for table in PURGED - {"agent_tasks"} | {"signals"}:  # a task row only points to its latest run
+    for table in PURGED - {"agent_tasks", "run_labels"} | {"signals"}:  # those two only point to runs
         for row in tables[table]:
             assert any(json.loads(row).items() <= found.items() for found in objects), (table, row)

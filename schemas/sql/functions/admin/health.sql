@@ -45,9 +45,22 @@ BEGIN
          ORDER BY 1);
 END $$;
 
+-- toast_use() → {table, values}: an upper estimate of the most out-of-line values in one table. Each takes one of 2^32 identifiers,
+-- and at least one chunk. No table has more than four large values in a row. Internal.
+CREATE OR REPLACE FUNCTION @schema@.toast_use() RETURNS jsonb
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (SELECT to_jsonb(x) FROM (
+        SELECT c.relname AS "table", least(greatest(k.reltuples, pg_stat_get_live_tuples(k.oid)),
+                                           4 * greatest(c.reltuples, pg_stat_get_live_tuples(c.oid)))::bigint AS "values"
+          FROM pg_class c JOIN pg_class k ON k.oid = c.reltoastrelid
+         WHERE c.relnamespace = '@schema@'::regnamespace ORDER BY 2 DESC, 1 LIMIT 1) x);
+END $$;
+
 -- admin_health(p_query) → document                                      interface; worker, operator, viewer
 --
--- {vacuum, outages, has_roles, key_backlog, failing, service_work}, and with "keys" also {keys}. Errors: 25001. Locks: wait_counts (SKIP LOCKED).
+-- {vacuum, outages, has_roles, key_backlog, failing, service_work, purge_lag_seconds}, and with "keys" also {keys, toast}.
+-- Errors: 25001. Locks: wait_counts (SKIP LOCKED).
 CREATE OR REPLACE FUNCTION @iface@.admin_health(p_query jsonb)
 RETURNS TABLE (document jsonb)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -61,5 +74,7 @@ BEGIN
                                            'has_roles', current_user = '@role@owner', 'failing', @schema@.failing_counts(),
                                            'has_losses', @schema@.has_losses(), 'service_work', @schema@.service_work(),
                                            'key_backlog', (SELECT jsonb_object_agg(k.handler, to_jsonb(k)) FROM @schema@.key_backlog() k),
+                                           'purge_lag_seconds', @schema@.purge_lag(),
+                                           'toast', CASE WHEN p_query ? 'keys' THEN @schema@.toast_use() END,
                                            'keys', CASE WHEN p_query ? 'keys' THEN @schema@.sampled_keys() END);
 END $$;

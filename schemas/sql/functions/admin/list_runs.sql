@@ -83,6 +83,8 @@ BEGIN
                          AND (r.created_at < p_at OR r.run_id < p_id)
                        ORDER BY 1 DESC, 2 DESC LIMIT p_limit)
                       ORDER BY 1 DESC, 2 DESC LIMIT p_limit;
+    ELSIF p_query -> 'label' -> 0 IS NOT NULL THEN
+        RETURN QUERY SELECT * FROM @schema@.labelled_runs(p_query -> 'label', v_since, v_until, p_at, p_id, p_limit);
     ELSE
         RETURN QUERY SELECT r.created_at, r.run_id FROM @schema@.agent_runs r
                       WHERE r.created_at BETWEEN v_since AND least(p_at, v_until) AND (r.created_at < p_at OR r.run_id < p_id)

@@ -47,7 +47,7 @@ BEGIN
                    SELECT jsonb_agg(jsonb_build_object(
                               'at', e.at, 'kind', e.kind, 'attempt', e.attempt, 'dispatch_owner', @schema@.pod_of(e.dispatch_owner),
                               'dispatch_revision', e.dispatch_revision, 'epoch', e.epoch,
-                              'detail', CASE WHEN v_values THEN e.detail END)
+                              'detail', CASE WHEN v_values THEN @schema@.whole_evidence(e.detail, o.result) END)
                               ORDER BY e.evidence_id)
                      FROM @schema@.operation_evidence e WHERE e.operation_id = o.operation_id), '[]'))
       FROM @schema@.tool_operations o

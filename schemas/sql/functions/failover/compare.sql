@@ -16,7 +16,8 @@ CREATE OR REPLACE FUNCTION @schema@.loss_evidence(p @schema@.relay_positions, p_
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     v_known   bigint := greatest(p.last_batch, p.compared_batch);
-    v_kept_ms bigint := @schema@.unix_ms(@schema@.oldest_record(clock_timestamp()));
+    v_kept_ms bigint := @schema@.unix_ms(greatest(@schema@.oldest_record(clock_timestamp()),
+                                                  (SELECT h.forgotten_until FROM @schema@.history_marks h)));
 BEGIN
     RETURN coalesce(
         -- One batch can be published and not yet deleted, but then its events are still here.

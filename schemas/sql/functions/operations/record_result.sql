@@ -88,7 +88,8 @@ BEGIN
         ), evidence AS (
             INSERT INTO @schema@.operation_evidence (at, operation_id, attempt, dispatch_owner, dispatch_revision, epoch, kind, detail)
             SELECT t, k.operation_id, k.attempt, k.owner, k.revision, (k.lease).epoch, 'response',
-                   jsonb_build_object('verdict', k.verdict, 'evidence', k.evidence) FROM settled k)
+                   jsonb_build_object('verdict', k.verdict, 'evidence',
+                       CASE WHEN k.evidence ? 'body_is_result' THEN k.evidence - 'body' ELSE k.evidence END) FROM settled k)
         SELECT k.item, k.run_id, (k.lease).epoch, (k.lease).owner, EXISTS (SELECT FROM @schema@.tool_pauses p WHERE p.failures > 0) AS failing,
                (SELECT ROW(r.run_id, r.tenant_id, r.task_id,
                            CASE k.verdict WHEN 'succeeded' THEN 'operation.succeeded' ELSE 'operation.failed' END,
@@ -181,3 +182,17 @@ BEGIN
                             WHERE e.operation_id = o.operation_id AND e.kind = 'manual' AND e.detail ->> 'verb' = 'raise_capability');
 END
 $$;
+
+-- whole_evidence: the detail of a row of evidence, with the excerpt of the response that record_result() left out.
+CREATE OR REPLACE FUNCTION @schema@.whole_evidence(p_detail jsonb, p_result jsonb) RETURNS jsonb
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    IF (p_detail -> 'evidence' ? 'body_is_result') IS NOT TRUE THEN
+        RETURN p_detail;
+    END IF;
+    -- After `rekey --plain`, the database can no longer read the result.
+    IF NOT (p_detail -> 'evidence' ? 'body' OR p_result ? '$sealed') THEN
+        p_detail := jsonb_set(p_detail, '{evidence,body}', to_jsonb(left(p_result::text, 2048)));
+    END IF;
+    RETURN p_detail #- '{evidence,body_is_result}';
+END $$;

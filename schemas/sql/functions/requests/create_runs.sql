@@ -66,6 +66,9 @@ BEGIN
     INSERT INTO @schema@.run_data (run_id, input, labels, traceparent, tracestate, kafka_record)
     SELECT p_run_ids[n], coalesce(p_inputs[n], '{}'), p_labels[n], p_traceparents[n], p_tracestates[n], p_kafka_records[n]
     FROM unnest(v_items) n;
+    IF '{}' <> ANY (p_labels) THEN
+        PERFORM @schema@.index_labels(p_t, v_items, p_run_ids, p_labels);
+    END IF;
     INSERT INTO @schema@.worker_leases (run_id, owner, epoch, expires_at, updated_at)
     SELECT p_run_ids[n], CASE WHEN leased THEN p_owner END, leased::integer, CASE WHEN leased THEN p_until ELSE 'epoch' END, p_t
     FROM (SELECT n, p_attempts[n] IS NOT NULL AS leased FROM unnest(v_items) n) i;

@@ -100,13 +100,25 @@ CREATE OR REPLACE FUNCTION @schema@.prune_requests(p_t timestamptz, p_limit inte
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     v_before timestamptz := @schema@.request_horizon(p_t);
-    v_pruned integer;
+    m        @schema@.history_marks := @schema@.advance_history_marks();
+    -- The stored position spares the scan the dead entries of pruned requests. It stays at a request that is skipped.
+    v_oldest timestamptz := (SELECT k.created_at FROM @schema@.requests k WHERE k.created_at >= m.requests_from ORDER BY k.created_at LIMIT 1);
+    v_newest timestamptz;
+    v_pruned integer := 0;
 BEGIN
-    -- Chosen once: a sub-select that locks and skips would give others each time that a join asks it again.
-    DELETE FROM @schema@.requests q WHERE q.ctid = ANY (ARRAY(
-        SELECT k.ctid FROM @schema@.requests k
-        WHERE k.created_at < v_before AND k.outcome <> 'waiting' AND k.letter_due IS NULL
-        ORDER BY k.created_at LIMIT p_limit FOR UPDATE SKIP LOCKED));
-    GET DIAGNOSTICS v_pruned = ROW_COUNT;
+    IF v_oldest < v_before THEN
+        -- Chosen once: a sub-select that locks and skips would give others each time that a join asks it again.
+        WITH gone AS (DELETE FROM @schema@.requests q WHERE q.ctid = ANY (ARRAY(
+            SELECT k.ctid FROM @schema@.requests k
+            WHERE k.created_at >= v_oldest AND k.created_at < v_before AND k.outcome <> 'waiting' AND k.letter_due IS NULL
+            ORDER BY k.created_at LIMIT p_limit FOR UPDATE SKIP LOCKED)) RETURNING q.created_at)
+        SELECT count(*), max(g.created_at) INTO v_pruned, v_newest FROM gone g;
+    END IF;
+    IF v_pruned > 0 OR least(v_oldest, m.settled_at) > m.requests_from THEN
+        UPDATE @schema@.history_marks h
+        SET requests_from = least(v_oldest, m.settled_at),
+            forgotten_until = greatest(h.forgotten_until, v_newest + (@schema@.oldest_record(p_t) - v_before))
+        WHERE h.the_one;
+    END IF;
     RETURN v_pruned;
 END $$;

@@ -33,6 +33,7 @@ BEGIN
            failure = CASE WHEN d.failure IS NOT NULL THEN v_mark || '{"reason": "erased"}' END,
            labels = NULL, kafka_record = NULL, tracestate = NULL, erased_at = coalesce(d.erased_at, clock_timestamp())
      WHERE d.run_id = ANY (p_runs);
+    DELETE FROM @schema@.run_labels l WHERE l.run_id = ANY (p_runs);
     PERFORM @schema@.release_input_parts(p_runs, @schema@.delete_journals(p_runs));
     UPDATE @schema@.flow_keys k SET label = NULL
      WHERE k.key = ANY (ARRAY(SELECT x.key FROM @schema@.flow_keys x

@@ -46,6 +46,9 @@ BEGIN
     PERFORM @schema@.purge_flow_runs(v_runs);
     DELETE FROM @schema@.keyed_runs x WHERE x.run_id = ANY (v_runs);
     DELETE FROM @schema@.sibling_effects x WHERE x.run_id = ANY (v_runs);
+    DELETE FROM @schema@.run_labels x WHERE x.run_id = ANY (v_runs);
+    DELETE FROM @schema@.purge_queue q WHERE q.ctid = ANY (ARRAY(
+        SELECT x.ctid FROM @schema@.purge_queue x WHERE x.run_id = ANY (p_chains) FOR UPDATE SKIP LOCKED));
     DELETE FROM @schema@.run_links x WHERE x.run_id = ANY (v_runs);
     DELETE FROM @schema@.deadlines x WHERE x.run_id = ANY (v_runs);
     DELETE FROM @schema@.rollbacks x WHERE x.run_id = ANY (v_runs);

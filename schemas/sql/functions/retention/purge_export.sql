@@ -33,7 +33,8 @@ BEGIN
                               ORDER BY s.created_at, s.signal_id),
             'operations', ARRAY(
                 SELECT to_jsonb(o) || jsonb_build_object('evidence', ARRAY(
-                           SELECT to_jsonb(e) FROM @schema@.operation_evidence e WHERE e.operation_id = o.operation_id
+                           SELECT to_jsonb(e) || jsonb_build_object('detail', @schema@.whole_evidence(e.detail, o.result))
+                             FROM @schema@.operation_evidence e WHERE e.operation_id = o.operation_id
                             ORDER BY e.at, e.evidence_id))
                   FROM @schema@.tool_operations o WHERE o.run_id = r.run_id ORDER BY o.created_at, o.operation_id)
         ))::text || chr(10), '' ORDER BY r.created_at, r.run_id)

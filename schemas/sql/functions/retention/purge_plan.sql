@@ -7,7 +7,8 @@ LANGUAGE sql STABLE AS $$
      CROSS JOIN LATERAL (SELECT * FROM @schema@.agent_runs x WHERE x.run_id = h.run_id OFFSET 0) r
 $$;
 
--- chain_blockers: for each chain that exists, why it must stay (active, recent, unsettled, stopped, state, signals), or NULL.
+-- chain_blockers: for each chain that exists, why it must stay (active, recent, rule, unsettled, stopped, state, signals), or NULL.
+-- p_before applies unless a retention rule matches the chain's last run.
 CREATE OR REPLACE FUNCTION @schema@.chain_blockers(p_chains uuid[], p_before timestamptz)
 RETURNS TABLE (chain uuid, blocker text)
 LANGUAGE sql STABLE AS $$
@@ -24,7 +25,9 @@ LANGUAGE sql STABLE AS $$
                WHEN bool_or(r.status <> 'succeeded' AND (SELECT true FROM @schema@.flow_stops s WHERE s.run_id = r.run_id)) THEN 'stopped'
                WHEN bool_or((SELECT e.run_id = r.run_id FROM @schema@.entities e WHERE e.key = r.entity_key)) THEN 'state'
                WHEN bool_or(@schema@.holds_signals(r)) THEN 'signals'
-               WHEN max(greatest(r.updated_at, o.changed_at)) >= p_before THEN 'recent' END
+               WHEN max(greatest(r.updated_at, o.changed_at)) >= coalesce(statement_timestamp() - @schema@.rule_age(
+                        min(r.handler), (array_agg(r.status ORDER BY r.created_at DESC))[1]), p_before)
+                   THEN CASE WHEN max(greatest(o.changed_at, r.updated_at)) >= p_before THEN 'recent' ELSE 'rule' END END
       FROM @schema@.runs_of_chains(p_chains) r
      CROSS JOIN LATERAL (
            SELECT bool_or(x.status IN ('prepared', 'dispatching', 'unknown')
@@ -52,6 +55,10 @@ LANGUAGE sql STABLE AS $$
            -- A retried member that did not find its batch would repeat the batch's effects.
            SELECT (SELECT y.first_run_id FROM @schema@.agent_runs y WHERE y.run_id = m.run_id)
              FROM @schema@.flow_runs m WHERE m.merged_into = r.run_id AND m.item IS NOT NULL
+           UNION ALL
+           -- A retry checks what the run's failure hook has done.
+           SELECT y.first_run_id FROM @schema@.agent_runs y
+            WHERE r.task_id ^@ 'failure:' AND y.run_id = @schema@.as_uuid(substr(r.task_id, 9)) AND y.has_hook
            UNION ALL
            -- The IDs of earlier links lead to the last one.
            SELECT e.id FROM @schema@.run_links k

@@ -19,7 +19,8 @@ RETURN (SELECT (p_ms / u.ms)::text || u.name
 
 -- retention_policy(p_query) → document                                  interface; worker, operator, viewer
 --
--- Returns {keep, keep_ms, dedup, dedup_ms}. keep is null if retention is off. Errors: 25001. Locks: none.
+-- Returns {keep, keep_ms, dedup, dedup_ms, rules, lag_seconds}. A rule is {handler, status, keep, keep_ms}, and the first one that
+-- matches a run applies. keep is null if runs are kept forever. Errors: 25001. Locks: none.
 CREATE OR REPLACE FUNCTION @iface@.retention_policy(p_query jsonb DEFAULT '{}')
 RETURNS TABLE (document jsonb)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -29,13 +30,18 @@ AS $$
 BEGIN
     PERFORM @schema@.read_committed('retention_policy');
     RETURN QUERY SELECT jsonb_build_object('keep', @schema@.age_text(c.run_keep_ms), 'keep_ms', c.run_keep_ms,
-                                           'dedup', @schema@.age_text(c.request_keep_ms), 'dedup_ms', c.request_keep_ms)
+                                           'dedup', @schema@.age_text(c.request_keep_ms), 'dedup_ms', c.request_keep_ms,
+                                           'lag_seconds', @schema@.purge_lag(), 'rules', ARRAY(
+                     SELECT jsonb_build_object('handler', nullif(u.handler, ''), 'status', nullif(u.status, ''),
+                                               'keep', @schema@.age_text(u.keep_ms), 'keep_ms', u.keep_ms)
+                       FROM @schema@.retention_rules u ORDER BY u.handler = '', u.handler, u.status = '', u.status))
                    FROM @schema@.control c;
 END $$;
 
 -- retention_set(p_query) → document                                     interface; operator
 --
--- Sets {keep} to an age or "off", and returns the policy. Errors: 22023, 25001, 55P03. Locks: control.
+-- Sets {keep} to an age or "off", and returns the policy. With {handler} or {status} it sets a rule, which "default" removes.
+-- Errors: 22023, 25001, 55P03. Locks: control.
 CREATE OR REPLACE FUNCTION @iface@.retention_set(p_query jsonb)
 RETURNS TABLE (document jsonb)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -43,55 +49,31 @@ SET search_path = pg_catalog, @schema@, pg_temp
 SET lock_timeout = '5s'
 AS $$
 DECLARE
+    v_handler text := coalesce(p_query ->> 'handler', '');
+    v_status  text := coalesce(p_query ->> 'status', '');
+    v_is_rule boolean := coalesce(p_query ->> 'handler', p_query ->> 'status') IS NOT NULL;
+    v_removes boolean := v_is_rule AND p_query @> '{"keep": "default"}';
     v_keep_ms bigint;
+    v_problem text;
 BEGIN
     PERFORM @schema@.read_committed('retention_set');
-    v_keep_ms := @schema@.age_ms(nullif(coalesce(p_query ->> 'keep', ''), 'off'));
-    IF v_keep_ms = 0 THEN
-        RAISE EXCEPTION 'the age must be positive; use "off" to keep runs forever' USING ERRCODE = '22023';
+    v_keep_ms := CASE WHEN NOT v_removes THEN @schema@.age_ms(nullif(coalesce(p_query ->> 'keep', ''), 'off')) END;
+    UPDATE @schema@.control c SET run_keep_ms = CASE WHEN v_is_rule THEN c.run_keep_ms ELSE nullif(v_keep_ms, 0) END;
+    DELETE FROM @schema@.retention_rules u WHERE u.handler = v_handler AND u.status = v_status;
+    v_problem := CASE
+        WHEN v_keep_ms = 0 THEN 'the age must be positive; use "off" to keep runs forever'
+        WHEN p_query ->> 'status' NOT IN ('succeeded', 'failed', 'cancelled') THEN 'the status must be succeeded, failed or cancelled'
+        -- With a misspelt name, the runs that the rule should keep would be deleted.
+        WHEN p_query ->> 'handler' IS NOT NULL AND NOT EXISTS (SELECT FROM @schema@.registry g WHERE g.kind = 'handler' AND g.name = v_handler)
+            THEN format('no pod has declared the handler "%s"; check the name, or deploy it first', left(v_handler, 64))
+        WHEN v_is_rule AND NOT v_removes AND (SELECT count(*) FROM @schema@.retention_rules) >= 1000 THEN 'a policy may have at most 1000 rules' END;
+    IF v_problem IS NOT NULL THEN
+        RAISE EXCEPTION '%', v_problem USING ERRCODE = '22023';
+    ELSIF v_is_rule AND NOT v_removes THEN
+        INSERT INTO @schema@.retention_rules (handler, status, keep_ms) VALUES (v_handler, v_status, v_keep_ms);
     END IF;
-    UPDATE @schema@.control SET run_keep_ms = v_keep_ms;
+    IF (SELECT count(*) FROM @schema@.policy_ages()) > 16 THEN
+        RAISE EXCEPTION 'a policy may have at most 16 different ages, because each needs a scan of the runs' USING ERRCODE = '22023';
+    END IF;
     RETURN QUERY SELECT * FROM @iface@.retention_policy();
-END $$;
-
--- retention_sweep(p_cursor) → runs, next_cursor, more                   interface; worker
---
--- Applies the policy to one batch. Start a pass with NULL and continue with next_cursor while `more` is true.
--- Does nothing while the gate is closed. Errors and locks: as purge_apply.
-CREATE OR REPLACE FUNCTION @iface@.retention_sweep(p_cursor text)
-RETURNS TABLE (runs integer, next_cursor text, more boolean)
-LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pg_catalog, @schema@, pg_temp
-SET lock_timeout = '500ms'
-SET timezone = 'UTC'
-@plan_purge@
-AS $$
-DECLARE
-    v_limit constant integer := 1000;
-    t        timestamptz := clock_timestamp();
-    v_before timestamptz;
-    v_logs   timestamptz;
-    v_chains uuid[];
-BEGIN
-    PERFORM @schema@.read_committed('retention_sweep');
-    SELECT 0, false, t - c.run_keep_ms * interval '1 millisecond' INTO runs, more, v_before FROM @schema@.control c;
-    IF NOT @schema@.gate_open() THEN
-        RETURN NEXT;
-        RETURN;
-    END IF;
-    IF v_before IS NOT NULL THEN
-        SELECT b.o_chains, b.o_cursor INTO v_chains, next_cursor FROM @schema@.purge_candidates(v_before, p_cursor) b;
-        -- Filtering first avoids locking chains that are in use.
-        v_chains := ARRAY(SELECT b.chain FROM @schema@.chain_blockers(v_chains, v_before) b WHERE b.blocker IS NULL);
-        IF v_chains <> '{}' THEN
-            runs := @schema@.purge_chains(v_chains, v_before, NULL);
-        END IF;
-        v_logs := least(v_before, t - interval '1 year');
-        DELETE FROM @schema@.operator_actions a WHERE a.action_id = ANY (ARRAY(
-            SELECT x.action_id FROM @schema@.operator_actions x WHERE x.at < v_logs LIMIT v_limit FOR UPDATE SKIP LOCKED));
-        DELETE FROM @schema@.gate_log g WHERE g.at < v_logs AND g.log_id < (SELECT max(x.log_id) - v_limit FROM @schema@.gate_log x);
-    END IF;
-    more := @schema@.prune_tombstones(t, v_limit);
-    more := more OR next_cursor IS NOT NULL;
-    RETURN NEXT;
 END $$;
