@@ -9,6 +9,7 @@ import sys
 import time
 from pathlib import Path
 
+import history_costs
 import report
 import stack as servers
 import systems
@@ -61,9 +62,13 @@ def renewal_cost(system: systems.System) -> list[float]:
     return [database, pod, 0, used.wal_bytes / count / 1000, 0]
 
 
-def unit_costs(options: argparse.Namespace) -> Costs:
+def pod_settings(options: argparse.Namespace) -> dict[str, str]:
     app = [f"PYTHONPATH={ROOT}/sdk/python/src", sys.executable, "-m", "holdfast", f"{ROOT}/bench/sdk/capacity_app.py"]
-    settings = {"worker.app.command": "exec env " + shlex.join(app)} | dict(options.set)
+    return {"worker.app.command": "exec env " + shlex.join(app)} | dict(options.set)
+
+
+def unit_costs(options: argparse.Namespace) -> Costs:
+    settings = pod_settings(options)
     with systems.start_servers() as stack:
         with systems.holdfast(stack, settings) as system:
             systems.warm_up_kafka(lambda: system.run("calls", 200, 50), options.size)
@@ -87,7 +92,7 @@ def two_digits(value: float) -> str:
     return f"{float(f'{value:.2g}'):,g}"
 
 
-def estimate(costs: Costs, active: int) -> dict[str, str]:
+def estimate(costs: Costs, history: Costs, active: int) -> dict[str, str]:
     runs, leases = active / DURATION_S, active * EXECUTING
     rates = {
         "Run": runs,
@@ -96,7 +101,9 @@ def estimate(costs: Costs, active: int) -> dict[str, str]:
         "Lease renewal": leases / HEARTBEAT_S,
     }
     totals = (sum(rates[unit] * costs[unit][i] for unit in rates) / 1000 for i in range(len(COLUMNS)))
-    database, pod, _, wal, disk = totals
+    database, pod, *_ = totals
+    wal, disk, large_wal, large_disk, _ = (runs * kb / 1000 for kb in history["Generated"])
+    renewal_wal = rates["Lease renewal"] * costs["Lease renewal"][COLUMNS.index("WAL (kB)")] / 1000
     pods = math.ceil(max(leases / LEASES_PER_POD, 2 * pod)) + 1
     return {
         "Runs per second": two_digits(runs),
@@ -106,25 +113,41 @@ def estimate(costs: Costs, active: int) -> dict[str, str]:
         "Partitions": str(max(8, math.ceil(runs / 250))),
         "Busy PostgreSQL cores": two_digits(database),
         "Busy cores in all pods": two_digits(pod),
-        "WAL (MB/s)": two_digits(wal),
+        "WAL (MB/s)": two_digits(wal + renewal_wal),
+        "WAL with 2 kB payloads (MB/s)": two_digits(large_wal + renewal_wal),
         "Disk per day of retention (GB)": two_digits(disk * 86.4),
+        "Disk per day with 2 kB payloads (GB)": two_digits(large_disk * 86.4),
     }
 
 
-def tables(costs: Costs) -> dict[str, str]:
+def history_table(history: Costs) -> str:
+    rows = [[name, *map(two_digits, figures)] for name, figures in history.items()]
+    return report.table(["Task IDs", *history_costs.COLUMNS], rows)
+
+
+def tables(costs: Costs, history: Costs) -> dict[str, str]:
     """The page's tables, by their first heading."""
-    estimates = [estimate(costs, active) for active in ACTIVE]
+    estimates = [estimate(costs, history, active) for active in ACTIVE]
     rows = [[name, *(each[name] for each in estimates)] for name in estimates[0]]
     return {
         "Unit": report.table(["Unit", *COLUMNS], [[unit, *map(two_digits, cost)] for unit, cost in costs.items()]),
+        "Task IDs": history_table(history),
         "Active runs": report.table(["Active runs", *(f"{active:,}" for active in ACTIVE)], rows),
     }
 
 
 def measure(options: argparse.Namespace) -> int:
+    workloads = report.selected(options.workloads, ("history",))
+    history = history_costs.measure(pod_settings(options), options.size)
+    margins = [history["Generated"][-1] / 1000, history["Random"][-1] / 500]  # purged runs per second
+    if options.workloads and workloads:
+        print(history_table(history))
+        return report.finish("capacity", margins, {})
     costs = unit_costs(options)
-    for heading, table in tables(costs).items():
+    for heading, table in tables(costs, history).items():
         print(table, end="\n\n")
         if options.write:
             PAGE.write_text(re.sub(rf"^\| {heading} \|.*(\n\|.*)*", table, PAGE.read_text(), flags=re.M))
-    return report.finish("capacity", [], {unit: dict(zip(COLUMNS, cost, strict=True)) for unit, cost in costs.items()})
+    return report.finish(
+        "capacity", margins, {unit: dict(zip(COLUMNS, cost, strict=True)) for unit, cost in costs.items()}
+    )

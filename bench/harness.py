@@ -389,7 +389,7 @@ def main():
     parser.add_argument("--binary", metavar="PATH", default=HOLDFAST, help="the holdfast program (default: that of the bench build)")
     group = parser.add_argument_group("peers, scale, capacity, effects and cost")
     group.add_argument("--workloads", metavar="A,B", help="peers: noop, checkpoints, latency, idle; "
-                       "scale: leases, sleeping, once, history; effects: sequence, latency, throughput; "
+                       "capacity: history; scale: leases, sleeping, once, history; effects: sequence, latency, throughput; "
                        "incidents: 503, slow, bug and others; cost: counts, instructions, backlog, calls, once, load, ordinary, fleet (default: all)")
     group.add_argument("--systems", metavar="A,B", help="peers: holdfast, graphile, river, dbos; "
                        "effects: holdfast, go, java, restate, restate-intent, temporal; cost: holdfast, 0.6.0 (default: all)")

@@ -33,6 +33,20 @@ async def calls(ctx: holdfast.Context, _: object) -> None:
         await ctx.call(f"call-{n}", echo, n)
 
 
+@app.tool(capability="idempotency_key", retention="23h")
+async def reverse(op: holdfast.Operation, text: str) -> str:
+    return text[::-1]
+
+
+@app.task
+async def example(ctx: holdfast.Context, given: dict[str, str]) -> None:
+    for n in range(5):
+        await ctx.step(f"step-{n}", one)
+    await ctx.sleep("3s")
+    for n in range(2):
+        await ctx.call(f"call-{n}", reverse, given["text"])
+
+
 @app.task
 async def hold(ctx: holdfast.Context, _: object) -> None:
     await ctx.step("wait", asyncio.sleep, 3600)
