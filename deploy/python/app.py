@@ -1,6 +1,6 @@
 import holdfast
 
-app = holdfast.App(defaults="0.6")
+app = holdfast.App(defaults="0.7")
 
 
 @app.tool()

@@ -2,7 +2,7 @@ import random
 
 import holdfast
 
-app = holdfast.App(defaults="0.6")
+app = holdfast.App(defaults="0.7")
 
 
 @app.task

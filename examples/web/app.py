@@ -11,7 +11,7 @@ from pydantic import BaseModel
 
 import holdfast
 
-app = holdfast.App(defaults="0.6")
+app = holdfast.App(defaults="0.7")
 
 
 class Document(BaseModel):

@@ -13,7 +13,7 @@ import (
 	"holdfast.local/holdfast/client"
 )
 
-var app = holdfast.NewApp(holdfast.AppOpts{Defaults: "0.6"})
+var app = holdfast.NewApp(holdfast.AppOpts{Defaults: "0.7"})
 
 // docs/guides/payments.md
 

@@ -6,7 +6,7 @@ import services
 
 import holdfast
 
-app = holdfast.App(defaults="0.6")
+app = holdfast.App(defaults="0.7")
 
 
 # docs/guides/payments.md

@@ -20,7 +20,7 @@ final class Tasks {
     private Tasks() {}
 
     static App app() {
-        var app = App.withDefaults("0.6");
+        var app = App.withDefaults("0.7");
         registerCheckout(app);
         registerOnboard(app);
         registerVerify(app);
