@@ -1,7 +1,9 @@
 """Every table is either purged or bounded."""
 
 import json
+import tomllib
 
+import install
 from retention_calls import call, dump, eventful_task, export, plan, purge, sweep
 
 PURGED = {
@@ -9,46 +11,16 @@ PURGED = {
     "tool_operations", "operation_evidence", "child_runs", "keyed_runs", "rollbacks", "run_links", "run_labels",
 }  # fmt: skip
 EXPIRED = {"requests", "claims", "signals", "purged_runs", "operator_actions"}
-BOUNDED = {
-    "until the event expires or the run ends": "keyed_events event_claims event_waits",
-    "the deduplication window": "unclaimed_events uploads moved_records",
-    "the deduplication window, or while the run needs them": "lost_runs lost_calls",
-    "until the loss is dismissed, and the deduplication window": "loss_findings lost_holds",
-    "the policy, and the runs that are about to be purged": "retention_rules purge_scans purge_queue history_marks",
-    "always empty": "barrier_writes",
-    "an index of tool_operations, purged with it": "remote_ids sibling_effects",
-    "while a row of run_data or run_journal names it": "input_parts",
-    "one row per set of tools that release 0.4.0 saw": "tool_sets",
-    "one row per run under flow control, purged with it": "flow_runs",
-    "one row per handler, key in use, or run that has just ended": "flow_policies flow_keys flow_endings",
-    "one row": "control gauges wait_counts purge_horizon failover_watch recovery",
-    "until the run is retried or skipped": "flow_stops",
-    "until the entity is deleted": "entities",
-    "one row per handler that continues as new": "stateful_handlers",
-    "fixed by the release": "schema_version run_transition operation_transition",
-    "pending work": "ready timers deadlines followups outbox_events run_notices build_waits pending_approvals",
-    "until the sweep finds that the work has recovered": "failing_work",
-    "until the handler is resumed": "paused_calls",
-    "until the tenant is resumed": "tenant_pauses",
-    "until the key is idle": "tool_keys throttled_calls",
-    "one row per shard or service": "relay_positions relay_routes service_leases",
-    "one row per topic or partition": "intake_topics intake_partitions intake_positions",
-    "until the topic is read, or an hour": "held_timeouts forced_timeouts",
-    "one row per handler and pod, for an hour before the handler's last registration": "pod_handlers",
-    "one row per timed-out tool function; each report deletes the expired ones": "lingering_calls",
-    "one row per recent pod": "relay_pods pod_presence pod_reports",
-    "one row per handler, tool or schedule": "registry handler_limits tool_limits tool_pauses approval_rules schedules",
-    "one row per handler that has declared a schedule": "declared_schedules",
-    "one row per task, which retention keeps": "stalled_tasks",
-    "one hour of samples": "claim_durations",
-    "one day of samples": "activity",
-    "one year, or the latest entries": "gate_log pod_builds",
-}
 
 
 def test_every_table_is_classified(db):
-    """For a new table, extend delete_chains() and chain_archive(), or state here what bounds it."""
-    assert set(dump(db)) == PURGED | EXPIRED | set(" ".join(BOUNDED.values()).split())
+    """For a new table, extend delete_chains() and chain_archive(), or state in tables.toml what bounds it."""
+    subjects = tomllib.loads((install.SQL / "tables.toml").read_text()).values()
+    retention = {table: about[1] for tables in subjects for table, about in tables.items()}
+    assert set(dump(db)) == set(retention)
+    purge_source = db.one("SELECT pg_get_functiondef('@schema@.delete_chains'::regproc)")
+    for table in set(retention) - PURGED:
+        assert retention[table] != "Deleted with its run." or f"DELETE FROM holdfast.{table} " in purge_source, table
 
 
 def test_a_purge_removes_all_rows_of_a_task_and_no_others(db):
