@@ -2,7 +2,6 @@
 
 import re
 import runpy
-from pathlib import Path
 
 import pytest
 
@@ -16,7 +15,7 @@ pytestmark = pytest.mark.timeout(600)
 def test_a_replay_repeats_no_request_and_no_refund(model, monkeypatch, task):
     monkeypatch.setenv("OPENAI_BASE_URL", model.url)
     monkeypatch.setenv("OPENAI_API_KEY", "none")
-    recipes = runpy.run_path(Path(__file__).with_name("apps") / "recipes.py")
+    recipes = runpy.run_path(ROOT / "examples/agent/recipes.py")
     asked = model.script("go", {"calls": [["c", "refund", {"order": 7}], ["c", "refund", {}]]}, {"faults": [503]})
     runner = Runner(recipes["app"])
     runner.inject_unknown("refund:2:0")

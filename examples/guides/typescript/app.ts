@@ -82,4 +82,31 @@ export const account = app.entity("account", { keyBy: "/account", initial: { bal
   return { balance: state.balance + entry.cents };
 });
 
+// docs/guides/ordering.md, debounce.md and batches.md
+type Product = { id: string; cents: number };
+const Product = {
+  parse(input: unknown) {
+    const value = input as Product;
+    if (typeof value.cents !== "number") throw new TypeError("cents must be a number");
+    return value;
+  },
+};
+const save = app.tool("save", (_op, product: Product) => product.cents);
+const saveAll = app.tool("save_all", (_op, { products }: { products: Product[] }) => products.length);
+
+app.task("update", { keyBy: "/id", stopOnFailure: true }, (ctx, product: Product) => ctx.call("save", save, product));
+
+app.task("announce", { keyBy: "/id", keyRateLimit: 30, keyRatePeriodMs: 60_000 }, (ctx, product: Product) =>
+  ctx.call("save", save, product),
+);
+
+app.task("reindex", { keyBy: "/id", debounceMs: 2000, debounceMaxMs: 60_000 }, (ctx, product: Product) =>
+  ctx.call("save", save, product),
+);
+
+app.batch("load", { input: Product, batchSize: 100, batchWaitMs: 500 }, async (ctx, products) => {
+  await ctx.call("save", saveAll, { products: products.filter((p) => p.cents > 0) });
+  return products.map((p) => (p.cents > 0 ? p.id : new Fail("no price")));
+});
+
 app.serve();

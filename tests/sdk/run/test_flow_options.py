@@ -144,4 +144,8 @@ def test_the_guides_show_these_applications(guide):
     examples = re.findall(
         r"```(?:python|ts|go|java)\n(.*?)```", (ROOT / f"docs/guides/{guide}.md").read_text(), re.DOTALL
     )
-    assert len(examples) >= 4 and all("".join(example.split()) in text for example in examples)
+    examples = ["".join(example.split()) for example in examples]
+    assert len(examples) >= 4 and all(example.replace(":Product)=>", ")=>") in text for example in examples)
+    linked = ["python/app.py", "typescript/app.ts", "go/tasks.go", "java/src/main/java/guides/Tasks.java"]
+    text = "".join("".join((ROOT / "examples/guides" / name).read_text().split()) for name in linked)
+    assert [example for example in examples if example not in text] == []

@@ -2,6 +2,7 @@ package guides;
 
 import com.fasterxml.jackson.core.type.TypeReference;
 import holdfast.App;
+import holdfast.BatchResult;
 import holdfast.CallFailedException;
 import holdfast.FailException;
 import holdfast.Handle;
@@ -28,6 +29,7 @@ final class Tasks {
         registerAlbum(app);
         registerAvatar(app);
         registerAccount(app);
+        registerProducts(app);
         return app;
     }
 
@@ -157,6 +159,43 @@ final class Tasks {
                 throw new FailException("insufficient funds", "invalid_input", null);
             }
             return new Account(state.balance() + entry.cents());
+        });
+    }
+
+    // docs/guides/ordering.md, debounce.md and batches.md
+    record Product(String id, int cents) {}
+
+    record Products(List<Product> products) {}
+
+    private static final Tool<Product, Integer> SAVE = Tool.of("save", Product.class, Integer.class);
+    private static final Tool<Products, Integer> SAVE_ALL = Tool.of("save_all", Products.class, Integer.class);
+
+    static void registerProducts(App app) {
+        app.tool(SAVE, (op, product) -> product.cents());
+        app.tool(SAVE_ALL, (op, all) -> all.products().size());
+
+        var update =
+                Task.of("update", Product.class, Integer.class).keyBy("/id").stopOnFailure();
+        app.task(update, (ctx, product) -> ctx.call("save", SAVE, product));
+
+        var announce =
+                Task.of("announce", Product.class, Integer.class).keyBy("/id").keyRateLimit(30, Duration.ofMinutes(1));
+        app.task(announce, (ctx, product) -> ctx.call("save", SAVE, product));
+
+        var reindex = Task.of("reindex", Product.class, Integer.class)
+                .keyBy("/id")
+                .debounce(Duration.ofSeconds(2), Duration.ofMinutes(1));
+        app.task(reindex, (ctx, product) -> ctx.call("save", SAVE, product));
+
+        var load = Task.of("load", Product.class, String.class).batch(100, Duration.ofMillis(500));
+        app.batch(load, (ctx, products) -> {
+            var priced = products.stream().filter(p -> p.cents() > 0).toList();
+            ctx.call("save", SAVE_ALL, new Products(priced));
+            List<BatchResult<String>> results = new ArrayList<>();
+            for (Product p : products) {
+                results.add(p.cents() > 0 ? BatchResult.of(p.id()) : BatchResult.failed(new FailException("no price")));
+            }
+            return results;
         });
     }
 }
