@@ -90,7 +90,8 @@ const struct command command_table[] = {
     {"init", "[LANGUAGE]", 0, 1, command_init, "write a first project into this folder",
      "The project has a task, a tool and a test. LANGUAGE is python, typescript, go or java. The\n"
      "default is typescript if holdfast was installed with npm, and otherwise python. Prints the\n"
-     "commands that install the SDK and start the project. Replaces no file.",
+     "commands that install the SDK and start the project. Replaces no file. The language c\n"
+     "writes a plugin, a tool, a Kafka producer and a consumer instead.",
      .examples = EXAMPLES({"holdfast init python", "write app.py and test_app.py"},
                           {"holdfast init go", "write main.go and main_test.go"})},
     {"run", "", 0, 0, command_run, "run a pod in the foreground",
@@ -127,7 +128,7 @@ const struct command command_table[] = {
          {"concurrency-key", 0, "KEY", "limit how many runs with this key are active at once"},
          {"ordered", 0, NULL, "the task is ordered or debounced; needed only without PostgreSQL"},
          {"concurrency-limit", 0, "N", "the limit for --concurrency-key (default: 1)"},
-         {"max-attempts", 0, "N", "attempts before the run fails (default: 3)"},
+         {"max-attempts", 0, "N", "attempts before the run fails (default: the handler's)"},
          {"cancel-previous", 0, NULL, "cancel the task's active run instead of being refused"},
          {"allow-unsettled", 0, NULL,
           "proceed despite an unknown operation, whose effect may be repeated"},
@@ -442,7 +443,7 @@ const struct command command_table[] = {
              {"missed", 0, "POLICY", "firings missed in an outage: latest (default), all or skip"},
              {"overlap", 0, "POLICY", "if the last run is active: allow (default), skip or queue"},
              {"priority", 0, "N", "-1000 to 1000; higher runs first (default: 0)"},
-             {"max-attempts", 0, "N", "attempts for each invocation (default: 3)"}, OPTION_TENANT,
+             {"max-attempts", 0, "N", "attempts for each invocation (default: the handler's)"}, OPTION_TENANT,
              OPTION_RECORD_REASON, OPTION_BY),
      EXAMPLES_AND_JSON({"holdfast schedule set report --cron '0 9 * * mon-fri' --handler report",
                         "at 09:00 UTC on weekdays"}),
