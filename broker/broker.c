@@ -205,18 +205,6 @@ static enum broker_result take_address_map(struct broker *broker,
     return result;
 }
 
-/* A bundled libcurl, which fetches OIDC tokens, does not know the system's authorities. */
-static void trust_system_authorities(const struct broker *broker)
-{
-#ifdef HOLDFAST_BUNDLED
-    const char *file = getenv("SSL_CERT_FILE");
-    (void)rd_kafka_conf_set(broker->consumer_conf, "https.ca.location", file, NULL, 0);
-    (void)rd_kafka_conf_set(broker->producer_conf, "https.ca.location", file, NULL, 0);
-#else
-    (void)broker;
-#endif
-}
-
 enum broker_result broker_open(const struct broker_property *properties, size_t n,
                                const struct broker_hooks *hooks, struct broker **ret,
                                struct broker_error *ret_error)
@@ -231,8 +219,6 @@ enum broker_result broker_open(const struct broker_property *properties, size_t 
     lock_init(&broker->lock);
     broker->consumer_conf = rd_kafka_conf_new();
     broker->producer_conf = rd_kafka_conf_new();
-    if (!named(properties, n, "https.ca.pem"))
-        trust_system_authorities(broker);
     enum broker_result result = take_address_map(broker, properties, n, ret_error);
     if (result == BROKER_OK)
         result = broker_properties_apply(broker->consumer_conf, properties, n, BROKER_CONSUMER,

@@ -7,6 +7,9 @@ holdfast_room(cli DEPENDS base config net schemas db broker fence worker pool ou
 
 add_executable(holdfast main.c)
 target_link_libraries(holdfast PRIVATE room_cli)
+if(HOLDFAST_BUNDLED) # only shared libraries call it, so the linker would leave it in its archive
+    target_sources(holdfast PRIVATE ../net/authorities.c)
+endif()
 install(TARGETS holdfast RUNTIME DESTINATION bin)
 
 # Installs the output of `holdfast ARGUMENTS` as DESTINATION/NAME.

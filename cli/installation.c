@@ -1,10 +1,12 @@
 /* Finds the files that are installed with the program. */
 #include "cli/installation.h"
 
+#include <dlfcn.h>
 #include <libgen.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <unistd.h>
+
+#include "base/check.h"
 
 bool installation_find(const char *relative, char ret[PATH_MAX])
 {
@@ -17,16 +19,11 @@ bool installation_find(const char *relative, char ret[PATH_MAX])
 void installation_configure_libraries(void)
 {
 #ifdef HOLDFAST_BUNDLED
-    static const char *const files[] = {
-        "/etc/ssl/certs/ca-certificates.crt",                /* Debian, Ubuntu, Arch */
-        "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem", /* Fedora, RHEL */
-        "/etc/ssl/ca-bundle.pem",                            /* SUSE */
-        "/etc/ssl/cert.pem", NULL};
-    for (const char *const *file = files; *file != NULL; file++)
-        if (access(*file, R_OK) == 0)
-            (void)setenv("SSL_CERT_FILE", *file, 0);
+    enum { SASL_PATH_TYPE_PLUGIN = 0 };
+    int (*set_path)(int type, char *path); /* libsasl2 is librdkafka's dependency, not ours */
+    *(void **)&set_path = dlsym(RTLD_DEFAULT, "sasl_set_path");
     char plugins[PATH_MAX];
-    if (installation_find("../lib/holdfast/sasl2", plugins))
-        (void)setenv("SASL_PATH", plugins, 0);
+    if (getenv("SASL_PATH") == NULL && installation_find("../lib/holdfast/sasl2", plugins))
+        CHECK(set_path != NULL && set_path(SASL_PATH_TYPE_PLUGIN, plugins) == 0);
 #endif
 }

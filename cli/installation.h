@@ -7,8 +7,8 @@
 
 /* Resolves a path relative to the program's directory. False if it does not exist. */
 bool installation_find(const char *relative, char ret[PATH_MAX]);
-/* In a build with its own libraries, sets SSL_CERT_FILE to the system's certificate authorities and
- * SASL_PATH to the Kerberos plugin, unless they are set. Call it before any thread starts. */
+/* In a build with its own libraries, selects the bundled Kerberos plugin unless SASL_PATH is set.
+ * It sets no variable, which applications would inherit. Call it before any thread starts. */
 void installation_configure_libraries(void);
 
 #endif

@@ -303,9 +303,6 @@ static bool set_request(struct http_exchange *x, const struct http_request *requ
     SET(CURLOPT_HTTPHEADER, x->headers);
     SET(CURLOPT_CONNECTTIMEOUT_MS, (long)MIN(request->connect_timeout_ms, request->timeout_ms));
     SET(CURLOPT_BUFFERSIZE, (long)RECEIVE_BUFFER);
-#ifdef HOLDFAST_BUNDLED // this libcurl does not know the system's authorities
-    SET(CURLOPT_CAINFO, getenv("SSL_CERT_FILE"));
-#endif
     if (request->ca_file != NULL && request->ca_file[0] != '\0') {
         SET(CURLOPT_CAINFO, request->ca_file);
         SET(CURLOPT_CAPATH, (const char *)NULL); // else the system's are trusted as well

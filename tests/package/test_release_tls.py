@@ -10,10 +10,34 @@ import pytest
 
 from tests.lib import stack
 from tests.package import rootfs
-from tests.package.installation import VERSION, run
+from tests.package.installation import ROOT, VERSION, run
 
 pytestmark = pytest.mark.full
 DEBIAN, FEDORA = "/etc/ssl/certs/ca-certificates.crt", "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem"
+HASHED, PRIVATE = "/etc/ssl/certs/{hash}.0", "/opt/private.pem"
+# The authority in each file. SSL_CERT_FILE names the private one.
+SYSTEMS = {
+    "debian": {DEBIAN: "ca"},
+    "fedora": {FEDORA: "ca"},
+    "hashed": {DEBIAN: "other", HASHED: "ca"},
+    "private": {DEBIAN: "other", PRIVATE: "ca"},
+    "beside-private": {DEBIAN: "ca", PRIVATE: "other"},
+    "untrusted": {DEBIAN: "other"},
+}
+# Its error message ends the pod.
+PLUGIN = """
+#include <curl/curl.h>
+#include <holdfast/plugin.h>
+static const char *post(const char *url, void **state)
+{
+    CURL *curl = curl_easy_init();
+    curl_easy_setopt(curl, CURLOPT_URL, url);
+    curl_easy_setopt(curl, CURLOPT_POSTFIELDS, "");
+    return curl_easy_strerror(curl_easy_perform(curl));
+}
+static void step(void *state, struct holdfast_step *step) {}
+const struct holdfast_plugin holdfast_plugin = {HOLDFAST_PLUGIN_ABI, post, step};
+"""
 
 
 @pytest.fixture(scope="module")
@@ -32,20 +56,21 @@ def server(release, outside):
     return outside / f"holdfast-server-{VERSION}"
 
 
-@pytest.fixture(params=[(DEBIAN, "ca"), (FEDORA, "ca"), (DEBIAN, "other")], ids=["debian", "fedora", "untrusted"])
+@pytest.fixture(params=SYSTEMS)
 def holdfast(request, server, keys, tmp_path):
-    """Runs a command in a root whose one authority is ours, or another."""
-    file, authority = request.param
+    """Runs a command in a root that has only these authorities."""
+    digest = run("openssl", "x509", "-noout", "-hash", "-in", keys / "ca.pem").strip()
+    files = {file.format(hash=digest): keys / f"{name}.pem" for file, name in SYSTEMS[request.param].items()}
+    env = {"SSL_CERT_FILE": PRIVATE} if PRIVATE in files else {}
 
     def command(*words, settings):
         words = ["/opt/holdfast/bin/holdfast", *words, *(f"--set={name}={value}" for name, value in settings.items())]
-        mounts = {"/opt/holdfast": server, file: keys / f"{authority}.pem"}
-        line = rootfs.system("trixie").command(tmp_path, words, mounts=mounts)
+        line = rootfs.system("trixie").command(tmp_path, words, env, {"/opt/holdfast": server} | files)
         return subprocess.run(
             line, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=300, check=False
         )
 
-    command.trusted = authority == "ca"
+    command.trusted = request.param != "untrusted"
     return command
 
 
@@ -90,6 +115,32 @@ def secure_kafka(keys):
 def test_an_https_tool(holdfast, web):
     done = holdfast("tool", "check", "t", settings={"tool.t.url": web.url, "tool.t.allow_private": "true"})
     assert ("status 204" if holdfast.trusted else "NOT AS DECLARED: tls") in done.stdout
+
+
+@pytest.mark.parametrize("holdfast", ["hashed"], indirect=True)
+def test_a_tools_own_authority_replaces_the_others(holdfast, web):
+    settings = {"tool.t.url": web.url, "tool.t.allow_private": "true", "tool.t.ca_file": DEBIAN}
+    assert "NOT AS DECLARED: tls" in holdfast("tool", "check", "t", settings=settings).stdout
+
+
+def test_a_plugin_that_uses_libcurl(holdfast, web, server, keys, secure_postgres, secure_kafka):
+    run("cc", "-shared", "-fPIC", f"-I{ROOT}/pool/include", "-xc", "-", "-lcurl", "-o", server / "p.so", input=PLUGIN)
+    settings = secure_kafka | {"kafka.security.protocol": "SSL", "kafka.ssl.ca.location": "/opt/holdfast/ca.pem"}
+    settings |= {"postgres.dsn": secure_postgres.partition("?")[0]}
+    shutil.copy(keys / "ca.pem", server)
+    assert holdfast("migrate", settings=settings).returncode == 0
+    plugin = {"handler.p.kind": "plugin", "handler.p.library": "/opt/holdfast/p.so", "handler.p.argument": web.url}
+    done = holdfast("run", settings=settings | plugin | {"relay.enabled": "false", "dispatch.enabled": "false"})
+    assert ("No error" if holdfast.trusted else "SSL peer certificate") in done.stdout, done.stdout
+
+
+@pytest.mark.parametrize("holdfast", ["debian"], indirect=True)
+def test_the_server_adds_no_library_settings_to_its_environment(holdfast):
+    """`holdfast up` passes every variable to the application, as `env` does here with these."""
+    closed, names = f"127.0.0.1:{stack.free_port()}", "SSL_CERT_FILE,SSL_CERT_DIR,SASL_PATH"
+    settings = {"postgres.dsn": f"postgresql://pod@{closed}/app", "kafka.bootstrap.servers": closed}
+    output = holdfast("run", settings=settings | {"worker.app.command": "env", "worker.app.env": names}).stdout
+    assert "HOME=" in output and not [name for name in names.split(",") if f"{name}=" in output]
 
 
 def test_postgresql(holdfast, secure_postgres):
