@@ -2,6 +2,8 @@
 
 import json
 import re
+import shlex
+import shutil
 import signal
 import tempfile
 from pathlib import Path
@@ -10,20 +12,27 @@ import pytest
 import yaml
 
 from tests.lib.stack import free_port, wait_until
-from tests.package.chart import CHART, EVERYTHING, MINIMAL, TOKEN
+from tests.package.chart import CHART, EVERYTHING, MINIMAL, TOKEN, released_chart, with_worker
 from tests.package.installation import PATIENCE, ROOT, await_ready, cli, dsn, get, run, run_packaged, start, tool
+from tests.upgrade.release import COMMITS
 
 SERIES = 'namespace="prod",service="shop-holdfast"'
 
 
-def template(values, *flags, code=0):
+def template(values, *flags, code=0, chart=CHART):
     return run(
-        tool("helm"), "template", "shop", CHART, "-n", "prod", "-f", "-", *flags, input=json.dumps(values), code=code
+        tool("helm"), "template", "shop", chart, "-n", "prod", "-f", "-", *flags, input=json.dumps(values), code=code
     )
 
 
-def render(values):
-    return {(item["kind"], item["metadata"]["name"]): item for item in yaml.safe_load_all(template(values)) if item}
+def render(values, chart=CHART):
+    items = yaml.safe_load_all(template(values, chart=chart))
+    return {(item["kind"], item["metadata"]["name"]): item for item in items if item}
+
+
+def pod_templates(objects):
+    pods = [item["spec"]["template"] for (kind, _), item in objects.items() if kind in ("Deployment", "Job")]
+    return {pod["metadata"]["labels"]["app.kubernetes.io/component"]: pod for pod in pods}
 
 
 @pytest.fixture(scope="module")
@@ -45,6 +54,8 @@ def test_defaults_need_no_custom_resources():
         ("bootstrapServers=", "bootstrapServers is required"),
         ("workers.enabled=true", "workers.tlsSecretName or workers.allowPlaintext"),
         ("replicaCount=3", "replicaCount"),
+        ("pods.nodeSelecter.pool=a", "nodeSelecter"),
+        ("console.tolerations=all", "tolerations"),
         ("keda.minReplicas=0", "minReplicas"),
         ("monitoring.enabled=false", "needs monitoring.enabled"),
         ("config=[pool]\ngrace_ms = 60s", "set drainSeconds"),
@@ -88,6 +99,81 @@ def test_only_jobs_get_their_mesh_settings_and_every_pod_its_priority():
         assert ("sidecar.istio.io/nativeSidecar" in pod["metadata"]["annotations"]) == (kind == "Job")
 
 
+@pytest.mark.parametrize("component", ["pod", "console", "migration", "replay", "worker-billing"])
+def test_pod_settings_reach_only_their_component(component):
+    fields = {
+        "serviceAccountName": "own",
+        "automountServiceAccountToken": True,
+        "runtimeClassName": "own",
+        "nodeSelector": {"pool": "own"},
+        "tolerations": [{"key": "own"}],
+        "topologySpreadConstraints": [{"topologyKey": "own"}],
+    }
+    own = fields | {"podLabels": {"team": "own"}, "podAnnotations": {"team": "own"}}
+    own |= {name: [{"name": "own"}] for name in ("extraEnv", "extraVolumes", "extraVolumeMounts")}
+    own |= {"resources": {"limits": {"memory": 2000000000}}, "podSecurityContext": {"runAsNonRoot": False}}
+    common = {"nodeSelector": {"zone": "a"}, "podLabels": {"zone": "a"}, "extraEnv": [{"name": "common"}]}
+    overrides = {"pod": {"pods": own}, "worker-billing": with_worker(common, **own)}
+    pods = pod_templates(render(EVERYTHING | common | overrides.get(component, {component: {"enabled": True} | own})))
+    pod = pods.pop(component)
+    spec, container = pod["spec"], pod["spec"]["containers"][0]
+    assert '"own"' not in json.dumps(pods)
+    assert {name: spec[name] for name in fields} == fields
+    assert pod["metadata"]["labels"].items() >= {"zone": "a", "team": "own"}.items()
+    assert pod["metadata"]["annotations"]["team"] == "own"
+    assert (spec["securityContext"]["runAsNonRoot"], spec["securityContext"]["fsGroup"]) == (False, 10001)
+    assert spec["volumes"][-1] == container["volumeMounts"][-1] == {"name": "own"}
+    assert [item["name"] for item in container["env"] if item["name"].islower()] == ["common", "own"]
+    assert container["resources"]["limits"] == own["resources"]["limits"]
+
+
+def test_workers_get_none_of_the_pods_credentials():
+    private = {"serviceAccountName": "private", "extraEnv": [{"name": "private"}], "podLabels": {"role": "private"}}
+    pod = pod_templates(render(MINIMAL | private | with_worker()))["worker-billing"]
+    assert "private" not in json.dumps(pod)
+    assert [volume["name"] for volume in pod["spec"]["volumes"]] == ["tmp", "authority"]
+
+
+@pytest.mark.parametrize("count", [None, 0, 3])
+def test_only_null_leaves_the_count_to_others(count):
+    values = {"replicas": count, "console": {"enabled": True, "replicas": count}} | with_worker(replicas=count)
+    specs = [item["spec"] for (kind, _), item in render(MINIMAL | values).items() if kind == "Deployment"]
+    assert [spec.get("replicas", "unset") for spec in specs] == ["unset" if count is None else count] * 3
+
+
+def test_hook_annotations_reach_the_jobs_and_their_configuration():
+    hook, wave = "argocd.argoproj.io/hook", "argocd.argoproj.io/sync-wave"
+    values = {"jobs": {"hookAnnotations": {hook: "Sync", wave: -2}}}
+    objects = render(EVERYTHING | values | {"replay": {"enabled": True, "hookAnnotations": {wave: -1}}})
+    hooks = [objects[kind, f"shop-holdfast-{job}"] for job in ("migration", "replay") for kind in ("ConfigMap", "Job")]
+    found = [[item["metadata"]["annotations"][name] for name in (hook, wave, "helm.sh/hook-weight")] for item in hooks]
+    assert found == [["Sync", "-2", "-1"], ["Sync", "-2", "0"], ["Sync", "-1", "-1"], ["Sync", "-1", "1"]]
+
+
+@pytest.mark.parametrize("version", list(COMMITS)[1:])
+def test_the_values_of_a_release_can_be_reused(version, objects, tmp_path):
+    """With --reuse-values, the installed chart's defaults replace ours."""
+    chart = shutil.copytree(CHART, tmp_path / "chart")
+    shutil.copy(released_chart(version, tmp_path) / "values.yaml", chart)
+    reused = render(EVERYTHING, chart)
+    assert reused.keys() == objects.keys()
+    assert reused["Deployment", "shop-holdfast"] == objects["Deployment", "shop-holdfast"]
+    assert "worker-billing" in pod_templates(render(MINIMAL | with_worker(), chart))
+
+
+@pytest.mark.parametrize("layout", [{}, {"application": {"image": "app"}}, with_worker()], ids=lambda it: "".join(it))
+def test_the_printed_commands_name_what_was_installed(layout, tmp_path):
+    chart = shutil.copytree(CHART, tmp_path / "chart")  # helm template leaves out the notes
+    notes = 'include (print .Template.BasePath "/NOTES.txt") . | toJson'
+    (chart / "templates/notes.yaml").write_text("kind: Notes\nmetadata: {name: notes}\ntext: {{ " + notes + " }}")
+    objects = render(EVERYTHING | layout, chart)
+    doctor, forward = map(shlex.split, re.findall("kubectl -n prod (.*)", objects["Notes", "notes"]["text"]))
+    spec = objects["Deployment", doctor[1].removeprefix("deploy/")]["spec"]["template"]["spec"]
+    containers = {each["name"]: each for each in spec["containers"] + spec.get("initContainers", [])}
+    assert containers[doctor[doctor.index("-c") + 1]]["args"] == ["run"]
+    assert objects["Service", forward[1].removeprefix("service/")]["spec"]["ports"][0]["port"] == int(forward[2])
+
+
 def test_secrets_are_not_world_readable(objects):
     pods = [item["spec"]["template"]["spec"] for (kind, _), item in objects.items() if kind in ("Deployment", "Job")]
     assert {v["secret"]["defaultMode"] for pod in pods for v in pod["volumes"] if "secret" in v} == {0o440}
@@ -99,7 +185,7 @@ def test_an_update_waits_until_the_replaced_pod_is_gone(objects):
     assert grace - 601 <= spec["minReadySeconds"] < spec["progressDeadlineSeconds"]  # without callDrainSeconds
 
 
-def test_remote_workers_get_an_address_and_scale_from_zero_by_the_query_of_the_manual(tmp_path):
+def test_remote_workers_get_an_address_and_scale_from_zero(tmp_path):
     manual = (ROOT / "docs/operations/deployment.md").read_text()
     objects = render(EVERYTHING | yaml.safe_load(re.search(r"```yaml\n(workers:.*?)```", manual, re.S)[1]))
     pods = objects["Deployment", "shop-holdfast"]["spec"]
@@ -109,19 +195,23 @@ def test_remote_workers_get_an_address_and_scale_from_zero_by_the_query_of_the_m
     assert {"name": "HOLDFAST_WORKER_SOCKET", "value": "tls://shop-holdfast-workers:7400"} in container["env"]
 
     scaler = objects["ScaledObject", "shop-holdfast-worker-billing"]["spec"]
-    query = scaler["triggers"][0]["metadata"]["query"]
-    documented = re.search(r"```promql\n(.*?)\n```", (ROOT / "docs/operations/scaling.md").read_text(), re.S)[1]
-    assert scaler["minReplicaCount"] == 0 and " ".join(documented.split()) in query.replace(SERIES + ",", "")
+    assert scaler["minReplicaCount"] == 0
+    named = render(EVERYTHING | with_worker(maxReplicas=2, tasks=["invoice"], tools=["charge"]))
+    named = named["ScaledObject", "shop-holdfast-worker-billing"]["spec"]
 
-    def case(expected, metric, label):
-        names = f"holdfast_build_info{{{SERIES}}}", f"{metric}{{{SERIES},{label}}}"
-        check = {"expr": query, "exp_samples": [{"labels": "{}", "value": expected}]}
+    def case(spec, expected, metric, label):
+        names = f"holdfast_build_info{{{SERIES}}}", *(f'{metric}{{{SERIES},{label},pod="{pod}"}}' for pod in "ab")
+        samples = [] if expected is None else [{"labels": "{}", "value": expected}]
+        check = {"expr": spec["triggers"][0]["metadata"]["query"], "exp_samples": samples}
         return {"input_series": [{"series": name, "values": "7"} for name in names], "promql_expr_test": [check]}
 
     cases = [
-        case(0, "holdfast_handler_ready_runs", 'handler="other"'),
-        case(7, "holdfast_handler_ready_runs", 'handler="invoice"'),
-        case(1, "holdfast_tool_oldest_queued_seconds", 'tool="charge"'),
+        case(scaler, 7, "holdfast_service_work", 'exported_service="billing"'),
+        case(scaler, None, "holdfast_service_work", 'exported_service="other"'),
+        case(named, 7, "holdfast_service_work", 'exported_service="billing"'),
+        case(named, 0, "holdfast_handler_ready_runs", 'handler="other"'),
+        case(named, 7, "holdfast_handler_ready_runs", 'handler="invoice"'),
+        case(named, 1, "holdfast_tool_oldest_queued_seconds", 'tool="charge"'),
     ]
     (tmp_path / "cases.yml").write_text(json.dumps({"tests": [{"interval": "1m"} | case for case in cases]}))
     assert "SUCCESS" in run(tool("promtool"), "test", "rules", tmp_path / "cases.yml")

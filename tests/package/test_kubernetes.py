@@ -11,11 +11,13 @@ import pytest
 
 from tests.lib.pod import Pod
 from tests.lib.stack import DEPS, free_port, wait_until
-from tests.package.chart import CHART, EVERYTHING, MINIMAL, TOKEN
+from tests.package.chart import CHART, EVERYTHING, MINIMAL, TOKEN, released_chart, with_worker
 from tests.package.installation import PATIENCE, run, tool
 
 pytestmark = pytest.mark.full
 PODS = "/api/v1/namespaces/default/pods"
+FLEETS = [f"/apis/apps/v1/namespaces/default/deployments/shop-holdfast{name}" for name in ("", "-worker-billing")]
+FIXED, SCALED = MINIMAL | {"replicas": 6} | with_worker(replicas=6), EVERYTHING | with_worker(maxReplicas=10)
 CUSTOM = {
     "ScaledObject": ("keda.sh", "v1alpha1"),
     "ServiceMonitor": ("monitoring.coreos.com", "v1"),
@@ -71,6 +73,22 @@ class Cluster:
             if "configMap" in volume:
                 assert self.has(f"/api/v1/namespaces/default/configmaps/{volume['configMap']['name']}")
         self.api(f"{PODS}/{pod['metadata']['name']}/status", {"status": {"phase": phase}}, "PATCH")
+
+    def helm(self, verb, *words, **options):
+        return run(tool("helm"), verb, "shop", *words, "--no-hooks", "-n", "default", self.kubeconfig(), **options)
+
+    def upgrade(self, tag, values, *flags, chart=CHART):
+        self.helm("upgrade", chart, "--install", f"--set=image.tag={tag}", "-f", "-", *flags, input=json.dumps(values))
+        return self.state()
+
+    def state(self):
+        """The tag of the pods' image, and the counts of pods and workers."""
+        pods, workers = (json.loads(self.api(path))["spec"] for path in FLEETS)
+        return pods["template"]["spec"]["containers"][0]["image"].split(":")[1], pods["replicas"], workers["replicas"]
+
+    def scale(self, count):
+        for path in FLEETS:
+            self.api(f"{path}/scale?fieldManager=autoscaler", {"spec": {"replicas": count}}, "PATCH")
 
     def deploy(self, values, *hooks, code=0):
         """Returns the Deployment's spec. Each hook is the arguments of end_hook(); without any, hooks are off."""
@@ -131,6 +149,44 @@ def test_enabling_keda_keeps_the_pod_count(cluster):
     assert upgraded["replicas"] == 4
     assert upgraded["template"]["spec"]["containers"][0]["image"] == "shop:2"
     assert cluster.has("/apis/keda.sh/v1alpha1/namespaces/default/scaledobjects/shop-holdfast")
+
+
+@pytest.mark.parametrize("apply", ["--server-side=true", "--server-side=false"])
+def test_upgrades_and_rollbacks_keep_the_autoscalers_count(cluster, apply, tmp_path):
+    def roll_back(values):
+        cluster.scale(3)
+        assert cluster.upgrade("good", values) == ("good", 3, 3)
+        assert cluster.upgrade("bad", {}, "--reuse-values") == ("bad", 3, 3)
+        cluster.scale(8)
+        cluster.helm("rollback")
+        state = cluster.state()
+        cluster.helm("uninstall")
+        return state
+
+    for values in SCALED, MINIMAL | {"replicas": None} | with_worker(replicas=None):
+        cluster.upgrade("first", values, apply)
+        assert roll_back(values) == ("good", 8, 8)
+
+    # Client-side apply cannot give up a count that it has set.
+    old, once_set = released_chart("0.6.0", tmp_path), 8 if apply.endswith("true") else 3
+    for chart in old, CHART:
+        cluster.upgrade("first", FIXED, apply, chart=chart)
+        assert cluster.upgrade("second", SCALED) == ("second", 6, 6)
+        assert cluster.upgrade("third", SCALED) == ("third", 6, 6)
+        cluster.scale(7)
+        cluster.helm("rollback", *(["--force-conflicts"] if apply.endswith("true") else []))
+        assert cluster.state() == ("second", 6, 6)
+        assert roll_back(SCALED) == ("good", once_set, once_set)
+
+    values = EVERYTHING | with_worker(maxReplicas=10, tasks=["invoice"])
+    cluster.upgrade("first", values, apply, chart=old)
+    cluster.scale(5)
+    cluster.upgrade("second", values, chart=old)
+    assert cluster.upgrade("third", {}, "--reuse-values") == ("third", 5, 5)
+    assert roll_back(values) == ("good", once_set, 8)
+
+    cluster.helm("install", released_chart("0.2.0", tmp_path / "0.2.0"), apply, "-f", "-", input=json.dumps(MINIMAL))
+    assert cluster.upgrade("new", with_worker(), "--reuse-values") == ("new", 2, 1)
 
 
 def test_hooks_precede_the_pods_and_a_failed_one_stops_the_upgrade(cluster):

@@ -4,7 +4,6 @@ image:
   # Empty: the chart's appVersion. Quote a tag such as "1.10", which YAML would read as 1.1.
   tag: ""
   pullPolicy: IfNotPresent
-imagePullSecrets: []
 
 # Your application's container, if holdfast is to run as its sidecar. `image` above is then the plain holdfast image.
 # It takes any field of a container, such as image, command, env, ports and readinessProbe. Needs Kubernetes 1.29.
@@ -23,9 +22,10 @@ workers:
   #  billing:
   #    container: {image: registry.example.com/billing:v1}   # any field of a container
   #    slots: 100
-  #    replicas: 2              # with maxReplicas, the minimum, which may be 0
+  #    replicas: 2              # with maxReplicas, the minimum, which may be 0; null for your own autoscaler
   #    maxReplicas: 20          # needs KEDA, monitoring.enabled and keda.prometheusAddress
-  #    tasks: [invoice, remind] # KEDA counts the work of these tasks and tools
+  #    nodeSelector: {pool: a}  # or any other pod setting; see below
+  #    tasks: [invoice, remind] # only for pods of release 0.6.0: KEDA counts the work of these tasks and tools
   #    tools: [charge]
 
 # Required. Kafka brokers, as a list of host:port or one string with commas.
@@ -47,14 +47,12 @@ secret:
   # Further options to read from keys of the same name, such as kafka.sasl.password and redis.url.
   options: []
 
-# Ignored when keda.enabled is set.
+# null leaves the count to your own autoscaler, or to kubectl scale. Ignored when keda.enabled is set.
 replicas: 2
 # Time that steps have to finish when a pod stops. Sets pool.grace_ms.
 drainSeconds: 10
 # The longest that a stopping pod waits for tool calls that are within their timeout. Sets dispatch.grace_ms.
 callDrainSeconds: 601
-resources:
-  requests: {cpu: 250m, memory: 256Mi}
 podDisruptionBudget:
   enabled: true
   maxUnavailable: 1
@@ -72,8 +70,10 @@ migration:
 replay:
   enabled: false
 
-# For the pods of these two jobs, overriding podAnnotations and podLabels.
+# Pod settings for these two jobs.
 jobs:
+  # Annotations of the jobs and their ConfigMaps, such as argocd.argoproj.io/hook. Each job can also have its own.
+  hookAnnotations: {}
   # A service mesh's proxy must be a native sidecar: it then starts before the job's containers, and ends after them.
   podAnnotations:
     sidecar.istio.io/nativeSidecar: "true"
@@ -116,14 +116,26 @@ keda:
   # Unread Kafka records per pod.
   lagPerPod: 10000
 
-# These apply to the pods, the console and the migration job.
+# Pod settings for the pods alone.
+pods: {}
+
+# The remaining values are the pod settings, for the pods, the console and the jobs. Workers get only imagePullSecrets and the
+# two security contexts. Override any of them under pods, console, jobs, migration, replay, workers or workers.services.NAME.
+# Labels, annotations and security contexts are merged by key, the extra* lists are joined, and other settings are replaced.
+resources:
+  requests: {cpu: 250m, memory: 256Mi}
+imagePullSecrets: []
 serviceAccountName: ""
+automountServiceAccountToken: false
+runtimeClassName: ""
 priorityClassName: ""
 podAnnotations: {}
 podLabels: {}
 nodeSelector: {}
 tolerations: []
 affinity: {}
+# Unless this is set, the pods prefer different nodes.
+# topologySpreadConstraints: []
 extraEnv: []
 extraVolumes: []
 extraVolumeMounts: []

@@ -1,3 +1,10 @@
+{{/* With --reuse-values, Helm takes the defaults of the installed chart, which lacks later values. */}}
+{{- define "holdfast.defaults" -}}
+{{- range $key, $value := dict "workers" dict "replay" dict "callDrainSeconds" 601 }}
+{{- if not (hasKey $.Values $key) }}{{ $_ := set $.Values $key $value }}{{ end }}
+{{- end }}
+{{- end }}
+
 {{- define "holdfast.name" -}}
 {{ ternary .Release.Name (printf "%s-holdfast" .Release.Name) (contains "holdfast" .Release.Name) | trunc 53 | trimSuffix "-" }}
 {{- end }}
@@ -52,10 +59,10 @@ allow_plaintext = true
 {{ end }}
 {{- end }}
 
-{{/* The application's container, as JSON. It gets the socket and none of the secrets. Takes root and, for a job, further fields. */}}
+{{/* The application's container, as JSON. It gets the socket and none of the secrets. Takes pod and, for a job, further fields. */}}
 {{- define "holdfast.application" -}}
-{{- $values := .root.Values -}}
-{{- $app := mergeOverwrite (dict "name" "app" "securityContext" (deepCopy $values.securityContext)) (deepCopy $values.application) .fields -}}
+{{- $values := .pod.root.Values -}}
+{{- $app := mergeOverwrite (dict "name" "app" "securityContext" (include "holdfast.settings" .pod | fromJson).securityContext) (deepCopy $values.application) .fields -}}
 {{- $_ := required "application.image is required" $app.image -}}
 {{- $env := list (dict "name" "HOLDFAST_WORKER_SOCKET" "value" "/run/holdfast/worker.sock") (dict "name" "HOLDFAST_KAFKA_BOOTSTRAP_SERVERS" "value" (join "," $values.bootstrapServers)) -}}
 {{- $mounts := list (dict "name" "socket" "mountPath" "/run/holdfast") (dict "name" "tmp" "mountPath" "/tmp" "subPath" "app") -}}
@@ -65,82 +72,8 @@ allow_plaintext = true
 {{ toJson $app }}
 {{- end }}
 
-{{/* A pod template up to its containers. Takes root, component, configMap and, optionally, the component's own secret. */}}
-{{- define "holdfast.pod" -}}
-{{- $values := .root.Values -}}
-{{- $own := and (has .component (list "migration" "replay")) $values.jobs | default dict -}}
-metadata:
-  labels: {{- mergeOverwrite (dict) $values.podLabels ($own.podLabels | default dict) (include "holdfast.selector" . | fromYaml) | include "holdfast.texts" | trim | nindent 4 }}
-  annotations: {{- mergeOverwrite (dict) $values.podAnnotations ($own.podAnnotations | default dict) (dict "checksum/config" (sha256sum (include "holdfast.config" .root))) | include "holdfast.texts" | trim | nindent 4 }}
-spec:
-  automountServiceAccountToken: false
-  enableServiceLinks: false
-  securityContext: {{- toYaml $values.podSecurityContext | nindent 4 }}
-  {{- range $key, $value := pick $values "serviceAccountName" "priorityClassName" "imagePullSecrets" "nodeSelector" "tolerations" "affinity" }}
-  {{- if $value }}
-  {{ $key }}: {{ toJson $value }}
-  {{- end }}
-  {{- end }}
-  volumes:
-    - {name: tmp, emptyDir: {}}
-    {{- if $values.application }}
-    - {name: socket, emptyDir: {}}
-    {{- end }}
-    # Mode 0440, because libpq refuses a client key that everyone can read.
-    - {name: secret, secret: {defaultMode: 288, secretName: {{ quote $values.secret.name }}}}
-    {{- if and $values.workers.tlsSecretName (eq .component "pod") }}
-    - {name: worker-tls, secret: {defaultMode: 288, secretName: {{ quote $values.workers.tlsSecretName }}}}
-    {{- end }}
-    {{- with .secret }}
-    - {name: login, secret: {defaultMode: 288, secretName: {{ quote . }}}}
-    {{- end }}
-    {{- if (include "holdfast.config" .root) }}
-    - {name: config, configMap: {name: {{ .configMap }}}}
-    {{- end }}
-    {{- range $values.extraVolumes }}
-    - {{ toJson . }}
-    {{- end }}
-{{- end }}
-
-{{/* The common fields of a container, ending in env. `options` are read from the component's own secret. */}}
-{{- define "holdfast.container" -}}
-{{- $values := .root.Values -}}
-{{- $files := dict -}}
-{{- range concat (list "postgres.dsn" "admin.token") $values.secret.options }}{{ $_ := set $files . "holdfast" }}{{ end -}}
-{{- range .options }}{{ $_ := set $files . "login" }}{{ end -}}
-image: {{ printf "%s:%s" (required "image.repository is required" $values.image.repository) (include "holdfast.text" ($values.image.tag | kindIs "invalid" | ternary "" $values.image.tag) | default .root.Chart.AppVersion) | quote }}
-imagePullPolicy: {{ $values.image.pullPolicy }}
-securityContext: {{- toYaml $values.securityContext | nindent 2 }}
-terminationMessagePolicy: FallbackToLogsOnError
-volumeMounts:
-  - {name: tmp, mountPath: /tmp}
-  {{- if $values.application }}
-  - {name: socket, mountPath: /run/holdfast}
-  {{- end }}
-  - {name: secret, mountPath: /run/secrets/holdfast, readOnly: true}
-  {{- if and $values.workers.tlsSecretName (eq .component "pod") }}
-  - {name: worker-tls, mountPath: /run/secrets/worker-tls, readOnly: true}
-  {{- end }}
-  {{- if .secret }}
-  - {name: login, mountPath: /run/secrets/login, readOnly: true}
-  {{- end }}
-  {{- if (include "holdfast.config" .root) }}
-  - {name: config, mountPath: /etc/holdfast, readOnly: true}
-  {{- end }}
-  {{- range $values.extraVolumeMounts }}
-  - {{ toJson . }}
-  {{- end }}
-env:
-  - {name: HOLDFAST_CONFIG, value: /etc/holdfast/holdfast.conf}
-  - {name: HOLDFAST_KAFKA_BOOTSTRAP_SERVERS, value: {{ required "bootstrapServers is required" (join "," $values.bootstrapServers) | quote }}}
-  {{- with $values.failoverMode }}
-  - {name: HOLDFAST_FAILOVER_MODE, value: {{ . }}}
-  - {name: HOLDFAST_FAILOVER_AUTO_OPEN, value: {{ eq . "strict" | quote }}}
-  {{- end }}
-  {{- range $option, $folder := $files }}
-  - {name: HOLDFAST_{{ $option | replace "." "_" | upper }}_FILE, value: /run/secrets/{{ $folder }}/{{ $option }}}
-  {{- end }}
-  {{- range $values.extraEnv }}
-  - {{ toJson . }}
-  {{- end }}
+{{/* The annotations of a job or its ConfigMap. Takes the job's pod, the hook's events and its weight. */}}
+{{- define "holdfast.hook" -}}
+{{- $helm := dict "helm.sh/hook" .events "helm.sh/hook-weight" .weight "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" -}}
+{{ mergeOverwrite $helm (include "holdfast.settings" .pod | fromJson).hookAnnotations | include "holdfast.texts" | trim }}
 {{- end }}

@@ -1,3 +1,4 @@
+{{- include "holdfast.defaults" . }}
 {{- if regexMatch `(?m)^grace_ms\s*=` (include "holdfast.config" .) }}
 {{- fail "remove grace_ms from config and set drainSeconds or callDrainSeconds, so that Kubernetes waits long enough" }}
 {{- end }}

@@ -1,3 +1,4 @@
+{{- include "holdfast.defaults" . }}
 {{- if .Values.console.enabled }}
 {{- $name := printf "%s-console" (include "holdfast.name" .) }}
 {{- $options := concat (list "postgres.dsn" "api.operator_tokens") .Values.console.secretOptions }}
@@ -5,15 +6,7 @@
 {{- $labels := include "holdfast.selector" $pod }}
 {{- $host := printf "%s.%s" $name .Release.Namespace }}
 {{- $hosts := concat (list $name $host (print $host ".svc") (print $host ".svc.cluster.local")) .Values.console.hosts -}}
-apiVersion: apps/v1
-kind: Deployment
-metadata:
-  name: {{ $name }}
-  labels: {{- nindent 4 $labels }}
-spec:
-  replicas: {{ int .Values.console.replicas }}
-  selector:
-    matchLabels: {{- nindent 6 $labels }}
+{{ include "holdfast.deployment" (dict "pod" $pod "name" $name "replicas" .Values.console.replicas) }}
   template:
     {{- include "holdfast.pod" $pod | nindent 4 }}
       containers:
@@ -27,7 +20,6 @@ spec:
           readinessProbe:
             httpGet: {path: /livez, port: http}
             timeoutSeconds: 5
-          resources: {{- toYaml .Values.console.resources | nindent 12 }}
 ---
 apiVersion: v1
 kind: Service

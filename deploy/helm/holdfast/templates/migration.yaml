@@ -1,3 +1,4 @@
+{{- include "holdfast.defaults" . }}
 {{- if .Values.migration.enabled }}
 {{- $name := printf "%s-migration" (include "holdfast.name" .) }}
 {{- $pod := dict "root" . "component" "migration" "configMap" $name "secret" .Values.migration.secretName "options" (list "postgres.dsn") }}
@@ -8,10 +9,7 @@ kind: ConfigMap
 metadata:
   name: {{ $name }}
   labels: {{- include "holdfast.selector" $pod | nindent 4 }}
-  annotations:
-    helm.sh/hook: pre-install,pre-upgrade
-    helm.sh/hook-weight: "-1"
-    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+  annotations: {{- include "holdfast.hook" (dict "pod" $pod "events" "pre-install,pre-upgrade" "weight" -1) | nindent 4 }}
 data:
   holdfast.conf: {{ toJson (include "holdfast.config" .) }}
 ---
@@ -21,9 +19,7 @@ kind: Job
 metadata:
   name: {{ $name }}
   labels: {{- include "holdfast.selector" $pod | nindent 4 }}
-  annotations:
-    helm.sh/hook: pre-install,pre-upgrade
-    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+  annotations: {{- include "holdfast.hook" (dict "pod" $pod "events" "pre-install,pre-upgrade" "weight" 0) | nindent 4 }}
 spec:
   backoffLimit: 3
   template:
@@ -33,12 +29,10 @@ spec:
         - name: migrate
           args: {{ prepend .Values.migration.args "migrate" | toJson }}
           {{- include "holdfast.container" $pod | nindent 10 }}
-          resources: {{- toYaml .Values.resources | nindent 12 }}
       {{- if .Values.migration.createTopics }}
       containers:
         - name: topics
           args: [topics, apply]
           {{- include "holdfast.container" $pod | nindent 10 }}
-          resources: {{- toYaml .Values.resources | nindent 12 }}
       {{- end }}
 {{- end }}

@@ -1,42 +1,22 @@
+{{- include "holdfast.defaults" . }}
 {{- $name := include "holdfast.name" . }}
 {{- $pod := dict "root" . "component" "pod" "configMap" $name }}
 {{- $grace := add .Values.drainSeconds 25 (empty .Values.application | ternary 0 .Values.drainSeconds) }}
 {{- $labels := include "holdfast.selector" $pod -}}
-apiVersion: apps/v1
-kind: Deployment
-metadata:
-  name: {{ $name }}
-  labels: {{- nindent 4 $labels }}
-spec:
-  {{- if not .Values.keda.enabled }}
-  replicas: {{ int .Values.replicas }}
-  {{- else }}
-  {{- /* Removing the field would reset a running Deployment to one pod. */}}
-  {{- with lookup "apps/v1" "Deployment" .Release.Namespace $name }}
-  replicas: {{ int .spec.replicas }}
-  {{- end }}
-  {{- end }}
+{{ include "holdfast.deployment" (dict "pod" $pod "name" $name "replicas" (empty .Values.keda.enabled | ternary .Values.replicas nil)) }}
   # maxSurge does not count terminating pods. Waiting out the grace period leaves at most one of them, unless calls take longer.
   minReadySeconds: {{ $grace }}
   progressDeadlineSeconds: {{ add $grace 600 }}
   strategy:
     # Each extra pod needs its own database connections.
     rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
-  selector:
-    matchLabels: {{- nindent 6 $labels }}
   template:
     {{- include "holdfast.pod" $pod | nindent 4 }}
       # A pod exits within 20 s of its last step or call.
       terminationGracePeriodSeconds: {{ add $grace .Values.callDrainSeconds }}
-      topologySpreadConstraints:
-        - maxSkew: 1
-          topologyKey: kubernetes.io/hostname
-          whenUnsatisfiable: ScheduleAnyway
-          labelSelector:
-            matchLabels: {{- nindent 14 $labels }}
       containers:
       {{- if .Values.application }}
-        - {{ include "holdfast.application" (dict "root" . "fields" dict) }}
+        - {{ include "holdfast.application" (dict "pod" $pod "fields" dict) }}
       # Kubernetes starts a sidecar before the application, and stops it afterwards.
       initContainers:
       {{- end }}
@@ -68,7 +48,6 @@ spec:
             periodSeconds: 5
             timeoutSeconds: 5
           {{- end }}
-          resources: {{- toYaml .Values.resources | nindent 12 }}
 ---
 apiVersion: v1
 kind: Service

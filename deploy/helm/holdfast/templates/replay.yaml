@@ -1,3 +1,4 @@
+{{- include "holdfast.defaults" . }}
 {{- if .Values.replay.enabled }}
 {{- $name := printf "%s-replay" (include "holdfast.name" .) }}
 {{- $pod := dict "root" . "component" "replay" "configMap" $name }}
@@ -8,10 +9,7 @@ kind: ConfigMap
 metadata:
   name: {{ $name }}
   labels: {{- include "holdfast.selector" $pod | nindent 4 }}
-  annotations:
-    helm.sh/hook: pre-upgrade
-    helm.sh/hook-weight: "-1"
-    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+  annotations: {{- include "holdfast.hook" (dict "pod" $pod "events" "pre-upgrade" "weight" -1) | nindent 4 }}
 data:
   holdfast.conf: {{ toJson (include "holdfast.config" .) }}
 ---
@@ -21,10 +19,8 @@ kind: Job
 metadata:
   name: {{ $name }}
   labels: {{- include "holdfast.selector" $pod | nindent 4 }}
-  annotations:
-    helm.sh/hook: pre-upgrade
-    helm.sh/hook-weight: "1" # after the migration
-    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+  # After the migration.
+  annotations: {{- include "holdfast.hook" (dict "pod" $pod "events" "pre-upgrade" "weight" 1) | nindent 4 }}
 spec:
   backoffLimit: 0
   template:
@@ -32,11 +28,10 @@ spec:
       restartPolicy: Never
       {{- if .Values.application }}
       initContainers:
-        - {{ include "holdfast.application" (dict "root" . "fields" (dict "restartPolicy" "Always")) }}
+        - {{ include "holdfast.application" (dict "pod" $pod "fields" (dict "restartPolicy" "Always")) }}
       {{- end }}
       containers:
         - name: replay
           args: [replay]
           {{- include "holdfast.container" $pod | nindent 10 }}
-          resources: {{- toYaml .Values.resources | nindent 12 }}
 {{- end }}

@@ -1,3 +1,4 @@
+{{- include "holdfast.defaults" . }}
 {{- $workers := .Values.workers }}
 {{- $name := include "holdfast.name" . }}
 {{- if and $workers.services (not $workers.enabled) }}{{ fail "workers.services needs workers.enabled" }}{{ end }}
@@ -14,37 +15,19 @@ spec:
   ports:
     - {name: workers, port: 7400, targetPort: workers}
 {{- range $service, $own := $workers.services }}
-{{- $labels := include "holdfast.selector" (dict "root" $ "component" (print "worker-" $service)) }}
+{{- $pod := dict "root" $ "component" (print "worker-" $service) "service" $service }}
+{{- $labels := include "holdfast.selector" $pod }}
+{{- $settings := include "holdfast.settings" $pod | fromJson }}
 {{- $deployment := printf "%s-worker-%s" $name $service }}
 {{- $slots := $own.slots | default 100 | int }}
-{{- $replicas := hasKey $own "replicas" | ternary $own.replicas 1 | int }}
-{{- $container := mergeOverwrite (dict "name" "app" "securityContext" (deepCopy $.Values.securityContext)) (deepCopy $own.container) }}
+{{- $replicas := hasKey $own "replicas" | ternary $own.replicas 1 }}
+{{- $container := mergeOverwrite (dict "name" "app" "securityContext" $settings.securityContext) (deepCopy $own.container) }}
+{{- if and $settings.resources (not $container.resources) }}{{ $_ := set $container "resources" $settings.resources }}{{ end }}
 ---
-apiVersion: apps/v1
-kind: Deployment
-metadata:
-  name: {{ $deployment }}
-  labels: {{- nindent 4 $labels }}
-spec:
-  {{- if not $own.maxReplicas }}
-  replicas: {{ $replicas }}
-  {{- end }}
-  selector:
-    matchLabels: {{- nindent 6 $labels }}
+{{ include "holdfast.deployment" (dict "pod" $pod "name" $deployment "replicas" (empty $own.maxReplicas | ternary $replicas nil)) }}
   template:
-    metadata:
-      labels: {{- nindent 8 $labels }}
-    spec:
-      automountServiceAccountToken: false
-      enableServiceLinks: false
-      securityContext: {{ toJson $.Values.podSecurityContext }}
-      imagePullSecrets: {{ toJson $.Values.imagePullSecrets }}
+    {{- include "holdfast.pod" $pod | nindent 4 }}
       terminationGracePeriodSeconds: {{ add $.Values.drainSeconds $.Values.callDrainSeconds 25 }}
-      volumes:
-        - {name: tmp, emptyDir: {}}
-        {{- with $workers.tlsSecretName }}
-        - {name: authority, secret: {secretName: {{ quote . }}, items: [{key: ca.crt, path: ca.crt}]}}
-        {{- end }}
       containers:
         - {{- omit $container "env" "volumeMounts" | toYaml | nindent 10 }}
           volumeMounts:
@@ -52,11 +35,11 @@ spec:
             {{- if $workers.tlsSecretName }}
             - {name: authority, mountPath: /run/holdfast, readOnly: true}
             {{- end }}
-            {{- range $container.volumeMounts }}
+            {{- range concat $settings.extraVolumeMounts ($container.volumeMounts | default list) }}
             - {{ toJson . }}
             {{- end }}
           env:
-            - {name: HOLDFAST_WORKER_SOCKET, value: "{{ ternary "tcp" "tls" $workers.allowPlaintext }}://{{ $name }}-workers:7400"}
+            - {name: HOLDFAST_WORKER_SOCKET, value: "{{ ternary "tcp" "tls" (empty $workers.tlsSecretName) }}://{{ $name }}-workers:7400"}
             - {name: HOLDFAST_WORKER_TOKEN, valueFrom: {secretKeyRef: {name: {{ quote $.Values.secret.name }}, key: worker.token}}}
             - {name: HOLDFAST_WORKER_SERVICE, value: {{ quote $service }}}
             - {name: HOLDFAST_WORKER_SLOTS, value: "{{ $slots }}"}
@@ -64,18 +47,22 @@ spec:
             {{- if $workers.tlsSecretName }}
             - {name: HOLDFAST_WORKER_CA_FILE, value: /run/holdfast/ca.crt}
             {{- end }}
-            {{- range $container.env }}
+            {{- range concat $settings.extraEnv ($container.env | default list) }}
             - {{ toJson . }}
             {{- end }}
 {{- if $own.maxReplicas }}
 {{- if not $.Values.monitoring.enabled }}{{ fail "maxReplicas of a worker needs monitoring.enabled" }}{{ end }}
-{{- if not (or $own.tasks $own.tools) }}{{ fail "maxReplicas of a worker needs its tasks or tools" }}{{ end }}
-{{- if gt $replicas (int $own.maxReplicas) }}{{ fail "replicas of a worker exceeds its maxReplicas" }}{{ end }}
+{{- if gt (int $replicas) (int $own.maxReplicas) }}{{ fail "replicas of a worker exceeds its maxReplicas" }}{{ end }}
 {{- $series := include "holdfast.series" $ }}
+{{- /* Prometheus renames the gauge's label, because the target has its own `service`. Without a result, KEDA keeps the count. */}}
+{{- $query := printf "max(holdfast_service_work{%s,exported_service=%q})" $series $service }}
+{{- if or $own.tasks $own.tools }}
 {{- $runs := include "holdfast.runs" (printf "%s,handler=~%q" $series (join "|" $own.tasks)) }}
 {{- $tools := printf "%s,tool=~%q" $series (join "|" $own.tools) }}
-{{- /* Calls keep one worker running. The last term empties the result if no pod is scraped, and KEDA then keeps the count. */}}
+{{- /* For 0.6.0 pods, which lack the gauge. Calls keep one worker running. The last term empties the result if no pod is scraped. */}}
 {{- $calls := printf "(group(holdfast_tool_oldest_queued_seconds{%s} > 0 or holdfast_requests_in_flight{%s} > 0) or vector(0))" $tools $tools }}
+{{- $query = printf "%s or (%s + %s + 0 * sum(holdfast_build_info{%s}))" $query $runs $calls $series }}
+{{- end }}
 ---
 apiVersion: keda.sh/v1alpha1
 kind: ScaledObject
@@ -85,7 +72,7 @@ metadata:
 spec:
   scaleTargetRef:
     name: {{ $deployment }}
-  minReplicaCount: {{ $replicas }}
+  minReplicaCount: {{ int $replicas }}
   maxReplicaCount: {{ int $own.maxReplicas }}
   # A first worker must connect to register the names.
   initialCooldownPeriod: 300
@@ -93,7 +80,7 @@ spec:
     - type: prometheus
       metadata:
         serverAddress: {{ required "keda.prometheusAddress is required" $.Values.keda.prometheusAddress | quote }}
-        query: {{ printf "%s + %s + 0 * sum(holdfast_build_info{%s})" $runs $calls $series | quote }}
+        query: {{ quote $query }}
         threshold: "{{ $slots }}"
         {{- range $key, $value := merge (dict) $.Values.keda.metadata (dict "ignoreNullValues" "false") }}
         {{ quote $key }}: {{ quote $value }}
