@@ -24,7 +24,7 @@ static const struct guard guards[] = {
     {"isolation.level", "records of transactions that were not committed must not be read"},
     {"group.id", "the groups are named by holdfast: pods of one installation must share them"},
     {"group.instance.id", "the consumers of one pod would fence each other under one instance id"},
-    {"group.protocol", "holdfast supports only the classic group protocol"},
+    {"group.protocol", "it must be classic or, with librdkafka 2.12 or later, consumer"},
     {"partition.assignment.strategy",
      "holdfast revokes partitions incrementally, which requires cooperative-sticky"},
     {"enable.partition.eof", "holdfast needs end-of-partition events to track offsets"},
@@ -61,14 +61,19 @@ static const struct broker_setting consumer_preferences[] = {
     /* librdkafka stops fetching for up to a second at either limit, so they bound throughput. */
     {"queued.min.messages", "10000"},        /* the default prefetches 100,000 messages … */
     {"queued.max.messages.kbytes", "16384"}, /* … or 64 MiB */
-    {"session.timeout.ms",
-     "10000"}, /* how long a killed pod's partitions stand still; default 45 s */
-    {"heartbeat.interval.ms", "2000"},
     /* A resume has to wait until the long poll under way comes back, twice at worst: with the
      * default of 500 ms a pause costs half a second to a second of standing still. Each empty
      * poll costs an idle pod and its broker CPU time. */
     {"fetch.wait.max.ms", "250"},
     {"topic.metadata.refresh.interval.ms", "10000"}, /* how soon a recreated topic is found */
+    {NULL, NULL},
+};
+/* With the consumer protocol of Kafka 4, the broker has these settings. */
+static const struct broker_setting classic_preferences[] = {
+    {"session.timeout.ms",
+     "10000"}, /* how long a killed pod's partitions stand still; default 45 s */
+    {"heartbeat.interval.ms", "400"}, /* a member learns of a rebalance only from its heartbeat */
+    {"partition.assignment.strategy", "cooperative-sticky"},
     {NULL, NULL},
 };
 static const struct broker_setting producer_preferences[] = {
@@ -83,7 +88,6 @@ static const struct broker_setting consumer_fixed[] = {
     {"enable.auto.offset.store", "false"},
     {"auto.offset.reset", "earliest"},
     {"isolation.level", "read_committed"},
-    {"partition.assignment.strategy", "cooperative-sticky"},
     {"enable.partition.eof", "true"},
     {NULL, NULL},
 };
@@ -189,7 +193,7 @@ static enum broker_result refuse_foreign(const struct broker_property *propertie
 {
     for (size_t i = 0; i < n; i++) {
         struct broker_error foreign = {.text = ""}, problem;
-        if (properties[i].scope != scope)
+        if (properties[i].scope != scope || strcmp(properties[i].name, "group.protocol") == 0)
             continue;
         rd_kafka_conf_t *alone = rd_kafka_conf_new();
         CHECK(rd_kafka_conf_set(alone, properties[i].name, properties[i].value, NULL, 0) ==
@@ -203,6 +207,29 @@ static enum broker_result refuse_foreign(const struct broker_property *propertie
     return BROKER_OK;
 }
 
+/* Whether the property selects a group protocol that the library has. */
+static bool is_group_protocol(const struct broker_property *p)
+{
+    enum { CONSUMER_PROTOCOL_SINCE = 0x020c00ff }; /* before that, it was a preview */
+    return strcmp(p->name, "group.protocol") == 0 && p->scope != BROKER_PRODUCER &&
+           (strcmp(p->value, "classic") == 0 ||
+            (strcmp(p->value, "consumer") == 0 && rd_kafka_version() >= CONSUMER_PROTOCOL_SINCE));
+}
+
+static void set_group_protocol(rd_kafka_conf_t *conf, const struct broker_property *properties,
+                               size_t n)
+{
+    const struct broker_property *chosen = NULL;
+    for (size_t i = 0; i < n; i++)
+        if (is_group_protocol(&properties[i]) && (!chosen || properties[i].scope != BROKER_ALL))
+            chosen = &properties[i];
+    const char *protocol = chosen ? chosen->value : "classic";
+    /* librdkafka plans to change this default. Older versions do not know the property. */
+    CHECK(rd_kafka_conf_set(conf, "group.protocol", protocol, NULL, 0) != RD_KAFKA_CONF_INVALID);
+    if (strcmp(protocol, "classic") == 0)
+        set_ours(conf, classic_preferences);
+}
+
 enum broker_result broker_properties_apply(rd_kafka_conf_t *conf,
                                            const struct broker_property *properties, size_t n,
                                            enum broker_scope scope, struct broker_error *ret_error)
@@ -211,10 +238,13 @@ enum broker_result broker_properties_apply(rd_kafka_conf_t *conf,
 
     set_ours(conf, common_preferences);
     set_ours(conf, consumer ? consumer_preferences : producer_preferences);
+    if (consumer)
+        set_group_protocol(conf, properties, n);
     const enum broker_scope passes[] = {BROKER_ALL, scope}; /* the narrower one last: it wins */
     for (size_t pass = 0; pass < COUNT_OF(passes); pass++) {
         for (size_t i = 0; i < n; i++) {
-            if (properties[i].scope != passes[pass] || broker_is_address_map(properties[i].name))
+            if (properties[i].scope != passes[pass] || broker_is_address_map(properties[i].name) ||
+                is_group_protocol(&properties[i]))
                 continue;
             enum broker_result result = set_theirs(conf, &properties[i], ret_error);
             if (result != BROKER_OK)
@@ -222,10 +252,6 @@ enum broker_result broker_properties_apply(rd_kafka_conf_t *conf,
         }
     }
     set_ours(conf, consumer ? consumer_fixed : producer_fixed);
-    /* librdkafka plans to change this default. Older versions do not know the property. */
-    if (consumer)
-        CHECK(rd_kafka_conf_set(conf, "group.protocol", "classic", NULL, 0) !=
-              RD_KAFKA_CONF_INVALID);
     enum broker_result result = refuse_foreign(properties, n, scope, ret_error);
     struct broker_error ignored, problem;
     if (result == BROKER_OK && !try_client(rd_kafka_conf_dup(conf), scope, &ignored, &problem))

@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/clock.h"
 #include "base/ending.h"
@@ -196,8 +197,13 @@ static void leave_group(rd_kafka_t *rk)
 enum broker_result broker_try_join(struct broker *broker, const char *group, const char *topic,
                                    int timeout_ms, struct broker_error *ret_error)
 {
-    const struct broker_setting fixed[] = {
-        {"group.id", group}, {"partition.assignment.strategy", "range"}, {NULL, NULL}};
+    struct broker_setting fixed[4] = {{"group.id", group},
+                                      {"partition.assignment.strategy", "range"}};
+    char protocol[16] = "classic";
+    (void)rd_kafka_conf_get(broker->consumer_conf, "group.protocol", protocol,
+                            &(size_t){sizeof(protocol)});
+    if (strcmp(protocol, "classic") != 0) // the other protocol cannot choose an assignor
+        fixed[2] = (struct broker_setting){"group.protocol", "classic"};
     struct trial *t CLEANUP(trial_close) =
         trial_open(broker, RD_KAFKA_CONSUMER, fixed, timeout_ms, ret_error);
     if (t == NULL)

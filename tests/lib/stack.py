@@ -439,6 +439,8 @@ class Kafka(Server):
             # Topics are made by `topics apply`, not by a typo.
             "auto.create.topics.enable": "false", "num.network.threads": 2, "num.io.threads": 4,
             "log.cleaner.dedupe.buffer.size": 2097152, "group.min.session.timeout.ms": 1000,
+            "group.consumer.min.session.timeout.ms": 1000, "group.consumer.session.timeout.ms": 10000,
+            "group.consumer.min.heartbeat.interval.ms": 100, "group.consumer.heartbeat.interval.ms": 400,
             # By default an idle controller writes two empty records a second, a third of an idle broker's CPU time.
             "metadata.max.idle.interval.ms": 0,
         }

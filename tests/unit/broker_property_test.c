@@ -57,6 +57,8 @@ static void a_guarded_property_is_refused_with_its_reason(void **state)
         assert_non_null(strstr(error.text, broker_property_guard(guarded[i])));
     }
     assert_null(broker_property_guard("linger.ms"));
+    struct broker_error error = {.text = ""};
+    assert_int_equal(open_with("group.protocol", "classic", BROKER_CONSUMER, &error), BROKER_OK);
 }
 
 static void an_unknown_property_is_refused_in_the_clients_words(void **state)
