@@ -84,7 +84,7 @@ func (r *run) work() {
 	case idle && len(due) == 0 && len(r.calls) == 0 && len(signals) == 0 && wakeMS == 0:
 		r.fail(classify(invalidUse(errors.New("the branches of the task wait for each other")), nil))
 	case idle && len(due) == 0 && len(r.unregistered) == 0:
-		r.park(inOrder(r.calls), signals, wakeMS)
+		r.park(r.listedCalls(), signals, wakeMS)
 	case idle && r.draining:
 		r.commit(&wire.Decision{Decision: "continue", Keep: true})
 	case len(r.journal.unsaved) > 0:
@@ -126,9 +126,23 @@ func (r *run) operationID(call *node) string {
 	return fmt.Sprintf("%s/%s/%s/%d", r.invocation.TenantID, r.invocation.RunID, call.name, cmp.Or(call.intent.EffectVersion, 1))
 }
 
+// listedCalls returns the unfinished calls, or as many as make a wide wait.
+func (r *run) listedCalls() (calls []*node) {
+	for _, call := range r.calls {
+		if calls = append(calls, call); len(calls) == r.wideWait {
+			break
+		}
+	}
+	slices.SortFunc(calls, byIndex)
+	return calls
+}
+
 func (r *run) park(calls []*node, signals []string, wakeMS int64) {
 	slices.Sort(signals)
 	signals = slices.Compact(signals)
+	if r.wideWait > 0 {
+		calls = calls[:min(len(calls), r.wideWait)]
+	}
 	if len(calls) > maxWaitedOperations || len(signals) > maxWaitedSignals {
 		wakeMS = earliest(wakeMS, r.nowMS()+pollMS)
 		calls, signals = calls[:min(len(calls), maxWaitedOperations)], signals[:min(len(signals), maxWaitedSignals)]

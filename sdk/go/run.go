@@ -93,6 +93,7 @@ type run struct {
 	saving       bool
 	draining     bool
 	stopped      func() // tells the pod that nothing lingers
+	wideWait     int    // so many listed operations stand for all, or 0
 	timerMS      int64  // the invocation's timer in the pod
 	keepalive    *time.Timer
 	savedAt      time.Time // when the pod last restarted the task's timeout
@@ -143,6 +144,7 @@ func (r *run) open(start *wire.Context, timeout, age time.Duration, send wire.Se
 	r.update(func() {
 		r.send, r.epoch, r.timeout, r.timerMS, r.draining = send, start.Epoch, timeout, 0, false
 		r.attempt, r.maxAttempts = start.Failures+1, cmp.Or(start.MaxAttempts, 3)
+		r.wideWait = start.WideWait
 		if start.WokeReason == "retry" {
 			r.endBackoff()
 		}

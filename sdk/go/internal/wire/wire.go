@@ -17,6 +17,7 @@ type Context struct {
 	Revision    int64           `json:"revision"`
 	Failures    int             `json:"failures"`
 	MaxAttempts int             `json:"max_attempts,omitempty"`
+	WideWait    int             `json:"wide_wait,omitempty"`
 	WokeReason  string          `json:"woke_reason,omitempty"`
 	Now         time.Time       `json:"now"`
 	SinceEpoch  *int64          `json:"since_epoch,omitempty"`

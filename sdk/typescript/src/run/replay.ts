@@ -141,6 +141,10 @@ export class Run {
   private readonly consumed = new Set<string>();
   /** Unfinished calls and children. */
   private readonly calls = new Set<Action>();
+  /** So many listed operations stand for all. */
+  private wideWait?: number;
+  /** A result was withheld from a losing branch, which may be awaited again. */
+  private withheld = false;
   private readonly unregistered = new Set<Action>();
   /** Unfinished sleeps and signal waits. */
   private readonly waits = new Set<Action>();
@@ -205,6 +209,7 @@ export class Run {
     this.send = send;
     this.timerMs = Infinity;
     this.draining = false;
+    this.wideWait = context.wide_wait;
     this.lingering.forget(); // the pod has waited for it
     this.clockMs = Date.parse(context.now);
     this.received = this.savedAt = performance.now() - ageMs;
@@ -657,6 +662,7 @@ export class Run {
       waiter.wake();
     }
     if (!action.waiters.size) this.awaited.delete(action);
+    else this.withheld = true;
     this.touch();
   }
 
@@ -794,7 +800,8 @@ export class Run {
     if (this.unawaited.size) this.checkAwaits();
     if (this.ending) return this.end(this.ending);
     if (this.foreign.timers().some(({ firing }) => firing)) return;
-    for (const action of this.awaited) if (action.done && this.isAwaited(action)) return this.wake(action);
+    if (this.withheld)
+      for (const action of this.awaited) if (action.done && this.isAwaited(action)) return this.wake(action);
     const awaiting = this.isAwaiting();
     if (!awaiting && this.rescue()) return;
     if (this.journal.replaying) {
@@ -892,7 +899,7 @@ export class Run {
     }
     if (idle && !due.length && !hold && !this.unregistered.size) {
       const signals = waits.flatMap((action) => action.signal ?? []);
-      this.park([...this.calls], signals, times);
+      this.park(this.calls, signals, times);
     } else if (idle && this.draining) {
       this.commit({ decision: "continue", keep: true });
     } else if (this.journal.unsaved.length) {
@@ -984,17 +991,17 @@ export class Run {
     );
   }
 
-  private park(calls: Action[], signals: string[], times: number[]): void {
+  private park(calls: Set<Action>, signals: string[], times: number[]): void {
     const implicit = new Set(this.journal.unsaved.flatMap((item) => item.intents ?? []).map((intent) => intent.id));
     const names = [...new Set(signals)];
-    if (calls.length > MAX_WAITED_OPERATIONS || names.length > MAX_WAITED_SIGNALS) times.push(this.nowMs() + POLL_MS);
+    const listed: Action[] = [];
+    for (const call of calls) if (listed.push(call) === (this.wideWait ?? MAX_WAITED_OPERATIONS)) break;
+    if ((calls.size > listed.length && !this.wideWait) || names.length > MAX_WAITED_SIGNALS) times.push(this.nowMs() + POLL_MS);
     this.commit({
       decision: "plan",
       wait: "any",
       keep: true,
-      operations: this.operationIds(
-        calls.slice(0, MAX_WAITED_OPERATIONS).filter((action) => !implicit.has(action.name)),
-      ),
+      operations: this.operationIds(listed.filter((action) => !implicit.has(action.name))),
       signals: names.length ? names.slice(0, MAX_WAITED_SIGNALS) : undefined,
       ms: times.length ? Math.min(Math.max(0, earliest(times) - this.nowMs()), MAX_WAIT_MS) : undefined,
     });
@@ -1013,7 +1020,7 @@ export class Run {
       return !action.detached || !operation || operation.status === "prepared" || operation.unsent;
     });
     if (blocking.length)
-      this.park(blocking, [], blocking.some((action) => action.detached) ? [this.nowMs() + POLL_MS] : []);
+      this.park(new Set(blocking), [], blocking.some((action) => action.detached) ? [this.nowMs() + POLL_MS] : []);
     else this.commit({ ...ending, detach: this.operationIds(unsettled) });
   }
 

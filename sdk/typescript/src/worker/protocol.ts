@@ -104,6 +104,7 @@ export interface StepContext {
   as_of?: string;
   masked?: boolean;
   can_fail_link?: boolean;
+  wide_wait?: number;
   earlier?: { operations?: LedgerRow[] }[];
   input: unknown;
   record?: WireRecord;

@@ -27,6 +27,8 @@ _PLUMBING = ("asyncio.", "anyio._backends.", "anyio._core.", "anyio.streams.", "
 self_contained: dict[str, bool] = {}
 """Packages and modules whose coroutines wait only for other tasks of the same run. A module overrides its package."""
 _creators: weakref.WeakKeyDictionary[asyncio.Future[Any], str] = weakref.WeakKeyDictionary()
+# Results of gather() that wait only for the tasks of one run, so that a large one is examined once.
+_internal: weakref.WeakKeyDictionary[asyncio.Future[Any], int] = weakref.WeakKeyDictionary()
 
 
 def note_creator(task: asyncio.Future[Any], frame: types.FrameType | None) -> None:
@@ -83,15 +85,18 @@ def _parts(future: Any) -> list[Any]:
     return getattr(future, "_children", [])
 
 
-def awaits_external(tasks: Collection[asyncio.Future[Any]]) -> bool:
+def awaits_external(tasks: Collection[asyncio.Future[Any]], unblocked: Collection[object]) -> bool:
     """Return whether one of a run's tasks waits for a future that code outside the run may have to resolve."""
-    futures = [future for task in tasks for future in _awaited_by(task)]
+    futures = [future for task in unblocked for future in _awaited_by(task)]
     for future in futures:
-        if not asyncio.isfuture(future) or future.done() or future in tasks:
+        if not asyncio.isfuture(future) or future.done() or future in tasks or _internal.get(future) == id(tasks):
             continue
         if not (parts := _parts(future)):
             return True
-        futures += parts
+        if all(asyncio.isfuture(part) and (part.done() or part in tasks) for part in parts):
+            _internal[future] = id(tasks)
+        else:
+            futures += parts
     return False
 
 

@@ -48,6 +48,7 @@ class Activity:
     def __init__(self, on_idle: Callable[[], None], watch: Watch | None = None) -> None:
         self.watch = watch
         self.tasks: dict[asyncio.Future[Any], Branch] = {}  # unfinished ones
+        self.unblocked: set[asyncio.Future[Any] | None] = set()  # those that are not waiting for an action
         self.foreign = Foreign()
         self.thread = threading.get_ident()
         self._on_idle: Callable[[], None] | None = on_idle
@@ -55,6 +56,10 @@ class Activity:
         self._outside = contextvars.Context()
         self._scheduled = False
         self._busy = False
+
+    def forget(self, task: asyncio.Future[Any]) -> None:
+        del self.tasks[task]
+        self.unblocked.discard(task)
 
     def touch(self) -> None:
         if self._scheduled:
@@ -94,9 +99,10 @@ class Loop(asyncio.SelectorEventLoop):
             own = Branch(None)
         task = super().create_task(coro, context=context, **options)
         activity.tasks[task] = own
+        activity.unblocked.add(task)
         if self_contained:
             note_creator(task, sys._getframe(1))
-        task.add_done_callback(activity.tasks.pop, context=contextvars.Context())
+        task.add_done_callback(activity.forget, context=contextvars.Context())
         return task
 
     def call_soon(self, callback: Any, *args: Any, context: contextvars.Context | None = None) -> asyncio.Handle:  # type: ignore[override]

@@ -12,7 +12,7 @@ import threading
 import time
 import weakref
 from collections import Counter
-from collections.abc import Awaitable, Callable, Generator
+from collections.abc import Awaitable, Callable, Collection, Generator
 from datetime import datetime
 from typing import Any, Generic, NoReturn, Self, TypeVar, cast
 
@@ -160,6 +160,7 @@ class Run:
         self._send: Send | None = None  # set while the pod holds the lease
         self._saving = False
         self._draining = False
+        self._wide_wait: int | None = None  # so many listed operations stand for all
         self._timer_ms: int | None = None  # the call's timer in the pod
         self._keepalive: asyncio.TimerHandle | None = None
         self._recheck: asyncio.TimerHandle | None = None
@@ -181,6 +182,7 @@ class Run:
     def resume(self, context: Object, send: Send, age_ms: float = 0) -> None:
         self.context = context if context is self.context else self.context | context
         self._send, self._timer_ms, self._draining = send, None, False
+        self._wide_wait = context.get("wide_wait")
         self.lingering.forget()  # the pod has waited for it
         if context.get("woke_reason") == "retry":
             self._steps.end_backoff()
@@ -398,9 +400,14 @@ class Run:
             waiter = asyncio.get_running_loop().create_future()
             action.waiters[waiter] = scope
             self._awaited.add(action)
+            task = asyncio.current_task()
+            self.activity.unblocked.discard(task)
             try:
                 await waiter
             finally:
+                if task in self.activity.tasks:
+                    self.activity.unblocked.add(task)
+                del task  # the traceback of its cancellation would make a reference cycle
                 del action.waiters[waiter]
                 if not action.waiters:
                     self._awaited.discard(action)
@@ -661,7 +668,7 @@ class Run:
         """Return whether the function may yet reach a recorded action. Its timers are not waited for again."""
         foreign = self.activity.foreign
         soon = any(timer.remaining_ms() <= _SHORT_TIMER_MS for timer in foreign.timers().values())
-        external = foreign.has_sockets() or (not soon and awaits_external(self.activity.tasks))
+        external = foreign.has_sockets() or (not soon and awaits_external(self.activity.tasks, self.activity.unblocked))
         if foreign.threads or (external and self._hold()):
             return True
         if not foreign.timers() or self._skipped_timers >= _MAX_SKIPPED_TIMERS:
@@ -772,7 +779,7 @@ class Run:
             if idle and not due:
                 hold = self._hold_for_foreign(times)
         if idle and not due and not hold and not self._unregistered:
-            self._park(list(self._calls.values()), [a.signal for a in waits if a.signal], times)
+            self._park(self._calls.values(), [a.signal for a in waits if a.signal], times)
         elif idle and self._draining:
             self._commit({"decision": "continue", "keep": True})
         elif self.journal.unsaved:
@@ -829,7 +836,7 @@ class Run:
         foreign = self.activity.foreign
         timers = [timer for name, timer in foreign.timers().items() if name not in self.journal.timers]
         soon = foreign.has_sockets() or any(timer.remaining_ms() <= _SHORT_TIMER_MS for timer in timers)
-        external = awaits_external(self.activity.tasks)
+        external = awaits_external(self.activity.tasks, self.activity.unblocked)
         if foreign.threads or ((soon or external) and self._hold()):
             return True
         if soon:
@@ -867,14 +874,15 @@ class Run:
         version = cast(Object, action.intent).get("effect_version", 1)
         return f"{self.context['tenant_id']}/{self.context['run_id']}/{action.name}/{version}"
 
-    def _park(self, calls: list[Action], signals: list[str], times: list[int]) -> None:
+    def _park(self, calls: Collection[Action], signals: list[str], times: list[int]) -> None:
         decision: Object = {"decision": "plan", "wait": "any", "keep": True}
         new = {item["intents"]["id"] for _, item in self.journal.unsaved if "intents" in item}  # waited for implicitly
-        decision["operations"] = [self._operation_id(a) for a in calls[:_MAX_WAITED_OPERATIONS] if a.name not in new]
+        listed = itertools.islice(calls, self._wide_wait or _MAX_WAITED_OPERATIONS)
+        decision["operations"] = [self._operation_id(a) for a in listed if a.name not in new]
         if signals:
             signals = sorted(set(signals))
             decision["signals"] = signals[:_MAX_WAITED_SIGNALS]
-        if len(calls) > _MAX_WAITED_OPERATIONS or len(signals) > _MAX_WAITED_SIGNALS:
+        if (len(calls) > _MAX_WAITED_OPERATIONS and not self._wide_wait) or len(signals) > _MAX_WAITED_SIGNALS:
             times = [*times, self.now_ms() + _POLL_MS]
         if times:
             decision["ms"] = min(max(0, min(times) - self.now_ms()), _MAX_WAIT_MS)

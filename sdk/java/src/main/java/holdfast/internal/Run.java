@@ -80,6 +80,8 @@ public final class Run {
     private boolean saving;
     private boolean draining;
     private Runnable stopped; // tells the pod that nothing lingers
+    int races;
+    private int wideWait; // so many listed operations stand for all, or 0
     private long timerMs; // the invocation's timer in the pod, or 0
     private Future<?> keepalive;
     private long savedAt; // when the pod last restarted the task's timeout
@@ -187,6 +189,7 @@ public final class Run {
             clockMs = Json.micros(context.get("now")) / 1000 + ageMs;
             clockSetAt = Threads.monotonicMs();
             savedAt = clockSetAt - ageMs;
+            wideWait = context.path("wide_wait").asInt();
             events.committed(0);
             receive(context);
             if (context.path("since_epoch").asLong(-1) != epoch) {
@@ -450,7 +453,7 @@ public final class Run {
         ObjectNode decision = Json.object("decision", "plan", "wait", "any", "keep", true);
         ArrayNode operations = decision.putArray("operations");
         calls.stream()
-                .limit(MAX_WAITED_OPERATIONS)
+                .limit(wideWait > 0 ? wideWait : MAX_WAITED_OPERATIONS)
                 .filter(call -> !added.contains(call.name))
                 .forEach(call -> operations.add(replay.operationId(call)));
         if (!signals.isEmpty()) {
@@ -458,7 +461,7 @@ public final class Run {
                     "signals",
                     Json.node(signals.stream().limit(MAX_WAITED_SIGNALS).toList()));
         }
-        boolean partial = calls.size() > MAX_WAITED_OPERATIONS || signals.size() > MAX_WAITED_SIGNALS;
+        boolean partial = wideWait == 0 && calls.size() > MAX_WAITED_OPERATIONS || signals.size() > MAX_WAITED_SIGNALS;
         if (partial || wakeMs != Long.MAX_VALUE) {
             decision.put("ms", Math.min(Math.max(0, wakeMs - nowMs()), partial ? POLL_MS : MAX_WAIT_MS));
         }
@@ -523,7 +526,7 @@ public final class Run {
         if (!listen.isEmpty()) {
             batch.set("listen", Json.node(listen));
         }
-        List<String> withdraw = journal.unsaved.isEmpty() ? withdraw() : List.of();
+        List<String> withdraw = races > 0 && journal.unsaved.isEmpty() ? withdraw() : List.of();
         if (!withdraw.isEmpty()) {
             batch.set("withdraw", Json.node(withdraw));
         }

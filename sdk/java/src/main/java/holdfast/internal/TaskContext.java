@@ -28,7 +28,6 @@ final class TaskContext implements Context {
 
     private final Run run;
     private final Starter starter;
-    private int races;
 
     TaskContext(Run run) {
         this.run = run;
@@ -136,7 +135,7 @@ final class TaskContext implements Context {
             throw new IllegalArgumentException("a race needs at least one handle");
         }
         Pending<?> winner = run.asBranch(branch -> {
-            String name = "$race:" + ++races;
+            String name = "$race:" + ++run.races;
             List<Pending<?>> contenders = contenders(branch, name, items);
             Pending<?> first =
                     contenders.stream().filter(item -> item.done).findFirst().orElse(null);
