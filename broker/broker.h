@@ -179,6 +179,8 @@ struct broker_consumer_options {
     /* For hints, which a poll of the database backs up: fetches less often while idle, and so takes
      * longer to start or resume a partition. A configured fetch.wait.max.ms takes precedence. */
     bool long_poll;
+    /* Reads the topics in turn, and allows broker_set_pace() but not broker_consumer_wake(). */
+    bool by_topic;
     struct broker_consumer_callbacks callbacks;
 };
 
@@ -187,6 +189,8 @@ MUST_CHECK enum broker_result broker_consumer_open(struct broker *broker,
                                                    const struct broker_consumer_options *options,
                                                    struct broker_consumer **ret,
                                                    struct broker_error *ret_error);
+/* No record that is still out will be done, so closing need not wait. Thread: the one that polls. */
+void broker_abandon_outstanding(struct broker_consumer *consumer);
 /* Commits what is done, leaves the group. Records still out stay valid; done on them is ignored
  * from then on. A consumer that is just joining waits up to 5 s for its first assignment. */
 void broker_consumer_close(struct broker_consumer *consumer);
@@ -207,13 +211,15 @@ void broker_done(struct broker_record *record);
 /* Paused partitions deliver nothing and stay assigned; "all" also holds for partitions assigned
  * later. Thread: any. */
 void broker_pause_all(struct broker_consumer *consumer);
-/* One topic (borrowed until the consumer is closed) goes on; it is resumed if "all" held for it. */
-void broker_pause_all_but(struct broker_consumer *consumer, const char *topic);
 void broker_resume_all(struct broker_consumer *consumer);
 void broker_pause(struct broker_consumer *consumer, const char *topic, int32_t partition);
 void broker_resume(struct broker_consumer *consumer, const char *topic, int32_t partition);
 /* A pause for another reason: the partition delivers only when neither applies. */
 void broker_hold(struct broker_consumer *consumer, const char *topic, int32_t partition, bool held);
+/* Also applies to partitions that are assigned later. A trickle is 100 records a second.
+ * Thread: the one that polls. */
+enum broker_pace { PACE_FULL, PACE_TRICKLE, PACE_PAUSED };
+void broker_set_pace(struct broker_consumer *consumer, const char *topic, enum broker_pace pace);
 /* Handed out and not done. Thread: any. */
 size_t broker_outstanding(struct broker_consumer *consumer);
 /* Not recoverable (fatal client error, recreated topic, stall): close and open again. */

@@ -1,5 +1,6 @@
 /* A consumer of a group: cooperative, committing only what is done, losing nothing when partitions
  * move. */
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -10,6 +11,7 @@
 #include "broker/broker_int.h"
 #include "broker/monitor_int.h"
 #include "broker/offsets_int.h"
+#include "broker/topic_queues_int.h"
 
 #define REVOKE_WAIT_MS 500
 #define COMMIT_INTERVAL_MS 1000
@@ -28,6 +30,7 @@ struct broker_consumer {
     char *group;
     bool monitored;
     struct broker_offsets *offsets;
+    struct topic_queues *queues; /* NULL without `by_topic` */
     struct broker_consumer_callbacks callbacks;
     int64_t revoke_wait_us, commit_interval_us;
     int64_t next_commit_us;
@@ -214,7 +217,8 @@ static void assign(struct broker_consumer *c, rd_kafka_topic_partition_list_t *l
         int64_t offset = c->callbacks.start(c->callbacks.opaque, p->topic, p->partition);
         p->offset = offset >= 0 ? offset : RD_KAFKA_OFFSET_INVALID;
     }
-    rd_kafka_error_t *error = rd_kafka_incremental_assign(c->rk, copy);
+    rd_kafka_error_t *error =
+        c->queues ? topic_queues_assign(c->queues, copy) : rd_kafka_incremental_assign(c->rk, copy);
     if (error)
         rd_kafka_error_destroy(error); /* reported through on_error; the group rebalances again */
     LOCK_SCOPE(&c->pause_lock);
@@ -341,14 +345,29 @@ static void count_done(void *opaque, bool stale)
     broker_add(opaque, stale ? COUNT_DONE_STALE : COUNT_DONE);
 }
 
+/* The limit applies to each queue. Many topics share the memory of four, down to 1 MiB each. */
+static struct broker_setting prefetch_limit(const struct broker *broker, size_t topics, char *text,
+                                            size_t size)
+{
+    static const char name[] = "queued.max.messages.kbytes";
+    CHECK(rd_kafka_conf_get(broker->consumer_conf, name, text, &(size_t){size}) == RD_KAFKA_CONF_OK);
+    size_t whole = strtoul(text, NULL, 10), share = 4 * whole / topics;
+    share = share < 1024 ? 1024 : share;
+    (void)snprintf(text, size, "%zu", share < whole ? share : whole);
+    return (struct broker_setting){name, text};
+}
+
 enum broker_result broker_consumer_open(struct broker *broker,
                                         const struct broker_consumer_options *options,
                                         struct broker_consumer **ret,
                                         struct broker_error *ret_error)
 {
-    struct broker_setting fixed[3] = {{"group.id", options->group}};
+    struct broker_setting fixed[4] = {{"group.id", options->group}}, *next = fixed + 1;
+    char kbytes[24];
+    if (options->by_topic)
+        *next++ = prefetch_limit(broker, options->topic_count, kbytes, sizeof(kbytes));
     if (options->long_poll && !broker->fetch_wait_configured)
-        fixed[1] = (struct broker_setting){"fetch.wait.max.ms", "500"};
+        *next = (struct broker_setting){"fetch.wait.max.ms", "500"};
     struct broker_consumer *c = memory_new(1, sizeof *c);
 
     c->callbacks = options->callbacks;
@@ -369,7 +388,11 @@ enum broker_result broker_consumer_open(struct broker *broker,
     lock_init(&c->commit_lock);
     (void)rd_kafka_poll_set_consumer(
         c->rk); /* its callbacks come through the consumer's own queue */
-    result = subscribe(c, options, ret_error);
+    if (options->by_topic)
+        c->queues = topic_queues_new(c->rk, options->topics, options->topic_count);
+    result = options->by_topic && !c->queues
+                 ? broker_fail(ret_error, BROKER_RETRY, "cannot open a file descriptor")
+                 : subscribe(c, options, ret_error);
     if (result == BROKER_OK && options->monitored) {
         LOCK_SCOPE(&c->commit_lock); /* the new thread reads c->monitor */
         c->monitor = broker_monitor_start(&c->client, c->rk, options, c->offsets,
@@ -456,6 +479,11 @@ static void tell_left_behind(const struct broker_consumer *c)
                    "the consumer did not leave its group in time; the group waits for its session timeout");
 }
 
+void broker_abandon_outstanding(struct broker_consumer *consumer)
+{
+    consumer->revoke_wait_us = 0;
+}
+
 void broker_consumer_close(struct broker_consumer *consumer)
 {
     if (!consumer)
@@ -464,6 +492,8 @@ void broker_consumer_close(struct broker_consumer *consumer)
         broker_monitor_stop(consumer->monitor);
     await_assignment(consumer);
     leave(consumer); /* revokes: waits for what is being made durable and commits */
+    topic_queues_free(consumer->queues);
+    consumer->queues = NULL;
     bool closed = close_client(consumer);
     if (!closed)
         tell_left_behind(consumer);
@@ -538,7 +568,10 @@ struct broker_record *broker_poll(struct broker_consumer *consumer, int timeout_
         if (broker_offsets_dirty(consumer->offsets, NULL, NULL) == 0 || consumer->commit_under_way)
             wait_ms = clock_poll_ms(deadline);
         bool woken = atomic_exchange(&consumer->woken, false);
-        rd_kafka_message_t *message = rd_kafka_consumer_poll(consumer->rk, woken ? 0 : wait_ms);
+        wait_ms = woken ? 0 : wait_ms;
+        struct topic_queues *queues = consumer->queues;
+        rd_kafka_message_t *message = queues ? topic_queues_poll(queues, wait_ms)
+                                             : rd_kafka_consumer_poll(consumer->rk, wait_ms);
         struct broker_record *record = NULL;
         if (message) {
             if (!message->err || message->err == RD_KAFKA_RESP_ERR__PARTITION_EOF)
@@ -546,7 +579,7 @@ struct broker_record *broker_poll(struct broker_consumer *consumer, int timeout_
             else
                 report(consumer, message);
             rd_kafka_message_destroy(message);
-        } else if (consumer->monitor) {
+        } else if (consumer->monitor && (!queues || topic_queues_are_empty(queues))) {
             broker_monitor_drained(consumer->monitor);
         }
         if (record || woken || clock_mono_us() >= deadline)
@@ -587,28 +620,33 @@ void broker_done(struct broker_record *record)
 
 /* ---- Pause ---- */
 
-static void pause_all(struct broker_consumer *c, bool paused, const char *spared)
+static void pause_all(struct broker_consumer *c, bool paused)
 {
     struct pause_change change = {NULL, NULL};
 
     LOCK_SCOPE(&c->pause_lock);
-    broker_offsets_pause_all(c->offsets, paused, spared, sort_out, &change);
+    broker_offsets_pause_all(c->offsets, paused, sort_out, &change);
     tell_client(c, &change);
 }
 
 void broker_pause_all(struct broker_consumer *consumer)
 {
-    pause_all(consumer, true, NULL);
+    pause_all(consumer, true);
 }
 
-void broker_pause_all_but(struct broker_consumer *consumer, const char *topic)
+void broker_set_pace(struct broker_consumer *consumer, const char *topic, enum broker_pace pace)
 {
-    pause_all(consumer, true, topic);
+    struct pause_change change = {NULL, NULL};
+
+    topic_queues_trickle(consumer->queues, topic, pace == PACE_TRICKLE);
+    LOCK_SCOPE(&consumer->pause_lock);
+    broker_offsets_pause_topic(consumer->offsets, topic, pace == PACE_PAUSED, sort_out, &change);
+    tell_client(consumer, &change);
 }
 
 void broker_resume_all(struct broker_consumer *consumer)
 {
-    pause_all(consumer, false, NULL);
+    pause_all(consumer, false);
 }
 
 static void pause_one(struct broker_consumer *c, const char *topic, int32_t partition, bool paused)

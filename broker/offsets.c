@@ -29,6 +29,12 @@ struct broker_part {
     int64_t end;       /* end of the partition beyond `last`, OFFSET_NONE: unknown */
 };
 
+struct paused_topic {
+    struct paused_topic *next;
+    char *name;
+    bool paused;
+};
+
 struct broker_offsets {
     struct lock lock;
     struct condition drained;
@@ -36,7 +42,7 @@ struct broker_offsets {
     broker_offsets_count_fn *count;
     void *count_opaque;
     bool closed, paused_all;
-    const char *spared; /* a topic that paused_all does not hold for; NULL: none */
+    struct paused_topic *paused_topics;
     uint64_t generations;
     struct broker_part **parts;
     size_t part_count;
@@ -72,6 +78,11 @@ void broker_offsets_unref(struct broker_offsets *offsets)
         free(offsets->parts[i]->topic);
         free(offsets->parts[i]->outs);
         free(offsets->parts[i]);
+    }
+    for (struct paused_topic *topic = offsets->paused_topics, *next; topic; topic = next) {
+        next = topic->next;
+        free(topic->name);
+        free(topic);
     }
     free(offsets->parts);
     condition_destroy(&offsets->drained);
@@ -306,10 +317,18 @@ void broker_offsets_committed(struct broker_offsets *offsets, const char *topic,
         part->committed = offset;
 }
 
+static struct paused_topic *find_paused_topic(const struct broker_offsets *offsets, const char *name)
+{
+    struct paused_topic *topic = offsets->paused_topics;
+    while (topic && strcmp(topic->name, name) != 0)
+        topic = topic->next;
+    return topic;
+}
+
 static bool is_paused(const struct broker_offsets *offsets, const struct broker_part *part)
 {
-    bool spared = offsets->spared && strcmp(offsets->spared, part->topic) == 0;
-    return part->paused || part->held || part->full || (offsets->paused_all && !spared);
+    const struct paused_topic *topic = find_paused_topic(offsets, part->topic);
+    return part->paused || part->held || part->full || offsets->paused_all || (topic && topic->paused);
 }
 
 bool broker_offsets_pause(struct broker_offsets *offsets, struct broker_part *part, bool paused)
@@ -346,20 +365,40 @@ size_t broker_offsets_bound(struct broker_offsets *offsets, broker_offsets_pause
     return full;
 }
 
-void broker_offsets_pause_all(struct broker_offsets *offsets, bool paused, const char *spared,
+void broker_offsets_pause_all(struct broker_offsets *offsets, bool paused,
                               broker_offsets_pause_fn *changed, void *opaque)
 {
     LOCK_SCOPE(&offsets->lock);
     const struct broker_offsets before = {.paused_all = offsets->paused_all,
-                                          .spared = offsets->spared};
+                                          .paused_topics = offsets->paused_topics};
     offsets->paused_all = paused;
-    offsets->spared = spared;
     for (size_t i = 0; i < offsets->part_count; i++) {
         const struct broker_part *part = offsets->parts[i];
         bool now = is_paused(offsets, part);
         if (part->assigned && now != is_paused(&before, part))
             changed(opaque, part->topic, part->partition, now);
     }
+}
+
+void broker_offsets_pause_topic(struct broker_offsets *offsets, const char *name, bool paused,
+                                broker_offsets_pause_fn *changed, void *opaque)
+{
+    LOCK_SCOPE(&offsets->lock);
+    struct paused_topic *topic = find_paused_topic(offsets, name);
+    if (paused == (topic && topic->paused))
+        return;
+    if (!topic) {
+        topic = memory_new(1, sizeof *topic);
+        *topic = (struct paused_topic){offsets->paused_topics, memory_copy_text(name), false};
+        offsets->paused_topics = topic;
+    }
+    topic->paused = false; /* so that is_paused() shows the other reasons */
+    for (size_t i = 0; i < offsets->part_count; i++) {
+        const struct broker_part *part = offsets->parts[i];
+        if (part->assigned && strcmp(part->topic, name) == 0 && !is_paused(offsets, part))
+            changed(opaque, part->topic, part->partition, paused);
+    }
+    topic->paused = paused;
 }
 
 bool broker_offsets_is_paused(struct broker_offsets *offsets, const struct broker_part *part)

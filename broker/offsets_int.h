@@ -72,9 +72,10 @@ typedef void broker_offsets_pause_fn(void *opaque, const char *topic, int32_t pa
 /* A second flag, independent of broker_offsets_pause(). */
 void broker_offsets_hold(struct broker_offsets *offsets, struct broker_part *part, bool held,
                          broker_offsets_pause_fn *changed, void *opaque);
-/* `spared`: a topic (borrowed) that it does not hold for, or NULL. */
-void broker_offsets_pause_all(struct broker_offsets *offsets, bool paused, const char *spared,
+void broker_offsets_pause_all(struct broker_offsets *offsets, bool paused,
                               broker_offsets_pause_fn *changed, void *opaque);
+void broker_offsets_pause_topic(struct broker_offsets *offsets, const char *name, bool paused,
+                                broker_offsets_pause_fn *changed, void *opaque);
 /* Polling thread. A partition with OFFSETS_OUT_MAX records to be remembered is paused until half of
  * them are forgotten; returns how many wait so. One record that is never done would otherwise keep
  * all behind it in memory. */

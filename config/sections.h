@@ -68,7 +68,7 @@ struct config_pool {
 
 struct config_ingest {
     bool enabled;
-    int64_t max_due;
+    int64_t max_due, max_ready;
     int64_t batch;
     int64_t max_bytes;
     const char *control_topic;

@@ -632,16 +632,6 @@ enum outcome fence_gate_status(struct fence *f, struct arena *arena, struct fenc
     return call_one(f, &read_gate, NULL, arena, ret);
 }
 
-enum outcome fence_backlog(struct fence *f, int64_t limit, struct arena *arena, int64_t *ret_ready)
-{
-    struct fence_backlog_in in = {limit};
-    struct fence_backlog row;
-    enum outcome o = call_one(f, &call_backlog, &in, arena, &row);
-    if (o == OUTCOME_OK)
-        *ret_ready = row.ready;
-    return o;
-}
-
 enum outcome fence_clock_offset(struct fence *f, struct arena *arena, int64_t *ret_offset_us)
 {
     struct server_row row;

@@ -473,9 +473,6 @@ struct fence_known {
 MUST_CHECK enum outcome fence_known(struct fence *f, struct span kind, struct arena *arena,
                                     struct fence_known **ret, size_t *ret_n);
 
-/* How many runs could be claimed now, by anyone; counted no further than `limit`. */
-MUST_CHECK enum outcome fence_backlog(struct fence *f, int64_t limit, struct arena *arena,
-                                      int64_t *ret_ready);
 /* The database's clock minus this pod's wall clock, within half the time the question takes. */
 MUST_CHECK enum outcome fence_clock_offset(struct fence *f, struct arena *arena,
                                            int64_t *ret_offset_us);

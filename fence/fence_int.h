@@ -46,12 +46,6 @@ struct fence_registered {
 struct fence_acknowledged {
     int32_t acknowledged;
 };
-struct fence_backlog_in {
-    int64_t limit;
-};
-struct fence_backlog {
-    int64_t ready;
-};
 struct fence_known_in {
     struct span kind;
 };
@@ -70,7 +64,7 @@ enum {
 extern const struct db_call call_move_lease;
 extern const struct db_call call_submit, call_cancel, call_signal, call_retry, call_acquire,
     call_claim, call_renew, call_release, call_commit, call_service_acquire, call_service_renew,
-    call_service_release, call_sweep, call_letters_sent, call_register, call_known, call_backlog;
+    call_service_release, call_sweep, call_letters_sent, call_register, call_known;
 
 /* p_task_wait_ms for a statement with n records. */
 int64_t fence_task_wait_ms(const struct fence *f, size_t n);

@@ -16,6 +16,7 @@
 #include "pool/ingest/progress_int.h"
 #include "pool/ingest/record_int.h"
 #include "pool/ingest/replay_int.h"
+#include "pool/ingest/throttle_int.h"
 #include "pool/pool_int.h"
 
 /* After the grace period: told to stop, given back. */
@@ -96,6 +97,7 @@ static void make_shared(struct pool *p)
     p->peers = peers_new(p->cfg);
     p->replay = replay_new();
     p->progress = progress_new(p);
+    p->throttle = throttle_new(p->cfg);
     condition_init(&p->wake_sleepers);
     p->intents_topic = topic_of(cfg, "intents");
     p->wakeups_topic = topic_of(cfg, "wakeups");
@@ -290,6 +292,7 @@ static void free_shared(struct pool *p)
     condition_destroy(&p->wake_sleepers);
     peers_free(p->peers);
     progress_free(p->progress);
+    throttle_free(p->throttle);
     replay_free(p->replay);
     lock_destroy(&p->sleep_lock);
     free(p->intents_topic);

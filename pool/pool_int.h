@@ -59,13 +59,13 @@ struct pool {
     struct dead_letters *dead;
     struct peers *peers;
     struct progress *progress;
+    struct throttle *throttle;
     _Atomic size_t record_bytes; /* memory of records between Kafka and their durable end */
 
     struct replay *replay;
 
     /* Why partitions are paused. */
     atomic_bool submit_away;  /* the submit lane has no database */
-    atomic_bool backlog_full; /* more runs due than ingest.max_due */
     atomic_bool ingest_ready; /* assigned and reading */
     atomic_bool heart_away;
     atomic_bool registering; /* the database may lack this pod's limits and failure options */

@@ -13,6 +13,7 @@
 #include "pool/event_expiry_int.h"
 #include "pool/ingest/progress_int.h"
 #include "pool/ingest/record_int.h"
+#include "pool/ingest/throttle_int.h"
 #include "pool/pool_int.h"
 #include "pool/report_int.h"
 #include "pool/retention_int.h"
@@ -200,18 +201,12 @@ void pool_read_clock(struct pool *p, struct fence *fence, struct arena *arena)
 static void look(struct sweep *s)
 {
     struct pool *p = s->pool;
-    int64_t now_us = clock_mono_us(), ready;
+    int64_t now_us = clock_mono_us();
     if (now_us < s->look_us)
         return;
     s->look_us = now_us + LOOK_US;
-    if (p->cfg->ingest.enabled &&
-        fence_backlog(s->fence, p->cfg->ingest.max_due + 1, s->arena, &ready) == OUTCOME_OK) {
-        bool full = ready > p->cfg->ingest.max_due;
-        if (atomic_exchange(&p->backlog_full, full) != full)
-            log_event(LOG_INFO, full ? "ingest.backlog_full" : "ingest.backlog_over",
-                      LOG_INT("runs_due", ready));
-        metric_set(METRIC_RUNS_DUE, NO_LABELS, (double)ready);
-    }
+    if (p->cfg->ingest.enabled)
+        throttle_update(p->throttle, s->fence, s->arena);
     pool_read_clock(p, s->fence, s->arena);
     if (now_us >= s->register_us && names_register(p->names, s->fence) == OUTCOME_OK &&
         builds_register(p, s->fence) == OUTCOME_OK)

@@ -39,6 +39,7 @@ const struct db_call run_schedule = DB_CALL("admin_run_schedule", params, column
 const struct db_call record_intake = DB_CALL("intake_report", params, columns, 0);
 const struct db_call record_pod = DB_CALL("pod_report", params, columns, 0);
 const struct db_call query_intake = DB_CALL("intake_state", params, columns, DB_READ);
+const struct db_call query_backlog = DB_CALL("intake_backlog", params, columns, DB_READ);
 const struct db_call query_moved = DB_CALL("moved_records", params, columns, DB_READ);
 const struct db_call accept_cluster = DB_CALL("accept_cluster", params, columns, DB_LONG);
 const struct db_call query_failover = DB_CALL("failover_status", params, columns, DB_READ);

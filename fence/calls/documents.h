@@ -16,7 +16,7 @@ extern const struct db_call request_retry_now;
 extern const struct db_call query_runs, query_operations, query_status, query_activity,
     query_run_details, query_lookup, query_actions, query_replays, record_action, record_pod;
 extern const struct db_call query_live, query_reply_rows, query_signal_payloads;
-extern const struct db_call record_intake, query_intake, query_moved, accept_cluster;
+extern const struct db_call record_intake, query_intake, query_backlog, query_moved, accept_cluster;
 extern const struct db_call query_failover, record_lost, apply_lost, compare_lost, record_topics;
 extern const struct db_call set_failover_mode, query_losses, dismiss_losses;
 extern const struct db_call query_find_operations, query_disk_use, query_queues, query_outages;

@@ -4,6 +4,7 @@
 
 struct due_in {
     int32_t limit;
+    bool reserve;
 };
 
 struct followup {
@@ -14,13 +15,14 @@ struct followup {
     struct json_span field_places;
 };
 
-static const struct db_param due_params[] = {DB_SCALAR(struct due_in, limit)};
+static const struct db_param due_params[] = {DB_SCALAR(struct due_in, limit),
+                                             DB_SCALAR(struct due_in, reserve)};
 #define COLUMN(member) DB_COLUMN(struct followup, member)
 static const struct db_column due_columns[] = {
     COLUMN(id),         COLUMN(run_id),   COLUMN(value),
     COLUMN(from_place), COLUMN(to_place), COLUMN(field_places),
 };
-static const struct db_call call_due = DB_CALL("followups_due", due_params, due_columns, DB_READ);
+static const struct db_call call_due = DB_CALL("followups_due", due_params, due_columns, 0);
 
 static const struct db_param apply_params[] = {
     DB_ITEM_AS("ids", 0, struct followup, id),
@@ -86,7 +88,7 @@ enum outcome fence_followups(struct fence *f, int32_t limit, struct arena *arena
                              struct fence_followups *ret)
 {
     *ret = (struct fence_followups){0};
-    struct due_in in = {limit};
+    struct due_in in = {limit, true};
     struct followup *items = NULL;
     enum outcome o = fence_call(f, &call_due, &in, NULL, arena, (void *)&items, &ret->found);
     ret->flow = o == OUTCOME_OK && ret->found > 0 && items[0].id == 0;

@@ -6,7 +6,7 @@
 struct history_in {
     struct uuid run_id;
     int64_t revision;
-    struct db_int since;
+    struct db_int since, seen;
 };
 
 struct history_row {
@@ -22,6 +22,7 @@ static const struct db_param params[] = {
     DB_ITEM(0, struct history_in, since),
     DB_ITEM_AS("open_items", 1, struct fence_wait, item),
     DB_ITEM_AS("open_ids", 1, struct fence_wait, operation_id),
+    DB_ITEM(0, struct history_in, seen),
 };
 #define COLUMN(member) DB_COLUMN(struct history_row, member)
 static const struct db_column columns[] = {
@@ -40,7 +41,8 @@ static enum outcome fetch(struct fence *f, const struct fence_history *items, si
     struct fence_wait *open = arena_array(arena, open_n + 1, sizeof(*open));
     const struct db_group groups[] = {{runs, n}, {open, open_n}};
     for (size_t i = 0; i < n; i++) {
-        runs[i] = (struct history_in){items[i].row->run_id, items[i].row->revision, items[i].since};
+        runs[i] = (struct history_in){items[i].row->run_id, items[i].row->revision, items[i].since,
+                                      items[i].seen};
         for (size_t k = 0; k < items[i].open.n; k++)
             *open++ = (struct fence_wait){(int32_t)i + 1, items[i].open.v[k]};
     }

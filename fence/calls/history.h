@@ -7,6 +7,7 @@
 struct fence_history {
     struct fence_acquired *row; /* receives operations, journal, earlier and sealed */
     struct db_int since;        /* the revision up to which the history is known; NULL: none */
+    struct db_int seen;         /* the number of the last known result; NULL: `open` applies */
     struct db_texts open;       /* unsettled operations: at `since` on entry, now on return */
     enum outcome outcome;       /* returned: ok, busy or context_too_large */
     int64_t bytes;              /* returned: size of the loaded payloads */

@@ -202,16 +202,12 @@ static const struct db_column known_columns[] = {
 };
 const struct db_call call_known = DB_CALL("known", known_params, known_columns, DB_READ);
 
-static const struct db_column backlog_columns[] = {DB_COLUMN(struct fence_backlog, ready)};
-static const struct db_param backlog_params[] = {DB_SCALAR(struct fence_backlog_in, limit)};
-const struct db_call call_backlog = DB_CALL("backlog", backlog_params, backlog_columns, DB_READ);
-
 const struct db_call *const fence_calls[] = {
     &call_legacy_digests,
     &call_submit,        &call_cancel,          &call_signal,       &call_retry,
     &call_acquire,       &call_claim,           &call_renew,        &call_release,
     &call_commit,        &call_sweep,           &call_register,     &call_service_acquire,
     &call_service_renew, &call_service_release, &call_known,        &read_gate,
-    &call_backlog,       &read_server,          &call_letters_sent,
+    &read_server,        &call_letters_sent,
 };
 const size_t fence_call_n = COUNT_OF(fence_calls);

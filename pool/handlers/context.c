@@ -3,6 +3,7 @@
 #include "pool/handlers/exec_int.h"
 #include "pool/handlers/signals_int.h"
 #include "pool/ingest/replay_int.h"
+#include "pool/run/wide_wait_int.h"
 #include "schemas/codec/rfc3339.h"
 #include "schemas/messages/entity.h"
 
@@ -84,6 +85,8 @@ void context_write(const struct session *s, struct text *t)
         json_put_text(b, c, "tracestate", s->tracestate);
     if (s->config != NULL && s->config->kind == HANDLER_WORKER && !s->live.changes_only)
         json_put_bool(b, c, "can_fail_link", true);
+    if (s->config != NULL && s->config->kind == HANDLER_WORKER && s->live.seen.number >= 0)
+        json_put_integer(b, c, "wide_wait", WIDE_WAIT_OPERATIONS);
     json_put_node(b, line, "context", c);
     /* A worker that reads this late would otherwise take "now" for the present. */
     if (s->config != NULL && s->config->kind == HANDLER_WORKER) {

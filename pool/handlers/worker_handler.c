@@ -14,6 +14,7 @@
 #include "pool/run/moves_int.h"
 #include "pool/run/resume_int.h"
 #include "pool/run/stream_int.h"
+#include "pool/run/wide_wait_int.h"
 #include "schemas/codec/rfc3339.h"
 #include "schemas/messages/omitted.h"
 #include "worker/worker.h"
@@ -372,6 +373,7 @@ static void on_begin(struct worker_call *call)
     if (!step->session->live.echo)
         live_listen(step->pool->live, step->session, on_update, step);
     run_stream_begin(step->session);
+    wide_wait_note_context(step->session);
     write_context(step, &line);
     restart_timeout(step);
     step->started = true;

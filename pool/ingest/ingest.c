@@ -15,6 +15,7 @@
 #include "pool/ingest/record_int.h"
 #include "pool/ingest/registry.h"
 #include "pool/ingest/replay_int.h"
+#include "pool/ingest/throttle_int.h"
 #include "pool/pool_int.h"
 #include "schemas/messages/source.h"
 
@@ -26,15 +27,11 @@ enum {
     POLL_IDLE_MS = 200, /* a record ends the wait at once */
     CLUSTER_ID_SIZE = 128,
     POLL_MANY = 256,
-    SLOW_MANY = 10,
-    SLOW_MS = 100,
     ROOM_WAIT_MS = 500,
     ROOM_STEP_MS = 10,
 };
 
-/* What ingest takes. Slow is for a full backlog: the controls that would empty it still come
- * through. They have a topic of their own, the only one that is read then, or they stand between
- * submissions, and a few records at a time are let through. */
+/* What ingest takes. Slow: at least one topic is throttled for its backlog. */
 enum intake { INTAKE_OPEN, INTAKE_SLOW, INTAKE_SHUT };
 
 struct ingest {
@@ -221,41 +218,34 @@ static void await_room(const struct ingest *in)
 {
     struct pool *p = in->pool;
     int64_t deadline_us = clock_deadline_us(ROOM_WAIT_MS * CLOCK_MS);
-    while (in->intake == INTAKE_OPEN && queue_room(p->records) == 0 &&
+    while (in->intake != INTAKE_SHUT && queue_room(p->records) == 0 &&
            !atomic_load(&p->stopping) && clock_mono_us() < deadline_us)
         pool_sleep_until(p, pool_wakes(p), clock_deadline_us(ROOM_STEP_MS * CLOCK_MS));
 }
 
-static enum intake wanted(const struct ingest *in)
+static enum intake wanted(const struct ingest *in, bool backlog_full)
 {
     struct pool *p = in->pool;
     if (atomic_load(&p->submit_away) || !peers_allow_reading(p->peers) ||
         !(in->intake == INTAKE_SHUT ? has_much_room(p) : has_room(p)))
         return INTAKE_SHUT;
-    return atomic_load(&p->backlog_full) ? INTAKE_SLOW : INTAKE_OPEN;
-}
-
-/* Few records at a time: there is no topic that has controls only. */
-static bool trickles(const struct ingest *in)
-{
-    return in->intake == INTAKE_SLOW && in->pool->cfg->ingest.control_topic[0] == '\0';
+    return backlog_full ? INTAKE_SLOW : INTAKE_OPEN;
 }
 
 static void set_intake(struct ingest *in)
 {
     static const char *const events[] = {"ingest.resumed", "ingest.slowed", "ingest.paused"};
-    enum intake next = wanted(in);
+    bool backlog_full = throttle_apply(in->pool->throttle, in->consumer, false);
+    enum intake next = wanted(in, backlog_full);
     if (next != in->intake) {
         in->intake = next;
         if (next == INTAKE_SHUT)
             broker_pause_all(in->consumer);
-        else if (next == INTAKE_SLOW && !trickles(in))
-            broker_pause_all_but(in->consumer, in->pool->cfg->ingest.control_topic);
         else
             broker_resume_all(in->consumer);
         log_event(LOG_INFO, events[next],
                   LOG_BOOL("database_away", atomic_load(&in->pool->submit_away)),
-                  LOG_BOOL("backlog_full", atomic_load(&in->pool->backlog_full)),
+                  LOG_BOOL("backlog_full", backlog_full),
                   LOG_BOOL("queue_full", !has_room(in->pool)));
     }
     metric_set(METRIC_INGEST_PAUSED, NO_LABELS, next == INTAKE_OPEN ? 0 : 1);
@@ -316,6 +306,7 @@ static bool open_consumer(struct ingest *in)
         .topics = topics,
         .topic_count = ingest_topics(p->cfg, topics, arena),
         .monitored = true,
+        .by_topic = true,
         .sampler = progress_sampler(p->progress),
         .callbacks = {.opaque = in, .assigned = assigned, .revoked = revoked, .start = start_offset},
     };
@@ -331,6 +322,7 @@ static bool open_consumer(struct ingest *in)
             result = broker_consumer_open(p->broker, &options, &in->consumer, &error);
         if (result == BROKER_OK) {
             in->intake = INTAKE_OPEN;
+            (void)throttle_apply(p->throttle, in->consumer, true);
             atomic_store(&p->ingest_ready, true);
             return true;
         }
@@ -344,7 +336,6 @@ static bool open_consumer(struct ingest *in)
 
 static void poll(struct ingest *in)
 {
-    size_t many = trickles(in) ? SLOW_MANY : POLL_MANY;
     int wait_ms = in->intake == INTAKE_SHUT ? POLL_PAUSED_MS : POLL_MS;
     if (in->intake == INTAKE_OPEN && atomic_load(&in->pool->record_bytes) == 0)
         wait_ms = POLL_IDLE_MS;
@@ -357,10 +348,8 @@ static void poll(struct ingest *in)
     struct broker_record *raw = broker_poll(in->consumer, wait_ms);
     for (size_t n = 1; raw != NULL; n++) {
         held_offer(&in->held, in->consumer, raw, take, in);
-        raw = n < many && has_room(in->pool) ? broker_poll(in->consumer, 0) : NULL;
+        raw = n < POLL_MANY && has_room(in->pool) ? broker_poll(in->consumer, 0) : NULL;
     }
-    if (trickles(in))
-        pool_sleep_until(in->pool, pool_wakes(in->pool), clock_deadline_us(SLOW_MS * CLOCK_MS));
 }
 
 static void look_around(struct ingest *in)
@@ -391,6 +380,7 @@ static void finish(struct ingest *in)
         broker_record_free(broker_poll(in->consumer, 10));
         look_around(in);
     }
+    broker_abandon_outstanding(in->consumer);
     broker_consumer_close(in->consumer);
     in->consumer = NULL;
 }

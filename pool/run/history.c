@@ -144,8 +144,11 @@ struct history **history_load(struct history_cache *cache, struct fence *f,
         if (!rows[i].history_deferred || rows[i].sealed != SEAL_OPENED)
             continue;
         all[i] = history_of(cache, &rows[i]);
-        items[item_n++] = (struct fence_history){
-            .row = &rows[i], .since = {all[i]->revision, all[i]->epoch == 0}, .open = all[i]->open};
+        items[item_n++] =
+            (struct fence_history){.row = &rows[i],
+                                   .since = {all[i]->revision, all[i]->epoch == 0},
+                                   .seen = {all[i]->seen.number, !all[i]->seen.wide},
+                                   .open = all[i]->seen.wide ? (struct db_texts){0} : all[i]->open};
     }
     enum outcome o = fence_history(f, items, item_n, max_bytes, arena);
     if (o != OUTCOME_OK)

@@ -8,6 +8,12 @@
 #include "pool/run/sent_signals_int.h"
 #include "schemas/messages/skipped_work.h"
 
+/* See wide_wait_int.h. */
+struct results_seen {
+    int64_t number; /* the worker has every result up to this one; -1: unknown */
+    bool wide;      /* the run has had a wide wait, so `number` replaces its open operations */
+};
+
 /* Owned by a session during a step, and by the cache between steps. */
 struct history {
     struct uuid run_id;
@@ -18,6 +24,7 @@ struct history {
     bool large;              /* worth keeping even after few revisions */
     bool has_undos;          /* a later load leaves out their operations */
     struct db_texts open;    /* unsettled operations, in `arena` */
+    struct results_seen seen;
     struct arena *arena;
     struct sent_signals sent;
     struct plan_memo plan;

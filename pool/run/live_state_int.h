@@ -4,6 +4,7 @@
 
 #include "base/text.h"
 #include "fence/calls/live.h"
+#include "pool/run/history_int.h"
 #include "pool/run/sent_signals_int.h"
 
 struct session;
@@ -46,6 +47,7 @@ struct live_state {
     size_t transit;      /* see transit_set() */
     bool has_input;      /* the worker has kept the input of an earlier lease */
     struct sent_signals sent;
+    struct results_seen seen;
 };
 
 #endif

@@ -23,7 +23,7 @@ void resume_keep_history(struct pool *p, struct session *s)
 {
     if (!s->live.keep || s->live.cached || (s->live.resumed && !keeps_one_copy(s)))
         return;
-    bool large = s->bytes + s->live.bytes >= VALUE_LARGE_BYTES;
+    bool large = s->bytes + s->live.bytes >= VALUE_LARGE_BYTES || s->live.seen.wide;
     /* The lease began without a journal, so all rows after revision 0 are new. */
     if (s->history == NULL && large && s->config->kind == HANDLER_WORKER &&
         s->prev_run_id.is_null) {
@@ -32,6 +32,8 @@ void resume_keep_history(struct pool *p, struct session *s)
     }
     if (s->history != NULL && s->config->kind == HANDLER_WORKER) {
         s->history->large |= large;
+        if (s->live.seen.wide)
+            s->history->seen = s->live.seen;
         s->history->has_undos |= s->has_undos;
         if (s->skipped != NULL) { /* a live session goes on using its own */
             skipped_work_free(s->history->skipped);

@@ -19,6 +19,7 @@
 #include "pool/run/give_back_int.h"
 #include "pool/run/lingering_int.h"
 #include "pool/run/resume_int.h"
+#include "pool/run/wide_wait_int.h"
 #include "pool/run/stream_int.h"
 #include "pool/spans_int.h"
 #include "schemas/messages/journal.h"
@@ -345,7 +346,8 @@ void step_decide(struct pool *p, struct session *s, const struct decision *d)
         return;
     }
     struct decision write = *d;
-    write.stay = live_wanted(p->live, s, d);
+    wide_wait_apply(s, &write);
+    write.stay = live_wanted(p->live, s, &write);
     s->live.keep = d->keep && span_is_null(d->finish);
     continuation_note_size(s, &write); /* before the history leaves the session */
     if (!write.stay)

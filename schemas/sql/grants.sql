@@ -68,7 +68,7 @@ DECLARE
         "intake_state": "w", "accept_cluster": "o", "moved_records": "w",
         "audit_runs": "wov", "audit_operations": "wov", "audit_pods": "ov", "audit_adopt": "o",
         "register": "w", "known": "wov", "server_facts": "wov", "stats": "wov", "backlog": "wov", "story": "wov",
-        "handler_backlog": "wov", "direct_writers": "wov", "admin_health": "wov",
+        "handler_backlog": "wov", "intake_backlog": "wov", "direct_writers": "wov", "admin_health": "wov",
         "operation_story": "wov", "sealed_keys": "wov", "sealed_values": "o", "sealed_replace": "o"
     }';
     v_function record;

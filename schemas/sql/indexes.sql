@@ -39,3 +39,13 @@ CREATE INDEX IF NOT EXISTS entities_list_idx ON @schema@.entities (handler, tena
 DROP INDEX IF EXISTS @schema@.entities_handler_idx;
 CREATE INDEX IF NOT EXISTS pending_approvals_list_idx ON @schema@.pending_approvals (requested_at, operation_id) WHERE requested_at IS NOT NULL;
 DROP INDEX IF EXISTS @schema@.pending_approvals_order_idx;
+
+CREATE INDEX IF NOT EXISTS tool_operations_result_idx ON @schema@.tool_operations (run_id, result_number) WHERE result_number IS NOT NULL;
+
+-- An index in order of time keeps its dead entries until its large table is vacuumed, and every poll walks them. With a hash in the
+-- key, new entries go to the same few pages, and replace the entries that a poll has marked as dead.
+CREATE INDEX IF NOT EXISTS worker_leases_handler_idx ON @schema@.worker_leases (handler, uuid_hash(run_id)) WHERE owner IS NOT NULL;
+DROP INDEX IF EXISTS @schema@.worker_leases_held_idx;
+CREATE INDEX IF NOT EXISTS tool_operations_flight_idx ON @schema@.tool_operations (num_nulls(dispatch_until), tool_name, hashtext(operation_id))
+    WHERE status = 'dispatching';
+DROP INDEX IF EXISTS @schema@.tool_operations_dispatching_idx;

@@ -163,12 +163,12 @@ static void pause_all_holds_for_partitions_assigned_later(void **state)
     (void)state;
     struct broker_offsets *offsets = broker_offsets_new(NULL, NULL);
     int noted = 0;
-    broker_offsets_pause_all(offsets, true, NULL, note, &noted);
+    broker_offsets_pause_all(offsets, true, note, &noted);
     struct broker_part *part = broker_offsets_assign(offsets, "t", 0);
 
     assert_true(broker_offsets_is_paused(offsets, part));
     assert_true(broker_offsets_pause(offsets, part, true));
-    broker_offsets_pause_all(offsets, false, NULL, note, &noted);
+    broker_offsets_pause_all(offsets, false, note, &noted);
     assert_true(broker_offsets_is_paused(offsets, part));
     assert_false(broker_offsets_pause(offsets, part, false));
     broker_offsets_unref(offsets);
@@ -182,15 +182,21 @@ static void a_spared_topic_is_not_paused_with_all(void **state)
     struct broker_part *control = broker_offsets_assign(offsets, "control", 0);
     int noted = 0;
 
-    broker_offsets_pause_all(offsets, true, "control", note, &noted);
+    broker_offsets_pause_topic(offsets, "tasks", true, note, &noted);
     assert_int_equal(noted, 1); /* only what changes is told */
     assert_true(broker_offsets_is_paused(offsets, task));
     assert_false(broker_offsets_is_paused(offsets, control));
     assert_true(broker_offsets_pause(offsets, control, true)); /* by itself it still is */
     assert_false(broker_offsets_pause(offsets, control, false));
-    broker_offsets_pause_all(offsets, true, NULL, note, &noted);
+    broker_offsets_pause_all(offsets, true, note, &noted);
     assert_int_equal(noted, 2);
     assert_true(broker_offsets_is_paused(offsets, control));
+    broker_offsets_pause_all(offsets, false, note, &noted);
+    assert_int_equal(noted, 3);
+    assert_true(broker_offsets_is_paused(offsets, broker_offsets_assign(offsets, "tasks", 1)));
+    broker_offsets_pause_topic(offsets, "tasks", false, note, &noted);
+    assert_int_equal(noted, 5);
+    assert_false(broker_offsets_is_paused(offsets, task));
     broker_offsets_unref(offsets);
 }
 

@@ -54,7 +54,13 @@ SELECT r.tenant_id, r.task_id, r.run_id, k.active_run_id = r.run_id AS is_last, 
             WHEN y.run_id IS NOT NULL THEN 'ready'
             ELSE 'parked' END AS condition,
        r.handler, r.priority, r.revision, l.epoch, l.owner, l.expires_at AS lease_expires_at,
-       r.attempts, r.failures, r.max_attempts, r.deadline, r.wait_mode, r.wait_operations, r.wait_signal, r.wait_until,
+       r.attempts, r.failures, r.max_attempts, r.deadline, r.wait_mode,
+       -- waited_operations(), which the view's readers may not execute
+       CASE WHEN r.wait_operations = '{}' THEN ARRAY(
+           SELECT o.operation_id FROM (SELECT * FROM @schema@.tool_operations x WHERE x.run_id = r.run_id OFFSET 0) o
+           WHERE o.status IN ('prepared', 'dispatching', 'unknown') ORDER BY o.created_at, o.step_id)
+       ELSE r.wait_operations END AS wait_operations,
+       r.wait_signal, r.wait_until,
        m.at AS timer_at, r.woke_reason, r.first_run_id, r.prev_run_id, r.fresh, r.created_at, r.updated_at, r.continued_as
 FROM @schema@.agent_runs r
 JOIN @schema@.agent_tasks k ON k.tenant_id = r.tenant_id AND k.task_id = r.task_id

@@ -66,7 +66,7 @@ AS $$
                                  WHEN y.run_id IS NOT NULL THEN 'ready'
                                  ELSE 'parked' END,
                'waits_for', CASE WHEN r.wait_mode IS NOT NULL THEN jsonb_build_object(
-                                'mode', r.wait_mode, 'operations', to_jsonb(r.wait_operations),
+                                'mode', r.wait_mode, 'operations', to_jsonb((@schema@.waited_operations(r.run_id, r.wait_operations))[:2000]),
                                 'signal', r.wait_signal, 'until', r.wait_until) END,
                'build', @schema@.run_build(r.run_id, 'infinity', l.refused_by), 'refused_by', l.refused_by,
                'due_at', m.at, 'woke_reason', r.woke_reason,

@@ -48,7 +48,8 @@ BEGIN
               LEFT JOIN @schema@.outbox_events x ON x.shard = n.shard
              GROUP BY n.shard) g;
     RETURN QUERY
-    SELECT (SELECT count(*) FROM @schema@.ready), (SELECT count(*) FROM @schema@.worker_leases l WHERE l.owner IS NOT NULL),
+    SELECT (SELECT coalesce(sum(b.ready), 0)::bigint FROM @schema@.ready_by_handler() b),
+           (SELECT count(*) FROM @schema@.worker_leases l WHERE l.owner IS NOT NULL),
            r.parked, w.timers, r.stranded, o.prepared, o.dispatching, o.unsent, o.unknown,
            o.oldest, e.rows, e.oldest, o.tools, e.shards;
 END

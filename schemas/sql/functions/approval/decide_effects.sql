@@ -106,6 +106,7 @@ BEGIN
                                      ARRAY[jsonb_build_object('approved_by', p_by, 'adopts', e.operation_id)]);
     IF v_settles THEN
         UPDATE @schema@.tool_operations x SET result = e.result WHERE x.operation_id = o.operation_id;
+        PERFORM @schema@.number_results(ARRAY[o.operation_id]);
         PERFORM @schema@.wake_runs(ARRAY[o.run_id], p_t);
     ELSE
         PERFORM @schema@.queue_child(o);

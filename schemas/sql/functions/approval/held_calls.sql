@@ -147,7 +147,7 @@ BEGIN
                     WHERE r.run_id = ANY (ARRAY(SELECT o.run_id FROM @schema@.tool_operations o WHERE o.operation_id = ANY (v_ids)))
                       AND r.wait_mode IS NOT NULL AND r.woke_reason IS NULL AND coalesce(r.wait_until, 'infinity') > t + interval '1 minute'
                       AND NOT EXISTS (SELECT FROM @schema@.tool_operations o
-                                      WHERE o.operation_id = ANY (r.wait_operations) AND o.approval IS DISTINCT FROM 'pending'
+                                      WHERE o.operation_id = ANY (@schema@.waited_operations(r.run_id, r.wait_operations)) AND o.approval IS DISTINCT FROM 'pending'
                                         AND o.status IN ('prepared', 'dispatching', 'unknown') OFFSET 0));
     v_runs := ARRAY(SELECT r.run_id FROM @schema@.agent_runs r WHERE r.run_id = ANY (v_runs) FOR NO KEY UPDATE SKIP LOCKED);
     v_ids := ARRAY(SELECT o.operation_id FROM @schema@.tool_operations o

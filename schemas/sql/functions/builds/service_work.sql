@@ -41,10 +41,10 @@ BEGIN
     RETURN (
         WITH other AS MATERIALIZED (
             SELECT w.kind, w.name, count(*) AS n FROM (
-                SELECT 'handler', (SELECT r.handler FROM @schema@.agent_runs r WHERE r.run_id = l.run_id)
+                SELECT 'handler', coalesce(l.handler, @schema@.handler_of(l.run_id))
                   FROM @schema@.worker_leases l WHERE l.owner IS NOT NULL AND @schema@.connected_build_of(l.owner) IS NOT NULL
                 UNION ALL
-                SELECT 'tool', o.tool_name FROM @schema@.tool_operations o WHERE o.status = 'dispatching'
+                SELECT 'tool', o.tool_name FROM @schema@.tool_operations o WHERE @schema@.is_claimed(o.status, o.dispatch_until)
                 UNION ALL
                 SELECT 'tool', o.declaration ->> (o.undo || '_tool') FROM @schema@.tool_operations o
                  WHERE o.undo_state = 'due'

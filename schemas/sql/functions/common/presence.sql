@@ -77,7 +77,7 @@ DECLARE
     v_ids text[];
 BEGIN
     v_ids := ARRAY(SELECT o.operation_id FROM @schema@.tool_operations o
-                    WHERE o.status = 'dispatching' AND o.dispatch_until > t
+                    WHERE @schema@.is_claimed(o.status, o.dispatch_until) AND o.dispatch_until > t
                       AND EXISTS (SELECT FROM unnest(p_process_ids) p(id) WHERE strpos(o.dispatch_owner, '/' || p.id) > 0)
                       AND @schema@.may_repeat_key(o, o.dispatch_until) AND @schema@.policy_of(o.declaration) <> 'remote_cancel'
                       AND (o.capability = 'idempotency_key' OR coalesce(o.declaration ->> 'compensate_tool', '') = '')

@@ -72,6 +72,7 @@ BEGIN
             query_owner = NULL, query_since = NULL, query_until = NULL, revision = x.revision + 1, updated_at = t, settled_at = t
         WHERE x.operation_id = o.operation_id;
         DELETE FROM @schema@.pending_approvals p WHERE p.operation_id = o.operation_id;
+        PERFORM @schema@.number_results(ARRAY[o.operation_id]);
         PERFORM @schema@.wake_runs(ARRAY[o.run_id], t);
     ELSIF c.status IN ('failed_final', 'cancelled')
           OR (c.status IS NULL AND c.attempts = 0 AND o.capability = 'none' AND (SELECT k.failover_mode <> 'strict' FROM @schema@.control k)) THEN

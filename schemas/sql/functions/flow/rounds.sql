@@ -7,6 +7,20 @@ LANGUAGE sql STABLE AS $$
     SELECT * FROM @schema@.flow_runs f WHERE f.handler = p_handler AND f.state = p_state ORDER BY f.position LIMIT p_limit
 $$;
 
+-- flow_handlers: the handlers that have such runs, so that idle handlers cost a round nothing. Internal.
+CREATE OR REPLACE FUNCTION @schema@.flow_handlers() RETURNS text[]
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN ARRAY(
+        WITH RECURSIVE h(name) AS (
+            SELECT text ''
+            UNION ALL
+            SELECT (SELECT f.handler FROM @schema@.flow_runs f WHERE f.state IN ('new', 'rejoining', 'forming', 'sharing') AND f.handler > h.name
+                    ORDER BY f.handler LIMIT 1)
+            FROM h WHERE h.name IS NOT NULL)
+        SELECT h.name FROM h WHERE h.name <> '');
+END $$;
+
 -- flow_next_at: when a round has work, or NULL. Internal.
 CREATE OR REPLACE FUNCTION @schema@.flow_next_at(t timestamptz) RETURNS timestamptz
 LANGUAGE plpgsql STABLE
@@ -51,7 +65,7 @@ DECLARE
     p         @schema@.flow_policies;
 BEGIN
     -- In random order, so that one handler's backlog does not block another handler.
-    FOR p IN SELECT * FROM @schema@.flow_policies ORDER BY random() LOOP
+    FOR p IN SELECT * FROM @schema@.flow_policies x WHERE x.handler = ANY ((SELECT @schema@.flow_handlers())::text[]) ORDER BY random() LOOP
         handler := p.handler;
         members := NULL;
         items := NULL;
@@ -164,10 +178,10 @@ BEGIN
             applied := applied + @schema@.finish_unexecuted(g.run_ids, g.kinds, g.payloads, 'merged');
         END IF;
     END LOOP;
-    PERFORM @schema@.finish_sharing(f.run_id) FROM @schema@.flow_policies p, @schema@.flow_work(p.handler, 'sharing', v_limit) f;
+    PERFORM @schema@.finish_sharing(f.run_id) FROM unnest(@schema@.flow_handlers()) AS p(handler), @schema@.flow_work(p.handler, 'sharing', v_limit) f;
     SELECT applied + count(*) FILTER (WHERE CASE WHEN f.item IS NULL THEN @schema@.rejoin_debounced(f) ELSE @schema@.rejoin_batch(f) END)
            + (SELECT count(*) FROM (SELECT FROM @schema@.flow_keys k WHERE k.due_at <= t LIMIT 1) x) INTO applied
-    FROM @schema@.flow_policies p, @schema@.flow_work(p.handler, 'rejoining', v_limit) f;
+    FROM unnest(@schema@.flow_handlers()) AS p(handler), @schema@.flow_work(p.handler, 'rejoining', v_limit) f;
     applied := applied + @schema@.release_stops(t, v_limit);
     due := due || @schema@.admit_due_keys(t, v_limit);
     applied := applied + cardinality(due);

@@ -16,6 +16,7 @@ BEGIN
     UPDATE @schema@.tool_operations o
     SET status = 'cancelled', revision = o.revision + 1, updated_at = p_t, settled_at = p_t
     WHERE o.operation_id = ANY (p_operation_ids);
+    PERFORM @schema@.number_results(p_operation_ids);
     DELETE FROM @schema@.pending_approvals p WHERE p.operation_id = ANY (p_operation_ids);
 
     PERFORM @schema@.emit_operations(p_t, p_operation_ids, array_fill('operation.cancelled'::text, v_n),

@@ -13,7 +13,7 @@ RETURNS TABLE (expired integer, doubtful text[])
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
 SET lock_timeout = '2s'
-@plan_by_key@
+@plan_purge@
 AS $$
 DECLARE
     t      timestamptz := clock_timestamp();
@@ -24,7 +24,7 @@ BEGIN
     PERFORM @schema@.batch_check('expire_claims', ARRAY[p_limit]);
     SELECT array_agg(c.operation_id), array_agg(DISTINCT c.run_id) INTO v_ids, v_runs
       FROM (SELECT o.operation_id, o.run_id FROM @schema@.tool_operations o
-             WHERE o.status = 'dispatching' AND o.dispatch_until <= t
+             WHERE @schema@.is_claimed(o.status, o.dispatch_until) AND o.dispatch_until <= t
                AND NOT (o.declaration @> '{"kind": "worker"}' AND @schema@.may_last(o.dispatch_until, t)) -- its worker may report
              ORDER BY o.dispatch_until LIMIT p_limit) c;
     IF v_ids IS NULL THEN

@@ -45,6 +45,7 @@ DECLARE
               cardinality(p_evidence), cardinality(coalesce(p_kept, p_results))], p_results || p_evidence || p_kept);
     v_caller  text := @schema@.process_of(p_token::text);
     v_woken   uuid[];
+    v_numbered boolean;
     v_failing boolean := true; -- a tool may have failures to forget
     v_events  @schema@.new_event[];
     t         timestamptz;
@@ -91,13 +92,16 @@ BEGIN
                    jsonb_build_object('verdict', k.verdict, 'evidence',
                        CASE WHEN k.evidence ? 'body_is_result' THEN k.evidence - 'body' ELSE k.evidence END) FROM settled k)
         SELECT k.item, k.run_id, (k.lease).epoch, (k.lease).owner, EXISTS (SELECT FROM @schema@.tool_pauses p WHERE p.failures > 0) AS failing,
+               e.event, e.numbered
+          FROM settled k CROSS JOIN LATERAL
                (SELECT ROW(r.run_id, r.tenant_id, r.task_id,
                            CASE k.verdict WHEN 'succeeded' THEN 'operation.succeeded' ELSE 'operation.failed' END,
-                           (k.lease).epoch, r.revision, k.body)::@schema@.new_event
-                  FROM @schema@.agent_runs r WHERE r.run_id = k.run_id) AS event
-          FROM settled k ORDER BY k.item
+                           (k.lease).epoch, r.revision, k.body)::@schema@.new_event, r.results_seen IS NOT NULL
+                  FROM @schema@.agent_runs r WHERE r.run_id = k.run_id OFFSET 0) AS e(event, numbered)
+         ORDER BY k.item
     LOOP
         v_failing := x.failing;
+        v_numbered := v_numbered OR x.numbered;
         v_events := v_events || x.event;
         v_settled[x.item] := x.run_id;
         v_epochs[x.item] := x.epoch;
@@ -105,6 +109,9 @@ BEGIN
             v_held[x.item] := x.run_id;
         END IF;
     END LOOP;
+    IF v_numbered THEN
+        PERFORM @schema@.number_results(p_operation_ids);
+    END IF;
     IF v_events IS NOT NULL THEN
         PERFORM @schema@.emit_events(t, v_events);
         v_woken := @schema@.wake_runs(v_settled, t, v_caller);

@@ -21,6 +21,7 @@ BEGIN
            revision = o.revision + 1, updated_at = p_t, settled_at = p_t
       FROM unnest(p_operation_ids, p_verdicts, p_remote_ids, p_results) AS i(operation_id, verdict, remote_id, result)
      WHERE o.operation_id = ANY (ARRAY[i.operation_id]);
+    PERFORM @schema@.number_results(p_operation_ids);
     DELETE FROM @schema@.pending_approvals p WHERE p.operation_id = ANY (p_operation_ids);
     PERFORM @schema@.emit_operations(p_t, p_operation_ids, (
         SELECT array_agg(CASE i.verdict WHEN 'succeeded' THEN 'operation.succeeded' ELSE 'operation.failed' END ORDER BY i.ord)

@@ -44,13 +44,18 @@ LANGUAGE sql IMMUTABLE AS $$
 SELECT least(m.burst, m.tokens + greatest(0, extract(epoch FROM t - m.tokens_at)) * m.rate_per_s)
 $$;
 
+-- is_claimed: selects the part of tool_operations_flight_idx that has calls, and not children or rollbacks.
+CREATE OR REPLACE FUNCTION @schema@.is_claimed(p_status text, p_dispatch_until timestamptz) RETURNS boolean
+LANGUAGE sql IMMUTABLE
+RETURN p_status = 'dispatching' AND num_nulls(p_dispatch_until) = 0;
+
 -- in_flight(p_tool, p_most, t): requests to that tool that may be on their way, counted up to p_most.
 CREATE OR REPLACE FUNCTION @schema@.in_flight(p_tool text, p_most integer, t timestamptz) RETURNS integer
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
     RETURN (SELECT count(*) FROM (
                 (SELECT FROM @schema@.tool_operations o
-                  WHERE o.status = 'dispatching' AND o.tool_name = p_tool LIMIT p_most)
+                  WHERE @schema@.is_claimed(o.status, o.dispatch_until) AND o.tool_name = p_tool LIMIT p_most)
                 UNION ALL
                 (SELECT FROM @schema@.tool_operations o
                   WHERE o.query_owner IS NOT NULL AND o.tool_name = p_tool AND o.query_until > t LIMIT p_most)) x);

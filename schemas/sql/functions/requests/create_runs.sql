@@ -69,8 +69,8 @@ BEGIN
     IF '{}' <> ANY (p_labels) THEN
         PERFORM @schema@.index_labels(p_t, v_items, p_run_ids, p_labels);
     END IF;
-    INSERT INTO @schema@.worker_leases (run_id, owner, epoch, expires_at, updated_at)
-    SELECT p_run_ids[n], CASE WHEN leased THEN p_owner END, leased::integer, CASE WHEN leased THEN p_until ELSE 'epoch' END, p_t
+    INSERT INTO @schema@.worker_leases (run_id, owner, epoch, expires_at, updated_at, handler)
+    SELECT p_run_ids[n], CASE WHEN leased THEN p_owner END, leased::integer, CASE WHEN leased THEN p_until ELSE 'epoch' END, p_t, p_handlers[n]
     FROM (SELECT n, p_attempts[n] IS NOT NULL AS leased FROM unnest(v_items) n) i;
     IF v_leased < cardinality(v_items) THEN
         PERFORM @schema@.note_returning_run(p_run_ids[n], p_tenants[n], p_tasks[n])

@@ -1,6 +1,6 @@
 -- backlog(p_limit) → ready                                                        interface; worker, operator, viewer
 --
--- How many runs could be claimed now, counted no further than p_limit: what every pod asks every two seconds to see
+-- How many runs could be claimed now, counted no further than p_limit: what a pod before 0.7.0 asks every two seconds to see
 -- whether it should go on reading. stats() answers the same number among others that cost a scan.
 -- Errors: 22023, 25001. Locks: none. Tables: ready.
 CREATE OR REPLACE FUNCTION @iface@.backlog(p_limit bigint)
@@ -35,7 +35,7 @@ AS $$
 BEGIN
     PERFORM @schema@.read_committed('handler_backlog');
     RETURN QUERY
-    SELECT coalesce(b.handler, r.name), coalesce(b.ready, 0), greatest(extract(epoch FROM b.oldest_age), 0)::double precision
-      FROM @schema@.backlog b
+    SELECT coalesce(b.handler, r.name), coalesce(b.ready, 0), greatest(extract(epoch FROM clock_timestamp() - b.oldest), 0)::double precision
+      FROM @schema@.ready_by_handler() b
       FULL JOIN (SELECT g.name FROM @schema@.registry g WHERE g.kind = 'handler') r ON r.name = b.handler;
 END $$;

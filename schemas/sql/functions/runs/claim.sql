@@ -60,13 +60,7 @@ BEGIN
         -- Each once: a second look would find what the first has locked, and hand it out twice.
         v_handlers := ARRAY(SELECT DISTINCT u.handler FROM unnest(p_handlers) AS u(handler));
     ELSE
-        -- Every handler that has something ready, one index probe each.
-        WITH RECURSIVE h AS (
-            (SELECT y.handler FROM @schema@.ready y WHERE y.handler > '' ORDER BY y.handler LIMIT 1)
-            UNION ALL
-            SELECT (SELECT y.handler FROM @schema@.ready y WHERE y.handler > h.handler ORDER BY y.handler LIMIT 1)
-            FROM h WHERE h.handler IS NOT NULL)
-        SELECT array_agg(h.handler) FILTER (WHERE h.handler IS NOT NULL) INTO v_handlers FROM h;
+        v_handlers := @schema@.ready_handlers();
     END IF;
 
     v_allowed := @schema@.handler_allowance(v_handlers);

@@ -13,6 +13,7 @@
 --   function_ended   the SDK has stopped all other steps
 --   forgotten_undos  the undos of earlier runs whose work this retry does not build on
 --   skips_work       whether this retry has forgotten work of an earlier run and not done it again
+--   results_seen     the wait is wide, and the worker has the results up to this number; see widen_wait()
 --   rollback         the rollback request that this retry keeps
 CREATE OR REPLACE FUNCTION @schema@.apply_notes(p_t timestamptz, p_run_id uuid, p_notes jsonb, p_failure jsonb) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
@@ -23,6 +24,9 @@ BEGIN
     END IF;
     IF p_notes ?| '{failed_steps,ended_steps,function_ended,forgotten_undos}' THEN
         PERFORM @schema@.note_steps(p_t, p_run_id, p_notes);
+    END IF;
+    IF p_notes ? 'results_seen' THEN
+        PERFORM @schema@.widen_wait(p_run_id, (p_notes -> 'results_seen')::integer);
     END IF;
     IF p_notes ? 'skips_work' THEN
         UPDATE @schema@.agent_runs r SET skips_work = (p_notes -> 'skips_work')::boolean

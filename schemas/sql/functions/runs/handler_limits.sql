@@ -31,13 +31,22 @@ LANGUAGE sql IMMUTABLE AS $$
                 THEN least(m.burst, m.tokens + greatest(0, extract(epoch FROM t - m.tokens_at)) * m.rate_per_s) END
 $$;
 
--- handler_slots: how many more steps fit max_concurrency at t; NULL without that limit.
-CREATE OR REPLACE FUNCTION @schema@.handler_slots(m @schema@.handler_limits, t timestamptz) RETURNS bigint
+CREATE OR REPLACE FUNCTION @schema@.handler_of(p_run_id uuid) RETURNS text
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
+    RETURN (SELECT r.handler FROM @schema@.agent_runs r WHERE r.run_id = p_run_id);
+END $$;
+
+-- handler_slots: how many more steps fit max_concurrency at t; NULL without that limit.
+CREATE OR REPLACE FUNCTION @schema@.handler_slots(m @schema@.handler_limits, t timestamptz) RETURNS bigint
+LANGUAGE plpgsql STABLE @plan_queue@ AS $$
+BEGIN
     RETURN m.max_concurrency - (
-        SELECT count(*) FROM @schema@.worker_leases l
-        WHERE m.max_concurrency IS NOT NULL AND l.owner IS NOT NULL AND @schema@.may_execute(l, t)
+        SELECT count(*) FROM (
+            SELECT x.run_id FROM @schema@.worker_leases x WHERE x.handler = m.handler AND x.owner IS NOT NULL AND @schema@.may_execute(x, t)
+            UNION ALL
+            SELECT x.run_id FROM @schema@.worker_leases x WHERE x.handler IS NULL AND x.owner IS NOT NULL AND @schema@.may_execute(x, t)) l
+        WHERE m.max_concurrency IS NOT NULL
           AND (SELECT r.handler = m.handler AND r.status = 'running' FROM @schema@.agent_runs r WHERE r.run_id = l.run_id));
 END $$;
 

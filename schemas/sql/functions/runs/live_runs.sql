@@ -13,7 +13,8 @@ RETURN p_max_attempts > 1 AND coalesce(p_deadline > t, true)
 -- holds the runs' locks and read t after them, so nothing that was recorded up to t is missing.
 --   woke_reason  NULL unless the run's wait is over
 --   may_stay     false: the holder must release the run instead of continuing it. Also when the response would exceed 48 MiB.
---   operations, signals  for a woken run, as in a step context. With history_deferred, only the operations that it waited for.
+--   operations, signals  for a woken run, as in a step context. With history_deferred, only the operations that it waited for
+--                or, after a wide wait, unseen_operations().
 CREATE OR REPLACE FUNCTION @schema@.live_states(p_run_ids uuid[], t timestamptz, p_gate_open boolean) RETURNS @schema@.live_state[]
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
@@ -24,7 +25,7 @@ DECLARE
     o        record;
 BEGIN
     FOR r IN
-        SELECT a.run_id, a.revision, a.tenant_id, a.task_id, a.woke_reason, a.wait_operations AS ids,
+        SELECT a.run_id, a.revision, a.tenant_id, a.task_id, a.woke_reason, a.wait_operations AS ids, a.results_seen,
                a.wait_signal, a.awaited_signal, a.open_waits, a.wait_until,
                @schema@.may_stay_live(a.max_attempts, a.deadline, m.paused OR z.paused, m.max_concurrency, m.rate_per_s, t) AS may_stay,
                a.revision >= 16 OR a.prev_run_id IS NOT NULL
@@ -50,6 +51,8 @@ BEGIN
                     r.ids := '{}';
                     v_contexts := ARRAY[r.single];
                     v_left := v_left - pg_column_size(r.single);
+                ELSIF r.ids = '{}' THEN
+                    r.ids := @schema@.unseen_operations(r.run_id, r.results_seen, r.woke_reason, r.ids);
                 ELSIF cardinality(r.ids) > 1 THEN
                     r.ids := ARRAY(SELECT x.operation_id FROM @schema@.tool_operations x WHERE x.operation_id = ANY (r.ids)
                                    ORDER BY x.created_at, x.step_id, x.effect_version);
@@ -147,16 +150,25 @@ LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     v_ids   text[];
     v_bytes bigint;
+    v_read  bigint;
 BEGIN
-    -- Only revisions above 16 are indexed.
-    SELECT array_agg(o.operation_id) FILTER (WHERE o.settled_at >= p_since),
-           @schema@.history_bytes(o.result) FILTER (WHERE o.settled_at >= p_since),
-           min(coalesce(o.run_revision, 0)) FILTER (WHERE o.status IN ('prepared', 'dispatching', 'unknown'))
-    INTO v_ids, v_bytes, o_from
-    FROM (SELECT * FROM @schema@.tool_operations x WHERE p_from <= 16 AND x.run_id = p_run_id
-          UNION ALL
-          SELECT * FROM @schema@.tool_operations x
-          WHERE p_from > 16 AND x.run_id = p_run_id AND x.run_revision > 16 AND x.run_revision >= p_from OFFSET 0) o;
+    IF (SELECT r.results_seen IS NOT NULL FROM @schema@.agent_runs r WHERE r.run_id = p_run_id) THEN
+        v_ids := @schema@.results_since(p_run_id, p_since);
+        SELECT @schema@.history_bytes(o.result) INTO v_bytes FROM @schema@.tool_operations o WHERE o.operation_id = ANY (v_ids);
+    ELSE
+        -- Only revisions above 16 are indexed.
+        SELECT array_agg(o.operation_id) FILTER (WHERE o.settled_at >= p_since),
+               @schema@.history_bytes(o.result) FILTER (WHERE o.settled_at >= p_since),
+               min(coalesce(o.run_revision, 0)) FILTER (WHERE o.status IN ('prepared', 'dispatching', 'unknown')), count(*)
+        INTO v_ids, v_bytes, o_from, v_read
+        FROM (SELECT * FROM @schema@.tool_operations x WHERE p_from <= 16 AND x.run_id = p_run_id
+              UNION ALL
+              SELECT * FROM @schema@.tool_operations x
+              WHERE p_from > 16 AND x.run_id = p_run_id AND x.run_revision > 16 AND x.run_revision >= p_from OFFSET 0) o;
+        IF v_read > 100 AND o_from IS NOT NULL THEN -- a parent that keeps executing steps never has a wide wait
+            PERFORM @schema@.start_numbering(p_run_id);
+        END IF;
+    END IF;
     IF v_bytes > @schema@.max_history_bytes() THEN
         o_outcome := 'context_too_large';
         RETURN;

@@ -87,6 +87,7 @@ DECLARE
     v_sendable  @schema@.intent[];
     v_rollbacks uuid[];
     -- Operation IDs.
+    v_adopted   text[];
     v_held      text[];
     v_replaced  text[];
     v_approve   text[];
@@ -100,6 +101,9 @@ BEGIN
         CONTINUE WHEN i.registered;
         IF i.replaces IS NOT NULL THEN
             v_replaced := v_replaced || i.replaces;
+        END IF;
+        IF i.adopted IS NOT NULL THEN
+            v_adopted := v_adopted || i.operation_id;
         END IF;
         CONTINUE WHEN i.adopted IS NOT NULL;
         IF i.operation_id = ANY (v_held) THEN
@@ -161,6 +165,9 @@ BEGIN
         CROSS JOIN LATERAL (SELECT a.operation_id IS NOT NULL OR x.tool = 'holdfast.undo') AS s(settled);
     END IF;
 
+    IF v_adopted IS NOT NULL THEN
+        PERFORM @schema@.number_results(v_adopted);
+    END IF;
     IF cardinality(v_held) > 0 THEN
         PERFORM @schema@.hold_calls(t, v_held);
     END IF;

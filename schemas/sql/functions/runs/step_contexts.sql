@@ -69,6 +69,7 @@ SELECT jsonb_build_object(
     'remote_id', o.remote_id, 'result', @schema@.result_for_pods(o.result, coalesce(o.adopted_from, o.operation_id)),
     'adopted_from', o.adopted_from, 'detached', o.detached,
     'settled_at', CASE WHEN o.status IN ('succeeded', 'failed_final', 'cancelled') THEN coalesce(o.settled_at, o.updated_at) END)
+    || CASE WHEN o.result_number IS NULL THEN '{}' ELSE jsonb_build_object('result_number', o.result_number) END
 $$;
 
 -- said_of_effect(o) → {"effect": "gone" | "stands"}, where a person has said that of an effect that succeeded, under whichever

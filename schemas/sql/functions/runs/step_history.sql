@@ -64,11 +64,12 @@ $$;
 --   p_revisions  the revision at acquisition; later writes are left out
 --   p_since      NULL for everything. Otherwise an earlier revision whose history the pod still has: only newer
 --                rows are returned, and the operations p_open_ids, which were unsettled then. p_open_items names their items.
+--   p_seen       with p_since, instead of p_open_ids: the number of the last result that the pod has (wide_waits.sql)
 -- Outcomes: ok; busy (the response is full: ask again); context_too_large.
 -- open: the returned operations that are unsettled. bytes: the size of the returned payloads.
 -- Errors: 22023, 25001. Locks: none.
 CREATE OR REPLACE FUNCTION @iface@.step_history(p_run_ids uuid[], p_revisions bigint[], p_since bigint[],
-    p_open_items integer[], p_open_ids text[])
+    p_open_items integer[], p_open_ids text[], p_seen bigint[] DEFAULT NULL)
 RETURNS TABLE (item integer, outcome text, operations jsonb, journal jsonb, earlier jsonb, open text[], bytes bigint)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
@@ -89,9 +90,10 @@ BEGIN
             RETURN QUERY SELECT n, 'busy', NULL::jsonb, NULL::jsonb, NULL::jsonb, NULL::text[], 0::bigint;
             CONTINUE;
         END IF;
-        SELECT x.run_id, x.first_run_id, x.prev_run_id, x.prev_run_id IS NOT NULL AND p_since[n] IS NULL AS with_earlier INTO r
+        SELECT x.run_id, x.first_run_id, x.prev_run_id, x.prev_run_id IS NOT NULL AND p_since[n] IS NULL AS with_earlier,
+               x.results_seen, x.woke_reason, x.wait_operations INTO r
         FROM @schema@.agent_runs x WHERE x.run_id = p_run_ids[n];
-        IF p_since[n] IS NULL THEN
+        IF p_since[n] IS NULL OR (p_seen[n] IS NOT NULL AND r.results_seen IS NULL) THEN -- the wide wait was not committed
             v_ids := ARRAY(SELECT o.operation_id FROM @schema@.tool_operations o WHERE o.run_id = r.run_id);
         ELSE
             v_ids := ARRAY(SELECT o.operation_id FROM @schema@.tool_operations o
@@ -101,6 +103,9 @@ BEGIN
                            WHERE p_since[n] < 16 AND o.run_id = r.run_id AND o.run_revision BETWEEN p_since[n] + 1 AND 16
                            UNION ALL
                            SELECT u.id FROM unnest(p_open_items, p_open_ids) AS u(item, id) WHERE u.item = n);
+            IF p_seen[n] IS NOT NULL THEN
+                v_ids := v_ids || @schema@.unseen_operations(r.run_id, p_seen[n]::integer, r.woke_reason, r.wait_operations);
+            END IF;
         END IF;
         SELECT @schema@.history_bytes(b.body) INTO bytes
         FROM (SELECT o.result FROM @schema@.tool_operations o WHERE o.operation_id = ANY (v_ids)

@@ -31,6 +31,7 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
 SET lock_timeout = '5s'
 @plan_batch@
+SET enable_bitmapscan = off -- only a plain index scan marks dead entries
 AS $$
 #variable_conflict use_column
 DECLARE
@@ -77,7 +78,7 @@ BEGIN
     SELECT array_agg(x.run_id) INTO v_leases
     FROM (SELECT l.run_id FROM @schema@.worker_leases l
           WHERE l.owner IS NOT NULL AND l.expires_at <= t AND NOT @schema@.may_execute(l, t)
-          ORDER BY l.run_id LIMIT p_limit FOR NO KEY UPDATE SKIP LOCKED) x;
+          LIMIT p_limit FOR NO KEY UPDATE SKIP LOCKED) x;
     SELECT array_agg(x.run_id) INTO v_leases
     FROM (SELECT r.run_id FROM @schema@.agent_runs r WHERE r.run_id = ANY (v_leases)
           ORDER BY r.run_id FOR NO KEY UPDATE SKIP LOCKED) x;
@@ -143,7 +144,7 @@ BEGIN
     -- No step of a waiting run was interrupted, so it parks and its next lease is no takeover.
     WITH waiting AS (
         UPDATE @schema@.worker_leases l SET owner = NULL, updated_at = t
-        WHERE l.run_id = ANY (p_run_ids) AND l.owner IS NOT NULL AND l.expires_at <= t
+        WHERE l.run_id = ANY (p_run_ids) AND num_nulls(l.owner) = 0 AND l.expires_at <= t
           AND (SELECT r.wait_mode IS NOT NULL AND r.woke_reason IS NULL FROM @schema@.agent_runs r WHERE r.run_id = l.run_id)
         RETURNING l.run_id)
     SELECT array_agg(w.run_id) INTO v_live FROM waiting w;
@@ -152,7 +153,7 @@ BEGIN
            array_agg(l.run_id ORDER BY l.run_id) FILTER (WHERE r.status IN ('pending', 'running') AND r.attempts >= r.max_attempts)
     INTO v_clear, o_ready, o_failed
     FROM @schema@.worker_leases l JOIN @schema@.agent_runs r ON r.run_id = l.run_id
-    WHERE l.run_id = ANY (p_run_ids) AND l.owner IS NOT NULL AND l.expires_at <= t;
+    WHERE l.run_id = ANY (p_run_ids) AND num_nulls(l.owner) = 0 AND l.expires_at <= t;
     UPDATE @schema@.worker_leases l SET owner = NULL, updated_at = t WHERE l.run_id = ANY (v_clear);
     UPDATE @schema@.worker_leases l SET owner = NULL, ran_out = true, lapsed_at = l.expires_at, updated_at = t
     WHERE l.run_id = ANY (o_ready);
@@ -181,7 +182,7 @@ BEGIN
         (SELECT true FROM @schema@.deadlines d WHERE d.at <= t ORDER BY d.at LIMIT 1),
         (SELECT true FROM @schema@.requests q WHERE q.outcome = 'waiting' AND q.waiting_until <= t ORDER BY q.waiting_until LIMIT 1),
         (SELECT true FROM @schema@.requests q WHERE q.letter_due <= t ORDER BY q.letter_due LIMIT 1),
-        (SELECT true FROM @schema@.tool_operations o WHERE o.status = 'dispatching' AND o.dispatch_until <= t ORDER BY o.dispatch_until LIMIT 1),
+        (SELECT true FROM @schema@.tool_operations o WHERE @schema@.is_claimed(o.status, o.dispatch_until) AND o.dispatch_until <= t LIMIT 1),
         (SELECT true FROM @schema@.tool_operations o WHERE o.status = 'unknown' AND o.escalate_at <= t ORDER BY o.escalate_at LIMIT 1),
         (SELECT true FROM @schema@.tool_operations o
          WHERE o.status = 'failed_final' AND o.detached AND o.compensates IS NOT NULL AND o.escalated_at IS NULL LIMIT 1),

@@ -127,7 +127,8 @@ BEGIN
     WITH dequeued AS (DELETE FROM @schema@.ready y WHERE y.run_id = ANY (v_take)),
     leased AS (
         UPDATE @schema@.worker_leases l
-        SET owner = p_owner, epoch = l.epoch + 1, expires_at = v_until, ran_out = false, lapsed_at = NULL, updated_at = p_t
+        SET owner = p_owner, epoch = l.epoch + 1, expires_at = v_until, ran_out = false, lapsed_at = NULL, updated_at = p_t,
+            handler = coalesce(l.handler, @schema@.handler_of(l.run_id))
         WHERE l.run_id = ANY (v_take) RETURNING l.run_id, l.epoch)
     INSERT INTO @schema@.claims (token, owner, run_ids, epochs, made_at)
     SELECT p_token, p_owner, array_agg(l.run_id), array_agg(l.epoch), p_t FROM leased l

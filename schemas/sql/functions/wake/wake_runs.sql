@@ -2,7 +2,7 @@
 -- their next commit, so that whoever acquires them, however often, sees the same reason.
 -- What a caller must hold: the lock of each run. p_t: the caller's one clock reading, made after its last lock.
 -- Returns the run ids it woke (only these deserve a hint). A run that is not parked, or woke already, is left alone.
---   operations  all / any of the named ones are settled
+--   operations  all / any of the named ones are settled; see also wide_waits.sql
 --   signal      one of the names (separated by spaces) has come for the task (or this run) and nobody has consumed it
 --   timeout     wait_until was reached        deadline  the run's deadline was reached
 -- The timeout of a wait for signals is held back while Kafka may hold one that was sent in time (intake/timeouts.sql).
@@ -29,6 +29,7 @@ BEGIN
                 WHERE (r.wait_mode = 'any') = ((SELECT o.status IN ('succeeded', 'failed_final', 'cancelled')
                                                 FROM @schema@.tool_operations o WHERE o.operation_id = w.id) IS TRUE) OFFSET 0)
                 THEN 'operations'
+            WHEN @schema@.is_wide_wait(r.wait_mode, r.wait_operations) AND @schema@.last_result_number(r.run_id) > r.results_seen THEN 'operations'
             WHEN @schema@.has_signal(r.run_id, r.tenant_id, r.task_id, r.wait_signal) THEN 'signal'
             WHEN r.wait_until <= p_t THEN 'timeout'
             WHEN r.deadline <= p_t THEN 'deadline' END AS reason

@@ -51,12 +51,18 @@ BEGIN
     RETURN v_queued;
 END $$;
 
+-- is_reserved: whether a pod is applying the follow-up. If that pod has died, another one takes over after two seconds. Internal.
+CREATE OR REPLACE FUNCTION @schema@.is_reserved(p_reserved_at timestamptz, t timestamptz) RETURNS boolean
+LANGUAGE sql IMMUTABLE
+RETURN (t - p_reserved_at BETWEEN interval '-2 seconds' AND interval '2 seconds') IS TRUE;
+
 -- next_followups: up to p_limit due follow-ups. In a backlog, each tenant's child starts and each tenant's other follow-ups get
 -- equal shares, so that a large fan-out delays nothing else. Internal.
 CREATE OR REPLACE FUNCTION @schema@.next_followups(p_t timestamptz, p_limit integer) RETURNS bigint[]
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
-    v_oldest bigint[] := ARRAY(SELECT f.id FROM @schema@.followups f WHERE f.due_at <= p_t ORDER BY f.due_at, f.id LIMIT p_limit);
+    v_oldest bigint[] := ARRAY(SELECT f.id FROM @schema@.followups f WHERE f.due_at <= p_t AND NOT @schema@.is_reserved(f.reserved_at, p_t)
+                               ORDER BY f.due_at, f.id LIMIT p_limit);
     v_queues text[];
 BEGIN
     IF cardinality(v_oldest) < p_limit THEN
@@ -75,6 +81,7 @@ BEGIN
         SELECT a.id FROM (SELECT h.id, h.turn FROM unnest(v_queues) AS q(name), LATERAL (
                               SELECT f.id, row_number() OVER (ORDER BY f.due_at, f.id) AS turn FROM @schema@.followups f
                               WHERE coalesce(f.tenant_id, '') || (f.kind = 'start_child')::integer::text = q.name AND f.due_at <= p_t
+                                AND NOT @schema@.is_reserved(f.reserved_at, p_t)
                               ORDER BY f.due_at, f.id LIMIT p_limit / cardinality(v_queues) + 1) h
                           UNION ALL
                           SELECT o.id, p_limit + 1 + o.n FROM unnest(v_oldest) WITH ORDINALITY AS o(id, n)) a
@@ -86,8 +93,9 @@ END $$;
 -- run_id is the ID for a run that the follow-up creates.
 -- A first row with the id 0 is no follow-up. It says that flow_apply() has work within a second.
 -- With field_places, the caller decrypts each field of `value` that it names, and encrypts the whole as the input of run_id.
--- Errors: 22023, 25001. Locks: none.
-CREATE OR REPLACE FUNCTION @iface@.followups_due(p_limit integer)
+-- With p_reserve, other callers do not get the same follow-ups. That only saves work: followups_apply() does not rely on it.
+-- Errors: 22023, 25001. Locks: with p_reserve, an advisory lock (never waits) and follow-ups (SKIP LOCKED).
+CREATE OR REPLACE FUNCTION @iface@.followups_due(p_limit integer, p_reserve boolean DEFAULT false)
 RETURNS TABLE (id bigint, run_id uuid, value jsonb, from_place text, to_place text, field_places jsonb)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
@@ -99,8 +107,15 @@ DECLARE
     v_limit integer := @schema@.batch_check('followups_due', ARRAY[p_limit]);
     v_bytes bigint := 0;
     t       timestamptz := clock_timestamp();
+    v_ids   bigint[];
+    v_given bigint[];
     f       record;
 BEGIN
+    -- Readers take turns, because the row locks of one that came second would make the first skip its follow-ups when it applies them.
+    IF NOT p_reserve OR (SELECT pg_try_advisory_xact_lock(hashtextextended('@schema@ followups', 0)) FROM @schema@.followups x
+                         WHERE x.due_at <= t AND NOT @schema@.is_reserved(x.reserved_at, t) ORDER BY x.due_at LIMIT 1) THEN
+        v_ids := @schema@.next_followups(t, v_limit);
+    END IF;
     -- Schedules that a pod could not decrypt stay due. They take turns in a share of their own, so that they delay no others.
     FOR f IN (SELECT 0 AS id, 'flow' AS kind, '' AS subject, NULL::jsonb AS input
               WHERE (SELECT @schema@.flow_next_at(t) FROM @schema@.flow_policies LIMIT 1) < t + interval '1 second')
@@ -113,7 +128,7 @@ BEGIN
               FROM @schema@.schedules s WHERE s.next_at <= t AND s.error IS NOT NULL AND (s.next_at > s.declared_until) IS NOT TRUE
               ORDER BY random() LIMIT v_limit / 8 + 1)
              UNION ALL
-             (SELECT x.id, x.kind, x.subject, NULL FROM unnest(@schema@.next_followups(t, v_limit)) WITH ORDINALITY AS u(id, n)
+             (SELECT x.id, x.kind, x.subject, NULL FROM unnest(v_ids) WITH ORDINALITY AS u(id, n)
               CROSS JOIN LATERAL (SELECT * FROM @schema@.followups y WHERE y.id = u.id OFFSET 0) x ORDER BY u.n)
              LIMIT greatest(v_limit, (SELECT 2 FROM @schema@.flow_policies LIMIT 1))
     LOOP
@@ -151,9 +166,15 @@ BEGIN
             FROM @schema@.keyed_events e WHERE e.seq = split_part(f.subject, ' ', 1)::bigint;
         END IF;
         RETURN NEXT;
+        v_given := v_given || f.id;
         v_bytes := v_bytes + @schema@.body_bytes(value);
         EXIT WHEN v_bytes > 8 * 1024 * 1024;
     END LOOP;
+    IF p_reserve AND v_ids <> '{}' THEN
+        PERFORM set_config('synchronous_commit', 'off', true);
+        UPDATE @schema@.followups x SET reserved_at = clock_timestamp()
+        WHERE x.id = ANY (ARRAY(SELECT y.id FROM @schema@.followups y WHERE y.id = ANY (v_given) FOR UPDATE SKIP LOCKED));
+    END IF;
 END $$;
 
 -- apply_isolated: applies follow-ups of one kind, or fires schedules. If their data causes an error, halves the batch until the
@@ -270,7 +291,8 @@ BEGIN
     PERFORM @schema@.note_unreadable(v_unread, v_locked) WHERE v_unread <> '{}';
     -- A first miss is usually a short lock conflict.
     UPDATE @schema@.followups f
-    SET due_at = CASE WHEN f.error IS NOT NULL AND f.id <> ALL (v_unread) THEN clock_timestamp() + interval '5 seconds'
+    SET reserved_at = NULL,
+        due_at = CASE WHEN f.error IS NOT NULL AND f.id <> ALL (v_unread) THEN clock_timestamp() + interval '5 seconds'
                       WHEN f.due_at = '-infinity' THEN 'epoch'
                       ELSE greatest(f.due_at, clock_timestamp() + interval '250 milliseconds') END
     WHERE f.id = ANY (v_locked);

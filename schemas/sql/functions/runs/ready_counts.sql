@@ -1,0 +1,63 @@
+-- Counts of ready runs, at a cost that stops growing with the queue. Internal.
+
+-- ready_sample: the fraction of the queue that has 2,000 pages, which is about 150,000 runs; 1 for a smaller queue.
+CREATE OR REPLACE FUNCTION @schema@.ready_sample() RETURNS double precision
+LANGUAGE sql VOLATILE
+RETURN 2000.0 / greatest(2000, pg_relation_size('@schema@.ready') / current_setting('block_size')::integer);
+
+-- ready_handlers: the handlers that have ready runs, with one index probe each.
+CREATE OR REPLACE FUNCTION @schema@.ready_handlers() RETURNS text[]
+LANGUAGE plpgsql STABLE @plan_queue@ AS $$
+BEGIN
+    RETURN ARRAY(
+        WITH RECURSIVE h(name) AS (
+            SELECT text ''
+            UNION ALL
+            SELECT (SELECT y.handler FROM @schema@.ready y WHERE y.handler > h.name ORDER BY y.handler LIMIT 1) FROM h WHERE h.name IS NOT NULL)
+        SELECT h.name FROM h WHERE h.name <> '');
+END $$;
+
+-- ready_front: counts up to p_limit of a handler's ready runs.
+CREATE OR REPLACE FUNCTION @schema@.ready_front(p_handler text, p_limit integer, OUT ready bigint, OUT oldest timestamptz)
+LANGUAGE plpgsql STABLE @plan_queue@ AS $$
+BEGIN
+    SELECT count(*), min(f.since) INTO ready, oldest FROM (SELECT y.since FROM @schema@.ready y WHERE y.handler = p_handler LIMIT p_limit) f;
+END $$;
+
+-- ready_by_handler: in a large queue, the figures of a handler with 10,000 runs or more are estimates.
+CREATE OR REPLACE FUNCTION @schema@.ready_by_handler() RETURNS TABLE (handler text, ready bigint, oldest timestamptz)
+LANGUAGE plpgsql VOLATILE SET jit = off AS $$
+DECLARE
+    v_exact  constant integer := 10000;
+    v_sample double precision := @schema@.ready_sample();
+BEGIN
+    IF v_sample = 1 THEN
+        RETURN QUERY SELECT y.handler, count(*), min(y.since) FROM @schema@.ready y GROUP BY y.handler;
+        RETURN;
+    END IF;
+    RETURN QUERY
+    WITH sampled AS MATERIALIZED (
+        SELECT y.handler, (count(*) / v_sample)::bigint AS ready, min(y.since) AS oldest
+        FROM @schema@.ready y TABLESAMPLE SYSTEM (100 * v_sample) REPEATABLE (0) GROUP BY y.handler)
+    SELECT h.name, greatest(f.ready, CASE WHEN f.ready = v_exact THEN s.ready END), least(f.oldest, s.oldest)
+    FROM unnest(@schema@.ready_handlers()) AS h(name) CROSS JOIN LATERAL @schema@.ready_front(h.name, v_exact) f
+    LEFT JOIN sampled s ON s.handler = h.name;
+END $$;
+
+-- claimable_runs: counts up to p_limit ready runs of these handlers, and of p_tenant unless it is NULL. Those of paused tenants do not count.
+CREATE OR REPLACE FUNCTION @schema@.claimable_runs(p_handlers text[], p_tenant text, p_limit bigint) RETURNS bigint
+LANGUAGE plpgsql STABLE @plan_queue@ AS $$
+BEGIN
+    IF p_tenant IS NULL THEN
+        RETURN (SELECT count(*) FROM (SELECT FROM @schema@.ready y WHERE y.handler = ANY (p_handlers) AND y.priority IS NOT NULL LIMIT p_limit) c);
+    END IF;
+    RETURN (
+        WITH RECURSIVE queues(handler, priority) AS (
+            SELECT h.name, 2147483648 FROM unnest(p_handlers) AS h(name)
+            UNION ALL
+            SELECT q.handler, (SELECT y.priority::bigint FROM @schema@.ready y WHERE y.handler = q.handler AND y.priority < q.priority
+                               ORDER BY y.priority DESC LIMIT 1)
+            FROM queues q WHERE q.priority IS NOT NULL)
+        SELECT count(*) FROM (SELECT FROM queues q CROSS JOIN LATERAL (
+            SELECT FROM @schema@.ready y WHERE y.handler = q.handler AND y.priority = q.priority AND y.tenant_id = p_tenant OFFSET 0) x LIMIT p_limit) c);
+END $$;

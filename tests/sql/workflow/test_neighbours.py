@@ -1,0 +1,109 @@
+"""The buffers that a task or a poll reads do not depend on other work, open or finished."""
+
+import uuid
+
+import flow_calls
+import neighbour_work
+import pytest
+from database import intent, of_claim
+from neighbour_work import NEIGHBOURS, buffers
+from verbs import signal
+from workflow_calls import apply, claim, commit, declare, spawn
+
+SERVED = ["plan", "limited", "ordered"]
+
+
+def probe(db):
+    """A step, a call, a signal, a child, a limited and an ordered task."""
+
+    def start(handler):
+        db.submit(task=uuid.uuid4().hex, handler=handler, input={"k": "k"})
+        if handler == "ordered":
+            flow_calls.claim(db, limit=0)
+        return take()
+
+    def take():
+        [run] = claim(db, handlers=SERVED)
+        return run
+
+    run = start("plan")
+    call = intent(run, "call")
+    commit(db, run, journal=["step"], intents=[call], waits=[call["operation_id"]], wait_mode="all")
+    db.answer(of_claim(db.dispatch("pod", tools=["pay"])[0], "pod"))
+    commit(db, take(), wait_signal="go")
+    signal(db, task=run.task_id)
+    spawn(db, take(), "child")
+    for next_run in (take, take, lambda: start("limited"), lambda: start("ordered")):
+        commit(db, next_run(), finish="succeeded", output={})
+    flow_calls.claim(db, limit=0)
+
+
+@pytest.mark.cost
+def test_a_task_costs_the_same_beside_any_neighbour(db):
+    declare(db)
+    declare(db, "limited", max_concurrency=5)
+    declare(db, "ordered", flow={"key_by": "/k", "ordered": True, "key_concurrency": 1})
+    neighbour_work.finished(db, 1000)
+    probe(db)
+    costs = {"alone": buffers(db, lambda: probe(db))}
+    for add, size in NEIGHBOURS.items():
+        add(db, min(1500, size // 2))
+        probe(db)
+        costs[add.__name__] = buffers(db, lambda: probe(db))
+    assert max(costs.values()) < 1.5 * costs["alone"], costs
+
+
+def test_a_limit_counts_leases_that_are_older_than_the_upgrade(db):
+    declare(db, max_concurrency=2)
+    db.submit(*({"task": f"t{n}"} for n in range(4)), {"task": "other", "handler": "other"})
+    assert len(db.claim("pod", 1, handlers=["plan"]) + db.claim("pod", handlers=["other"])) == 2
+    db.sql("UPDATE @schema@.worker_leases SET handler = NULL")
+    [run] = db.claim("pod")
+    assert db.one("SELECT run_id FROM @schema@.worker_leases WHERE handler = 'plan'") == run.run_id
+    assert db.claim("pod") == []
+
+
+@pytest.mark.cost
+def test_polls_do_not_read_leases_and_claims_that_have_ended(db):
+    neighbour_work.finished(db, 8000)
+    runs = db.one("SELECT array_agg(run_id ORDER BY run_id) FROM @schema@.agent_runs")
+    changes = (
+        "worker_leases SET owner = 'pod'",
+        "tool_operations SET status = 'dispatching', dispatch_until = now()",
+        "tool_operations SET status = 'succeeded', dispatch_until = NULL",
+        "worker_leases SET owner = NULL",
+    )
+    db.sql("SET session_replication_role = replica")
+    costs = []
+    for first in range(0, len(runs), 100):
+        for change in changes:
+            db.sql(f"UPDATE @schema@.{change} WHERE run_id = ANY (%s)", runs[first : first + 100])
+        db.sweep()
+        if first + 100 in (len(runs) // 10, len(runs)):
+            costs.append(buffers(db, db.sweep))
+    assert costs[1] <= 1.2 * costs[0], costs
+
+
+def reserve(db, limit):
+    return db.sql("SELECT * FROM @iface@.followups_due(%s, true)", limit)
+
+
+@pytest.mark.parametrize("shift", ["-1 hour", "1 hour"])
+def test_one_pod_gets_each_followup_until_it_gives_up_or_dies(db, shift):
+    def keep_reservations():  # however slow the machine is
+        db.sql("UPDATE @schema@.followups SET reserved_at = now() + interval '2 s' WHERE reserved_at IS NOT NULL")
+
+    declare(db)
+    db.submit(task="parent")
+    spawn(db, claim(db)[0], *"abcde")
+    first = reserve(db, 3)
+    keep_reservations()
+    second = reserve(db, 3)
+    assert (len(first), len(second), len({row.id for row in first + second})) == (3, 2, 5)
+    assert apply(db, first[1:]) == 2
+    db.sql("SELECT @iface@.followups_apply(%s, '{NULL}', '{NULL}', '{NULL}')", [first[0].id])  # it lacks the key
+    keep_reservations()
+    assert apply(db, reserve(db, 5)) == 1
+    db.sql("UPDATE @schema@.followups SET reserved_at = now() + %s::interval", shift)
+    assert apply(db, reserve(db, 5)) == 2
+    assert apply(db, second) == 0
