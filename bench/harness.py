@@ -147,6 +147,15 @@ class Scale:
         return scale.measure(options)
 
 
+class Neighbours:
+    """A small probe beside up to a million other runs, a child among 20,000 siblings, and tasks during a rebalance."""
+
+    @staticmethod
+    def measure_with(options):
+        import neighbours
+        return neighbours.measure(options)
+
+
 class ToolCalls:
     """Operations that are registered already, through claim, HTTP and record by one pod, against the same number of bare
     libcurl calls; the server answers after 0.4 s. Fails below 3,000 a second, or above 3 statements for 100 calls, too."""
@@ -331,7 +340,7 @@ class Zones:
 BENCHES = {"zones": Zones, "cost": Cost, "protected-write": ProtectedWrite, "peers": Peers, "tool-calls": ToolCalls, "takeover": Takeover,
            "long-run": LongRun, "sdk-steps": SdkSteps, "scale-out": ScaleOut, "console": Console, "soak": Soak,
            "chat": Chat, "scale": Scale, "capacity": Capacity, "effects": Effects, "streams": Streams, "conversation": Conversation,
-           "large-values": LargeValues, "recovery": Recovery, "incidents": Incidents}
+           "large-values": LargeValues, "recovery": Recovery, "incidents": Incidents, "neighbours": Neighbours}
 
 
 def table(rows):
@@ -390,6 +399,7 @@ def main():
     group = parser.add_argument_group("peers, scale, capacity, effects and cost")
     group.add_argument("--workloads", metavar="A,B", help="peers: noop, checkpoints, latency, idle; "
                        "capacity: history; scale: leases, sleeping, once, history; effects: sequence, latency, throughput; "
+                       "neighbours: ready, leases, all, rebalance and others; "
                        "incidents: 503, slow, bug and others; cost: counts, instructions, backlog, calls, once, load, ordinary, fleet (default: all)")
     group.add_argument("--systems", metavar="A,B", help="peers: holdfast, graphile, river, dbos; "
                        "effects: holdfast, go, java, restate, restate-intent, temporal; cost: holdfast, 0.6.0 (default: all)")

@@ -1,0 +1,219 @@
+"""Measures a small probe beside large amounts of other work, and a child among few and many siblings."""
+
+import argparse
+import contextlib
+import importlib
+import json
+import statistics
+import sys
+import time
+import urllib.request
+import uuid
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import harness
+import report
+import stack as servers
+import systems
+import usage
+from confluent_kafka import Producer
+from deployment import Deployment
+
+ROOT = Path(__file__).resolve().parents[1]
+sys.path.append(str(ROOT / "tests/sql"))
+database, neighbour_work = map(importlib.import_module, ("database", "neighbour_work"))  # outside mypy's path
+
+NEIGHBOURS = {add.__name__: (add, size) for add, size in neighbour_work.NEIGHBOURS.items()}
+FAN_OUTS = ("all", "each", "window", "slow", "calls", "cancel")
+HISTORY = 100_000  # finished runs, without which any neighbour would add two levels to every index
+PROBES, SCRAPES, FEW, MANY = 10, 3, 100, 20_000
+SCRAPE = ("stats", "handler_backlog", "workflow_problems", "mailbox_stats", "admin_health")
+# Called by time, whether or not there are tasks.
+PERIODIC = (
+    *SCRAPE,
+    "sweep",
+    "work_waiting",
+    "intake_backlog",
+    "backlog",
+    "pod_report",
+    "register",
+    "known",
+    "presence_check",
+)
+STATEMENTS = r"""
+    SELECT substring(query FROM 'v1"?\."?(\w+)') AS name, sum(calls)::float AS calls, sum(total_exec_time) AS ms,
+           sum(shared_blks_hit + shared_blks_read)::float AS buffers
+    FROM pg_stat_statements WHERE query ~ 'holdfast_v1"?\.' GROUP BY 1 ORDER BY 4 DESC"""
+Figures = dict[str, float]
+
+
+class Site:
+    """An installation whose pod runs only while something is measured."""
+
+    def __init__(self, stack: Any, db: Any, options: argparse.Namespace) -> None:
+        self.db, self.address = db, f"{servers.HOST}:{servers.free_port()}"
+        settings = {"log.level": "error", "admin.listen": self.address, "pool.grace_ms": 1000} | dict(options.set)
+        self.deployment = Deployment(harness.HOLDFAST, db.dsn, stack.kafka.bootstrap, settings)
+        self.deployment.install({"relay.enabled": "false"})  # or the gate would wait for a pod
+        self.producer = Producer({"bootstrap.servers": stack.kafka.bootstrap, "linger.ms": 0, "log_level": 0})
+        self.processes = {"PostgreSQL": [stack.pg.process.pid]}
+        db.sql("CREATE EXTENSION pg_stat_statements")
+
+    @contextlib.contextmanager
+    def pod(self, handlers: int = 0) -> Iterator[None]:
+        self.db.sql("VACUUM ANALYZE")
+        variables = f"OTHER_HANDLERS={handlers} PYTHONPATH={ROOT}/sdk/python/src"
+        worker = f"{variables} exec {sys.executable} -m holdfast {ROOT}/bench/sdk/neighbours_app.py"
+        with systems.process(*self.deployment.argv("run", settings={"worker.app.command": worker})) as pod:
+            self.processes["Pod and worker"] = [pod.pid]
+            self.probe()
+            yield
+            pod.terminate()
+            pod.wait(60)
+
+    def send(self, task: str = "", **record: object) -> str:
+        task = task or uuid.uuid4().hex
+        key = "k" if record.get("handler") == "ordered" else task
+        self.producer.produce(self.deployment.topic("tasks"), json.dumps({"task_id": task} | record), key)
+        self.producer.flush(60)
+        return task
+
+    def until(self, query: str, every: float = 0.2) -> None:
+        servers.wait_until(lambda: self.db.one(f"SELECT {query}"), 1800, query, every=every)
+
+    def await_success(self, task: str, every: float = 0.2) -> None:
+        run = f"FROM holdfast.agent_runs WHERE tenant_id = 'default' AND task_id = '{task}'"
+        self.until(f"EXISTS (SELECT {run} AND status IN ('succeeded', 'failed'))", every)
+        if self.db.one(f"SELECT status {run}") == "failed":
+            raise RuntimeError(f"task {task} has failed")
+
+    def probe(self) -> float:
+        """Returns the milliseconds until all of its tasks have succeeded."""
+        began = time.monotonic()
+        tasks = [self.send(handler=handler, input={"k": "k"}) for handler in ("probe", "limited", "ordered")]
+        self.send(tasks[0], type="signal", name="go")
+        for task in tasks:
+            self.await_success(task, every=0.005)
+        return 1000 * (time.monotonic() - began)
+
+    def costs(self) -> dict[str, Any]:
+        """By SQL function, since the last call."""
+        rows = {row.name: row for row in self.db.sql(STATEMENTS)}
+        self.db.sql("SELECT pg_stat_statements_reset()")
+        return rows
+
+    def task_buffers(self, count: int) -> float:
+        found = {name: row.buffers / count for name, row in self.costs().items() if name not in PERIODIC}
+        print("  buffers:", {name: round(n) for name, n in list(found.items())[:8]}, file=sys.stderr)
+        return float(sum(found.values()))
+
+    def scrape(self) -> None:
+        urllib.request.urlopen(f"http://{self.address}/metrics", timeout=60).close()
+        time.sleep(1.1)  # a pod reuses its gauges for a second
+
+    def beside(self, handlers: int = 0) -> Figures:
+        with self.pod(handlers):
+            self.scrape()
+            self.probe()
+            self.costs()
+            figures = {"Probe, ms": statistics.median(self.probe() for _ in range(PROBES))}
+            figures["Probe, buffers"] = self.task_buffers(PROBES)
+            for _ in range(SCRAPES):
+                self.scrape()
+            self.until(f"count(*) = 2 FROM ({STATEMENTS}) s WHERE name IN ('sweep', 'admin_health')")
+            costs = self.costs()
+        print(
+            "  each:", {name: round(row.buffers / row.calls) for name, row in list(costs.items())[:8]}, file=sys.stderr
+        )
+        for title, names in (("Sweep", ["sweep"]), ("Scrape", SCRAPE)):
+            for unit in ("ms", "buffers"):
+                figures[f"{title}, {unit}"] = sum(getattr(costs[name], unit) / costs[name].calls for name in names)
+        return figures
+
+    def fan_out(self, how: str, count: int) -> Figures:
+        """The cost of one child or call."""
+        children = "count(*) FROM holdfast.tool_operations WHERE status = 'dispatching'"
+        self.costs()
+        before = usage.cpu_seconds(self.processes)
+        task = self.send(handler="album", input={"how": how, "count": count})
+        if how == "cancel":
+            self.until(f"{count} = {children}")
+            self.send(task, type="cancel")
+            self.until(f"0 = {children}")
+        else:
+            self.await_success(task)
+        after = usage.cpu_seconds(self.processes)
+        cpu = {f"{name}, CPU ms": 1000 * (after[name] - before[name]) / count for name in after}
+        return {"Buffers": self.task_buffers(count), **cpu}
+
+    def longest_delay(self) -> float:
+        """Sends short tasks for ten seconds. Returns the most milliseconds until one has succeeded."""
+        sent = {}
+        for _ in range(200):
+            now = time.time()
+            sent[self.send(handler="plan", input={"steps": []})] = now
+            time.sleep(0.05)
+        for task in sent:
+            self.await_success(task)
+        ends = """SELECT task_id, extract(epoch FROM updated_at)::float AS at FROM holdfast.agent_runs
+                  WHERE tenant_id = 'default' AND task_id = ANY (%s)"""
+        return float(1000 * max(row.at - sent[row.task_id] for row in self.db.sql(ends, list(sent))))
+
+    def rebalance(self) -> Figures:
+        figures = {"Steady, ms": self.longest_delay()}
+        address = f"{servers.HOST}:{servers.free_port()}"
+        with systems.process(*self.deployment.argv("run", settings={"admin.listen": address})) as second:
+            figures["Pod added, ms"] = self.longest_delay()
+            second.terminate()
+            return figures | {"Pod stopped, ms": self.longest_delay()}
+
+
+@contextlib.contextmanager
+def installed(stack: Any, options: argparse.Namespace) -> Iterator[Site]:
+    with systems.database(stack) as made, contextlib.closing(database.Database(stack.pg.url(made.info.dbname))) as db:
+        site = Site(stack, db, options)
+        neighbour_work.finished(db, round(HISTORY * options.size))
+        yield site
+
+
+def rounds(site: Site, name: str, size: float) -> Iterator[tuple[int, Figures]]:
+    """The first round is the one that the others are compared with."""
+    if name in FAN_OUTS:
+        with site.pod():
+            site.fan_out(name, FEW)  # PostgreSQL plans the statements
+            for count in (FEW, max(FEW, round(MANY * size))):
+                yield count, site.fan_out(name, count)
+        return
+    add, full = NEIGHBOURS[name]
+    yield 0, site.beside()
+    present = 0
+    for count in (max(1, round(full * size / 10)), max(2, round(full * size))):
+        add(site.db, count - present)
+        present = count
+        yield count, site.beside(handlers=count if name == "handlers" else 0)
+
+
+def measure(options: argparse.Namespace) -> int:
+    tables: dict[str, dict[str, Figures]] = {}
+    margins = []
+    with systems.start_servers({"shared_preload_libraries": "pg_stat_statements"}) as stack:
+        for name in report.selected(options.workloads, [*NEIGHBOURS, *FAN_OUTS, "rebalance"]):
+            if name == "rebalance":
+                with installed(stack, options) as site, site.pod():
+                    tables["Slowest task"] = {f"{name} {n + 1}": site.rebalance() for n in range(options.repetitions)}
+                margins += [(row["Steady, ms"] + 1000) / max(row.values()) for row in tables["Slowest task"].values()]
+                continue
+            title, key, limit = ("Fan-out", "Buffers", 2) if name in FAN_OUTS else ("Neighbour", "Probe, buffers", 1.5)
+            with installed(stack, options) as site:
+                found = []
+                for count, figures in rounds(site, name, options.size):
+                    print(name, count, {k: round(v, 1) for k, v in figures.items()}, file=sys.stderr, flush=True)
+                    tables.setdefault(title, {})[f"{name} {count:,}"] = figures
+                    found.append(figures[key])
+            margins.append(limit * found[0] / max(found[1:]))
+    for title, rows in tables.items():
+        cells = [[name, *map(report.number, figures.values())] for name, figures in rows.items()]
+        print(report.table([title, *next(iter(rows.values()))], cells), end="\n\n")
+    return report.finish("neighbours", margins, {name: row for rows in tables.values() for name, row in rows.items()})
