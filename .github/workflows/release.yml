@@ -9,7 +9,12 @@ jobs:
   check:
     uses: ./.github/workflows/check.yml
   build:
-    runs-on: ubuntu-24.04
+    strategy:
+      matrix:
+        include:
+          - { architecture: amd64, runner: ubuntu-24.04 }
+          - { architecture: arm64, runner: ubuntu-24.04-arm }
+    runs-on: ${{ matrix.runner }}
     timeout-minutes: 90
     container:
       image: debian:12
@@ -39,7 +44,7 @@ jobs:
           HOLDFAST_RELEASE: build/dist
       - uses: actions/upload-artifact@v4
         with:
-          name: release
+          name: release-${{ matrix.architecture }}
           path: build/dist
   draft:
     needs: [check, build]
@@ -49,7 +54,15 @@ jobs:
     steps:
       - uses: actions/download-artifact@v4
         with:
-          name: release
+          pattern: release-*
+      - name: Merge the files, with the SDK packages of one build
+        run: |
+          for folder in release-arm64 release-amd64; do
+            (cd "$folder" && sha256sum --check SHA256SUMS)
+            mv "$folder"/holdfast* .
+            rm -r "$folder"
+          done
+          sha256sum holdfast* >SHA256SUMS
       - run: gh release create "$GITHUB_REF_NAME" --draft --verify-tag --title "holdfast ${GITHUB_REF_NAME#v}" --notes "See CHANGELOG.md." ./*
         env:
           GH_REPO: ${{ github.repository }}
