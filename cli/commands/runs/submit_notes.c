@@ -30,8 +30,8 @@ void note_outcomes(struct admin *a, const struct submission *s)
     for (size_t i = 0; i < admin_submit_receipts(s); i++) {
         struct admin_reply r = admin_submit_outcome(a, s, i, deadline_us);
         if (r.outcome == OUTCOME_WAITING && can_extend) {
-            say_error("if no worker has connected yet, start your application",
-                      "still waiting: Kafka has the record, but no pod has read it yet");
+            say_error(NULL, "still waiting: Kafka has the record, but no pod has read it yet; a "
+                            "task with a new name waits for the first worker");
             can_extend = false;
             deadline_us += (LOCAL_WAIT_SECONDS - WAIT_SECONDS) * CLOCK_SECOND;
             r = admin_submit_outcome(a, s, i, deadline_us);

@@ -65,7 +65,7 @@ def test_bad_inputs_of_a_batch_fail_alone(site):
     assert site.db.one("SELECT jsonb_agg(result) FROM @schema@.tool_operations WHERE tool_name = 'save_all'") == [2]
 
 
-@pytest.mark.only("python")
+@pytest.mark.only("python", "connected")
 @pytest.mark.parametrize("site", ["python", CONNECTED], indirect=True)
 def test_the_client_keeps_the_order_of_an_ordered_task(site):
     for n in range(0, 12, 2):

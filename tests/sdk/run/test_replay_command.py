@@ -149,7 +149,7 @@ def test_replay_groups_divergent_runs_and_executes_nothing(deployment, code, gro
 
 
 @pytest.mark.full
-@pytest.mark.only("python")
+@pytest.mark.only("python", "connected")
 def test_replay_needs_only_a_read_only_login(deployment):
     db, login = deployment.cluster.db, f"ci_{deployment.cluster.database}"
     db.sql(f"CREATE ROLE {login} LOGIN IN ROLE holdfast_replayer")
