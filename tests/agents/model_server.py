@@ -97,6 +97,9 @@ class Handler(BaseHTTPRequestHandler):
         asked, faults = self.server.asked[prompt], turn.get("faults", [])
         fault = faults[asked.count(number)] if asked.count(number) < len(faults) else None
         asked.append(number)
+        if fault == "no credit":
+            self.reply(400, {"error": {"message": "Your credit balance is too low"}})
+            return
         if isinstance(fault, int):
             headers = {"Retry_After": RETRY_AFTER_S} if fault == 429 else {}
             self.reply(fault, {"error": {"message": f"scripted {fault}"}}, **headers)

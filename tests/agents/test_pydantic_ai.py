@@ -705,6 +705,15 @@ def test_a_final_provider_error_keeps_its_type(app, make, model, status, request
     assert run.result() == "recovered"
 
 
+@pytest.mark.parametrize("app", [holdfast.App(defaults="0.7")], ids=["0.7"])
+def test_errors_of_the_account_are_retried_and_those_of_the_request_are_not(app, make, model):
+    make()
+    asked = model.script("go", {"faults": [401, 402, 403, "no credit", 400]})
+    with pytest.raises(holdfast.TaskFailed, match="scripted 400"):
+        Runner(app).start("ask").result()
+    assert len(asked) == 5
+
+
 def test_a_fallback_model_takes_over(app, make, model):
     other = TestModel(custom_output_text="from the other")
     make({"retry": holdfast.Retry(attempts=1), "models": {"other": other}}, capabilities=[ModelFallback(other)])

@@ -253,6 +253,14 @@ test("transient provider errors are retried", async () => {
   assert.deepEqual(run.chunks, ["one ", "two ", "three ", "four"].map((text) => ({ step: "bot:model", data: { type: "text", text, agent: "bot" } })));
 });
 
+test("errors of the account are retried, and those of the request are not", async () => {
+  for (const [defaults, requests] of [["0.6", 1], ["0.7", 5]]) {
+    await script("go", { faults: [401, 402, 403, "no credit", 400] });
+    await assert.rejects((await make({}, {}, new App({ defaults })).start()).result());
+    assert.equal((await asked()).length, requests);
+  }
+});
+
 test("a final provider error keeps its type", async () => {
   for (const [status, requests] of [[400, 1], [500, 2]]) {
     const { app, agent, start } = make({}, { retry: { attempts: 2 } });

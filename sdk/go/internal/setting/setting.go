@@ -34,5 +34,6 @@ var ExactRetryRules = Setting{"0.6", "0.7"}
 var StrictEntityState = Setting{"0.6", "0.7"}
 var StrictEntityEvents = Setting{"0.6", "0.7"}
 var GiveWay = Setting{"0.7"}
+var WaitForAccount = Setting{"0.7"}
 
 // END scripts/sdk-tables

@@ -28,6 +28,7 @@ Setting = Literal[
     "strict_entity_state",
     "strict_entity_events",
     "give_way",
+    "wait_for_account",
 ]
 SETTINGS: dict[Setting, list[Defaults]] = {
     "preserve_types": ["0.6", "0.7"],
@@ -51,6 +52,7 @@ SETTINGS: dict[Setting, list[Defaults]] = {
     "strict_entity_state": ["0.6", "0.7"],
     "strict_entity_events": ["0.6", "0.7"],
     "give_way": ["0.7"],
+    "wait_for_account": ["0.7"],
 }
 # END scripts/sdk-tables
 

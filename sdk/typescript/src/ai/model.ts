@@ -5,6 +5,7 @@ import type { Action } from "../run/action.js";
 import type { App } from "../app.js";
 import { type AddText, transcripts } from "../chat/transcript.js";
 import type { StepOptions } from "../context.js";
+import { has } from "../defaults.js";
 import { Fail, StepFailed } from "../errors.js";
 import { writeChunk } from "../run/live.js";
 import { isObject } from "../values/values.js";
@@ -38,6 +39,8 @@ export interface ModelSettings extends StepOptions {
 
 const RETRY = { attempts: 6, delay: "2s" };
 const MAX_RETRY_AFTER_MS = 3_600_000;
+const ACCOUNT_STATUSES = [401, 402, 403];
+const ACCOUNT_MESSAGES = /credit balance is too low|reached your specified (workspace )?API usage limits|API_KEY_INVALID/; // sent with 400
 const MAX_BODY_CHARACTERS = 20_000;
 const CHUNK = /[^]{1,20000}/gu; // fits the limit of a chunk even if every character is escaped
 const CHUNK_TYPES: Record<string, "text" | "reasoning"> = { "text-delta": "text", "reasoning-delta": "reasoning" };
@@ -73,13 +76,14 @@ function retryAfterMs(headers: Record<string, string> = {}): number | undefined 
 }
 
 /** Returns the error that tells the step whether and when to try again. */
-function classified(error: unknown, isLast: boolean): unknown {
+function classified(error: unknown, isLast: boolean, waitsForAccount: boolean): unknown {
   const api = [error, isObject(error) && error.cause].find(APICallError.isInstance);
   const status = api?.statusCode ?? 0;
   // A connection that breaks after the headers is reported with their status, as not retryable.
   const refused = api ? !api.isRetryable && status >= 400 : /^AI_(LoadAPIKey|Invalid(Prompt|Argument)|Unsupported)/.test(String(error));
   const detail = isObject(error) && typeof error.message === "string" ? error.message : String(error);
-  if (refused || isLast) {
+  const ofAccount = api ? ACCOUNT_STATUSES.includes(status) || ACCOUNT_MESSAGES.test(api.responseBody ?? "") : String(error).startsWith("AI_LoadAPIKey");
+  if ((refused && !(ofAccount && waitsForAccount)) || isLast) {
     const body = api?.responseBody?.slice(0, MAX_BODY_CHARACTERS);
     const data = api && JSON.stringify({ url: api.url.split("?")[0], statusCode: api.statusCode, responseBody: body });
     return new Fail(detail, { reason: "exception", data, cause: error });
@@ -115,7 +119,7 @@ async function recorded(task: AgentTask, settings: ModelSettings, request: Reque
       separateCallIds(response.content);
       return toJson(response);
     } catch (error) {
-      throw classified(error, number >= retry.attempts);
+      throw classified(error, number >= retry.attempts, has(task.run.task, "wait_for_account") && !transcripts.has(task.run));
     }
   };
   const handle = task.ctx.step(`${settings.agent}:model`, attempt, { retry, timeout: settings.timeout });

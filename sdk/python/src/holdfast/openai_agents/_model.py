@@ -21,6 +21,7 @@ from agents import (
 from openai.types.responses import Response
 
 from .._agents import transcript
+from .._agents.account import is_account_error, waits_for_account
 from .._agents.task import task_run, warn_of_retries, write_text
 from .._run._actions import Retry
 from .._values._values import Duration, Object
@@ -68,8 +69,9 @@ def _requiring_finish_reason(model: OpenAIChatCompletionsModel) -> Model:
     return own
 
 
-def _classified(error: openai.APIStatusError) -> Exception:
-    if error.status_code < HTTPStatus.INTERNAL_SERVER_ERROR and error.status_code not in _TRANSIENT:
+def _classified(error: openai.APIStatusError, *, waits: bool) -> Exception:
+    may_pass = error.status_code in _TRANSIENT or (waits and is_account_error(error.status_code, error.body))
+    if error.status_code < HTTPStatus.INTERNAL_SERVER_ERROR and not may_pass:
         return Fail(str(error), reason="exception", data={"status_code": error.status_code})
     seconds = error.response.headers.get("retry-after", "")
     return ModelBusy(min(int(seconds), _MAX_RETRY_AFTER_S), str(error)) if seconds.isdecimal() else error
@@ -127,13 +129,15 @@ class DurableModel(Model):
         raise ConnectionError(_TRUNCATED)
 
     async def get_response(self, *args: Any, **kwargs: Any) -> ModelResponse:
+        waits = waits_for_account(task_run())
+
         async def attempt():  # type: ignore[no-untyped-def]  # an annotation would convert the result
             transcript.begin_draft(handle._action)
             try:
                 record = transcript.well_formed(await self._request(*args, **kwargs))
                 return _with_new_call_ids(record, kwargs.get("input", ""))
             except openai.APIStatusError as error:
-                raise _classified(error) from None
+                raise _classified(error, waits=waits) from None
             except UserError as error:
                 raise Fail(str(error), reason="invalid_use") from error
 

@@ -17,6 +17,7 @@ from pydantic_ai.durable_exec import (
 )
 
 from .._agents import transcript
+from .._agents.account import is_account_error, waits_for_account
 from .._agents.read_only import ReadOnly
 from .._agents.task import task_run
 from .._agents.transcript import ToolCall, ToolError, watched
@@ -31,9 +32,14 @@ _MAX_ERROR_CHARACTERS = 20_000
 _TRANSIENT = (HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.CONFLICT, HTTPStatus.TOO_MANY_REQUESTS)
 
 
-def _is_final(error: Exception) -> bool:
+def _is_final(error: Exception, *, waits: bool) -> bool:
     if isinstance(error, exceptions.FallbackExceptionGroup):
-        return all(map(_is_final, error.exceptions))
+        return all(_is_final(each, waits=waits) for each in error.exceptions)
+    if waits and (
+        isinstance(error, exceptions.ModelAuthenticationError | exceptions.ModelQuotaExceededError)
+        or (isinstance(error, exceptions.ModelHTTPError) and is_account_error(error.status_code, error.body))
+    ):
+        return False
     if isinstance(error, exceptions.ModelRequestRejectedError | exceptions.ModelQuotaExceededError):
         return True
     if isinstance(error, exceptions.ModelHTTPError):
@@ -78,7 +84,7 @@ async def step(
 ) -> Any:
     """Record the JSON result of `body`. Only errors that may pass are retried."""
     run = task_run()
-    retry = run.policy(retry)
+    retry, waits = run.policy(retry), waits_for_account(run)
 
     async def attempt():  # type: ignore[no-untyped-def]  # an annotation would convert the result
         failures = run.journal.attempts.get(handle._action.name, {}).get("failures", 0)
@@ -91,7 +97,7 @@ async def step(
             raise
         except Exception as error:
             detail = f"{type(error).__name__}: {error}"
-            if _is_final(error) or failures + 1 >= retry.attempts:
+            if _is_final(error, waits=waits) or failures + 1 >= retry.attempts:
                 raise Fail(detail, reason="exception", data=_stored(error)) from error
             if (seconds := model_error_retry_after(error, maximum=_MAX_RETRY_AFTER_S)) is not None:
                 raise ModelBusy(seconds, detail) from error

@@ -25,7 +25,8 @@ public enum Setting {
     EXACT_RETRY_RULES("0.6", "0.7"),
     STRICT_ENTITY_STATE("0.6", "0.7"),
     STRICT_ENTITY_EVENTS("0.6", "0.7"),
-    GIVE_WAY("0.7");
+    GIVE_WAY("0.7"),
+    WAIT_FOR_ACCOUNT("0.7");
 
     public static final List<String> VERSIONS = List.of("0.5", "0.6", "0.7");
     // END scripts/sdk-tables
