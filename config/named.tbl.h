@@ -39,7 +39,7 @@ NAMED(tool, capability, CHOICE, "none", 0, 0, "none|idempotency_key|deterministi
 NAMED(tool, max_attempts, INT, "5", 0, 1000, "", DECLARED | SDK,
       "capability = safe_to_repeat: attempts before the operation fails. Attempts that were not executed (no connection, 401, 429) do not count. 0, the default with the current defaults: as many as its run has")
 NAMED(tool, hold_on_failure, BOOL, "false", 0, 0, "", SDK,
-      "After five calls in a row have failed, [hold the tool](../guides/outages.md#a-failing-tool-is-held) until a probe is answered. On with the current defaults")
+      "After five calls in a row have failed, [hold the tool](../guides/outages.md#a-failing-tool-is-suspended) until a probe is answered. On with the current defaults")
 NAMED(tool, retention_ms, INT, "0", 0, 31536000000, "ms", DECLARED | SDK,
       "How long the remote remembers an idempotency key, counted from the first attempt that may have been sent")
 NAMED(tool, fixed_retention, BOOL, "false", 0, 0, "", DECLARED | SDK | UNTYPED,

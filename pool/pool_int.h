@@ -78,6 +78,10 @@ struct pool {
     _Atomic int64_t clock_offset_us; /* the database's clock minus ours, as last looked at */
     _Atomic int64_t clock_base_us;   /* the same for the monotonic clock, which never jumps; or 0 */
 
+    /* pool/run/errors.c */
+    _Atomic int64_t errors_until_us;
+    bool reported_failing;
+
     /* The end, in this order. */
     atomic_bool stopping; /* take nothing new */
     atomic_bool hurry;    /* do not wait for services that are away */

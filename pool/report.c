@@ -9,6 +9,7 @@
 #include "pool/expectations_int.h"
 #include "pool/handlers/handler_int.h"
 #include "pool/ingest/peers_int.h"
+#include "pool/run/errors_int.h"
 #include "pool/schedules_int.h"
 #include "schemas/protect/seal_text.h"
 #include "worker/worker.h"
@@ -120,6 +121,7 @@ void report_pod(struct pool *p, struct report_timer *timer, struct arena *arena)
 {
     int64_t now = clock_mono_us();
     bool stopping = atomic_load(&p->stopping);
+    errors_report(p, arena);
     if (atomic_exchange(&p->report_soon, false))
         timer->next_us = now;
     if ((!stopping && now < timer->next_us) || !fence_is_connected(p->sweep_fence))

@@ -1,5 +1,6 @@
 /* The calls that a worker process has or is about to receive. */
 #include <inttypes.h>
+#include <stdio.h>
 
 #include "base/clock.h"
 #include "worker/worker_int.h"
@@ -45,9 +46,14 @@ int worker_protocol(const struct worker_call *call)
     return call->process->build->protocol;
 }
 
-const struct worker_process *worker_home(const struct worker_call *call)
+struct place worker_place(const struct worker_call *call, char ret_name[WORKER_BUILD_SIZE])
 {
-    return call->process;
+    const struct worker_process *p = call->process;
+    memcpy(ret_name, p->name, WORKER_BUILD_SIZE);
+    if (p->name[0] == '\0')
+        (void)snprintf(ret_name, WORKER_BUILD_SIZE, "%.64s:%d", call->worker,
+                       (int)(worker_listens(p->worker) ? p->peer.pid : p->os.pid));
+    return (struct place){p, p->build, call->handler, call->run_id};
 }
 
 bool worker_is_full(const struct worker_call *call)

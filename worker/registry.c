@@ -139,24 +139,25 @@ static bool outlives_its_processes(const struct worker_build *b)
 bool registry_publish(struct worker_build *b, int64_t now_us)
 {
     int64_t slots = 0, elsewhere = 0;
-    bool available = false;
+    size_t accepting = 0;
     const struct worker *w = b->worker;
     for (const struct worker_process *p = w->processes; p < w->processes + w->process_n; p++) {
         if (p->build != b)
             continue;
         b->seen_us = p->ready ? now_us : b->seen_us;
         bool accepts = worker_accepts_calls(p) && !p->on_demand;
-        available |= accepts;
+        accepting += accepts;
         slots += accepts ? p->slots : 0;
         elsewhere += accepts ? 0 : p->active.runs + p->queued.runs;
     }
     b->present = !worker_listens(w) || now_us - b->seen_us < ABSENT_US;
     if (!b->present && b->state >= BUILD_PENDING && !outlives_its_processes(b))
         b->state = BUILD_ABSENT;
-    bool grew = (available && !b->available) || slots > b->slots;
+    bool grew = (accepting > 0 && !b->available) || slots > b->slots;
     b->leasable = slots + elsewhere + b->brief;
     b->slots = slots;
-    b->available = available;
+    b->accepting = accepting;
+    b->available = accepting > 0;
     return grew;
 }
 

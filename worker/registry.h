@@ -30,6 +30,7 @@ struct worker_build {
     _Atomic enum build_state state;
     atomic_bool present;      /* it has, or very recently had, a process */
     atomic_bool available;    /* a process accepts calls */
+    atomic_size_t accepting;  /* how many do */
     _Atomic int64_t slots;    /* of those processes */
     _Atomic int64_t leasable; /* runs that it is executing or can start soon */
 

@@ -31,7 +31,8 @@ static int64_t free_slots(const struct worker_process *p)
 
 static struct worker_process *choose_serving(const struct worker *w, const struct worker_call *call)
 {
-    struct worker_process *accepting[MAX_PROCESSES], *emptiest = NULL;
+    struct worker_process *accepting[MAX_PROCESSES];
+    struct candidate offers[MAX_PROCESSES];
     size_t n = 0, candidates = worker_listens(w) ? w->process_n : (size_t)w->config->processes;
     for (size_t i = 0; i < candidates; i++) {
         struct worker_process *p = worker_listens(w) ? &w->processes[i] : w->serving[i];
@@ -39,14 +40,32 @@ static struct worker_process *choose_serving(const struct worker *w, const struc
             continue;
         if (p == call->home)
             return p;
-        if (emptiest == NULL || free_slots(p) > free_slots(emptiest))
-            emptiest = p;
+        offers[n] = (struct candidate){p, call->is_run && p->slots > 0 ? free_slots(p) : 1};
         accepting[n++] = p;
     }
     if (n == 0)
         return NULL;
-    struct worker_process *p = accepting[call->affinity % n];
-    return call->is_run && p->slots > 0 && free_slots(p) <= 0 ? emptiest : p;
+    struct place run = {.handler = call->handler, .run_id = call->run_id};
+    return accepting[placement_choose(w->all->placement, run, call->affinity, offers, n,
+                                      clock_mono_us())];
+}
+
+struct placement *workers_placement(const struct workers *all)
+{
+    return all->placement;
+}
+
+bool workers_all_suspect(const struct workers *all, const struct worker_build *build,
+                         const struct config_handler *handler, bool *ret_trial)
+{
+    const struct worker *w =
+        build == NULL && handler->kind == HANDLER_WORKER ? find(all, handler->worker) : NULL;
+    if (w != NULL && !worker_listens(w))
+        build = w->builds;
+    *ret_trial = false;
+    return build != NULL && build->available &&
+           placement_suspects(all->placement, build, handler->name, clock_mono_us(), ret_trial) >=
+               build->accepting;
 }
 
 static struct worker_process *choose(const struct workers *all, const struct worker_call *call)
@@ -293,6 +312,7 @@ struct workers *workers_start(const struct config *cfg, enum workers_purpose pur
                             .base = cfg,
                             .configs = arena_new(),
                             .receipts = queue_new(1),
+                            .placement = placement_new(),
                             .started_us = clock_mono_us(),
                             .n = cfg->n_workers,
                             .bind_fd = -1};
@@ -363,6 +383,7 @@ void workers_stop(struct workers *all, int64_t grace_us)
         close(all->bind_fd);
     resume_send_acks(all); /* only frees them, because no connection is left */
     queue_free(all->receipts);
+    placement_free(all->placement);
     arena_free(all->configs);
     free(all->processes);
     free(all->workers);

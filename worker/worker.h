@@ -50,6 +50,8 @@ struct worker_call {
     const char *worker;                /* NAME of [worker.NAME] */
     const struct worker_build *build;  /* NULL: any of that worker */
     bool is_run;                       /* an invocation, which occupies a slot */
+    const char *handler;               /* of an invocation */
+    struct uuid run_id;                /* likewise */
     const struct worker_process *home; /* the process that has kept its function, or NULL */
     unsigned affinity;                 /* equal values prefer the same process */
     /* If not 0, the call runs among at most this many such calls, in the worker's isolation process
@@ -113,8 +115,6 @@ void workers_abort(struct workers *all, const struct worker_call_ops *ops);
 
 /* Queues the call. It is lost, possibly at once, if the worker is unavailable. */
 void worker_submit(struct workers *all, struct worker_call *call);
-/* The value of `home` for the run's next invocation. */
-const struct worker_process *worker_home(const struct worker_call *call);
 /* `body` is JSON without a newline. Does nothing before begin() or after worker_finish(). */
 void worker_send(struct worker_call *call, const char *verb, struct span body);
 /* The call's process now keeps this many bytes of the run in memory, or none. Beyond

@@ -5,6 +5,7 @@
 
 #include "base/queue.h"
 #include "base/supervisor.h"
+#include "worker/placement.h"
 #include "worker/resume.h"
 
 enum { WORKER_PROTOCOL = 1, WORKER_PROTOCOL_MAX = 3, CALL_BUCKETS = 1024 };
@@ -43,6 +44,7 @@ struct workers {
     struct worker_process *processes;
     size_t process_n;
     struct supervisor supervisor;
+    struct placement *placement;
     int64_t started_us, tick_us;
     void (*on_available)(void *);
     void *on_available_argument;

@@ -4,13 +4,17 @@
 #include <search.h>
 #include <stdlib.h>
 
-enum { DEFAULT_RUNS = 10000, PAGE = 1000, MAX_GROUPS = 200 };
+enum { DEFAULT_RUNS = 10000, PAGE = 1000, MAX_GROUPS = 200, MAX_PLACES = 8 };
 
 struct group {
     const char *id;
     const struct json_value *example; // the first that was listed
     const char *first_at, *last_at;
     int64_t count, not_retried, undos;
+    struct {
+        const char *name;
+        int64_t errors;
+    } places[MAX_PLACES + 1]; // the last counts all others
     struct group *next;
 };
 
@@ -52,6 +56,19 @@ static struct span time_of(const struct json_value *item)
     return span_is_null(since) ? value_text(item, "ended_at") : since;
 }
 
+static void count_places(struct group *g, const struct json_value *places, struct arena *arena)
+{
+    for (struct json_iter it = json_iter(places); json_next(&it);) {
+        size_t i = 0;
+        while (i < MAX_PLACES && g->places[i].name != NULL &&
+               !span_eq_text(it.key, g->places[i].name))
+            i++;
+        if (g->places[i].name == NULL)
+            g->places[i].name = i < MAX_PLACES ? arena_dup_text(arena, it.key) : "others";
+        g->places[i].errors += (int64_t)json_number(it.value);
+    }
+}
+
 static void count_item(struct groups *groups, const struct json_value *item)
 {
     const struct group wanted = {.id = value_text(item, "group").p};
@@ -77,6 +94,7 @@ static void count_item(struct groups *groups, const struct json_value *item)
     if (strcmp(at, g->last_at) > 0)
         g->last_at = arena_dup_text(groups->arena, span_of(at));
     g->count++;
+    count_places(g, json_get(json_get(item, "failing"), "places"), groups->arena);
     g->not_retried += json_bool(json_get(item, "is_last"));
     g->undos += json_bool(json_get(item, "is_undo")) || value_text(item, "rollback").n > 0;
 }
@@ -94,6 +112,10 @@ static struct json_node *group_node(struct json_builder *b, const struct group *
     } else if (json_is(failing, JSON_OBJECT)) {
         json_put_text(b, o, "handler", value_text(g->example, "handler"));
         json_put_text(b, o, "state", value_text(failing, "state"));
+        struct json_node *places = json_new_object(b);
+        for (size_t i = 0; i < COUNT_OF(g->places) && g->places[i].name != NULL; i++)
+            json_put_integer(b, places, g->places[i].name, g->places[i].errors);
+        json_put_node(b, o, "places", places);
     } else {
         json_put_text(b, o, "handler", value_text(g->example, "handler"));
         json_put_integer(b, o, "not_retried", g->not_retried);

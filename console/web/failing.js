@@ -12,6 +12,9 @@ const TITLES = {
   retrying: "Runs that are being retried",
 };
 
+export const placesText = (/** @type {Record<string, number>} */ places = {}) =>
+  Object.entries(places).map(([place, n]) => `${plural(n, "attempt")} on ${place}`).join(", ");
+
 /** The filter under which the server has counted the group. @param {import("./filters.js").Filter} filter @param {FailingGroup} group */
 function selection(filter, { group, tool }) {
   const applies = (/** @type {string} */ name) =>
@@ -28,6 +31,7 @@ const groupTable = (groups, filter) =>
         group.error ? errorText(group.error) : "Hidden or not recorded",
       ),
       small([group.tool ?? group.handler, group.error?.step && ` · step ${group.error.step}`]),
+      group.places && small(placesText(group.places)),
     ],
     Waiting: ({ count: n, undos = 0 }) => [count(n), undos > 0 && small(plural(undos, "undo"))],
     Since: (group) => time(group.first_at),

@@ -101,6 +101,7 @@ type FailingGroup = Record<"group" | "state" | "first_at", string> & {
   tool?: string;
   error: ErrorSummary | null;
   count: number;
+  places?: Record<string, number>;
   undos?: number;
   example: TaskReference & { operation_id: string };
 };
@@ -134,7 +135,7 @@ interface Run extends RunState, Record<"input" | "output" | "failure" | "last_fa
   waits_for: { signal: string | null } | null;
   waiting: { reason: string; message: string; advice: string | null } | null;
   parent: { task_id: string; run_id: string } | null;
-  failing: { state: string; since: string } | null;
+  failing: { state: string; since: string; places?: Record<string, number> } | null;
   ended_by: string | null;
   stopped_key?: { key?: string; waiting: number; failed: number };
   left_over?: EarlierEffect[];

@@ -7,6 +7,7 @@ static const struct db_column columns[] = {DB_COLUMN(struct document_row, docume
 static const struct db_call call_run = DB_CALL("give_back_run", params, columns, 0);
 static const struct db_call call_call = DB_CALL("give_back_call", params, columns, 0);
 static const struct db_call call_report = DB_CALL("build_report", params, columns, 0);
+static const struct db_call call_failing = DB_CALL("report_failing", params, columns, 0);
 static const struct db_call call_admit = DB_CALL("admit_build", params, columns, 0);
 const struct db_call query_services = DB_CALL("admin_services", params, columns, DB_READ);
 const struct db_call move_names = DB_CALL("admin_move_names", params, columns, 0);
@@ -64,4 +65,10 @@ enum outcome builds_admit(struct fence *f, struct span query, struct arena *aren
                           const struct json_value **ret)
 {
     return ask(f, &call_admit, query, arena, ret);
+}
+
+enum outcome builds_report_failing(struct fence *f, struct span query, struct arena *arena,
+                                   const struct json_value **ret)
+{
+    return ask(f, &call_failing, query, arena, ret);
 }

@@ -19,6 +19,9 @@ MUST_CHECK enum outcome builds_give_back_call(struct fence *f, struct span query
 /* Calls build_report(). On OK, *ret is its document. */
 MUST_CHECK enum outcome builds_report(struct fence *f, struct span query, struct arena *arena,
                                       const struct json_value **ret);
+/* The same for report_failing(). */
+MUST_CHECK enum outcome builds_report_failing(struct fence *f, struct span query,
+                                              struct arena *arena, const struct json_value **ret);
 /* The same for admit_build(). */
 MUST_CHECK enum outcome builds_admit(struct fence *f, struct span query, struct arena *arena,
                                      const struct json_value **ret);

@@ -673,6 +673,7 @@ static bool decide_fail(struct reading *r)
     const struct config_handler *config = r->session->config;
     r->d->requested = after != NULL && config != NULL && config->kind == HANDLER_WORKER &&
                       defaults_have(config->defaults, SETTING_free_retry_after);
+    r->d->own_delay = after != NULL;
     r->d->word = "retry";
     r->d->release = true;
     r->d->retry_ms = DB_INT(ms);

@@ -6,6 +6,7 @@
 #include "pool/handlers/failure_int.h"
 #include "pool/handlers/undos_int.h"
 #include "pool/pool_int.h"
+#include "pool/run/errors_int.h"
 #include "pool/run/history_int.h"
 #include "schemas/messages/journal.h"
 #include "worker/registry.h"
@@ -148,6 +149,8 @@ void failure_notes_add(struct session *s, struct decision *d, const struct json_
         if (name.n > 0 && is_tool_step(s, it.value, arena))
             add_step(&n, &n.tool_steps, name);
     }
+    if (span_eq_text(d->finish, "succeeded"))
+        errors_note_success(s);
     const char *failure = failure_class(d, arena);
     bool function_ended = has_undos && (d->finish.n > 0 || !d->retry_ms.is_null);
     bool tracked = tracks_skipped_work(s);
@@ -157,8 +160,10 @@ void failure_notes_add(struct session *s, struct decision *d, const struct json_
         return;
     struct json_builder *b = builder(&n);
     struct json_node *notes = json_new_object(b);
-    if (error != NULL)
+    if (error != NULL) {
         json_put_text(b, notes, "error", span_of(error));
+        errors_note(s, d, entries, b, notes, arena);
+    }
     if (d->requested)
         json_put_bool(b, notes, "requested", true);
     if (forgotten != NULL)

@@ -377,7 +377,7 @@ static void on_begin(struct worker_call *call)
     write_context(step, &line);
     restart_timeout(step);
     step->started = true;
-    step->session->home = worker_home(call);
+    step->session->place = worker_place(call, step->session->place_name);
     line.n--; /* its newline */
     send_with_ticket(step, "start", &line);
 }
@@ -549,7 +549,9 @@ static struct step *new_step(struct pool *p, struct session *s)
                  .affinity = s->run_id.b[14],
                  .build = s->build,
                  .is_run = true,
-                 .home = s->home},
+                 .handler = s->config->name,
+                 .run_id = s->run_id,
+                 .home = s->place.process},
         .pool = p,
         .session = s,
         .deadline_us = CLOCK_FOREVER,
@@ -580,7 +582,7 @@ void worker_step_resume(struct session *s, struct worker_receipt receipt, enum m
     struct step *step = new_step(s->pool, s);
     worker_attach(&step->call, receipt);
     s->step_started_us = clock_mono_us();
-    s->home = worker_home(&step->call);
+    s->place = worker_place(&step->call, s->place_name);
     step->started = true;
     step->references++;
     restart_timeout(step);

@@ -17,6 +17,7 @@
 #include "pool/builds_int.h"
 #include "pool/handlers/handler_int.h"
 #include "pool/pool_int.h"
+#include "pool/run/errors_int.h"
 #include "pool/run/followups_int.h"
 #include "pool/run/moves_int.h"
 #include "pool/wake/notices_int.h"
@@ -337,7 +338,7 @@ static bool fell_short(const struct fence_acquired *rows, size_t n)
 /* False: a pod that has free slots for the same handlers has just claimed. */
 static bool admit(struct acquire *a, struct lease_group *g, const struct fence_session *offer)
 {
-    if (a->poll_us == 0 || offer->except_n > 0 || offer->suspects == 0)
+    if (a->poll_us == 0 || offer->except_n > 0 || offer->suspects == 0 || errors_are_recent(a->pool))
         return true;
     uint64_t free_handlers = 0;
     for (const struct lease_group *older = g->next; older != NULL; older = older->next)

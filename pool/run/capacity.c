@@ -30,6 +30,7 @@ struct handler_load {
     int64_t step_us;              /* moving average of the step duration */
     int64_t lack_slots;           /* leased runs whose latest call found no free slot of its tool */
     enum backlog backlog;
+    bool left_to_others;
     bool once; /* its latest run has max_attempts = 1 */
 };
 
@@ -220,6 +221,25 @@ void capacity_note_full(struct capacity *c, const struct lease_group *g)
         g->loads[i].backlog = BACKLOG_MORE;
 }
 
+bool capacity_has_healthy_build(const struct capacity *c, const char *name)
+{
+    bool trial;
+    for (const struct lease_group *g = c->groups; g != NULL; g = g->next) {
+        const struct config_handler *handler = config_handler(g->cfg, name);
+        if (handler != NULL && g->build != NULL && g->build->available &&
+            !workers_all_suspect(c->pool->sdk_workers, g->build, handler, &trial))
+            return true;
+    }
+    return false;
+}
+
+void capacity_leave_to_others(struct capacity *c, const struct json_value *handlers)
+{
+    LOCK_SCOPE(&c->lock);
+    for (struct handler_load *load = NULL; (load = next_load(c, load)) != NULL;)
+        load->left_to_others = json_get(handlers, load->config->name) != NULL;
+}
+
 bool capacity_count(struct capacity *c, const struct config_handler *handler, int64_t *slots,
                     int64_t *runs)
 {
@@ -299,6 +319,10 @@ static bool is_congested(const struct capacity *c, const struct handler_load *lo
 /* For runs that the pod does not hold yet. */
 static struct free_capacity leasable(const struct capacity *c, const struct handler_load *load)
 {
+    bool trial;
+    if (workers_all_suspect(c->pool->sdk_workers, load->group->build, load->config, &trial) &&
+        (load->left_to_others || capacity_has_healthy_build(c, load->config->name)))
+        return (struct free_capacity){.slots = trial && free_capacity(c, load).slots > 0};
     return is_congested(c, load) ? (struct free_capacity){0} : free_capacity(c, load);
 }
 

@@ -52,6 +52,12 @@ const struct config_handler *capacity_handler(struct capacity *c, struct span na
 struct span capacity_owner(const struct lease_group *g, struct uuid token, struct arena *arena);
 /* `wanted`, limited to the slots that the group's handlers share. */
 size_t capacity_room(struct capacity *c, const struct lease_group *g, size_t wanted);
+/* Whether a connected build of this pod has a process on which the handler does not keep failing.
+ */
+bool capacity_has_healthy_build(const struct capacity *c, const char *name);
+/* The keys of `handlers` (may be NULL) work on another pod, so this one takes only a trial run
+ * while they fail here. */
+void capacity_leave_to_others(struct capacity *c, const struct json_value *handlers);
 /* Those slots have run out, so any of its handlers may have a backlog. */
 void capacity_note_full(struct capacity *c, const struct lease_group *g);
 /* Adds the handler's slots and reserved runs. False: another group serves it, or none. */

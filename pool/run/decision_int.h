@@ -16,6 +16,7 @@ struct decision {
     bool keep;   /* the handler keeps the run's history, so its next context may be a delta */
     bool incompatible; /* the worker rejected the input and did not enter the function */
     bool reload; /* write nothing: the handler needs a full context */
+    bool own_delay; /* the handler chose retry_ms */
     bool requested; /* the task asked for this retry, which uses no attempt */
     struct fence_intent *intents; /* their item is set when the batch is built, as that of events */
     size_t intent_n;

@@ -138,6 +138,11 @@ bool live_wanted(struct live *l, struct session *s, const struct decision *d)
     int64_t now_us = pool_database_now_us(p);
     if (d->wait_n == 0 && span_is_null(d->wait_signal) && wait_end_us(d, now_us) > now_us + live_us)
         return false;
+    /* Another worker should make the next attempt, unless the sweep would take longer than the
+     * delay. */
+    if (s->had_error &&
+        wait_end_us(d, now_us) > now_us + (p->cfg->sweep.interval_ms * CLOCK_MS / 2))
+        return false;
     /* A signal or a time is seldom as near as a result, so those waits yield their place first. */
     if (d->wait_n == 0 && 2 * sessions_count(p->sessions) > (size_t)p->cfg->pool.max_running)
         return false;

@@ -15,6 +15,7 @@
 #include "base/queue.h"
 #include "pool/run/history_int.h"
 #include "pool/run/live_state_int.h"
+#include "worker/placement.h"
 #include "worker/resume.h"
 
 enum session_phase {
@@ -79,7 +80,9 @@ struct session {
     struct worker_receipt receipt; /* of the decision that is being committed */
     int64_t lingered_us;           /* see lingering_run_executes() */
     bool outlived;                 /* its code may continue on a worker that has disconnected */
-    const struct worker_process *home; /* of its last invocation */
+    struct place place; /* of its last invocation by a worker */
+    char place_name[WORKER_BUILD_SIZE];
+    bool had_error; /* in this invocation */
     struct skipped_work *skipped; /* owned; see failure_notes.c */
     bool no_build; /* no other live build can take the run */
     struct history *history; /* NULL unless the history was loaded separately */

@@ -49,3 +49,5 @@ DROP INDEX IF EXISTS @schema@.worker_leases_held_idx;
 CREATE INDEX IF NOT EXISTS tool_operations_flight_idx ON @schema@.tool_operations (num_nulls(dispatch_until), tool_name, hashtext(operation_id))
     WHERE status = 'dispatching';
 DROP INDEX IF EXISTS @schema@.tool_operations_dispatching_idx;
+
+CREATE INDEX IF NOT EXISTS failing_work_group_idx ON @schema@.failing_work (name, error_group, failed_at) WHERE error_group IS NOT NULL;

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -272,6 +273,7 @@ func (r *run) attemptFailed(a *attempt, v verdict) {
 		return
 	}
 	delay, limit := milliseconds(cmp.Or(a.opts.Delay, time.Second)), milliseconds(cmp.Or(a.opts.MaxDelay, max(longest, a.opts.Delay)))
+	entry.Probe = attempts == math.MaxInt32 && v.delayMS == nil && delay <= 2000 && limit == time.Hour.Milliseconds()
 	for i := 1; i < failures && delay < limit; i++ {
 		delay *= 2
 	}

@@ -75,6 +75,11 @@ static void print_section(const struct section *s, const struct json_value *fail
         printf("%.19s  %-16s  ", field_text(g, "first_at"), subject_of(g));
         print_error(stdout, json_get(g, "error"));
         putchar('\n');
+        for (struct json_iter at = json_iter(json_get(g, "places")); json_next(&at);) {
+            printf("%27sfailed attempts on ", "");
+            print_safely(stdout, at.key.p);
+            printf(": %.0f\n", json_number(at.value));
+        }
     }
 }
 

@@ -309,6 +309,11 @@ static void add_run(struct text *t, const struct json_value *run, struct arena *
     add_json(t, "output", json_get(run, "output"), arena);
     add_failure(t, "failure", json_get(run, "failure"), arena);
     add_failure(t, "last error", json_get(run, "last_failure"), arena);
+    for (struct json_iter it = json_iter(json_get(json_get(run, "failing"), "places")); json_next(&it);) {
+        text_addf(t, "  %-10s ", it.index == 0 ? "failed on" : "");
+        add_text(t, it.key);
+        text_addf(t, ", attempts %.0f\n", json_number(it.value));
+    }
     add_json(t, "checkpoint", json_get(run, "checkpoint"), arena);
     add_history(t, run, arena);
     add_builds(t, run);

@@ -20,6 +20,7 @@ import {
   time,
 } from "../components.js";
 import { h } from "../dom.js";
+import { placesText } from "../failing.js";
 import { capitalize, clock, count, dateTime, duration } from "../format.js";
 import { callNames, eventsOf, finalEntry, isBookkeeping } from "../history.js";
 import { liveCards } from "../live.js";
@@ -96,6 +97,7 @@ function summary(task, run) {
     "Given back by": run.refused_by?.join(", "),
     Deadline: time(run.deadline),
     Parent: run.parent && taskLink({ ...run.parent, tenant_id: task.tenant_id }),
+    Failed: placesText(run.failing?.places) || null,
     Continues: run.continued_from && link(taskUrl({ ...task, run_id: run.continued_from }), `link ${run.link - 1}`),
     "Continued as": run.continued_as && link(taskUrl({ ...task, run_id: run.continued_as }), run.ended_by ? "its retry" : `link ${run.link + 1}`),
     Links: (run.continued_from || run.continued_as) && link(withQuery("#/runs", { tenant: task.tenant_id, task: task.task_id, continued: "true" }), "show all"),

@@ -32,7 +32,7 @@ const fallback = app.task("fallback", async (ctx) => {
   }
 });
 
-const broken = app.task("broken", (ctx) => ctx.step("read", () => fail("broken", Infinity), quick));
+const broken = app.task("broken", (ctx) => ctx.step("read", () => fail("broken", Infinity)));
 
 app.serve();
 

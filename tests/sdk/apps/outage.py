@@ -44,7 +44,7 @@ async def fallback(ctx):
 
 @app.task
 async def broken(ctx):
-    await ctx.step("read", fail, "broken", 10**9, retry=QUICK)
+    await ctx.step("read", fail, "broken", 10**9)
 
 
 if __name__ == "__main__":

@@ -25,3 +25,6 @@ def test_a_pod_retries_until_a_limit_that_was_set(request, new_site, tmp_path, l
         assert [site.client.submit(task, {}).result(PATIENCE) for task in ("patient", "fallback")] == [18, 6]
         with pytest.raises(holdfast.TaskFailed, match="the disk is gone"):
             site.client.submit("broken", {}, max_attempts=4).result(PATIENCE)
+        site.until("count(*) = 0 FROM holdfast.run_journal WHERE entries @? '$[*].probe'")
+        site.client.submit("broken", {})  # only this step has the default backoff and no limit
+        site.until("count(*) = 1 FROM holdfast.failing_work WHERE name = 'broken' AND error_group IS NOT NULL")

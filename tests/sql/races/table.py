@@ -100,7 +100,7 @@ ELSEWHERE = {
     "admin_entity": "reads", "admin_entities": "reads", "admin_entity_tasks": "reads",
     "admin_entity_states": "reads", "admin_set_entity": "workflow/test_entity_state.py",
     "admin_split": "workflow/test_waiting_repairs.py", "admin_cancel_undos": "reads", "admin_cancel_without_undos": "calls cancel",
-    "admin_skip": "workflow/test_waiting_repairs.py", "admin_delete_entity": "no run's rows",
+    "report_failing": "no run's rows", "admin_skip": "workflow/test_waiting_repairs.py", "admin_delete_entity": "no run's rows",
     "handler_backlog": "reads", "workflow_problems": "reads",
     "story": "reads", "undo_due": "reads", "audit_runs": "reads", "audit_operations": "reads", "audit_pods": "reads",
     "events_waiting": "reads", "work_waiting": "reads",

@@ -68,7 +68,7 @@ VIEWER |= {"admin_services"}
 TABLES += ["availability", "service_declarations", "service_moves"]
 WORKER |= {"build_report", "give_back_run", "give_back_call", "admin_open_runs", "admin_histories"}
 OPERATOR |= {"admin_open_runs", "admin_histories"}
-TABLES += ["pod_builds", "build_waits", "failing_work"]
+TABLES += ["pod_builds", "build_waits", "failing_work", "failing_handlers", "failing_probes"]
 WORKER |= {"signal_or_start", "store_events", "expire_events", "admin_events"}
 OPERATOR |= {"signal_or_start", "store_events", "admin_events"}
 VIEWER |= {"admin_events"}
@@ -93,7 +93,7 @@ for functions in ALLOWED.values():
     functions |= {"admin_runs", "admin_operations", "admin_status", "admin_activity", "admin_run_details", "admin_lookup",
                   "admin_actions", "admin_replays", "admin_schedule_inputs"}
     functions.add("admin_journal")
-WORKER |= {"admin_retry_facts", "admin_retry_now", "admin_cancel_undos"}
+WORKER |= {"admin_retry_facts", "report_failing", "admin_retry_now", "admin_cancel_undos"}
 OPERATOR |= {"admin_retry_now", "resolve_not_sent", "admin_split", "admin_cancel_undos", "admin_cancel_without_undos"}
 OPERATOR.add("admin_find_operations")
 WORKER |= {"admin_live", "admin_reply_rows"}

@@ -36,8 +36,9 @@ BEGIN
                         concat('the run is not waiting after an error', '; ' || @schema@.open_work(r.run_id)));
     ELSIF NOT @schema@.takes_repairs(r) THEN
         RETURN 'the run is open, and its handler has the earliest defaults';
-    ELSIF (r.wait_mode IS NULL OR r.woke_reason IS NOT NULL)
-          AND (SELECT l.owner IS NOT NULL OR l.ran_out FROM @schema@.worker_leases l WHERE l.run_id = r.run_id) THEN
+    ELSIF (SELECT CASE WHEN l.owner IS NOT NULL OR l.ran_out THEN r.wait_mode IS NULL OR r.woke_reason IS NOT NULL
+                       ELSE @schema@.may_execute(l, statement_timestamp()) END
+           FROM @schema@.worker_leases l WHERE l.run_id = r.run_id) THEN
         RETURN 'an attempt of the run is executing; repeat the command when it has ended';
     END IF;
     RETURN @schema@.open_work(r.run_id);

@@ -33,7 +33,7 @@ BEGIN
             FROM @schema@.agent_runs r WHERE r.run_id = f.run_id) IS TRUE;
 END $$;
 
--- failing_state: {state, since} of a failing run, otherwise NULL. The state is retrying, or blocked if only another build or an
+-- failing_state: {state, since, places} of a failing run, otherwise NULL. The state is retrying, or blocked if only another build or an
 -- operator resumes it.
 CREATE OR REPLACE FUNCTION @schema@.failing_state(p_run_id uuid) RETURNS jsonb
 LANGUAGE plpgsql STABLE @plan_once@ AS $$
@@ -41,7 +41,8 @@ BEGIN
     RETURN coalesce(
         (SELECT jsonb_build_object('state', 'blocked', 'since', r.updated_at) FROM @schema@.agent_runs r
          WHERE r.run_id = p_run_id AND r.status = 'running' AND EXISTS (SELECT FROM @schema@.build_waits w WHERE w.subject = p_run_id::text)),
-        (SELECT jsonb_build_object('state', CASE WHEN f.crashes >= @schema@.crash_limit() THEN 'blocked' ELSE 'retrying' END, 'since', f.since)
+        (SELECT jsonb_build_object('state', CASE WHEN f.crashes >= @schema@.crash_limit() THEN 'blocked' ELSE 'retrying' END, 'since', f.since,
+                                   'places', coalesce(f.places, '{}'))
          FROM @schema@.failing_work f WHERE f.subject = p_run_id::text AND @schema@.is_failing(f)));
 END $$;
 
@@ -54,11 +55,14 @@ BEGIN
 END $$;
 
 -- note_run_error: records the error with which a locked run has just committed. p_crashes counts the processes that it has ended.
-CREATE OR REPLACE FUNCTION @schema@.note_run_error(t timestamptz, p_run_id uuid, p_in_step boolean, p_crashes integer, p_failure jsonb)
+-- p_notes: see apply_notes(). Probes stop after 1000, because each adds to the run's history, whose size is limited.
+CREATE OR REPLACE FUNCTION @schema@.note_run_error(t timestamptz, p_run_id uuid, p_in_step boolean, p_crashes integer, p_failure jsonb,
+    p_notes jsonb DEFAULT '{}')
 RETURNS void LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     f @schema@.failing_work;
     r record;
+    v_keep_until timestamptz;
 BEGIN
     SELECT x.handler, x.revision, x.failures, x.max_attempts = @schema@.no_attempt_limit() AS unlimited INTO r
     FROM @schema@.agent_runs x WHERE x.run_id = p_run_id AND x.status = 'running';
@@ -66,14 +70,21 @@ BEGIN
         RETURN;
     END IF;
     DELETE FROM @schema@.failing_work x WHERE x.subject = p_run_id::text RETURNING x.* INTO f;
+    v_keep_until := greatest(f.keep_until, to_timestamp((p_notes ->> 'keep_until')::bigint / 1000.0));
     IF NOT (f.in_step OR r.failures > 1) OR @schema@.has_recorded(p_run_id, f.revision, r.revision) THEN
         f := NULL; -- it had recovered
     END IF;
     p_crashes := CASE WHEN p_crashes > 0 AND r.unlimited THEN p_crashes + coalesce(f.crashes, 0) ELSE 0 END;
-    INSERT INTO @schema@.failing_work (subject, kind, name, run_id, since, check_at, builds, revision, in_step, crashes)
+    INSERT INTO @schema@.failing_work (subject, kind, name, run_id, since, check_at, builds, revision, in_step, crashes,
+                                       failed_at, keep_until, probes, error_group, places)
     VALUES (p_run_id::text, 'handler', r.handler, p_run_id, coalesce(f.since, @schema@.inherited_since(p_run_id), t), t + interval '1 minute',
             CASE WHEN r.unlimited THEN coalesce((SELECT s.builds FROM @schema@.build_sets('handler') s WHERE s.name = r.handler), '') END,
-            r.revision, p_in_step, p_crashes);
+            r.revision, p_in_step, p_crashes, t, v_keep_until, f.probes,
+            CASE WHEN r.unlimited AND coalesce(f.probes, 0) < 1000 THEN p_notes ->> 'group' END,
+            @schema@.with_place(f.places, concat('worker ' || (p_notes ->> 'worker') || ' of ') || 'pod ' || (p_notes ->> 'pod')));
+    IF @schema@.has_other_pod(p_notes ->> 'pod', r.handler) THEN
+        UPDATE @schema@.worker_leases l SET failed_on = p_notes ->> 'pod' WHERE l.run_id = p_run_id;
+    END IF;
     UPDATE @schema@.run_data d SET failure = p_failure WHERE d.run_id = p_run_id AND p_failure IS NOT NULL;
     IF p_crashes >= @schema@.crash_limit() THEN
         UPDATE @schema@.agent_runs x SET wait_until = NULL WHERE x.run_id = p_run_id;

@@ -79,6 +79,7 @@ BEGIN
                                 AND y.priority IS NOT NULL AND y.tenant_id <> ALL ((SELECT @schema@.paused_tenants())::text[])
                                 -- Rechecked under the lock: a run that another claim just took must not count towards the limit.
                                 AND (l.owner IS NULL OR l.expires_at <= clock_timestamp()) AND @schema@.lingers(l.lingering, now()) IS NOT TRUE
+                                AND (l.failed_on IS NULL OR NOT @schema@.is_for_another_pod(l.failed_on, p_owner, y.since))
                                 AND (l.refused_by IS NULL OR NOT @schema@.is_for_another_build(l.refused_by,
                                      (SELECT @schema@.builds_seen_by(p_owner, 'handler')) -> y.handler))
                                 AND (NOT l.ran_out OR p_suspects IS DISTINCT FROM 0

@@ -2,6 +2,9 @@
 -- Internal; the run is locked. These are all keys of p_notes. A value that a handler sets itself belongs in fence/commit.tbl.h.
 --
 --   error            "step", "attempt" or "crash": the run goes on after the unexpected error p_failure
+--   pod, worker      where that error happened
+--   group            its error group, if a probe may end the backoff
+--   keep_until       in Unix ms, the end of a step's backoff that no probe may end
 --   requested        the task asked for this retry, which uses no attempt
 --   failure          "interrupted": the attempt timed out or lost its process; "call": the failure of an action ended it;
 --                    "input": invalid_input
@@ -20,7 +23,7 @@ LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
     IF p_notes ? 'error' THEN
         PERFORM @schema@.note_run_error(p_t, p_run_id, p_notes ->> 'error' = 'step', (p_notes ->> 'error' = 'crash')::integer,
-                                        CASE WHEN p_notes ->> 'error' = 'step' THEN p_failure END);
+                                        CASE WHEN p_notes ->> 'error' = 'step' THEN p_failure END, p_notes);
     END IF;
     IF p_notes ?| '{failed_steps,ended_steps,function_ended,forgotten_undos}' THEN
         PERFORM @schema@.note_steps(p_t, p_run_id, p_notes);

@@ -37,6 +37,7 @@ BEGIN
                                 WHERE y.handler = p_handler AND y.priority = p_priority AND y.tenant_id = u.tenant_id
                                   AND y.run_id <> ALL (p_except) AND u.tenant_id <> ALL ((SELECT @schema@.paused_tenants())::text[])
                                   AND (l.owner IS NULL OR l.expires_at <= clock_timestamp()) AND @schema@.lingers(l.lingering, now()) IS NOT TRUE -- see claim
+                                  AND (l.failed_on IS NULL OR NOT @schema@.is_for_another_pod(l.failed_on, p_owner, y.since))
                                   AND (l.refused_by IS NULL OR NOT @schema@.is_for_another_build(l.refused_by,
                                        (SELECT @schema@.builds_seen_by(p_owner, 'handler')) -> y.handler))
                                   AND (NOT l.ran_out OR p_suspects IS DISTINCT FROM 0

@@ -123,7 +123,7 @@ BEGIN
     DELETE FROM @schema@.claims o WHERE o.token = ANY (ARRAY(
         SELECT k.token FROM @schema@.claims k WHERE k.made_at < t - c.token_keep_ms * interval '1 millisecond' LIMIT p_limit FOR UPDATE SKIP LOCKED));
     GET DIAGNOSTICS v_pruned = ROW_COUNT;
-    PERFORM @schema@.prune_notices(t, p_limit), @schema@.prune_failing_work(t, p_limit);
+    PERFORM @schema@.prune_notices(t, p_limit), @schema@.prune_failing_work(t, p_limit), @schema@.probe_failing_runs(t);
     PERFORM @schema@.resume_calls(p_limit), @schema@.sweep_tenant_pauses(10 * p_limit);
 
     RETURN QUERY SELECT 'ok', coalesce(cardinality(v_ready), 0) + coalesce(cardinality(v_fail), 0),

@@ -47,6 +47,7 @@ BEGIN
                       WHEN r.deadline <= p_t THEN 'deadline_exceeded'
                       WHEN r.attempts >= r.max_attempts THEN 'attempts_exhausted'
                       WHEN r.attempts >= @schema@.crash_limit() AND r.max_attempts = @schema@.no_attempt_limit() THEN 'crashing'
+                      WHEN l.failed_on IS NOT NULL AND @schema@.is_for_another_pod(l.failed_on, p_owner, y.since) THEN 'not_ready'
                       WHEN l.refused_by IS NOT NULL AND @schema@.is_for_another_build(l.refused_by,
                            (SELECT @schema@.builds_seen_by(p_owner, 'handler')) -> r.handler) THEN 'not_ready'
                       WHEN r.handler = ANY (v_queued) THEN 'not_ready'
@@ -128,7 +129,7 @@ BEGIN
     leased AS (
         UPDATE @schema@.worker_leases l
         SET owner = p_owner, epoch = l.epoch + 1, expires_at = v_until, ran_out = false, lapsed_at = NULL, updated_at = p_t,
-            handler = coalesce(l.handler, @schema@.handler_of(l.run_id))
+            handler = coalesce(l.handler, @schema@.handler_of(l.run_id)), failed_on = NULL
         WHERE l.run_id = ANY (v_take) RETURNING l.run_id, l.epoch)
     INSERT INTO @schema@.claims (token, owner, run_ids, epochs, made_at)
     SELECT p_token, p_owner, array_agg(l.run_id), array_agg(l.epoch), p_t FROM leased l

@@ -99,6 +99,7 @@ type Row struct {
 type Entry struct {
 	Type      string   `json:"type"`
 	Requested bool     `json:"requested,omitempty"` // of an attempt that does not count
+	Probe     bool     `json:"probe,omitempty"`     // of an attempt whose backoff the pod may end early
 	Format    int      `json:"format,omitempty"`
 	Name      string   `json:"name,omitempty"`
 	Kind      string   `json:"kind,omitempty"`

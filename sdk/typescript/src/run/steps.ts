@@ -1,7 +1,7 @@
 // Executes the steps of one run, with their timeouts and retries.
 import type { AsyncResource } from "node:async_hooks";
 import { has } from "../defaults.js";
-import { defaultAttempts, isReported, isRequested } from "./attempts.js";
+import { defaultAttempts, isReported, isRequested, NO_LIMIT } from "./attempts.js";
 import type { Action } from "./action.js";
 import { describe, Fail, RetryAfter, unwrap, warn } from "../errors.js";
 import { stringify } from "../values/json.js";
@@ -214,6 +214,9 @@ export class Steps {
     const summary = { reason: failure.reason, detail: [...String(failure.detail)].slice(0, 1000).join("") }; // the log has the stack
     const entry: AttemptEntry = { type: "attempt", name, failures, until, ms: measured.ms, error: stringify(summary) };
     if (requested) Object.assign(entry, { failures: failures - 1, requested });
+    // The default first delay of a model request is 2 s.
+    const isDefault = milliseconds(step.retry.delay ?? "1s") <= 2000 && milliseconds(maxDelay ?? "1m") === 3_600_000;
+    if (isDefault && limit === NO_LIMIT && !(error instanceof RetryAfter)) entry.probe = true;
     run.journal.attempts.set(name, entry);
     run.journal.add(entry);
     this.queued.set(name, step);

@@ -40,6 +40,7 @@ export interface AttemptEntry {
   failures: number;
   until: number;
   requested?: true;
+  probe?: true;
   ms?: number;
   error?: string;
 }

@@ -54,7 +54,7 @@ func main() {
 		return 0, err
 	})
 	broken := holdfast.NewTask(app, "broken", func(ctx *holdfast.Context, _ none) (int64, error) {
-		return holdfast.Step(ctx, "read", failing(1e9), quick)
+		return holdfast.Step(ctx, "read", failing(1e9))
 	})
 	if len(os.Args) == 1 {
 		app.Serve()

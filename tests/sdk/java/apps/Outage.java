@@ -58,7 +58,7 @@ public final class Outage {
                 return TRIES.get("busy");
             }
         });
-        app.task(BROKEN, (ctx, none) -> ctx.step("read", Integer.class, QUICK, () -> fail("broken", 1_000_000)));
+        app.task(BROKEN, (ctx, none) -> ctx.step("read", Integer.class, () -> fail("broken", 1_000_000)));
         if (args.length == 0) {
             app.serve();
             return;

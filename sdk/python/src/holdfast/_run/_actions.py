@@ -59,6 +59,12 @@ def is_reported(attempt: int, limit: int) -> bool:
     return attempt == _REPORTED_ATTEMPT if limit == NO_LIMIT else attempt >= limit
 
 
+def allows_probe(retry: Retry, error: BaseException) -> bool:
+    """Return whether the pod may end this backoff early. The default first delay of a model request is 2 s."""
+    is_default = milliseconds(retry.delay) <= milliseconds("2s") and milliseconds(retry.max_delay) == milliseconds("1h")
+    return is_default and retry.attempts == NO_LIMIT and not isinstance(error, errors.RetryAfter)
+
+
 def backoff_ms(retry: Retry, failures: int, error: BaseException) -> int:
     if isinstance(error, errors.RetryAfter):
         return error.delay_ms

@@ -11,7 +11,7 @@ from .._values._values import Object, Receiver, dumps, encode_result
 from .._worker import _jobs, _lingering, _logs, _offloaded, _sentry, _service_loop
 from ..hooks import executing
 from . import _live, _loop
-from ._actions import Step, backoff_ms, is_reported
+from ._actions import Step, allows_probe, backoff_ms, is_reported
 
 if TYPE_CHECKING:
     from ._replay import Run
@@ -167,6 +167,8 @@ class Steps:
         entry = run.journal.attempts[name] = {"type": "attempt", "name": name, "failures": failures, "until": until}
         if requested:
             entry.update(failures=failures - 1, requested=True)
+        elif allows_probe(retry, error):
+            entry["probe"] = True
         summary = {"reason": failure["reason"], "detail": failure["detail"][:1000]}  # the log has the traceback
         run.journal.add(journal=entry | {"ms": measured["ms"], "error": dumps(summary)})
         self.queued[name] = step

@@ -244,6 +244,11 @@ final class Steps {
                 .set("ms", measured.get("ms"));
         if (requested) {
             entry.put("failures", failures - 1).put("requested", true);
+        } else if (options.attempts() == Integer.MAX_VALUE
+                && !(error instanceof RetryAfterException)
+                && Names.millis(options.delay()) <= 2000
+                && options.maxDelay().equals(Duration.ofHours(1))) {
+            entry.put("probe", true);
         }
         run.journal.attempts.put(name, entry);
         run.journal.add("journal", entry);
