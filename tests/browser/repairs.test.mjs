@@ -53,7 +53,8 @@ describe("repairs", () => {
       const python = `PYTHONPATH=${join(ROOT, "sdk/python/src")} exec ${join(ROOT, ".venv/bin/python")}`;
       const app = `D=${stack.folder} ${python} -m holdfast ${join(ROOT, "tests/sdk/apps/repairs.py")}`;
       const chat = `worker.chat.command=D=${stack.folder} ${python} -m holdfast ${join(ROOT, "tests/sdk/apps/streams.py")}`;
-      return [`worker.shop.command=${app}`, chat, `key.k1.file=${stack.path("key")}`, "encryption.write_key=k1", "privacy.mask=/card"];
+      const lasting = `worker.lasting.command=D=${stack.folder} ${python} -m holdfast ${join(ROOT, "bench/shop/failing_app.py")}`;
+      return [`worker.shop.command=${app}`, chat, lasting, `key.k1.file=${stack.path("key")}`, "encryption.write_key=k1", "privacy.mask=/card"];
     }, 1);
     browser = await launch();
     page = await newPage(browser, stack.url, problems);
@@ -153,6 +154,36 @@ describe("repairs", () => {
     await see("Rolled back: 3 of 3 calls undone.");
     await inspect(page, "rollback");
     assert.deepEqual([...new Set(effects())].slice(3), ["undo ship SHIP", "undo pay PAY", "undo reserve RESERVE"]);
+  });
+
+  it("retries from a step, skips, cancels and splits runs that wait after an error", async () => {
+    write("customer.broken", "");
+    for (const task of ["redo-1", "skip-1", "keep-1"]) await start(task, "purchase", (run) => run.failing);
+    await Promise.all(Array.from({ length: 20 }, (_, units) => stack.submit(`row-${units}`, { units }, { handler: "price" })));
+    const batch = /batch:[\w-]+/.exec((await stack.run("row-0", (run) => run.waiting?.message.includes("batch:"))).waiting.message)[0];
+    await stack.run(batch, (run) => run.failing);
+    fs.rmSync(stack.path("customer.broken"));
+    // A repair is refused during an attempt.
+    const control = (verb) => Promise.all(["purchase", "price"].map((name) => stack.api(`/handlers/${name}/${verb}`, { reason: "test" })));
+    await control("pause");
+    await see(/attempts? on worker/);
+    await press("Cancel run");
+    await see("charge", `dialog ${section("Starts these undos")}`);
+    await page.getByLabel("Start no undo").check();
+    await see("Nothing.", "dialog");
+    await inspect(page, "cancel-no-undo");
+    await confirm();
+    for (const [task, button] of [["skip-1", "Skip"], [batch, "Split"], ["redo-1", "Retry from a step"]]) {
+      await stack.run(task, (run) => run.condition !== "held");
+      await page.goto(`${stack.url}/#/runs/${encodeURIComponent(task)}`);
+      await page.getByRole("heading", { level: 1, name: task, exact: true }).waitFor();
+      await press(button);
+      if (task === "redo-1") await page.locator("dialog select[name=from]").selectOption("customer");
+      await confirm();
+    }
+    await control("resume");
+    for (const [task, status] of Object.entries({ "redo-1": "succeeded", "row-19": "succeeded", "skip-1": "failed", "keep-1": "cancelled" }))
+      assert.equal((await stack.run(task, status)).rollback, null);
   });
 
   it("resends a compensation that was refused", async () => {
