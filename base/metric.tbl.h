@@ -67,11 +67,11 @@ METRIC(COUNTER, HEARTBEATS_LATE, "holdfast_heartbeats_late_total", "", "Renewals
 
 /* Backlog, from the database */
 METRIC(GAUGE, RUNS_DUE, "holdfast_runs_due", "", "Runs that may be claimed now.")
-METRIC(GAUGE, HANDLER_READY, "holdfast_handler_ready_runs", "handler", "Runs that wait for a free handler slot on any pod.")
+METRIC(GAUGE, HANDLER_READY, "holdfast_handler_ready_runs", "handler", "Runs that wait for a free handler slot on any pod. In a large queue, an estimate above 10,000.")
 METRIC(GAUGE, HANDLER_OLDEST_WAIT, "holdfast_handler_oldest_wait_seconds", "handler", "Longest current wait for a slot, for a key or in the mailbox of an active run; 0 if there is none.")
 METRIC(GAUGE, HANDLER_KEY_BACKLOG, "holdfast_handler_key_backlog", "handler", "Runs and signals that are due, but wait for a key or in a mailbox. Above 1,000, it can be a minute old; it stops counting at 100,000 of each kind.")
 METRIC(GAUGE, KEYS_STOPPED, "holdfast_keys_stopped", "handler", "Keys that wait until a failed run is retried or skipped.")
-METRIC(GAUGE, FAILING, "holdfast_failing", "state,name", "Work that waits after an error, by handler or tool: run_retrying, run_blocked, run_replaced (gave way in the last five minutes), call_resending, call_needs_decision, undo_resending, undo_needs_decision or tool_held. Counted up to 10,000.")
+METRIC(GAUGE, FAILING, "holdfast_failing", "state,name", "Work that waits after an error, by handler or tool: run_retrying, run_blocked, run_replaced (gave way in the last five minutes), call_resending, call_needs_decision, undo_resending, undo_needs_decision or tool_held. Above 2,000 runs, theirs are estimates. Calls are counted up to 10,000 for each tool.")
 METRIC(GAUGE, FAILING_OLDEST, "holdfast_failing_oldest_seconds", "state,name", "Time since the first error of the oldest such run, the creation of the oldest such call, or the start of the hold.")
 METRIC(GAUGE, RUNS_DIVERGED, "holdfast_runs_diverged", "name", "Runs that wait for a build that can take them, by handler or tool.")
 METRIC(GAUGE, RUNS_HELD_ALL, "holdfast_runs_held_all", "", "Runs held by all pods.")

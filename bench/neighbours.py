@@ -9,6 +9,7 @@ import sys
 import time
 import urllib.request
 import uuid
+from collections import Counter
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -28,7 +29,7 @@ database, neighbour_work = map(importlib.import_module, ("database", "neighbour_
 NEIGHBOURS = {add.__name__: (add, size) for add, size in neighbour_work.NEIGHBOURS.items()}
 FAN_OUTS = ("all", "each", "window", "slow", "calls", "cancel")
 HISTORY = 100_000  # finished runs, without which any neighbour would add two levels to every index
-PROBES, SCRAPES, FEW, MANY = 10, 3, 100, 20_000
+PROBES, SCRAPES, FEW, MANY = 9, 5, 100, 20_000
 SCRAPE = ("stats", "handler_backlog", "workflow_problems", "mailbox_stats", "admin_health")
 # Called by time, whether or not there are tasks.
 PERIODIC = (
@@ -41,12 +42,19 @@ PERIODIC = (
     "register",
     "known",
     "presence_check",
+    "retention_sweep",
 )
 STATEMENTS = r"""
     SELECT substring(query FROM 'v1"?\."?(\w+)') AS name, sum(calls)::float AS calls, sum(total_exec_time) AS ms,
            sum(shared_blks_hit + shared_blks_read)::float AS buffers
     FROM pg_stat_statements WHERE query ~ 'holdfast_v1"?\.' GROUP BY 1 ORDER BY 4 DESC"""
 Figures = dict[str, float]
+
+
+def total(buffers: Counter[str]) -> int:
+    """Also prints the functions that have read the most."""
+    print("  buffers:", dict(buffers.most_common(8)), file=sys.stderr)
+    return buffers.total()
 
 
 class Site:
@@ -104,10 +112,8 @@ class Site:
         self.db.sql("SELECT pg_stat_statements_reset()")
         return rows
 
-    def task_buffers(self, count: int) -> float:
-        found = {name: row.buffers / count for name, row in self.costs().items() if name not in PERIODIC}
-        print("  buffers:", {name: round(n) for name, n in list(found.items())[:8]}, file=sys.stderr)
-        return float(sum(found.values()))
+    def task_buffers(self) -> Counter[str]:
+        return Counter({name: int(row.buffers) for name, row in self.costs().items() if name not in PERIODIC})
 
     def scrape(self) -> None:
         urllib.request.urlopen(f"http://{self.address}/metrics", timeout=60).close()
@@ -118,12 +124,15 @@ class Site:
             self.scrape()
             self.probe()
             self.costs()
-            figures = {"Probe, ms": statistics.median(self.probe() for _ in range(PROBES))}
-            figures["Probe, buffers"] = self.task_buffers(PROBES)
+            probes = [(self.probe(), self.task_buffers()) for _ in range(PROBES)]
+            figures = {"Probe, ms": statistics.median(ms for ms, _ in probes)}
+            figures["Probe, buffers"] = total(sorted((found for _, found in probes), key=Counter.total)[PROBES // 2])
             for _ in range(SCRAPES):
                 self.scrape()
-            self.until(f"count(*) = 2 FROM ({STATEMENTS}) s WHERE name IN ('sweep', 'admin_health')")
+            self.until(f"count(*) = 1 FROM ({STATEMENTS}) s WHERE name = 'sweep'")
             costs = self.costs()
+        if missing := set(SCRAPE) - set(costs):
+            raise RuntimeError(f"every scrape has timed out in {min(missing)}()")
         print(
             "  each:", {name: round(row.buffers / row.calls) for name, row in list(costs.items())[:8]}, file=sys.stderr
         )
@@ -146,7 +155,7 @@ class Site:
             self.await_success(task)
         after = usage.cpu_seconds(self.processes)
         cpu = {f"{name}, CPU ms": 1000 * (after[name] - before[name]) / count for name in after}
-        return {"Buffers": self.task_buffers(count), **cpu}
+        return {"Buffers": total(self.task_buffers()) / count, **cpu}
 
     def longest_delay(self) -> float:
         """Sends short tasks for ten seconds. Returns the most milliseconds until one has succeeded."""
@@ -179,7 +188,6 @@ def installed(stack: Any, options: argparse.Namespace) -> Iterator[Site]:
 
 
 def rounds(site: Site, name: str, size: float) -> Iterator[tuple[int, Figures]]:
-    """The first round is the one that the others are compared with."""
     if name in FAN_OUTS:
         with site.pod():
             site.fan_out(name, FEW)  # PostgreSQL plans the statements
@@ -187,7 +195,6 @@ def rounds(site: Site, name: str, size: float) -> Iterator[tuple[int, Figures]]:
                 yield count, site.fan_out(name, count)
         return
     add, full = NEIGHBOURS[name]
-    yield 0, site.beside()
     present = 0
     for count in (max(1, round(full * size / 10)), max(2, round(full * size))):
         add(site.db, count - present)
@@ -207,10 +214,13 @@ def measure(options: argparse.Namespace) -> int:
                 continue
             title, key, limit = ("Fan-out", "Buffers", 2) if name in FAN_OUTS else ("Neighbour", "Probe, buffers", 1.5)
             with installed(stack, options) as site:
-                found = []
+                rows = tables.setdefault(title, {})
+                if name in NEIGHBOURS and not rows:
+                    rows["alone"] = site.beside()
+                found = [rows["alone"][key]] if name in NEIGHBOURS else []
                 for count, figures in rounds(site, name, options.size):
                     print(name, count, {k: round(v, 1) for k, v in figures.items()}, file=sys.stderr, flush=True)
-                    tables.setdefault(title, {})[f"{name} {count:,}"] = figures
+                    rows[f"{name} {count:,}"] = figures
                     found.append(figures[key])
             margins.append(limit * found[0] / max(found[1:]))
     for title, rows in tables.items():

@@ -107,3 +107,17 @@ def test_one_pod_gets_each_followup_until_it_gives_up_or_dies(db, shift):
     db.sql("UPDATE @schema@.followups SET reserved_at = now() + %s::interval", shift)
     assert apply(db, reserve(db, 5)) == 2
     assert apply(db, second) == 0
+
+
+@pytest.mark.cost
+def test_an_outage_of_one_handler_is_sampled_and_hides_no_other(db):
+    def counts():
+        return {(row["name"], row["state"]): row["count"] for row in db.one("SELECT @schema@.failing_counts()")}
+
+    neighbour_work.failing(db, 3)
+    db.sql("UPDATE @schema@.failing_work SET name = 'small'")
+    neighbour_work.failing(db, 5000)
+    assert counts() == {("small", "run_retrying"): 3, ("other_failing", "run_retrying"): 5000}
+    assert buffers(db, counts) < 4 * 5000
+    db.sql("UPDATE @schema@.agent_runs SET failures = 0 WHERE task_id ~ '-[0-9]+[02468]$'")  # they have recovered
+    assert counts()["other_failing", "run_retrying"] == pytest.approx(2500, rel=0.2)

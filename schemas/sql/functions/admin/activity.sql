@@ -21,7 +21,7 @@ BEGIN
                AND r.succeeded_at >= v_at AND r.succeeded_at < v_at + v_step)
         INSERT INTO @schema@.activity (at, submitted, succeeded, failed, cancelled, ready, running, p50_ms, p95_ms, key_backlog)
         SELECT v_at, (SELECT count(*) FROM @schema@.agent_runs r WHERE r.created_at >= v_at AND r.created_at < v_at + v_step),
-               e.succeeded, e.failed, e.cancelled, (SELECT count(*) FROM @schema@.ready),
+               e.succeeded, e.failed, e.cancelled, (SELECT coalesce(sum(b.ready), 0) FROM @schema@.ready_by_handler() b),
                (SELECT count(*) FROM @schema@.worker_leases l WHERE l.owner IS NOT NULL), p.ms[1], p.ms[2],
                (SELECT coalesce(sum((b.value ->> 'waiting')::bigint), 0) FROM jsonb_each(@schema@.count_key_backlog()) b)
           FROM (SELECT count(*) FILTER (WHERE h.kind = 'succeeded') AS succeeded, count(*) FILTER (WHERE h.kind = 'failed') AS failed,

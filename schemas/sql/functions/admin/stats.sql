@@ -165,9 +165,9 @@ BEGIN
                    max(extract(epoch FROM t - x.first_sent_at))
                        FILTER (WHERE x.status = 'unknown' AND x.attempts > x.attempts_not_sent)::double precision
                        AS oldest,
-                   max(extract(epoch FROM t - coalesce(x.approved_at, x.created_at)))
+                   extract(epoch FROM t - min(coalesce(x.approved_at, x.created_at))
                        FILTER (WHERE x.priority IS NOT NULL AND ((x.status = 'prepared' AND x.after_operation IS NULL)
-                                  OR (x.status = 'unknown' AND x.attempts = x.attempts_not_sent)))::double precision AS queued,
+                                  OR (x.status = 'unknown' AND x.attempts = x.attempts_not_sent))))::double precision AS queued,
                    count(*) FILTER (WHERE x.approval = 'pending' AND x.status IN ('prepared', 'unknown')) AS approvals,
                    max(extract(epoch FROM t - x.created_at))
                        FILTER (WHERE x.approval = 'pending' AND x.status IN ('prepared', 'unknown'))::double precision AS unapproved,

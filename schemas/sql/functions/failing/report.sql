@@ -40,28 +40,48 @@ BEGIN
                  SELECT id FROM tree LIMIT 1001);
 END $$;
 
--- failing_counts: [{state, name, count, oldest_seconds}], of up to 10,000 runs, and as many calls of each tool.
+-- failing_sample: the runs that may be failing, each with the number of runs that it stands for. Up to 2,000 are all returned. Beyond
+-- that, handlers share the 2,000, so that one handler's outage neither hides another's nor makes a scrape time out.
+CREATE OR REPLACE FUNCTION @schema@.failing_sample() RETURNS TABLE (run_id uuid, name text, since timestamptz, weight numeric)
+LANGUAGE plpgsql STABLE SET enable_seqscan = on SET enable_hashjoin = on SET enable_nestloop = off SET jit = off AS $$
+BEGIN
+    RETURN QUERY
+    WITH candidates AS NOT MATERIALIZED (
+        SELECT f.run_id, f.name, f.since, (f.crashes >= @schema@.crash_limit()) IS TRUE AS blocked FROM @schema@.failing_work f
+        WHERE f.kind = 'handler' AND NOT EXISTS (SELECT FROM @schema@.build_waits w WHERE w.subject = f.subject)
+        UNION ALL
+        SELECT w.run_id, w.name, (SELECT f.since FROM @schema@.failing_work f WHERE f.subject = w.subject), true
+        FROM @schema@.build_waits w WHERE w.kind = 'handler'),
+    groups AS MATERIALIZED (
+        SELECT c.name, c.blocked, count(*) AS n,
+               CASE WHEN sum(count(*)) OVER () <= 2000 THEN 1 ELSE (count(*) - 1) / greatest(50, 2000 / count(*) OVER ()) + 1 END AS stride
+        FROM candidates c GROUP BY 1, 2)
+    SELECT c.run_id, c.name, c.since, g.n::numeric / count(*) OVER (PARTITION BY c.name, c.blocked)
+    FROM candidates c JOIN groups g ON g.name = c.name AND g.blocked = c.blocked WHERE uuid_hash(c.run_id) % g.stride = 0;
+END $$;
+
+-- failing_counts: [{state, name, count, oldest_seconds}], of the runs of failing_sample() and up to 10,000 calls of each tool.
 CREATE OR REPLACE FUNCTION @schema@.failing_counts() RETURNS jsonb
 LANGUAGE plpgsql VOLATILE @plan_batch@ AS $$
 DECLARE
     v_tools text[] := @schema@.open_tools();
 BEGIN
     RETURN (SELECT jsonb_agg(g) FROM (
-        SELECT w.state, w.name, count(*), extract(epoch FROM now() - min(w.since)) AS oldest_seconds
-        FROM (SELECT 'run_' || (s ->> 'state'), (SELECT r.handler FROM @schema@.agent_runs r WHERE r.run_id = id), (s ->> 'since')::timestamptz
-              FROM unnest((@schema@.failing_candidates())[:10000]) id, @schema@.failing_state(id) s WHERE s IS NOT NULL
+        WITH runs AS MATERIALIZED (SELECT f.*, @schema@.failing_state(f.run_id) AS s FROM @schema@.failing_sample() f)
+        SELECT w.state, w.name, round(sum(w.weight)) AS count, extract(epoch FROM now() - min(w.since)) AS oldest_seconds
+        FROM (SELECT 'run_' || (f.s ->> 'state'), f.name, (f.s ->> 'since')::timestamptz, f.weight FROM runs f WHERE f.s IS NOT NULL
               UNION ALL
-              SELECT 'run_replaced', f.name, now() - (r.updated_at - f.since) -- its age stands still, because the successor may be healthy
-              FROM (SELECT * FROM @schema@.failing_work x WHERE x.kind = 'handler' LIMIT 10000) f,
+              SELECT 'run_replaced', f.name, now() - (r.updated_at - f.since), f.weight -- its age stands still, because the successor may be healthy
+              FROM runs f,
                    LATERAL (SELECT x.ended_by, x.updated_at FROM @schema@.agent_runs x WHERE x.run_id = f.run_id OFFSET 0) r
-              WHERE r.ended_by = 'successor'
+              WHERE f.s IS NULL AND f.since IS NOT NULL AND r.ended_by = 'successor'
               UNION ALL
-              SELECT c.kind || c.state, tool, c.created_at FROM unnest(v_tools) tool, LATERAL (
+              SELECT c.kind || c.state, tool, c.created_at, 1 FROM unnest(v_tools) tool, LATERAL (
                   SELECT CASE WHEN o.compensates IS NULL THEN 'call_' ELSE 'undo_' END AS kind, @schema@.call_state(o) AS state, o.created_at
                   FROM @schema@.tool_operations o WHERE o.status = 'unknown' AND o.tool_name = tool LIMIT 10000) c
               WHERE c.state <> 'accepted'
               UNION ALL
-              SELECT 'tool_held', p.tool_name, p.failing_since FROM @schema@.tool_pauses p
-              WHERE p.probe_at IS NOT NULL AND p.tool_name = ANY (v_tools)) w(state, name, since)
+              SELECT 'tool_held', p.tool_name, p.failing_since, 1 FROM @schema@.tool_pauses p
+              WHERE p.probe_at IS NOT NULL AND p.tool_name = ANY (v_tools)) w(state, name, since, weight)
         GROUP BY 1, 2) g);
 END $$;

@@ -26,7 +26,7 @@ END $$;
 
 -- ready_by_handler: in a large queue, the figures of a handler with 10,000 runs or more are estimates.
 CREATE OR REPLACE FUNCTION @schema@.ready_by_handler() RETURNS TABLE (handler text, ready bigint, oldest timestamptz)
-LANGUAGE plpgsql VOLATILE SET jit = off AS $$
+LANGUAGE plpgsql VOLATILE SET enable_seqscan = on SET jit = off AS $$
 DECLARE
     v_exact  constant integer := 10000;
     v_sample double precision := @schema@.ready_sample();
