@@ -23,7 +23,7 @@ SETTING(owned_names, "A service's [names](workers.md#names-belong-to-one-service
 SETTING(retire_when_stuck, "A dedicated worker with [code that does not stop](workers.md#code-that-does-not-stop)", "Drains and exits", "Under 0.6, waits for a restart unless `on_stuck = exit` is written", 0, 0, 1)
 SETTING(tools_of_other_pods, "A tool of another pod, for a worker that the pod starts", "Can be called", "Fails the attempt", 0, 1, 1)
 SETTING(strict_await, "A [missing `await`](tasks.md#reported-mistakes), in Python and TypeScript", "Fails the run", "A warning", 0, 1, 1)
-SETTING(exact_retry_rules, "Retries and rollbacks", "Follow [the rules](retries.md)", "Have [exceptions](../operations/upgrading.md#retries-without-the-new-defaults)", 0, 1, 1)
+SETTING(exact_retry_rules, "Retries and rollbacks", "Follow [the rules](retries.md)", "Have [exceptions](#retries-with-the-05-defaults)", 0, 1, 1)
 SETTING(strict_entity_state, "An entity's state would lose a nested field", "The key stops", "A warning", 0, 1, 1)
 SETTING(strict_entity_events, "An event queued before a deploy no longer matches its type", "The key stops", "It is skipped", 0, 1, 1)
 SETTING(give_way, "A failing debounced run, or firing with `overlap=skip`", "[Gives way](../guides/outages.md#replaceable-work-gives-way) to its successor", "Blocks it", 0, 0, 1)
