@@ -32,7 +32,7 @@ def submit(site, rng, keys):
     for key in keys:
         for n in range(HOLDERS):
             job = {"key": key, "n": n, "seconds": rng.uniform(5, 5 * LEASE_SECONDS) if n == 0 else rng.random()}
-            options = {"concurrency_key": str(key)} if key % 2 else {}
+            options = {"concurrency_key": str(key)} if key % 2 else {"ordered": True}
             site.client.submit("keyed" if key % 2 else "ordered", job, task_id=f"{key}-{n}", **options)
             site.until(f"EXISTS (SELECT FROM holdfast.agent_tasks WHERE task_id = '{key}-{n}')")
     wait_until(lambda: all(Path(site.folder, f"{key}.key").exists() for key in keys), 120, "the first holders")
