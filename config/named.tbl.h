@@ -39,7 +39,7 @@ NAMED(tool, capability, CHOICE, "none", 0, 0, "none|idempotency_key|deterministi
 NAMED(tool, max_attempts, INT, "5", 0, 1000, "", DECLARED | SDK,
       "capability = safe_to_repeat: attempts before the operation fails. Attempts that were not executed (no connection, 401, 429) do not count. 0, the default with the current defaults: as many as its run has")
 NAMED(tool, hold_on_failure, BOOL, "false", 0, 0, "", SDK,
-      "After five calls in a row have failed, [hold the tool](../guides/outages.md#a-failing-tool-is-suspended) until a probe is answered. On with the current defaults")
+      "After five calls in a row have failed, [suspend the tool](../guides/outages.md#a-failing-tool-is-suspended) until a probe is answered. On with the current defaults")
 NAMED(tool, retention_ms, INT, "0", 0, 31536000000, "ms", DECLARED | SDK,
       "How long the remote remembers an idempotency key, counted from the first attempt that may have been sent")
 NAMED(tool, fixed_retention, BOOL, "false", 0, 0, "", DECLARED | SDK | UNTYPED,
@@ -118,7 +118,7 @@ NAMED(tool, max_in_flight, INT, "100", 1, 100000, "", SDK, "Maximum number of co
 NAMED(tool, max_in_flight_total, INT, "0", 0, 1000000, "", OVERALL | SDK, "Maximum number of concurrent calls across all pods. 0: no limit")
 NAMED(tool, rate_per_s, INT, "0", 0, 1000000, "/s", OVERALL | SDK, "Requests per second over all pods. 0: no limit")
 NAMED(tool, rate_burst, INT, "0", 0, 1000000, "", OVERALL | SDK, "Burst size of the rate limit. 0: equal to rate_per_s")
-NAMED(tool, key_by, TEXT, "", 0, 0, "", OVERALL | SDK, "JSON pointer to the [key of a request](tools.md#limits-by-key). A 429 then holds only the calls of its key")
+NAMED(tool, key_by, TEXT, "", 0, 0, "", OVERALL | SDK, "JSON pointer to the [key of a request](tools.md#limits-by-key). A 429 then delays only the calls of its key")
 NAMED(tool, key_rate_limit, INT, "0", 0, 1000000, "", OVERALL | SDK, "Requests of one key per key_rate_period_ms over all pods; without key_by, of one tenant. 0: no limit")
 NAMED(tool, key_rate_period_ms, INT, "1000", 1000, 86400000, "ms", OVERALL | SDK, "Period of key_rate_limit")
 NAMED(tool, key_rate_burst, INT, "0", 0, 1000000, "", OVERALL | SDK, "Requests of one key at once after an idle time. 0: one second's worth, at least 1")

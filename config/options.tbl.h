@@ -69,7 +69,7 @@ OPTION(pod, oom_kill_percent, INT, "95", 0, 99, "", 0,
 
 OPTION(lease, ttl_ms, INT, "30000", 500, 600000, "ms", 0,
        "How long a run stays with a pod that does not renew: the takeover time for a frozen or unreachable pod")
-OPTION(lease, heartbeat_ms, INT, "5000", 50, 300000, "ms", 0, "How often held leases are renewed")
+OPTION(lease, heartbeat_ms, INT, "5000", 50, 300000, "ms", 0, "How often leases are renewed")
 OPTION(lease, heartbeat_timeout_ms, INT, "2000", 50, 300000, "ms", 0,
        "Timeout of a lease renewal. After a timeout, the affected runs are stopped")
 OPTION(lease, takeover_grace_ms, INT, "750", 0, 600000, "ms", 0,
@@ -112,7 +112,7 @@ OPTION(ingest, ignore_unknown_fields, BOOL, "false", 0, 0, "", 0,
        "Ignore unknown top-level fields of a task record instead of rejecting it. Misspelled fields are then ignored too")
 OPTION(ingest, group, TEXT, "holdfast-pods", 0, 0, "", 0, "Consumer group of the pods")
 OPTION(ingest, max_timeout_delay_ms, INT, "86400000", 0, 2592000000, "ms", 0,
-       "How long the timeout of a signal or event wait is held back for a topic that is behind. Time without a running pod does not count. 0: timeouts never wait")
+       "How long the timeout of a signal or event wait is postponed for a topic that is behind. Time without a running pod does not count. 0: timeouts never wait")
 
 OPTION(sweep, enabled, BOOL, "true", 0, 0, "", 0, "Allow this pod to run the sweep, which expires leases and fires timers. One pod runs it at a time")
 OPTION(sweep, interval_ms, INT, "500", 20, 60000, "ms", 0, "Interval between sweeps")

@@ -285,7 +285,7 @@ groups:
         for: 5m
         labels: {severity: page}
         annotations:
-          summary: "Tool {{ $labels.name }} is held because its calls fail: holdfast failures"
+          summary: "Tool {{ $labels.name }} is suspended because its calls fail: holdfast failures"
       - alert: HoldfastRunsDiverged
         expr: max by (name) (holdfast_runs_diverged) > 0
         for: 5m

@@ -111,9 +111,9 @@ export const action = (label, dialog, attributes) =>
   isOperator() && h("button", { ...attributes, onclick: () => openDialog(dialog()) }, label);
 
 const PAUSE_EFFECTS = {
-  handler: "While a handler is paused, its steps in progress finish and no pod starts new ones.",
+  handler: "While a handler is paused, its invocations in progress finish and no pod starts new ones.",
   tool: "While a tool is paused, its calls in progress finish and new ones wait.",
-  tenant: "While a tenant is paused, its steps and calls in progress finish. All of its other work waits, in every queue.",
+  tenant: "While a tenant is paused, its invocations and calls in progress finish. All of its other work waits, in every queue.",
   schedule: "While a schedule is paused, it creates no tasks.",
 };
 

@@ -63,7 +63,7 @@ export function rollbackCard(task, { rollback }) {
   const { waiting, ended_at, undone, total, by, reason } = rollback;
   const stuck = waiting && ["unknown_operation", "compensation_failed", "gate"].includes(waiting.reason);
   const rows = table(rollback.calls, {
-    Step: (call) => link(operationUrl(call), call.step_id),
+    Name: (call) => link(operationUrl(call), call.step_id),
     State: (call) => [badge(...STATES[call.state]), " ", small(keptBecause(call) ?? (call.unconfirmed ? "unconfirmed" : null))],
     Tool: (call) => call.tool_name,
     "Undone by": (call) => call.compensate_tool,

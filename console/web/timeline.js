@@ -10,7 +10,7 @@ import { callNames, describeCause, describeRefusal, epochsOf, finalEntry, signal
 export const CHILD_TOOL = "holdfast.task";
 const ROWS_PER_LANE = 20;
 const LEGEND = {
-  Step: "bar info",
+  Invocation: "bar info",
   Queued: "bar idle neutral",
   Waiting: "bar idle wait",
   "Lease lost": "bar warn",
@@ -27,7 +27,7 @@ function epochRow(epoch) {
     { style: "bar idle wait", from: idleSince, to: readyAt, text: "Waiting" },
     { style: "bar idle neutral", from: readyAt, to: start, text: "Queued" },
   ];
-  const text = ending === "committed" ? "Step" : capitalize(words(ending));
+  const text = ending === "committed" ? "Invocation" : capitalize(words(ending));
   return {
     name: [h("strong", {}, `Epoch ${epoch.epoch}`), " ", h("span.chip", {}, epoch.owner)],
     note: describeCause(epoch),

@@ -68,7 +68,7 @@ type ToolOpts struct {
 
 	// BEGIN scripts/sdk-tables: tool except capability timeout_ms max_attempts rate_per_s approval
 
-	// After five calls in a row have failed, hold the tool until a probe is answered. On with the current
+	// After five calls in a row have failed, suspend the tool until a probe is answered. On with the current
 	// defaults.
 	HoldOnFailure *bool `option:"hold_on_failure"`
 	// How long the remote remembers an idempotency key, counted from the first attempt that may have been sent.
@@ -133,7 +133,7 @@ type ToolOpts struct {
 	MaxInFlightTotal int `option:"max_in_flight_total"`
 	// Burst size of the rate limit. 0: equal to rate_per_s.
 	RateBurst int `option:"rate_burst"`
-	// JSON pointer to the key of a request. A 429 then holds only the calls of its key.
+	// JSON pointer to the key of a request. A 429 then delays only the calls of its key.
 	KeyBy string `option:"key_by"`
 	// Requests of one key per key_rate_period_ms over all pods; without key_by, of one tenant. 0: no limit.
 	KeyRateLimit int `option:"key_rate_limit"`

@@ -96,7 +96,7 @@ const approvalCard = (approval) =>
     facts({
       Task: taskLink(approval),
       Tenant: approval.tenant_id !== "default" && approval.tenant_id,
-      Step: link(operationUrl(approval), approval.step_id),
+      "Call name": link(operationUrl(approval), approval.step_id),
       Requested: time(approval.requested_at ?? null),
       "Times out": time(approval.expires_at ?? null),
       Digest: code(approval.request_digest),

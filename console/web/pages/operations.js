@@ -83,7 +83,7 @@ export async function operationsPage(route) {
     get("/failed-compensations", filterOf(route.query)),
   ]);
   const inbox = table(page.items, {
-    Step: (operation) => link(operationUrl(operation), operation.step_id),
+    Call: (operation) => link(operationUrl(operation), operation.step_id),
     Tool: (operation) => operation.tool_name,
     Task: (operation) => [taskLink(operation), operation.tenant_id !== "default" && small(operation.tenant_id)],
     State: (operation) => [operation.escalated_at ? badge("escalated", "bad") : badge("unknown"), small(words(operation.state))],

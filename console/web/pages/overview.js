@@ -91,7 +91,7 @@ function handlersAndTools(status) {
     State: (tool) =>
       pausedState(tool) ||
       (isDown(status, "tools", tool.name) && badge("down", "bad")) ||
-      (held(tool) && badge(tool.hold_reason ?? "held", "warn")) ||
+      (held(tool) && badge(tool.hold_reason ?? "suspended", "warn")) ||
       (tool.needs_approval
         ? h("a", { href: withQuery("#/approvals", { tool: tool.name }) }, badge(`${count(tool.pending_approvals)} to approve`, "wait"))
         : badge("active", "good")),

@@ -157,7 +157,7 @@ export interface ToolOptions<In> {
    */
   maxAttempts?: number;
   /**
-   * After five calls in a row have failed, hold the tool until a probe is answered. On with the current
+   * After five calls in a row have failed, suspend the tool until a probe is answered. On with the current
    * defaults.
    */
   holdOnFailure?: boolean;
@@ -233,7 +233,7 @@ export interface ToolOptions<In> {
   ratePerS?: number;
   /** Burst size of the rate limit. 0: equal to rate_per_s. */
   rateBurst?: number;
-  /** JSON pointer to the key of a request. A 429 then holds only the calls of its key. */
+  /** JSON pointer to the key of a request. A 429 then delays only the calls of its key. */
   keyBy?: string;
   /** Requests of one key per key_rate_period_ms over all pods; without key_by, of one tenant. 0: no limit. */
   keyRateLimit?: number;

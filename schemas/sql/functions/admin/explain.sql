@@ -87,7 +87,7 @@ BEGIN
             concat('Tool ', o.tool_name, ' is paused', ' by ' || p.paused_by, ': ' || p.pause_reason, '.'),
             'Resume it with holdfast tool resume ' || o.tool_name)
         WHEN p.hold_reason = 'failing' THEN @schema@.wait_reason('tool_held',
-            format('Tool %s is held because its calls fail. It resumes when a probe is answered.', o.tool_name),
+            format('Tool %s is suspended because its calls fail. It resumes when a probe is answered.', o.tool_name),
             'holdfast failures shows the error.')
         WHEN p.held_until IS NOT NULL THEN @schema@.wait_reason('tool_held',
             format('Calls to tool %s are on hold until %s (%s).', o.tool_name, date_trunc('second', p.held_until), p.hold_reason),

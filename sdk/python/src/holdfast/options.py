@@ -106,7 +106,7 @@ class ToolOptions(TypedDict, total=False):
     """capability = safe_to_repeat: attempts before the operation fails. Attempts that were not executed (no
     connection, 401, 429) do not count. 0, the default with the current defaults: as many as its run has."""
     hold_on_failure: bool
-    """After five calls in a row have failed, hold the tool until a probe is answered. On with the current
+    """After five calls in a row have failed, suspend the tool until a probe is answered. On with the current
     defaults."""
     retention_ms: int
     """How long the remote remembers an idempotency key, counted from the first attempt that may have been sent."""
@@ -175,7 +175,7 @@ class ToolOptions(TypedDict, total=False):
     rate_burst: int
     """Burst size of the rate limit. 0: equal to rate_per_s."""
     key_by: str
-    """JSON pointer to the key of a request. A 429 then holds only the calls of its key."""
+    """JSON pointer to the key of a request. A 429 then delays only the calls of its key."""
     key_rate_limit: int
     """Requests of one key per key_rate_period_ms over all pods; without key_by, of one tenant. 0: no limit."""
     key_rate_period_ms: int

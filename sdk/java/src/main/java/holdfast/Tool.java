@@ -113,7 +113,7 @@ public final class Tool<I, O> extends Definition<Tool<I, O>> {
     }
 
     /**
-     * After five calls in a row have failed, hold the tool until a probe is answered. On with the current
+     * After five calls in a row have failed, suspend the tool until a probe is answered. On with the current
      * defaults.
      */
     public Tool<I, O> holdOnFailure(boolean on) {
@@ -279,7 +279,7 @@ public final class Tool<I, O> extends Definition<Tool<I, O>> {
         return with("rate_burst", value);
     }
 
-    /** JSON pointer to the key of a request. A 429 then holds only the calls of its key. */
+    /** JSON pointer to the key of a request. A 429 then delays only the calls of its key. */
     public Tool<I, O> keyBy(String value) {
         return with("key_by", value);
     }
