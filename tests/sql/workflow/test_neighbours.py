@@ -10,11 +10,12 @@ from neighbour_work import NEIGHBOURS, buffers
 from verbs import signal
 from workflow_calls import apply, claim, commit, declare, spawn
 
-SERVED = ["plan", "limited", "ordered"]
+SERVED = "SELECT array_agg(name) FROM @schema@.registry WHERE name !~ '^other_[a-z]'"  # also the idle neighbours
 
 
 def probe(db):
     """A step, a call, a signal, a child, a limited and an ordered task."""
+    served = db.one(SERVED)
 
     def start(handler):
         db.submit(task=uuid.uuid4().hex, handler=handler, input={"k": "k"})
@@ -23,7 +24,7 @@ def probe(db):
         return take()
 
     def take():
-        [run] = claim(db, handlers=SERVED)
+        [run] = claim(db, handlers=served)
         return run
 
     run = start("plan")
@@ -47,7 +48,7 @@ def test_a_task_costs_the_same_beside_any_neighbour(db):
     probe(db)
     costs = {"alone": buffers(db, lambda: probe(db))}
     for add, size in NEIGHBOURS.items():
-        add(db, min(1500, size // 2))
+        add(db, min(1500, size))
         probe(db)
         costs[add.__name__] = buffers(db, lambda: probe(db))
     assert max(costs.values()) < 1.5 * costs["alone"], costs

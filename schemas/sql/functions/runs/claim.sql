@@ -56,7 +56,10 @@ BEGIN
         RETURN;
     END IF;
 
-    IF p_handlers IS NOT NULL THEN
+    IF cardinality(p_handlers) > 8 THEN
+        -- Most of so many are idle, and finding the others takes fewer index probes than trying each.
+        v_handlers := ARRAY(SELECT u.handler FROM unnest(@schema@.ready_handlers()) AS u(handler) WHERE u.handler = ANY (p_handlers));
+    ELSIF p_handlers IS NOT NULL THEN
         -- Each once: a second look would find what the first has locked, and hand it out twice.
         v_handlers := ARRAY(SELECT DISTINCT u.handler FROM unnest(p_handlers) AS u(handler));
     ELSE
