@@ -211,3 +211,15 @@ def test_a_cancellation_lists_or_omits_its_undos(db, omit, own):
     claim(db)
     assert (listed(), count(db, "rollbacks")) == (expected, int(not omit))
     assert count(db, "agent_runs WHERE status = 'cancelled'") == 2
+
+
+def test_erasing_an_input_reaches_the_batch_that_was_split(db):
+    declare(db, {"batch_size": 1, "key_by": None})
+    submit(db, "a")
+    [split] = claim(db)
+    err(db, split)
+    call(db, "admin_split", task="a")
+    [own] = claim(db)
+    end(db, own)
+    claim(db)
+    assert set(db.one("SELECT @schema@.task_family('default', 'a')")) == {"a", split.task_id, own.task_id}

@@ -48,8 +48,8 @@ BEGIN
     IF NOT p_query @> '{"dry_run": true}' THEN
         -- requeues gives the new batch another ID even if its members are the same.
         UPDATE @schema@.flow_runs m
-        SET state = 'waiting', alone = true, merged_into = NULL, item = NULL, requeues = m.requeues + 1, bytes = coalesce(m.bytes, 0),
-            key = (SELECT b.key FROM @schema@.flow_runs b WHERE b.run_id = v_run)
+        SET state = 'waiting', split_from = m.split_from || v_run, merged_into = NULL, item = NULL, requeues = m.requeues + 1,
+            bytes = coalesce(m.bytes, 0), key = (SELECT b.key FROM @schema@.flow_runs b WHERE b.run_id = v_run)
         WHERE m.run_id = ANY (v_members);
         PERFORM @schema@.end_waiting_run(clock_timestamp(), v_run, 'split');
     END IF;

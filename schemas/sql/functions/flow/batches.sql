@@ -63,12 +63,12 @@ DECLARE
     v_full    boolean;
     v_batch   uuid;
 BEGIN
-    SELECT array_agg(w.run_id ORDER BY w.position) FILTER (WHERE w.fits), p_first.alone IS TRUE OR count(*) = p.batch_size OR NOT bool_and(w.fits)
+    SELECT array_agg(w.run_id ORDER BY w.position) FILTER (WHERE w.fits), p_first.split_from IS NOT NULL OR count(*) = p.batch_size OR NOT bool_and(w.fits)
     INTO v_members, v_full
     FROM (SELECT f.run_id, f.position, f.run_id = p_first.run_id OR (sum(f.bytes) OVER q <= v_max AND NOT bool_or(
-                     f.alone IS TRUE OR f.batch_size IS NOT NULL OR (f.other_keys IS NOT NULL AND @schema@.former_blocker(f) IS NOT NULL)) OVER q) AS fits
+                     num_nonnulls(f.split_from, f.batch_size) > 0 OR (f.other_keys IS NOT NULL AND @schema@.former_blocker(f) IS NOT NULL)) OVER q) AS fits
           FROM @schema@.flow_runs f WHERE f.key = p_first.key AND f.state = 'waiting'
-          WINDOW q AS (ORDER BY f.position ROWS UNBOUNDED PRECEDING) ORDER BY f.position LIMIT CASE WHEN p_first.alone THEN 1 ELSE p.batch_size END) w;
+          WINDOW q AS (ORDER BY f.position ROWS UNBOUNDED PRECEDING) ORDER BY f.position LIMIT CASE WHEN p_first.split_from IS NOT NULL THEN 1 ELSE p.batch_size END) w;
     IF NOT v_full AND p_first.at + p.batch_wait > t THEN
         RETURN p_first.at + p.batch_wait;
     ELSIF NOT @schema@.lock_waiting(t, v_members) THEN

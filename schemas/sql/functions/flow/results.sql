@@ -115,7 +115,7 @@ BEGIN
                f.merged_into IS NOT NULL AND f.item IS NULL AS debounced,
                p_state = 'merged' AND f.item IS NOT NULL AND u.outcome NOT IN ('succeeded', 'rejected') AS stops,
                f.item IS NOT NULL AND u.outcome IN ('cancelled', 'batch_failed') AS inherited, r.quick,
-               r.quick AND f.item IS NOT NULL
+               r.quick AND f.item IS NOT NULL AND f.split_from IS NULL
                    AND f.handler = ANY (ARRAY(SELECT p.handler FROM @schema@.flow_policies p WHERE p.key_by IS NULL AND NOT p.ordered)) AS dropped
         FROM unnest(p_run_ids, p_outcomes, p_results) AS u(run_id, outcome, result)
         CROSS JOIN LATERAL (SELECT * FROM @schema@.flow_runs x WHERE x.run_id = u.run_id OFFSET 0) f

@@ -12,6 +12,9 @@ LANGUAGE sql STABLE AS $$
                                FROM coalesce(r.result_of, (SELECT m.merged_into FROM @schema@.flow_runs m WHERE m.run_id = r.run_id)) x(run_id)
                               WHERE (SELECT b.batch_size > 0 AND b.state <> 'forming' FROM @schema@.flow_runs b WHERE b.run_id = x.run_id)
                              UNION ALL
+                             SELECT s.run_id FROM unnest((SELECT m.split_from FROM @schema@.flow_runs m WHERE m.run_id = r.run_id)) s(run_id)
+                              WHERE (SELECT true FROM @schema@.agent_runs b WHERE b.run_id = s.run_id) -- it may have been purged
+                             UNION ALL
                              SELECT x.active_run_id FROM @schema@.agent_tasks x
                              WHERE x.tenant_id = p_tenant AND x.task_id = @schema@.hook_task_id(r.run_id) OFFSET 0) c)
     SELECT array_agg(f.task_id ORDER BY f.task_id) FROM family f
