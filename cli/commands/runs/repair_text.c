@@ -204,7 +204,7 @@ static void add_actions(struct text *t, const char *title, const struct json_val
             text_addf(t, ": %s\n", field_text(it.value, "note"));
     }
     if (n == 0 && !after_cut)
-        text_addf(t, "%s nothing\n", title);
+        text_addf(t, "%s nothing%s\n", title, json_count(actions) > 0 ? " before the cut" : "");
 }
 
 static void add_signals(struct text *t, const struct json_value *signals)

@@ -4,7 +4,7 @@ ALTER TABLE @schema@.agent_runs
     ADD COLUMN ended_by      text,        -- retry, skip, split or successor if it was waiting after an error; no_undo for such a cancel
     ADD COLUMN failing_since timestamptz; -- the first error of the runs that gave way to it
 
-ALTER TABLE @schema@.flow_runs ADD COLUMN split_from uuid[]; -- split batches with a copy of its input; it now gets a batch of its own
+ALTER TABLE @schema@.flow_runs ADD COLUMN split_from uuid[]; -- split batches that have seen its input; it now gets a batch of its own
 
 ALTER TABLE @schema@.schedules ADD COLUMN skipped_for uuid; -- last_run_id when a firing was last skipped
 

@@ -133,7 +133,7 @@ def test_a_skip_frees_the_key_and_starts_nothing(db, flow):
     [run] = claim(db)
     effect(db, run, "charge")
     err(db, run)
-    assert [call(db, "admin_skip", task=run.task_id)["outcome"] for _ in range(2)] == ["ok", "duplicate"]
+    assert [call(db, "admin_skip", task="a0")["outcome"] for _ in range(2)] == ["ok", "duplicate"]
     [after] = claim(db)
     assert (members(db, after) or tasks([after])) == ["a1"] and count(db, "rollbacks") == 0
     assert (
@@ -223,3 +223,4 @@ def test_erasing_an_input_reaches_the_batch_that_was_split(db):
     end(db, own)
     claim(db)
     assert set(db.one("SELECT @schema@.task_family('default', 'a')")) == {"a", split.task_id, own.task_id}
+    assert db.one("SELECT input FROM @schema@.run_data WHERE run_id = %s", split.run_id) == {"$dropped": True}

@@ -53,6 +53,9 @@ DECLARE
     v_answer  text[]; -- outcome and detail
 BEGIN
     PERFORM @schema@.read_committed('admin_skip');
+    v_run := @schema@.named_run(p_query);
+    v_named := coalesce((SELECT b.run_id FROM @schema@.failing_source(v_run) b -- the only input of a batch stands for it
+                         WHERE (SELECT f.batch_size = 1 FROM @schema@.flow_runs f WHERE f.run_id = b.run_id)), v_named);
     IF v_named IS NOT NULL THEN
         SELECT r.tenant_id, r.task_id INTO v_tenant, v_task FROM @schema@.agent_runs r WHERE r.run_id = v_named;
     END IF;
@@ -68,8 +71,8 @@ BEGIN
         PERFORM @schema@.skip_waiting_run(v_open) WHERE v_why IS NULL;
     END IF;
     v_answer := CASE WHEN v_skipped IS NOT NULL THEN ARRAY['ok', 'the run stays failed, and no longer stops its key']
-                     WHEN v_why IS NOT NULL THEN ARRAY['not_allowed', v_why]
-                     WHEN v_open.run_id IS NOT NULL THEN ARRAY['ok', 'the run has ended as failed, and its effects remain']
+                     WHEN v_why IS NOT NULL AND @schema@.stop_state(v_run) IS NULL THEN ARRAY['not_allowed', v_why]
+                     WHEN v_open.run_id IS NOT NULL AND v_why IS NULL THEN ARRAY['ok', 'the run has ended as failed, and its effects remain']
                      WHEN v_run IS NULL THEN ARRAY['missing', 'there is no such task or run']
                      WHEN @schema@.stop_state(v_run) = 'skipped' THEN ARRAY['duplicate', 'the run was already skipped']
                      ELSE ARRAY['not_allowed', 'the run stops no key; holdfast list --stopped shows the runs that do'] END;

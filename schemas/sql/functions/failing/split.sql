@@ -52,6 +52,8 @@ BEGIN
             bytes = coalesce(m.bytes, 0), key = (SELECT b.key FROM @schema@.flow_runs b WHERE b.run_id = v_run)
         WHERE m.run_id = ANY (v_members);
         PERFORM @schema@.end_waiting_run(clock_timestamp(), v_run, 'split');
+        -- It is never retried, and retention may keep it longer than its members.
+        UPDATE @schema@.run_data d SET input = '{"$dropped": true}' WHERE d.run_id = ANY (ARRAY(SELECT @schema@.chain_of(r.first_run_id)));
     END IF;
     RETURN QUERY SELECT jsonb_build_object('outcome', 'ok', 'run_id', v_run,
                                            'detail', format('the batch ends, and each open input (%s) gets a batch of its own', cardinality(v_members)));
