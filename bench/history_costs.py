@@ -31,9 +31,9 @@ class Site:
 
     def __init__(self, pg: Any, kafka: Any, settings: dict[str, str], task_id: str) -> None:
         self.pg, self.task_id = pg, task_id
-        self.deployment = Deployment(harness.HOLDFAST, pg.dsn, kafka.bootstrap, settings | {"log.level": "warn"})
+        self.deployment = Deployment(harness.HOLDFAST, pg.dsn, kafka.bootstrap, settings | {"log.level": "error"})
         self.deployment.install()
-        self.producer = Producer({"bootstrap.servers": kafka.bootstrap})
+        self.producer = Producer({"bootstrap.servers": kafka.bootstrap, "log_level": 0})
 
     def sql(self, text: str) -> Any:
         with psycopg.connect(self.pg.dsn, autocommit=True, options="-c search_path=holdfast -c jit=off") as db:
@@ -45,8 +45,10 @@ class Site:
 
     @contextlib.contextmanager
     def pod(self) -> Iterator[None]:
-        with systems.process(*self.deployment.argv("run")):
+        with systems.process(*self.deployment.argv("run")) as pod:
             yield
+            pod.terminate()  # or the next pod would wait for this one's partitions
+            pod.wait(60)
 
     def run(self, count: int, payload: int) -> None:
         times = f"(SELECT now() + n * interval '1 ms' FROM generate_series(1, {count}) n) t(at)"
@@ -91,7 +93,7 @@ class Site:
         self.pg.restart()
 
     def purge(self) -> None:
-        self.sql("UPDATE control SET run_keep_ms = 1, request_keep_ms = 0, request_skew_ms = 0")
+        self.sql("UPDATE control SET run_keep_ms = 1, request_keep_ms = 0, request_skew_ms = 5000")
         for table in "agent_runs", "requests":
             self.wait_for(f"min(created_at) > now() FROM {table}")
         self.wait_for("NOT EXISTS (SELECT FROM (TABLE purged_runs ORDER BY run_id LIMIT 1) p WHERE handler <> '')")
