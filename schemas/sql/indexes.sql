@@ -51,3 +51,6 @@ CREATE INDEX IF NOT EXISTS tool_operations_flight_idx ON @schema@.tool_operation
 DROP INDEX IF EXISTS @schema@.tool_operations_dispatching_idx;
 
 CREATE INDEX IF NOT EXISTS failing_work_group_idx ON @schema@.failing_work (name, error_group, failed_at) WHERE error_group IS NOT NULL;
+
+-- For counting the waiting runs. It is hashed for the same reason as worker_leases_handler_idx, and only that count states its predicate.
+CREATE INDEX IF NOT EXISTS agent_runs_wait_count_idx ON @schema@.agent_runs (uuid_hash(run_id)) WHERE num_nonnulls(wait_mode) = 1;

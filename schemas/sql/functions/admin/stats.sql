@@ -49,7 +49,7 @@ BEGIN
              GROUP BY n.shard) g;
     RETURN QUERY
     SELECT (SELECT coalesce(sum(b.ready), 0)::bigint FROM @schema@.ready_by_handler() b),
-           (SELECT count(*) FROM @schema@.worker_leases l WHERE l.owner IS NOT NULL),
+           @schema@.leased_runs(),
            r.parked, w.timers, r.stranded, o.prepared, o.dispatching, o.unsent, o.unknown,
            o.oldest, e.rows, e.oldest, o.tools, e.shards;
 END
@@ -60,16 +60,23 @@ $$;
 CREATE OR REPLACE FUNCTION @schema@.parked_runs() RETURNS bigint
 LANGUAGE plpgsql STABLE @plan_purge@ AS $$
 DECLARE
-    v_waiting bigint := (SELECT count(*) FROM @schema@.agent_runs r WHERE num_nulls(r.wait_mode) = 0);
+    v_waiting bigint := (SELECT count(*) FROM @schema@.agent_runs r WHERE num_nonnulls(r.wait_mode) = 1);
 BEGIN
     IF v_waiting = 0 OR EXISTS (SELECT FROM @schema@.ready OFFSET v_waiting) THEN
-        RETURN (SELECT count(*) FROM @schema@.agent_runs r WHERE num_nulls(r.wait_mode) = 0 AND r.woke_reason IS NULL);
+        RETURN (SELECT count(*) FROM @schema@.agent_runs r WHERE num_nonnulls(r.wait_mode) = 1 AND r.woke_reason IS NULL);
     END IF;
     RETURN v_waiting - (
         SELECT count(*)
           FROM (SELECT y.run_id FROM @schema@.ready y UNION SELECT l.run_id FROM @schema@.worker_leases l WHERE l.owner IS NOT NULL) a,
                LATERAL (SELECT r.wait_mode, r.woke_reason FROM @schema@.agent_runs r WHERE r.run_id = a.run_id OFFSET 0) r
          WHERE r.wait_mode IS NOT NULL AND r.woke_reason IS NOT NULL);
+END $$;
+
+-- leased_runs: a function of its own, so that stale statistics cannot make it read every run's lease. Internal.
+CREATE OR REPLACE FUNCTION @schema@.leased_runs() RETURNS bigint
+LANGUAGE plpgsql STABLE @plan_queue@ AS $$
+BEGIN
+    RETURN (SELECT count(*) FROM @schema@.worker_leases l WHERE l.owner IS NOT NULL);
 END $$;
 
 -- count_waits(OUT parked, OUT timers): with more than 1,000 parked runs, all callers share one count a minute. A counter that is
