@@ -13,6 +13,7 @@ enum { MAX_RUNS = 100000 };
 struct task {
     const char *tenant, *id;
     const char *refusal; // NULL once it is erased
+    size_t age;          // the position of its first run in the list, which begins with the newest
 };
 
 struct selection {
@@ -25,6 +26,12 @@ static int compare_tasks(const void *a, const void *b)
     const struct task *x = a, *y = b;
     int order = strcmp(x->tenant, y->tenant);
     return order != 0 ? order : strcmp(x->id, y->id);
+}
+
+static int oldest_first(const void *a, const void *b)
+{
+    const struct task *x = a, *y = b;
+    return (x->age < y->age) - (x->age > y->age);
 }
 
 // Selects all tasks before erasing any, because erasure removes the labels that a filter reads.
@@ -43,13 +50,15 @@ static struct admin_reply select_tasks(struct admin *a, struct pager *pager,
                                                 "more than 100,000 runs match; nothing was erased",
                                             .fix = "narrow the filter, for example by time"};
             tasks[n] = (struct task){arena_dup_text(a->arena, value_text(it.value, "tenant_id")),
-                                     arena_dup_text(a->arena, value_text(it.value, "task_id")), ""};
+                                     arena_dup_text(a->arena, value_text(it.value, "task_id")), "", n};
         }
     } while (page.error == NULL && pager_advance(pager, page.value));
     qsort(tasks, n, sizeof *tasks, compare_tasks);
     for (size_t i = 0; i < n; i++)
         if (ret->n == 0 || compare_tasks(&tasks[ret->n - 1], &tasks[i]) != 0)
             tasks[ret->n++] = tasks[i];
+        else if (tasks[i].age > tasks[ret->n - 1].age)
+            tasks[ret->n - 1].age = tasks[i].age;
     return page;
 }
 
@@ -74,6 +83,7 @@ static int erase_tasks(const struct invocation *inv, struct admin *a, struct sel
 {
     size_t erased = 0;
     bool streams_remain = false;
+    qsort(s.tasks, s.n, sizeof *s.tasks, oldest_first); // a child is refused before its parent
     for (struct task *task = s.tasks; task < s.tasks + s.n; task++) {
         arena_reset(a->arena);
         struct admin_reply reply = admin_erase(a, session_actor(inv), task->tenant, task->id);

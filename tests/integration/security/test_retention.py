@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 
 import pytest
 
@@ -52,6 +53,17 @@ def test_erase(site):
     refusal = cli(site, "retry", "private", code=1)
     assert "not_allowed" in refusal
     assert "input was erased" in refusal
+
+
+def test_a_bulk_erasure_takes_a_parent_before_its_child(site):
+    for task in "parent", "child":  # the child's ID sorts first
+        site.db.sql("""SELECT @iface@.enqueue('plan', '{"steps": []}', %s, labels => '{"customer": "7"}')""", task)
+    site.until("bool_and(status = 'succeeded') FROM @schema@.agent_runs")
+    site.until("count(*) = 0 FROM @schema@.outbox_events")
+    command = ("bulk", "erase", "--label", "customer=7", "--reason", "asked")
+    cli(site, *command, "--expect", re.search(r"--expect (\w+)", cli(site, *command, "--dry-run"))[1])
+    erased = site.db.sql("SELECT target ->> 'task' AS task FROM @schema@.operator_actions ORDER BY at")
+    assert [row.task for row in erased[-2:]] == ["parent", "child"]
 
 
 def test_purge_deletes_only_what_it_archived(site, tmp_path):

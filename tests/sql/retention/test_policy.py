@@ -1,5 +1,7 @@
 """Retention by handler and outcome, and the queue from which pods purge."""
 
+import failing_calls
+import flow_calls
 import psycopg
 import pytest
 from retention_calls import buffers, call, claim, declare, finish, plan, purge, spawn, start, sweep, transaction
@@ -89,6 +91,18 @@ def test_a_child_stays_with_its_parent_and_causes_no_lag(db):
     assert db.one("SELECT due_at > now() + interval '6 days' FROM @schema@.purge_queue")
     assert not left_after(db, "30 days")
     assert call(db, "admin_health")["purge_lag_seconds"] == 0
+
+
+def test_an_input_stays_while_a_batch_has_its_copy(db):
+    failing_calls.declare(db, {"batch_size": 1, "key_by": None})
+    flow_calls.submit(db, "a")
+    failing_calls.err(db, failing_calls.claim(db)[0])
+    call(db, "admin_split", task="a")
+    finish(db, failing_calls.claim(db)[0])
+    failing_calls.claim(db)
+    rule(db, "1h", status="succeeded")
+    assert "a" in left_after(db, "1 day")
+    assert not left_after(db, "30 days")
 
 
 def test_a_failure_hook_stays_with_the_run_that_failed(db):

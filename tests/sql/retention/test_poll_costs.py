@@ -44,7 +44,7 @@ def test_waits_that_have_ended_are_not_counted_again(db):
         for change in "'running', wait_mode = 'none', created_at = clock_timestamp()", "'succeeded', wait_mode = NULL":
             db.sql(f"UPDATE @schema@.agent_runs SET status = {change} WHERE run_id = ANY (%s)", runs[first:][:600])
         costs.append(min(buffers(db, lambda: db.sql("SELECT @schema@.parked_runs()")) for _ in range(2)))
-    assert costs[-1] <= 1.2 * costs[1], costs  # with an index in order of time, every round adds pages
+    assert costs[-1] <= 2 * costs[1], costs  # a page may split by chance; in order of time it is 7 times
 
 
 def test_work_that_expired_an_hour_before_the_last_sweep_is_found(db):

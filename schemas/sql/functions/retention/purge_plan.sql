@@ -25,6 +25,11 @@ LANGUAGE sql STABLE AS $$
                WHEN bool_or(r.status <> 'succeeded' AND (SELECT true FROM @schema@.flow_stops s WHERE s.run_id = r.run_id)) THEN 'stopped'
                WHEN bool_or((SELECT e.run_id = r.run_id FROM @schema@.entities e WHERE e.key = r.entity_key)) THEN 'state'
                WHEN bool_or(@schema@.holds_signals(r)) THEN 'signals'
+               -- Only through its input can an erasure find the copy in a batch.
+               WHEN bool_or((SELECT bool_or((SELECT b.updated_at >= coalesce(
+                                                        statement_timestamp() - @schema@.rule_age(b.handler, b.status), p_before)
+                                               FROM @schema@.agent_runs b WHERE b.run_id = u.id))
+                               FROM @schema@.flow_runs f, unnest(f.split_from || f.merged_into) u(id) WHERE f.run_id = r.run_id)) THEN 'recent'
                WHEN max(greatest(r.updated_at, o.changed_at)) >= coalesce(statement_timestamp() - @schema@.rule_age(
                         min(r.handler), (array_agg(r.status ORDER BY r.created_at DESC))[1]), p_before)
                    THEN CASE WHEN max(greatest(o.changed_at, r.updated_at)) >= p_before THEN 'recent' ELSE 'rule' END END
