@@ -137,10 +137,10 @@ def tables(costs: Costs, history: Costs) -> dict[str, str]:
 
 
 def measure(options: argparse.Namespace) -> int:
-    workloads = report.selected(options.workloads, ("history",))
+    only_history = options.workloads and report.selected(options.workloads, ("history",))
     history = history_costs.measure(pod_settings(options), options.size)
     margins = [history["Generated"][-1] / 1000, history["Random"][-1] / 500]  # purged runs per second
-    if options.workloads and workloads:
+    if only_history:
         print(history_table(history))
         return report.finish("capacity", margins, {})
     costs = unit_costs(options)
