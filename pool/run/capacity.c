@@ -30,8 +30,8 @@ struct handler_load {
     int64_t step_us;              /* moving average of the step duration */
     int64_t lack_slots;           /* leased runs whose latest call found no free slot of its tool */
     enum backlog backlog;
-    bool left_to_others;
-    bool once; /* its latest run has max_attempts = 1 */
+    bool alone; /* no other pod is healthy. Not assumed, because a queue drains before the answer */
+    bool once;  /* its latest run has max_attempts = 1 */
 };
 
 struct capacity {
@@ -237,7 +237,8 @@ void capacity_leave_to_others(struct capacity *c, const struct json_value *handl
 {
     LOCK_SCOPE(&c->lock);
     for (struct handler_load *load = NULL; (load = next_load(c, load)) != NULL;)
-        load->left_to_others = json_get(handlers, load->config->name) != NULL;
+        if (json_get(handlers, load->config->name) != NULL)
+            load->alone = !json_bool(json_get(handlers, load->config->name));
 }
 
 bool capacity_count(struct capacity *c, const struct config_handler *handler, int64_t *slots,
@@ -321,7 +322,7 @@ static struct free_capacity leasable(const struct capacity *c, const struct hand
 {
     bool trial;
     if (workers_all_suspect(c->pool->sdk_workers, load->group->build, load->config, &trial) &&
-        (load->left_to_others || capacity_has_healthy_build(c, load->config->name)))
+        (!load->alone || capacity_has_healthy_build(c, load->config->name)))
         return (struct free_capacity){.slots = trial && free_capacity(c, load).slots > 0};
     return is_congested(c, load) ? (struct free_capacity){0} : free_capacity(c, load);
 }

@@ -55,8 +55,8 @@ size_t capacity_room(struct capacity *c, const struct lease_group *g, size_t wan
 /* Whether a connected build of this pod has a process on which the handler does not keep failing.
  */
 bool capacity_has_healthy_build(const struct capacity *c, const char *name);
-/* The keys of `handlers` (may be NULL) work on another pod, so this one takes only a trial run
- * while they fail here. */
+/* `handlers` (may be NULL) maps names to whether they work on another pod. If so, this pod takes
+ * only trial runs while they fail here. */
 void capacity_leave_to_others(struct capacity *c, const struct json_value *handlers);
 /* Those slots have run out, so any of its handlers may have a backlog. */
 void capacity_note_full(struct capacity *c, const struct lease_group *g);

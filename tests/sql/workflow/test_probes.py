@@ -82,7 +82,7 @@ def test_the_next_attempt_prefers_another_pod(db, other):
         call(db, "pod_report", pod=pod, version="0", ttl_ms=HOUR, uptime_ms=1, max_running=9, slots={"plan": 1})
     call(db, "report_failing", pod="other", handlers=["plan"] * (other == "fails too"))
     helps = other in ("takes it", "is full")
-    assert bool(call(db, "report_failing", pod="pod", handlers=["plan"])) == helps
+    assert call(db, "report_failing", pod="pod", handlers=["plan"]) == {"plan": helps}
     submit(db, "t")
     [run] = db.claim("pod")
     err(db, run, {"pod": "pod", "worker": "w1"}, wait_ms=0)

@@ -29,7 +29,7 @@ END $$;
 
 -- report_failing(p_query) → document                                    interface; worker
 --
--- Records for ten seconds that {handlers} fail on every worker of {pod}. Returns those that it can leave to another pod.
+-- Records for ten seconds that {handlers} fail on every worker of {pod}. Maps each to whether another pod can serve it.
 -- Errors: 25001, 55P03. Locks: the pod's report.
 CREATE OR REPLACE FUNCTION @iface@.report_failing(p_query jsonb)
 RETURNS TABLE (document jsonb)
@@ -44,5 +44,5 @@ BEGIN
     PERFORM @schema@.read_committed('report_failing');
     PERFORM set_config('synchronous_commit', 'off', true); -- the sweep shares this connection and must not wait for a standby
     UPDATE @schema@.pod_reports p SET failing = v_handlers, failing_until = clock_timestamp() + interval '10 seconds' WHERE p.pod = p_query ->> 'pod';
-    RETURN QUERY SELECT coalesce(jsonb_object_agg(h, true), '{}') FROM unnest(v_handlers) h WHERE @schema@.has_other_pod(p_query ->> 'pod', h);
+    RETURN QUERY SELECT coalesce(jsonb_object_agg(h, @schema@.has_other_pod(p_query ->> 'pod', h)), '{}') FROM unnest(v_handlers) h;
 END $$;

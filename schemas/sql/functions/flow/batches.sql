@@ -143,7 +143,8 @@ BEGIN
         IF x.outcome <> 'created' THEN
             RETURN @schema@.finish_unexecuted(ARRAY[f.run_id], '{batch_failed}', ARRAY[jsonb_build_object('reason', 'batch_not_retried',
                 'detail', format('task %s has effects and cannot be retried (%s); see holdfast show %1$s', v_task,
-                                 coalesce(x.warning, x.outcome)))], 'rejoining') > 0;
+                                 coalesce(x.warning, CASE WHEN @schema@.is_erased(f.merged_into)
+                                     THEN 'it was erased; retry --fresh repeats its effects for this input' END, x.outcome)))], 'rejoining') > 0;
         END IF;
     END IF;
     UPDATE @schema@.flow_runs m SET state = 'merged', merged_into = v_batch, inherited = false WHERE m.run_id = f.run_id;
