@@ -29,7 +29,8 @@ static struct json_node *line_json(const struct broker_record *record,
     json_put_text(b, o, "original_topic", f->topic);
     json_put_integer(b, o, "original_partition", f->partition);
     json_put_integer(b, o, "original_offset", f->offset);
-    json_put_integer(b, o, "original_timestamp_ms", f->timestamp_ms);
+    json_put_integer(b, o, "original_timestamp_ms",
+                     f->offset < 0 ? record->timestamp_ms : f->timestamp_ms);
     json_put_integer(b, o, "tried", f->tried);
     json_put_integer(b, o, "bytes", (int64_t)record->value.n);
     json_put_bool(b, o, "omitted", f->omitted);

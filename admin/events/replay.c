@@ -289,6 +289,12 @@ static struct admin_reply replay_letter(struct admin *a, struct span id,
         return a->failure;
     if (span_eq_text(letter.facts.reason, dead_reason_word(DEAD_NOT_PUBLISHED)))
         return replay_publication(a, id, &letter, corrected != NULL);
+    if (letter.facts.offset < 0) { // a request of the API or a command; its letter identifies it
+        letter.facts.topic = own_topic(a, true);
+        letter.facts.partition = -1 - letter.record.partition;
+        letter.facts.offset = letter.record.offset;
+        letter.facts.timestamp_ms = letter.record.timestamp_ms;
+    }
     const struct json_value *record = corrected != NULL ? corrected : letter.parsed;
     bool is_event = corrected == NULL && !letter.facts.omitted &&
                     config_first_source(a->cfg, letter.facts.topic) != NULL;

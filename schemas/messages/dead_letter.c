@@ -115,8 +115,8 @@ bool dead_letter_decode(const struct raw_header *headers, size_t n_headers,
                                       .detail = last(headers, n_headers, DEAD_LETTER_DETAIL)};
     int64_t partition, tried;
     if (found.topic.p == NULL || found.reason.p == NULL ||
-        !number(last(headers, n_headers, DEAD_LETTER_PARTITION), 0, INT32_MAX, &partition) ||
-        !number(last(headers, n_headers, DEAD_LETTER_OFFSET), 0, INT64_MAX, &found.offset) ||
+        !number(last(headers, n_headers, DEAD_LETTER_PARTITION), -1, INT32_MAX, &partition) ||
+        !number(last(headers, n_headers, DEAD_LETTER_OFFSET), -1, INT64_MAX, &found.offset) ||
         !number(last(headers, n_headers, DEAD_LETTER_TIMESTAMP), INT64_MIN, INT64_MAX,
                 &found.timestamp_ms) ||
         !number(last(headers, n_headers, DEAD_LETTER_TRIED), 0, INT32_MAX, &tried))

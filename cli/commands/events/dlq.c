@@ -12,8 +12,12 @@ static void print_letter(void *opaque, const struct json_value *v, struct span n
     text_addf(&t, "%.19s  ",
               clock_format(field_integer(v, "original_timestamp_ms") * CLOCK_MS, at));
     text_add_json(&t, json_text(json_get(v, "original_topic")));
-    text_addf(&t, "/%lld/%lld  %-18s ", field_integer(v, "original_partition"),
-              field_integer(v, "original_offset"), field_text(v, "reason"));
+    if (field_integer(v, "original_partition") < 0)
+        text_addf(&t, "(no record)");
+    else
+        text_addf(&t, "/%lld/%lld", field_integer(v, "original_partition"),
+                  field_integer(v, "original_offset"));
+    text_addf(&t, "  %-18s ", field_text(v, "reason"));
     text_add_json(&t, json_text(json_get(v, "detail")));
     printf("%s (%lld bytes)\n", t.p, field_integer(v, "bytes"));
 }
