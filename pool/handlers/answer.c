@@ -648,6 +648,15 @@ static bool decide_continue_as_new(struct reading *r)
     return true;
 }
 
+static bool retry_after_is_free(const struct session *s)
+{
+    if (s->config == NULL || s->config->kind != HANDLER_WORKER)
+        return false;
+    bool counts = s->max_attempts != CONFIG_NO_ATTEMPT_LIMIT &&
+                  defaults_have(s->config->defaults, SETTING_limit_retry_after);
+    return !counts && defaults_have(s->config->defaults, SETTING_free_retry_after);
+}
+
 static bool decide_fail(struct reading *r)
 {
     const struct json_value *failure = json_get(r->line, "failure"),
@@ -670,9 +679,7 @@ static bool decide_fail(struct reading *r)
     else if (!json_integer(after, &ms) || ms < 0 || ms > SLEEP_MAX_MS)
         return refuse(r, "\"retry_after_ms\" must be an integer from 0 to %lld",
                       (long long)SLEEP_MAX_MS);
-    const struct config_handler *config = r->session->config;
-    r->d->requested = after != NULL && config != NULL && config->kind == HANDLER_WORKER &&
-                      defaults_have(config->defaults, SETTING_free_retry_after);
+    r->d->requested = after != NULL && retry_after_is_free(r->session);
     r->d->own_delay = after != NULL;
     r->d->word = "retry";
     r->d->release = true;

@@ -49,17 +49,24 @@ func (c *Context) RunID() string { return c.run.invocation.RunID }
 // Traceparent returns the submission's W3C trace context, or "".
 func (c *Context) Traceparent() string { return c.run.invocation.Traceparent }
 
-// Attempt returns 1, plus the attempts that have failed in a row. It differs on replay, so it must not decide what to start.
+// Attempt returns 1, plus the attempts that have failed in a row: on a step's goroutine those of the step.
+// It differs on replay, so it must not decide what to start.
 func (c *Context) Attempt() int {
 	c.run.mu.Lock()
 	defer c.run.mu.Unlock()
+	if from := goroutineOrigin(); from != nil && from.attempt != nil {
+		return from.attempt.number
+	}
 	return c.run.attempt
 }
 
-// IsLastAttempt reports whether the run fails for good when this attempt fails. Like Attempt, it differs on replay.
+// IsLastAttempt reports whether the step or run fails for good when this attempt fails. Like Attempt, it differs on replay.
 func (c *Context) IsLastAttempt() bool {
 	c.run.mu.Lock()
 	defer c.run.mu.Unlock()
+	if from := goroutineOrigin(); from != nil && from.attempt != nil {
+		return from.attempt.number >= c.run.attemptLimit(from.attempt.step)
+	}
 	return c.run.attempt >= c.run.maxAttempts
 }
 

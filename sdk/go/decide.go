@@ -278,7 +278,7 @@ func (r *run) fail(v verdict) {
 		return
 	}
 	reported := v.cause != nil && v.cause.kind == "step"
-	if (v.final || isReported(r.attempt, r.maxAttempts) && !r.isRequested(v)) && !reported && r.checking == nil {
+	if (v.final || isReported(r.attempt, r.maxAttempts) && !r.isRequested(v, r.maxAttempts)) && !reported && r.checking == nil {
 		r.app.report(r.invocation, v)
 	}
 	r.ending = &wire.Decision{

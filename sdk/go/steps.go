@@ -97,6 +97,7 @@ type attempt struct {
 	cancel context.CancelFunc
 	timer  *time.Timer
 	began  time.Time
+	number int // from 1
 
 	returned   bool // its function has
 	leftBehind bool // the task has succeeded without waiting for it
@@ -138,7 +139,10 @@ func (r *run) startSteps(due []*step) {
 
 func (r *run) startAttempt(s *step) {
 	invocation := *r.invocation.as("step", s.name)
-	a := &attempt{step: s, began: time.Now()}
+	a := &attempt{step: s, began: time.Now(), number: 1}
+	if last := r.journal.attempts[s.action.name]; last != nil {
+		a.number += last.Failures
+	}
 	from := &origin{invocation: &invocation, step: s.action.name, run: r, attempt: a}
 	if r.steps.running == nil {
 		r.steps.running = map[*attempt]bool{}
@@ -231,9 +235,17 @@ func (r *run) measured(a *attempt, entry wire.Entry) wire.Entry {
 	return entry
 }
 
+func (r *run) attemptLimit(s *step) int {
+	if r.app.has(setting.InheritAttempts) {
+		return cmp.Or(s.opts.Attempts, r.maxAttempts)
+	}
+	return cmp.Or(s.opts.Attempts, 3)
+}
+
 // isRequested reports whether the error asks for a retry that uses no attempt.
-func (r *run) isRequested(v verdict) bool {
-	return r.app.has(setting.FreeRetryAfter) && !v.final && v.delayMS != nil
+func (r *run) isRequested(v verdict, limit int) bool {
+	counts := limit != wire.NoLimit && r.app.has(setting.LimitRetryAfter)
+	return !counts && r.app.has(setting.FreeRetryAfter) && !v.final && v.delayMS != nil
 }
 
 // isReported reports whether a failed attempt goes to [App.OnError]: the last one or, without a limit, the third.
@@ -253,14 +265,11 @@ func (r *run) attemptFailed(a *attempt, v verdict) {
 	entry := r.measured(a, wire.Entry{})
 	failures := entry.Failures + 1
 	warn(a.ctx, v.failure.Traceback, "attempt %d of step %q failed: %s", failures, a.action.name, v.failure.Detail)
-	attempts, longest := cmp.Or(a.opts.Attempts, 3), time.Minute
-	if r.app.has(setting.InheritAttempts) {
-		attempts = cmp.Or(a.opts.Attempts, r.maxAttempts)
-	}
+	attempts, longest := r.attemptLimit(a.step), time.Minute
 	if r.app.has(setting.LongBackoff) {
 		longest = time.Hour
 	}
-	requested := r.isRequested(v)
+	requested := r.isRequested(v, attempts)
 	if v.final || isReported(failures, attempts) && !requested {
 		r.app.report(*InvocationFrom(a.ctx), v)
 	}

@@ -232,7 +232,8 @@ func (t *task) apply(d *wire.Decision) {
 			longest = 3_600_000
 		}
 		delay := min(number(t.options, "retry_ms", 1000)<<min(t.failures, 30), number(t.options, "retry_max_ms", longest))
-		if d.RetryAfterMS == nil || !t.has(setting.FreeRetryAfter) {
+		counts := t.has(setting.LimitRetryAfter) && t.maxAttempts != wire.NoLimit
+		if counts || d.RetryAfterMS == nil || !t.has(setting.FreeRetryAfter) {
 			t.failures++
 		}
 		t.wakeMS = t.runner.nowMS + *cmp.Or(d.RetryAfterMS, &delay)

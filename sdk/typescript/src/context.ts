@@ -12,7 +12,7 @@ import { race } from "./run/race.js";
 import { type KafkaRecord, kafkaRecord, type WireRecord } from "./records.js";
 import type { Run } from "./run/replay.js";
 import { operationName, Request } from "./tools/requests.js";
-import { insideStep } from "./run/scope.js";
+import { insideStep, scope } from "./run/scope.js";
 import type { Retry } from "./run/steps.js";
 import { namedReceiver, receiverOf } from "./values/type-changes.js";
 import { checkUndo, rollBack, type Undo } from "./tools/undo.js";
@@ -74,14 +74,14 @@ export class Context<Preserve extends boolean = boolean> {
     this.record = run.context.record && kafkaRecord(run.context.record);
   }
 
-  /** 1, plus the attempts that have failed in a row. It differs on replay, so it must not decide what to start. */
+  /** 1, plus the attempts of the calling step or task function that have failed in a row. It differs on replay, so it must not decide what to start. */
   get attempt(): number {
-    return (this.run.context.failures ?? 0) + 1;
+    return scope.getStore()?.attempt?.number ?? (this.run.context.failures ?? 0) + 1;
   }
 
-  /** True if the run fails for good when this attempt fails. Like `attempt`, it differs on replay. */
+  /** True if the step or run fails for good when this attempt fails. Like `attempt`, it differs on replay. */
   get isLastAttempt(): boolean {
-    return this.attempt >= (this.run.context.max_attempts ?? 3);
+    return scope.getStore()?.attempt?.isLast ?? this.attempt >= (this.run.context.max_attempts ?? 3);
   }
 
   /** True while recorded work is being replayed. Use it only to suppress repeated log lines. */

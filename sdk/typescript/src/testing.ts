@@ -820,7 +820,8 @@ export class TestRun<Out = unknown> {
       this.continueAsNew(decision.input);
     } else if (decision.decision === "fail") {
       const requested = decision.retry_after_ms !== undefined;
-      if (!(requested && has(this.task, "free_retry_after"))) this.failures++;
+      const counts = has(this.task, "limit_retry_after") && this.maxAttempts !== NO_LIMIT;
+      if (counts || !(requested && has(this.task, "free_retry_after"))) this.failures++;
       if (this.failures >= this.maxAttempts || (!decision.retry && !requested)) this.end("failed", decision.failure);
       else if (has(this.task, "unlimited_attempts")) this.runner.errors.note(this.streamName(this.taskId), decision.failure, requested);
     } else if (decision.wait === "any") {

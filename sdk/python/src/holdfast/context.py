@@ -22,6 +22,7 @@ from ._run._continuation import ContinueAsNew
 from ._run._event_waits import EventKey, signal_name
 from ._run._live import Request
 from ._run._replay import Handle, Run
+from ._run._steps import current_attempt
 from ._tools import _arguments, _undo
 from ._tools._requests import operation_name
 from ._tools._undo import Undo
@@ -91,13 +92,18 @@ class _Common:
 
     @property
     def attempt(self) -> int:
-        """1, plus the attempts that have failed in a row. It differs on replay, so it must not decide what to start."""
-        return int(self._run.context.get("failures", 0)) + 1
+        """1, plus the attempts of the calling step or task function that have failed in a row.
+
+        It differs on replay, so it must not decide what to start.
+        """
+        step = current_attempt.get()
+        return step.number if step else int(self._run.context.get("failures", 0)) + 1
 
     @property
     def is_last_attempt(self) -> bool:
-        """True if the run fails for good when this attempt fails. Like `attempt`, it differs on replay."""
-        return self.attempt >= int(self._run.context.get("max_attempts", 3))
+        """True if the step or run fails for good when this attempt fails. Like `attempt`, it differs on replay."""
+        step = current_attempt.get()
+        return step.is_last if step else self.attempt >= int(self._run.context.get("max_attempts", 3))
 
     @property
     def stopped(self) -> bool:
@@ -542,7 +548,7 @@ class SyncContext(_Common):
         return self._on_loop(lambda ctx: ctx.request(name, key=key, type=type, timeout=timeout))
 
     def set_state(self, value: object) -> None:
-        self.start.set_state(value)
+        (self._async if self._run.is_plain else self.start).set_state(value)
 
     def emit(self, type: str, data: object = None) -> None:
         self.start.emit(type, data)

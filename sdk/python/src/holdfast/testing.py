@@ -785,7 +785,8 @@ class Run(Generic[Out]):
             longest_ms = int(self._task.options.get("retry_max_ms", _HOUR_MS if has("long_backoff") else _RETRY_MAX_MS))
             first_ms = int(self._task.options.get("retry_ms", _RETRY_MS))
             backoff_ms = min(first_ms << min(self._failures, 30), longest_ms)
-            self._failures += not (has("free_retry_after") and "retry_after_ms" in decision)
+            counts = has("limit_retry_after") and self._max_attempts != NO_LIMIT
+            self._failures += counts or not (has("free_retry_after") and "retry_after_ms" in decision)
             self._wake_ms = self._runner._now_ms + decision.get("retry_after_ms", backoff_ms)
             if not ("retry" in decision or "retry_after_ms" in decision) or self._failures >= self._max_attempts:
                 self._end("failed", decision["failure"])

@@ -543,7 +543,8 @@ export class Run {
     const skipped = this.skipped();
     if (skipped) return this.diverge(skipped, `was not reached, because the task threw ${failure.detail}`, failure);
     if (error instanceof StepFailed && isTaskTimeout(error.failure)) failure.reason = "timeout";
-    const last = isReported((this.context.failures ?? 0) + 1, this.context.max_attempts ?? 3) && !isRequested(this, error);
+    const limit = this.context.max_attempts ?? 3;
+    const last = isReported((this.context.failures ?? 0) + 1, limit) && !isRequested(this, error, limit);
     if ((final || last) && !(error instanceof StepFailed)) report(thrown, this.context); // a step reports its own error
     this.ending = { decision: "fail", failure };
     if (error instanceof RetryAfter) this.ending.retry_after_ms = error.delayMs;

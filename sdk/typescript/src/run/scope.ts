@@ -5,7 +5,13 @@ import type { Origin } from "../worker/logs.js";
 import type { Run } from "./replay.js";
 import type { Strands } from "./strands.js";
 
-/** A step or tool has only `origin` and `writeChunk`. */
+/** What the context tells the code of a step. */
+export interface Attempt {
+  number: number;
+  isLast: boolean;
+}
+
+/** A step or tool has only `origin`, `writeChunk` and `attempt`. */
 export interface Scope {
   run?: Run;
   foreign?: Foreign;
@@ -14,6 +20,7 @@ export interface Scope {
   /** The enclosing calls of functions that an agent adapter records. */
   memos?: { noteAction(): void }[];
   writeChunk?: (value: unknown) => void;
+  attempt?: Attempt;
   /** In a step with an undo: the unfinished branches of each rejected Promise.all(). */
   leftRunning?: Set<Promise<unknown>>;
 }

@@ -10,7 +10,7 @@ import { originOf } from "../worker/logs.js";
 import { withBranches } from "./promise-all.js";
 import type { AttemptEntry, Result } from "../worker/protocol.js";
 import type { Run } from "./replay.js";
-import { scope } from "./scope.js";
+import { type Attempt, scope } from "./scope.js";
 import { report } from "../worker/sentry.js";
 import { clearTimeout, performance, setTimeout } from "./timers.js";
 import type { Receiver } from "../values/type-changes.js";
@@ -97,14 +97,18 @@ export class Steps {
     return this.run.journal.attempts.get(step.action.name)?.failures ?? 0;
   }
 
+  private limit(step: Step): number {
+    return step.retry.attempts ?? defaultAttempts(this.run, DEFAULT_ATTEMPTS);
+  }
+
   /** What the journal keeps about this attempt for operators. */
   private measured(step: Step): Result {
     const [ms, failures] = [Math.round(performance.now() - step.startedAt!), this.failures(step)];
     return failures ? { ms, failures } : { ms };
   }
 
-  private inside<T>(step: Step, work: () => T, writeChunk?: (value: unknown) => void): T {
-    return scope.run({ origin: originOf(this.run.context, step.action.name), writeChunk }, work);
+  private inside<T>(step: Step, work: () => T, writeChunk?: (value: unknown) => void, attempt?: Attempt): T {
+    return scope.run({ origin: originOf(this.run.context, step.action.name), writeChunk, attempt }, work);
   }
 
   start(step: Step): void {
@@ -127,8 +131,10 @@ export class Steps {
         const text = encodeLive("the chunk", value, true);
         if (this.running.get(step)?.controller === controller) this.run.sendChunk(step.action.name, text);
       };
+      const number = this.failures(step) + 1;
+      const attempt = { number, isLast: number >= this.limit(step) };
       const receiver = { what: `the result of step "${step.action.name}"`, preserve: this.run.task?.preserveTypes };
-      const result = stored(await step.caller.runInAsyncScope(() => this.inside(step, execute, write)), receiver);
+      const result = stored(await step.caller.runInAsyncScope(() => this.inside(step, execute, write, attempt)), receiver);
       if (step.leftBehind) this.inside(step, () => this.warnOutlived(step));
       if (signal.aborted) return;
       this.stop(step);
@@ -205,7 +211,8 @@ export class Steps {
     const measured = this.measured(step);
     const inCaller = (work: () => void) => step.caller.runInAsyncScope(() => this.inside(step, work)); // for its Sentry scope
     inCaller(() => warn(`task ${run.context.task_id}: attempt ${failures} of step "${name}" failed:`, thrown));
-    const [limit, requested] = [step.retry.attempts ?? defaultAttempts(run, DEFAULT_ATTEMPTS), isRequested(run, error)];
+    const limit = this.limit(step);
+    const requested = isRequested(run, error, limit);
     const final = error instanceof Fail || (failures >= limit && !requested);
     if (final || (isReported(failures, limit) && !requested)) inCaller(() => report(error, { ...run.context, step: name }));
     if (final) return run.stepFinished(step.action, { error: stringify(failure), ...measured });

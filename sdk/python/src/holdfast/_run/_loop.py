@@ -68,6 +68,10 @@ class Activity:
             self._scheduled = True
             self._loop.call_soon(self._check, context=self._outside)
 
+    def post(self, callback: Callable[..., None], *args: Any) -> None:
+        """Call a function of the engine on its event loop. Thread-safe."""
+        self._loop.call_soon_threadsafe(callback, *args, context=contextvars.Context())
+
     def _check(self) -> None:
         self._scheduled = False
         if self._busy:

@@ -24,7 +24,7 @@ from .._values import _inputs, _json
 from .._values._values import Object, convert_result, dumps, plain
 from .._worker import _jobs, _lingering, _sentry
 from . import _awaits, _loop, _memo
-from ._actions import Action, Retry, Step, is_reported, with_defaults
+from ._actions import NO_LIMIT, Action, DefaultAttempts, Retry, Step, is_reported, with_defaults
 from ._determinism import Watch
 from ._event_waits import EventWaits
 from ._foreign import awaits_external
@@ -316,7 +316,13 @@ class Run:
         return value
 
     def set_state(self, value: object) -> None:
-        self._check_caller()
+        if self.is_plain:
+            self.activity.post(self._set_state, value)
+        else:
+            self._check_caller()
+            self._set_state(value)
+
+    def _set_state(self, value: object) -> None:
         self.journal.set_state(value)
         self.activity.touch()
 
@@ -339,14 +345,18 @@ class Run:
     def has(self, setting: Setting) -> bool:
         return self.defaults in SETTINGS[setting]
 
-    def policy(self, retry: Retry) -> Retry:
-        attempts = self.context.get("max_attempts", 3) if self.has("inherit_attempts") else retry.attempts
-        return with_defaults(retry, attempts, "1h" if self.has("long_backoff") else retry.max_delay)
+    def attempt_limit(self, retry: Retry) -> int:
+        inherits = isinstance(retry.attempts, DefaultAttempts) and self.has("inherit_attempts")
+        return int(self.context.get("max_attempts", 3)) if inherits else retry.attempts
 
-    def is_requested(self, error: BaseException) -> bool:
+    def policy(self, retry: Retry) -> Retry:
+        return with_defaults(retry, self.attempt_limit(retry), "1h" if self.has("long_backoff") else retry.max_delay)
+
+    def is_requested(self, error: BaseException, limit: int) -> bool:
         """Return whether the error asks for a retry that uses no attempt."""
         return (
             self.has("free_retry_after")
+            and (limit == NO_LIMIT or not self.has("limit_retry_after"))
             and isinstance(error, errors.RetryAfter)
             and not isinstance(error, errors.ModelBusy)
         )
@@ -508,7 +518,7 @@ class Run:
         if isinstance(main, errors.StepFailed) and is_task_timeout(main.failure):
             failure["reason"] = "timeout"
         attempt, limit = self.context.get("failures", 0) + 1, self.context.get("max_attempts", 3)
-        last = is_reported(attempt, limit) and not self.is_requested(main)
+        last = is_reported(attempt, limit) and not self.is_requested(main, limit)
         if (final or last) and not isinstance(main, errors.StepFailed):  # the step has reported its own exception
             _sentry.report(error, self.context)
         self._ending = {"decision": "fail", "failure": failure}

@@ -1,9 +1,11 @@
 """Executes the steps of one run, with their timeouts and retries."""
 
 import asyncio
+import contextvars
 import logging
 import time
 import weakref
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from .. import errors
@@ -22,6 +24,17 @@ _OUTLIVED = (
     "to limit a step, use its timeout option instead of a race"
 )
 _warned: set[str] = set()  # task names
+
+
+@dataclass(frozen=True, slots=True)
+class Attempt:
+    """What the context tells the code of a step."""
+
+    number: int
+    is_last: bool
+
+
+current_attempt: contextvars.ContextVar[Attempt | None] = contextvars.ContextVar("holdfast_attempt", default=None)
 
 
 def is_task_timeout(failure: Any) -> bool:
@@ -130,6 +143,8 @@ class Steps:
 
         _jobs.while_queued.set((restart_timeout, self._limit(step) / 3))
         _live.writer.set(writer := _live.ChunkWriter(send_chunk))
+        number = self._failures(step) + 1
+        current_attempt.set(Attempt(number, number >= self._run.attempt_limit(step.retry)))
         try:
             value = await (_execute_whole(step) if step.action in self._run.undoable else step.execute())
             writer.flush()
@@ -156,7 +171,8 @@ class Steps:
         step.context.copy().run(log.warning, message, run.context["task_id"], failures, name, exc_info=error)
         error = errors.unwrap(error)
         failure, measured = errors.describe(error) | more, self._measured(step)
-        retry, requested = run.policy(step.retry), run.is_requested(error)
+        retry = run.policy(step.retry)
+        requested = run.is_requested(error, retry.attempts)
         final = isinstance(error, errors.Fail) or (failures >= retry.attempts and not requested)
         if final or (is_reported(failures, retry.attempts) and not requested):
             step.context.copy().run(_sentry.report, error, run.context, step=name)

@@ -41,12 +41,15 @@ public interface Context {
         return null;
     }
 
-    /** Returns 1, plus the attempts that have failed in a row. It differs on replay, so it must not decide what to start. */
+    /**
+     * Returns 1, plus the attempts that have failed in a row: on a step's thread those of the step. It differs on replay,
+     * so it must not decide what to start.
+     */
     default int attempt() {
         return 1;
     }
 
-    /** Returns whether the run fails for good when this attempt fails. Like {@link #attempt}, it differs on replay. */
+    /** Returns whether the step or run fails for good when this attempt fails. Like {@link #attempt}, it differs on replay. */
     default boolean isLastAttempt() {
         return false;
     }

@@ -543,7 +543,7 @@ final class Replay {
         } else if (!isFinal(error)) {
             decision.put("retry", true);
         }
-        boolean counts = !(run.registry.has(Setting.FREE_RETRY_AFTER) && main instanceof RetryAfterException);
+        boolean counts = !run.isRequested(main, run.maxAttempts);
         boolean last = isFinal(error)
                 || counts && (run.attempt >= run.maxAttempts || SentryReports.isLasting(run.attempt, run.maxAttempts));
         if (last && run.mode != Run.Mode.CHECK && !(main instanceof StepFailedException)) { // a step reports its own

@@ -5,6 +5,7 @@ import com.fasterxml.jackson.databind.node.ArrayNode;
 import com.fasterxml.jackson.databind.node.ObjectNode;
 import holdfast.FailException;
 import holdfast.Invocation;
+import holdfast.RetryAfterException;
 import holdfast.Task;
 import java.util.ArrayList;
 import java.util.Collection;
@@ -162,6 +163,12 @@ public final class Run {
 
     String taskId() {
         return id("task_id");
+    }
+
+    /** Returns whether the error asks for a retry that uses no attempt. */
+    boolean isRequested(Throwable error, int limit) {
+        boolean counts = limit != Integer.MAX_VALUE && registry.has(Setting.LIMIT_RETRY_AFTER);
+        return !counts && registry.has(Setting.FREE_RETRY_AFTER) && error instanceof RetryAfterException;
     }
 
     // Messages from the pod.

@@ -23,6 +23,7 @@ import java.util.function.Consumer;
 /** Executes the steps of one run, with their timeouts and retries. Its methods need the run's lock. */
 final class Steps {
     private static final ThreadLocal<Consumer<Object>> CHUNKS = new ThreadLocal<>();
+    private static final ThreadLocal<Attempt> CURRENT = new ThreadLocal<>();
     private static final Set<String> WARNED = ConcurrentHashMap.newKeySet(); // task names
     private static final String OUTLIVED = "task %s: step \"%s\" kept executing after the task had returned, so no"
             + " concurrency key covered it; to limit a step, use its timeout option instead of a race";
@@ -37,12 +38,14 @@ final class Steps {
 
     private static final class Attempt {
         final Step step;
+        final int number; // from 1
         final long startedAt = Threads.monotonicMs();
         AwaitedWork work; // null until its thread has entered it
         boolean leftBehind; // the task has succeeded without waiting for it
         Future<?> timer;
 
-        Attempt(Step step) {
+        Attempt(Step step, int number) {
+            this.number = number;
             this.step = step;
         }
     }
@@ -76,6 +79,21 @@ final class Steps {
         });
     }
 
+    /** Returns the attempt of the calling thread's step, or else of the task function. */
+    int attemptNumber() {
+        return CURRENT.get() == null ? run.attempt : CURRENT.get().number;
+    }
+
+    int attemptLimit() {
+        return CURRENT.get() == null ? run.maxAttempts : policy(CURRENT.get().step).attempts();
+    }
+
+    private StepOptions policy(Step step) {
+        return step.options.orElse(
+                run.registry.has(Setting.INHERIT_ATTEMPTS) ? run.maxAttempts : step.options.attempts(),
+                run.registry.has(Setting.LONG_BACKOFF) ? Duration.ofHours(1) : step.options.maxDelay());
+    }
+
     boolean anyRunning() {
         return !running.isEmpty();
     }
@@ -96,7 +114,7 @@ final class Steps {
 
     void start(Step step) {
         queued.remove(step.action.name);
-        var attempt = new Attempt(step);
+        var attempt = new Attempt(step, (int) lastAttempt(step, "failures") + 1);
         running.add(attempt);
         long limitMs = step.options.timeout() == null ? run.timeoutMs : Names.millis(step.options.timeout());
         attempt.timer = run.after(limitMs, () -> expire(attempt));
@@ -173,6 +191,7 @@ final class Steps {
         Action<?> action = attempt.step.action;
         var origin = new Logs.Origin(run.identity, action.name, () -> false);
         CHUNKS.set(value -> writeChunk(attempt, value));
+        CURRENT.set(attempt);
         try {
             Object result =
                     attempt.work.call(() -> run.around(Invocation.Kind.STEP, action.name, attempt.step.function::call));
@@ -193,6 +212,7 @@ final class Steps {
             });
         } finally {
             CHUNKS.remove();
+            CURRENT.remove();
             origin.close();
         }
     }
@@ -221,10 +241,8 @@ final class Steps {
                 "task " + run.taskId() + ": attempt " + failures + " of step \"" + name + "\" failed: " + detail,
                 error);
         ObjectNode measured = measured(attempt);
-        StepOptions options = step.options.orElse(
-                run.registry.has(Setting.INHERIT_ATTEMPTS) ? run.maxAttempts : step.options.attempts(),
-                run.registry.has(Setting.LONG_BACKOFF) ? Duration.ofHours(1) : step.options.maxDelay());
-        boolean requested = run.registry.has(Setting.FREE_RETRY_AFTER) && error instanceof RetryAfterException;
+        StepOptions options = policy(step);
+        boolean requested = run.isRequested(error, options.attempts());
         boolean last = error instanceof FailException || failures >= options.attempts() && !requested;
         if (last || SentryReports.isLasting(failures, options.attempts()) && !requested) {
             SentryReports.report(error == null ? new TimeoutException(detail) : error, run.identity, "step", name);

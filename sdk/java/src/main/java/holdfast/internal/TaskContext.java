@@ -66,12 +66,12 @@ final class TaskContext implements Context {
 
     @Override
     public int attempt() {
-        return run.locked(() -> run.attempt);
+        return run.locked(run.steps::attemptNumber);
     }
 
     @Override
     public boolean isLastAttempt() {
-        return run.locked(() -> run.attempt >= run.maxAttempts);
+        return run.locked(() -> run.steps.attemptNumber() >= run.steps.attemptLimit());
     }
 
     @Override

@@ -677,7 +677,8 @@ public final class TestRun<O> {
             long backOffMs = Math.min(
                     option("retry_ms", RETRY_MS) << Math.min(failures, 20),
                     option("retry_max_ms", runner.registry.has(Setting.LONG_BACKOFF) ? 3_600_000 : MAX_RETRY_MS));
-            failures += runner.registry.has(Setting.FREE_RETRY_AFTER) && next.has("retry_after_ms") ? 0 : 1;
+            boolean counts = runner.registry.has(Setting.LIMIT_RETRY_AFTER) && maxAttempts != Integer.MAX_VALUE;
+            failures += !counts && runner.registry.has(Setting.FREE_RETRY_AFTER) && next.has("retry_after_ms") ? 0 : 1;
             wakeMs = runner.nowMs + next.path("retry_after_ms").asLong(backOffMs);
             if (!next.has("retry") && !next.has("retry_after_ms") || failures >= maxAttempts) {
                 end("failed", next.get("failure"));
