@@ -61,6 +61,12 @@ bool worker_is_full(const struct worker_call *call)
     return call->process->slots > 0 && call->process->active.runs >= call->process->slots;
 }
 
+bool worker_leaving(const struct worker_call *call)
+{
+    const struct worker_process *p = call->process;
+    return worker_listens(p->worker) ? p->peer.leave_us != 0 : p->draining;
+}
+
 void worker_kill(struct worker_call *call, const char *why)
 {
     call->process->kill_reason = why;

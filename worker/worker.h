@@ -128,6 +128,8 @@ int worker_protocol(const struct worker_call *call);
 int64_t worker_stop_timeout_us(const struct worker_call *call);
 /* Whether the call's process is being replaced, and waits for its calls to finish. */
 bool worker_draining(const struct worker_call *call);
+/* Its process is about to end. One that only drains may be reconnecting, or a standby. */
+bool worker_leaving(const struct worker_call *call);
 /* Whether the call's process is paused or computing. Its messages are late, and not overdue. */
 bool worker_silent(const struct worker_call *call);
 /* Whether the call's process has connected by itself, so that the pod cannot kill it. */

@@ -60,6 +60,12 @@ struct admin_reply admin_state(struct admin *a, struct span tenant, struct span 
     json_put_text(b, result, "run_id", value_text(live.value, "run"));
     json_put_text(b, result, "status", value_text(live.value, "status"));
     json_put_raw(b, result, "state", state);
+    const struct json_value *checkpoint = json_get(live.value, "checkpoint");
+    if (span_eq(value_text(checkpoint, "$progress_of"), value_text(live.value, "run"))) {
+        checkpoint =
+            mask_run_value(a->cfg, value_text(live.value, "handler"), checkpoint, a->arena);
+        json_put_copy(b, result, "progress", json_get(checkpoint, "$progress"));
+    }
     return (struct admin_reply){.json = json_build(b, result), .note = state};
 }
 

@@ -12,6 +12,7 @@
 #include "pool/handlers/signals_int.h"
 #include "pool/handlers/undos_int.h"
 #include "pool/run/continuation_int.h"
+#include "pool/run/saved_progress_int.h"
 #include "schemas/codec/canon.h"
 #include "schemas/codec/rfc3339.h"
 #include "schemas/messages/intent.h"
@@ -93,6 +94,18 @@ static bool read_checkpoint(struct reading *r)
     if (!json_is(v, JSON_OBJECT))
         return refuse(r, "\"checkpoint\" must be an object, not %s", json_kind_name(json_kind(v)));
     r->d->checkpoint.text = json_write(v, r->arena);
+    return true;
+}
+
+static bool read_progress(struct reading *r)
+{
+    const struct json_value *saved = optional(r->line, "progress");
+    const struct config_handler *config = r->session->config;
+    if (saved != NULL && (config == NULL || config->kind != HANDLER_WORKER))
+        return refuse(r, "\"progress\" is for SDK workers; use \"checkpoint\"");
+    if (saved != NULL && !json_is(saved, JSON_OBJECT))
+        return refuse(r, "\"progress\" must map step names to values");
+    saved_progress_apply(r->session, r->d, saved, optional(r->line, "journal"), r->arena);
     return true;
 }
 
@@ -652,7 +665,7 @@ static bool retry_after_is_free(const struct session *s)
 {
     if (s->config == NULL || s->config->kind != HANDLER_WORKER)
         return false;
-    bool counts = s->max_attempts != CONFIG_NO_ATTEMPT_LIMIT &&
+    bool counts = s->max_attempts != CONFIG_NO_ATTEMPT_LIMIT && !s->knows_of_shutdown &&
                   defaults_have(s->config->defaults, SETTING_limit_retry_after);
     return !counts && defaults_have(s->config->defaults, SETTING_free_retry_after);
 }
@@ -749,7 +762,7 @@ static bool fields_fit(struct reading *r, const struct kind *kind)
 {
     static const char *const common[] = {"decision", "checkpoint", "events",  "detach",
                                          "consume",  "journal",    "keep",    "publish",
-                                         "listen",   "undos",      "withdraw"};
+                                         "listen",   "undos",      "withdraw", "progress"};
     struct span names[COUNT_OF(common) + FIELDS_MAX];
     size_t n = 0;
     for (; n < COUNT_OF(common); n++)
@@ -771,7 +784,7 @@ static bool read_decision(struct reading *r)
         return fields_fit(r, kind) && read_checkpoint(r) && read_events(r) && read_journal(r) &&
                read_publications(r) && read_flag(r, r->line, "keep", &r->d->keep) &&
                read_texts(r, "detach", &r->d->detach, &r->d->detach_n) && kind->decide(r) &&
-               read_listen(r) && read_undos(r) && read_withdraw(r) &&
+               read_listen(r) && read_undos(r) && read_withdraw(r) && read_progress(r) &&
                signals_consume(r->session, optional(r->line, "consume"), r->arena, r->d, &r->why);
     }
     struct span near = span_is_null(word) ? SPAN_NULL : nearest_name(word, words, COUNT_OF(words));

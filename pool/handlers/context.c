@@ -4,6 +4,7 @@
 #include "pool/handlers/signals_int.h"
 #include "pool/ingest/replay_int.h"
 #include "pool/run/wide_wait_int.h"
+#include "pool/run/saved_progress_int.h"
 #include "schemas/codec/rfc3339.h"
 #include "schemas/messages/entity.h"
 
@@ -65,6 +66,9 @@ void context_write(const struct session *s, struct text *t)
     if ((!s->live.changes_only || s->live.echo) && !span_is_null(s->entity_state))
         json_put_raw(b, c, "entity", entity_context(s->entity_state, arena));
     put_json(b, c, "checkpoint", s->checkpoint, "{}");
+    const struct json_value *progress = saved_progress_read(s, arena);
+    if (progress != NULL)
+        json_put_copy(b, c, "progress", progress);
     put_json(b, c, "operations", s->operations, "[]");
     put_json(b, c, "signals", s->signals, "[]");
     put_json(b, c, "earlier", s->live.changes_only ? SPAN_NULL : s->earlier, "[]");

@@ -208,6 +208,19 @@ static void send_with_ticket(struct step *step, const char *verb, struct text *b
     worker_send(&step->call, verb, text_span(body));
 }
 
+/* Tells the code that its grace period has begun. A remote worker outlives its pod. */
+static void announce_shutdown(struct step *step)
+{
+    struct session *s = step->session;
+    if (s->knows_of_shutdown || !step->started || worker_protocol(&step->call) < 3)
+        return;
+    bool moves = s->config->worker_is_remote && worker_resumable(&step->call);
+    s->knows_of_shutdown =
+        worker_leaving(&step->call) || (atomic_load(&step->pool->stopping) && !moves);
+    if (s->knows_of_shutdown)
+        worker_send(&step->call, "leaving", SPAN_LIT("{}"));
+}
+
 static void send_saved(struct step *step, bool drain)
 {
     struct text body CLEANUP(text_free) = TEXT_EMPTY;
@@ -239,6 +252,7 @@ static void saved(void *argument)
         return;
     }
     restart_timeout(step);
+    announce_shutdown(step);
     send_saved(step, drain);
 }
 
@@ -502,6 +516,7 @@ static void on_tick(struct worker_call *call, int64_t now_us)
     }
     if (step->save == SAVE_COMMITTING)
         return;
+    announce_shutdown(step);
     if (session_stopped(step->session) > SESSION_DOUBT)
         finish(step, SESSION_START);
     else if (step->save == SAVE_WAITING)
@@ -558,6 +573,7 @@ static struct step *new_step(struct pool *p, struct session *s)
         .references = 1,
     };
     s->child = step;
+    s->knows_of_shutdown = false;
     return step;
 }
 

@@ -77,6 +77,7 @@ struct session {
     bool traced;        /* the span of its step has ended */
     struct commit_request commit;
     bool undos_checked, has_undos, forgotten_noted; /* see pool/handlers/undos_int.h */
+    bool knows_of_shutdown; /* the worker was sent "leaving" in this invocation */
     struct worker_receipt receipt; /* of the decision that is being committed */
     int64_t lingered_us;           /* see lingering_run_executes() */
     bool outlived;                 /* its code may continue on a worker that has disconnected */

@@ -2,6 +2,7 @@ package holdfast
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -100,6 +101,9 @@ func (r *run) work() {
 			r.send("timer", wire.Timer{At: wakeMS})
 		}
 		r.keepAlive()
+		if r.progress.unsent != nil { // last, so that frequent saves hold back no other step
+			r.commit(nil)
+		}
 	}
 }
 
@@ -220,6 +224,7 @@ func (r *run) commit(decision *wire.Decision) {
 	r.unfollowed = nil
 	batch := r.journal.take()
 	batch.Listen = r.listen()
+	batch.Progress = r.progress.take()
 	if r.races > 0 && len(r.journal.unsaved) == 0 {
 		batch.Withdraw = r.withdraw()
 	}
@@ -242,6 +247,7 @@ func (r *run) commit(decision *wire.Decision) {
 func (r *run) decide(decision *wire.Decision) {
 	send := r.send
 	r.send = nil
+	r.progress.settle(context.Canceled)
 	if decision.Decision == "succeed" || decision.Decision == "continue_as_new" {
 		r.reportUnawaited()
 	}

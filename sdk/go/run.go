@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"holdfast.local/holdfast/internal/jsonvalue"
@@ -92,6 +93,8 @@ type run struct {
 	timeout      time.Duration
 	saving       bool
 	draining     bool
+	shuttingDown atomic.Bool
+	progress     progress
 	stopped      func() // tells the pod that nothing lingers
 	wideWait     int    // so many listed operations stand for all, or 0
 	timerMS      int64  // the invocation's timer in the pod
@@ -149,6 +152,8 @@ func (r *run) open(start *wire.Context, timeout, age time.Duration, send wire.Se
 			r.endBackoff()
 		}
 		clear(r.steps.lingering) // the pod has waited for them
+		r.progress.load(start.Progress)
+		r.shuttingDown.Store(false)
 		r.clockMS, r.clockRead = start.Now.Add(age).UnixMilli(), time.Now()
 		r.savedAt = r.clockRead.Add(-age)
 		r.listener.committed(0)
@@ -183,6 +188,8 @@ func (r *run) Saved(drain bool) {
 	r.update(func() {
 		r.saving, r.draining, r.savedAt = false, drain, time.Now()
 		r.listener.committed(r.nowMS() * 1000)
+		r.progress.settle(nil)
+		r.savePlainJob()
 	})
 }
 
@@ -200,6 +207,7 @@ func (r *run) close() {
 	}
 	r.cancelSteps()
 	r.cancel()
+	r.progress.settle(context.Canceled)
 }
 
 func (r *run) merge(news *wire.News) {

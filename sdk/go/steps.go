@@ -8,6 +8,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"holdfast.local/holdfast/internal/jsonvalue"
@@ -93,11 +94,12 @@ type step struct {
 
 type attempt struct {
 	*step
-	ctx    context.Context
-	cancel context.CancelFunc
-	timer  *time.Timer
-	began  time.Time
-	number int // from 1
+	ctx      context.Context
+	cancel   context.CancelCauseFunc
+	deadline atomic.Pointer[time.Time]
+	timer    *time.Timer
+	began    time.Time
+	number   int // from 1
 
 	returned   bool // its function has
 	leftBehind bool // the task has succeeded without waiting for it
@@ -149,15 +151,19 @@ func (r *run) startAttempt(s *step) {
 	}
 	r.steps.running[a] = true
 	if s.opts.Timeout > 0 {
-		a.ctx, a.cancel = context.WithTimeout(from.attach(s.ctx), s.opts.Timeout)
+		a.ctx, a.cancel = withMovingDeadline(from.attach(s.ctx), &a.deadline)
 	} else {
-		a.ctx, a.cancel = context.WithCancel(from.attach(s.ctx))
+		a.ctx, a.cancel = context.WithCancelCause(from.attach(s.ctx))
 	}
+	r.restartTimeout(a)
 	a.timer = time.AfterFunc(cmp.Or(s.opts.Timeout, r.timeout), func() {
-		if s.opts.Timeout > 0 {
-			<-a.ctx.Done() // so that the step sees DeadlineExceeded and not Canceled
-		}
-		r.update(func() { r.expire(a) })
+		r.update(func() {
+			if left := time.Until(*a.deadline.Load()); left > 0 && r.steps.running[a] {
+				a.timer.Reset(left)
+			} else {
+				r.expire(a)
+			}
+		})
 	})
 	go func() {
 		defer from.adoptGoroutine()()
@@ -167,6 +173,15 @@ func (r *run) startAttempt(s *step) {
 			return err
 		}, func(err error) { r.attemptEnded(a, value, err) })
 	}()
+}
+
+// restartTimeout returns false if the attempt is over.
+func (r *run) restartTimeout(a *attempt) bool {
+	if r.steps.running[a] {
+		deadline := time.Now().Add(cmp.Or(a.opts.Timeout, r.timeout))
+		a.deadline.Store(&deadline)
+	}
+	return r.steps.running[a]
 }
 
 // attemptEnded takes the lock.
@@ -197,7 +212,7 @@ func (r *run) stopAttempt(a *attempt) bool {
 	running := r.steps.running[a]
 	delete(r.steps.running, a)
 	a.timer.Stop()
-	a.cancel()
+	a.cancel(nil)
 	return running
 }
 
@@ -218,6 +233,8 @@ func (r *run) expire(a *attempt) {
 			return
 		}
 		reason, limit = "timeout", "the task's timeout of "+r.timeout.String()
+	} else {
+		a.cancel(context.DeadlineExceeded)
 	}
 	r.abandon(a)
 	r.attemptFailed(a, verdict{failure: Failure{
@@ -244,7 +261,7 @@ func (r *run) attemptLimit(s *step) int {
 
 // isRequested reports whether the error asks for a retry that uses no attempt.
 func (r *run) isRequested(v verdict, limit int) bool {
-	counts := limit != wire.NoLimit && r.app.has(setting.LimitRetryAfter)
+	counts := limit != wire.NoLimit && !r.shuttingDown.Load() && r.app.has(setting.LimitRetryAfter)
 	return !counts && r.app.has(setting.FreeRetryAfter) && !v.final && v.delayMS != nil
 }
 

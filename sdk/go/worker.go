@@ -197,7 +197,7 @@ func (w *worker) receive(id, verb string, body []byte) error {
 			w.send(id, reply, body)
 		})
 		return nil
-	case "start", "check", "saved", "deliver", "stop":
+	case "start", "check", "saved", "deliver", "leaving", "stop":
 		if err := json.Unmarshal(body, &message); err != nil {
 			return err
 		}
@@ -226,6 +226,8 @@ func (w *worker) receive(id, verb string, body []byte) error {
 	case r == nil:
 	case verb == "saved":
 		r.Saved(message.Drain)
+	case verb == "leaving":
+		r.shuttingDown.Store(true)
 	case verb == "deliver":
 		r.Deliver(&message.News)
 	default:

@@ -30,7 +30,7 @@ import { runActions } from "../run-actions.js";
 import { CHILD_TOOL, timeline } from "../timeline.js";
 
 const ROW_LIMIT = 100;
-const SDK_CHECKPOINT = ["$state", "$streamed", "$unfinished"];
+const SDK_CHECKPOINT = ["$state", "$streamed", "$unfinished", "$progress", "$progress_of"];
 const ORDINARY_WAITS = ["approval", "queued", "operation", "child", "signal", "timer"];
 
 /** Shows multi-line fields, such as a traceback, as plain text. @param {unknown} failure */
@@ -122,14 +122,14 @@ function lists(route, task, run, brief) {
   const signals = task.signals.filter(({ consumed_by }) => !consumed_by || (consumed_by === run.run_id && !brief));
   return [
     list("Tool calls", calls, {
-      Step: (call) => link(operationUrl(call), nameOf(call)),
+      Name: (call) => link(operationUrl(call), nameOf(call)),
       Status: callBadge,
       Tool: (call) => call.tool_name,
       Attempts: (call) => call.attempts,
       "Remote ID": (call) => code(call.remote_id),
     }),
     list("Child tasks", children, {
-      Step: (child) => child.step_id,
+      Name: (child) => child.step_id,
       Status: (child) => badge(child.status === "dispatching" ? "running" : child.status),
       Task: (child) => child.remote_id && taskLink({ tenant_id: task.tenant_id, task_id: child.remote_id }),
     }),
@@ -189,10 +189,13 @@ export async function runPage(route) {
   const brief = !route.query.has("all") && ("$chat" in Object(run.input) || run.steps.some(({ name }) => isBookkeeping(name)));
   if (brief) run.steps = run.steps.filter(({ name }) => !isBookkeeping(name));
   const hasCheckpoint = Object.keys(run.checkpoint ?? {}).some((key) => !SDK_CHECKPOINT.includes(key));
+  const saved = Object.entries(run.checkpoint ?? {}).find(([key]) => key === "$progress");
   const progress =
     run.status === "succeeded"
       ? payload("Output", json(run.output))
-      : hasCheckpoint && payload("Checkpoint", json(run.checkpoint));
+      : saved
+        ? payload("Progress", json(saved[1]))
+        : hasCheckpoint && payload("Checkpoint", json(run.checkpoint));
   const failure =
     run.status === "failed"
       ? payload("Failure", failureView(run.failure))

@@ -179,6 +179,18 @@ func State[T any](ctx context.Context, c *Client, taskID string) (state T, err e
 	return jsonvalue.Decode[T](answer.State)
 }
 
+// Progress returns what each unfinished step of the task has saved; a plain job's key is "$task". It needs the API.
+func Progress[T any](ctx context.Context, c *Client, taskID string) (map[string]T, error) {
+	if _, err := c.Status(ctx, taskID); err != nil { // it waits for a submission that is still in Kafka
+		return nil, err
+	}
+	answer := struct{ Progress json.RawMessage }{json.RawMessage("{}")}
+	if err := c.api.request(ctx, c.api.target(nil, "tasks", taskID, "state"), nil, &answer); err != nil {
+		return nil, notFound(err)
+	}
+	return jsonvalue.Decode[map[string]T](answer.Progress)
+}
+
 // RequestOpts are the options of [Request].
 type RequestOpts struct {
 	// SignalID lets the caller repeat a request: the signal is delivered once, and the reply is fetched again.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -69,6 +70,7 @@ type task struct {
 	state                                json.RawMessage
 	chunks                               []Chunk
 	finishedSteps                        map[string]bool
+	savedProgress                        map[string]json.RawMessage
 	revision                             int64
 	failures, idleWakes                  int
 	wakeMS                               int64
@@ -79,6 +81,7 @@ func (t *task) begin() {
 	t.began, t.rolledBack, t.diverged, t.hook = t.runner.next(), false, false, nil
 	t.runID, t.status, t.outcome = names.UUID(), running, nil
 	t.state, t.chunks, t.finishedSteps = nil, nil, map[string]bool{}
+	t.savedProgress = map[string]json.RawMessage{}
 	t.calls, t.named, t.failedAt = nil, map[string]*Call{}, nil
 	t.revision, t.failures, t.idleWakes, t.wakeMS = 0, 0, 0, 0
 	t.awaitedCalls, t.awaitedSignals, t.listen = nil, nil, nil
@@ -194,6 +197,7 @@ func (t *task) apply(d *wire.Decision) {
 		}
 	}
 	t.noteErrors(d)
+	maps.Copy(t.savedProgress, d.Progress)
 	if d.Checkpoint != nil {
 		t.state = jsonvalue.Ordered(d.Checkpoint.State)
 	}
@@ -279,7 +283,7 @@ func (t *task) context() *wire.Context {
 	return &wire.Context{
 		TenantID: "default", TaskID: t.id, RunID: t.runID, Handler: t.handler, Epoch: 1, Revision: t.revision,
 		Failures: t.failures, MaxAttempts: t.maxAttempts, Now: t.runner.Now(), Input: t.input, Journal: t.journal, News: *t.news(),
-		Record: t.kafkaRecord, Entity: t.entity,
+		Record: t.kafkaRecord, Entity: t.entity, Progress: t.savedProgress,
 	}
 }
 

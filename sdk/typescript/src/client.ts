@@ -270,7 +270,16 @@ export class Client {
 
   /** Returns the last committed state of the task's latest run, or null. Throws TaskNotFound or ApiError. */
   async state<State = unknown>(taskId: string): Promise<State | null> {
-    const read = async () => (await this.needApi().request(["tasks", checkTaskId(taskId), "state"])).state;
+    return (await this.live(taskId)).state as State | null;
+  }
+
+  /** Returns what each unfinished step has saved; a plain job's key is "$task". Throws TaskNotFound or ApiError. */
+  async progress<T = unknown>(taskId: string): Promise<Record<string, T>> {
+    return ((await this.live(taskId)).progress ?? {}) as Record<string, T>;
+  }
+
+  private async live(taskId: string): Promise<{ state: unknown; progress?: object }> {
+    const read = () => this.needApi().request(["tasks", checkTaskId(taskId), "state"]);
     try {
       return await read();
     } catch (error) {

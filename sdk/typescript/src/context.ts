@@ -84,6 +84,26 @@ export class Context<Preserve extends boolean = boolean> {
     return scope.getStore()?.attempt?.isLast ?? this.attempt >= (this.run.context.max_attempts ?? 3);
   }
 
+  /** True once the worker's grace period has begun. Save the progress, and throw `new RetryAfter(0)` to move on. */
+  get shuttingDown(): boolean {
+    return this.run.shuttingDown;
+  }
+
+  /** Returns what the calling step or plain job last saved, in any of its attempts, as JSON values. */
+  progress<T = unknown>(): T | undefined {
+    return this.run.progress.get(this.run.progressKey()) as T | undefined;
+  }
+
+  /**
+   * Replaces the progress of the calling step or plain job, and restarts its timeout. Resolves once the value is durable, and rejects
+   * with an AbortError if the attempt has ended. Throws a TypeError if it has no JSON form, and a RangeError above 250,000 bytes.
+   */
+  saveProgress(value: unknown): Promise<void> {
+    const saved = this.run.saveProgress(this.run.progressKey(), encodeLive("the progress", value, false));
+    saved.catch(() => undefined); // a caller that only reports progress need not wait
+    return saved;
+  }
+
   /** True while recorded work is being replayed. Use it only to suppress repeated log lines. */
   get replaying(): boolean {
     return this.run.journal.replaying;

@@ -230,6 +230,8 @@ export class TestRun<Out = unknown> {
   private signals: Signal[] = [];
   private readonly consumed = new Set<string>();
   private readonly streaming = new Set<string>();
+  /** By run. */
+  private readonly savedProgress = new Map<string, Record<string, unknown>>();
   private listen: string[] = [];
   /** Of all its runs, oldest first. */
   private readonly effects: Effect[] = [];
@@ -790,6 +792,7 @@ export class TestRun<Out = unknown> {
     if (failure?.reason === "replay_diverged" && this.task.options.on_diverged === "wait")
       this.runner.refuse("task", this.task.name, "on_diverged", ` (${failure.detail})`);
     this.journal.push({ run_id: this.runId, revision: this.journal.length + 1, entries: decision.journal ?? [] });
+    if (decision.progress) this.savedProgress.set(this.runId, { ...this.savedProgress.get(this.runId), ...decision.progress });
     if (decision.checkpoint) this.state = inStoredOrder(decision.checkpoint.$state);
     for (const entry of decision.journal ?? []) {
       if (entry.type === "done" && entry.kind === "step") this.noteStep(entry.name);
@@ -874,6 +877,7 @@ export class TestRun<Out = unknown> {
       now: this.runner.now.toISOString(),
       input: this.input,
       ...(this.entity && { entity: this.entity }),
+      ...(this.savedProgress.has(this.runId) && { progress: this.savedProgress.get(this.runId) }),
       ...(this.kafkaRecord && this.link === 1 ? { record: this.kafkaRecord } : {}),
       journal: this.journal,
       ...this.news(),

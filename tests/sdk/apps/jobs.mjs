@@ -1,5 +1,6 @@
 // jobs.py in JavaScript.
-import { appendFileSync } from "node:fs";
+import { appendFileSync, existsSync } from "node:fs";
+import { setTimeout as sleep } from "node:timers/promises";
 import { App, RetryAfter, TaskFailed } from "holdfast-sdk";
 import { Runner } from "holdfast-sdk/testing";
 
@@ -13,6 +14,42 @@ function deliver(ctx) {
 
 app.task("deliver", { maxAttempts: 3 }, deliver);
 app.task("deliver_step", (ctx) => ctx.step("post", () => deliver(ctx), { retry: { attempts: 3 } }));
+
+async function hold(name) {
+  while (existsSync(`${process.env.D}/${name}.hold`)) await sleep(20);
+}
+
+async function exportParts(ctx) {
+  for (let part = ctx.progress() ?? 0; part < 6; part++) {
+    if (ctx.shuttingDown) throw new RetryAfter(0);
+    note(ctx.taskId, part);
+    await hold(`${ctx.taskId}-${part}`);
+    await ctx.saveProgress(part + 1);
+  }
+  return "done";
+}
+
+async function flaky(ctx) {
+  const done = ctx.progress() ?? 0;
+  note(ctx.taskId, done);
+  await ctx.saveProgress(done + 1);
+  if (done < 2) throw new Error("503");
+  return "done";
+}
+
+async function beat(ctx) {
+  for (let part = 0; part < 25; part++) await sleep(100).then(() => ctx.saveProgress(part));
+  return "done";
+}
+
+app.task("export", { maxAttempts: 1 }, exportParts);
+app.task("export_step", (ctx) => ctx.step("parts", () => exportParts(ctx), { retry: { attempts: 1 } }));
+app.task("flaky", { retryMs: 10 }, flaky);
+app.task("flaky_steps", async (ctx) => {
+  for (let i = 0; i < 2; i++) await ctx.step("parts", () => flaky(ctx), { retry: { delay: "10ms" } });
+  await ctx.saveProgress("outside a step");
+});
+app.task("heartbeat", (ctx) => ctx.step("beat", () => beat(ctx), { timeout: "2s", retry: { attempts: 1 } }));
 
 app.serve({ connect: process.argv.length === 2 });
 

@@ -40,6 +40,56 @@ def plain_state(ctx):
     ctx.set_state("ended")
 
 
+@app.task(max_attempts=1, timeout="1h")
+def export(ctx):
+    for part in range(ctx.progress or 0, 6):
+        if ctx.shutting_down:
+            raise holdfast.RetryAfter(0)
+        note(ctx.task_id, part)
+        hold(f"{ctx.task_id}-{part}")
+        ctx.save_progress(part + 1)
+    return "done"
+
+
+@app.task
+async def export_step(ctx):
+    return await ctx.step("parts", export.function, ctx, retry=holdfast.Retry(attempts=1))
+
+
+@app.task(retry_ms=10)
+async def flaky(ctx):
+    note(ctx.task_id, done := ctx.progress or 0)
+    await ctx.save_progress(done + 1)
+    if done < 2:
+        raise OSError("503")
+    return "done"
+
+
+@app.task
+async def flaky_steps(ctx):
+    for _ in range(2):
+        await ctx.step("parts", flaky.function, ctx, retry=holdfast.Retry(delay="10ms"))
+    await ctx.save_progress("outside a step")
+
+
+@app.task
+def heartbeat(ctx):
+    def beat():
+        for part in range(25):
+            time.sleep(0.1)
+            ctx.save_progress(part)
+        return "done"
+
+    return ctx.step("beat", beat, timeout="2s", retry=holdfast.Retry(attempts=1))
+
+
+@app.task(plain=True)
+async def many_saves(ctx, input):
+    for row in range(input["saves"]):
+        await ctx.save_progress({"row": row, "secret": "hunter2"})
+    raise holdfast.Fail("so that the progress stays")
+
+
 if __name__ == "__main__":
     for name in sys.argv[1:]:
         try:

@@ -12,6 +12,9 @@ pytestmark = pytest.mark.timeout(600)
 EXPECTED = {
     "deliver": ("failed", ["1 false", "2 false", "3 true"]),
     "deliver_step": ("failed", ["1 false", "2 false", "3 true"]),
+    "flaky": ("done", list("012")),
+    "flaky_steps": ("failed", list("012012")),
+    "heartbeat": ("done", []),
 }
 
 

@@ -31,6 +31,8 @@ type Context struct {
 	Earlier     []News          `json:"earlier,omitempty"`
 	Undos       []StoredUndo    `json:"undos,omitempty"`
 	News
+
+	Progress map[string]json.RawMessage `json:"progress,omitempty"`
 }
 
 // NoLimit is the MaxAttempts of a run or call that has no limit.
@@ -193,7 +195,8 @@ type Batch struct {
 	Listen   []string  `json:"listen,omitempty"`
 	Withdraw []string  `json:"withdraw,omitempty"`
 
-	Checkpoint *Checkpoint `json:"checkpoint,omitempty"`
+	Checkpoint *Checkpoint                `json:"checkpoint,omitempty"`
+	Progress   map[string]json.RawMessage `json:"progress,omitempty"`
 }
 
 // Checkpoint holds the state that clients can read.

@@ -399,13 +399,20 @@ class Client:
 
     def state(self, task_id: str) -> Any:
         """Return the last committed state of the task's latest run, or None. Raises TaskNotFound or ApiError."""
+        return self._live(task_id)["state"]
+
+    def progress(self, task_id: str) -> dict[str, Any]:
+        """Return what each unfinished step has saved; a plain job's key is "$task". Raises TaskNotFound or ApiError."""
+        return dict(self._live(task_id).get("progress", {}))
+
+    def _live(self, task_id: str) -> Any:
         try:
-            return self._need_api().request("tasks", task_id, "state")["state"]
+            return self._need_api().request("tasks", task_id, "state")
         except ApiError as error:
             if error.code != "missing":
                 raise
         self.status(task_id)  # waits for a submission that is still in Kafka
-        return self._need_api().request("tasks", task_id, "state")["state"]
+        return self._need_api().request("tasks", task_id, "state")
 
     def stream(
         self, task_id: str, *, after: str | None = None, logs: bool = False
@@ -603,6 +610,9 @@ class AsyncClient:
 
     async def delete_entity(self, entity: Task[Any, Any] | str, key: object) -> None:
         await self._call(lambda: self._client.delete_entity(entity, key))
+
+    async def progress(self, task_id: str) -> dict[str, Any]:
+        return await self._call(lambda: self._client.progress(task_id))
 
     async def state(self, task_id: str) -> Any:
         return await self._call(lambda: self._client.state(task_id))

@@ -21,6 +21,7 @@ from ._run._actions import Action, Retry
 from ._run._continuation import ContinueAsNew
 from ._run._event_waits import EventKey, signal_name
 from ._run._live import Request
+from ._run._progress import Save
 from ._run._replay import Handle, Run
 from ._run._steps import current_attempt
 from ._tools import _arguments, _undo
@@ -109,6 +110,28 @@ class _Common:
     def stopped(self) -> bool:
         """True once this execution was cancelled, timed out or moved. Long synchronous steps should poll it."""
         return self._run.closed or _lingering.is_abandoned()
+
+    @property
+    def shutting_down(self) -> bool:
+        """True once the worker's grace period has begun. Save the progress, and raise `RetryAfter(0)` to move on."""
+        return self._run.shutting_down
+
+    @property
+    def progress(self) -> Any:
+        """What the calling step or plain job last saved, in any of its attempts, as JSON values. Initially None."""
+        return self._run.progress.get(self._run.progress_key(current_attempt.get()))
+
+    def save_progress(self, value: object) -> Awaitable[None]:
+        """Replace the progress of the calling step or plain job, and restart its timeout.
+
+        In a `def` function it blocks until the value is durable; in a coroutine, await it. Raises ValueError if the
+        value has no JSON form or exceeds 250,000 bytes, and asyncio.CancelledError if the attempt has ended.
+        """
+        run, attempt, save = self._run, current_attempt.get(), Save()
+        key, text = run.progress_key(attempt), _live.encode_state(value, "the progress")
+        run.activity.post(run.save_progress, attempt, key, text, save)
+        save.block_unless_async()
+        return save
 
     def continue_as_new(self, input: object = None) -> NoReturn:
         """End this run like a return, and start the task again with `input` and an empty history.

@@ -215,6 +215,7 @@ class Run(Generic[Out]):
         self.status = "running"
         self._stops_key = False
         self.calls: dict[str, Call] = {}
+        self._saved_progress: Object = {}
         self.state: Any = None
         """The last committed value of ctx.set_state()."""
         self.chunks: list[tuple[str, Any]] = []
@@ -755,6 +756,7 @@ class Run(Generic[Out]):
         self._journal.append(
             {"run_id": self._run_id, "revision": self._revision, "entries": decision.get("journal", [])}
         )
+        self._saved_progress |= decision.get("progress", {})
         if "checkpoint" in decision:
             self.state = stored(decision["checkpoint"]["$state"])
         entries = decision.get("journal", ())
@@ -850,6 +852,8 @@ class Run(Generic[Out]):
         identity = {"tenant_id": "default", "task_id": self.task_id, "run_id": self._run_id, "handler": self._task.name}
         state = {"epoch": 1, "revision": self._revision, "failures": self._failures, "now": self._runner.now}
         state["max_attempts"] = self._max_attempts
+        if self._saved_progress:
+            state["progress"] = self._saved_progress
         if self._kafka_record and self._link == 1:
             state["record"] = self._kafka_record
         if self._entity is not None:

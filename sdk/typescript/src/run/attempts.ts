@@ -17,7 +17,7 @@ export function defaultAttempts(run: Run, otherwise: number): number {
 
 /** Whether the error asks for a retry that uses no attempt. */
 export function isRequested(run: Run, error: unknown, limit: number): boolean {
-  if (limit !== NO_LIMIT && has(run.task, "limit_retry_after")) return false;
+  if (limit !== NO_LIMIT && !run.shuttingDown && has(run.task, "limit_retry_after")) return false;
   return has(run.task, "free_retry_after") && error instanceof RetryAfter && !(error instanceof ModelBusy);
 }
 

@@ -26,6 +26,7 @@ import { Journal, type Loaded, MAX_BATCH_BYTES, PATCH, sizeOf } from "./journal.
 import { checked, parse, parseChecked, stringify, unescape } from "../values/json.js";
 import { Lingering } from "../worker/lingering.js";
 import { plainOutput } from "./output.js";
+import { PLAIN_JOB, Progress } from "./progress.js";
 import type {
   Batch,
   Decision,
@@ -92,6 +93,8 @@ export class Run {
   readonly strands = new Strands();
   readonly lingering = new Lingering(() => this.touch());
   races = 0;
+  readonly progress = new Progress();
+  shuttingDown = false;
   /** Warnings that apply once the function starts durable work, because only then is it replayed. */
   readonly unrecorded: string[] = [];
   /** New handles that nothing has awaited yet. */
@@ -211,6 +214,8 @@ export class Run {
     this.draining = false;
     this.wideWait = context.wide_wait;
     this.lingering.forget(); // the pod has waited for it
+    this.progress.load(context.progress);
+    this.shuttingDown = false;
     this.clockMs = Date.parse(context.now);
     this.received = this.savedAt = performance.now() - ageMs;
     this.events.committed(0);
@@ -247,6 +252,7 @@ export class Run {
     this.draining = drain;
     this.savedAt = performance.now();
     this.events.committed(this.nowMs() * 1000);
+    this.progress.settle(true);
     this.touch();
   }
 
@@ -257,6 +263,7 @@ export class Run {
     clearTimeout(this.recheck);
     clearTimeout(this.keepalive);
     this.foreign.close();
+    this.progress.settle(false);
     this.steps.cancel();
     this.release();
   }
@@ -316,6 +323,20 @@ export class Run {
     this.checkCaller("value");
     if (!this.ending) this.journal.setState(value);
     this.touch();
+  }
+
+  progressKey(): string {
+    const step = scope.getStore()?.attempt?.step;
+    if (step === undefined && this.actions.size)
+      throw new Fail("progress belongs to a step or a plain job; move this into a step", { reason: "invalid_use" });
+    return step ?? PLAIN_JOB;
+  }
+
+  async saveProgress(key: string, text: string): Promise<void> {
+    const ended = this.closed || this.ending !== undefined || scope.getStore()?.attempt?.restartTimeout() === false;
+    if (!ended && this.journal.replaying) return; // the function has passed this point before
+    this.touch();
+    if (ended || !(await this.progress.add(key, text))) throw new DOMException("this attempt has ended", "AbortError");
   }
 
   sendChunk(step: string, data: string): void {
@@ -911,6 +932,7 @@ export class Run {
     } else {
       if (!this.draining && !this.lingering.any) for (const step of due) steps.start(step);
       this.tellPod(earliest(times));
+      if (this.progress.unsent.size) this.commit(); // last, so that frequent saves hold back no other step
     }
   }
 
@@ -1045,6 +1067,7 @@ export class Run {
   private commit(decision?: Decision): void {
     this.unfollowed.length = 0;
     const batch = this.journal.take();
+    if (this.progress.unsent.size) batch.progress = this.progress.take();
     if (batch.journal) this.progressedAt = performance.now();
     const listen = this.events.listen();
     if (listen.length) batch.listen = listen;
@@ -1062,6 +1085,7 @@ export class Run {
 
   protected decide(decision: Decision): void {
     const send = this.send!;
+    this.progress.settle(false);
     this.send = undefined;
     if (decision.decision === "succeed" || decision.decision === "continue_as_new") this.reportUnawaited();
     if (!decision.keep) this.close();

@@ -9,6 +9,9 @@ import type { Strands } from "./strands.js";
 export interface Attempt {
   number: number;
   isLast: boolean;
+  step: string;
+  /** Returns false once the attempt has ended. */
+  restartTimeout(): boolean;
 }
 
 /** A step or tool has only `origin`, `writeChunk` and `attempt`. */

@@ -34,6 +34,8 @@ export interface Step {
   /** Has the AsyncLocalStorage values of the code that called ctx.step(). */
   caller: AsyncResource;
   startedAt?: number;
+  /** When the attempt started, or last saved its progress. */
+  renewedAt?: number;
   /** Settles when the function of the last attempt has ended. */
   attempt?: Promise<void>;
   /** The task has succeeded without waiting for that attempt. */
@@ -79,8 +81,8 @@ export class Steps {
   /** When the last running attempt times out, or 0. */
   lastDeadline(): number {
     const { progressedAt, timeoutMs } = this.run;
-    const deadline = ({ startedAt = 0, timeoutMs: own }: Step) =>
-      own === undefined ? Math.max(startedAt, progressedAt) + timeoutMs : startedAt + own;
+    const deadline = ({ renewedAt = 0, timeoutMs: own }: Step) =>
+      own === undefined ? Math.max(renewedAt, progressedAt) + timeoutMs : renewedAt + own;
     return [...this.running.keys()].reduce((last, step) => Math.max(last, deadline(step)), 0);
   }
 
@@ -115,9 +117,15 @@ export class Steps {
     step.attempt = this.attempt(step);
   }
 
+  private renew(step: Step): true {
+    step.renewedAt = performance.now();
+    this.beforeAttempt?.(step.renewedAt + (step.timeoutMs ?? this.run.timeoutMs));
+    return true;
+  }
+
   private async attempt(step: Step): Promise<void> {
     step.startedAt = performance.now();
-    this.beforeAttempt?.(step.startedAt + (step.timeoutMs ?? this.run.timeoutMs));
+    this.renew(step);
     const controller = new AbortController();
     const { signal } = controller;
     const timer = this.expireAt(step, performance.now() + (step.timeoutMs ?? this.run.timeoutMs));
@@ -132,7 +140,8 @@ export class Steps {
         if (this.running.get(step)?.controller === controller) this.run.sendChunk(step.action.name, text);
       };
       const number = this.failures(step) + 1;
-      const attempt = { number, isLast: number >= this.limit(step) };
+      const restartTimeout = () => this.running.get(step)?.controller === controller && this.renew(step);
+      const attempt = { number, isLast: number >= this.limit(step), step: step.action.name, restartTimeout };
       const receiver = { what: `the result of step "${step.action.name}"`, preserve: this.run.task?.preserveTypes };
       const result = stored(await step.caller.runInAsyncScope(() => this.inside(step, execute, write, attempt)), receiver);
       if (step.leftBehind) this.inside(step, () => this.warnOutlived(step));
@@ -187,11 +196,12 @@ export class Steps {
   }
 
   private expireAt(step: Step, time: number): ReturnType<typeof setTimeout> {
-    return setTimeout(() => this.expire(step, time), Math.min(time - performance.now(), MAX_TIMER_MS));
+    return setTimeout(() => this.expire(step), Math.min(time - performance.now(), MAX_TIMER_MS));
   }
 
-  private expire(step: Step, time: number): void {
+  private expire(step: Step): void {
     const { progressedAt, timeoutMs } = this.run;
+    const time = step.renewedAt! + (step.timeoutMs ?? timeoutMs);
     const own = step.timeoutMs !== undefined;
     // The task's timeout restarts whenever the run records something.
     const deadline = own ? time : Math.max(time, progressedAt + timeoutMs);

@@ -106,6 +106,7 @@ export interface StepContext {
   masked?: boolean;
   can_fail_link?: boolean;
   wide_wait?: number;
+  progress?: Record<string, unknown>;
   earlier?: { operations?: LedgerRow[] }[];
   input: unknown;
   record?: WireRecord;
@@ -140,6 +141,7 @@ export interface Batch {
   listen?: string[];
   withdraw?: string[];
   checkpoint?: { $state: unknown };
+  progress?: Record<string, unknown>;
 }
 
 export interface Decision extends Batch {

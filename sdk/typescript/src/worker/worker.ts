@@ -132,6 +132,9 @@ export class Router {
       this.start(id, body.context, ageMs >= 0 && ageMs <= body.timeout_ms ? ageMs : 0, body.timeout_ms);
     } else if (verb === "saved") {
       this.active.get(id)?.saved(body.drain === true);
+    } else if (verb === "leaving") {
+      const run = this.active.get(id);
+      if (run) run.shuttingDown = true;
     } else if (verb === "deliver") {
       this.active.get(id)?.deliver(body);
     } else if (verb === "stop") {

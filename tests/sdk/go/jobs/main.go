@@ -38,10 +38,62 @@ func deliver(ctx *hf.Context) (string, error) {
 	return "", hf.RetryAfter(time.Millisecond, errors.New("503"))
 }
 
+func hold(name string) {
+	path := filepath.Join(os.Getenv("D"), name+".hold")
+	for _, err := os.Stat(path); err == nil; _, err = os.Stat(path) {
+		time.Sleep(20 * time.Millisecond)
+	}
+}
+
+func export(ctx context.Context) (string, error) {
+	taskID := hf.InvocationFrom(ctx).TaskID
+	part, err := hf.Progress[int](ctx)
+	for ; err == nil && part < 6; part++ {
+		if hf.ShuttingDown(ctx) {
+			return "", hf.RetryAfter(0, nil)
+		}
+		note(taskID, part)
+		hold(fmt.Sprint(taskID, "-", part))
+		err = hf.SaveProgress(ctx, part+1)
+	}
+	return "done", err
+}
+
+func flaky(ctx context.Context) (string, error) {
+	done, err := hf.Progress[int](ctx)
+	note(hf.InvocationFrom(ctx).TaskID, done)
+	if done < 2 {
+		err = errors.New("503")
+	}
+	return "done", errors.Join(err, hf.SaveProgress(ctx, done+1))
+}
+
+func beat(ctx context.Context) (_ string, err error) {
+	for part := 0; err == nil && part < 25; part++ {
+		time.Sleep(100 * time.Millisecond)
+		err = errors.Join(ctx.Err(), hf.SaveProgress(ctx, part))
+	}
+	return "done", err
+}
+
 func main() {
 	task("deliver", deliver, hf.TaskOpts{MaxAttempts: 3})
 	task("deliver_step", func(ctx *hf.Context) (string, error) {
 		return hf.Step(ctx, "post", func(context.Context) (string, error) { return deliver(ctx) }, hf.StepOpts{Attempts: 3})
+	})
+	task("export", func(ctx *hf.Context) (string, error) { return export(ctx) }, hf.TaskOpts{MaxAttempts: 1})
+	task("export_step", func(ctx *hf.Context) (string, error) { return hf.Step(ctx, "parts", export, hf.StepOpts{Attempts: 1}) })
+	task("flaky", func(ctx *hf.Context) (string, error) { return flaky(ctx) })
+	task("flaky_steps", func(ctx *hf.Context) (string, error) {
+		for range 2 {
+			if _, err := hf.Step(ctx, "parts", flaky, hf.StepOpts{Delay: 10 * time.Millisecond}); err != nil {
+				return "", err
+			}
+		}
+		return "", hf.SaveProgress(ctx, "outside a step")
+	})
+	task("heartbeat", func(ctx *hf.Context) (string, error) {
+		return hf.Step(ctx, "beat", beat, hf.StepOpts{Timeout: 2 * time.Second, Attempts: 1})
 	})
 	if len(os.Args) == 1 {
 		app.Serve()

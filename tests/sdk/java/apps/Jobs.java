@@ -7,9 +7,11 @@ import holdfast.StepOptions;
 import holdfast.Task;
 import holdfast.TaskFailedException;
 import holdfast.testing.Runner;
+import java.io.File;
 import java.io.FileWriter;
 import java.io.IOException;
 import java.time.Duration;
+import java.util.concurrent.locks.LockSupport;
 
 /** tests/sdk/apps/jobs.py in Java. */
 public final class Jobs {
@@ -30,19 +32,67 @@ public final class Jobs {
 
     private static String deliver(Context ctx) throws IOException {
         note(ctx.taskId(), ctx.attempt() + " " + ctx.isLastAttempt());
-        throw new RetryAfterException(Duration.ofMillis(1));
+        throw new RetryAfterException(Duration.ofMillis(1), "503");
+    }
+
+    private static void hold(String name) {
+        while (new File(System.getenv("D"), name + ".hold").exists()) {
+            Thread.interrupted();
+            LockSupport.parkNanos(20_000_000);
+        }
+    }
+
+    private static String export(Context ctx) throws IOException {
+        for (int part = ctx.progress(Integer.class).orElse(0); part < 6; part++) {
+            if (ctx.isShuttingDown()) {
+                throw new RetryAfterException(Duration.ZERO, "shutting down");
+            }
+            note(ctx.taskId(), part);
+            hold(ctx.taskId() + "-" + part);
+            ctx.saveProgress(part + 1);
+        }
+        return "done";
+    }
+
+    private static String flaky(Context ctx) throws IOException {
+        int done = ctx.progress(Integer.class).orElse(0);
+        note(ctx.taskId(), done);
+        ctx.saveProgress(done + 1);
+        if (done < 2) {
+            throw new IOException("503");
+        }
+        return "done";
+    }
+
+    private static String beat(Context ctx) throws InterruptedException {
+        for (int part = 0; part < 25; part++) {
+            Thread.sleep(100);
+            ctx.saveProgress(part);
+        }
+        return "done";
     }
 
     public static void main(String[] args) {
         var app = App.withDefaults("0.7");
         app.task(task("deliver").maxAttempts(3), (ctx, none) -> deliver(ctx));
         app.task(task("deliver_step"), (ctx, none) -> ctx.step("post", String.class, StepOptions.DEFAULT.attempts(3), () -> deliver(ctx)));
+        var once = StepOptions.DEFAULT.attempts(1);
+        app.task(task("export").maxAttempts(1), (ctx, none) -> export(ctx));
+        app.task(task("export_step"), (ctx, none) -> ctx.step("parts", String.class, once, () -> export(ctx)));
+        app.task(task("flaky"), (ctx, none) -> flaky(ctx));
+        app.task(task("flaky_steps"), (ctx, none) -> {
+            ctx.step("parts", String.class, () -> flaky(ctx));
+            ctx.step("parts", String.class, () -> flaky(ctx));
+            ctx.saveProgress("outside a step");
+            return "done";
+        });
+        app.task(task("heartbeat"), (ctx, none) -> ctx.step("beat", String.class, once.timeout(Duration.ofSeconds(2)), () -> beat(ctx)));
         if (args.length == 0) {
             app.serve();
         }
         for (String name : args) {
             try {
-                System.out.println(new Runner(app).start(task(name), new None(), name).result());
+                System.out.println(new Runner(app).start(task(name), new None(), name, 0).result());
             } catch (TaskFailedException e) {
                 System.out.println("failed");
             }

@@ -31,12 +31,12 @@ def _limited(what: str, text: str) -> str:
     return text
 
 
-def encode_state(value: object) -> str:
+def encode_state(value: object, what: str = "the state") -> str:
     """Return JSON text that PostgreSQL can store. Raises ValueError."""
     try:
-        return _limited("the state", encode("the state", value))
+        return _limited(what, encode(what, value))
     except TooLarge:
-        raise _too_large("the state") from None
+        raise _too_large(what) from None
 
 
 def encode_message(what: str, value: object, receiver: Receiver | None = None) -> str:

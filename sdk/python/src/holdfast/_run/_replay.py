@@ -30,7 +30,8 @@ from ._event_waits import EventWaits
 from ._foreign import awaits_external
 from ._journal import MAX_BATCH_BYTES, PATCH, Journal
 from ._loop import Branch, branch
-from ._steps import Steps, is_task_timeout
+from ._progress import PLAIN_JOB, Progress, Save
+from ._steps import Attempt, Steps, is_task_timeout
 
 T_co = TypeVar("T_co", covariant=True)
 Send = Callable[[str, Any], None]
@@ -117,6 +118,8 @@ class Run:
         )
         self.actions: dict[str, Action] = {}
         self.races = 0
+        self.progress = Progress()
+        self.shutting_down = False
         self.memos = _memo.Calls()
         self.undoable: list[Action] = []  # steps with an undo
         self.last_effect = ""  # the name of the latest call, child or undo of a step
@@ -184,6 +187,8 @@ class Run:
         self._send, self._timer_ms, self._draining = send, None, False
         self._wide_wait = context.get("wide_wait")
         self.lingering.forget()  # the pod has waited for it
+        self.progress.load(context)
+        self.shutting_down = False
         if context.get("woke_reason") == "retry":
             self._steps.end_backoff()
         self._clock_ms, self._received = _microseconds(context["now"]) // 1000 + int(age_ms), time.monotonic()
@@ -217,6 +222,7 @@ class Run:
     def saved(self, drain: bool) -> None:
         self._saving, self._draining, self._saved_at = False, drain, time.monotonic()
         self._events.committed(self.now_ms() * 1000)
+        self.progress.settle(durable=True)
         self.activity.touch()
 
     def close(self) -> None:
@@ -229,6 +235,7 @@ class Run:
             self._keepalive.cancel()
         self._steps.cancel()
         self._steps.queued.clear()
+        self.progress.settle(durable=False)
         if self._task:
             if self._task.cancel():
                 self.lingering.add(self._task, self._threads)
@@ -326,6 +333,20 @@ class Run:
         self.journal.set_state(value)
         self.activity.touch()
 
+    def progress_key(self, attempt: Attempt | None) -> str:
+        if attempt is None and self.actions:
+            raise errors.Fail("progress belongs to a step or a plain job; move this into a step", reason="invalid_use")
+        return attempt.step if attempt else PLAIN_JOB
+
+    def save_progress(self, attempt: Attempt | None, key: str, text: str, save: Save) -> None:
+        if self.closed or self._ending or (attempt and not attempt.restart_timeout()):
+            save.future.set_result(False)
+        elif self.journal.replaying:  # the function has passed this point before
+            save.future.set_result(True)
+        else:
+            self.progress.add(key, text, save)
+            self.activity.touch()
+
     def send_chunk(self, step: str, text: str) -> None:
         if self._send:
             self._send("chunk", {"step": step, "data": text})
@@ -356,7 +377,7 @@ class Run:
         """Return whether the error asks for a retry that uses no attempt."""
         return (
             self.has("free_retry_after")
-            and (limit == NO_LIMIT or not self.has("limit_retry_after"))
+            and (limit == NO_LIMIT or self.shutting_down or not self.has("limit_retry_after"))
             and isinstance(error, errors.RetryAfter)
             and not isinstance(error, errors.ModelBusy)
         )
@@ -801,6 +822,8 @@ class Run:
             for step in () if self._draining or self.lingering else due:
                 steps.start(step)
             self._tell_pod(min(times, default=None))
+            if self.progress.unsent:  # last, so that frequent saves hold back no other step
+                self._commit(None)
 
     def _tell_pod(self, timer_ms: int | None) -> None:
         assert self._send is not None
@@ -943,6 +966,8 @@ class Run:
         assert self._send is not None
         self._unfollowed.clear()
         batch = self.journal.take()
+        if self.progress.unsent:
+            batch["progress"] = self.progress.take()
         if "journal" in batch:
             self.progressed_at = time.monotonic()
         if listen := self._events.listen(() if self._ending else self._waits.values()):
@@ -958,6 +983,7 @@ class Run:
 
     def _decide(self, decision: Object) -> None:
         send, self._send = self._send, None
+        self.progress.settle(durable=False)
         assert send is not None
         if decision["decision"] in ("succeed", "continue_as_new"):
             self._report_unawaited()

@@ -5,6 +5,7 @@ import contextvars
 import logging
 import time
 import weakref
+from collections.abc import Callable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -32,6 +33,8 @@ class Attempt:
 
     number: int
     is_last: bool
+    step: str
+    restart_timeout: Callable[[], bool]  # False once the attempt has ended
 
 
 current_attempt: contextvars.ContextVar[Attempt | None] = contextvars.ContextVar("holdfast_attempt", default=None)
@@ -136,15 +139,17 @@ class Steps:
             if step.task and step.task is own():  # a thread may outlive its attempt
                 self._run.send_chunk(step.action.name, text)
 
-        def restart_timeout() -> None:
-            if step.timer and step.task and step.task is own():
-                step.timer.cancel()
-                step.timer = asyncio.get_running_loop().call_later(self._limit(step), self._expire, step)
+        def restart_timeout() -> bool:
+            if not (step.timer and step.task and step.task is own()):
+                return False
+            step.timer.cancel()
+            step.timer = asyncio.get_running_loop().call_later(self._limit(step), self._expire, step)
+            return True
 
         _jobs.while_queued.set((restart_timeout, self._limit(step) / 3))
         _live.writer.set(writer := _live.ChunkWriter(send_chunk))
         number = self._failures(step) + 1
-        current_attempt.set(Attempt(number, number >= self._run.attempt_limit(step.retry)))
+        current_attempt.set(Attempt(number, number >= self._run.attempt_limit(step.retry), step.action.name, restart_timeout))
         try:
             value = await (_execute_whole(step) if step.action in self._run.undoable else step.execute())
             writer.flush()

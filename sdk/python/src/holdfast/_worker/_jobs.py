@@ -16,7 +16,7 @@ from ..errors import Fail
 from ..hooks import executing
 from . import _django_connections, _offloaded, _service_loop, _slots
 
-while_queued: contextvars.ContextVar[tuple[Callable[[], None], float]] = contextvars.ContextVar("holdfast_queued")
+while_queued: contextvars.ContextVar[tuple[Callable[[], object], float]] = contextvars.ContextVar("holdfast_queued")
 """What to call while the function waits for a thread, and every how many seconds."""
 _slot: contextvars.ContextVar[_slots.Slot | None] = contextvars.ContextVar("holdfast_slot", default=None)
 _PRIORITIES = {"task": _slots.NEW_RUN, "step": _slots.STARTED_RUN, "tool": _slots.TOOL, "lookup": _slots.TOOL}

@@ -60,7 +60,7 @@ class Slots:
 class Slot:
     """One function's use of the slots. While it waits, `tick` is called on the event loop, and may raise to give up."""
 
-    def __init__(self, slots: Slots, tick: Callable[[], None], interval: float) -> None:
+    def __init__(self, slots: Slots, tick: Callable[[], object], interval: float) -> None:
         self._slots, self._tick, self._interval = slots, tick, interval
         self._held: list[None] = []  # pop() is atomic
 

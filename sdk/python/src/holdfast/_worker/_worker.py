@@ -110,6 +110,8 @@ class Worker:
             self._start(call_id, body["context"], body.get("sent_ms", math.inf), body.get("timeout_ms", Run.timeout_ms))
         elif verb == "saved" and call_id in self._active:
             self._active[call_id].saved(body.get("drain", False))
+        elif verb == "leaving" and call_id in self._active:
+            self._active[call_id].shutting_down = True
         elif verb == "deliver" and call_id in self._active:
             self._active[call_id].deliver(body)
         elif verb == "stop" and call_id in self._active:

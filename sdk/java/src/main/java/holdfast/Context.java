@@ -7,6 +7,7 @@ import java.util.Arrays;
 import java.util.Collection;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.UUID;
 import java.util.concurrent.Callable;
 import java.util.function.Consumer;
@@ -15,7 +16,7 @@ import java.util.function.Consumer;
  * The durable operations of a task function. The methods block; {@link #start} has the same ones without blocking.
  *
  * <p>Only the task function and its branches may use the context. In a step or on another thread, every method except
- * the IDs, {@link #isStopped} and the chunk methods fails with the reason {@code invalid_use}.
+ * the IDs, {@link #isStopped} and those for attempts, progress and chunks fails with the reason {@code invalid_use}.
  *
  * <p>Any method may throw {@link Stopped}. Values pass through JSON, also on the first execution. One that would
  * arrive changed is refused with an {@code IllegalArgumentException} that names its field.
@@ -59,6 +60,26 @@ public interface Context {
 
     /** Returns whether this execution was cancelled, timed out or moved. Its steps are also interrupted. */
     boolean isStopped();
+
+    /** Returns whether the worker's grace period has begun. Save the progress, and throw {@link RetryAfterException}. */
+    default boolean isShuttingDown() {
+        return false;
+    }
+
+    /** Returns what the calling thread's step, or the plain job, last saved in any of its attempts. */
+    default <T> Optional<T> progress(Class<T> type) {
+        return Optional.empty();
+    }
+
+    /**
+     * Replaces the progress of the calling thread's step, or of the plain job, and restarts its timeout. Returns once the
+     * value, of up to 250,000 bytes, is durable.
+     *
+     * @throws Stopped if the attempt has ended
+     */
+    default void saveProgress(Object value) {
+        throw new UnsupportedOperationException();
+    }
 
     /** Starts work without waiting: {@code ctx.all(ctx.start().call(...), ctx.start().step(...))}. */
     Starter start();

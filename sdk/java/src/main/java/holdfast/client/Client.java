@@ -329,6 +329,16 @@ public final class Client implements AutoCloseable {
         return state.isNull() ? Optional.empty() : Optional.of(Values.decode(state, Values.type(type)));
     }
 
+    /** Returns what each unfinished step has saved; a plain job's key is {@code $task}. Needs the API. */
+    public <T> Map<String, T> progress(String taskId, Class<T> type) {
+        status(taskId); // waits for a submission that is still in Kafka
+        Map<String, T> saved = new TreeMap<>();
+        Json.forEachField(
+                api().get(Map.of(), "tasks", taskId, "state").path("progress"),
+                (step, value) -> saved.put(step, Values.decode(value, Values.type(type))));
+        return saved;
+    }
+
     /** Reads the chunks and states of the task's latest run from the beginning, until it ends. Needs the API. */
     public RunStream stream(String taskId) {
         return stream(taskId, null, false);

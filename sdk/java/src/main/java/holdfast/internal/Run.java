@@ -17,6 +17,7 @@ import java.util.Optional;
 import java.util.Set;
 import java.util.TreeSet;
 import java.util.concurrent.Callable;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.Future;
@@ -68,6 +69,8 @@ public final class Run {
     final Branches branches = new Branches(this);
     final Steps steps = new Steps(this);
     final EventWaits events;
+    final Progress progress = new Progress();
+    volatile boolean shuttingDown;
     int attempt;
     int maxAttempts;
     long timeoutMs;
@@ -167,8 +170,24 @@ public final class Run {
 
     /** Returns whether the error asks for a retry that uses no attempt. */
     boolean isRequested(Throwable error, int limit) {
-        boolean counts = limit != Integer.MAX_VALUE && registry.has(Setting.LIMIT_RETRY_AFTER);
+        boolean counts = limit != Integer.MAX_VALUE && !shuttingDown && registry.has(Setting.LIMIT_RETRY_AFTER);
         return !counts && registry.has(Setting.FREE_RETRY_AFTER) && error instanceof RetryAfterException;
+    }
+
+    /** Waits until the value is durable. Returns false if the caller's attempt has ended. */
+    boolean saveProgress(JsonNode value) {
+        var durable = new CompletableFuture<Boolean>();
+        update(() -> {
+            String key = steps.progressKey();
+            if (closed || replay.ending != null || !steps.restartTimeout()) {
+                durable.complete(false);
+            } else if (journal.isReplaying()) { // the function has passed this point before
+                durable.complete(true);
+            } else {
+                progress.add(key, value, durable);
+            }
+        });
+        return durable.join();
     }
 
     // Messages from the pod.
@@ -193,6 +212,8 @@ public final class Run {
                 steps.endBackoff();
             }
             steps.forgetLingering(); // the pod has waited for them
+            progress.load(context.path("progress"));
+            shuttingDown = false;
             clockMs = Json.micros(context.get("now")) / 1000 + ageMs;
             clockSetAt = Threads.monotonicMs();
             savedAt = clockSetAt - ageMs;
@@ -227,6 +248,7 @@ public final class Run {
             draining = drain;
             savedAt = Threads.monotonicMs();
             events.committed(nowMs() * 1000);
+            progress.settle(true);
         });
     }
 
@@ -284,6 +306,7 @@ public final class Run {
             }
             steps.cancel();
             branches.stopAll();
+            progress.settle(false);
         }
     }
 
@@ -376,6 +399,8 @@ public final class Run {
         while (pod != null && !saving) {
             if (replay.ending != null) {
                 end(replay.ending);
+            } else if (actions.isEmpty() && progress.hasUnsent()) { // a plain job is never idle
+                commit(null);
             } else if (branches.proceed()) {
                 return;
             } else if (!replay.advance()) {
@@ -430,6 +455,9 @@ public final class Run {
                 due.forEach(steps::start);
             }
             setTimers(wakeMs);
+            if (progress.hasUnsent()) { // last, so that frequent saves hold back no other step
+                commit(null);
+            }
         }
     }
 
@@ -526,6 +554,9 @@ public final class Run {
     private void commit(ObjectNode decision) {
         replay.unfollowedPatches.clear();
         ObjectNode batch = journal.take();
+        if (progress.hasUnsent()) {
+            batch.set("progress", progress.take());
+        }
         if (batch.has("journal")) {
             progressedAt = Threads.monotonicMs();
         }
@@ -556,6 +587,7 @@ public final class Run {
 
     void decide(ObjectNode decision) {
         Consumer<Message> sender = pod;
+        progress.settle(false);
         pod = null;
         LEASED.remove(this);
         if ((decision.has("output") || decision.has("input")) && mode != Mode.CHECK) {

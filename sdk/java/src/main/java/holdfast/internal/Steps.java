@@ -40,6 +40,7 @@ final class Steps {
         final Step step;
         final int number; // from 1
         final long startedAt = Threads.monotonicMs();
+        long renewedAt = startedAt; // or when it last saved its progress
         AwaitedWork work; // null until its thread has entered it
         boolean leftBehind; // the task has succeeded without waiting for it
         Future<?> timer;
@@ -86,6 +87,22 @@ final class Steps {
 
     int attemptLimit() {
         return CURRENT.get() == null ? run.maxAttempts : policy(CURRENT.get().step).attempts();
+    }
+
+    String progressKey() {
+        if (CURRENT.get() == null && !run.actions.isEmpty()) {
+            throw Failures.invalidUse("progress belongs to the thread of a step, or to a plain job");
+        }
+        return CURRENT.get() == null ? Progress.PLAIN_JOB : CURRENT.get().step.action.name;
+    }
+
+    /** Applies to the calling thread's step, if it has one. Returns false if that attempt has ended. */
+    boolean restartTimeout() {
+        Attempt attempt = CURRENT.get();
+        if (attempt != null) {
+            attempt.renewedAt = Threads.monotonicMs();
+        }
+        return attempt == null || running.contains(attempt);
     }
 
     private StepOptions policy(Step step) {
@@ -161,7 +178,8 @@ final class Steps {
     private void expire(Attempt attempt) {
         Duration own = attempt.step.options.timeout();
         // The task's timeout restarts whenever the run records something.
-        long leftMs = own == null ? run.progressedAt + run.timeoutMs - Threads.monotonicMs() : 0;
+        long since = own == null ? Math.max(run.progressedAt, attempt.renewedAt) : attempt.renewedAt;
+        long leftMs = (own == null ? run.timeoutMs : Names.millis(own)) - (Threads.monotonicMs() - since);
         if (leftMs > 0 && running.contains(attempt)) {
             attempt.timer = run.after(leftMs, () -> expire(attempt));
         } else if (stop(attempt)) {

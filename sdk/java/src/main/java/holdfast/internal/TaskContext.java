@@ -14,6 +14,7 @@ import java.util.Comparator;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.Set;
 import java.util.UUID;
 import java.util.function.Consumer;
@@ -82,6 +83,24 @@ final class TaskContext implements Context {
     @Override
     public boolean isStopped() {
         return run.isClosed();
+    }
+
+    @Override
+    public boolean isShuttingDown() {
+        return run.shuttingDown;
+    }
+
+    @Override
+    public <T> Optional<T> progress(Class<T> type) {
+        JsonNode saved = run.locked(() -> run.progress.values.get(run.steps.progressKey()));
+        return Optional.ofNullable(saved).map(json -> Values.<T>decode(json, Values.type(type)));
+    }
+
+    @Override
+    public void saveProgress(Object value) {
+        if (!run.saveProgress(Values.live("the progress", value))) {
+            throw new Stopped();
+        }
     }
 
     @Override

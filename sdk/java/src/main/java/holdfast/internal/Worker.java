@@ -79,6 +79,7 @@ final class Worker {
         switch (verb) {
             case "saved" -> run.saved(body.path("drain").asBoolean());
             case "deliver" -> run.deliver(body);
+            case "leaving" -> run.shuttingDown = true;
             case "stop" -> {
                 active.remove(id);
                 run.stop(() -> reportStop(id));

@@ -82,6 +82,7 @@ public final class TestRun<O> {
     private KeyQueue queue; // of an entity's event
     boolean applied; // to the entity's state
     private JsonNode state;
+    private final ObjectNode savedProgress = Json.object();
     private String runId;
     private String status;
     private JsonNode outcome;
@@ -103,6 +104,7 @@ public final class TestRun<O> {
     }
 
     private void begin() {
+        savedProgress.removeAll();
         runId = UUID.randomUUID().toString();
         status = "running";
         began = ++runner.sequence;
@@ -431,6 +433,9 @@ public final class TestRun<O> {
         if (kafkaRecord != null && link == 1) {
             context.set("record", kafkaRecord);
         }
+        if (!savedProgress.isEmpty()) {
+            context.set("progress", savedProgress);
+        }
         context.setAll(identity());
         context.setAll(news());
         return context.deepCopy();
@@ -651,6 +656,7 @@ public final class TestRun<O> {
                     headers));
         }
         state = next.has("checkpoint") ? next.get("checkpoint").get("$state") : state;
+        Json.forEachField(next.path("progress"), savedProgress::set);
         for (JsonNode entry : next.path("journal")) {
             if (entry.get("type").asText().equals("attempt")) {
                 chunks.removeIf(chunk -> chunk.step.equals(entry.get("name").asText()));
