@@ -185,21 +185,21 @@ static bool read_listen(struct reading *r)
     return true;
 }
 
-static bool read_withdraw(struct reading *r)
+static bool read_intent_ids(struct reading *r, const char *field, struct span *ret)
 {
-    const struct json_value *ids = optional(r->line, "withdraw");
+    const struct json_value *ids = optional(r->line, field);
     if (ids != NULL && (!json_is(ids, JSON_ARRAY) || json_count(ids) > INTENTS_MAX))
-        return refuse(r, "\"withdraw\" must be an array of at most %d IDs", INTENTS_MAX);
+        return refuse(r, "\"%s\" must be an array of at most %d IDs", field, INTENTS_MAX);
     struct text joined CLEANUP(text_free) = TEXT_EMPTY;
     for (struct json_iter it = json_iter(ids); json_next(&it);) {
         struct span id = json_text(it.value);
         if (id.n == 0 || id.n > KEY_MAX || memchr(id.p, ' ', id.n) != NULL ||
             memchr(id.p, '/', id.n) != NULL)
-            return refuse(r, "\"withdraw\": item %zu must be the \"id\" of an intent", it.index);
+            return refuse(r, "\"%s\": item %zu must be the \"id\" of an intent", field, it.index);
         text_addf(&joined, " %.*s", SPAN_ARG(id));
     }
     if (joined.n > 0)
-        r->d->withdraw = arena_dup(r->arena, (struct span){joined.p + 1, joined.n - 1});
+        *ret = arena_dup(r->arena, (struct span){joined.p + 1, joined.n - 1});
     return true;
 }
 
@@ -272,15 +272,33 @@ static bool unknown_tool(struct reading *r, size_t index, struct span name)
 
 /* Copies an optional integer of a child intent to its options. */
 static bool read_child_option(struct reading *r, const struct json_value *v, const char *name,
-                              int min, int max, struct json_builder *b, struct json_node *options)
+                              int min, int64_t max, struct json_builder *b,
+                              struct json_node *options)
 {
     int64_t value;
     if (optional(v, name) == NULL)
         return true;
     if (!json_integer(json_get(v, name), &value) || value < min || value > max)
-        return refuse(r, "child task: \"%s\" must be an integer from %d to %d", name, min, max);
+        return refuse(r, "child task: \"%s\" must be an integer from %d to %lld", name, min,
+                      (long long)max);
     json_put_integer(b, options, name, value);
     return true;
+}
+
+static bool read_child_labels(struct reading *r, const struct json_value *labels,
+                              struct json_builder *b, struct json_node *options)
+{
+    if (labels == NULL)
+        return true;
+    bool valid = json_is(labels, JSON_OBJECT) && json_count(labels) <= MESSAGE_MAX_LABELS;
+    for (struct json_iter it = json_iter(labels); valid && json_next(&it);)
+        valid = identifier_valid(it.key, MESSAGE_MAX_LABEL_KEY) && json_is(it.value, JSON_STRING) &&
+                json_text(it.value).n <= MESSAGE_MAX_LABEL_VALUE;
+    json_put_copy(b, options, "labels", labels);
+    return valid || refuse(r,
+                           "child task: \"labels\" must map at most %d keys, of 1 to %d characters "
+                           "of A-Z a-z 0-9 _ . : -, to strings of at most %d bytes",
+                           MESSAGE_MAX_LABELS, MESSAGE_MAX_LABEL_KEY, MESSAGE_MAX_LABEL_VALUE);
 }
 
 static struct span child_digest(struct span handler, struct span input, struct arena *arena)
@@ -312,6 +330,8 @@ static bool read_child(struct reading *r, const struct json_value *v, struct fen
         !read_child_option(r, v, "priority", MESSAGE_MIN_PRIORITY, MESSAGE_MAX_PRIORITY, b,
                            options) ||
         !read_child_option(r, v, "max_attempts", 1, MESSAGE_MAX_ATTEMPTS, b, options) ||
+        !read_child_option(r, v, "deadline_ms", 0, SLEEP_MAX_MS, b, options) ||
+        !read_child_labels(r, optional(v, "labels"), b, options) ||
         !read_child_option(r, v, "concurrency_limit", 1, 1000000, b, options))
         return false;
     if (optional(v, "undo") != NULL) {
@@ -348,6 +368,8 @@ static bool intent_fields_fit(struct reading *r, const struct json_value *v)
                                            {"detached", 8},
                                            {"concurrency_key", 15},
                                            {"concurrency_limit", 17},
+                                           {"deadline_ms", 11},
+                                           {"labels", 6},
                                            {"undo", 4}};
     if (json_get(v, "handler") != NULL)
         return known_fields(r, v, "child task", of_child, COUNT_OF(of_child));
@@ -762,7 +784,8 @@ static bool fields_fit(struct reading *r, const struct kind *kind)
 {
     static const char *const common[] = {"decision", "checkpoint", "events",  "detach",
                                          "consume",  "journal",    "keep",    "publish",
-                                         "listen",   "undos",      "withdraw", "progress"};
+                                         "listen",   "undos",      "withdraw", "progress",
+                                         "cancel"};
     struct span names[COUNT_OF(common) + FIELDS_MAX];
     size_t n = 0;
     for (; n < COUNT_OF(common); n++)
@@ -784,7 +807,9 @@ static bool read_decision(struct reading *r)
         return fields_fit(r, kind) && read_checkpoint(r) && read_events(r) && read_journal(r) &&
                read_publications(r) && read_flag(r, r->line, "keep", &r->d->keep) &&
                read_texts(r, "detach", &r->d->detach, &r->d->detach_n) && kind->decide(r) &&
-               read_listen(r) && read_undos(r) && read_withdraw(r) && read_progress(r) &&
+               read_listen(r) && read_undos(r) && read_progress(r) &&
+               read_intent_ids(r, "withdraw", &r->d->withdraw) &&
+               read_intent_ids(r, "cancel", &r->d->cancel) &&
                signals_consume(r->session, optional(r->line, "consume"), r->arena, r->d, &r->why);
     }
     struct span near = span_is_null(word) ? SPAN_NULL : nearest_name(word, words, COUNT_OF(words));

@@ -11,7 +11,7 @@
 #include "schemas/messages/journal.h"
 #include "worker/registry.h"
 
-/* Returns the error of an entry for a step that was not ended on purpose, or NULL. */
+/* Returns the error of an entry for a step that did not end itself on purpose, or NULL. */
 static const struct json_value *unexpected_error(const struct json_value *entry,
                                                  struct arena *arena)
 {
@@ -24,7 +24,8 @@ static const struct json_value *unexpected_error(const struct json_value *entry,
         !json_parse(text, NULL, arena, &error, &invalid))
         return NULL;
     struct span reason = json_text(json_get(error, "reason"));
-    return span_eq_text(reason, "exception") || span_eq_text(reason, "timeout") ? error : NULL;
+    bool interrupted = span_eq_text(reason, "timeout") || span_eq_text(reason, "cancelled");
+    return interrupted || span_eq_text(reason, "exception") ? error : NULL;
 }
 
 static const char *failure_class(const struct decision *d, struct arena *arena)

@@ -56,6 +56,7 @@ type node struct {
 	suspended bool // it is lost, or belongs to a lost branch
 	detached  bool
 	withdrawn bool // the pod was asked to cancel it if it waits for approval
+	cancelled bool // by Cancel
 	observed  bool
 
 	done     bool

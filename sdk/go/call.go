@@ -3,6 +3,8 @@ package holdfast
 import (
 	"cmp"
 	"fmt"
+	"maps"
+	"time"
 
 	"holdfast.local/holdfast/internal/jsonvalue"
 	"holdfast.local/holdfast/internal/names"
@@ -35,6 +37,9 @@ func StartCall[Req, Res any](ctx *Context, name string, tool *Tool[Req, Res], re
 	return startEffect[Res](ctx, "call", name, intent, cmp.Or(err, names.Identifier("tool", tool.name)))
 }
 
+// Labels are those of a child task. [ChildOpts] has a pointer to them, so that it can be compared.
+type Labels map[string]string
+
 // ChildOpts are the options of a child task. A zero field has the default of a submission.
 type ChildOpts struct {
 	Priority    int // -1000 to 1000, higher first
@@ -42,6 +47,10 @@ type ChildOpts struct {
 	// ConcurrencyKey lets at most ConcurrencyLimit tasks with this key, by default one, be active at a time.
 	ConcurrencyKey   string
 	ConcurrencyLimit int
+	// Labels are added to those of the parent.
+	Labels *Labels
+	// Deadline fails the child if it has not ended this long after it was created.
+	Deadline time.Duration
 	// EffectVersion is as in [CallOpts].
 	EffectVersion int
 	// Undo is only for an event that [Child] sends to an entity. A rollback sends it if the event was applied.
@@ -79,7 +88,11 @@ func childIntent[In any](name, handler string, input In, opts ChildOpts) (*wire.
 	if opts.ConcurrencyKey != "" {
 		err = cmp.Or(err, names.ID("ConcurrencyKey", opts.ConcurrencyKey))
 	}
+	if opts.Deadline < 0 || opts.Deadline > maxDelay {
+		err = fmt.Errorf("the deadline of %.80q must be from 0 to 366 days", name)
+	}
 	return &wire.Intent{
+			Labels: maps.Clone(*cmp.Or(opts.Labels, &Labels{})), DeadlineMS: milliseconds(opts.Deadline),
 			Handler: handler, Input: text, Priority: opts.Priority, MaxAttempts: opts.MaxAttempts,
 			ConcurrencyKey: opts.ConcurrencyKey, ConcurrencyLimit: opts.ConcurrencyLimit, EffectVersion: opts.EffectVersion,
 		}, cmp.Or(err, names.Identifier("task", handler), within("Priority", opts.Priority, -1000, 1000),

@@ -45,7 +45,7 @@ func (r *run) advance() bool {
 		return true
 	default:
 		r.work()
-		return r.ending != nil
+		return r.ending != nil || len(r.finished) > 0
 	}
 	return false
 }
@@ -224,7 +224,7 @@ func (r *run) commit(decision *wire.Decision) {
 	r.unfollowed = nil
 	batch := r.journal.take()
 	batch.Listen = r.listen()
-	batch.Progress = r.progress.take()
+	batch.Progress, batch.Cancel = r.progress.take(), r.cancelledChildren()
 	if r.races > 0 && len(r.journal.unsaved) == 0 {
 		batch.Withdraw = r.withdraw()
 	}

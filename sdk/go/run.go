@@ -61,6 +61,7 @@ type run struct {
 	lastEffect   string  // the name of the latest call, child or undo of a step
 	stepsSince   int     // since lastEffect
 	rollbacks    []*node
+	cancelled    []*node
 	unanswered   bool // the function has received a failure, and started no step since
 	listener     listener
 	refused      []*node       // futures that failed before they started

@@ -118,7 +118,7 @@ func (r *run) dueSteps() (due []*step, nextMS int64) {
 	for _, s := range r.steps.queued {
 		if last := r.journal.attempts[s.action.name]; s.action.suspended {
 			continue
-		} else if last != nil && last.Until > now {
+		} else if last != nil && last.Until > now && !s.action.cancelled {
 			nextMS = earliest(nextMS, last.Until)
 		} else {
 			due = append(due, s)
@@ -134,7 +134,11 @@ func (r *run) startSteps(due []*step) {
 			return false
 		}
 		due = due[1:]
-		r.startAttempt(s)
+		if s.action.cancelled {
+			r.endCancelled(s)
+		} else {
+			r.startAttempt(s)
+		}
 		return true
 	})
 }

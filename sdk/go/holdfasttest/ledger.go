@@ -132,6 +132,7 @@ func (t *task) admit(call *Call) {
 		call.child = r.create(intent.Handler, call.Request, t.id+":"+call.Name, intent.MaxAttempts, nil)
 		call.child.parent = t
 		call.child.key, call.child.keyLimit = intent.ConcurrencyKey, cmp.Or(intent.ConcurrencyLimit, 1)
+		call.child.setDeadline(intent)
 		call.started()
 	}
 }
@@ -170,6 +171,7 @@ func (t *task) advance(call *Call) {
 			call.refuse("expired", "approval_timeout", "the call was not approved in time")
 		}
 	case call.Status == "prepared" && call.child != nil:
+		call.child.setDeadline(call.intent)
 		call.rejoin()
 	case call.Status == "prepared":
 		t.dispatch(call)

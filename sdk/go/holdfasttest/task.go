@@ -36,6 +36,7 @@ type task struct {
 	maxAttempts int
 	key         string // of concurrency
 	keyLimit    int
+	deadlineMS  int64 // 0: none
 
 	// Of an entity's event.
 	queue    *keyQueue
@@ -85,6 +86,12 @@ func (t *task) begin() {
 	t.calls, t.named, t.failedAt = nil, map[string]*Call{}, nil
 	t.revision, t.failures, t.idleWakes, t.wakeMS = 0, 0, 0, 0
 	t.awaitedCalls, t.awaitedSignals, t.listen = nil, nil, nil
+}
+
+func (t *task) setDeadline(intent *wire.Intent) {
+	if intent.DeadlineMS > 0 {
+		t.deadlineMS = t.runner.nowMS + intent.DeadlineMS
+	}
 }
 
 func (t *task) send(signal wire.Signal) {
@@ -218,6 +225,14 @@ func (t *task) apply(d *wire.Decision) {
 	}
 	for _, intent := range d.Intents {
 		t.register(intent)
+	}
+	for _, name := range d.Cancel {
+		if call := t.named[name]; call != nil && call.Status == "prepared" {
+			call.Status, call.Approval = "cancelled", ""
+		} else if call != nil && call.child != nil && call.open() {
+			call.child.end("cancelled", cancelled)
+			call.child.stopsKey = false
+		}
 	}
 	for _, name := range d.Withdraw {
 		if call := t.named[name]; call != nil && call.Approval == "pending" {
@@ -365,6 +380,11 @@ func (in *inbox) receive(timeout time.Duration) message {
 
 // execute plays the pod's part of one invocation.
 func (t *task) execute() {
+	if t.deadlineMS != 0 && t.deadlineMS <= t.runner.nowMS {
+		t.deadlineMS = 0 // a retry drops it
+		t.end("failed", json.RawMessage(`{"reason":"deadline_exceeded"}`))
+		return
+	}
 	r, in := t.runner, &inbox{filled: make(chan struct{}, 1)}
 	timeoutMS := number(t.options, "timeout_ms", 300_000)
 	t.discardChunks(func(string) bool { return true })
@@ -381,7 +401,8 @@ func (t *task) execute() {
 		case <-execution.Stop(): // the function's deferred calls must not race with the test
 		case <-time.After(grace):
 		}
-		if t.hasUndos() { // an undo must not overtake a step that is still executing
+		t.wakeMS = min(t.wakeMS, cmp.Or(t.deadlineMS, never))
+		if t.hasUndos() || execution.HasCancelled() { // no cleanup may overtake a step that is still executing
 			select {
 			case <-execution.Stopped():
 			case <-time.After(grace):
@@ -415,7 +436,7 @@ func (t *task) execute() {
 				execution.Deliver(t.news())
 			}
 			execution.Saved(false)
-			if len(decision.Intents)+len(decision.Withdraw) > 0 {
+			if len(decision.Intents)+len(decision.Withdraw)+len(decision.Cancel) > 0 {
 				r.settle()
 				execution.Deliver(t.news())
 			}

@@ -41,6 +41,10 @@ export interface ChildOptions extends Omit<CallOptions, "undo"> {
   priority?: number;
   maxAttempts?: number;
   concurrencyKey?: string;
+  /** Added to those of the parent. */
+  labels?: Record<string, string>;
+  /** The child fails if it has not ended this long after it was created. */
+  deadline?: Duration;
 }
 
 type Outcome<T> = Awaited<T extends () => infer R ? R : T>;
@@ -177,7 +181,8 @@ export class Context<Preserve extends boolean = boolean> {
     if (options.undo && ("detached" in options || (typeof task !== "string" && !task.entity)))
       throw new TypeError(`"${name}" cannot have an undo; only ctx.child() with an entity takes one`);
     const id = operationName("a child name", name);
-    const checked = intentOptions(options);
+    const { deadline, ...rest } = options;
+    const checked = { ...intentOptions(rest), ...(deadline !== undefined && { deadline_ms: milliseconds(deadline) }) };
     return this.run.begin(() => this.run.addCall("child", id, new Request(request, { input }), checked), this.child);
   }
 
@@ -199,6 +204,14 @@ export class Context<Preserve extends boolean = boolean> {
    */
   rollback(): Promise<void> {
     return rollBack(this.run);
+  }
+
+  /**
+   * Cancels steps and children, and waits until they have stopped.
+   * Each handle then throws a failure with the reason "cancelled", unless its work had finished.
+   */
+  cancel(...work: Handle<unknown>[]): Promise<void> {
+    return this.run.cancelWork(work);
   }
 
   /** Waits for a duration, or until a time, without occupying a worker. */

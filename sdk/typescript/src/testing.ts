@@ -232,6 +232,7 @@ export class TestRun<Out = unknown> {
   private readonly streaming = new Set<string>();
   /** By run. */
   private readonly savedProgress = new Map<string, Record<string, unknown>>();
+  private deadlineMs = Infinity;
   private listen: string[] = [];
   /** Of all its runs, oldest first. */
   private readonly effects: Effect[] = [];
@@ -761,6 +762,7 @@ export class TestRun<Out = unknown> {
       call.child = runner.create(intent.handler, intent.input, `${this.taskId}:${call.name}`, intent.max_attempts);
       call.child.parent = this;
       call.child.concurrency = key === undefined ? undefined : { key, limit };
+      call.child.deadlineMs = runner.nowMs + (intent.deadline_ms ?? Infinity);
       call.status = detached ? "succeeded" : "dispatching";
     }
   }
@@ -778,6 +780,7 @@ export class TestRun<Out = unknown> {
       }
       if (changed) child.input = call.request;
       child.restart([]);
+      child.deadlineMs = this.runner.nowMs + (this.effects.find((effect) => effect.call === call)?.intent.deadline_ms ?? Infinity);
     }
     call.status = this.effects.some((effect) => effect.call === call && effect.detached) ? "succeeded" : "dispatching";
   }
@@ -807,6 +810,12 @@ export class TestRun<Out = unknown> {
     this.signals = this.signals.filter((signal) => !decision.consume?.includes(signal.signal_id));
     for (const undo of decision.undos ?? []) this.registerUndo(undo);
     this.awaitedCalls = (decision.intents ?? []).map((intent) => this.register(intent));
+    for (const call of (decision.cancel ?? []).map((name) => this.calls.get(name))) {
+      if (call?.status === "prepared") Object.assign(call, { status: "cancelled", approval: call.approval && "withdrawn" });
+      if (!call?.child || !isOpen(call)) continue;
+      call.child.end("cancelled", { reason: "cancelled" });
+      call.child.stopsKey = false;
+    }
     for (const call of (decision.withdraw ?? []).map((name) => this.calls.get(name)))
       if (call?.approval === "pending") Object.assign(call, { status: "cancelled", approval: "withdrawn" });
     this.awaitedCalls.push(...(decision.operations ?? []).map((id) => this.calls.get(id.split("/")[2]!)!));
@@ -903,6 +912,10 @@ export class TestRun<Out = unknown> {
 
   private async execute(): Promise<void> {
     const { runner } = this;
+    if (this.deadlineMs <= runner.nowMs) {
+      this.deadlineMs = Infinity; // a retry drops it
+      return this.end("failed", { reason: "deadline_exceeded" });
+    }
     if (this.key) this.entity ??= { state: this.key.state };
     const context = this.history();
     const run = new Execution(context, (started) => runTask(this.task, started));
@@ -942,7 +955,7 @@ export class TestRun<Out = unknown> {
           if (body.listen) run.deliver(this.news());
           run.saved(false);
           deadline.refresh();
-          if (!body.intents && !body.withdraw) continue;
+          if (!body.intents && !body.withdraw && !body.cancel) continue;
           await runner.progress();
           run.deliver(this.news());
         }
@@ -952,8 +965,9 @@ export class TestRun<Out = unknown> {
       clearTimeout(timer);
       clearTimeout(deadline);
       run.close();
-      // An undo must not overtake code that is still executing.
-      if (run.lingering.any && this.effects.some((effect) => effect.registered)) {
+      this.wakeMs = Math.min(this.wakeMs, this.deadlineMs);
+      // Neither an undo nor the code after ctx.cancel() may overtake a step that is still executing.
+      if (run.lingering.any && (run.cancelled.length || this.effects.some((effect) => effect.registered))) {
         await new Promise<void>((resolve) => ((timer = setTimeout(resolve, STOP_MS)), run.lingering.whenOver(resolve)));
         clearTimeout(timer);
       }

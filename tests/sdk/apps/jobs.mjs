@@ -51,6 +51,32 @@ app.task("flaky_steps", async (ctx) => {
 });
 app.task("heartbeat", (ctx) => ctx.step("beat", () => beat(ctx), { timeout: "2s", retry: { attempts: 1 } }));
 
+const reason = (handle) => handle.catch((error) => error.failure.reason);
+const sleeper = app.task("sleeper", (ctx) => ctx.sleep("1h"));
+
+app.task("stop_step", async (ctx) => {
+  const work = ctx.step("upload", async (signal) => {
+    note(ctx.taskId, "began");
+    while (!signal.aborted) await sleep(20);
+    await sleep(500);
+    note(ctx.taskId, "stopped");
+  });
+  await ctx.race({ work, watch: ctx.step("watch", () => sleep(200)) });
+  await ctx.cancel(work);
+  await ctx.step("clean", () => note(ctx.taskId, "cleaned"));
+  await ctx.sleep("1ms");
+  return reason(work);
+});
+
+app.task("stop_children", async (ctx) => {
+  const late = ctx.child("late", sleeper, {}, { deadline: "300ms", labels: { part: "7" } });
+  const [started, unstarted] = [ctx.child("started", sleeper), ctx.child("unstarted", sleeper)];
+  await ctx.cancel(unstarted);
+  const expired = await reason(late);
+  await ctx.cancel(late, started);
+  return `${expired} ${await reason(started)} ${await reason(unstarted)}`;
+});
+
 app.serve({ connect: process.argv.length === 2 });
 
 for (const name of process.argv.slice(2)) {

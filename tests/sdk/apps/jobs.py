@@ -90,6 +90,64 @@ async def many_saves(ctx, input):
     raise holdfast.Fail("so that the progress stays")
 
 
+def upload(ctx, task_id):
+    note(task_id, "began")
+    while not ctx.stopped:
+        time.sleep(0.02)
+    time.sleep(0.5)
+    note(task_id, "stopped")
+
+
+def reason(ctx, handle):
+    try:
+        return ctx.wait(handle)
+    except holdfast.ActionFailed as error:
+        return error.failure["reason"]
+
+
+@app.task
+def stop_step(ctx):
+    work = ctx.start.step("upload", upload, ctx, ctx.task_id)
+    ctx.step("watch", time.sleep, 0.2)
+    ctx.cancel(work)
+    ctx.step("clean", note, ctx.task_id, "cleaned")
+    ctx.sleep("1ms")
+    return reason(ctx, work)
+
+
+@app.task
+def sleeper(ctx):
+    ctx.sleep("1h")
+
+
+@app.task
+def stop_children(ctx):
+    late = ctx.start.child("late", sleeper, deadline="300ms", labels={"part": "7"})
+    started, unstarted = ctx.start.child("started", sleeper), ctx.start.child("unstarted", sleeper)
+    ctx.cancel(unstarted)
+    expired = reason(ctx, late)
+    ctx.cancel(late, started)
+    return f"{expired} {reason(ctx, started)} {reason(ctx, unstarted)}"
+
+
+@app.task
+def uploader(ctx, input):
+    upload(ctx, input["notes"])
+
+
+@app.task
+async def middle(ctx, input):
+    await ctx.child("upload", uploader, input)
+
+
+@app.task
+async def stop_family(ctx):
+    work = ctx.child("middle", middle, {"notes": ctx.task_id})
+    await ctx.race(done=work, stop=ctx.signal("stop"))
+    await ctx.cancel(work)
+    await ctx.step("clean", note, ctx.task_id, "cleaned")
+
+
 if __name__ == "__main__":
     for name in sys.argv[1:]:
         try:

@@ -15,6 +15,8 @@ EXPECTED = {
     "flaky": ("done", list("012")),
     "flaky_steps": ("failed", list("012012")),
     "heartbeat": ("done", []),
+    "stop_step": ("cancelled", ["began", "stopped", "cleaned"]),
+    "stop_children": ("deadline_exceeded cancelled cancelled", []),
 }
 
 

@@ -18,6 +18,7 @@
 --                             rewind_signals() and close_mailboxes().
 --   p_notes                   see apply_notes(); pods of release 0.4.0 pass these in p_mailbox
 --   p_withdraw                the step IDs of calls to cancel if they still wait for approval, separated by spaces
+--   p_cancel                  the step IDs of children to cancel, separated by spaces
 --   p_next                    with p_finish: {run_id, input, checkpoint} of the run that continues this one
 --   p_large                   the run's history has passed half of its limit
 --   p_retry_ms                the attempt failed with p_outputs and is due again after this time, or the run fails at max_attempts
@@ -63,7 +64,7 @@ CREATE OR REPLACE FUNCTION @iface@.commit_step(
     p_open_waits jsonb[] DEFAULT NULL,
     p_mailbox jsonb[] DEFAULT NULL,
     p_withdraw text[] DEFAULT NULL,
-    p_next jsonb[] DEFAULT NULL, p_large boolean[] DEFAULT NULL, p_notes jsonb[] DEFAULT NULL)
+    p_next jsonb[] DEFAULT NULL, p_large boolean[] DEFAULT NULL, p_notes jsonb[] DEFAULT NULL, p_cancel text[] DEFAULT NULL)
 RETURNS TABLE (item integer, outcome text, revision bigint, current_epoch bigint, current_owner text, checkpoint jsonb,
     due boolean, woke_reason text, detail text, adopted text[], lock_wait_us bigint, followups boolean,
     code text, live boolean, claimed text[], claimed_at timestamptz, timeline bigint)
@@ -218,7 +219,7 @@ BEGIN
         ELSIF v_waits[n] AND p_stay[n] AND p_retry_ms[n] IS NULL AND v_gate_open AND f.may_stay AND NOT f.paused THEN
             v_live[n] := true;
             -- A wait for nothing but calls that this commit has just registered cannot be over.
-            IF v_known OR NOT v_own_waits OR num_nonnulls(p_wait_signal[n], p_wait_until[n], p_wait_ms[n], p_withdraw[n]) > 0 THEN
+            IF v_known OR NOT v_own_waits OR num_nonnulls(p_wait_signal[n], p_wait_until[n], p_wait_ms[n], p_cancel[n], p_withdraw[n]) > 0 THEN
                 v_listening := v_listening || p_run_ids[n];
             END IF;
             CONTINUE;
@@ -254,6 +255,10 @@ BEGIN
                 cardinality(p_d_item), cardinality(p_s_item), cardinality(p_e_item)) > 0 THEN
         v_done := @schema@.write_optional_parts(t, v_ok, v_write, v_runs, v_end, p_run_ids, p_epochs, p_revisions, p_outputs, p_retry_ms,
             p_withdraw, p_mailbox, p_notes, p_i_item, p_i_step, p_d_item, p_d_operation_id, p_s_item, p_s_signal_id, p_e_item, p_e_type, p_e_body);
+    END IF;
+    IF num_nonnulls(VARIADIC p_cancel) > 0 THEN
+        followups := bool_or(@schema@.request_child_cancels(t, p_run_ids[k.n], string_to_array(p_cancel[k.n], ' '))) IS TRUE OR followups
+        FROM unnest(v_ok) AS k(n) WHERE p_cancel[k.n] IS NOT NULL AND v_end[k.n] IS NULL;
     END IF;
     IF v_ended IS NOT NULL THEN
         IF v_continues THEN

@@ -135,7 +135,8 @@ BEGIN
            array_agg(CASE WHEN @schema@.is_later_link(d.first_run_id)
                           THEN (SELECT @schema@.whole_input(x.input, x.input_parts) FROM @schema@.run_data x WHERE x.run_id = d.last_run_id)
                           ELSE p_inputs[d.n] END) AS inputs,
-           array_agg(d.labels) AS labels, array_agg(d.traceparent) AS traceparents,
+           array_agg(t + (d.options ->> 'deadline_ms')::bigint * interval '1 millisecond') AS deadlines,
+           array_agg(coalesce(d.labels || (d.options -> 'labels'), d.options -> 'labels', d.labels)) AS labels, array_agg(d.traceparent) AS traceparents,
            array_agg(d.tracestate) AS tracestates, array_agg(d.source) AS sources,
            array_agg(p_run_ids[d.n]) FILTER (WHERE (SELECT NOT p.fresh AND (p.prev_run_id IS NOT NULL OR p.below_retry)
                                                     FROM @schema@.agent_runs p WHERE p.run_id = d.parent_run_id)) AS below_retry,
@@ -149,7 +150,7 @@ BEGIN
     INSERT INTO @schema@.agent_tasks (tenant_id, task_id, active_run_id)
     SELECT u.tenant_id, u.task_id, u.run_id FROM unnest(n.tenants, n.tasks, n.run_ids, n.lasts) AS u(tenant_id, task_id, run_id, prev)
     WHERE u.prev IS NULL ORDER BY 1, 2;
-    PERFORM @schema@.create_runs(t, n.run_ids, n.tenants, n.tasks, n.handlers, n.priorities, n.attempts, NULL, NULL, n.firsts,
+    PERFORM @schema@.create_runs(t, n.run_ids, n.tenants, n.tasks, n.handlers, n.priorities, n.attempts, n.deadlines, NULL, n.firsts,
                                  n.prevs, n.fresh, n.inputs, n.labels, n.traceparents, n.tracestates, n.details);
     PERFORM @schema@.rewind_for_retry(n.prevs) WHERE v_actions && '{retry,resume}';
     PERFORM @schema@.resume_runs(t, n.run_ids, n.sources) WHERE 'resume' = ANY (v_actions);
@@ -204,6 +205,10 @@ BEGIN
                WHERE r.run_id = (SELECT c.run_id FROM @schema@.child_runs c WHERE c.operation_id = f.subject))
         RETURNING f.id)
     SELECT ARRAY(SELECT u.id FROM unnest(p_ids) AS u(id) WHERE u.id NOT IN (SELECT h.id FROM held h)) INTO o_done;
+    -- A parent that has cancelled its child goes on to clean up after it.
+    o_done := ARRAY(SELECT f.id FROM @schema@.followups f WHERE f.id = ANY (o_done)
+                      AND (SELECT @schema@.is_stopping(c.run_id) FROM @schema@.child_runs c
+                           WHERE c.operation_id = f.subject AND c.cancel_requested) IS NOT TRUE);
     o_done := @schema@.lock_parents(o_done);
     -- The parent takes over the effects that a retried child has not reached.
     UPDATE @schema@.agent_runs p SET reached_all = NULL
@@ -221,18 +226,43 @@ BEGIN
     WHERE q.status = 'dispatching';
 END $$;
 
+-- request_child_cancels: a locked run cancels these of its children. It can be repeated. True if it queued a follow-up.
+-- Locks: operations.
+CREATE OR REPLACE FUNCTION @schema@.request_child_cancels(t timestamptz, p_run_id uuid, p_steps text[]) RETURNS boolean
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_unstarted text[];
+    v_started   text[];
+BEGIN
+    SELECT array_agg(o.operation_id) FILTER (WHERE o.status = 'prepared'), array_agg(o.operation_id) FILTER (WHERE o.status = 'dispatching')
+    INTO v_unstarted, v_started
+    FROM (SELECT x.operation_id, x.status FROM @schema@.tool_operations x
+          WHERE x.run_id = p_run_id AND x.step_id = ANY (p_steps) AND x.tool_name = 'holdfast.task' AND x.compensates IS NULL
+          ORDER BY x.operation_id || '' FOR NO KEY UPDATE) o;
+    IF v_unstarted IS NOT NULL THEN
+        PERFORM @schema@.cancel_operations(t, v_unstarted);
+        PERFORM @schema@.wake_runs(ARRAY[p_run_id], t) FROM @schema@.agent_runs r WHERE r.run_id = p_run_id AND r.wait_mode IS NULL;
+    END IF;
+    WITH marked AS (UPDATE @schema@.child_runs c SET cancel_requested = true
+                    WHERE c.operation_id = ANY (v_started) AND c.cancel_requested IS NULL RETURNING c.operation_id)
+    INSERT INTO @schema@.followups (kind, subject, tenant_id) SELECT 'cancel_child', m.operation_id, split_part(m.operation_id, '/', 1) FROM marked m;
+    RETURN FOUND;
+END $$;
+
 CREATE OR REPLACE FUNCTION @schema@.cancel_children(p_ids bigint[], OUT o_done bigint[])
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     v_ids    bigint[];
     v_runs   uuid[];
     v_locked uuid[];
+    v_asked  uuid[];
 BEGIN
-    SELECT array_agg(f.id), array_agg(c.run_id) INTO v_ids, v_runs
+    SELECT array_agg(f.id), array_agg(c.run_id), array_agg(c.run_id) FILTER (WHERE c.cancel_requested) INTO v_ids, v_runs, v_asked
     FROM @schema@.followups f LEFT JOIN @schema@.child_runs c ON c.operation_id = f.subject WHERE f.id = ANY (p_ids);
     v_locked := @schema@.endable_runs(ARRAY(SELECT r.run_id FROM @schema@.agent_runs r WHERE r.run_id = ANY (v_runs)
                                             FOR NO KEY UPDATE SKIP LOCKED));
-    PERFORM @schema@.cancel_runs(clock_timestamp(), array_agg(r.run_id), array_agg('the parent run ended'::text), NULL)
+    PERFORM @schema@.cancel_runs(clock_timestamp(), array_agg(r.run_id),
+        array_agg(CASE WHEN r.run_id = ANY (v_asked) THEN 'the parent run cancelled it' ELSE 'the parent run ended' END), NULL)
     FROM @schema@.agent_runs r WHERE r.run_id = ANY (v_locked) AND r.status IN ('pending', 'running');
     PERFORM @schema@.skip_task(k.tenant_id, k.task_id) FROM @schema@.flow_stops s
     CROSS JOIN LATERAL (SELECT x.tenant_id, x.task_id FROM @schema@.agent_tasks x WHERE x.tenant_id = s.tenant_id AND x.task_id = s.task_id

@@ -46,3 +46,11 @@ BEGIN
     o_done := ARRAY(SELECT f.id FROM (SELECT x.id, x.subject::uuid AS run_id FROM @schema@.followups x WHERE x.id = ANY (p_ids) OFFSET 0) f
                     WHERE f.run_id = ANY (o_runs) OR (SELECT r.status = 'pending' FROM @schema@.agent_runs r WHERE r.run_id = f.run_id) IS NOT TRUE);
 END $$;
+
+-- is_stopping: whether code of an ended run, or of a descendant that ends with it, may still be executing.
+CREATE OR REPLACE FUNCTION @schema@.is_stopping(p_run_id uuid) RETURNS boolean
+LANGUAGE plpgsql VOLATILE AS $$
+BEGIN
+    RETURN (SELECT @schema@.may_execute(w, clock_timestamp()) FROM @schema@.worker_leases w WHERE w.run_id = p_run_id) IS TRUE
+        OR @schema@.has_stopping_child(p_run_id);
+END $$;

@@ -33,6 +33,8 @@ type Harness interface {
 type Execution interface {
 	Deliver(news *News)
 	Saved(drain bool)
+	// HasCancelled reports whether the function has cancelled a step or child.
+	HasCancelled() bool
 	// Stop returns a channel that is closed once the function's goroutines have ended.
 	Stop() <-chan struct{}
 	// Stopped returns a channel that is closed once its steps have ended too. Call it after Stop.

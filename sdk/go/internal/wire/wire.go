@@ -140,6 +140,9 @@ type Intent struct {
 	ConcurrencyLimit int             `json:"concurrency_limit,omitempty"`
 	Detached         bool            `json:"detached,omitempty"`
 	Undo             *Undo           `json:"undo,omitempty"`
+
+	Labels     map[string]string `json:"labels,omitempty"`
+	DeadlineMS int64             `json:"deadline_ms,omitempty"`
 }
 
 // Undo is the call that undoes a step (with ID), an earlier call (with Call), or the intent that has it.
@@ -194,6 +197,7 @@ type Batch struct {
 	Consume  []string  `json:"consume,omitzero"`
 	Listen   []string  `json:"listen,omitempty"`
 	Withdraw []string  `json:"withdraw,omitempty"`
+	Cancel   []string  `json:"cancel,omitempty"`
 
 	Checkpoint *Checkpoint                `json:"checkpoint,omitempty"`
 	Progress   map[string]json.RawMessage `json:"progress,omitempty"`

@@ -50,6 +50,10 @@ class ChildOptions(TypedDict, total=False):
     priority: int
     max_attempts: int
     concurrency_key: str
+    labels: dict[str, str]
+    """Added to those of the parent."""
+    deadline: Duration
+    """The child fails if it has not ended this long after it was created."""
     effect_version: int
     undo: Undo
     """Only for an event to an entity. A rollback sends it if the event was applied."""
@@ -265,12 +269,21 @@ class Context(_Common):
             options["undo"] = undo.value
         elif "undo" in options:
             raise TypeError("the option undo takes Undo(entity, event)")
+        if (deadline := options.pop("deadline", None)) is not None:
+            options["deadline_ms"] = milliseconds(cast(Duration, deadline))
         key = operation_name("a child name", name)
         request = _arguments.for_child(name, task, input, self._run.journal.starts.get(key))
         _with_version(options)
         action = self._run.create("child", key)
         action.function = None if isinstance(task, str) else task.function
         return self._run.add_call(action, request, {"input": input}, **options)
+
+    async def cancel(self, *work: Handle[Any]) -> None:
+        """Cancel steps and children, and wait until they have stopped.
+
+        Each handle then raises a failure with the reason "cancelled", unless its work had finished.
+        """
+        await self._run.cancel(work)
 
     async def rollback(self) -> None:
         """Undo what the task has done so far, newest first, and wait until that is complete.
@@ -536,6 +549,9 @@ class SyncContext(_Common):
         self, name: str, task: Task[U, Any] | str, input: U | None = None, **options: Unpack[ChildOptions]
     ) -> None:
         self._on_loop(lambda ctx: ctx.spawn(name, task, input, **options))
+
+    def cancel(self, *work: Handle[Any]) -> None:
+        self._on_loop(lambda ctx: ctx.cancel(*work))
 
     def rollback(self) -> None:
         self._on_loop(lambda ctx: ctx.rollback())

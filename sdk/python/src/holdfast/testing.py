@@ -193,6 +193,7 @@ class Run(Generic[Out]):
         self._kafka_record: Object | None = None
         self._journal: list[Object] = []
         self._link, self._first_input = 1, None
+        self._deadline_ms = math.inf
         self._earlier_links: list[Object] = []  # their journal rows, which hold replies
         self._signals: list[Object] = []
         self._consumed: set[str] = set()
@@ -683,6 +684,7 @@ class Run(Generic[Out]):
             call.child = self._runner._create(intent["handler"], call.request, task_id, intent.get("max_attempts"))
             call.child._parent = self
             call.child._key = intent.get("concurrency_key"), intent.get("concurrency_limit", 1)
+            call.child._deadline_ms = self._runner._now_ms + intent.get("deadline_ms", math.inf)
             call.status = "succeeded" if call._detached else "dispatching"
 
     @staticmethod
@@ -699,6 +701,7 @@ class Run(Generic[Out]):
             if changed:
                 child._input = stored(call.request)
             child._restart([])
+            child._deadline_ms = child._runner._now_ms + call._intent.get("deadline_ms", math.inf)
         call.status = "succeeded" if call._detached else "dispatching"
 
     def _is_sending_undos(self) -> bool:
@@ -774,6 +777,12 @@ class Run(Generic[Out]):
             self._register_undo(undo)
         for intent in decision.get("intents", ()):
             self._register(intent)
+        for name in decision.get("cancel", ()):
+            if (call := self.calls.get(name)) and call.status == "prepared":
+                call.status, call.approval = "cancelled", call.approval and "withdrawn"
+            elif call and call.child and call.status in _OPEN:
+                call.child._end("cancelled", {"reason": "cancelled"})
+                call.child._stops_key = False
         for name in decision.get("withdraw", ()):
             if (call := self.calls.get(name)) and call.approval == "pending":
                 call.status, call.approval = "cancelled", "withdrawn"
@@ -882,6 +891,10 @@ class Run(Generic[Out]):
                 call._settled = self._runner._now_ms, next(self._runner._sequence)
 
     async def _execute(self) -> None:
+        if self._deadline_ms <= self._runner._now_ms:
+            self._deadline_ms = math.inf  # a retry drops it
+            self._end("failed", {"reason": "deadline_exceeded"})
+            return
         if self._entity_key and self._entity is None:
             self._entity = self._runner._entities.get(self._entity_key, {})
         context, runner = self.history(), self._runner
@@ -921,15 +934,17 @@ class Run(Generic[Out]):
                     if "listen" in body:
                         run.deliver(self._news())
                     run.saved(drain=False)
-                    if "intents" in body or "withdraw" in body:
+                    if "intents" in body or "withdraw" in body or "cancel" in body:
                         await runner._progress()
                         run.deliver(self._news())
         finally:
             self._executing = False
+            self._wake_ms = min(self._wake_ms, self._deadline_ms)
             if timer:
                 timer.cancel()
             run.close()
-            if run.lingering and any(call._registered for call in self._effects):  # an undo must not overtake it
+            # Neither an undo nor the code after ctx.cancel() may overtake it.
+            if run.lingering and (run.cancelled or any(call._registered for call in self._effects)):
                 stopped = asyncio.Event()
                 run.lingering.when_over(stopped.set)
                 with contextlib.suppress(TimeoutError):

@@ -39,6 +39,8 @@ export class Action<T = unknown> implements Handle<T> {
   detached = false;
   /** The pod was asked to cancel it if it waits for approval. */
   withdrawn = false;
+  /** By ctx.cancel(). */
+  cancelled = false;
   /** It is treated as the work of a losing branch, even while it is awaited. */
   givenUp = false;
   /** A step's attempt is aborted once nothing wants its result. */

@@ -93,6 +93,7 @@ export class Run {
   readonly strands = new Strands();
   readonly lingering = new Lingering(() => this.touch());
   races = 0;
+  readonly cancelled: Action[] = [];
   readonly progress = new Progress();
   shuttingDown = false;
   /** Warnings that apply once the function starts durable work, because only then is it replayed. */
@@ -470,6 +471,26 @@ export class Run {
     }
     if (!action.waiters.size) this.awaited.delete(action);
     this.changed = true;
+  }
+
+  async cancelWork(handles: Handle<unknown>[]): Promise<void> {
+    this.checkCaller("value");
+    const actions = handles as Action[];
+    if (!actions.every((one) => one instanceof Action && this.actions.get(one.name) === one && ["step", "child"].includes(one.kind)))
+      throw new Fail("cancel() takes the handles of this task's steps and children", { reason: "invalid_use" });
+    for (const action of actions.filter(({ done }) => !done)) {
+      action.cancelled = true;
+      this.cancelled.push(action);
+      this.steps.interrupt(action);
+      this.journal.unsaved.push({});
+    }
+    for (const action of actions) {
+      try {
+        await action;
+      } catch (error) {
+        if (!(error instanceof ActionFailed)) throw error;
+      }
+    }
   }
 
   /** Stops the losing branches of a race. */
@@ -1073,6 +1094,8 @@ export class Run {
     if (listen.length) batch.listen = listen;
     const withdraw = this.races && !this.journal.unsaved.length ? this.takeWithdrawals() : [];
     if (withdraw.length) batch.withdraw = withdraw;
+    const children = this.cancelled.filter(({ intent, done }) => intent && !done).slice(0, MAX_WAITED_OPERATIONS);
+    if (children.length) batch.cancel = children.map(({ name }) => name);
     if (!decision || this.journal.unsaved.length) {
       this.saving = true;
       return this.send!(

@@ -87,6 +87,7 @@ export class Steps {
   }
 
   dueMs(step: Step): number {
+    if (step.action.cancelled) return 0;
     return this.run.journal.attempts.get(step.action.name)?.until ?? 0;
   }
 
@@ -114,7 +115,18 @@ export class Steps {
   }
 
   start(step: Step): void {
-    step.attempt = this.attempt(step);
+    if (!step.action.cancelled) return void (step.attempt = this.attempt(step));
+    // Nothing lingers when a step may start.
+    this.queued.delete(step.action.name);
+    this.run.stepFinished(step.action, { error: stringify({ reason: "cancelled", detail: "the task cancelled it" }), ms: 0 });
+    this.run.touch();
+  }
+
+  interrupt(action: Action): void {
+    const step = [...this.running.keys()].find((running) => running.action === action);
+    if (!step) return;
+    this.abort(step, true);
+    this.queued.set(action.name, step);
   }
 
   private renew(step: Step): true {

@@ -128,6 +128,7 @@ export interface Intent {
   max_attempts?: number;
   concurrency_key?: string;
   concurrency_limit?: number;
+  deadline_ms?: number;
   undo?: { tool: string; request: unknown };
 }
 
@@ -140,6 +141,7 @@ export interface Batch {
   consume?: string[];
   listen?: string[];
   withdraw?: string[];
+  cancel?: string[];
   checkpoint?: { $state: unknown };
   progress?: Record<string, unknown>;
 }

@@ -76,6 +76,41 @@ func beat(ctx context.Context) (_ string, err error) {
 	return "done", err
 }
 
+func reason(value string, err error) string {
+	if failed := (*hf.ActionError)(nil); errors.As(err, &failed) {
+		return failed.Failure.Reason
+	}
+	return value
+}
+
+func stopStep(ctx *hf.Context) (string, error) {
+	work := hf.StartStep(ctx, "upload", func(step context.Context) (string, error) {
+		note(ctx.TaskID(), "began")
+		<-step.Done()
+		time.Sleep(500 * time.Millisecond)
+		note(ctx.TaskID(), "stopped")
+		return "done", nil
+	})
+	watch := hf.StartStep(ctx, "watch", func(context.Context) (time.Time, error) { return <-time.After(200 * time.Millisecond), nil })
+	_, err := hf.Race(ctx, work, watch)
+	if err = errors.Join(err, hf.Cancel(ctx, work)); err != nil {
+		return "", err
+	}
+	_, err = hf.Step(ctx, "clean", func(context.Context) (none, error) { note(ctx.TaskID(), "cleaned"); return none{}, nil })
+	ctx.Sleep(time.Millisecond)
+	return reason(work.Wait()), err
+}
+
+func stopChildren(ctx *hf.Context) (string, error) {
+	sleeper := tasks["sleeper"]
+	late := hf.StartChild(ctx, "late", sleeper, none{}, hf.ChildOpts{Deadline: 300 * time.Millisecond, Labels: &hf.Labels{"part": "7"}})
+	started, unstarted := hf.StartChild(ctx, "started", sleeper, none{}), hf.StartChild(ctx, "unstarted", sleeper, none{})
+	err := hf.Cancel(ctx, unstarted)
+	expired := reason(late.Wait())
+	err = errors.Join(err, hf.Cancel(ctx, late, started))
+	return expired + " " + reason(started.Wait()) + " " + reason(unstarted.Wait()), err
+}
+
 func main() {
 	task("deliver", deliver, hf.TaskOpts{MaxAttempts: 3})
 	task("deliver_step", func(ctx *hf.Context) (string, error) {
@@ -95,6 +130,9 @@ func main() {
 	task("heartbeat", func(ctx *hf.Context) (string, error) {
 		return hf.Step(ctx, "beat", beat, hf.StepOpts{Timeout: 2 * time.Second, Attempts: 1})
 	})
+	task("sleeper", func(ctx *hf.Context) (string, error) { ctx.Sleep(time.Hour); return "", nil })
+	task("stop_step", stopStep)
+	task("stop_children", stopChildren)
 	if len(os.Args) == 1 {
 		app.Serve()
 	}

@@ -1,7 +1,10 @@
 package apps;
 
+import holdfast.ActionFailedException;
 import holdfast.App;
+import holdfast.ChildOptions;
 import holdfast.Context;
+import holdfast.Handle;
 import holdfast.RetryAfterException;
 import holdfast.StepOptions;
 import holdfast.Task;
@@ -11,6 +14,9 @@ import java.io.File;
 import java.io.FileWriter;
 import java.io.IOException;
 import java.time.Duration;
+import java.util.Map;
+import java.util.concurrent.CountDownLatch;
+import java.util.function.Supplier;
 import java.util.concurrent.locks.LockSupport;
 
 /** tests/sdk/apps/jobs.py in Java. */
@@ -72,6 +78,47 @@ public final class Jobs {
         return "done";
     }
 
+    private static String reason(Supplier<String> result) {
+        try {
+            return result.get();
+        } catch (ActionFailedException e) {
+            return e.failure().path("reason").asText();
+        }
+    }
+
+    private static String stopStep(Context ctx, None none) {
+        var began = new CountDownLatch(1);
+        Handle<String> work = ctx.start().step("upload", String.class, () -> {
+            note(ctx.taskId(), "began");
+            began.countDown();
+            try {
+                Thread.sleep(600_000);
+            } catch (InterruptedException e) {
+                Thread.sleep(500);
+            }
+            return note(ctx.taskId(), "stopped");
+        });
+        ctx.race(work, ctx.start().step("watch", String.class, () -> {
+            began.await();
+            return "began";
+        }));
+        ctx.cancel(work);
+        ctx.step("clean", String.class, () -> note(ctx.taskId(), "cleaned"));
+        ctx.sleep(Duration.ofMillis(1));
+        return reason(work::get);
+    }
+
+    private static String stopChildren(Context ctx, None none) {
+        var options = ChildOptions.DEFAULT.deadline(Duration.ofMillis(300)).labels(Map.of("part", "7"));
+        var late = ctx.start().child("late", task("sleeper"), none, options);
+        var started = ctx.start().child("started", task("sleeper"), none);
+        var unstarted = ctx.start().child("unstarted", task("sleeper"), none);
+        ctx.cancel(unstarted);
+        String expired = reason(late::get);
+        ctx.cancel(late, started);
+        return expired + " " + reason(started::get) + " " + reason(unstarted::get);
+    }
+
     public static void main(String[] args) {
         var app = App.withDefaults("0.7");
         app.task(task("deliver").maxAttempts(3), (ctx, none) -> deliver(ctx));
@@ -87,6 +134,12 @@ public final class Jobs {
             return "done";
         });
         app.task(task("heartbeat"), (ctx, none) -> ctx.step("beat", String.class, once.timeout(Duration.ofSeconds(2)), () -> beat(ctx)));
+        app.task(task("sleeper"), (ctx, none) -> {
+            ctx.sleep(Duration.ofHours(1));
+            return "done";
+        });
+        app.task(task("stop_step"), Jobs::stopStep);
+        app.task(task("stop_children"), Jobs::stopChildren);
         if (args.length == 0) {
             app.serve();
         }

@@ -91,6 +91,7 @@ class Action:
     detached: bool = False
     abandoned: bool = False  # the function has stopped waiting for it
     withdrawn: bool = False  # the pod was asked to cancel it if it waits for approval
+    cancelled: bool = False  # by ctx.cancel()
     given_up: bool = False  # a call is withdrawn as if it had lost a race, even while it is awaited
     abortable: bool = False  # a step's attempt is cancelled once nothing wants its result
     observed: bool = False  # the function has received the result

@@ -1,6 +1,7 @@
 """Executes a task function against its journal and turns what it waits for into decisions."""
 
 import asyncio
+import contextlib
 import contextvars
 import functools
 import heapq
@@ -118,6 +119,7 @@ class Run:
         )
         self.actions: dict[str, Action] = {}
         self.races = 0
+        self.cancelled: list[Action] = []
         self.progress = Progress()
         self.shutting_down = False
         self.memos = _memo.Calls()
@@ -448,6 +450,19 @@ class Run:
         if action.error:
             raise action.error
         return action.value
+
+    async def cancel(self, handles: tuple[Handle[Any], ...]) -> None:
+        self._check_caller()
+        if not all(isinstance(h, Handle) and h._run is self and h._action.kind in ("step", "child") for h in handles):
+            raise errors.Fail("cancel() takes the handles of this task's steps and children", reason="invalid_use")
+        for action in (handle._action for handle in handles if not handle._action.done):
+            action.cancelled = True
+            self.cancelled.append(action)
+            self._steps.interrupt(action)
+            self.journal.add(0)
+        for handle in handles:
+            with contextlib.suppress(errors.ActionFailed):
+                await handle
 
     def lose(self, race: str, branches: list[Branch]) -> None:
         """Stop the losing branches of a race."""
@@ -974,6 +989,8 @@ class Run:
             batch["listen"] = listen
         if not self.journal.unsaved and (withdraw := self._withdraw()):
             batch["withdraw"] = withdraw
+        if children := [action.name for action in self.cancelled if action.intent and not action.done]:
+            batch["cancel"] = children[:_MAX_WAITED_OPERATIONS]
         if decision is None or self.journal.unsaved:
             self._saving = True
             kind = {"decision": "plan", "wait": "none"} if "intents" in batch else {"decision": "continue"}

@@ -14,7 +14,7 @@ from .._values._values import Object, Receiver, dumps, encode_result
 from .._worker import _jobs, _lingering, _logs, _offloaded, _sentry, _service_loop
 from ..hooks import executing
 from . import _live, _loop
-from ._actions import Step, allows_probe, backoff_ms, is_reported
+from ._actions import Action, Step, allows_probe, backoff_ms, is_reported
 
 if TYPE_CHECKING:
     from ._replay import Run
@@ -24,6 +24,7 @@ _OUTLIVED = (
     'task %s: step "%s" kept executing after the task had returned, so no concurrency key covered it; '
     "to limit a step, use its timeout option instead of a race"
 )
+_CANCELLED = {"reason": "cancelled", "detail": "the task cancelled it"}
 _warned: set[str] = set()  # task names
 
 
@@ -53,7 +54,7 @@ class Steps:
 
     def due_ms(self, step: Step) -> int:
         attempt = self._run.journal.attempts.get(step.action.name)
-        return attempt["until"] if attempt else 0
+        return attempt["until"] if attempt and not step.action.cancelled else 0
 
     def end_backoff(self) -> None:
         attempts = self._run.journal.attempts
@@ -70,6 +71,10 @@ class Steps:
 
     def start(self, step: Step) -> None:
         del self.queued[step.action.name]
+        if step.action.cancelled:  # nothing lingers when a step may start
+            self._run.step_finished(step.action, {"error": dumps(_CANCELLED), "ms": 0})
+            self._run.activity.touch()
+            return
         self.running.add(step)
         step.started_at = time.monotonic()
         step.context.run(_logs.enter_step, step.action.name)
@@ -93,6 +98,11 @@ class Steps:
             if not linger and step.threads and (handler := self._run.context["handler"]) not in _warned:
                 _warned.add(handler)
                 log.warning(_OUTLIVED, self._run.context["task_id"], step.action.name)
+
+    def interrupt(self, action: Action) -> None:
+        for step in [step for step in self.running if step.action is action]:
+            self._cancel(step)
+            self.queued[action.name] = step
 
     def abort_unwanted(self) -> None:
         """The attempt does not count as a failure. The step starts again if something awaits it."""
@@ -149,7 +159,9 @@ class Steps:
         _jobs.while_queued.set((restart_timeout, self._limit(step) / 3))
         _live.writer.set(writer := _live.ChunkWriter(send_chunk))
         number = self._failures(step) + 1
-        current_attempt.set(Attempt(number, number >= self._run.attempt_limit(step.retry), step.action.name, restart_timeout))
+        current_attempt.set(
+            Attempt(number, number >= self._run.attempt_limit(step.retry), step.action.name, restart_timeout)
+        )
         try:
             value = await (_execute_whole(step) if step.action in self._run.undoable else step.execute())
             writer.flush()

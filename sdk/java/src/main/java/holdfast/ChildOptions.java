@@ -1,6 +1,7 @@
 package holdfast;
 
 import holdfast.internal.Names;
+import java.time.Duration;
 import java.util.Map;
 
 /** Options of a child task, as in {@code ChildOptions.DEFAULT.maxAttempts(10)}. */
@@ -27,6 +28,16 @@ public final class ChildOptions extends Options<ChildOptions> {
 
     public ChildOptions concurrencyKey(String key) {
         return with("concurrency_key", Names.id("the concurrency key", key));
+    }
+
+    /** They are added to those of the parent. */
+    public ChildOptions labels(Map<String, String> labels) {
+        return with("labels", Map.copyOf(labels));
+    }
+
+    /** The child fails if it has not ended this long after it was created. */
+    public ChildOptions deadline(Duration limit) {
+        return with("deadline_ms", Names.millis(limit), 0, Duration.ofDays(366).toMillis());
     }
 
     /** Only for an event to an entity. A rollback sends the undo if the event was applied. */

@@ -85,6 +85,14 @@ public interface Context {
     Starter start();
 
     /**
+     * Cancels steps and children, and waits until they have stopped. Each handle then throws a failure with the reason
+     * {@code cancelled}, unless its work had finished.
+     */
+    default void cancel(Handle<?>... handles) {
+        throw new UnsupportedOperationException();
+    }
+
+    /**
      * Runs {@code function} on another thread and records its result. Use it for reads and computation: it runs again
      * if a crash comes before the record. Names may repeat.
      *

@@ -26,6 +26,7 @@ final class Action<T> extends Pending<T> {
     boolean abandoned; // the function has stopped waiting for it
     boolean outraced; // it lost a race, or a branch that waited for it did
     boolean withdrawn; // the pod was asked to cancel it if it waits for approval
+    boolean cancelled; // by the function
     int position; // how many actions existed when the function received the result
     JsonNode failure;
     String json = "null"; // the result, until it is decoded

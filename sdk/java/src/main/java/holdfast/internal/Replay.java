@@ -137,6 +137,10 @@ final class Replay {
         return unregistered.containsKey(call.name);
     }
 
+    boolean hasResults() {
+        return !finished.isEmpty();
+    }
+
     boolean hasUnsentCalls() {
         return !unregistered.isEmpty();
     }

@@ -70,6 +70,7 @@ public final class Run {
     final Steps steps = new Steps(this);
     final EventWaits events;
     final Progress progress = new Progress();
+    final List<Action<?>> cancelled = new ArrayList<>();
     volatile boolean shuttingDown;
     int attempt;
     int maxAttempts;
@@ -310,6 +311,10 @@ public final class Run {
         }
     }
 
+    public boolean hasCancelled() {
+        return locked(() -> !cancelled.isEmpty());
+    }
+
     boolean isClosed() {
         return closed;
     }
@@ -405,7 +410,9 @@ public final class Run {
                 return;
             } else if (!replay.advance()) {
                 work();
-                break;
+                if (!replay.hasResults()) { // of a cancelled step
+                    break;
+                }
             }
         }
         branches.proceed();
@@ -568,6 +575,10 @@ public final class Run {
         if (!withdraw.isEmpty()) {
             batch.set("withdraw", Json.node(withdraw));
         }
+        cancelled.stream()
+                .filter(action -> action.intent != null && !action.done)
+                .limit(MAX_WAITED_OPERATIONS)
+                .forEach(child -> batch.withArrayProperty("cancel").add(child.name));
         if (decision == null || !journal.unsaved.isEmpty()) {
             saving = true;
             batch.setAll(

@@ -86,7 +86,9 @@ final class Steps {
     }
 
     int attemptLimit() {
-        return CURRENT.get() == null ? run.maxAttempts : policy(CURRENT.get().step).attempts();
+        return CURRENT.get() == null
+                ? run.maxAttempts
+                : policy(CURRENT.get().step).attempts();
     }
 
     String progressKey() {
@@ -116,7 +118,7 @@ final class Steps {
     }
 
     long dueMs(Step step) {
-        return lastAttempt(step, "until");
+        return step.action.cancelled ? 0 : lastAttempt(step, "until");
     }
 
     void endBackoff() {
@@ -131,6 +133,11 @@ final class Steps {
 
     void start(Step step) {
         queued.remove(step.action.name);
+        if (step.action.cancelled) { // nothing lingers when a step may start
+            JsonNode failure = Json.object("reason", "cancelled", "detail", "the task cancelled it");
+            run.replay.stepFinished(step.action, Json.object("error", Json.text(failure), "ms", 0));
+            return;
+        }
         var attempt = new Attempt(step, (int) lastAttempt(step, "failures") + 1);
         running.add(attempt);
         long limitMs = step.options.timeout() == null ? run.timeoutMs : Names.millis(step.options.timeout());
@@ -144,6 +151,16 @@ final class Steps {
             // A success waits only for steps with an undo, which a later rollback must not overtake.
             attempt.leftBehind = run.succeeded() && attempt.step.options.undo() == null;
             interrupt(attempt, !attempt.leftBehind);
+        }
+    }
+
+    void interruptCancelled() {
+        for (Attempt attempt : List.copyOf(running)) {
+            if (attempt.step.action.cancelled) {
+                stop(attempt);
+                interrupt(attempt, true);
+                queued.put(attempt.step.action.name, attempt.step);
+            }
         }
     }
 

@@ -109,6 +109,27 @@ final class TaskContext implements Context {
     }
 
     @Override
+    public void cancel(Handle<?>... handles) {
+        List<Pending<?>> items = own(List.of(handles));
+        if (!items.stream().allMatch(item -> item instanceof Action<?> action && action.kind.matches("step|child"))) {
+            throw Failures.invalidUse("cancel takes the handles of steps and children");
+        }
+        run.asBranch(branch -> {
+            for (Pending<?> item : items) {
+                item.observed = true;
+                if (!item.done && item instanceof Action<?> action) {
+                    action.cancelled = true;
+                    run.cancelled.add(action);
+                    run.journal.add();
+                }
+            }
+            run.steps.interruptCancelled();
+            run.branches.await(branch, items, true);
+            return null;
+        });
+    }
+
+    @Override
     public void rollback() {
         run.asBranch(run.replay.undos::requestRollback).get();
     }

@@ -83,6 +83,7 @@ public final class TestRun<O> {
     boolean applied; // to the entity's state
     private JsonNode state;
     private final ObjectNode savedProgress = Json.object();
+    private long deadlineMs = Long.MAX_VALUE;
     private String runId;
     private String status;
     private JsonNode outcome;
@@ -591,7 +592,21 @@ public final class TestRun<O> {
             call.child.effects.startedBy = call;
             call.child.key = intent.path("concurrency_key").textValue();
             call.child.keyLimit = intent.path("concurrency_limit").asInt(1);
+            call.child.setDeadline(intent);
             call.status = call.detached ? "succeeded" : "dispatching";
+        }
+    }
+
+    private void setDeadline(JsonNode intent) {
+        deadlineMs = intent.has("deadline_ms") ? runner.nowMs + intent.get("deadline_ms").asLong() : Long.MAX_VALUE;
+    }
+
+    private void cancelChild(Call call) {
+        if (call != null && call.status.equals("prepared")) {
+            call.cancel();
+        } else if (call != null && call.child != null && call.isOpen()) {
+            call.child.end("cancelled", Json.object("reason", "cancelled"));
+            call.child.stopsKey = false;
         }
     }
 
@@ -608,6 +623,7 @@ public final class TestRun<O> {
                 return;
             }
             input = changed ? call.request : input;
+            setDeadline(call.intent);
             restart(List.of());
         }
         call.status = call.detached ? "succeeded" : "dispatching";
@@ -667,6 +683,7 @@ public final class TestRun<O> {
         matchEvents();
         next.path("undos").forEach(this::registerUndo);
         next.path("intents").forEach(this::register);
+        next.path("cancel").forEach(name -> cancelChild(calls.get(name.asText())));
         Json.items(next.path("withdraw"))
                 .map(name -> calls.get(name.asText()))
                 .filter(call -> call != null && (call.awaitsApproval() || runner.dispatcher.needsApproval(call)))
@@ -806,6 +823,11 @@ public final class TestRun<O> {
 
     /** Replays the function and serves one invocation of it. */
     private void execute() throws InterruptedException {
+        if (deadlineMs <= runner.nowMs) {
+            deadlineMs = Long.MAX_VALUE; // a retry drops it
+            end("failed", Json.object("reason", "deadline_exceeded"));
+            return;
+        }
         BlockingQueue<Message> messages = new LinkedBlockingQueue<>();
         chunks.removeIf(chunk -> entry("done", chunk.step).isEmpty()); // a crash has interrupted those steps
         if (queue != null && entity == null) {
@@ -850,7 +872,8 @@ public final class TestRun<O> {
         } finally {
             run.close();
             run.awaitUnwound();
-            if (effects.hasUndos()) { // an undo must not overtake a step that is still executing
+            wakeMs = Math.min(wakeMs, deadlineMs);
+            if (effects.hasUndos() || run.hasCancelled()) { // no cleanup may overtake a step that is still executing
                 run.awaitStopped();
             }
             Mistakes.reportPending();
@@ -870,7 +893,7 @@ public final class TestRun<O> {
             run.deliver(news());
         }
         run.saved(false);
-        if (decision.has("intents") || decision.has("withdraw")) {
+        if (decision.has("intents") || decision.has("withdraw") || decision.has("cancel")) {
             runner.settle();
             run.deliver(news());
         }
