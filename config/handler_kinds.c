@@ -41,6 +41,8 @@ static void check_on_failure(struct loading *l, const char *section, const struc
                      h->on_failure);
     else if (strcmp(h->on_failure, h->name) == 0)
         config_error(l, section, "on_failure must name another handler");
+    else if (h->hook_on_cancel && n == 0 && !config_handler_undeclared(h))
+        config_error(l, section, "hook_on_cancel needs on_failure");
 }
 
 void config_apply_handler_kind(struct loading *l, struct config_handler *h)

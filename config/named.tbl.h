@@ -197,6 +197,7 @@ NAMED(handler, timeout_ms, INT, "300000", 10, 86400000, "ms", SDK, "How long an 
 NAMED(handler, max_attempts, INT, "3", 1, 1000, "", SDK, "Attempts before a run fails, unless its submission sets max_attempts. With the current defaults, there is no limit by default")
 NAMED(handler, on_failure, TEXT, "", 0, 0, "", SDK,
       "The handler of a task that starts when a run has failed for good; see [Failure hooks](tasks.md#failure-hooks)")
+NAMED(handler, hook_on_cancel, BOOL, "false", 0, 0, "", SDK, "Also start on_failure after a cancellation, once the run's code has stopped")
 NAMED(handler, schedule, TEXT, "", 0, 0, "", SDK, "A cron expression for the times at which a task of this handler starts; see [Schedules](../guides/schedules.md)")
 NAMED(handler, schedule_time_zone, TEXT, "UTC", 0, 0, "", SDK, "The time zone of schedule, such as Europe/Berlin")
 NAMED(handler, schedule_input, TEXT, "{}", 0, 0, "", SDK, "The input of each scheduled task: a JSON object")

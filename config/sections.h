@@ -439,6 +439,7 @@ struct config_handler {
     int64_t max_concurrency, rate_limit, rate_period_ms, rate_burst;
     const char *key_by;
     bool ordered, stop_on_failure, entity;
+    bool hook_on_cancel;
     int64_t key_rate_limit, key_rate_period_ms, key_rate_burst;
     int64_t debounce_ms, debounce_max_ms;
     int64_t batch_size, batch_wait_ms;

@@ -104,6 +104,8 @@ static struct span handler_declaration(const struct config *cfg,
         json_put_integer(b, d, "max_attempts", handler->max_attempts);
     if (handler->on_failure[0] != '\0')
         json_put_text(b, d, "on_failure", span_of(handler->on_failure));
+    if (handler->hook_on_cancel && handler->on_failure[0] != '\0')
+        json_put_text(b, d, "on_cancel", span_of(handler->on_failure));
     if (cfg->pool.undo_delay_ms != DEFAULT_UNDO_DELAY_MS)
         json_put_integer(b, d, "undo_delay_ms", cfg->pool.undo_delay_ms);
     static const char *const endings[] = {[ROLLBACK_ON_CANCEL] = "cancel",

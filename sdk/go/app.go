@@ -196,6 +196,8 @@ type TaskOpts struct {
 	// Attempts before a run fails, unless its submission sets max_attempts. With the current defaults, there is no
 	// limit by default.
 	MaxAttempts int `option:"max_attempts"`
+	// Also start on_failure after a cancellation, once the run's code has stopped.
+	HookOnCancel bool `option:"hook_on_cancel"`
 	// A cron expression for the times at which a task of this handler starts.
 	Schedule string `option:"schedule"`
 	// The time zone of schedule, such as Europe/Berlin. Default: UTC.

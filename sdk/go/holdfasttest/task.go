@@ -139,7 +139,8 @@ func (t *task) end(status string, outcome json.RawMessage) {
 	wanted := strings.Contains(fmt.Sprint(t.options["rollback_on"]), cause) || t.hasUndos()
 	t.hasSucceeded = t.hasSucceeded || status == "succeeded" && t.parent == nil
 	t.rollingBack = t.rollingBack || cause != "" && wanted && !t.diverged && !t.hasSucceeded
-	if hook := t.options["on_failure"]; hook != nil && status == "failed" && !strings.HasPrefix(t.id, "failure:") {
+	hooked := status == "failed" || status == "cancelled" && t.options["hook_on_cancel"] == true
+	if hook := t.options["on_failure"]; hook != nil && hooked && !strings.HasPrefix(t.id, "failure:") {
 		failed := map[string]any{"task_id": t.id, "run_id": t.runID, "handler": t.handler, "input": t.input, "failure": t.outcome}
 		t.hook = t.runner.create(fmt.Sprint(hook), jsonvalue.Must(failed), "failure:"+t.runID, 0, nil)
 		t.hook.hookOf = t

@@ -88,6 +88,8 @@ export interface TaskOptions<In> {
    * limit by default.
    */
   maxAttempts?: number;
+  /** Also start on_failure after a cancellation, once the run's code has stopped. */
+  hookOnCancel?: boolean;
   /** A cron expression for the times at which a task of this handler starts. */
   schedule?: string;
   /** The time zone of schedule, such as Europe/Berlin. Default: UTC. */

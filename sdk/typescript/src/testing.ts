@@ -514,7 +514,8 @@ export class TestRun<Out = unknown> {
     this.hasSucceeded ||= status === "succeeded" && !this.parent;
     this.rollingBack ||= wanted && status !== "succeeded" && !this.diverged && !this.hasSucceeded;
     const { taskId: task_id, runId: run_id, task, input } = this;
-    if (task.options.on_failure && status === "failed" && !task_id.startsWith("failure:")) {
+    const hooked = status === "failed" || (status === "cancelled" && task.options.hook_on_cancel);
+    if (task.options.on_failure && hooked && !task_id.startsWith("failure:")) {
       const failed = { task_id, run_id, handler: task.name, input, failure: this.outcome };
       this.failureHook = this.runner.create(String(task.options.on_failure), failed, `failure:${run_id}`);
       this.failureHook.hookOf = this;

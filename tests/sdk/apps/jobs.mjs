@@ -77,6 +77,16 @@ app.task("stop_children", async (ctx) => {
   return `${expired} ${await reason(started)} ${await reason(unstarted)}`;
 });
 
+const cleanUp = app.task("clean_up", (_ctx, failed) => note("stop_hooked", failed.failure.reason));
+const hooked = app.task("hooked", { onFailure: cleanUp, hookOnCancel: true }, (ctx) => ctx.sleep("1h"));
+
+app.task("stop_hooked", async (ctx) => {
+  const child = ctx.child("hooked", hooked);
+  await ctx.sleep("1m");
+  await ctx.cancel(child);
+  return "done";
+});
+
 app.serve({ connect: process.argv.length === 2 });
 
 for (const name of process.argv.slice(2)) {

@@ -148,6 +148,22 @@ async def stop_family(ctx):
     await ctx.step("clean", note, ctx.task_id, "cleaned")
 
 
+@app.task
+def clean_up(ctx, failed):
+    note("stop_hooked", failed["failure"]["reason"])
+
+
+app.task("hooked", on_failure=clean_up, hook_on_cancel=True)(sleeper.function)
+
+
+@app.task
+def stop_hooked(ctx):
+    child = ctx.start.child("hooked", "hooked")
+    ctx.sleep("1m")
+    ctx.cancel(child)
+    return "done"
+
+
 if __name__ == "__main__":
     for name in sys.argv[1:]:
         try:

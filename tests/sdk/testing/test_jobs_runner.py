@@ -17,6 +17,7 @@ EXPECTED = {
     "heartbeat": ("done", []),
     "stop_step": ("cancelled", ["began", "stopped", "cleaned"]),
     "stop_children": ("deadline_exceeded cancelled cancelled", []),
+    "stop_hooked": ("done", ["cancelled"]),
 }
 
 

@@ -35,6 +35,7 @@ BEGIN
     DELETE FROM @schema@.timers m WHERE m.run_id = ANY (h.run_ids);
     INSERT INTO @schema@.run_notices (process_id, run_id, at)
     SELECT @schema@.process_of(u.owner), u.run_id, p_t FROM unnest(h.run_ids, h.owners) AS u(run_id, owner) WHERE u.owner IS NOT NULL;
+    PERFORM @schema@.queue_failure_hooks(h.run_ids);
     PERFORM @schema@.cancel_open(p_t, h.run_ids);
     PERFORM @schema@.runs_ended(h.run_ids), @schema@.start_declared_rollbacks(p_t, h.run_ids);
     -- What is in flight may finish; what its tool wants done about that is remembered until it is registered (undo_due).

@@ -1,4 +1,5 @@
 -- Failure hooks: the task that a handler's on_failure names starts once for each run that has failed. Internal.
+-- With hook_on_cancel, the declaration also names it as on_cancel, for cancelled runs.
 -- A follow-up of kind failure_hook has the subject "RUN_ID HANDLER".
 
 CREATE OR REPLACE FUNCTION @schema@.hook_task_id(p_run_id uuid) RETURNS text
@@ -17,9 +18,10 @@ BEGIN
         INSERT INTO @schema@.followups (kind, subject, tenant_id)
         SELECT 'failure_hook', d.run_id::text || ' ' || d.hook, d.tenant_id
         FROM (SELECT r.run_id, r.tenant_id,
-                     (@schema@.failure_option(r.handler, 'on_failure', p_owners[array_position(p_run_ids, r.run_id)]))[1] AS hook
+                     (@schema@.failure_option(r.handler, CASE r.status WHEN 'failed' THEN 'on_failure' ELSE 'on_cancel' END,
+                                              p_owners[array_position(p_run_ids, r.run_id)]))[1] AS hook
               FROM @schema@.agent_runs r
-              WHERE r.run_id = ANY (p_run_ids) AND r.status = 'failed' AND r.task_id !~ '^failure:[0-9a-f-]{36}$'
+              WHERE r.run_id = ANY (p_run_ids) AND r.status IN ('failed', 'cancelled') AND r.task_id !~ '^failure:[0-9a-f-]{36}$'
                 AND NOT (r.task_id ^@ 'batch:' AND @schema@.is_batch(r.run_id)) OFFSET 0) d
         WHERE d.hook IS NOT NULL ORDER BY d.run_id
         RETURNING split_part(subject, ' ', 1)::uuid
@@ -53,6 +55,10 @@ DECLARE
 BEGIN
     o_done := ARRAY(SELECT u.id FROM unnest(p_ids, p_run_ids, p_places) AS u(id, run_id, place)
                     WHERE u.place = 'run/' || u.run_id || '/input');
+    -- A cancellation ends the run before its code has stopped.
+    o_done := ARRAY(SELECT f.id FROM @schema@.followups f WHERE f.id = ANY (o_done)
+                      AND (SELECT @schema@.is_stopping(r.run_id) FROM @schema@.agent_runs r
+                           WHERE r.run_id = split_part(f.subject, ' ', 1)::uuid AND r.status = 'cancelled') IS NOT TRUE);
     WITH hooks AS MATERIALIZED (
         SELECT p_run_ids[i.n] AS run_id, p_inputs[i.n] AS input, split_part(f.subject, ' ', 2) AS handler, r.tenant_id,
                @schema@.hook_task_id(r.run_id) AS task_id, r.priority, d.labels, d.traceparent, d.tracestate, r.run_id AS failed

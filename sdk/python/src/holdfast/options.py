@@ -58,6 +58,8 @@ class TaskOptions(TypedDict, total=False):
     max_attempts: int
     """Attempts before a run fails, unless its submission sets max_attempts. With the current defaults, there is no
     limit by default."""
+    hook_on_cancel: bool
+    """Also start on_failure after a cancellation, once the run's code has stopped."""
     schedule: str
     """A cron expression for the times at which a task of this handler starts."""
     schedule_time_zone: str

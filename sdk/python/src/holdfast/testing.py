@@ -440,7 +440,8 @@ class Run(Generic[Out]):
         self._has_succeeded |= status == "succeeded" and not self._parent
         self._rolling_back |= wanted and status != "succeeded" and not self._diverged and not self._has_succeeded
         hook = self._task.options.get("on_failure")
-        if hook and status == "failed" and not self.task_id.startswith("failure:"):
+        hooked = status == "failed" or (status == "cancelled" and self._task.options.get("hook_on_cancel"))
+        if hook and hooked and not self.task_id.startswith("failure:"):
             failed = {"task_id": self.task_id, "run_id": self._run_id, "handler": self._task.name}
             failed |= {"input": self._input, "failure": self._outcome}
             self.failure_hook = self._runner._create(hook, failed, f"failure:{self._run_id}", None)

@@ -133,6 +133,15 @@ func main() {
 	task("sleeper", func(ctx *hf.Context) (string, error) { ctx.Sleep(time.Hour); return "", nil })
 	task("stop_step", stopStep)
 	task("stop_children", stopChildren)
+	hf.NewTask(app, "clean_up", func(_ *hf.Context, failed struct {
+		Failure hf.Failure `json:"failure"`
+	}) (none, error) { note("stop_hooked", failed.Failure.Reason); return none{}, nil })
+	task("hooked", func(ctx *hf.Context) (string, error) { ctx.Sleep(time.Hour); return "", nil }, hf.TaskOpts{OnFailure: "clean_up", HookOnCancel: true})
+	task("stop_hooked", func(ctx *hf.Context) (string, error) {
+		child := hf.StartChild(ctx, "hooked", tasks["hooked"], none{})
+		ctx.Sleep(time.Minute)
+		return "done", hf.Cancel(ctx, child)
+	})
 	if len(os.Args) == 1 {
 		app.Serve()
 	}

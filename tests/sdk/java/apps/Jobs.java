@@ -1,5 +1,6 @@
 package apps;
 
+import com.fasterxml.jackson.databind.JsonNode;
 import holdfast.ActionFailedException;
 import holdfast.App;
 import holdfast.ChildOptions;
@@ -140,6 +141,14 @@ public final class Jobs {
         });
         app.task(task("stop_step"), Jobs::stopStep);
         app.task(task("stop_children"), Jobs::stopChildren);
+        app.task(Task.of("clean_up", JsonNode.class, String.class), (ctx, failed) -> note("stop_hooked", failed.at("/failure/reason").asText()));
+        app.task(task("hooked").onFailure("clean_up").hookOnCancel(), (ctx, none) -> ctx.signal("never", String.class));
+        app.task(task("stop_hooked"), (ctx, none) -> {
+            var child = ctx.start().child("hooked", task("hooked"), none);
+            ctx.sleep(Duration.ofMinutes(1));
+            ctx.cancel(child);
+            return "done";
+        });
         if (args.length == 0) {
             app.serve();
         }

@@ -209,6 +209,11 @@ public final class Task<I, O> extends Definition<Task<I, O>> {
         return with("max_attempts", value);
     }
 
+    /** Also start on_failure after a cancellation, once the run's code has stopped. */
+    public Task<I, O> hookOnCancel() {
+        return with("hook_on_cancel", true);
+    }
+
     /** The time zone of schedule, such as Europe/Berlin. Default: UTC. */
     public Task<I, O> scheduleTimeZone(String value) {
         return with("schedule_time_zone", value);

@@ -519,7 +519,8 @@ public final class TestRun<O> {
         effects.hasSucceeded |= status.equals("succeeded") && effects.startedBy == null;
         effects.rollingBack |= wanted && !status.equals("succeeded") && !effects.diverged && !effects.hasSucceeded;
         if (task.options().get("on_failure") instanceof String name
-                && status.equals("failed")
+                && (status.equals("failed")
+                        || status.equals("cancelled") && Boolean.TRUE.equals(task.options().get("hook_on_cancel")))
                 && !taskId.startsWith("failure:")) {
             ObjectNode failed = Json.object("handler", task.name(), "input", input, "failure", outcome);
             hook = runner.create(name, failed.put("task_id", taskId).put("run_id", runId), "failure:" + runId, 0);
