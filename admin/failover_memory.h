@@ -42,6 +42,7 @@ struct remembered {
 // A recent submission that was refused because its task was active.
 struct refusal {
     struct span tenant_id, task_id, source;
+    struct span joined; // the run that it has joined instead, or null
     const struct refusal *next;
 };
 

@@ -136,7 +136,7 @@ struct fence_submit_item {
     int32_t priority;
     struct db_time not_before, deadline;
     struct db_int32 max_attempts; /* null: the handler's */
-    bool cancel_previous, allow_unsettled;
+    bool cancel_previous, join, allow_unsettled;
     bool dedup; /* a task that already has a run gets no new one */
     struct json_span labels;
     struct json_span kafka_record;

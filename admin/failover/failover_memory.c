@@ -274,15 +274,20 @@ static void note_refusal(struct memory_of_kafka *memory, const struct result_eve
     struct json_error problem;
     if (!json_parse(e->body, NULL, arena, &body, &problem))
         return;
-    const struct json_value *failure = json_get(body, "failure");
-    struct span reason = value_text(failure, "reason");
-    if (!span_eq_text(reason, "task_active") && !span_eq_text(reason, "unsettled_operations"))
+    bool joined = json_bool(json_get(json_get(body, "submission"), "joined"));
+    const struct json_value *facts = json_get(body, joined ? "submission" : "failure");
+    struct span reason = value_text(facts, "reason");
+    if (!joined && !span_eq_text(reason, "task_active") &&
+        !span_eq_text(reason, "unsettled_operations"))
         return;
+    char run[UUID_TEXT_SIZE];
     struct refusal *r = arena_alloc(memory->arena, sizeof *r);
     *r = (struct refusal){.tenant_id = arena_dup(memory->arena, e->tenant_id),
                           .task_id = arena_dup(memory->arena, e->task_id),
-                          .source = arena_dup(memory->arena, value_text(failure, "source")),
+                          .source = arena_dup(memory->arena, value_text(facts, "source")),
                           .next = memory->refusals};
+    if (joined)
+        r->joined = arena_dup(memory->arena, span_of(uuid_format(e->run_id, run)));
     memory->refusals = r;
 }
 
@@ -294,7 +299,7 @@ static bool on_result(void *opaque, const struct broker_record *record)
     struct json_error problem;
     if (!result_decode(record->value, arena, &event, &problem))
         return true;
-    if (span_eq_text(event.type, "submission.rejected") && event.at_us / 1000 >= memory->lost_ms)
+    if (span_starts_with(event.type, SPAN_LIT("submission.")) && event.at_us / 1000 >= memory->lost_ms)
         note_refusal(memory, &event, arena);
     if (!event.has_run)
         return true;

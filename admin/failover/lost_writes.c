@@ -196,6 +196,7 @@ static bool record_refusals(struct admin *a, const struct refusal *r)
             json_put_text(b, item, "tenant_id", r->tenant_id);
             json_put_text(b, item, "task_id", r->task_id);
             json_put_text(b, item, "source", r->source);
+            json_put_text(b, item, "joined", r->joined);
             json_push(b, list, item);
         }
         struct json_node *query = json_new_object(b);

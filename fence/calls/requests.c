@@ -19,6 +19,7 @@ static const struct db_param submit_params[] = {
     SUBMIT(deadline),
     SUBMIT(max_attempts),
     SUBMIT(cancel_previous),
+    SUBMIT(join),
     SUBMIT(allow_unsettled),
     SUBMIT(labels),
     SUBMIT(kafka_record),

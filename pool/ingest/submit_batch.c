@@ -231,7 +231,8 @@ struct fence_submit_item submit_item(const struct task_record *r)
     item.not_before = time_of(m->has_not_before, m->not_before_us);
     item.deadline = time_of(m->has_deadline, m->deadline_us);
     item.max_attempts = (struct db_int32){m->max_attempts, m->max_attempts == 0};
-    item.cancel_previous = m->cancel_previous;
+    item.cancel_previous = m->on_active == ON_ACTIVE_CANCEL;
+    item.join = m->on_active == ON_ACTIVE_JOIN;
     item.allow_unsettled = m->allow_unsettled;
     item.dedup = span_eq_text(m->dedup, "task_id");
     item.kafka_record.text = m->kafka_record;

@@ -247,7 +247,11 @@ static bool check_dedup(const struct message *m, struct arena *arena, struct rej
     if (!span_eq_text(m->dedup, "task_id"))
         return message_refuse(ret_reject, arena, REJECT_OUT_OF_RANGE, SPAN_LIT("/dedup"),
                               "\"dedup\" must be \"task_id\" or \"none\"");
-    if (m->cancel_previous)
+    if (m->on_active == ON_ACTIVE_JOIN)
+        return message_refuse(ret_reject, arena, REJECT_OUT_OF_RANGE, SPAN_LIT("/dedup"),
+                              "\"dedup\": \"task_id\" never starts a second run; use "
+                              "\"request_id\" with \"join\"");
+    if (m->on_active == ON_ACTIVE_CANCEL)
         return message_refuse(ret_reject, arena, REJECT_OUT_OF_RANGE, SPAN_LIT("/dedup"),
                               "\"dedup\": \"task_id\" never replaces a run; use \"request_id\" "
                               "with \"cancel_previous\"");

@@ -67,6 +67,8 @@ struct message_limits {
 #define MESSAGE_MAX_CONCURRENCY 1000000
 #define MESSAGE_DEFAULT_ATTEMPTS 3
 
+enum message_on_active { ON_ACTIVE_REJECT, ON_ACTIVE_CANCEL, ON_ACTIVE_JOIN };
+
 enum message_type {
     MESSAGE_SUBMIT,
     MESSAGE_CANCEL,
@@ -107,7 +109,7 @@ struct message {
     bool has_not_before, has_deadline;
     int64_t not_before_us, deadline_us; /* Unix time */
     int32_t max_attempts; /* 0: the handler's */
-    bool cancel_previous; /* on_active */
+    enum message_on_active on_active;
     struct span dedup;    /* "task_id" or "none"; the null span: the topic's default */
     struct span labels;   /* canonical JSON object of texts */
     struct span concurrency_key;

@@ -31,7 +31,7 @@ const struct field message_fields[] = {
     {"name", FIELD_IDENTIFIER, IN_SIGNALS, IN_SIGNALS, false, AT(name), 0, 1,
      MESSAGE_MAX_SIGNAL_NAME},
     {"not_before", FIELD_TIME, IN_STARTS, 0, false, AT(not_before_us), AT(has_not_before), 0, 0},
-    {"on_active", FIELD_ON_ACTIVE, IN_SUBMIT, 0, false, AT(cancel_previous), 0, 0, 0},
+    {"on_active", FIELD_ON_ACTIVE, IN_SUBMIT, 0, false, AT(on_active), 0, 0, 0},
     {"payload", FIELD_JSON, IN_SIGNALS, 0, false, AT(payload), 0, 0, 0},
     {"priority", FIELD_INTEGER, IN_STARTS, 0, false, AT(priority), 0, MESSAGE_MIN_PRIORITY,
      MESSAGE_MAX_PRIORITY},
@@ -212,18 +212,22 @@ static bool read_time(const struct reading *r, const struct json_value *v, int64
     return true;
 }
 
-static bool read_on_active(const struct reading *r, const struct json_value *v, bool *ret_cancel)
+static const char *const on_active_words[] = {"reject", "cancel_previous", "join", NULL};
+
+static bool read_on_active(const struct reading *r, const struct json_value *v,
+                           enum message_on_active *ret)
 {
-    static const char *const words[] = {"cancel_previous", "reject", NULL};
     struct span text = json_text(v);
     if (text.p == NULL)
         return wrong_kind(r, v, "a string");
-    *ret_cancel = span_eq_text(text, words[0]);
-    if (*ret_cancel || span_eq_text(text, words[1]))
-        return true;
-    const char *near = nearest_word(text, words);
+    for (size_t i = 0; on_active_words[i] != NULL; i++)
+        if (span_eq_text(text, on_active_words[i])) {
+            *ret = (enum message_on_active)i;
+            return true;
+        }
+    const char *near = nearest_word(text, on_active_words);
     return message_refuse(r->reject, r->arena, REJECT_OUT_OF_RANGE, place_of(r),
-                          "\"on_active\" must be \"reject\" or \"cancel_previous\"%s%s%s",
+                          "\"on_active\" must be \"join\", \"reject\" or \"cancel_previous\"%s%s%s",
                           near ? "; did you mean \"" : "", near ? near : "", near ? "\"?" : "");
 }
 
@@ -382,7 +386,7 @@ static void write_field(struct canon_out *out, const struct field *field, const 
         canon_bytes(out, *(const bool *)at ? "true" : "false", *(const bool *)at ? 4 : 5);
         return;
     case FIELD_ON_ACTIVE:
-        canon_text(out, span_of(*(const bool *)at ? "cancel_previous" : "reject"));
+        canon_text(out, span_of(on_active_words[*(const enum message_on_active *)at]));
         return;
     }
 }

@@ -17,7 +17,7 @@ enum field_kind {
     FIELD_BOOL,       /* -> bool */
     FIELD_FLAG,       /* -> bool; omitted when false, so stored digests stay valid */
     FIELD_TIME,       /* -> int64_t, has -> bool */
-    FIELD_ON_ACTIVE,  /* -> bool cancel_previous */
+    FIELD_ON_ACTIVE,  /* -> enum message_on_active */
     FIELD_OBJECT,     /* -> struct span, canonical */
     FIELD_LABELS,     /* -> struct span, canonical */
     FIELD_JSON,       /* -> struct span, canonical */

@@ -131,7 +131,7 @@ static void defaults(void **state)
     assert_string_equal(m.labels.p, "{}");
     assert_int_equal(m.max_attempts, 0);
     assert_int_equal(m.priority, 0);
-    assert_false(m.cancel_previous || m.allow_unsettled || m.has_deadline || m.has_not_before ||
+    assert_false(m.on_active != ON_ACTIVE_REJECT || m.allow_unsettled || m.has_deadline || m.has_not_before ||
                  m.has_run);
     assert_false(m.own_key);
     assert_string_equal(m.request_key.p, "kafka:c1/holdfast.tasks/3/41/1796117400123");
@@ -159,7 +159,7 @@ static void fields_are_carried(void **state)
         arena);
     assert_string_equal(m.input.p, "{\"a\":[2],\"b\":1.0}");
     assert_string_equal(m.request_key.p, "r:r");
-    assert_true(m.own_key && m.cancel_previous && m.allow_unsettled);
+    assert_true(m.own_key && m.on_active == ON_ACTIVE_CANCEL && m.allow_unsettled);
     assert_int_equal(m.priority, -7);
     assert_int_equal(m.not_before_us, 1000000);
     assert_int_equal(m.deadline_us, 2000000);

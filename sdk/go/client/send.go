@@ -83,7 +83,7 @@ func (c *Client) send(ctx context.Context, r record) error {
 type SubmitOpts struct {
 	// TaskID defaults to a new UUID. A second submission with the same ID joins the first, unless it has OnActive.
 	TaskID string
-	// OnActive starts a new run even if the task has had one. If a run is active, "cancel_previous" cancels it and
+	// OnActive starts a new run even if the task has had one. If a run is active, "join" shares it, "cancel_previous" cancels it and
 	// "reject" refuses the submission.
 	OnActive            string
 	Priority            int // -1000 to 1000, higher first

@@ -66,8 +66,8 @@ export interface SubmitOptions {
   concurrencyLimit?: number;
   /** Sends the handler's tasks through one partition. The default for a Task that is ordered or debounced. */
   ordered?: boolean;
-  /** Starts a new run even if the task has had one. If a run is active, it is cancelled or the submission is rejected. */
-  onActive?: "reject" | "cancel_previous";
+  /** Starts a new run even if the task has had one. If a run is active, it is cancelled or joined, or the submission is rejected. */
+  onActive?: "reject" | "cancel_previous" | "join";
   labels?: Record<string, string>;
   traceparent?: string;
 }

@@ -29,7 +29,7 @@ interface OperationState {
 export type ResultEvent = Envelope &
   (
     | { type: "run.started" | "run.taken_over" }
-    | { type: "submission.duplicate"; submission?: { request_id?: string; first_outcome: string } }
+    | { type: "submission.duplicate"; submission?: { request_id?: string; first_outcome: string; joined?: true } }
     | { type: "run.succeeded"; output: unknown }
     | { type: "run.continued"; continued_as: string }
     | { type: "run.failed" | "run.cancelled"; failure: unknown }

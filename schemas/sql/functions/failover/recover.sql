@@ -160,9 +160,9 @@ BEGIN
     WHERE v_writes AND v_settled IS NOT NULL AND e.type = 'operation.unknown' AND e.body #>> '{operation,operation_id}' = ANY (v_settled);
 
     -- Read again, such a submission could find its task finished, and run it a second time. See decide_submission().
-    INSERT INTO @schema@.requests (tenant_id, request_key, verb, digest, source, task_id, outcome)
-    SELECT k.tenant_id, concat_ws(':', 'lost', k.source, k.task_id), 'submit', 'lost', k.source, k.task_id, 'task_active'
-    FROM jsonb_to_recordset(p_query -> 'refusals') AS k(tenant_id text, task_id text, source text)
+    INSERT INTO @schema@.requests (tenant_id, request_key, verb, digest, source, task_id, run_id, outcome)
+    SELECT k.tenant_id, concat_ws(':', 'lost', k.source, k.task_id), 'submit', 'lost', k.source, k.task_id, k.joined, 'task_active'
+    FROM jsonb_to_recordset(p_query -> 'refusals') AS k(tenant_id text, task_id text, source text, joined uuid)
     WHERE v_writes AND @schema@.partition_of(k.source) IS NOT NULL
       AND NOT EXISTS (SELECT FROM @schema@.requests_of_task(k.tenant_id, k.task_id) q WHERE q.source = k.source)
     ON CONFLICT DO NOTHING;

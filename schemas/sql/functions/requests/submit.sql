@@ -10,6 +10,7 @@
 --   p_dedup            if the task already has a run, in any status, the record is a duplicate whatever its key and content:
 --                      run_id is the task's last run, and submission.duplicate is emitted once. If that run has another
 --                      handler, the record is invalid, with the reason handler_mismatch
+--   p_join             like p_dedup, but only while the task has an active run; detail then has "joined"
 --   p_concurrency_key, p_concurrency_limit   the run waits until fewer than that many (default 1) with its key are active
 --   p_owner, p_ttl_ms, p_attempt   workers only: lease a new task's run as it is created, in epoch 1 and revision 1. p_attempt is
 --                      1 for a free slot, 0 to prefetch, NULL for no lease. A run that has to wait, or would overtake a
@@ -37,7 +38,7 @@ CREATE OR REPLACE FUNCTION @iface@.submit(
     p_allow_unsettled boolean[], p_labels jsonb[], p_traceparent text[], p_tracestate text[], p_reason text[] DEFAULT NULL,
     p_dedup boolean[] DEFAULT NULL, p_concurrency_key text[] DEFAULT NULL, p_concurrency_limit integer[] DEFAULT NULL,
     p_owner text DEFAULT NULL, p_ttl_ms bigint DEFAULT NULL, p_attempt integer[] DEFAULT NULL,
-    p_task_wait_ms bigint DEFAULT NULL, p_kafka_record jsonb[] DEFAULT NULL)
+    p_task_wait_ms bigint DEFAULT NULL, p_kafka_record jsonb[] DEFAULT NULL, p_join boolean[] DEFAULT NULL)
 RETURNS TABLE (item integer, outcome text, first_outcome text, run_id uuid, due boolean, epoch bigint, detail jsonb,
     attempt integer, input jsonb)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -123,7 +124,7 @@ BEGIN
         s := ROW(p_tenant[i], p_task[i], v_keys[i], p_own_key[i], p_digest[i], p_source[i], p_by[i], p_reason[i], p_handler[i],
                  p_run_id[i], p_dedup[i], p_cancel_previous[i], p_allow_unsettled[i],
                  CASE WHEN v_bad[i] IS NOT NULL THEN coalesce(p_reject[i], jsonb_build_object('reason', 'invalid', 'detail', v_bad[i])) END);
-        d := @schema@.decide_submission(s, v_oldest);
+        d := @schema@.decide_submission(s, v_oldest, p_join[i]);
         v_outcome[i] := d.o_outcome;
         v_first[i] := d.o_first;
         v_run[i] := d.o_run_id;

@@ -2,7 +2,7 @@
 
 -- decide_submission: returns the columns of submit(). s.key is NULL for a record that cannot be stored.
 -- o_key: the request key to store the outcome under; NULL if the record needs neither a row nor an event.
-CREATE OR REPLACE FUNCTION @schema@.decide_submission(s @schema@.submission, p_oldest timestamptz,
+CREATE OR REPLACE FUNCTION @schema@.decide_submission(s @schema@.submission, p_oldest timestamptz, p_join boolean,
     OUT o_outcome text, OUT o_first text, OUT o_run_id uuid, OUT o_detail jsonb, OUT o_key text)
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
@@ -36,6 +36,11 @@ BEGIN
         RETURN;
     ELSIF EXISTS (SELECT FROM @schema@.requests x WHERE x.tenant_id = s.tenant_id AND x.request_key = 'lost:' || s.source || ':' || s.task_id) THEN
         o_outcome := 'task_active'; -- as Kafka has it from before a failover
+        SELECT x.run_id INTO o_run_id FROM @schema@.requests x
+        WHERE x.tenant_id = s.tenant_id AND x.request_key = 'lost:' || s.source || ':' || s.task_id;
+        IF o_run_id IS NOT NULL THEN -- it had joined that run, and its key must stop a resent request again
+            SELECT 'duplicate', 'created', '{"joined": true}'::jsonb, s.key INTO o_outcome, o_first, o_detail, o_key;
+        END IF;
         RETURN;
     END IF;
 
@@ -44,7 +49,7 @@ BEGIN
     SELECT r.run_id, CASE WHEN r.status IN ('pending', 'running') AND r.tenant_id = s.tenant_id AND r.task_id = s.task_id THEN r.run_id END
     INTO v_last, v_active FROM @schema@.agent_runs r
     WHERE r.run_id = (SELECT k.active_run_id FROM @schema@.agent_tasks k WHERE k.tenant_id = s.tenant_id AND k.task_id = s.task_id);
-    v_last := CASE WHEN s.dedup THEN coalesce(v_last, @schema@.remembered_run(s.tenant_id, s.task_id)) END;
+    v_last := CASE WHEN p_join THEN v_active WHEN s.dedup THEN coalesce(v_last, @schema@.remembered_run(s.tenant_id, s.task_id)) END;
     v_doubt := CASE WHEN s.cancel_previous AND v_active IS NOT NULL THEN @schema@.in_doubt(v_active) END;
     o_detail := coalesce(s.problem, CASE WHEN v_last IS NOT NULL THEN @schema@.handler_mismatch(v_last, s.task_id, s.handler) END);
     IF o_detail IS NOT NULL THEN
@@ -53,7 +58,7 @@ BEGIN
         o_outcome := 'duplicate';
         o_first := 'created';
         o_run_id := v_last;
-        o_detail := @schema@.duplicate_detail(v_last, s.digest);
+        o_detail := CASE WHEN p_join THEN '{"joined": true}' ELSE @schema@.duplicate_detail(v_last, s.digest) END;
     ELSIF v_active IS NOT NULL AND s.cancel_previous IS NOT TRUE THEN
         o_outcome := 'task_active';
         o_run_id := v_active;
@@ -76,7 +81,8 @@ END $$;
 CREATE OR REPLACE FUNCTION @schema@.submission_event(s @schema@.submission, p_outcome text, p_first text, p_run_id uuid, p_detail jsonb)
 RETURNS @schema@.new_event LANGUAGE plpgsql STABLE AS $$
 DECLARE
-    v_record jsonb := jsonb_strip_nulls(jsonb_build_object('request_id', CASE WHEN s.own_key THEN substr(s.key, 3) END, 'source', s.source));
+    v_record jsonb := jsonb_strip_nulls(jsonb_build_object('request_id', CASE WHEN s.own_key THEN substr(s.key, 3) END, 'source', s.source,
+                                                           'joined', p_detail -> 'joined'));
 BEGIN
     IF p_outcome = 'duplicate' THEN
         RETURN ROW(p_run_id, s.tenant_id, s.task_id, 'submission.duplicate', 0, 0,

@@ -62,7 +62,7 @@ class SubmitOptions(TypedDict, total=False):
     concurrency_limit: int
     ordered: bool
     """Sends the handler's tasks through one partition. The default for a Task that is ordered or debounced."""
-    on_active: Literal["reject", "cancel_previous"]
+    on_active: Literal["reject", "cancel_previous", "join"]
     """Starts a new run even if the task has had one. If a run is active, it is cancelled or the submission rejected."""
     labels: dict[str, str]
     traceparent: str

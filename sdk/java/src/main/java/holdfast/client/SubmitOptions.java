@@ -12,7 +12,9 @@ public final class SubmitOptions extends Options<SubmitOptions> {
     /** What becomes of a submission while the task has an active run. */
     public enum OnActive {
         REJECT,
-        CANCEL_PREVIOUS
+        CANCEL_PREVIOUS,
+        /** It gets the result of that run, and its own input is discarded. */
+        JOIN
     }
 
     private SubmitOptions(Map<String, Object> values) {
