@@ -19,4 +19,8 @@ struct admin_reply admin_schedules(struct admin *a, struct span tenant);
 // Creates a task now, even if the schedule is paused. Reply: {"outcome", "run_id", "task_id"}.
 struct admin_reply admin_schedule_run(struct admin *a, struct span tenant, struct span name);
 
+// Fires the past times of `query`, {tenant, name, since, until}, that have had no task. Replies
+// with {created, skipped}. It can be repeated after a failure.
+struct admin_reply admin_schedule_backfill(struct admin *a, const struct json_value *query);
+
 #endif

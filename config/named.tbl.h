@@ -198,7 +198,7 @@ NAMED(handler, max_attempts, INT, "3", 1, 1000, "", SDK, "Attempts before a run 
 NAMED(handler, on_failure, TEXT, "", 0, 0, "", SDK,
       "The handler of a task that starts when a run has failed for good; see [Failure hooks](tasks.md#failure-hooks)")
 NAMED(handler, hook_on_cancel, BOOL, "false", 0, 0, "", SDK, "Also start on_failure after a cancellation, once the run's code has stopped")
-NAMED(handler, schedule, TEXT, "", 0, 0, "", SDK, "A cron expression for the times at which a task of this handler starts; see [Schedules](../guides/schedules.md)")
+NAMED(handler, schedule, TEXT, "", 0, 0, "", SDK, "A cron expression, or an interval such as @every 90m, for the times at which a task of this handler starts; see [Schedules](../guides/schedules.md)")
 NAMED(handler, schedule_time_zone, TEXT, "UTC", 0, 0, "", SDK, "The time zone of schedule, such as Europe/Berlin")
 NAMED(handler, schedule_input, TEXT, "{}", 0, 0, "", SDK, "The input of each scheduled task: a JSON object")
 NAMED(handler, schedule_name, TEXT, "", 0, 0, "", SDK, "Required with schedule. Identifies the schedule in the installation, also when the handler is renamed")
@@ -206,6 +206,8 @@ NAMED(handler, schedule_renamed_from, TEXT, "", 0, 0, "", SDK, "The former name 
 NAMED(handler, schedule_tenant, TEXT, "default", 0, 0, "", SDK, "The tenant of the scheduled tasks")
 NAMED(handler, schedule_missed, CHOICE, "latest", 0, 0, "latest|all|skip", SDK, "Which of the times that an outage has missed still fire")
 NAMED(handler, schedule_overlap, CHOICE, "allow", 0, 0, "allow|skip|queue", SDK, "What a firing does while the previous run is active")
+NAMED(handler, schedule_expire_ms, INT, "0", 0, 604800000, "ms", SDK, "A firing that has not started this long after it was due does not run. 0: no limit")
+NAMED(handler, schedule_jitter_ms, INT, "0", 0, 86400000, "ms", SDK, "Delay each firing by up to this long. Its ID and scheduled time do not change")
 NAMED(handler, retry_ms, INT, "1000", 10, 86400000, "ms", SDK,
       "First back-off after a failed attempt; doubles with every failure")
 NAMED(handler, retry_max_ms, INT, "60000", 10, 86400000, "ms", SDK, "Longest back-off. An hour with the current defaults")

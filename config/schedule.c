@@ -58,6 +58,16 @@ static bool is_field(char *at, const struct cron_field *field)
     return *at == '\0';
 }
 
+static bool is_interval(const char *text)
+{
+    static const char units[] = "smhd";
+    static const long seconds[] = {1, 60, 3600, 86400};
+    size_t digits = strspn(text, "0123456789");
+    const char *unit = strlen(text) == digits + 1 ? strchr(units, text[digits]) : NULL;
+    long n = strtol(text, NULL, 10);
+    return unit != NULL && n >= 1 && n <= 366L * 86400 / seconds[unit - units];
+}
+
 static const char *cron_problem(const char *cron, struct arena *arena)
 {
     static const char *const aliases[] = {"@hourly",  "@daily",  "@midnight", "@weekly",
@@ -70,9 +80,13 @@ static const char *cron_problem(const char *cron, struct arena *arena)
     for (size_t i = 0; n == 1 && i < COUNT_OF(aliases); i++)
         if (strcasecmp(words[0], aliases[i]) == 0)
             return NULL;
+    if (n > 0 && strcmp(words[0], "@every") == 0)
+        return n == 2 && is_interval(words[1])
+                   ? NULL
+                   : "needs one number and unit (s, m, h or d) after @every, up to 366d";
     if (n < CRON_FIELDS - 1 || n > CRON_FIELDS || strlen(cron) > MAX_CRON)
         return "must have five fields (minute hour day month weekday), or six with seconds first, "
-               "or be a word such as @daily";
+               "or be a word such as @daily, or an interval such as @every 90m";
     for (size_t i = 0; i < n; i++) {
         const struct cron_field *field = &fields[i + CRON_FIELDS - n];
         if (!is_field(words[i], field))
@@ -107,8 +121,9 @@ void config_check_schedule_names(struct loading *l, const struct config_handler 
 void config_check_schedule(struct loading *l, const char *section, const struct config_handler *h)
 {
     static const char *const options[] = {
-        "schedule_time_zone", "schedule_input", "schedule_tenant",      "schedule_missed",
-        "schedule_overlap",   "schedule_name",  "schedule_renamed_from"};
+        "schedule_time_zone",    "schedule_input",     "schedule_tenant",
+        "schedule_missed",       "schedule_overlap",   "schedule_name",
+        "schedule_renamed_from", "schedule_expire_ms", "schedule_jitter_ms"};
     /* An empty schedule switches off one that the code declares. */
     for (size_t i = 0; config_setting(l->cfg, section, "schedule") == NULL && i < COUNT_OF(options);
          i++)

@@ -417,6 +417,7 @@ struct config_handler {
     enum config_schedule_missed schedule_missed;
     enum config_schedule_overlap schedule_overlap;
     int64_t max_attempts;
+    int64_t schedule_expire_ms, schedule_jitter_ms;
     const char *on_failure; /* "": none */
     enum config_rollback_on rollback_on;
     const char *command;

@@ -19,6 +19,10 @@ static struct json_node *describe(const struct config_handler *h, const struct s
     json_put_text(b, spec, "time_zone", span_of(zone));
     json_put_text(b, spec, "missed", span_of(missed[h->schedule_missed]));
     json_put_text(b, spec, "overlap", span_of(overlap[h->schedule_overlap]));
+    if (h->schedule_expire_ms > 0) /* otherwise the digest is that of earlier releases */
+        json_put_integer(b, spec, "expire_ms", h->schedule_expire_ms);
+    if (h->schedule_jitter_ms > 0)
+        json_put_integer(b, spec, "jitter_ms", h->schedule_jitter_ms);
     const char *whole = arena_printf(arena, "%s%s", json_build(b, spec).p, h->schedule_input);
     json_put_text(b, spec, "digest", digest_span(span_of(whole), arena));
     if (h->schedule_renamed_from[0] != '\0')

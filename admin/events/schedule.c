@@ -60,6 +60,9 @@ static const char *field_error(struct span name, const struct json_value *v)
         return json_is(v, JSON_OBJECT) ? NULL : "must be a JSON object";
     if (span_eq_text(name, "priority") || span_eq_text(name, "max_attempts"))
         return json_integer(v, &n) && n == (int32_t)n ? NULL : "must be an integer of at most 1000";
+    if (span_eq_text(name, "expire_ms") || span_eq_text(name, "jitter_ms"))
+        return json_integer(v, &n) && n == (int32_t)n ? NULL
+                                                      : "must be an integer of at most 604800000";
     return "is not a field of a schedule";
 }
 
@@ -87,6 +90,8 @@ struct admin_reply admin_schedule_set(struct admin *a, struct span tenant, struc
     in.overlap = json_text(json_get(spec, "overlap"));
     in.priority = optional_integer(json_get(spec, "priority"));
     in.max_attempts = optional_integer(json_get(spec, "max_attempts"));
+    in.expire_ms = optional_integer(json_get(spec, "expire_ms"));
+    in.jitter_ms = optional_integer(json_get(spec, "jitter_ms"));
 
     const struct json_value *given = json_get(spec, "input");
     struct span input = json_is(given, JSON_OBJECT) ? json_write(given, a->arena) : SPAN_LIT("{}");

@@ -52,13 +52,14 @@ struct admin_reply admin_schedules(struct admin *a, struct span tenant)
     return admin_reply(OUTCOME_OK, b, reply, SPAN_NULL);
 }
 
-static struct admin_reply fire(struct admin *a, const struct json_value *query)
+// The input is the reply's note.
+static struct admin_reply read_input(struct admin *a, const struct seal *seal,
+                                     const struct json_value *query)
 {
     struct span tenant = value_text(query, "tenant"), name = value_text(query, "name"), input;
     struct admin_reply reply = admin_query(a, &query_schedule_inputs, query);
     if (reply.error != NULL)
         return reply;
-    struct seal *seal CLEANUP(seal_drop) = seal_new(a->cfg);
     if (!open_input(a, seal, reply.value, tenant, name, &input))
         return span_is_null(input)
                    ? admin_fail(a, OUTCOME_MISSING, NULL, "tenant %s has no schedule \"%s\"",
@@ -66,10 +67,20 @@ static struct admin_reply fire(struct admin *a, const struct json_value *query)
                    : admin_fail(a, OUTCOME_INVALID,
                                 "add the pods' [key.NAME] section to this configuration", "%.*s",
                                 SPAN_ARG(input));
+    return (struct admin_reply){.note = input};
+}
+
+static struct admin_reply fire(struct admin *a, const struct json_value *query)
+{
+    struct seal *seal CLEANUP(seal_drop) = seal_new(a->cfg);
+    struct admin_reply reply = read_input(a, seal, query);
+    if (reply.error != NULL)
+        return reply;
     char text[UUID_TEXT_SIZE];
     struct uuid run = uuid_v7();
     query = value_with_text(a->arena, query, "run", span_of(uuid_format(run, text)));
-    input = seal_value(seal, input, seal_run_place(run, "input", a->arena), a->arena);
+    struct span input =
+        seal_value(seal, reply.note, seal_run_place(run, "input", a->arena), a->arena);
     reply = admin_query(a, &run_schedule, value_with_text(a->arena, query, "input", input));
     if (reply.error == NULL &&
         !outcome_from_word(value_text(reply.value, "outcome"), &reply.outcome))
@@ -85,4 +96,55 @@ struct admin_reply admin_schedule_run(struct admin *a, struct span tenant, struc
     if (!admin_audit_begin(a, a->actor, "runSchedule", query))
         return a->failure;
     return admin_audit_end(a, fire(a, query));
+}
+
+static struct admin_reply query_backfill(struct admin *a, const struct json_value *query)
+{
+    struct admin_reply reply = admin_query(a, &backfill_schedule, query);
+    struct span refusal = value_text(reply.value, "detail");
+    return reply.error != NULL || span_is_null(refusal)
+               ? reply
+               : admin_fail(a, OUTCOME_INVALID, NULL, "%s", refusal.p);
+}
+
+static struct admin_reply backfill(struct admin *a, const struct json_value *query)
+{
+    enum { MAX_INPUT_BYTES = 64 << 20 }; // of all firings, because the arena keeps their copies
+    struct seal *seal CLEANUP(seal_drop) = seal_new(a->cfg);
+    struct admin_reply input = read_input(a, seal, query);
+    struct admin_reply plan = input.error != NULL ? input : query_backfill(a, query);
+    if (plan.error != NULL)
+        return plan;
+    const struct json_value *firings = json_get(plan.value, "firings");
+    if (json_count(firings) * input.note.n > MAX_INPUT_BYTES)
+        return admin_fail(a, OUTCOME_INVALID, "backfill the period in parts",
+                          "the inputs exceed 64 MiB together");
+    int64_t created = 0;
+    for (struct json_iter it = json_iter(firings); json_next(&it);) {
+        struct uuid run;
+        CHECK(uuid_parse(value_text(it.value, "run"), &run));
+        struct span sealed =
+            seal_value(seal, input.note, seal_run_place(run, "input", a->arena), a->arena);
+        const struct json_value *one = value_with(a->arena, query, "at", json_get(it.value, "at"));
+        one = value_with(a->arena, one, "run", json_get(it.value, "run"));
+        struct admin_reply fired =
+            query_backfill(a, value_with_text(a->arena, one, "input", sealed));
+        if (fired.error != NULL)
+            return fired;
+        created += json_bool(json_get(fired.value, "created"));
+    }
+    const struct json_value *counts = value_with_integer(a->arena, NULL, "created", created);
+    counts =
+        value_with_integer(a->arena, counts, "skipped", (int64_t)json_count(firings) - created);
+    return admin_value_reply(a, OUTCOME_OK, counts);
+}
+
+struct admin_reply admin_schedule_backfill(struct admin *a, const struct json_value *query)
+{
+    if (span_is_null(value_text(query, "tenant")))
+        query = value_with_text(a->arena, query, "tenant", SPAN_LIT("default"));
+    if (!admin_resolve_times(a, &query) ||
+        !admin_audit_begin(a, a->actor, "backfillSchedule", query))
+        return a->failure;
+    return admin_audit_end(a, backfill(a, query));
 }

@@ -4,8 +4,9 @@
 #define OUT(member) DB_COLUMN(struct schedule_row, member)
 
 static const struct db_param set_params[] = {
-    IN(tenant), IN(name),    IN(cron),     IN(handler),      IN(input), IN(time_zone),
-    IN(missed), IN(overlap), IN(priority), IN(max_attempts), IN(by),
+    IN(tenant),    IN(name),      IN(cron),      IN(handler),  IN(input),
+    IN(time_zone), IN(missed),    IN(overlap),   IN(priority), IN(max_attempts),
+    IN(by),        IN(expire_ms), IN(jitter_ms),
 };
 static const struct db_param control_params[] = {IN(tenant), IN(name), IN(action), IN(by)};
 static const struct db_param list_params[] = {IN(tenant)};

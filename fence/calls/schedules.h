@@ -8,7 +8,7 @@ struct schedule_in {
     struct span tenant, name, by, action;
     struct span cron, handler, time_zone, missed, overlap;
     struct json_span input;
-    struct db_int32 priority, max_attempts;
+    struct db_int32 priority, max_attempts, expire_ms, jitter_ms;
 };
 
 struct schedule_row {

@@ -12,7 +12,7 @@ DECLARE
         "report_failing": "w", "admin_split": "o", "admin_cancel_undos": "wo", "admin_cancel_without_undos": "o",
         "admin_skip": "o", "admin_entity": "wo", "admin_entities": "wov", "admin_entity_tasks": "o", "admin_delete_entity": "o",
         "admin_entity_states": "wo", "admin_set_entity": "o",
-        "admin_schedule_inputs": "wov", "admin_run_schedule": "o",
+        "admin_schedule_inputs": "wov", "admin_run_schedule": "o", "admin_backfill_schedule": "o",
 
         "submit": "wo", "acquire": "w", "claim": "w", "renew": "w", "release": "w", "commit": "w",
         "cancel": "wo", "retry": "wo", "signal": "wo", "sweep": "w", "letters_sent": "w",

@@ -198,7 +198,7 @@ type TaskOpts struct {
 	MaxAttempts int `option:"max_attempts"`
 	// Also start on_failure after a cancellation, once the run's code has stopped.
 	HookOnCancel bool `option:"hook_on_cancel"`
-	// A cron expression for the times at which a task of this handler starts.
+	// A cron expression, or an interval such as @every 90m, for the times at which a task of this handler starts.
 	Schedule string `option:"schedule"`
 	// The time zone of schedule, such as Europe/Berlin. Default: UTC.
 	ScheduleTimeZone string `option:"schedule_time_zone"`
@@ -212,6 +212,10 @@ type TaskOpts struct {
 	ScheduleMissed string `option:"schedule_missed"`
 	// What a firing does while the previous run is active. One of allow, skip, queue. Default: allow.
 	ScheduleOverlap string `option:"schedule_overlap"`
+	// A firing that has not started this long after it was due does not run. 0: no limit.
+	ScheduleExpire time.Duration `option:"schedule_expire_ms"`
+	// Delay each firing by up to this long. Its ID and scheduled time do not change.
+	ScheduleJitter time.Duration `option:"schedule_jitter_ms"`
 	// When a signal is consumed. until_waited (recommended, and the default for kinds other than exec): by the
 	// invocation after a wait_signal for its name. next_decision: by the first invocation that sees it. One of
 	// next_decision, until_waited.

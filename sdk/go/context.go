@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"regexp"
+	"strconv"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -68,6 +69,23 @@ func (c *Context) IsLastAttempt() bool {
 		return from.attempt.number >= c.run.attemptLimit(from.attempt.step)
 	}
 	return c.run.attempt >= c.run.maxAttempts
+}
+
+// The ID of a manual firing ends with a version 7 UUID, which begins with the time.
+var firing = regexp.MustCompile(`^schedule:.+:(?:(\d{8}T\d{6}Z)$|manual-([0-9a-f]{8})-([0-9a-f]{4})-7)`)
+
+// ScheduledAt returns the time for which a schedule started the task, in UTC; after "schedule run", that command's.
+// For other tasks it is the zero time.
+func (c *Context) ScheduledAt() time.Time {
+	found := firing.FindStringSubmatch(c.TaskID())
+	if found == nil {
+		return time.Time{}
+	}
+	if ms, err := strconv.ParseInt(found[2]+found[3], 16, 64); err == nil {
+		return time.Unix(ms/1000, 0).UTC()
+	}
+	at, _ := time.Parse("20060102T150405Z", found[1])
+	return at
 }
 
 // Replaying reports whether this code has executed before. Use it only to suppress repeated log lines or metrics.

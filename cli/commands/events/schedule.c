@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "admin/value.h"
 #include "cli/commands.h"
 #include "cli/session.h"
 
@@ -98,6 +99,8 @@ static const struct json_value *spec_of(const struct invocation *inv, struct are
         {"input", "input", "a JSON object"},
         {"priority", "priority", "an integer"},
         {"max-attempts", "max_attempts", "an integer"},
+        {"expire-ms", "expire_ms", "an integer"},
+        {"jitter-ms", "jitter_ms", "an integer"},
     };
     struct json_builder *b = json_builder_new(arena);
     struct json_node *spec = json_new_object(b);
@@ -161,6 +164,29 @@ int command_schedule_run(struct invocation *inv)
         return EXIT_CANNOT_RUN;
     struct span name = span_of(invocation_argument(inv, 0));
     return session_finish(inv, admin_schedule_run(&a, tenant_of(inv), name), print_fired);
+}
+
+static void print_backfilled(const struct admin_reply *r)
+{
+    printf("created %lld tasks; skipped %lld times that had fired\n",
+           (long long)field_integer(r->value, "created"),
+           (long long)field_integer(r->value, "skipped"));
+}
+
+int command_schedule_backfill(struct invocation *inv)
+{
+    static const char *const options[] = {"tenant", "since", "until"};
+    struct admin a CLEANUP(admin_close) = {0};
+    if (invocation_value(inv, "since") == NULL)
+        return say_usage(inv, "--since is required");
+    if (!session_begin(inv, CONFIG_NEEDS_POSTGRES, &a))
+        return EXIT_CANNOT_RUN;
+    const struct json_value *query =
+        value_with_text(a.arena, NULL, "name", span_of(invocation_argument(inv, 0)));
+    for (size_t i = 0; i < COUNT_OF(options); i++)
+        query =
+            value_with_text(a.arena, query, options[i], span_of(invocation_value(inv, options[i])));
+    return session_finish(inv, admin_schedule_backfill(&a, query), print_backfilled);
 }
 
 static int control(struct invocation *inv, const char *action,

@@ -72,6 +72,8 @@ type ScheduleOpts struct {
 	Overlap     string `json:"overlap,omitempty"` // "allow", "skip" or "queue"
 	Priority    int    `json:"priority,omitempty"`
 	MaxAttempts int    `json:"max_attempts,omitempty"`
+	// Expire drops a firing that has not started after this long. Jitter delays each by up to this long.
+	Expire, Jitter time.Duration `json:"-"`
 }
 
 // SetSchedule creates or replaces a schedule. It needs the API.
@@ -85,7 +87,9 @@ func SetSchedule[In, Out any](ctx context.Context, c *Client, name, cron string,
 		Handler string          `json:"handler"`
 		Input   json.RawMessage `json:"input"`
 		ScheduleOpts
-	}{cron, task.Name(), text, only(opts)}
+		ExpireMS int64 `json:"expire_ms,omitempty"`
+		JitterMS int64 `json:"jitter_ms,omitempty"`
+	}{cron, task.Name(), text, only(opts), only(opts).Expire.Milliseconds(), only(opts).Jitter.Milliseconds()}
 	return c.changeSchedule(ctx, map[string]any{"schedule": schedule}, name)
 }
 

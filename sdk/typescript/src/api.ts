@@ -92,6 +92,8 @@ export interface ScheduleOptions {
   timeZone?: string;
   missed?: "latest" | "all" | "skip";
   overlap?: "allow" | "skip" | "queue";
+  expireMs?: number;
+  jitterMs?: number;
   priority?: number;
   maxAttempts?: number;
 }

@@ -90,7 +90,7 @@ export interface TaskOptions<In> {
   maxAttempts?: number;
   /** Also start on_failure after a cancellation, once the run's code has stopped. */
   hookOnCancel?: boolean;
-  /** A cron expression for the times at which a task of this handler starts. */
+  /** A cron expression, or an interval such as @every 90m, for the times at which a task of this handler starts. */
   schedule?: string;
   /** The time zone of schedule, such as Europe/Berlin. Default: UTC. */
   scheduleTimeZone?: string;
@@ -104,6 +104,10 @@ export interface TaskOptions<In> {
   scheduleMissed?: "latest" | "all" | "skip";
   /** What a firing does while the previous run is active. Default: allow. */
   scheduleOverlap?: "allow" | "skip" | "queue";
+  /** A firing that has not started this long after it was due does not run. 0: no limit. */
+  scheduleExpireMs?: number;
+  /** Delay each firing by up to this long. Its ID and scheduled time do not change. */
+  scheduleJitterMs?: number;
   /** First back-off after a failed attempt; doubles with every failure. Default: 1000 ms. */
   retryMs?: number;
   /** Longest back-off. An hour with the current defaults. */

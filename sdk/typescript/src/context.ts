@@ -108,6 +108,14 @@ export class Context<Preserve extends boolean = boolean> {
     return saved;
   }
 
+  /** The time for which a schedule started the task; after `schedule run`, that command's. Otherwise undefined. */
+  get scheduledAt(): Date | undefined {
+    // The ID of a manual firing ends with a version 7 UUID, which begins with the time.
+    const [, time, uuid] = /^schedule:.+:(?:(\d{8}T\d{6}Z)$|manual-([0-9a-f]{8}-[0-9a-f]{4})-7)/.exec(this.taskId) ?? [];
+    if (time) return new Date(time.replace(/(....)(..)(..T..)(..)/, "$1-$2-$3:$4:"));
+    return uuid ? new Date(Math.floor(parseInt(uuid.replace("-", ""), 16) / 1000) * 1000) : undefined;
+  }
+
   /** True while recorded work is being replayed. Use it only to suppress repeated log lines. */
   get replaying(): boolean {
     return this.run.journal.replaying;

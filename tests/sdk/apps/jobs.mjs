@@ -87,6 +87,8 @@ app.task("stop_hooked", async (ctx) => {
   return "done";
 });
 
+app.task("report", (ctx) => (ctx.scheduledAt ? String(ctx.scheduledAt / 1000) : "unscheduled"));
+
 app.serve({ connect: process.argv.length === 2 });
 
 for (const name of process.argv.slice(2)) {

@@ -164,6 +164,11 @@ def stop_hooked(ctx):
     return "done"
 
 
+@app.task
+def report(ctx):
+    return str(int(ctx.scheduled_at.timestamp())) if ctx.scheduled_at else "unscheduled"
+
+
 if __name__ == "__main__":
     for name in sys.argv[1:]:
         try:

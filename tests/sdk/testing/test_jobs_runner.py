@@ -18,6 +18,7 @@ EXPECTED = {
     "stop_step": ("cancelled", ["began", "stopped", "cleaned"]),
     "stop_children": ("deadline_exceeded cancelled cancelled", []),
     "stop_hooked": ("done", ["cancelled"]),
+    "report": ("unscheduled", []),
 }
 
 

@@ -100,7 +100,7 @@ WORKER |= {"admin_live", "admin_reply_rows"}
 OPERATOR |= {"admin_live", "admin_reply_rows"}
 OPERATOR |= {"admin_rollback", "admin_correct", "admin_retry_facts"}
 WORKER |= {"pod_report", "admin_record_action"}
-OPERATOR |= {"admin_record_action", "admin_run_schedule"}
+OPERATOR |= {"admin_record_action", "admin_run_schedule", "admin_backfill_schedule"}
 TABLES += ["pod_reports", "activity", "operator_actions"]
 
 WRITES = [

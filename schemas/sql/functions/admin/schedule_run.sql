@@ -52,7 +52,7 @@ BEGIN
     PERFORM @schema@.create_runs(t, ARRAY[v_run], ARRAY[s.tenant_id], ARRAY[v_task], ARRAY[s.handler], ARRAY[s.priority],
         ARRAY[s.max_attempts], NULL, NULL, NULL, NULL, NULL, ARRAY[(p_query ->> 'input')::jsonb],
         ARRAY[jsonb_build_object('schedule', s.name)], NULL, NULL, NULL);
-    PERFORM @schema@.queue_firing(s, v_run) WHERE s.overlap = 'queue';
+    PERFORM @schema@.queue_firing(s, v_run) WHERE @schema@.queues_firings(s);
     UPDATE @schema@.schedules x SET last_run_id = v_run WHERE x.firing_id = s.firing_id;
     RETURN QUERY SELECT jsonb_build_object('outcome', 'created', 'run_id', v_run, 'task_id', v_task);
 END $$;

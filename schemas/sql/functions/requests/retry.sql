@@ -144,7 +144,7 @@ BEGIN
                array_agg(r.task_id ORDER BY k.ord) AS tasks, array_agg(r.handler ORDER BY k.ord) AS handlers,
                array_agg(r.priority ORDER BY k.ord) AS priorities,
                array_agg(CASE WHEN r.attempts_unset IS NOT TRUE THEN r.max_attempts END ORDER BY k.ord) AS attempts,
-               array_agg(CASE WHEN r.deadline > t THEN r.deadline END ORDER BY k.ord) AS deadlines,
+               array_agg(CASE WHEN r.deadline > t AND r.deadline_to_start IS NULL THEN r.deadline END ORDER BY k.ord) AS deadlines,
                array_agg(NULL::timestamptz) AS not_before, array_agg(r.first_run_id ORDER BY k.ord) AS firsts,
                array_agg(r.run_id ORDER BY k.ord) AS prevs, array_agg(coalesce(p_fresh[k.n], false) ORDER BY k.ord) AS fresh,
                array_agg(@schema@.whole_input(d.input, d.input_parts) ORDER BY k.ord) AS inputs,

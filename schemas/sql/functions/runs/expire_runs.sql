@@ -13,13 +13,13 @@ BEGIN
     END IF;
     v_ids := ARRAY(SELECT d.run_id FROM (SELECT x.run_id FROM @schema@.deadlines x WHERE x.at <= t ORDER BY x.at OFFSET 0) d
                    CROSS JOIN LATERAL (SELECT FROM @schema@.agent_runs r
-                                       WHERE r.run_id = d.run_id AND r.status IN ('pending', 'running') OFFSET 0) r
+                                       WHERE r.run_id = d.run_id AND r.status IN ('pending', 'running') AND r.deadline IS NOT NULL OFFSET 0) r
                    WHERE (SELECT l.owner IS NULL FROM @schema@.worker_leases l WHERE l.run_id = d.run_id)
                    LIMIT @schema@.spare(p_limit, p_careful));
     v_ids := ARRAY(SELECT l.run_id FROM @schema@.worker_leases l WHERE l.run_id = ANY (v_ids) AND l.owner IS NULL
                    FOR NO KEY UPDATE SKIP LOCKED);
     v_ids := @schema@.endable_runs(ARRAY(
-        SELECT r.run_id FROM @schema@.agent_runs r WHERE r.run_id = ANY (v_ids) AND r.status IN ('pending', 'running')
+        SELECT r.run_id FROM @schema@.agent_runs r WHERE r.run_id = ANY (v_ids) AND r.deadline IS NOT NULL AND r.status IN ('pending', 'running')
         FOR NO KEY UPDATE SKIP LOCKED));
     t := clock_timestamp();
     IF p_careful THEN
@@ -30,7 +30,8 @@ BEGIN
     -- Most rows belong to runs that ended in time, and deleting them is cheap.
     DELETE FROM @schema@.deadlines d WHERE d.run_id = ANY (ARRAY(
         SELECT x.run_id FROM @schema@.deadlines x
-        WHERE x.at <= t AND (SELECT r.status IN ('pending', 'running') FROM @schema@.agent_runs r WHERE r.run_id = x.run_id) IS NOT TRUE
+        WHERE x.at <= t AND (SELECT r.status IN ('pending', 'running') AND r.deadline IS NOT NULL
+                             FROM @schema@.agent_runs r WHERE r.run_id = x.run_id) IS NOT TRUE
         ORDER BY x.at LIMIT 10 * p_limit FOR UPDATE SKIP LOCKED));
     RETURN v_ids;
 END $$;

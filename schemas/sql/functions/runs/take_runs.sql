@@ -139,6 +139,7 @@ BEGIN
     SET status = 'running', revision = r.revision + (r.status = 'pending')::integer,
         interrupted_at = CASE WHEN r.run_id = ANY (v_lapsed) AND r.wait_mode IS NULL THEN p_t ELSE r.interrupted_at END,
         attempts = r.attempts + ((r.run_id = ANY (v_waiting)) IS NOT TRUE)::integer,
+        deadline = CASE WHEN r.deadline_to_start IS NULL THEN r.deadline END,
         -- The run may be older than its handler's first declaration, or than its switch of defaults.
         max_attempts = CASE WHEN r.attempts_unset AND r.max_attempts = 3 AND r.handler = ANY (ARRAY(
                                 SELECT g.name FROM @schema@.registry g WHERE g.kind = 'handler' AND g.declaration ->> 'defaults' = ANY (@with_unlimited_attempts@)))

@@ -1,5 +1,18 @@
 -- Cron expressions. They are evaluated here so that all pods share one clock and one time zone database. Internal.
 
+-- cron_interval: the seconds of "@every 90m", which fires at their multiples since 1970. NULL for other expressions. Raises 22023.
+CREATE OR REPLACE FUNCTION @schema@.cron_interval(p_cron text) RETURNS bigint
+LANGUAGE plpgsql IMMUTABLE AS $$
+DECLARE
+    v_match   text[] := regexp_match(p_cron, '^[[:space:]]*@every[[:space:]]+([0-9]{1,9})([smhd])[[:space:]]*$');
+    v_seconds bigint := v_match[1]::bigint * (ARRAY[1, 60, 3600, 86400])[strpos('smhd', v_match[2])];
+BEGIN
+    IF strpos(p_cron, '@every') > 0 AND (v_seconds BETWEEN 1 AND 366 * 86400 AND length(p_cron) <= 1000) IS NOT TRUE THEN
+        RAISE EXCEPTION 'cron: @every needs one number and unit (s, m, h or d), up to 366d' USING ERRCODE = '22023';
+    END IF;
+    RETURN v_seconds;
+END $$;
+
 -- cron_field: the sorted values that one field selects. p_names stand for p_min, p_min + 1, and so on. Raises 22023.
 CREATE OR REPLACE FUNCTION @schema@.cron_field(p_text text, p_what text, p_min integer, p_max integer, p_names text[] DEFAULT NULL)
 RETURNS integer[] LANGUAGE plpgsql IMMUTABLE AS $$
@@ -68,13 +81,18 @@ $$;
 CREATE OR REPLACE FUNCTION @schema@.cron_next(p_cron text, p_zone text, p_after timestamptz) RETURNS timestamptz
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
-    c       record := @schema@.cron_parse(p_cron);
+    c       record;
+    v_every bigint := @schema@.cron_interval(p_cron);
     v_shift constant interval := '2 hours'; -- the largest daylight-saving change
     v_from  timestamp := date_trunc('hour', p_after AT TIME ZONE p_zone - v_shift);
     v_day   date;
     v_hour  timestamp;
     v_best  timestamptz;
 BEGIN
+    IF v_every IS NOT NULL THEN
+        RETURN to_timestamp((div(extract(epoch FROM p_after), v_every) + 1) * v_every);
+    END IF;
+    c := @schema@.cron_parse(p_cron);
     FOR n IN 0 .. 41 * 366 LOOP -- 29 February can take 40 years to return to a weekday
         v_day := v_from::date + n;
         EXIT WHEN v_day > v_best AT TIME ZONE p_zone + v_shift;
@@ -121,9 +139,14 @@ END $$;
 CREATE OR REPLACE FUNCTION @schema@.cron_count(p_cron text, p_zone text, p_from timestamptz, p_until timestamptz)
 RETURNS bigint LANGUAGE plpgsql STABLE AS $$
 DECLARE
-    c        record := @schema@.cron_parse(p_cron);
+    c        record;
+    v_every  bigint := @schema@.cron_interval(p_cron);
     v_margin constant interval := '3 hours';
 BEGIN
+    IF v_every IS NOT NULL THEN
+        RETURN (ceil(extract(epoch FROM p_until) / v_every) - ceil(extract(epoch FROM p_from) / v_every))::bigint;
+    END IF;
+    c := @schema@.cron_parse(p_cron);
     RETURN (
         WITH hours AS (
             SELECT h.local, z.before >= p_from AND z.after <= p_until AND z.after - z.before = 2 * v_margin AS whole

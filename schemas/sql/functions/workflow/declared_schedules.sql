@@ -39,7 +39,8 @@ BEGIN
     UPDATE @schema@.schedules x SET declared_until = t WHERE x.tenant_id = d.tenant_id AND x.name = d.name;
     SELECT r.detail INTO v_error
     FROM @iface@.schedule_set(d.tenant_id, d.name, p_spec ->> 'cron', p_spec ->> 'handler', p_spec -> 'input', p_spec ->> 'time_zone',
-                              p_spec ->> 'missed', p_spec ->> 'overlap', p_by => 'handler.' || (p_spec ->> 'handler')) r;
+                              p_spec ->> 'missed', p_spec ->> 'overlap', p_by => 'handler.' || (p_spec ->> 'handler'),
+                              p_expire_ms => (p_spec ->> 'expire_ms')::integer, p_jitter_ms => (p_spec ->> 'jitter_ms')::integer) r;
     IF v_error IS NOT NULL THEN
         RETURN v_error;
     END IF;
@@ -57,7 +58,8 @@ BEGIN
         END IF;
         IF (s.cron, s.time_zone) <> (n.cron, n.time_zone) THEN
             s.moved_at := t;
-            s.moved_to := @schema@.cron_moved(s, n.cron, n.time_zone, least(v_at, s.next_at));
+            s.moved_to := CASE WHEN coalesce(@schema@.cron_interval(s.cron), @schema@.cron_interval(n.cron)) IS NULL
+                               THEN @schema@.cron_moved(s, n.cron, n.time_zone, least(v_at, s.next_at)) END;
             s.next_at := coalesce(s.moved_to, @schema@.cron_next(n.cron, n.time_zone, greatest(v_at, s.last_at)));
         END IF;
     EXCEPTION WHEN invalid_parameter_value THEN -- PostgreSQL no longer has the old time zone
@@ -136,7 +138,7 @@ BEGIN
 END $$;
 
 -- declare_schedules: applies a pod's report, whose "schedules" maps names to {digest, handler, tenant, cron, time_zone, input, missed,
--- overlap, renamed_from}. Returns {handler: why its declaration is not applied}.
+-- overlap, expire_ms, jitter_ms, renamed_from}. Returns {handler: why its declaration is not applied}.
 -- Locks: declarations (advisory), schedules. After a lock timeout, the pod's next report tries again.
 CREATE OR REPLACE FUNCTION @schema@.declare_schedules(p_report jsonb) RETURNS jsonb
 LANGUAGE plpgsql VOLATILE AS $$

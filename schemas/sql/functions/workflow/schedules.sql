@@ -16,6 +16,19 @@ BEGIN
     END IF;
 END $$;
 
+-- queues_firings: also true with overlap = skip while a backfill has runs in the schedule's queue. Internal.
+CREATE OR REPLACE FUNCTION @schema@.queues_firings(s @schema@.schedules) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN s.overlap = 'queue' OR (s.overlap = 'skip' AND EXISTS (
+        SELECT FROM @schema@.keyed_runs k WHERE k.tenant_id = s.tenant_id AND k.key = 'schedule:' || s.name AND k.state <> 'ended'));
+END $$;
+
+-- firing_task_id: the SDKs read the scheduled time from it. Internal.
+CREATE OR REPLACE FUNCTION @schema@.firing_task_id(p_name text, p_at timestamptz) RETURNS text
+LANGUAGE sql STABLE
+RETURN 'schedule:' || p_name || to_char(p_at AT TIME ZONE 'UTC', ':YYYYMMDD"T"HH24MISS"Z"');
+
 -- firing_is_active: whether a schedule's run, or its retry or continuation, has not ended or has undos to send. Internal.
 CREATE OR REPLACE FUNCTION @schema@.firing_is_active(p_run_id uuid) RETURNS boolean
 LANGUAGE plpgsql STABLE AS $$
@@ -40,6 +53,8 @@ DECLARE
     v_task text;
     v_overlaps boolean;
     v_late boolean;
+    v_due  timestamptz;
+    v_expires timestamptz;
     v_failing_since timestamptz;
 BEGIN
     FOR s IN SELECT * FROM @schema@.schedules x WHERE x.firing_id = ANY (p_ids) FOR UPDATE SKIP LOCKED LOOP
@@ -47,8 +62,11 @@ BEGIN
         CONTINUE WHEN p_inputs[n] IS NULL OR (s.next_at <= least(t, s.declared_until)) IS NOT TRUE;
         v_at := CASE s.missed WHEN 'all' THEN s.next_at ELSE @schema@.cron_latest(s.cron, s.time_zone, s.next_at, least(t, s.declared_until)) END;
         v_next := @schema@.cron_next(s.cron, s.time_zone, v_at);
-        v_task := 'schedule:' || s.name || to_char(v_at AT TIME ZONE 'UTC', ':YYYYMMDD"T"HH24MISS"Z"');
+        v_task := @schema@.firing_task_id(s.name, v_at);
+        v_due := greatest(v_at, s.moved_at) + coalesce(s.jitter_ms, 0) * random() * interval '1 millisecond';
+        v_expires := v_due + s.expire_ms * interval '1 millisecond';
         v_late := s.missed = 'skip' AND greatest(v_at, s.moved_at) <= t - interval '1 minute';
+        v_late := v_late OR (v_expires <= t) IS TRUE;
         IF v_at > s.next_at THEN
             s.missed_firings := s.missed_firings + @schema@.cron_count(s.cron, s.time_zone, s.next_at, v_at);
         END IF;
@@ -60,9 +78,11 @@ BEGIN
         ON CONFLICT DO NOTHING;
         IF FOUND THEN
             PERFORM @schema@.create_runs(t, p_run_ids[n:n], ARRAY[s.tenant_id], ARRAY[v_task], ARRAY[s.handler], ARRAY[s.priority],
-                ARRAY[s.max_attempts], NULL, NULL, NULL, NULL, NULL, p_inputs[n:n], ARRAY[jsonb_build_object('schedule', s.name)],
+                ARRAY[s.max_attempts], ARRAY[v_expires], ARRAY[CASE WHEN s.jitter_ms > 0 THEN v_due END],
+                NULL, NULL, NULL, p_inputs[n:n], ARRAY[jsonb_build_object('schedule', s.name)],
                 NULL, NULL, NULL);
-            PERFORM @schema@.queue_firing(s, p_run_ids[n]) WHERE s.overlap = 'queue';
+            PERFORM @schema@.queue_firing(s, p_run_ids[n]) WHERE @schema@.queues_firings(s);
+            UPDATE @schema@.agent_runs r SET deadline_to_start = true WHERE r.run_id = p_run_ids[n] AND v_expires IS NOT NULL;
             UPDATE @schema@.agent_runs r SET failing_since = v_failing_since WHERE r.run_id = p_run_ids[n] AND v_failing_since IS NOT NULL;
             s.last_at := v_at;
             s.last_run_id := p_run_ids[n];
@@ -94,7 +114,7 @@ $$;
 -- Errors: 25001. Locks: the schedule.
 CREATE OR REPLACE FUNCTION @iface@.schedule_set(p_tenant text, p_name text, p_cron text, p_handler text, p_input jsonb DEFAULT '{}',
     p_time_zone text DEFAULT NULL, p_missed text DEFAULT NULL, p_overlap text DEFAULT NULL, p_priority integer DEFAULT NULL,
-    p_max_attempts integer DEFAULT NULL, p_by text DEFAULT NULL)
+    p_max_attempts integer DEFAULT NULL, p_by text DEFAULT NULL, p_expire_ms integer DEFAULT NULL, p_jitter_ms integer DEFAULT NULL)
 RETURNS TABLE (outcome text, detail text, schedule jsonb)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
@@ -110,6 +130,8 @@ BEGIN
         WHEN (p_name ~ '^[A-Za-z0-9_.:-]{1,128}$') IS NOT TRUE THEN 'name must be 1 to 128 characters of A-Z a-z 0-9 _ . : -'
         WHEN p_missed NOT IN ('latest', 'all', 'skip') THEN 'missed must be latest, all or skip'
         WHEN p_overlap NOT IN ('allow', 'skip', 'queue') THEN 'overlap must be allow, skip or queue'
+        WHEN p_expire_ms NOT BETWEEN 0 AND 604800000 THEN 'expire_ms must be from 0 to 604800000 (7 days)'
+        WHEN p_jitter_ms NOT BETWEEN 0 AND 86400000 THEN 'jitter_ms must be from 0 to 86400000 (1 day)'
         WHEN (SELECT @schema@.payload_bytes(p_input, m.n) > m.n FROM @schema@.control c, least(c.max_body_bytes, 2097152) AS m(n))
             THEN 'input is too large for a schedule; store it elsewhere and pass a reference'
         -- PostgreSQL reads a name such as CET as a fixed offset.
@@ -128,12 +150,13 @@ BEGIN
         RETURN;
     END IF;
     INSERT INTO @schema@.schedules AS s (tenant_id, name, cron, time_zone, handler, input, priority, max_attempts, missed, overlap,
-                                         next_at, changed_by)
+                                         next_at, changed_by, expire_ms, jitter_ms)
     VALUES (p_tenant, p_name, p_cron, v_zone, p_handler, p_input, coalesce(p_priority, 0), p_max_attempts,
-            coalesce(p_missed, 'latest'), coalesce(p_overlap, 'allow'), v_next, p_by)
+            coalesce(p_missed, 'latest'), coalesce(p_overlap, 'allow'), v_next, p_by, nullif(p_expire_ms, 0), nullif(p_jitter_ms, 0))
     ON CONFLICT (tenant_id, name) DO UPDATE
     SET cron = p_cron, time_zone = v_zone, handler = p_handler, input = p_input, priority = excluded.priority,
         max_attempts = excluded.max_attempts, missed = excluded.missed, overlap = excluded.overlap, changed_by = p_by,
+        expire_ms = excluded.expire_ms, jitter_ms = excluded.jitter_ms,
         firing_id = excluded.firing_id, declared_until = NULL, moved_at = NULL, moved_to = NULL,
         error = NULL,
         next_at = CASE WHEN s.error IS NOT NULL AND s.next_at IS NULL THEN v_next

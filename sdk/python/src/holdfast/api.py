@@ -83,6 +83,8 @@ class ScheduleOptions(TypedDict, total=False):
     time_zone: str
     missed: Literal["latest", "all", "skip"]
     overlap: Literal["allow", "skip", "queue"]
+    expire_ms: int
+    jitter_ms: int
     priority: int
     max_attempts: int
 

@@ -9,6 +9,7 @@ import functools
 import hashlib
 import inspect
 import json
+import re
 import sys
 import threading
 import uuid
@@ -43,6 +44,8 @@ V = TypeVar("V")
 P = ParamSpec("P")
 Args = TypeVarTuple("Args")
 _DEFAULT_RETRY = Retry()
+# The ID of a manual firing ends with a version 7 UUID, which begins with the time.
+_FIRING = re.compile(r"schedule:.+:(?:(\d{8}T\d{6}Z)|manual-([0-9a-f]{8})-([0-9a-f]{4})-7.*)")
 _MAX_EFFECT_VERSION = 1_000_000
 
 
@@ -89,6 +92,15 @@ class _Common:
     def records(self) -> list[KafkaRecord | None]:
         """In a batch task, the `record` of each input, in the same order."""
         return [from_json(record) for record in self._run.batch_records]
+
+    @property
+    def scheduled_at(self) -> datetime | None:
+        """The time for which a schedule started the task, in UTC; after `schedule run`, that command's. Otherwise None."""
+        if not (found := _FIRING.fullmatch(self.task_id)):
+            return None
+        if found[1]:
+            return datetime.fromisoformat(found[1])
+        return datetime.fromtimestamp(int(found[2] + found[3], 16) // 1000, UTC)
 
     @property
     def replaying(self) -> bool:

@@ -61,7 +61,7 @@ class TaskOptions(TypedDict, total=False):
     hook_on_cancel: bool
     """Also start on_failure after a cancellation, once the run's code has stopped."""
     schedule: str
-    """A cron expression for the times at which a task of this handler starts."""
+    """A cron expression, or an interval such as @every 90m, for the times at which a task of this handler starts."""
     schedule_time_zone: str
     """The time zone of schedule, such as Europe/Berlin. Default: UTC."""
     schedule_name: str
@@ -74,6 +74,10 @@ class TaskOptions(TypedDict, total=False):
     """Which of the times that an outage has missed still fire. Default: latest."""
     schedule_overlap: Literal["allow", "skip", "queue"]
     """What a firing does while the previous run is active. Default: allow."""
+    schedule_expire_ms: int
+    """A firing that has not started this long after it was due does not run. 0: no limit."""
+    schedule_jitter_ms: int
+    """Delay each firing by up to this long. Its ID and scheduled time do not change."""
     retry_ms: int
     """First back-off after a failed attempt; doubles with every failure. Default: 1000 ms."""
     retry_max_ms: int

@@ -135,12 +135,21 @@ func main() {
 	task("stop_children", stopChildren)
 	hf.NewTask(app, "clean_up", func(_ *hf.Context, failed struct {
 		Failure hf.Failure `json:"failure"`
-	}) (none, error) { note("stop_hooked", failed.Failure.Reason); return none{}, nil })
+	}) (none, error) {
+		note("stop_hooked", failed.Failure.Reason)
+		return none{}, nil
+	})
 	task("hooked", func(ctx *hf.Context) (string, error) { ctx.Sleep(time.Hour); return "", nil }, hf.TaskOpts{OnFailure: "clean_up", HookOnCancel: true})
 	task("stop_hooked", func(ctx *hf.Context) (string, error) {
 		child := hf.StartChild(ctx, "hooked", tasks["hooked"], none{})
 		ctx.Sleep(time.Minute)
 		return "done", hf.Cancel(ctx, child)
+	})
+	task("report", func(ctx *hf.Context) (string, error) {
+		if ctx.ScheduledAt().IsZero() {
+			return "unscheduled", nil
+		}
+		return fmt.Sprint(ctx.ScheduledAt().Unix()), nil
 	})
 	if len(os.Args) == 1 {
 		app.Serve()

@@ -149,6 +149,7 @@ public final class Jobs {
             ctx.cancel(child);
             return "done";
         });
+        app.task(task("report"), (ctx, none) -> ctx.scheduledAt().map(at -> "" + at.getEpochSecond()).orElse("unscheduled"));
         if (args.length == 0) {
             app.serve();
         }

@@ -55,6 +55,11 @@ public interface Context {
         return false;
     }
 
+    /** Returns the time for which a schedule started the task; after {@code schedule run}, that command's. Any thread. */
+    default Optional<Instant> scheduledAt() {
+        return Optional.empty();
+    }
+
     /** Returns whether recorded work is being replayed. Use it only to suppress repeated log lines. */
     boolean isReplaying();
 

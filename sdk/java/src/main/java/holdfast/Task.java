@@ -239,6 +239,16 @@ public final class Task<I, O> extends Definition<Task<I, O>> {
         return with("schedule_overlap", value);
     }
 
+    /** A firing that has not started this long after it was due does not run. 0: no limit. */
+    public Task<I, O> scheduleExpire(Duration time) {
+        return with("schedule_expire_ms", Names.millis(time));
+    }
+
+    /** Delay each firing by up to this long. Its ID and scheduled time do not change. */
+    public Task<I, O> scheduleJitter(Duration time) {
+        return with("schedule_jitter_ms", Names.millis(time));
+    }
+
     /** First back-off after a failed attempt; doubles with every failure. Default: 1000 ms. */
     public Task<I, O> retry(Duration time) {
         return with("retry_ms", Names.millis(time));

@@ -1,6 +1,7 @@
 package holdfast.client;
 
 import holdfast.Options;
+import java.time.Duration;
 import java.time.ZoneId;
 import java.util.Map;
 
@@ -42,6 +43,16 @@ public final class ScheduleOptions extends Options<ScheduleOptions> {
 
     public ScheduleOptions overlap(Overlap policy) {
         return with("overlap", policy);
+    }
+
+    /** Drops a firing that has not started after this long. */
+    public ScheduleOptions expire(Duration limit) {
+        return with("expire_ms", limit.toMillis(), 0, Duration.ofDays(7).toMillis());
+    }
+
+    /** Delays each firing by up to this long. */
+    public ScheduleOptions jitter(Duration limit) {
+        return with("jitter_ms", limit.toMillis(), 0, Duration.ofDays(1).toMillis());
     }
 
     public ScheduleOptions priority(int priority) {

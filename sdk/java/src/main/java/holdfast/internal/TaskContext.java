@@ -26,6 +26,8 @@ import java.util.stream.IntStream;
 /** The context of one execution. Values are converted before the run's lock is taken. */
 final class TaskContext implements Context {
     private static final Pattern RESERVED_EVENT = Pattern.compile("(?i)(run|operation|submission)\\..*");
+    // The ID of a manual firing ends with a version 7 UUID, which begins with the time.
+    private static final Pattern FIRING = Pattern.compile("schedule:.+:(?:(\\d{8}T\\d{6}Z)|manual-([0-9a-f]{8})-([0-9a-f]{4})-7.*)");
 
     private final Run run;
     private final Starter starter;
@@ -73,6 +75,17 @@ final class TaskContext implements Context {
     @Override
     public boolean isLastAttempt() {
         return run.locked(() -> run.steps.attemptNumber() >= run.steps.attemptLimit());
+    }
+
+    @Override
+    public Optional<Instant> scheduledAt() {
+        var found = FIRING.matcher(taskId());
+        if (!found.matches()) {
+            return Optional.empty();
+        }
+        return Optional.of(found.group(1) != null
+                ? Instant.parse(found.group(1).replaceFirst("(....)(..)(..T..)(..)", "$1-$2-$3:$4:"))
+                : Instant.ofEpochSecond(Long.parseLong(found.group(2) + found.group(3), 16) / 1000));
     }
 
     @Override

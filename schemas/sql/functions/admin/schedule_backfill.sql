@@ -1,0 +1,75 @@
+-- Fires a schedule for past times. Each run's input is encrypted for it, so the caller lists the times and then fires each.
+
+-- backfill_firing: creates the run of a locked schedule for p_at, unless that time has or had a task. Internal.
+CREATE OR REPLACE FUNCTION @schema@.backfill_firing(s @schema@.schedules, p_at timestamptz, p_run_id uuid, p_input jsonb) RETURNS boolean
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_task constant text := @schema@.firing_task_id(s.name, p_at);
+BEGIN
+    INSERT INTO @schema@.agent_tasks (tenant_id, task_id, active_run_id) VALUES (s.tenant_id, v_task, p_run_id) ON CONFLICT DO NOTHING;
+    IF NOT FOUND THEN
+        RETURN false;
+    ELSIF @schema@.remembered_run(s.tenant_id, v_task) IS NOT NULL THEN -- after the insert, which waits for a purge
+        DELETE FROM @schema@.agent_tasks k WHERE k.tenant_id = s.tenant_id AND k.task_id = v_task;
+        RETURN false;
+    END IF;
+    IF s.overlap = 'skip' THEN -- an active firing goes first
+        INSERT INTO @schema@.keyed_runs (run_id, tenant_id, key, max_running, state)
+        SELECT r.run_id, s.tenant_id, 'schedule:' || s.name, 1, 'admitted' FROM @schema@.agent_runs r
+        WHERE r.run_id = (SELECT @schema@.last_of_chain(@schema@.last_link(s.last_run_id))) AND r.status IN ('pending', 'running')
+        FOR NO KEY UPDATE ON CONFLICT DO NOTHING;
+    END IF;
+    PERFORM @schema@.create_runs(clock_timestamp(), ARRAY[p_run_id], ARRAY[s.tenant_id], ARRAY[v_task], ARRAY[s.handler], ARRAY[s.priority],
+        ARRAY[s.max_attempts], NULL, NULL, NULL, NULL, NULL, ARRAY[p_input], ARRAY[jsonb_build_object('schedule', s.name)], NULL, NULL, NULL);
+    PERFORM @schema@.queue_firing(s, p_run_id) WHERE s.overlap <> 'allow';
+    RETURN true;
+END $$;
+
+-- admin_backfill_schedule(p_query) → document                           interface; operator
+--
+-- With {tenant, name, since, until}, returns {firings: [{at, run}]} for the times from since up to, but excluding, until or now.
+-- With one of those and its {input} (JSON text, encrypted for that run) instead, fires it and returns {created}.
+-- Returns {detail} if it refuses. Errors: 25001, 55P03. Locks: gate (shared), the schedule, its last run.
+CREATE OR REPLACE FUNCTION @iface@.admin_backfill_schedule(p_query jsonb)
+RETURNS TABLE (document jsonb)
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pg_catalog, @schema@, pg_temp
+SET lock_timeout = '2s'
+SET timezone = 'UTC'
+@plan_by_index@
+AS $$
+DECLARE
+    v_most    constant integer := 1000;
+    v_at      timestamptz := coalesce(p_query ->> 'at', p_query ->> 'since');
+    v_until   timestamptz := least((p_query ->> 'until')::timestamptz, clock_timestamp());
+    v_oldest  timestamptz := @schema@.oldest_record(clock_timestamp());
+    v_open    boolean;
+    v_refusal text;
+    v_firings jsonb[] := '{}';
+    s         @schema@.schedules;
+BEGIN
+    PERFORM @schema@.read_committed('admin_backfill_schedule');
+    v_open := @schema@.gate_open();
+    SELECT * INTO s FROM @schema@.schedules x WHERE x.tenant_id = p_query ->> 'tenant' AND x.name = p_query ->> 'name' FOR UPDATE;
+    IF NOT FOUND THEN
+        v_refusal := 'there is no such schedule';
+    ELSIF NOT v_open THEN
+        v_refusal := 'the failover gate is closed, so firings may be missing that have run';
+    ELSIF (v_at < v_until) IS NOT TRUE THEN
+        v_refusal := 'since must be a past time before until';
+    ELSIF v_at < v_oldest THEN
+        v_refusal := format('the deduplication window begins at %s; an earlier firing may have run and been forgotten', date_trunc('second', v_oldest));
+    ELSIF p_query ? 'at' THEN
+        document := jsonb_build_object('created', @schema@.backfill_firing(s, v_at, (p_query ->> 'run')::uuid, (p_query ->> 'input')::jsonb));
+    ELSIF @schema@.cron_count(s.cron, s.time_zone, v_at, v_until) > v_most THEN
+        v_refusal := format('the period has more than %s firings; backfill it in parts', v_most);
+    ELSE
+        v_at := @schema@.cron_next(s.cron, s.time_zone, v_at - interval '1 microsecond');
+        WHILE v_at < v_until LOOP
+            v_firings := v_firings || jsonb_build_object('at', v_at, 'run', @schema@.scheduled_run_id(s, (1000 * extract(epoch FROM v_at))::bigint));
+            v_at := @schema@.cron_next(s.cron, s.time_zone, v_at);
+        END LOOP;
+        document := jsonb_build_object('firings', v_firings);
+    END IF;
+    RETURN QUERY SELECT coalesce(document, jsonb_build_object('detail', v_refusal));
+END $$;
