@@ -53,6 +53,8 @@ void config_apply_handler_kind(struct loading *l, struct config_handler *h)
     bool is_plugin = h->kind == HANDLER_PLUGIN;
     config_check_schedule(l, section, h);
     check_on_failure(l, section, h);
+    if (h->max_per_worker > 0 && h->kind != HANDLER_WORKER)
+        config_error(l, section, "max_per_worker needs kind = worker");
     config_check_flow(l, section, h);
     h->kind_is_default = config_setting(l->cfg, section, "kind") == NULL;
     if (is_command || is_http || is_plugin)

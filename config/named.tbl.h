@@ -178,6 +178,7 @@ NAMED(handler, max_steps, INT, "0", 0, 1000000000, "", 0, "Replace a child proce
 NAMED(handler, prefetch_ms, INT, "50", 0, 1000, "ms", 0,
       "If invocations are shorter than this, lease this much work per process in advance. 0: lease a run only when a process is free")
 NAMED(handler, max_concurrency, INT, "0", 0, 1000000, "", SDK, "Invocations that may execute at once across all pods. 0: no limit")
+NAMED(handler, max_per_worker, INT, "0", 0, 100000, "", SDK, "Invocations that may execute at once in one process of an SDK application. 0: no limit")
 NAMED(handler, rate_limit, INT, "0", 0, 1000000, "", SDK, "Invocations that may start per rate_period_ms across all pods. 0: no limit")
 NAMED(handler, rate_period_ms, INT, "1000", 1000, 86400000, "ms", SDK, "Period of rate_limit")
 NAMED(handler, rate_burst, INT, "0", 0, 1000000, "", SDK, "Invocations that may start at once after an idle time. 0: one second's worth, at least 1")

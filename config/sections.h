@@ -418,6 +418,7 @@ struct config_handler {
     enum config_schedule_overlap schedule_overlap;
     int64_t max_attempts;
     int64_t schedule_expire_ms, schedule_jitter_ms;
+    int64_t max_per_worker;
     const char *on_failure; /* "": none */
     enum config_rollback_on rollback_on;
     const char *command;

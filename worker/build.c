@@ -28,8 +28,11 @@ static struct span declarations_of(const struct json_value *hello, struct arena 
 {
     struct json_builder *b = json_builder_new(arena);
     struct json_node *rest = json_new_object(b);
+    struct span only = json_text(json_get(hello, "only"));
     for (struct json_iter it = json_iter(hello); json_next(&it);)
-        if (!is_of_process(it.key))
+        if (only.n > 0 && json_is(it.value, JSON_OBJECT)) /* the tasks or the tools */
+            json_put(b, rest, it.key, selection_apply(b, it.value, only));
+        else if (!is_of_process(it.key))
             json_put(b, rest, it.key, json_new_copy(b, it.value));
     return json_build(b, rest);
 }
@@ -39,7 +42,7 @@ void hello_free(struct hello *hello)
     text_free(&hello->declarations);
 }
 
-const char *worker_read_hello(const struct worker *worker, struct span text, struct hello *ret)
+const char *worker_read_hello(struct worker *worker, struct span text, struct hello *ret)
 {
     struct arena *arena CLEANUP(arena_drop) = arena_new();
     const struct json_value *hello;
@@ -61,6 +64,10 @@ const char *worker_read_hello(const struct worker *worker, struct span text, str
     if (slots != NULL &&
         (!json_integer(slots, &ret->slots) || ret->slots < 1 || ret->slots > MAX_SLOTS))
         return "has an invalid number of slots; use an integer from 1 to 100000";
+    ret->partial = json_get(hello, "only") != NULL;
+    text_reset(&worker->hello_problem);
+    if (ret->partial && !selection_is_valid(hello, &worker->hello_problem))
+        return worker->hello_problem.p;
     text_add_span(&ret->declarations, hello != NULL ? declarations_of(hello, arena) : text);
     (void)snprintf(ret->build, sizeof(ret->build), "%.*s", SPAN_ARG(build));
     if (service.n > 0)

@@ -56,8 +56,21 @@ struct place worker_place(const struct worker_call *call, char ret_name[WORKER_B
     return (struct place){p, p->build, call->handler, call->run_id};
 }
 
+int64_t calls_room_for_task(const struct worker_process *p, const struct worker_call *call,
+                            bool queued)
+{
+    int64_t room = call->task_limit;
+    const struct worker_call *const heads[] = {p->active.first, queued ? p->queued.first : NULL};
+    for (size_t i = 0; i < COUNT_OF(heads); i++)
+        for (const struct worker_call *other = heads[i]; other != NULL; other = other->next)
+            room -= other->task_limit > 0 && strcmp(other->handler, call->handler) == 0;
+    return room;
+}
+
 bool worker_is_full(const struct worker_call *call)
 {
+    if (call->task_limit > 0 && calls_room_for_task(call->process, call, false) <= 0)
+        return true;
     return call->process->slots > 0 && call->process->active.runs >= call->process->slots;
 }
 

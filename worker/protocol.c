@@ -108,7 +108,7 @@ struct config *worker_apply_hellos(const struct config *cfg, const struct worker
         d.worker = cfg->workers[i].name;
         const struct hello *hello = &workers[i].hello;
         bool shared = worker_is_remote(&workers[i]) || hello->connection > 0 ||
-                      cfg->workers[i].stands_in ||
+                      cfg->workers[i].stands_in || hello->partial ||
                       (worker_listens(&workers[i]) &&
                        (hello->service[0] != '\0' || workers[i].all->purpose != WORKERS_SERVE));
         if (hello->declarations.n == 0 || shared) /* another service may bring further names */

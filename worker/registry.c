@@ -153,7 +153,7 @@ bool registry_publish(struct worker_build *b, int64_t now_us)
     b->present = !worker_listens(w) || now_us - b->seen_us < ABSENT_US;
     if (!b->present && b->state >= BUILD_PENDING && !outlives_its_processes(b))
         b->state = BUILD_ABSENT;
-    bool grew = (accepting > 0 && !b->available) || slots > b->slots;
+    bool grew = accepting > b->accepting || slots > b->slots;
     b->leasable = slots + elsewhere + b->brief;
     b->slots = slots;
     b->accepting = accepting;

@@ -29,6 +29,14 @@ static int64_t free_slots(const struct worker_process *p)
     return p->slots - p->active.runs - p->queued.runs;
 }
 
+static int64_t room_for(const struct worker_process *p, const struct worker_call *call)
+{
+    if (call->task_limit == 0)
+        return free_slots(p);
+    int64_t room = calls_room_for_task(p, call, true);
+    return p->slots > 0 && free_slots(p) < room ? free_slots(p) : room;
+}
+
 static struct worker_process *choose_serving(const struct worker *w, const struct worker_call *call)
 {
     struct worker_process *accepting[MAX_PROCESSES];
@@ -40,7 +48,8 @@ static struct worker_process *choose_serving(const struct worker *w, const struc
             continue;
         if (p == call->home)
             return p;
-        offers[n] = (struct candidate){p, call->is_run && p->slots > 0 ? free_slots(p) : 1};
+        bool limited = call->is_run && (p->slots > 0 || call->task_limit > 0);
+        offers[n] = (struct candidate){p, limited ? room_for(p, call) : 1};
         accepting[n++] = p;
     }
     if (n == 0)
@@ -377,6 +386,7 @@ void workers_stop(struct workers *all, int64_t grace_us)
         free((void *)all->workers[i].serving);
         hello_free(&all->workers[i].hello);
         text_free(&all->workers[i].failure);
+        text_free(&all->workers[i].hello_problem);
         text_free(&all->workers[i].last_error);
     }
     if (all->bind_fd >= 0)

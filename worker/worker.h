@@ -52,6 +52,7 @@ struct worker_call {
     bool is_run;                       /* an invocation, which occupies a slot */
     const char *handler;               /* of an invocation */
     struct uuid run_id;                /* likewise */
+    int64_t task_limit;                /* invocations of that handler in one process; 0: any */
     const struct worker_process *home; /* the process that has kept its function, or NULL */
     unsigned affinity;                 /* equal values prefer the same process */
     /* If not 0, the call runs among at most this many such calls, in the worker's isolation process

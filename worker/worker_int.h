@@ -27,6 +27,7 @@ struct call_list {
 };
 
 struct hello {
+    bool partial;             /* other pools have the rest of the application */
     struct text declarations; /* with the service's name */
     char build[WORKER_BUILD_SIZE], process[WORKER_BUILD_SIZE], service[WORKER_SERVICE_SIZE];
     int protocol;
@@ -67,6 +68,7 @@ struct workers {
 };
 
 struct worker {
+    struct text hello_problem; /* what worker_read_hello() last returned, if it quotes the hello */
     struct workers *all;
     const struct config_worker *config;
     struct worker_process
@@ -266,7 +268,7 @@ void replace_tick(struct worker_process *p);
 /* build.c. Adopts the build of a hello. Returns why the process must end, or NULL. */
 const char *worker_accept_hello(struct worker_process *p, struct span text);
 /* The same without adopting it. `ret` must be zeroed. */
-const char *worker_read_hello(const struct worker *worker, struct span text, struct hello *ret);
+const char *worker_read_hello(struct worker *worker, struct span text, struct hello *ret);
 void hello_free(struct hello *hello);
 
 /* health.c */
@@ -311,5 +313,15 @@ void heartbeat_tick(struct worker_process *p, int64_t now_us);
 
 /* Logs one line of standard output or error, with the fields of an SDK's record if it is one. */
 void worker_log_output(const char *worker, struct span line);
+
+/* selection.c. "only" has names or shell patterns; one that starts with ! excludes. */
+bool selection_is_valid(const struct json_value *hello, struct text *ret_problem);
+struct json_node *selection_apply(struct json_builder *b, const struct json_value *named,
+                                  struct span only);
+
+/* How many more invocations of the call's task the process takes. `queued` counts those that wait.
+ */
+int64_t calls_room_for_task(const struct worker_process *p, const struct worker_call *call,
+                            bool queued);
 
 #endif

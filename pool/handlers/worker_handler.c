@@ -565,6 +565,7 @@ static struct step *new_step(struct pool *p, struct session *s)
                  .build = s->build,
                  .is_run = true,
                  .handler = s->config->name,
+                 .task_limit = s->config->max_per_worker,
                  .run_id = s->run_id,
                  .home = s->place.process},
         .pool = p,

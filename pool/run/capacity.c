@@ -202,6 +202,9 @@ static int64_t left_by_siblings(const struct handler_load *load)
 
 static int64_t own_slots(const struct capacity *c, const struct handler_load *load)
 {
+    if (load->group->build != NULL && load->config->max_per_worker > 0)
+        return clamp(load->config->max_per_worker * (int64_t)load->group->build->accepting, 0,
+                     left_by_siblings(load));
     if (load->group->build != NULL)
         return load->group->build->available ? left_by_siblings(load) : 0;
     return load->elsewhere ? 0

@@ -28,6 +28,7 @@ type App struct {
 	deferred   deferredCalls
 	defaults   string
 	service    string
+	selection  string
 	slots      int
 }
 
@@ -40,6 +41,9 @@ type AppOpts struct {
 	Service string
 	// Slots is how many runs a process executes at once. Default: $HOLDFAST_WORKER_SLOTS, or 100 since the defaults "0.6".
 	Slots int
+	// Only selects the tasks and tools that the process serves, as in "export,report_*" or "!export".
+	// Default: $HOLDFAST_WORKER_ONLY, or all.
+	Only string
 }
 
 // NewApp returns an App without tasks or tools. It panics if an option is invalid.
@@ -49,7 +53,7 @@ func NewApp(opts ...AppOpts) *App {
 		panic(fmt.Sprintf("holdfast: Defaults must be one of %q, not %q", setting.Versions, defaults))
 	}
 	return &App{tasks: map[string]*taskHandler{}, tools: map[string]*toolHandler{}, defaults: defaults,
-		service: only(opts).Service, slots: only(opts).Slots}
+		service: only(opts).Service, selection: only(opts).Only, slots: only(opts).Slots}
 }
 
 func (a *App) has(s setting.Setting) bool { return s.In(a.defaults) }
@@ -169,6 +173,8 @@ type TaskOpts struct {
 	MaxInFlight int `option:"max_in_flight"`
 	// Invocations that may execute at once across all pods. 0: no limit.
 	MaxConcurrency int `option:"max_concurrency"`
+	// Invocations that may execute at once in one process of an SDK application. 0: no limit.
+	MaxPerWorker int `option:"max_per_worker"`
 	// Invocations that may start per rate_period_ms across all pods. 0: no limit.
 	RateLimit int `option:"rate_limit"`
 	// Period of rate_limit. Default: 1000 ms.

@@ -206,6 +206,9 @@ func (a *App) identify(hello map[string]any) map[string]any {
 	if a.has(setting.LimitedSlots) {
 		hello["slots"] = defaultSlots
 	}
+	if selection := cmp.Or(a.selection, strings.TrimSpace(os.Getenv("HOLDFAST_WORKER_ONLY"))); selection != "" {
+		hello["only"] = selection
+	}
 	if service := cmp.Or(a.service, strings.TrimSpace(os.Getenv("HOLDFAST_WORKER_SERVICE"))); service != "" {
 		hello["service"] = service
 	}

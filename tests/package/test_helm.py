@@ -185,6 +185,18 @@ def test_an_update_waits_until_the_replaced_pod_is_gone(objects):
     assert grace - 601 <= spec["minReadySeconds"] < spec["progressDeadlineSeconds"]  # without callDrainSeconds
 
 
+def test_each_pool_selects_its_tasks_and_scales_by_itself():
+    pools, values = {"web": "!export*", "exports": "export*"}, with_worker(maxReplicas=3)
+    common = values["workers"]["services"]["billing"]
+    values["workers"]["services"] = {name: common | {"only": only} for name, only in pools.items()}
+    objects = render(EVERYTHING | values)
+    for name, only in pools.items():
+        [container] = objects["Deployment", f"shop-holdfast-worker-{name}"]["spec"]["template"]["spec"]["containers"]
+        assert {"name": "HOLDFAST_WORKER_ONLY", "value": only} in container["env"]
+        [trigger] = objects["ScaledObject", f"shop-holdfast-worker-{name}"]["spec"]["triggers"]
+        assert f'exported_service="{name}"' in trigger["metadata"]["query"]
+
+
 def test_remote_workers_get_an_address_and_scale_from_zero(tmp_path):
     manual = (ROOT / "docs/operations/deployment.md").read_text()
     objects = render(EVERYTHING | yaml.safe_load(re.search(r"```yaml\n(workers:.*?)```", manual, re.S)[1]))

@@ -22,6 +22,7 @@ workers:
   #  billing:
   #    container: {image: registry.example.com/billing:v1}   # any field of a container
   #    slots: 100
+  #    only: "export*,report"   # serve only these tasks and tools; "!" excludes
   #    replicas: 2              # with maxReplicas, the minimum, which may be 0; null for your own autoscaler
   #    maxReplicas: 20          # needs KEDA, monitoring.enabled and keda.prometheusAddress
   #    nodeSelector: {pool: a}  # or any other pod setting; see below

@@ -57,6 +57,8 @@ export interface TaskOptions<In> {
   maxInFlight?: number;
   /** Invocations that may execute at once across all pods. 0: no limit. */
   maxConcurrency?: number;
+  /** Invocations that may execute at once in one process of an SDK application. 0: no limit. */
+  maxPerWorker?: number;
   /** Invocations that may start per rate_period_ms across all pods. 0: no limit. */
   rateLimit?: number;
   /** Period of rate_limit. Default: 1000 ms. */
@@ -323,16 +325,19 @@ export class App<
   readonly service?: string;
   /** @internal */
   readonly slots?: number;
+  readonly only?: string;
 
   /**
    * Give a new application `defaults: "0.7"`: an unexpected error then delays a run instead of failing it, and `preserveTypes` is on.
    * With `preserveTypes`, a Date, Buffer, Uint8Array or bigint in an input, request or result keeps its type.
    * `service` names the application among those that share a pod, and `slots` is how many runs a process executes at once.
    * They default to HOLDFAST_WORKER_SERVICE and HOLDFAST_WORKER_SLOTS.
+   * `only`, or else HOLDFAST_WORKER_ONLY, selects the tasks and tools that the process serves, as in "export,report_*" or "!export".
    */
-  constructor(options: { defaults?: Extract<Setting, string>; preserveTypes?: Preserve; service?: string; slots?: number } = {}) {
+  constructor(options: { defaults?: Extract<Setting, string>; preserveTypes?: Preserve; service?: string; slots?: number; only?: string } = {}) {
     this.service = options.service;
     this.slots = options.slots;
+    this.only = options.only;
     this.defaults = options.defaults;
     if (![undefined, ...VERSIONS].includes(options.defaults))
       throw new RangeError(`defaults must be one of the strings ${JSON.stringify(VERSIONS)}, not ${JSON.stringify(this.defaults)}`);

@@ -43,6 +43,9 @@ spec:
             - {name: HOLDFAST_WORKER_TOKEN, valueFrom: {secretKeyRef: {name: {{ quote $.Values.secret.name }}, key: worker.token}}}
             - {name: HOLDFAST_WORKER_SERVICE, value: {{ quote $service }}}
             - {name: HOLDFAST_WORKER_SLOTS, value: "{{ $slots }}"}
+            {{- with $own.only }}
+            - {name: HOLDFAST_WORKER_ONLY, value: {{ quote . }}}
+            {{- end }}
             - {name: HOLDFAST_KAFKA_BOOTSTRAP_SERVERS, value: {{ join "," $.Values.bootstrapServers | quote }}}
             {{- if $workers.tlsSecretName }}
             - {name: HOLDFAST_WORKER_CA_FILE, value: /run/holdfast/ca.crt}

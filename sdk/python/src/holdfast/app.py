@@ -183,7 +183,8 @@ class App:
     waits for `ctx` does not count. By default there is no limit, except that of holdfast.django.
 
     `service` names the application among those that share a pod, and `slots` is how many runs a process executes at
-    once. They default to HOLDFAST_WORKER_SERVICE and HOLDFAST_WORKER_SLOTS.
+    once. They default to HOLDFAST_WORKER_SERVICE and HOLDFAST_WORKER_SLOTS. `only`, or else HOLDFAST_WORKER_ONLY,
+    selects the tasks and tools that the process serves, as in "export,report_*" or "!export".
     """
 
     def __init__(
@@ -194,7 +195,9 @@ class App:
         max_threads: int | None = None,
         service: str | None = None,
         slots: int | None = None,
+        only: str | None = None,
     ) -> None:
+        self.only = only
         self.service, self.slots = service, slots
         self.tasks: dict[str, Task[Any, Any]] = {}
         self.tools: dict[str, Tool[..., Any]] = {}

@@ -29,6 +29,8 @@ class TaskOptions(TypedDict, total=False):
     """kind = http, or worker (default 1000): concurrent invocations per pod, also limited by pool.max_running."""
     max_concurrency: int
     """Invocations that may execute at once across all pods. 0: no limit."""
+    max_per_worker: int
+    """Invocations that may execute at once in one process of an SDK application. 0: no limit."""
     rate_limit: int
     """Invocations that may start per rate_period_ms across all pods. 0: no limit."""
     rate_period_ms: int

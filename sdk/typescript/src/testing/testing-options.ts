@@ -5,9 +5,9 @@ import { HoldfastError } from "../errors.js";
 const ACCEPTED = {
   // BEGIN scripts/sdk-tables: accepted
   task: `
-    max_in_flight max_concurrency rate_limit rate_period_ms rate_burst key_rate_limit key_rate_period_ms
-    key_rate_burst debounce_max_ms batch_size batch_wait_ms timeout_ms max_attempts on_failure
-    hook_on_cancel schedule schedule_time_zone schedule_input schedule_name schedule_renamed_from
+    max_in_flight max_concurrency max_per_worker rate_limit rate_period_ms rate_burst key_rate_limit
+    key_rate_period_ms key_rate_burst debounce_max_ms batch_size batch_wait_ms timeout_ms max_attempts
+    on_failure hook_on_cancel schedule schedule_time_zone schedule_input schedule_name schedule_renamed_from
     schedule_tenant schedule_missed schedule_overlap schedule_expire_ms schedule_jitter_ms retry_ms
     retry_max_ms signals on_diverged rollback_on mask
   `.split(/\s+/),

@@ -55,8 +55,9 @@ function identity(app: App): object {
   // The pod explains what is wrong with the text.
   const slots = app.slots ?? (Number(text) || text) ?? (has(app, "limited_slots") ? DEFAULT_SLOTS : undefined);
   const service = app.service || process.env.HOLDFAST_WORKER_SERVICE?.trim() || undefined;
+  const only = app.only || process.env.HOLDFAST_WORKER_ONLY?.trim() || undefined;
   // A pod before 0.6.0 would take the name for a declaration, which all processes must share.
-  return { service, slots, process: has(app, "declare_defaults") ? `${hostname()}:${process.pid}` : undefined };
+  return { service, only, slots, process: has(app, "declare_defaults") ? `${hostname()}:${process.pid}` : undefined };
 }
 
 export function hello(app: App): object {

@@ -25,4 +25,5 @@ def of(app: App) -> Object:
     service = app.service or os.environ.get("HOLDFAST_WORKER_SERVICE", "").strip() or None
     # A pod before 0.6.0 would take the name for a declaration, which all processes must share.
     process = f"{socket.gethostname()}:{os.getpid()}" if app.hooks.has("declare_defaults") else None
-    return without_none(service=service, slots=_slots(app), process=process)
+    only = app.only or os.environ.get("HOLDFAST_WORKER_ONLY", "").strip() or None
+    return without_none(service=service, only=only, slots=_slots(app), process=process)

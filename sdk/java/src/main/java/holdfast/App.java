@@ -44,6 +44,15 @@ public final class App {
         return this;
     }
 
+    /**
+     * Selects the tasks and tools that the process serves, as in {@code export,report_*} or {@code !export}. The default is
+     * {@code HOLDFAST_WORKER_ONLY}, or all.
+     */
+    public App only(String patterns) {
+        registry.only = patterns;
+        return this;
+    }
+
     /** Sets how many runs a process executes at once: by default {@code HOLDFAST_WORKER_SLOTS}, or 100 since the defaults "0.6". */
     public App slots(int count) {
         registry.slots = count;

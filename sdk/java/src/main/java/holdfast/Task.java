@@ -141,6 +141,11 @@ public final class Task<I, O> extends Definition<Task<I, O>> {
         return with("max_concurrency", value);
     }
 
+    /** Invocations that may execute at once in one process of an SDK application. 0: no limit. */
+    public Task<I, O> maxPerWorker(int value) {
+        return with("max_per_worker", value);
+    }
+
     /** Invocations that may start per rate_period_ms across all pods. 0: no limit. */
     public Task<I, O> rateLimit(int value) {
         return with("rate_limit", value);

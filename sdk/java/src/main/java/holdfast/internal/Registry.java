@@ -26,6 +26,7 @@ public final class Registry {
     public final List<App.Work> stopHooks = new ArrayList<>();
     public final List<App.Middleware> middleware = new ArrayList<>();
     public String service; // these two are null by default
+    public String only; // these two are null by default
     public Integer slots;
     public String defaults; // null if the application has not chosen
 

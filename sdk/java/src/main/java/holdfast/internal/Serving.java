@@ -156,6 +156,12 @@ public final class Serving implements holdfast.Worker {
         String slots = registry.slots != null
                 ? registry.slots.toString()
                 : environment.getOrDefault("HOLDFAST_WORKER_SLOTS", "").strip();
+        String only = registry.only != null
+                ? registry.only
+                : environment.getOrDefault("HOLDFAST_WORKER_ONLY", "").strip();
+        if (!only.isEmpty()) {
+            fields.put("only", only);
+        }
         if (!service.isEmpty()) {
             fields.put("service", service);
         }
