@@ -350,6 +350,33 @@ static bool read_child(struct reading *r, const struct json_value *v, struct fen
     return true;
 }
 
+/* The target moves to the declaration, because the database cannot read an encrypted request. */
+static bool read_control(struct reading *r, const struct json_value *request,
+                         struct fence_intent *ret)
+{
+    static const struct span fields[] = {{"type", 4}, {"task_id", 7}, {"name", 4}, {"payload", 7}};
+    struct span type = json_text(json_get(request, "type")),
+                task = json_text(json_get(request, "task_id")),
+                name = json_text(json_get(request, "name"));
+    bool signals = span_eq_text(type, "signal");
+    if (!signals && !span_eq_text(type, "cancel"))
+        return refuse(r, INTENT_CONTROL_TOOL ": \"type\" must be \"signal\" or \"cancel\"");
+    if (span_is_null(task) || !external_id_valid(task, KEY_MAX))
+        return refuse(r, "the ID of the task to %s must be 1 to %d printable characters", type.p,
+                      KEY_MAX);
+    if (signals && (span_is_null(name) || !identifier_valid(name, MESSAGE_MAX_SIGNAL_NAME)))
+        return refuse(r, "a signal's name must be 1 to %d characters of A-Z a-z 0-9 _ . : -",
+                      MESSAGE_MAX_SIGNAL_NAME);
+    struct json_builder *b = json_builder_new(r->arena);
+    struct json_node *target = json_new_object(b);
+    json_put_text(b, target, "task_id", task);
+    json_put_text(b, target, "signal", signals ? name : SPAN_NULL);
+    ret->declaration.text = json_build(b, target);
+    const struct json_value *payload = json_get(request, "payload");
+    ret->body.text = payload != NULL ? canon_write(payload, r->arena) : SPAN_LIT("null");
+    return known_fields(r, request, INTENT_CONTROL_TOOL, fields, signals ? COUNT_OF(fields) : 2);
+}
+
 static bool intent_fields_fit(struct reading *r, const struct json_value *v)
 {
     static const struct span of_call[] = {{"id", 2},
@@ -403,11 +430,12 @@ static bool read_intent(struct reading *r, const struct json_value *v, size_t in
     }
     if (span_is_null(name))
         return refuse(r, "intent %zu needs \"tool\"", index);
-    const struct plan_tool rollback = {.name = SPAN_LIT(INTENT_ROLLBACK_TOOL),
+    const struct plan_tool built_in = {.name = name,
                                        .capability = SPAN_LIT("none"),
                                        .declaration = SPAN_LIT("{}")};
-    bool is_rollback = span_eq(name, rollback.name);
-    const struct plan_tool *tool = is_rollback ? &rollback : tool_named(r, name);
+    bool is_control = span_eq_text(name, INTENT_CONTROL_TOOL);
+    const struct plan_tool *tool =
+        is_control || span_eq_text(name, INTENT_ROLLBACK_TOOL) ? &built_in : tool_named(r, name);
     if (tool == NULL)
         return unknown_tool(r, index, name);
     struct span body = request != NULL ? canon_write(request, r->arena) : SPAN_LIT("{}");
@@ -427,7 +455,7 @@ static bool read_intent(struct reading *r, const struct json_value *v, size_t in
         .after_settled = json_bool(json_get(v, "after_settled")),
         .compensates = arena_dup(r->arena, json_text(json_get(v, "compensates"))),
     };
-    return true;
+    return !is_control || read_control(r, request, ret);
 }
 
 static bool read_intents(struct reading *r)

@@ -184,5 +184,5 @@ struct span intent_operation_id(struct span tenant, struct uuid run, struct span
 bool intent_is_built_in(struct span tool)
 {
     return span_eq_text(tool, INTENT_CHILD_TOOL) || span_eq_text(tool, INTENT_UNDO_TOOL) ||
-           span_eq_text(tool, INTENT_ROLLBACK_TOOL);
+           span_eq_text(tool, INTENT_ROLLBACK_TOOL) || span_eq_text(tool, INTENT_CONTROL_TOOL);
 }

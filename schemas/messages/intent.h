@@ -81,6 +81,7 @@ struct span intent_operation_id(struct span tenant, struct uuid run, struct span
 /* Those of a registered undo and of a request for a rollback. */
 #define INTENT_UNDO_TOOL "holdfast.undo"
 #define INTENT_ROLLBACK_TOOL "holdfast.rollback"
+#define INTENT_CONTROL_TOOL "holdfast.control" /* signals or cancels another task */
 
 /* Whether the database settles the tool's operations, so that no pod sends them. */
 bool intent_is_built_in(struct span tool);

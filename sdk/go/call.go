@@ -125,3 +125,23 @@ func startEffect[T any](ctx *Context, kind, name string, intent *wire.Intent, er
 		return action, nil
 	})
 }
+
+// SignalTask sends a signal to another task of the tenant, once. The name is that of the call.
+// It returns [ErrCallFailed] if the task does not exist or has ended.
+func SignalTask(ctx *Context, name, taskID, signal string, payload any) error {
+	text, err := jsonvalue.Encode("the payload", payload)
+	request := wire.Control{Type: "signal", TaskID: taskID, Name: signal, Payload: text}
+	return control(ctx, name, request, cmp.Or(err, names.Identifier("signal name", signal)))
+}
+
+// CancelTask cancels another task of the tenant, without waiting for its code.
+// It returns [ErrCallFailed] if the task does not exist.
+func CancelTask(ctx *Context, name, taskID string) error {
+	return control(ctx, name, wire.Control{Type: "cancel", TaskID: taskID}, nil)
+}
+
+func control(ctx *Context, name string, request wire.Control, invalid error) error {
+	intent := &wire.Intent{Tool: wire.ControlTool, Request: jsonvalue.Must(request)}
+	_, err := startEffect[any](ctx, "call", name, intent, cmp.Or(invalid, names.ID("task ID", request.TaskID))).Wait()
+	return err
+}

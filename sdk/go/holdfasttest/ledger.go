@@ -123,6 +123,8 @@ func (t *task) admit(call *Call) {
 		call.Approval = ""
 	}
 	switch {
+	case call.Tool == wire.ControlTool:
+		r.control(call)
 	case intent.Handler == "" && call.Approval == "":
 		r.requestApproval(call)
 	case intent.Handler == "":
@@ -293,5 +295,25 @@ sending:
 	}
 	if call.Status == "unknown" {
 		t.scheduleLookup(call, nil)
+	}
+}
+
+func (r *Runner) control(call *Call) {
+	request := must(jsonvalue.Decode[wire.Control](call.Request))
+	var other *task
+	for _, t := range r.tasks {
+		if t.id == request.TaskID {
+			other = t
+		}
+	}
+	switch call.Status = "succeeded"; {
+	case other == nil:
+		call.Status, call.Result = "failed_final", []byte(`{"reason":"missing"}`)
+	case request.Type == "cancel":
+		other.end("cancelled", cancelled)
+	case other.status == running:
+		other.signals = append(other.signals, r.signal(request.Name, request.Payload))
+	default:
+		call.Status, call.Result = "failed_final", []byte(`{"reason":"terminal"}`)
 	}
 }

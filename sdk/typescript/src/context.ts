@@ -19,6 +19,7 @@ import { checkUndo, rollBack, type Undo } from "./tools/undo.js";
 import { type Duration, identifier, milliseconds, optionalMs, plain, plainEvent, plainObject, snakeCase } from "./values/values.js";
 
 const MAX_EFFECT_VERSION = 1_000_000;
+const CONTROL = "holdfast.control";
 
 export interface StepOptions {
   retry?: Retry;
@@ -220,6 +221,16 @@ export class Context<Preserve extends boolean = boolean> {
    */
   cancel(...work: Handle<unknown>[]): Promise<void> {
     return this.run.cancelWork(work);
+  }
+
+  /** Sends a signal to another task of the tenant, once. `name` is that of the call. Throws CallFailed if the task does not exist or has ended. */
+  signalTask(name: string, taskId: string, signal: string, payload: unknown = null): Handle<unknown> {
+    return this.call(name, CONTROL, { type: "signal", task_id: taskId, name: identifier("signal name", signal), payload });
+  }
+
+  /** Cancels another task of the tenant, without waiting for its code. Throws CallFailed if it does not exist. */
+  cancelTask(name: string, taskId: string): Handle<unknown> {
+    return this.call(name, CONTROL, { type: "cancel", task_id: taskId });
   }
 
   /** Waits for a duration, or until a time, without occupying a worker. */

@@ -746,6 +746,16 @@ export class TestRun<Out = unknown> {
     return found;
   }
 
+  private control(call: Call): void {
+    const { type, task_id, name, payload } = call.request as { type: string; task_id: string; name: string; payload: unknown };
+    const other = this.runner.runs.filter((run) => run.taskId === task_id).at(-1);
+    call.status = "succeeded";
+    if (other && type === "cancel") other.end("cancelled", { reason: "cancelled" });
+    else if (other?.status === "running")
+      other.signals.push({ signal_id: randomUUID(), name, payload, at: this.runner.now.toISOString() });
+    else Object.assign(call, { status: "failed_final", result: { reason: other ? "terminal" : "missing" } });
+  }
+
   private admit(effect: Effect): void {
     const { runner } = this;
     const { call, intent, detached } = effect;
@@ -754,7 +764,9 @@ export class TestRun<Out = unknown> {
     for (const old of changed) old.left = true;
     effect.held = false;
     if (call.approval === "pending") delete call.approval;
-    if (!intent.handler) {
+    if (call.tool === "holdfast.control") {
+      this.control(call);
+    } else if (!intent.handler) {
       if (!call.approval) runner.requestApproval(call);
     } else if (earlier && (this.stands(earlier) || !this.isAtomicEvent(earlier))) {
       call.child = earlier.call.child;
@@ -1029,7 +1041,8 @@ export class Runner {
   sequence = 0;
   private points = 0;
   private settled: Promise<void> = Promise.resolve();
-  private readonly runs: TestRun[] = [];
+  /** @internal */
+  readonly runs: TestRun[] = [];
   private readonly keys = new Map<string, KeyQueue>();
   private readonly unknown = new Map<string, boolean>();
   /** The next lookup of each unknown call, and how many may follow before a run counts as blocked. */

@@ -89,6 +89,18 @@ app.task("stop_hooked", async (ctx) => {
 
 app.task("report", (ctx) => (ctx.scheduledAt ? String(ctx.scheduledAt / 1000) : "unscheduled"));
 
+const worker = app.task("worker", async (ctx) => {
+  await ctx.signalTask("hello", "boss", "hired", ctx.taskId);
+  await ctx.sleep("1h");
+});
+
+app.task("boss", async (ctx) => {
+  const child = ctx.child("worker", worker);
+  const taskId = await ctx.signal("hired");
+  await ctx.cancelTask("fire", taskId);
+  return `${await reason(child)} ${await reason(ctx.signalTask("late", taskId, "hired"))} ${await reason(ctx.cancelTask("nobody", "nobody"))}`;
+});
+
 app.serve({ connect: process.argv.length === 2 });
 
 for (const name of process.argv.slice(2)) {

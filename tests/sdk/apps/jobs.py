@@ -169,6 +169,21 @@ def report(ctx):
     return str(int(ctx.scheduled_at.timestamp())) if ctx.scheduled_at else "unscheduled"
 
 
+@app.task
+def worker(ctx):
+    ctx.signal_task("hello", "boss", "hired", ctx.task_id)
+    ctx.sleep("1h")
+
+
+@app.task
+def boss(ctx):
+    child = ctx.start.child("worker", worker)
+    ctx.cancel_task("fire", task_id := ctx.signal("hired"))
+    ended = reason(ctx, child)
+    late = reason(ctx, ctx.start.signal_task("late", task_id, "hired"))
+    return f"{ended} {late} {reason(ctx, ctx.start.cancel_task('nobody', 'nobody'))}"
+
+
 if __name__ == "__main__":
     for name in sys.argv[1:]:
         try:

@@ -19,6 +19,7 @@ EXPECTED = {
     "stop_children": ("deadline_exceeded cancelled cancelled", []),
     "stop_hooked": ("done", ["cancelled"]),
     "report": ("unscheduled", []),
+    "boss": ("cancelled terminal missing", []),
 }
 
 

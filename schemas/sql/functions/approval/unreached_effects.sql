@@ -80,7 +80,8 @@ DECLARE
     e      @schema@.tool_operations;
 BEGIN
     RETURN QUERY SELECT * FROM @schema@.unreached_operations(p_chain, p_run_id) x
-                 WHERE (NOT x.tool_name ^@ 'holdfast.' OR @schema@.is_event(x.tool_name, x.declaration)) AND x.undo_state IS DISTINCT FROM 'gone'
+                 WHERE (NOT x.tool_name ^@ 'holdfast.' OR x.tool_name = 'holdfast.control'
+                        OR @schema@.is_event(x.tool_name, x.declaration)) AND x.undo_state IS DISTINCT FROM 'gone'
                    AND (x.status = 'succeeded' OR (p_run_id IS NULL AND x.status IN ('dispatching', 'unknown') AND x.attempts > x.attempts_not_sent));
     FOR c IN SELECT s.o, s.joined, (SELECT (SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = k.run_id) FROM @schema@.child_runs k
                                     WHERE k.operation_id = coalesce((s.o).adopted_from, (s.o).operation_id)) AS chain

@@ -120,7 +120,7 @@ BEGIN
 
     SELECT array_agg(o.operation_id ORDER BY o.operation_id) INTO v_ids
       FROM @schema@.tool_operations o WHERE o.status IN ('prepared', 'dispatching', 'unknown')
-       AND o.tool_name NOT IN ('holdfast.task', 'holdfast.rollback')
+       AND o.tool_name NOT IN ('holdfast.task', 'holdfast.rollback', 'holdfast.control')
        AND NOT EXISTS (SELECT FROM @schema@.operation_evidence e -- this recovery has counted its lost attempt
                         WHERE e.operation_id = o.operation_id AND e.kind = 'recovered' AND e.detail ? 'status_in_kafka'
                           AND e.at > (SELECT coalesce(max(g.at), '-infinity') FROM @schema@.gate_log g WHERE g.act = 'open') OFFSET 0)

@@ -26,8 +26,9 @@ BEGIN
     LOOP
         CONTINUE WHEN (c.status = 'succeeded' AND l.ending <> 'continued') IS NOT TRUE;
         v_effects := true;
-        PERFORM @schema@.note_loss('writes_lost', l.tenant_id, l.task_id, l.run_id, c.status, c.operation_id) FROM @schema@.registry g
-        WHERE g.kind = 'tool' AND g.name = c.tool_name AND @schema@.is_transactional(g.declaration);
+        PERFORM @schema@.note_loss('writes_lost', l.tenant_id, l.task_id, l.run_id, c.status, c.operation_id)
+        WHERE c.tool_name = 'holdfast.control' OR EXISTS (
+            SELECT FROM @schema@.registry g WHERE g.kind = 'tool' AND g.name = c.tool_name AND @schema@.is_transactional(g.declaration));
     END LOOP;
     IF coalesce(l.ending, 'continued') = 'continued' OR l.closed
        OR (SELECT r.status = l.ending FROM @schema@.agent_runs r WHERE r.run_id = p_run_id) THEN
@@ -69,7 +70,7 @@ BEGIN
                 THEN 'The run has ended and its result is in Kafka, but the database has no record of it. Submitting it again starts a new run.'
                 ELSE 'The run has not come back. If it is still needed, submit it again, or repeat its retry.' END
             WHEN 'unreached' THEN 'No run accounts for this call, so new calls of its task wait. Check its effect.'
-            WHEN 'writes_lost' THEN 'The task has finished, but the writes of this transactional call may be gone. Check them.'
+            WHEN 'writes_lost' THEN 'The task has finished, but the writes of this transactional call, signal or cancellation may be gone. Check them.'
             WHEN 'rollback_unfinished' THEN 'Its rollback may be incomplete. Check which effects still stand before you undo any.'
                 || coalesce(' Only Kafka has these calls: ' || @schema@.forgotten_calls(ARRAY[x.run_id]) || '.', '')
             WHEN 'output_lost' THEN 'The output was too large for Kafka. A parent waits, and receives null if you dismiss this.'

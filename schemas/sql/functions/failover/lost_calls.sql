@@ -13,7 +13,7 @@ DECLARE
     r record;
 BEGIN
     SELECT * INTO c FROM @schema@.lost_calls x WHERE x.operation_id = o.operation_id AND x.state <> 'reached';
-    IF NOT FOUND AND o.status = 'prepared' AND o.tool_name NOT IN ('holdfast.task', 'holdfast.rollback')
+    IF NOT FOUND AND o.status = 'prepared' AND o.tool_name NOT IN ('holdfast.task', 'holdfast.rollback', 'holdfast.control')
        AND EXISTS (SELECT FROM @schema@.requests q WHERE q.tenant_id = split_part(o.operation_id, '/', 1) AND q.request_key = 'sql:' || o.run_id) THEN
         SELECT x.tenant_id, x.task_id INTO r FROM @schema@.agent_runs x WHERE x.run_id = o.run_id;
         SELECT x.* INTO c FROM @schema@.lost_runs l
@@ -60,7 +60,7 @@ BEGIN
     IF c.status = 'succeeded' AND @schema@.is_transactional(o.declaration) AND (p_executes OR o.detached) THEN
         v_ends := false; -- its writes may be lost too, and its result table knows
     END IF;
-    IF v_same AND p_executes AND (o.tool_name = 'holdfast.rollback' OR (o.tool_name = 'holdfast.task' AND @schema@.child_returns(o, c))) THEN
+    IF v_same AND p_executes AND (o.tool_name IN ('holdfast.rollback', 'holdfast.control') OR (o.tool_name = 'holdfast.task' AND @schema@.child_returns(o, c))) THEN
         RETURN true;
     ELSIF v_ends THEN
         IF o.tool_name = 'holdfast.task' AND @schema@.account_for_child(c) THEN

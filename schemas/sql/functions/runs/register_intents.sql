@@ -115,6 +115,10 @@ BEGIN
             v_rollbacks := v_rollbacks || p_runs[i.item].run_id;
         END IF;
         CONTINUE WHEN p_end[i.item] IS NOT NULL;
+        IF i.tool = 'holdfast.control' THEN
+            INSERT INTO @schema@.followups (kind, subject, tenant_id) VALUES ('control_call', i.operation_id, p_runs[i.item].tenant_id);
+            o_followups := true;
+        END IF;
         IF i.needs_approval THEN
             v_approve := v_approve || i.operation_id;
         END IF;
@@ -122,7 +126,7 @@ BEGIN
             v_paused := v_paused || i.operation_id;
         ELSIF i.claim_ms BETWEEN 1 AND p_max_claim_ms AND i.needs_approval IS NOT TRUE AND i.after IS NULL
               AND (p_runs[i.item].epoch < @schema@.failover_epochs() OR NOT @schema@.is_lost_run(p_runs[i.item].run_id)) -- see restore_call()
-              AND i.external_key = i.operation_id AND i.tool NOT IN ('holdfast.task', 'holdfast.undo', 'holdfast.rollback') THEN
+              AND i.external_key = i.operation_id AND i.tool NOT IN ('holdfast.task', 'holdfast.undo', 'holdfast.rollback', 'holdfast.control') THEN
             v_sendable := v_sendable || i;
         END IF;
     END LOOP;
@@ -177,7 +181,7 @@ BEGIN
     IF v_children IS NOT NULL THEN
         INSERT INTO @schema@.followups (kind, subject, tenant_id) SELECT 'start_child', id, split_part(id, '/', 1) FROM unnest(v_children) id;
     END IF;
-    o_followups := v_rollbacks IS NOT NULL OR v_children IS NOT NULL;
+    o_followups := o_followups IS TRUE OR v_rollbacks IS NOT NULL OR v_children IS NOT NULL;
     IF p_retries THEN
         o_followups := @schema@.release_calls(t, array_agg(DISTINCT p_runs[x.item].run_id)) OR o_followups
         FROM unnest(p_intents) x WHERE p_end[x.item] IS NULL;

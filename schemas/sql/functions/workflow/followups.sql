@@ -145,6 +145,10 @@ BEGIN
             FROM @schema@.child_requests(ARRAY[f.id]) q LEFT JOIN @schema@.tool_operations o ON o.operation_id
                 = (SELECT coalesce(x.compensates, x.operation_id) FROM @schema@.tool_operations x WHERE x.operation_id = q.operation_id);
             CONTINUE WHEN NOT FOUND; -- another pod has applied it
+        ELSIF f.kind = 'control_call' THEN
+            value := coalesce((SELECT o.request_body FROM @schema@.tool_operations o WHERE o.operation_id = f.subject), 'null');
+            from_place := 'operation/' || f.subject || '/request';
+            to_place := 'signal/' || split_part(f.subject, '/', 1) || '/' || @schema@.control_call_id(f.subject);
         ELSIF f.kind = 'failure_hook' THEN
             SELECT h.o_value, h.o_places INTO value, field_places FROM @schema@.hook_input(split_part(f.subject, ' ', 1)::uuid) h;
         ELSIF f.kind = 'encrypt_input' THEN
@@ -195,6 +199,8 @@ BEGIN
         SELECT @schema@.encrypt_inputs(p_ids, p_values) AS o_done, NULL::uuid[] AS o_runs INTO r;
     WHEN 'complete_operation' THEN
         r := @schema@.complete_operations(p_ids, p_values);
+    WHEN 'control_call' THEN
+        r := @schema@.apply_control_calls(p_ids, p_values);
     WHEN 'deliver_event' THEN
         r := @schema@.deliver_events(p_ids);
     WHEN 'next_run' THEN
@@ -277,7 +283,7 @@ BEGIN
              LEFT JOIN @schema@.followups f ON f.id = u.id
              WHERE u.id = ANY (v_locked) AND u.value IS NOT NULL GROUP BY f.kind ORDER BY f.kind
     LOOP
-        CONTINUE WHEN g.kind IN ('start_child', 'failure_hook') AND NOT v_open;
+        CONTINUE WHEN g.kind IN ('start_child', 'failure_hook', 'control_call') AND NOT v_open;
         r := @schema@.apply_isolated(g.kind, g.ids, g.run_ids, g.places, g.payloads);
         v_done := v_done || r.o_done;
         due := due || r.o_runs;

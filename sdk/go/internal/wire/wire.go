@@ -247,3 +247,14 @@ type Pending struct {
 	RemoteID     string `json:"remote_id,omitempty"`
 	RetryAfterMS int64  `json:"retry_after_ms,omitempty"`
 }
+
+// ControlTool signals or cancels another task.
+const ControlTool = "holdfast.control"
+
+// Control is the request of ControlTool.
+type Control struct {
+	Type    string          `json:"type"`
+	TaskID  string          `json:"task_id"`
+	Name    string          `json:"name,omitempty"`
+	Payload json.RawMessage `json:"payload,omitempty"`
+}

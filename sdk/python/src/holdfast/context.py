@@ -29,7 +29,16 @@ from ._tools import _arguments, _undo
 from ._tools._requests import operation_name
 from ._tools._undo import Undo
 from ._values import _annotations
-from ._values._values import Duration, Object, epoch_ms, identifier, milliseconds, named_receiver, plain_event
+from ._values._values import (
+    Duration,
+    Object,
+    epoch_ms,
+    identifier,
+    milliseconds,
+    named_receiver,
+    plain_event,
+    signal_payload,
+)
 from ._worker import _jobs, _lingering
 from .errors import Fail
 from .hooks import around_step
@@ -44,6 +53,7 @@ V = TypeVar("V")
 P = ParamSpec("P")
 Args = TypeVarTuple("Args")
 _DEFAULT_RETRY = Retry()
+_CONTROL = "holdfast.control"
 # The ID of a manual firing ends with a version 7 UUID, which begins with the time.
 _FIRING = re.compile(r"schedule:.+:(?:(\d{8}T\d{6}Z)|manual-([0-9a-f]{8})-([0-9a-f]{4})-7.*)")
 _MAX_EFFECT_VERSION = 1_000_000
@@ -296,6 +306,18 @@ class Context(_Common):
         Each handle then raises a failure with the reason "cancelled", unless its work had finished.
         """
         await self._run.cancel(work)
+
+    def signal_task(self, name: str, task_id: str, signal: str, payload: object = None) -> Handle[None]:
+        """Send a signal to another task of the tenant, once. `name` is that of the call.
+
+        Raises CallFailed if the task does not exist or has ended.
+        """
+        payload = signal_payload(identifier("signal name", signal), payload, self._run.preserve_types)
+        return self.call(name, _CONTROL, {"type": "signal", "task_id": task_id, "name": signal, "payload": payload})
+
+    def cancel_task(self, name: str, task_id: str) -> Handle[None]:
+        """Cancel another task of the tenant, without waiting for its code. Raises CallFailed if it does not exist."""
+        return self.call(name, _CONTROL, {"type": "cancel", "task_id": task_id})
 
     async def rollback(self) -> None:
         """Undo what the task has done so far, newest first, and wait until that is complete.
@@ -564,6 +586,12 @@ class SyncContext(_Common):
 
     def cancel(self, *work: Handle[Any]) -> None:
         self._on_loop(lambda ctx: ctx.cancel(*work))
+
+    def signal_task(self, name: str, task_id: str, signal: str, payload: object = None) -> None:
+        self._on_loop(lambda ctx: ctx.signal_task(name, task_id, signal, payload))
+
+    def cancel_task(self, name: str, task_id: str) -> None:
+        self._on_loop(lambda ctx: ctx.cancel_task(name, task_id))
 
     def rollback(self) -> None:
         self._on_loop(lambda ctx: ctx.rollback())

@@ -666,6 +666,17 @@ class Run(Generic[Out]):
             found += [(self, old)] if below and old._detached else below
         return found
 
+    def _control(self, call: Call) -> None:
+        request, call.status = call.request, "succeeded"
+        other = next((run for run in reversed(self._runner._runs) if run.task_id == request["task_id"]), None)
+        if other and request["type"] == "cancel":
+            other._end("cancelled", {"reason": "cancelled"})
+        elif other and other.status == "running":
+            signal = {"signal_id": call.key, "name": request["name"], "payload": request["payload"]}
+            other._signals.append(signal | {"at": self._runner.now.isoformat()})
+        else:
+            call.status, call.result = "failed_final", {"reason": "terminal" if other else "missing"}
+
     def _admit(self, call: Call) -> None:
         intent, call._held = call._intent, False
         same = (c for c in reversed(self._effects) if c.child and (c.name, c._version) == (call.name, call._version))
@@ -675,7 +686,9 @@ class Run(Generic[Out]):
             old._left = True
         if call.approval == "pending":
             call.approval = None
-        if "handler" not in intent:
+        if call.tool == "holdfast.control":
+            self._control(call)
+        elif "handler" not in intent:
             if not call.approval:
                 self._request_approval(call)
         elif earlier and (earlier._stands() or not earlier._is_atomic_event()):

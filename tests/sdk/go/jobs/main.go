@@ -151,6 +151,18 @@ func main() {
 		}
 		return fmt.Sprint(ctx.ScheduledAt().Unix()), nil
 	})
+	task("worker", func(ctx *hf.Context) (string, error) {
+		err := hf.SignalTask(ctx, "hello", "boss", "hired", ctx.TaskID())
+		ctx.Sleep(time.Hour)
+		return "", err
+	})
+	task("boss", func(ctx *hf.Context) (string, error) {
+		child := hf.StartChild(ctx, "worker", tasks["worker"], none{})
+		taskID, err := hf.Signal[string](ctx, "hired")
+		err = errors.Join(err, hf.CancelTask(ctx, "fire", taskID))
+		ended, late := reason(child.Wait()), reason("", hf.SignalTask(ctx, "late", taskID, "hired", nil))
+		return ended + " " + late + " " + reason("", hf.CancelTask(ctx, "nobody", "nobody")), err
+	})
 	if len(os.Args) == 1 {
 		app.Serve()
 	}

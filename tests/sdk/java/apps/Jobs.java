@@ -17,7 +17,6 @@ import java.io.IOException;
 import java.time.Duration;
 import java.util.Map;
 import java.util.concurrent.CountDownLatch;
-import java.util.function.Supplier;
 import java.util.concurrent.locks.LockSupport;
 
 /** tests/sdk/apps/jobs.py in Java. */
@@ -79,9 +78,10 @@ public final class Jobs {
         return "done";
     }
 
-    private static String reason(Supplier<String> result) {
+    private static String reason(Runnable result) {
         try {
-            return result.get();
+            result.run();
+            return "done";
         } catch (ActionFailedException e) {
             return e.failure().path("reason").asText();
         }
@@ -150,6 +150,16 @@ public final class Jobs {
             return "done";
         });
         app.task(task("report"), (ctx, none) -> ctx.scheduledAt().map(at -> "" + at.getEpochSecond()).orElse("unscheduled"));
+        app.task(task("worker"), (ctx, none) -> {
+            ctx.signalTask("hello", "boss", "hired", ctx.taskId());
+            return ctx.signal("never", String.class);
+        });
+        app.task(task("boss"), (ctx, none) -> {
+            var child = ctx.start().child("worker", task("worker"), none);
+            String taskId = ctx.signal("hired", String.class);
+            ctx.cancelTask("fire", taskId);
+            return String.join(" ", reason(child::get), reason(() -> ctx.signalTask("late", taskId, "hired", null)), reason(() -> ctx.cancelTask("nobody", "nobody")));
+        });
         if (args.length == 0) {
             app.serve();
         }

@@ -90,6 +90,24 @@ public interface Context {
     Starter start();
 
     /**
+     * Sends a signal to another task of the tenant, once. {@code name} is that of the call.
+     *
+     * @throws CallFailedException if the task does not exist or has ended
+     */
+    default void signalTask(String name, String taskId, String signal, Object payload) {
+        throw new UnsupportedOperationException();
+    }
+
+    /**
+     * Cancels another task of the tenant, without waiting for its code.
+     *
+     * @throws CallFailedException if the task does not exist
+     */
+    default void cancelTask(String name, String taskId) {
+        throw new UnsupportedOperationException();
+    }
+
+    /**
      * Cancels steps and children, and waits until they have stopped. Each handle then throws a failure with the reason
      * {@code cancelled}, unless its work had finished.
      */

@@ -27,10 +27,11 @@ import java.util.stream.IntStream;
 final class TaskContext implements Context {
     private static final Pattern RESERVED_EVENT = Pattern.compile("(?i)(run|operation|submission)\\..*");
     // The ID of a manual firing ends with a version 7 UUID, which begins with the time.
-    private static final Pattern FIRING = Pattern.compile("schedule:.+:(?:(\\d{8}T\\d{6}Z)|manual-([0-9a-f]{8})-([0-9a-f]{4})-7.*)");
+    private static final Pattern FIRING =
+            Pattern.compile("schedule:.+:(?:(\\d{8}T\\d{6}Z)|manual-([0-9a-f]{8})-([0-9a-f]{4})-7.*)");
 
     private final Run run;
-    private final Starter starter;
+    private final TaskStarter starter;
 
     TaskContext(Run run) {
         this.run = run;
@@ -83,9 +84,10 @@ final class TaskContext implements Context {
         if (!found.matches()) {
             return Optional.empty();
         }
-        return Optional.of(found.group(1) != null
-                ? Instant.parse(found.group(1).replaceFirst("(....)(..)(..T..)(..)", "$1-$2-$3:$4:"))
-                : Instant.ofEpochSecond(Long.parseLong(found.group(2) + found.group(3), 16) / 1000));
+        return Optional.of(
+                found.group(1) != null
+                        ? Instant.parse(found.group(1).replaceFirst("(....)(..)(..T..)(..)", "$1-$2-$3:$4:"))
+                        : Instant.ofEpochSecond(Long.parseLong(found.group(2) + found.group(3), 16) / 1000));
     }
 
     @Override
@@ -140,6 +142,18 @@ final class TaskContext implements Context {
             run.branches.await(branch, items, true);
             return null;
         });
+    }
+
+    @Override
+    public void signalTask(String name, String taskId, String signal, Object payload) {
+        var request = Json.object("type", "signal", "name", Names.identifier("signal name", signal));
+        starter.control(name, taskId, request.set("payload", Values.plain("the payload", payload)))
+                .get();
+    }
+
+    @Override
+    public void cancelTask(String name, String taskId) {
+        starter.control(name, taskId, Json.object("type", "cancel")).get();
     }
 
     @Override

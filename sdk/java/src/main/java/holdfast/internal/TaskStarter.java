@@ -108,6 +108,11 @@ final class TaskStarter implements Starter {
         return addCall("child", name, childRequest(name, task, input), null, detached);
     }
 
+    Handle<Void> control(String name, String taskId, ObjectNode request) {
+        request.put("task_id", Names.id("the task ID", taskId));
+        return addCall("call", name, Json.object("tool", "holdfast.control", "request", request), null, Map.of());
+    }
+
     private static ObjectNode childRequest(String name, Task<?, ?> task, Object input) {
         JsonNode json = Values.object("the input of \"" + name + '"', input, task.inputType());
         return Json.object("handler", task.name(), "input", json);

@@ -45,7 +45,7 @@ public final class Runner {
     long nowMs = System.currentTimeMillis();
     long sequence;
 
-    private final List<TestRun<?>> runs = new ArrayList<>();
+    final List<TestRun<?>> runs = new ArrayList<>();
     private final Map<String, KeyQueue> keys = new HashMap<>();
     private int crashPoint = -1;
     private int points;

@@ -520,7 +520,8 @@ public final class TestRun<O> {
         effects.rollingBack |= wanted && !status.equals("succeeded") && !effects.diverged && !effects.hasSucceeded;
         if (task.options().get("on_failure") instanceof String name
                 && (status.equals("failed")
-                        || status.equals("cancelled") && Boolean.TRUE.equals(task.options().get("hook_on_cancel")))
+                        || status.equals("cancelled")
+                                && Boolean.TRUE.equals(task.options().get("hook_on_cancel")))
                 && !taskId.startsWith("failure:")) {
             ObjectNode failed = Json.object("handler", task.name(), "input", input, "failure", outcome);
             hook = runner.create(name, failed.put("task_id", taskId).put("run_id", runId), "failure:" + runId, 0);
@@ -579,6 +580,9 @@ public final class TestRun<O> {
         call.approval = call.awaitsApproval() ? null : call.approval;
         List<Call> changed = effects.changed(call);
         changed.forEach(old -> old.left = true);
+        if (call.tool.equals("holdfast.control")) {
+            control(call);
+        }
         if (intent.has("handler") && changed.isEmpty()) {
             effects.all.stream()
                     .filter(old -> old.child != null && old.hasNameOf(call))
@@ -598,8 +602,26 @@ public final class TestRun<O> {
         }
     }
 
+    private void control(Call call) {
+        JsonNode request = call.request;
+        TestRun<?> other = null;
+        for (TestRun<?> run : runner.runs) {
+            other = run.taskId.equals(request.get("task_id").asText()) ? run : other;
+        }
+        call.status = "succeeded";
+        if (other != null && !request.has("name")) {
+            other.end("cancelled", Json.object("reason", "cancelled"));
+        } else if (other != null && other.isRunning()) {
+            other.signals.add(runner.signal(request.get("name").asText(), null).set("payload", request.get("payload")));
+        } else {
+            call.settle(false, Json.object("reason", other == null ? "missing" : "terminal"));
+        }
+    }
+
     private void setDeadline(JsonNode intent) {
-        deadlineMs = intent.has("deadline_ms") ? runner.nowMs + intent.get("deadline_ms").asLong() : Long.MAX_VALUE;
+        deadlineMs = intent.has("deadline_ms")
+                ? runner.nowMs + intent.get("deadline_ms").asLong()
+                : Long.MAX_VALUE;
     }
 
     private void cancelChild(Call call) {
