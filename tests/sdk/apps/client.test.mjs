@@ -51,6 +51,7 @@ test("pod: onActive starts a run of its own", async (t) => {
     n: 2,
   });
   assert.deepEqual(await result(client.submit("echo", { n: 3 }, { taskId, onActive: "reject" })), { n: 3 });
+  assert.deepEqual(await result(client.submit("echo", { n: 4 }, { taskId, onActive: "join" })), { n: 4 });
 });
 
 test("pod: MessagePack results keep their values", async (t) => {
@@ -248,11 +249,11 @@ test("up: status, lists and earlier results", async (t) => {
 
 test("up: schedules", async (t) => {
   const client = open(t, { tenantId: "node" });
-  await client.setSchedule("yearly", "@yearly", "count_words", { text: "" }, { timeZone: "Europe/Paris" });
+  await client.setSchedule("yearly", "@yearly", "count_words", { text: "" }, { timeZone: "Europe/Paris", expireMs: 9, jitterMs: 5 });
   await client.changeSchedule("yearly", "pause");
   assert.deepEqual(
-    (await client.schedules()).map((s) => [s.name, s.paused]),
-    [["yearly", true]],
+    (await client.schedules()).map((s) => [s.name, s.paused, s.expire_ms, s.jitter_ms]),
+    [["yearly", true, 9, 5]],
   );
   await client.changeSchedule("yearly", "delete");
   assert.deepEqual(await client.schedules(), []);

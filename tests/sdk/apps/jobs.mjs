@@ -15,15 +15,17 @@ function deliver(ctx) {
 app.task("deliver", { maxAttempts: 3 }, deliver);
 app.task("deliver_step", (ctx) => ctx.step("post", () => deliver(ctx), { retry: { attempts: 3 } }));
 
-async function hold(name) {
-  while (existsSync(`${process.env.D}/${name}.hold`)) await sleep(20);
+const PARTS = 6;
+
+async function send(taskId, part) {
+  note(taskId, part);
+  while (existsSync(`${process.env.D}/${taskId}-${part}.hold`)) await sleep(20);
 }
 
 async function exportParts(ctx) {
-  for (let part = ctx.progress() ?? 0; part < 6; part++) {
+  for (let part = ctx.progress() ?? 0; part < PARTS; part++) {
     if (ctx.shuttingDown) throw new RetryAfter(0);
-    note(ctx.taskId, part);
-    await hold(`${ctx.taskId}-${part}`);
+    await send(ctx.taskId, part);
     await ctx.saveProgress(part + 1);
   }
   return "done";

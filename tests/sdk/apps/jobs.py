@@ -40,13 +40,20 @@ def plain_state(ctx):
     ctx.set_state("ended")
 
 
-@app.task(max_attempts=1, timeout="1h")
+PARTS = 6
+
+
+def send(task_id, part):
+    note(task_id, part)
+    hold(f"{task_id}-{part}")
+
+
+@app.task(max_attempts=1)
 def export(ctx):
-    for part in range(ctx.progress or 0, 6):
+    for part in range(ctx.progress or 0, PARTS):
         if ctx.shutting_down:
             raise holdfast.RetryAfter(0)
-        note(ctx.task_id, part)
-        hold(f"{ctx.task_id}-{part}")
+        send(ctx.task_id, part)
         ctx.save_progress(part + 1)
     return "done"
 
@@ -86,7 +93,7 @@ def heartbeat(ctx):
 @app.task(plain=True)
 async def many_saves(ctx, input):
     for row in range(input["saves"]):
-        await ctx.save_progress({"row": row, "secret": "hunter2"})
+        await ctx.save_progress({"row": row, "card": "hunter2"})
     raise holdfast.Fail("so that the progress stays")
 
 
@@ -96,6 +103,11 @@ def upload(ctx, task_id):
         time.sleep(0.02)
     time.sleep(0.5)
     note(task_id, "stopped")
+
+
+def await_note(task_id):
+    while not Path(os.environ["D"], f"{task_id}.notes").exists():
+        time.sleep(0.02)
 
 
 def reason(ctx, handle):
@@ -108,7 +120,7 @@ def reason(ctx, handle):
 @app.task
 def stop_step(ctx):
     work = ctx.start.step("upload", upload, ctx, ctx.task_id)
-    ctx.step("watch", time.sleep, 0.2)
+    ctx.race(work=work, watch=ctx.start.step("watch", await_note, ctx.task_id))
     ctx.cancel(work)
     ctx.step("clean", note, ctx.task_id, "cleaned")
     ctx.sleep("1ms")
@@ -182,6 +194,18 @@ def boss(ctx):
     ended = reason(ctx, child)
     late = reason(ctx, ctx.start.signal_task("late", task_id, "hired"))
     return f"{ended} {late} {reason(ctx, ctx.start.cancel_task('nobody', 'nobody'))}"
+
+
+app.task("yearly", schedule_name="yearly", schedule="@every 365d", schedule_expire_ms=60000, schedule_jitter_ms=500)(
+    report.function
+)
+
+
+@app.task
+def cart(ctx):
+    request = ctx.request("add")
+    request.reply("added")
+    return request.payload
 
 
 if __name__ == "__main__":

@@ -75,6 +75,7 @@ test("client: stream, state and request", async (t) => {
   const { taskId } = await client.submit("chat");
   assert.equal((await client.request(taskId, "ask", "one\u2028")).echo, "one\u2028");
   assert.deepEqual(await client.state(taskId), { turns: 1 });
+  assert.deepEqual(await client.progress(taskId), {});
   const later = { signalId: `${taskId}-later` };
   await assert.rejects(client.request(taskId, "ask", "later", { ...later, timeout: 50 }), { name: "TimeoutError" });
   await client.signal(taskId, "now");

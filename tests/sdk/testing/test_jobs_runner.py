@@ -5,22 +5,10 @@ import os
 import pytest
 
 from tests.sdk.cluster import run
+from tests.sdk.jobs import EXPECTED
 from tests.sdk.languages import LANGUAGES, command
 
 pytestmark = pytest.mark.timeout(600)
-# The outcome and the notes of each task.
-EXPECTED = {
-    "deliver": ("failed", ["1 false", "2 false", "3 true"]),
-    "deliver_step": ("failed", ["1 false", "2 false", "3 true"]),
-    "flaky": ("done", list("012")),
-    "flaky_steps": ("failed", list("012012")),
-    "heartbeat": ("done", []),
-    "stop_step": ("cancelled", ["began", "stopped", "cleaned"]),
-    "stop_children": ("deadline_exceeded cancelled cancelled", []),
-    "stop_hooked": ("done", ["cancelled"]),
-    "report": ("unscheduled", []),
-    "boss": ("cancelled terminal missing", []),
-}
 
 
 @pytest.mark.parametrize("language", LANGUAGES)

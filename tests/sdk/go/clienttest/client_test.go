@@ -5,6 +5,7 @@ package clienttest
 import (
 	"context"
 	"crypto/rand"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
@@ -91,6 +92,8 @@ func TestASecondSubmissionJoinsTheFirst(t *testing.T) {
 	equal(t, must(client.Result[value](ctx, other, opts.TaskID)).N, int64(1))
 	opts.OnActive = "reject"
 	equal(t, must(must(client.Submit(ctx, c, echo, value{N: 3}, opts)).Result(ctx)).N, int64(3))
+	opts.OnActive = "join"
+	equal(t, must(must(client.Submit(ctx, c, echo, value{N: 4}, opts)).Result(ctx)).N, int64(4))
 }
 
 func TestAnotherHandlerIsRejected(t *testing.T) {
@@ -186,7 +189,10 @@ func TestAPIRunsAndSchedules(t *testing.T) {
 	_, err := client.Result[any](ctx, c, "never submitted")
 	equal(t, errors.Is(err, client.ErrTaskNotFound), true)
 
-	must(0, client.SetSchedule(ctx, c, "yearly", "0 0 1 1 *", echo, value{}, client.ScheduleOpts{TimeZone: "Europe/Paris"}))
+	must(0, client.SetSchedule(ctx, c, "yearly", "0 0 1 1 *", echo, value{}, client.ScheduleOpts{TimeZone: "Europe/Paris", Expire: time.Minute, Jitter: time.Second}))
+	var stored map[string]any
+	must(0, json.Unmarshal(must(c.Schedules(ctx))[0], &stored))
+	equal(t, [2]any{stored["expire_ms"], stored["jitter_ms"]}, [2]any{60000.0, 1000.0})
 	must(0, errors.Join(c.PauseSchedule(ctx, "yearly"), c.ResumeSchedule(ctx, "yearly")))
 	equal(t, len(must(c.Schedules(ctx))), 1)
 	must(0, c.DeleteSchedule(ctx, "yearly"))
@@ -200,6 +206,7 @@ func TestAPIStreamStateAndReplies(t *testing.T) {
 	for _, err := c.Status(ctx, id); errors.Is(err, client.ErrTaskNotFound); _, err = c.Status(ctx, id) {
 	}
 	equal(t, must(client.State[int64](ctx, c, id)), int64(0))
+	equal(t, len(must(client.Progress[int](ctx, c, id))), 0)
 	for range 2 {
 		reply := must(client.Request[int64](ctx, c, id, "ask", math.MaxInt64, client.RequestOpts{SignalID: "ask:" + id}))
 		equal(t, reply, int64(math.MaxInt64-1))

@@ -23,6 +23,8 @@ import java.util.concurrent.locks.LockSupport;
 public final class Jobs {
     record None() {}
 
+    private static final int PARTS = 6;
+
     private Jobs() {}
 
     private static Task<None, String> task(String name) {
@@ -41,20 +43,20 @@ public final class Jobs {
         throw new RetryAfterException(Duration.ofMillis(1), "503");
     }
 
-    private static void hold(String name) {
-        while (new File(System.getenv("D"), name + ".hold").exists()) {
+    private static void send(String taskId, int part) throws IOException {
+        note(taskId, part);
+        while (new File(System.getenv("D"), taskId + "-" + part + ".hold").exists()) {
             Thread.interrupted();
             LockSupport.parkNanos(20_000_000);
         }
     }
 
     private static String export(Context ctx) throws IOException {
-        for (int part = ctx.progress(Integer.class).orElse(0); part < 6; part++) {
+        for (int part = ctx.progress(Integer.class).orElse(0); part < PARTS; part++) {
             if (ctx.isShuttingDown()) {
                 throw new RetryAfterException(Duration.ZERO, "shutting down");
             }
-            note(ctx.taskId(), part);
-            hold(ctx.taskId() + "-" + part);
+            send(ctx.taskId(), part);
             ctx.saveProgress(part + 1);
         }
         return "done";
@@ -123,7 +125,9 @@ public final class Jobs {
     public static void main(String[] args) {
         var app = App.withDefaults("0.7");
         app.task(task("deliver").maxAttempts(3), (ctx, none) -> deliver(ctx));
-        app.task(task("deliver_step"), (ctx, none) -> ctx.step("post", String.class, StepOptions.DEFAULT.attempts(3), () -> deliver(ctx)));
+        app.task(
+                task("deliver_step"),
+                (ctx, none) -> ctx.step("post", String.class, StepOptions.DEFAULT.attempts(3), () -> deliver(ctx)));
         var once = StepOptions.DEFAULT.attempts(1);
         app.task(task("export").maxAttempts(1), (ctx, none) -> export(ctx));
         app.task(task("export_step"), (ctx, none) -> ctx.step("parts", String.class, once, () -> export(ctx)));
@@ -134,14 +138,19 @@ public final class Jobs {
             ctx.saveProgress("outside a step");
             return "done";
         });
-        app.task(task("heartbeat"), (ctx, none) -> ctx.step("beat", String.class, once.timeout(Duration.ofSeconds(2)), () -> beat(ctx)));
+        app.task(
+                task("heartbeat"),
+                (ctx, none) -> ctx.step("beat", String.class, once.timeout(Duration.ofSeconds(2)), () -> beat(ctx)));
         app.task(task("sleeper"), (ctx, none) -> {
             ctx.sleep(Duration.ofHours(1));
             return "done";
         });
         app.task(task("stop_step"), Jobs::stopStep);
         app.task(task("stop_children"), Jobs::stopChildren);
-        app.task(Task.of("clean_up", JsonNode.class, String.class), (ctx, failed) -> note("stop_hooked", failed.at("/failure/reason").asText()));
+        app.task(
+                Task.of("clean_up", JsonNode.class, String.class),
+                (ctx, failed) ->
+                        note("stop_hooked", failed.at("/failure/reason").asText()));
         app.task(task("hooked").onFailure("clean_up").hookOnCancel(), (ctx, none) -> ctx.signal("never", String.class));
         app.task(task("stop_hooked"), (ctx, none) -> {
             var child = ctx.start().child("hooked", task("hooked"), none);
@@ -149,7 +158,9 @@ public final class Jobs {
             ctx.cancel(child);
             return "done";
         });
-        app.task(task("report"), (ctx, none) -> ctx.scheduledAt().map(at -> "" + at.getEpochSecond()).orElse("unscheduled"));
+        app.task(task("report"), (ctx, none) -> ctx.scheduledAt()
+                .map(at -> "" + at.getEpochSecond())
+                .orElse("unscheduled"));
         app.task(task("worker"), (ctx, none) -> {
             ctx.signalTask("hello", "boss", "hired", ctx.taskId());
             return ctx.signal("never", String.class);
@@ -158,14 +169,19 @@ public final class Jobs {
             var child = ctx.start().child("worker", task("worker"), none);
             String taskId = ctx.signal("hired", String.class);
             ctx.cancelTask("fire", taskId);
-            return String.join(" ", reason(child::get), reason(() -> ctx.signalTask("late", taskId, "hired", null)), reason(() -> ctx.cancelTask("nobody", "nobody")));
+            return String.join(
+                    " ",
+                    reason(child::get),
+                    reason(() -> ctx.signalTask("late", taskId, "hired", null)),
+                    reason(() -> ctx.cancelTask("nobody", "nobody")));
         });
         if (args.length == 0) {
             app.serve();
         }
         for (String name : args) {
             try {
-                System.out.println(new Runner(app).start(task(name), new None(), name, 0).result());
+                System.out.println(
+                        new Runner(app).start(task(name), new None(), name, 0).result());
             } catch (TaskFailedException e) {
                 System.out.println("failed");
             }

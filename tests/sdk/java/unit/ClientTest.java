@@ -92,7 +92,12 @@ class ClientTest {
         }
         Submission<String> third =
                 ask("joined", "third", SubmitOptions.DEFAULT.onActive(SubmitOptions.OnActive.CANCEL_PREVIOUS));
+        Submission<String> fourth = CLIENT.submit(
+                Shop.ASK,
+                new Shop.Key("fourth"),
+                SubmitOptions.DEFAULT.taskId("joined").onActive(SubmitOptions.OnActive.JOIN));
         CLIENT.signal("joined", "answer", "no", "answer-2", null);
+        assertEquals("third no", fourth.result(PATIENCE));
         assertEquals("third no", third.result(PATIENCE));
     }
 
@@ -196,7 +201,13 @@ class ClientTest {
                 "0 0 1 1 *",
                 Shop.ASK,
                 new Shop.Key("k"),
-                ScheduleOptions.DEFAULT.timeZone(ZoneId.of("Europe/Paris")).overlap(ScheduleOptions.Overlap.SKIP));
+                ScheduleOptions.DEFAULT
+                        .timeZone(ZoneId.of("Europe/Paris"))
+                        .overlap(ScheduleOptions.Overlap.SKIP)
+                        .expire(Duration.ofMinutes(1))
+                        .jitter(Duration.ofSeconds(1)));
+        assertEquals(60000, CLIENT.schedules().get(0).get("expire_ms").asInt());
+        assertEquals(1000, CLIENT.schedules().get(0).get("jitter_ms").asInt());
         CLIENT.pauseSchedule("yearly");
         assertEquals("Europe/Paris", CLIENT.schedules().get(0).get("time_zone").asText());
         CLIENT.deleteSchedule("yearly");
@@ -222,6 +233,7 @@ class ClientTest {
             assertEquals(-Long.MAX_VALUE, CLIENT.request(id, "negate", Long.MAX_VALUE, Long.class, PATIENCE, "once"));
         }
         assertEquals(Optional.of(new Shop.Key("asking")), CLIENT.state(id, Shop.Key.class));
+        assertEquals(Map.of(), CLIENT.progress(id, Integer.class));
         assertThrows(
                 TimeoutException.class, () -> CLIENT.request(id, "unheard", null, Object.class, Duration.ofMillis(50)));
         assertThrows(NoReplyException.class, () -> CLIENT.request(id, "end", null, Object.class, PATIENCE));

@@ -1,0 +1,89 @@
+"""Submissions that join an open run, hooks after a cancellation, and calls that signal a task."""
+
+from database import SUBMIT_ITEM, arrays, intent, lease
+from failover_calls import ago, ask, call, ended, listed, recover, run_id
+from workflow_calls import claim, commit, declare, drain
+
+
+def join(db, key, **fields):
+    record = db.record(SUBMIT_ITEM, {"task": "t", "key": key, "own_key": True, "digest": key} | fields)
+    return db.call("submit", **arrays(SUBMIT_ITEM, [record]), p_join=([True], "boolean[]"))[0]
+
+
+def test_a_resent_join_starts_nothing(db):
+    first, second = join(db, "a"), join(db, "b")
+    assert (first.outcome, second.outcome, second.run_id) == ("created", "duplicate", first.run_id)
+    assert db.one("SELECT body #> '{submission,joined}' FROM @schema@.outbox_events WHERE run_id = %s", first.run_id)
+    assert join(db, "other", handler="other").detail["reason"] == "handler_mismatch"
+    commit(db, claim(db)[0], finish="succeeded")
+    assert join(db, "b").run_id == first.run_id
+    assert join(db, "c").outcome == "created"
+
+
+def test_a_recovery_restores_a_join_whose_run_has_ended(db):
+    first, sent = join(db, "a"), ago(1)
+    commit(db, claim(db)[0], finish="succeeded")
+    db.sql("SELECT @iface@.gate_close('test', 'restored', true)")
+    lost = {"tenant_id": "default", "task_id": "t", "source": f"tasks/0/700/{sent}", "joined": str(first.run_id)}
+    ask(db, "failover_record", refusals=[lost])
+    recover(db)
+    for source in (f"tasks/0/700/{sent}", f"tasks/0/701/{sent}"):  # read again, and then resent
+        assert join(db, "b", source=source).run_id == first.run_id
+
+
+def start_hooks(db):
+    db.sql(
+        "SELECT @iface@.followups_apply(ARRAY[id], ARRAY[run], ARRAY['run/' || run || '/input'], ARRAY['{}'::jsonb]) "
+        "FROM @schema@.followups, gen_random_uuid() run WHERE kind = 'failure_hook'"
+    )
+    return db.one("SELECT count(*) FROM @schema@.agent_runs WHERE handler = 'hook'")
+
+
+def test_the_hook_of_a_cancelled_run_waits_for_its_code(db):
+    declare(db, on_failure="hook")
+    db.submit(task="without")
+    db.cancel(task="without")
+    declare(db, on_failure="hook", on_cancel="hook")
+    db.submit(task="t")
+    [run] = claim(db)
+    db.cancel(task="t")
+    assert start_hooks(db) == 0
+    db.release(lease(run, "pod"))
+    assert start_hooks(db) == 1
+
+
+def control(db, run, step, **target):
+    call = intent(run, step, tool="holdfast.control", declaration=target, digest=f"sha256:{step}")
+    commit(db, run, intents=[call])
+    drain(db)
+    return db.operation(call["operation_id"])
+
+
+def test_a_retry_does_not_signal_again_and_holds_a_new_call(db):
+    db.submit(task="sender")
+    [run] = claim(db)
+    db.submit({"task": "t", "handler": "other"}, {"task": "foreign", "tenant": "acme", "handler": "other"})
+    assert control(db, run, "tell", task_id="t", signal="go").status == "succeeded"
+    assert control(db, run, "stop", task_id="foreign").result["reason"] == "missing"
+    commit(db, run, finish="failed")
+    db.retry(task="sender")
+    [run] = claim(db, handlers=["plan"])
+    held = control(db, run, "quit", task_id="sender")
+    assert (held.status, held.approval) == ("prepared", "pending")
+    assert control(db, run, "tell", task_id="t", signal="go").adopted_from
+    assert db.one("SELECT count(*) FROM @schema@.signals") == 1
+    assert (db.run(run.run_id).status, db.operation(held.operation_id).status) == ("cancelled", "succeeded")
+
+
+def test_a_recovery_repeats_or_lists_a_lost_signal(db):
+    db.submit({"task": "open", "run_id": (sender := run_id(db))}, {"task": "target", "handler": "other"})
+    finished, facts = run_id(db), {"tool": "holdfast.control", "result": None}
+    recover(
+        db,
+        [ended(finished)],
+        [call(finished, **facts), call(sender, "tell", task_id="open", digest="sha256:tell", **facts)],
+    )
+    [run] = claim(db, handlers=["plan"])
+    assert control(db, run, "tell", task_id="target", signal="go").status == "succeeded"
+    assert db.one("SELECT count(*) FROM @schema@.signals") == 1
+    assert "writes_lost t" in listed(db)
