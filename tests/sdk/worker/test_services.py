@@ -19,12 +19,17 @@ from tests.sdk.services import with_services
 
 pytestmark = pytest.mark.timeout(900)
 SECTIONS = {
-    "tool.payout": {"approval": "required"},
+    "tool.payout": {"approval": "required", "compensate_tool": "refund"},
     "tool.lookup": {"mask": "/iban"},
     "tool.typo": {"service": "strict"},
     "handler.m_step": {"max_in_flight": 2},
     "tool.m_send": {"max_in_flight": 2},
 }
+# Like the SDKs of 0.5.0, it finds no failure in a state, because it does not look.
+UNCHECKING = """
+echo '0 hello {"protocol":3,"tasks":{"books_counter":{"entity":true,"key_by":"/id"}},"tools":{}}' >&4
+while read -r id _ <&3; do echo "$id" 'checked {"failure":null}' >&4; done
+"""
 
 
 @pytest.fixture(scope="module")
@@ -66,6 +71,7 @@ def test_a_build_cannot_drop_a_protected_name_and_unused_sections_are_reported(s
     assert unused in [event["detail"] for event in site.pods[0].await_events("config.undeclared", PATIENCE)]
     for report in status(site), operate(site, "doctor", code=None):
         assert unused in report and "[tool.payout]" not in report
+        assert "tool.payout.compensate_tool: no build declares the tool refund" in report
 
 
 def test_a_name_moves_to_another_service_and_back(site, words):
@@ -83,7 +89,7 @@ def test_a_name_moves_to_another_service_and_back(site, words):
     assert "tools  email, shop_fatal" in operate(site, "service", "list")
 
 
-def test_replay_checks_a_connecting_application_and_a_gauge_counts_its_work(site, words, monkeypatch):
+def test_replay_checks_a_connecting_application_and_a_gauge_counts_its_work(site, words, monkeypatch, tmp_path):
     with service(site, words, "books"):
         site.client.submit("books_counter", {"id": "a"}, ordered=True).result(PATIENCE)
     site.client.submit("books_counter", {"id": "b"}, ordered=True)
@@ -98,6 +104,10 @@ def test_replay_checks_a_connecting_application_and_a_gauge_counts_its_work(site
     ):
         report = json.loads(replay.communicate(timeout=PATIENCE)[0])
     assert (replay.returncode, report["checked"], report["states"]) == (0, 1, 1)
+    (tmp_path / "old.sh").write_text(UNCHECKING)
+    old = site.argv("replay", "--json", settings={"worker.app.command": f"sh {tmp_path}/old.sh"})
+    report = json.loads(execute(old).stdout)
+    assert (report["states"], report["unconfirmed_states"]) == (0, 1)
 
 
 @pytest.mark.full
