@@ -74,6 +74,8 @@ MUST_CHECK struct submission *admin_submit_begin(struct admin *a, const char *de
 void admin_submit_in_order(struct submission *s);
 MUST_CHECK bool admin_submit(struct submission *s, struct span record);
 struct admin_reply admin_submit_end(struct submission *s);
+// Whether a record was sent as unordered because PostgreSQL could not say if its handler is.
+bool admin_submit_order_unknown(const struct submission *s);
 // Before the first record: remembers the positions of the first ADMIN_SUBMIT_RECEIPTS submissions.
 // False: PostgreSQL did not answer, and the failure of the submission's `struct admin` is set.
 enum { ADMIN_SUBMIT_RECEIPTS = 100 };

@@ -9,12 +9,13 @@ static void read_declarations(struct admin *a, struct ordered_handlers *cache)
     struct fence_known *known = NULL;
     size_t n = 0;
     cache->read = true;
-    if (a->cfg->postgres.dsn[0] == '\0' ||
-        (a->lane == NULL && fence_open(a->cfg, "submit", 0, &a->lane) != OUTCOME_OK))
+    if (a->cfg->postgres.dsn[0] == '\0')
         return;
     // One attempt: a submission needs only Kafka, and must not wait out a database outage.
-    if (fence_connect(a->lane, 0) != OUTCOME_OK ||
-        fence_known(a->lane, SPAN_LIT("handler"), a->arena, &known, &n) != OUTCOME_OK)
+    cache->failed = (a->lane == NULL && fence_open(a->cfg, "submit", 0, &a->lane) != OUTCOME_OK) ||
+                    fence_connect(a->lane, 0) != OUTCOME_OK ||
+                    fence_known(a->lane, SPAN_LIT("handler"), a->arena, &known, &n) != OUTCOME_OK;
+    if (cache->failed)
         return;
     cache->names = arena_array(a->arena, n + 1, sizeof *cache->names);
     for (size_t i = 0; i < n; i++) {

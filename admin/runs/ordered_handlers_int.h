@@ -7,6 +7,7 @@
 // A cache in the admin's arena. Zero it before the first use.
 struct ordered_handlers {
     bool read;
+    bool failed; // PostgreSQL is configured, but did not answer
     struct span *names;
     size_t n;
 };

@@ -138,6 +138,11 @@ void admin_submit_in_order(struct submission *s)
     s->ordered = true;
 }
 
+bool admin_submit_order_unknown(const struct submission *s)
+{
+    return s->handlers.failed;
+}
+
 struct admin_reply admin_submit_end(struct submission *s)
 {
     if (broker_flush(s->producer, FLUSH_MS) != BROKER_OK)

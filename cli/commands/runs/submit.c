@@ -120,6 +120,10 @@ int command_submit(struct invocation *inv)
     struct admin_reply reply = admin_submit_end(s);
     if (field_integer(reply.value, "sent") == 0)
         return EXIT_CANNOT_RUN;
+    if (admin_submit_order_unknown(s))
+        say_error("always pass --ordered for those; holdfast dlq replay recovers them",
+                  "warning: PostgreSQL did not say which tasks are ordered, so any records for "
+                  "entities and for ordered or debounced tasks will become dead letters");
     if (reply.note.n > 0)
         say_error("holdfast topics check", "Kafka did not accept all records: %s", reply.note.p);
     if (!invocation_flag(inv, "json"))

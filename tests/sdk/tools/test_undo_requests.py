@@ -49,6 +49,15 @@ def test_an_invalid_undo_fails_before_the_effect(shop):
     assert shop.charged == []
 
 
+def test_a_tool_given_by_name_takes_a_plain_value_as_its_first_argument(shop):
+    async def task(ctx):
+        await ctx.call("refund", "refund", 7, undo=Undo("refund", 8))
+        await ctx.call("again", "refund", id=9)
+
+    shop.start(task).rollback()
+    assert shop.refunded == [7, 9, 8]
+
+
 def test_the_undo_of_an_adopted_call_keeps_its_generated_id(shop):
     async def task(ctx):
         payment = Payment()

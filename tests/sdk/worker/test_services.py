@@ -192,3 +192,13 @@ def test_a_keyed_call_that_ends_its_worker_waits_for_an_operator(request, new_si
         unblock(site, "fatal")
         operate(site, "retry", "fatal")
         assert call.result(PATIENCE) is True
+
+
+def test_submit_warns_if_the_database_cannot_say_which_tasks_are_ordered(site):
+    def warns(dsn, *flags):
+        words = "submit", "--handler", "absent", "--task", "unordered", *flags
+        return "will become dead letters" in execute(site.command(*words, settings={"postgres.dsn": dsn}), 0).stderr
+
+    broken = make_conninfo(site.boss_dsn, dbname="absent")
+    assert warns(broken)
+    assert not warns(broken, "--ordered") and not warns(site.boss_dsn)

@@ -125,3 +125,10 @@ def test_the_claim_of_a_function_waits_for_its_worker_after_an_outage(db):
     assert db.sweep().claims_expired == 1
     end_wait(db)
     assert db.sweep().claims_expired == 1
+
+
+def test_the_explanation_blames_the_worker_only_while_it_may_execute(db):
+    held = expired(db)
+    for executing in True, False:
+        report(db, held, executing)
+        assert ("still be executing" in str(db.one("SELECT @schema@.explain_run(%s)", held.run_id))) == executing

@@ -136,6 +136,11 @@ BEGIN
         RETURN @schema@.wait_reason('step', 'The run starts when the cancelled run that it retries has stopped executing.');
     ELSIF r.condition = 'ready' THEN
         RETURN coalesce(@schema@.explain_gate(), @schema@.explain_tenant(r.tenant_id), @schema@.explain_queue(r.handler));
+    ELSIF r.condition = 'lease ran out'
+          AND EXISTS (SELECT FROM @schema@.worker_leases l WHERE l.run_id = p_run AND @schema@.may_execute(l, now())) THEN
+        RETURN coalesce(@schema@.explain_gate(), @schema@.wait_reason('lease_expired',
+            'The lease has expired, but a connected worker may still be executing the run.',
+            'It continues when that code has stopped, or the worker has been silent for lease.ttl_ms.'));
     ELSIF r.condition = 'lease ran out' THEN
         RETURN coalesce(@schema@.explain_gate(), @schema@.wait_reason('lease_expired',
             format('The lease of pod %s has expired.', @schema@.pod_of(r.owner)),

@@ -60,6 +60,8 @@ def _check_dropped(tool: Tool[..., Any], call: Object, arguments: Object) -> Non
 def _arguments(tool: Tool[..., Any], request: Any) -> Object:
     function, signature, name = tool.function, tool.signature, None
     try:
+        if not isinstance(request, dict):  # a caller that has only the tool's name cannot name the parameter
+            request = dict(signature.bind(request).arguments)
         tool._check_arguments((), request)
         if getattr(function, "takes_json", False):  # an agent adapter decodes the request itself
             return dict(request)
