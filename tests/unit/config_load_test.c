@@ -488,6 +488,7 @@ static void a_declaration_is_kept(void **state)
  * Everything else is stored with the operations: whoever adds an option decides that here or in the
  * table. */
 static const char *const of_the_pod[] = {
+    "service",
     "lookup",
     "start_timeout_ms",
     "mask",
