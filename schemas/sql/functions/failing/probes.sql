@@ -23,8 +23,8 @@ BEGIN
     PERFORM @schema@.retry_runs_now(t, o_woken) WHERE o_woken <> '{}';
 END $$;
 
--- start_probes: tries one run of each of the ten groups that follow p_after, in a circle. Returns the last of them.
-CREATE OR REPLACE FUNCTION @schema@.start_probes(t timestamptz, p_handler text, p_after text) RETURNS text
+-- probe_groups: tries one run of each of the ten groups that follow p_after, in a circle. Returns the last of them.
+CREATE OR REPLACE FUNCTION @schema@.probe_groups(t timestamptz, p_handler text, p_after text) RETURNS text
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     v_groups text[] := '{}';
@@ -99,7 +99,7 @@ BEGIN
     FOR h IN SELECT * FROM @schema@.failing_handlers x WHERE x.followed_at NOT BETWEEN t - interval '1 second' AND t LOOP
         PERFORM @schema@.follow_probes(t, h.handler, least(250, 50 * abs(extract(epoch FROM t - h.followed_at)))::integer);
         IF h.probed_at NOT BETWEEN t - interval '1 minute' AND t THEN
-            h.last_group := @schema@.start_probes(t, h.handler, h.last_group);
+            h.last_group := @schema@.probe_groups(t, h.handler, h.last_group);
             h.probed_at := t;
         END IF;
         IF h.handler = ANY (v_names) OR EXISTS (SELECT FROM @schema@.failing_probes p WHERE p.handler = h.handler) THEN
