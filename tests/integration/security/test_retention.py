@@ -2,7 +2,6 @@
 
 import json
 import os
-import re
 
 import pytest
 
@@ -61,7 +60,7 @@ def test_a_bulk_erasure_takes_a_parent_before_its_child(site):
     site.until("bool_and(status = 'succeeded') FROM @schema@.agent_runs")
     site.until("count(*) = 0 FROM @schema@.outbox_events")
     command = ("bulk", "erase", "--label", "customer=7", "--reason", "asked")
-    cli(site, *command, "--expect", re.search(r"--expect (\w+)", cli(site, *command, "--dry-run"))[1])
+    cli(site, *command, "--expect", site.holdfast(*command, "--dry-run", dsn=site.db.dsn).stderr.split()[-1])
     erased = site.db.sql("SELECT target ->> 'task' AS task FROM @schema@.operator_actions ORDER BY at")
     assert [row.task for row in erased[-2:]] == ["parent", "child"]
 

@@ -7,7 +7,7 @@ from wsgiref.simple_server import make_server
 
 import holdfast
 
-app = holdfast.App(defaults="0.6")
+app = holdfast.App(defaults="0.7")
 
 
 @app.task

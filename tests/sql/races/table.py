@@ -98,6 +98,7 @@ ELSEWHERE = {
     "record_query": "gives back a query's claim, which only its holder has", "legacy_digests": "reads",
     "relay_position": "reads", "server_facts": "reads", "service_acquire": "ledger/test_races.py: a shard's takeover",
     "service_release": "ledger/services.sql", "service_renew": "ledger/services.sql", "stats": "reads", "backlog": "reads",
+    "intake_backlog": "reads",
     "admin_entity": "reads", "admin_entities": "reads", "admin_entity_tasks": "reads",
     "admin_entity_states": "reads", "admin_set_entity": "workflow/test_entity_state.py",
     "admin_split": "workflow/test_waiting_repairs.py", "admin_cancel_undos": "reads", "admin_cancel_without_undos": "calls cancel",
