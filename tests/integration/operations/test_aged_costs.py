@@ -29,7 +29,7 @@ COMMANDS_BY_ROUTE = (
 )
 # Also op find, op export and an exact status.
 COMMANDS_THAT_SCAN = "bulk replay purge rekey failover"
-COMMANDS_WITHOUT_RUNS = "init up tail dlq migrate topics config decrypt drill man docs completion"
+COMMANDS_WITHOUT_RUNS = "init up tail dlq migrate topics config decrypt drill man docs completion service"
 # Rare repairs, and routes that read only Kafka.
 OTHER_ROUTES = """getDeadLetter replayDeadLetter closeGate openGate bulkResolve adoptOperation undoEarlierEffect raiseOperation
     compensateOperation closeCompensation liftApproval setEntity skipRun skipTask listLosses dismissLosses"""

@@ -24,7 +24,7 @@ holding_gil.write(pod.fileno(), b"!", 1)
 holding_gil.sleep(3600)"""
 NODE = """
 import { execSync } from "node:child_process";
-const { WatchedSocket } = await import(new URL("watchdog.js", import.meta.resolve("holdfast-sdk")));
+const { WatchedSocket } = await import(new URL("worker/watchdog.js", import.meta.resolve("holdfast-sdk")));
 const socket = new WatchedSocket().connect(process.argv[1], () => {
   socket.watch(100, () => true);
   socket.write("!");
