@@ -104,7 +104,7 @@ ATTEMPTS = (
         "a new submission overtakes its task's undos",
         "a_new_submission_waits_for_the_undos_of_its_task",
         "stopping",
-        "AND NOT @schema@.may_send_undos(r.after_undos_of)",
+        "AND @schema@.blocking_run(r.after_undos_of, r.after_code) IS NULL",
         file="undo_order",
     ),
     guard(

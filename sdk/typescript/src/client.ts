@@ -275,7 +275,7 @@ export class Client {
 
   /** Returns what each unfinished step has saved; a plain job's key is "$task". Throws TaskNotFound or ApiError. */
   async progress<T = unknown>(taskId: string): Promise<Record<string, T>> {
-    return ((await this.live(taskId)).progress ?? {}) as Record<string, T>;
+    return revive((await this.live(taskId)).progress ?? {}) as Record<string, T>;
   }
 
   private async live(taskId: string): Promise<{ state: unknown; progress?: object }> {

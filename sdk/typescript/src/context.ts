@@ -14,7 +14,7 @@ import type { Run } from "./run/replay.js";
 import { operationName, Request } from "./tools/requests.js";
 import { insideStep, scope } from "./run/scope.js";
 import type { Retry } from "./run/steps.js";
-import { namedReceiver, receiverOf } from "./values/type-changes.js";
+import { namedReceiver, receiverOf, revive } from "./values/type-changes.js";
 import { checkUndo, rollBack, type Undo } from "./tools/undo.js";
 import { type Duration, identifier, milliseconds, optionalMs, plain, plainEvent, plainObject, snakeCase } from "./values/values.js";
 
@@ -94,9 +94,9 @@ export class Context<Preserve extends boolean = boolean> {
     return this.run.shuttingDown;
   }
 
-  /** Returns what the calling step or plain job last saved, in any of its attempts, as JSON values. */
+  /** Returns what the calling step or plain job last saved, in any of its attempts. */
   progress<T = unknown>(): T | undefined {
-    return this.run.progress.get(this.run.progressKey()) as T | undefined;
+    return revive(this.run.progress.get(this.run.progressKey())) as T | undefined;
   }
 
   /**
@@ -104,7 +104,8 @@ export class Context<Preserve extends boolean = boolean> {
    * with an AbortError if the attempt has ended. Throws a TypeError if it has no JSON form, and a RangeError above 250,000 bytes.
    */
   saveProgress(value: unknown): Promise<void> {
-    const saved = this.run.saveProgress(this.run.progressKey(), encodeLive("the progress", value, false));
+    const receiver = { what: `the progress of ${this.run.task?.name}`, preserve: preserves(this.run) };
+    const saved = this.run.saveProgress(this.run.progressKey(), encodeLive("the progress", value, false, receiver));
     saved.catch(() => undefined); // a caller that only reports progress need not wait
     return saved;
   }

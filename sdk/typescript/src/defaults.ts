@@ -25,6 +25,7 @@ export const SETTINGS = {
   strict_entity_events: ["0.6", "0.7"],
   give_way: ["0.7"],
   wait_for_account: ["0.7"],
+  wait_for_cancelled: ["0.7"],
   limit_retry_after: ["0.7"],
 } as const;
 // END scripts/sdk-tables

@@ -32,9 +32,9 @@ async function exportParts(ctx) {
 }
 
 async function flaky(ctx) {
-  const done = ctx.progress() ?? 0;
+  const done = ctx.progress()?.getTime() ?? 0;
   note(ctx.taskId, done);
-  await ctx.saveProgress(done + 1);
+  await ctx.saveProgress(new Date(done + 1)); // it keeps its type
   if (done < 2) throw new Error("503");
   return "done";
 }

@@ -3,6 +3,7 @@
 import os
 import sys
 import time
+from datetime import UTC, datetime
 from pathlib import Path
 
 import holdfast
@@ -65,8 +66,8 @@ async def export_step(ctx):
 
 @app.task(retry_ms=10)
 async def flaky(ctx):
-    note(ctx.task_id, done := ctx.progress or 0)
-    await ctx.save_progress(done + 1)
+    note(ctx.task_id, done := ctx.progress.second if ctx.progress else 0)
+    await ctx.save_progress(datetime.fromtimestamp(done + 1, UTC))  # it keeps its type
     if done < 2:
         raise OSError("503")
     return "done"
@@ -77,6 +78,20 @@ async def flaky_steps(ctx):
     for _ in range(2):
         await ctx.step("parts", flaky.function, ctx, retry=holdfast.Retry(delay="10ms"))
     await ctx.save_progress("outside a step")
+
+
+@app.tool
+def discard(call, task_id: str):
+    note(task_id, "undone")
+
+
+@app.task
+async def undone(ctx):
+    for _ in range(2):
+        undo, retry = holdfast.Undo(discard, ctx.task_id), holdfast.Retry(delay="10ms")
+        await ctx.step("parts", flaky.function, ctx, retry=retry, undo=undo)
+        await ctx.rollback()
+    return "done"
 
 
 @app.task
@@ -166,6 +181,15 @@ def clean_up(ctx, failed):
 
 
 app.task("hooked", on_failure=clean_up, hook_on_cancel=True)(sleeper.function)
+
+
+@app.task
+def delete_parts(ctx, failed):
+    time.sleep(0.5)
+    note(failed["task_id"], "deleted")
+
+
+app.task("hooked_export", on_failure=delete_parts, hook_on_cancel=True)(export.function)
 
 
 @app.task

@@ -148,9 +148,28 @@ def test_progress_is_private_and_adds_no_history(site, app, saves):
 @pytest.mark.only("python")
 def test_a_retry_starts_without_progress(site, app):
     assert outcome(site.client.submit("flaky", task_id="again", max_attempts=2)) == "failed"
+    assert site.client.progress("again") == {"$task": datetime.fromtimestamp(2, UTC)}
     operate(site, "retry", "again", "--resume")
     await_notes(site, "again", 4)
     assert notes(site, "again") == list("0101")
+
+
+@pytest.mark.only("python")
+def test_an_undone_step_starts_again_without_progress(site, app):
+    assert outcome(site.client.submit("undone", task_id="undone")) == "done"
+    assert notes(site, "undone") == [*"012", "undone"] * 2
+
+
+@pytest.mark.only("python")
+def test_a_restart_follows_the_cleanup(site, app):
+    held = hold(site, "restart-0")
+    site.client.submit("hooked_export", task_id="restart")
+    await_notes(site, "restart", 1)
+    site.client.cancel("restart")
+    again = site.client.submit("hooked_export", task_id="restart", on_active="join")
+    site.until("count(*) = 2 FROM holdfast.agent_runs WHERE task_id = 'restart'")
+    held.unlink()
+    assert (outcome(again), notes(site, "restart")) == ("done", ["0", "deleted", *"012345"])
 
 
 @pytest.mark.only("python")

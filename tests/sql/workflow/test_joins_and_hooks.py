@@ -1,7 +1,9 @@
 """Submissions that join an open run, hooks after a cancellation, and calls that signal a task."""
 
+import pytest
 from database import SUBMIT_ITEM, arrays, intent, lease
 from failover_calls import ago, ask, call, ended, listed, recover, run_id
+from rollback_calls import child
 from workflow_calls import claim, commit, declare, drain
 
 
@@ -34,7 +36,7 @@ def test_a_recovery_restores_a_join_whose_run_has_ended(db):
 def start_hooks(db):
     db.sql(
         "SELECT @iface@.followups_apply(ARRAY[id], ARRAY[run], ARRAY['run/' || run || '/input'], ARRAY['{}'::jsonb]) "
-        "FROM @schema@.followups, gen_random_uuid() run WHERE kind = 'failure_hook'"
+        "FROM @schema@.followups, CAST(md5(subject) AS uuid) run WHERE kind = 'failure_hook'"
     )
     return db.one("SELECT count(*) FROM @schema@.agent_runs WHERE handler = 'hook'")
 
@@ -50,6 +52,88 @@ def test_the_hook_of_a_cancelled_run_waits_for_its_code(db):
     assert start_hooks(db) == 0
     db.release(lease(run, "pod"))
     assert start_hooks(db) == 1
+
+
+RESTARTS = {
+    "join": lambda db: db.cancel(task="t") and join(db, "again"),
+    "submit": lambda db: db.cancel(task="t") and db.submit(task="t")[0],
+    "cancel_previous": lambda db: db.submit(task="t", cancel_previous=True)[0],
+    "retry": lambda db: db.cancel(task="t") and db.retry(task="t", stop=False)[0],
+    "key": lambda db: db.cancel(task="t") and db.submit(task="t", concurrency_key="k")[0],
+}
+
+
+def begin(db, **declaration):
+    declare(db, **declaration)
+    db.submit(task="t")
+    return claim(db)[0]
+
+
+def started(db):
+    return [run.run_id for run in claim(db, handlers=["plan"])]
+
+
+def hooks(db):
+    start_hooks(db)
+    return claim(db, handlers=["hook"])
+
+
+def why(db, run):
+    return db.one("SELECT @schema@.explain_run(%s) ->> 'message'", run.run_id)
+
+
+@pytest.mark.parametrize("how", RESTARTS)
+def test_a_new_run_waits_for_the_hook_of_a_cancellation(db, how):
+    old = begin(db, on_cancel="hook")
+    new = RESTARTS[how](db)
+    assert started(db) == []
+    assert f"{old.run_id} has stopped" in why(db, new)
+    db.release(lease(old, "pod"))
+    assert started(db) == []
+    [hook] = hooks(db)
+    assert started(db) == []
+    assert f"failure:{old.run_id}" in why(db, new)
+    commit(db, hook, finish="succeeded")
+    assert started(db) == [new.run_id]
+
+
+def test_a_new_run_waits_for_every_earlier_hook_however_it_ends(db):
+    old = begin(db, on_cancel="hook")
+    db.cancel(task="t")
+    db.release(lease(old, "pod"))
+    [first] = hooks(db)
+    join(db, "sent by the hook")
+    new = RESTARTS["cancel_previous"](db)
+    commit(db, hooks(db)[0], finish="failed")
+    assert started(db) == []
+    db.cancel(task=f"failure:{old.run_id}")
+    assert started(db) == []
+    db.release(lease(first, "pod"))
+    assert started(db) == [new.run_id]
+
+
+def test_a_new_run_waits_for_the_hook_of_a_child_but_not_of_a_failure(db):
+    parent = begin(db, on_failure="alert", on_cancel="hook")
+    part = child(db, parent)
+    commit(db, parent, finish="failed")
+    new = join(db, "again")
+    drain(db)
+    db.release(lease(part, "pod"))
+    [hook] = hooks(db)
+    assert started(db) == []
+    commit(db, hook, finish="succeeded")
+    assert started(db) == [new.run_id]
+
+
+@pytest.mark.parametrize("defaults", ["0.6", "0.7"])
+@pytest.mark.parametrize("hows", ["join", "submit", "cancel_previous", "join retry", "retry join"])
+def test_a_new_run_waits_for_cancelled_code(db, hows, defaults):
+    old = begin(db, defaults=defaults)
+    *_, new = (RESTARTS[how](db) for how in hows.split())
+    if "join" in hows or defaults == "0.7":
+        assert started(db) == []
+        db.release(lease(old, "pod"))
+    assert started(db) == [new.run_id]
 
 
 def control(db, run, step, **target):

@@ -109,8 +109,10 @@ END $$;
 CREATE OR REPLACE FUNCTION @schema@.explain_run(p_run uuid) RETURNS jsonb
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
-    v_limit jsonb := @schema@.run_limit(p_run);
-    r       record;
+    v_limit   jsonb := @schema@.run_limit(p_run);
+    v_earlier uuid := @schema@.awaited_run(p_run);
+    v_hook    text;
+    r         record;
 BEGIN
     SELECT * INTO r FROM @schema@.runs_view v WHERE v.run_id = p_run;
     IF r.condition IN ('held', 'parked') AND @schema@.explain_intake(p_run) IS NOT NULL THEN
@@ -119,9 +121,16 @@ BEGIN
         RETURN NULL;
     ELSIF r.condition = 'parked' AND @schema@.explain_build(p_run) IS NOT NULL THEN
         RETURN @schema@.explain_build(p_run);
-    ELSIF r.condition = 'parked' AND r.status = 'pending' AND @schema@.awaited_undos(p_run) IS NOT NULL THEN
+    ELSIF r.condition = 'parked' AND r.status = 'pending' AND v_earlier IS NOT NULL THEN
+        IF NOT @schema@.may_send_undos(v_earlier) THEN
+            v_hook := CASE WHEN NOT @schema@.is_stopping(v_earlier) THEN @schema@.unfinished_hook(v_earlier) END;
+            RETURN CASE WHEN v_hook IS NULL
+                THEN @schema@.wait_reason('step', format('The run starts when the earlier run %s has stopped executing.', v_earlier))
+                ELSE @schema@.wait_reason('compensation', format('The run starts when the hook %s has ended and its code has stopped.', v_hook),
+                                          'Inspect that task with holdfast show. Cancel it if it keeps failing or waits for this run.') END;
+        END IF;
         RETURN @schema@.wait_reason('compensation',
-            format('The run starts when the undos of the earlier run %s and its children have been sent.', @schema@.awaited_undos(p_run)),
+            format('The run starts when the undos of the earlier run %s and its children have been sent.', v_earlier),
             'Inspect that run with holdfast show.');
     ELSIF v_limit IS NOT NULL THEN
         RETURN @schema@.wait_reason(v_limit ->> 'limit', upper(left(v_limit ->> 'detail', 1)) || substr(v_limit ->> 'detail', 2) || '.',

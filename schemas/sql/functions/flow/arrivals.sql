@@ -15,7 +15,7 @@ BEGIN
            e.batch_size, (e.rejoins AND e.inherited) IS TRUE, p_prev[n] IS NOT NULL,
            CASE WHEN p_not_before[n] > t THEN 'delayed' WHEN e.rejoins THEN 'rejoining'
                 WHEN (SELECT r.after_undos_of IS NULL FROM @schema@.agent_runs r WHERE r.run_id = p_run_ids[n]) THEN 'new'
-                WHEN @schema@.awaited_undos(p_run_ids[n]) IS NULL OR @schema@.is_ordered(p_handlers[n]) THEN 'new'
+                WHEN @schema@.awaited_run(p_run_ids[n]) IS NULL OR @schema@.is_ordered(p_handlers[n]) THEN 'new'
                 ELSE 'delayed' END, -- in the queue, it would reserve a token that other runs can use
            p_tenants[n], p_handlers[n], e.row_key
     FROM unnest(p_items) n
@@ -51,7 +51,7 @@ BEGIN
     RETURN true;
 END $$;
 
--- release_delayed: runs whose not_before has come arrive now, unless they wait for undos. Returns how many it examined.
+-- release_delayed: runs whose not_before has come arrive now, unless they wait for an earlier run. Returns how many it examined.
 CREATE OR REPLACE FUNCTION @schema@.release_delayed(t timestamptz, p_limit integer) RETURNS integer
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
@@ -61,7 +61,7 @@ DECLARE
     v_at  timestamptz;
 BEGIN
     FOREACH v_id IN ARRAY v_ids LOOP
-        v_at := @schema@.next_undo_check(@schema@.awaited_undos(v_id));
+        v_at := @schema@.next_undo_check(@schema@.awaited_run(v_id));
         IF v_at IS NULL THEN
             UPDATE @schema@.flow_runs f SET state = 'new', position = nextval('@schema@.flow_position_seq') WHERE f.run_id = v_id;
         ELSE

@@ -1,4 +1,4 @@
--- A run waits while a pod may still be executing a cancelled run of its chain, and for awaited_undos(). Internal.
+-- A run waits while a pod may still be executing a cancelled run of its chain, and for awaited_run(). Internal.
 
 -- follows_executing_run: whether an earlier run of the chain has a valid lease.
 CREATE OR REPLACE FUNCTION @schema@.follows_executing_run(p_run_id uuid) RETURNS boolean
@@ -16,7 +16,7 @@ DECLARE
     v_ids uuid[] := ARRAY(SELECT r.run_id FROM @schema@.agent_runs r
                           WHERE r.run_id = ANY (p_run_ids) AND (r.wait_mode IS NULL OR r.wait_until IS NOT NULL)
                             AND ((r.prev_run_id IS NOT NULL AND @schema@.follows_executing_run(r.run_id))
-                                 OR @schema@.may_send_undos(r.after_undos_of)));
+                                 OR @schema@.blocking_run(r.after_undos_of, r.after_code) IS NOT NULL));
 BEGIN
     IF v_ids = '{}' THEN
         RETURN;
@@ -35,12 +35,12 @@ BEGIN
     o_runs := ARRAY(SELECT f.subject::uuid FROM @schema@.followups f WHERE f.id = ANY (p_ids));
     o_runs := ARRAY(SELECT r.run_id FROM @schema@.agent_runs r
                     WHERE r.run_id = ANY (o_runs) AND r.status = 'pending' AND NOT @schema@.follows_executing_run(r.run_id)
-                      AND NOT @schema@.may_send_undos(r.after_undos_of) FOR NO KEY UPDATE SKIP LOCKED);
+                      AND @schema@.blocking_run(r.after_undos_of, r.after_code) IS NULL FOR NO KEY UPDATE SKIP LOCKED);
     UPDATE @schema@.agent_runs r
     SET (wait_mode, wait_until) = (SELECT 'none', r.delayed_start WHERE r.delayed_start > clock_timestamp()),
         woke_reason = NULL, updated_at = clock_timestamp()
     WHERE r.run_id = ANY (o_runs);
-    UPDATE @schema@.followups f SET due_at = coalesce(@schema@.next_undo_check(@schema@.awaited_undos(f.subject::uuid)), f.due_at)
+    UPDATE @schema@.followups f SET due_at = coalesce(@schema@.next_undo_check(@schema@.awaited_run(f.subject::uuid)), f.due_at)
     WHERE f.id = ANY (p_ids);
     PERFORM @schema@.requeue_pending(o_runs);
     o_done := ARRAY(SELECT f.id FROM (SELECT x.id, x.subject::uuid AS run_id FROM @schema@.followups x WHERE x.id = ANY (p_ids) OFFSET 0) f

@@ -35,6 +35,7 @@ var StrictEntityState = Setting{"0.6", "0.7"}
 var StrictEntityEvents = Setting{"0.6", "0.7"}
 var GiveWay = Setting{"0.7"}
 var WaitForAccount = Setting{"0.7"}
+var WaitForCancelled = Setting{"0.7"}
 var LimitRetryAfter = Setting{"0.7"}
 
 // END scripts/sdk-tables

@@ -29,6 +29,7 @@ Setting = Literal[
     "strict_entity_events",
     "give_way",
     "wait_for_account",
+    "wait_for_cancelled",
     "limit_retry_after",
 ]
 SETTINGS: dict[Setting, list[Defaults]] = {
@@ -54,6 +55,7 @@ SETTINGS: dict[Setting, list[Defaults]] = {
     "strict_entity_events": ["0.6", "0.7"],
     "give_way": ["0.7"],
     "wait_for_account": ["0.7"],
+    "wait_for_cancelled": ["0.7"],
     "limit_retry_after": ["0.7"],
 }
 # END scripts/sdk-tables

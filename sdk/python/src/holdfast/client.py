@@ -23,6 +23,7 @@ from ._client._poller import Poll, Poller
 from ._client._reader import REFRESH_SECONDS, Offsets, Wait, decode, is_group_denied
 from ._client._topics import Partition, ResultTopics
 from ._run import _entity
+from ._values import _forms
 from ._values._values import (
     Duration,
     Object,
@@ -403,7 +404,7 @@ class Client:
 
     def progress(self, task_id: str) -> dict[str, Any]:
         """Return what each unfinished step has saved; a plain job's key is "$task". Raises TaskNotFound or ApiError."""
-        return dict(self._live(task_id).get("progress", {}))
+        return dict(_forms.revive(self._live(task_id).get("progress", {})))
 
     def _live(self, task_id: str) -> Any:
         try:

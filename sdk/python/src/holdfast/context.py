@@ -32,6 +32,7 @@ from ._values import _annotations
 from ._values._values import (
     Duration,
     Object,
+    Receiver,
     epoch_ms,
     identifier,
     milliseconds,
@@ -144,7 +145,7 @@ class _Common:
 
     @property
     def progress(self) -> Any:
-        """What the calling step or plain job last saved, in any of its attempts, as JSON values. Initially None."""
+        """What the calling step or plain job last saved, or None. Types are kept as in an unannotated step."""
         return self._run.progress.get(self._run.progress_key(current_attempt.get()))
 
     def save_progress(self, value: object) -> Awaitable[None]:
@@ -154,7 +155,8 @@ class _Common:
         value has no JSON form or exceeds 250,000 bytes, and asyncio.CancelledError if the attempt has ended.
         """
         run, attempt, save = self._run, current_attempt.get(), Save()
-        key, text = run.progress_key(attempt), _live.encode_state(value, "the progress")
+        receiver = Receiver(f"the progress of {run.context['handler']}", run.preserve_types)
+        key, text = run.progress_key(attempt), _live.encode_state(value, receiver)
         run.activity.post(run.save_progress, attempt, key, text, save)
         save.block_unless_async()
         return save

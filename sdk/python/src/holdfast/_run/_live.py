@@ -31,9 +31,12 @@ def _limited(what: str, text: str) -> str:
     return text
 
 
-def encode_state(value: object, what: str = "the state") -> str:
-    """Return JSON text that PostgreSQL can store. Raises ValueError."""
+def encode_state(value: object, receiver: Receiver | None = None) -> str:
+    """Return JSON text that PostgreSQL can store. `receiver` is for progress, which is read back. Raises ValueError."""
+    what = receiver.what if receiver else "the state"
     try:
+        if receiver:
+            return _limited(what, encode(what, value, None, (_forms.Form(secrets="refuse"),), receiver))
         return _limited(what, encode(what, value))
     except TooLarge:
         raise _too_large(what) from None

@@ -6,7 +6,7 @@ import json
 from collections.abc import Generator
 from typing import Any
 
-from .._values._values import Object, dumps
+from .._values._values import Object, decode, dumps
 
 PLAIN_JOB = "$task"
 
@@ -40,7 +40,7 @@ class Progress:
         self._texts = {step: dumps(value) for step, value in context.get("progress", {}).items()}
 
     def get(self, step: str) -> Any:
-        return json.loads(self._texts.get(step, "null"))
+        return decode(None, json.loads(self._texts.get(step, "null")))
 
     def add(self, step: str, text: str, save: Save) -> None:
         self._texts[step], self.unsent[step] = text, json.loads(text)

@@ -27,6 +27,7 @@ public enum Setting {
     STRICT_ENTITY_EVENTS("0.6", "0.7"),
     GIVE_WAY("0.7"),
     WAIT_FOR_ACCOUNT("0.7"),
+    WAIT_FOR_CANCELLED("0.7"),
     LIMIT_RETRY_AFTER("0.7");
 
     public static final List<String> VERSIONS = List.of("0.5", "0.6", "0.7");
