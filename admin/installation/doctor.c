@@ -324,10 +324,11 @@ static void check_toast(struct doctor *d, const struct json_value *use)
 {
     double percent = 100 * json_number(json_get(use, "values")) / UINT32_MAX;
     if (percent >= 25)
-        found(d, VERDICT_WARN, "postgres.toast",
-              "shorten retention, or store large payloads elsewhere; see docs/operations/scaling.md",
-              "table %.*s may have used %.0f%% of PostgreSQL's identifiers for large values",
-              SPAN_ARG(value_text(use, "table")), percent);
+        found(
+            d, VERDICT_WARN, "postgres.toast",
+            "shorten retention, or store large payloads elsewhere; see docs/operations/scaling.md",
+            "table %.*s may have used %.0f%% of PostgreSQL's identifiers for large values",
+            SPAN_ARG(value_text(use, "table")), percent);
 }
 
 static void check_backlog_limit(struct doctor *d)
@@ -397,8 +398,7 @@ static void check_retention(struct doctor *d)
               json_count(json_get(policy.value, "rules")) > 0 ? ", unless a rule applies" : "");
     double lag = json_number(json_get(policy.value, "lag_seconds"));
     if (policy.error == NULL)
-        must(d, lag <= 3600, VERDICT_WARN, "retention.lag",
-             "the purge is less than an hour behind",
+        must(d, lag <= 3600, VERDICT_WARN, "retention.lag", "the purge is less than an hour behind",
              arena_printf(d->arena, "the purge is %.0f hour(s) behind", lag / 3600),
              "see If the purge falls behind in docs/operations/stored-data.md");
 }

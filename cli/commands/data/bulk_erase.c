@@ -49,8 +49,9 @@ static struct admin_reply select_tasks(struct admin *a, struct pager *pager,
                                             .error =
                                                 "more than 100,000 runs match; nothing was erased",
                                             .fix = "narrow the filter, for example by time"};
-            tasks[n] = (struct task){arena_dup_text(a->arena, value_text(it.value, "tenant_id")),
-                                     arena_dup_text(a->arena, value_text(it.value, "task_id")), "", n};
+            tasks[n] =
+                (struct task){arena_dup_text(a->arena, value_text(it.value, "tenant_id")),
+                              arena_dup_text(a->arena, value_text(it.value, "task_id")), "", n};
         }
     } while (page.error == NULL && pager_advance(pager, page.value));
     qsort(tasks, n, sizeof *tasks, compare_tasks);
