@@ -390,7 +390,7 @@ const struct command command_table[] = {
      EXAMPLES_AND_JSON(
          {"holdfast tool pause payments --reason 'provider outage'", "send no new calls"})},
     {"tool resume", "NAME", 1, 1, command_tool_resume, "resume a paused tool (operator)",
-     "Also ends an automatic hold after an authentication or rate limit error.",
+     "Also ends the suspension of a tool that kept failing, and retries its waiting calls.",
      OPTIONS(OPTION_RECORD_REASON, OPTION_BY),
      EXAMPLES_AND_JSON({"holdfast tool resume payments", "send the queued calls"})},
 
