@@ -85,6 +85,17 @@ def test_polls_do_not_read_leases_and_claims_that_have_ended(db):
     assert costs[1] <= 1.2 * costs[0], costs
 
 
+def test_checks_of_many_failing_runs_are_spread_over_frequent_sweeps(db):
+    due = "SELECT count(*) FROM @schema@.failing_work WHERE check_at <= now()"
+    neighbour_work.failing(db, 500)
+    db.sql("UPDATE @schema@.failing_work SET check_at = now()")
+    for left in (300, 100, 0):
+        assert db.one("SELECT @schema@.sweep_is_urgent(now())")
+        db.sweep()
+        assert db.one(due) == left
+    assert not db.one("SELECT @schema@.sweep_is_urgent(now())")
+
+
 def reserve(db, limit):
     return db.sql("SELECT * FROM @iface@.followups_due(%s, true)", limit)
 

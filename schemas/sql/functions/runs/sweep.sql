@@ -123,7 +123,8 @@ BEGIN
     DELETE FROM @schema@.claims o WHERE o.token = ANY (ARRAY(
         SELECT k.token FROM @schema@.claims k WHERE k.made_at < t - c.token_keep_ms * interval '1 millisecond' LIMIT p_limit FOR UPDATE SKIP LOCKED));
     GET DIAGNOSTICS v_pruned = ROW_COUNT;
-    PERFORM @schema@.prune_notices(t, p_limit), @schema@.prune_failing_work(t, p_limit), @schema@.probe_failing_runs(t);
+    -- A check of failing work reads 25 buffers, and the next timer waits for it, so it gets small batches.
+    PERFORM @schema@.prune_notices(t, p_limit), @schema@.prune_failing_work(t, (p_limit + 4) / 5), @schema@.probe_failing_runs(t);
     PERFORM @schema@.resume_calls(p_limit), @schema@.sweep_tenant_pauses(10 * p_limit);
 
     RETURN QUERY SELECT 'ok', coalesce(cardinality(v_ready), 0) + coalesce(cardinality(v_fail), 0),
@@ -188,6 +189,7 @@ BEGIN
          WHERE o.status = 'failed_final' AND o.detached AND o.compensates IS NOT NULL AND o.escalated_at IS NULL LIMIT 1),
         (SELECT true FROM @schema@.keyed_events e WHERE e.expires_at <= t ORDER BY e.expires_at LIMIT 1),
         (SELECT true FROM @schema@.intake_topics k WHERE k.read_until < t - @schema@.intake_grace() AND k.routes <> '{}' LIMIT 1),
+        (SELECT true FROM @schema@.failing_work f WHERE f.check_at <= t ORDER BY f.check_at LIMIT 1),
         (SELECT true FROM @schema@.held_timeouts LIMIT 1),
         (SELECT true FROM @schema@.pending_approvals LIMIT 1),
         (SELECT true FROM @schema@.paused_calls LIMIT 1),
