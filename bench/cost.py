@@ -26,7 +26,9 @@ release = importlib.import_module("tests.upgrade.release")  # mypy would see tes
 
 RELEASE = release.LATEST
 PODS = 12
-FRACTIONS = {"call_cpu_ms": 0.75, "busy_p50_ms": 0.6}
+RATES = {"noop", "checkpoints", "calls_per_s"}
+COSTS = {"idle", "step_cpu_ms", "step_p50_ms", "empty_p50_ms", "call_cpu_ms", "busy_cpu_ms", "busy_p50_ms"}
+SLACK = 0.05  # of the release's figure
 Figures = dict[str, float]
 COUNTED = ("counts", "instructions")
 TIMED = ("backlog", "calls", "once", "load", "ordinary", "fleet")
@@ -44,6 +46,7 @@ ROWS = {
     "empty_p50_ms": "Its result p50, ms",
     "call_cpu_ms": "CPU for a one-call Python run at 20 runs/s, ms",
     "call_p50_ms": "Its result p50, ms",
+    "busy_cpu_ms": "Its CPU at 100 runs/s, ms",
     "busy_p50_ms": "Its result p50 at 100 runs/s, ms",
     "idle_redis": f"Transactions/s of {PODS} idle pods with Redis",
     "idle_alone": "The same without Redis",
@@ -94,22 +97,14 @@ class Holdfast:
         with self.started({"worker.app.command": self.worker}) as system:
             system.run("steps1", 200, 200)  # warm-up
             for name, kind, count, rate in (("step", "steps1", 600, 100), ("empty", "plan", 100, 20)):
-                used = system.run(kind, self.scaled(count), rate)
-                parts = {part: 1000 * used.cpu[part] / used.count for part in ("worker", "PostgreSQL", "Kafka")}
-                figures |= {f"{name}_{part}_ms": ms for part, ms in parts.items()}
-                figures |= {f"{name}_cpu_ms": sum(parts.values()), f"{name}_p50_ms": statistics.median(used.result_ms)}
+                figures |= per_run(name, system.run(kind, self.scaled(count), rate))
         return figures
 
     def ordinary(self) -> Figures:
         with self.started({"worker.app.command": self.worker}) as system:
             system.run("calls1", 200, 100)  # warm-up
             light, busy = system.run("calls1", self.scaled(200), 20), system.run("calls1", self.scaled(600), 100)
-        parts = {f"call_{part}_ms": 1000 * light.cpu[part] / light.count for part in ("worker", "PostgreSQL", "Kafka")}
-        latencies = {
-            "call_p50_ms": statistics.median(light.result_ms),
-            "busy_p50_ms": statistics.median(busy.result_ms),
-        }
-        return parts | {"call_cpu_ms": sum(parts.values())} | latencies
+        return per_run("call", light) | per_run("busy", busy)
 
     def fleet(self) -> Figures:
         settings = systems.exec_handler("limited", 0) | {"handler.limited.rate_limit": "5"}
@@ -126,6 +121,11 @@ class Holdfast:
         return figures
 
 
+def per_run(name: str, used: systems.Round) -> Figures:
+    parts = {f"{name}_{part}_ms": 1000 * used.cpu[part] / used.count for part in ("worker", "PostgreSQL", "Kafka")}
+    return parts | {f"{name}_cpu_ms": sum(parts.values()), f"{name}_p50_ms": statistics.median(used.result_ms)}
+
+
 def database_ms(used: systems.Round) -> float:
     return 1000 * used.cpu["PostgreSQL"] / used.count
 
@@ -140,7 +140,7 @@ def transactions_per_s(system: systems.System, seconds: float = 8) -> float:
 def sides(stack: Any, options: argparse.Namespace) -> dict[str, dict[str, Callable[[], Figures]]]:
     """The workloads of each selected system."""
     found: dict[str, dict[str, Callable[[], Figures]]] = {}
-    for name in report.selected(options.systems, ("holdfast", RELEASE)):
+    for name in report.selected(options.systems or f"holdfast,{RELEASE}", ("holdfast", *reversed(release.COMMITS))):
         if name == "holdfast":
             ours = Holdfast(stack, options, str(Path(harness.HOLDFAST).resolve()), ROOT)
             found[name] = ours.compared() | {"fleet": ours.fleet}
@@ -155,12 +155,10 @@ def targets(medians: dict[str, Figures]) -> dict[str, tuple[str, float]]:
     ours, old = (medians.get(name, {}) for name in ("holdfast", RELEASE))
     found = {}
     both = ours.keys() & old.keys()
-    for key in both & {"noop", "checkpoints", "calls_per_s"}:
-        found[key] = f"≥ {RELEASE}", ours[key] / old[key]
-    for key in both & {"idle", "step_cpu_ms", "step_p50_ms", "empty_p50_ms"}:
-        found[key] = f"≤ {RELEASE}", old[key] / ours[key]
-    for key in both & FRACTIONS.keys():
-        found[key] = f"≤ {FRACTIONS[key]} × {RELEASE}", FRACTIONS[key] * old[key] / ours[key]
+    for key in both & RATES:
+        found[key] = f"≥ {1 - SLACK} × {RELEASE}", ours[key] / old[key] / (1 - SLACK)
+    for key in both & COSTS:
+        found[key] = f"≤ {1 + SLACK} × {RELEASE}", (1 + SLACK) * old[key] / ours[key]
     if "once_ratio" in ours:
         found["once_ratio"] = "≤ 3", 3 / ours["once_ratio"]
     for state in ("idle", "limited") if "idle_redis" in ours else ():

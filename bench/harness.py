@@ -402,7 +402,7 @@ def main():
                        "neighbours: ready, leases, all, rebalance and others; "
                        "incidents: 503, slow, bug and others; cost: counts, instructions, backlog, calls, once, load, ordinary, fleet (default: all)")
     group.add_argument("--systems", metavar="A,B", help="peers: holdfast, graphile, river, dbos; "
-                       "effects: holdfast, go, java, restate, restate-intent, temporal; cost: holdfast, 0.6.0 (default: all)")
+                       "effects: holdfast, go, java, restate, restate-intent, temporal; cost: holdfast, 0.6.0, or an earlier release (default: all but those)")
     group.add_argument("--size", type=float, default=1.0, help="factor for the number of runs (default 1)")
     group.add_argument("--set", type=setting, action="append", default=[], metavar="NAME=VALUE", help="an option of the pods")
     group.add_argument("--write", action="store_true", help="peers, capacity: put the results into the docs")
