@@ -51,7 +51,7 @@ ROLLBACK = (
     guard("rollback_gate", "it ends on a history that may lack calls", "nothing_happens_while_the_gate_is_closed",
           "rollback", "coalesce(@schema@.explain_gate(), CASE", "coalesce(NULL, CASE"),
     guard("rollback_lock", "it decides while the task changes", "a_locked_family_is_left_for_later",
-          "rollback", " OR NOT @schema@.lock_chains(v_chains) @> v_chains"),
+          "rollback_steps", " OR NOT @schema@.lock_chains(v_chains) @> v_chains"),
     guard("rollback_purge", "effects are purged before they are undone", "it_keeps_its_run_from_a_purge_and_an_erasure",
           "purge_plan", "SELECT b.ended_at IS NULL", "SELECT false"),
     guard("rollback_journal", "an SDK retry keeps steps that used an undone result",

@@ -56,11 +56,15 @@ END $$;
 -- could not be registered, or its remote refused it, or a person took it back, and somebody may have undone it by other means;
 -- or the remote accepted to cancel it, which proves nothing.
 CREATE OR REPLACE FUNCTION @schema@.undo_is_open(o @schema@.tool_operations) RETURNS boolean
-LANGUAGE sql STABLE
-RETURN coalesce(o.undo_state = 'refused' OR (o.undo_state = 'registered' AND (
-    SELECT bool_and(u.status IN ('failed_final', 'cancelled') OR (u.status = 'succeeded' AND o.undo = 'remote_cancel'))
-      FROM @schema@.tool_operations u
-     WHERE u.compensates = o.operation_id AND u.detached AND starts_with(u.step_id, o.step_id || '.' || o.undo))), false);
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    IF o.undo_state IS DISTINCT FROM 'registered' THEN
+        RETURN (o.undo_state = 'refused') IS TRUE;
+    END IF;
+    RETURN (SELECT bool_and(u.status IN ('failed_final', 'cancelled') OR (u.status = 'succeeded' AND o.undo = 'remote_cancel'))
+              FROM @schema@.tool_operations u
+             WHERE u.compensates = o.operation_id AND u.detached AND starts_with(u.step_id, o.step_id || '.' || o.undo)) IS TRUE;
+END $$;
 
 -- is_to_be_undone(o): an effect that is to be compensated since its run was cancelled, and nothing has registered that yet; or
 -- that a person has to decide about. Nobody may count on it, nor do it again beside it.

@@ -1,16 +1,32 @@
 -- Finds the calls that a task or its failure hook makes to the tool of an undo or compensation. Internal.
 
+-- own_calls: the calls without an undo that these chains made themselves to a tool that one of their effects names for a rollback.
+CREATE OR REPLACE FUNCTION @schema@.own_calls(p_chains uuid[]) RETURNS text[]
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_tools text[] := ARRAY(SELECT DISTINCT o.declaration ->> 'compensate_tool'
+                            FROM unnest(p_chains) AS c(id), @schema@.operations_of_chain(c.id) o);
+BEGIN
+    RETURN ARRAY(SELECT u.operation_id FROM unnest(p_chains) AS c(id), @schema@.operations_of_chain(c.id) u
+                 WHERE CASE WHEN @schema@.call_target(u.tool_name, u.declaration) = ANY (v_tools) AND u.compensates IS NULL AND u.adopted_from IS NULL
+                            THEN NOT EXISTS (SELECT FROM @schema@.call_undo(u)) END);
+END $$;
+
 -- own_compensations: for an effect that a rollback has chosen, the later calls of its compensating tool that the tasks made themselves.
 CREATE OR REPLACE FUNCTION @schema@.own_compensations(o @schema@.tool_operations) RETURNS SETOF @schema@.tool_operations
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
     v_rollback uuid := @schema@.choosing_rollback(o);
+    v_calls    text[] := coalesce(
+        (SELECT b.plan_own_calls FROM @schema@.rollbacks b WHERE b.run_id = v_rollback AND b.plan_basis = @schema@.rollback_basis(v_rollback)),
+        @schema@.own_calls(@schema@.chain_family(v_rollback)));
 BEGIN
     RETURN QUERY
-    SELECT u.* FROM unnest(@schema@.chain_family(v_rollback)) AS c(id), @schema@.operations_of_chain(c.id) u
+    SELECT u.* FROM unnest(v_calls) AS c(id)
+    CROSS JOIN LATERAL (SELECT * FROM @schema@.tool_operations x WHERE x.operation_id = c.id OFFSET 0) u
     WHERE CASE WHEN @schema@.call_target(u.tool_name, u.declaration) = o.declaration ->> 'compensate_tool' AND u.created_at > (SELECT @schema@.effect_time(o))
-                    AND u.compensates IS NULL AND u.adopted_from IS NULL
-               THEN @schema@.effect_remains(u) AND NOT EXISTS (SELECT FROM @schema@.call_undo(u)) END
+                    AND u.compensates IS NULL
+               THEN @schema@.effect_remains(u) END
     ORDER BY u.created_at, u.operation_id;
 END $$;
 

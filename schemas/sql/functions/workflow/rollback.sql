@@ -1,6 +1,5 @@
 -- Rollback: compensates the effects of a retry chain and of its children, one at a time and newest first. Internal.
--- A follow-up marks the next effect as due; undo_due() and compensate() then treat it like any other. The ledger holds all
--- progress, so any pod continues after a crash.
+-- This file says what a rollback covers, and starts and ends it. rollback_steps.sql advances it.
 
 -- child_links: the operations of a chain that started a child, with the child's chain. Detached children are independent.
 -- Of a child that has continued, only the last link counts: continuing makes a link's effects final.
@@ -133,13 +132,11 @@ LANGUAGE sql STABLE AS $$
     ORDER BY o.tool_name, o.external_key, o.status <> 'succeeded', o.created_at
 $$;
 
--- rollback_calls: rollback_effects(), newest first. A call's registered undo replaces it, unless something else has dealt with it.
-CREATE OR REPLACE FUNCTION @schema@.rollback_calls(p_chains uuid[], p_since timestamptz DEFAULT NULL) RETURNS SETOF @schema@.tool_operations
+-- rollback_order: the part of rollback_effects() that a rollback deals with, newest first.
+CREATE OR REPLACE FUNCTION @schema@.rollback_order(p_chains uuid[], p_since timestamptz) RETURNS SETOF @schema@.tool_operations
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
-    v_undos boolean := @schema@.any_has_undos(p_chains);
-    e       @schema@.tool_operations;
-    u       @schema@.tool_operations;
+    e @schema@.tool_operations;
 BEGIN
     FOR e IN SELECT * FROM @schema@.rollback_effects(p_chains) o
              ORDER BY CASE WHEN o.declaration ? 'after' THEN @schema@.effect_time(o) ELSE o.created_at END DESC, o.settled_at DESC, o.operation_id DESC
@@ -147,13 +144,34 @@ BEGIN
         CONTINUE WHEN e.created_at < p_since;
         CONTINUE WHEN EXISTS (SELECT FROM @schema@.moved_names(e.operation_id) m -- a task outside this rollback builds on it
                               WHERE @schema@.sending_chain(m.operation_id) <> ALL (p_chains) AND @schema@.is_current_run(m.run_id));
-        SELECT * INTO u FROM @schema@.call_undo(e) WHERE v_undos;
-        IF FOUND AND (u.undo_state IS NOT NULL
-                      OR (@schema@.rollback_state(e) IN ('kept', 'pending') AND e.undo_state IS DISTINCT FROM 'stands')) THEN
-            RETURN NEXT u;
-        ELSE
-            RETURN NEXT e;
-        END IF;
+        RETURN NEXT e;
+    END LOOP;
+END $$;
+
+-- rollback_call: the operation that a rollback compensates for an effect. A call's registered undo replaces it, unless something
+-- else has dealt with it.
+CREATE OR REPLACE FUNCTION @schema@.rollback_call(e @schema@.tool_operations) RETURNS @schema@.tool_operations
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    u @schema@.tool_operations;
+BEGIN
+    SELECT * INTO u FROM @schema@.call_undo(e);
+    IF FOUND AND (u.undo_state IS NOT NULL
+                  OR (@schema@.rollback_state(e) IN ('kept', 'pending') AND e.undo_state IS DISTINCT FROM 'stands')) THEN
+        RETURN u;
+    END IF;
+    RETURN e;
+END $$;
+
+-- rollback_calls: the rollback_call() of each effect in rollback_order().
+CREATE OR REPLACE FUNCTION @schema@.rollback_calls(p_chains uuid[], p_since timestamptz DEFAULT NULL) RETURNS SETOF @schema@.tool_operations
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_undos boolean := @schema@.any_has_undos(p_chains);
+    e       @schema@.tool_operations;
+BEGIN
+    FOR e IN SELECT * FROM @schema@.rollback_order(p_chains, p_since) LOOP
+        RETURN NEXT CASE WHEN v_undos THEN @schema@.rollback_call(e) ELSE e END;
     END LOOP;
 END $$;
 
@@ -221,7 +239,7 @@ END $$;
 -- p_until: the end of the rollback. Later work belongs to a retry, or to a function that has continued.
 CREATE OR REPLACE FUNCTION @schema@.rollback_summary(p_run_id uuid, p_since timestamptz DEFAULT NULL, p_until timestamptz DEFAULT NULL)
 RETURNS jsonb
-LANGUAGE plpgsql VOLATILE AS $$
+LANGUAGE plpgsql VOLATILE @plan_batch@ AS $$
 BEGIN
     RETURN (SELECT jsonb_build_object('total', count(*), 'undone', count(*) FILTER (WHERE s.state = 'undone'),
                        'kept', count(*) FILTER (WHERE s.state = 'kept'),
@@ -346,56 +364,4 @@ BEGIN
                 ARRAY[jsonb_build_object('rollback', @schema@.rollback_summary(r.run_id, (SELECT b.since FROM @schema@.rollbacks b WHERE b.run_id = p_run_id)))])
     FROM @schema@.agent_runs r WHERE r.run_id = p_run_id;
     PERFORM @schema@.answer_rollback_requests(p_t, p_chains[1]);
-END $$;
-
--- advance_rollback: marks the next effect as due, or finishes. True if the rollback has ended.
--- Locks: tasks, leases, runs and operations of the family (SKIP LOCKED), and only when nothing has to be waited for.
-CREATE OR REPLACE FUNCTION @schema@.advance_rollback(p_run_id uuid) RETURNS boolean
-LANGUAGE plpgsql VOLATILE AS $$
-DECLARE
-    v_chains uuid[] := @schema@.rollback_chains(p_run_id);
-    o        @schema@.tool_operations;
-    t        timestamptz;
-BEGIN
-    IF @schema@.rollback_obstacle(v_chains) IS NOT NULL OR NOT @schema@.lock_chains(v_chains) @> v_chains THEN
-        RETURN false;
-    END IF;
-    IF NOT v_chains @> @schema@.rollback_chains(p_run_id) OR @schema@.rollback_obstacle(v_chains) IS NOT NULL THEN
-        RETURN false; -- changed before the locks were taken
-    END IF;
-    t := clock_timestamp();
-    FOR o IN SELECT * FROM @schema@.rollback_calls(v_chains, (SELECT b.since FROM @schema@.rollbacks b WHERE b.run_id = p_run_id)) LOOP
-        CONTINUE WHEN @schema@.rollback_state(o) <> 'pending';
-        UPDATE @schema@.tool_operations x
-        SET undo = 'compensate', undo_state = 'due', settled_at = coalesce(x.settled_at, x.updated_at), updated_at = t
-        WHERE x.operation_id = o.operation_id;
-        WITH b AS (UPDATE @schema@.rollbacks x SET advanced_at = t WHERE x.run_id = p_run_id RETURNING x.*)
-        INSERT INTO @schema@.operation_evidence (at, operation_id, kind, detail)
-        SELECT t, o.operation_id, 'rollback', jsonb_strip_nulls(jsonb_build_object('by', b.requested_by, 'rollback_of', b.run_id)) FROM b;
-        PERFORM @schema@.send_undo_event(o.operation_id);
-        RETURN false;
-    END LOOP;
-    PERFORM @schema@.finish_rollback(t, p_run_id, v_chains);
-    RETURN true;
-END $$;
-
--- advance_rollbacks: applies follow-ups that the caller has locked. o_done: those whose rollback has ended.
--- o_runs: the runs that it has woken.
-CREATE OR REPLACE FUNCTION @schema@.advance_rollbacks(p_ids bigint[], OUT o_done bigint[], OUT o_runs uuid[])
-LANGUAGE plpgsql VOLATILE AS $$
-DECLARE
-    v_until timestamptz := clock_timestamp() + interval '200 milliseconds'; -- the pod's thread also acquires runs
-    f       record;
-BEGIN
-    FOR f IN SELECT x.id, x.subject::uuid AS run_id FROM @schema@.followups x WHERE x.id = ANY (p_ids) ORDER BY x.due_at, x.id LOOP
-        IF @schema@.advance_rollback(f.run_id) THEN
-            o_done := o_done || f.id;
-            o_runs := o_runs || ARRAY(SELECT y.run_id FROM @schema@.ready y WHERE y.run_id = f.run_id);
-        ELSE
-            UPDATE @schema@.followups x
-            SET due_at = clock_timestamp() + least((clock_timestamp() - b.advanced_at) / 4, interval '5 seconds')
-            FROM @schema@.rollbacks b WHERE x.id = f.id AND b.run_id = f.run_id;
-        END IF;
-        EXIT WHEN clock_timestamp() > v_until;
-    END LOOP;
 END $$;
