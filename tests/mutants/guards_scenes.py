@@ -6,7 +6,9 @@ def of(name, guard, harm, edits, letter=None):
     return Mutant("scene_" + name, guard, harm, edits, scene(letter or name))
 
 
-ANSWERED = without("submit_decision", "IF q.outcome IS NOT NULL THEN", "IF false THEN")
+# Two guards recognize a record that is read again: its request key, and its run's ID, which is derived from the record.
+ANSWERED = without("submit_decision", "IF q.outcome IS NOT NULL THEN", "IF false THEN") + (
+    ("schemas/messages/run_id.c", "record->timestamp_ms <= 0 ||", "record->timestamp_ms != 0 ||"),)
 FENCE = without("commit_fence", "l.owner = p_owners[n] AND l.epoch = p_epochs[n] AND ")
 LOCKED = "    PERFORM 1 FROM @schema@.{} WHERE {}.run_id = ANY (p_run_ids) ORDER BY {}.run_id FOR NO KEY UPDATE;\n"
 OWN_PRODUCER = (("outbox/relay/relay.c", "sizeof s->transactional_id, \"%s-%d\",\n                       relay->results.state_topic, (int)number);",
@@ -30,7 +32,7 @@ SHOWN = (
     of("I_group_reset", "request key", "a record that comes again is judged anew", ANSWERED),
     of("I_rebalance_storm", "request key", "the same, while eight pods join and leave", ANSWERED),
     of("kill_between_submit_and_offset", "request key", "the same, after a pod was killed before it stored its offset", ANSWERED),
-    # Two guards: without the first alone the second keeps the statement from being applied, until its pod gives the records up.
+    # A third guard, the key's unique index, would keep the statement from being applied until its pod gives the records up.
     of("I_stall", "request key", "the same, by a pod that stood still past its poll interval",
        ANSWERED + without("keep_requests", "IF v_rows < v_due THEN", "IF false THEN")),
     of("I_postgres_refuses", "offset after durable", "records that came while the database was away are dropped",
