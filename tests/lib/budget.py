@@ -34,6 +34,7 @@ PARTS = {
     "go-java": ("sdk go", "sdk java"),
     "agents": ("agents",),
     "release": ("upgrade", "package", "demo"),
+    "cluster": ("cluster",),
     "threads": ("unit tsan", "threads"),
     "faults": ("cut points", "random faults", "failovers"),
 }

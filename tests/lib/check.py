@@ -322,6 +322,7 @@ def stages(full):
         Stage("lint", f"{lint} --no-sql", limit=2400, fills=True),
         Stage("lint sql", f"{lint} schemas/sql"),  # at low priority, its server does not start in time
         Stage("package", f"{pytest} -rsfE tests/package", ["build release"], count_summary, 3000),
+        Stage("cluster", f"{pytest} -rsfE tests/cluster", count=count_summary, limit=5400, alone=True, full=True),
         Stage("demo", "scripts/demo", ["build release"], limit=600, alone=True),  # its leases last 3 s
         Stage("cut points", f"{PYTHON} tests/cut/run.py --binary build/release/cli/holdfast --limit {least} {cuts}",
               ["build release"], functools.partial(count_cases, least=least), 1800, slots=3, shares_kafka=not full,

@@ -109,14 +109,9 @@ class Builder:
 
     def __init__(self, folder):
         self.folder = folder
-        folder.mkdir()
-        container = self.buildah("from", "scratch")
-        self.buildah("add", container, base_root(), "/")
-        self.buildah("config", "--env", f"PATH={PATH}", container)
-        self.buildah("commit", "--rm", container, f"docker.io/library/debian:{SUITE}-slim")
-        container = self.buildah("from", "scratch")
-        self.buildah("add", container, shutil.which("micromamba"), "/bin/micromamba")
-        self.buildah("commit", "--rm", container, "docker.io/mambaorg/micromamba:2")
+        folder.mkdir(parents=True, exist_ok=True)
+        self.base(f"docker.io/library/debian:{SUITE}-slim", base_root(), "/")
+        self.base("docker.io/mambaorg/micromamba:2", shutil.which("micromamba"), "/bin/micromamba")
         # pip and micromamba use the host's package index and certificate authorities.
         index = f"index-url = {os.environ['PIP_INDEX_URL']}\n" if "PIP_INDEX_URL" in os.environ else ""
         (folder / "pip.conf").write_text(f"[global]\ncert = /run/ca.crt\n{index}")
@@ -130,7 +125,16 @@ class Builder:
         assert done.returncode == 0, done.stdout[-3000:] + done.stderr[-3000:]
         return done.stdout.strip()
 
+    def base(self, tag, source, target):
+        """Makes a stand-in for a third-party image, unless the folder has it."""
+        if tag not in self.buildah("images", "--format", "{{.Name}}:{{.Tag}}").split():
+            container = self.buildah("from", "scratch")
+            self.buildah("add", container, source, target)
+            self.buildah("config", "--env", f"PATH={PATH}", container)
+            self.buildah("commit", "--rm", container, tag)
+
     def build(self, file, context, tag, *flags):
+        """Returns the image's OCI configuration."""
         mounts = [
             "-v",
             "/etc/ssl/certs/ca-certificates.crt:/run/ca.crt:ro",
@@ -140,10 +144,19 @@ class Builder:
             f"{self.folder}/condarc:/root/.condarc:ro",
         ]
         self.buildah("build", "--pull-never", "--layers", *mounts, "-f", file, "-t", tag, *flags, context)
-        config = json.loads(self.buildah("inspect", "--type", "image", tag))["OCIv1"]["config"]
+        return json.loads(self.buildah("inspect", "--type", "image", tag))["OCIv1"]
+
+    def with_files(self, tag, script):
+        """Runs a shell script while the image's files are mounted at $root."""
         container = self.buildah("from", "--pull-never", tag)
-        root = self.folder / container
-        self.buildah("mount", container, script=f'mounted=$("$@"); cp -a "$mounted" {shlex.quote(str(root))}')
+        try:
+            self.buildah("mount", container, script=f'root=$("$@"); {script}')
+        finally:
+            self.buildah("rm", container)
+
+    def runnable(self, file, context, tag, *flags):
+        config, root = self.build(file, context, tag, *flags)["config"], self.folder / f"{tag.partition(':')[0]}.root"
+        self.with_files(tag, f'cp -a "$root" {shlex.quote(str(root))}')
         return Image(
             (root,),
             dict(variable.split("=", 1) for variable in config["Env"]),

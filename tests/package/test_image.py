@@ -43,8 +43,8 @@ def images(builder, outside, release):
     file, package = clone / "deploy/Containerfile", f"--build-context=package={release}"
     builder.build(file, clone, f"holdfast:{VERSION}", package)
     return {
-        "app": builder.build(clone / "deploy/python/Containerfile", clone / "deploy/python", "app"),
-        "dev": builder.build(file, clone, "dev", "--target=dev", package),
+        "app": builder.runnable(clone / "deploy/python/Containerfile", clone / "deploy/python", "app"),
+        "dev": builder.runnable(file, clone, "dev", "--target=dev", package),
     }
 
 
@@ -83,7 +83,7 @@ def inside(pid, *command):
 
 
 def test_a_sibling_container_uses_the_development_image(images, tmp_path):
-    guide = (ROOT / "docs/guides/workers.md").read_text().partition("In another container")[2].split("```")[1]
+    guide = (ROOT / "docs/guides/workers.md").read_text().partition("ADVERTISED_HOST")[2].split("```")[1]
     env = dict(re.findall(r"^ *(\w+): (\S+)$", guide, re.M))
     (hosts := tmp_path / "hosts").write_text("127.0.0.1 localhost\n192.0.2.1 holdfast\n")
     dev, stack = images["dev"], Pod("dev", tmp_path / "dev.log")
@@ -109,7 +109,7 @@ def test_a_sibling_container_uses_the_development_image(images, tmp_path):
 
 
 def test_without_a_release_the_image_compiles_the_same_librdkafka(builder, images, outside, tmp_path):
-    compiled = builder.build(outside / "clone/deploy/Containerfile", outside / "clone", "compiled")
+    compiled = builder.runnable(outside / "clone/deploy/Containerfile", outside / "clone", "compiled")
     script = "holdfast --version; sha256sum $(ldd /usr/bin/holdfast | grep -o '/usr/.*librdkafka.so.1')"
     ours = run(*compiled.command(tmp_path / "compiled", ["sh", "-ec", script]))
     theirs = run(*images["app"].command(tmp_path / "released", ["sh", "-ec", script]))

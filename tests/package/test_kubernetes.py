@@ -1,7 +1,6 @@
 """Installs and upgrades the chart against a real API server and its controllers. No container runs."""
 
 import json
-import shutil
 import ssl
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
@@ -105,9 +104,7 @@ class Cluster:
 def programs():
     prefix = Path(DEPS, "kubernetes").resolve()
     if not (prefix / "bin/kube-apiserver").exists():
-        if not shutil.which("micromamba"):
-            pytest.skip("needs micromamba")
-        run("micromamba", "create", "-qy", "-p", prefix, "-c", "conda-forge", "kubernetes-server", "etcd")
+        pytest.skip("needs scripts/deps --full")
     return prefix / "bin"
 
 
