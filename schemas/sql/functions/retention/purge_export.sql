@@ -21,7 +21,7 @@ BEGIN
             'lease', (SELECT to_jsonb(l) FROM @schema@.worker_leases l WHERE l.run_id = r.run_id),
             'flow', (SELECT to_jsonb(k) FROM @schema@.flow_runs k WHERE k.run_id = r.run_id),
             'concurrency', (SELECT to_jsonb(k) FROM @schema@.keyed_runs k WHERE k.run_id = r.run_id),
-            'rollback', (SELECT to_jsonb(b) - '{plan,plan_position,plan_basis,plan_own_calls}'::text[] FROM @schema@.rollbacks b WHERE b.run_id = r.run_id),
+            'rollback', (SELECT to_jsonb(b) FROM @schema@.rollbacks b WHERE b.run_id = r.run_id),
             'link', (SELECT to_jsonb(k) FROM @schema@.run_links k WHERE k.run_id = r.run_id),
             'history', ARRAY(SELECT to_jsonb(h) FROM @schema@.run_history h WHERE h.run_id = r.run_id ORDER BY h.history_id),
             'epochs', ARRAY(SELECT to_jsonb(e) FROM @schema@.run_epochs e WHERE e.run_id = r.run_id ORDER BY e.epoch),

@@ -14,8 +14,8 @@ BEGIN
             FROM @schema@.agent_runs r, @schema@.control c WHERE r.run_id = p_run_id AND c.the_one);
 END $$;
 
--- undo_effect: marks a locked operation as due for the rollback of p_run_id.
-CREATE OR REPLACE FUNCTION @schema@.undo_effect(p_run_id uuid, p_operation_id text) RETURNS void
+-- start_undo: marks a locked operation as due for the rollback of p_run_id.
+CREATE OR REPLACE FUNCTION @schema@.start_undo(p_run_id uuid, p_operation_id text) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     t timestamptz := clock_timestamp();
@@ -78,7 +78,7 @@ BEGIN
             PERFORM FROM unnest(ARRAY[b.plan[n], e.o_operation_id]) AS u(id)
             WHERE NOT EXISTS (SELECT FROM @schema@.tool_operations x WHERE x.operation_id = u.id FOR UPDATE SKIP LOCKED);
             IF NOT FOUND AND @schema@.planned_effect(b.plan[n]) = e THEN -- unchanged while it was not locked
-                PERFORM @schema@.undo_effect(p_run_id, e.o_operation_id);
+                PERFORM @schema@.start_undo(p_run_id, e.o_operation_id);
             END IF;
             RETURN true;
         END LOOP;
@@ -117,7 +117,7 @@ BEGIN
                 plan_own_calls = CASE WHEN v_chains @> @schema@.chain_family(p_run_id) THEN @schema@.own_calls(v_chains) END
             WHERE b.run_id = p_run_id;
         END IF;
-        PERFORM @schema@.undo_effect(p_run_id, o.operation_id);
+        PERFORM @schema@.start_undo(p_run_id, o.operation_id);
         RETURN false;
     END LOOP;
     PERFORM @schema@.finish_rollback(clock_timestamp(), p_run_id, v_chains);
