@@ -37,7 +37,7 @@ SAGAS = (
           "compensate", "m WHERE i.kind = 'compensate')", "m WHERE false)"),
     guard("by_operator", "an undo is sent and a retry builds on its work", ONCE,
           "compensate", "o.tool_name = 'holdfast.undo' AND o.undo_state IS NULL", "false"),
-    guard("call_gone", "a retry adopts a refunded charge", "a_retry_repeats_a_call_only_if_its_undo_took_effect",
+    guard("call_gone", "the ledger does not show that a charge was refunded", "a_retry_repeats_a_call_only_if_its_undo_took_effect",
           "rollback", " OR EXISTS (SELECT FROM @schema@.call_undo(o)));", ");"),
     guard("limit", "work after a requested rollback is undone", EARLIER,
           "rollback", "(c.id <> p_chains[1] OR", "(true OR"),

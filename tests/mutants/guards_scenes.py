@@ -63,6 +63,10 @@ SHOWN = (
     of("M_pod_clock", "the database's clock", "a handler on a machine whose clock is wrong is told that its time is over",
        (("pool/handlers/context.c", "p != NULL ? pool_database_now_us(p) : clock_wall_us();", "clock_wall_us() + (p != NULL ? 0 : 1);"),)),
     of("stale_worker_pack", "owner and epoch", "who was taken over completes, fails and saves", FENCE),
+    # Two guards: the wait for Kafka's acknowledgement ends with the claim, and the HTTP client checks the claim again.
+    of("stale_worker_pack_dispatch", "claim", "a dispatcher that was paused sends after its claim has run out",
+       (("outbox/dispatch/claim_ack.c", "dispatch_until_us(d) < soon_us ? dispatch_until_us(d) : soon_us;", "soon_us;"),
+        ("net/http_exchange.c", "} else if (now >= x->send_before_us) {", "} else if (now < 0) {")), "stale_worker_pack"),
     of("strict_is_kept", "strict mode", "a pod that is told strict works where less is kept",
        (("cli/pod.c", "cfg->failover.mode != FAILOVER_STRICT", "cfg->failover.mode <= FAILOVER_STRICT"),)),
     of("schema_changed", "drift", "records are dead-lettered, runs failed and answers dropped while somebody mends the schema",
@@ -91,7 +95,6 @@ MORE = (
     ("H_promoted_without_the_last_writes", "doubt", "gate_doubt"),
     ("G_retry_isolation", "wakeup", "terminal_run_acquire"),
     ("stale_worker_pack", "renew", "renew_owner", "renew_epoch"),
-    ("stale_worker_pack", "dispatch", "send_before"),
     ("strict_is_kept", "dispatch", "gate_dispatch"),
 )
 

@@ -116,6 +116,8 @@ def copy_tree(files, tree):
                 shutil.copymode(ROOT / name, path)
             elif content.startswith(b"#!"):
                 path.chmod(0o755)
+    # The tests ask git for an SDK's sources, to decide whether to package it again. The outer repository ignores this folder.
+    subprocess.run(["git", "init", "-q", tree], check=True)
     deps = tree / ".deps"
     if not deps.is_symlink():
         deps.symlink_to(stack.DEPS)

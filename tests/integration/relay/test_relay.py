@@ -440,7 +440,8 @@ def test_a_result_topic_that_nobody_can_read_holds_no_other_shard_of_the_lane(ca
 @pytest.mark.full
 @pytest.mark.parametrize("limits", ["", "\n[kafka]\nproducer.message.max.bytes = 3000"], ids=["broker", "client"])
 def test_an_event_that_is_refused_goes_without_its_body(house, limits):
-    house.set_topic("results", "max.message.bytes", "3000")
+    if not limits:
+        house.set_topic("results", "max.message.bytes", "3000")
     got = house.run_of("big")
     [done] = house.db.commit(item(got, "test/1", events=[("step.big", {"text": "x" * 20000}), ("step.small", {"n": 1})]))
     assert done.outcome == "ok", done

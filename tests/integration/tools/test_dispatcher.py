@@ -23,6 +23,7 @@ def remote(house):
 
 
 IDEMPOTENT = {"capability": "idempotency_key", "declaration": {"capability": "idempotency_key", "retention_ms": 3600000}}
+REPEATABLE = {"capability": "safe_to_repeat", "declaration": {"capability": "safe_to_repeat", "max_attempts": 5}}
 
 
 def expire(house, operation_id):
@@ -440,9 +441,10 @@ def test_killed_between_answer_and_record(house, remote, capability):
 
 
 @pytest.mark.full
-def test_a_dispatcher_that_wakes_past_its_claim_does_not_send(house, remote):
-    """Hole 4 of section 12: paused after its claim, continued when the claim is over."""
-    [operation] = house.register(house.run_of("t1"), ["a"], **IDEMPOTENT)
+@pytest.mark.parametrize("declared", [IDEMPOTENT, REPEATABLE], ids=["acknowledged", "repeatable"])
+def test_a_dispatcher_that_wakes_past_its_claim_does_not_send(house, remote, declared):
+    """A call that waits for Kafka to acknowledge its claim stops there. A repeatable one gets as far as the HTTP client."""
+    [operation] = house.register(house.run_of("t1"), ["a"], **declared)
     house.arm("dispatch.after_claim", "hold")
     pod = house.pod(ONLY_DISPATCH, BY_SWEEP + "\nclaim_ttl_ms = 4000", tool(remote, timeout_ms=3500, connect_timeout_ms=3500))
     house.await_reached("dispatch.after_claim")

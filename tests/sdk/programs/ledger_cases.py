@@ -39,6 +39,7 @@ NO_MAIL, NO_BOOK, FIXED = {"mail": "rejected"}, {"book": "rejected"}, {}
 FAILED, UNDONE, CANCELLED_UNDONE = "failed gave_up", "failed gave_up, rolled back", "cancelled, rolled back"
 CLEANUP, ALERT = attempt(MAIL, PACK, FAIL), call("alert", "notify")
 FALLBACK, RETHROW = attempt(PAY, call("other", "mail", 2)), {"rethrow": True}
+HANDLED = both(attempt(MAIL, BOOK), seq(wait(), PAY))
 
 SORRY, BY_CALL = call("sorry", "mail", 2), "failed call_failed, rolled back"
 REPORTING = [CHARGE, attempt(BOOK, SORRY) | {"rethrow": True}, MAIL]
@@ -267,10 +268,12 @@ CASES = {
         Turn("retry", FAILED, "", faults=FIXED),
     ],
     "a failure that was handled is not sent beside an adoption": [
-        Turn("start plain", "running", "mail", [both(attempt(MAIL, BOOK), seq(wait(), PAY)), FAIL], {"mail": "lost"}),
+        Turn("start plain", "running", "mail", [HANDLED, FAIL], {"mail": "lost"}),
         Turn("signal go", "running", "pay"),
         Turn("resolve_failed mail", FAILED, "book"),
-        Turn("retry", FAILED, "", faults=FIXED),
+        Turn(
+            "retry", "running", "", [HANDLED, wait("end")], FIXED
+        ),  # an ending would cancel the call before it is sent
     ],
     "a retry after cancellation repeats the last failure": [
         Turn("start plain", "running", "mail!", [both(wait(), MAIL)], NO_MAIL),

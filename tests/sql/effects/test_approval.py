@@ -78,6 +78,8 @@ def test_only_the_approved_digest_is_sent(db):
     assert [decide(db, pay, digest=digest) for digest in ("sha256:2", "", None)] == ["digest_mismatch"] * 3
     assert decide(db, pay, "denied", "sha256:2") == "digest_mismatch"
     assert not claimable(db, pay)
+    db.sql("UPDATE @schema@.tool_operations SET priority = 0")  # having none is a second guard
+    assert not claimable(db, pay)
     assert [decide(db, pay), decide(db, pay), decide(db, pay, "denied")] == ["ok", "ok", "not_allowed"]
     assert inbox(db) == []
     answered(db, claim(db)[0])

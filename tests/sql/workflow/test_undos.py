@@ -156,6 +156,7 @@ def test_a_retry_repeats_a_call_only_if_its_undo_took_effect(db, run, said):
     assert undo_all(db) == [] and endings(db) == []
     close_undo(db, undo(run, "charge")["operation_id"], said)
     assert undo_all(db) == []
+    assert db.operation(charge).undo_state == (None if said == "stands" else "gone")
     again = retry(db)
     assert db.operation(call_with_undo(db, again, "charge")).adopted_from == (charge if said == "stands" else None)
     end(db, again)
