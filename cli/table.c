@@ -227,9 +227,9 @@ const struct command command_table[] = {
      .section = "Control work"},
     {"rollback", "TASK|RUN", 1, 1, command_rollback,
      "undo the effects of a finished task (operator)",
-     "The pods compensate the tool calls that succeeded, including those of children, one at a\n"
-     "time and newest first. A call whose tool declares no compensation is kept. The rollback\n"
-     "waits for unknown calls and failed compensations. Needs --reason.",
+     "The pods send the undos and compensations of the task and its children, one at a time and\n"
+     "newest first. A call that has neither is kept. The rollback waits for unknown calls, and\n"
+     "for an undo or compensation that failed. Needs --reason.",
      OPTIONS(OPTION_TENANT, OPTION_RECORD_REASON, OPTION_BY,
              {"resend", 0, NULL, "send a failed compensation again, and continue the rollback"},
              {"dry-run", 0, NULL, "only list the calls"}),
