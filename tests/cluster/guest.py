@@ -90,6 +90,7 @@ class Guest:
         machine = """-accel kvm -accel tcg,tb-size=1024 -cpu Nehalem -m 4G -nodefaults -display none -serial stdio -device virtio-rng-pci
             -netdev tap,id=net,ifname=tap0,script=no,downscript=no -device virtio-net-pci,netdev=net,romfile="""
         command = ["qemu-system-x86_64", *machine.split(), "-kernel", system / "kernel", "-initrd", system / "initrd"]
+        command += ["-smp", str(min(len(os.sched_getaffinity(0)), 4))]
         command += ["-append", f"root=/dev/vda rw console=ttyS0 quiet net.ifnames=0 systemd.hostname=node {FAST}"]
         command += [word for drive in drives for word in ("-drive", f"if=virtio,format=raw,file={drive}")]
         with running(self.folder, "qemu", *command) as qemu:

@@ -13,7 +13,7 @@ import tarfile
 from pathlib import Path
 
 from tests.package import rootfs
-from tests.package.installation import DEPLOY, ROOT, VERSION
+from tests.package.installation import DEPLOY, ROOT, SERVICES, VERSION
 
 HERE = Path(__file__).resolve().parent
 DISKS = rootfs.CACHE / "disks"
@@ -58,7 +58,10 @@ def build_images(builder, release, folder):
         tag: builder.build(source / "Containerfile", context, tag, *flags)
         for tag, source, context, *flags in (
             (f"holdfast:{VERSION}", DEPLOY, ROOT, package),
+            ("holdfast-dev-holdfast:latest", DEPLOY, ROOT, package, "--target=dev"),
+            ("holdfast-pod:latest", DEPLOY / "python", DEPLOY / "python"),
             ("shop:v1", shop, shop),
+            ("stand-in:latest", HERE / "stand-ins", HERE / "stand-ins"),
         )
     }
     shop, plain = images["shop:v1"], images[f"holdfast:{VERSION}"]
@@ -69,7 +72,8 @@ def build_images(builder, release, folder):
     images["pause:1"] = plain | {
         "config": {"User": "65535", "Entrypoint": ["/usr/bin/tini-static", "--", "/usr/bin/sleep", "infinity"]}
     }
-    return images
+    images |= {f"holdfast-{name}:latest": images["holdfast-pod:latest"] for name in ("setup", "console", "app")}
+    return images | {SERVICES[name]["image"]: images["stand-in:latest"] for name in ("postgres", "kafka", "redis")}
 
 
 def build(release, folder):

@@ -17,6 +17,15 @@ from tests.package.installation import run
 
 Payment = collections.namedtuple("Payment", "order host release")
 PAUSE_S, MOST_OPEN = 5, 5  # of orders; an emulated pod would fall ever further behind
+# For emulation: fewer polls and longer timeouts.
+SLOW = {
+    "dispatch": {"interval_ms": "2s"},
+    "sweep": {"interval_ms": "1s"},
+    "relay": {"interval_ms": "500ms"},
+    "postgres": {"connect_timeout_ms": "60s", "call_timeout_ms": "60s"},
+    "lease": {"ttl_ms": "120s", "heartbeat_timeout_ms": "50s"},
+}
+SLOW_WORKER = {"start_timeout_ms": "10m", "heartbeat_timeout_ms": "5m"}
 
 
 def dsn(login, database):
@@ -73,23 +82,13 @@ class Shop:
         """With a `command`, the pod starts the application."""
         self.folder, self.name = folder, f"shop{secrets.token_hex(4)}"
         sql("postgres", f"CREATE DATABASE {self.name}")
-        sections = {
+        sections = SLOW | {
             "topics": {"prefix": f"{self.name}.", "replication_factor": 1, "partitions": 3},
             "ingest": {"group": f"{self.name}-pods"},
-            # For emulation: fewer polls and longer timeouts.
-            "dispatch": {"group": f"{self.name}-dispatchers", "interval_ms": "2s"},
-            "sweep": {"interval_ms": "1s"},
-            "relay": {"interval_ms": "500ms"},
-            "postgres": {"connect_timeout_ms": "60s", "call_timeout_ms": "60s"},
-            "lease": {"ttl_ms": "120s", "heartbeat_timeout_ms": "50s"},
+            "dispatch": SLOW["dispatch"] | {"group": f"{self.name}-dispatchers"},
         }
-        if command:  # an emulated Python starts slowly
-            sections["worker.app"] = {
-                "command": command,
-                "env": "RELEASE",
-                "start_timeout_ms": "10m",
-                "heartbeat_timeout_ms": "5m",
-            }
+        if command:
+            sections["worker.app"] = SLOW_WORKER | {"command": command, "env": "RELEASE"}
         self.config = write_sections(folder / f"{self.name}.conf", sections)
 
     def cli(self, *words, login="holdfast_oncall", **options):

@@ -31,10 +31,12 @@ def postgres(folder):
 
 
 def kafka(folder):
+    """The second listener is for the Compose file's stand-in."""
     server = Kafka(folder)
     server.settings |= {
-        "listeners": f"PLAINTEXT://{HOST}:9092,CONTROLLER://127.0.0.1:{server.controller}",
-        "advertised.listeners": f"PLAINTEXT://{HOST}:9092",
+        "listeners": f"PLAINTEXT://{HOST}:9092,PODS://{HOST}:9094,CONTROLLER://127.0.0.1:{server.controller}",
+        "advertised.listeners": f"PLAINTEXT://{HOST}:9092,PODS://kafka:9094",
+        "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,PODS:PLAINTEXT,CONTROLLER:PLAINTEXT",
         # Kafka's defaults, which other tests shorten.
         "group.consumer.session.timeout.ms": 45000,
         "group.consumer.heartbeat.interval.ms": 5000,
@@ -50,6 +52,7 @@ def gather_files(release, folder):
         images.HERE / "node/kubelet.sh",
         PROGRAMS / "kubelet",
         PROGRAMS / "kube-proxy",
+        tool("docker-compose"),
     ):
         shutil.copy(file, files)
     run("dpkg-deb", "--extract", deb, folder / "package")  # commands run outside the guest
