@@ -150,6 +150,14 @@ def test_hook_annotations_reach_the_jobs_and_their_configuration():
     assert found == [["Sync", "-2", "-1"], ["Sync", "-2", "0"], ["Sync", "-1", "-1"], ["Sync", "-1", "1"]]
 
 
+def test_null_removes_an_annotation():
+    values = {"podAnnotations": {"team": "a"}, "pods": {"podAnnotations": {"team": None}}}
+    objects = render(EVERYTHING | values | {"jobs": {"hookAnnotations": {"helm.sh/hook": None}}})
+    assert "helm.sh/hook" not in objects["Job", "shop-holdfast-migration"]["metadata"]["annotations"]
+    teams = {name: pod["metadata"]["annotations"] for name, pod in pod_templates(objects).items()}
+    assert "team" not in teams["pod"] and teams["console"]["team"] == "a"
+
+
 @pytest.mark.parametrize("version", list(COMMITS)[1:])
 def test_the_values_of_a_release_can_be_reused(version, objects, tmp_path):
     """With --reuse-values, the installed chart's defaults replace ours."""

@@ -122,7 +122,8 @@ pods: {}
 
 # The remaining values are the pod settings, for the pods, the console and the jobs. Workers get only imagePullSecrets and the
 # two security contexts. Override any of them under pods, console, jobs, migration, replay, workers or workers.services.NAME.
-# Labels, annotations and security contexts are merged by key, the extra* lists are joined, and other settings are replaced.
+# Labels, annotations and security contexts are merged by key, and null removes a key. The extra* lists are joined, and other
+# settings are replaced. The console has its own resources above, and so does your container in `application`.
 resources:
   requests: {cpu: 250m, memory: 256Mi}
 imagePullSecrets: []

@@ -30,10 +30,12 @@ namespace="{{ .Release.Namespace }}",service="{{ include "holdfast.name" . }}"
 {{ if kindIs "string" . }}{{ . }}{{ else }}{{ toJson . }}{{ end }}
 {{- end }}
 
-{{/* Labels or annotations, whose values must be strings. */}}
+{{/* Labels or annotations, whose values must be strings. As elsewhere in Helm, null removes a key. */}}
 {{- define "holdfast.texts" -}}
 {{- range $key, $value := . }}
+{{- if not (kindIs "invalid" $value) }}
 {{ quote $key }}: {{ include "holdfast.text" $value | quote }}
+{{- end }}
 {{- end }}
 {{- end }}
 
