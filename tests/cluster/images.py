@@ -95,6 +95,7 @@ def build(release, folder):
     disks = {disk(tag, image, "2G") for tag, image in images.items()}
     for unused in set(DISKS.iterdir()) - disks - {guest}:
         shutil.rmtree(unused)
+    builder.buildah("rm", "--all")  # an interrupted build leaves its containers
     builder.buildah("rmi", "--prune")
     (folder / "files/images.tar").write_bytes(loadable(images))
     (folder / "files/shop.label").write_text(label(images["shop:v1"]))
