@@ -100,12 +100,18 @@ CREATE OR REPLACE FUNCTION @schema@.prune_requests(p_t timestamptz, p_limit inte
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     v_before timestamptz := @schema@.request_horizon(p_t);
-    m        @schema@.history_marks := @schema@.advance_history_marks();
-    -- The stored position spares the scan the dead entries of pruned requests. It stays at a request that is skipped.
-    v_oldest timestamptz := (SELECT k.created_at FROM @schema@.requests k WHERE k.created_at >= m.requests_from ORDER BY k.created_at LIMIT 1);
+    m        @schema@.history_marks;
+    v_oldest timestamptz;
     v_newest timestamptz;
     v_pruned integer := 0;
 BEGIN
+    -- Two sweeps can overlap, and neither may wait for the other's marks.
+    IF NOT pg_try_advisory_xact_lock(hashtextextended('@schema@.prune_requests', 0)) THEN
+        RETURN 0;
+    END IF;
+    m := @schema@.advance_history_marks();
+    -- The stored position spares the scan the dead entries of pruned requests. It stays at a request that is skipped.
+    v_oldest := (SELECT k.created_at FROM @schema@.requests k WHERE k.created_at >= m.requests_from ORDER BY k.created_at LIMIT 1);
     IF v_oldest < v_before THEN
         -- Chosen once: a sub-select that locks and skips would give others each time that a join asks it again.
         WITH gone AS (DELETE FROM @schema@.requests q WHERE q.ctid = ANY (ARRAY(
