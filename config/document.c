@@ -165,7 +165,10 @@ static const char tool_section[] =
     "[handler](../guides/handlers.md) or an\n"
     "[encryption key](../operations/stored-data.md#encryption). Set their options in the\n"
     "file or with `--set tool.pay.url=…`; the environment cannot set them. A tool also takes\n"
-    "`header.X = value`, which adds a header to every request. The handler `plan` is built in.\n";
+    "`header.X = value`, which adds a header to every request. The handler `plan` is built in.\n"
+    "\n"
+    "The listed default applies to a tool or handler without the option `defaults`. Where the\n"
+    "[current defaults](defaults.md) have another value, the description gives it.\n";
 
 void config_print_document(struct text *t)
 {
