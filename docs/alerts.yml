@@ -291,4 +291,4 @@ groups:
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: "No live build can take {{ $value }} runs at {{ $labels.name }}: roll back or deploy a fix"
+          summary: "No live build can take {{ $value }} runs at {{ $labels.name }}: deploy a build that can"

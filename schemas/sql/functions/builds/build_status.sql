@@ -43,6 +43,6 @@ BEGIN
                        concat('No live build can ', CASE w.kind WHEN 'handler' THEN 'replay the run' ELSE 'accept the call' END,
                               ' at step ' || w.step, ' (tried ', array_to_string(w.builds, ', '), ')',
                               CASE WHEN @schema@.sees_values() THEN ': ' || w.detail END, '.'),
-                       'Deploy a build that can, or roll back; the run then resumes by itself.')
+                       'Deploy a build that can, such as the one that last executed the run; it then resumes by itself.')
               FROM @schema@.build_waits w WHERE w.run_id = p_run ORDER BY w.kind, w.subject LIMIT 1);
 END $$;
