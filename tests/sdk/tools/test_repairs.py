@@ -99,7 +99,7 @@ def test_a_cancelled_order_is_undone_and_its_retry_repeats_it(site):
     assert "ship (tool do) of task cancelled: to be undone" in on(
         site, "cancel", "cancelled", "--rollback", "--dry-run"
     )
-    on(site, "cancel", "cancelled", "--dry-run", code=2)
+    assert "without an undo; nothing was changed" in on(site, "cancel", "cancelled", "--dry-run")
     on(site, "rollback", "cancelled", "--reason", "too early", code=1)
     on(site, "cancel", "cancelled", "--rollback", "--reason", "withdrawn")
     await_rollback(site, "cancelled")
