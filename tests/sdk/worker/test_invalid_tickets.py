@@ -46,7 +46,9 @@ def test_every_invalid_ticket_is_acknowledged_and_the_valid_one_still_moves(new_
             run = expect("start")[1]["ticket"]
             site.client.submit("plan", {"steps": [{"tool": "tool", "id": "a", "request": {}}]})
             call = expect("offer")[1]["ticket"]
+            del run["task"]  # only a label for reports, which tickets of 0.6.0 lack
             tickets = VALUES + [t | {key: v} for t in (run, call) for key in t for v in VALUES if t[key] != v]
+            tickets += [run | {"epoch": 2**31, "task": v} for v in VALUES]
             with connection(site, 2, len(tickets) + 1) as (send, expect):
                 for id, ticket in enumerate(tickets, 2):
                     send(id, "resume", ticket=ticket)
