@@ -29,6 +29,11 @@ SHOWN = (
        (("outbox/relay/relay_start.c", "(history == HISTORY_AHEAD && !recovered)", "(history == HISTORY_AHEAD && recovered)"),)),
     of("H_old_primary_returns", "gate", "an old primary that nobody fenced sends what the promoted server has sent",
        (("outbox/relay/relay_start.c", "i->timeline > p->timeline ? HISTORY_BEYOND : HISTORY_OTHER;", "HISTORY_OTHER;"),)),
+    # Two guards: the audit marks the calls that Kafka knows were claimed, and opening the gate marks the others.
+    of("H_promoted_without_the_last_writes_doubt", "a lost history", "a call whose claim was lost counts as not sent",
+       without("gate_open_by_operator", "    PERFORM @schema@.doubt_operations(t, v_ids);\n")
+       + without("lost_calls", "        PERFORM @schema@.doubt_operations(t, ARRAY[o.operation_id]);\n"),
+       "H_promoted_without_the_last_writes"),
     of("I_group_reset", "request key", "a record that comes again is judged anew", ANSWERED),
     of("I_rebalance_storm", "request key", "the same, while eight pods join and leave", ANSWERED),
     of("kill_between_submit_and_offset", "request key", "the same, after a pod was killed before it stored its offset", ANSWERED),
@@ -40,9 +45,10 @@ SHOWN = (
     of("J_broker_bounced", "unknown commit", "a batch whose commit Kafka did not answer counts as published, and is lost",
        (("outbox/relay/relay_batch.c", "broker_txn_commit(b->shard->txn, timeout_ms, &error);", "broker_txn_commit(b->shard->txn, timeout_ms, &error) == BROKER_FENCED ? BROKER_FENCED : BROKER_OK;"),
         ("outbox/relay/relay_round.c", "        batches_await_ends(lane, batches, n);\n", "        (void)lane;\n"))),
-    # Three guards: what is known to be too much, what the broker refuses, and what the pod's own client does.
+    # Four guards: the fixed limit, the topic's limit, and the refusals of the broker and of the pod's own client.
     of("J_event_too_large", "refused events", "one event that no Kafka record can carry blocks its shard",
        (("outbox/relay/relay_message.c", "        960000, // of", "        960000000, // of"),
+        ("outbox/relay/relay_batch.c", "if (!shard_omits(b->shard, b->rows[i].seq) &&", "if (b->rows[i].seq < 0 &&"),
         ("outbox/relay/relay_batch.c", "} else if (seq > 0 && !shard_omits(s, (int64_t)seq)) {", "} else if (n == 0) {"),
         ("outbox/relay/relay_batch.c", "if (result == BROKER_REFUSED && !shard_omits(s, seq)) {", "if (result == BROKER_OK && seq < 0) {"))),
     of("J_late_commit", "no cursor", "an event that commits late with a small number is never published (hole 5)",
@@ -59,6 +65,10 @@ SHOWN = (
        (("schemas/codec/json.c", "    if (memchr(text.p, 0, text.n) == NULL)\n", "    if (memchr(text.p, 0, text.n) == NULL || at != NULL)\n"),)),
     of("L_the_last_of_two_results", "wake rule", "of two results at one instant neither sees the other, and the run waits for ever",
        without("record_lock", "ORDER BY r.run_id FOR NO KEY UPDATE")),
+    # Two guards: a recorded reason stays, and a signal that was sent after the timeout does not replace it.
+    of("L_timeout_against_arrival", "one wake", "the reason of a wake changes before its run has seen it",
+       without("wake_runs", " AND r.woke_reason IS NULL AS waits", " AS waits")
+       + without("wake_runs", "IF v_run.wait_until <= p_t AND v_run.failures = 0 THEN", "IF false THEN")),
     of("M_database_clock", "owner and epoch", "a term that a jump of the clock has ended goes on writing", FENCE),
     of("M_pod_clock", "the database's clock", "a handler on a machine whose clock is wrong is told that its time is over",
        (("pool/handlers/context.c", "p != NULL ? pool_database_now_us(p) : clock_wall_us();", "clock_wall_us() + (p != NULL ? 0 : 1);"),)),
@@ -86,13 +96,11 @@ ALSO = (
     ("relay_killed_after_commit", "relay_identity_read"),
     ("L_killed_before_wakeup", "result_wakes"),
     ("L_two_results_at_one_instant", "result_wakes"),
-    ("L_timeout_against_arrival", "woke_once"),
     ("N_redis", "redis_miss"),
     ("O_open_transaction", "renew_waits"),
 )
 # A scene that shows several, each by itself.
 MORE = (
-    ("H_promoted_without_the_last_writes", "doubt", "gate_doubt"),
     ("G_retry_isolation", "wakeup", "terminal_run_acquire"),
     ("stale_worker_pack", "renew", "renew_owner", "renew_epoch"),
     ("strict_is_kept", "dispatch", "gate_dispatch"),
