@@ -168,7 +168,8 @@ async def play(options, world):
     await nemesis.roll("new")
     await world.in_thread(world.operator.stop)
     await world.sql(workflows.STOP_SCHEDULE)
-    await world.in_thread(world.load.flush, 120)
+    if unsent := await world.in_thread(world.load.flush, 120):
+        world.trouble.append(f"the load's producer did not deliver {unsent} records, so runs may lack a signal or cancellation")
     world.say("healed: everything must drain")
     await world.drain(DRAIN_LIMIT_S)
     await world.in_thread(world.others.stop)
