@@ -129,6 +129,7 @@ enum broker_result broker_client_new(struct broker *broker, rd_kafka_type_t type
     rd_kafka_conf_set_error_cb(conf, on_error);
     rd_kafka_conf_set_log_cb(conf, on_log);
     CHECK(!rd_kafka_conf_interceptor_add_on_new(conf, "timer-slack", on_new, NULL));
+    broker_rebootstrap_use(conf);
     broker_address_map_use(broker, conf);
     broker_auth_configure(broker->auth, type, conf);
     if (conf_hook)

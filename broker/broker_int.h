@@ -106,6 +106,9 @@ MUST_CHECK enum broker_result broker_address_map_check(const char *map,
 /* For a client whose opaque is a broker_client. */
 void broker_address_map_use(const struct broker *broker, rd_kafka_conf_t *conf);
 
+/* Makes the client start again from its bootstrap servers if it loses every broker. */
+void broker_rebootstrap_use(rd_kafka_conf_t *conf);
+
 /* What a broker's error for one message means for that message. */
 enum broker_result broker_message_result(rd_kafka_resp_err_t err, rd_kafka_msg_status_t status);
 /* A right or a topic is missing: the same message is taken once a person has mended that. */

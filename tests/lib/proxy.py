@@ -303,7 +303,7 @@ class Link:
             at += size
             if self.awaited is not None and self.awaited[0] == struct.unpack_from(">i", raw, 4)[0] and self.answered():
                 break
-            out.append(raw[:512].replace(self.front.theirs, self.front.ours) + raw[512:])
+            out.append(self.front.rewrite(self, raw))
         del self.frames[:at]
         return b"".join(out)
 
@@ -326,6 +326,10 @@ class Front:
         self.ours = address + struct.pack(">i", self.port)
         return self
 
+    def rewrite(self, _link, response):
+        """A response of Kafka as the client receives it."""
+        return response[:512].replace(self.theirs, self.ours) + response[512:]
+
     async def _accept(self, reader, writer):
         link = Link(self, reader, writer)
         self.links.add(link)
@@ -344,8 +348,8 @@ class Wire(Front):
     """A proxy for any protocol, on its own thread, that can drop traffic without closing connections. Pausing a standby
     would lose nothing: the kernel buffers the data, and a promotion reads it first."""
 
-    def __init__(self, target):
-        super().__init__("raw", target)
+    def __init__(self, target, protocol="raw", watch=None):
+        super().__init__(protocol, target, watch)
         self.closed, listening = threading.Event(), threading.Event()
         self.thread = threading.Thread(target=asyncio.run, args=(self._serve(listening),), daemon=True)
         self.thread.start()
