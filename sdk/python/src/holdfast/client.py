@@ -242,6 +242,7 @@ class Client:
         while not reports:
             producer.poll(_POLL_SECONDS)
         if reports[0]:
+            self._connection().note_failure(producer)
             raise KafkaException(reports[0])
 
     @overload
@@ -484,13 +485,15 @@ class Client:
     ) -> Generator[Event | None, None, None]:
         properties = {"group.id": group, "enable.auto.commit": True, "enable.auto.offset.store": False} if group else {}
         connection = self._connection()
-        with contextlib.closing(connection.consumer(properties)) as consumer:
+        with contextlib.ExitStack() as cleanup:
+            consumer = cleanup.enter_context(contextlib.closing(connection.consumer(properties)))
             known: set[Partition] = set()
+            cursor: Offsets = {}
 
             def follow(partitions: set[Partition]) -> None:
                 added = partitions - known
                 if not group:
-                    consumer.incremental_assign([TopicPartition(*p, OFFSET_BEGINNING) for p in added])
+                    consumer.incremental_assign([TopicPartition(*p, cursor.get(p, OFFSET_BEGINNING)) for p in added])
                 elif {topic for topic, _ in added} - {topic for topic, _ in known}:
                     consumer.subscribe(sorted({topic for topic, _ in partitions}))
                 known.update(added)
@@ -499,6 +502,11 @@ class Client:
             refreshed = time.monotonic()
             yield None
             while True:
+                if consumer.stranded:
+                    cleanup.close()
+                    consumer = cleanup.enter_context(contextlib.closing(connection.consumer(properties)))
+                    followed, known = known, set()
+                    follow(followed)
                 if time.monotonic() - refreshed > REFRESH_SECONDS:
                     with contextlib.suppress(KafkaException):
                         follow(connection.partitions(timeout=1))
@@ -508,6 +516,7 @@ class Client:
                     yield None
                     continue
                 event = decode(message)
+                cursor[message.topic() or "", message.partition() or 0] = (message.offset() or 0) + 1
                 if event.tenant_id == self.tenant_id and task_id in (None, event.task_id):
                     yield event
                 if group:

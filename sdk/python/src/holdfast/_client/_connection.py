@@ -7,10 +7,12 @@ import os
 import threading
 import time
 import weakref
+from typing import TypeVar
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
 
 from .._values._values import Object
+from ._consumer import WatchedConsumer
 from ._poller import Poller
 from ._reader import Offsets, Reader
 from ._topics import Partition, ResultTopics
@@ -18,6 +20,7 @@ from ._topics import Partition, ResultTopics
 _REQUEST_SECONDS = 30
 _QUIET_SECONDS = 60
 _ELECTION = (KafkaError.NOT_LEADER_FOR_PARTITION, KafkaError.LEADER_NOT_AVAILABLE, KafkaError.OFFSET_NOT_AVAILABLE)
+_Consumer = TypeVar("_Consumer", bound=Consumer)
 _reported: dict[int, float] = {}
 _connections: weakref.WeakSet["Connection"] = weakref.WeakSet()
 
@@ -44,7 +47,7 @@ def _refresh_token(handle: Consumer | Producer) -> None:
     handle.poll(0)
 
 
-def _consumer(kafka: Object, properties: Object) -> Consumer:
+def _consumer(kind: type[_Consumer], kafka: Object, properties: Object) -> _Consumer:
     defaults = {
         "group.id": "holdfast-client",
         "auto.offset.reset": "earliest",
@@ -53,7 +56,7 @@ def _consumer(kafka: Object, properties: Object) -> Consumer:
         "max.poll.interval.ms": 86_400_000,  # the caller of events() works between polls
     }
     fixed = {"enable.auto.commit": False, "isolation.level": "read_committed"}
-    consumer = Consumer(defaults | kafka | fixed | properties)
+    consumer = kind(defaults | kafka | fixed | properties)
     _refresh_token(consumer)
     return consumer
 
@@ -79,9 +82,10 @@ class Connection:
         self._lock, self._offsets_lock = threading.Lock(), threading.Lock()
         self._offsets_used_by: set[str] = set()
         self._producer: Producer | None = None
+        self._answered = 0.0  # when the producer was opened or last got metadata
         self._lookup: Consumer | None = None
         self._offsets: tuple[float, Offsets] = -math.inf, {}
-        self.reader = Reader(results, lambda: _consumer(kafka, {"enable.partition.eof": True}))
+        self.reader = Reader(results, lambda: _consumer(WatchedConsumer, kafka, {"enable.partition.eof": True}))
         self.poller: Poller | None = None
         _connections.add(self)
 
@@ -90,12 +94,15 @@ class Connection:
             self.poller.close()
         self.reader.close()
         with self._offsets_lock:
-            if self._lookup is not None:
-                self._lookup.close()
-            self._lookup = None
+            self._close_lookup()
 
-    def consumer(self, properties: Object) -> Consumer:
-        return _consumer(self._kafka, properties)
+    def _close_lookup(self) -> None:
+        if self._lookup is not None:
+            self._lookup.close()
+        self._lookup = None
+
+    def consumer(self, properties: Object) -> WatchedConsumer:
+        return _consumer(WatchedConsumer, self._kafka, properties)
 
     def producer(self) -> Producer:
         with self._lock:
@@ -107,15 +114,27 @@ class Connection:
                 }
                 fixed = {"enable.idempotence": True, "partitioner": "murmur2_random"}
                 self._producer = Producer(defaults | self._kafka | fixed)
+                self._answered = time.monotonic()
             return self._producer
+
+    def note_failure(self, producer: Producer) -> None:
+        """Replace a producer that stays silent. It may be stranded like a WatchedConsumer, but is not always polled."""
+        with self._lock:
+            if producer is self._producer and time.monotonic() - self._answered >= _REQUEST_SECONDS:
+                self._producer = None
 
     def partitions(self, timeout: float = _REQUEST_SECONDS) -> set[Partition]:
         producer = self.producer()
         _refresh_token(producer)
         try:
-            return self._results.partitions(producer, timeout)
+            partitions = self._results.partitions(producer, timeout)
+        except KafkaException:
+            self.note_failure(producer)
+            raise
         finally:
             producer.poll(0)  # reports why a broker cannot be reached
+        self._answered = time.monotonic()
+        return partitions
 
     def end_offsets(self, max_age: float, task_id: str | None = None) -> Offsets:
         """Return end offsets of the results topics that are at most `max_age` seconds old.
@@ -128,9 +147,9 @@ class Connection:
         try:
             if asked - self._offsets[0] >= max_age or task_id in self._offsets_used_by:
                 began = time.monotonic()
-                partitions = self.partitions()
+                partitions = self.partitions(_REQUEST_SECONDS)
                 if self._lookup is None:
-                    self._lookup = self.consumer({})
+                    self._lookup = _consumer(Consumer, self._kafka, {})
                 _refresh_token(self._lookup)
                 # One request each: the embedded broker garbles an answer about several partitions.
                 self._offsets = began, {p: end_offset(self._lookup, p, began + _REQUEST_SECONDS) for p in partitions}
@@ -138,5 +157,8 @@ class Connection:
             if task_id:
                 self._offsets_used_by.add(task_id)
             return self._offsets[1]
+        except KafkaException:
+            self._close_lookup()  # it may be stranded, too
+            raise
         finally:
             self._offsets_lock.release()

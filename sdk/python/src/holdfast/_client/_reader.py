@@ -17,6 +17,7 @@ from .._values import _json
 from ..api import ResultGone, TaskNotFound
 from ..errors import HoldfastError
 from ..events import Event
+from ._consumer import WatchedConsumer
 from ._topics import Partition, ResultTopics
 
 Offsets = dict[Partition, int]
@@ -139,7 +140,7 @@ class Reader:
     Every partition is read, because a new partition or route moves a task's later events. The thread ends when idle.
     """
 
-    def __init__(self, topics: ResultTopics, consumer: Callable[[], Consumer]) -> None:
+    def __init__(self, topics: ResultTopics, consumer: Callable[[], WatchedConsumer]) -> None:
         self._topics, self._open = topics, consumer
         self._lock = threading.Lock()
         self._new: list[Wait] = []
@@ -165,24 +166,25 @@ class Reader:
             thread.join(REFRESH_SECONDS * 2)
 
     def _run(self) -> None:
-        consumer = None
-        try:
-            consumer = self._open()
-            self._follow(consumer)
-        except Exception as error:
-            with self._lock:
-                for wait in [*self._new, *(wait for waits in self._waits.values() for wait in waits)]:
-                    settle(wait.future, error)
-                self._new, self._waits, self._changed, self._thread = [], {}, set(), None
-        finally:
-            if consumer is not None:
-                consumer.close()
+        with contextlib.ExitStack() as cleanup:
+            try:
+                self._follow(cleanup)
+            except Exception as error:
+                with self._lock:
+                    for wait in [*self._new, *(wait for waits in self._waits.values() for wait in waits)]:
+                        settle(wait.future, error)
+                    self._new, self._waits, self._changed, self._thread = [], {}, set(), None
 
-    def _follow(self, consumer: Consumer) -> None:
+    def _follow(self, cleanup: contextlib.ExitStack) -> None:
+        consumer = cleanup.enter_context(contextlib.closing(self._open()))
         partitions: set[Partition] = set()
         refreshed = 0.0
         opened = busy = time.monotonic()
         while not self._closing:
+            if consumer.stranded:
+                cleanup.close()
+                consumer = cleanup.enter_context(contextlib.closing(self._open()))
+                self._assign(consumer)
             now, known = time.monotonic(), partitions
             if not partitions or now - refreshed > REFRESH_SECONDS:
                 with contextlib.suppress(KafkaException):  # an outage only prolongs the waits
@@ -220,6 +222,9 @@ class Reader:
         for wait in new:
             self._waits.setdefault(wait.task_id.encode(), []).append(wait)
         self._cursor = {p: min(start.get(p, OFFSET_BEGINNING) for start in starts) for p in partitions}
+        self._assign(consumer)
+
+    def _assign(self, consumer: Consumer) -> None:
         self._scanning = set(self._cursor)
         consumer.assign([TopicPartition(*p, offset) for p, offset in self._cursor.items()])
 
