@@ -10,6 +10,7 @@ import flows
 import repairs
 from bulk import BATCHES
 from entities import Feed
+from producer import Producer
 
 MIX = (("noop", 66), ("safe", 8), ("chain", 3), ("bare", 2), ("refused", 1), ("exec", 4), ("exec_call", 2), ("fail", 1),
        ("duplicate", 3), ("conflict", 1), ("cancel", 4), ("retry", 1), ("poison", 0.5),
@@ -34,10 +35,7 @@ class Load:
     """An open loop at a fixed rate, and a burst of no-ops from time to time. A record is accepted when Kafka said so, and in doubt when nobody knows."""
 
     def __init__(self, bootstrap, prefix, rng, rate, burst):
-        from confluent_kafka import Producer
-        self.producer = Producer({"bootstrap.servers": bootstrap, "acks": "all", "enable.idempotence": True,
-                                  "linger.ms": 5, "message.timeout.ms": 300000, "log_level": 0,
-                                  "socket.timeout.ms": 10000, "reconnect.backoff.max.ms": 1000})
+        self.producer = Producer(bootstrap)
         self.topic, self.completions = prefix + "tasks", prefix + "completions"
         self.rng, self.rate, self.burst_of = rng, rate, burst
         self.lock = threading.Lock()
