@@ -40,6 +40,8 @@ SEEN = {
 
 
 class Operator:
+    name = OPERATOR
+
     def __init__(self, world):
         self.world, self.stopping = world, threading.Event()
         self.thread = threading.Thread(target=self._run, daemon=True)
@@ -55,7 +57,7 @@ class Operator:
         """Returns the output, which is empty if a fault stalls the command."""
         world = self.world
         command = [world.binary, *words, "--config", world.config(False), "--set", f"postgres.dsn={world.stack.pg.dsn}"]
-        command += ["--reason", "chaos", "--by", OPERATOR] if acts else []
+        command += ["--reason", "chaos", "--by", self.name] if acts else []
         with contextlib.suppress(subprocess.TimeoutExpired):
             done = subprocess.run(command, capture_output=True, text=True, timeout=20, check=False)
             if done.returncode not in (0, 1, 2):

@@ -11,7 +11,7 @@ from psycopg.types.json import Jsonb
 KEY = "5a" * 32
 # Table, column, and the rows that may be plaintext because holdfast or a simulated remote wrote them in SQL.
 COLUMNS = (
-    ("run_data", "input", "input = '{\"steps\": []}'"),
+    ("run_data", "input", """input in ('{"steps": []}', '{"$dropped": true}')"""),
     ("run_data", "output", "false"),
     ("run_data", "failure", "failure ->> 'reason' not in ('as asked', 'after its call', 'again')"),
     (  # the database writes a rewind, which has only names

@@ -8,7 +8,7 @@ KEYS = [f"{handler}-{n}" for handler in ("entity", "batcher") for n in range(3)]
 
 SEEN = {
     "run started from a mailbox": "select count(*) from holdfast.requests where source = 'mailbox'",
-    "entity continued as new": "select count(*) from holdfast.agent_runs where continued_as is not null",
+    "entity continued as new": "select count(*) from holdfast.agent_runs where handler = 'entity' and continued_as is not null",
     "entity retried": "select count(*) from holdfast.agent_runs where handler in ('entity', 'batcher') and prev_run_id is not null",
 }
 

@@ -11,6 +11,7 @@ import bulk
 import entities
 import flows
 import repairs
+import waiting_runs
 import workflows
 from acts import Acts
 
@@ -59,7 +60,8 @@ QUERIES = {
     "a run that no accepted request made":
         "select run_id from holdfast.agent_runs r where not exists (select from holdfast.requests q where q.run_id = r.run_id"
         " and q.outcome = 'created' and q.verb in ('submit', 'retry')) and r.task_id !~ '^(child|schedule|batch):'"
-        " and r.run_id not in (select run_id from holdfast.run_links)",
+        " and r.run_id not in (select run_id from holdfast.run_links)"
+        " and r.run_id not in (select continued_as from holdfast.agent_runs where ended_by = 'successor' and continued_as is not null)",
     "an accepted request without its run":
         "select request_key from holdfast.requests q where outcome = 'created' and not exists"
         " (select from holdfast.agent_runs r where r.run_id = q.run_id)",
@@ -119,6 +121,7 @@ class Judge:
         await entities.judge(self.world, events, self.wrong)
         await flows.judge(self.world, events, self.wrong)
         await repairs.judge(self.world, events, self.wrong)
+        await waiting_runs.judge(self.world, events, self.wrong)
         await self.leases()
         return self.violations
 
@@ -133,7 +136,7 @@ class Judge:
         load = self.world.load
         answers = {key: (verb, outcome, str(run)) for key, verb, outcome, run in await self.world.sql(
             "select substr(request_key, 3), verb, outcome, run_id from holdfast.requests where request_key like 'r:%'"
-            f" and requested_by is distinct from '{bulk.OPERATOR}'")}
+            f" and coalesce(requested_by, '') not in ('{bulk.OPERATOR}', '{waiting_runs.OPERATOR}')")}
         accepted = {(verb, request) for verb, request, _ in load.accepted}
         first = [request for verb, request in accepted if verb == "submit"]
         lost = [r for r in first if r not in answers]
@@ -179,8 +182,11 @@ class Judge:
     async def results(self):
         events = [json.loads(value) for _, value, _ in await self.world.read_all("results")]
         self.world.events_read = len(events)
-        for e in events:   # the history has such a run as succeeded
-            e["type"] = "run.succeeded" if e["type"] == "run.continued" else e["type"]
+        published = [dict(e) for e in events]
+        replaced = {str(run) for run, in await self.world.sql("select run_id from holdfast.agent_runs where ended_by is not null")}
+        for e in events:   # the history has such a run as succeeded, or as failed if a repair replaced it
+            if e["type"] == "run.continued":
+                e["type"] = "run.failed" if e["run_id"] in replaced else "run.succeeded"
         for identity, count in collections.Counter(e["event_id"] for e in events).items():
             if count > 1:
                 self.wrong(f"an event was read {count} times", identity)
@@ -215,7 +221,7 @@ class Judge:
             self.wrong(f"{len(lost)} poisonous records without a dead letter", sorted(lost)[:3])
         if lost := without_letter(self.world.load.orphans, letters, self.world.load.topic):
             self.wrong(f"{len(lost)} controls without a task have no dead letter", sorted(lost)[:3])
-        return events
+        return published
 
     # ---- histories of leases ----
 

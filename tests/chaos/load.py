@@ -8,6 +8,7 @@ import time
 
 import flows
 import repairs
+import waiting_runs
 from bulk import BATCHES
 from entities import Feed
 from producer import Producer
@@ -18,13 +19,13 @@ MIX = (("noop", 66), ("safe", 8), ("chain", 3), ("bare", 2), ("refused", 1), ("e
        ("entry", 3), ("signals", 2), ("limit", 1), ("sleep", 1), ("not_yet", 1), ("deadline", 1), ("flaky", 1), ("early_cancel", 0.7),
        ("orphan", 0.5), ("doubt", 0.7), ("again", 0.7), ("compensate", 1.5), ("remote_cancel", 1.5),
        ("unsent", 3), ("closed", 3), ("queued", 3), ("absent", 1.5), ("told", 1), ("told_no", 1.5), ("denied", 0.7), ("drop", 6), ("overdue", 2), ("wrong", 1.5),
-       ("gated", 1.5), ("gated_later", 1.5), ("repaired", 1), ("flow", 3))
+       ("gated", 1.5), ("gated_later", 1.5), ("repaired", 1), ("flow", 3), ("waits", 1.5))
 # Kinds of tasks whose request has a plan with one call of a tool: kind -> tool.
 CALLS = {"safe": "safe", "bare": "bare", "refused": "strict", "doubt": "lost", "compensate": "charge", "remote_cancel": "order",
          "unsent": "shut", "closed": "closed", "queued": "narrow", "absent": "asked", "told": "told", "told_no": "told_no", "denied": "denied",
          "gated": "gated"}
 # Those that a person may have to decide about, if the machine is slow.
-ALONE = [row for row in MIX if row[0] not in ("entry", "flow", "told_no", "refused", "gated", "gated_later", "orphan")]
+ALONE = [row for row in MIX if row[0] not in ("entry", "flow", "waits", "told_no", "refused", "gated", "gated_later", "orphan")]
 MISTAKES = ("open", "conflict", "doubt", "large", "invalid")
 
 
@@ -50,6 +51,7 @@ class Load:
         self.thread = None
         self.feed = Feed(self)
         self.flows = flows.Feed(self)
+        self.waiting = waiting_runs.Feed(self)
 
     def start(self):
         self.stopping.clear()
@@ -189,6 +191,9 @@ class Load:
 
     def flow(self, _):
         self.flows.send()
+
+    def waits(self, _):
+        self.waiting.send()
 
     def limit(self, _):
         """A signal comes at about the instant at which the run stops waiting for it, or never."""

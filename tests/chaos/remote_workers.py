@@ -11,12 +11,13 @@ from tests.lib.balancer import Balancer
 from tests.lib.pod import Pod
 
 TOKEN = "a-token-for-the-tests"
+APPS = {"worker1": "remote_app.py", "worker2": "remote_app.py", "worker3": "waiting_app.py"}
 
 
 class RemoteWorkers:
     def __init__(self, world):
         self.world, self.balancer = world, Balancer()
-        self.workers = [Pod(name, os.path.join(world.dir, f"{name}.txt")) for name in ("worker1", "worker2")]
+        self.workers = [Pod(name, os.path.join(world.dir, f"{name}.txt")) for name in APPS]
 
     def pod_options(self):
         """For one more pod. `abandon` keeps the early takeover of its other runs."""
@@ -33,7 +34,7 @@ class RemoteWorkers:
             "PYTHONPATH": os.path.join(stack.ROOT, "sdk/python/src"),
             "REMOTE": f"http://127.0.0.1:{self.world.network.ports['http']}/bare",
         }
-        command = [sys.executable, "-m", "holdfast", os.path.join(stack.ROOT, "tests/chaos/remote_app.py")]
+        command = [sys.executable, "-m", "holdfast", os.path.join(stack.ROOT, "tests/chaos", APPS[worker.name])]
         worker.launch(command, environment, preexec_fn=stack.die_with_parent)
 
     def start(self):

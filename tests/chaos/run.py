@@ -35,6 +35,7 @@ import judge    # noqa: E402
 import meter    # noqa: E402
 import repairs  # noqa: E402
 import steps    # noqa: E402
+import waiting_runs  # noqa: E402
 import workflows  # noqa: E402
 from coverage_rules import Coverage  # noqa: E402
 from faults import Nemesis            # noqa: E402
@@ -105,7 +106,7 @@ async def coverage(options, world, nemesis, decrypted):
               "operations": (int(operations), options.operations)}
     workloads = {f"fault {kind}": nemesis.injected.get(kind, 0) for kind in nemesis.kinds}
     races = await steps.reached(world) | {"a pod measured while the database answered errors": len(world.costs)}
-    for module in entities, flows, judge, acts, workflows, bulk, repairs:
+    for module in entities, flows, judge, acts, workflows, bulk, repairs, waiting_runs:
         seen = {name: (await world.sql(sql))[0][0] for name, sql in module.SEEN.items()
                 if decrypted or "run_data" not in sql}   # its values are encrypted until the run is judged
         workloads[f"workload {module.__name__}"] = sum(seen.values())
@@ -157,6 +158,7 @@ async def play(options, world):
 
     world.others.start()
     world.operator.start()
+    world.repairer.start()
     await world.sql(workflows.START_SCHEDULE)
     ends_before, faults_begin = await world.ends(), time.monotonic()
     await make_faults(options, world, nemesis, rng)
@@ -173,6 +175,7 @@ async def play(options, world):
     world.say("healed: everything must drain")
     await world.drain(DRAIN_LIMIT_S)
     await world.in_thread(world.others.stop)
+    await world.in_thread(world.repairer.stop)
     world.say("drained: pods hand back")
     await world.hand_back()
     if await world.drained():   # what pods said when they ended may have opened something again

@@ -1,8 +1,13 @@
 """What must hold for child tasks, concurrency keys, schedules and SDK workers after random faults."""
 
+# SQL cannot encrypt an input, so both have the one that encryption.py exempts.
 START_SCHEDULE = """select outcome from holdfast_v1.schedule_set('default', 'tick', '* * * * * *', 'plan', '{"steps": []}',
-    p_missed => 'all', p_overlap => 'queue', p_max_attempts => 1000)"""
-STOP_SCHEDULE = "select holdfast_v1.schedule_control('default', 'tick', 'pause')"
+    p_missed => 'all', p_overlap => 'queue', p_max_attempts => 1000)
+    union all select outcome from holdfast_v1.schedule_set('default', 'report', '*/2 * * * * *', 'report', '{"steps": []}',
+    p_overlap => 'skip', p_max_attempts => holdfast.no_attempt_limit())"""
+STOP_SCHEDULE = (
+    "select holdfast_v1.schedule_control('default', name, 'pause') from unnest(array['tick', 'report']) name"
+)
 
 # Each returns rows that must not exist.
 QUERIES = {
@@ -45,8 +50,14 @@ QUERIES = {
     "a scheduled time that was skipped or fired twice": """
         select * from (select at, at - lag(at) over (order by at) as gap
                        from (select right(task_id, 16)::timestamptz as at from holdfast.agent_runs
-                             where task_id ^@ 'schedule:') t) x
+                             where task_id ^@ 'schedule:' and handler = 'plan') t) x
         where gap <> interval '1 second'""",
+    "a firing that failed without giving way, or overlapped the next one": """
+        select * from (
+            select r.task_id, r.status, r.ended_by, e.at as ended, lead(r.created_at) over (order by r.created_at) as next
+            from holdfast.agent_runs r join holdfast.run_history e on e.run_id = r.run_id and e.kind = r.status
+            where r.handler = 'report') x
+        where next < ended or status <> 'succeeded' and (ended_by is distinct from 'successor' or next is null)""",
 }
 
 SEEN = {
@@ -55,5 +66,5 @@ SEEN = {
     "remote run succeeded": "select count(*) from holdfast.agent_runs where handler = 'remote' and status = 'succeeded'",
     "lease moved with its worker": "select count(*) from holdfast.worker_leases where moved is not null",
     "children joined": "select count(*) from holdfast.agent_runs where task_id ^@ 'family-' and status = 'succeeded'",
-    "schedule fired": "select count(*) from holdfast.agent_runs where task_id ^@ 'schedule:'",
+    "schedule fired": "select count(*) from holdfast.agent_runs where task_id ^@ 'schedule:' and handler = 'plan'",
 }

@@ -15,6 +15,7 @@ import psycopg
 
 import encryption
 import stack
+import waiting_runs
 from bulk import Operator
 from load import Load
 from mutants import FUNCTIONS, MUTANTS
@@ -119,7 +120,7 @@ class World:
         self.threads = concurrent.futures.ThreadPoolExecutor(16)
         self.logs, self.trouble = [], []
         self.pods, self.extras, self.load, self.reader, self.others = [], 0, None, None, Others(self)
-        self.operator = Operator(self)
+        self.operator, self.repairer = Operator(self), waiting_runs.Operator(self)
         self.workers = RemoteWorkers(self)
         with open(os.path.join(directory, "key"), "w", encoding="utf-8") as out:
             out.write(encryption.KEY)
