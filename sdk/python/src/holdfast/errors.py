@@ -26,7 +26,7 @@ class Fail(HoldfastError):
 class RetryAfter(HoldfastError):
     """Raise in a task or step to choose the delay before the next attempt, of up to 366 days.
 
-    It uses up an attempt only before the defaults "0.6".
+    With the defaults "0.7" it counts towards an attempt limit, except during a shutdown. With "0.6" it never does.
     """
 
     def __init__(self, delay: Duration, detail: str = "retry requested") -> None:

@@ -4,8 +4,8 @@ import holdfast.internal.Names;
 import java.time.Duration;
 
 /**
- * Throw in a task or step to choose the delay before the next attempt, of up to 366 days. Since the defaults "0.6" it uses
- * no attempt.
+ * Throw in a task or step to choose the delay before the next attempt, of up to 366 days.
+ * With the defaults "0.7" it counts towards an attempt limit, except during a shutdown. With "0.6" it never does.
  */
 public class RetryAfterException extends HoldfastException {
     private static final long serialVersionUID = 1L;
