@@ -159,7 +159,8 @@ async def play(options, world):
     world.others.start()
     world.operator.start()
     world.repairer.start()
-    await world.sql(workflows.START_SCHEDULE)
+    if ("invalid",) in await world.sql(workflows.START_SCHEDULE):
+        raise CannotRun("a schedule of workflows.py is invalid")
     ends_before, faults_begin = await world.ends(), time.monotonic()
     await make_faults(options, world, nemesis, rng)
     ends = await world.ends() - ends_before

@@ -4,7 +4,7 @@
 START_SCHEDULE = """select outcome from holdfast_v1.schedule_set('default', 'tick', '* * * * * *', 'plan', '{"steps": []}',
     p_missed => 'all', p_overlap => 'queue', p_max_attempts => 1000)
     union all select outcome from holdfast_v1.schedule_set('default', 'report', '*/2 * * * * *', 'report', '{"steps": []}',
-    p_overlap => 'skip', p_max_attempts => holdfast.no_attempt_limit())"""
+    p_overlap => 'skip')"""
 STOP_SCHEDULE = (
     "select holdfast_v1.schedule_control('default', name, 'pause') from unnest(array['tick', 'report']) name"
 )
@@ -54,7 +54,7 @@ QUERIES = {
         where gap <> interval '1 second'""",
     "a firing that failed without giving way, or overlapped the next one": """
         select * from (
-            select r.task_id, r.status, r.ended_by, e.at as ended, lead(r.created_at) over (order by r.created_at) as next
+            select r.task_id, r.status, r.ended_by, e.at as ended, lead(r.started_at) over (order by r.created_at) as next
             from holdfast.agent_runs r join holdfast.run_history e on e.run_id = r.run_id and e.kind = r.status
             where r.handler = 'report') x
         where next < ended or status <> 'succeeded' and (ended_by is distinct from 'successor' or next is null)""",
