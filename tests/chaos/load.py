@@ -19,13 +19,13 @@ MIX = (("noop", 66), ("safe", 8), ("chain", 3), ("bare", 2), ("refused", 1), ("e
        ("entry", 3), ("signals", 2), ("limit", 1), ("sleep", 1), ("not_yet", 1), ("deadline", 1), ("flaky", 1), ("early_cancel", 0.7),
        ("orphan", 0.5), ("doubt", 0.7), ("again", 0.7), ("compensate", 1.5), ("remote_cancel", 1.5),
        ("unsent", 3), ("closed", 3), ("queued", 3), ("absent", 1.5), ("told", 1), ("told_no", 1.5), ("denied", 0.7), ("drop", 6), ("overdue", 2), ("wrong", 1.5),
-       ("gated", 1.5), ("gated_later", 1.5), ("repaired", 1), ("flow", 3), ("waits", 1.5))
+       ("gated", 1.5), ("gated_later", 1.5), ("repaired", 1), ("flow", 3), ("waits", 1.5), ("parked", 1))
 # Kinds of tasks whose request has a plan with one call of a tool: kind -> tool.
 CALLS = {"safe": "safe", "bare": "bare", "refused": "strict", "doubt": "lost", "compensate": "charge", "remote_cancel": "order",
          "unsent": "shut", "closed": "closed", "queued": "narrow", "absent": "asked", "told": "told", "told_no": "told_no", "denied": "denied",
          "gated": "gated"}
 # Those that a person may have to decide about, if the machine is slow.
-ALONE = [row for row in MIX if row[0] not in ("entry", "flow", "waits", "told_no", "refused", "gated", "gated_later", "orphan")]
+ALONE = [row for row in MIX if row[0] not in ("entry", "flow", "waits", "parked", "told_no", "refused", "gated", "gated_later", "orphan")]
 MISTAKES = ("open", "conflict", "doubt", "large", "invalid")
 
 
@@ -281,10 +281,29 @@ class Load:
         if how < 0.2:
             self.at(self.rng.uniform(0.2, 1.5), self.control, "cancel", f"c-{n}", task)
         elif how < 0.4:
-            self.at(self.rng.uniform(0.2, 1.5), self.produce, "replace", f"x-{n}", task, json.dumps(
-                {"task_id": task, "request_id": f"x-{n}", "handler": "plan", "input": {"steps": []}, "on_active": "cancel_previous"}))
+            self.at(self.rng.uniform(0.2, 1.5), self.replace, task, n)
 
     closed = queued = absent = unsent
+
+    def replace(self, task, n):
+        self.produce("replace", f"x-{n}", task, json.dumps(
+            {"task_id": task, "request_id": f"x-{n}", "handler": "plan", "input": {"steps": []}, "on_active": "cancel_previous"}))
+
+    def parked(self, _):
+        """It or its child waits for an unsent call until give_up(). Behind a backlog, a timed control would come before the call."""
+        task = f"parked-{self.sent}"
+        if self.sent % 3:
+            self.plan(task, {"id": "one", "tool": "paused", "request": {}})
+        else:
+            self.steps(task, {"children": [{"input": {"drop": "paused", "listen": True}, "handler": "brief"}]}, handler="brief")
+
+    def give_up(self, task):
+        """Thread: any."""
+        n = int(task.split("-")[1])
+        if n % 3 == 1:
+            self.replace(task, n)
+        else:
+            self.control("cancel", f"c-{n}", task)
 
     def gated_later(self, kind):
         """The call stays unsent, and meanwhile its tool may begin to need approval."""

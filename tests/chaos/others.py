@@ -21,7 +21,7 @@ SWEEP_WAIT_S = 1   # a few sweep intervals
 
 class Others:
     def __init__(self, world):
-        self.world, self.db = world, None
+        self.world, self.db, self.given_up = world, None, set()
         self.stopping = threading.Event()
         self.thread = threading.Thread(target=self._run, daemon=True)
 
@@ -34,7 +34,8 @@ class Others:
 
     def _run(self):
         acts = [self.remotes_speak, self.person_decides, self.remotes_speak, self.person_takes_back, self.remotes_speak,
-                self.clone_writes, self.person_approves, self.remotes_speak, self.clone_speaks, self.person_adopts]
+                self.clone_writes, self.person_approves, self.remotes_speak, self.clone_speaks, self.person_adopts,
+                self.submitter_gives_up]
         turn = 0
         while not self.stopping.wait(EVERY_S):
             turn += 1
@@ -123,6 +124,15 @@ class Others:
 
     def person_adopts(self):
         repairs.decide_held_calls(self.db)
+
+    def submitter_gives_up(self):
+        parked = {run.task_id for run in self.db.sql(
+            "select r.task_id from holdfast.agent_runs r left join holdfast.child_runs c on c.parent_run_id = r.run_id"
+            " join holdfast.tool_operations o on o.run_id = coalesce(c.run_id, r.run_id)"
+            " where r.task_id ^@ 'parked-' and r.status = 'running' and o.tool_name = 'paused'")}
+        for task in parked - self.given_up:
+            self.world.load.give_up(task)
+        self.given_up |= parked
 
     def awaiting_approval(self, status):
         return self.db.sql("select o.* from holdfast.pending_approvals p join holdfast.tool_operations o using (operation_id)"

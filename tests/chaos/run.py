@@ -164,7 +164,8 @@ async def play(options, world):
     ends_before, faults_begin = await world.ends(), time.monotonic()
     await make_faults(options, world, nemesis, rng)
     ends = await world.ends() - ends_before
-    rate = ends / (time.monotonic() - faults_begin)
+    seconds = time.monotonic() - faults_begin
+    rate = ends / seconds
     world.load.stop()
     world.say("quiet: faults are healed, nothing is submitted")
     await nemesis.heal()
@@ -219,7 +220,7 @@ async def play(options, world):
     return {"faults": faults, "kinds": len(nemesis.injected), "runs": runs,
             "operations": operations, "violations": len(violations), "seed": options.seed,
             "commit": options.commit, "hollow": len(hollow), "refused": int(sum(n for _, _, n in refusals)),
-            "calm_rate": round(calm, 1), "rate": round(rate, 1), "stood_still_s": round(world.stood_still)}
+            "minutes": round(seconds / 60, 1), "calm_rate": round(calm, 1), "rate": round(rate, 1), "stood_still_s": round(world.stood_still)}
 
 
 def commit():
@@ -231,9 +232,9 @@ def seed_of(text):
     return int(hashlib.sha256(text.encode()).hexdigest()[:6], 16)
 
 
-def write(answer, minutes):
+def write(answer):
     """Replaces the published result."""
-    row = (f"| {answer['commit']} | {answer['seed']} | {minutes:g} | {answer['faults']} | "
+    row = (f"| {answer['commit']} | {answer['seed']} | {answer['minutes']:g} | {answer['faults']} | "
            f"{answer['kinds']} | {answer['runs']} | {answer['operations']} | {answer['refused']} | {answer['violations']}"
            f"{' (inconclusive)' if answer['hollow'] else ''} |\n")
     path = os.path.join(ROOT, "docs/internals/testing.md")
@@ -289,7 +290,7 @@ def main():
             answer = asyncio.run(whole())
             code = 1 if answer["violations"] or answer["hollow"] else 0
             if options.write:
-                write(answer, options.minutes)
+                write(answer)
     except Exception as error:  # whatever it is: the caller wants its line
         answer["error"] = f"{type(error).__name__}: {error}"
     if code == 0 and not options.keep:
