@@ -3,7 +3,8 @@
  * Since 2.10, librdkafka removes every broker that a metadata response omits, and its bootstrap
  * servers. A broker that is starting or stopping can list none. The client then never connects
  * again, and reports no error (confluentinc/librdkafka#5301). Each broker has a thread, so the end
- * of the last such thread shows this state. */
+ * of the last such thread shows this state. A transactional producer can keep that thread alive,
+ * but the relay opens another one after a delivery has timed out. */
 #include <stdlib.h>
 #include <string.h>
 #include <sys/queue.h>
