@@ -387,7 +387,8 @@ static bool start_rooms(struct pod *pod)
                                  : NULL,
                              &pool);
     if (outcome != OUTCOME_OK) {
-        say_error("holdfast doctor", "the pool cannot start; see the last lines of the log");
+        say_error("holdfast doctor",
+                  "the pool cannot start; see the log's errors, such as handler.cannot_start");
         outbox_stop(outbox, 0);
         return false;
     }

@@ -75,6 +75,7 @@ int main(int argc, char **argv)
     tally.ended = calloc((size_t)tally.count + 1, sizeof *tally.ended);
     if (tally.ended == NULL)
         die("out of memory");
+    (void)setvbuf(stdout, NULL, _IOLBF, 0); /* a pipe also gets each result at once */
     rd_kafka_t *kafka = subscribe(tally.name);
     while (tally.succeeded + tally.failed < tally.count) {
         rd_kafka_message_t *message = rd_kafka_consumer_poll(kafka, 1000);
