@@ -76,10 +76,10 @@ class ChaosPod(Pod):
         self.ending = True
         try:
             with contextlib.suppress(asyncio.TimeoutError):
-                await self.exited(limit - 4)
-            if self.alive():   # before it gives up by itself
+                await self.exited(limit - 1)
+            if self.alive():   # just before it gives up by itself: the debugger freezes it, which can use up its time
                 await self.world.in_thread(self.dump_stacks)
-            code = await self.exited(8)
+            code = await self.exited(5)
         except asyncio.TimeoutError:
             self.world.trouble.append(f"{self.name} did not end within {limit} s after {signal.Signals(why).name}; {self.log}")
             self.kill()
