@@ -242,6 +242,8 @@ enum outcome migrate_run(const struct migrate_options *options, struct text *ret
         o = inspect(&m, done);
     if (o == OUTCOME_OK)
         o = install(&m, done);
+    if (options->ret_new != NULL)
+        *options->ret_new = o == OUTCOME_OK && !m.has_tables;
     if (o == OUTCOME_OK) {
         if (holds(&m, "to_regrole('@role@owner') IS NULL"))
             text_add_str(ret_report, "installed without roles: use the login that owns the schema "

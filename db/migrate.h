@@ -31,6 +31,7 @@ struct migrate_options {
     int shards; /* relay shards, fixed for ever by the first migration; 0: 1, or what is there */
     int64_t lock_timeout_ms; /* for every lock the migration takes; 0: 10 s */
     const char **ret_fix; /* if not NULL, gets db_error.fix when a connect fails */
+    bool *ret_new; /* if not NULL, migrate_run sets it to whether it created the installation */
 };
 
 /* "holdfast" -> "holdfast_v1"; the caller frees it. */

@@ -46,6 +46,22 @@ static int report(const struct invocation *inv, enum outcome outcome, const stru
     return EXIT_HOLDS_NOT;
 }
 
+// The first migration stores the mode, so a later edit of the configuration does not change it.
+static void warn_of_failover_mode(const struct config *cfg)
+{
+    if (cfg->failover.mode == FAILOVER_STORAGE || cfg->failover.auto_open || cfg->pod.development)
+        return;
+    const char *fix = cfg->failover.mode == FAILOVER_STRICT
+                          ? "set failover.auto_open = true; see docs/operations/failover.md"
+                          : "with synchronous replication, run holdfast failover mode storage (or "
+                            "strict) and set failover.mode to match; see "
+                            "docs/operations/failover.md";
+    say_error(fix,
+              "warning: the new installation has the failover mode %s: after a standby is "
+              "promoted, all work stops until an operator opens the gate",
+              session_failover_word(cfg));
+}
+
 int command_migrate(struct invocation *inv)
 {
     long shards = 0; // what is there, or the default
@@ -57,6 +73,7 @@ int command_migrate(struct invocation *inv)
     if (cfg == NULL)
         return EXIT_CANNOT_RUN;
     const char *fix = NULL;
+    bool is_new = false;
     struct migrate_options options = {
         .dsn = cfg->postgres.dsn,
         .schema = cfg->postgres.schema,
@@ -65,6 +82,7 @@ int command_migrate(struct invocation *inv)
         .claims_wait_for_relay = session_claims_wait(cfg),
         .shards = (int)shards,
         .ret_fix = &fix,
+        .ret_new = &is_new,
     };
     struct text lines CLEANUP(text_free) = TEXT_EMPTY;
     if (print) {
@@ -76,5 +94,10 @@ int command_migrate(struct invocation *inv)
     }
     bool check = invocation_flag(inv, "check");
     enum outcome outcome = check ? migrate_check(&options, &lines) : migrate_run(&options, &lines);
-    return report(inv, outcome, &lines, fix);
+    int status = report(inv, outcome, &lines, fix);
+    if (is_new) {
+        fflush(stdout); // so that the warning comes last in a log of both streams
+        warn_of_failover_mode(cfg);
+    }
+    return status;
 }
