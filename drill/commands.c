@@ -84,7 +84,7 @@ static const char *read_line(const char *line, struct arena *arena, struct comma
     while (at < DRILL_COMMAND_COUNT && !(strlen(names[at]) == n && strncmp(names[at], p, n) == 0))
         at++;
     if (n == 0 || at == DRILL_COMMAND_COUNT)
-        return "no such command; docs/operations/deployment.md lists them";
+        return "no such command; deploy/drill-commands.toml lists them";
     if (ret->lines[at] != NULL)
         return "named twice";
     p = skip_blanks(p + n);

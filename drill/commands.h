@@ -10,7 +10,7 @@
 #include "base/check.h"
 #include "base/text.h"
 
-// COMMAND(name, the letter that needs it, what it does). docs/operations/deployment.md has the same rows.
+// COMMAND(name, the letter that needs it, what it does). deploy/drill-commands.toml has the same rows.
 #define DRILL_COMMANDS(COMMAND)                                                                    \
     COMMAND(cut_standby, 'H',                                                                      \
             "let the standby catch up, then silently drop all replication "                     \

@@ -1,4 +1,4 @@
-# A stack for evaluation: one broker, fixed passwords, and ports on loopback only. See docs/operations/deployment.md.
+# A stack for evaluation: one broker, fixed passwords, and ports on loopback only. See deploy/README.md.
 name: holdfast
 
 x-environment: &environment

@@ -5,7 +5,7 @@
 
 Seed and commit say which schedule of faults it was. N is the time with faults; start, calm run and drain come on top.
 A run also fails if it is inconclusive: it missed its volume, a kind of fault, a whole workload, or an outcome that
-coverage_rules.py requires. --write replaces the result in docs/internals/testing.md.
+coverage_rules.py requires. --write replaces the result in tests/README.md.
 The last line is JSON. Exit: 0 holds, 1 does not, 2 could not run.
 """
 import asyncio
@@ -237,7 +237,7 @@ def write(answer):
     row = (f"| {answer['commit']} | {answer['seed']} | {answer['minutes']:g} | {answer['faults']} | "
            f"{answer['kinds']} | {answer['runs']} | {answer['operations']} | {answer['refused']} | {answer['violations']}"
            f"{' (inconclusive)' if answer['hollow'] else ''} |\n")
-    path = os.path.join(ROOT, "docs/internals/testing.md")
+    path = os.path.join(ROOT, "tests/README.md")
     with open(path, encoding="utf-8") as text:
         lines = text.readlines()
     lines[lines.index("<!-- chaos -->\n") + 3] = row
@@ -255,7 +255,7 @@ def main():
     parser.add_argument("--rate", type=float, help="submissions a second")
     parser.add_argument("--check", action="store_true", help="the volume of scripts/check --full, its seed taken from the commit")
     parser.add_argument("--mutant", help="without this guard of tests/mutants/mutants.py, which must be found")
-    parser.add_argument("--write", action="store_true", help="replace the result in docs/internals/testing.md")
+    parser.add_argument("--write", action="store_true", help="replace the result in tests/README.md")
     parser.add_argument("--keep", action="store_true", help="leave the logs")
     options = parser.parse_args()
     options.commit = commit()

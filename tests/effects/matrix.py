@@ -1,7 +1,7 @@
 """Every capability against every fault: the final state in the ledger, and the remote's own count of effects.
 
     matrix.py --binary HOLDFAST_TEST [--only TEXT] [--keep]
-    matrix.py --table       what is promised, as it stands in docs/internals/testing.md
+    matrix.py --table       what is promised, as it stands in tests/README.md
 
 Real PostgreSQL and Kafka, pods of the product (with stop points), and tests/lib/remote.py, whose ledger is the judge of
 what was executed. Each cell is a tool of its own and one plan with one step; of the last fault, also a tool that

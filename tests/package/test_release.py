@@ -41,9 +41,11 @@ def as_newcomer(folder, release, image, script, mounts=None):
         shutil.rmtree(folder / "system")
 
 
-def readme(word):
-    """The README's installation command that has this word."""
-    section = (ROOT / "README.md").read_text().partition("## Install")[2].partition("\n## ")[0]
+def manual(word):
+    """The manual's installation command that has this word."""
+    section = (
+        (ROOT / "docs/operations/deployment.md").read_text().partition("## Release files")[2].partition("\n## ")[0]
+    )
     (line,) = (line for line in section.splitlines() if word in line and re.search("holdfast.dev-", line))
     return line.replace(" ./holdfast", " /downloads/holdfast")
 
@@ -64,14 +66,14 @@ def system():
 
 @on_each_debian
 def test_the_wheel_runs_the_python_project(tmp_path, release, system, suite):
-    script = f"{readme('pip install')}\nholdfast init | tee init.log\n{FOLLOW_INIT}"
+    script = f"{manual('pip install')}\nholdfast init | tee init.log\n{FOLLOW_INIT}"
     output = as_newcomer(tmp_path, release, system(suite, "python3-venv"), script)
     assert "Install the SDK" not in output and output.endswith(PAID)
 
 
 @on_each_debian
 def test_the_npm_package_runs_the_typescript_project(tmp_path, release, system, suite):
-    script = f"{WITH_NODE}; mkdir app; cd app\n{readme('npm install')}\nholdfast init typescript | tee init.log\n{FOLLOW_INIT}"
+    script = f"{WITH_NODE}; mkdir app; cd app\n{manual('npm install')}\nholdfast init typescript | tee init.log\n{FOLLOW_INIT}"
     output = as_newcomer(tmp_path, release, system(suite), script, host_node())
     assert "Install the SDK" not in output and output.endswith(PAID)
 
@@ -81,7 +83,7 @@ def test_the_npm_package_runs_the_typescript_project(tmp_path, release, system, 
 def test_the_archive_needs_nothing_else(tmp_path, release, system, suite, user):
     (tmp_path / "empty").mkdir()
     no_time_zones = {"/usr/share/zoneinfo": tmp_path / "empty"}  # as in Ubuntu's images
-    script = f"""HOME='/tmp/my tools'; mkdir ~; cd\n{readme("tar ")}
+    script = f"""HOME='/tmp/my tools'; mkdir ~; cd\n{manual("tar ")}
         holdfast init
         up --dir .holdfast --set handler.uid.kind=command --set handler.uid.command='id -u'
         holdfast schedule set daily --cron '0 9 * * *' --time-zone Europe/Berlin --handler uid
@@ -92,7 +94,7 @@ def test_the_archive_needs_nothing_else(tmp_path, release, system, suite, user):
 
 @pytest.mark.parametrize("language", ["python", "typescript"])
 def test_the_archive_has_the_sdk(tmp_path, release, system, language):
-    script = f"{WITH_NODE}\n{readme('tar ')}\nmkdir app; cd app; holdfast init {language} >init.log\n{FOLLOW_INIT}"
+    script = f"{WITH_NODE}\n{manual('tar ')}\nmkdir app; cd app; holdfast init {language} >init.log\n{FOLLOW_INIT}"
     assert as_newcomer(tmp_path, release, system("trixie", "python3-venv"), script, host_node()).endswith(PAID)
 
 

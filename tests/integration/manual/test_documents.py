@@ -10,7 +10,7 @@ import pytest
 
 from tests.lib.stack import ROOT
 
-PAGES = ["README.md"] + sorted(glob.glob("docs/**/*.md", root_dir=ROOT, recursive=True))
+PAGES = ["README.md", "tests/README.md"] + sorted(glob.glob("docs/**/*.md", root_dir=ROOT, recursive=True))
 
 
 def test_state_diagrams_are_printed_from_the_rows():
@@ -22,8 +22,8 @@ def test_state_diagrams_are_printed_from_the_rows():
 def test_the_promised_effects_are_those_that_are_played():
     table = subprocess.run([sys.executable, os.path.join(ROOT, "tests", "effects", "matrix.py"), "--table"], capture_output=True,
                            text=True, timeout=60, check=True).stdout
-    with open(os.path.join(ROOT, "docs/internals/testing.md"), encoding="utf-8") as page:
-        assert table in page.read(), "docs/internals/testing.md lacks what tests/effects/matrix.py --table prints"
+    with open(os.path.join(ROOT, "tests/README.md"), encoding="utf-8") as page:
+        assert table in page.read(), "tests/README.md lacks what tests/effects/matrix.py --table prints"
 
 
 @pytest.mark.parametrize("page", PAGES)

@@ -101,3 +101,9 @@ def test_troubleshooting_lists_real_log_events_and_metrics():
     names = re.findall(r"`([a-z_]+\.[a-z_]+|(?:holdfast|protected|workflow)_\w+)`", first_cells)
     assert names
     assert [name for name in names if f'"{name}"' not in source] == []
+
+
+def test_the_sample_for_the_drill_names_every_command():
+    commands = re.findall(r"^    COMMAND\((\w+), '", read("drill/commands.h"), re.M)
+    assert commands
+    assert re.findall(r'^# (\w+) = ""$', read("deploy/drill-commands.toml"), re.M) == commands
