@@ -1,4 +1,4 @@
-# Runs scripts/check on the distribution that the tests are written for.
+# Runs .ci/run on the distribution that the tests are written for.
 name: check
 on:
   push:
@@ -11,11 +11,15 @@ jobs:
   check:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
+    env:
+      CMAKE_C_COMPILER_LAUNCHER: ccache
+      CCACHE_DIR: /var/cache/ccache
+      CCACHE_MAXSIZE: 500M
     container:
       image: debian:12
       options: --init --privileged --shm-size=1g # tests create namespaces, and the sanitizers trace processes
     steps:
-      - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git
+      - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates ccache git zstd
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0 # the lint and upgrade stages read the history
@@ -29,7 +33,19 @@ jobs:
       - uses: actions/setup-node@v4
         with:
           node-version: 20
-      - run: scripts/check
+      # scripts/deps replaces whatever no longer matches its lock file, so any earlier cache will do.
+      - uses: actions/cache@v4
+        with:
+          path: |
+            .deps
+            .venv
+            /var/cache/ccache
+            ~/.cache/go-build
+            ~/.m2/repository
+            ~/go/pkg/mod
+          key: check-${{ github.sha }}
+          restore-keys: check-
+      - run: .ci/run
       - if: failure()
         uses: actions/upload-artifact@v4
         with:

@@ -1,4 +1,7 @@
-"""How long the check may take: each default stage's share of CPU time, and the parts of --full."""
+"""How long the check may take: the default stages, each CI stage's share of CPU time, and the parts of --full."""
+
+# These may take 12 minutes on two cores, including installation.
+DEFAULT = ("build asan", "unit asan", "sql", "scenes", "main paths", "main python")
 
 # CPU seconds in a fresh clone on two cores, where 15 minutes have 1,800. Another machine scales all of them alike.
 SHARES = {
@@ -8,11 +11,13 @@ SHARES = {
     "lint sql": 5,
     "unit asan": 40,
     "sql": 200,
-    "integration": 195,
+    "main paths": 50,
+    "main python": 60,
+    "integration": 145,
     "scenes": 100,
     "drill": 10,
     "browser": 35,
-    "sdk": 225,
+    "sdk": 165,
     "sdk go": 70,
     "sdk java": 80,
     "agents": 80,

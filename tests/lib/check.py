@@ -18,7 +18,8 @@ import time
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 sys.path.insert(0, ROOT)
-from tests.lib.budget import PARTS, SHARES, against_share  # noqa: E402
+from tests.lib.budget import DEFAULT, PARTS, SHARES, against_share  # noqa: E402
+from tests.lib.main_paths import main_files  # noqa: E402
 from tests.lib.stack import DEPS, SHARED_KAFKA, scratch_kafka  # noqa: E402
 from tests.upgrade.release import COMMITS, LATEST  # noqa: E402
 
@@ -30,6 +31,9 @@ SLOTS = 5
 # Linux can share CPU time per session, and each PostgreSQL backend is one. Several whole SQL suites at once starve the other stages.
 FULL_SQL_SLOTS = 2
 QUICK = ("unit asan", "sql")
+MAIN_STAGES = ("main paths", "main python")
+LEFT_OUT = """Not tested: lint, upgrades from earlier releases, features beyond the main paths, the TypeScript, Go and Java SDKs, agents,
+the console in a browser, and packages. .ci/run tests those too, and scripts/check --full adds the slow tests and random faults."""
 TAIL = 60
 # Whole pods under the thread sanitizer: every thread of a pod has work in these.
 THREADS = ("B_old_owner_resumes G_retry_isolation J_two_relays F_cancel_in_flight L_two_results_at_one_instant graceful_shutdown continue "
@@ -264,7 +268,8 @@ def newest_runtimes_stage():
     return stage
 
 
-def stages(full):
+def stages(full, after_main=False):
+    """after_main: the stages of MAIN_STAGES run too, so the others leave out their tests."""
     asan = {"HOLDFAST_BUILD": os.path.join(ROOT, "build", "asan"),
             "HOLDFAST_TEST_BINARY": os.path.join(ROOT, "build", "asan", "cli", "holdfast-test"),
             "ASAN_OPTIONS": "detect_leaks=1:abort_on_error=0", "UBSAN_OPTIONS": "print_stacktrace=1",
@@ -273,7 +278,8 @@ def stages(full):
             "PATH": os.path.dirname(PYTHON) + os.pathsep + os.environ["PATH"]}
     # With extra certificates, every start of Node.js parses all certificates. These stages download nothing with it.
     local = asan if full else asan | {"NODE_EXTRA_CA_CERTS": ""}
-    selection = '--durations-file="$DURATIONS"' + ("" if full else " -m 'not full'")
+    level = "" if full else " and not full and not main" if after_main else " and not full"
+    selection = '--durations-file="$DURATIONS"' + (f" -m '{level.removeprefix(' and ')}'" if level else "")
     pytest = f"{PYTHON} -m pytest -q --tb=short {selection}"
     lint = "scripts/lint" + ("" if full else f" --no-analyzer --since {COMMITS[LATEST]}")
     integration_workers = 3 if full else 2  # each with its own PostgreSQL
@@ -284,8 +290,12 @@ def stages(full):
     def sdk_stage(name, markers, workers=1, files="", **options):
         """The last -m counts."""
         parallel = f"-n {workers} --dist loadfile --max-worker-restart 0" if workers > 1 else ""
-        return Stage(name, f"{pytest} {parallel} -k '{files}' -m '{markers}{'' if full else ' and not full'}' tests/sdk",
+        return Stage(name, f"{pytest} {parallel} -k '{files}' -m '{markers}{level}' tests/sdk",
                      ["build asan"], count_summary, 7200, environment=local, slots=workers, shares_kafka=True, **options)
+
+    def main_stage(name, suite):
+        return Stage(name, f"{pytest} -m 'main and not full' {' '.join(main_files(suite))}", ["build asan"], count_summary, 1800,
+                     environment=local, shares_kafka=True)
 
     return [
         # What takes longest begins first.
@@ -296,6 +306,8 @@ def stages(full):
         # Each job starts its own servers, and the default scenarios mostly wait.
         Stage("scenes", f"{PYTHON} tests/scenario/run.py {'-j 2' if full else '--skip-full'}", ["build asan"], count_summary, 2400,
               environment=asan, slots=2 if full else 1),
+        main_stage("main python", "tests/sdk"),
+        main_stage("main paths", "tests/integration"),
         Stage("integration", f"{pytest} -n {integration_workers} --dist loadfile --max-worker-restart 0 --ignore={drill} "
               "tests/integration tests/chaos tests/lib tests/lint", ["build asan"], count_summary, 5400, environment=local,
               slots=integration_workers, shares_kafka=not full),
@@ -388,6 +400,11 @@ def run_with_kafka(todo):
     return cpu_seconds() - before
 
 
+def install_the_rest(yes):
+    say("== deps --tests")
+    return subprocess.run(["scripts/deps", "--tests", *["--yes"] * yes], cwd=ROOT, check=False).returncode == 0
+
+
 def with_needs(names):
     return {needed for name in names for needed in (name, *ALL[name].after)}
 
@@ -403,7 +420,9 @@ def print_table(picked, kafka_cpu, shares):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--ci", action="store_true", help="after the default stages, run the others that are not full-only")
     parser.add_argument("--full", action="store_true", help="include the full-only stages and tests")
+    parser.add_argument("--yes", action="store_true", help="let scripts/deps use sudo")
     subset = parser.add_mutually_exclusive_group()
     subset.add_argument("--quick", dest="only", action="store_const", const=QUICK, help="only the unit and SQL tests")
     subset.add_argument("--only", nargs="+", metavar="STAGE", help="these stages, and what they need")
@@ -413,7 +432,8 @@ def main():
     arguments.full |= bool(arguments.part)
     os.makedirs(LOGS, exist_ok=True)
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
-    ALL.update({stage.name: stage for stage in stages(arguments.full)})
+    ci = arguments.ci and not (arguments.full or arguments.only)
+    ALL.update({stage.name: stage for stage in stages(arguments.full, after_main=ci)})
     if arguments.list:
         for part, names in PARTS.items():
             print(f"{part:12} {', '.join(names)}")
@@ -421,7 +441,9 @@ def main():
     if arguments.full and not arguments.only:
         parts = {part: PARTS[part] for part in arguments.part or PARTS}
     else:
-        parts = {None: arguments.only or [name for name, stage in ALL.items() if not stage.full]}
+        parts = {None: arguments.only or DEFAULT}
+    if ci:
+        parts["ci"] = [name for name, stage in ALL.items() if not stage.full and name not in DEFAULT]
     chosen = set().union(*parts.values())
     if chosen - set(ALL):
         print(f"check: no stage {', '.join(sorted(chosen - set(ALL)))}; known: {', '.join(ALL)}", file=sys.stderr)
@@ -432,8 +454,12 @@ def main():
     kafka_cpu = 0
     for part, names in parts.items():
         began = time.monotonic()
+        if part == "ci" and not install_the_rest(arguments.yes):
+            for stage in picked:
+                if stage.state == "waits":
+                    stage.skip("scripts/deps --tests failed")
         kafka_cpu += run_with_kafka([stage for stage in picked if stage.name in with_needs(names) and stage.state == "waits"])
-        if part:
+        if part in PARTS:
             say(f"== part {part}: {(time.monotonic() - began) / 60:.0f} of 45 minutes")
     for name in sorted(chosen - {stage.name for stage in picked}):
         say(f"== {name}: skipped, because scripts/deps could not install what it needs with micromamba")
@@ -442,6 +468,8 @@ def main():
     pathlib.Path(LOGS, "durations.txt").write_text("".join(f"{seconds:7.2f}  {name:12} {test}\n" for seconds, name, test in timed))
     passed, failed = sum(s.passed for s in picked), sum(s.failed for s in picked)
     say(f"logs: {os.path.relpath(LOGS, ROOT)}")
+    if not (ci or arguments.full or arguments.only):
+        print(LEFT_OUT)
     print(f"{passed} passed, {failed} failed", flush=True)
     return 1 if failed or not passed else 0
 

@@ -3,7 +3,7 @@ import os
 import sys
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
-from check import PARTS, SHARES, SLOTS, TAIL, Stage, count_summary, failure_lines, next_stage, stages  # noqa: E402 (tests/lib is on the path now)
+from check import DEFAULT, MAIN_STAGES, PARTS, SHARES, SLOTS, TAIL, Stage, count_summary, failure_lines, next_stage, stages  # noqa: E402 (tests/lib is on the path now)
 
 LAST_WORDS = "%3|1.2|FAIL|producer-67| Connect to ipv4#127.0.0.1:13149 failed: Connection refused (after 0ms)"
 
@@ -32,8 +32,15 @@ def test_a_stage_that_waits_for_slots_is_not_overtaken():
 def test_every_stage_is_in_a_part_and_every_default_stage_has_a_share():
     listed = [name for names in PARTS.values() for name in names]
     assert len(listed) == len(set(listed))
-    assert {*listed, "build asan", "build tsan", "build release"} == {stage.name for stage in stages(True)}
+    assert {*listed, *MAIN_STAGES, "build asan", "build tsan", "build release"} == {stage.name for stage in stages(True)}
     assert set(SHARES) == {stage.name for stage in stages(False) if not stage.full} | {"shared kafka"}
+
+
+def test_ci_leaves_to_the_main_stages_only_what_they_run():
+    assert set(MAIN_STAGES) < set(DEFAULT)
+    assert not any("not main" in stage.command for full in (False, True) for stage in stages(full))
+    ci = {stage.name: stage.command for stage in stages(False, after_main=True)}
+    assert all(ci[name].rpartition(" -m ")[2].startswith("'main and not full' tests/") for name in MAIN_STAGES)
 
 
 def test_a_failed_unit_test_shows_its_own_output():

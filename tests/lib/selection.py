@@ -1,4 +1,4 @@
-"""A pytest plugin that selects the cases that run only with scripts/check --full, and records how long each test takes."""
+"""A pytest plugin that marks the cases of the default check and of --full, and records how long each test takes."""
 
 import collections
 import contextlib
@@ -7,6 +7,8 @@ import os
 from pathlib import Path
 
 import pytest
+
+from tests.lib.main_paths import is_main, main_tests
 
 
 def is_full_scenario(path):
@@ -36,6 +38,14 @@ def pytest_pycollect_makeitem():
                 if bool(case_names(case) & set(marker.args)) == named_are_full:
                     case.add_marker(pytest.mark.full)
     return made
+
+
+@pytest.hookimpl(tryfirst=True)  # before -m deselects
+def pytest_collection_modifyitems(items):
+    tests = main_tests()
+    for item in items:
+        if is_main(item.nodeid, case_names(item), tests):
+            item.add_marker(pytest.mark.main)
 
 
 @pytest.fixture(scope="session")

@@ -1,4 +1,4 @@
-"""Which tests the default check leaves to --full. It may leave none that proves a guarantee."""
+"""Which tests each level of the check runs. The default leaves out none that proves a guarantee."""
 
 import re
 import subprocess
@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.lib.main_paths import citations, is_main, main_tests
 from tests.lib.selection import is_full_scenario
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -50,13 +51,28 @@ def test_a_stale_case_name_is_an_error(tmp_path):
 @pytest.fixture(scope="module")
 def cited():
     """The scenario names, paths and pytest node IDs in the last column of "What is guaranteed"."""
-    page = (ROOT / "docs/reference/guarantees.md").read_text(encoding="utf-8")
-    section = page.split("## What is guaranteed\n")[1].split("\n## ")[0]
-    rows = [line for line in section.splitlines() if line.startswith("|")][2:]
-    tests = {row: re.findall(r"`([^`]+)`", row.split("|")[-2]) for row in rows}
+    rows = citations()
     assert rows
-    assert [row for row in rows if not tests[row]] == [], "these guarantees cite no test"
-    return {test for row in rows for test in tests[row]}
+    assert [row for row, tests in rows.items() if not tests] == [], "these guarantees cite no test"
+    return {test for tests in rows.values() for test in tests}
+
+
+def test_the_default_check_runs_every_suite_that_the_guarantees_cite(cited):
+    assert {name.split("/")[1] for name in cited if "/" in name} <= {"sql", "unit", "integration", "sdk"}
+    assert [name for name in main_tests() if not (ROOT / name.partition("::")[0]).is_file()] == []
+
+
+@pytest.mark.parametrize(
+    ("node_id", "names", "expected"),
+    [
+        ("a.py::test_x[python]", {"python"}, True),
+        ("a.py::test_x[typescript]", {"typescript"}, False),
+        ("b.py::test_y[1]", {"1"}, True),
+        ("b.py::test_yz", set(), False),
+    ],
+)
+def test_a_main_path_is_a_file_or_a_test_without_the_other_sdks(node_id, names, expected):
+    assert is_main(node_id, names, ["a.py", "b.py::test_y"]) == expected
 
 
 def test_the_scenarios_of_the_guarantees_run_by_default(cited):

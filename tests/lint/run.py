@@ -12,10 +12,12 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from tests.lib.stack import DEPS, ROOT
+from tests.lint import cache
 from tests.lint.exempt import exempt_files, git, project_files, untracked
 
 NODE_MODULES = Path(DEPS, "lint/node_modules")
 BUILD = "build/lint"
+PASSED = Path(DEPS, "lint-passed")
 RUFF = (sys.executable, "-m", "ruff")
 LANGUAGES = {".c": "c", ".h": "c", ".py": "python", ".pyi": "python", ".sh": "shell", ".bash": "shell", ".go": "go"}
 LANGUAGES |= dict.fromkeys((".js", ".mjs", ".cjs", ".jsx", ".ts", ".mts", ".cts", ".tsx"), "js")
@@ -147,10 +149,14 @@ def fix(files):
             subprocess.run([*command, *files[kind]], capture_output=True, check=False)
 
 
-def passes(command):
+def passes(command, marker):
+    if marker.exists():
+        return True
     done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
     if done.returncode:
         print(done.stdout.rstrip() or f"{command[0]} exited with {done.returncode}", flush=True)
+    else:
+        marker.touch()
     return done.returncode == 0
 
 
@@ -170,21 +176,23 @@ def lint(options):
     files = grouped(chosen, language)
     if options.fix:
         fix(files)
-    commands = [["shellcheck", "--external-sources", *files["shell"]]] if files["shell"] else []
-    if files["java"]:
-        commands += java_commands(files["java"])
-    if files["python"]:
-        commands += python_commands(files["python"], exempt)
-    if files["js"]:
-        commands += js_commands(files["js"])
-    if files["go"]:
-        commands += go_commands(files["go"], not options.no_analyzer)
-    if files["sql"] and not options.no_sql:
-        commands.append([sys.executable, "-m", "tests.lint.sql", *files["sql"]])
-    if files["c"]:
-        commands += c_commands(files["c"], everything, not options.no_analyzer)
+    makers = {
+        "shell": lambda: [["shellcheck", "--external-sources", *files["shell"]]],
+        "java": lambda: java_commands(files["java"]),
+        "python": lambda: python_commands(files["python"], exempt),
+        "js": lambda: js_commands(files["js"]),
+        "go": lambda: go_commands(files["go"], not options.no_analyzer),
+        "sql": lambda: [] if options.no_sql else [[sys.executable, "-m", "tests.lint.sql", *files["sql"]]],
+        "c": lambda: c_commands(files["c"], everything, not options.no_analyzer),
+    }
+    PASSED.mkdir(parents=True, exist_ok=True)
+    jobs = []
+    for kind in (kind for kind in makers if files[kind]):
+        # Some commands read their list of files from a generated project, so the list is part of the key.
+        shared = cache.digest(cache.shared_inputs(everything, kind, language)) + repr(files[kind]) * (kind == "js")
+        jobs += [(command, cache.marker(PASSED, command, shared)) for command in makers[kind]()]
     with ThreadPoolExecutor(os.cpu_count()) as pool:
-        results = list(pool.map(passes, commands))
+        results = list(pool.map(lambda job: passes(*job), jobs))
     print(f"lint: {len(chosen)} files, {results.count(False)} of {len(results)} commands failed")
     return 0 if all(results) else 1
 

@@ -17,7 +17,7 @@ LANGUAGES = [
     pytest.param("go", marks=pytest.mark.go),
     pytest.param("java", marks=pytest.mark.java),
 ]
-# For features beyond the conformance suite, the default check starts pods with one SDK, and --full with all.
+# For features beyond the conformance suite, CI starts pods with one SDK, and --full with all.
 PYTHON_BY_DEFAULT = [
     "python",
     pytest.param("typescript", marks=pytest.mark.full),
