@@ -5,14 +5,15 @@ set(data share/holdfast)
 set(local_files REGEX "/(\\.[^/]*|__pycache__|node_modules|target|CMakeLists\\.txt|[^/]*\\.db)$" EXCLUDE)
 
 install(DIRECTORY "${source}/docs/" DESTINATION ${doc})
-install(FILES "${source}/CHANGELOG.md" "${source}/SECURITY.md" "${source}/sdk/worker-protocol.md" DESTINATION ${doc})
+install(FILES "${source}/CHANGELOG.md" "${source}/SECURITY.md" "${source}/sdk/worker-protocol.md"
+              "${source}/sdk/chat-protocol.md" DESTINATION ${doc})
 install(DIRECTORY "${source}/examples" DESTINATION ${doc} USE_SOURCE_PERMISSIONS ${local_files}
         PATTERN demo EXCLUDE) # the demo needs a checkout
 install(FILES "${source}/config/holdfast.conf" DESTINATION ${doc}/examples)
 install(DIRECTORY "${source}/schemas/json" DESTINATION ${data}/schemas)
 install(FILES "${source}/schemas/asyncapi.yaml" "${source}/console/api/openapi.json" DESTINATION ${data}/schemas)
 install(DIRECTORY "${source}/sdk/python" DESTINATION ${data}/sdk ${local_files})
-install(FILES logins.sql DESTINATION ${data})
+install(FILES logins.sql drill-commands.toml DESTINATION ${data})
 
 file(READ "${source}/LICENSE" copyright)
 if(TARGET yyjson_source) # linked statically, so its licence must accompany the binary
