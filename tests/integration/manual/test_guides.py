@@ -1,7 +1,7 @@
 """Follows the README and the tutorial by executing their code blocks in order.
 
 A block that starts with `# NAME` is saved as that file. An `sh` block is executed, and a `text` block after it lists
-lines that it must print, with `...` for any text. The README's build commands are not repeated here.
+lines that it must print, with `...` for any text. tests/package covers the README's installation.
 """
 
 import contextlib
@@ -45,10 +45,12 @@ def test_the_c_guide_scales_and_rejects_a_frozen_pod(terminals):
 
 
 def test_the_first_task_pasted_at_once_prints_no_error(terminals):
-    app, (_, up, _), *blocks = blocks_of("README.md", "## Your first task")
+    app, (_, record, _), (_, event, _), *_ = blocks_of("README.md", "# ")
+    (_, up, _), *blocks = blocks_of("README.md", "## Your first task")
     terminals.follow(*app)
     terminals.serve(up, ready=lambda: "starting" in (terminals.folder / ".holdfast.log").read_text())
     commands, expected = ("".join(block[part] for block in blocks) for part in (1, 2))
+    assert record.strip() in commands
     output, errors = terminals.folder / "output", terminals.folder / "errors"
     with output.open("w") as out, errors.open("w") as err:
         shell = subprocess.Popen(
@@ -66,6 +68,8 @@ def test_the_first_task_pasted_at_once_prints_no_error(terminals):
         with contextlib.suppress(ProcessLookupError):
             os.killpg(shell.pid, signal.SIGKILL)
         shell.wait()
+    published = [json.loads(line) for line in output.read_text().splitlines(True) if line.endswith("}\n")]
+    assert any(json.loads(event).items() <= one.items() for one in published)
     # A slow machine may make a command say why it is still waiting.
     assert [line for line in errors.read_text().splitlines() if "still waiting" not in line] == []
 
