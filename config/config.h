@@ -173,6 +173,11 @@ void config_print_example(struct text *t);
 /* Whether ingest.dedup_topics names this topic. Thread: any. */
 bool config_dedups_topic(const struct config *cfg, struct span topic);
 
+/* What results.include selects. Every item selects the details. Thread: any. */
+bool config_includes_details(const struct config *cfg);
+bool config_includes_label(const struct config *cfg, struct span name);
+bool config_includes_header(const struct config *cfg, struct span name); /* ignores case */
+
 enum { CONFIG_ROUTES_MAX = 64, CONFIG_TOPIC_SIZE = 250 };
 
 /* A topic besides the results topic that the relay writes to. */

@@ -120,6 +120,7 @@ void config_read_masks(struct loading *l);      /* masks.c: the pointers of all 
 const char *config_place(const struct config *cfg, const char *section, const char *option);
 void config_check_rules(struct loading *l);
 void config_check_dedup(struct loading *l);
+void config_check_include(struct loading *l);
 void config_check_formats(struct loading *l);
 void config_check_schedule_names(struct loading *l, const struct config_handler *handlers,
                                  size_t n);

@@ -26,6 +26,7 @@ static const struct list {
     {"privacy", "mask", POINTERS},
     {"publish", "topics", WORDS},
     {"results", "handler_topics", WORDS},
+    {"results", "include", NAMES},
     {"results", "tenant_topics", WORDS},
     {"schema_registry", "headers", PHRASES},
     {"schema_registry", "oauth_scope", WORDS},

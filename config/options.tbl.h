@@ -183,6 +183,8 @@ OPTION(failover, fencing, TEXT, "", 0, 0, "", 0,
        "Free-text description of how the old primary is fenced before a promotion. `doctor` warns if it is empty")
 
 OPTION(results, encoding, CHOICE, "json", 0, 0, "json|msgpack", 0, "Encoding of result events")
+OPTION(results, include, TEXT, "", 0, 0, "", 0,
+       "[Additions to events](messages.md#additional-fields), separated by commas: details, label:NAME and header:NAME. Empty: none")
 OPTION(results, tenant_topics, TEXT, "", 0, 0, "", 0,
        "Tenants, separated by commas, whose events go to the topic PREFIXresults.tenant.NAME instead of the results topic")
 OPTION(results, handler_topics, TEXT, "", 0, 0, "", 0,

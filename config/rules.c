@@ -113,6 +113,7 @@ void config_check_rules(struct loading *l)
     check_topics(l);
     config_check_routes(l);
     config_check_dedup(l);
+    config_check_include(l);
     check_redis(l);
     config_check_formats(l);
     check_admin(l);

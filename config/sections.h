@@ -71,7 +71,7 @@ struct config_ingest {
     int64_t max_due, max_ready;
     int64_t batch;
     int64_t max_bytes;
-    const char *control_topic;
+    const char *control_topic, *control_tenant;
     const char *tenants;
     const char *dedup_topics;
     bool ignore_unknown_fields;
@@ -111,6 +111,9 @@ struct config_topic_source {
     const char *topic, *handler, *tenant;
     const char *task_id, *task_id_prefix, *dedup_key;
     const char *filter, *filter_value, *filter_values;
+    const char *tenant_from, *allowed_tenants, *labels_from, *priority_from;
+    const char *concurrency_key_from, *not_before_from;
+    int64_t concurrency_limit;
     const char *start_time;
     int64_t start_ms; /* start_time as Unix time; 0 if it is not set */
     int64_t max_attempts;
@@ -186,6 +189,7 @@ struct config_results {
     enum config_encoding encoding;
     const char *tenant_topics;
     const char *handler_topics;
+    const char *include;
 };
 
 struct config_publish {

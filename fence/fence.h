@@ -140,6 +140,7 @@ struct fence_submit_item {
     bool dedup; /* a task that already has a run gets no new one */
     struct json_span labels;
     struct json_span kafka_record;
+    struct json_span reply; /* see reply_describe(); NULL: none */
     struct span concurrency_key;
     int32_t concurrency_limit; /* ignored without a key */
     struct span traceparent, tracestate, reason;
@@ -209,6 +210,7 @@ struct fence_retry_item {
     struct uuid new_run_id;
     bool fresh, resume, allow_unsettled, allow_superseded, allow_after_hook;
     struct span from; /* the step to rewind to, or null */
+    struct json_span reply;     /* as in fence_submit_item */
     struct json_span decisions; /* see decide_effects() */
     struct uuid_opt followed_by; /* a later run of its ordered key that is retried too */
     struct span reason;

@@ -59,8 +59,8 @@ static bool needs_order(struct admin *a, const struct stored_letter *letter,
             span_eq_text(letter->facts.detail, DEAD_DETAIL_UNORDERED));
 }
 
-// Sends JSON. Of the original headers, only the trace context and the record of an event still
-// apply.
+// Sends JSON. Of the original headers, only the trace context, the reply headers and the record of
+// an event still apply.
 static bool produce(struct admin *a, const struct stored_letter *letter, struct span key,
                     struct span value)
 {
@@ -74,7 +74,7 @@ static bool produce(struct admin *a, const struct stored_letter *letter, struct 
     for (size_t i = 0; i < letter->record.n_headers; i++) {
         const struct raw_header *h = &letter->record.headers[i];
         if (strcasecmp(h->name.p, "traceparent") == 0 || strcasecmp(h->name.p, "tracestate") == 0 ||
-            span_eq_text(h->name, KAFKA_RECORD_HEADER))
+            span_eq_text(h->name, KAFKA_RECORD_HEADER) || config_includes_header(a->cfg, h->name))
             headers[message.header_count++] = (struct broker_header){h->name, h->value};
     }
     return send_message(a, &message);

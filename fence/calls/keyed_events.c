@@ -41,6 +41,7 @@ static const struct db_param start_params[] = {
     START(max_attempts),
     START(labels),
     START(kafka_record),
+    START(reply),
     START(traceparent),
     START(tracestate),
     START(concurrency_key),

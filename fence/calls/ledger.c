@@ -220,7 +220,7 @@ enum outcome ledger_report_lingering(struct fence *lane, struct ledger_lingering
 struct events_read_in {
     struct span owner;
     struct db_int max_age_ms;
-    bool names_only;
+    bool names_only, details;
 };
 #define READ(parameter, member) DB_ITEM_AS(parameter, 0, struct ledger_read, member)
 static const struct db_param events_read_params[] = {
@@ -231,6 +231,7 @@ static const struct db_param events_read_params[] = {
     READ("limits", limit),
     DB_SCALAR(struct events_read_in, max_age_ms),
     DB_SCALAR(struct events_read_in, names_only),
+    DB_SCALAR(struct events_read_in, details),
 };
 #define EVENT(member) DB_COLUMN(struct ledger_event, member)
 static const struct db_column events_read_columns[] = {
@@ -257,15 +258,18 @@ static const struct db_column events_read_columns[] = {
     EVENT(next_xid),
     EVENT(handler),
     EVENT(recovery),
+    EVENT(details),
+    EVENT(answer),
 };
 static const struct db_call events_read =
     DB_CALL("events_read", events_read_params, events_read_columns, DB_READ);
 
 enum outcome ledger_events_read(struct fence *lane, struct span owner,
                                 const struct ledger_read *reads, size_t n, struct db_int max_age_ms,
-                                struct arena *arena, struct ledger_event **ret_rows, size_t *ret_n)
+                                bool details, struct arena *arena, struct ledger_event **ret_rows,
+                                size_t *ret_n)
 {
-    const struct events_read_in in = {.owner = owner, .max_age_ms = max_age_ms};
+    const struct events_read_in in = {.owner = owner, .max_age_ms = max_age_ms, .details = details};
     const struct db_group group = {.items = reads, .n = n};
     enum outcome outcome = fence_call(lane, &events_read, &in, &group, arena, ret_rows, ret_n);
     for (size_t i = 0; outcome == OUTCOME_OK && i < *ret_n; i++) {

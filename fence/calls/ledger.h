@@ -259,6 +259,7 @@ struct ledger_event {
     int64_t epoch, revision, timeline;
     struct db_time at;
     struct json_span body;
+    struct json_span details, answer; // see event_details.sql; null unless requested
     struct span traceparent, tracestate;
     enum seal_result sealed; // not SEAL_OPENED: something in body is still sealed
     struct span sealed_why;
@@ -275,7 +276,7 @@ struct ledger_event {
 enum { LEDGER_ROWS_MAX = 10000 };
 MUST_CHECK enum outcome ledger_events_read(struct fence *lane, struct span owner,
                                            const struct ledger_read *reads, size_t n,
-                                           struct db_int max_age_ms, struct arena *arena,
+                                           struct db_int max_age_ms, bool details, struct arena *arena,
                                            struct ledger_event **ret_rows, size_t *ret_n);
 // Only which events there are: without bodies, of which there may be gigabytes.
 MUST_CHECK enum outcome ledger_events_name(struct fence *lane, struct span owner,

@@ -15,7 +15,8 @@ struct span ledger_open(const struct fence *lane, struct span operation_id, cons
     return opened ? SPAN_NULL : why;
 }
 
-void ledger_open_event(const struct fence *lane, struct ledger_event *row, struct arena *arena)
+static void open_part(const struct fence *lane, struct ledger_event *row, struct span *json,
+                      struct arena *arena)
 {
     char run[UUID_TEXT_SIZE];
     struct seal_scope scope = {.tenant = row->tenant_id};
@@ -23,7 +24,7 @@ void ledger_open_event(const struct fence *lane, struct ledger_event *row, struc
         scope.run = span_of(uuid_format(row->run_id.v, run));
     }
     struct opened_texts texts =
-        seal_open_texts(fence_seal(lane), row->body.text, SEAL_TEXT_JSON, arena);
+        seal_open_texts(fence_seal(lane), *json, SEAL_TEXT_JSON, arena);
     // Without encryption, user data can look like an encrypted reason.
     if (!span_is_null(texts.missing_key) && seal_is_on(fence_seal(lane))) {
         row->sealed = SEAL_NO_KEY;
@@ -31,7 +32,20 @@ void ledger_open_event(const struct fence *lane, struct ledger_event *row, struc
         return;
     }
     row->sealed = seal_document(fence_seal(lane), SEAL_ACT_OPEN, texts.text, &scope, arena,
-                                &row->body.text, &row->sealed_why);
+                                json, &row->sealed_why);
+}
+
+void ledger_open_event(const struct fence *lane, struct ledger_event *row, struct arena *arena)
+{
+    open_part(lane, row, &row->body.text, arena);
+    if (row->sealed != SEAL_NO_KEY && !span_is_null(row->answer.text)) {
+        const struct ledger_event body = *row;
+        open_part(lane, row, &row->answer.text, arena);
+        if (row->sealed == SEAL_OPENED) {
+            row->sealed = body.sealed;
+            row->sealed_why = body.sealed_why;
+        }
+    }
 }
 
 void ledger_seal(const struct fence *lane, struct span operation_id, struct span *result,

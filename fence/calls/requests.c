@@ -23,6 +23,7 @@ static const struct db_param submit_params[] = {
     SUBMIT(allow_unsettled),
     SUBMIT(labels),
     SUBMIT(kafka_record),
+    SUBMIT(reply),
     SUBMIT(traceparent),
     SUBMIT(tracestate),
     SUBMIT(reason),
@@ -124,6 +125,7 @@ static const struct db_param retry_params[] = {
     RETRY(followed_by),
     RETRY(allow_after_hook),
     RETRY(decisions),
+    RETRY(reply),
 };
 #define RETRIED(member) DB_COLUMN(struct fence_retry_result, member)
 static const struct db_column retry_columns[] = {

@@ -7,13 +7,11 @@
 #include "base/log.h"
 #include "base/memory.h"
 #include "schemas/messages/dead_letter.h"
+#include "schemas/messages/event_details.h"
 #include "schemas/messages/publication.h"
 #include "schemas/messages/result.h"
 
-enum {
-    VALUE_BYTES_MAX =
-        960000, // of a published event; Kafka's own default ceiling is 1,000,000 with headers
-};
+enum { VALUE_BYTES_MAX = RESULT_MAX_BYTES };
 
 bool shard_omits(const struct shard *s, int64_t seq)
 {
@@ -143,7 +141,7 @@ struct broker_message relay_message_of(struct relay_lane *lane, const struct sha
         return publication_of(lane, s, row);
     }
     const struct relay *relay = lane->relay;
-    const struct result_event event = {
+    struct result_event event = {
         .event_id = row->event_id,
         .tenant_id = row->tenant_id,
         .task_id = row->task_id,
@@ -167,6 +165,8 @@ struct broker_message relay_message_of(struct relay_lane *lane, const struct sha
         .max_bytes = VALUE_BYTES_MAX,
         .omit_body = shard_omits(s, row->seq),
     };
+    event_add_details(relay->outbox->config, row->details.text, row->answer.text, options.omit_body,
+                      lane->arena, &event);
     struct result result;
     result_encode(&event, &options, lane->arena, &result);
     return (struct broker_message){

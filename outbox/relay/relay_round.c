@@ -207,7 +207,9 @@ static void read_rows(struct relay_lane *lane, struct relay_batch *batches, size
     size_t rows_n = 0;
     enum outcome outcome =
         ledger_events_read(lane->lane, lane->relay->outbox->session, reads, n,
-                           relay_max_age(batches[0].shard), lane->arena, &rows, &rows_n);
+                           relay_max_age(batches[0].shard),
+                           config_includes_details(lane->relay->outbox->config), lane->arena,
+                           &rows, &rows_n);
     if (outcome == OUTCOME_OK && !share_out(batches, n, rows, rows_n)) {
         outcome = OUTCOME_DB_DRIFT;
     }

@@ -17,7 +17,9 @@
 #include "pool/ingest/replay_int.h"
 #include "pool/ingest/throttle_int.h"
 #include "pool/pool_int.h"
+#include "schemas/messages/reply.h"
 #include "schemas/messages/source.h"
+#include "schemas/protect/seal_text.h"
 
 enum {
     POLL_MS = 50,
@@ -125,11 +127,28 @@ static void check_topic(const struct pool *p, struct task_record *r)
                                            message_type_word(r->message.type), r->raw->topic)));
 }
 
+static void note_reply(const struct pool *p, struct task_record *r, const struct reject *reject)
+{
+    const struct message *m = &r->message;
+    struct reply reply = {.request_id = m->request_id,
+                          .record_type =
+                              reject != NULL ? reject->record_type : message_type_word(m->type)};
+    bool fits = reply_select_headers(p->cfg, &r->origin, r->arena, &reply.headers);
+    bool is_answered = m->type == MESSAGE_SUBMIT || m->type == MESSAGE_RETRY ||
+                       m->type == MESSAGE_SIGNAL_OR_START;
+    if (!fits && is_answered && reject == NULL && span_is_null(r->reject))
+        record_reject(r, REJECT_TOO_LARGE, SPAN_LIT(""), SPAN_LIT(REPLY_TOO_LARGE));
+    reply.headers = seal_text(fence_seal(p->submit_fence), reply.headers, r->arena);
+    r->reply = reply_describe(&reply, r->arena);
+}
+
 /* To submit, or, if it is unusable, on its way as a dead letter. `reject` is NULL if it is valid.
  */
 static void pass_on(struct ingest *in, struct task_record *r, const struct reject *reject)
 {
     struct pool *p = in->pool;
+    if (config_includes_details(p->cfg) && (reject == NULL || reject->has_task))
+        note_reply(p, r, reject);
     record_count(r, &p->record_bytes);
     if (reject != NULL && reject->has_task) {
         r->reject = reject_json(reject, r->arena);

@@ -26,6 +26,7 @@ struct task_record {
     int64_t polled_us;  /* monotonic */
     struct uuid run_id; /* of the run it may make; the same when the statement is repeated */
     struct span reject; /* {"reason","place","detail"}: to be recorded as invalid; NULL: valid */
+    struct span reply;  /* see reply_describe(); NULL without results.include */
     enum dead_reason dead_reason; /* of `reject`, or of the letter */
     struct span dead_detail;
     uint64_t generation;        /* see replay_int.h */

@@ -518,8 +518,10 @@ static enum outcome offer_retries(struct submit *s, struct task_record **records
 {
     struct fence_retry_item *items = arena_array(s->call, n, sizeof(*items));
     struct fence_retry_result *rows;
-    for (size_t i = 0; i < n; i++)
+    for (size_t i = 0; i < n; i++) {
         items[i] = fence_retry_item_of(&records[i]->message, records[i]->run_id);
+        items[i].reply.text = records[i]->reply;
+    }
     enum outcome o = fence_retry(s->fence, items, n, s->call, &rows);
     if (o != OUTCOME_OK)
         return o;

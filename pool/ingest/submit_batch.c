@@ -163,7 +163,7 @@ static size_t size_of(const struct task_record *r)
     if (!uuid_is_nil(m->upload_id)) /* not loaded yet: one in a round, beside small records */
         return FENCE_STATEMENT_BYTES / 4 * 3;
     return 512 + m->input.n + m->labels.n + m->payload.n + m->record.n + m->kafka_record.n +
-           r->reject.n;
+           r->reject.n + r->reply.n;
 }
 
 size_t round_pick(struct task_record **records, size_t n, const struct aside *aside,
@@ -215,6 +215,7 @@ struct fence_submit_item submit_item(const struct task_record *r)
     struct fence_submit_item item = {
         .of = fence_record_of(m),
         .reject = {r->reject},
+        .reply = {r->reply},
         .run_id = r->run_id,
         .not_before = DB_TIME_NULL,
         .deadline = DB_TIME_NULL,

@@ -355,6 +355,9 @@ bool message_decode(const struct raw_record *record, const struct message_limits
     *ret_reject = (struct reject){0};
     if (decode(record, limits, arena, &envelope, ret, ret_reject))
         return true;
+    enum message_type type = MESSAGE_SUBMIT;
+    bool known = read_type(envelope.value, arena, &type, &(struct reject){0});
+    ret_reject->record_type = known ? message_type_word(type) : "unknown";
     bool ambiguous = ret_reject->reason == REJECT_DUPLICATE_KEY &&
                      (span_eq_text(ret_reject->place, "/task_id") ||
                       span_eq_text(ret_reject->place, "/tenant_id"));

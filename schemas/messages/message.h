@@ -156,6 +156,7 @@ struct reject {
     enum reject_reason reason;
     struct span place;  /* JSON pointer, "byte 17" or "header content-type"; ends in NUL */
     struct span detail; /* the sentence a person reads, place included; ends in NUL */
+    const char *record_type; /* as the record says, or "unknown"; only from message_decode() */
     bool has_task;      /* tenant, task, request key, digest and source of *ret are set: it can be
                            recorded and answered */
 };

@@ -61,6 +61,17 @@ static struct span without_blanks_around(struct span s)
     return s;
 }
 
+static void write_members(struct canon_out *out, struct span object)
+{
+    if (object.n < 2)
+        return;
+    struct span inside = without_blanks_around((struct span){object.p + 1, object.n - 2});
+    if (inside.n == 0)
+        return;
+    literal(out, ",");
+    canon_bytes(out, inside.p, inside.n);
+}
+
 /* The product's own bodies are objects whose members join the envelope; what a step gave stays
  * together in "data", so that no step can put a second task_id beside the real one. */
 static void write_body(struct canon_out *out, const struct result_event *e)
@@ -74,11 +85,7 @@ static void write_body(struct canon_out *out, const struct result_event *e)
         canon_bytes(out, body.p, body.n);
         return;
     }
-    struct span inside = without_blanks_around((struct span){body.p + 1, body.n - 2});
-    if (inside.n == 0)
-        return;
-    literal(out, ",");
-    canon_bytes(out, inside.p, inside.n);
+    write_members(out, body);
 }
 
 static void write_omitted(struct canon_out *out, const struct result_event *e, const char *run)
@@ -121,7 +128,10 @@ static struct span write_value(const struct result_event *e, const struct result
 {
     struct canon_out out = {.arena = arena};
     write_envelope(&out, e, uuid, run, time);
-    if (omit)
+    write_members(&out, e->details);
+    if (omit && e->short_body.n > 0)
+        write_members(&out, e->short_body);
+    else if (omit)
         write_omitted(&out, e, run);
     else
         write_body(&out, e);
@@ -189,6 +199,12 @@ void result_encode(const struct result_event *event, const struct result_options
         if (event->tracestate.n > 0)
             add(&r, "tracestate", arena_dup(arena, event->tracestate));
     }
+    if (event->extensions)
+        add(&r, "ce_tenant", arena_dup(arena, event->tenant_id));
+    if (event->extensions && event->handler.n > 0)
+        add(&r, "ce_handler", arena_dup(arena, event->handler));
+    for (size_t i = 0; i < event->n_reply_headers; i++)
+        add(&r, event->reply_headers[i].name.p, event->reply_headers[i].value);
     *ret = r;
 }
 

@@ -31,6 +31,13 @@ struct result_event {
     struct span recovery; /* the same; RESULT_RECOVERY_HEADER */
     struct span traceparent;
     struct span tracestate;
+
+    /* From event_add_details(); otherwise zero. */
+    bool extensions;     /* adds the headers ce_tenant and ce_handler */
+    struct span details; /* JSON object whose fields join the envelope */
+    struct span short_body; /* if set, it replaces a body that is too large, in place of `omitted` */
+    const struct raw_header *reply_headers; /* at most RESULT_MAX_REPLY_HEADERS */
+    size_t n_reply_headers;
 };
 
 enum result_encoding { RESULT_JSON, RESULT_MSGPACK };
@@ -43,8 +50,11 @@ struct result_options {
     bool omit_body;   /* the broker refused it all the same */
 };
 
+/* Of a published value. Kafka's default limit is 1,000,000 bytes with the headers. */
+#define RESULT_MAX_BYTES 960000
 #define RESULT_RECOVERY_HEADER "holdfast-recovery"
-#define RESULT_MAX_HEADERS 16
+#define RESULT_MAX_REPLY_HEADERS 16
+#define RESULT_MAX_HEADERS (17 + RESULT_MAX_REPLY_HEADERS)
 #define RESULT_SCHEMA_URN "urn:holdfast:schema:result:" /* ce_dataschema: this, the type, ":1" */
 
 /* In the arena; values end in NUL. */

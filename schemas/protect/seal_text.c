@@ -110,7 +110,8 @@ static void open_form(const struct seal *seal, struct span form, enum seal_text_
         return;
     result->left++;
     if (opened == SEAL_NO_KEY &&
-        (starts_field(text_span(out), "\"detail\"") || starts_field(text_span(out), "\"why\"")))
+        (starts_field(text_span(out), "\"detail\"") || starts_field(text_span(out), "\"why\"") ||
+         starts_field(text_span(out), "\"reply_headers\"")))
         result->missing_key = why;
     if (opened == SEAL_NO_KEY && mode == SEAL_TEXT_SHOW)
         text_addf(out, "sealed with %.*s", SPAN_ARG(seal_missing_key(seal, span_of(value), arena)));

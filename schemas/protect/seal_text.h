@@ -28,7 +28,7 @@ enum seal_text_mode {
 struct opened_texts {
     struct span text; /* the input itself if it holds no encrypted text */
     size_t left;      /* encrypted texts that could not be decrypted, and stay as they are */
-    /* Null, or why the reason in a JSON field "detail" or "why" needs another key. */
+    /* Null, or why the JSON field "detail", "why" or "reply_headers" needs another key. */
     struct span missing_key;
 };
 

@@ -31,6 +31,17 @@ def validator(name):
                                            format_checker=jsonschema.Draft202012Validator.FORMAT_CHECKER)
 
 
+def result_problems(event, headers):
+    """The schemas are open for consumers, but holdfast publishes only the fields and headers that they declare."""
+    name = "result." + (event["type"] if re.match(r"(run|operation|submission)\.", event["type"]) else "event")
+    found = []
+    for schema, value in ((name, event), ("result.headers", headers)):
+        closed = {"$ref": f"{BASE}{schema}.schema.json", "unevaluatedProperties": False}
+        check = jsonschema.Draft202012Validator(closed, registry=REGISTRY)
+        found += [f"{event['type']}: {error.json_path}: {error.message[:300]}" for error in check.iter_errors(value)]
+    return found
+
+
 def tasks():
     check = validator("task")
     compared = 0
@@ -65,7 +76,7 @@ def encoded():
             problems.append(f"{name}: {error.json_path}: {error.message}\n  {text}")
         seen.setdefault(name, set()).update(required_members(message, name))
         stranger = dict(message, stranger=1)
-        open_ended = name.startswith("dead-letter")  # the record's own headers stand there, too
+        open_ended = name.startswith(("dead-letter", "result."))  # a record's own headers; fields of later releases
         if validator(name).is_valid(stranger) != open_ended:
             problems.append(f"{name}: a member that nobody knows is {'refused' if open_ended else 'accepted'}")
     unseen = set(SCHEMAS) - set(seen) - {"common", "task"}
@@ -108,4 +119,5 @@ def main():
         sys.exit(1)
 
 
-main()
+if __name__ == "__main__":
+    main()

@@ -1,6 +1,7 @@
 -- The part 'reason' of sealed_values(), sealed_replace() and sealed_keys(). Its values are JSON strings. Internal.
 
--- reason_stores: every column that stores a reason. field: the path within a jsonb column. only_if: the rows that have one there.
+-- reason_stores: every column that stores a reason, or reply headers, which are encrypted in the same form.
+-- field: the path within a jsonb column. only_if: the rows that have one there.
 -- The numbers order the pages of a rekey.
 CREATE OR REPLACE FUNCTION @schema@.reason_stores()
 RETURNS TABLE (n integer, relation text, keys text[], col text, field text[], only_if text)
@@ -18,7 +19,10 @@ LANGUAGE sql IMMUTABLE AS $$
            (11, 'gate_log', '{log_id}', 'reason', NULL, 'true'),
            (12, 'control', '{the_one}', 'gate_reason', NULL, 'true'),
            (13, 'rollbacks', '{run_id}', 'reason', NULL, 'requested_by IS NOT NULL'),
-           (14, 'tenant_pauses', '{tenant_id}', 'pause_reason', NULL, 'true')
+           (14, 'tenant_pauses', '{tenant_id}', 'pause_reason', NULL, 'true'),
+           (15, 'signals', '{tenant_id,task_id,signal_id}', 'start', '{reply,headers}', 'true'),
+           (16, 'run_data', '{run_id}', 'reply', '{headers}', 'true'),
+           (17, 'outbox_events', '{shard,seq}', 'body', '{$reply,headers}', 'type LIKE ''submission.%''')
 $$;
 
 -- reason_expression: SQL for a row's reason as jsonb, or NULL.

@@ -71,7 +71,8 @@ BEGIN
     PERFORM @schema@.create_runs(clock_timestamp(), ARRAY[v_next], ARRAY[r.tenant_id], ARRAY[r.task_id], ARRAY[r.handler], ARRAY[r.priority],
         ARRAY[r.max_attempts], ARRAY[r.deadline], NULL, ARRAY[r.first_run_id], ARRAY[r.run_id], NULL,
         ARRAY[@schema@.whole_input(d.input, d.input_parts)], ARRAY[d.labels], ARRAY[d.traceparent], ARRAY[d.tracestate],
-        ARRAY[jsonb_build_object('retry_of', r.run_id)], p_kafka_records => ARRAY[d.kafka_record])
+        ARRAY[jsonb_build_object('retry_of', r.run_id)], p_kafka_records => ARRAY[d.kafka_record],
+        p_replies => ARRAY[d.reply])
     FROM @schema@.agent_runs r, @schema@.run_data d WHERE r.run_id = v_holder.run_id AND d.run_id = v_holder.run_id;
     UPDATE @schema@.flow_runs f SET state = 'waiting', key = p_key, other_keys = v_holder.other_keys, at = v_first WHERE f.run_id = v_next;
     UPDATE @schema@.agent_runs r SET failing_since = v_since WHERE r.run_id = v_next;

@@ -8,6 +8,7 @@
 -- out. Kafka no longer remembers whether they were published, so a person looks at them (relay_position counts them).
 -- p_names_only: without bodies, for who only wants to know which events there are: of them there may be gigabytes.
 -- Otherwise a shard's rows end once their bodies reach 16 MiB.
+-- p_details: also the columns details and answer; see event_details.sql.
 --
 -- Answer per shard, in the order asked: rows with outcome ok; none: nothing to publish; or a single row gate_closed or
 -- not_holder. item is the shard's ordinal in the call. Who is not the holder hears that, also while the gate is closed: it
@@ -21,11 +22,11 @@
 -- together; 25001. Locks: gate (shared). Tables: control, service_leases, outbox_events.
 CREATE OR REPLACE FUNCTION @iface@.events_read(p_shards integer[], p_owner text, p_epochs bigint[], p_afters bigint[],
                                                p_limits integer[], p_max_age_ms bigint DEFAULT NULL,
-                                               p_names_only boolean DEFAULT false)
+                                               p_names_only boolean DEFAULT false, p_details boolean DEFAULT false)
 RETURNS TABLE (item integer, outcome text, seq bigint, event_id uuid, tenant_id text, task_id text, run_id uuid,
                type text, epoch bigint, revision bigint, timeline bigint, at timestamptz, body jsonb, traceparent text,
                tracestate text, lsn text, system_identifier text, server_timeline bigint, server_start timestamptz,
-               open_xid bigint, next_xid bigint, handler text, recovery text)
+               open_xid bigint, next_xid bigint, handler text, recovery text, details jsonb, answer jsonb)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
 SET lock_timeout = '2s'
@@ -67,7 +68,9 @@ BEGIN
     -- An index scan per shard, which gives the order of the sequence.
     RETURN QUERY
     SELECT i.n::integer, 'ok', q.seq, q.event_id, q.tenant_id, q.task_id, q.run_id, q.type, q.epoch,
-           q.revision, q.timeline, q.at, CASE WHEN NOT p_names_only THEN q.body END, q.traceparent, q.tracestate,
+           q.revision, q.timeline, q.at,
+           CASE WHEN p_names_only THEN NULL WHEN q.type ^@ 'submission.' THEN q.body - '$reply' ELSE q.body END,
+           q.traceparent, q.tracestate,
            (SELECT coalesce(@schema@.flushed_lsn(c.failover_mode)::text, '0/0') FROM @schema@.control c), v_system,
            (SELECT @schema@.timeline_of(c.failover_mode, c.timeline) FROM @schema@.control c), v_start,
            v_writer, (SELECT pg_snapshot_xmax(pg_current_snapshot())::text::bigint),
@@ -77,12 +80,14 @@ BEGIN
                 THEN (SELECT @schema@.recovery_facts(r.run_id) FROM @schema@.agent_runs r
                       WHERE r.run_id = q.run_id AND (r.plain AND r.status = 'succeeded') IS NOT TRUE)
                 WHEN q.type IN ('operation.succeeded', 'operation.failed') AND q.body #>> '{operation,tool_name}' = 'holdfast.task'
-                THEN @schema@.child_facts(q.body #>> '{operation,operation_id}') END::text
+                THEN @schema@.child_facts(q.body #>> '{operation,operation_id}') END::text,
+           CASE WHEN p_details THEN @schema@.event_details(q.type, q.run_id, q.body) END,
+           CASE WHEN p_details THEN @schema@.event_answer(q.type, q.tenant_id, q.run_id, q.body) END
       FROM unnest(p_shards, p_afters, p_limits) WITH ORDINALITY i (shard, after, most, n),
            LATERAL (SELECT * FROM @schema@.outbox_events e
                      WHERE e.shard = i.shard AND e.seq > coalesce(i.after, 0) AND e.at >= v_oldest
                      ORDER BY e.seq
-                     LIMIT CASE WHEN p_names_only THEN i.most ELSE @schema@.fitting_events(i.shard, i.after, v_oldest, i.most) END) q
+                     LIMIT CASE WHEN p_names_only THEN i.most ELSE @schema@.fitting_events(i.shard, i.after, v_oldest, i.most, p_details) END) q
      WHERE v_open AND i.n = ANY (v_held);
 END
 $$;

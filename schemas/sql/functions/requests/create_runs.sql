@@ -17,7 +17,8 @@ CREATE OR REPLACE FUNCTION @schema@.create_runs(p_t timestamptz, p_run_ids uuid[
     p_not_before timestamptz[], p_first uuid[], p_prev uuid[], p_fresh boolean[], p_inputs jsonb[], p_labels jsonb[],
     p_traceparents text[], p_tracestates text[], p_details jsonb[], p_items integer[] DEFAULT NULL,
     p_new_tasks boolean DEFAULT false, p_attempts integer[] DEFAULT NULL, p_owner text DEFAULT NULL,
-    p_until timestamptz DEFAULT NULL, p_kafka_records jsonb[] DEFAULT NULL, p_join boolean[] DEFAULT NULL) RETURNS void
+    p_until timestamptz DEFAULT NULL, p_kafka_records jsonb[] DEFAULT NULL, p_join boolean[] DEFAULT NULL,
+    p_replies jsonb[] DEFAULT NULL) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     v_items  integer[] := coalesce(p_items, @schema@.ordinals(cardinality(p_run_ids)));
@@ -63,8 +64,9 @@ BEGIN
            CASE WHEN leased THEN 1 END, CASE WHEN leased THEN p_t END, CASE WHEN leased THEN p_owner END,
            p_new_tasks AND NOT held AND p_details[n] IS NULL, v_asked[n] IS NULL AND p_max_attempts[n] = 3
     FROM (SELECT n, p_attempts[n] IS NOT NULL AS leased, n = ANY (v_held) AS held FROM unnest(v_items) n) i;
-    INSERT INTO @schema@.run_data (run_id, input, labels, traceparent, tracestate, kafka_record)
-    SELECT p_run_ids[n], coalesce(p_inputs[n], '{}'), p_labels[n], p_traceparents[n], p_tracestates[n], p_kafka_records[n]
+    INSERT INTO @schema@.run_data (run_id, input, labels, traceparent, tracestate, kafka_record, reply)
+    SELECT p_run_ids[n], coalesce(p_inputs[n], '{}'), p_labels[n], p_traceparents[n], p_tracestates[n], p_kafka_records[n],
+           p_replies[n]
     FROM unnest(v_items) n;
     IF '{}' <> ANY (p_labels) THEN
         PERFORM @schema@.index_labels(p_t, v_items, p_run_ids, p_labels);

@@ -15,6 +15,7 @@
 --   p_decisions          about effects and signals after the cut; see decide_effects() and mailbox/reuse.sql
 --   p_traceparent, p_tracestate   NULL: those of the retried run
 --   p_task_wait_ms       as in submit
+--   p_reply              as in submit; the new run keeps only its headers, in place of the submission's
 --
 -- Outcomes: created, task_active, unsettled_operations (named: of the run that is retried; and of all runs of the submission the
 --           effects that are being undone, or whose undoing failed; also any rollback in progress), run_mismatch, missing; duplicate (first_outcome),
@@ -33,7 +34,7 @@ CREATE OR REPLACE FUNCTION @iface@.retry(
     p_run_id uuid[], p_new_run_id uuid[], p_fresh boolean[], p_allow_unsettled boolean[], p_reason text[],
     p_traceparent text[], p_tracestate text[], p_resume boolean[] DEFAULT NULL, p_task_wait_ms bigint DEFAULT NULL,
     p_from text[] DEFAULT NULL, p_allow_superseded boolean[] DEFAULT NULL, p_followed_by uuid[] DEFAULT NULL,
-    p_allow_after_hook boolean[] DEFAULT NULL, p_decisions jsonb[] DEFAULT NULL)
+    p_allow_after_hook boolean[] DEFAULT NULL, p_decisions jsonb[] DEFAULT NULL, p_reply jsonb[] DEFAULT NULL)
 RETURNS TABLE (item integer, outcome text, first_outcome text, run_id uuid, due boolean, epoch bigint, unsettled text[],
     again text[], warning text)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -150,6 +151,8 @@ BEGIN
                array_agg(@schema@.whole_input(d.input, d.input_parts) ORDER BY k.ord) AS inputs,
                array_agg(d.labels ORDER BY k.ord) AS labels,
                array_agg(d.kafka_record ORDER BY k.ord) AS kafka_records,
+               array_agg(coalesce(jsonb_set(coalesce(d.reply, '{}'), '{headers}', p_reply[k.n] -> 'headers'), d.reply)
+                         ORDER BY k.ord) AS replies,
                array_agg(coalesce(p_traceparent[k.n], d.traceparent) ORDER BY k.ord) AS traceparents,
                array_agg(CASE WHEN p_traceparent[k.n] IS NULL THEN d.tracestate ELSE p_tracestate[k.n] END
                          ORDER BY k.ord) AS tracestates,
@@ -162,7 +165,7 @@ BEGIN
         PERFORM @schema@.end_waiting_run(t, v_prev[n], 'retry', p_new_run_id[n]) FROM unnest(v_new) n WHERE v_prev[n] = ANY (v_open);
         PERFORM @schema@.create_runs(t, h.run_ids, h.tenants, h.tasks, h.handlers, h.priorities, h.attempts, h.deadlines,
             h.not_before, h.firsts, h.prevs, h.fresh, h.inputs, h.labels, h.traceparents, h.tracestates, h.details,
-            p_kafka_records => h.kafka_records);
+            p_kafka_records => h.kafka_records, p_replies => h.replies);
         PERFORM @schema@.pass_keys(t, v_prev[n], p_new_run_id[n]) FROM unnest(v_new) n WHERE v_prev[n] = ANY (v_open);
         PERFORM @schema@.pass_task(v_prev[n], p_new_run_id[n]) FROM unnest(v_new) n WHERE v_prev[n] = ANY (v_open);
         PERFORM @schema@.queue_by_key(array_agg(u.run_id), array_agg(k.key), array_agg(k.max_running))
@@ -184,7 +187,8 @@ BEGIN
     PERFORM @schema@.emit(t, array_agg(NULL::uuid), array_agg(p_tenant[g.n] ORDER BY g.n), array_agg(v_tasks[g.n] ORDER BY g.n),
         array_agg('submission.rejected'::text), array_agg(0::bigint), array_agg(0::bigint),
         array_agg(jsonb_build_object('failure', jsonb_build_object('reason', v_outcome[g.n],
-            'request_id', substr(v_keys[g.n], 3), 'source', p_source[g.n]) || coalesce(v_detail[g.n], '{}')) ORDER BY g.n))
+            'request_id', substr(v_keys[g.n], 3), 'source', p_source[g.n]) || coalesce(v_detail[g.n], '{}'))
+            || jsonb_strip_nulls(jsonb_build_object('$reply', p_reply[g.n])) ORDER BY g.n))
     FROM generate_series(1, v_n) AS g(n)
     WHERE v_outcome[g.n] IN ('missing', 'not_allowed', 'unsettled_operations') AND v_tasks[g.n] IS NOT NULL
       AND p_own_key[g.n] AND p_source[g.n] ~ '/[0-9]+/[0-9]+/[0-9]+$';

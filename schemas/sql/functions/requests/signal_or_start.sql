@@ -4,7 +4,7 @@
 --   p_tenant … p_payload, p_signal_record   as in signal
 --   p_handler … p_concurrency_limit   as in submit; kept with the signal, which starts a run later if it is left waiting
 --   p_is_input                  the input is the payload; NULL: if the two are equal
---   p_task_wait_ms, p_kafka_record   as in submit
+--   p_task_wait_ms, p_kafka_record, p_reply   as in submit
 --
 -- Outcomes: created (a run was started and signalled); otherwise those of signal, except waiting.
 -- No run is started after a failed link of continue_as_new. The signal is delivered to the mailbox, and waits for a retry.
@@ -16,7 +16,8 @@ CREATE OR REPLACE FUNCTION @iface@.signal_or_start(
     p_handler text[], p_run_id uuid[], p_input jsonb[], p_priority integer[], p_not_before timestamptz[],
     p_deadline timestamptz[], p_max_attempts integer[], p_labels jsonb[], p_traceparent text[], p_tracestate text[],
     p_concurrency_key text[], p_concurrency_limit integer[], p_task_wait_ms bigint DEFAULT NULL,
-    p_is_input boolean[] DEFAULT NULL, p_kafka_record jsonb[] DEFAULT NULL, p_signal_record jsonb[] DEFAULT NULL)
+    p_is_input boolean[] DEFAULT NULL, p_kafka_record jsonb[] DEFAULT NULL, p_signal_record jsonb[] DEFAULT NULL,
+    p_reply jsonb[] DEFAULT NULL)
 RETURNS TABLE (item integer, outcome text, first_outcome text, run_id uuid, woke boolean, epoch bigint)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
@@ -88,11 +89,13 @@ BEGIN
                               array_agg(p_deadline[n]) AS deadlines, array_agg(p_max_attempts[n]) AS attempts,
                               array_agg(p_labels[n]) AS labels, array_agg(p_traceparent[n]) AS parents, array_agg(p_kafka_record[n]) AS records,
                               array_agg(p_tracestate[n]) AS states, array_agg(p_concurrency_key[n]) AS groups,
-                              array_agg(p_concurrency_limit[n]) AS limits, array_agg(false) AS never, array_agg(NULL::jsonb) AS rejects
+                              array_agg(p_concurrency_limit[n]) AS limits, array_agg(false) AS never, array_agg(NULL::jsonb) AS rejects,
+                              array_agg(p_reply[n]) AS replies
                        FROM unnest(v_new) n) a,
                       @iface@.submit(a.tenants, a.tasks, a.keys, a.never, a.digests, a.sources, a.bys, a.rejects, a.handlers, a.run_ids,
                           a.inputs, a.priorities, a.not_before, a.deadlines, a.attempts, a.never, a.never, a.labels, a.parents, a.states,
-                          p_concurrency_key => a.groups, p_concurrency_limit => a.limits, p_kafka_record => a.records) r
+                          p_concurrency_key => a.groups, p_concurrency_limit => a.limits, p_kafka_record => a.records,
+                          p_reply => a.replies) r
         LOOP
             v_start[v_new[s.item]] := s.outcome;
             v_due[v_new[s.item]] := s.due;
@@ -110,6 +113,7 @@ BEGIN
              p_start => ARRAY(SELECT @schema@.start_options(p_run_id[n], p_handler[n], p_priority[n], p_not_before[n], p_deadline[n],
                                          p_max_attempts[n], p_labels[n], p_traceparent[n], p_tracestate[n], p_concurrency_key[n],
                                          p_concurrency_limit[n], p_by[n], coalesce(p_is_input[n], p_input[n] = p_payload[n]))
+                                     || jsonb_strip_nulls(jsonb_build_object('reply', p_reply[n]))
                               FROM generate_series(1, v_n) n),
              p_start_input => ARRAY(SELECT coalesce(u.input, '{}') FROM unnest(p_input) AS u(input)), p_start_record => p_kafka_record,
              p_signal_record => p_signal_record) g;

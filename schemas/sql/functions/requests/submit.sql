@@ -16,6 +16,7 @@
 --                      1 for a free slot, 0 to prefetch, NULL for no lease. A run that has to wait, or would overtake a
 --                      ready run of its handler, is queued as usual. p_owner is new for each batch and the same for a repeat.
 --   p_kafka_record     the position, key and headers of a source's record, for the handler
+--   p_reply            what the record's answer repeats of it; see event_details.sql
 --   p_task_wait_ms     if 1 to 5000, replaces the 5 s wait for a task that another transaction holds, such as an open enqueue()
 --
 -- attempt, input: set if p_owner holds the run. A repeated call reports the leases that are still valid and extends none.
@@ -38,7 +39,8 @@ CREATE OR REPLACE FUNCTION @iface@.submit(
     p_allow_unsettled boolean[], p_labels jsonb[], p_traceparent text[], p_tracestate text[], p_reason text[] DEFAULT NULL,
     p_dedup boolean[] DEFAULT NULL, p_concurrency_key text[] DEFAULT NULL, p_concurrency_limit integer[] DEFAULT NULL,
     p_owner text DEFAULT NULL, p_ttl_ms bigint DEFAULT NULL, p_attempt integer[] DEFAULT NULL,
-    p_task_wait_ms bigint DEFAULT NULL, p_kafka_record jsonb[] DEFAULT NULL, p_join boolean[] DEFAULT NULL)
+    p_task_wait_ms bigint DEFAULT NULL, p_kafka_record jsonb[] DEFAULT NULL, p_join boolean[] DEFAULT NULL,
+    p_reply jsonb[] DEFAULT NULL)
 RETURNS TABLE (item integer, outcome text, first_outcome text, run_id uuid, due boolean, epoch bigint, detail jsonb,
     attempt integer, input jsonb)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -143,7 +145,8 @@ BEGIN
         END IF;
         v_new := array_remove(v_new, i);
         IF d.o_key IS NOT NULL THEN
-            v_events := v_events || @schema@.submission_event(s, d.o_outcome, d.o_first, d.o_run_id, d.o_detail);
+            v_events := v_events || @schema@.submission_event(s, d.o_outcome, d.o_first, d.o_run_id, d.o_detail,
+                                                              p_reply[i]);
         END IF;
         IF tasks.o_made[i] THEN
             DELETE FROM @schema@.agent_tasks k WHERE k.tenant_id = s.tenant_id AND k.task_id = s.task_id;
@@ -162,7 +165,7 @@ BEGIN
     END IF;
     PERFORM @schema@.create_runs(t, p_run_id, p_tenant, p_task, p_handler, p_priority, p_max_attempts, p_deadline, p_not_before,
         NULL, NULL, NULL, p_input, p_labels, p_traceparent, p_tracestate, v_detail, v_new, v_plain, v_attempt, p_owner, t + v_ttl,
-        p_kafka_record, p_join);
+        p_kafka_record, p_join, p_reply);
     PERFORM @schema@.keep_requests(t, 'submit', p_tenant, v_keys, p_digest, p_source, p_task, v_run, v_outcome, v_detail, p_by);
     IF v_plain THEN
         RETURN QUERY

@@ -34,6 +34,7 @@ BEGIN
     UPDATE @schema@.run_data d
        SET input = v_mark, output = CASE WHEN @schema@.holds_state(d.run_id) THEN d.output WHEN d.output IS NOT NULL THEN v_mark END,
            failure = CASE WHEN d.failure IS NOT NULL THEN v_mark || '{"reason": "erased"}' END,
+           reply = d.reply - 'headers',
            labels = NULL, kafka_record = NULL, tracestate = NULL, erased_at = coalesce(d.erased_at, clock_timestamp())
      WHERE d.run_id = ANY (p_runs);
     DELETE FROM @schema@.run_labels l WHERE l.run_id = ANY (p_runs);

@@ -1,0 +1,115 @@
+-- What results.include adds to events. It is read when they are published, so no write depends on it. Internal.
+--
+-- Only a record's *reply* has to be stored: {record_type, request_id, headers}. The headers are one string, encrypted
+-- like a reason. A run has it in run_data.reply, and passes it to its retries and continuations. The event of a record
+-- that created no run has it in the field $reply of its body, which events_read() removes.
+
+-- parent_of: {task_id, run_id} of the run that started this one as its child, or NULL.
+-- A call stays with one run of the link in which it got its result, or moves on to the last link.
+CREATE OR REPLACE FUNCTION @schema@.parent_of(r @schema@.agent_runs) RETURNS jsonb
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (SELECT jsonb_build_object('task_id', p.task_id, 'run_id', p.run_id)
+            FROM (SELECT @schema@.chain_of(r.first_run_id)
+                  UNION SELECT @schema@.chain_of(@schema@.last_link(r.first_run_id))) h (run_id)
+            CROSS JOIN LATERAL (SELECT * FROM @schema@.child_runs x WHERE x.run_id = h.run_id OFFSET 0) c
+            CROSS JOIN LATERAL (SELECT * FROM @schema@.agent_runs x WHERE x.run_id = c.parent_run_id OFFSET 0) p
+            ORDER BY p.created_at DESC LIMIT 1);
+END $$;
+
+-- run_details: {handler, submitted_at, request_id, labels, parent}, as far as the run has them. Nothing is encrypted.
+CREATE OR REPLACE FUNCTION @schema@.run_details(p_run_id uuid) RETURNS jsonb
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    x         record;
+    v_origin  uuid := p_run_id;
+    v_at      timestamptz;
+    v_parent  jsonb;
+    v_request text;
+BEGIN
+    SELECT r.handler, r.first_run_id, r.created_at, r.plain, d.labels, d.reply INTO x FROM @schema@.agent_runs r
+    CROSS JOIN LATERAL (SELECT y.labels, y.reply FROM @schema@.run_data y WHERE y.run_id = p_run_id OFFSET 0) d
+    WHERE r.run_id = p_run_id;
+    IF NOT FOUND THEN
+        RETURN NULL;
+    END IF;
+    v_at := x.created_at;
+    IF x.plain IS NOT TRUE THEN
+        SELECT coalesce(k.origin_run_id, f.run_id), coalesce(k.origin_at, f.created_at) INTO v_origin, v_at
+        FROM @schema@.agent_runs f LEFT JOIN @schema@.run_links k ON k.run_id = x.first_run_id
+        WHERE f.run_id = x.first_run_id;
+        v_parent := (SELECT @schema@.parent_of(r) FROM @schema@.agent_runs r WHERE r.run_id = p_run_id);
+    END IF;
+    v_request := x.reply ->> 'request_id';
+    IF x.reply -> 'record_type' IS NULL AND v_parent IS NULL THEN -- from enqueue(), or stored without the option
+        v_request := (SELECT substr(q.request_key, 3)
+                      FROM (SELECT * FROM @schema@.requests a WHERE a.created_at = v_at OFFSET 0) q
+                      WHERE q.run_id = v_origin AND q.outcome = 'created' AND q.verb = 'submit'
+                        AND q.request_key LIKE 'r:%' LIMIT 1);
+    END IF;
+    RETURN jsonb_strip_nulls(jsonb_build_object(
+        'handler', x.handler, 'submitted_at', to_char(v_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'),
+        'request_id', v_request, 'labels', x.labels, 'parent', v_parent));
+END $$;
+
+-- event_details: run_details() for the end of a run, {record_type} for a rejection, and otherwise NULL.
+CREATE OR REPLACE FUNCTION @schema@.event_details(p_type text, p_run_id uuid, p_body jsonb) RETURNS jsonb
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    IF p_type IN ('run.succeeded', 'run.failed', 'run.cancelled', 'run.continued') THEN
+        RETURN @schema@.run_details(p_run_id);
+    ELSIF p_type = 'submission.rejected' THEN
+        RETURN jsonb_build_object('record_type', coalesce(p_body #>> '{$reply,record_type}',
+            CASE WHEN @schema@.partition_of(p_body #>> '{failure,source}') IS NULL THEN 'submit' ELSE 'unknown' END));
+    END IF;
+    RETURN NULL;
+END $$;
+
+-- task_outcome: {status, run_id, reply_headers} of the last retry or continuation of a run. If that has ended, also its
+-- output or failure as stored, or the size of one that no event could hold as omitted_bytes.
+CREATE OR REPLACE FUNCTION @schema@.task_outcome(p_run_id uuid) RETURNS jsonb
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_link  uuid := coalesce((SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id), p_run_id);
+    v_last  uuid := @schema@.last_of_chain(@schema@.last_link(v_link));
+    v_facts jsonb;
+    v_bytes bigint;
+    x       record;
+BEGIN
+    SELECT r.status, d.reply, CASE r.status WHEN 'succeeded' THEN d.output ELSE d.failure END AS result INTO x
+    FROM @schema@.agent_runs r, @schema@.run_data d WHERE r.run_id = v_last AND d.run_id = v_last;
+    IF NOT FOUND THEN
+        RETURN '{"status": "purged"}';
+    END IF;
+    v_facts := jsonb_build_object('status', x.status, 'run_id', v_last);
+    IF x.status IN ('pending', 'running') THEN
+        RETURN v_facts || jsonb_build_object('reply_headers', x.reply -> 'headers');
+    END IF;
+    v_bytes := CASE WHEN pg_column_size(x.result) >= 4096 THEN @schema@.body_bytes(x.result) END;
+    -- jsonb can take six times as much as the text.
+    RETURN v_facts || CASE WHEN v_bytes > 6000000 THEN jsonb_build_object('omitted_bytes', v_bytes)
+        ELSE jsonb_build_object(CASE x.status WHEN 'succeeded' THEN 'output' ELSE 'failure' END, x.result) END;
+END $$;
+
+-- event_answer: the additions that may be encrypted, or NULL. reply_headers are those of the record that the event
+-- answers, and a duplicate has the outcome of the earlier record as first.
+CREATE OR REPLACE FUNCTION @schema@.event_answer(p_type text, p_tenant text, p_run_id uuid, p_body jsonb) RETURNS jsonb
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_first jsonb;
+BEGIN
+    IF p_type IN ('run.succeeded', 'run.failed', 'run.cancelled') THEN
+        RETURN (SELECT jsonb_build_object('reply_headers', d.reply -> 'headers') FROM @schema@.run_data d
+                WHERE d.run_id = p_run_id AND d.reply ? 'headers');
+    ELSIF p_type NOT IN ('submission.duplicate', 'submission.rejected') THEN
+        RETURN NULL;
+    ELSIF p_body #>> '{submission,first_outcome}' IN ('created', 'duplicate') THEN
+        v_first := @schema@.task_outcome(p_run_id);
+    ELSIF p_type = 'submission.duplicate' THEN
+        v_first := jsonb_build_object('status', 'rejected', 'failure',
+            jsonb_build_object('reason', p_body #> '{submission,first_outcome}')
+            || coalesce((SELECT q.detail FROM @schema@.requests q WHERE q.tenant_id = p_tenant
+                           AND q.request_key = 'r:' || (p_body #>> '{submission,request_id}')), '{}'));
+    END IF;
+    RETURN jsonb_build_object('reply_headers', p_body #> '{$reply,headers}', 'first', v_first);
+END $$;
