@@ -17,6 +17,7 @@ COMMITS = {
     "0.4.0": "a445c3eb733e3399273328c0b8db7bba9a8c8b99",
     "0.5.0": "5f015c039cf364a29e88d3eb04e2919d41911108",
     "0.6.0": "a67893f5f39a62c1c77fe08bb6201b57bb4a5272",
+    "0.7.0": "6d29ffe3e4c8055abcc9a532750e1c3be3cf2cc0",
 }
 LATEST = list(COMMITS)[-1]
 

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import psycopg
 import pytest
-from release import COMMITS
+from release import COMMITS, LATEST
 from stack import ROOT, free_port
 from world import ScenePod, World
 
@@ -46,7 +46,7 @@ SQL_INTERFACE = """
      WHERE table_schema LIKE 'holdfast%'"""
 
 
-def releases_since(first, by_default=("0.5.0",)):
+def releases_since(first, by_default=(LATEST,)):
     """Fixture parameters. Only the full check upgrades from releases other than `by_default`."""
     versions = list(COMMITS)
     return [

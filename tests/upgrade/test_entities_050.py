@@ -55,7 +55,7 @@ TASKS = {
 }
 
 
-@pytest.mark.full_cases("0.5")
+@pytest.mark.full
 @pytest.mark.parametrize("defaults", ["0.6", "0.5"])
 def test_repairs_of_the_release_are_finished(services, tmp_path, defaults):
     old = released_binary("0.5.0")

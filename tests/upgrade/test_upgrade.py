@@ -6,12 +6,12 @@ import subprocess
 from collections import Counter
 
 import pytest
-from release import LATEST, released_binary
+from release import COMMITS, released_binary
 from rollout import NEW, Rollout, fields, installation, releases_since
 from world import always
 
 
-@pytest.fixture(scope="module", params=releases_since("0.1.0", by_default=("0.5.0", LATEST)))
+@pytest.fixture(scope="module", params=releases_since("0.1.0", by_default=list(COMMITS)[-2:]))
 def release(request):
     return request.param
 
