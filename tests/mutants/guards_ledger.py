@@ -90,7 +90,7 @@ RECORDS = (
            without("record_result", " AND o.claimed_attempt = p_attempt"),
            ledger("record_result")),
     Mutant("result_digest", "canonical digest", "the answer to another request settles an operation",
-           without("record_result", " AND o.request_digest = i.digest"), ledger("record_result")),
+           without("record_result", " AND o.request_digest = p_digest"), ledger("record_result")),
     Mutant("result_late", "unknown stays unknown", "a late refusal settles what somebody took for unknown",
            without("record_result", "o.status = 'dispatching'", "o.status IN ('dispatching', 'unknown')"),
            ledger("record_result")),

@@ -85,7 +85,7 @@ HOLDER = (
            without("release", " AND d.status IN ('pending', 'running'))", ")"),
            sql(LIFE + "release_keeps_the_epoch_and_never_disturbs_a_successor")),
     Mutant("superseded", "epoch", "a write of a term long gone is answered as if it were merely late",
-           without("commit_fence", "WHEN p_epochs[n] < r.prev_commit_epoch THEN 'superseded'"),
+           without("commit_fence", "WHEN p_epoch < r.prev_commit_epoch THEN 'superseded'"),
            sql(COMMITS + "the_previous_epoch_is_remembered_and_older_ones_are_superseded")),
     Mutant("commit_digest", "unknown commit", "another content under the same commit_id is taken for applied",
            without("commit_fence", "THEN 'reused'", "THEN 'ok'"),
@@ -309,7 +309,7 @@ LEAN = "runs/test_lean.py::test_"
 QUEUED = sql(LEAN + "a_run_that_must_wait_is_not_leased")
 SHORT_PATHS = (
     Mutant("submit_gate", "gate at submit", "a new run starts while the gate is closed",
-           without("submit", " AND @schema@.why_closed(c) IS NULL"), QUEUED),
+           without("submit", "o_controls AND @schema@.why_closed(c) IS NULL", "o_controls"), QUEUED),
     Mutant("submit_controls", "control grace", "a run starts although its cancellation arrived first",
            without("submit", "IF v_leases AND NOT tasks.o_controls", "IF v_leases"), QUEUED),
     Mutant("submit_queue", "queue order", "a new run overtakes the queue or exceeds its handler's limit",

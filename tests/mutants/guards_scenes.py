@@ -9,14 +9,15 @@ def of(name, guard, harm, edits, letter=None):
 # Two guards recognize a record that is read again: its request key, and its run's ID, which is derived from the record.
 ANSWERED = without("submit_decision", "IF q.outcome IS NOT NULL THEN", "IF false THEN") + (
     ("schemas/messages/run_id.c", "record->timestamp_ms <= 0 ||", "record->timestamp_ms != 0 ||"),)
-FENCE = without("commit_fence", "l.owner = p_owners[n] AND l.epoch = p_epochs[n] AND ")
+FENCE = without("commit_fence", "l.owner = p_owner AND l.epoch = p_epoch AND ")
 LOCKED = "    PERFORM 1 FROM @schema@.{} WHERE {}.run_id = ANY (p_run_ids) ORDER BY {}.run_id FOR NO KEY UPDATE;\n"
 OWN_PRODUCER = (("outbox/relay/relay.c", "sizeof s->transactional_id, \"%s-%d\",\n                       relay->results.state_topic, (int)number);",
                  "sizeof s->transactional_id, \"%s-%d-%lld\",\n                       relay->results.state_topic, (int)number, (long long)clock_mono_us());"),)
 
 SHOWN = (
     of("A_continuous_checkpoints", "revision", "a write leaves no trace that the next one could tell",
-       without("commit_writes", "    SET revision = r.revision + 1,\n", "    SET revision = r.revision,\n")),
+       without("commit_writes", "    SET revision = r.revision + 1,\n", "    SET revision = r.revision,\n")
+       + without("commit_plain", "o_revision := p_revision + 1;", "o_revision := p_revision;")),
     of("B_old_owner_resumes", "owner and epoch", "who was taken over writes on", FENCE),
     of("D_race_after_validation", "lock before validate", "a run that its holder is just ending is taken over, and runs again",
        without("acquire", LOCKED.format("worker_leases l", "l", "l")) + without("acquire", LOCKED.format("agent_runs r", "r", "r"))),
@@ -47,7 +48,7 @@ SHOWN = (
         ("outbox/relay/relay_round.c", "        batches_await_ends(lane, batches, n);\n", "        (void)lane;\n"))),
     # Four guards: the fixed limit, the topic's limit, and the refusals of the broker and of the pod's own client.
     of("J_event_too_large", "refused events", "one event that no Kafka record can carry blocks its shard",
-       (("outbox/relay/relay_message.c", "        960000, // of", "        960000000, // of"),
+       (("schemas/messages/result.h", "RESULT_MAX_BYTES 960000", "RESULT_MAX_BYTES 960000000"),
         ("outbox/relay/relay_batch.c", "if (!shard_omits(b->shard, b->rows[i].seq) &&", "if (b->rows[i].seq < 0 &&"),
         ("outbox/relay/relay_batch.c", "} else if (seq > 0 && !shard_omits(s, (int64_t)seq)) {", "} else if (n == 0) {"),
         ("outbox/relay/relay_batch.c", "if (result == BROKER_REFUSED && !shard_omits(s, seq)) {", "if (result == BROKER_OK && seq < 0) {"))),

@@ -13,6 +13,7 @@ from guards_intake import INTAKE
 from guards_attempts import ATTEMPTS
 from guards_ledger import LEDGER
 from guards_mailbox import MAILBOX
+from guards_plain import PLAIN
 from guards_pod import POD
 from guards_retention import RETENTION
 from guards_live import LIVE
@@ -36,18 +37,18 @@ LISTED = (
            ((FUNCTIONS + "runs/renew.sql", " OR l.expires_at <= t THEN 'lost'", " THEN 'lost'"),),
            sql("runs/test_life.py::test_renew", "test_specs.py::test_spec[hole_01_renew_revives]")),
     Mutant("owner", "owner", "a session of another pod that knows the epoch writes",
-           without("commit_fence", "l.owner = p_owners[n] AND "),
+           without("commit_fence", "l.owner = p_owner AND "),
            sql("runs/test_commit.py::test_the_owner_is_asked_as_well_as_the_epoch")),
     Mutant("epoch", "epoch", "a session of an earlier term of the same owner writes",
-           without("commit_fence", " AND l.epoch = p_epochs[n]"),
+           without("commit_fence", " AND l.epoch = p_epoch"),
            sql("runs/test_life.py::test_the_epoch_decides_even_between_sessions_of_one_name")),
     Mutant("revision", "revision", "of two writes of one state both are kept, and one is lost",
-           without("commit_fence", "WHEN p_revisions[n] <> r.revision THEN 'revision_conflict'"),
+           without("commit_fence", "WHEN p_revision IS DISTINCT FROM r.revision THEN 'revision_conflict'"),
            sql("runs/test_commit.py::test_revision_conflict_answers_what_is_stored",
                "runs/test_commit.py::test_exactly_one_of_many_writers_with_one_revision_wins")),
     Mutant("lock_before_validate", "lock before validate", "two writes validate one state side by side",
            ((COMMIT, LOCK_LEASES, ""), (COMMIT, LOCK_RUNS, "")),
-           sql("test_specs.py::test_spec[two_writers_one_revision]")),
+           sql("test_specs.py::test_spec_on_the_general_path[two_writers_one_revision]")),
     Mutant("clock_after_lock", "lock before validate", "a write that waited for its lock is judged by the time before the wait",
            ((COMMIT, "\n    t := clock_timestamp();\n\n    -- Decide.", "\n    -- Decide."),),
            sql("races/test_race_clock.py")),
@@ -134,7 +135,7 @@ LISTED = (
 )
 
 GUARDS = LISTED + EFFECTS + SAGAS + RUN + MAILBOX + LIVE + STREAMS + LEDGER + FAILOVER + POD + RETENTION + EVENTS + INTAKE + ROLLBACK + APPROVAL
-GUARDS += ATTEMPTS + CONTINUATION + FLOW
+GUARDS += ATTEMPTS + CONTINUATION + FLOW + PLAIN
 SCENES = scenes(GUARDS)
 GUARDS += SDK
 MUTANTS = GUARDS + SCENES

@@ -39,6 +39,25 @@ BEGIN
     ORDER BY e.ordinality;
 END $$;
 
+-- emit_event: emit_events() for one event of a run that no failover has touched. Returns true.
+-- The caller has written a row, so its transaction has an ID.
+CREATE OR REPLACE FUNCTION @schema@.emit_event(t timestamptz, c @schema@.control, p_run_id uuid, p_tenant text,
+    p_task text, p_type text, p_epoch bigint, p_revision bigint, p_body jsonb) RETURNS boolean
+LANGUAGE plpgsql VOLATILE AS $$
+BEGIN
+    INSERT INTO @schema@.outbox_events (seq, event_id, shard, tenant_id, task_id, run_id, type, epoch, revision,
+        timeline, at, body, traceparent, tracestate)
+    SELECT nextval('@schema@.outbox_seq'), gen_random_uuid(),
+        CASE WHEN c.shards > 1 OR EXISTS (SELECT FROM @schema@.relay_routes r WHERE r.selector IS NOT NULL)
+             THEN (@schema@.shards_of_events(
+                 ARRAY[ROW(p_run_id, p_tenant, p_task, p_type, NULL, NULL, NULL)::@schema@.new_event], c.shards))[1]
+             ELSE 0 END,
+        p_tenant, p_task, p_run_id, p_type, p_epoch, p_revision,
+        @schema@.timeline_of(c.failover_mode, c.timeline), t, p_body, d.traceparent, d.tracestate
+    FROM @schema@.run_data d WHERE d.run_id = p_run_id;
+    RETURN true;
+END $$;
+
 -- shards_of_events: each event's route, or else the shard of its task.
 CREATE OR REPLACE FUNCTION @schema@.shards_of_events(p_events @schema@.new_event[], p_shards integer) RETURNS integer[]
 LANGUAGE plpgsql VOLATILE AS $$

@@ -39,10 +39,8 @@ AS $$
 #variable_conflict use_column
 DECLARE
     c         @schema@.control := @schema@.read_control(false);
-    v_n       integer := @schema@.checked_operations(c, 'record_result', p_operation_ids,
-        ARRAY[cardinality(p_operation_ids), cardinality(p_owners), cardinality(p_revisions), cardinality(p_attempts),
-              cardinality(p_digests), cardinality(p_verdicts), cardinality(p_remote_ids), cardinality(p_results),
-              cardinality(p_evidence), cardinality(coalesce(p_kept, p_results))], p_results || p_evidence || p_kept);
+    v_n       integer;
+    v_plain   boolean;  -- record_plain() is tried, and takes the locks
     v_caller  text := @schema@.process_of(p_token::text);
     v_woken   uuid[];
     v_numbered boolean;
@@ -50,6 +48,7 @@ DECLARE
     v_events  @schema@.new_event[];
     t         timestamptz;
     x         record;
+    u         record;
     s         @schema@.live_state;
     -- By item.
     v_results @schema@.call_result[];
@@ -59,6 +58,26 @@ DECLARE
     v_other   text[];   -- its outcome, if this call did not settle the operation
     v_states  @schema@.live_state[];
 BEGIN
+    -- The usual batch is one small success.
+    v_plain := p_verdicts = '{succeeded}' AND 1 = ALL (ARRAY[cardinality(p_operation_ids), cardinality(p_owners),
+            cardinality(p_revisions), cardinality(p_attempts), cardinality(p_digests), cardinality(p_remote_ids),
+            cardinality(p_results), cardinality(p_evidence), coalesce(cardinality(p_kept), 1)])
+        AND (greatest(pg_column_size(p_results[1]), pg_column_size(p_evidence[1]), pg_column_size(p_kept[1]))
+             > @schema@.plain_bytes(c) OR length(p_remote_ids[1]) > 1000) IS NOT TRUE
+        AND current_setting('transaction_isolation') = 'read committed';
+    IF v_plain THEN
+        u := @schema@.record_plain(c, p_operation_ids[1], p_owners[1], p_revisions[1], p_attempts[1], p_digests[1],
+                                   p_remote_ids[1], p_results[1], coalesce(p_evidence[1], '{}'), v_caller);
+        IF u.o_run_id IS NOT NULL THEN
+            RETURN QUERY SELECT 1, 'recorded', u.o_run_id, false, u.o_epoch, 'succeeded', true, (u.o_state).*, u.t;
+            RETURN;
+        END IF;
+    END IF;
+
+    v_n := @schema@.checked_operations(c, 'record_result', p_operation_ids,
+        ARRAY[cardinality(p_operation_ids), cardinality(p_owners), cardinality(p_revisions), cardinality(p_attempts),
+              cardinality(p_digests), cardinality(p_verdicts), cardinality(p_remote_ids), cardinality(p_results),
+              cardinality(p_evidence), cardinality(coalesce(p_kept, p_results))], p_results || p_evidence || p_kept);
     IF NOT p_verdicts <@ '{succeeded,failed_final,failed_for_key}' THEN
         RAISE EXCEPTION 'record_result: the verdict must be succeeded or failed_final' USING ERRCODE = '22023';
     END IF;
@@ -70,7 +89,9 @@ BEGIN
             replace(p_verdicts[n], 'for_key', 'final'), p_verdicts[n] = 'failed_for_key', p_remote_ids[n],
             coalesce(p_evidence[n], '{}'))::@schema@.call_result;
     END LOOP;
-    PERFORM @schema@.lock_operations(p_operation_ids);
+    IF v_plain IS NOT TRUE THEN
+        PERFORM @schema@.lock_operations(p_operation_ids);
+    END IF;
     t := clock_timestamp();
 
     FOR x IN
@@ -81,16 +102,14 @@ BEGIN
               FROM unnest(v_results) i
              WHERE o.operation_id = ANY (ARRAY[i.operation_id])
                -- In a CASE, so that no plan reads the index of all dispatching operations.
-               AND CASE WHEN o.status = 'dispatching' AND o.request_digest = i.digest
-                             AND @schema@.is_latest_claim(o, i.owner, i.revision, i.attempt)
+               AND CASE WHEN @schema@.answers_claim(o, i.owner, i.revision, i.attempt, i.digest)
                         THEN i.verdict = 'succeeded' OR @schema@.refusal_is_final(i.operation_id, i.for_key, t) END
             RETURNING i.item, i.operation_id, i.owner, i.revision, i.attempt, i.verdict, i.evidence, o.run_id,
                       @schema@.operation_event(o, NULL) AS body, (SELECT l FROM @schema@.worker_leases l WHERE l.run_id = o.run_id) AS lease
         ), evidence AS (
             INSERT INTO @schema@.operation_evidence (at, operation_id, attempt, dispatch_owner, dispatch_revision, epoch, kind, detail)
             SELECT t, k.operation_id, k.attempt, k.owner, k.revision, (k.lease).epoch, 'response',
-                   jsonb_build_object('verdict', k.verdict, 'evidence',
-                       CASE WHEN k.evidence ? 'body_is_result' THEN k.evidence - 'body' ELSE k.evidence END) FROM settled k)
+                   @schema@.response_evidence(k.verdict, k.evidence) FROM settled k)
         SELECT k.item, k.run_id, (k.lease).epoch, (k.lease).owner, EXISTS (SELECT FROM @schema@.tool_pauses p WHERE p.failures > 0) AS failing,
                e.event, e.numbered
           FROM settled k CROSS JOIN LATERAL
@@ -165,6 +184,21 @@ $$;
 CREATE OR REPLACE FUNCTION @schema@.is_latest_claim(o @schema@.tool_operations, p_owner text, p_revision bigint, p_attempt integer)
 RETURNS boolean LANGUAGE sql IMMUTABLE AS $$
 SELECT coalesce(o.dispatch_owner = p_owner AND o.claimed_revision = p_revision AND o.claimed_attempt = p_attempt, false)
+$$;
+
+-- answers_claim: whether a result is about the stored request, under the claim that is still open.
+CREATE OR REPLACE FUNCTION @schema@.answers_claim(o @schema@.tool_operations, p_owner text, p_revision bigint,
+    p_attempt integer, p_digest text) RETURNS boolean
+LANGUAGE sql IMMUTABLE AS $$
+SELECT o.status = 'dispatching' AND o.request_digest = p_digest
+       AND @schema@.is_latest_claim(o, p_owner, p_revision, p_attempt)
+$$;
+
+-- response_evidence: the detail of the evidence for a response that settles its operation.
+CREATE OR REPLACE FUNCTION @schema@.response_evidence(p_verdict text, p_evidence jsonb) RETURNS jsonb
+LANGUAGE sql STABLE AS $$
+SELECT jsonb_build_object('verdict', p_verdict, 'evidence',
+                          CASE WHEN p_evidence ? 'body_is_result' THEN p_evidence - 'body' ELSE p_evidence END)
 $$;
 
 -- refusal_is_final: whether a refusal of the latest attempt settles the operation, because no other attempt can have had an effect.

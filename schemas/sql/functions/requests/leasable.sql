@@ -1,11 +1,17 @@
 -- The conditions under which submit() leases a run as it creates it. Internal.
 
--- lessee_ttl: checks a request for leases and returns their duration. Operators may call submit() too, but only a worker may hold a lease.
+-- may_lease: operators may call submit() too, but only a worker may hold a lease.
 -- So may the owner's members, who can call every other function of a pod.
+CREATE OR REPLACE FUNCTION @schema@.may_lease() RETURNS boolean
+LANGUAGE sql STABLE AS $$
+SELECT @schema@.login_has_role('worker', 'MEMBER') OR @schema@.login_has_role('owner')
+$$;
+
+-- lessee_ttl: checks a request for leases and returns their duration.
 CREATE OR REPLACE FUNCTION @schema@.lessee_ttl(p_owner text, p_ttl_ms bigint, p_max_ms bigint) RETURNS interval
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
-    IF NOT (@schema@.login_has_role('worker', 'MEMBER') OR @schema@.login_has_role('owner')) THEN
+    IF NOT @schema@.may_lease() THEN
         RAISE EXCEPTION 'submit: p_owner requires the role @role@worker' USING ERRCODE = '42501';
     END IF;
     IF length(p_owner) NOT BETWEEN 1 AND 200 THEN

@@ -52,15 +52,8 @@ AS $$
 DECLARE
     v_leases    boolean := p_owner IS NOT NULL AND num_nonnulls(VARIADIC p_attempt) > 0;
     c           @schema@.control := @schema@.read_control(p_hold_gate => v_leases);
-    v_n         integer := @schema@.batch_size('submit', ARRAY[cardinality(p_tenant), cardinality(p_task), cardinality(p_key),
-        cardinality(p_own_key), cardinality(p_digest), cardinality(p_source), cardinality(p_by), cardinality(p_reject),
-        cardinality(p_handler), cardinality(p_run_id), cardinality(p_input), cardinality(p_priority),
-        cardinality(p_not_before), cardinality(p_deadline), cardinality(p_max_attempts), cardinality(p_cancel_previous),
-        cardinality(p_allow_unsettled), cardinality(p_labels), cardinality(p_traceparent), cardinality(p_tracestate),
-        coalesce(cardinality(p_reason), cardinality(p_tenant)), coalesce(cardinality(p_dedup), cardinality(p_tenant)),
-        coalesce(cardinality(p_concurrency_key), cardinality(p_tenant)), coalesce(cardinality(p_concurrency_limit), cardinality(p_tenant)),
-        coalesce(cardinality(p_attempt), cardinality(p_tenant))], c.max_batch);
-    v_ttl       interval := CASE WHEN p_owner IS NOT NULL THEN @schema@.lessee_ttl(p_owner, p_ttl_ms, c.max_lease_ttl_ms) END;
+    v_n         integer;
+    v_ttl       interval;
     v_plain     boolean;   -- every item is a new task under a new key, with nothing else to do
     v_oldest    timestamptz;
     v_events    @schema@.new_event[];
@@ -70,18 +63,60 @@ DECLARE
     tasks       record;    -- lock_submitted_tasks()
     d           record;    -- decide_submission()
     -- By item.
-    v_keys      text[] := @schema@.request_keys(p_key, p_own_key); -- after the decision, NULL if nothing is to be stored
+    v_keys      text[];    -- after the decision, NULL if nothing is to be stored
     v_bad       text[];    -- why it is invalid, whatever is stored
-    v_outcome   text[] := array_fill('created'::text, ARRAY[v_n]);
+    v_outcome   text[];
     v_first     text[];
     v_run       uuid[] := p_run_id;
     v_detail    jsonb[];
     v_attempt   integer[]; -- not NULL if the run is created leased
     -- Lists of items.
-    v_new       integer[] := @schema@.ordinals(v_n);
+    v_new       integer[];
     v_unusual   integer[];
     v_cancel    integer[];
 BEGIN
+    -- The usual batch is one small record without conditions, for which the pod has a slot; see submit_plain().
+    v_keys := @schema@.request_keys(p_key, p_own_key);
+    IF cardinality(p_tenant) = 1 AND v_leases THEN
+        IF 1 = ALL (ARRAY[cardinality(p_task), cardinality(p_key), cardinality(p_own_key), cardinality(p_digest),
+                cardinality(p_source), cardinality(p_by), cardinality(p_reject), cardinality(p_handler),
+                cardinality(p_run_id), cardinality(p_input), cardinality(p_priority), cardinality(p_not_before),
+                cardinality(p_deadline), cardinality(p_max_attempts), cardinality(p_cancel_previous),
+                cardinality(p_allow_unsettled), cardinality(p_labels), cardinality(p_traceparent),
+                cardinality(p_tracestate), coalesce(cardinality(p_reason), 1), coalesce(cardinality(p_dedup), 1),
+                coalesce(cardinality(p_concurrency_key), 1), coalesce(cardinality(p_concurrency_limit), 1),
+                cardinality(p_attempt), p_attempt[1]])
+           AND num_nonnulls(p_reject[1], p_not_before[1], p_deadline[1], p_reason[1], p_concurrency_key[1],
+                            c.lost_before) + num_nulls(p_digest[1], p_run_id[1], p_handler[1]) = 0
+           AND '' <> ALL (ARRAY[p_tenant[1], p_task[1], v_keys[1], p_owner]) AND length(p_tenant[1]) <= 64
+           AND greatest(length(p_task[1]), length(p_owner), length(p_by[1]), length(p_handler[1])) <= 200
+           AND greatest(length(v_keys[1]), length(p_source[1])) <= 1000
+           AND greatest(pg_column_size(p_input[1]), pg_column_size(p_labels[1]), 0) <= c.max_output_bytes
+           AND p_max_attempts[1] > 0 AND p_ttl_ms BETWEEN 1 AND c.max_lease_ttl_ms AND @schema@.may_lease()
+           AND NOT @schema@.record_too_old(p_source[1], clock_timestamp() - c.request_keep_ms * interval '1 ms')
+           AND current_setting('transaction_isolation') = 'read committed' AND @schema@.why_closed(c) IS NULL THEN
+            input := coalesce(p_input[1], '{}');
+            IF @schema@.submit_plain(c, p_tenant[1], p_task[1], v_keys[1], p_digest[1], p_source[1], p_by[1],
+                   p_dedup[1], p_handler[1], p_run_id[1], p_priority[1], p_max_attempts[1], input, p_labels[1],
+                   p_traceparent[1], p_tracestate[1], p_kafka_record[1], p_reply[1], p_owner, p_ttl_ms,
+                   p_task_wait_ms) THEN
+                RETURN QUERY SELECT 1, 'created', NULL, p_run_id[1], false, 1::bigint, NULL::jsonb, 1, submit.input;
+                RETURN;
+            END IF;
+        END IF;
+    END IF;
+
+    v_n := @schema@.batch_size('submit', ARRAY[cardinality(p_tenant), cardinality(p_task), cardinality(p_key),
+        cardinality(p_own_key), cardinality(p_digest), cardinality(p_source), cardinality(p_by), cardinality(p_reject),
+        cardinality(p_handler), cardinality(p_run_id), cardinality(p_input), cardinality(p_priority),
+        cardinality(p_not_before), cardinality(p_deadline), cardinality(p_max_attempts), cardinality(p_cancel_previous),
+        cardinality(p_allow_unsettled), cardinality(p_labels), cardinality(p_traceparent), cardinality(p_tracestate),
+        coalesce(cardinality(p_reason), cardinality(p_tenant)), coalesce(cardinality(p_dedup), cardinality(p_tenant)),
+        coalesce(cardinality(p_concurrency_key), cardinality(p_tenant)), coalesce(cardinality(p_concurrency_limit), cardinality(p_tenant)),
+        coalesce(cardinality(p_attempt), cardinality(p_tenant))], c.max_batch);
+    v_ttl := CASE WHEN p_owner IS NOT NULL THEN @schema@.lessee_ttl(p_owner, p_ttl_ms, c.max_lease_ttl_ms) END;
+    v_outcome := array_fill('created'::text, ARRAY[v_n]);
+    v_new := @schema@.ordinals(v_n);
     IF v_n > 1 THEN
         PERFORM @schema@.check_records('submit', p_tenant, p_task, v_keys);
     END IF;

@@ -77,20 +77,15 @@ AS $$
 DECLARE
     v_claims    boolean := (0 < ANY (p_i_claim_ms)) IS TRUE;
     c           @schema@.control := @schema@.read_control(p_hold_gate => v_claims);
-    v_n         integer := @schema@.batch_size('commit', ARRAY[cardinality(p_run_ids), cardinality(p_owners),
-        cardinality(p_epochs), cardinality(p_revisions), cardinality(p_commit_ids), cardinality(p_digests),
-        cardinality(p_checkpoints), cardinality(p_finish), cardinality(p_outputs), cardinality(p_release),
-        cardinality(p_wait_mode), cardinality(p_wait_signal), cardinality(p_wait_until), cardinality(p_retry_ms),
-        cardinality(coalesce(p_wait_ms, p_epochs)), cardinality(coalesce(p_journals, p_outputs)),
-        cardinality(coalesce(p_stay, p_release))], c.max_batch);
-    v_intent_n  integer := @schema@.check_group('commit', 'intents', ARRAY[cardinality(p_i_item), cardinality(p_i_operation_id),
-        cardinality(p_i_step), cardinality(p_i_version), cardinality(p_i_tool), cardinality(p_i_digest), cardinality(p_i_body),
-        cardinality(p_i_capability), cardinality(p_i_declaration), cardinality(p_i_external_key), cardinality(p_i_after_settled),
-        cardinality(p_i_compensates), coalesce(cardinality(p_i_claim_ms), cardinality(p_i_item))], p_i_item, v_n);
-    v_wait_n    integer := @schema@.check_group('commit', 'waits', ARRAY[cardinality(p_w_item), cardinality(p_w_operation_id)], p_w_item, v_n);
-    v_continues boolean := num_nonnulls(VARIADIC p_next) > 0;
-    v_gate_open boolean := (v_claims OR true = ANY (p_stay)) IS TRUE AND @schema@.why_closed(c) IS NULL;
-    v_own_waits boolean := p_w_item = p_i_item AND p_w_operation_id = p_i_operation_id;
+    v_n         integer;
+    v_intent_n  integer;
+    v_wait_n    integer;
+    v_continues boolean;
+    v_gate_open boolean;
+    v_own_waits boolean;
+    v_plain     boolean;   -- commit_plain() is tried, and takes the locks of the lease and the run
+    v_call      @schema@.intent;
+    u           record;
     v_has_open  boolean;   -- an operation that this batch must judge is unsettled
     v_known     boolean;   -- an intent may have a result already
     v_listens   boolean;   -- a run waits for keyed events, or did so far
@@ -124,6 +119,70 @@ DECLARE
     v_ready     uuid[];
     v_listening uuid[];
 BEGIN
+    -- The usual batch is one small write without optional parts; see commit_plain().
+    IF cardinality(p_run_ids) = 1 THEN
+        IF 1 = ALL (ARRAY[cardinality(p_owners), cardinality(p_epochs), cardinality(p_revisions),
+                cardinality(p_commit_ids), cardinality(p_digests), cardinality(p_checkpoints), cardinality(p_finish),
+                cardinality(p_outputs), cardinality(p_release), cardinality(p_wait_mode), cardinality(p_wait_signal),
+                cardinality(p_wait_until), cardinality(p_retry_ms), coalesce(cardinality(p_wait_ms), 1),
+                coalesce(cardinality(p_journals), 1), coalesce(cardinality(p_stay), 1)])
+           AND 0 = ALL (ARRAY[cardinality(p_e_item), cardinality(p_e_type), cardinality(p_e_body),
+                cardinality(p_d_item), cardinality(p_d_operation_id), cardinality(p_s_item), cardinality(p_s_signal_id),
+                num_nonnulls(p_wait_signal[1], p_wait_until[1], p_wait_ms[1], p_retry_ms[1], p_listen[1],
+                    p_open_waits[1], p_mailbox[1], p_withdraw[1], p_next[1], p_notes[1], p_cancel[1])])
+           AND v_claims::integer = ALL (ARRAY[cardinality(p_i_item), cardinality(p_i_operation_id),
+                cardinality(p_i_step), cardinality(p_i_version), cardinality(p_i_tool), cardinality(p_i_digest),
+                cardinality(p_i_body), cardinality(p_i_capability), cardinality(p_i_declaration),
+                cardinality(p_i_external_key), cardinality(p_i_after_settled), cardinality(p_i_compensates),
+                coalesce(cardinality(p_i_claim_ms), 0), cardinality(p_w_item), cardinality(p_w_operation_id),
+                num_nonnulls(p_wait_mode[1])])
+           AND p_commit_ids[1] IS NOT NULL AND p_large[1] IS NOT TRUE
+           AND (greatest(pg_column_size(p_checkpoints[1]), pg_column_size(p_journals[1]), pg_column_size(p_outputs[1]),
+                         pg_column_size(p_i_body[1]), pg_column_size(p_i_declaration[1]))
+                > @schema@.plain_bytes(c)) IS NOT TRUE
+           AND current_setting('transaction_isolation') = 'read committed' THEN
+            IF v_claims THEN
+                v_call := ROW(1, 1, p_i_operation_id[1], p_i_step[1], 1, p_i_tool[1], p_i_digest[1], NULL,
+                    p_i_capability[1], coalesce(p_i_declaration[1], '{}'), NULL, NULL, NULL, p_i_claim_ms[1],
+                    NULL, NULL, NULL, NULL, NULL, NULL)::@schema@.intent;
+                v_plain := p_finish[1] IS NULL AND p_stay[1] AND p_wait_mode[1] IN ('all', 'any')
+                    AND 1 = ALL (ARRAY[p_i_item[1], p_w_item[1], p_i_version[1]])
+                    AND v_call.operation_id = ALL (ARRAY[p_w_operation_id[1], p_i_external_key[1]])
+                    AND num_nonnulls(p_i_compensates[1]) < num_nonnulls(p_i_body[1]) AND @schema@.is_plain_call(v_call)
+                    AND v_call.claim_ms <= c.max_claim_ttl_ms AND length(p_dispatcher) BETWEEN 1 AND 160
+                    AND @schema@.why_closed(c) IS NULL;
+            ELSE
+                v_plain := coalesce(p_finish[1] = 'succeeded', p_release[1] IS NOT TRUE);
+            END IF;
+        END IF;
+    END IF;
+    IF v_plain THEN
+        u := @schema@.commit_plain(c, p_run_ids[1], p_owners[1], p_epochs[1], p_revisions[1], p_commit_ids[1],
+            p_digests[1], p_checkpoints[1], p_journals[1], p_finish[1] IS NOT NULL, p_outputs[1], p_wait_mode[1],
+            v_call, p_i_body[1], p_dispatcher);
+        IF u.o_revision IS NOT NULL THEN
+            RETURN QUERY SELECT 1, 'ok', u.o_revision, p_epochs[1], @schema@.pod_of(p_owners[1]), NULL::jsonb, false,
+                NULL, NULL, NULL::text[], u.o_lock_wait_us, false, NULL, v_claims, nullif(p_i_operation_id, '{}'), u.t,
+                CASE WHEN v_claims THEN c.timeline END;
+            RETURN;
+        END IF;
+        lock_wait_us := u.o_lock_wait_us;
+    END IF;
+
+    v_n := @schema@.batch_size('commit', ARRAY[cardinality(p_run_ids), cardinality(p_owners),
+        cardinality(p_epochs), cardinality(p_revisions), cardinality(p_commit_ids), cardinality(p_digests),
+        cardinality(p_checkpoints), cardinality(p_finish), cardinality(p_outputs), cardinality(p_release),
+        cardinality(p_wait_mode), cardinality(p_wait_signal), cardinality(p_wait_until), cardinality(p_retry_ms),
+        cardinality(coalesce(p_wait_ms, p_epochs)), cardinality(coalesce(p_journals, p_outputs)),
+        cardinality(coalesce(p_stay, p_release))], c.max_batch);
+    v_intent_n := @schema@.check_group('commit', 'intents', ARRAY[cardinality(p_i_item), cardinality(p_i_operation_id),
+        cardinality(p_i_step), cardinality(p_i_version), cardinality(p_i_tool), cardinality(p_i_digest), cardinality(p_i_body),
+        cardinality(p_i_capability), cardinality(p_i_declaration), cardinality(p_i_external_key), cardinality(p_i_after_settled),
+        cardinality(p_i_compensates), coalesce(cardinality(p_i_claim_ms), cardinality(p_i_item))], p_i_item, v_n);
+    v_wait_n := @schema@.check_group('commit', 'waits', ARRAY[cardinality(p_w_item), cardinality(p_w_operation_id)], p_w_item, v_n);
+    v_continues := num_nonnulls(VARIADIC p_next) > 0;
+    v_gate_open := (v_claims OR true = ANY (p_stay)) IS TRUE AND @schema@.why_closed(c) IS NULL;
+    v_own_waits := p_w_item = p_i_item AND p_w_operation_id = p_i_operation_id;
     IF (0 = ALL (ARRAY[cardinality(p_e_item), cardinality(p_e_type), cardinality(p_e_body), cardinality(p_d_item),
                        cardinality(p_d_operation_id), cardinality(p_s_item), cardinality(p_s_signal_id)])) IS NOT TRUE THEN
         PERFORM @schema@.check_group('commit', 'events', ARRAY[cardinality(p_e_item), cardinality(p_e_type), cardinality(p_e_body)],
@@ -144,10 +203,12 @@ BEGIN
     IF v_continues THEN
         PERFORM @schema@.lock_continuing_tasks(p_run_ids, p_next);
     END IF;
-    t := clock_timestamp();
-    PERFORM 1 FROM @schema@.worker_leases l WHERE l.run_id = ANY (p_run_ids) ORDER BY l.run_id FOR NO KEY UPDATE;
-    lock_wait_us := @schema@.lock_wait(t);
-    PERFORM 1 FROM @schema@.agent_runs r WHERE r.run_id = ANY (p_run_ids) ORDER BY r.run_id FOR NO KEY UPDATE;
+    IF v_plain IS NOT TRUE THEN
+        t := clock_timestamp();
+        PERFORM 1 FROM @schema@.worker_leases l WHERE l.run_id = ANY (p_run_ids) ORDER BY l.run_id FOR NO KEY UPDATE;
+        lock_wait_us := @schema@.lock_wait(t);
+        PERFORM 1 FROM @schema@.agent_runs r WHERE r.run_id = ANY (p_run_ids) ORDER BY r.run_id FOR NO KEY UPDATE;
+    END IF;
     IF num_nonnulls(VARIADIC p_finish) + num_nonnulls(VARIADIC p_retry_ms) + cardinality(p_d_item) > 0 OR 1 < ANY (p_i_version) THEN
         v_has_open := @schema@.lock_open_operations(p_run_ids, p_finish, p_retry_ms, p_i_item, p_i_version, p_d_item);
     END IF;

@@ -9,6 +9,12 @@ LANGUAGE sql IMMUTABLE
 RETURN p_max_attempts > 1 AND coalesce(p_deadline > t, true)
        AND p_paused IS NOT TRUE AND p_max_concurrency IS NULL AND p_rate_per_s IS NULL;
 
+-- is_limited: whether a handler is paused or has a limit. Internal.
+CREATE OR REPLACE FUNCTION @schema@.is_limited(m @schema@.handler_limits) RETURNS boolean
+LANGUAGE sql IMMUTABLE AS $$
+SELECT m.paused OR m.max_concurrency IS NOT NULL OR m.rate_per_s IS NOT NULL
+$$;
+
 -- live_states: what the holder of each run needs to continue it, at the run's first position in p_run_ids. Internal; the caller
 -- holds the runs' locks and read t after them, so nothing that was recorded up to t is missing.
 --   woke_reason  NULL unless the run's wait is over

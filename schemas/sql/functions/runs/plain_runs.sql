@@ -3,6 +3,12 @@
 -- create_runs() itself does not mark a run under flow control.
 -- The writers already hold the run's lock, which orders them with its ending.
 
+-- plain_bytes: a value of at most this size is within every limit, and is not a large value.
+CREATE OR REPLACE FUNCTION @schema@.plain_bytes(c @schema@.control) RETURNS integer
+LANGUAGE sql IMMUTABLE AS $$
+SELECT least(c.max_body_bytes, c.max_output_bytes, 16383)
+$$;
+
 -- unmark_run: for a row that names one run.
 CREATE OR REPLACE FUNCTION @schema@.unmark_run() RETURNS trigger
 LANGUAGE plpgsql AS $$
