@@ -2,6 +2,7 @@
 
 A permutation that contains a step seed_… must end in a verdict 'broken': the spec shows the hole. Every other one must end
 in 'holds'. Errors and invalid permutations fail."""
+import os
 import pathlib
 import re
 import subprocess
@@ -15,9 +16,18 @@ FOLDER = pathlib.Path(__file__).resolve().parent / "specs"
 
 @pytest.mark.parametrize("name", sorted(path.stem for path in FOLDER.glob("*.spec")))
 def test_spec(name, dsn):
+    check(name, dsn, "plain")
+
+
+@pytest.mark.parametrize("name", ["cancel_meets_the_finish", "commit_meets_the_sweep", "takeover_waits", "two_writers_one_revision"])
+def test_spec_on_the_general_path(name, dsn):
+    check(name, dsn, "general")
+
+
+def check(name, dsn, path):
     subprocess.run(["psql", "-Xqd", dsn, "-v", "ON_ERROR_STOP=1", "-f", FOLDER / "probe.sql"], check=True, capture_output=True)
     done = subprocess.run([isolationtester(), dsn], input=(FOLDER / f"{name}.spec").read_text(), capture_output=True, text=True,
-                          timeout=100, check=False)
+                          timeout=100, check=False, env=os.environ | {"PGOPTIONS": f"-c probe.path={path}"})
     output = done.stdout + done.stderr
     assert done.returncode == 0, output
     blocks = re.split(r"^starting permutation: ", output, flags=re.M)[1:]

@@ -16,6 +16,9 @@ AS $$ SELECT 'default/' || race.run(1) || '/' || p_step || '/' || p_version $$;
 
 CREATE FUNCTION race.id(p_what text) RETURNS uuid LANGUAGE sql IMMUTABLE AS $$ SELECT md5('race ' || p_what)::uuid $$;
 
+-- The owner of the lease: the pod a, and the token of its process.
+CREATE FUNCTION race.holder() RETURNS text LANGUAGE sql IMMUTABLE AS $$ SELECT 'a/' || race.id('holder') $$;
+
 -- The number of a side: what it makes is run 2, 3, 4.
 CREATE FUNCTION race.made_by(p_who text) RETURNS uuid LANGUAGE sql IMMUTABLE
 AS $$ SELECT race.run(1 + array_position(ARRAY['left', 'right', 'third'], p_who)) $$;
@@ -26,6 +29,14 @@ CREATE FUNCTION race.submit(p_who text, p_previous boolean DEFAULT false) RETURN
     FROM holdfast_v1.submit('{default}', '{t}', ARRAY['submit ' || p_who], '{t}', '{d}', ARRAY['s ' || p_who], '{NULL}',
         '{NULL}', '{plan}', ARRAY[race.made_by(p_who)], '{NULL}', '{0}', '{NULL}', '{NULL}', '{9}', ARRAY[p_previous], '{f}',
         '{NULL}', '{NULL}', '{NULL}', '{NULL}') s
+$$;
+
+-- As a pod with a free slot submits.
+CREATE FUNCTION race.start(p_who text) RETURNS text LANGUAGE sql AS $$
+    SELECT s.outcome || CASE WHEN s.due THEN ' due' WHEN s.attempt = 1 THEN ' leased' ELSE '' END
+    FROM holdfast_v1.submit('{default}', '{t}', ARRAY['start ' || p_who], '{t}', '{d}', ARRAY['s ' || p_who], '{NULL}',
+        '{NULL}', '{plan}', ARRAY[race.made_by(p_who)], '{NULL}', '{0}', '{NULL}', '{NULL}', '{9}', '{f}', '{f}',
+        '{NULL}', '{NULL}', '{NULL}', '{NULL}', p_owner => p_who, p_ttl_ms => 600000, p_attempt => '{1}') s
 $$;
 
 CREATE FUNCTION race.replace(p_who text) RETURNS text LANGUAGE sql AS $$ SELECT race.submit(p_who, true) $$;
@@ -55,19 +66,21 @@ CREATE FUNCTION race.claim(p_who text) RETURNS text LANGUAGE sql AS $$
 $$;
 
 CREATE FUNCTION race.renew(p_who text) RETURNS text LANGUAGE sql AS $$
-    SELECT r.outcome || coalesce(' ' || r.status, '') FROM holdfast_v1.renew(ARRAY[race.run(1)], '{a/p}', '{1}', 600000) r
+    SELECT r.outcome || coalesce(' ' || r.status, '') FROM holdfast_v1.renew(ARRAY[race.run(1)], ARRAY[race.holder()], '{1}', 600000) r
 $$;
 
 CREATE FUNCTION race.release(p_who text) RETURNS text LANGUAGE sql AS $$
-    SELECT r.outcome FROM holdfast_v1.release(ARRAY[race.run(1)], '{a/p}', '{1}', false) r
+    SELECT r.outcome FROM holdfast_v1.release(ARRAY[race.run(1)], ARRAY[race.holder()], '{1}', false) r
 $$;
 
 CREATE FUNCTION race.write(p_who text, p_checkpoint jsonb DEFAULT NULL, p_finish text DEFAULT NULL,
     p_wait text DEFAULT NULL, p_signal text DEFAULT NULL, p_step text DEFAULT NULL, p_version integer DEFAULT 1,
-    p_release boolean DEFAULT false, p_revision bigint DEFAULT 2)
+    p_release boolean DEFAULT false, p_revision bigint DEFAULT 2, p_stay boolean DEFAULT false,
+    p_notes jsonb DEFAULT NULL)
 RETURNS text LANGUAGE sql AS $$
     SELECT c.outcome || ' revision ' || coalesce(c.revision::text, '-') || CASE WHEN c.due THEN ' due' ELSE '' END
-           || coalesce(' ' || c.woke_reason, '')
+           || coalesce(' ' || c.woke_reason, '') || CASE WHEN c.live THEN ' live' ELSE '' END
+           || coalesce(' claimed ' || cardinality(c.claimed), '')
     FROM (SELECT array_agg(1) AS item, array_agg(race.operation(u, p_version)) AS id, array_agg(u) AS step,
                 array_agg(p_version) AS version, array_agg(u) AS tool, array_agg('sha256:1'::text) AS digest,
                 array_agg('{}'::jsonb) AS body, array_agg(CASE u WHEN 'look' THEN 'query' ELSE 'idempotency_key' END) AS capability,
@@ -75,23 +88,33 @@ RETURNS text LANGUAGE sql AS $$
                                  WHEN 'book' THEN '{"on_cancel": "compensate", "compensate_tool": "undo"}'
                                  ELSE '{"retention_ms": 86400000}' END::jsonb)
                     AS declaration, array_agg(false) AS no,
-                array_agg(NULL::text) AS none
+                array_agg(NULL::text) AS none, array_agg(CASE WHEN p_stay THEN 600000::bigint END) AS claim_ms
          FROM unnest(string_to_array(p_step, ' ')) AS t(u)) g,
         LATERAL (SELECT coalesce(g.item, '{}') AS item, coalesce(g.id, '{}') AS id, coalesce(g.step, '{}') AS step,
                 coalesce(g.version, '{}') AS version, coalesce(g.tool, '{}') AS tool, coalesce(g.digest, '{}') AS digest,
                 coalesce(g.body, '{}') AS body, coalesce(g.capability, '{}') AS capability,
                 coalesce(g.declaration, '{}') AS declaration, coalesce(g.no, '{}') AS no, coalesce(g.none, '{}') AS none) s,
-        LATERAL holdfast_v1.commit(ARRAY[race.run(1)], '{a/p}', '{1}', ARRAY[p_revision],
+        LATERAL holdfast_v1.commit_step(ARRAY[race.run(1)], ARRAY[race.holder()], '{1}', ARRAY[p_revision],
         ARRAY[race.id(concat_ws(' ', 'commit', p_who, p_checkpoint, p_finish, p_wait, p_step, p_version, p_release))], '{d}',
         ARRAY[p_checkpoint], ARRAY[p_finish], '{NULL}', ARRAY[p_release],
         ARRAY[CASE WHEN p_wait IS NOT NULL THEN 'all' END], ARRAY[p_signal], '{NULL}', '{NULL}',
         s.item, s.id, s.step, s.version, s.tool, s.digest, s.body, s.capability, s.declaration, s.id, s.no, s.none,
         CASE WHEN p_wait IS NULL THEN '{}' ELSE '{1}' END::integer[],
-        CASE WHEN p_wait IS NULL THEN '{}' ELSE ARRAY[race.operation(p_wait)] END, '{}', '{}', '{}', '{}', '{}', '{}', '{}') c
+        CASE WHEN p_wait IS NULL THEN '{}' ELSE ARRAY[race.operation(p_wait)] END, '{}', '{}', '{}', '{}', '{}', '{}', '{}',
+        p_stay => ARRAY[p_stay], p_i_claim_ms => coalesce(g.claim_ms, '{}'), p_dispatcher => 'd',
+        p_notes => ARRAY[p_notes]) c
 $$;
 
 CREATE FUNCTION race.commit(p_who text) RETURNS text LANGUAGE sql
 AS $$ SELECT race.write(p_who, jsonb_build_object('by', p_who)) $$;
+CREATE FUNCTION race.commit_noted(p_who text) RETURNS text LANGUAGE sql
+AS $$ SELECT race.write(p_who, jsonb_build_object('by', p_who), p_notes => '{}') $$;
+CREATE FUNCTION race.succeed(p_who text) RETURNS text LANGUAGE sql
+AS $$ SELECT race.write(p_who, p_finish => 'succeeded') $$;
+CREATE FUNCTION race.call(p_who text) RETURNS text LANGUAGE sql
+AS $$ SELECT race.write(p_who, p_step => 'mail', p_wait => 'mail', p_stay => true) $$;
+CREATE FUNCTION race.stay(p_who text) RETURNS text LANGUAGE sql
+AS $$ SELECT race.write(p_who, p_step => 'mail note', p_wait => 'ship', p_stay => true) $$;
 CREATE FUNCTION race.finish(p_who text) RETURNS text LANGUAGE sql AS $$ SELECT race.write(p_who, p_finish => 'failed') $$;
 CREATE FUNCTION race.intend(p_who text) RETURNS text LANGUAGE sql AS $$ SELECT race.write(p_who, p_step => 'mail') $$;
 CREATE FUNCTION race.intend_anew(p_who text) RETURNS text LANGUAGE sql
@@ -119,9 +142,15 @@ CREATE FUNCTION race.claim_unknown(p_who text) RETURNS text LANGUAGE sql AS $$
 $$;
 
 CREATE FUNCTION race.record_result(p_who text) RETURNS text LANGUAGE sql AS $$
-    SELECT concat_ws(' ', r.outcome, r.status, CASE WHEN r.woke THEN 'woke' END)
+    SELECT concat_ws(' ', r.outcome, r.status, CASE WHEN r.woke THEN 'woke' END, r.woke_reason, r.may_stay)
     FROM holdfast_v1.record_result(ARRAY[race.operation('ship')], '{d/p}', '{1}', '{1}', '{sha256:1}', '{succeeded}', '{r}',
-        '{NULL}', '{NULL}') r
+        '{NULL}', '{NULL}', p_token => race.id('holder')) r
+$$;
+
+CREATE FUNCTION race.record_refusal(p_who text) RETURNS text LANGUAGE sql AS $$
+    SELECT concat_ws(' ', r.outcome, r.status, CASE WHEN r.woke THEN 'woke' END, r.woke_reason, r.may_stay)
+    FROM holdfast_v1.record_result(ARRAY[race.operation('ship')], '{d/p}', '{1}', '{1}', '{sha256:1}', '{failed_final}',
+        '{NULL}', '{NULL}', '{NULL}', p_token => race.id('holder')) r
 $$;
 
 CREATE FUNCTION race.record_not_sent(p_who text) RETURNS text LANGUAGE sql AS $$
@@ -139,7 +168,7 @@ AS $$ SELECT 'expired ' || e.expired FROM holdfast_v1.expire_claims(100) e $$;
 
 -- Builds. The pod p of a and d has the only live build, so work that it gives back waits; in the world late there is another.
 CREATE FUNCTION race.give_back_run(p_who text) RETURNS text LANGUAGE sql AS $$
-    SELECT g.document ->> 'outcome' FROM holdfast_v1.give_back_run(jsonb_build_object('run', race.run(1), 'owner', 'a/p', 'epoch', 1)) g
+    SELECT g.document ->> 'outcome' FROM holdfast_v1.give_back_run(jsonb_build_object('run', race.run(1), 'owner', race.holder(), 'epoch', 1)) g
 $$;
 
 CREATE FUNCTION race.give_back_call(p_who text) RETURNS text LANGUAGE sql AS $$
@@ -259,24 +288,41 @@ END $$;
 -- ready    given back
 -- parked   waits for ship, or for a signal "go"
 -- due      the same, and until a time that has come
+-- live     held, and waits for ship, its only operation
+-- idle     held, and its only operation has succeeded
+-- empty    there is no task
 -- ended    cancelled; ship, ask and look are in doubt, look and book to be undone
 CREATE FUNCTION race.make(p_world text) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
     PERFORM race.forget();
+    INSERT INTO holdfast.service_leases (name, owner, epoch, expires_at) VALUES ('sweep', 's', 1, 'infinity');
+    IF p_world = 'empty' THEN
+        RETURN;
+    END IF;
     PERFORM race.must((SELECT s.outcome FROM holdfast_v1.submit('{default}', '{t}', '{first}', '{t}', '{d}', '{s}', '{NULL}',
         '{NULL}', '{plan}', ARRAY[race.run(1)], '{NULL}', '{0}', '{NULL}', '{NULL}', '{9}', '{f}', '{f}', '{NULL}', '{NULL}',
         '{NULL}', '{NULL}') s), 'created');
-    PERFORM race.must((SELECT a.outcome FROM holdfast_v1.acquire('a/p', race.id('world'), ARRAY[race.run(1)], 600000, NULL) a),
+    PERFORM race.must((SELECT a.outcome FROM holdfast_v1.acquire(race.holder(), race.id('world'), ARRAY[race.run(1)], 600000, NULL) a),
                       'acquired');
+    IF p_world IN ('live', 'idle') THEN
+        PERFORM race.must(race.write('world', p_step => 'ship', p_wait => 'ship', p_stay => true, p_revision => 1),
+                          'ok revision 2 live claimed 1');
+        UPDATE holdfast.tool_operations SET dispatch_owner = 'd/p';
+        UPDATE holdfast.operation_evidence SET dispatch_owner = 'd/p';
+        IF p_world = 'idle' THEN
+            PERFORM race.must(race.record_result('world'), 'recorded succeeded operations t');
+        END IF;
+        RETURN;
+    END IF;
     PERFORM race.must(race.write('world', p_step => 'ask look pay ship', p_revision => 1), 'ok revision 2');
     PERFORM c.outcome FROM holdfast_v1.claim_operations('d/p', race.id('world ops'), 10, 600000, NULL,
         ARRAY[race.operation('ask'), race.operation('look'), race.operation('ship')]) c;
     PERFORM r.outcome FROM holdfast_v1.record_unknown(ARRAY[race.operation('ask'), race.operation('look')], '{d/p,d/p}', '{1,1}',
         '{1,1}', '{0,0}', '{NULL,NULL}') r;
-    INSERT INTO holdfast.service_leases (name, owner, epoch, expires_at) VALUES ('sweep', 's', 1, 'infinity');
     INSERT INTO holdfast.pod_builds (process_id, worker, since, pod, build, handlers, tools, waits, seen_at, expires_at)
     SELECT b.process, 'app', now(), b.process, b.build, '{plan}', '{ship}', '{plan}', now(), now() + interval '1 day'
-    FROM (VALUES ('p', 'old'), ('q', 'new')) b(process, build) WHERE b.build = 'old' OR p_world = 'late';
+    FROM (VALUES ('p', 'old'), (holdfast.process_of(race.holder()), 'old'), ('q', 'new')) b(process, build)
+    WHERE b.build = 'old' OR p_world = 'late';
     CASE p_world
         WHEN 'held' THEN NULL;
         WHEN 'over' THEN UPDATE holdfast.worker_leases SET expires_at = clock_timestamp() - interval '1 second';

@@ -1,20 +1,25 @@
 """The one table that pairs and triples of verbs are made from."""
 
 # The condition that a run is in when the race begins; race.world() of race.sql makes them.
-WORLDS = ("held", "over", "late", "ready", "parked", "due", "ended")
+WORLDS = ("held", "over", "late", "ready", "parked", "due", "ended", "live", "idle", "empty")
 
 # verb -> the worlds in which it does something. A function race.<verb>(who) of race.sql calls it.
 VERBS = {
-    "submit": "ended",
+    "submit": "ended empty",
+    "start": "ended empty",                        # a submit that leases; empty: by submit_plain()
     "replace": "held ready parked ended",          # a submit that cancels its predecessor
-    "cancel": "held over late ready parked due",
+    "cancel": "held over late ready parked due live idle empty",
     "retry": "ended",
-    "signal": "held ready parked due",
+    "signal": "held ready parked due live idle empty",
     "acquire": "over ready due",                   # due: when somebody has woken it
     "claim": "ready",
-    "renew": "held late",
-    "release": "held late",
-    "commit": "held late",                         # a checkpoint
+    "renew": "held late live idle",
+    "release": "held late live idle",
+    "commit": "held late",                         # a checkpoint, by commit_plain()
+    "commit_noted": "held late",                   # the same on the general path
+    "succeed": "idle",                             # by commit_plain()
+    "call": "held idle",                           # commit_plain() claims a call and keeps the lease
+    "stay": "held live idle",                      # the general path claims two calls and keeps the lease
     "finish": "held late",                         # commit that ends the run
     "intend": "held",                              # commit that registers an operation
     "intend_anew": "held",                         # commit that replaces a prepared one by a higher version
@@ -22,17 +27,18 @@ VERBS = {
     "sweep": "over late due",
     "claim_operations": "held parked",
     "claim_unknown": "held parked ended",
-    "record_result": "held late parked due ended",
+    "record_result": "held late parked due ended live",  # live: by record_plain()
+    "record_refusal": "held parked live",
     "record_not_sent": "held late parked ended",
-    "record_unknown": "held late parked ended",
+    "record_unknown": "held late parked ended live",
     "expire_claims": "late",
-    "converge": "held late parked due ended",
+    "converge": "held late parked due ended live",
     "resolve": "held parked ended",
     "cancel_operation": "held parked",
     "raise_capability": "held ended",
     "compensate": "ended",
     "claim_queries": "held ended",
-    "gate_close": "held over ready parked",
+    "gate_close": "held over ready parked live idle empty",
     "gate_open": "held over ready parked ended",   # after a lost history: raises epochs, doubts operations
     "audit_adopt": "held over ready parked ended", # an effect that only Kafka knows
     "undo_refused": "ended",
@@ -42,7 +48,8 @@ VERBS = {
 }
 
 # Verbs of the table that are another verb of the interface.
-IS = {"replace": "submit", "finish": "commit", "intend": "commit", "intend_anew": "commit", "park": "commit"}
+IS = {"replace": "submit", "start": "submit", "record_refusal": "record_result"} | dict.fromkeys(
+    ("commit", "commit_noted", "succeed", "call", "stay", "finish", "intend", "intend_anew", "park"), "commit_step")
 
 # Verbs that never wait for a row: what they do not get they pass over, and this is how they say so. ("nothing at all".)
 PASSES = {
@@ -64,7 +71,7 @@ ELSEWHERE = {
     "expire_events": "workflow/test_keyed_events.py: no run's rows", "admin_events": "reads",
     "admin_signals": "reads", "mailbox_stats": "reads", "admin_move_signals": "workflow/test_mailbox.py",
     "step_history": "reads", "intake_report": "workflow/test_intake.py",
-    "commit_step": "is what commit calls",
+    "commit": "calls commit_step",
     "run_updates": "never waits for a row; effects/test_live.py races it against record_result",
     "take_notices": "touches only its caller's notices",
     "admin_open_runs": "reads", "admin_histories": "reads", "build_report": "never waits for a run's rows",

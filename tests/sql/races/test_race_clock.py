@@ -6,7 +6,7 @@ import pytest
 from triples import STEP_SECONDS, Driver
 
 
-@pytest.mark.parametrize("verb, refusal", [("commit", "lease_lost"), ("finish", "lease_lost"), ("park", "lease_lost"),
+@pytest.mark.parametrize("verb, refusal", [("commit", "lease_lost"), ("call", "lease_lost"), ("finish", "lease_lost"), ("park", "lease_lost"),
                                            ("release", "not_holder"), ("give_back_run", "not_holder")])
 @pytest.mark.parametrize("table", ["worker_leases", "agent_runs"])
 def test_a_lease_that_ran_out_during_the_wait(raced, verb, refusal, table):

@@ -36,7 +36,7 @@ def test_worlds(raced, world):
             make.execute("SELECT race.world(%s)", [world])
             states.add(connection.execute("SELECT race.state(), race.broken()").fetchone())
     [(state, broken)] = states
-    assert broken is None and "operation 1 ship" in state, (state, broken)
+    assert broken is None and ("operation 1 ship" in state) == (world != "empty"), (state, broken)
 
 
 def test_verbs_do_something_where_the_table_says(raced):
@@ -51,6 +51,19 @@ def test_verbs_do_something_where_the_table_says(raced):
                 if connection.execute("SELECT race.state(), race.leases()").fetchone() == before:
                     idle.append((verb, world, answer))
     assert idle == [("acquire", "due", "not_ready epoch 1 revision ")], idle  # nobody takes it before it was woken
+
+
+@pytest.mark.parametrize(("world", "verb", "general"), [
+    ("empty", "start", "create_runs"), ("held", "commit", "advance_runs"), ("idle", "succeed", "advance_runs"),
+    ("idle", "call", "advance_runs"), ("live", "record_result", "wake_runs")])
+def test_the_short_paths_are_raced(raced, world, verb, general):
+    with psycopg.connect(raced) as connection, maker(raced) as make:
+        make.execute("SELECT race.world(%s)", [world])
+        connection.execute("SET track_functions = pl")
+        [answer] = connection.execute(f"SELECT race.{verb}('left')").fetchone()
+        called = {name for name, in connection.execute("SELECT funcname FROM pg_stat_xact_user_functions")}
+    assert answer.startswith(("created leased", "ok", "recorded")), answer
+    assert general not in called and any(name.endswith("_plain") for name in called), called
 
 
 def test_a_closed_gate_gives_nothing_out_and_everything_else_goes_on(raced):

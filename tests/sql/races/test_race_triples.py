@@ -29,6 +29,9 @@ MORE = (
     ("audit_adopt", "finish", "cancel"), ("audit_adopt", "record_result", "acquire"), ("compensate", "undo_refused", "close_undo"),
     ("give_back_run", "cancel", "signal"), ("give_back_run", "record_result", "commit"),
     ("give_back_call", "record_not_sent", "cancel"),
+    ("start", "start", "cancel"), ("start", "submit", "signal"), ("call", "cancel", "gate_close"), ("call", "succeed", "signal"),
+    ("succeed", "cancel", "release"), ("stay", "record_result", "release"), ("commit_noted", "commit", "cancel"),
+    ("release", "record_result", "signal"), ("record_refusal", "record_result", "cancel"),
 )
 TRIPLES = [*itertools.combinations(CORE, 3), *MORE]
 

@@ -25,7 +25,7 @@ $$;
 
 CREATE FUNCTION probe.commit(n integer, who text, epoch bigint, revision bigint, checkpoint jsonb DEFAULT NULL,
     finish text DEFAULT NULL, intend boolean DEFAULT false, id uuid DEFAULT gen_random_uuid()) RETURNS text LANGUAGE sql AS $$
-    SELECT c.outcome || coalesce(' revision ' || c.revision, '') FROM holdfast_v1.commit(ARRAY[probe.run(n)], ARRAY[who],
+    SELECT c.outcome || coalesce(' revision ' || c.revision, '') FROM holdfast_v1.commit_step(ARRAY[probe.run(n)], ARRAY[who],
         ARRAY[$3], ARRAY[$4], ARRAY[id], '{d}', ARRAY[checkpoint], ARRAY[finish], '{NULL}', '{f}', '{NULL}', '{NULL}', '{NULL}',
         '{NULL}',
         CASE WHEN intend THEN '{1}'::integer[] ELSE '{}' END, CASE WHEN intend THEN ARRAY[probe.operation(n)] ELSE '{}' END,
@@ -34,7 +34,10 @@ CREATE FUNCTION probe.commit(n integer, who text, epoch bigint, revision bigint,
         CASE WHEN intend THEN ARRAY['{}'::jsonb] ELSE '{}' END, CASE WHEN intend THEN '{none}'::text[] ELSE '{}' END,
         CASE WHEN intend THEN ARRAY['{}'::jsonb] ELSE '{}' END, CASE WHEN intend THEN ARRAY[probe.operation(n)] ELSE '{}' END,
         CASE WHEN intend THEN '{f}'::boolean[] ELSE '{}' END, CASE WHEN intend THEN '{NULL}'::text[] ELSE '{}' END,
-        '{}', '{}', '{}', '{}', '{}', '{}', '{}', '{}', '{}') c
+        '{}', '{}', '{}', '{}', '{}', '{}', '{}', '{}', '{}', p_stay => '{t}', p_dispatcher => 'd',
+        p_i_claim_ms => CASE WHEN intend THEN '{NULL}'::bigint[] ELSE '{}' END,
+        -- Empty notes change nothing, but exclude commit_plain().
+        p_notes => ARRAY[CASE WHEN current_setting('probe.path') = 'general' THEN '{}'::jsonb END]) c
 $$;
 
 CREATE FUNCTION probe.cancel(n integer) RETURNS text LANGUAGE sql AS $$
