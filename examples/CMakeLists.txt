@@ -12,8 +12,18 @@ add_library(invoice_example OBJECT c/handler.c c/produce.c c/consume.c)
 target_include_directories(invoice_example PRIVATE "${CMAKE_SOURCE_DIR}/pool/include")
 target_link_libraries(invoice_example PRIVATE holdfast_flags lib::yyjson lib::msgpack lib::rdkafka)
 
+# The tests take its saga through faults, as a plugin and as a program, with this build's sanitizers.
+add_library(order_plugin MODULE c/order.c)
+add_executable(order_program c/order.c)
+foreach(target order_plugin order_program)
+    target_include_directories(${target} PRIVATE "${CMAKE_SOURCE_DIR}/pool/include")
+    target_link_libraries(${target} PRIVATE holdfast_flags lib::yyjson)
+endforeach()
+
 # That Makefile finds these files beside the program's folder, in an installation and in a build.
-configure_file("${CMAKE_SOURCE_DIR}/pool/include/holdfast/plugin.h" "${CMAKE_BINARY_DIR}/include/holdfast/plugin.h" COPYONLY)
+foreach(header flow.h plugin.h)
+    configure_file("${CMAKE_SOURCE_DIR}/pool/include/holdfast/${header}" "${CMAKE_BINARY_DIR}/include/holdfast/${header}" COPYONLY)
+endforeach()
 if(TARGET yyjson_source)
     file(COPY "${HOLDFAST_DEPS}/yyjson/" DESTINATION "${CMAKE_BINARY_DIR}/share/holdfast/yyjson")
     install(DIRECTORY "${HOLDFAST_DEPS}/yyjson/" DESTINATION share/holdfast/yyjson COMPONENT plugin)

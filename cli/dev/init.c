@@ -97,21 +97,24 @@ static void print_next_steps(const struct language *language, struct arena *aren
            language->test, language->app);
 }
 
-/* C has no SDK: its project is a plugin with two Kafka clients. */
+/* C has no SDK: its project is a saga with its test, and a plugin with two Kafka clients. */
 static int init_c(struct arena *arena)
 {
     if (!write_project("c", arena))
         return EXIT_CANNOT_RUN;
     char prefix[PATH_MAX];
     const char *folder = installation_find("..", prefix) ? prefix : "PATH_TO_HOLDFAST";
-    printf("\nBuild it, with the headers of librdkafka and msgpack-c installed, and start it:\n"
+    const char *word = shell_word(span_of(folder), arena);
+    printf("\nTest the saga in order.c:\n"
+           "  make test HOLDFAST=%s\n\n"
+           "With the headers of librdkafka and msgpack-c installed, build the rest and start it:\n"
            "  make HOLDFAST=%s\n"
            "  holdfast up --dir .holdfast --config invoice.conf\n\n"
            "In another terminal, in this folder:\n"
            "  export BROKER=$(cat .holdfast/bootstrap)\n"
            "  ./produce first 10 500\n"
            "  ./consume first 10\n",
-           shell_word(span_of(folder), arena));
+           word, word);
     return EXIT_HOLDS;
 }
 

@@ -1,4 +1,4 @@
-# Builds the plugin, the producer and the consumer. HOLDFAST is the folder that has include/holdfast.
+# Builds the handlers, the producer and the consumer. HOLDFAST is the folder that has include/holdfast.
 HOLDFAST ?= $(shell dirname "$$(realpath "$$(command -v holdfast)")")/..
 CFLAGS ?= -O1 -Wall -Wextra
 INCLUDES = -I"$(HOLDFAST)/include"
@@ -10,10 +10,18 @@ JSON_OBJECT = yyjson.o
 JSON = -I"$(HOLDFAST)/share/holdfast/yyjson" yyjson.o
 endif
 
-all: handler.so produce consume
+all: order.so handler.so produce consume
 
-handler.so: handler.c $(JSON_OBJECT)
+.PHONY: all test
+test: order.so
+	sh test.sh
+
+%.so: %.c $(JSON_OBJECT)
 	$(CC) $(CFLAGS) $(INCLUDES) -shared -fPIC -o $@ $< $(JSON)
+
+# The same handler as a program, for kind = exec.
+order: order.c $(JSON_OBJECT)
+	$(CC) $(CFLAGS) $(INCLUDES) -o $@ $< $(JSON)
 
 produce: produce.c client.h
 	$(CC) $(CFLAGS) -o $@ $< -lrdkafka

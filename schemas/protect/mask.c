@@ -167,6 +167,12 @@ const struct json_value *mask_run_value(const struct config *cfg, struct span ha
             if (known == NULL || known == &cfg->handlers[i])
                 v = hide_all(&cfg->handlers[i].masks, roots[r], v, arena);
     }
+    if (json_get(v, "$flow") != NULL) { /* the steps and signals of holdfast/flow.h */
+        v = hide_all(&cfg->privacy.masks, "/$flow/*/value", v, arena);
+        for (size_t i = 0; i < cfg->n_handlers; i++)
+            if (known == NULL || known == &cfg->handlers[i])
+                v = hide_all(&cfg->handlers[i].masks, "/$flow/*/value", v, arena);
+    }
     if (json_get(v, "$progress") != NULL) {
         v = hide_all(&cfg->privacy.masks, "/$progress/*", v, arena);
         v = hide_tools(cfg, NULL, "/$progress/*", v, arena);

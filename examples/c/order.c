@@ -1,0 +1,20 @@
+/* The handler `order`: a saga. If the run fails or is cancelled, the undos are sent. */
+#include <holdfast/flow.h>
+
+static void order(struct hf *f)
+{
+    yyjson_val *order = hf_get(f->input, "/order");
+    int64_t wait_ms = yyjson_get_sint(hf_get(f->input, "/wait_ms"));
+    if (order == NULL || wait_ms <= 0 || !yyjson_is_arr(hf_get(f->input, "/items")))
+        hf_fail(f, "invalid_input", "an order needs order, items and wait_ms");
+    if (!hf_need(f, hf_call(f, "reserve", "reserve", order, "release")) ||
+        !hf_need(f, hf_call(f, "charge", "charge", order, "refund")) ||
+        !hf_need(f, hf_signal(f, "approval", "approved", wait_ms)) ||
+        !hf_need(f, hf_call(f, "ship", "ship", order, NULL)))
+        return;
+    struct hf_action *labels = hf_children(f, "label", "label", hf_get(f->input, "/items"));
+    if (hf_need(f, labels))
+        hf_succeed(f, labels->value);
+}
+
+HF_HANDLER(order);
