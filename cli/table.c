@@ -66,7 +66,8 @@ const struct command command_table[] = {
     {"up", "[APP]", 0, 1, command_up, "start a local stack for development",
      "Starts PostgreSQL, Redis, a mock Kafka broker, the pods and the web console, and creates\n"
      "the schema and topics. Ctrl-C stops all of them. The mock broker keeps nothing after exit\n"
-     "and delivers results at least once; with --broker and a real Kafka, exactly once.",
+     "and delivers results at least once; with --broker and a real Kafka, exactly once.\n"
+     "If the last running pod dies, one is started again.",
      OPTIONS(
          {"pods", 'p', "N", "number of pods (default: 1)"},
          {"broker", 'b', "HOST:PORT", "use this Kafka instead of the embedded mock broker"},

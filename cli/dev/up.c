@@ -15,6 +15,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -36,6 +37,8 @@ enum {
     PROGRESS_US = 10 * 1000 * 1000,
     LOOK_US = 100 * 1000,
     WATCH_US = 300 * 1000,
+    RESTART_US = 500 * 1000,
+    RESTART_UNREADY_US = 5 * 1000 * 1000,
 };
 
 struct pod_process {
@@ -43,6 +46,7 @@ struct pod_process {
     char name[16], log[PATH_MAX];
     uint16_t admin_port;
     bool told_ready, told_end;
+    int64_t restart_us; // when to start it again; 0: it is not due
     long log_offset; // how much of the log has been shown
 };
 
@@ -255,6 +259,7 @@ static bool start_pod(struct up *up, struct pod_process *pod, int number)
     stack_path(&up->stack, arena_printf(up->arena, "%s.log", pod->name), pod->log, sizeof pod->log);
     pod->admin_port = ports_choose(&up->stack, pod->name);
     pod->told_ready = pod->told_end = false;
+    pod->restart_us = 0;
     struct stat log;
     pod->log_offset = stat(pod->log, &log) == 0 ? log.st_size : 0;
     const char *argv[2 * MAX_SETS + 16];
@@ -343,7 +348,7 @@ static bool asked_to_end(const sigset_t *set, int64_t wait_us)
     return sigtimedwait(set, NULL, &timeout) > 0;
 }
 
-// Tells once about every end: nothing is started again, for that is what a person wants to watch.
+// Reports every end once.
 static void tell_ends(struct up *up)
 {
     char how[64];
@@ -369,6 +374,44 @@ static void tell_ends(struct up *up)
     }
 }
 
+static bool is_ready(struct pod_process *pod)
+{
+    static const char request[] = "GET /readyz HTTP/1.0\r\n\r\n";
+    pod->told_ready = pod->told_ready ||
+                      process_port_answers(pod->admin_port, request, "HTTP/1.1 200") ||
+                      process_port_answers(pod->admin_port, request, "HTTP/1.0 200");
+    return pod->told_ready;
+}
+
+// A pod that was stopped on purpose exits with 0. An application that cannot start needs an edit.
+static bool has_crashed(const struct up *up, const struct pod_process *pod)
+{
+    int status = pod->process.status;
+    return pod->told_end && status != 0 &&
+           (up->app == NULL || pod->told_ready || WIFSIGNALED(status));
+}
+
+// While another pod runs, a dead one stays dead, so that the user can watch the takeover.
+static void restart_last_pod(struct up *up, const char *conf)
+{
+    struct pod_process *dead = NULL;
+    for (struct pod_process *pod = up->pods; pod < up->pods + up->pod_n; pod++) {
+        if (!process_ended(&pod->process)) {
+            (void)is_ready(pod);
+            return;
+        }
+        dead = dead == NULL && has_crashed(up, pod) ? pod : dead;
+    }
+    if (dead != NULL && dead->restart_us == 0)
+        dead->restart_us = clock_deadline_us(dead->told_ready ? RESTART_US : RESTART_UNREADY_US);
+    if (dead == NULL || clock_mono_us() < dead->restart_us)
+        return;
+    if (start_pod(up, dead, (int)(dead - up->pods) + 1) && write_facts(up, conf))
+        printf("restarted %s as pid %d, because no pod was left\n", dead->name,
+               (int)dead->process.pid);
+    fflush(stdout);
+}
+
 // True when all pods are ready, false when one ended or it takes too long.
 static bool wait_ready(struct up *up, const sigset_t *signals, bool *ret_asked)
 {
@@ -377,13 +420,7 @@ static bool wait_ready(struct up *up, const sigset_t *signals, bool *ret_asked)
         ready = 0;
         for (long i = 0; i < up->pod_n; i++) {
             struct pod_process *pod = &up->pods[i];
-            if (!pod->told_ready)
-                pod->told_ready =
-                    process_port_answers(pod->admin_port, "GET /readyz HTTP/1.0\r\n\r\n",
-                                         "HTTP/1.1 200") ||
-                    process_port_answers(pod->admin_port, "GET /readyz HTTP/1.0\r\n\r\n",
-                                         "HTTP/1.0 200");
-            ready += pod->told_ready;
+            ready += is_ready(pod);
             if (process_ended(&pod->process) || clock_mono_us() > deadline) {
                 tell_ends(up);
                 say_error("read its log", "%s did not become ready: %s", pod->name, pod->log);
@@ -588,8 +625,10 @@ static int run_up(struct up *up, const sigset_t *signals)
         write_facts(up, conf)) {
         discovery_end_start(&up->discovery);
         print_welcome(up, conf);
-        while (!asked_to_end(signals, WATCH_US) && reload_if_edited(up, signals, conf))
+        while (!asked_to_end(signals, WATCH_US) && reload_if_edited(up, signals, conf)) {
             tell_ends(up);
+            restart_last_pod(up, conf);
+        }
         code = EXIT_HOLDS;
     }
     if (code == EXIT_CANNOT_RUN && !asked && up->stack.temporary) {

@@ -44,6 +44,17 @@ def test_the_c_guide_scales_and_rejects_a_frozen_pod(terminals):
     terminals.run("./produce bad 1 60001; ./consume bad 1 || echo status $?\n", "bad-1: run.failed\nstatus 1")
 
 
+def test_up_restarts_its_only_pod_after_a_crash(terminals):
+    def pid():
+        return json.loads((terminals.folder / ".holdfast/stack.json").read_text())["pods"][0]["pid"]
+
+    terminals.serve("holdfast up --dir .holdfast")
+    os.kill(first := pid(), signal.SIGKILL)
+    wait_until(lambda: "restarted p1" in terminals.servers["holdfast"].log.read_text(), 60, "up says so")
+    assert pid() != first
+    terminals.run("""holdfast submit --task t --handler plan --input '{"steps": []}' --wait\n""")
+
+
 def test_the_first_task_pasted_at_once_prints_no_error(terminals):
     app, (_, record, _), (_, event, _), *_ = blocks_of("README.md", "# ")
     (_, up, _), *blocks = blocks_of("README.md", "## Your first task")
