@@ -63,6 +63,7 @@ METRIC(GAUGE, HANDLER_SLOTS, "holdfast_handler_slots", "handler", "Runs that thi
 METRIC(COUNTER, CHILD_RESTARTS, "holdfast_child_restarts_total", "handler", "Restarts of handler processes.")
 METRIC(COUNTER, OOM_KILLS, "holdfast_oom_kills_total", "", "Child processes that the pod killed near its container's memory limit.")
 METRIC(GAUGE, CHILDREN_LOST, "holdfast_children_lost", "handler", "Handler processes that were killed but have not exited (uninterruptible sleep).")
+METRIC(GAUGE, INVOCATIONS_OVERDUE, "holdfast_invocations_overdue", "handler", "Plugin invocations that have not returned a second after their timeout. Each holds a slot.")
 METRIC(COUNTER, HEARTBEATS_LATE, "holdfast_heartbeats_late_total", "", "Renewals not confirmed in time.")
 
 /* Backlog, from the database */

@@ -6,7 +6,7 @@
 #include "config/config_int.h"
 
 enum { SECRET_MIN_CHARACTERS = 32 }; /* 24 bytes */
-enum { NAME_MAX_CHARACTERS = 40 };
+enum { NAME_MAX_CHARACTERS = 40, BUILD_MAX_CHARACTERS = 100 };
 
 static bool is_signing_key(const char *text)
 {
@@ -66,6 +66,13 @@ void config_apply_handler_kind(struct loading *l, struct config_handler *h)
     if (is_plugin != (h->library[0] != '\0'))
         config_error(l, section, "%s",
                      is_plugin ? "kind = plugin needs a library" : "library needs kind = plugin");
+    if (!is_command &&
+        memcmp(&h->final_exits, &(struct config_statuses){0}, sizeof h->final_exits) != 0)
+        config_error(l, section, "final_exits needs kind = command");
+    if (h->build[0] != '\0' && h->kind == HANDLER_WORKER)
+        config_error(l, section, "an SDK task has the build of its worker; set worker.NAME.build");
+    else if (strlen(h->build) > BUILD_MAX_CHARACTERS)
+        config_error(l, section, "build may have at most %d characters", BUILD_MAX_CHARACTERS);
     if (is_command && h->command[0] == '\0')
         config_error(l, section, "kind = command needs a command");
     if ((is_http || is_plugin) && h->command[0] != '\0')

@@ -164,6 +164,9 @@ NAMED(handler, env, TEXT, "", 0, 0, "", 0,
       "Environment variables that a child process inherits besides PATH, HOME, USER, TMPDIR, LANG, LC_* and TZ: names, separated by commas")
 NAMED(handler, large_output, CHOICE, "truncate", 0, 0, "truncate|keep", 0,
       "kind = command: truncate replaces an output above 512 KiB with its end; keep stores up to 16 MiB and fails the run above that")
+NAMED(handler, final_exits, STATUSES, "", 1, 255, "", 0, "kind = command: exit codes that fail the run without another attempt")
+NAMED(handler, build, TEXT, "", 0, 0, "", 0,
+      "Without an SDK: the version of the code, up to 100 characters. A new one [resumes failing runs](handlers.md#deploying-a-fix). Empty: for a plugin, the digest of its library")
 NAMED(handler, processes, INT, "4", 1, 1000, "", 0, "Child processes; each works on one invocation at a time")
 NAMED(handler, url, TEXT, "", 0, 0, "", 0, "kind = http: where the context is posted")
 NAMED(handler, secret_env, TEXT, "", 0, 0, "", 0, "kind = http: environment variable that holds the signing secret, at least 24 bytes in base64")

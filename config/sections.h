@@ -437,6 +437,8 @@ struct config_handler {
     const char *ca_file;
     bool allow_private;
     int64_t max_in_flight;
+    struct config_statuses final_exits;
+    const char *build;
     const char *library;
     const char *argument;
     int64_t threads;

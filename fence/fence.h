@@ -212,6 +212,7 @@ struct fence_retry_item {
     struct span from; /* the step to rewind to, or null */
     struct json_span reply;     /* as in fence_submit_item */
     struct json_span decisions; /* see decide_effects() */
+    struct json_span reuse_signals, leave_signals; /* arrays of names; the null span: none */
     struct uuid_opt followed_by; /* a later run of its ordered key that is retried too */
     struct span reason;
     struct span traceparent, tracestate;
@@ -247,7 +248,7 @@ struct fence_acquired {
     int32_t attempt, failures, max_attempts;
     bool takeover, started;
     int64_t takeover_ms; /* since the previous lease ran out */
-    struct json_span checkpoint, input, kafka_record;
+    struct json_span checkpoint, input, kafka_record, labels;
     struct json_span entity_state; /* see entity_state() in SQL; null unless the run is an entity's */
     int32_t priority;
     struct span woke_reason;

@@ -39,6 +39,8 @@ struct fence_retry_item fence_retry_item_of(const struct message *m, struct uuid
         .new_run_id = new_run_id,
         .fresh = m->fresh,
         .resume = m->resume,
+        .reuse_signals = {m->reuse_signals},
+        .leave_signals = {m->leave_signals},
         .allow_superseded = m->allow_superseded,
         .allow_after_hook = m->allow_after_hook,
         .followed_by = {.is_null = true},

@@ -8,6 +8,7 @@
 #include "pool/builds_int.h"
 #include "pool/expectations_int.h"
 #include "pool/handlers/handler_int.h"
+#include "pool/handlers/plugin_int.h"
 #include "pool/ingest/peers_int.h"
 #include "pool/run/errors_int.h"
 #include "pool/schedules_int.h"
@@ -79,6 +80,25 @@ static struct json_node *count_slots(struct pool *p, const struct config *served
     return by_name;
 }
 
+/* SDK workers have a report of their own; see builds.c. */
+static void add_handler_builds(const struct pool *p, struct json_builder *b,
+                               struct json_node *report)
+{
+    struct json_node *builds = NULL;
+    for (size_t i = 0; i < p->cfg->n_handlers; i++) {
+        const struct config_handler *h = &p->cfg->handlers[i];
+        const char *build = h->build;
+        if (*build == '\0' && h->kind == HANDLER_PLUGIN)
+            build = plugin_digest(p, h);
+        if (*build == '\0')
+            continue;
+        builds = builds != NULL ? builds : json_new_object(b);
+        json_put_text(b, builds, h->name, span_of(build));
+    }
+    if (builds != NULL)
+        json_put_node(b, report, "handler_builds", builds);
+}
+
 /* See note_availability(). */
 static void add_outage_times(const struct config *cfg, struct json_builder *b,
                              struct json_node *report)
@@ -122,6 +142,8 @@ void report_pod(struct pool *p, struct report_timer *timer, struct arena *arena)
     int64_t now = clock_mono_us();
     bool stopping = atomic_load(&p->stopping);
     errors_report(p, arena);
+    if (plugins_find_overdue(p))
+        timer->next_us = now;
     if (atomic_exchange(&p->report_soon, false))
         timer->next_us = now;
     if ((!stopping && now < timer->next_us) || !fence_is_connected(p->sweep_fence))
@@ -140,6 +162,9 @@ void report_pod(struct pool *p, struct report_timer *timer, struct arena *arena)
     json_put_node(b, report, "slots",
                   p->cfg->pool.enabled && !stopping ? count_slots(p, &served, b)
                                                     : json_new_object(b));
+    if (p->cfg->pool.enabled && !stopping)
+        add_handler_builds(p, b, report);
+    plugins_report_overdue(p, b, report);
     if (p->sdk_workers != NULL)
         json_put_node(b, report, "workers", workers_describe(p->sdk_workers, b));
     if (config_listens(p->cfg)) {

@@ -26,6 +26,7 @@
 #include "fence/calls/ledger.h"
 #include "fence/prefilter.h"
 #include "fence/streams/trial.h"
+#include "pool/handlers/library.h"
 #include "pool/ingest/ingest.h"
 #include "pool/ingest/registry.h"
 #include "schemas/messages/intent.h"
@@ -488,6 +489,15 @@ static void check_program(struct doctor *d, const char *section, const char *nam
               "%s does not exist or is not executable", missing);
 }
 
+static void check_library(struct doctor *d, const struct config_handler *h)
+{
+    const char *error = library_check(h->library);
+    if (error != NULL)
+        found(d, VERDICT_FAIL, arena_printf(d->arena, "handler.%s.library", h->name),
+              "install the library or correct its path; run doctor where the pods run",
+              "no pod can start: %s", error);
+}
+
 static void check_programs(struct doctor *d)
 {
     const struct config *cfg = d->cfg;
@@ -495,6 +505,9 @@ static void check_programs(struct doctor *d)
         check_program(d, "worker", cfg->workers[i].name, cfg->workers[i].command);
     for (size_t i = 0; i < cfg->n_handlers; i++)
         check_program(d, "handler", cfg->handlers[i].name, cfg->handlers[i].command);
+    for (size_t i = 0; i < cfg->n_handlers && cfg->pool.enabled; i++)
+        if (cfg->handlers[i].kind == HANDLER_PLUGIN)
+            check_library(d, &cfg->handlers[i]);
     for (size_t i = 0; i < cfg->n_tools; i++)
         check_program(d, "tool", cfg->tools[i].name, cfg->tools[i].command);
 }

@@ -62,6 +62,7 @@ struct fence_acquired fence_first_context(const struct fence *f,
         .started = true,
         .checkpoint = {SPAN_LIT("{}")},
         .input = result->input,
+        .labels = item->labels,
         .deadline = item->deadline,
         .first_run_id = result->run_id,
         .prev_run_id = {.is_null = true},
@@ -126,6 +127,8 @@ static const struct db_param retry_params[] = {
     RETRY(allow_after_hook),
     RETRY(decisions),
     RETRY(reply),
+    RETRY(reuse_signals),
+    RETRY(leave_signals),
 };
 #define RETRIED(member) DB_COLUMN(struct fence_retry_result, member)
 static const struct db_column retry_columns[] = {

@@ -23,7 +23,7 @@ static const struct db_param claim_params[] = {
         ACQUIRED(signals), ACQUIRED(earlier), ACQUIRED(deadline), ACQUIRED(first_run_id),          \
         ACQUIRED(prev_run_id), ACQUIRED(traceparent), ACQUIRED(tracestate),                        \
         ACQUIRED(history_deferred), ACQUIRED(as_of), ACQUIRED(max_attempts),                       \
-        ACQUIRED(kafka_record), ACQUIRED(entity_state), ACQUIRED(priority)
+        ACQUIRED(kafka_record), ACQUIRED(entity_state), ACQUIRED(priority), ACQUIRED(labels)
 static const struct db_column acquire_columns[] = {ACQUIRED_COLUMNS, ACQUIRED(lock_wait_us)};
 static const struct db_column claim_columns[] = {ACQUIRED_COLUMNS};
 const struct db_call call_acquire = DB_CALL("acquire", acquire_params, acquire_columns, 0);

@@ -204,7 +204,13 @@ static void set_failure(const struct command *c, int status)
         failure.code_name = WIFEXITED(status) ? "exit_code" : NULL;
         failure.code = WEXITSTATUS(status);
     }
-    failure_set(c->session, &failure);
+    struct session *s = c->session;
+    if (failure.code_name != NULL && config_status_in(&s->config->final_exits, WEXITSTATUS(status)))
+        runner_set_decision(s,
+                            span_of(arena_printf(arena, "{\"decision\":\"fail\",\"failure\":%.*s}",
+                                                 SPAN_ARG(failure_json(s, &failure, arena)))));
+    else
+        failure_set(s, &failure);
 }
 
 static void on_ended(struct supervised *process)

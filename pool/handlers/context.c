@@ -65,6 +65,8 @@ void context_write(const struct session *s, struct text *t)
         json_put_raw(b, c, "record", s->kafka_record);
     if ((!s->live.changes_only || s->live.echo) && !span_is_null(s->entity_state))
         json_put_raw(b, c, "entity", entity_context(s->entity_state, arena));
+    if (s->config == NULL || s->config->kind != HANDLER_WORKER)
+        put_json(b, c, "labels", s->labels, "{}");
     put_json(b, c, "checkpoint", s->checkpoint, "{}");
     const struct json_value *progress = saved_progress_read(s, arena);
     if (progress != NULL)

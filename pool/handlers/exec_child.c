@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "base/metric.h"
 #include "base/shell.h"
+#include "pool/handlers/replan_int.h"
 #include "pool/handlers/runner_int.h"
 
 #define LINE_MAX_BYTES ((size_t)20 << 20)
@@ -252,6 +253,7 @@ static void save(struct exec_child *c, const struct json_value *checkpoint)
         fail(c, "output_refused", SPAN_LIT("the checkpoint exceeds 2 MiB; use the journal"));
         return;
     }
+    s->has_saved |= replan_changes_checkpoint(s, d.checkpoint.text, arena);
     s->saving = true;
     supervised_pause(&c->process, true); /* its next line waits for this answer */
     step_commit(c->pool, s, &d, saved);

@@ -1,20 +1,30 @@
 /* The handler kind `plugin`: a function in a shared object. */
 #include "pool/include/holdfast/plugin.h"
 
-#include <dlfcn.h>
 #include <stdlib.h>
+#include <sys/queue.h>
 
 #include "base/log.h"
 #include "base/memory.h"
+#include "base/metric.h"
 #include "pool/handlers/exec_int.h"
 #include "pool/handlers/failure_int.h"
 #include "pool/handlers/handler_int.h"
+#include "pool/handlers/library.h"
+#include "pool/handlers/plugin_int.h"
 #include "pool/handlers/runner_int.h"
+
+/* A plugin that polls should_stop() needs a moment to return. */
+#define OVERDUE_AFTER_US CLOCK_SECOND
 
 struct plugin {
     const struct holdfast_plugin *exports; /* NULL until opened */
     void *state;
     struct runner runner;
+    struct library library;
+    struct lock lock; /* for `calls` and their `overdue` */
+    LIST_HEAD(, call) calls;
+    atomic_size_t overdue_n;
 };
 
 struct call {
@@ -23,7 +33,8 @@ struct call {
     struct arena *arena;
     const struct json_value *context;
     int64_t deadline_us;
-    bool interrupted;
+    bool interrupted, overdue;
+    LIST_ENTRY(call) link;
 };
 
 static const char *get(struct holdfast_step *step, const char *pointer)
@@ -60,9 +71,23 @@ static bool should_stop(struct holdfast_step *step)
     return call->interrupted || clock_mono_us() >= call->deadline_us;
 }
 
+static void invoke(struct plugin *plugin, struct call *call)
+{
+    lock_take(&plugin->lock);
+    LIST_INSERT_HEAD(&plugin->calls, call, link);
+    lock_drop(&plugin->lock);
+    plugin->exports->step(plugin->state, &call->step);
+    LOCK_SCOPE(&plugin->lock);
+    LIST_REMOVE(call, link);
+    if (call->overdue) {
+        plugin->overdue_n--;
+        pool_report_soon(call->session->pool);
+    }
+}
+
 static void run_step(void *opaque, struct session *s)
 {
-    const struct plugin *plugin = opaque;
+    struct plugin *plugin = opaque;
     struct arena *arena CLEANUP(arena_drop) = arena_new();
     struct text line CLEANUP(text_free) = TEXT_EMPTY;
     const struct json_value *parsed = NULL;
@@ -79,7 +104,7 @@ static void run_step(void *opaque, struct session *s)
         .context = json_get(parsed, "context"),
         .deadline_us = clock_deadline_us(s->config->timeout_ms * CLOCK_MS),
     };
-    plugin->exports->step(plugin->state, &call.step);
+    invoke(plugin, &call);
     if (s->phase != SESSION_START || call.interrupted)
         return;
     if (clock_mono_us() >= call.deadline_us)
@@ -88,21 +113,25 @@ static void run_step(void *opaque, struct session *s)
         fail_with(s, "plugin_failed", "step() returned without calling decide() or fail()");
 }
 
-/* Returns an error message or NULL. The library is never unloaded, because it may have started
- * threads or registered destructors. */
-static const char *load(struct plugin *plugin, const struct config_handler *config)
+/* Returns an error message or NULL. */
+static const char *load(struct plugin *all, size_t index, const struct config_handler *config)
 {
-    void *library = dlopen(config->library, RTLD_NOW | RTLD_LOCAL);
-    if (library == NULL)
-        return dlerror();
-    const struct holdfast_plugin *exports = dlsym(library, "holdfast_plugin");
-    if (exports == NULL)
-        return "the library does not export holdfast_plugin";
-    if (exports->abi != HOLDFAST_PLUGIN_ABI)
-        return "unsupported holdfast_plugin.abi; rebuild with this release's holdfast/plugin.h";
-    if (exports->step == NULL)
-        return "holdfast_plugin.step is NULL";
-    const char *error = exports->open ? exports->open(config->argument, &plugin->state) : NULL;
+    struct plugin *plugin = &all[index];
+    const char *error = library_load(config->library, &plugin->library);
+    if (error != NULL)
+        return error;
+    const struct holdfast_plugin *exports = plugin->library.exports;
+    size_t first = 0;
+    while (all[first].library.handle != plugin->library.handle)
+        first++;
+    const char *shared = first == index ? library_make_private(&plugin->library) : NULL;
+    if (shared != NULL)
+        log_event(
+            LOG_WARN, "handler.library_not_copied", LOG_TEXT("handler", config->name),
+            LOG_TEXT("detail", shared),
+            LOG_TEXT("advice", "replace the file with mv or install; cp would crash the pod"));
+    plugin->library.digest = all[first].library.digest;
+    error = exports->open ? exports->open(config->argument, &plugin->state) : NULL;
     if (error == NULL)
         plugin->exports = exports;
     return error;
@@ -116,21 +145,78 @@ static enum outcome plugin_open(struct pool *p)
         struct plugin *plugin = &p->plugins[i];
         if (config->kind != HANDLER_PLUGIN)
             continue;
-        const char *error = load(plugin, config);
+        const char *error = load(p->plugins, i, config);
         if (error != NULL) {
             log_event(LOG_ERROR, "handler.cannot_start", LOG_TEXT("handler", config->name),
                       LOG_TEXT("detail", error));
             return OUTCOME_INVALID;
         }
+        lock_init(&plugin->lock);
         plugin->runner = (struct runner){.run = run_step, .opaque = plugin};
         runner_open(&plugin->runner, (size_t)config->threads);
     }
     return OUTCOME_OK;
 }
 
-static size_t plugin_slots(UNUSED const struct pool *p, const struct config_handler *config)
+static size_t plugin_slots(const struct pool *p, const struct config_handler *config)
 {
-    return (size_t)config->threads;
+    size_t threads = (size_t)config->threads;
+    bool blocked = p->plugins != NULL && p->plugins[config - p->cfg->handlers].overdue_n == threads;
+    return blocked ? 0 : threads;
+}
+
+const char *plugin_digest(const struct pool *p, const struct config_handler *config)
+{
+    return p->plugins[config - p->cfg->handlers].library.digest.text;
+}
+
+static void log_overdue(const struct session *s)
+{
+    log_event(LOG_ERROR, "handler.overdue", LOG_TEXT("handler", s->config->name),
+              LOG_UUID("run_id", s->run_id), LOG_SPAN("task_id", s->task),
+              LOG_TEXT("detail", "the plugin has not returned after its timeout, and holds a slot; "
+                                 "restart the pod, and make the plugin poll should_stop()"));
+}
+
+bool plugins_find_overdue(struct pool *p)
+{
+    bool found = false;
+    for (size_t i = 0; p->plugins != NULL && i < p->cfg->n_handlers; i++) {
+        struct plugin *plugin = &p->plugins[i];
+        if (plugin->exports == NULL)
+            continue;
+        int64_t latest_us = clock_mono_us() - OVERDUE_AFTER_US;
+        LOCK_SCOPE(&plugin->lock);
+        for (struct call *c = LIST_FIRST(&plugin->calls); c != NULL; c = LIST_NEXT(c, link))
+            if (!c->overdue && c->deadline_us <= latest_us) {
+                found = c->overdue = true;
+                plugin->overdue_n++;
+                log_overdue(c->session);
+            }
+        metric_set(METRIC_INVOCATIONS_OVERDUE, LABELS(p->cfg->handlers[i].name),
+                   (double)plugin->overdue_n);
+    }
+    return found;
+}
+
+void plugins_report_overdue(struct pool *p, struct json_builder *b, struct json_node *report)
+{
+    struct json_node *handlers = NULL;
+    for (size_t i = 0; p->plugins != NULL && i < p->cfg->n_handlers; i++) {
+        struct plugin *plugin = &p->plugins[i];
+        if (plugin->overdue_n == 0)
+            continue;
+        char id[UUID_TEXT_SIZE];
+        struct json_node *runs = json_new_array(b);
+        LOCK_SCOPE(&plugin->lock);
+        for (struct call *c = LIST_FIRST(&plugin->calls); c != NULL; c = LIST_NEXT(c, link))
+            if (c->overdue)
+                json_push(b, runs, json_new_text(b, span_of(uuid_format(c->session->run_id, id))));
+        handlers = handlers != NULL ? handlers : json_new_object(b);
+        json_put_node(b, handlers, p->cfg->handlers[i].name, runs);
+    }
+    if (handlers != NULL)
+        json_put_node(b, report, "overdue", handlers);
 }
 
 static void plugin_start(struct pool *p, struct session *s)
@@ -143,7 +229,10 @@ static void plugin_close(struct pool *p)
     for (size_t i = 0; p->plugins != NULL && i < p->cfg->n_handlers; i++) {
         struct plugin *plugin = &p->plugins[i];
         runner_close(&plugin->runner);
-        if (plugin->exports != NULL && plugin->exports->close != NULL)
+        if (plugin->exports == NULL)
+            continue;
+        lock_destroy(&plugin->lock);
+        if (plugin->exports->close != NULL)
             plugin->exports->close(plugin->state);
     }
     free(p->plugins);

@@ -17,6 +17,7 @@ struct decision {
     bool incompatible; /* the worker rejected the input and did not enter the function */
     bool reload; /* write nothing: the handler needs a full context */
     bool own_delay; /* the handler chose retry_ms */
+    bool replanned; /* see replan_back_off() */
     bool requested; /* the task asked for this retry, which uses no attempt */
     struct fence_intent *intents; /* their item is set when the batch is built, as that of events */
     size_t intent_n;

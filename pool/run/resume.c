@@ -117,6 +117,7 @@ static void resume(struct pool *p, struct session *s, const struct fence_acquire
     s->failures = 0;
     s->takeover = false;
     s->had_error = false;
+    s->has_saved = false;
     s->traced = false;
     s->handler_us = 0;
     s->step_started_us = 0;

@@ -86,6 +86,7 @@ struct session *session_new(const struct fence_acquired *row, struct span owner,
         row->tracestate,
         row->input.text,
         row->kafka_record.text,
+        row->labels.text,
         row->entity_state.text,
         row->operations.text,
         row->signals.text,
@@ -109,6 +110,7 @@ struct session *session_new(const struct fence_acquired *row, struct span owner,
     s->tracestate = pack(&p, row->tracestate);
     s->input = pack(&p, row->input.text);
     s->kafka_record = pack(&p, row->kafka_record.text);
+    s->labels = pack(&p, row->labels.text);
     s->entity_state = pack(&p, row->entity_state.text);
     s->priority = row->priority;
     s->operations = pack(&p, row->operations.text);

@@ -47,6 +47,7 @@ struct session {
     int32_t priority;
     struct span entity_state;    /* JSON, as in struct fence_acquired */
     struct span kafka_record;    /* JSON; the null span unless a source started the run */
+    struct span labels;          /* JSON, or the null span */
     struct span run_traceparent; /* as submitted; `traceparent` is that of the step */
     /* JSON but for the last; NULL: none. Of the acquisition, for one step: a decision that is
      * committed makes them old */
@@ -84,6 +85,7 @@ struct session {
     struct place place; /* of its last invocation by a worker */
     char place_name[WORKER_BUILD_SIZE];
     bool had_error; /* in this invocation */
+    bool has_saved; /* this invocation has changed the checkpoint with a save message */
     struct skipped_work *skipped; /* owned; see failure_notes.c */
     bool no_build; /* no other live build can take the run */
     struct history *history; /* NULL unless the history was loaded separately */

@@ -11,6 +11,7 @@
 #include "pool/handlers/failure_int.h"
 #include "pool/handlers/failure_notes_int.h"
 #include "pool/handlers/handler_int.h"
+#include "pool/handlers/replan_int.h"
 #include "pool/handlers/signals_int.h"
 #include "pool/run/attempts_int.h"
 #include "pool/run/calls_int.h"
@@ -347,7 +348,7 @@ void step_decide(struct pool *p, struct session *s, const struct decision *d)
     }
     struct decision write = *d;
     wide_wait_apply(s, &write);
-    write.stay = live_wanted(p->live, s, &write);
+    write.stay = !write.replanned && live_wanted(p->live, s, &write);
     s->live.keep = d->keep && span_is_null(d->finish);
     continuation_note_size(s, &write); /* before the history leaves the session */
     if (!write.stay)
@@ -456,6 +457,7 @@ static void offer_answer(struct pool *p, struct session *s)
         if (s->config->kind == HANDLER_WORKER &&
             (!d.retry_ms.is_null || span_eq_text(d.finish, "failed")))
             d.output.text = failure_redact(s, d.output.text, s->step);
+        replan_back_off(s, &d, s->step);
         if (!give_back_diverged(p, s, &d))
             step_decide(p, s, &d);
     } else {

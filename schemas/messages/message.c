@@ -258,6 +258,29 @@ static bool check_dedup(const struct message *m, struct arena *arena, struct rej
     return true;
 }
 
+static bool check_signal_names(const struct message *m, struct arena *arena,
+                               struct reject *ret_reject)
+{
+    const struct json_value *reused = NULL, *left = NULL;
+    struct json_error error;
+    if (m->reuse_signals.p == NULL)
+        return true;
+    if (m->fresh)
+        return message_refuse(ret_reject, arena, REJECT_OUT_OF_RANGE, SPAN_LIT("/reuse_signals"),
+                              "\"reuse_signals\" and \"fresh\" cannot be combined");
+    if (m->leave_signals.p == NULL || !json_parse(m->reuse_signals, NULL, arena, &reused, &error) ||
+        !json_parse(m->leave_signals, NULL, arena, &left, &error))
+        return true;
+    for (struct json_iter a = json_iter(reused); json_next(&a);)
+        for (struct json_iter b = json_iter(left); json_next(&b);)
+            if (span_eq(json_text(a.value), json_text(b.value)))
+                return message_refuse(
+                    ret_reject, arena, REJECT_OUT_OF_RANGE, SPAN_LIT("/leave_signals"),
+                    "\"%.*s\" is in both \"reuse_signals\" and \"leave_signals\"",
+                    SPAN_ARG(json_text(a.value)));
+    return true;
+}
+
 static bool check_together(const struct message_limits *limits, struct arena *arena,
                            struct message *m, struct reject *ret_reject)
 {
@@ -271,6 +294,8 @@ static bool check_together(const struct message_limits *limits, struct arena *ar
     if (m->fresh && m->resume)
         return message_refuse(ret_reject, arena, REJECT_OUT_OF_RANGE, SPAN_LIT("/resume"),
                               "\"resume\" and \"fresh\" cannot be combined");
+    if (!check_signal_names(m, arena, ret_reject))
+        return false;
     if (m->has_deadline && m->has_not_before && m->deadline_us <= m->not_before_us)
         return message_refuse(
             ret_reject, arena, REJECT_OUT_OF_RANGE, SPAN_LIT("/deadline"),

@@ -120,6 +120,7 @@ struct message {
 
     /* retry */
     bool fresh, resume;
+    struct span reuse_signals, leave_signals; /* JSON arrays of names; the null span: none */
 
     /* cancel and retry */
     struct span reason;

@@ -9,6 +9,8 @@
 
 #define AT(member) offsetof(struct message, member)
 
+enum { NAMES_MAX = 100 };
+
 /* Sorted by name: that is the canonical order, too. request_id and signal_id are read by message.c,
  * which makes the request's key of them. */
 const struct field message_fields[] = {
@@ -26,6 +28,7 @@ const struct field message_fields[] = {
      MESSAGE_MAX_HANDLER},
     {"input", FIELD_OBJECT, IN_STARTS, 0, false, AT(input), 0, 0, 0},
     {"labels", FIELD_LABELS, IN_STARTS, 0, false, AT(labels), 0, 0, 0},
+    {"leave_signals", FIELD_NAMES, IN_RETRY, 0, false, AT(leave_signals), 0, 0, NAMES_MAX},
     {"max_attempts", FIELD_COUNT, IN_STARTS, 0, false, AT(max_attempts), 0, 1,
      MESSAGE_MAX_ATTEMPTS},
     {"name", FIELD_IDENTIFIER, IN_SIGNALS, IN_SIGNALS, false, AT(name), 0, 1,
@@ -40,6 +43,7 @@ const struct field message_fields[] = {
     {"request_id", FIELD_ID, IN_SUBMIT | IN_CANCEL | IN_RETRY, 0, true, AT(request_id), 0,
      1, MESSAGE_MAX_REQUEST},
     {"resume", FIELD_FLAG, IN_RETRY, 0, false, AT(resume), 0, 0, 0},
+    {"reuse_signals", FIELD_NAMES, IN_RETRY, 0, false, AT(reuse_signals), 0, 0, NAMES_MAX},
     {"run_id", FIELD_UUID, IN_CANCEL | IN_RETRY | IN_SIGNAL, 0, false, AT(run_id), AT(has_run), 0,
      0},
     {"signal_id", FIELD_ID, IN_SIGNALS, 0, false, AT(signal_id), 0, 1,
@@ -114,7 +118,8 @@ bool message_field_unset(const struct field *field, const struct json_value *v)
     case JSON_OBJECT:
         break;
     }
-    return (kind == FIELD_OBJECT || kind == FIELD_LABELS || kind == FIELD_JSON) &&
+    return (kind == FIELD_OBJECT || kind == FIELD_LABELS || kind == FIELD_NAMES ||
+            kind == FIELD_JSON) &&
            json_count(v) == 0;
 }
 
@@ -265,6 +270,26 @@ static bool read_labels(const struct reading *r, const struct json_value *v, str
     return true;
 }
 
+static bool read_names(const struct reading *r, const struct json_value *v, struct span *ret)
+{
+    if (!json_is(v, JSON_ARRAY))
+        return wrong_kind(r, v, "an array of signal names");
+    if (json_count(v) > (size_t)r->field->max)
+        return message_refuse(r->reject, r->arena, REJECT_OUT_OF_RANGE, place_of(r),
+                              "\"%s\" may have at most %d names, not %zu", r->field->name,
+                              (int)r->field->max, json_count(v));
+    for (struct json_iter it = json_iter(v); json_next(&it);) {
+        struct span name = json_text(it.value);
+        if (span_is_null(name) || !identifier_valid(name, MESSAGE_MAX_SIGNAL_NAME))
+            return message_refuse(r->reject, r->arena, REJECT_BAD_IDENTIFIER, place_of(r),
+                                  "\"%s\": item %zu must be a signal's name, 1 to %d characters of "
+                                  "A-Z a-z 0-9 _ . : -",
+                                  r->field->name, it.index, MESSAGE_MAX_SIGNAL_NAME);
+    }
+    *ret = canon_write(v, r->arena);
+    return true;
+}
+
 static bool read_object(const struct reading *r, const struct json_value *v, struct message *m)
 {
     if (json_is(v, JSON_STRING)) {
@@ -316,6 +341,8 @@ bool message_read_field(const struct field *field, const struct json_value *v, s
         return read_object(&r, v, m);
     case FIELD_LABELS:
         return read_labels(&r, v, at);
+    case FIELD_NAMES:
+        return read_names(&r, v, at);
     case FIELD_JSON:
         *(struct span *)at = canon_write(v, arena);
         break;
@@ -334,6 +361,7 @@ static bool field_present(const struct field *field, const struct message *m)
     case FIELD_TEXT:
     case FIELD_OBJECT:
     case FIELD_LABELS:
+    case FIELD_NAMES:
     case FIELD_JSON:
         return ((const struct span *)(const void *)at)->p != NULL;
     case FIELD_UUID:
@@ -367,6 +395,7 @@ static void write_field(struct canon_out *out, const struct field *field, const 
         return;
     case FIELD_OBJECT:
     case FIELD_LABELS:
+    case FIELD_NAMES:
     case FIELD_JSON:
         canon_bytes(out, ((const struct span *)at)->p, ((const struct span *)at)->n);
         return;

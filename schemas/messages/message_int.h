@@ -20,6 +20,7 @@ enum field_kind {
     FIELD_ON_ACTIVE,  /* -> enum message_on_active */
     FIELD_OBJECT,     /* -> struct span, canonical */
     FIELD_LABELS,     /* -> struct span, canonical */
+    FIELD_NAMES,      /* -> struct span, a canonical array of at most `max` signal names */
     FIELD_JSON,       /* -> struct span, canonical */
 };
 

@@ -11,6 +11,7 @@ MAIN_PATHS = (
     "tests/integration/intake/test_resend.py",
     "tests/integration/relay/test_relay.py",
     "tests/integration/handlers/test_handler_kinds.py",
+    "tests/integration/handlers/test_flow_header.py::test_an_approved_order_is_shipped_once",
     "tests/integration/handlers/test_workflow.py",
     "tests/integration/tools/test_http_tools.py",
     "tests/integration/manual/test_guides.py",

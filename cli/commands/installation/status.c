@@ -1,6 +1,7 @@
 // holdfast status: the whole installation on one screen.
 #include "admin/queries.h"
 #include "cli/commands.h"
+#include "cli/commands/runs/failures.h"
 #include "cli/session.h"
 
 static void print_pause(const struct json_value *row)
@@ -175,6 +176,7 @@ static void print_status(const struct admin_reply *reply)
     }
     for (struct json_iter u = json_iter(json_get(s, "undeclared")); json_next(&u);)
         printf("UNUSED SETTING      %.*s\n", SPAN_ARG(json_text(u.value)));
+    print_overdue(json_get(s, "overdue"));
     print_workers_down(json_get(s, "workers_down"));
     print_pods(json_get(s, "pods"));
     print_workers(json_get(s, "workers"));

@@ -83,6 +83,26 @@ static void print_section(const struct section *s, const struct json_value *fail
     }
 }
 
+void print_overdue(const struct json_value *plugins)
+{
+    for (struct json_iter it = json_iter(plugins); json_next(&it);)
+        printf("\nOVERDUE: %s\n  %s\n", field_text(it.value, "message"),
+               field_text(it.value, "advice"));
+}
+
+// Not part of admin_failure_groups(), because the API's users of one tenant may not see pods.
+static const struct json_value *with_overdue(struct admin *a, const struct json_value *failures,
+                                             struct span handler)
+{
+    struct admin_reply all = admin_outages(a, value_with_integer(a->arena, NULL, "overdue", 1));
+    struct json_builder *b = json_builder_new(a->arena);
+    struct json_node *chosen = json_new_array(b);
+    for (struct json_iter it = json_iter(json_get(all.value, "overdue")); json_next(&it);)
+        if (span_is_null(handler) || span_eq(handler, value_text(it.value, "handler")))
+            json_push(b, chosen, json_new_copy(b, it.value));
+    return value_with(a->arena, failures, "overdue", json_seal(b, chosen));
+}
+
 static void print_groups(const struct admin_reply *r)
 {
     for (struct json_iter it = json_iter(json_get(r->value, "items")); json_next(&it);) {
@@ -101,6 +121,7 @@ static void print_groups(const struct admin_reply *r)
     bool any = field_integer(r->value, "groups") > 0;
     for (size_t i = 0; i < COUNT_OF(sections); i++)
         print_section(&sections[i], json_get(r->value, "failing"), &any);
+    print_overdue(json_get(r->value, "overdue"));
 }
 
 int command_failures(struct invocation *inv)
@@ -116,6 +137,10 @@ int command_failures(struct invocation *inv)
         return EXIT_CANNOT_RUN;
     struct admin_reply reply = admin_failure_groups(
         &a, limit > 0 ? value_with_integer(a.arena, filter, "limit", limit) : filter);
+    if (reply.error == NULL && reply.value != NULL) {
+        reply.value = with_overdue(&a, reply.value, value_text(filter, "handler"));
+        reply.json = json_write(reply.value, a.arena);
+    }
     int code = session_finish(inv, reply, print_groups);
     if (reply.error != NULL)
         return code;
@@ -125,7 +150,7 @@ int command_failures(struct invocation *inv)
     const struct json_value *failing = json_get(reply.value, "failing");
     if (!json_bool(json_get(failing, "complete")))
         (void)fputs("not all open runs and calls are shown; raise --limit, or filter\n", stderr);
-    if (groups == 0 &&
+    if (groups == 0 && json_count(json_get(reply.value, "overdue")) == 0 &&
         json_count(json_get(failing, "runs")) + json_count(json_get(failing, "calls")) == 0)
         (void)fputs("no failed runs match\n", stderr);
     if (shown < groups)

@@ -119,3 +119,36 @@ def test_a_run_that_is_older_than_the_declaration_of_the_defaults_gets_their_lim
     db.submit(task="t", max_attempts=submitted)
     declare(db, **declared)
     assert [run.max_attempts for run in db.claim("a")] == [limit]
+
+
+def report_plugin(db, build):
+    pod = {"pod": "a", "version": "0.8.0", "slots": {"plan": 1}, "uptime_ms": 0, "ttl_ms": 600_000}
+    call(db, "pod_report", handler_builds={"plan": build}, **pod)
+
+
+def test_a_new_library_resumes_a_run_that_crashed_its_pods(db):
+    report_plugin(db, "old")
+    db.submit(task="t", max_attempts=NO_LIMIT)
+    [run] = db.claim("a")
+    db.sql("SELECT @schema@.block_crashing_runs(now(), ARRAY[%s::uuid])", run.run_id)
+    report_plugin(db, "old")
+    assert (failing(db), db.claim("a")) == (["blocked"], [])
+    report_plugin(db, "new")
+    assert [run.woke_reason for run in db.claim("a")] == ["retry"]
+
+
+def test_a_new_library_keeps_a_delay_that_the_handler_chose(db):
+    report_plugin(db, "old")
+    db.submit(task="t", max_attempts=NO_LIMIT)
+    execute(db, **ATTEMPT | {"notes": {"error": "attempt", "keeps_delay": True}})
+    report_plugin(db, "new")
+    assert db.claim("a") == []
+
+
+def test_the_backoff_of_a_repeated_plan_is_no_timeout_and_ends_with_the_next_commit(db):
+    db.submit(task="t", max_attempts=1)
+    execute(db, notes={"replanned": [0, 0]}, output=FAILURE, wait_ms=HOUR)
+    assert failing(db) == ["retrying"]
+    assert execute(db, wait_ms=0).woke_reason == "operations"
+    assert failing(db) == []
+    assert execute(db, finish="succeeded").woke_reason == "timeout"

@@ -39,9 +39,10 @@ END $$;
 --
 -- Records {pod, version, slots, uptime_ms} for ttl_ms (0: the pod is stopping), and samples the activity.
 -- Also records "config", "outages", "workers" and "worker_errors", and returns {others}: the sources of other pods (other_sources).
+-- "handler_builds" maps handlers without an SDK to their builds; for "overdue", see failing/overdue.sql.
 -- Passes "token" and "schedules" to declare_schedules(), and returns its errors as {schedule_errors}.
 -- With "expects", returns {undeclared, has_workers}. See also note_availability().
--- Errors: 25001. Locks: the pod's row of pod_reports, then those of declare_schedules().
+-- Errors: 25001. Locks: the pod's row of pod_reports, then those of retry_after_deploy() and declare_schedules().
 CREATE OR REPLACE FUNCTION @iface@.pod_report(p_query jsonb)
 RETURNS TABLE (document jsonb)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -65,7 +66,13 @@ BEGIN
      WHERE p.pod = p_query ->> 'pod'
        AND (p.config, p.worker_errors, p.workers, p.expects)
            IS DISTINCT FROM (p_query -> 'config', p_query -> 'worker_errors', p_query -> 'workers', p_query -> 'expects');
+    UPDATE @schema@.pod_reports p SET handler_builds = p_query -> 'handler_builds', overdue = p_query -> 'overdue'
+     WHERE p.pod = p_query ->> 'pod'
+       AND (p.handler_builds, p.overdue) IS DISTINCT FROM (p_query -> 'handler_builds', p_query -> 'overdue');
     BEGIN
+        IF p_query ? 'handler_builds' THEN
+            PERFORM @schema@.retry_after_deploy(t);
+        END IF;
         PERFORM @schema@.sample_activity(t);
     EXCEPTION WHEN disk_full THEN
         NULL; -- the report, which names the full disk, usually fits in its page

@@ -105,7 +105,7 @@ BEGIN
             'If it is not sent, check that its worker is up, then its max_in_flight and rate_per_s.') END);
 END $$;
 
--- {reason, message, advice}; NULL if the run is executing or has ended.
+-- {reason, message, advice}; NULL if the run has ended, or is executing and not overdue.
 CREATE OR REPLACE FUNCTION @schema@.explain_run(p_run uuid) RETURNS jsonb
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
@@ -117,8 +117,10 @@ BEGIN
     SELECT * INTO r FROM @schema@.runs_view v WHERE v.run_id = p_run;
     IF r.condition IN ('held', 'parked') AND @schema@.explain_intake(p_run) IS NOT NULL THEN
         RETURN @schema@.explain_intake(p_run);
-    ELSIF r.condition = 'ended' OR (r.condition = 'held' AND (r.wait_mode IS NULL OR r.woke_reason IS NOT NULL)) THEN
+    ELSIF r.condition = 'ended' THEN
         RETURN NULL;
+    ELSIF r.condition = 'held' AND (r.wait_mode IS NULL OR r.woke_reason IS NOT NULL) THEN
+        RETURN @schema@.explain_overdue_run(p_run, r.handler, @schema@.pod_of(r.owner));
     ELSIF r.condition = 'parked' AND @schema@.explain_build(p_run) IS NOT NULL THEN
         RETURN @schema@.explain_build(p_run);
     ELSIF r.condition = 'parked' AND r.status = 'pending' AND v_earlier IS NOT NULL THEN
@@ -144,7 +146,8 @@ BEGIN
     ELSIF r.condition = 'parked' AND r.status = 'pending' AND r.wait_until IS NULL THEN
         RETURN @schema@.wait_reason('step', 'The run starts when the cancelled run that it retries has stopped executing.');
     ELSIF r.condition = 'ready' THEN
-        RETURN coalesce(@schema@.explain_gate(), @schema@.explain_tenant(r.tenant_id), @schema@.explain_queue(r.handler));
+        RETURN coalesce(@schema@.explain_gate(), @schema@.explain_tenant(r.tenant_id),
+                        @schema@.explain_overdue_slots(r.handler), @schema@.explain_queue(r.handler));
     ELSIF r.condition = 'lease ran out'
           AND EXISTS (SELECT FROM @schema@.worker_leases l WHERE l.run_id = p_run AND @schema@.may_execute(l, now())) THEN
         RETURN coalesce(@schema@.explain_gate(), @schema@.wait_reason('lease_expired',
@@ -156,6 +159,7 @@ BEGIN
             'Any running pod with this handler takes over; holdfast status lists the pods.'));
     END IF;
     RETURN coalesce(@schema@.explain_operations(r.wait_operations), CASE
+        WHEN @schema@.is_replanning(p_run) THEN @schema@.explain_failing(p_run, least(r.wait_until, r.deadline))
         WHEN r.wait_signal IS NOT NULL THEN @schema@.wait_reason('signal',
             concat('The run is waiting for signal ', replace(r.wait_signal, ' ', ' or '), ' until ' || date_trunc('second', least(r.wait_until, r.deadline)), '.'),
             concat('Send it with holdfast signal ', p_run, ' ', split_part(r.wait_signal, ' ', 1), ' --tenant ' || nullif(r.tenant_id, 'default')))

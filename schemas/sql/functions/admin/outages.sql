@@ -26,6 +26,7 @@ END $$;
 -- admin_outages(p_query) → document                                     interface; worker, operator, viewer
 --
 -- {items}: the outages without pod names and errors, which the users of one tenant may not see. Errors: 25001. Locks: none.
+-- With {overdue}, which the API does not pass, it adds overdue_plugins().
 CREATE OR REPLACE FUNCTION @iface@.admin_outages(p_query jsonb)
 RETURNS TABLE (document jsonb)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -35,5 +36,6 @@ SET timezone = 'UTC'
 AS $$
 BEGIN
     PERFORM @schema@.read_committed('admin_outages');
-    RETURN QUERY SELECT jsonb_build_object('items', ARRAY(SELECT o - 'pods' - 'detail' FROM jsonb_array_elements(@schema@.outages()) o));
+    RETURN QUERY SELECT jsonb_build_object('items', ARRAY(SELECT o - 'pods' - 'detail' FROM jsonb_array_elements(@schema@.outages()) o))
+        || CASE WHEN p_query ? 'overdue' THEN jsonb_build_object('overdue', @schema@.overdue_plugins()) ELSE '{}' END;
 END $$;

@@ -82,7 +82,7 @@ BEGIN
                'pending_approvals', (SELECT count(*) FROM @schema@.pending_approvals p WHERE NOT p.quiet),
                'builds', CASE WHEN p_query -> 'brief' IS NULL THEN @schema@.build_status(v_compare) END,
                'workers_down', @schema@.workers_down(), 'workers', @schema@.worker_processes(),
-               'undeclared', @schema@.undeclared_on_pods(),
+               'undeclared', @schema@.undeclared_on_pods(), 'overdue', @schema@.overdue_plugins(),
                'failing', (SELECT coalesce(sum((f ->> 'count')::bigint), 0) FROM jsonb_array_elements(@schema@.failing_counts()) f
                            WHERE f ->> 'state' <> 'tool_held'),
                'has_losses', @schema@.has_losses(),

@@ -10,8 +10,12 @@ CREATE OR REPLACE FUNCTION @schema@.crash_limit() RETURNS integer LANGUAGE sql I
 CREATE OR REPLACE FUNCTION @schema@.build_sets(p_kind text) RETURNS TABLE (name text, builds text)
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
-    RETURN QUERY SELECT b.name, string_agg(DISTINCT b.build, ' ' ORDER BY b.build) FROM @schema@.live_builds(p_kind) b
-                 WHERE b.process_id IS NOT NULL GROUP BY 1;
+    RETURN QUERY SELECT b.name, string_agg(DISTINCT b.build, ' ' ORDER BY b.build)
+                 FROM (SELECT x.name, x.build FROM @schema@.live_builds(p_kind) x WHERE x.process_id IS NOT NULL
+                       UNION ALL -- no run is tied to these builds, so they are not among live_builds()
+                       SELECT h.key, h.value FROM @schema@.pod_reports p, jsonb_each_text(p.handler_builds) h
+                       WHERE p_kind = 'handler' AND p.expires_at > statement_timestamp()) b
+                 GROUP BY 1;
 END $$;
 
 -- has_recorded: whether the run has a journal row strictly between two revisions.
@@ -28,6 +32,9 @@ LANGUAGE plpgsql STABLE @plan_once@ AS $$
 BEGIN
     IF f.kind = 'tool' THEN
         RETURN (SELECT o.status IN ('dispatching', 'unknown') FROM @schema@.tool_operations o WHERE o.operation_id = f.subject) IS TRUE;
+    ELSIF f.replanned THEN
+        RETURN (SELECT r.status = 'running' AND r.revision = f.revision
+                FROM @schema@.agent_runs r WHERE r.run_id = f.run_id) IS TRUE;
     END IF;
     RETURN (SELECT r.status = 'running' AND (f.in_step OR r.failures > 0) AND NOT @schema@.has_recorded(r.run_id, f.revision, r.revision + 1)
             FROM @schema@.agent_runs r WHERE r.run_id = f.run_id) IS TRUE;
@@ -78,7 +85,8 @@ BEGIN
     INSERT INTO @schema@.failing_work (subject, kind, name, run_id, since, check_at, builds, revision, in_step, crashes,
                                        failed_at, keep_until, probes, error_group, places)
     VALUES (p_run_id::text, 'handler', r.handler, p_run_id, coalesce(f.since, @schema@.inherited_since(p_run_id), t), t + interval '1 minute',
-            CASE WHEN r.unlimited THEN coalesce((SELECT s.builds FROM @schema@.build_sets('handler') s WHERE s.name = r.handler), '') END,
+            CASE WHEN r.unlimited AND NOT p_notes ? 'keeps_delay'
+                 THEN coalesce((SELECT s.builds FROM @schema@.build_sets('handler') s WHERE s.name = r.handler), '') END,
             r.revision, p_in_step, p_crashes, t, v_keep_until, f.probes,
             CASE WHEN r.unlimited AND coalesce(f.probes, 0) < 1000 THEN p_notes ->> 'group' END,
             @schema@.with_place(f.places, concat('worker ' || (p_notes ->> 'worker') || ' of ') || 'pod ' || (p_notes ->> 'pod')));
@@ -113,10 +121,20 @@ END $$;
 -- explain_failing: why a failing run waits, or NULL.
 CREATE OR REPLACE FUNCTION @schema@.explain_failing(p_run_id uuid, p_until timestamptz) RETURNS jsonb
 LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_handler text := (SELECT r.handler FROM @schema@.agent_runs r WHERE r.run_id = p_run_id);
 BEGIN
+    IF @schema@.is_replanning(p_run_id) THEN
+        RETURN @schema@.wait_reason('timer',
+            concat('The handler keeps planning operations that have already settled. It is invoked again',
+                   ' at ' || date_trunc('second', p_until), '.'),
+            'Make it handle the statuses failed_final and cancelled, or cancel the run.');
+    END IF;
     RETURN CASE @schema@.failing_state(p_run_id) ->> 'state'
         WHEN 'blocked' THEN @schema@.wait_reason('crashing', 'The run keeps crashing its process, and is not started again by itself.',
-                                                 'Deploy a fix, or use holdfast retry.')
+            CASE WHEN @schema@.is_sdk_task(v_handler) THEN 'Deploy a fix, or use holdfast retry.'
+                 ELSE format('Deploy a fix with a new library or handler.%s.build, or use holdfast retry.', v_handler)
+            END)
         WHEN 'retrying' THEN @schema@.wait_reason('timer',
             concat('An attempt has failed. The run continues', ' at ' || date_trunc('second', p_until), '.'),
             CASE WHEN @schema@.is_batch(p_run_id) THEN format('If one input causes the error, use holdfast retry %s --split', p_run_id)

@@ -29,23 +29,41 @@ END $$;
 
 -- signal_refusal: with the new defaults, why the retry of this run needs a decision first; or NULL.
 -- Without decisions, the caller has not read the journal. The ledger then shows the cut: the first action that was undone.
-CREATE OR REPLACE FUNCTION @schema@.signal_refusal(r @schema@.agent_runs, p_decisions jsonb, p_resume boolean) RETURNS text
+-- p_options are those of retry_refusal().
+CREATE OR REPLACE FUNCTION @schema@.signal_refusal(r @schema@.agent_runs, p_options jsonb) RETURNS text
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
-    v_name text;
+    v_named  jsonb := coalesce(p_options -> 'signals', '[]');
+    v_resume boolean := p_options @> '{"resume": true}';
+    v_name   text;
 BEGIN
     IF NOT @schema@.run_has(r.run_id, @with_exact_retry_rules@) THEN
         RETURN NULL;
-    ELSIF jsonb_typeof(p_decisions) = 'array' THEN
-        SELECT min(d ->> 'signal') INTO v_name FROM jsonb_array_elements(p_decisions) d WHERE d ->> 'decision' IS NULL;
+    ELSIF jsonb_typeof(p_options -> 'decisions') = 'array' THEN
+        SELECT min(d ->> 'signal') INTO v_name FROM jsonb_array_elements(p_options -> 'decisions') d
+        WHERE d ->> 'decision' IS NULL AND NOT v_named ? (d ->> 'signal');
     ELSE
         SELECT min(s.name) INTO v_name FROM @schema@.consumed_signals(r.run_id) s
-        WHERE (s.chain = r.first_run_id AND NOT p_resume AND NOT @schema@.is_sdk_task(r.handler))
+        WHERE NOT v_named ? s.name AND (
+              (s.chain = r.first_run_id AND NOT v_resume AND NOT @schema@.is_sdk_task(r.handler))
            OR EXISTS (SELECT FROM @schema@.operations_of_chain(s.chain) o
-                      WHERE o.created_at < s.at AND o.operation_id IN (SELECT unnest(@schema@.undone_operations(@schema@.chain_family(r.run_id), true))));
+                      WHERE o.created_at < s.at AND o.operation_id IN (SELECT unnest(@schema@.undone_operations(@schema@.chain_family(r.run_id), true)))));
+    END IF;
+    IF v_name IS NOT NULL AND p_options @> '{"is_record": true}' THEN
+        RETURN format('the signal %1$s was consumed after the cut; retry with "reuse_signals": ["%1$s"] to receive it '
+                      'again, or with "leave_signals": ["%1$s"] to wait for a new one', v_name);
     END IF;
     RETURN CASE WHEN v_name IS NOT NULL THEN format('the signal %1$s was consumed after the cut; retry with --reuse signal:%1$s to receive it '
                                                     'again, or with --leave signal:%1$s to wait for a new one', v_name) END;
+END $$;
+
+-- signal_decisions: the decisions of a record that reuses the signals p_names. Only those after the cut are rewound, so
+-- the record need not know where it is.
+CREATE OR REPLACE FUNCTION @schema@.signal_decisions(p_run_id uuid, p_names jsonb) RETURNS jsonb
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (SELECT coalesce(jsonb_agg(s || '{"decision": "reuse"}'), '[]')
+            FROM jsonb_array_elements(@schema@.signal_facts(p_run_id)) s WHERE p_names ? (s ->> 'signal'));
 END $$;
 
 -- decide_signals: stores the decisions for rewind_signals(), before the retry of this run is created. Its task is locked. Locks: runs.

@@ -22,14 +22,43 @@ BEGIN
     RETURN v_source;
 END $$;
 
--- checkpoint_is_undone: whether resuming this run would skip work whose undo has been sent. An SDK task rewinds its journal instead.
-CREATE OR REPLACE FUNCTION @schema@.checkpoint_is_undone(p_run_id uuid) RETURNS boolean
+-- checkpoint_has_sent_undo: whether resuming this run would skip work whose undo has been sent.
+CREATE OR REPLACE FUNCTION @schema@.checkpoint_has_sent_undo(p_run_id uuid) RETURNS boolean
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN EXISTS (SELECT FROM @schema@.agent_runs s, @schema@.operations_of_chain(s.first_run_id) o
                    CROSS JOIN LATERAL (SELECT x.created_at FROM @schema@.tool_operations x WHERE x.compensates = o.operation_id OFFSET 0) u
                    WHERE s.run_id = (SELECT @schema@.resume_source(p_run_id)) AND s.checkpoint <> '{}' AND o.tool_name = 'holdfast.undo'
                      AND u.created_at > s.created_at AND NOT @schema@.has_journal(s.first_run_id));
+END $$;
+
+-- checkpoint_is_undone: whether the checkpoint that a resume would continue from may rely on an effect that was
+-- reversed in any way. A run lists the effects that it has adopted, so its own operations are all that count.
+-- An SDK task rewinds its journal instead.
+CREATE OR REPLACE FUNCTION @schema@.checkpoint_is_undone(p_run_id uuid) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    s        record;
+    o        @schema@.tool_operations;
+    v_undone text[];
+BEGIN
+    SELECT r.run_id, r.first_run_id, r.handler INTO s FROM @schema@.agent_runs r
+    WHERE r.run_id = (SELECT @schema@.resume_source(p_run_id)) AND r.checkpoint <> '{}';
+    IF NOT FOUND OR (@schema@.is_sdk_task(s.handler) AND @schema@.has_journal(s.first_run_id)) THEN
+        RETURN false;
+    END IF;
+    FOR o IN SELECT * FROM @schema@.tool_operations x WHERE x.run_id = s.run_id LOOP
+        CONTINUE WHEN o.status <> 'succeeded' OR @schema@.is_bookkeeping(o) OR @schema@.effect_remains(o);
+        IF NOT @schema@.is_stale_child(o) THEN
+            RETURN true;
+        END IF;
+        -- A child that was only retried or corrected has reversed nothing.
+        v_undone := coalesce(v_undone, @schema@.undone_operations(@schema@.chain_family(s.run_id)));
+        IF coalesce(o.adopted_from, o.operation_id) = ANY (v_undone) THEN
+            RETURN true;
+        END IF;
+    END LOOP;
+    RETURN @schema@.checkpoint_has_sent_undo(p_run_id);
 END $$;
 
 -- resume_runs(p_t, p_run_ids, p_sources): gives each new run the checkpoint of its source and adopts the source's remaining

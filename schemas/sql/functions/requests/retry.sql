@@ -13,6 +13,7 @@
 --   p_followed_by        a later run of that key that the caller is going to retry too, like those between; see why_superseded()
 --   p_allow_after_hook   although a failure hook may have undone work; otherwise that is not_allowed. See hook_refusal()
 --   p_decisions          about effects and signals after the cut; see decide_effects() and mailbox/reuse.sql
+--   p_reuse_signals, p_leave_signals   arrays of names: the same decisions about signals, for a record
 --   p_traceparent, p_tracestate   NULL: those of the retried run
 --   p_task_wait_ms       as in submit
 --   p_reply              as in submit; the new run keeps only its headers, in place of the submission's
@@ -34,7 +35,8 @@ CREATE OR REPLACE FUNCTION @iface@.retry(
     p_run_id uuid[], p_new_run_id uuid[], p_fresh boolean[], p_allow_unsettled boolean[], p_reason text[],
     p_traceparent text[], p_tracestate text[], p_resume boolean[] DEFAULT NULL, p_task_wait_ms bigint DEFAULT NULL,
     p_from text[] DEFAULT NULL, p_allow_superseded boolean[] DEFAULT NULL, p_followed_by uuid[] DEFAULT NULL,
-    p_allow_after_hook boolean[] DEFAULT NULL, p_decisions jsonb[] DEFAULT NULL, p_reply jsonb[] DEFAULT NULL)
+    p_allow_after_hook boolean[] DEFAULT NULL, p_decisions jsonb[] DEFAULT NULL, p_reply jsonb[] DEFAULT NULL,
+    p_reuse_signals jsonb[] DEFAULT NULL, p_leave_signals jsonb[] DEFAULT NULL)
 RETURNS TABLE (item integer, outcome text, first_outcome text, run_id uuid, due boolean, epoch bigint, unsettled text[],
     again text[], warning text)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -126,7 +128,9 @@ BEGIN
                        CASE WHEN p_allow_unsettled[g.n] THEN @schema@.in_doubt_before(r.run_id) END AS doubt,
                        @schema@.retry_refusal(r, jsonb_build_object('fresh', p_fresh[g.n], 'resume', p_resume[g.n], 'from', p_from[g.n],
                            'allow_unsettled', p_allow_unsettled[g.n], 'allow_superseded', p_allow_superseded[g.n],
-                           'allow_after_hook', p_allow_after_hook[g.n], 'followed_by', p_followed_by[g.n], 'decisions', p_decisions[g.n])) AS refusal,
+                           'allow_after_hook', p_allow_after_hook[g.n], 'followed_by', p_followed_by[g.n], 'decisions', p_decisions[g.n],
+                           'signals', coalesce(p_reuse_signals[g.n], '[]') || coalesce(p_leave_signals[g.n], '[]'),
+                           'is_record', p_source[g.n] ~ '/[0-9]+/[0-9]+/[0-9]+$')) AS refusal,
                        CASE WHEN p_fresh[g.n] AND r.run_id IS NOT NULL THEN
                            (SELECT array_agg(o.operation_id ORDER BY o.operation_id)
                             FROM @schema@.operations_of_chain(r.first_run_id) o
@@ -162,6 +166,8 @@ BEGIN
         JOIN @schema@.agent_runs r ON r.run_id = ANY (ARRAY[v_prev[k.n]])
         JOIN @schema@.run_data d ON d.run_id = ANY (ARRAY[r.run_id]);
         PERFORM @schema@.decide_signals(v_prev[k.n], p_decisions[k.n]) FROM unnest(v_new) AS k(n) WHERE p_decisions[k.n] <> '[]';
+        PERFORM @schema@.decide_signals(v_prev[k.n], @schema@.signal_decisions(v_prev[k.n], p_reuse_signals[k.n]))
+        FROM unnest(v_new) AS k(n) WHERE p_reuse_signals[k.n] IS NOT NULL;
         PERFORM @schema@.end_waiting_run(t, v_prev[n], 'retry', p_new_run_id[n]) FROM unnest(v_new) n WHERE v_prev[n] = ANY (v_open);
         PERFORM @schema@.create_runs(t, h.run_ids, h.tenants, h.tasks, h.handlers, h.priorities, h.attempts, h.deadlines,
             h.not_before, h.firsts, h.prevs, h.fresh, h.inputs, h.labels, h.traceparents, h.tracestates, h.details,
@@ -229,7 +235,9 @@ BEGIN
     ELSIF @schema@.rolling_back(r.run_id) THEN
         RETURN jsonb_build_object('outcome', 'unsettled_operations', 'operations', coalesce(v_doubt, '{}'),
                                   'warning', 'a rollback is in progress; retry when it has ended');
-    ELSIF v_resume AND @schema@.checkpoint_is_undone(r.run_id) THEN
+    ELSIF v_resume AND (CASE WHEN v_doubt IS NULL OR p_options @> '{"allow_unsettled": true}'
+                            THEN @schema@.checkpoint_is_undone(r.run_id)
+                            ELSE @schema@.checkpoint_has_sent_undo(r.run_id) END) THEN -- an effect in doubt may stand
         RETURN jsonb_build_object('outcome', 'not_allowed', 'warning', 'the checkpoint describes work that was undone; retry without resume');
     ELSIF v_doubt IS NOT NULL AND NOT p_options @> '{"allow_unsettled": true}' THEN
         RETURN jsonb_build_object('outcome', 'unsettled_operations', 'operations', v_doubt);
@@ -247,7 +255,7 @@ BEGIN
         RETURN jsonb_build_object('outcome', 'not_allowed', 'warning', v_why, 'superseded', true);
     END IF;
     v_why := CASE WHEN NOT (v_fresh OR p_options @> '{"allow_after_hook": true}') THEN @schema@.hook_refusal(r.run_id, v_resume) END;
-    v_why := coalesce(v_why, CASE WHEN NOT v_fresh THEN @schema@.signal_refusal(r, p_options -> 'decisions', v_resume) END);
+    v_why := coalesce(v_why, CASE WHEN NOT v_fresh THEN @schema@.signal_refusal(r, p_options) END);
     RETURN CASE WHEN v_why IS NOT NULL THEN jsonb_build_object('outcome', 'not_allowed', 'warning', v_why, 'detail', v_why) END; -- clients show the detail
 END $$;
 

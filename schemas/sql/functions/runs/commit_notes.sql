@@ -5,6 +5,8 @@
 --   pod, worker      where that error happened
 --   group            its error group, if a probe may end the backoff
 --   keep_until       in Unix ms, the end of a step's backoff that no probe may end
+--   keeps_delay      a handler without an SDK chose the delay, so a deploy does not end it
+--   replanned        [first, longest] backoff in ms of a plan that changes nothing; see back_off_replan()
 --   requested        the task asked for this retry, which uses no attempt
 --   failure          "interrupted": the attempt timed out or lost its process; "call": the failure of an action ended it;
 --                    "input": invalid_input
@@ -24,6 +26,10 @@ BEGIN
     IF p_notes ? 'error' THEN
         PERFORM @schema@.note_run_error(p_t, p_run_id, p_notes ->> 'error' = 'step', (p_notes ->> 'error' = 'crash')::integer,
                                         CASE WHEN p_notes ->> 'error' = 'step' THEN p_failure END, p_notes);
+    END IF;
+    IF p_notes ? 'replanned' THEN
+        PERFORM @schema@.back_off_replan(p_t, p_run_id, (p_notes #>> '{replanned,0}')::bigint,
+                                         (p_notes #>> '{replanned,1}')::bigint, p_failure);
     END IF;
     IF p_notes ?| '{failed_steps,ended_steps,function_ended,forgotten_undos}' THEN
         PERFORM @schema@.note_steps(p_t, p_run_id, p_notes);

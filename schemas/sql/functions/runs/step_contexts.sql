@@ -6,7 +6,8 @@ RETURNS TABLE (item integer, outcome text, run_id uuid, epoch bigint, revision b
     handler text, attempt integer, failures integer, takeover boolean, takeover_ms bigint, started boolean,
     checkpoint jsonb, input jsonb, woke_reason text, operations jsonb, signals jsonb, earlier jsonb,
     deadline timestamptz, first_run_id uuid, prev_run_id uuid, traceparent text, tracestate text, history_deferred boolean,
-    as_of timestamptz, max_attempts integer, kafka_record jsonb, entity_state jsonb, priority integer)
+    as_of timestamptz, max_attempts integer, kafka_record jsonb, entity_state jsonb, priority integer,
+    labels jsonb)
 LANGUAGE plpgsql VOLATILE AS $$
 #variable_conflict use_column
 DECLARE
@@ -30,7 +31,7 @@ BEGIN
                                       FROM @schema@.chain_of(r.first_run_id) AS h(run_id))
                 ELSE @schema@.earlier_runs(r.run_id, r.first_run_id) END,
            r.deadline, r.first_run_id, r.prev_run_id, d.traceparent, d.tracestate, x.deferred, coalesce(y.as_of, v_as_of), r.max_attempts,
-           d.kafka_record, @schema@.entity_state(r.entity_key), r.priority
+           d.kafka_record, @schema@.entity_state(r.entity_key), r.priority, d.labels
     FROM unnest(p_items, p_run_ids, p_outcomes, p_takeovers, p_takeover_ms, p_started)
          AS u(item, run_id, outcome, takeover, takeover_ms, started)
     LEFT JOIN @schema@.worker_leases l ON l.run_id = u.run_id

@@ -42,6 +42,9 @@ BEGIN
                 END IF;
             END IF;
             CONTINUE WHEN v_run.reason IS NULL;
+            IF v_run.reason = 'timeout' THEN
+                v_run.reason := CASE WHEN @schema@.is_replanning(v_run.run_id) THEN 'operations' ELSE 'timeout' END;
+            END IF;
             v_ids := v_ids || v_run.run_id;
             v_reasons := v_reasons || v_run.reason;
             v_ready := CASE WHEN v_run.owner IS NULL THEN v_ready || v_run.run_id ELSE v_ready END;

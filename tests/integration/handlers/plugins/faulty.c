@@ -17,6 +17,11 @@ static void run_step(void *state, struct holdfast_step *step)
 {
     if (strcmp(state, "fails") == 0)
         step->fail(step, step->get(step, "/input"));
+    if (*(const char *)state == '/') { /* blocks until that file exists */
+        while (access(state, F_OK) != 0)
+            usleep(10000);
+        step->decide(step, "{\"decision\":\"succeed\"}");
+    }
     while (strcmp(state, "spins") == 0 && !step->should_stop(step))
         usleep(1000);
 }

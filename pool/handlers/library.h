@@ -1,0 +1,25 @@
+/* Loads the shared object of a plugin. It is never unloaded, because it may have started threads or
+ * registered destructors. An error message is valid until the next call. Thread: main. */
+#ifndef HOLDFAST_POOL_HANDLERS_LIBRARY_H
+#define HOLDFAST_POOL_HANDLERS_LIBRARY_H
+
+#include "schemas/codec/canon.h"
+
+struct library {
+    void *handle; /* the same for every load of one file */
+    const struct holdfast_plugin *exports;
+    bool started_threads;
+    struct digest digest; /* empty until library_make_private() has read the files */
+};
+
+/* Returns an error message or NULL. Executes the library's constructors, but not its open(). */
+const char *library_load(const char *path, struct library *ret);
+/* The same, for a process that will not use the library. */
+const char *library_check(const char *path);
+
+/* Replaces the pages of the library, and of those that it has loaded from its folder or below, with
+ * a private copy, so that overwriting the files no longer affects the process. Also sets the
+ * digest. Call it once, directly after the first load. Returns why there is no copy, or NULL. */
+const char *library_make_private(struct library *library);
+
+#endif
