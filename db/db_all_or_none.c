@@ -1,6 +1,8 @@
-// A pod needs all its connections. If the server has room for only some, the pod closes them all,
-// because several pods could otherwise keep each other from ever completing their sets.
+// A pod needs all its connections. If it gets only some, it closes them all, because several pods
+// could otherwise keep each other from ever completing their sets. Poolers and proxies refuse a
+// connection with various errors, so the error is not examined.
 #include <fcntl.h>
+#include <poll.h>
 #include <stdatomic.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -71,6 +73,17 @@ static void shut_down_all(void)
             (void)shutdown(db->set.fd, SHUT_RDWR);
 }
 
+// Needs the lock. A connection that its server has closed does not count, even if its thread has not
+// noticed that yet.
+static bool any_is_open(void)
+{
+    for (const struct db *db = LIST_FIRST(&members); db != NULL; db = LIST_NEXT(db, set.link))
+        if (db->set.fd >= 0 &&
+            poll(&(struct pollfd){.fd = db->set.fd, .events = POLLRDHUP}, 1, 0) == 0)
+            return true;
+    return false;
+}
+
 static void note_attempt(struct db *db)
 {
     LOCK_SCOPE(&lock);
@@ -79,7 +92,8 @@ static void note_attempt(struct db *db)
         db->set.fd = fcntl(PQsocket(db->conn), F_DUPFD_CLOEXEC, 0); // libpq may close its own
         connects += db->set.essential;
     }
-    if (db->conn != NULL || !db->set.essential || !db->set.server_full || retry_us != 0) {
+    if (db->conn != NULL || !db->set.essential || retry_us != 0 ||
+        !(db->set.server_full || any_is_open())) {
         db->set.give_way_us = 0;
     } else if (db->set.give_way_us == 0 || db->set.connects != connects) {
         db->set.give_way_us = random_deadline_us(PATIENCE_US);
@@ -88,7 +102,8 @@ static void note_attempt(struct db *db)
         retry_us = random_deadline_us(ABSENCE_US);
         log_event(LOG_ERROR, "postgres.connections_given_back",
                   LOG_TEXT("detail", db->error.message),
-                  LOG_TEXT("fix", "raise max_connections or run fewer pods; see holdfast doctor"));
+                  LOG_TEXT("fix", "raise max_connections or the pooler's limit, or run fewer pods; "
+                                  "see holdfast doctor"));
     }
     if (retry_us != 0)
         shut_down_all();
@@ -120,7 +135,7 @@ static bool has_room(const struct db_options *options, size_t n)
         struct db *trial = db_new(options);
         arena_defer(arena, free_db, trial);
         if (db_connect(trial) != OUTCOME_OK)
-            return !trial->set.server_full; // each thread reports any other error
+            return i == 0 && !trial->set.server_full; // each thread reports an outage
     }
     return true;
 }
