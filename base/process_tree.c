@@ -5,6 +5,7 @@
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "base/memory.h"
@@ -68,12 +69,30 @@ int64_t process_bytes(pid_t pid)
     return (resident - of_files) * sysconf(_SC_PAGESIZE);
 }
 
+/* Divides each page among the processes that map it. Without that figure, as before Linux 5.3 or
+ * for another user's process, a shared page counts in full. */
+static int64_t proportional_bytes(pid_t pid)
+{
+    char line[LINE_SIZE];
+    snprintf(line, sizeof(line), "/proc/%d/smaps_rollup", (int)pid);
+    FILE *file = fopen(line, "re");
+    if (file == NULL)
+        return process_bytes(pid);
+    int64_t kib = 0;
+    while (fgets(line, sizeof(line), file) != NULL)
+        if (strncmp(line, "Pss_Anon:", strlen("Pss_Anon:")) == 0 ||
+            strncmp(line, "Pss_Shmem:", strlen("Pss_Shmem:")) == 0)
+            kib += strtoll(strchr(line, ':') + 1, NULL, 10);
+    (void)fclose(file);
+    return kib > 0 ? kib * 1024 : process_bytes(pid);
+}
+
 int64_t process_tree_bytes(pid_t root)
 {
     struct pids tree CLEANUP(pids_free) = {0};
     pids_add_tree(&tree, root);
     int64_t bytes = 0;
     for (size_t i = 0; i < tree.n; i++)
-        bytes += process_bytes(tree.items[i]);
+        bytes += tree.n == 1 ? process_bytes(root) : proportional_bytes(tree.items[i]);
     return bytes;
 }

@@ -19,7 +19,8 @@ void pids_free(struct pids *list);
 
 /* Resident bytes that no file backs; 0 if the process is gone. */
 int64_t process_bytes(pid_t pid);
-/* The same with its descendants. A page that they share counts for each. */
+/* The same with its descendants. A page that they share, after a fork or as shared memory, counts
+ * once. Finding those takes about 10 ms for each GiB. */
 int64_t process_tree_bytes(pid_t root);
 
 #endif

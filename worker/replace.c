@@ -76,8 +76,9 @@ static void measure(struct worker_process *p)
         p->worker->all->purpose != WORKERS_SERVE || ending_has_begun() ||
         clock_mono_us() < p->measure_us)
         return;
-    p->measure_us = clock_deadline_us(CLOCK_SECOND);
-    int64_t bytes = process_tree_bytes(p->os.pid);
+    int64_t began_us = clock_mono_us(), bytes = process_tree_bytes(p->os.pid);
+    /* This thread routes every message, so it measures for at most a fiftieth of its time. */
+    p->measure_us = clock_deadline_us(CLOCK_SECOND + 50 * (clock_mono_us() - began_us));
     p->oversized = bytes > max;
     if (p->oversized)
         log_event(LOG_WARN, "worker.too_large", LOG_TEXT("worker", p->worker->config->name),

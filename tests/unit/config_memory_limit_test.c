@@ -147,12 +147,27 @@ static void the_largest_child_is_killed_near_the_limit(void **state)
     close(lives[1]);
 }
 
+static void pages_that_forked_processes_share_count_once(void **state)
+{
+    (void)state;
+    void *shared = mmap(NULL, 64 * MIB, PROT_READ | PROT_WRITE,
+                        MAP_PRIVATE | MAP_ANONYMOUS | MAP_POPULATE, -1, 0);
+    assert_ptr_not_equal(shared, MAP_FAILED);
+    int64_t alone = process_bytes(getpid());
+    int life;
+    (void)start_holder(MIB, &life);
+    assert_in_range(process_tree_bytes(getpid()), 64 * MIB, alone + 32 * MIB);
+    close(life);
+    assert_int_equal(munmap(shared, 64 * MIB), 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_smallest_limit_applies),
         cmocka_unit_test(only_default_buffers_follow_the_limit),
         cmocka_unit_test(the_largest_child_is_killed_near_the_limit),
+        cmocka_unit_test(pages_that_forked_processes_share_count_once),
     };
     CHECK(mkdtemp(root) != NULL && setenv("HOLDFAST_TEST_ROOT", root, 1) == 0);
     alarm(120);
