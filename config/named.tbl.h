@@ -153,6 +153,8 @@ NAMED(tool, honest_errors, BOOL, "false", 0, 0, "", DECLARED,
       "kind = mcp: trust protocol errors. Invalid parameters fail the operation; errors such as method not found mean not executed. Otherwise all errors are unknown")
 NAMED(tool, tool_errors, CHOICE, "unknown", 0, 0, "unknown|final|not_acted", DECLARED,
       "kind = mcp: whether a result with isError is an unknown outcome, a definite refusal, or not executed")
+NAMED(tool, structured_content, CHOICE, "object", 0, 0, "object|any", 0,
+      "kind = mcp: which structuredContent becomes the result. object: any other value is replaced by {content}. any: also an array, string, number or boolean")
 NAMED(tool, mcp_revision, CHOICE, "auto", 0, 0, "auto|2025-03-26|2025-06-18|2025-11-25|2026-07-28|2024-11-05", 0,
       "kind = mcp: the protocol revision. auto: the newest that the server supports. 2024-11-05 is for stdio only")
 NAMED(tool, start_timeout_ms, INT, "120000", 100, 3600000, "ms", 0, "kind = mcp: how long a stdio server may take to start and list its tools")

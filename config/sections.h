@@ -246,6 +246,7 @@ struct config_statuses {
 };
 enum config_scope { SCOPE_ENDPOINT, SCOPE_ACCOUNT };
 enum config_tool_errors { TOOL_ERRORS_UNKNOWN, TOOL_ERRORS_FINAL, TOOL_ERRORS_NOT_ACTED };
+enum config_structured_content { STRUCTURED_OBJECT, STRUCTURED_ANY };
 enum config_mcp_revision {
     REVISION_AUTO,
     REVISION_2025_03_26,
@@ -355,6 +356,7 @@ struct config_tool {
     const char *operation_argument;
     bool honest_errors;
     enum config_tool_errors tool_errors;
+    enum config_structured_content structured_content;
     enum config_mcp_revision mcp_revision;
     int64_t start_timeout_ms;
 

@@ -74,19 +74,25 @@ struct doubt {
 static void on_sign(struct mcp_exchange *x, const struct mcp_reply *reply)
 {
     struct doubt *doubt = x->opaque;
-    doubt->reply.no_session = reply->message == NULL;
+    bool silent = doubt->of->session_id != NULL && reply->message == NULL;
+    doubt->reply.no_session = (reply->whole && reply->status == 400) ||
+                              (silent && doubt->reply.message == NULL);
     doubt->of->done(doubt->of, &doubt->reply);
 }
 
-// 400 without a word to our id is said of a session that the server does not know (npm's SDK:
-// "Server not initialized"), and of a message that it does not like. A ping in that session tells
-// which.
+// 400 is said of a session that the server does not know (npm's SDK: "Server not initialized"), of
+// a revision that it does not speak, and of a message that it does not like. A harmless request in
+// the same session and revision tells which.
 static void ask_for_sign(struct mcp_exchange *x, const struct mcp_reply *reply)
 {
     enum { SIGN_MS = 2000 };
     struct mcp_server *server = x->server;
     struct doubt *doubt = arena_alloc(x->arena, sizeof *doubt);
     *doubt = (struct doubt){.of = x, .reply = *reply};
+    if (reply->message != NULL) { // its arena ends before the sign arrives
+        struct json_builder *b = json_builder_new(x->arena);
+        doubt->reply.message = json_seal(b, json_new_copy(b, reply->message));
+    }
     struct mcp_exchange *ping = arena_alloc(x->arena, sizeof *ping);
     int64_t until_us = clock_deadline_us(SIGN_MS * CLOCK_MS);
     *ping = (struct mcp_exchange){
@@ -95,7 +101,7 @@ static void ask_for_sign(struct mcp_exchange *x, const struct mcp_reply *reply)
         .id = ++server->last_id,
         .session = x->session,
         .session_id = x->session_id,
-        .method = MCP_PING,
+        .method = server->revision == MCP_2026_07_28 ? "server/discover" : MCP_PING,
         .deadline_us = until_us,
         .send_before_us = until_us,
         .late_after_us = until_us,
@@ -108,15 +114,34 @@ static void ask_for_sign(struct mcp_exchange *x, const struct mcp_reply *reply)
     mcp_http_send(ping);
 }
 
-static void judge_session(struct mcp_exchange *x, struct mcp_reply *reply)
+// A server says so before it looks at the request. During a rollout, the sign could come from a
+// server that still speaks the revision.
+static bool refuses_revision(const struct mcp_reply *reply, struct span body, struct arena *arena)
 {
-    bool named = reply->whole && x->session_id != NULL;
-    if (named && reply->status == 400 && reply->message == NULL && x->id != 0 &&
-        strcmp(x->method, MCP_PING) != 0) {
-        ask_for_sign(x, reply);
-        return;
+    enum { UNSUPPORTED_REVISION = -32022, WORDS_MAX = 1024 };
+    int64_t code = 0;
+    if (reply->message != NULL) {
+        return json_integer(json_get(json_get(reply->message, "error"), "code"), &code) &&
+               code == UNSUPPORTED_REVISION;
     }
+    return body.n > 0 && body.n <= WORDS_MAX &&
+           strcasestr(arena_dup_text(arena, body), "unsupported protocol version") != NULL;
+}
+
+static void judge_session(struct mcp_exchange *x, struct mcp_reply *reply, struct span body)
+{
+    const struct mcp_server *server = x->server;
+    bool named = reply->whole && x->session_id != NULL;
     reply->no_session = named && reply->status == 404;
+    if (reply->whole && reply->status == 400 && x->name != NULL) { // of a call or a question
+        bool given_up = x->session != server->session || server->state != MCP_OPEN;
+        reply->no_session =
+            refuses_revision(reply, body, x->arena) || (given_up && reply->message == NULL);
+        if (!reply->no_session && !given_up) {
+            ask_for_sign(x, reply);
+            return;
+        }
+    }
     x->done(x, reply);
 }
 
@@ -149,7 +174,7 @@ static void on_answer(void *opaque, const struct http_answer *answer)
     }
     mcp_stream_free(&x->stream);
     x->server->engine->flying--;
-    judge_session(x, &reply);
+    judge_session(x, &reply, answer->body);
 }
 
 void mcp_http_send(struct mcp_exchange *x)

@@ -23,8 +23,8 @@ struct mcp_reply {
     bool whole;                       // an answer was read to its end, whatever it says
     const struct json_value *message; // the response with our id; NULL: none
     int status;                       // streamable HTTP: 0: none
-    bool no_session; // the session that the request named is over: HTTP 404 says so, and 400
-                     // where a ping in it has no answer either
+    bool no_session; // the server refuses the request's session or revision: HTTP 404 says so,
+                     // and 400 where it refuses a harmless request too
     int64_t retry_after_ms;
     int64_t took_us;
     size_t bytes;           // of the answer's body

@@ -21,7 +21,16 @@ static const struct json_value *task_of(const struct json_value *result)
     return nested != NULL ? nested : result;
 }
 
-static enum meaning meaning_of(const struct json_value *result)
+// The structured content, if the tool takes one of its type as the result; otherwise NULL.
+static const struct json_value *structured_of(const struct config_tool *tool,
+                                              const struct json_value *result)
+{
+    const struct json_value *v = json_get(result, "structuredContent");
+    bool any = tool->structured_content == STRUCTURED_ANY && !json_is(v, JSON_NULL);
+    return any || json_is(v, JSON_OBJECT) ? v : NULL;
+}
+
+static enum meaning meaning_of(const struct config_tool *tool, const struct json_value *result)
 {
     struct span type = json_text(json_get(result, "resultType"));
     bool names_task = json_is(json_get(task_of(result), "taskId"), JSON_STRING);
@@ -31,8 +40,8 @@ static enum meaning meaning_of(const struct json_value *result)
     if (span_eq_text(type, "input_required")) {
         return MEANS_INPUT;
     }
-    bool has_content = json_is(json_get(result, "content"), JSON_ARRAY) ||
-                       json_is(json_get(result, "structuredContent"), JSON_OBJECT);
+    bool has_content =
+        json_is(json_get(result, "content"), JSON_ARRAY) || structured_of(tool, result) != NULL;
     if ((!span_is_null(type) && !span_eq_text(type, "complete")) || !has_content) {
         return MEANS_NOTHING;
     }
@@ -40,10 +49,11 @@ static enum meaning meaning_of(const struct json_value *result)
 }
 
 // What is kept of a result: its structured content; without one {"content":[…]}.
-static const struct json_value *kept_of(const struct json_value *result, struct arena *arena)
+static const struct json_value *kept_of(const struct config_tool *tool,
+                                        const struct json_value *result, struct arena *arena)
 {
-    const struct json_value *structured = json_get(result, "structuredContent");
-    if (json_is(structured, JSON_OBJECT)) {
+    const struct json_value *structured = structured_of(tool, result);
+    if (structured != NULL) {
         return structured;
     }
     struct json_builder *b = json_builder_new(arena);
@@ -81,7 +91,7 @@ static void judge_tool_error(struct dispatch *d, const struct config_tool *tool,
         return;
     case TOOL_ERRORS_FINAL:
         d->verdict = VERDICT_FAILED_FINAL;
-        d->result = failure("tool_error", kept_of(result, d->arena), d->arena);
+        d->result = failure("tool_error", kept_of(tool, result, d->arena), d->arena);
         return;
     case TOOL_ERRORS_NOT_ACTED:
         judge_not_sent(d, 0);
@@ -92,9 +102,9 @@ static void judge_tool_error(struct dispatch *d, const struct config_tool *tool,
 static void judge_result(struct dispatch *d, const struct config_tool *tool,
                          const struct json_value *result)
 {
-    switch (meaning_of(result)) {
+    switch (meaning_of(tool, result)) {
     case MEANS_DONE: {
-        const struct json_value *kept = kept_of(result, d->arena);
+        const struct json_value *kept = kept_of(tool, result, d->arena);
         d->verdict = VERDICT_SUCCEEDED;
         d->remote_id = judge_remote_id(kept, d->claim.declaration.text, &d->evidence, d->arena);
         struct span text = judge_storable(kept, d->arena);
@@ -197,15 +207,15 @@ static void found(struct question *q, enum finding finding, const char *reading)
 
 static void task_done(struct question *q, const struct json_value *result)
 {
-    switch (meaning_of(result)) {
+    switch (meaning_of(q->declared, result)) {
     case MEANS_DONE:
         found(q, FOUND_SUCCEEDED, "completed");
-        q->result = judge_storable(kept_of(result, q->arena), q->arena);
+        q->result = judge_storable(kept_of(q->declared, result, q->arena), q->arena);
         return;
     case MEANS_ERROR:
         found(q, q->declared->tool_errors == TOOL_ERRORS_FINAL ? FOUND_FAILED : FOUND_NOTHING,
               "tool_error");
-        q->result = failure("tool_error", kept_of(result, q->arena), q->arena);
+        q->result = failure("tool_error", kept_of(q->declared, result, q->arena), q->arena);
         return;
     case MEANS_TASK:
     case MEANS_INPUT:
