@@ -192,6 +192,15 @@ MUST_CHECK enum outcome ledger_undo_due(struct fence *lane, const struct ledger_
                                         struct arena *arena, struct ledger_undo **ret_rows,
                                         size_t *ret_n);
 
+struct ledger_woken {
+    struct uuid run_id;
+    int64_t epoch; // of its last lease
+};
+// Advances the rollbacks that waited for these compensations.
+MUST_CHECK enum outcome ledger_continue_rollbacks(struct fence *lane, struct db_texts operation_ids,
+                                                  struct arena *arena,
+                                                  struct ledger_woken **ret_rows, size_t *ret_n);
+
 // What undoes it, as an operation of its own.
 struct ledger_undo_act {
     struct span operation_id, kind, tool;

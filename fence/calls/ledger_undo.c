@@ -76,5 +76,23 @@ enum outcome ledger_undo_refused(struct fence *lane, const struct ledger_undo_ac
     return fence_call(lane, &undo_refused, NULL, &group, arena, ret_rows, ret_n);
 }
 
-const struct db_call *const ledger_undo_calls[] = {&undo_due, &op_compensate, &undo_refused};
+struct settled_undos {
+    struct db_texts operation_ids;
+};
+static const struct db_param continue_params[] = {DB_SCALAR(struct settled_undos, operation_ids)};
+static const struct db_column continue_columns[] = {DB_COLUMN(struct ledger_woken, run_id),
+                                                    DB_COLUMN(struct ledger_woken, epoch)};
+static const struct db_call continue_rollbacks =
+    DB_CALL("continue_rollbacks", continue_params, continue_columns, 0);
+
+enum outcome ledger_continue_rollbacks(struct fence *lane, struct db_texts operation_ids,
+                                       struct arena *arena, struct ledger_woken **ret_rows,
+                                       size_t *ret_n)
+{
+    const struct settled_undos in = {operation_ids};
+    return fence_call(lane, &continue_rollbacks, &in, NULL, arena, ret_rows, ret_n);
+}
+
+const struct db_call *const ledger_undo_calls[] = {&undo_due, &op_compensate, &undo_refused,
+                                                   &continue_rollbacks};
 const size_t ledger_undo_call_n = COUNT_OF(ledger_undo_calls);

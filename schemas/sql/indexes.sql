@@ -54,3 +54,7 @@ CREATE INDEX IF NOT EXISTS failing_work_group_idx ON @schema@.failing_work (name
 
 -- For counting the waiting runs. It is hashed for the same reason as worker_leases_handler_idx, and only that count states its predicate.
 CREATE INDEX IF NOT EXISTS agent_runs_wait_count_idx ON @schema@.agent_runs (uuid_hash(run_id)) WHERE num_nonnulls(wait_mode) = 1;
+
+-- The undos and rollback requests of a run, without reading its other calls and children.
+CREATE INDEX IF NOT EXISTS tool_operations_entries_idx ON @schema@.tool_operations (run_id, tool_name)
+    WHERE tool_name IN ('holdfast.undo', 'holdfast.rollback');

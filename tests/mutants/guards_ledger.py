@@ -126,7 +126,7 @@ RECORDS = (
            without("record_open", "CASE WHEN n.unsent AND r.status NOT IN ('pending', 'running') AND NOT o.detached\n", "CASE WHEN false\n"),
            ledger("record_open") + sql(RACES + "unsent_of_a_cancelled_run_is_cancelled")),
     Mutant("expire_early", "claim", "a claim is taken for run out while its dispatcher may send",
-           without("expire_claims", "o.dispatch_until) AND o.dispatch_until <= t\n", "o.dispatch_until)\n")
+           without("expire_claims", "WHERE o.dispatch_until <= t\n", "WHERE true\n")
            + without("expire_claims", "AND o.status = 'dispatching' AND o.dispatch_until <= t;", "AND o.status = 'dispatching';"), ledger("record_open")),
     Mutant("expire_waits", "never waits for a row", "the sweep stands behind one slow transaction",
            without("expire_claims", "         ORDER BY r.run_id FOR NO KEY UPDATE SKIP LOCKED) l;", "         ORDER BY r.run_id FOR NO KEY UPDATE) l;"),

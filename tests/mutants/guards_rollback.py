@@ -17,7 +17,7 @@ HAPPENED = "a_call_that_did_happen_is_adopted_by_a_retry"
 
 ROLLBACK = (
     guard("rollback_order", "the oldest effect is undone first", ORDER,
-          "rollback", "END DESC, o.settled_at", "END, o.settled_at"),
+          "rollback", "rollback_time(o) DESC, o.settled_at", "rollback_time(o), o.settled_at"),
     guard("rollback_children", "the effects of children remain", ORDER,
           "rollback", "@schema@.child_links(f.chain) l", "@schema@.child_links(NULL) l"),
     guard("rollback_unknown", "it ends although a call may have had an effect", "an_unknown_call_is_waited_for",

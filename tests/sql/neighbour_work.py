@@ -130,6 +130,21 @@ def handlers(db, count):
     flow_calls.claim(db, limit=0)
 
 
+def pass_through(db, condition="true"):
+    """Leaves the dead rows and index entries of finished runs that have waited, been leased and had a call claimed."""
+    with db.connection.transaction():
+        db.sql("SET LOCAL session_replication_role = replica")
+        for change in (
+            "agent_runs SET wait_mode = 'none'",
+            "agent_runs SET wait_mode = NULL",
+            "worker_leases SET owner = 'pod'",
+            "worker_leases SET owner = NULL",
+            "tool_operations SET status = 'dispatching', dispatch_until = now()",
+            "tool_operations SET status = 'succeeded', dispatch_until = NULL",
+        ):
+            db.sql(f"UPDATE @schema@.{change} WHERE {condition}")
+
+
 # Each adds so many of its kind. The number is the benchmark's full size.
 NEIGHBOURS = {
     ready: 1_000_000,

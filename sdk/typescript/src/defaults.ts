@@ -24,6 +24,7 @@ export const SETTINGS = {
   strict_entity_state: ["0.6", "0.7"],
   strict_entity_events: ["0.6", "0.7"],
   give_way: ["0.7"],
+  move_after_error: ["0.7"],
   wait_for_account: ["0.7"],
   wait_for_cancelled: ["0.7"],
   limit_retry_after: ["0.7"],

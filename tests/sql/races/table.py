@@ -110,6 +110,7 @@ ELSEWHERE = {
     "admin_entity_states": "reads", "admin_set_entity": "workflow/test_entity_state.py",
     "admin_split": "workflow/test_waiting_repairs.py", "admin_cancel_undos": "reads", "admin_cancel_without_undos": "calls cancel",
     "report_failing": "no run's rows", "admin_skip": "workflow/test_waiting_repairs.py", "admin_delete_entity": "no run's rows",
+    "continue_rollbacks": "workflow/test_wide_rollback.py: applies a follow-up",
     "handler_backlog": "reads", "workflow_problems": "reads",
     "story": "reads", "undo_due": "reads", "audit_runs": "reads", "audit_operations": "reads", "audit_pods": "reads",
     "events_waiting": "reads", "work_waiting": "reads",

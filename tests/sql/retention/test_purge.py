@@ -215,8 +215,8 @@ RACES = {
     "retry": (lambda db: db.retry(task="t"), "created", "missing"),
     "submit": (lambda db: db.submit(task="t"), "created", "created"),
     "dedup": (lambda db: db.submit(task="t", dedup=True), "duplicate", "duplicate"),
-    "signal": (lambda db: signal(db, task="t"), "terminal", "waiting"),
-    "cancel": (lambda db: db.cancel(task="t"), "already_terminal", "waiting"),
+    "signal": (lambda db: signal(db, task="t"), "terminal", "terminal"),
+    "cancel": (lambda db: db.cancel(task="t"), "already_terminal", "already_terminal"),
 }
 
 
@@ -251,8 +251,12 @@ def test_a_request_waits_for_a_purge(db, name):
 
 
 def test_a_signal_that_waited_for_a_purge_reaches_the_next_submission(db):
+    def forget(db):
+        purge(db)
+        db.sql("DELETE FROM @schema@.purged_runs")
+
     finish(db, start(db))
-    race(db, lambda other: race(other, purge, lambda db: signal(db, task="t")), lambda db: db.submit(task="t"))
+    race(db, lambda other: race(other, forget, lambda db: signal(db, task="t")), lambda db: db.submit(task="t"))
     assert len(claim(db)[0].signals) == 1
 
 

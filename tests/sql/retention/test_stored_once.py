@@ -65,3 +65,11 @@ def test_the_table_with_the_most_large_values_is_reported(db):
         db.sql("""UPDATE pg_class x SET reltuples = 2 ^ 31 FROM pg_class c
                   WHERE c.oid = '@schema@.tool_operations'::regclass AND x.oid IN (c.oid, c.reltoastrelid)""")
         assert call(db, "admin_health", keys=True)["toast"] == {"table": "tool_operations", "values": 2**31}
+
+
+@pytest.mark.parametrize("body", ['{"b":1,"a":2}', '{"a": 2, "b": 1}\n', '{"a": 2, "b": 1e0}'])
+def test_a_body_that_postgres_would_format_otherwise_keeps_its_bytes(db, body):
+    claimed = dispatch(db, start(db))
+    answered(db, claimed, result={"a": 2, "b": 1}, evidence={"body": body, "body_is_result": "yes"})
+    operation = db.one("SELECT * FROM @iface@.operation_story(%s)", claimed.operation_id)
+    assert operation["evidence"][-1]["detail"]["evidence"] == {"body": body}

@@ -1,11 +1,11 @@
 """A failing debounced run or firing gives way to its successor, unless it has left something behind."""
 
 import pytest
-from database import intent
+from database import intent, of_claim
 from failing_calls import claim, count, declare, err, events
 from flow_calls import HOUR, elapse, submit, tasks
 from mailbox_calls import send
-from rollback_calls import effect
+from rollback_calls import child, effect
 from workflow_calls import call, commit, define
 
 DEBOUNCE = {"debounce_ms": HOUR}
@@ -103,3 +103,37 @@ def test_a_schedule_names_the_run_that_blocks_it(db, why):
     if why != "slow":
         err(db, run)
     assert fire(db, 2002) == [] and blocker(db)["task_id"] == run.task_id
+
+
+def test_a_schedule_names_a_failing_run_that_executes_at_each_firing(db):
+    declare(db)
+    define(db, overlap="skip")
+    [run] = fire(db, 2001)
+    err(db, run, wait_ms=0)
+    assert len(db.sweep().due + claim(db)) > 0
+    assert fire(db, 2002) == [] and "keeps failing" in blocker(db)["detail"]
+
+
+@pytest.mark.parametrize("overlap", ["skip", "queue"])
+@pytest.mark.parametrize("why", ["child", "call", "undo"])
+def test_a_schedule_names_a_run_whose_work_keeps_failing(db, overlap, why):
+    declare(db)
+    define(db, overlap=overlap)
+    [run] = fire(db, 2001)
+    if why == "child":
+        err(db, child(db, run))
+    elif why == "call":
+        [claimed] = db.dispatch("d1", effect(db, run, "mail", verdict=None))
+        db.not_answered("record_unknown", of_claim(claimed, "d1"))
+    else:
+        commit(db, run, intents=[intent(run, "book.undo", tool="holdfast.undo", declaration={"compensate_tool": "free"})])
+        commit(db, run, finish="failed")
+    assert fire(db, 2002) == [] and blocker(db)["task_id"] == run.task_id
+    assert ("below it" if (why, overlap) == ("child", "queue") else why) in blocker(db)["detail"]
+
+
+def test_a_queue_behind_a_healthy_run_is_not_blocked(db):
+    declare(db)
+    define(db, overlap="queue")
+    child(db, fire(db, 2001)[0])
+    assert fire(db, 2002) == [] and blocker(db) is None

@@ -1,5 +1,6 @@
 """The buffers that a task or a poll reads do not depend on other work, open or finished."""
 
+import contextlib
 import uuid
 
 import flow_calls
@@ -7,8 +8,9 @@ import neighbour_work
 import pytest
 from database import intent, of_claim
 from neighbour_work import NEIGHBOURS, buffers
+from stack import wait_until
 from verbs import signal
-from workflow_calls import apply, claim, commit, declare, spawn
+from workflow_calls import apply, call, claim, commit, declare, spawn
 
 SERVED = "SELECT array_agg(name) FROM @schema@.registry WHERE name !~ '^other_[a-z]'"  # also the idle neighbours
 
@@ -28,8 +30,8 @@ def probe(db):
         return run
 
     run = start("plan")
-    call = intent(run, "call")
-    commit(db, run, journal=["step"], intents=[call], waits=[call["operation_id"]], wait_mode="all")
+    pay = intent(run, "call")
+    commit(db, run, journal=["step"], intents=[pay], waits=[pay["operation_id"]], wait_mode="all")
     db.answer(of_claim(db.dispatch("pod", tools=["pay"])[0], "pod"))
     commit(db, take(), wait_signal="go")
     signal(db, task=run.task_id)
@@ -85,6 +87,41 @@ def test_polls_do_not_read_leases_and_claims_that_have_ended(db):
     assert costs[1] <= 1.2 * costs[0], costs
 
 
+@pytest.mark.cost
+def test_an_old_snapshot_is_reported_and_polls_read_each_page_once(db):
+    def sweep_later():
+        db.sql("UPDATE @schema@.horizon_notes SET at = at - interval '20 s'")
+        db.sweep()
+        return db.one("SELECT @schema@.snapshot_is_old()")
+
+    runs = 9000
+    neighbour_work.finished(db, runs)
+    declare(db, "other_finished", max_concurrency=5)
+    polls = {
+        "sweep": db.sweep,
+        "urgent": lambda: db.sql("SELECT @iface@.work_waiting('sweep')"),
+        "stats": lambda: db.call("stats"),
+        "health": lambda: call(db, "admin_health"),
+        "limited handler": lambda: db.claim("pod", handlers=["other_finished"]),
+        "limited tool": lambda: db.sql("SELECT @schema@.in_flight('other_finished', 5, now())"),
+    }
+    assert not sweep_later() and not sweep_later()
+    with contextlib.closing(db.another()) as report, report.connection.transaction():
+        report.sql("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; SELECT 1")
+        db.sql("SELECT pg_current_xact_id()")
+        assert not sweep_later() and sweep_later()
+        before = {name: buffers(db, poll) for name, poll in polls.items()}
+        assert not call(db, "admin_health")["vacuum"]["held_back"]
+        neighbour_work.pass_through(db)
+        assert sweep_later()
+        growth = {name: buffers(db, poll) - before[name] for name, poll in polls.items()}
+        assert max(growth.values()) < runs / 2, growth  # in hash order, each run would cost at least one
+        wait_until(lambda: call(db, "admin_health")["vacuum"]["held_back"], 60, "the statistics", every=0.5)
+        vacuum = call(db, "admin_health")["vacuum"]
+        assert vacuum["seconds"] >= 40 and vacuum["dead_rows"] >= 6 * runs and vacuum["transactions"] < 1000
+    assert not sweep_later()
+
+
 def test_checks_of_many_failing_runs_are_spread_over_frequent_sweeps(db):
     due = "SELECT count(*) FROM @schema@.failing_work WHERE check_at <= now()"
     neighbour_work.failing(db, 500)
@@ -131,5 +168,9 @@ def test_an_outage_of_one_handler_is_sampled_and_hides_no_other(db):
     neighbour_work.failing(db, 5000)
     assert counts() == {("small", "run_retrying"): 3, ("other_failing", "run_retrying"): 5000}
     assert buffers(db, counts) < 4 * 5000
+    for hours, last in enumerate(("00000000000a", "00000000000b"), 1):  # at most one of them is sampled
+        db.sql("UPDATE @schema@.failing_work SET since = now() - %s * interval '1 h' WHERE name <> 'small' AND subject ~ %s", hours, last + "$")
+        oldest = max(row["oldest_seconds"] for row in db.one("SELECT @schema@.failing_counts()"))
+        assert oldest == pytest.approx(3600 * hours, abs=600)
     db.sql("UPDATE @schema@.agent_runs SET failures = 0 WHERE task_id ~ '-[0-9]+[02468]$'")  # they have recovered
     assert counts()["other_failing", "run_retrying"] == pytest.approx(2500, rel=0.2)

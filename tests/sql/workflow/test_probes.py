@@ -75,9 +75,9 @@ def test_a_run_keeps_its_backoff(db, why):
     assert after(db, 61) == []
 
 
-@pytest.mark.parametrize("other", ["takes it", "is full", "fails too", "is absent"])
+@pytest.mark.parametrize("other", ["takes it", "is full", "fails too", "is absent", "has the defaults 0.6"])
 def test_the_next_attempt_prefers_another_pod(db, other):
-    declare(db)
+    declare(db, defaults="0.6" if other.endswith("0.6") else "0.7")
     for pod in ["pod"] if other == "is absent" else ["pod", "other"]:
         call(db, "pod_report", pod=pod, version="0", ttl_ms=HOUR, uptime_ms=1, max_running=9, slots={"plan": 1})
     call(db, "report_failing", pod="other", handlers=["plan"] * (other == "fails too"))
@@ -93,3 +93,16 @@ def test_the_next_attempt_prefers_another_pod(db, other):
     if other == "is full":
         db.sql("UPDATE @schema@.ready SET since = now() - interval '6 s'")
     assert tasks(db.claim("other" if other == "takes it" else "pod")) == ["t"]
+
+
+@pytest.mark.parametrize(("silence", "parked_at"), [("blocked", 1), ("reachable", 2), ("unreachable", 5)])
+def test_silence_parks_a_run_as_soon_as_it_is_the_likely_cause(db, silence, parked_at):
+    declare(db)
+    submit(db, "t")
+    for attempt in range(1, parked_at + 1):
+        [run] = db.claim("pod")
+        step(db, run, retry_ms=0, output=FAILURE, notes={"error": "crash", "silence": silence})
+        state = call(db, "admin_runs", failing=True)["items"][0]["failing"]["state"]
+        assert state == ("blocked" if attempt == parked_at else "retrying")
+    db.sweep()
+    assert db.claim("pod") == []

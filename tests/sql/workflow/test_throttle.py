@@ -44,5 +44,16 @@ def test_a_large_queue_is_sampled_but_a_small_handler_is_counted(db):
     assert db.one("SELECT @schema@.ready_sample()") < 0.5
     counts = {row.handler: row.ready for row in db.call("handler_backlog")}
     assert counts == {"mail": pytest.approx(50_000, rel=0.05), "order": 1}
+    for priority, tenant, hours in (-1, "a", 1), (-1, "z", 2), (None, "paused", 3), (5, "b", 4):
+        starved = {"priority": priority or "NULL", "tenant_id": f"'{tenant}'", "since": f"now() - interval '{hours} h'"}
+        fields = {name: str(value) for name, value in starved.items()} | {"run_id": "gen_random_uuid()"}
+        neighbour_work.copy_rows(db, "ready", "handler = 'mail' LIMIT 1", 1, fields)
+        ages = {row.handler: row.oldest_seconds for row in db.call("handler_backlog")}
+        assert ages["mail"] == pytest.approx(3600 * hours, abs=600)
+    oldest = "SELECT @schema@.oldest_ready('mail') = min(since) FROM @schema@.ready"
+    neighbour_work.copy_rows(db, "ready", "priority = 5", 2100, {"run_id": "gen_random_uuid()", "tenant_id": "'t' || n"})
+    db.sql("UPDATE @schema@.ready SET since = since - interval '1 day' WHERE tenant_id = 'z'")
+    assert db.one(oldest)
+    db.sql("DELETE FROM @schema@.ready WHERE priority = 5")
     assert ["tasks" in throttled(db, max_ready=n) for n in (47_000, 53_000)] == [True, False]
     db.sql("DELETE FROM @schema@.ready WHERE run_id NOT IN (SELECT run_id FROM @schema@.agent_runs)")

@@ -1,26 +1,20 @@
 -- Facts about the database for doctor, status and the gauges, at a cost that does not grow with the data.
 
--- vacuum_horizon() → {transactions, holder, held_back}: the age of the oldest snapshot, transaction or replication slot that
--- keeps vacuum from removing this database's dead rows. The threshold is about 10,000 runs, which doubles the cost of a run.
--- Reads only columns that every role may see. Internal.
+-- vacuum_horizon() → {transactions, seconds, dead_rows, holder, held_back} of oldest_xid(). The seconds and dead rows count from
+-- the sweep's first note after it began. The thresholds are about 10,000 runs, which doubles the cost of a run. Internal.
 CREATE OR REPLACE FUNCTION @schema@.vacuum_horizon() RETURNS jsonb
 LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    h         record := @schema@.oldest_xid();
+    v_xid     bigint := @schema@.next_xid() - h.o_age;
+    v_seconds bigint;
+    v_dead    bigint;
 BEGIN
-    RETURN (
-        SELECT jsonb_build_object('transactions', age(h.xid), 'holder', h.holder, 'held_back', age(h.xid) > 50000)
-          FROM (SELECT x.xid, x.rank, format('%s of pid %s (%s)', x.kind, a.pid,
-                                             concat_ws(', ', 'login ' || a.usename, nullif(a.application_name, '')))
-                  FROM pg_stat_activity a,
-                       -- Every snapshot is as old as the oldest transaction of any database, so that ranks first.
-                       LATERAL (VALUES (a.backend_xid, 1, 'the transaction'),
-                                       (CASE WHEN a.datid IS NULL THEN a.backend_xmin END, 3, 'the standby feedback'),
-                                       (CASE WHEN a.datname = current_database() THEN a.backend_xmin END, 2, 'the snapshot')
-                               ) x (xid, rank, kind)
-                 WHERE a.pid NOT IN (SELECT v.pid FROM pg_stat_progress_vacuum v)
-                UNION ALL SELECT p.transaction, 1, format('the prepared transaction %L', p.gid) FROM pg_prepared_xacts p
-                UNION ALL SELECT s.xmin, 3, 'the replication slot ' || s.slot_name FROM pg_replication_slots s
-               ) h (xid, rank, holder)
-         WHERE h.xid IS NOT NULL ORDER BY age(h.xid) DESC, h.rank LIMIT 1);
+    SELECT extract(epoch FROM clock_timestamp() - n.at), @schema@.dead_rows_made() - n.dead_rows INTO v_seconds, v_dead
+      FROM @schema@.horizon_notes n WHERE n.xid > v_xid AND n.xid <= v_xid + h.o_age ORDER BY n.xid LIMIT 1;
+    RETURN CASE WHEN h.o_age IS NOT NULL THEN jsonb_build_object(
+        'transactions', h.o_age, 'holder', h.o_holder, 'seconds', greatest(v_seconds, 0), 'dead_rows', greatest(v_dead, 0),
+        'held_back', h.o_age > 50000 OR (v_seconds >= 30 AND v_dead > 50000) IS TRUE) END;
 END $$;
 
 -- sampled_keys() → the encryption keys of the oldest and newest runs, of waiting and ready runs, and of schedules. A key is in use
@@ -71,6 +65,7 @@ AS $$
 BEGIN
     PERFORM @schema@.read_committed('admin_health');
     RETURN QUERY SELECT jsonb_build_object('vacuum', @schema@.vacuum_horizon(), 'outages', @schema@.outages(),
+                                           'throttled', @schema@.kafka_throttling(),
                                            'has_roles', current_user = '@role@owner', 'failing', @schema@.failing_counts(),
                                            'has_losses', @schema@.has_losses(), 'service_work', @schema@.service_work(),
                                            'key_backlog', (SELECT jsonb_object_agg(k.handler, to_jsonb(k)) FROM @schema@.key_backlog() k),

@@ -20,7 +20,20 @@ BEGIN
                            WHEN 'Schema Registry' THEN 'Partitions wait at the first event whose schema is not cached.'
                            WHEN 'Crash isolation' THEN 'Runs that were interrupted by a worker''s crash wait to be retried.' END))
           FROM @schema@.pod_reports p, jsonb_each_text(p.outages) e
-         WHERE p.expires_at > now() GROUP BY e.key ORDER BY e.key));
+         WHERE p.expires_at > now() AND e.key NOT LIKE 'quota %' GROUP BY e.key ORDER BY e.key));
+END $$;
+
+-- kafka_throttling() → [{direction, pods, message}]: the quotas that delay live pods. Internal.
+CREATE OR REPLACE FUNCTION @schema@.kafka_throttling() RETURNS jsonb
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN to_jsonb(ARRAY(
+        SELECT jsonb_build_object('direction', d.name, 'pods', array_agg(p.pod ORDER BY p.pod),
+                   'message', format('A Kafka quota limits how fast %s of %s pods %s: %s.', count(*),
+                                     (SELECT count(*) FROM @schema@.pod_reports x WHERE x.expires_at > now()),
+                                     d.name, min(p.outages ->> ('quota ' || d.name))))
+          FROM @schema@.pod_reports p, unnest('{fetch,produce}'::text[]) d(name)
+         WHERE p.expires_at > now() AND p.outages ? ('quota ' || d.name) GROUP BY d.name ORDER BY d.name));
 END $$;
 
 -- admin_outages(p_query) → document                                     interface; worker, operator, viewer

@@ -1,10 +1,20 @@
+-- current_summary: as rollback_summary(), but from the plan of a large rollback. Internal.
+CREATE OR REPLACE FUNCTION @schema@.current_summary(p_run_id uuid, p_since timestamptz, p_until timestamptz) RETURNS jsonb
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    p @schema@.rollback_plans := @schema@.large_plan(p_run_id);
+BEGIN
+    RETURN CASE WHEN p.run_id IS NOT NULL AND p.ended_at IS NOT DISTINCT FROM p_until THEN @schema@.planned_summary(p)
+                ELSE @schema@.rollback_summary(p_run_id, p_since, p_until) END;
+END $$;
+
 -- rollback_report: the rollback of a run for an operator, or NULL if it has none. Internal.
 CREATE OR REPLACE FUNCTION @schema@.rollback_report(p_run_id uuid) RETURNS jsonb
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
-    RETURN (SELECT @schema@.rollback_summary(b.run_id, b.since, b.ended_at) || jsonb_build_object(
+    RETURN (SELECT @schema@.current_summary(b.run_id, b.since, b.ended_at) || jsonb_build_object(
                        'by', b.requested_by, 'reason', b.reason, 'started_at', b.started_at, 'ended_at', b.ended_at,
-                       'waiting', CASE WHEN b.ended_at IS NULL THEN @schema@.rollback_obstacle(@schema@.rollback_chains(b.run_id)) END)
+                       'waiting', CASE WHEN b.ended_at IS NULL THEN @schema@.rollback_obstacle(@schema@.waiting_chains(b.run_id)) END)
             FROM @schema@.rollbacks b WHERE b.run_id = p_run_id);
 END $$;
 
@@ -66,7 +76,7 @@ BEGIN
         WHEN @schema@.last_of_chain(r.first_run_id) <> v_run
             THEN ARRAY['run_mismatch', 'the run was retried; roll back run ' || @schema@.last_of_chain(r.first_run_id)]
         WHEN v_resend THEN CASE WHEN (SELECT b.ended_at IS NULL FROM @schema@.rollbacks b WHERE b.run_id = v_run)
-                                     AND @schema@.failed_compensations(@schema@.rollback_chains(v_run)) <> '{}' THEN ARRAY['ok', NULL]
+                                     AND @schema@.failed_compensations(@schema@.waiting_chains(v_run)) <> '{}' THEN ARRAY['ok', NULL]
                                 ELSE ARRAY['not_allowed', 'the run has no rollback that waits for a failed compensation'] END
         WHEN r.active AND NOT v_cancel THEN ARRAY['task_active', 'the run has not ended; cancel it with the rollback option']
         WHEN r.status = 'succeeded' AND v_cancel
@@ -93,6 +103,6 @@ BEGIN
     END IF;
     RETURN QUERY
     SELECT jsonb_build_object('outcome', v_answer[1], 'detail', v_answer[2], 'run_id', v_run, 'task_id', v_task, 'status', r.status,
-               'rollback', CASE WHEN v_answer[1] IN ('ok', 'cancelled', 'exists') THEN @schema@.rollback_summary(v_run,
-                   (SELECT b.since FROM @schema@.rollbacks b WHERE b.run_id = v_run AND b.ended_at IS NULL)) END);
+               'rollback', CASE WHEN v_answer[1] IN ('ok', 'cancelled', 'exists') THEN @schema@.current_summary(v_run,
+                   (SELECT b.since FROM @schema@.rollbacks b WHERE b.run_id = v_run AND b.ended_at IS NULL), NULL) END);
 END $$;

@@ -60,9 +60,15 @@ $$;
 CREATE OR REPLACE FUNCTION @schema@.parked_runs() RETURNS bigint
 LANGUAGE plpgsql STABLE @plan_purge@ AS $$
 DECLARE
-    v_waiting bigint := (SELECT count(*) FROM @schema@.agent_runs r WHERE num_nonnulls(r.wait_mode) = 1);
+    v_waiting bigint;
 BEGIN
-    IF v_waiting = 0 OR EXISTS (SELECT FROM @schema@.ready OFFSET v_waiting) THEN
+    IF @schema@.snapshot_is_old() THEN
+        RETURN @schema@.parked_by_page();
+    END IF;
+    v_waiting := (SELECT count(*) FROM @schema@.agent_runs r WHERE num_nonnulls(r.wait_mode) = 1);
+    IF v_waiting = 0 THEN
+        RETURN 0;
+    ELSIF EXISTS (SELECT FROM @schema@.ready OFFSET v_waiting) THEN
         RETURN (SELECT count(*) FROM @schema@.agent_runs r WHERE num_nonnulls(r.wait_mode) = 1 AND r.woke_reason IS NULL);
     END IF;
     RETURN v_waiting - (
@@ -75,8 +81,10 @@ END $$;
 -- leased_runs: a function of its own, so that stale statistics cannot make it read every run's lease. Internal.
 CREATE OR REPLACE FUNCTION @schema@.leased_runs() RETURNS bigint
 LANGUAGE plpgsql STABLE @plan_queue@ AS $$
+DECLARE
+    v_old boolean := @schema@.snapshot_is_old();
 BEGIN
-    RETURN (SELECT count(*) FROM @schema@.worker_leases l WHERE l.owner IS NOT NULL);
+    RETURN (SELECT count(*) FROM @schema@.owned_leases(v_old));
 END $$;
 
 -- count_waits(OUT parked, OUT timers): with more than 1,000 parked runs, all callers share one count a minute. A counter that is

@@ -91,6 +91,7 @@ BEGIN
                'handlers', ARRAY(SELECT to_jsonb(x) FROM handlers x ORDER BY x.name),
                'config_differences', @schema@.config_differences(), 'sources', @schema@.source_counts(),
                'outages', @schema@.outages(), 'vacuum', @schema@.vacuum_horizon(),
+               'throttled', @schema@.kafka_throttling(),
                'paused_tenants', ARRAY(SELECT jsonb_build_object('name', z.tenant_id, 'paused', true, 'paused_by', z.paused_by,
                                                                    'pause_reason', z.pause_reason)
                                          FROM @schema@.tenant_pauses z WHERE z.paused ORDER BY z.tenant_id),

@@ -36,15 +36,16 @@ END $$;
 CREATE OR REPLACE FUNCTION @schema@.service_work() RETURNS jsonb
 LANGUAGE plpgsql VOLATILE @plan_batch@ AS $$
 DECLARE
-    t timestamptz := clock_timestamp();
+    t     timestamptz := clock_timestamp();
+    v_old boolean := @schema@.snapshot_is_old();
 BEGIN
     RETURN (
         WITH other AS MATERIALIZED (
             SELECT w.kind, w.name, count(*) AS n FROM (
                 SELECT 'handler', coalesce(l.handler, @schema@.handler_of(l.run_id))
-                  FROM @schema@.worker_leases l WHERE l.owner IS NOT NULL AND @schema@.connected_build_of(l.owner) IS NOT NULL
+                  FROM @schema@.owned_leases(v_old) l WHERE @schema@.connected_build_of(l.owner) IS NOT NULL
                 UNION ALL
-                SELECT 'tool', o.tool_name FROM @schema@.tool_operations o WHERE @schema@.is_claimed(o.status, o.dispatch_until)
+                SELECT 'tool', o.tool_name FROM @schema@.claimed_calls(v_old) o
                 UNION ALL
                 SELECT 'tool', o.declaration ->> (o.undo || '_tool') FROM @schema@.tool_operations o
                  WHERE o.undo_state = 'due'

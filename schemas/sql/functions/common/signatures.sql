@@ -48,7 +48,8 @@ LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     -- Internal functions of earlier releases. They are listed because the schema may also hold functions of its users.
     v_retired constant name[] := '{
-        awaited_undos, guard_operation_transition, guard_run_transition, is_repeated_step, run_has_new_defaults}';
+        awaited_undos, finish_rollback, guard_operation_transition, guard_run_transition, is_repeated_step,
+        own_compensations, planned_effect, run_has_new_defaults}';
     v_list text := (SELECT string_agg(p.oid::regprocedure::text, ', ') FROM pg_catalog.pg_proc p
                     WHERE p.pronamespace IN ('@schema@'::regnamespace, '@iface@'::regnamespace)
                       AND (p.proname LIKE 'outdated %' OR p.proname = ANY (v_retired)));

@@ -1,12 +1,25 @@
 -- After an error, work prefers another pod. A pod chooses among its own workers (worker/placement.h).
 
--- has_other_pod: whether a live pod besides p_pod serves the handler, and has not reported that it fails there. Internal.
+-- has_other_pod: whether the handler's runs move after an error, and a live pod besides p_pod serves it and has not
+-- reported that it fails there. Internal.
 CREATE OR REPLACE FUNCTION @schema@.has_other_pod(p_pod text, p_handler text) RETURNS boolean
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
+    IF NOT @schema@.handler_has(p_handler, @with_move_after_error@) THEN
+        RETURN false;
+    END IF;
     RETURN EXISTS (SELECT FROM @schema@.pod_reports p
                    WHERE p.pod <> p_pod AND p.expires_at > statement_timestamp() AND (p.slots ->> p_handler)::bigint > 0
                      AND (p.failing_until > statement_timestamp() AND p_handler = ANY (p.failing)) IS NOT TRUE);
+END $$;
+
+-- tool_has_other_pod: has_other_pod() for a tool of a worker. Internal.
+CREATE OR REPLACE FUNCTION @schema@.tool_has_other_pod(p_pod text, p_tool text) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN EXISTS (SELECT FROM @schema@.live_builds('tool') b JOIN @schema@.pod_reports p ON p.pod = b.pod
+                   WHERE b.name = p_tool AND p.pod <> p_pod AND p.expires_at > statement_timestamp()
+                     AND (p.failing_tools_until > statement_timestamp() AND p_tool = ANY (p.failing_tools)) IS NOT TRUE);
 END $$;
 
 -- is_for_another_pod: the pod on which a run has failed leaves it to the others for five seconds. It then takes it, because they
@@ -30,6 +43,7 @@ END $$;
 -- report_failing(p_query) → document                                    interface; worker
 --
 -- Records for ten seconds that {handlers} fail on every worker of {pod}. Maps each to whether another pod can serve it.
+-- With {tools} instead, it does the same for tools.
 -- Errors: 25001, 55P03. Locks: the pod's report.
 CREATE OR REPLACE FUNCTION @iface@.report_failing(p_query jsonb)
 RETURNS TABLE (document jsonb)
@@ -40,9 +54,16 @@ SET lock_timeout = '2s'
 AS $$
 DECLARE
     v_handlers text[] := ARRAY(SELECT jsonb_array_elements_text(p_query -> 'handlers'));
+    v_tools    text[] := ARRAY(SELECT jsonb_array_elements_text(p_query -> 'tools'));
 BEGIN
     PERFORM @schema@.read_committed('report_failing');
     PERFORM set_config('synchronous_commit', 'off', true); -- the sweep shares this connection and must not wait for a standby
+    IF p_query ? 'tools' THEN
+        UPDATE @schema@.pod_reports p SET failing_tools = v_tools, failing_tools_until = clock_timestamp() + interval '10 seconds'
+        WHERE p.pod = p_query ->> 'pod';
+        RETURN QUERY SELECT coalesce(jsonb_object_agg(n, @schema@.tool_has_other_pod(p_query ->> 'pod', n)), '{}') FROM unnest(v_tools) n;
+        RETURN;
+    END IF;
     UPDATE @schema@.pod_reports p SET failing = v_handlers, failing_until = clock_timestamp() + interval '10 seconds' WHERE p.pod = p_query ->> 'pod';
     RETURN QUERY SELECT coalesce(jsonb_object_agg(h, @schema@.has_other_pod(p_query ->> 'pod', h)), '{}') FROM unnest(v_handlers) h;
 END $$;

@@ -99,6 +99,20 @@ BEGIN
     END IF;
 END $$;
 
+-- note_silence: after note_run_error(), parks a run that blocks its worker. p_silence is blocked if that is certain.
+-- It is reachable if the run was alone on a worker that stayed connected, which counts the second time in a row.
+CREATE OR REPLACE FUNCTION @schema@.note_silence(p_run_id uuid, p_silence text) RETURNS void
+LANGUAGE plpgsql VOLATILE AS $$
+BEGIN
+    UPDATE @schema@.failing_work f
+    SET in_step = true, crashes = @schema@.crash_limit(),
+        builds = coalesce((SELECT s.builds FROM @schema@.build_sets('handler') s WHERE s.name = f.name), '')
+    WHERE f.subject = p_run_id::text AND (p_silence = 'blocked' OR (p_silence = 'reachable' AND f.crashes >= 2));
+    IF FOUND THEN
+        UPDATE @schema@.agent_runs r SET wait_until = NULL WHERE r.run_id = p_run_id;
+    END IF;
+END $$;
+
 -- block_crashing_runs: parks runs that keep losing their pod. The caller holds the locks of their leases and of the runs.
 CREATE OR REPLACE FUNCTION @schema@.block_crashing_runs(t timestamptz, p_run_ids uuid[]) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
@@ -131,7 +145,8 @@ BEGIN
             'Make it handle the statuses failed_final and cancelled, or cancel the run.');
     END IF;
     RETURN CASE @schema@.failing_state(p_run_id) ->> 'state'
-        WHEN 'blocked' THEN @schema@.wait_reason('crashing', 'The run keeps crashing its process, and is not started again by itself.',
+        WHEN 'blocked' THEN @schema@.wait_reason('crashing',
+            'The run keeps crashing or blocking its process, and is not started again by itself.',
             CASE WHEN @schema@.is_sdk_task(v_handler) THEN 'Deploy a fix, or use holdfast retry.'
                  ELSE format('Deploy a fix with a new library or handler.%s.build, or use holdfast retry.', v_handler)
             END)

@@ -17,14 +17,15 @@ SET lock_timeout = '2s'
 AS $$
 DECLARE
     t      timestamptz := clock_timestamp();
+    v_old  boolean := @schema@.snapshot_is_old();
     v_ids  text[];
     v_runs uuid[];
     v_tools text[];
 BEGIN
     PERFORM @schema@.batch_check('expire_claims', ARRAY[p_limit]);
     SELECT array_agg(c.operation_id), array_agg(DISTINCT c.run_id) INTO v_ids, v_runs
-      FROM (SELECT o.operation_id, o.run_id FROM @schema@.tool_operations o
-             WHERE @schema@.is_claimed(o.status, o.dispatch_until) AND o.dispatch_until <= t
+      FROM (SELECT o.operation_id, o.run_id FROM @schema@.claimed_calls(v_old) o
+             WHERE o.dispatch_until <= t
                AND NOT (o.declaration @> '{"kind": "worker"}' AND @schema@.may_last(o.dispatch_until, t)) -- its worker may report
              ORDER BY o.dispatch_until LIMIT p_limit) c;
     IF v_ids IS NULL THEN

@@ -46,7 +46,7 @@ BEGIN
     INSERT INTO @schema@.operation_evidence (at, operation_id, attempt, dispatch_owner, dispatch_revision, epoch, kind,
         detail)
     VALUES (t, p_operation_id, p_attempt, p_owner, p_revision, s.epoch, 'response',
-        @schema@.response_evidence('succeeded', p_evidence));
+        @schema@.response_evidence('succeeded', p_evidence, o.result));
     v_done := @schema@.emit_event(t, c, r.run_id, r.tenant_id, r.task_id, 'operation.succeeded', s.epoch, r.revision,
                                   @schema@.operation_event(o, NULL));
     UPDATE @schema@.agent_runs x SET woke_reason = 'operations', updated_at = t WHERE x.run_id = r.run_id;

@@ -25,7 +25,7 @@ END $$;
 CREATE OR REPLACE FUNCTION @schema@.resend_compensations(p_run_id uuid, p_by text, p_reason text) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
-    v_chains uuid[] := @schema@.rollback_chains(p_run_id);
+    v_chains uuid[] := @schema@.waiting_chains(p_run_id);
     v_ids    text[];
     t        timestamptz;
 BEGIN

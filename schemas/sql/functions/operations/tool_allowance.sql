@@ -52,10 +52,11 @@ RETURN p_status = 'dispatching' AND num_nulls(p_dispatch_until) = 0;
 -- in_flight(p_tool, p_most, t): requests to that tool that may be on their way, counted up to p_most.
 CREATE OR REPLACE FUNCTION @schema@.in_flight(p_tool text, p_most integer, t timestamptz) RETURNS integer
 LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_old boolean := @schema@.snapshot_is_old();
 BEGIN
     RETURN (SELECT count(*) FROM (
-                (SELECT FROM @schema@.tool_operations o
-                  WHERE @schema@.is_claimed(o.status, o.dispatch_until) AND o.tool_name = p_tool LIMIT p_most)
+                (SELECT FROM @schema@.claimed_calls(v_old, p_tool) o WHERE o.tool_name = p_tool LIMIT p_most)
                 UNION ALL
                 (SELECT FROM @schema@.tool_operations o
                   WHERE o.query_owner IS NOT NULL AND o.tool_name = p_tool AND o.query_until > t LIMIT p_most)) x);

@@ -7,7 +7,7 @@
 --   p_task_wait_ms   as in submit
 --   p_keep_ms   if positive, how long it waits for that task, in place of control_grace
 --
--- Outcomes: cancelled; already_terminal (status says how it ended; detached: operations that may still go on);
+-- Outcomes: cancelled; already_terminal (status says how it ended, unless it was purged; detached: operations that may still go on);
 --           run_mismatch (the run is not this task's); missing; waiting (no such task yet: applied by the submission that
 --           makes it within control_grace, else missing); duplicate (first_outcome), request_conflict; too_old; invalid.
 -- The run ends first; then, in a later statement, its prepared and unsent operations. Others keep their state and are
@@ -59,11 +59,12 @@ BEGIN
                           WHEN d.outcome IN ('cancelled', 'already_terminal') THEN d.run_id END),
            array_agg(d.n) FILTER (WHERE d.outcome = 'cancelled')
     INTO v_outcome, v_first, v_run, v_cancel
-    FROM (SELECT g.n, r.run_id, q.outcome AS first_outcome, q.run_id AS known_run_id, CASE
+    FROM (SELECT g.n, coalesce(r.run_id, x.purged) AS run_id, q.outcome AS first_outcome, q.run_id AS known_run_id, CASE
               WHEN v_bad[g.n] THEN 'invalid'
               WHEN q.tenant_id IS NOT NULL
                   THEN CASE WHEN q.digest = p_digest[g.n] AND q.verb = 'cancel' THEN 'duplicate' ELSE 'request_conflict' END
               WHEN @schema@.record_too_old(p_source[g.n], v_oldest) THEN 'too_old'
+              WHEN x.purged IS NOT NULL THEN 'already_terminal'
               WHEN r.run_id IS NULL AND p_run_id[g.n] IS NOT NULL
                   THEN CASE WHEN k.active_run_id IS NULL THEN 'missing' ELSE 'run_mismatch' END
               WHEN r.run_id IS NULL THEN 'waiting'
@@ -74,6 +75,8 @@ BEGIN
           LEFT JOIN @schema@.requests q ON q.tenant_id = p_tenant[g.n] AND q.request_key = v_keys[g.n]
           LEFT JOIN @schema@.agent_tasks k ON k.tenant_id = p_tenant[g.n] AND k.task_id = v_tasks[g.n]
           LEFT JOIN @schema@.agent_runs r ON r.run_id = v_lock.o_runs[g.n]
+          LEFT JOIN LATERAL (SELECT @schema@.purged_target(p_tenant[g.n], v_tasks[g.n], p_run_id[g.n])
+                             WHERE r.run_id IS NULL OFFSET 0) AS x(purged) ON true
           ORDER BY g.n OFFSET 0) d;
 
     -- Write.

@@ -12,7 +12,8 @@
 --   p_signal_record   the position, key and headers of a source's record, for the handler
 -- A batch may have several signals of one task, with different IDs. They are stored in order.
 --
--- Outcomes: delivered (it waits in the task's mailbox); terminal (the run has ended; the signal is set aside);
+-- Outcomes: delivered (it waits in the task's mailbox); terminal (the run has ended; the signal is set aside, unless the run
+--           was purged);
 --           run_mismatch (the run is not this task's); missing; waiting (no such task yet: applied by the submission that
 --           makes it within control_grace, else missing); duplicate (first_outcome), request_conflict; too_old; invalid.
 -- woke: the run became ready by this call (asked again: is ready); epoch: of its lease, it would get the next one. A run
@@ -67,11 +68,14 @@ BEGIN
            array_agg(CASE WHEN d.first_outcome IS NOT NULL THEN d.known_run_id
                           WHEN d.outcome IN ('delivered', 'duplicate', 'terminal') THEN d.run_id END)
     INTO v_outcome, v_first, v_run
-    FROM (SELECT g.n, r.run_id, q.outcome AS first_outcome, q.run_id AS known_run_id, CASE
+    FROM (SELECT g.n, coalesce(r.run_id, x.purged) AS run_id, q.outcome AS first_outcome, q.run_id AS known_run_id, CASE
               WHEN v_bad[g.n] THEN 'invalid'
               WHEN q.tenant_id IS NOT NULL
                   THEN CASE WHEN q.digest = p_digest[g.n] AND q.verb = 'signal' THEN 'duplicate' ELSE 'request_conflict' END
               WHEN @schema@.record_too_old(p_source[g.n], v_oldest) THEN 'too_old'
+              -- No mailbox is left to set it aside in. A producer cannot be told, so its record becomes a dead letter.
+              WHEN x.purged IS NOT NULL
+                  THEN CASE WHEN p_source[g.n] ~ '/[0-9]+/[0-9]+/-?[0-9]+$' THEN 'missing' ELSE 'terminal' END
               WHEN r.run_id IS NULL AND p_run_id[g.n] IS NOT NULL
                   THEN CASE WHEN k.active_run_id IS NULL THEN 'missing' ELSE 'run_mismatch' END
               WHEN r.run_id IS NULL THEN 'waiting'
@@ -88,6 +92,8 @@ BEGIN
           LEFT JOIN @schema@.agent_runs r ON r.run_id = v_lock.o_runs[g.n]
           LEFT JOIN @schema@.signals s ON s.tenant_id = p_tenant[g.n] AND s.task_id = v_tasks[g.n]
                                       AND s.signal_id = p_signal_id[g.n]
+          LEFT JOIN LATERAL (SELECT @schema@.purged_target(p_tenant[g.n], v_tasks[g.n], p_run_id[g.n])
+                             WHERE r.run_id IS NULL OFFSET 0) AS x(purged) ON true
           ORDER BY g.n OFFSET 0) d;
 
     -- Write.
@@ -100,7 +106,8 @@ BEGIN
            CASE WHEN e.ended THEN 'run_ended' END, CASE WHEN e.ended THEN v_run[g.n] END, CASE WHEN e.ended THEN t END,
            @schema@.sent_time(p_source[g.n], t), @schema@.partition_of(p_source[g.n]), p_start_record[g.n], p_signal_record[g.n]
     FROM generate_series(1, v_n) AS g(n), LATERAL (SELECT v_outcome[g.n] = 'terminal') AS e(ended)
-    WHERE v_outcome[g.n] IN ('delivered', 'terminal')
+    WHERE v_outcome[g.n] = 'delivered'
+       OR (e.ended AND (SELECT true FROM @schema@.agent_runs r WHERE r.run_id = v_run[g.n]))
     ORDER BY g.n
     -- The sender was told that the run had ended, and has sent the signal again.
     ON CONFLICT (tenant_id, task_id, signal_id) DO UPDATE

@@ -59,6 +59,9 @@ BEGIN
     DELETE FROM @schema@.run_links x WHERE x.run_id = ANY (v_runs);
     DELETE FROM @schema@.deadlines x WHERE x.run_id = ANY (v_runs);
     DELETE FROM @schema@.rollbacks x WHERE x.run_id = ANY (v_runs);
+    FOR g IN DELETE FROM @schema@.rollback_plans x WHERE x.run_id = ANY (v_runs) RETURNING x.run_id LOOP
+        PERFORM @schema@.clear_plan(g.run_id, NULL);
+    END LOOP;
     DELETE FROM @schema@.refusals x WHERE x.run_id = ANY (v_runs);
     DELETE FROM @schema@.run_epochs x WHERE x.run_id = ANY (v_runs);
     DELETE FROM @schema@.run_events x WHERE x.run_id = ANY (v_runs);

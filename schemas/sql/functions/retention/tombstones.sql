@@ -12,6 +12,19 @@ BEGIN
              ORDER BY p.run_id DESC LIMIT 1);
 END $$;
 
+-- purged_target: the purged run that a cancel or signal names by its task or its ID, while that is remembered; or NULL.
+-- Only the tombstone of a task's last run names the task.
+CREATE OR REPLACE FUNCTION @schema@.purged_target(p_tenant text, p_task text, p_run_id uuid) RETURNS uuid
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    IF p_run_id IS NULL THEN
+        RETURN @schema@.remembered_run(p_tenant, p_task);
+    END IF;
+    RETURN (SELECT p.run_id FROM @schema@.purged_runs p
+            WHERE p.run_id = p_run_id
+              AND coalesce(p.task = @schema@.task_key(p_tenant, p_task), p.task ^@ @schema@.task_key(p_tenant, ''), true));
+END $$;
+
 -- is_time_ordered: true for a version 7 UUID. Only a direct caller of submit() can choose another kind of run ID.
 CREATE OR REPLACE FUNCTION @schema@.is_time_ordered(p_run_id uuid) RETURNS boolean
 LANGUAGE sql IMMUTABLE

@@ -7,7 +7,8 @@
 --   keep_until       in Unix ms, the end of a step's backoff that no probe may end
 --   keeps_delay      a handler without an SDK chose the delay, so a deploy does not end it
 --   replanned        [first, longest] backoff in ms of a plan that changes nothing; see back_off_replan()
---   requested        the task asked for this retry, which uses no attempt
+--   requested        this retry uses no attempt: the task asked for it, or silence parks the run
+--   silence          the worker stopped responding; see note_silence()
 --   failure          "interrupted": the attempt timed out or lost its process; "call": the failure of an action ended it;
 --                    "input": invalid_input
 --   mismatch         an entity's event does not match its type
@@ -26,6 +27,9 @@ BEGIN
     IF p_notes ? 'error' THEN
         PERFORM @schema@.note_run_error(p_t, p_run_id, p_notes ->> 'error' = 'step', (p_notes ->> 'error' = 'crash')::integer,
                                         CASE WHEN p_notes ->> 'error' = 'step' THEN p_failure END, p_notes);
+    END IF;
+    IF p_notes ? 'silence' THEN
+        PERFORM @schema@.note_silence(p_run_id, p_notes ->> 'silence');
     END IF;
     IF p_notes ? 'replanned' THEN
         PERFORM @schema@.back_off_replan(p_t, p_run_id, (p_notes #>> '{replanned,0}')::bigint,

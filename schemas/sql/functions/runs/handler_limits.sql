@@ -41,6 +41,11 @@ END $$;
 CREATE OR REPLACE FUNCTION @schema@.handler_slots(m @schema@.handler_limits, t timestamptz) RETURNS bigint
 LANGUAGE plpgsql STABLE @plan_queue@ AS $$
 BEGIN
+    IF m.max_concurrency IS NOT NULL AND @schema@.snapshot_is_old() THEN
+        RETURN m.max_concurrency - (
+            SELECT count(*) FROM @schema@.leases_by_page(m.handler) l WHERE @schema@.may_execute(l, t)
+               AND (SELECT r.handler = m.handler AND r.status = 'running' FROM @schema@.agent_runs r WHERE r.run_id = l.run_id));
+    END IF;
     RETURN m.max_concurrency - (
         SELECT count(*) FROM (
             SELECT x.run_id FROM @schema@.worker_leases x WHERE x.handler = m.handler AND x.owner IS NOT NULL AND @schema@.may_execute(x, t)

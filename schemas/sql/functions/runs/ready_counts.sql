@@ -24,7 +24,46 @@ BEGIN
     SELECT count(*), min(f.since) INTO ready, oldest FROM (SELECT y.since FROM @schema@.ready y WHERE y.handler = p_handler LIMIT p_limit) f;
 END $$;
 
--- ready_by_handler: in a large queue, the figures of a handler with 10,000 runs or more are estimates.
+-- oldest_ready: since when a handler's longest-waiting run is ready. It reads the first run of each priority and tenant,
+-- or all of its runs if those are more than 2,000.
+CREATE OR REPLACE FUNCTION @schema@.oldest_ready(p_handler text) RETURNS timestamptz
+LANGUAGE plpgsql STABLE @plan_queue@ AS $$
+DECLARE
+    v_priority integer; -- NULL, that of paused tenants, comes first
+    v_tenant   text := '';
+    v_since    timestamptz;
+    v_oldest   timestamptz;
+BEGIN
+    FOR n IN 1 .. 2000 LOOP
+        IF v_priority IS NULL THEN
+            SELECT y.tenant_id, y.since INTO v_tenant, v_since FROM @schema@.ready y
+            WHERE y.handler = p_handler AND y.priority IS NULL AND y.tenant_id > v_tenant
+            ORDER BY y.priority DESC, y.tenant_id, y.since LIMIT 1;
+        ELSE
+            SELECT y.tenant_id, y.since INTO v_tenant, v_since FROM @schema@.ready y
+            WHERE y.handler = p_handler AND y.priority = v_priority AND y.tenant_id > v_tenant
+            ORDER BY y.tenant_id, y.since LIMIT 1;
+        END IF;
+        IF NOT FOUND THEN
+            SELECT y.priority, y.tenant_id, y.since INTO v_priority, v_tenant, v_since FROM @schema@.ready y
+            WHERE y.handler = p_handler AND y.priority < coalesce(v_priority, 2147483648)
+            ORDER BY y.priority DESC, y.tenant_id, y.since LIMIT 1;
+            IF NOT FOUND THEN
+                RETURN v_oldest;
+            END IF;
+        END IF;
+        v_oldest := least(v_oldest, v_since);
+    END LOOP;
+    RETURN @schema@.oldest_by_page(p_handler);
+END $$;
+
+CREATE OR REPLACE FUNCTION @schema@.oldest_by_page(p_handler text) RETURNS timestamptz
+LANGUAGE plpgsql STABLE @plan_by_page@ AS $$
+BEGIN
+    RETURN (SELECT min(y.since) FROM @schema@.ready y WHERE y.handler = p_handler);
+END $$;
+
+-- ready_by_handler: in a large queue, the count of a handler with 10,000 runs or more is an estimate.
 CREATE OR REPLACE FUNCTION @schema@.ready_by_handler() RETURNS TABLE (handler text, ready bigint, oldest timestamptz)
 LANGUAGE plpgsql VOLATILE SET enable_seqscan = on SET jit = off AS $$
 DECLARE
@@ -37,9 +76,10 @@ BEGIN
     END IF;
     RETURN QUERY
     WITH sampled AS MATERIALIZED (
-        SELECT y.handler, (count(*) / v_sample)::bigint AS ready, min(y.since) AS oldest
+        SELECT y.handler, (count(*) / v_sample)::bigint AS ready
         FROM @schema@.ready y TABLESAMPLE SYSTEM (100 * v_sample) REPEATABLE (0) GROUP BY y.handler)
-    SELECT h.name, greatest(f.ready, CASE WHEN f.ready = v_exact THEN s.ready END), least(f.oldest, s.oldest)
+    SELECT h.name, greatest(f.ready, CASE WHEN f.ready = v_exact THEN s.ready END),
+           CASE WHEN f.ready = v_exact THEN @schema@.oldest_ready(h.name) ELSE f.oldest END
     FROM unnest(@schema@.ready_handlers()) AS h(name) CROSS JOIN LATERAL @schema@.ready_front(h.name, v_exact) f
     LEFT JOIN sampled s ON s.handler = h.name;
 END $$;

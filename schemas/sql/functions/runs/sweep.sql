@@ -51,6 +51,7 @@ DECLARE
     v_pruned   integer;
     v_escalated integer;
     v_doubtful text[];
+    v_old      boolean;
     t          timestamptz := clock_timestamp();
 BEGIN
     PERFORM @schema@.read_committed('sweep');
@@ -63,7 +64,8 @@ BEGIN
         RETURN QUERY SELECT 'not_holder', 0, 0, 0, 0, 0, 0, 0, '{}'::uuid[], NULL::jsonb, 0, '{}'::text[], 0;
         RETURN;
     END IF;
-    PERFORM @schema@.note_foreign(t);
+    PERFORM @schema@.note_foreign(t), @schema@.note_horizon(t);
+    v_old := @schema@.snapshot_is_old();
     PERFORM @schema@.release_lost_holds(t, h.family) FROM (SELECT DISTINCT x.family FROM @schema@.lost_holds x) h;
 
     -- Lock: found with an earlier reading of the clock, decided by the later one.
@@ -75,9 +77,10 @@ BEGIN
     FROM (SELECT q.tenant_id, q.request_key FROM @schema@.requests q
           WHERE q.letter_due <= t
           ORDER BY q.letter_due LIMIT p_limit FOR NO KEY UPDATE SKIP LOCKED) x;
+    v_leases := ARRAY(SELECT l.run_id FROM @schema@.owned_leases(v_old) l WHERE l.expires_at <= t);
     SELECT array_agg(x.run_id) INTO v_leases
     FROM (SELECT l.run_id FROM @schema@.worker_leases l
-          WHERE l.owner IS NOT NULL AND l.expires_at <= t AND NOT @schema@.may_execute(l, t)
+          WHERE l.run_id = ANY (v_leases) AND num_nulls(l.owner) = 0 AND l.expires_at <= t AND NOT @schema@.may_execute(l, t)
           LIMIT p_limit FOR NO KEY UPDATE SKIP LOCKED) x;
     SELECT array_agg(x.run_id) INTO v_leases
     FROM (SELECT r.run_id FROM @schema@.agent_runs r WHERE r.run_id = ANY (v_leases)
@@ -175,15 +178,17 @@ $$;
 -- Locks: presence (advisory), of missing pods only; never waits.
 CREATE OR REPLACE FUNCTION @schema@.sweep_is_urgent(t timestamptz) RETURNS boolean
 LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_old boolean := @schema@.snapshot_is_old();
 BEGIN
     -- Each ORDER BY selects the index that the sweep uses.
     RETURN coalesce(
         (SELECT true FROM @schema@.timers m WHERE m.at <= t ORDER BY m.at LIMIT 1),
-        (SELECT true FROM @schema@.worker_leases l WHERE l.owner IS NOT NULL AND l.expires_at <= t LIMIT 1),
+        (SELECT true FROM @schema@.owned_leases(v_old) l WHERE l.expires_at <= t LIMIT 1),
         (SELECT true FROM @schema@.deadlines d WHERE d.at <= t ORDER BY d.at LIMIT 1),
         (SELECT true FROM @schema@.requests q WHERE q.outcome = 'waiting' AND q.waiting_until <= t ORDER BY q.waiting_until LIMIT 1),
         (SELECT true FROM @schema@.requests q WHERE q.letter_due <= t ORDER BY q.letter_due LIMIT 1),
-        (SELECT true FROM @schema@.tool_operations o WHERE @schema@.is_claimed(o.status, o.dispatch_until) AND o.dispatch_until <= t LIMIT 1),
+        (SELECT true FROM @schema@.claimed_calls(v_old) o WHERE o.dispatch_until <= t LIMIT 1),
         (SELECT true FROM @schema@.tool_operations o WHERE o.status = 'unknown' AND o.escalate_at <= t ORDER BY o.escalate_at LIMIT 1),
         (SELECT true FROM @schema@.tool_operations o
          WHERE o.status = 'failed_final' AND o.detached AND o.compensates IS NOT NULL AND o.escalated_at IS NULL LIMIT 1),

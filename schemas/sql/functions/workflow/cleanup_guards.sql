@@ -30,9 +30,17 @@ CREATE OR REPLACE FUNCTION @schema@.has_named_cleanup(o @schema@.tool_operations
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
     v_tool   text := o.declaration ->> 'compensate_tool';
-    v_chains uuid[] := @schema@.chain_family(@schema@.choosing_rollback(o));
+    v_run    uuid := @schema@.choosing_rollback(o);
     v_began  timestamptz := @schema@.effect_time(o);
+    v_chains uuid[];
 BEGIN
+    IF @schema@.has_planned_cleanups(v_run) THEN
+        RETURN EXISTS (SELECT FROM @schema@.later_cleanups(v_run, v_tool, 'step', v_began))
+            OR EXISTS (SELECT FROM @schema@.later_cleanups(v_run, v_tool, 'named', v_began) AS c(id)
+                       WHERE (SELECT u.compensates IS NULL AND @schema@.effect_remains(u)
+                              FROM @schema@.tool_operations u WHERE u.operation_id = c.id));
+    END IF;
+    v_chains := @schema@.chain_family(v_run);
     RETURN EXISTS (SELECT FROM @schema@.runs_of_chains(v_chains) h
                    WHERE (SELECT r.tool_steps ->> v_tool FROM @schema@.agent_runs r WHERE r.run_id = h.run_id)::timestamptz > v_began)
         OR EXISTS (SELECT FROM unnest(v_chains) AS c(id), @schema@.operations_of_chain(c.id) u

@@ -25,6 +25,8 @@ BEGIN
             RETURN NULL;
         END IF;
         v_outcome := 'delivered';
+    ELSIF @schema@.remembered_run(p_tenant, v_task) IS NOT NULL THEN -- it has ended, and was purged
+        v_outcome := CASE WHEN v_signal IS NULL THEN 'delivered' ELSE 'terminal' END;
     END IF;
     IF v_run IS NOT NULL AND v_signal IS NOT NULL THEN
         SELECT coalesce(s.first_outcome, s.outcome) INTO v_outcome

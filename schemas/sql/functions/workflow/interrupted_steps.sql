@@ -90,7 +90,7 @@ BEGIN
     LOOP
         CONTINUE WHEN clock_timestamp() >= r.at + interval '1 millisecond' * coalesce(
             (SELECT @schema@.declared(g.declaration, 'undo_delay_ms') FROM @schema@.registry g WHERE g.kind = 'handler' AND g.name = r.handler), 30000);
-        IF EXISTS (SELECT FROM @schema@.operations_of_chain(r.first_run_id) o
+        IF EXISTS (SELECT FROM @schema@.rollback_entries(r.first_run_id, 'holdfast.undo') o
                    WHERE o.undo_state IS NULL AND @schema@.is_unconfirmed(o)) THEN
             RETURN r.task_id;
         END IF;

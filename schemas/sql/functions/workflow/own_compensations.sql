@@ -12,22 +12,38 @@ BEGIN
                             THEN NOT EXISTS (SELECT FROM @schema@.call_undo(u)) END);
 END $$;
 
--- own_compensations: for an effect that a rollback has chosen, the later calls of its compensating tool that the tasks made themselves.
-CREATE OR REPLACE FUNCTION @schema@.own_compensations(o @schema@.tool_operations) RETURNS SETOF @schema@.tool_operations
+-- own_compensation: for an effect that a rollback has chosen, the first later call of its compensating tool that the tasks made
+-- themselves, or NULL. With p_digest, the call must have that request. With p_late, it must follow a failed call of its run.
+CREATE OR REPLACE FUNCTION @schema@.own_compensation(o @schema@.tool_operations, p_digest text, p_late boolean)
+RETURNS @schema@.tool_operations
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
     v_rollback uuid := @schema@.choosing_rollback(o);
-    v_calls    text[] := coalesce(
-        (SELECT b.plan_own_calls FROM @schema@.rollbacks b WHERE b.run_id = v_rollback AND b.plan_basis = @schema@.rollback_basis(v_rollback)),
-        @schema@.own_calls(@schema@.chain_family(v_rollback)));
+    v_planned  boolean := @schema@.has_planned_cleanups(v_rollback);
+    v_tool     text := o.declaration ->> 'compensate_tool';
+    v_began    timestamptz := @schema@.effect_time(o);
+    v_kind     text := coalesce(@schema@.request_kind(p_digest), CASE WHEN p_late THEN 'late call' ELSE 'call' END);
+    v_calls    text[] := CASE WHEN NOT v_planned THEN @schema@.own_calls(@schema@.chain_family(v_rollback)) END;
+    v_id       text;
+    u          @schema@.tool_operations;
 BEGIN
-    RETURN QUERY
-    SELECT u.* FROM unnest(v_calls) AS c(id)
-    CROSS JOIN LATERAL (SELECT * FROM @schema@.tool_operations x WHERE x.operation_id = c.id OFFSET 0) u
-    WHERE CASE WHEN @schema@.call_target(u.tool_name, u.declaration) = o.declaration ->> 'compensate_tool' AND u.created_at > (SELECT @schema@.effect_time(o))
-                    AND u.compensates IS NULL
-               THEN @schema@.effect_remains(u) END
-    ORDER BY u.created_at, u.operation_id;
+    FOR v_id IN SELECT c.id FROM @schema@.later_cleanups(v_rollback, v_tool, v_kind, v_began) AS c(id) WHERE v_planned
+                UNION ALL
+                (SELECT x.operation_id FROM @schema@.tool_operations x WHERE x.operation_id = ANY (v_calls)
+                 ORDER BY x.created_at, x.operation_id)
+    LOOP
+        SELECT * INTO u FROM @schema@.tool_operations x WHERE x.operation_id = v_id;
+        CONTINUE WHEN (@schema@.call_target(u.tool_name, u.declaration) = v_tool AND u.created_at > v_began
+                       AND u.compensates IS NULL AND u.request_digest = coalesce(p_digest, u.request_digest)) IS NOT TRUE;
+        IF p_late AND NOT v_planned THEN
+            CONTINUE WHEN NOT EXISTS (SELECT FROM @schema@.tool_operations f
+                              WHERE f.run_id = u.run_id AND f.status = 'failed_final' AND f.created_at < u.created_at OFFSET 0);
+        END IF;
+        IF @schema@.effect_remains(u) THEN
+            RETURN u;
+        END IF;
+    END LOOP;
+    RETURN NULL;
 END $$;
 
 -- accept_own_compensation: if a task has itself sent the request that would compensate a due effect, records that the two calls
@@ -35,9 +51,9 @@ END $$;
 CREATE OR REPLACE FUNCTION @schema@.accept_own_compensation(p_t timestamptz, p_operation_id text, p_digest text) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
-    v_own text := (SELECT u.operation_id FROM @schema@.tool_operations o, @schema@.own_compensations(o) u
+    v_own text := (SELECT (@schema@.own_compensation(o, p_digest, false)).operation_id FROM @schema@.tool_operations o
                    WHERE o.operation_id = p_operation_id AND o.undo = 'compensate' AND o.undo_state = 'due'
-                     AND u.request_digest = p_digest LIMIT 1);
+                     AND p_digest IS NOT NULL);
 BEGIN
     IF v_own IS NULL THEN
         RETURN;
@@ -56,20 +72,19 @@ CREATE OR REPLACE FUNCTION @schema@.compensation_doubt(o @schema@.tool_operation
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
     v_cleanup text := @schema@.cleanup_doubt(o);
+    u         @schema@.tool_operations;
 BEGIN
     IF v_cleanup IS NOT NULL THEN
         RETURN v_cleanup;
     ELSIF @schema@.has_untracked_attempt(o) THEN
         RETURN 'an attempt from before this undo was deployed may still be executing; restart its worker, then use holdfast op compensate';
+    ELSIF @schema@.call_target(o.tool_name, o.declaration) = o.declaration ->> 'compensate_tool' THEN
+        RETURN NULL;
     END IF;
-    RETURN (SELECT format('the task called %s itself, as %s and with another request; check whether the effect remains',
-                          u.tool_name, u.operation_id)
-            FROM @schema@.own_compensations(o) u
-            WHERE o.tool_name <> u.tool_name
-              AND (o.tool_name <> 'holdfast.undo'
-                   OR EXISTS (SELECT FROM @schema@.tool_operations f
-                              WHERE f.run_id = u.run_id AND f.status = 'failed_final' AND f.created_at < u.created_at OFFSET 0))
-            LIMIT 1);
+    u := @schema@.own_compensation(o, NULL, o.tool_name = 'holdfast.undo');
+    RETURN CASE WHEN o.tool_name <> u.tool_name
+                THEN format('the task called %s itself, as %s and with another request; check whether the effect remains',
+                            u.tool_name, u.operation_id) END;
 END $$;
 
 -- hooked_run: the failed run whose hook is this run or a task above it; or NULL.

@@ -1,16 +1,24 @@
 -- Rollback: compensates the effects of a retry chain and of its children, one at a time and newest first. Internal.
 -- This file says what a rollback covers, and starts and ends it. rollback_steps.sql advances it.
 
--- child_links: the operations of a chain that started a child, with the child's chain. Detached children are independent.
+-- child_link: the chain of the child that an operation started, if any. Detached children are independent.
 -- Of a child that has continued, only the last link counts: continuing makes a link's effects final.
 -- So does applying an atomic event.
-CREATE OR REPLACE FUNCTION @schema@.child_links(p_chain uuid) RETURNS TABLE (operation_id text, child uuid)
+CREATE OR REPLACE FUNCTION @schema@.child_link(p_operation_id text) RETURNS SETOF uuid
 LANGUAGE sql STABLE AS $$
-    SELECT o.operation_id, (SELECT @schema@.last_link(r.first_run_id) FROM @schema@.agent_runs r WHERE r.run_id = c.run_id)
-    FROM @schema@.operations_of_chain(p_chain) o
+    SELECT (SELECT @schema@.last_link(r.first_run_id) FROM @schema@.agent_runs r WHERE r.run_id = c.run_id)
+    FROM (SELECT * FROM @schema@.tool_operations x WHERE x.operation_id = p_operation_id OFFSET 0) o
     CROSS JOIN LATERAL (SELECT x.run_id FROM @schema@.child_runs x WHERE x.operation_id = o.operation_id OFFSET 0) c
     WHERE o.tool_name = 'holdfast.task' AND NOT o.detached AND NOT o.declaration @> '{"detached": true}'
       AND CASE WHEN @schema@.is_atomic_event(o) THEN NOT @schema@.chain_has_succeeded(c.run_id) ELSE true END
+$$;
+
+-- child_links: the operations of a chain that have a child_link().
+CREATE OR REPLACE FUNCTION @schema@.child_links(p_chain uuid) RETURNS TABLE (operation_id text, child uuid)
+LANGUAGE sql STABLE AS $$
+    SELECT o.operation_id, l.child
+    FROM @schema@.operations_of_chain(p_chain) o, @schema@.child_link(o.operation_id) AS l(child)
+    WHERE o.tool_name = 'holdfast.task'
 $$;
 
 -- chain_family: the chain of a run and all chains below it.
@@ -120,17 +128,37 @@ BEGIN
                 ELSE 'pending' END;
 END $$;
 
--- rollback_effects: the calls, events and undos of steps in these chains that have or may have an effect. An effect that several runs share
+-- is_rollback_effect: whether an operation of these chains is a call, an event or the undo of a step that has or may have an effect.
+CREATE OR REPLACE FUNCTION @schema@.is_rollback_effect(o @schema@.tool_operations, p_chains uuid[]) RETURNS boolean
+LANGUAGE sql STABLE AS $$
+    SELECT (o.adopted_from IS NULL OR (o.approval = 'approved' AND (@schema@.sending_chain(o.adopted_from) = ANY (p_chains)) IS NOT TRUE))
+      AND o.compensates IS NULL AND NOT @schema@.is_bookkeeping(o)
+      AND (o.status IN ('succeeded', 'dispatching') OR (o.status = 'unknown' AND o.attempts > o.attempts_not_sent))
+      AND (o.tool_name <> 'holdfast.task' OR o.detached OR o.declaration @> '{"detached": true}' OR @schema@.is_event(o.tool_name, o.declaration))
+$$;
+
+-- rollback_effects: the effects in these chains. One that several runs share
 -- appears once, as the operation that was sent, or else as the one that took it over from another task.
 CREATE OR REPLACE FUNCTION @schema@.rollback_effects(p_chains uuid[]) RETURNS SETOF @schema@.tool_operations
 LANGUAGE sql STABLE AS $$
     SELECT DISTINCT ON (o.tool_name, o.external_key) o.* FROM @schema@.rollback_operations(p_chains) o
-    WHERE (o.adopted_from IS NULL OR (o.approval = 'approved' AND (@schema@.sending_chain(o.adopted_from) = ANY (p_chains)) IS NOT TRUE))
-      AND o.compensates IS NULL AND NOT @schema@.is_bookkeeping(o)
-      AND (o.status IN ('succeeded', 'dispatching') OR (o.status = 'unknown' AND o.attempts > o.attempts_not_sent))
-      AND (o.tool_name <> 'holdfast.task' OR o.detached OR o.declaration @> '{"detached": true}' OR @schema@.is_event(o.tool_name, o.declaration))
+    WHERE @schema@.is_rollback_effect(o, p_chains)
     ORDER BY o.tool_name, o.external_key, o.status <> 'succeeded', o.created_at
 $$;
+
+-- rollback_time: the time by which a rollback orders an effect.
+CREATE OR REPLACE FUNCTION @schema@.rollback_time(o @schema@.tool_operations) RETURNS timestamptz
+LANGUAGE sql STABLE AS $$
+    SELECT CASE WHEN o.declaration ? 'after' THEN @schema@.effect_time(o) ELSE o.created_at END
+$$;
+
+-- is_used_outside: whether a task outside these chains builds on an effect.
+CREATE OR REPLACE FUNCTION @schema@.is_used_outside(p_effect text, p_chains uuid[]) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN EXISTS (SELECT FROM @schema@.moved_names(p_effect) m
+                   WHERE @schema@.sending_chain(m.operation_id) <> ALL (p_chains) AND @schema@.is_current_run(m.run_id));
+END $$;
 
 -- rollback_order: the part of rollback_effects() that a rollback deals with, newest first.
 CREATE OR REPLACE FUNCTION @schema@.rollback_order(p_chains uuid[], p_since timestamptz) RETURNS SETOF @schema@.tool_operations
@@ -139,11 +167,10 @@ DECLARE
     e @schema@.tool_operations;
 BEGIN
     FOR e IN SELECT * FROM @schema@.rollback_effects(p_chains) o
-             ORDER BY CASE WHEN o.declaration ? 'after' THEN @schema@.effect_time(o) ELSE o.created_at END DESC, o.settled_at DESC, o.operation_id DESC
+             ORDER BY @schema@.rollback_time(o) DESC, o.settled_at DESC, o.operation_id DESC
     LOOP
         CONTINUE WHEN e.created_at < p_since;
-        CONTINUE WHEN EXISTS (SELECT FROM @schema@.moved_names(e.operation_id) m -- a task outside this rollback builds on it
-                              WHERE @schema@.sending_chain(m.operation_id) <> ALL (p_chains) AND @schema@.is_current_run(m.run_id));
+        CONTINUE WHEN @schema@.is_used_outside(e.operation_id, p_chains);
         RETURN NEXT e;
     END LOOP;
 END $$;
@@ -191,6 +218,14 @@ BEGIN
                     ELSE ' To send the compensation again, use holdfast rollback --resend.' END));
 END $$;
 
+-- delays_rollback: whether an operation is unsettled, or its compensation is due or has failed.
+CREATE OR REPLACE FUNCTION @schema@.delays_rollback(o @schema@.tool_operations) RETURNS boolean
+LANGUAGE sql STABLE AS $$
+    SELECT CASE WHEN o.status IN ('prepared', 'dispatching', 'unknown')
+               THEN o.tool_name <> 'holdfast.task' OR o.compensates IS NOT NULL OR NOT (o.detached OR o.declaration @> '{"detached": true}')
+               ELSE o.undo IS NOT NULL AND @schema@.is_to_be_undone(o) END
+$$;
+
 -- rollback_obstacle: {reason, message, advice} if the rollback of these chains must wait, or else NULL.
 CREATE OR REPLACE FUNCTION @schema@.rollback_obstacle(p_chains uuid[]) RETURNS jsonb
 LANGUAGE plpgsql VOLATILE AS $$
@@ -218,9 +253,7 @@ BEGIN
            min(o.operation_id) FILTER (WHERE o.status = 'succeeded' AND @schema@.undo_is_open(o)) AS failed,
            min(o.operation_id) FILTER (WHERE o.status = 'succeeded') AS due
     INTO x FROM @schema@.rollback_operations(p_chains) o
-    WHERE CASE WHEN o.status IN ('prepared', 'dispatching', 'unknown')
-               THEN o.tool_name <> 'holdfast.task' OR o.compensates IS NOT NULL OR NOT (o.detached OR o.declaration @> '{"detached": true}')
-               ELSE o.undo IS NOT NULL AND @schema@.is_to_be_undone(o) END;
+    WHERE @schema@.delays_rollback(o);
     IF x.open IS NULL AND (SELECT true FROM @schema@.lingering_calls l ORDER BY l.operation_id LIMIT 1) THEN
         SELECT o.operation_id INTO v_call FROM @schema@.rollback_operations(p_chains) o
         WHERE CASE WHEN @schema@.is_lingering(o.operation_id) THEN @schema@.is_part_of_undo(o) END LIMIT 1;
@@ -235,28 +268,31 @@ BEGIN
                    (SELECT o.declaration ->> 'compensate_tool' FROM @schema@.tool_operations o WHERE o.operation_id = x.due))) END);
 END $$;
 
+-- describe_call: a call of rollback_calls() as a summary lists it.
+CREATE OR REPLACE FUNCTION @schema@.describe_call(o @schema@.tool_operations) RETURNS jsonb
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN jsonb_build_object('operation_id', o.operation_id, 'step_id', o.step_id, 'tool_name', o.tool_name,
+               'state', @schema@.rollback_state(o), 'compensate_tool', nullif(o.declaration ->> 'compensate_tool', ''),
+               'task_id', (SELECT r.task_id FROM @schema@.agent_runs r WHERE r.run_id = o.run_id))
+        || jsonb_strip_nulls(jsonb_build_object('unconfirmed', nullif(@schema@.is_unconfirmed(o), false),
+               'entity', CASE WHEN @schema@.is_event(o.tool_name, o.declaration) THEN o.declaration ->> 'handler' END));
+END $$;
+
 -- rollback_summary: the rollback of a run as operators and events show it, or what one would do. Lists the newest 200 calls.
 -- p_until: the end of the rollback. Later work belongs to a retry, or to a function that has continued.
 CREATE OR REPLACE FUNCTION @schema@.rollback_summary(p_run_id uuid, p_since timestamptz DEFAULT NULL, p_until timestamptz DEFAULT NULL)
 RETURNS jsonb
 LANGUAGE plpgsql VOLATILE @plan_batch@ AS $$
 BEGIN
-    RETURN (SELECT jsonb_build_object('total', count(*), 'undone', count(*) FILTER (WHERE s.state = 'undone'),
-                       'kept', count(*) FILTER (WHERE s.state = 'kept'),
-                       'calls', coalesce(jsonb_agg(jsonb_build_object('operation_id', s.operation_id, 'step_id', s.step_id,
-                           'tool_name', s.tool_name, 'state', s.state, 'compensate_tool', s.compensate_tool,
-                           'task_id', (SELECT r.task_id FROM @schema@.agent_runs r WHERE r.run_id = s.run_id))
-                           || CASE WHEN s.unconfirmed THEN '{"unconfirmed": true}' ELSE '{}' END::jsonb
-                           || jsonb_strip_nulls(jsonb_build_object('entity', s.entity))
-                           ORDER BY s.n) FILTER (WHERE s.n <= 200), '[]'))
-                   || jsonb_strip_nulls(jsonb_build_object('unconfirmed', sum(1) FILTER (WHERE s.unconfirmed),
+    RETURN (SELECT jsonb_build_object('total', count(*), 'undone', count(*) FILTER (WHERE s.call ->> 'state' = 'undone'),
+                       'kept', count(*) FILTER (WHERE s.call ->> 'state' = 'kept'),
+                       'calls', coalesce(jsonb_agg(s.call ORDER BY s.n) FILTER (WHERE s.n <= 200), '[]'))
+                   || jsonb_strip_nulls(jsonb_build_object('unconfirmed', sum(1) FILTER (WHERE s.call ? 'unconfirmed'),
                                                            'lost_calls', @schema@.forgotten_calls_of(p_run_id)))
                    || (SELECT jsonb_strip_nulls(jsonb_build_object('earlier_links', sum(k.link - 1)))
                        FROM @schema@.run_links k WHERE k.run_id = ANY (@schema@.chain_family(p_run_id)))
-            FROM (SELECT o.operation_id, o.run_id, o.step_id, o.tool_name, @schema@.rollback_state(o) AS state,
-                         nullif(o.declaration ->> 'compensate_tool', '') AS compensate_tool, @schema@.is_unconfirmed(o) AS unconfirmed,
-                         CASE WHEN @schema@.is_event(o.tool_name, o.declaration) THEN o.declaration ->> 'handler' END AS entity,
-                         row_number() OVER () AS n
+            FROM (SELECT @schema@.describe_call(o) AS call, row_number() OVER () AS n
                   FROM @schema@.rollback_calls(@schema@.rollback_chains(p_run_id), p_since) o
                   WHERE p_until IS NULL OR @schema@.effect_time(o) <= p_until OFFSET 0) s);
 END $$;
@@ -305,14 +341,15 @@ BEGIN
             < (SELECT r.created_at FROM @schema@.agent_runs r WHERE r.run_id = v_last)) IS TRUE;
 END $$;
 
--- undone_operations: the undone effects of these chains, and the operations that started a child with one somewhere below it.
+-- undone_among: the undone ones of these rollback_effects(), and the operations that started a child with one somewhere below it.
 -- p_recent leaves out those that a retry has already had to repeat.
-CREATE OR REPLACE FUNCTION @schema@.undone_operations(p_chains uuid[], p_recent boolean DEFAULT false) RETURNS text[]
+CREATE OR REPLACE FUNCTION @schema@.undone_among(p_effects text[], p_chains uuid[], p_recent boolean) RETURNS text[]
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN ARRAY(
         WITH RECURSIVE undone(operation_id, run_id) AS (
-            SELECT n.operation_id, n.run_id FROM @schema@.rollback_effects(p_chains) o
+            SELECT n.operation_id, n.run_id FROM unnest(p_effects) AS e(id)
+            CROSS JOIN LATERAL (SELECT * FROM @schema@.tool_operations x WHERE x.operation_id = e.id OFFSET 0) o
             CROSS JOIN LATERAL (SELECT o.operation_id, o.run_id
                                 UNION ALL
                                 SELECT m.operation_id, m.run_id FROM @schema@.moved_names(o.operation_id) m
@@ -328,28 +365,33 @@ BEGIN
         SELECT u.operation_id FROM undone u);
 END $$;
 
+CREATE OR REPLACE FUNCTION @schema@.undone_operations(p_chains uuid[], p_recent boolean DEFAULT false) RETURNS text[]
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN @schema@.undone_among(ARRAY(SELECT o.operation_id FROM @schema@.rollback_effects(p_chains) o), p_chains, p_recent);
+END $$;
+
 -- rewind_undone: makes the next retry of a locked chain repeat these steps. If it has requested a rollback, requested_rewind() does.
 CREATE OR REPLACE FUNCTION @schema@.rewind_undone(p_chain uuid, p_steps text[]) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
     PERFORM @schema@.rewind_journal(@schema@.last_of_chain(p_chain), p_steps)
-    WHERE NOT EXISTS (SELECT FROM @schema@.operations_of_chain(p_chain) o WHERE o.tool_name = 'holdfast.rollback');
+    WHERE NOT EXISTS (SELECT FROM @schema@.rollback_entries(p_chain, 'holdfast.rollback'));
 END $$;
 
--- finish_rollback: makes sure that a retry builds on nothing that was undone, and emits the event. The family is locked.
-CREATE OR REPLACE FUNCTION @schema@.finish_rollback(p_t timestamptz, p_run_id uuid, p_chains uuid[]) RETURNS void
+-- mark_undone: makes sure that a retry builds on none of these undone_operations(). They and their chains are locked.
+CREATE OR REPLACE FUNCTION @schema@.mark_undone(p_t timestamptz, p_undone text[]) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
-    v_undone text[] := @schema@.undone_operations(p_chains, true);
-    c        record;
+    c record;
 BEGIN
     UPDATE @schema@.tool_operations o SET undo = 'compensate', undo_state = 'gone'
-    WHERE o.operation_id = ANY (v_undone) AND o.status = 'succeeded'
+    WHERE o.operation_id = ANY (p_undone) AND o.status = 'succeeded'
       AND (o.tool_name = 'holdfast.task' OR EXISTS (SELECT FROM @schema@.call_undo(o)));
     FOR c IN SELECT @schema@.last_of_chain(r.first_run_id) AS run_id, r.first_run_id, array_agg(DISTINCT o.step_id) AS steps
              FROM @schema@.tool_operations o
              CROSS JOIN LATERAL (SELECT x.first_run_id FROM @schema@.agent_runs x WHERE x.run_id = o.run_id OFFSET 0) r
-             WHERE o.operation_id = ANY (v_undone) GROUP BY r.first_run_id
+             WHERE o.operation_id = ANY (p_undone) GROUP BY r.first_run_id
     LOOP
         PERFORM @schema@.rewind_undone(c.first_run_id, c.steps);
         INSERT INTO @schema@.rollbacks AS b (run_id, reason, started_at, advanced_at, ended_at)
@@ -357,11 +399,17 @@ BEGIN
         ON CONFLICT (run_id) DO UPDATE SET reason = excluded.reason, ended_at = p_t
         WHERE b.reason = 'the task requested it' AND b.requested_by IS NULL AND b.ended_at IS NOT NULL;
     END LOOP;
+END $$;
+
+-- end_rollback: emits the event, and answers the run's requests. Its chain is locked.
+CREATE OR REPLACE FUNCTION @schema@.end_rollback(p_t timestamptz, p_run_id uuid, p_summary jsonb) RETURNS void
+LANGUAGE plpgsql VOLATILE AS $$
+BEGIN
     UPDATE @schema@.rollbacks b SET ended_at = p_t WHERE b.run_id = p_run_id;
     -- Not "run.*": clients take the latest such event of a task for its result.
     PERFORM @schema@.emit(p_t, ARRAY[r.run_id], ARRAY[r.tenant_id], ARRAY[r.task_id], '{submission.rolled_back}',
                 ARRAY[(SELECT l.epoch FROM @schema@.worker_leases l WHERE l.run_id = r.run_id)], ARRAY[r.revision],
-                ARRAY[jsonb_build_object('rollback', @schema@.rollback_summary(r.run_id, (SELECT b.since FROM @schema@.rollbacks b WHERE b.run_id = p_run_id)))])
+                ARRAY[jsonb_build_object('rollback', p_summary)])
     FROM @schema@.agent_runs r WHERE r.run_id = p_run_id;
-    PERFORM @schema@.answer_rollback_requests(p_t, p_chains[1]);
+    PERFORM @schema@.answer_rollback_requests(p_t, r.first_run_id) FROM @schema@.agent_runs r WHERE r.run_id = p_run_id;
 END $$;

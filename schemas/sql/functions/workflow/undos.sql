@@ -11,16 +11,34 @@ RETURN CASE WHEN p_step ~ '^[A-Za-z0-9_.:-]{1,59}$' THEN p_step || '.undo'
             ELSE left(regexp_replace(p_step || '.undo', '[^A-Za-z0-9_.:-]', '_', 'g'), 39)
                  || '-' || left(encode(sha256(convert_to(p_step || '.undo', 'UTF8')), 'hex'), 24) END;
 
+-- rollback_entries: the undos or the requests of a chain, by their index.
+CREATE OR REPLACE FUNCTION @schema@.rollback_entries(p_chain uuid, p_tool text) RETURNS SETOF @schema@.tool_operations
+LANGUAGE sql STABLE AS $$
+    SELECT x.* FROM @schema@.chain_of(p_chain) AS h(run_id)
+    CROSS JOIN LATERAL (SELECT * FROM @schema@.tool_operations o
+                        WHERE o.run_id = h.run_id AND o.tool_name = p_tool
+                          AND o.tool_name IN ('holdfast.undo', 'holdfast.rollback') OFFSET 0) x
+$$;
+
 CREATE OR REPLACE FUNCTION @schema@.has_undos(p_chain uuid) RETURNS boolean
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
-    RETURN EXISTS (SELECT FROM @schema@.operations_of_chain(p_chain) o WHERE o.tool_name = 'holdfast.undo');
+    RETURN EXISTS (SELECT FROM @schema@.rollback_entries(p_chain, 'holdfast.undo'));
 END $$;
 
 CREATE OR REPLACE FUNCTION @schema@.any_has_undos(p_chains uuid[]) RETURNS boolean
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN EXISTS (SELECT FROM unnest(p_chains) AS c(id) WHERE @schema@.has_undos(c.id));
+END $$;
+
+-- stalls_rollback: whether an operation needs an operator or a lookup.
+CREATE OR REPLACE FUNCTION @schema@.stalls_rollback(o @schema@.tool_operations) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN CASE o.status WHEN 'prepared' THEN o.approval = 'pending'
+                         WHEN 'unknown' THEN o.capability NOT IN ('idempotency_key', 'safe_to_repeat')
+                         ELSE o.undo_state IS NOT NULL AND @schema@.undo_is_open(o) END;
 END $$;
 
 -- sending_undos: the run has an unfinished rollback of its own. A parent's rollback does not count, because it can be waiting for a
@@ -34,16 +52,15 @@ DECLARE
 BEGIN
     IF v_advanced IS NULL THEN
         RETURN false;
+    ELSIF @schema@.follows_plan(p_run_id) THEN
+        RETURN @schema@.plan_is_sending(p_run_id, v_advanced > statement_timestamp() - interval '1 minute');
     END IF;
     v_chains := @schema@.chain_family(p_run_id);
     IF @schema@.any_has_undos(v_chains) THEN
         RETURN true;
     END IF;
     RETURN v_advanced > statement_timestamp() - interval '1 minute'
-           AND NOT EXISTS (SELECT FROM @schema@.rollback_operations(v_chains) o
-                           WHERE CASE o.status WHEN 'prepared' THEN o.approval = 'pending'
-                                               WHEN 'unknown' THEN o.capability NOT IN ('idempotency_key', 'safe_to_repeat')
-                                               ELSE o.undo_state IS NOT NULL AND @schema@.undo_is_open(o) END);
+           AND NOT EXISTS (SELECT FROM @schema@.rollback_operations(v_chains) o WHERE @schema@.stalls_rollback(o));
 END $$;
 
 -- call_undo: the undo of a call, if any: the one that a rollback has chosen, or else that of the latest run with this effect.
@@ -106,7 +123,7 @@ $$;
 -- rollback_requests: the requests of a chain that wait for the end of a rollback.
 CREATE OR REPLACE FUNCTION @schema@.rollback_requests(p_chain uuid) RETURNS SETOF @schema@.tool_operations
 LANGUAGE sql STABLE AS $$
-    SELECT * FROM @schema@.operations_of_chain(p_chain) o WHERE o.tool_name = 'holdfast.rollback' AND o.status IN ('prepared', 'unknown')
+    SELECT * FROM @schema@.rollback_entries(p_chain, 'holdfast.rollback') o WHERE o.status IN ('prepared', 'unknown')
 $$;
 
 -- rollback_limit: the time up to which a rollback covers the chain's operations. A run that is still active goes on to rely on
@@ -182,15 +199,22 @@ BEGIN
             ORDER BY o.effect_version DESC LIMIT 1);
 END $$;
 
--- executing_task: if these chains have undos, a task of theirs whose ended run may still be executing; otherwise NULL.
+-- stopping_task: a task of these chains whose ended run may still be executing, or NULL.
+CREATE OR REPLACE FUNCTION @schema@.stopping_task(p_chains uuid[]) RETURNS text
+LANGUAGE plpgsql VOLATILE AS $$
+BEGIN
+    RETURN (SELECT r.task_id FROM @schema@.runs_of_chains(p_chains) r
+            WHERE r.status IN ('failed', 'cancelled')
+              AND (SELECT @schema@.may_execute(l, clock_timestamp())
+                   FROM @schema@.worker_leases l WHERE l.run_id = r.run_id) LIMIT 1);
+END $$;
+
+-- executing_task: the stopping_task() if these chains have undos; otherwise NULL.
 -- Code without an undo counts too, because it may use or recreate what an earlier undo removes.
 CREATE OR REPLACE FUNCTION @schema@.executing_task(p_chains uuid[]) RETURNS text
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
-    v_task text := (SELECT r.task_id FROM @schema@.runs_of_chains(p_chains) r
-                    WHERE r.status IN ('failed', 'cancelled')
-                      AND (SELECT @schema@.may_execute(l, clock_timestamp())
-                           FROM @schema@.worker_leases l WHERE l.run_id = r.run_id) LIMIT 1);
+    v_task text := @schema@.stopping_task(p_chains);
 BEGIN
     RETURN CASE WHEN v_task IS NULL THEN NULL WHEN @schema@.any_has_undos(p_chains) THEN v_task END;
 END $$;

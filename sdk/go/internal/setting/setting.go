@@ -34,6 +34,7 @@ var ExactRetryRules = Setting{"0.6", "0.7"}
 var StrictEntityState = Setting{"0.6", "0.7"}
 var StrictEntityEvents = Setting{"0.6", "0.7"}
 var GiveWay = Setting{"0.7"}
+var MoveAfterError = Setting{"0.7"}
 var WaitForAccount = Setting{"0.7"}
 var WaitForCancelled = Setting{"0.7"}
 var LimitRetryAfter = Setting{"0.7"}

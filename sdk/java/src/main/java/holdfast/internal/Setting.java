@@ -26,6 +26,7 @@ public enum Setting {
     STRICT_ENTITY_STATE("0.6", "0.7"),
     STRICT_ENTITY_EVENTS("0.6", "0.7"),
     GIVE_WAY("0.7"),
+    MOVE_AFTER_ERROR("0.7"),
     WAIT_FOR_ACCOUNT("0.7"),
     WAIT_FOR_CANCELLED("0.7"),
     LIMIT_RETRY_AFTER("0.7");
