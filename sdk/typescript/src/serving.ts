@@ -8,6 +8,7 @@ import { has } from "./defaults.js";
 import type { App } from "./app.js";
 import { ActionFailed, warn } from "./errors.js";
 import { runStopHooks } from "./hooks.js";
+import { exitWhenBlocked, shareSocket, watchBlocking } from "./worker/blocking.js";
 import { inNext, inTest, stopBeforeHandlers } from "./worker/host.js";
 import { stringify } from "./values/json.js";
 import { captureOutput } from "./worker/logs.js";
@@ -51,11 +52,11 @@ export interface Worker {
 
 const frame = (id: string, verb: string, body: unknown) => `${id} ${verb} ${stringify(body)}\n`;
 
-function writer(output: Duplex): Write {
+function writer(output: Duplex, write = (data: string | Buffer): void => void output.write(data)): Write {
   const lines: string[] = [];
   const flush = () => {
     const text = lines.splice(0).join("");
-    if (text && output.writable) output.write(text.length > LONG_LINE ? Buffer.from(text) : text);
+    if (text && output.writable) write(text.length > LONG_LINE ? Buffer.from(text) : text);
   };
   return (line) => {
     if (!lines.length) setImmediate(flush);
@@ -172,8 +173,9 @@ class Connection implements Worker {
     if (line) warn(`holdfast: ${line}`);
   }
 
-  private onStatus(verb: string, { detail, grace_ms }: Status): void {
+  private onStatus(verb: string, { detail, grace_ms, retire_ms }: Status): void {
     this.graceMs = grace_ms ?? this.graceMs;
+    if (this.foreground && retire_ms !== undefined) exitWhenBlocked(retire_ms && retire_ms + this.graceMs);
     this.refused = verb === "refused";
     if (verb === "serving") this.report(undefined, detail);
     else if (verb === "welcome") this.report(detail, "");
@@ -219,8 +221,10 @@ class Connection implements Worker {
     await once(socket, "connect");
     if (!this.needsPod) return void socket.destroy();
     if (this.lasting) {
+      watchBlocking();
       this.current = { socket, router: feed(socket, this.lasting) };
-      this.lasting.send("0", "hello", { ...greeting, ...this.tickets.connect(writer(socket)) });
+      const write = socket instanceof Socket ? writer(socket, shareSocket(socket)) : writer(socket);
+      this.lasting.send("0", "hello", { ...greeting, ...this.tickets.connect(write) });
       if (this.stopped) this.lasting.send("0", "drain", { timeout_ms: Math.ceil(this.stopAt - performance.now()) });
       await closed;
       socket.removeAllListeners("data");

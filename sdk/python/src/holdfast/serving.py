@@ -142,7 +142,9 @@ class Worker:
         if link := self._link:
             link.interject(line)
 
-    def _on_overdue(self, seconds: float) -> None:
+    def _on_overdue(self, seconds: float, task: asyncio.Task[object] | None) -> None:
+        if self._tickets:
+            self._interject(b'0 alive {"blocking":%d}\n' % self._tickets.worker.owner_of(task))
         if self._foreground and not self._retired and 0 < self._retire_ms <= seconds * 1000 - self._grace_ms:
             self._retire("exiting, because task code has blocked the event loop for stop_timeout_ms", 1)
 

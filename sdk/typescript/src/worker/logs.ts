@@ -13,8 +13,8 @@ export interface LogContext {
   replaying: boolean;
 }
 
-/** Returns the current LogContext of a task, step or tool call. */
-export type Origin = () => LogContext;
+/** Returns the current LogContext of a task, step or tool call. `subject` is the ID of its run or operation. */
+export type Origin = { (): LogContext; subject?: string };
 
 interface Message {
   tenant_id: string;
@@ -28,12 +28,14 @@ interface Message {
 const MAX_CHARACTERS = 160_000;
 
 export function originOf(message: Message, step?: string, replaying = () => false): Origin {
-  return () => {
+  const origin = () => {
     const { tenant_id, task_id, run_id, operation_id } = message;
     const trace_id = message.traceparent?.slice(3, 35);
     const name = step ?? operation_id?.split(`/${run_id}/`)[1]?.replace(/\/\d+$/, "");
     return { tenant_id, task_id, run_id, step: name, operation_id, trace_id, replaying: replaying() };
   };
+  origin.subject = message.operation_id ?? message.run_id;
+  return origin;
 }
 
 /** The IDs of the calling task, step or tool, for a logger that does not write through `process.stdout`, such as pino. */

@@ -2,6 +2,7 @@
 import { readFileSync } from "node:fs";
 import { Duplex } from "node:stream";
 import type { Worker } from "node:worker_threads";
+import { ALIVE_LINE, blockingData } from "./blocking.js";
 import { exitIfStuck, startThread } from "./watchdog.js";
 
 const CONNECT_MS = 10_000;
@@ -24,7 +25,7 @@ const BRIDGE = `
       if (!accepted) return greeting.length > 1000 && close();
       const times = JSON.parse(accepted[1]);
       exitMs = resumable ? 0 : times.exit_ms;
-      if (resumable) setInterval(() => socket.write("0 alive {}\\n"), times.silence_ms / 2).unref();
+      if (resumable) setInterval(() => socket.write(${ALIVE_LINE}), times.silence_ms / 2).unref();
       clearTimeout(silence);
       silence = setTimeout(close, times.silence_ms);
       parentPort.postMessage("connect");
@@ -54,7 +55,7 @@ export class RemoteSocket extends Duplex {
     const { HOLDFAST_WORKER_TOKEN: token = "", HOLDFAST_WORKER_CA_FILE: caFile } = process.env;
     const host = hostname.replace(/^\[|]$/g, "");
     const ca = caFile ? readFileSync(caFile, "utf8") : undefined;
-    this.thread = startThread(BRIDGE, { host, port, secure: protocol === "tls:", ca, token: token.trim(), resumable });
+    this.thread = startThread(BRIDGE, { ...blockingData, host, port, secure: protocol === "tls:", ca, token: token.trim(), resumable });
     this.thread.on("error", (error) => this.destroy(error));
     this.thread.on("message", (word: "connect" | "lost" | { text: string }) => {
       if (word === "connect") this.emit(word);

@@ -7,6 +7,8 @@ import { warn } from "../errors.js";
 
 type Handled = { _handle?: { fd: number; readStop(): void } };
 
+export const descriptorOf = (socket: Socket): number | undefined => (socket as Handled)._handle?.fd;
+
 export const STUCK_STATUS = 75; // EX_TEMPFAIL
 const WHY =
   "holdfast: exiting, because task code did not stop after the connection to the pod ended" +
@@ -33,9 +35,9 @@ const THREAD = `
   const { writeSync } = require("node:fs");
   const { parentPort, workerData } = require("node:worker_threads");
   let { exitMs, why, script } = workerData;
-  const kill = () => {
+  const exit = (signal) => {
     try { writeSync(2, why); } catch {}
-    process.kill(process.pid, "SIGKILL");
+    if (signal) process.kill(process.pid, signal);
     // Process 1 of a container survives that. Only WASI lets a thread call exit(), whatever the main thread is doing.
     const wasi = new (require("node:wasi").WASI)({ version: "preview1", returnOnExit: false });
     wasi.initialize({ exports: { memory: new WebAssembly.Memory({ initial: 1 }) } });
@@ -50,7 +52,7 @@ const THREAD = `
   };
   const lost = () => {
     if (timers) return;
-    timers = exitMs ? [setTimeout(startShell, (exitMs + 1000) / 4), setTimeout(kill, exitMs + 1000)] : [];
+    timers = exitMs ? [setTimeout(startShell, (exitMs + 1000) / 4), setTimeout(exit, exitMs + 1000, "SIGKILL")] : [];
     parentPort.postMessage("lost");
   };
   const stopped = () => { timers.forEach(clearTimeout); shell?.kill("SIGKILL"); parentPort.close(); };
@@ -99,8 +101,7 @@ export class WatchedSocket extends Socket {
 }
 
 async function watch(socket: Socket, exitMs: number, inTask: () => boolean, shutDown: () => void): Promise<void> {
-  const fd = (socket as Handled)._handle?.fd;
-  const thread = startThread(PROBE, { fd, exitMs });
+  const thread = startThread(PROBE, { fd: descriptorOf(socket), exitMs });
   thread.on("message", () => socket.destroy());
   thread.on("error", (error) => warn("holdfast: the watchdog thread failed:", error)).unref();
   const ended = new Promise((resolve) => thread.once("exit", resolve));

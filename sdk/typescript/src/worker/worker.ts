@@ -2,6 +2,7 @@
 import { hostname } from "node:os";
 import { has } from "../defaults.js";
 import type { App, Task, Tool } from "../app.js";
+import { allowBlocking, noteEnd, noteStart } from "./blocking.js";
 import { buildId } from "./build.js";
 import { isBatch } from "../run/batch.js";
 import { Context } from "../context.js";
@@ -75,6 +76,7 @@ export interface Status {
   detail: string;
   grace_ms?: number;
   exit_ms?: number;
+  retire_ms?: number;
 }
 
 /** Routes the messages of one connection to runs and tools. */
@@ -121,13 +123,17 @@ export class Router {
   /** Tells the pod until when a step may block the event loop without exceeding its timeout. */
   private pong(deadline: number): void {
     this.busyUntil = deadline && deadline + BUSY_MARGIN_MS;
-    this.send("0", "pong", { busy_ms: Math.max(0, Math.ceil(this.busyUntil - performance.now())), now_ms: Date.now() });
+    const busyMs = Math.max(0, Math.ceil(this.busyUntil - performance.now()));
+    allowBlocking(busyMs);
+    this.send("0", "pong", { busy_ms: busyMs, now_ms: Date.now() });
   }
 
   receive(line: string): void {
     const [id = "", verb = ""] = line.split(" ", 2);
     const body = parse(line.slice(id.length + verb.length + 2));
     this.tickets?.receive(id, verb, body);
+    const subject = TOOL_VERBS.includes(verb) ? body.operation_id : this.active.get(id)?.context.run_id;
+    if (subject) noteStart(subject, id);
     if (verb === "start") {
       const ageMs = Date.now() - (body.sent_ms ?? Infinity); // outside these bounds, the host's clock has jumped
       this.start(id, body.context, ageMs >= 0 && ageMs <= body.timeout_ms ? ageMs : 0, body.timeout_ms);
@@ -141,12 +147,14 @@ export class Router {
     } else if (verb === "stop") {
       this.active.get(id)?.stop(this.stopReport(id));
       this.active.delete(id);
+      noteEnd(subject, id);
     } else if (TOOL_VERBS.includes(verb)) {
       this.calls.set(id, body);
       const answered = scope.run({ origin: originOf(body) }, answer, this.app.tools.get(body.tool)!, verb, body);
       void answered.then(([reply, report]) => {
         this.calls.delete(id);
         this.stopping.delete(id);
+        noteEnd(subject, id);
         this.send(id, reply, report);
       });
     } else if (verb === "must_stop") {
@@ -189,6 +197,7 @@ export class Router {
       if (deadline > this.busyUntil) this.pong(deadline);
     };
     this.active.set(id, run);
+    noteStart(context.run_id, id);
     const reply: Parameters<Run["resume"]>[1] = (verb, body) => {
       const incompatible = run.inputRejected && verb === "decide" && body.decision === "fail";
       const lingering = verb === "decide" && run.lingering.any;
@@ -197,6 +206,7 @@ export class Router {
       if (lingering) run.lingering.whenOver(this.stopReport(id));
       if (verb !== "decide") return;
       this.active.delete(id);
+      noteEnd(context.run_id, id);
       if (!run.closed) this.parked.set(context.run_id, { run, since: performance.now() });
       this.evict();
     };

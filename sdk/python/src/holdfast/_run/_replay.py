@@ -179,6 +179,9 @@ class Run:
 
     # Messages from the pod.
 
+    def has_step(self, task: asyncio.Task[object]) -> bool:
+        return any(step.task is task for step in list(self._steps.running))
+
     def blocking_deadline(self, *, in_function: bool) -> float:
         """Return the monotonic time until which a step, or also the function, may block the loop. Thread-safe."""
         own = max(self._created_at, self.progressed_at) + self.timeout_ms / 1000

@@ -9,10 +9,15 @@ _TICK_SECONDS = 0.5
 _ALIVE = b'0 alive {"busy_ms":5000}\n'
 
 
-def watch(deadline: Callable[[], float], send: Callable[[bytes], None], on_overdue: Callable[[float], None]) -> None:
+def watch(
+    deadline: Callable[[], float],
+    send: Callable[[bytes], None],
+    on_overdue: Callable[[float, asyncio.Task[object] | None], None],
+) -> None:
     """Watch the running loop until it closes. While it is blocked, another thread calls the functions.
 
-    `deadline` returns the monotonic time until which it may be blocked. `on_overdue` gets the seconds beyond that.
+    `deadline` returns the monotonic time until which it may be blocked. `on_overdue` gets the seconds beyond that,
+    and the task that has the loop.
     """
     loop, turned = asyncio.get_running_loop(), threading.Event()
 
@@ -29,6 +34,6 @@ def watch(deadline: Callable[[], float], send: Callable[[bytes], None], on_overd
                 if time.monotonic() < deadline():
                     send(_ALIVE)
                 else:
-                    on_overdue(overdue := overdue + _TICK_SECONDS)
+                    on_overdue(overdue := overdue + _TICK_SECONDS, asyncio.current_task(loop))
 
     threading.Thread(target=run, name="holdfast-blocking", daemon=True).start()

@@ -143,6 +143,10 @@ class Worker:
     def blocking_deadline(self, *, in_function: bool) -> float:
         return max((run.blocking_deadline(in_function=in_function) for run in list(self._active.values())), default=0)
 
+    def owner_of(self, task: asyncio.Task[object] | None) -> int:
+        """Return the ID of the invocation whose step is this task, or 0. Any thread may call it."""
+        return next((call_id for call_id, run in list(self._active.items()) if task and run.has_step(task)), 0)
+
     def is_in_task(self) -> bool:
         return bool(self._active or self._stopping)
 
