@@ -27,7 +27,8 @@ sys.path.append(str(ROOT / "tests/sql"))
 database, neighbour_work = map(importlib.import_module, ("database", "neighbour_work"))  # outside mypy's path
 
 NEIGHBOURS = {add.__name__: (add, size) for add, size in neighbour_work.NEIGHBOURS.items()}
-FAN_OUTS = ("all", "each", "window", "slow", "calls", "cancel")
+FAN_OUTS = ("all", "each", "window", "slow", "calls", "cancel", "rollback")
+SNAPSHOT, PASSED = "old_snapshot", 30_000  # runs that pass while it is held
 HISTORY = 100_000  # finished runs, without which any neighbour would add two levels to every index
 PROBES, SCRAPES, FEW, MANY = 9, 5, 100, 20_000
 SCRAPE = ("stats", "handler_backlog", "workflow_problems", "mailbox_stats", "admin_health")
@@ -46,7 +47,7 @@ PERIODIC = (
 )
 STATEMENTS = r"""
     SELECT substring(query FROM 'v1"?\."?(\w+)') AS name, sum(calls)::float AS calls, sum(total_exec_time) AS ms,
-           sum(shared_blks_hit + shared_blks_read)::float AS buffers
+           sum(shared_blks_hit + shared_blks_read)::float AS buffers, max(max_exec_time) AS longest
     FROM pg_stat_statements WHERE query ~ 'holdfast_v1"?\.' GROUP BY 1 ORDER BY 4 DESC"""
 Figures = dict[str, float]
 
@@ -55,6 +56,17 @@ def total(buffers: Counter[str]) -> int:
     """Also prints the functions that have read the most."""
     print("  buffers:", dict(buffers.most_common(8)), file=sys.stderr)
     return buffers.total()
+
+
+def largest(costs: dict[str, Any]) -> Figures:
+    """The longest statement that other work waits for. A scrape has its own connection."""
+    row = max((row for name, row in costs.items() if name not in SCRAPE), key=lambda row: row.longest)
+    print(f"  largest statement: {row.name}, {row.longest:.0f} ms", file=sys.stderr)
+    return {"Largest statement, ms": row.longest}
+
+
+def task_buffers(costs: dict[str, Any]) -> Counter[str]:
+    return Counter({name: int(row.buffers) for name, row in costs.items() if name not in PERIODIC})
 
 
 class Site:
@@ -67,6 +79,7 @@ class Site:
         self.deployment.install({"relay.enabled": "false"})  # or the gate would wait for a pod
         self.producer = Producer({"bootstrap.servers": stack.kafka.bootstrap, "linger.ms": 0, "log_level": 0})
         self.processes = {"PostgreSQL": [stack.pg.process.pid]}
+        self.cpu_before: dict[str, float] = {}
         db.sql("CREATE EXTENSION pg_stat_statements")
 
     @contextlib.contextmanager
@@ -112,9 +125,6 @@ class Site:
         self.db.sql("SELECT pg_stat_statements_reset()")
         return rows
 
-    def task_buffers(self) -> Counter[str]:
-        return Counter({name: int(row.buffers) for name, row in self.costs().items() if name not in PERIODIC})
-
     def scrape(self) -> None:
         urllib.request.urlopen(f"http://{self.address}/metrics", timeout=60).close()
         time.sleep(1.1)  # a pod reuses its gauges for a second
@@ -124,7 +134,8 @@ class Site:
             self.scrape()
             self.probe()
             self.costs()
-            probes = [(self.probe(), self.task_buffers()) for _ in range(PROBES)]
+            samples = [(self.probe(), self.costs()) for _ in range(PROBES)]
+            probes = [(ms, task_buffers(costs)) for ms, costs in samples]
             figures = {"Probe, ms": statistics.median(ms for ms, _ in probes)}
             figures["Probe, buffers"] = total(sorted((found for _, found in probes), key=Counter.total)[PROBES // 2])
             for _ in range(SCRAPES):
@@ -139,23 +150,35 @@ class Site:
         for title, names in (("Sweep", ["sweep"]), ("Scrape", SCRAPE)):
             for unit in ("ms", "buffers"):
                 figures[f"{title}, {unit}"] = sum(getattr(costs[name], unit) / costs[name].calls for name in names)
-        return figures
+        rows = [row for found in (costs, *(found for _, found in samples)) for row in found.values()]
+        return figures | largest({row.name: row for row in sorted(rows, key=lambda row: row.longest)})
+
+    def roll_back(self, count: int) -> None:
+        """Returns when a parent has failed and all its children are undone. Counts only that rollback."""
+        task = self.send(handler="tour", input={"count": count})
+        rollback = f"FROM holdfast.rollbacks JOIN holdfast.agent_runs USING (run_id) WHERE task_id = '{task}'"
+        self.until(f"EXISTS (SELECT {rollback})")
+        self.costs()
+        self.cpu_before = usage.cpu_seconds(self.processes)
+        self.until(f"EXISTS (SELECT {rollback} AND rollbacks.ended_at IS NOT NULL)")
 
     def fan_out(self, how: str, count: int) -> Figures:
         """The cost of one child or call."""
         children = "count(*) FROM holdfast.tool_operations WHERE status = 'dispatching'"
         self.costs()
-        before = usage.cpu_seconds(self.processes)
-        task = self.send(handler="album", input={"how": how, "count": count})
-        if how == "cancel":
+        self.cpu_before = usage.cpu_seconds(self.processes)
+        if how == "rollback":
+            self.roll_back(count)
+        elif how == "cancel":
+            task = self.send(handler="album", input={"how": how, "count": count})
             self.until(f"{count} = {children}")
             self.send(task, type="cancel")
             self.until(f"0 = {children}")
         else:
-            self.await_success(task)
-        after = usage.cpu_seconds(self.processes)
-        cpu = {f"{name}, CPU ms": 1000 * (after[name] - before[name]) / count for name in after}
-        return {"Buffers": total(self.task_buffers()) / count, **cpu}
+            self.await_success(self.send(handler="album", input={"how": how, "count": count}))
+        after, costs = usage.cpu_seconds(self.processes), self.costs()
+        cpu = {f"{name}, CPU ms": 1000 * (after[name] - self.cpu_before[name]) / count for name in after}
+        return {"Buffers": total(task_buffers(costs)) / count, **cpu, **largest(costs)}
 
     def longest_delay(self) -> float:
         """Sends short tasks for ten seconds. Returns the most milliseconds until one has succeeded."""
@@ -194,6 +217,14 @@ def rounds(site: Site, name: str, size: float) -> Iterator[tuple[int, Figures]]:
             for count in (FEW, max(FEW, round(MANY * size))):
                 yield count, site.fan_out(name, count)
         return
+    if name == SNAPSHOT:
+        count = max(2, round(PASSED * size))
+        with contextlib.closing(site.db.another()) as dump, dump.connection.transaction():
+            dump.sql("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; SELECT 1")
+            neighbour_work.pass_through(site.db, f"run_id IN (SELECT run_id FROM holdfast.run_data LIMIT {count})")
+            site.db.sweep()  # so that the pod's first sweep finds the snapshot old
+            yield count, site.beside()
+        return
     add, full = NEIGHBOURS[name]
     present = 0
     for count in (max(1, round(full * size / 10)), max(2, round(full * size))):
@@ -206,7 +237,7 @@ def measure(options: argparse.Namespace) -> int:
     tables: dict[str, dict[str, Figures]] = {}
     margins = []
     with systems.start_servers({"shared_preload_libraries": "pg_stat_statements"}) as stack:
-        for name in report.selected(options.workloads, [*NEIGHBOURS, *FAN_OUTS, "rebalance"]):
+        for name in report.selected(options.workloads, [*NEIGHBOURS, SNAPSHOT, *FAN_OUTS, "rebalance"]):
             if name == "rebalance":
                 with installed(stack, options) as site, site.pod():
                     tables["Slowest task"] = {f"{name} {n + 1}": site.rebalance() for n in range(options.repetitions)}
@@ -215,9 +246,9 @@ def measure(options: argparse.Namespace) -> int:
             title, key, limit = ("Fan-out", "Buffers", 2) if name in FAN_OUTS else ("Neighbour", "Probe, buffers", 1.5)
             with installed(stack, options) as site:
                 rows = tables.setdefault(title, {})
-                if name in NEIGHBOURS and not rows:
+                if name not in FAN_OUTS and not rows:
                     rows["alone"] = site.beside()
-                found = [rows["alone"][key]] if name in NEIGHBOURS else []
+                found = [rows["alone"][key]] if name not in FAN_OUTS else []
                 for count, figures in rounds(site, name, options.size):
                     print(name, count, {k: round(v, 1) for k, v in figures.items()}, file=sys.stderr, flush=True)
                     rows[f"{name} {count:,}"] = figures

@@ -41,6 +41,17 @@ async def probe(ctx: holdfast.Context, _: Given) -> int:
 
 
 @app.task
+async def booking(ctx: holdfast.Context, _: Given) -> int:
+    return await ctx.call("book", echo, {}, undo=holdfast.Undo(echo, {"undo": True}))
+
+
+@app.task(rollback_on="failure")
+async def tour(ctx: holdfast.Context, given: Given) -> int:
+    await ctx.all(*(ctx.child(f"item:{n}", booking, {}) for n in range(given["count"])))
+    raise holdfast.Fail("called off")
+
+
+@app.task
 async def album(ctx: holdfast.Context, given: Given) -> int:
     def start(n: int) -> holdfast.Handle[int]:
         if given["how"] == "calls":
