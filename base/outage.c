@@ -22,6 +22,8 @@ static const struct {
     [OUTAGE_REDIS] = {"Redis", "redis"},
     [OUTAGE_REGISTRY] = {"Schema Registry", "schema_registry"},
     [OUTAGE_ISOLATION] = {"Crash isolation", "crash_isolation"},
+    [OUTAGE_FETCH_QUOTA] = {"quota fetch", "fetch"},
+    [OUTAGE_PRODUCE_QUOTA] = {"quota produce", "produce"},
 };
 
 static struct lock lock = LOCK_INIT;
@@ -45,6 +47,14 @@ void outage_note(enum outage_kind kind, const char *detail)
     for (char *c = o->detail; *c != '\0'; c++)
         if (*c < ' ' || *c > '~')
             *c = '?';
+}
+
+void outage_note_until(enum outage_kind kind, const char *detail, int64_t until_us)
+{
+    LOCK_SCOPE(&lock);
+    struct outage *o = &outages[kind];
+    *o = (struct outage){.until_us = until_us + FORGET_US, .confirmed = true};
+    (void)snprintf(o->detail, sizeof o->detail, "%s", detail);
 }
 
 void outage_end(enum outage_kind kind)
@@ -77,7 +87,8 @@ void outage_set_gauges(void)
 {
     struct arena *arena CLEANUP(arena_drop) = arena_new();
     for (enum outage_kind kind = 0; kind < OUTAGE_KINDS; kind++)
-        metric_set(METRIC_OUTAGE, LABELS(kinds[kind].label), outage_detail(kind, arena) != NULL);
+        metric_set(kind < OUTAGE_FETCH_QUOTA ? METRIC_OUTAGE : METRIC_KAFKA_THROTTLED,
+                   LABELS(kinds[kind].label), outage_detail(kind, arena) != NULL);
     if (outage_detail(OUTAGE_KAFKA, arena) != NULL)
         metric_forget(METRIC_KAFKA_LAG);
 }

@@ -10,6 +10,7 @@
 #include "base/outage.h"
 #include "broker/broker_int.h"
 #include "broker/trial.h"
+#include "broker/throttle_int.h"
 
 enum { INTERVAL_MS = 5000, REQUEST_MS = 2000, SETTINGS_MS = 60000, DETAIL_SIZE = 400 };
 
@@ -141,6 +142,8 @@ static void check(struct broker_health *h)
     const struct rd_kafka_metadata *metadata = NULL;
     rd_kafka_resp_err_t err = rd_kafka_metadata(h->rk, 0, NULL, &metadata, REQUEST_MS);
     (void)rd_kafka_poll(h->rk, 0);
+    if (broker_throttle_explains(err))
+        return;
     if (err) {
         h->unreachable = true;
         outage_note(OUTAGE_KAFKA, rd_kafka_err2str(err));

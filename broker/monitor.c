@@ -11,6 +11,7 @@
 #include "base/outage.h"
 #include "broker/offsets_int.h"
 #include "broker/sampler_int.h"
+#include "broker/throttle_int.h"
 
 enum { LAG_INTERVAL_MS = 5000, LAG_TIMEOUT_MS = 1000, STALL_CHECKS = 6, STALL_DOUBLINGS_MAX = 6 };
 
@@ -281,6 +282,17 @@ static rd_kafka_resp_err_t probe_brokers(struct broker_monitor *m)
     return err;
 }
 
+/* A throttled connection answers no query, so the ends are those of the last fetch. */
+static void use_cached_ends(struct broker_monitor *m, rd_kafka_topic_partition_list_t *ends)
+{
+    for (int i = 0; i < ends->cnt; i++) {
+        rd_kafka_topic_partition_t *end = &ends->elems[i];
+        int64_t low;
+        if (rd_kafka_get_watermark_offsets(m->rk, end->topic, end->partition, &low, &end->offset))
+            end->offset = OFFSET_NONE;
+    }
+}
+
 /* Queries the brokers: the client's cached watermarks stand still while a partition is paused. */
 static void measure_lag(struct broker_monitor *m)
 {
@@ -289,13 +301,19 @@ static void measure_lag(struct broker_monitor *m)
     rd_kafka_resp_err_t err = ends->cnt > 0 ? broker_ask_places(m->rk, ends, RD_KAFKA_OFFSET_END,
                                                                 broker_wait_ms(LAG_TIMEOUT_MS))
                                             : probe_brokers(m);
+    bool throttled = broker_throttle_explains(err);
+    if (throttled) {
+        use_cached_ends(m, ends);
+        err = RD_KAFKA_RESP_ERR_NO_ERROR;
+    }
     if (err)
         outage_note(OUTAGE_KAFKA, rd_kafka_err2str(err));
     if (atomic_exchange(&m->client->unreachable, err != RD_KAFKA_RESP_ERR_NO_ERROR) && !err)
         outage_end(OUTAGE_KAFKA);
     if (err)
         return;
-    check_stalls(m, ends);
+    if (!throttled)
+        check_stalls(m, ends);
     LOCK_SCOPE(&m->lock);
     for (size_t i = 0; i < m->topic_count && !atomic_load(&m->client->denied); i++) {
         const struct topic *t = &m->topics[i];

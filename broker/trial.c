@@ -194,16 +194,19 @@ static void leave_group(rd_kafka_t *rk)
 
 // With another assignor than the pods', the consumer is admitted only to an empty group. Otherwise
 // it is turned away, but only after the coordinator has accepted the rest of its request.
+// Kafka 4's protocol would admit it and move the pods' partitions, so that uses a group of its own.
 enum broker_result broker_try_join(struct broker *broker, const char *group, const char *topic,
                                    int timeout_ms, struct broker_error *ret_error)
 {
-    struct broker_setting fixed[4] = {{"group.id", group},
-                                      {"partition.assignment.strategy", "range"}};
-    char protocol[16] = "classic";
+    char protocol[16] = "classic", own_group[300];
     (void)rd_kafka_conf_get(broker->consumer_conf, "group.protocol", protocol,
                             &(size_t){sizeof(protocol)});
-    if (strcmp(protocol, "classic") != 0) // the other protocol cannot choose an assignor
-        fixed[2] = (struct broker_setting){"group.protocol", "classic"};
+    (void)snprintf(own_group, sizeof own_group, "%s-doctor", group);
+    bool classic = strcmp(protocol, "classic") == 0;
+    const struct broker_setting fixed[] = {
+        {"group.id", classic ? group : own_group},
+        {classic ? "partition.assignment.strategy" : NULL, classic ? "range" : NULL},
+        {NULL, NULL}};
     struct trial *t CLEANUP(trial_close) =
         trial_open(broker, RD_KAFKA_CONSUMER, fixed, timeout_ms, ret_error);
     if (t == NULL)
@@ -223,6 +226,10 @@ enum broker_result broker_try_join(struct broker *broker, const char *group, con
         }
     }
     leave_group(t->rk);
+    // A broker checks the protocol before the ACL, which may list only the pods' group.
+    if (!classic && err == RD_KAFKA_RESP_ERR_GROUP_AUTHORIZATION_FAILED &&
+        !broker_group_is_denied(broker, group, topic, timeout_ms))
+        return BROKER_OK;
     if (!err || err == RD_KAFKA_RESP_ERR_INCONSISTENT_GROUP_PROTOCOL ||
         err == RD_KAFKA_RESP_ERR__PARTITION_EOF)
         return BROKER_OK;

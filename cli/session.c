@@ -118,7 +118,7 @@ static struct workers *start_workers(const struct config *cfg, enum workers_purp
 
 struct workers *session_workers(const struct config *cfg, bool connected)
 {
-    return start_workers(cfg, connected ? WORKERS_REPLAY : WORKERS_DECLARE, NULL);
+    return start_workers(cfg, connected ? WORKERS_REPLAY : WORKERS_REPLAY_APP, NULL);
 }
 
 struct workers *session_pod_workers(const struct config *cfg)

@@ -29,7 +29,7 @@ MUST_CHECK struct config *session_config_with(const struct invocation *inv, unsi
                                               const char *const *sets, size_t n);
 
 // Starts the configured workers, which declare their handlers and tools. NULL: errors are printed.
-// With `connected`, it also waits for those that connect.
+// With `connected`, those that connect are required. Otherwise it waits for them only briefly.
 MUST_CHECK struct workers *session_workers(const struct config *cfg, bool connected);
 // The same for a pod: a failure is also stored for holdfast status.
 MUST_CHECK struct workers *session_pod_workers(const struct config *cfg);

@@ -109,7 +109,7 @@ static void *backlog_run(void *opaque)
 /* ---- telling ---- */
 
 /* The first WITHOUT_LABELS have one series each, the others one a tool or handler. */
-enum { WITHOUT_LABELS = 10 };
+enum { WITHOUT_LABELS = 12 };
 static const enum metric_id gauges[] = {
     METRIC_RUNS_DUE,
     METRIC_RUNS_HELD_ALL,
@@ -120,6 +120,8 @@ static const enum metric_id gauges[] = {
     METRIC_GATE_OPEN,
     METRIC_LOSSES_LISTED,
     METRIC_VACUUM_HORIZON,
+    METRIC_VACUUM_HORIZON_SECONDS,
+    METRIC_VACUUM_DEAD_ROWS,
     METRIC_PURGE_LAG,
     METRIC_MAILBOXES_STALLED,
     METRIC_SIGNALS_SET_ASIDE,
@@ -246,9 +248,12 @@ static void set_gauges(const struct answer *answer)
             metric_set(METRIC_SIGNALS_SET_ASIDE, LABELS(arena_dup_text(arena, m->reason)),
                        (double)m->count);
     }
-    if (answer->health != NULL)
-        metric_set(METRIC_VACUUM_HORIZON, NO_LABELS,
-                   json_number(json_get(json_get(answer->health, "vacuum"), "transactions")));
+    if (answer->health != NULL) {
+        const struct json_value *v = json_get(answer->health, "vacuum");
+        metric_set(METRIC_VACUUM_HORIZON, NO_LABELS, json_number(json_get(v, "transactions")));
+        metric_set(METRIC_VACUUM_HORIZON_SECONDS, NO_LABELS, json_number(json_get(v, "seconds")));
+        metric_set(METRIC_VACUUM_DEAD_ROWS, NO_LABELS, json_number(json_get(v, "dead_rows")));
+    }
     if (answer->health != NULL)
         metric_set(METRIC_LOSSES_LISTED, NO_LABELS,
                    json_bool(json_get(answer->health, "has_losses")));

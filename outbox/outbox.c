@@ -80,6 +80,7 @@ static bool start_dispatcher(struct outbox *outbox)
         outbox->programs = programs_open();
     }
     outbox->mcp_answered = queue_new(capacity);
+    outbox->settled_undos = queue_new(capacity);
     if (has_kind(outbox->config, TOOL_MCP) && (outbox->mcp = mcp_open(outbox)) == NULL) {
         return false;
     }
@@ -104,6 +105,10 @@ static void outbox_free(struct outbox *outbox)
     }
     if (outbox->mcp_answered != NULL) {
         queue_free(outbox->mcp_answered);
+        for (void *id; (id = queue_pop(outbox->settled_undos, 0)) != NULL;) {
+            free(id);
+        }
+        queue_free(outbox->settled_undos);
     }
     tools_close(outbox);
     broker_producer_close(outbox->producer);

@@ -62,6 +62,9 @@ struct outbox {
     struct programs *programs;  // NULL: no tool of kind exec
     struct mcp *mcp;            // NULL: no tool of kind mcp
     struct queue *mcp_answered; // questions, on their way back to thread reconcile
+    struct queue *settled_undos; // operation IDs, allocated; likewise
+    int64_t failing_report_us;   // failing_tools.c
+    bool reported_failing;
     struct workers *workers;    // borrowed; NULL without [worker.NAME]
     atomic_int worker_calls;    // not yet handed to settle
     struct http_client *query_http;

@@ -53,7 +53,7 @@ struct place worker_place(const struct worker_call *call, char ret_name[WORKER_B
     if (p->name[0] == '\0')
         (void)snprintf(ret_name, WORKER_BUILD_SIZE, "%.64s:%d", call->worker,
                        (int)(worker_listens(p->worker) ? p->peer.pid : p->os.pid));
-    return (struct place){p, p->build, call->handler, call->run_id};
+    return (struct place){p, p->build, call->handler, call->run_id, !call->is_run};
 }
 
 int64_t calls_room_for_task(const struct worker_process *p, const struct worker_call *call,
@@ -208,6 +208,9 @@ void calls_lose(struct worker_process *p, const struct worker_call_ops *ops, uin
             next = call->next;
             loss.delivered = call->id != 0 && call->offset < bytes_read;
             loss.calls = call->isolation > 0 ? isolated : active;
+            loss.silence = p->peer.silence;
+            if (loss.silence == SILENCE_THIS_CALL) /* it clears the others */
+                loss.calls = call->id == p->heartbeat.blocker;
             if (ops != NULL && call->ops != ops)
                 continue;
             call->needs_ack = false; /* the worker may still bring its result to another pod */

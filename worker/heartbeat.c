@@ -14,6 +14,7 @@ void heartbeat_note(struct worker_process *p, const struct worker_message *m)
 {
     struct heartbeat *h = &p->heartbeat;
     h->awaited = h->silent = h->reported = false; /* any message answers a ping */
+    h->blocker = 0;
     p->os.deadline_us = CLOCK_FOREVER;
     if (m->id == 0 && span_eq_text(m->verb, "pong"))
         h->busy_us =

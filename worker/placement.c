@@ -4,6 +4,7 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/clock.h"
 #include "base/lock.h"
@@ -11,12 +12,14 @@
 
 #define LAPSE_US (10 * CLOCK_SECOND)
 #define TRIAL_US CLOCK_SECOND
+#define CALL_TRIAL_LEAST_US (5 * CLOCK_SECOND)
+#define CALL_TRIAL_MOST_US (60 * CLOCK_SECOND)
 enum { SUSPECT_ERRORS = 5, STREAKS = 256, RUNS = 4096 };
 
 struct streak {
     struct place at;
     int errors;
-    int64_t until_us, trial_us;
+    int64_t since_us, until_us, trial_us;
 };
 
 struct failed_run {
@@ -51,13 +54,23 @@ static struct failed_run *slot_of(struct placement *p, struct uuid id)
     return &p->runs[((id.b[14] * 256) + id.b[15]) % RUNS];
 }
 
+static bool has_subject(const struct streak *s, struct place of)
+{
+    return s->at.is_call == of.is_call && strcmp(s->at.handler, of.handler) == 0;
+}
+
+static int64_t trial_interval_us(const struct streak *s, int64_t now_us)
+{
+    return s->at.is_call ? MIN(MAX(now_us - s->since_us, CALL_TRIAL_LEAST_US), CALL_TRIAL_MOST_US)
+                         : TRIAL_US;
+}
+
 static struct streak *streak_of(struct placement *p, struct place at, int64_t now_us)
 {
     if (at.handler == NULL || now_us >= p->until_us)
         return NULL;
     for (struct streak *s = p->streaks; s < p->streaks + STREAKS; s++)
-        if (s->at.process == at.process && now_us < s->until_us &&
-            strcmp(s->at.handler, at.handler) == 0)
+        if (s->at.process == at.process && now_us < s->until_us && has_subject(s, at))
             return s;
     return NULL;
 }
@@ -74,11 +87,13 @@ void placement_note_error(struct placement *p, struct place at, bool first, int6
         s = p->streaks;
         for (struct streak *other = s; other < p->streaks + STREAKS; other++)
             s = other->until_us < s->until_us ? other : s;
-        s->errors = 0;
+        *s = (struct streak){.since_us = now_us};
     }
-    *s = (struct streak){at, s->errors + (s->errors < SUSPECT_ERRORS), now_us + LAPSE_US,
-                         now_us + TRIAL_US};
-    p->until_us = s->until_us;
+    s->at = at;
+    s->errors += s->errors < SUSPECT_ERRORS;
+    s->trial_us = now_us + trial_interval_us(s, now_us);
+    s->until_us = (at.is_call ? s->trial_us : now_us) + LAPSE_US;
+    p->until_us = MAX(p->until_us, s->until_us);
 }
 
 void placement_note_success(struct placement *p, struct place at, int64_t now_us)
@@ -119,12 +134,11 @@ size_t placement_choose(struct placement *p, struct place run, unsigned affinity
             break;
     }
     if (chosen != NULL)
-        chosen->trial_us = now_us + TRIAL_US;
+        chosen->trial_us = now_us + trial_interval_us(chosen, now_us);
     return best;
 }
 
-size_t placement_suspects(struct placement *p, const struct worker_build *build,
-                          const char *handler, int64_t now_us, bool *ret_trial)
+size_t placement_suspects(struct placement *p, struct place of, int64_t now_us, bool *ret_trial)
 {
     size_t n = 0;
     *ret_trial = false;
@@ -132,8 +146,8 @@ size_t placement_suspects(struct placement *p, const struct worker_build *build,
         return 0;
     LOCK_SCOPE(&p->lock);
     for (const struct streak *s = p->streaks; s < p->streaks + STREAKS; s++)
-        if (s->at.build == build && s->errors == SUSPECT_ERRORS && now_us < s->until_us &&
-            strcmp(s->at.handler, handler) == 0) {
+        if (s->at.build == of.build && s->errors == SUSPECT_ERRORS && now_us < s->until_us &&
+            has_subject(s, of)) {
             n++;
             *ret_trial |= now_us >= s->trial_us;
         }

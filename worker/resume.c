@@ -116,10 +116,20 @@ static void resume_one(struct worker_process *p, const struct worker_message *m)
     worker_acknowledge(&r.receipt);
 }
 
+static void note_blocker(struct heartbeat *h, uint64_t id)
+{
+    h->heard_us = clock_mono_us();
+    if (id != h->blocker)
+        h->blocker_us = h->heard_us;
+    h->blocker = id;
+}
+
 bool resume_route(struct worker_process *p, const struct worker_message *m)
 {
     if (m->id == 0 && span_eq_text(m->verb, "alive")) {
         int64_t busy_ms = worker_message_integer(m->body, "busy_ms", MAX_DELAY_MS);
+        note_blocker(&p->heartbeat,
+                     (uint64_t)worker_message_integer(m->body, "blocking", JSON_SAFE_INTEGER));
         if (busy_ms > 0 && clock_deadline_us(busy_ms * CLOCK_MS) > p->heartbeat.busy_us)
             p->heartbeat.busy_us = clock_deadline_us(busy_ms * CLOCK_MS);
         if (clock_mono_us() < p->heartbeat.busy_us)
@@ -169,6 +179,17 @@ static void retire_if_stuck(struct worker_process *p)
                     "draining and exiting, because task code did not stop within stop_timeout_ms");
 }
 
+/* One report proves nothing, because several steps may have kept the process busy in turn. */
+static enum worker_silence kind_of_silence(const struct worker_process *p, int64_t now_us)
+{
+    const struct heartbeat *h = &p->heartbeat;
+    int64_t half_us = p->worker->all->base->lease.ttl_ms * CLOCK_MS / 2;
+    if (worker_is_remote(p->worker) && now_us - h->heard_us > half_us)
+        return SILENCE_UNREACHABLE;
+    return h->blocker != 0 && h->heard_us - h->blocker_us >= half_us / 2 ? SILENCE_THIS_CALL
+                                                                         : SILENCE_REACHABLE;
+}
+
 void resume_tick(struct worker_process *p, int64_t now_us)
 {
     const struct worker *w = p->worker;
@@ -181,6 +202,7 @@ void resume_tick(struct worker_process *p, int64_t now_us)
         supervised_flush(&p->os);
         connection_close(p, NULL);
     } else if (!may_be_debugged && now_us >= resume_deadline_us(p, now_us)) {
+        p->peer.silence = kind_of_silence(p, now_us);
         connection_evict(p, "the worker process did not respond within lease.ttl_ms");
     } else if (worker_is_remote(w) && w->all->leaving && !drains) {
         send_away(p, "the pod is shutting down");

@@ -4,6 +4,7 @@
 
 #include "base/clock.h"
 #include "base/ending.h"
+#include "base/log.h"
 #include "base/memory.h"
 #include "worker/worker_int.h"
 
@@ -54,7 +55,7 @@ static struct worker_process *choose_serving(const struct worker *w, const struc
     }
     if (n == 0)
         return NULL;
-    struct place run = {.handler = call->handler, .run_id = call->run_id};
+    struct place run = {.handler = call->handler, .run_id = call->run_id, .is_call = !call->is_run};
     return accepting[placement_choose(w->all->placement, run, call->affinity, offers, n,
                                       clock_mono_us())];
 }
@@ -64,17 +65,31 @@ struct placement *workers_placement(const struct workers *all)
     return all->placement;
 }
 
+/* `worker` is the section that declares the handler or tool, if the pod starts it. */
+static bool all_suspect(const struct workers *all, const char *worker, struct place of,
+                        bool *ret_trial)
+{
+    const struct worker *w = of.build == NULL && worker != NULL ? find(all, worker) : NULL;
+    if (w != NULL && !worker_listens(w))
+        of.build = w->builds;
+    *ret_trial = false;
+    return of.build != NULL && of.build->available &&
+           placement_suspects(all->placement, of, clock_mono_us(), ret_trial) >=
+               of.build->accepting;
+}
+
 bool workers_all_suspect(const struct workers *all, const struct worker_build *build,
                          const struct config_handler *handler, bool *ret_trial)
 {
-    const struct worker *w =
-        build == NULL && handler->kind == HANDLER_WORKER ? find(all, handler->worker) : NULL;
-    if (w != NULL && !worker_listens(w))
-        build = w->builds;
-    *ret_trial = false;
-    return build != NULL && build->available &&
-           placement_suspects(all->placement, build, handler->name, clock_mono_us(), ret_trial) >=
-               build->accepting;
+    return all_suspect(all, handler->kind == HANDLER_WORKER ? handler->worker : NULL,
+                       (struct place){.build = build, .handler = handler->name}, ret_trial);
+}
+
+bool workers_tool_suspect(const struct workers *all, const struct worker_build *build,
+                          const struct config_tool *tool, bool *ret_trial)
+{
+    const struct place of = {.build = build, .handler = tool->name, .is_call = true};
+    return all_suspect(all, tool->worker, of, ret_trial);
 }
 
 static struct worker_process *choose(const struct workers *all, const struct worker_call *call)
@@ -254,12 +269,21 @@ static bool await_declarations(struct workers *all, struct text *errors)
     return apply_hellos(all, errors);
 }
 
+static void leave_out(struct worker *w, const char *why)
+{
+    w->left_out = true;
+    log_event(LOG_WARN, "replay.worker_left_out", LOG_TEXT("worker", w->config->name),
+              LOG_TEXT("listen", w->config->listen), LOG_TEXT("detail", why));
+}
+
 static bool open_sockets(struct workers *all, struct text *errors)
 {
     LOCK_SCOPE(&all->supervisor.lock);
     for (struct worker *w = all->workers; w < all->workers + all->n; w++) {
         const char *problem = worker_listens(w) ? listen_open(w) : NULL;
-        if (problem != NULL) {
+        if (problem != NULL && all->purpose == WORKERS_REPLAY_APP) {
+            leave_out(w, problem); /* a pod on this machine may have the address */
+        } else if (problem != NULL) {
             text_addf(errors, "worker.%s.listen = %s: %s\n", w->config->name, w->config->listen,
                       problem);
             return false;
@@ -268,20 +292,34 @@ static bool open_sockets(struct workers *all, struct text *errors)
     return true;
 }
 
+/* The configuration of a pod names every service, and most never connect to a replay. */
+static int64_t connect_timeout_ms(const struct worker *w)
+{
+    enum { OTHER_SERVICE_MS = 10000 };
+    struct text section CLEANUP(text_free) = TEXT_EMPTY;
+    text_addf(&section, "worker.%s", w->config->name);
+    bool brief = w->all->purpose == WORKERS_REPLAY_APP &&
+                 !config_is_set(w->all->base, section.p, "start_timeout_ms");
+    return brief ? OTHER_SERVICE_MS : w->config->start_timeout_ms;
+}
+
 static bool await_connections(struct workers *all, struct text *errors)
 {
     int64_t started_us = clock_mono_us();
-    for (const struct worker *w = all->workers; w < all->workers + all->n; w++)
-        while (worker_listens(w) && w->admitted == NULL) {
+    for (struct worker *w = all->workers; w < all->workers + all->n; w++)
+        while (worker_listens(w) && w->admitted == NULL && !w->left_out) {
             struct worker_build *pending = workers_pending(all);
             if (pending != NULL) {
                 workers_admit(all, pending, NULL);
-            } else if (clock_mono_us() - started_us > w->config->start_timeout_ms * CLOCK_MS) {
+            } else if (clock_mono_us() - started_us <= connect_timeout_ms(w) * CLOCK_MS) {
+                usleep(TICK_US);
+            } else if (all->purpose == WORKERS_REPLAY_APP) {
+                leave_out(w, "it did not connect, so its runs are not checked; to wait longer, "
+                             "set its start_timeout_ms");
+            } else {
                 text_addf(errors, "worker %s did not connect to %s within start_timeout_ms\n",
                           w->config->name, w->config->listen);
                 return false;
-            } else {
-                usleep(TICK_US);
             }
         }
     LOCK_SCOPE(&all->supervisor.lock);
@@ -345,7 +383,7 @@ struct workers *workers_start(const struct config *cfg, enum workers_purpose pur
     CHECK(supervisor_start(&all->supervisor, "sdk-workers", turn, all));
     if (await_declarations(all, errors) &&
         (purpose == WORKERS_DECLARE || open_sockets(all, errors)) &&
-        (purpose != WORKERS_REPLAY || await_connections(all, errors)))
+        (purpose == WORKERS_SERVE || purpose == WORKERS_DECLARE || await_connections(all, errors)))
         return all;
     if (ret_report != NULL)
         workers_errors(all, ret_report);

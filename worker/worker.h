@@ -16,6 +16,14 @@ struct worker_build;
 struct worker_process;
 struct worker_call;
 
+/* Whether the pod gave up a connected process because it had stopped responding. */
+enum worker_silence {
+    SILENCE_NONE,
+    SILENCE_UNREACHABLE, /* its machine may be gone */
+    SILENCE_REACHABLE,   /* it was still there, so some code blocked it */
+    SILENCE_THIS_CALL,   /* it has named the call of that code: this one, unless `calls` is 0 */
+};
+
 /* Why a call cannot continue. */
 struct worker_loss {
     const char *detail;
@@ -23,6 +31,7 @@ struct worker_loss {
     bool alive;     /* the process may continue to execute it */
     bool stopping;  /* a connected process was shutting down */
     size_t calls;   /* that may have ended the process, this one included */
+    enum worker_silence silence;
 };
 
 /* Any callback may call worker_finish() on its own call; lost() must. */
@@ -50,8 +59,8 @@ struct worker_call {
     const char *worker;                /* NAME of [worker.NAME] */
     const struct worker_build *build;  /* NULL: any of that worker */
     bool is_run;                       /* an invocation, which occupies a slot */
-    const char *handler;               /* of an invocation */
-    struct uuid run_id;                /* likewise */
+    const char *handler;               /* its name, or that of the tool; NULL: not placed */
+    struct uuid run_id;                /* for a tool call, any ID of the operation */
     int64_t task_limit;                /* invocations of that handler in one process; 0: any */
     const struct worker_process *home; /* the process that has kept its function, or NULL */
     unsigned affinity;                 /* equal values prefer the same process */
@@ -75,6 +84,7 @@ struct worker_call {
 enum workers_purpose {
     WORKERS_SERVE,   /* a pod: applications may connect later */
     WORKERS_REPLAY,  /* one process of each worker; also waits for those that connect */
+    WORKERS_REPLAY_APP, /* the same, but goes on without one that does not connect soon */
     WORKERS_DECLARE, /* the same, but leaves out those that connect */
 };
 

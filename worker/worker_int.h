@@ -83,6 +83,7 @@ struct worker {
     /* Whether an extra process can run beside the others. It cannot if they hold a port. */
     enum { EXTRA_UNTRIED, EXTRA_WORKS, EXTRA_FAILS } extra;
     int64_t extra_retry_us;  /* the failure may have had another cause */
+    bool left_out;           /* a replay goes on without it */
     int listen_fd, lock_fd;  /* -1 without a socket */
     struct gateway *gateway; /* instead of them, with a TCP address */
 };
@@ -119,11 +120,14 @@ struct worker_peer {
     int64_t connection; /* the same, in the process */
     size_t receipts;    /* not acknowledged yet */
     int64_t connected_us, alive_us;
+    enum worker_silence silence; /* once evicted. SILENCE_THIS_CALL: see heartbeat.blocker */
 };
 
 struct heartbeat {
     int64_t ping_us, busy_us; /* the last ping; until when steps may block the process */
     bool awaited, silent, reported;
+    uint64_t blocker;             /* the call that has had its event loop since blocker_us, or 0 */
+    int64_t blocker_us, heard_us; /* heard_us: the last `alive` */
 };
 
 struct worker_process {

@@ -365,15 +365,23 @@ static void check_health(struct doctor *d)
     const struct json_value *vacuum = json_get(health.value, "vacuum");
     must(d, !json_bool(json_get(vacuum, "held_back")), VERDICT_WARN, "postgres.vacuum",
          "not held back",
-         arena_printf(d->arena, "held back for %.0f transactions by %.*s, which slows every run",
-                      json_number(json_get(vacuum, "transactions")),
-                      SPAN_ARG(value_text(vacuum, "holder"))),
+         arena_printf(
+             d->arena,
+             "held back for %.0f transactions by %.*s, which slows every run: %.0f s, "
+             "%.0f dead rows",
+             json_number(json_get(vacuum, "transactions")), SPAN_ARG(value_text(vacuum, "holder")),
+             json_number(json_get(vacuum, "seconds")), json_number(json_get(vacuum, "dead_rows"))),
          "end that transaction or the standby's query, or drop the slot if it is unused");
     for (struct json_iter it = json_iter(json_get(health.value, "key_backlog")); json_next(&it);)
         if (json_number(json_get(it.value, "stopped_keys")) > 0)
             found(d, VERDICT_WARN, arena_printf(d->arena, "keys of %s", it.key.p),
                   "retry or skip the runs of holdfast list --stopped",
                   "%.0f stopped by a failed run", json_number(json_get(it.value, "stopped_keys")));
+    for (struct json_iter it = json_iter(json_get(health.value, "throttled")); json_next(&it);)
+        found(d, VERDICT_WARN,
+              arena_printf(d->arena, "kafka.quota %s", value_text(it.value, "direction").p),
+              "raise the quota of the pods' user or client ID", "%s",
+              value_text(it.value, "message").p);
     for (struct json_iter it = json_iter(json_get(health.value, "outages")); json_next(&it);) {
         struct span name = value_text(it.value, "dependency");
         found(d, span_eq_text(name, "Redis") ? VERDICT_WARN : d->outage,
@@ -826,8 +834,7 @@ static void check_join(struct doctor *d, struct broker *broker, const char *topi
               error.text);
     else
         found(d, otherwise, "kafka.consumer",
-              "use brokers with classic consumer groups, and a kafka.consumer.session.timeout.ms "
-              "that they allow",
+              "use a kafka.consumer.group.protocol and session.timeout.ms that the brokers allow",
               "cannot join group %s, so no task will run: %s", group, error.text);
 }
 

@@ -10,7 +10,8 @@ static const char *without_response(struct span kind)
 }
 
 // NULL if the login may not read it.
-static const struct json_value *error_of(struct admin *a, const struct json_value *row)
+static const struct json_value *error_of(struct admin *a, const struct json_value *row,
+                                         struct span *ret_place)
 {
     const struct json_value *story =
         value_with(a->arena, NULL, "evidence", json_get(row, "evidence"));
@@ -24,6 +25,7 @@ static const struct json_value *error_of(struct admin *a, const struct json_valu
     const struct json_value *evidence = json_get(json_get(last, "detail"), "evidence");
     struct span kind = value_text(last, "kind"), detail = value_text(evidence, "detail");
     int64_t code;
+    *ret_place = value_text(evidence, "failed_on");
     if (!json_is(evidence, JSON_OBJECT) && without_response(kind) == NULL)
         return NULL;
     if (without_response(kind) != NULL)
@@ -49,7 +51,10 @@ static const struct json_value *visible_call(struct admin *a, const struct json_
     for (struct json_iter it = json_iter(row); json_next(&it);)
         if (!span_eq_text(it.key, "evidence"))
             json_put(b, call, it.key, json_new_copy(b, it.value));
-    const struct json_value *error = error_of(a, row);
+    struct span place = SPAN_NULL;
+    const struct json_value *error = error_of(a, row, &place);
+    if (!span_is_null(place))
+        json_put_text(b, call, "failed_on", place);
     const char *subject =
         arena_printf(a->arena, "%s %s", value_text(row, "tool_name").p, value_text(row, "state").p);
     struct span digits = failure_group(span_of(subject), error, a->arena);

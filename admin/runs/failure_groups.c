@@ -56,17 +56,24 @@ static struct span time_of(const struct json_value *item)
     return span_is_null(since) ? value_text(item, "ended_at") : since;
 }
 
-static void count_places(struct group *g, const struct json_value *places, struct arena *arena)
+static void count_place(struct group *g, struct span place, int64_t errors, struct arena *arena)
 {
-    for (struct json_iter it = json_iter(places); json_next(&it);) {
-        size_t i = 0;
-        while (i < MAX_PLACES && g->places[i].name != NULL &&
-               !span_eq_text(it.key, g->places[i].name))
-            i++;
-        if (g->places[i].name == NULL)
-            g->places[i].name = i < MAX_PLACES ? arena_dup_text(arena, it.key) : "others";
-        g->places[i].errors += (int64_t)json_number(it.value);
-    }
+    size_t i = 0;
+    while (i < MAX_PLACES && g->places[i].name != NULL && !span_eq_text(place, g->places[i].name))
+        i++;
+    if (g->places[i].name == NULL)
+        g->places[i].name = i < MAX_PLACES ? arena_dup_text(arena, place) : "others";
+    g->places[i].errors += errors;
+}
+
+// A run has counts of all its attempts, and a call the place of its last one.
+static void count_places(struct group *g, const struct json_value *item, struct arena *arena)
+{
+    const struct json_value *places = json_get(json_get(item, "failing"), "places");
+    for (struct json_iter it = json_iter(places); json_next(&it);)
+        count_place(g, it.key, (int64_t)json_number(it.value), arena);
+    if (value_text(item, "failed_on").n > 0)
+        count_place(g, value_text(item, "failed_on"), 1, arena);
 }
 
 static void count_item(struct groups *groups, const struct json_value *item)
@@ -94,9 +101,17 @@ static void count_item(struct groups *groups, const struct json_value *item)
     if (strcmp(at, g->last_at) > 0)
         g->last_at = arena_dup_text(groups->arena, span_of(at));
     g->count++;
-    count_places(g, json_get(json_get(item, "failing"), "places"), groups->arena);
+    count_places(g, item, groups->arena);
     g->not_retried += json_bool(json_get(item, "is_last"));
     g->undos += json_bool(json_get(item, "is_undo")) || value_text(item, "rollback").n > 0;
+}
+
+static void put_places(struct json_builder *b, struct json_node *o, const struct group *g)
+{
+    struct json_node *places = json_new_object(b);
+    for (size_t i = 0; i < COUNT_OF(g->places) && g->places[i].name != NULL; i++)
+        json_put_integer(b, places, g->places[i].name, g->places[i].errors);
+    json_put_node(b, o, "places", places);
 }
 
 static struct json_node *group_node(struct json_builder *b, const struct group *g)
@@ -108,14 +123,13 @@ static struct json_node *group_node(struct json_builder *b, const struct group *
         json_put_text(b, o, "tool", value_text(g->example, "tool_name"));
         json_put_text(b, o, "state", value_text(g->example, "state"));
         json_put_integer(b, o, "undos", g->undos);
+        if (g->places[0].name != NULL)
+            put_places(b, o, g);
         json_put_text(b, example, "operation_id", value_text(g->example, "operation_id"));
     } else if (json_is(failing, JSON_OBJECT)) {
         json_put_text(b, o, "handler", value_text(g->example, "handler"));
         json_put_text(b, o, "state", value_text(failing, "state"));
-        struct json_node *places = json_new_object(b);
-        for (size_t i = 0; i < COUNT_OF(g->places) && g->places[i].name != NULL; i++)
-            json_put_integer(b, places, g->places[i].name, g->places[i].errors);
-        json_put_node(b, o, "places", places);
+        put_places(b, o, g);
     } else {
         json_put_text(b, o, "handler", value_text(g->example, "handler"));
         json_put_integer(b, o, "not_retried", g->not_retried);

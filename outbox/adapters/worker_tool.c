@@ -13,6 +13,7 @@
 #include "outbox/adapters/worker_ticket_int.h"
 #include "schemas/messages/omitted.h"
 #include "schemas/protect/mask.h"
+#include "worker/placement.h"
 #include "worker/suspects.h"
 #include "worker/worker.h"
 
@@ -28,6 +29,9 @@ struct invocation {
     int64_t remaining_ms; /* for which it may execute after finish() */
     bool offered;         /* the worker has been sent its ticket, and must confirm that first */
     bool begun;
+    char worker[WORKER_BUILD_SIZE]; /* the process that was given the function */
+    struct place place;             /* likewise */
+    bool blameless; /* its failure says nothing about that process */
     bool must_stop; /* its connected process ends if the function outlives the connection */
 };
 
@@ -51,10 +55,32 @@ static void add_evidence(struct invocation *in, struct evidence_output seen)
     in->d->evidence = evidence_of_output(&seen, in->d->arena);
 }
 
+/* Names the worker of an attempt without an answer, and lets later calls avoid it. A refusal is
+ * an answer, and a requested delay or another build's call says nothing about the worker. */
+static void note_place(const struct invocation *in)
+{
+    struct dispatch *d = in->d;
+    bool answered = d->verdict == VERDICT_SUCCEEDED || d->verdict == VERDICT_FAILED_FINAL ||
+                    d->taken || d->oversized;
+    if (in->place.process == NULL || d->is_copy)
+        return;
+    struct placement *placement = workers_placement(d->outbox->workers);
+    if (answered) {
+        placement_note_success(placement, in->place, clock_mono_us());
+        return;
+    }
+    const char *place = arena_printf(d->arena, "worker %s of pod %s", in->worker,
+                                     d->outbox->config->pod.name);
+    d->evidence = evidence_with(d->evidence, "failed_on", span_of(place), d->arena);
+    if (in->place.handler != NULL && !in->blameless)
+        placement_note_error(placement, in->place, d->claim.attempt == 1, clock_mono_us());
+}
+
 /* Hands in->d to the settle thread. */
 static void settle(const struct invocation *in)
 {
     struct dispatch *d = in->d;
+    note_place(in);
     if (!d->is_copy) {
         atomic_fetch_sub(&d->outbox->worker_calls, 1);
         if (d->verdict != VERDICT_NOT_SENT) {
@@ -211,6 +237,7 @@ static void on_begin(struct worker_call *call)
     if (worker_resumable(call))
         json_put_node(b, o, "ticket", ticket_write(d, b));
     in->begun = true;
+    in->place = worker_place(call, in->worker);
     call->due_us = in->deadline_us;
     worker_send(call, "invoke", json_build(b, o));
     if (worker_is_connected(call) && !worker_abandons(call) && may_be_part_of_undo(d, scratch))
@@ -224,6 +251,7 @@ static void judge_report(struct invocation *in, struct span verb, struct span bo
     bool incompatible = span_eq_text(verb, "incompatible");
     bool not_sent = incompatible || span_eq_text(verb, "not_sent");
     bool replayed = span_eq_text(verb, "rejected_again");
+    in->blameless = incompatible || worker_reply_delay_ms(value) > 0;
     add_evidence(
         in, (struct evidence_output){
                 .fault = "none", .detail = "", .may_have_been_sent = !not_sent, .output = body});
@@ -382,6 +410,7 @@ static void on_lost(struct worker_call *call, const struct worker_loss *loss)
     struct invocation *in = (struct invocation *)call;
     bool alone = loss->delivered && !loss->stopping && loss->calls > 0 &&
                  suspects_note_crash(&suspects, suspect_id(in->d), loss->calls);
+    in->blameless = true; /* the process is gone */
     judge_fault(in, "worker_lost", loss->detail, loss->delivered && in->begun);
     if (alone) /* for note_call_ending() */
         in->d->evidence = evidence_with(in->d->evidence, "crashed", SPAN_LIT("yes"), in->d->arena);
@@ -414,6 +443,9 @@ static void send_call(struct dispatch *d)
     struct invocation *in = memory_new(1, sizeof(*in));
     in->call = (struct worker_call){
         .ops = &ops, .worker = d->tool->config->worker, .build = d->tool->build};
+    if (defaults_have(d->tool->config->defaults, SETTING_move_after_error))
+        in->call.handler = d->tool->config->name;
+    in->call.run_id = suspect_id(d);
     in->d = d;
     uuid_random_bytes(&in->call.affinity, sizeof(in->call.affinity));
     atomic_fetch_add(&d->outbox->worker_calls, 1);
@@ -435,6 +467,7 @@ static bool resume(void *outbox, const struct worker_resumption *r)
         clock_deadline_us(left_us + CATCH_UP_US); /* its reply may be about to arrive */
     atomic_fetch_add(&d->outbox->worker_calls, 1);
     worker_attach(&in->call, r->receipt);
+    in->place = worker_place(&in->call, in->worker);
     linger(in); /* so that its end also ends the previous pod's report */
     return true;
 }

@@ -33,8 +33,9 @@ int64_t outbox_reserve_call(struct outbox *outbox, const struct worker_build *bu
                             struct span tool_name)
 {
     struct tool *tool = outbox->dispatching ? tools_of_build(outbox, build, tool_name) : NULL;
+    bool trial;
     if (tool == NULL || !tool_is_served(tool) || atomic_load(&outbox->stop_claiming) ||
-        claim_ack_blocks(outbox, tool))
+        claim_ack_blocks(outbox, tool) || (tool_is_left_to_others(tool, &trial) && !trial))
         return 0;
     // Calls that are waiting for capacity go first.
     if (tool->more[LEDGER_FIRST] || tool->more[LEDGER_AGAIN] || atomic_load(&outbox->backlog) ||

@@ -29,6 +29,10 @@ int64_t tool_room(const struct tool *tool)
     // A claim counts as in flight before its reservation ends, so that is read first.
     int64_t room = tool->config->max_in_flight - (int64_t)atomic_load(&tool->first->reserved);
     room -= (int64_t)atomic_load(&tool->first->in_flight);
+    bool trial;
+    if (tool_is_left_to_others(tool, &trial)) {
+        room = trial && room == tool->config->max_in_flight ? 1 : 0;
+    }
     return room > 0 && !oauth_pending(tool->oauth, tool->config) ? room : 0;
 }
 

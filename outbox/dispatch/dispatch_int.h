@@ -28,6 +28,7 @@ struct tool {
     atomic_size_t request_bytes;  // of the calls in flight
     int64_t questions; // in flight. Thread: reconcile
     atomic_bool more[2]; // by enum ledger_kind: the ledger may have more than there was room for
+    atomic_bool has_other_pod; // while it fails on every worker of this pod
     struct oauth *oauth;
 
     // The latest hold after a 401 or 429, on the monotonic clock. Thread: settle
@@ -52,6 +53,11 @@ struct tool **tools_served(const struct outbox *outbox, struct arena *arena, siz
 // Their names, each once.
 struct db_texts tools_names(struct outbox *outbox, struct arena *arena);
 int64_t tool_room(const struct tool *tool);
+
+// failing_tools.c. *ret_trial: the pod may try one call all the same.
+bool tool_is_left_to_others(const struct tool *tool, bool *ret_trial);
+// Thread: reconcile.
+void failing_tools_report(struct outbox *outbox, struct fence *lane, struct arena *arena);
 
 // What is recorded; the order is the order of the calls in a batch.
 enum verdict { VERDICT_SUCCEEDED, VERDICT_FAILED_FINAL, VERDICT_NOT_SENT, VERDICT_UNKNOWN };

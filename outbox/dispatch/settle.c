@@ -8,6 +8,7 @@
 #include "base/log.h"
 #include "base/metric.h"
 #include "base/stop_point.h"
+#include "outbox/reconcile/undo_int.h"
 #include "outbox/spans_int.h"
 #include "schemas/protect/mask.h"
 
@@ -124,6 +125,9 @@ static void note_recorded(const struct dispatch *d, const struct ledger_recorded
         return;
     }
     count_recorded(d);
+    if (d->verdict == VERDICT_SUCCEEDED) {
+        undo_note_settled(d);
+    }
     log_event(d->verdict == VERDICT_UNKNOWN || d->verdict == VERDICT_NOT_SENT ? LOG_WARN
                                                                               : LOG_DEBUG,
               "dispatch.recorded", LOG_SPAN("operation_id", d->claim.operation_id),

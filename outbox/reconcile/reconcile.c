@@ -405,6 +405,7 @@ static void round_of(struct reconciler *r, struct undoing *undoing)
 {
     arena_reset(r->arena);
     undo_look(undoing, r->arena);
+    failing_tools_report(r->outbox, r->lane, r->arena);
     int64_t now = clock_mono_us();
     if (now >= r->look_us) {
         int64_t interval_us = r->outbox->config->dispatch.interval_ms * CLOCK_MS;

@@ -6,10 +6,13 @@
 #include "outbox/reconcile/undo_int.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "base/clock.h"
 #include "base/log.h"
+#include "base/memory.h"
 #include "base/metric.h"
+#include "outbox/reconcile/reconcile_int.h"
 #include "schemas/codec/canon.h"
 #include "schemas/messages/undo.h"
 #include "schemas/protect/tool_key.h"
@@ -197,8 +200,47 @@ static size_t list(struct undoing *u, struct arena *arena, struct ledger_undo **
     return n;
 }
 
+void undo_note_settled(const struct dispatch *d)
+{
+    static const char suffix[] = ".compensate"; // see compensation_step()
+    const struct span step = d->claim.step_id;
+    if (step.n == 0 || memmem(step.p, step.n, suffix, strlen(suffix)) == NULL) {
+        return;
+    }
+    CHECK(queue_force_push(d->outbox->settled_undos,
+                           memory_copy_text(arena_dup_text(d->arena, d->claim.operation_id))));
+    reconcile_wake(d->outbox);
+}
+
+// If this fails, a pod's poll of the follow-ups advances the rollbacks a little later.
+static void continue_rollbacks(struct undoing *u, struct arena *arena)
+{
+    void *settled[UNDO_MAX];
+    size_t n = queue_pop_many(u->outbox->settled_undos, settled, UNDO_MAX, 0), woken_n = 0;
+    if (n == 0) {
+        return;
+    }
+    struct span *ids = arena_array(arena, n, sizeof *ids);
+    for (size_t i = 0; i < n; i++) {
+        ids[i] = arena_dup(arena, span_of(settled[i]));
+        free(settled[i]);
+    }
+    struct ledger_woken *woken = NULL;
+    if (ledger_continue_rollbacks(u->lane, (struct db_texts){.v = ids, .n = n}, arena, &woken,
+                                  &woken_n) != OUTCOME_OK) {
+        return;
+    }
+    for (size_t i = 0; i < woken_n; i++) {
+        outbox_send_wakeup(u->outbox, woken[i].run_id, woken[i].epoch + 1, arena);
+    }
+    outbox_notify_events(u->outbox);
+    u->look_us = 0;
+    u->eager_until_us = clock_deadline_us(EAGER_MS * CLOCK_MS);
+}
+
 void undo_look(struct undoing *u, struct arena *arena)
 {
+    continue_rollbacks(u, arena);
     int64_t now = clock_mono_us();
     struct ledger_undo *due = NULL;
     if (now < u->look_us) {

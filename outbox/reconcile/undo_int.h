@@ -20,6 +20,9 @@ struct undoing {
 // Registers what is due, once a second, and more often after it found something.
 // Thread: reconcile.
 void undo_look(struct undoing *u, struct arena *arena);
+// Lets a rollback go on at once if the call, whose success is recorded, is one of its
+// compensations. Thread: settle.
+void undo_note_settled(const struct dispatch *d);
 void undo_end(struct undoing *u);
 
 // Can the declared requests of undoing tools be made at all? False: a sentence that names the tool

@@ -531,6 +531,28 @@ static void on_tick(struct worker_call *call, int64_t now_us)
         fail(step, "timeout", SPAN_LIT("the task recorded nothing within its timeout"));
 }
 
+/* The process may be alive and the code correct, so this failure never ends the run: see
+ * errors_note(). */
+static void fail_in_silence(struct step *step, const struct worker_loss *loss)
+{
+    static const char *const kinds[] = {[SILENCE_UNREACHABLE] = "unreachable",
+                                        [SILENCE_REACHABLE] = "reachable",
+                                        [SILENCE_THIS_CALL] = "blocked"};
+    struct session *s = step->session;
+    if (step->save != SAVE_COMMITTING) {
+        struct json_builder *b = json_builder_new(s->step != NULL ? s->step : session_step(s));
+        struct json_node *failure = json_new_object(b);
+        const char *detail = loss->silence != SILENCE_THIS_CALL
+                                 ? loss->detail
+                                 : "the run's code blocked its worker for lease.ttl_ms";
+        json_put_text(b, failure, "reason", SPAN_LIT("process_ended"));
+        json_put_text(b, failure, "detail", span_of(detail));
+        json_put_text(b, failure, "silence", span_of(kinds[loss->silence]));
+        s->answer = json_build(b, failure);
+    }
+    finish(step, SESSION_FAILED);
+}
+
 static void on_lost(struct worker_call *call, const struct worker_loss *loss)
 {
     struct step *step = (struct step *)call;
@@ -540,11 +562,13 @@ static void on_lost(struct worker_call *call, const struct worker_loss *loss)
         hand_back(step);
     else if (loss->delivered && loss->stopping)
         interrupt(step, loss->calls);
-    else if (loss->delivered && loss->calls > 0 &&
-             suspects_note_crash(suspects_of(step), step->session->run_id, loss->calls))
-        fail(step, "process_ended", span_of(loss->detail));
-    else
+    else if (!loss->delivered || loss->calls == 0 ||
+             !suspects_note_crash(suspects_of(step), step->session->run_id, loss->calls))
         finish(step, SESSION_REPEAT);
+    else if (loss->silence != SILENCE_NONE)
+        fail_in_silence(step, loss);
+    else
+        fail(step, "process_ended", span_of(loss->detail));
 }
 
 static void submit(void *argument)

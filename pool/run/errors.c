@@ -32,8 +32,21 @@ static bool allows_probe(const struct session *s, const struct decision *d,
 /* A run that fails everywhere must not make each worker suspect in turn. */
 static bool counts_against_worker(const struct session *s)
 {
-    return defaults_have(s->config->defaults, SETTING_unlimited_attempts) && !s->had_error &&
-           !span_eq_text(s->woke_reason, "timeout") && !span_eq_text(s->woke_reason, "retry");
+    return !s->had_error && !span_eq_text(s->woke_reason, "timeout") &&
+           !span_eq_text(s->woke_reason, "retry");
+}
+
+/* Silence never uses a run's last attempt. The run is parked instead; see note_silence(). */
+static void note_silence(const struct session *s, const struct decision *d, struct json_builder *b,
+                         struct json_node *notes, struct arena *arena)
+{
+    struct span silence = decision_failure_field(d->output.text, "silence", arena);
+    if (!d->by_pool || silence.n == 0)
+        return;
+    bool parks = span_eq_text(silence, "blocked") || s->failures >= s->max_attempts - 1;
+    json_put_text(b, notes, "silence", parks ? SPAN_LIT("blocked") : silence);
+    if (parks)
+        json_put_bool(b, notes, "requested", true);
 }
 
 void errors_note(struct session *s, const struct decision *d, const struct json_value *entries,
@@ -41,12 +54,13 @@ void errors_note(struct session *s, const struct decision *d, const struct json_
 {
     struct pool *p = s->pool;
     json_put_text(b, notes, "pod", span_of(p->cfg->pod.name));
-    if (s->place.process != NULL) {
+    if (s->place.process != NULL)
         json_put_text(b, notes, "worker", span_of(s->place_name));
+    if (s->place.process != NULL && defaults_have(s->config->defaults, SETTING_move_after_error))
         placement_note_error(workers_placement(p->sdk_workers), s->place, counts_against_worker(s),
                              clock_mono_us());
-    }
     s->had_error = true;
+    note_silence(s, d, b, notes, arena);
     p->errors_until_us = clock_deadline_us(PROBED_LONGEST_MS * CLOCK_MS);
     int64_t keep_ms = 0;
     const struct json_value *failure;

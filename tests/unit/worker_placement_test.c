@@ -45,11 +45,31 @@ static void a_suspect_gets_one_new_run_a_second_until_it_succeeds(void **state)
     assert_int_equal(placement_choose(p, at(0, 6), 0, busy, 3, CLOCK_SECOND), 0);
     assert_int_equal(placement_choose(p, at(0, 7), 0, busy, 3, CLOCK_SECOND), 2);
     bool trial;
-    assert_int_equal(placement_suspects(p, NULL, "export", CLOCK_SECOND, &trial), 1);
+    assert_int_equal(placement_suspects(p, at(0, 0), CLOCK_SECOND, &trial), 1);
     assert_false(trial);
-    assert_int_equal(placement_suspects(p, NULL, "export", 10 * CLOCK_SECOND, &trial), 0);
+    assert_int_equal(placement_suspects(p, at(0, 0), 10 * CLOCK_SECOND, &trial), 0);
     placement_note_success(p, at(0, 6), CLOCK_SECOND);
     assert_int_equal(placement_choose(p, at(0, 7), 0, busy, 3, CLOCK_SECOND), 0);
+    placement_free(p);
+}
+
+static void trials_of_a_tool_grow_rarer_and_leave_its_namesake_alone(void **state)
+{
+    (void)state;
+    struct placement *p = placement_new();
+    struct place call = at(0, 0);
+    call.is_call = true;
+    int failed = 0;
+    for (int64_t now_us = 0; now_us < 600 * CLOCK_SECOND; now_us += 100 * CLOCK_MS) {
+        call.run_id.b[15]++;
+        call.run_id.b[0] = (uint8_t)(call.run_id.b[0] + (call.run_id.b[15] == 0));
+        if (placement_choose(p, call, 0, idle, 3, now_us) == 0) {
+            placement_note_error(p, call, true, now_us);
+            failed++;
+        }
+        assert_int_equal(placement_choose(p, (struct place){.handler = "export"}, 0, idle, 3, now_us), 0);
+    }
+    assert_in_range(failed, 15, 20);
     placement_free(p);
 }
 
@@ -58,6 +78,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_failing_run_visits_every_process_unless_the_others_are_full),
         cmocka_unit_test(a_suspect_gets_one_new_run_a_second_until_it_succeeds),
+        cmocka_unit_test(trials_of_a_tool_grow_rarer_and_leave_its_namesake_alone),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

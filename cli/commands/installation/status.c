@@ -164,8 +164,12 @@ static void print_status(const struct admin_reply *reply)
                field_integer(s, "pending_approvals"));
     const struct json_value *vacuum = json_get(s, "vacuum");
     if (json_bool(json_get(vacuum, "held_back")))
-        printf("Vacuum              held back for %lld transactions by %s\n",
-               field_integer(vacuum, "transactions"), field_text(vacuum, "holder"));
+        printf("Vacuum              held back for %lld transactions by %s; %lld s, "
+               "%lld dead rows\n",
+               field_integer(vacuum, "transactions"), field_text(vacuum, "holder"),
+               field_integer(vacuum, "seconds"), field_integer(vacuum, "dead_rows"));
+    for (struct json_iter q = json_iter(json_get(s, "throttled")); json_next(&q);)
+        printf("Throttled           %s\n", field_text(q.value, "message"));
     for (struct json_iter o = json_iter(json_get(s, "outages")); json_next(&o);)
         printf("\nOUTAGE: %s\n  last error: %s\n", field_text(o.value, "message"),
                field_text(o.value, "detail"));

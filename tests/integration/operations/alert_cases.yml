@@ -65,8 +65,8 @@ HoldfastDependencyFailing:
   fires: {'holdfast_outage{dependency="crash_isolation"}': 0x20 1x19}
   quiet: {'holdfast_outage{dependency="crash_isolation"}': 0x39 1, 'holdfast_outage{dependency="schema_registry"}': 1x40}
 HoldfastVacuumHeldBack:
-  fires: {holdfast_vacuum_horizon_age: 0+5000x40}
-  quiet: {holdfast_vacuum_horizon_age: 10x30 90000x9}
+  fires: {holdfast_vacuum_horizon_age: 0+100x40, holdfast_vacuum_horizon_seconds: 0+60x40, holdfast_vacuum_dead_rows: 0+5000x40}
+  quiet: {holdfast_vacuum_horizon_age: 10x30 90000x9, holdfast_vacuum_horizon_seconds: 0+60x40, holdfast_vacuum_dead_rows: 100x40}
 HoldfastPurgeBehind:
   fires: {holdfast_purge_lag_seconds: 4000+60x40}
   quiet: {holdfast_purge_lag_seconds: 10x30 90000x9}

@@ -1,0 +1,24 @@
+// A task that blocks its worker, and one that shares the worker with it.
+import { appendFileSync, existsSync } from "node:fs";
+import { setTimeout } from "node:timers/promises";
+import { App } from "holdfast-sdk";
+
+const app = new App({ defaults: "0.7" });
+const begin = (taskId) => appendFileSync(`${process.env.D}/${taskId}.notes`, "began\n");
+const released = (taskId) => existsSync(`${process.env.D}/${taskId}.go`);
+
+async function match(taskId) {
+  if (released(taskId)) return "ended";
+  begin(taskId);
+  await setTimeout(100); // so that the neighbour's code has run in between
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 600_000);
+}
+
+async function poll(taskId) {
+  for (begin(taskId); !released(taskId); ) await setTimeout(20);
+}
+
+const retry = { attempts: 100, delay: "0.1s", maxDelay: "0.1s" };
+app.task("spin", { maxAttempts: 1 }, (ctx) => ctx.step("match", () => match(ctx.taskId), { timeout: "1s" }));
+app.task("wait", { maxAttempts: 1 }, (ctx) => ctx.step("poll", () => poll(ctx.taskId), { timeout: "3s", retry }));
+app.serve({ connect: true });
