@@ -23,6 +23,15 @@ static long task_number(const struct tally *tally, const char *task_id)
     return *end == '\0' && number > 0 && number <= tally->count ? number : 0;
 }
 
+/* A signal or cancellation can be rejected too, while its task goes on. */
+static bool rejects_submission(yyjson_val *event, const char *task_id)
+{
+    yyjson_val *request_id = yyjson_obj_get(yyjson_obj_get(event, "failure"), "request_id");
+    return yyjson_equals_str(yyjson_obj_get(event, "type"), "submission.rejected") &&
+           (yyjson_equals_str(request_id, task_id) ||
+            yyjson_equals_str(yyjson_obj_get(event, "record_type"), "submit"));
+}
+
 static void count_event(struct tally *tally, yyjson_val *event, int64_t at_ms)
 {
     const char *task_id = yyjson_get_str(yyjson_obj_get(event, "task_id"));
@@ -37,7 +46,7 @@ static void count_event(struct tally *tally, yyjson_val *event, int64_t at_ms)
     if (yyjson_equals_str(type, "run.succeeded"))
         tally->succeeded++;
     else if (yyjson_equals_str(type, "run.failed") || yyjson_equals_str(type, "run.cancelled") ||
-             yyjson_equals_str(type, "submission.rejected"))
+             rejects_submission(event, task_id))
         tally->failed++;
     else
         return;

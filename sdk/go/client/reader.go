@@ -320,7 +320,7 @@ func (w *wait) see(record remembered) {
 		}
 	case event.Type == SubmissionRejected:
 		_ = json.Unmarshal(event.Failure.Raw, &request)
-		if w.requestID != "" && (request.ID == w.requestID || request.ID == "" && len(w.seen) == 0) {
+		if w.requestID != "" && request.ID == w.requestID {
 			w.settle(event, nil)
 		}
 	case w.handler != "" && record.handler != "" && record.handler != w.handler:

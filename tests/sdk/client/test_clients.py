@@ -8,6 +8,7 @@ import shlex
 import shutil
 import subprocess
 import sys
+from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
@@ -45,6 +46,17 @@ def test_a_rejected_submission_can_be_corrected(cluster):
     assert cluster.client.submit("square", {"n": 2}, task_id="typo").result(PATIENCE) == 4
     with pytest.raises(TimeoutError):
         cluster.client.task("nobody").result("10ms")
+
+
+def test_a_refused_signal_does_not_end_the_wait_for_a_queued_task(cluster):
+    task = cluster.client.submit("square", {"n": 3}, task_id="queued", not_before=datetime(2099, 1, 1, tzinfo=UTC))
+    cluster.produce("tasks", "queued", {"type": "signal", "task_id": "queued", "name": "go", "data": {}})
+    with contextlib.closing(cluster.client.events(task_id="queued")) as stream:
+        assert next(stream).type == "submission.rejected"
+    cluster.client.cancel("queued")
+    with pytest.raises(holdfast.TaskFailed) as ended:
+        task.result(PATIENCE)
+    assert ended.value.status == "cancelled"
 
 
 def test_a_refused_retry_ends_the_wait(cluster):

@@ -105,8 +105,7 @@ class Wait:
     def _is_refusal(self, event: Event) -> bool:
         if not isinstance(event, events.SubmissionRejected) or self.request_id is None:
             return False
-        request_id = event.failure.get("request_id")
-        return bool(request_id == self.request_id or (request_id is None and not self.seen))
+        return bool(event.failure.get("request_id") == self.request_id)
 
     def latest(self) -> Event | None:
         if self.replaces:

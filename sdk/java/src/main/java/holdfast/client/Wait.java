@@ -85,8 +85,7 @@ final class Wait {
                         null);
             }
             runId = event.runId();
-        } else if (event.type().equals("submission.rejected")
-                && (ours || requestId != null && request == null && seen.isEmpty())) {
+        } else if (event.type().equals("submission.rejected") && ours) {
             future.complete(event);
         } else if (event.type().startsWith("run.") && !event.runId().equals(retried) && !isForeign(record)) {
             partitions.add(partition);
