@@ -38,6 +38,8 @@ struct http_identities {
     struct span key, operation_id;
     struct uuid run_id;
     int64_t epoch;
+    struct span request_digest; // with `attempt`; null unless the request is the call itself
+    int64_t attempt;
     struct span traceparent, tracestate;
 };
 struct http_header_list {

@@ -4,7 +4,7 @@
 #include <ctype.h>
 #include <string.h>
 
-enum { HEADERS_OF_OURS = 10 };
+enum { HEADERS_OF_OURS = 12 };
 
 static void add(struct http_header_list *list, const char *name, const char *value)
 {
@@ -29,6 +29,10 @@ static void add_identities(struct http_header_list *list, const struct config_to
     add(list, "Holdfast-Operation-Id", arena_dup_text(arena, who->operation_id));
     add(list, "Holdfast-Run-Id", arena_printf(arena, "%s", uuid_format(who->run_id, run_id)));
     add(list, "Holdfast-Epoch", arena_printf(arena, "%lld", (long long)who->epoch));
+    if (!span_is_null(who->request_digest)) { // what a completion needs
+        add(list, "Holdfast-Request-Digest", arena_dup_text(arena, who->request_digest));
+        add(list, "Holdfast-Attempt", arena_printf(arena, "%lld", (long long)who->attempt));
+    }
     add(list, "traceparent", arena_dup_text(arena, who->traceparent));
     add(list, "tracestate", arena_dup_text(arena, who->tracestate));
 }

@@ -50,6 +50,8 @@ static void http_tool_send(struct dispatch *d)
                                         .operation_id = d->shown_id,
                                         .run_id = c->run_id,
                                         .epoch = c->epoch,
+                                        .request_digest = c->request_digest,
+                                        .attempt = c->attempt,
                                         .traceparent = c->traceparent,
                                         .tracestate = c->tracestate};
     struct http_header_list list = http_tool_headers(d->outbox->oauth, tool, &who, d->arena);

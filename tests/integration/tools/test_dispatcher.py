@@ -51,6 +51,7 @@ def test_a_hint_is_dispatched_and_wakes_its_run(house, remote):
     assert sent["body"] == '{"step":"b"}' and headers["content-type"] == "application/json"
     assert headers["idempotency-key"] == second and headers["holdfast-operation-id"] == second
     assert headers["holdfast-run-id"] == str(again.run_id) and headers["holdfast-epoch"] == str(again.epoch)
+    assert headers["holdfast-request-digest"] == row.request_digest and headers["holdfast-attempt"] == "1"
     assert headers["x-api-version"] == "7" and "expect" not in headers
 
     wakeups = {json.loads(r.value())["run_id"]: json.loads(r.value())["epoch"] for r in house.read("wakeups", 2)}
