@@ -26,9 +26,10 @@ const struct json_value *admin_audit_target(struct admin *a, const struct json_v
                                             const struct json_value *request);
 
 // Submits one record and waits until a pod has applied it: {"outcome", "run_id", "detail"}. After
-// the monotonic deadline the outcome is WAITING. `dedup` may be NULL.
+// the monotonic deadline the outcome is WAITING. `dedup` may be NULL. `check_order` applies
+// admin_submit_knows_order().
 struct admin_reply admin_submit_confirmed(struct admin *a, struct span record, const char *dedup,
-                                          int64_t deadline_us);
+                                          bool check_order, int64_t deadline_us);
 
 enum bulk_action { BULK_CANCEL, BULK_RETRY, BULK_SKIP };
 // Cancels, retries or skips one page of runs. `request` has filter, and optionally dry_run, limit,

@@ -72,6 +72,9 @@ struct submission;
 MUST_CHECK struct submission *admin_submit_begin(struct admin *a, const char *dedup);
 // Sends each handler's submissions through one partition, also if the configuration lacks it.
 void admin_submit_in_order(struct submission *s);
+// False, with the admin's failure set, if it is unknown whether the record's handler is ordered.
+// Sends nothing.
+MUST_CHECK bool admin_submit_knows_order(struct submission *s, struct span record);
 MUST_CHECK bool admin_submit(struct submission *s, struct span record);
 struct admin_reply admin_submit_end(struct submission *s);
 // Whether a record was sent as unordered because PostgreSQL could not say if its handler is.

@@ -9,6 +9,7 @@
 #include "base/memory.h"
 #include "base/metric.h"
 #include "broker/broker_int.h"
+#include "broker/members.h"
 #include "broker/monitor_int.h"
 #include "broker/offsets_int.h"
 #include "broker/topic_queues_int.h"
@@ -406,6 +407,14 @@ enum broker_result broker_consumer_open(struct broker *broker,
     }
     *ret = c;
     return BROKER_OK;
+}
+
+char *broker_member_id(struct broker_consumer *c)
+{
+    char *id = rd_kafka_memberid(c->rk);
+    char *copy = id != NULL && id[0] != '\0' ? memory_copy_text(id) : NULL;
+    rd_kafka_mem_free(c->rk, id);
+    return copy;
 }
 
 /* librdkafka 2.0 aborts (an assertion on the sticky assignor's state) when a client is destroyed

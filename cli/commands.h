@@ -9,6 +9,7 @@ int command_up(struct invocation *inv);
 int command_run(struct invocation *inv);
 int command_serve(struct invocation *inv);
 int command_list(struct invocation *inv);
+int command_export(struct invocation *inv);
 int command_failures(struct invocation *inv);
 int command_audit(struct invocation *inv);
 int command_status(struct invocation *inv);

@@ -34,6 +34,7 @@
 #include "fence/streams/writer.h"
 #include "net/trace/trace.h"
 #include "outbox/outbox.h"
+#include "pool/ingest/overlap.h"
 #include "pool/pool.h"
 #include "schemas/protect/seal_log.h"
 #include "worker/resume.h"
@@ -41,6 +42,7 @@
 enum {
     TRY_US = 500 * 1000,           // one look at a service that is not up yet
     PROGRESS_US = 5 * 1000 * 1000, // between two lines about the same wait
+    OVERLAP_POLL_US = 1000 * 1000,
     ADMIT_POLL_US = 100 * 1000,
     REGISTER_POLL_US = 5 * 1000,
     SERVICE_TIMEOUT_MS = 2000,
@@ -237,6 +239,20 @@ static bool wait_for_topics(struct pod *pod, const sigset_t *signals, const char
     return !pod->asked_to_end;
 }
 
+// Precedes wait_for_topics(), which would tie the database to a prefix that has to be changed.
+static bool wait_for_other_installation(struct pod *pod, const sigset_t *signals)
+{
+    int64_t told_us = 0;
+    int failures = 0;
+    struct text why CLEANUP(text_free) = TEXT_EMPTY;
+    while (!pod->asked_to_end && !overlap_allows_start(pod->broker, pod->cfg, &failures, &why)) {
+        set_waiting(pod, "another installation may use these topics or groups: holdfast doctor");
+        tell_progress("topics and groups of its own", why.p, &told_us);
+        pod->asked_to_end = asked_to_end(pod, signals, OVERLAP_POLL_US);
+    }
+    return !pod->asked_to_end;
+}
+
 static bool wait_for_kafka(struct pod *pod, const sigset_t *signals)
 {
     const struct broker_hooks hooks = {.log = on_kafka_log, .error = on_kafka_error};
@@ -257,7 +273,8 @@ static bool wait_for_kafka(struct pod *pod, const sigset_t *signals)
     pod->embedded_broker = broker_cluster_is_mock(cluster);
     if (!pod->embedded_broker)
         pod->health = broker_health_start(pod->broker, pod->cfg);
-    return wait_for_topics(pod, signals, cluster);
+    return (pod->embedded_broker || wait_for_other_installation(pod, signals)) &&
+           wait_for_topics(pod, signals, cluster);
 }
 
 static void tell_durability(const struct durability *durable)

@@ -128,6 +128,7 @@ const struct command command_table[] = {
          {"deadline", 0, "TIME", "fail the run if it has not finished by then (RFC 3339)"},
          {"concurrency-key", 0, "KEY", "limit how many runs with this key are active at once"},
          {"ordered", 0, NULL, "the task is ordered or debounced; needed only without PostgreSQL"},
+         {"check-order", 0, NULL, "submit nothing if it is unknown whether a task is ordered"},
          {"concurrency-limit", 0, "N", "the limit for --concurrency-key (default: 1)"},
          {"max-attempts", 0, "N", "attempts before the run fails (default: the handler's)"},
          {"cancel-previous", 0, NULL, "cancel the task's active run instead of being refused"},
@@ -164,6 +165,12 @@ const struct command command_table[] = {
              {"limit", 'n', "N", "show at most N runs (default: 50)"}),
      EXAMPLES_AND_JSON({"holdfast list --status failed --ended-since 2h", "recent failures"},
                        {"holdfast list --label customer=acme --json", "one customer's runs"})},
+    {"export", "", 0, 0, command_export, "print the events that ended stored runs, oldest first",
+     "Prints JSON Lines in the form of the results topic, with the fields of results.include.\n"
+     "Masks apply. The event_id differs from the published one, so deduplicate by run_id.\n"
+     "Needs a worker or operator login.",
+     OPTIONS(OPTIONS_FILTER, OPTION_LATEST),
+     EXAMPLES({"holdfast export --ended-since 30d >events.jsonl", "rebuild a consumer"})},
     {"failures", "", 0, 0, command_failures,
      "group failed runs, failing runs and failing calls by error",
      "Errors that differ only in numbers and IDs form one group. The largest group comes first.\n"
@@ -683,7 +690,8 @@ const struct command command_table[] = {
      "send dead letters to their topic again (operator)",
      "Fix the cause first, or pass a corrected record. Needs --reason. The record gets a new "
      "request ID\n"
-     "derived from the original, so repeating a successful replay does nothing.",
+     "derived from the original, so repeating a successful replay does nothing. Warns if an\n"
+     "ordered or debounced task now follows a later event of its key.",
      OPTIONS(
          {"record", 0, "FILE", "send this JSON record instead (\"-\": standard input)"},
          {"search", 0, "TEXT", "instead of IDs: those whose key, topic, reason or detail has TEXT"},

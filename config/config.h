@@ -173,6 +173,11 @@ void config_print_example(struct text *t);
 /* Whether ingest.dedup_topics names this topic. Thread: any. */
 bool config_dedups_topic(const struct config *cfg, struct span topic);
 
+/* Whether a topic that is not a source's accepts submissions, or the other types of record.
+ * Thread: any. */
+bool config_topic_takes_tasks(const struct config *cfg, struct span topic);
+bool config_topic_takes_controls(const struct config *cfg, struct span topic);
+
 /* What results.include selects. Every item selects the details. Thread: any. */
 bool config_includes_details(const struct config *cfg);
 bool config_includes_label(const struct config *cfg, struct span name);
@@ -203,12 +208,18 @@ bool config_is_selector(const char *text);
 bool config_selector_needs_value(const char *selector);
 /* Whether filter_value or filter_values has this text. Thread: any. */
 bool config_filter_matches(const struct config_topic_source *source, struct span text);
+/* Whether the source selects a tenant or options of its runs, which needs release 0.8.0. */
+bool config_source_selects_fields(const struct config_topic_source *source);
 /* Whether release 0.3.0 would understand the source. Thread: any. */
 bool config_source_is_basic(const struct config_topic_source *source);
 /* Whether one of the source's selectors needs the record's key decoded. Thread: any. */
 bool config_source_selects_key(const struct config_topic_source *source);
 /* Takes the next item of a comma-separated list, without blanks around it. False: none is left. */
 bool config_next_item(const char **list, struct span *ret);
+/* The same for name=value pairs. The value is the null span if the item has no "=". */
+bool config_next_pair(const char **list, struct span *ret_name, struct span *ret_value);
+/* The first value of that name in such a list, or the null span. */
+struct span config_pair_value(const char *list, struct span name);
 
 /* Converts a duration with units, such as "30s" or "1h30m", to milliseconds. Returns false if it is
  * not a whole number of them. Thread: any. */

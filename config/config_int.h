@@ -121,6 +121,7 @@ const char *config_place(const struct config *cfg, const char *section, const ch
 void config_check_rules(struct loading *l);
 void config_check_dedup(struct loading *l);
 void config_check_include(struct loading *l);
+void config_check_control_topics(struct loading *l);
 void config_check_formats(struct loading *l);
 void config_check_schedule_names(struct loading *l, const struct config_handler *handlers,
                                  size_t n);

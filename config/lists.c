@@ -21,6 +21,7 @@ static const struct list {
 } lists[] = {
     {"handler", "env", WORDS},
     {"handler", "mask", POINTERS},
+    {"ingest", "control_tenants", NAMES},
     {"ingest", "dedup_topics", NAMES},
     {"ingest", "tenants", NAMES},
     {"privacy", "mask", POINTERS},
@@ -31,7 +32,9 @@ static const struct list {
     {"schema_registry", "headers", PHRASES},
     {"schema_registry", "oauth_scope", WORDS},
     {"schema_registry", "url", NAMES},
+    {"source", "allowed_tenants", NAMES},
     {"source", "filter_values", PHRASES},
+    {"source", "labels_from", NAMES},
     {"tool", "env", WORDS},
     {"tool", "final_errors", WORDS},
     {"tool", "mask", POINTERS},

@@ -252,6 +252,13 @@ NAMED(source, tombstones, CHOICE, "skip", 0, 0, "skip|include|only", 0, "Whether
 NAMED(source, connect_types, CHOICE, "warn", 0, 0, "warn|all|none", 0, "Which logical types of Kafka Connect and Debezium become strings. Use all for a new source; see [Kafka Connect types](sources.md#kafka-connect-types)")
 NAMED(source, start_time, TEXT, "", 0, 0, "", 0, "Skip events with a Kafka timestamp before this time, such as 2026-12-01T09:30:00Z. Empty: start at the oldest event")
 NAMED(source, tenant, TEXT, "default", 0, 0, "", 0, "The tenant of the tasks")
+NAMED(source, tenant_from, TEXT, "", 0, 0, "", 0, "Instead of tenant: where to find it, written like task_id. An event without one becomes a dead letter")
+NAMED(source, allowed_tenants, TEXT, "", 0, 0, "", 0, "The tenants that tenant_from may find, separated by commas. Empty: any")
+NAMED(source, labels_from, TEXT, "", 0, 0, "", 0, "start, signal_or_start: the run's labels, as NAME=SELECTOR pairs separated by commas")
+NAMED(source, priority_from, TEXT, "", 0, 0, "", 0, "start, signal_or_start: where to find the run's priority")
+NAMED(source, concurrency_key_from, TEXT, "", 0, 0, "", 0, "start, signal_or_start: where to find the run's concurrency key. An event without one becomes a dead letter")
+NAMED(source, concurrency_limit, INT, "1", 1, 1000000, "", 0, "The limit for that key")
+NAMED(source, not_before_from, TEXT, "", 0, 0, "", 0, "start, signal_or_start: where to find the [time](messages.md#times) before which the run does not start")
 NAMED(source, max_attempts, INT, "0", 0, 1000, "", 0, "Attempts before a run fails. 0: the handler's max_attempts")
 NAMED(source, format, CHOICE, "json", 0, 0, "json|avro|bytes", 0,
       "json: JSON or MessagePack. avro: decoded with schema_registry. bytes: passed on undecoded. See [Formats](sources.md#formats)")

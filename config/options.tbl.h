@@ -103,6 +103,9 @@ OPTION(ingest, max_bytes, INT, "67108864", 1, 1000000000000, "bytes", 0,
        "Memory limit for records that are read but not yet stored or dead-lettered. A record takes a few times its size in Kafka. Partitions pause at the limit, and a larger record is processed alone. The default shrinks under a [memory limit](limits.md#pod-memory) below 4 GiB")
 OPTION(ingest, control_topic, TEXT, "", 0, 0, "", 0,
        "Full name of a separate topic for cancel, retry and signal records, so that they can have their own ACLs. Empty: the tasks topic")
+OPTION(ingest, control_tenants, TEXT, "", 0, 0, "", 0,
+       "Control topics that accept the records of one tenant only, as topic=tenant pairs separated by commas. "
+       "A topic that ingest.tenants also names takes both tasks and controls")
 OPTION(ingest, tenants, TEXT, "", 0, 0, "", 0,
        "Additional task topics and the tenant that owns each, as topic=tenant pairs separated by commas")
 OPTION(ingest, dedup_topics, TEXT, "", 0, 0, "", 0,

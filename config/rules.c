@@ -114,6 +114,7 @@ void config_check_rules(struct loading *l)
     config_check_routes(l);
     config_check_dedup(l);
     config_check_include(l);
+    config_check_control_topics(l);
     check_redis(l);
     config_check_formats(l);
     check_admin(l);

@@ -71,7 +71,7 @@ struct config_ingest {
     int64_t max_due, max_ready;
     int64_t batch;
     int64_t max_bytes;
-    const char *control_topic, *control_tenant;
+    const char *control_topic, *control_tenants;
     const char *tenants;
     const char *dedup_topics;
     bool ignore_unknown_fields;

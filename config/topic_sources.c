@@ -6,7 +6,7 @@
 
 #define TOPIC_CHARACTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_.-"
 
-enum { MAX_SOURCES = 100 };
+enum { MAX_SOURCES = 100, MAX_LABELS = 32 };
 
 struct source_check {
     struct loading *loading;
@@ -38,6 +38,7 @@ static bool is_reserved_topic(struct loading *l, const char *topic)
         if (same(topic, arena_printf(l->arena, "%s%s", l->cfg->topics.prefix, own[i])))
             return true;
     return (topic[0] != '\0' && same(topic, l->cfg->ingest.control_topic)) ||
+           config_lists_topic(l->cfg->ingest.control_tenants, span_of(topic)) ||
            config_lists_topic(l->cfg->ingest.tenants, span_of(topic));
 }
 
@@ -77,6 +78,11 @@ static void check_action(const struct source_check *c, const struct config_topic
     } rules[] = {
         {"handler", START | EITHER, START | EITHER},
         {"max_attempts", START | EITHER, 0},
+        {"labels_from", START | EITHER, 0},
+        {"priority_from", START | EITHER, 0},
+        {"concurrency_key_from", START | EITHER, 0},
+        {"concurrency_limit", START | EITHER, 0},
+        {"not_before_from", START | EITHER, 0},
         {"task_id", START | SIGNAL | EITHER | CANCEL, SIGNAL | EITHER | CANCEL},
         {"task_id_prefix", START | SIGNAL | EITHER | CANCEL, 0},
         {"signal", SIGNAL | EITHER, SIGNAL | EITHER},
@@ -124,6 +130,7 @@ static void check_tombstones(const struct source_check *c, const struct config_t
     const char *const selectors[][2] = {
         {"task_id", s->task_id},     {"dedup_key", s->dedup_key},
         {"event_key", s->event_key}, {"operation_key", s->operation_key},
+        {"tenant_from", s->tenant_from}, {"concurrency_key_from", s->concurrency_key_from},
         {"remote_id", s->remote_id}, {"filter", s->tombstones == TOMBSTONES_ONLY ? s->filter : ""}};
     for (size_t i = 0; s->tombstones != TOMBSTONES_SKIP && i < COUNT_OF(selectors); i++)
         require(c, !config_selector_needs_value(selectors[i][1]), selectors[i][0],
@@ -155,6 +162,45 @@ static void check_filter_values(const struct source_check *c, const struct confi
                   config_place(cfg, c->section, "filter_values"), c->section);
 }
 
+static void check_labels(const struct source_check *c, const struct config_topic_source *s)
+{
+    struct span name, selector;
+    size_t n = 0;
+    for (const char *list = s->labels_from;
+         n <= MAX_LABELS && config_next_pair(&list, &name, &selector); n++) {
+        struct arena *arena = c->loading->arena;
+        bool is_pair = is_word(arena_dup_text(arena, name), TOPIC_CHARACTERS ":/", 320) &&
+                       selector.n > 0 && config_is_selector(arena_dup_text(arena, selector));
+        require(c, is_pair, "labels_from", "must be NAME=SELECTOR pairs, such as shop=/shop_id");
+        require(c, !is_pair || config_pair_value(s->labels_from, name).p == selector.p,
+                "labels_from", "names a label twice");
+    }
+    require(c, n <= MAX_LABELS, "labels_from", "may have at most 32 labels");
+}
+
+static void check_selected_fields(const struct source_check *c, const struct config_topic_source *s)
+{
+    const struct config *cfg = c->loading->cfg;
+    const char *const selectors[][2] = {{"tenant_from", s->tenant_from},
+                                        {"priority_from", s->priority_from},
+                                        {"concurrency_key_from", s->concurrency_key_from},
+                                        {"not_before_from", s->not_before_from}};
+    for (size_t i = 0; i < COUNT_OF(selectors); i++)
+        require(c, !*selectors[i][1] || config_is_selector(selectors[i][1]), selectors[i][0],
+                CONFIG_SELECTOR_HELP);
+    require(c, !*s->tenant_from || config_setting(cfg, c->section, "tenant") == NULL, "tenant_from",
+            "and tenant cannot both be set");
+    require(c, !*s->allowed_tenants || *s->tenant_from, "allowed_tenants", "needs tenant_from");
+    require(c, s->concurrency_limit == 1 || *s->concurrency_key_from, "concurrency_limit",
+            "needs concurrency_key_from");
+    struct span tenant;
+    bool names = true;
+    for (const char *list = s->allowed_tenants; config_next_item(&list, &tenant);)
+        names = names && tenant.n <= 64 && strspn(tenant.p, TOPIC_CHARACTERS ":") >= tenant.n;
+    require(c, names, "allowed_tenants", "must be names of tenants, separated by commas");
+    check_labels(c, s);
+}
+
 static void check_options(const struct source_check *c, struct config_topic_source *s)
 {
     static const char name[] = "must be 1 to 64 characters out of A-Z a-z 0-9 _ . : -";
@@ -184,6 +230,7 @@ static void check_options(const struct source_check *c, struct config_topic_sour
             "dedup_key", "needs task_id, because a resent event has a new position");
     require(c, !*s->filter || config_is_selector(s->filter), "filter", selector);
     check_filter_values(c, s);
+    check_selected_fields(c, s);
     require(c, !*s->start_time || parse_start(s), "start_time",
             "must be a time with a zone, such as 2026-12-01T09:30:00Z");
 }
@@ -221,7 +268,8 @@ static void check_pair(const struct source_check *c, const struct config_topic_s
                              "sources different filters, or set fan_out = true",
                              earlier->name));
     if (s->action == ACTION_START && earlier->action == ACTION_START &&
-        same(s->tenant, earlier->tenant) && same(s->task_id_prefix, earlier->task_id_prefix) &&
+        (same(s->tenant, earlier->tenant) || *s->tenant_from || *earlier->tenant_from) &&
+        same(s->task_id_prefix, earlier->task_id_prefix) &&
         (same(s->task_id, "position")
              ? same(earlier->task_id, "position") && same_topic && (s->fan_out || earlier->fan_out)
              : !same(earlier->task_id, "position")))

@@ -32,6 +32,8 @@ static struct span without_input_keys(struct span reject, struct arena *arena)
     json_put_text(b, o, "reason", reason);
     json_put_text(b, o, "place", (struct span){place.p, (size_t)(deeper - place.p)});
     json_put_text(b, o, "detail", SPAN_LIT("a value cannot be stored; see holdfast dlq list"));
+    if (json_bool(json_get(v, "control")))
+        json_put_bool(b, o, "control", true);
     return json_build(b, o);
 }
 

@@ -15,6 +15,7 @@
 #include "schemas/codec/canon.h"
 #include "schemas/messages/kafka_record.h"
 #include "schemas/messages/publication.h"
+#include "schemas/messages/selector.h"
 #include "schemas/messages/source.h"
 
 enum { FLUSH_MS = 30000, CONFIRM_MS = 5000, HASH_CHARS = 32 };
@@ -48,15 +49,6 @@ static bool send_message(struct admin *a, const struct broker_message *message)
         admin_fail(a, OUTCOME_KAFKA_ERROR, "run holdfast topics check; replaying again is safe",
                    "Kafka: %s", d.error.text);
     return sent;
-}
-
-// An ordered handler refuses a record that is keyed by its task ID.
-static bool needs_order(struct admin *a, const struct stored_letter *letter,
-                        const struct message *m)
-{
-    return m->type == MESSAGE_SUBMIT &&
-           (admin_keeps_order(a, &(struct ordered_handlers){0}, m->handler) ||
-            span_eq_text(letter->facts.detail, DEAD_DETAIL_UNORDERED));
 }
 
 // Sends JSON. Of the original headers, only the trace context, the reply headers and the record of
@@ -141,6 +133,54 @@ static const char *original_hash(const struct stored_letter *letter, const char 
     return digest.p + digest.n - HASH_CHARS;
 }
 
+// The warning for a replay that follows a later event of its key, or the null span.
+static struct span order_warning(struct admin *a, const struct stored_letter *letter,
+                                 struct message m, const char *key_by)
+{
+    kafka_record_restore(&letter->record, a->arena, &m);
+    struct span key = key_by[0] == '\0'
+                          ? SPAN_LIT("")
+                          : selector_text(key_by, m.input_value, m.kafka_record_value, a->arena);
+    if (span_is_null(key))
+        return SPAN_NULL;
+    const struct json_value *query = value_with_text(a->arena, NULL, "tenant", m.tenant_id);
+    query = value_with_text(a->arena, query, "handler", m.handler);
+    query = value_with_text(a->arena, query, "key", key);
+    query = value_with_text(a->arena, query, "request_key", m.request_key);
+    query = value_with_integer(a->arena, query, "sent_ms", letter->facts.timestamp_ms);
+    struct admin_reply found = admin_query(a, &record_replay, query);
+    if (found.error != NULL)
+        return span_of(arena_printf(a->arena, "its order was not checked: %s", found.error));
+    struct span later = value_text(found.value, "later_task");
+    if (span_is_null(later))
+        return SPAN_NULL;
+    return span_of(arena_printf(a->arena,
+                                "task %s is out of order: it runs after task %s, a later event of "
+                                "its key",
+                                m.task_id.p, later.p));
+}
+
+// `query` finds the request. The reply's note is a warning.
+static struct admin_reply send_request(struct admin *a, const struct stored_letter *letter,
+                                       const struct message *m, struct span key,
+                                       const struct json_value *query)
+{
+    struct handler_order order = {0};
+    if (m->type == MESSAGE_SUBMIT)
+        order = admin_handler_order(a, &(struct ordered_handlers){0}, m->handler);
+    // An ordered handler refuses a record that is keyed by its task ID.
+    if (order.keeps_order ||
+        (m->type == MESSAGE_SUBMIT && span_eq_text(letter->facts.detail, DEAD_DETAIL_UNORDERED)))
+        key = m->handler;
+    if (!produce(a, letter, key, message_record(m, a->arena)))
+        return a->failure;
+    struct admin_reply reply =
+        admin_await_request(a, query, clock_deadline_us(CONFIRM_MS * CLOCK_MS));
+    if (order.keeps_order && (reply.outcome == OUTCOME_CREATED || reply.outcome == OUTCOME_WAITING))
+        reply.note = order_warning(a, letter, *m, order.key_by);
+    return reply;
+}
+
 static struct admin_reply replay_request(struct admin *a, const struct stored_letter *letter,
                                          const struct json_value *record, const char *hash)
 {
@@ -171,18 +211,20 @@ static struct admin_reply replay_request(struct admin *a, const struct stored_le
             return found;
         const struct json_value *earlier = json_get(found.value, "request");
         if (!json_is(earlier, JSON_OBJECT))
-            return produce(a, letter, needs_order(a, letter, &message) ? message.handler : raw.key,
-                           message_record(&message, a->arena))
-                       ? admin_await_request(a, query, clock_deadline_us(CONFIRM_MS * CLOCK_MS))
-                       : a->failure;
+            return send_request(a, letter, &message, raw.key, query);
         if (outcome_class(admin_request_reply(a, earlier).outcome) == CLASS_DONE)
             return admin_request_reply(
                 a, value_with_text(a->arena, earlier, "outcome", SPAN_LIT("duplicate")));
     }
 }
 
-static struct span own_topic(struct admin *a, bool is_control)
+static struct span own_topic(struct admin *a, bool is_control, struct span tenant)
 {
+    struct span topic, owner;
+    for (const char *list = a->cfg->ingest.control_tenants;
+         is_control && config_next_pair(&list, &topic, &owner);)
+        if (span_eq(owner, tenant))
+            return arena_dup(a->arena, topic);
     return span_of(is_control && a->cfg->ingest.control_topic[0] != '\0'
                        ? a->cfg->ingest.control_topic
                        : arena_printf(a->arena, "%stasks", a->cfg->topics.prefix));
@@ -236,7 +278,7 @@ static struct admin_reply replay_event(struct admin *a, struct stored_letter let
     // A cancel or signal that waited in vain is stored as the request, not as the event.
     if (span_eq_text(letter.facts.reason, "missing")) {
         const char *hash = original_hash(&letter, fan_out_source_of(a, letter.parsed), a->arena);
-        letter.facts.topic = own_topic(a, true);
+        letter.facts.topic = own_topic(a, true, value_text(letter.parsed, "tenant_id"));
         return replay_request(
             a, &letter,
             span_is_null(corrected) ? letter.parsed : envelope_object(corrected, a->arena), hash);
@@ -276,7 +318,7 @@ static struct admin_reply replay_event(struct admin *a, struct stored_letter let
         (struct raw_header){SPAN_LIT(KAFKA_RECORD_HEADER), message.kafka_record};
     letter.record.headers = headers;
     letter.record.n_headers = event.n_headers + 1;
-    letter.facts.topic = own_topic(a, message.type != MESSAGE_SUBMIT);
+    letter.facts.topic = own_topic(a, message.type != MESSAGE_SUBMIT, message.tenant_id);
     return replay_request(a, &letter, envelope_object(message_record(&message, a->arena), a->arena),
                           hash);
 }
@@ -290,7 +332,7 @@ static struct admin_reply replay_letter(struct admin *a, struct span id,
     if (span_eq_text(letter.facts.reason, dead_reason_word(DEAD_NOT_PUBLISHED)))
         return replay_publication(a, id, &letter, corrected != NULL);
     if (letter.facts.offset < 0) { // a request of the API or a command; its letter identifies it
-        letter.facts.topic = own_topic(a, true);
+        letter.facts.topic = own_topic(a, true, value_text(letter.parsed, "tenant_id"));
         letter.facts.partition = -1 - letter.record.partition;
         letter.facts.offset = letter.record.offset;
         letter.facts.timestamp_ms = letter.record.timestamp_ms;

@@ -13,6 +13,7 @@
 #include "fence/calls/admin.h"
 #include "fence/calls/failover.h"
 
+#include <poll.h>
 #include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
@@ -28,6 +29,7 @@
 #include "fence/streams/trial.h"
 #include "pool/handlers/library.h"
 #include "pool/ingest/ingest.h"
+#include "pool/ingest/overlap.h"
 #include "pool/ingest/registry.h"
 #include "schemas/messages/intent.h"
 
@@ -919,6 +921,31 @@ static void check_registry(struct doctor *d)
          "start the registry, or correct [schema_registry]");
 }
 
+// NULL if Kafka or PostgreSQL does not answer, which other checks report.
+static const struct json_value *foreign_members(struct doctor *d, const struct json_value *members)
+{
+    return members != NULL ? admin_query(d->admin, &query_foreign_members, members).value : NULL;
+}
+
+static void check_overlap(struct doctor *d, struct broker *broker)
+{
+    enum { STORE_ID_MS = 3000 }; // a pod that has just joined needs this long to store its ID
+    const struct json_value *members = NULL;
+    if (d->shards == 0 || !overlap_members(broker, d->cfg, KAFKA_MS, d->arena, &members, NULL))
+        return;
+    const struct json_value *reply = foreign_members(d, members);
+    if (overlap_explain(d->cfg, reply, d->arena).problem != NULL) {
+        (void)poll(NULL, 0, STORE_ID_MS);
+        reply = foreign_members(d, members);
+    }
+    struct overlap overlap = overlap_explain(d->cfg, reply, d->arena);
+    bool is_new = json_bool(json_get(reply, "is_new"));
+    if (overlap.problem != NULL)
+        found(d, is_new ? VERDICT_FAIL : VERDICT_WARN, "kafka.overlap", overlap.fix, "%s%s",
+              overlap.problem, is_new ? "; this database is new, so its pods wait"
+                                      : "; or it is a pod that was killed as it started");
+}
+
 static void check_kafka(struct doctor *d)
 {
     struct text errors CLEANUP(text_free) = TEXT_EMPTY;
@@ -952,6 +979,7 @@ static void check_kafka(struct doctor *d)
         found(d, VERDICT_FAIL, "kafka.cluster",
               "correct kafka.bootstrap.servers, or accept the move with holdfast failover kafka",
               "the stored records came from cluster %s, so pods read none from this one", known.p);
+    check_overlap(d, broker);
     check_topics(d, broker);
 }
 

@@ -17,27 +17,32 @@ static void read_declarations(struct admin *a, struct ordered_handlers *cache)
                     fence_known(a->lane, SPAN_LIT("handler"), a->arena, &known, &n) != OUTCOME_OK;
     if (cache->failed)
         return;
-    cache->names = arena_array(a->arena, n + 1, sizeof *cache->names);
+    cache->declared = arena_array(a->arena, n + 1, sizeof *cache->declared);
     for (size_t i = 0; i < n; i++) {
         const struct json_value *declaration = NULL;
         struct json_error error;
         if (!json_parse(known[i].declaration.text, NULL, a->arena, &declaration, &error))
             continue;
         const struct json_value *flow = json_get(declaration, "flow");
-        if (json_bool(json_get(flow, "ordered")) || json_get(flow, "debounce_ms") != NULL)
-            cache->names[cache->n++] = known[i].name;
+        struct span key_by = json_text(json_get(flow, "key_by"));
+        cache->declared[cache->n++] = (struct handler_order){
+            .handler = known[i].name,
+            .keeps_order =
+                json_bool(json_get(flow, "ordered")) || json_get(flow, "debounce_ms") != NULL,
+            .key_by = key_by.n > 0 ? key_by.p : ""};
     }
 }
 
-bool admin_keeps_order(struct admin *a, struct ordered_handlers *cache, struct span handler)
+struct handler_order admin_handler_order(struct admin *a, struct ordered_handlers *cache,
+                                         struct span handler)
 {
     const struct config_handler *h = config_handler(a->cfg, handler.p);
     if (h != NULL && (h->kind != HANDLER_WORKER || config_keeps_order(h)))
-        return config_keeps_order(h);
+        return (struct handler_order){span_of(h->name), config_keeps_order(h), h->key_by};
     if (!cache->read)
         read_declarations(a, cache);
     for (size_t i = 0; i < cache->n; i++)
-        if (span_eq(cache->names[i], handler))
-            return true;
-    return false;
+        if (span_eq(cache->declared[i].handler, handler))
+            return cache->declared[i];
+    return (struct handler_order){.key_by = ""};
 }

@@ -73,6 +73,23 @@ const char *admin_submit_check(const struct config *cfg, const char *dedup, stru
     return decode(cfg, dedup, &record, arena, &m);
 }
 
+bool admin_submit_knows_order(struct submission *s, struct span record)
+{
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
+    struct message m;
+    if (s->ordered || decode(s->admin->cfg, s->dedup, &record, arena, &m) != NULL ||
+        m.type != MESSAGE_SUBMIT ||
+        !span_is_null(admin_handler_order(s->admin, &s->handlers, m.handler).handler))
+        return true;
+    const char *why = s->handlers.failed                      ? "PostgreSQL did not answer"
+                      : s->admin->cfg->postgres.dsn[0] == '\0' ? "postgres.dsn is not set"
+                                                              : "no pod has declared it";
+    admin_fail(s->admin, OUTCOME_NOT_ALLOWED,
+               "try again later, or pass --ordered if it is; nothing was submitted",
+               "it is not known whether handler %s is ordered: %s", m.handler.p, why);
+    return false;
+}
+
 // The key is the task's id, so that the records of one task stay in order.
 bool admin_submit(struct submission *s, struct span record)
 {
@@ -89,7 +106,7 @@ bool admin_submit(struct submission *s, struct span record)
     // Runs with a concurrency key start in the order in which they arrive.
     struct span key = span_is_null(m.concurrency_key) ? m.task_id : m.concurrency_key;
     if (m.type == MESSAGE_SUBMIT &&
-        (s->ordered || admin_keeps_order(s->admin, &s->handlers, m.handler)))
+        (s->ordered || admin_handler_order(s->admin, &s->handlers, m.handler).keeps_order))
         key = m.handler;
     struct broker_message message = {
         .topic = s->topic, .partition = BROKER_BY_KEY, .key = key, .value = record};

@@ -76,7 +76,7 @@ struct admin_reply admin_await_request(struct admin *a, const struct json_value 
 }
 
 struct admin_reply admin_submit_confirmed(struct admin *a, struct span record, const char *dedup,
-                                          int64_t deadline_us)
+                                          bool check_order, int64_t deadline_us)
 {
     const struct raw_record raw = {.cluster = SPAN_LIT(""), .topic = SPAN_LIT(""), .value = record};
     struct message message;
@@ -89,7 +89,8 @@ struct admin_reply admin_submit_confirmed(struct admin *a, struct span record, c
     struct submission *s = admin_submit_begin(a, dedup);
     if (s == NULL)
         return a->failure;
-    bool queued = admin_submit_keep_receipts(s) && admin_submit(s, record);
+    bool queued = (!check_order || admin_submit_knows_order(s, record)) &&
+                  admin_submit_keep_receipts(s) && admin_submit(s, record);
     struct admin_reply sent = admin_submit_end(s);
     if (!queued)
         return a->failure;

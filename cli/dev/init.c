@@ -83,18 +83,31 @@ static void print_installation(const struct language *language, struct arena *ar
     printf("  %s\n", language->install);
 }
 
-static void print_next_steps(const struct language *language, struct arena *arena)
+/* False if there already is one, which may be meant for production. */
+static bool write_config(struct arena *arena)
+{
+    static const struct template_file config = {
+        .path = "holdfast.conf",
+        .text = "; Adds the handler, the request and other details to result events.\n"
+                "[results]\ninclude = details\n"};
+    if (access(config.path, F_OK) == 0 || !write_file(&config, arena))
+        return false;
+    printf("wrote %s\n", config.path);
+    return true;
+}
+
+static void print_next_steps(const struct language *language, bool has_config, struct arena *arena)
 {
     if (!process_run((const char *const[]){"sh", "-c", language->installed, NULL}, NULL,
                      "/dev/null"))
         print_installation(language, arena);
-    printf("\nTest and start the application:\n  %s\n  holdfast up %s\n\n"
+    printf("\nTest and start the application:\n  %s\n  holdfast up %s%s\n\n"
            "In another terminal, in this folder:\n"
            "  holdfast submit --task e1 --dedup task_id --handler expense "
            "--input '{\"cents\": 9900}'\n"
            "  holdfast signal e1 approved\n"
            "  holdfast wait e1\n",
-           language->test, language->app);
+           language->test, language->app, has_config ? " --config holdfast.conf" : "");
 }
 
 /* C has no SDK: its project is a saga with its test, and a plugin with two Kafka clients. */
@@ -136,7 +149,7 @@ int command_init(struct invocation *inv)
             continue;
         if (!write_project(languages[i].name, arena))
             return EXIT_CANNOT_RUN;
-        print_next_steps(&languages[i], arena);
+        print_next_steps(&languages[i], write_config(arena), arena);
         return EXIT_HOLDS;
     }
     return say_usage(inv, "LANGUAGE must be c, python, typescript, go or java");

@@ -85,7 +85,7 @@ static struct span signed_record(const struct api_call *c, const struct json_val
 
 static struct admin_reply submit(struct api_call *c)
 {
-    return admin_submit_confirmed(c->admin, signed_record(c, c->body), NULL,
+    return admin_submit_confirmed(c->admin, signed_record(c, c->body), NULL, false,
                                   clock_deadline_us(CONFIRM_SECONDS * CLOCK_SECOND));
 }
 

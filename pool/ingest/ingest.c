@@ -10,6 +10,7 @@
 #include "base/stop_point.h"
 #include "pool/ingest/held_int.h"
 #include "pool/ingest/ingest.h"
+#include "pool/ingest/overlap_watch_int.h"
 #include "pool/ingest/peers_int.h"
 #include "pool/ingest/progress_int.h"
 #include "pool/ingest/record_int.h"
@@ -50,39 +51,10 @@ struct ingest {
 
 /* ---- topics that belong to a tenant: ingest.tenants = "topic=tenant, topic=tenant" ---- */
 
-static struct span trimmed(const char *from, const char *to)
-{
-    while (from < to && (*from == ' ' || *from == '\t'))
-        from++;
-    while (to > from && (to[-1] == ' ' || to[-1] == '\t'))
-        to--;
-    return (struct span){from, (size_t)(to - from)};
-}
-
-/* Walks the list; false at its end. */
-static bool next_tenant(const char **at, struct span *ret_topic, struct span *ret_tenant)
-{
-    while (**at != '\0') {
-        const char *from = *at, *end = from + strcspn(from, ",");
-        const char *equals = memchr(from, '=', (size_t)(end - from));
-        *at = *end == ',' ? end + 1 : end;
-        if (equals == NULL)
-            continue;
-        *ret_topic = trimmed(from, equals);
-        *ret_tenant = trimmed(equals + 1, end);
-        return true;
-    }
-    return false;
-}
-
 struct span tenant_of(const struct config *cfg, struct span topic)
 {
-    const char *at = cfg->ingest.tenants;
-    struct span name, tenant;
-    while (next_tenant(&at, &name, &tenant))
-        if (span_eq(name, topic))
-            return tenant;
-    return SPAN_NULL;
+    struct span tenant = config_pair_value(cfg->ingest.tenants, topic);
+    return span_is_null(tenant) ? config_pair_value(cfg->ingest.control_tenants, topic) : tenant;
 }
 
 static void add_topic(const char *topics[INGEST_TOPICS_MAX], size_t *n, const char *topic)
@@ -97,7 +69,7 @@ static void add_topic(const char *topics[INGEST_TOPICS_MAX], size_t *n, const ch
 size_t ingest_topics(const struct config *cfg, const char *ret[INGEST_TOPICS_MAX],
                      struct arena *arena)
 {
-    const char *at = cfg->ingest.tenants;
+    const char *lists[] = {cfg->ingest.tenants, cfg->ingest.control_tenants};
     struct span name, tenant;
     size_t n = 0;
     ret[n++] = arena_printf(arena, "%stasks", cfg->topics.prefix);
@@ -105,8 +77,10 @@ size_t ingest_topics(const struct config *cfg, const char *ret[INGEST_TOPICS_MAX
         ret[n++] = cfg->ingest.control_topic;
     for (size_t i = 0; i < cfg->n_sources; i++)
         add_topic(ret, &n, cfg->sources[i].topic);
-    while (next_tenant(&at, &name, &tenant))
-        add_topic(ret, &n, arena_dup_text(arena, name));
+    for (size_t i = 0; i < COUNT_OF(lists); i++)
+        while (config_next_pair(&lists[i], &name, &tenant))
+            if (!span_is_null(tenant))
+                add_topic(ret, &n, arena_dup_text(arena, name));
     return n;
 }
 
@@ -116,12 +90,10 @@ size_t ingest_topics(const struct config *cfg, const char *ret[INGEST_TOPICS_MAX
  * cancel. */
 static void check_topic(const struct pool *p, struct task_record *r)
 {
-    const char *control = p->cfg->ingest.control_topic;
-    if (control[0] == '\0' || !span_is_null(r->reject))
-        return;
-    bool on_control = strcmp(r->raw->topic, control) == 0;
-    bool is_control = r->message.type != MESSAGE_SUBMIT;
-    if (on_control != is_control)
+    bool belongs = r->message.type == MESSAGE_SUBMIT
+                       ? config_topic_takes_tasks(p->cfg, r->origin.topic)
+                       : config_topic_takes_controls(p->cfg, r->origin.topic);
+    if (!belongs && span_is_null(r->reject))
         record_reject(r, REJECT_NOT_SUPPORTED, SPAN_LIT("/type"),
                       span_of(arena_printf(r->arena, "\"%s\" records do not belong on topic %s",
                                            message_type_word(r->message.type), r->raw->topic)));
@@ -381,6 +353,7 @@ static void look_around(struct ingest *in)
         in->letters_us = now_us + CLOCK_SECOND;
     }
     dead_hold_back(p->dead, in->consumer);
+    overlap_note_consumer(p->overlap, OVERLAP_INGEST, in->consumer);
     metric_set(METRIC_QUEUE_LENGTH, LABELS("records"), (double)queue_len(p->records));
     metric_set(METRIC_QUEUE_LENGTH, LABELS("dead-letters"), (double)dead_waiting(p->dead));
     metric_set(METRIC_INGEST_BYTES, NO_LABELS, (double)atomic_load(&p->record_bytes));

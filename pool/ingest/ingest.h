@@ -12,7 +12,7 @@ enum { INGEST_TOPICS_MAX = 512 };
 size_t ingest_topics(const struct config *cfg, const char *ret[INGEST_TOPICS_MAX],
                      struct arena *arena);
 
-/* The tenant that ingest.tenants assigns to the topic, or the null span. */
+/* The tenant that ingest.tenants or control_tenants assigns to the topic, or the null span. */
 struct span tenant_of(const struct config *cfg, struct span topic);
 
 #endif

@@ -34,7 +34,7 @@ struct peers {
 /* clang-format off */
 #define TEXT_FIELD(name) {#name, offsetof(struct config_topic_source, name)}
 /* clang-format on */
-static const struct {
+static const struct field {
     const char *name;
     size_t offset;
 } text_fields[] = {
@@ -45,9 +45,42 @@ static const struct {
     TEXT_FIELD(tool),      TEXT_FIELD(operation_key), TEXT_FIELD(remote_id),
 };
 
-static const char **field_of(struct config_topic_source *source, size_t field)
+/* Only in the object "selects"; see encode_selects(). */
+static const struct field select_fields[] = {
+    TEXT_FIELD(tenant_from),   TEXT_FIELD(allowed_tenants),      TEXT_FIELD(labels_from),
+    TEXT_FIELD(priority_from), TEXT_FIELD(concurrency_key_from), TEXT_FIELD(not_before_from),
+};
+
+static const char **field_of(struct config_topic_source *source, const struct field *field)
 {
-    return (const char **)(void *)((char *)source + text_fields[field].offset);
+    return (const char **)(void *)((char *)source + field->offset);
+}
+
+/* A pod before release 0.8.0 would ignore these options and use the wrong tenant. It is shown a
+ * dedup_key that finds nothing, so that it makes a dead letter of the event instead. */
+static void encode_selects(struct config_topic_source *source, struct json_builder *b,
+                           struct json_node *item)
+{
+    struct json_node *selects = json_new_object(b);
+    for (const struct field *f = select_fields; f < select_fields + COUNT_OF(select_fields); f++)
+        json_put_text(b, selects, f->name, span_of(*field_of(source, f)));
+    json_put_integer(b, selects, "concurrency_limit", source->concurrency_limit);
+    json_put_text(b, selects, "dedup_key", span_of(source->dedup_key));
+    json_put_node(b, item, "selects", selects);
+    source->dedup_key = "header:needs-holdfast-0.8.0";
+}
+
+static void decode_selects(const struct json_value *selects, struct arena *arena,
+                           struct config_topic_source *ret)
+{
+    for (const struct field *f = select_fields; f < select_fields + COUNT_OF(select_fields); f++) {
+        struct span text = json_text(json_get(selects, f->name));
+        *field_of(ret, f) = text.n > 0 ? arena_dup_text(arena, text) : "";
+    }
+    if (!json_integer(json_get(selects, "concurrency_limit"), &ret->concurrency_limit))
+        ret->concurrency_limit = 1;
+    if (json_is(json_get(selects, "dedup_key"), JSON_STRING))
+        ret->dedup_key = arena_dup_text(arena, json_text(json_get(selects, "dedup_key")));
 }
 
 static struct json_node *encode_sources(const struct config *cfg, bool for_digest,
@@ -66,8 +99,10 @@ static struct json_node *encode_sources(const struct config *cfg, bool for_diges
             json_put_integer(b, item, "connect_types", source.connect_types);
             source.topic = "";
         }
+        if (config_source_selects_fields(&source))
+            encode_selects(&source, b, item);
         for (size_t f = 0; f < COUNT_OF(text_fields); f++)
-            json_put_text(b, item, text_fields[f].name, span_of(*field_of(&source, f)));
+            json_put_text(b, item, text_fields[f].name, span_of(*field_of(&source, &text_fields[f])));
         json_put_integer(b, item, "start_ms", source.start_ms);
         /* Earlier releases read the limit, and have the default in their digest. */
         json_put_integer(b, item, "max_attempts",
@@ -111,8 +146,9 @@ static bool decode_source(const struct json_value *item, struct arena *arena,
         const struct json_value *text = json_get(item, text_fields[f].name);
         if (!json_is(text, JSON_STRING))
             return false;
-        *field_of(ret, f) = arena_dup_text(arena, json_text(text));
+        *field_of(ret, &text_fields[f]) = arena_dup_text(arena, json_text(text));
     }
+    decode_selects(json_get(item, "selects"), arena, ret);
     int64_t format = SOURCE_FORMAT_JSON;
     if (json_integer(json_get(item, "format"), &format) &&
         (format < SOURCE_FORMAT_JSON || format > SOURCE_FORMAT_BYTES))
@@ -187,6 +223,7 @@ struct json_node *peers_describe(struct peers *peers, struct json_builder *b, st
         json_put_text(b, settings, "sources", span_of(peers->digest.text));
     json_put_node(b, config, "settings", settings);
     json_put_bool(b, config, "reports_intake", true);
+    json_put_bool(b, config, "stores_members", true);
     json_put_bool(b, config, "publishes_claims", cfg->failover.mode != FAILOVER_STRICT);
     if (!reads_sources(cfg))
         return config;

@@ -45,13 +45,12 @@ static struct span routes_of(const struct config *cfg, const char *topic, struct
         bool is_event = s->action == ACTION_EVENT;
         if (!is_event && s->action != ACTION_SIGNAL && s->action != ACTION_SIGNAL_OR_START)
             continue;
-        const char *route = arena_printf(arena, "%s/%s%s", s->tenant,
+        const char *route = arena_printf(arena, "%s/%s%s", *s->tenant_from ? "*" : s->tenant,
                                          is_event ? s->event : s->signal, is_event ? "@" : "");
         json_push(b, routes, json_new_text(b, span_of(route)));
         any = true;
     }
-    const char *control = cfg->ingest.control_topic;
-    if (!is_source && (control[0] == '\0' || strcmp(control, topic) == 0)) {
+    if (!is_source && config_topic_takes_controls(cfg, span_of(topic))) {
         struct span tenant = tenant_of(cfg, span_of(topic));
         const char *route =
             span_is_null(tenant) ? "*" : arena_printf(arena, "%.*s/*", SPAN_ARG(tenant));

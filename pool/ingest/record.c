@@ -87,6 +87,7 @@ void record_reject(struct task_record *r, enum reject_reason reason, struct span
         .reason = reason,
         .place = arena_dup(r->arena, place),
         .detail = arena_dup(r->arena, detail),
+        .record_type = message_type_word(r->message.type),
         .has_task = true,
     };
     r->reject = reject_json(&reject, r->arena);

@@ -41,7 +41,9 @@ struct json_node *shared_settings(const struct config *cfg, struct json_builder 
         json_put_text(b, settings, "ingest.dedup_topics", span_of(cfg->ingest.dedup_topics));
         json_put_text(b, settings, "ingest.tenants", span_of(cfg->ingest.tenants));
         json_put_text(b, settings, "ingest.control_topic", span_of(cfg->ingest.control_topic));
+        json_put_text(b, settings, "ingest.control_tenants", span_of(cfg->ingest.control_tenants));
     }
+    json_put_text(b, settings, "results.include", span_of(cfg->results.include));
     json_put_text(b, settings, "privacy.mask", span_of(cfg->privacy.mask));
     json_put_text(b, settings, "encryption.write_key", span_of(cfg->encryption.write_key));
     for (size_t i = 0; i < cfg->n_keys; i++) /* an object, so that their order does not matter */

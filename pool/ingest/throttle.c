@@ -12,9 +12,9 @@
 struct throttle {
     struct arena *arena;
     struct span query;
-    enum broker_pace slow;
     size_t n;
-    const char *topics[INGEST_TOPICS_MAX]; /* without the control topic */
+    const char *topics[INGEST_TOPICS_MAX]; /* without the control topics */
+    enum broker_pace slow[INGEST_TOPICS_MAX];
     atomic_bool full[INGEST_TOPICS_MAX];
     bool applied[INGEST_TOPICS_MAX];
 };
@@ -40,15 +40,16 @@ struct throttle *throttle_new(const struct config *cfg)
 {
     struct throttle *throttle = memory_new(1, sizeof(*throttle));
     throttle->arena = arena_new();
-    /* Without a control topic, the cancellations that would empty a backlog are among its tasks. */
-    throttle->slow = cfg->ingest.control_topic[0] == '\0' ? PACE_TRICKLE : PACE_PAUSED;
     struct json_builder *b = json_builder_new(throttle->arena);
     struct json_node *query = json_new_object(b), *scopes = json_new_object(b);
     size_t n = ingest_topics(cfg, throttle->topics, throttle->arena);
     for (size_t i = 0; i < n; i++) {
         const char *topic = throttle->topics[i];
-        if (strcmp(topic, cfg->ingest.control_topic) == 0)
+        if (!config_topic_takes_tasks(cfg, span_of(topic)))
             continue;
+        /* The cancellations that would empty a backlog may be among its tasks. */
+        throttle->slow[throttle->n] =
+            config_topic_takes_controls(cfg, span_of(topic)) ? PACE_TRICKLE : PACE_PAUSED;
         throttle->topics[throttle->n++] = topic;
         json_put_node(b, scopes, topic, describe(cfg, topic, b));
     }
@@ -86,7 +87,7 @@ bool throttle_apply(struct throttle *throttle, struct broker_consumer *consumer,
     for (size_t i = 0; i < throttle->n; i++) {
         bool full = atomic_load(&throttle->full[i]);
         if (is_new || full != throttle->applied[i])
-            broker_set_pace(consumer, throttle->topics[i], full ? throttle->slow : PACE_FULL);
+            broker_set_pace(consumer, throttle->topics[i], full ? throttle->slow[i] : PACE_FULL);
         throttle->applied[i] = full;
         any |= full;
     }

@@ -157,7 +157,7 @@ struct reject {
     enum reject_reason reason;
     struct span place;  /* JSON pointer, "byte 17" or "header content-type"; ends in NUL */
     struct span detail; /* the sentence a person reads, place included; ends in NUL */
-    const char *record_type; /* as the record says, or "unknown"; only from message_decode() */
+    const char *record_type; /* as the record says, or "unknown"; may be NULL */
     bool has_task;      /* tenant, task, request key, digest and source of *ret are set: it can be
                            recorded and answered */
 };
@@ -176,7 +176,8 @@ const struct json_value *envelope_object(struct span bytes, struct arena *arena)
 /* The record itself in canonical form with its defaults: decodes to the same message again. */
 struct span message_record(const struct message *m, struct arena *arena);
 
-/* {"reason","place","detail"} for p_reject and the event submission.rejected. */
+/* {"reason","place","detail"} for p_reject and the event submission.rejected. A cancel, retry or
+ * signal also has "control", which is not published: its refusal says nothing about the task. */
 struct span reject_json(const struct reject *reject, struct arena *arena);
 
 /* True: 1 to max characters out of A-Z a-z 0-9 _ . : - */

@@ -33,5 +33,8 @@ struct span reject_json(const struct reject *reject, struct arena *arena)
     json_put_text(b, o, "reason", span_of(reject_word(reject->reason)));
     json_put_text(b, o, "place", reject->place);
     json_put_text(b, o, "detail", reject->detail);
+    struct span type = span_of(reject->record_type);
+    if (span_eq_text(type, "cancel") || span_eq_text(type, "retry") || span_eq_text(type, "signal"))
+        json_put_bool(b, o, "control", true);
     return json_build(b, o);
 }

@@ -5,6 +5,7 @@
 #include "schemas/messages/kafka_record.h"
 #include "schemas/messages/message_int.h"
 #include "schemas/messages/selector.h"
+#include "schemas/messages/source_fields_int.h"
 
 struct event {
     const struct raw_record *record;
@@ -105,6 +106,11 @@ static bool read_value(const struct event *e, const char *field, struct message 
                               e->reject);
 }
 
+static struct selection selection_of(const struct event *e)
+{
+    return (struct selection){e->selectable, e->metadata, e->arena, e->reject};
+}
+
 static bool make_message(const struct config_topic_source *source, const struct event *e,
                          struct message *m)
 {
@@ -115,15 +121,15 @@ static bool make_message(const struct config_topic_source *source, const struct 
                                               [ACTION_EVENT] = MESSAGE_EVENT,
                                               [ACTION_COMPLETE] = MESSAGE_EVENT};
     *m = (struct message){.type = types[source->action],
-                          .tenant_id = arena_dup(e->arena, span_of(source->tenant)),
                           .handler = arena_dup(e->arena, span_of(source->handler)),
                           .by = span_of(arena_printf(e->arena, "source.%s", source->name)),
                           .max_attempts = (int32_t)source->max_attempts,
                           .keep_ms = source->keep_ms};
     bool starts = IN_STARTS & (1U << m->type);
     bool signals = IN_SIGNALS & (1U << m->type);
+    const struct selection from = selection_of(e);
     if ((starts && !read_value(e, "input", m)) || (signals && !read_value(e, "payload", m)) ||
-        !select_receiver(source, e, m))
+        !select_receiver(source, e, m) || !source_select_tenant(source, &from, m))
         return false;
     if (m->type == MESSAGE_CANCEL)
         m->reason = span_of(arena_printf(e->arena, "an event on topic %s", source->topic));
@@ -190,7 +196,11 @@ static struct source_request *make_request(const struct config_topic_source *sou
     r->fan_out = source->fan_out;
     r->reject = *e.reject;
     e.reject = &r->reject;
-    r->accepted = e.readable && make_message(source, &e, &r->message);
+    /* The options are not in the digest, so that a record which is delivered again after they have
+     * changed is a duplicate and not a conflict. */
+    const struct selection from = selection_of(&e);
+    r->accepted = e.readable && make_message(source, &e, &r->message) &&
+                  source_select_options(source, &from, &r->message);
     if (!r->accepted)
         r->reject.detail =
             span_of(arena_printf(e.arena, "source.%s: %s", source->name, r->reject.detail.p));

@@ -80,10 +80,14 @@ static inline void fuzz_source(struct span bytes, struct arena *arena)
     static const struct config_topic_source sources[] = {
         {.name = "a", .topic = "t", .handler = "h", .tenant = "x", .task_id = "key",
          .task_id_prefix = "", .dedup_key = "header:ce_id", .filter = "header:ce_type",
-         .filter_value = "t", .signal = "", .connect_types = CONNECT_ALL, .max_attempts = 3},
+         .filter_value = "t", .signal = "", .connect_types = CONNECT_ALL, .max_attempts = 3,
+         .tenant_from = "", .labels_from = "", .priority_from = "", .concurrency_key_from = "",
+         .not_before_from = ""},
         {.name = "b", .topic = "t", .handler = "h", .tenant = "x", .task_id = "/task_id",
          .task_id_prefix = "b-", .dedup_key = "key:/handler", .filter = "", .filter_value = "",
-         .signal = "", .max_attempts = 3}};
+         .signal = "", .max_attempts = 3, .tenant_from = "/handler", .allowed_tenants = "",
+         .labels_from = "a=/labels, b=key:/task_id", .priority_from = "/priority",
+         .concurrency_key_from = "/task_id", .not_before_from = "/not_before"}};
     const struct config cfg = {.sources = sources, .n_sources = COUNT_OF(sources)};
     struct raw_record record = {.topic = SPAN_LIT("t"), .key = bytes, .value = bytes};
     struct source_requests requests = {0};

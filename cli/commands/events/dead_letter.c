@@ -125,6 +125,8 @@ int command_dlq_replay(struct invocation *inv)
     for (struct json_iter it = json_iter(ids); json_next(&it);) {
         struct span id = json_text(it.value);
         struct admin_reply reply = admin_replay(&a, id, corrected);
+        if (reply.error == NULL && reply.note.n > 0)
+            say_error(NULL, "warning: %s: %s", id.p, reply.note.p);
         if (reply.error != NULL)
             reply.error = arena_printf(a.arena, "%s: %s", id.p, reply.error);
         else if (invocation_flag(inv, "json"))

@@ -77,7 +77,9 @@ static bool send_flags(const struct invocation *inv, struct submission *s)
 {
     struct arena *arena CLEANUP(arena_drop) = arena_new();
     struct span record;
-    return flags_record(inv, arena, &record) && admin_submit(s, record);
+    return flags_record(inv, arena, &record) &&
+           (!invocation_flag(inv, "check-order") || admin_submit_knows_order(s, record)) &&
+           admin_submit(s, record);
 }
 
 int command_submit(struct invocation *inv)
@@ -114,7 +116,8 @@ int command_submit(struct invocation *inv)
         admin_submit_in_order(s);
     if (notes_are_wanted(a.cfg) && !admin_submit_keep_receipts(s))
         a.failure = (struct admin_reply){0}; // a submission needs only Kafka
-    bool ok = file.name != NULL ? submit_file_send(&file, s) : send_flags(inv, s);
+    bool ok = file.name != NULL ? submit_file_send(&file, s, invocation_flag(inv, "check-order"))
+                                : send_flags(inv, s);
     if (a.failure.error != NULL)
         say_error(a.failure.fix, "%s", a.failure.error);
     struct admin_reply reply = admin_submit_end(s);

@@ -81,7 +81,9 @@ bool submit_file_check(struct submit_file *f, const struct config *cfg, const ch
     return f->count > 0;
 }
 
-bool submit_file_send(struct submit_file *f, struct submission *s)
+// `step` is admin_submit(), or a check.
+static bool read_again(struct submit_file *f, struct submission *s,
+                       bool (*step)(struct submission *, struct span))
 {
     bool piped = f->start < 0;
     if (piped && f->spool == NULL)
@@ -92,15 +94,21 @@ bool submit_file_send(struct submit_file *f, struct submission *s)
         return io_error(f->name);
     struct progress p = {0};
     while (p.records < f->count && json_stream_next(&in)) {
-        if (!admin_submit(s, text_span(&in.record)))
+        if (!step(s, text_span(&in.record)))
             return false;
-        if (advance(&p, in.record.n))
+        if (advance(&p, in.record.n) && step == admin_submit)
             (void)fprintf(stderr, "sent %zu of %zu records\n", p.records, f->count);
     }
     if (p.records < f->count)
         say_error("submit the remaining records", "%s changed or became unreadable at record %zu",
                   f->name, p.records + 1);
     return p.records == f->count;
+}
+
+bool submit_file_send(struct submit_file *f, struct submission *s, bool check_order)
+{
+    return (!check_order || read_again(f, s, admin_submit_knows_order)) &&
+           read_again(f, s, admin_submit);
 }
 
 void submit_file_close(struct submit_file *f)

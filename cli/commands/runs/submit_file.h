@@ -19,7 +19,8 @@ struct submit_file {
 
 MUST_CHECK bool submit_file_check(struct submit_file *f, const struct config *cfg,
                                   const char *dedup);
-MUST_CHECK bool submit_file_send(struct submit_file *f, struct submission *s);
+// `check_order`: sends nothing unless admin_submit_knows_order() holds for every record.
+MUST_CHECK bool submit_file_send(struct submit_file *f, struct submission *s, bool check_order);
 void submit_file_close(struct submit_file *f);
 
 #endif

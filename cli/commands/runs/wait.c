@@ -64,8 +64,8 @@ int submit_and_wait(const struct invocation *inv, struct admin *a, struct span r
     int64_t deadline_us;
     if (!read_deadline(inv, &deadline_us))
         return EXIT_CANNOT_RUN;
-    struct admin_reply r =
-        admin_submit_confirmed(a, record, invocation_value(inv, "dedup"), deadline_us);
+    struct admin_reply r = admin_submit_confirmed(a, record, invocation_value(inv, "dedup"),
+                                                  invocation_flag(inv, "check-order"), deadline_us);
     if (r.error != NULL)
         return session_finish(inv, r, NULL);
     if (r.outcome == OUTCOME_WAITING) {

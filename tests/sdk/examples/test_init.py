@@ -22,6 +22,14 @@ def test_the_python_project(holdfast, python_site, tmp_path):
     assert "Ran 1 test" in done.stderr
 
 
+def test_a_new_project_has_the_event_details_and_keeps_a_configuration(holdfast, tmp_path):
+    assert "holdfast up app.py --config holdfast.conf" in holdfast("init").stdout
+    assert "include = details" in (tmp_path / "holdfast.conf").read_text()
+    (tmp_path / "holdfast.conf").write_text("mine")
+    assert "--config" not in holdfast("init", "go").stdout
+    assert (tmp_path / "holdfast.conf").read_text() == "mine"
+
+
 def test_the_typescript_project(holdfast, node_project, tmp_path):
     holdfast("init", "TypeScript")
     (tmp_path / "node_modules").symlink_to(node_project / "node_modules")

@@ -85,6 +85,10 @@ VIEWER |= {"admin_signals", "admin_signal_payloads", "mailbox_stats"}
 TABLES += ["stalled_tasks", "uploads"]
 WORKER |= {"older_pods", "upload_store", "upload_read", "upload_finish"}
 OPERATOR |= {"older_pods", "upload_store"}
+WORKER |= {"record_members", "foreign_members", "admin_endings"}
+OPERATOR |= {"foreign_members", "admin_endings", "admin_note_replay"}
+VIEWER |= {"foreign_members"}
+TABLES += ["group_members"]
 ALLOWED = {"worker": WORKER, "operator": OPERATOR, "viewer": VIEWER}
 
 for functions in ALLOWED.values():

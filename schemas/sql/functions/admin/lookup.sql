@@ -50,6 +50,7 @@ BEGIN
         SELECT x.* INTO q FROM @schema@.requests_of_task(CASE WHEN NOT p_query ? 'source' THEN v_tenant END, p_query ->> 'task') x
          WHERE x.verb = 'submit' AND x.created_at >= coalesce(p_query ->> 'since', '-infinity')::timestamptz
            AND CASE WHEN p_query ? 'source' THEN starts_with(x.source, p_query ->> 'source') ELSE x.tenant_id = v_tenant END
+           AND (p_query ? 'follow' AND x.detail ? 'control') IS NOT TRUE -- a refused cancel, retry or signal
          ORDER BY x.created_at DESC LIMIT 1;
     END IF;
     -- A duplicate of a rejected submission is a rejection too. It carries the detail of the original.

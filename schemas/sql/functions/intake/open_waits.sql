@@ -54,10 +54,12 @@ RETURN (p_signals IS NOT NULL AND p_until <= t)
            AND jsonb_path_exists(p_open, '$[*] ? (@.until <= $t)', jsonb_build_object('t', extract(epoch FROM t) * 1000)));
 
 -- routes_of: a topic can satisfy a wait if it has one of these routes. * stands for any signal, but not for keyed events.
+-- Before the slash, it stands for any tenant.
 CREATE OR REPLACE FUNCTION @schema@.routes_of(p_tenant text, p_signal text) RETURNS text[]
 LANGUAGE sql IMMUTABLE
-RETURN CASE WHEN p_signal LIKE '%@%' THEN ARRAY[p_tenant || '/' || split_part(p_signal, '@', 1) || '@']
-            ELSE ARRAY['*', p_tenant || '/*', p_tenant || '/' || p_signal] END;
+RETURN CASE WHEN p_signal LIKE '%@%' THEN ARRAY[p_tenant || '/' || split_part(p_signal, '@', 1) || '@',
+                                                '*/' || split_part(p_signal, '@', 1) || '@']
+            ELSE ARRAY['*', p_tenant || '/*', p_tenant || '/' || p_signal, '*/' || p_signal] END;
 
 -- intake_bounds: where the clock of an overdue run stands.
 --   as_of     no later deadline may fire; t if nothing holds the run back

@@ -108,7 +108,7 @@ BEGIN
     ELSIF p_type = 'submission.duplicate' THEN
         v_first := jsonb_build_object('status', 'rejected', 'failure',
             jsonb_build_object('reason', p_body #> '{submission,first_outcome}')
-            || coalesce((SELECT q.detail FROM @schema@.requests q WHERE q.tenant_id = p_tenant
+            || coalesce((SELECT q.detail - 'control' FROM @schema@.requests q WHERE q.tenant_id = p_tenant
                            AND q.request_key = 'r:' || (p_body #>> '{submission,request_id}')), '{}'));
     END IF;
     RETURN jsonb_build_object('reply_headers', p_body #> '{$reply,headers}', 'first', v_first);

@@ -91,5 +91,6 @@ BEGIN
                    v_reply || jsonb_build_object('submission', v_record || jsonb_build_object('first_outcome', p_first)))::@schema@.new_event;
     END IF;
     RETURN ROW(NULL, s.tenant_id, s.task_id, 'submission.rejected', 0, 0,
-               v_reply || jsonb_build_object('failure', v_record || jsonb_build_object('reason', p_outcome) || coalesce(p_detail, '{}')))::@schema@.new_event;
+               v_reply || jsonb_build_object('failure', v_record || jsonb_build_object('reason', p_outcome)
+                                             || coalesce(p_detail - 'control', '{}')))::@schema@.new_event;
 END $$;

@@ -1,0 +1,129 @@
+/* Compares the members of the pods' groups with those that the database knows. */
+#include "pool/ingest/overlap.h"
+
+#include "base/log.h"
+#include "base/memory.h"
+#include "broker/members.h"
+#include "broker/routes.h"
+#include "fence/calls/documents.h"
+#include "fence/fence.h"
+#include "pool/ingest/ingest.h"
+
+enum { START_MS = 5000, START_TRIES = 3 };
+
+/* Every member of the wake-ups group has the prefix, whatever it is assigned. */
+static void add_members(const struct broker_member *m, bool same_prefix, struct json_builder *b,
+                        struct json_node *list)
+{
+    for (; m != NULL; m = m->next) {
+        struct json_node *item = json_new_object(b);
+        json_put_text(b, item, "id", span_of(m->id));
+        json_put_text(b, item, "host", span_of(m->host + (m->host[0] == '/')));
+        json_put_text(b, item, "topic", span_of(m->topic));
+        json_put_bool(b, item, "same_prefix", same_prefix);
+        json_push(b, list, item);
+    }
+}
+
+bool overlap_members(struct broker *broker, const struct config *cfg, int timeout_ms,
+                     struct arena *arena, const struct json_value **ret,
+                     struct broker_error *ret_error)
+{
+    char *group CLEANUP(memory_drop) = broker_wakeups_group(cfg->topics.prefix);
+    const char *wakeups = arena_printf(arena, "%swakeups", cfg->topics.prefix);
+    const char *topics[INGEST_TOPICS_MAX];
+    size_t n = ingest_topics(cfg, topics, arena);
+    struct broker_member *woken = NULL;
+    struct broker_member *readers = NULL;
+    if (broker_group_members(broker, group, &wakeups, 1, timeout_ms, arena, &woken, ret_error) ==
+            BROKER_RETRY ||
+        broker_group_members(broker, cfg->ingest.group, topics, n, timeout_ms, arena, &readers,
+                             ret_error) == BROKER_RETRY)
+        return false;
+    struct json_builder *b = json_builder_new(arena);
+    struct json_node *list = json_new_array(b);
+    add_members(woken, true, b, list);
+    add_members(readers, false, b, list);
+    struct json_node *query = json_new_object(b);
+    json_put_node(b, query, "members", list);
+    *ret = json_seal(b, query);
+    return true;
+}
+
+struct overlap overlap_explain(const struct config *cfg, const struct json_value *reply,
+                               struct arena *arena)
+{
+    for (struct json_iter it = json_iter(json_get(reply, "foreign")); json_next(&it);) {
+        const char *host = json_text(json_get(it.value, "host")).p;
+        const char *topic = json_text(json_get(it.value, "topic")).p;
+        if (json_bool(json_get(it.value, "same_prefix")))
+            return (struct overlap){
+                arena_printf(arena,
+                             "a pod of another installation, at %s, also uses topics.prefix = %s, "
+                             "so the two would share tasks and fence each other's relay",
+                             host, cfg->topics.prefix),
+                "give one installation its own topics.prefix, ingest.group and dispatch.group"};
+        if (topic != NULL)
+            return (struct overlap){
+                arena_printf(arena,
+                             "a consumer outside this installation, at %s, reads %s with "
+                             "ingest.group = %s, so each would get a part of the records",
+                             host, topic, cfg->ingest.group),
+                "give one installation its own ingest.group"};
+    }
+    return (struct overlap){NULL, NULL};
+}
+
+static bool ask(struct fence *fence, struct span query, struct arena *arena,
+                const struct json_value **ret, struct text *why)
+{
+    if (fence_document(fence, &query_foreign_members, query, arena, ret) == OUTCOME_OK)
+        return true;
+    text_addf(why, "PostgreSQL: %s", fence_error(fence));
+    return false;
+}
+
+static bool allows_start(struct fence *fence, struct broker *broker, const struct config *cfg,
+                         int *failures, struct text *why)
+{
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
+    const struct json_value *reply = NULL;
+    const struct json_value *members = NULL;
+    struct broker_error error = {.text = ""};
+    if (!ask(fence, SPAN_LIT("{}"), arena, &reply, why))
+        return false;
+    if (!json_bool(json_get(reply, "is_new")))
+        return true;
+    if (!overlap_members(broker, cfg, START_MS, arena, &members, &error)) {
+        text_addf(why, "Kafka: %s", error.text);
+        if (++*failures < START_TRIES)
+            return false;
+        /* A service that never answers this request must still be usable. */
+        log_event(LOG_WARN, "pod.overlap_unknown", LOG_TEXT("detail", error.text));
+        return true;
+    }
+    if (json_count(json_get(members, "members")) == 0)
+        return true;
+    if (!ask(fence, json_write(members, arena), arena, &reply, why))
+        return false;
+    if (!json_bool(json_get(reply, "is_new")) || json_count(json_get(reply, "foreign")) == 0)
+        return true;
+    struct overlap found = overlap_explain(cfg, reply, arena);
+    if (found.problem == NULL)
+        text_addf(why, "group %s has other members and is rebalancing", cfg->ingest.group);
+    else
+        text_addf(why, "%s; %s. A pod that was killed counts until its session times out",
+                  found.problem, found.fix);
+    return false;
+}
+
+bool overlap_allows_start(struct broker *broker, const struct config *cfg, int *failures,
+                          struct text *why)
+{
+    struct fence *fence = NULL;
+    CHECK(fence_open(cfg, "start", START_MS, &fence) == OUTCOME_OK);
+    text_reset(why);
+    bool allowed = allows_start(fence, broker, cfg, failures, why);
+    fence_close(fence);
+    return allowed;
+}

@@ -1,0 +1,35 @@
+"""Which members of the consumer groups belong to another installation, and when a database counts as new."""
+
+import pytest
+from psycopg.types.json import Jsonb
+
+pytestmark = pytest.mark.cost  # needs a database that has never had an event
+
+
+def ask(db, *ids):
+    [row] = db.call("foreign_members", p_query=(Jsonb({"members": [{"id": id} for id in ids]}), "jsonb"))
+    return row.document["is_new"], [member["id"] for member in row.document["foreign"]]
+
+
+def report(db, ttl_ms, **config):
+    query = {"pod": "p", "version": "1", "slots": {}, "uptime_ms": 0, "ttl_ms": ttl_ms, "config": config}
+    db.call("pod_report", p_query=(Jsonb(query), "jsonb"))
+
+
+def test_members_and_new_databases(db):
+    db.call("record_members", p_query=(Jsonb({"ids": ["own", "stale"]}), "jsonb"))
+    db.sql("UPDATE @schema@.group_members SET seen_at = now() - interval '16 min' WHERE member_id = 'stale'")
+    assert ask(db, "other", "own", "stale") == (True, ["other", "stale"])
+
+    report(db, 60000, settings={"sources": "digest"}, stores_members=True)
+    assert ask(db, "other") == (False, ["other"])  # a pod of its own is reading
+    report(db, 0, settings={"sources": "digest"}, stores_members=True)
+    assert ask(db, "other") == (True, ["other"])
+    report(db, 60000, settings={})
+    assert ask(db, "other") == (True, [])  # it may be this pod of an earlier release
+    db.sql("DELETE FROM @schema@.pod_reports")
+
+    [run] = db.submit(task="enqueued", source="sql")
+    assert ask(db) == (True, [])
+    db.acquire("test/1", run.run_id)
+    assert ask(db) == (False, [])
