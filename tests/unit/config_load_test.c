@@ -204,6 +204,8 @@ static void each_handler_kind_needs_its_options(void **state)
             "handler.h: kind = http needs secret_env or secret_file with at least 24 bytes in "
             "base64; create a secret with: openssl rand -base64 32\n");
     refused("[handler.h]\nkind = plugin\n", "handler.h: kind = plugin needs a library\n");
+    refused("[handler.h]\ncommand = x\nfinal_exits = 64\n",
+            "handler.h: final_exits needs kind = command\n");
     refused("[handler.h]\nkind = command\n", "handler.h: kind = command needs a command\n");
     refused("[handler.h]\ncommand = x\nurl = y\n", "handler.h: url needs kind = http\n");
     refused("[handler.h]\nkind = plugin\nlibrary = x\ncommand = y\n",

@@ -218,3 +218,31 @@ def test_the_header_compiles_without_warnings(build, compiler):
     subprocess.run([compiler, *language, *warnings, *includes, "-O1", "-c", source, "-o", "/dev/null"], check=True)
     assert len(header.read_text().splitlines()) < 600
     assert len(Path(ROOT, "examples/c/order.c").read_text().splitlines()) <= 30
+
+
+PROGRAM = r"""
+#include <holdfast/flow.h>
+#include <stdexcept>
+static void handler(struct hf *f) {
+    printf("half a line");
+    fflush(stdout);
+    if (!hf_get(f->input, "/spin"))
+        throw std::runtime_error("no \"stock\"");
+    hf_step(f, "spin", [](struct hf *g, void *) -> yyjson_val * { while (!hf_should_stop(g)) usleep(1000); return NULL; }, NULL);
+}
+HF_HANDLER(handler);
+"""
+
+
+@pytest.mark.full
+def test_a_program_in_cpp_survives_an_exception_and_obeys_a_stop(build, tmp_path):
+    includes = ["-I", Path(ROOT, "pool/include"), "-I", Path(build, "share/holdfast/yyjson"), "-Dyyjson_inline=inline"]
+    command = ["g++", *includes, "-o", tmp_path / "program", "-x", "c++", "-", "-L", build, "-lyyjson_source"]
+    subprocess.run(command, input=PROGRAM, text=True, check=True)
+    with subprocess.Popen([tmp_path / "program"], stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0) as program:
+        program.stdin.write(b'{"stop":"deadline"}\n{"context":{"input":{}}}\n')
+        failure = json.loads(program.stdout.readline())["failure"]
+        assert failure == {"reason": "handler_error", "detail": "exception: no ?stock?"}
+        program.stdin.write(b'{"context":{"input":{"spin":true}}}\n')
+        program.stdin.close()
+        assert (program.stdout.read(), program.wait(60)) == (b"", 0)
