@@ -165,7 +165,7 @@ void failure_notes_add(struct session *s, struct decision *d, const struct json_
         json_put_text(b, notes, "error", span_of(error));
         errors_note(s, d, entries, b, notes, arena);
     }
-    if (error != NULL && d->own_delay && s->config->kind != HANDLER_WORKER)
+    if (error != NULL && d->own_delay && s->config != NULL && s->config->kind != HANDLER_WORKER)
         json_put_bool(b, notes, "keeps_delay", true);
     if (d->requested)
         json_put_bool(b, notes, "requested", true);
