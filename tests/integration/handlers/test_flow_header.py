@@ -101,6 +101,7 @@ def test_an_approved_order_is_shipped_once(site, handler):
     assert Order(site, handler, items=ITEMS).approve().end("succeeded", SHIPPED) == ITEMS
 
 
+@pytest.mark.full_cases("program")
 @both_kinds
 def test_a_refused_call_rolls_back_and_a_retry_starts_over(site, handler):
     order = Order(site, handler, refuse="charge")
@@ -111,6 +112,7 @@ def test_a_refused_call_rolls_back_and_a_retry_starts_over(site, handler):
     order.approve().end("succeeded", ["reserve", "release", *SHIPPED])
 
 
+@pytest.mark.full_cases("program")
 @both_kinds
 def test_a_timeout_refunds_and_the_order_is_not_resumed(site, handler):
     order = Order(site, handler, wait_ms=50)
@@ -120,6 +122,7 @@ def test_a_timeout_refunds_and_the_order_is_not_resumed(site, handler):
     order.end("failed", REFUNDED * 2)
 
 
+@pytest.mark.full_cases("program")
 @both_kinds
 def test_a_cancelled_order_is_refunded_and_a_fresh_retry_pays_again(site, handler):
     order = Order(site, handler)
