@@ -31,14 +31,16 @@ static bool is_decoded_key(const char *text)
 static bool has_selector(const struct config_topic_source *s, bool (*test)(const char *))
 {
     const char *const selectors[] = {
-        s->task_id,   s->dedup_key,   s->filter,        s->event_key,       s->operation_key,
-        s->remote_id, s->tenant_from, s->priority_from, s->not_before_from, s->concurrency_key_from};
+        s->task_id,         s->dedup_key,           s->filter,      s->event_key,
+        s->operation_key,   s->remote_id,           s->tenant_from, s->priority_from,
+        s->not_before_from, s->concurrency_key_from};
     for (size_t i = 0; i < COUNT_OF(selectors); i++)
         if (selectors[i] != NULL && test(selectors[i]))
             return true;
     struct text selector CLEANUP(text_free) = TEXT_EMPTY;
     struct span name, value;
-    for (const char *list = s->labels_from; list != NULL && config_next_pair(&list, &name, &value);) {
+    for (const char *list = s->labels_from;
+         list != NULL && config_next_pair(&list, &name, &value);) {
         text_reset(&selector);
         text_add_span(&selector, value);
         if (value.n > 0 && test(text_span(&selector).p))

@@ -128,10 +128,14 @@ static void check_completion(const struct source_check *c, const struct config_t
 static void check_tombstones(const struct source_check *c, const struct config_topic_source *s)
 {
     const char *const selectors[][2] = {
-        {"task_id", s->task_id},     {"dedup_key", s->dedup_key},
-        {"event_key", s->event_key}, {"operation_key", s->operation_key},
-        {"tenant_from", s->tenant_from}, {"concurrency_key_from", s->concurrency_key_from},
-        {"remote_id", s->remote_id}, {"filter", s->tombstones == TOMBSTONES_ONLY ? s->filter : ""}};
+        {"task_id", s->task_id},
+        {"dedup_key", s->dedup_key},
+        {"event_key", s->event_key},
+        {"operation_key", s->operation_key},
+        {"tenant_from", s->tenant_from},
+        {"concurrency_key_from", s->concurrency_key_from},
+        {"remote_id", s->remote_id},
+        {"filter", s->tombstones == TOMBSTONES_ONLY ? s->filter : ""}};
     for (size_t i = 0; s->tombstones != TOMBSTONES_SKIP && i < COUNT_OF(selectors); i++)
         require(c, !config_selector_needs_value(selectors[i][1]), selectors[i][0],
                 "reads the value, which a tombstone lacks; select the key or a header");

@@ -942,8 +942,9 @@ static void check_overlap(struct doctor *d, struct broker *broker)
     bool is_new = json_bool(json_get(reply, "is_new"));
     if (overlap.problem != NULL)
         found(d, is_new ? VERDICT_FAIL : VERDICT_WARN, "kafka.overlap", overlap.fix, "%s%s",
-              overlap.problem, is_new ? "; this database is new, so its pods wait"
-                                      : "; or it is a pod that was killed as it started");
+              overlap.problem,
+              is_new ? "; this database is new, so its pods wait"
+                     : "; or it is a pod that was killed as it started");
 }
 
 static void check_kafka(struct doctor *d)

@@ -25,11 +25,11 @@ static void read_declarations(struct admin *a, struct ordered_handlers *cache)
             continue;
         const struct json_value *flow = json_get(declaration, "flow");
         struct span key_by = json_text(json_get(flow, "key_by"));
-        cache->declared[cache->n++] = (struct handler_order){
-            .handler = known[i].name,
-            .keeps_order =
-                json_bool(json_get(flow, "ordered")) || json_get(flow, "debounce_ms") != NULL,
-            .key_by = key_by.n > 0 ? key_by.p : ""};
+        cache->declared[cache->n++] =
+            (struct handler_order){.handler = known[i].name,
+                                   .keeps_order = json_bool(json_get(flow, "ordered")) ||
+                                                  json_get(flow, "debounce_ms") != NULL,
+                                   .key_by = key_by.n > 0 ? key_by.p : ""};
     }
 }
 

@@ -81,9 +81,9 @@ bool admin_submit_knows_order(struct submission *s, struct span record)
         m.type != MESSAGE_SUBMIT ||
         !span_is_null(admin_handler_order(s->admin, &s->handlers, m.handler).handler))
         return true;
-    const char *why = s->handlers.failed                      ? "PostgreSQL did not answer"
+    const char *why = s->handlers.failed                       ? "PostgreSQL did not answer"
                       : s->admin->cfg->postgres.dsn[0] == '\0' ? "postgres.dsn is not set"
-                                                              : "no pod has declared it";
+                                                               : "no pod has declared it";
     admin_fail(s->admin, OUTCOME_NOT_ALLOWED,
                "try again later, or pass --ordered if it is; nothing was submitted",
                "it is not known whether handler %s is ordered: %s", m.handler.p, why);

@@ -26,7 +26,8 @@ struct overlap overlap_explain(const struct config *cfg, const struct json_value
                                struct arena *arena);
 
 /* Whether a pod may start: not on a database that has never taken work, while there is an overlap.
- * Otherwise it sets `why`. *failures starts at 0, and counts the calls that Kafka did not answer. */
+ * Otherwise it sets `why`. *failures starts at 0, and counts the calls that Kafka did not answer.
+ */
 bool overlap_allows_start(struct broker *broker, const struct config *cfg, int *failures,
                           struct text *why);
 

@@ -1,4 +1,5 @@
-/* Tells the database a running pod's IDs in its consumer groups, and logs an overlap (overlap.h). */
+/* Tells the database a running pod's IDs in its consumer groups, and logs an overlap (overlap.h).
+ */
 #ifndef HOLDFAST_POOL_INGEST_OVERLAP_WATCH_INT_H
 #define HOLDFAST_POOL_INGEST_OVERLAP_WATCH_INT_H
 

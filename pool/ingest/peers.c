@@ -102,7 +102,8 @@ static struct json_node *encode_sources(const struct config *cfg, bool for_diges
         if (config_source_selects_fields(&source))
             encode_selects(&source, b, item);
         for (size_t f = 0; f < COUNT_OF(text_fields); f++)
-            json_put_text(b, item, text_fields[f].name, span_of(*field_of(&source, &text_fields[f])));
+            json_put_text(b, item, text_fields[f].name,
+                          span_of(*field_of(&source, &text_fields[f])));
         json_put_integer(b, item, "start_ms", source.start_ms);
         /* Earlier releases read the limit, and have the default in their digest. */
         json_put_integer(b, item, "max_attempts",

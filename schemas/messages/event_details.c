@@ -41,8 +41,8 @@ static void put_labels(const struct config *cfg, const struct json_value *labels
 /* A handler can fail with any JSON value, but a column needs one type. */
 static struct span reason_of(const struct json_value *failure)
 {
-    struct span reason = json_is(failure, JSON_STRING) ? json_text(failure)
-                                                       : json_text(json_get(failure, "reason"));
+    struct span reason =
+        json_is(failure, JSON_STRING) ? json_text(failure) : json_text(json_get(failure, "reason"));
     if (reason.n > MAX_REASON_BYTES) {
         reason.n = MAX_REASON_BYTES;
         while (((unsigned char)reason.p[reason.n] & 0xc0U) == 0x80U)

@@ -123,7 +123,7 @@ def test_the_recipe_charges_each_order_in_one_installation(sites, tmp_path, orde
     def succeeded(site, count):
         site.until(f"count(*) = {count} FROM @schema@.agent_runs WHERE status = 'succeeded'")
 
-    for site, name in zip(sites, "ab"):
+    for site, name in zip(sites, "ab", strict=True):
         site.start_pod(recipe(site, name, topic, charges))
     send(range(orders // 2))
     succeeded(second, orders // 6)
@@ -143,8 +143,8 @@ def test_the_recipe_charges_each_order_in_one_installation(sites, tmp_path, orde
 
     before = counts()
     send(range(orders, orders + 4), ("acme", "umbrella"))
-    wait_until(lambda: [now[1] - was[1] for now, was in zip(counts(), before)] == [2, 4], 60, "the events are skipped")
-    growth = [(now[0] - was[0], now[1] - was[1]) for now, was in zip(counts(), before)]
+    wait_until(lambda: [now[1] - was[1] for now, was in zip(counts(), before, strict=True)] == [2, 4], 60, "the events are skipped")
+    growth = [(now[0] - was[0], now[1] - was[1]) for now, was in zip(counts(), before, strict=True)]
     assert growth[0][0] - sum(read - skipped for read, skipped in growth) == 2  # the manual's formula
 
 

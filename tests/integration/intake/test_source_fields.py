@@ -89,8 +89,10 @@ def test_selectors_give_the_tenant_and_options(site):
 
     send(site, "payments", {"id": "full"}, "globex")
     site.until("EXISTS (SELECT FROM @schema@.signals WHERE tenant_id = 'globex' AND task_id = 'full')")
-    site.until("EXISTS (SELECT FROM @schema@.intake_topics WHERE routes && @schema@.routes_of('any', 'paid') "
-               "AND topic LIKE '%%payments')")
+    site.until(
+        "EXISTS (SELECT FROM @schema@.intake_topics WHERE routes && @schema@.routes_of('any', 'paid') "
+        "AND topic LIKE '%%payments')"
+    )
 
 
 def test_optional_values_may_be_absent(site):

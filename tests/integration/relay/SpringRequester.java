@@ -17,10 +17,14 @@ public class SpringRequester {
                 new StringSerializer(),
                 new StringSerializer());
         Map<String, Object> settings = Map.of(
-                "bootstrap.servers", arguments[0],
-                "group.id", arguments[1] + "requester",
-                "isolation.level", "read_committed",
-                "auto.offset.reset", "earliest");
+                "bootstrap.servers",
+                arguments[0],
+                "group.id",
+                arguments[1] + "requester",
+                "isolation.level",
+                "read_committed",
+                "auto.offset.reset",
+                "earliest");
         var consumers = new DefaultKafkaConsumerFactory<>(settings, new StringDeserializer(), new StringDeserializer());
         var replies = new KafkaMessageListenerContainer<>(consumers, new ContainerProperties(arguments[1] + "results"));
         var template = new ReplyingKafkaTemplate<>(producers, replies);
