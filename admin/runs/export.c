@@ -2,31 +2,11 @@
 #include "admin/export.h"
 
 #include "admin/query_int.h"
+#include "fence/calls/endings.h"
 #include "schemas/codec/canon.h"
 #include "schemas/messages/event_details.h"
 #include "schemas/protect/mask.h"
 #include "schemas/protect/seal.h"
-
-struct selected {
-    struct uuid runs;
-};
-
-struct ending {
-    int32_t item;
-    struct span tenant_id, task_id, handler, type;
-    int64_t epoch, revision, timeline;
-    struct db_time at;
-    struct json_span body, details;
-};
-
-static const struct db_param params[] = {DB_ITEM(0, struct selected, runs)};
-#define COLUMN(member) DB_COLUMN(struct ending, member)
-static const struct db_column columns[] = {
-    COLUMN(item), COLUMN(tenant_id), COLUMN(task_id),  COLUMN(handler),
-    COLUMN(type), COLUMN(epoch),     COLUMN(revision), COLUMN(timeline),
-    COLUMN(at),   COLUMN(body),      COLUMN(details),
-};
-static const struct db_call read_endings = DB_CALL("admin_endings", params, columns, DB_READ);
 
 // The published event's ID is not stored. This one is the same in every export.
 static struct uuid event_id_of(struct uuid run, struct arena *arena)
@@ -55,7 +35,7 @@ static struct span masked(const struct config *cfg, struct span handler, struct 
 }
 
 static bool write_ending(struct admin *a, const struct seal *seal, struct uuid run,
-                         const struct ending *row, FILE *out)
+                         const struct ending_row *row, FILE *out)
 {
     struct arena *arena CLEANUP(arena_drop) = arena_new();
     char id[UUID_TEXT_SIZE];
@@ -92,7 +72,7 @@ static bool write_ending(struct admin *a, const struct seal *seal, struct uuid r
 size_t admin_export(struct admin *a, const struct uuid *runs, size_t n, FILE *out)
 {
     const struct db_group group = {runs, n};
-    struct ending *rows = NULL;
+    struct ending_row *rows = NULL;
     size_t found = 0;
     if (!admin_call(a, &read_endings, NULL, &group, a->arena, (void *)&rows, &found))
         return 0;

@@ -65,10 +65,15 @@ def order(site, id, headers=None, **fields):
 def stored(site, task):
     site.until(f"EXISTS (SELECT FROM @schema@.agent_runs WHERE task_id = '{task}')")
     return site.db.sql(
-        "SELECT r.tenant_id, r.priority, r.wait_until, d.labels, k.key, k.max_running FROM @schema@.agent_runs r "
+        "SELECT r.tenant_id, r.priority, d.labels, k.key, k.max_running FROM @schema@.agent_runs r "
         "JOIN @schema@.run_data d USING (run_id) LEFT JOIN @schema@.keyed_runs k USING (run_id) WHERE r.task_id = %s",
         task,
     )[0]
+
+
+def await_start_time(site, task):
+    """A run with a concurrency key gets its timer once it has been queued under that key."""
+    site.until(f"wait_until = '{LATER}' FROM @schema@.agent_runs WHERE task_id = '{task}'")
 
 
 def letter_with(site, text):
@@ -84,7 +89,8 @@ def test_selectors_give_the_tenant_and_options(site):
     order(site, "full", {"region": "eu", "priority": "-5"}, shop="globex")
     run = stored(site, "full")
     assert (run.tenant_id, run.priority, run.key, run.max_running) == ("globex", -5, "7", 3)
-    assert (run.labels, run.wait_until.year) == ({"customer": "7", "region": "eu"}, 2099)
+    assert run.labels == {"customer": "7", "region": "eu"}
+    await_start_time(site, "full")
     assert "full" in site.cli("list", "--label", "region=eu")
 
     send(site, "payments", {"id": "full"}, "globex")
@@ -125,7 +131,8 @@ def test_an_invalid_value_makes_a_dead_letter(site):
     corrected = json.dumps({"id": "invalid-0", "shop": "globex", "customer": {"id": 8}, "at": LATER})
     site.cli("dlq", "replay", letter_with(site, "invalid-0")[0], "--record", "-", "-r", "test", stdin=corrected)
     run = stored(site, "invalid-0")
-    assert (run.tenant_id, run.labels, run.key, run.wait_until.year) == ("globex", {"customer": "8"}, "8", 2099)
+    assert (run.tenant_id, run.labels, run.key) == ("globex", {"customer": "8"}, "8")
+    await_start_time(site, "invalid-0")
 
 
 def test_older_pods_are_shown_a_source_that_they_cannot_misapply(site):
