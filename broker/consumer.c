@@ -12,6 +12,7 @@
 #include "broker/members.h"
 #include "broker/monitor_int.h"
 #include "broker/offsets_int.h"
+#include "broker/throttle_int.h"
 #include "broker/topic_queues_int.h"
 
 #define REVOKE_WAIT_MS 500
@@ -322,6 +323,7 @@ static void set_callbacks(rd_kafka_conf_t *conf)
     CHECK(!rd_kafka_conf_interceptor_add_on_new(conf, "holdfast", on_new, NULL));
     rd_kafka_conf_set_rebalance_cb(conf, on_rebalance);
     rd_kafka_conf_set_offset_commit_cb(conf, on_commit);
+    broker_throttle_use(conf);
 }
 
 /* ---- Open, close ---- */

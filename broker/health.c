@@ -9,8 +9,8 @@
 #include "base/memory.h"
 #include "base/outage.h"
 #include "broker/broker_int.h"
-#include "broker/trial.h"
 #include "broker/throttle_int.h"
+#include "broker/trial.h"
 
 enum { INTERVAL_MS = 5000, REQUEST_MS = 2000, SETTINGS_MS = 60000, DETAIL_SIZE = 400 };
 
@@ -119,9 +119,10 @@ static void check_writes(struct broker_health *h, const struct rd_kafka_metadata
 }
 
 /* The pod's other clients log the same connection errors. */
-static void ignore_errors(rd_kafka_conf_t *conf)
+static void set_callbacks(rd_kafka_conf_t *conf)
 {
     rd_kafka_conf_set_error_cb(conf, NULL);
+    broker_throttle_use(conf);
 }
 
 static bool open_client(struct broker_health *h)
@@ -129,7 +130,7 @@ static bool open_client(struct broker_health *h)
     const struct broker_setting fixed[] = {
         {"allow.auto.create.topics", "false"}, {"enable.idempotence", "false"}, {NULL, NULL}};
     atomic_store(&h->client.released, true);
-    if (broker_client_new(h->client.broker, RD_KAFKA_PRODUCER, fixed, ignore_errors, &h->client,
+    if (broker_client_new(h->client.broker, RD_KAFKA_PRODUCER, fixed, set_callbacks, &h->client,
                           &h->rk, NULL) != BROKER_OK)
         return false;
     for (size_t i = 0; i < h->count; i++)

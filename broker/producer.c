@@ -6,6 +6,7 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "broker/broker_int.h"
+#include "broker/throttle_int.h"
 
 #define CLOSE_WAIT_MS 5000
 #define AGAIN_US CLOCK_SECOND
@@ -124,6 +125,7 @@ static void on_delivered(rd_kafka_t *rk, const rd_kafka_message_t *message, void
 static void set_delivery(rd_kafka_conf_t *conf)
 {
     rd_kafka_conf_set_dr_msg_cb(conf, on_delivered);
+    broker_throttle_use(conf);
 }
 
 static enum broker_result live_open(struct broker *broker, struct live **ret,

@@ -9,6 +9,7 @@
 #include "base/memory.h"
 #include "base/outage.h"
 #include "broker/broker_int.h"
+#include "broker/throttle_int.h"
 
 #define ABORT_WAIT_MS 10000
 #define FULL_QUEUE_WAIT_MS 100
@@ -93,6 +94,7 @@ static void on_delivered(rd_kafka_t *rk, const rd_kafka_message_t *message, void
 static void set_delivery(rd_kafka_conf_t *conf)
 {
     rd_kafka_conf_set_dr_msg_cb(conf, on_delivered);
+    broker_throttle_use(conf);
 }
 
 /* init_transactions, commit and abort are asked once, with all the time there is. Asked again after
