@@ -73,8 +73,8 @@ static void shut_down_all(void)
             (void)shutdown(db->set.fd, SHUT_RDWR);
 }
 
-// Needs the lock. A connection that its server has closed does not count, even if its thread has not
-// noticed that yet.
+// Needs the lock. A connection that its server has closed does not count, even if its thread has
+// not noticed that yet.
 static bool any_is_open(void)
 {
     for (const struct db *db = LIST_FIRST(&members); db != NULL; db = LIST_NEXT(db, set.link))

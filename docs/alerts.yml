@@ -112,9 +112,7 @@ groups:
         annotations:
           summary: "{{ $labels.dependency }} is failing for some pods: holdfast status"
       - alert: HoldfastVacuumHeldBack
-        expr: |
-          max(holdfast_vacuum_horizon_age) > 50000
-          or (max(holdfast_vacuum_horizon_seconds) >= 30 and max(holdfast_vacuum_dead_rows) > 50000)
+        expr: max(holdfast_vacuum_horizon_age) > 50000 or (max(holdfast_vacuum_horizon_seconds) >= 30 and max(holdfast_vacuum_dead_rows) > 50000)
         for: 15m
         labels: {severity: ticket}
         annotations:

@@ -4,7 +4,8 @@
  * A process is *suspect* for a handler once five runs in a row have had their first error there,
  * and until one succeeds there or ten seconds pass without such an error. It is offered one run a
  * second. The same holds for the calls of a tool, but a failed call may need an operator, so its
- * trials are 5 to 60 seconds apart. Processes and builds are only compared, never read. Times are monotonic. Threads: any. */
+ * trials are 5 to 60 seconds apart. Processes and builds are only compared, never read. Times are
+ * monotonic. Threads: any. */
 #ifndef HOLDFAST_WORKER_PLACEMENT_H
 #define HOLDFAST_WORKER_PLACEMENT_H
 
@@ -35,8 +36,8 @@ struct candidate {
 };
 
 /* Returns the index of the best of n > 0 processes for `run`, whose handler is NULL if its
- * errors do not matter. In this order, it avoids suspects, full processes and that of the run's last error. Equal
- * values of `affinity` prefer the same process. */
+ * errors do not matter. In this order, it avoids suspects, full processes and that of the run's
+ * last error. Equal values of `affinity` prefer the same process. */
 size_t placement_choose(struct placement *p, struct place run, unsigned affinity,
                         const struct candidate *candidates, size_t n, int64_t now_us);
 

@@ -82,10 +82,10 @@ struct worker_call {
 };
 
 enum workers_purpose {
-    WORKERS_SERVE,   /* a pod: applications may connect later */
-    WORKERS_REPLAY,  /* one process of each worker; also waits for those that connect */
+    WORKERS_SERVE,      /* a pod: applications may connect later */
+    WORKERS_REPLAY,     /* one process of each worker; also waits for those that connect */
     WORKERS_REPLAY_APP, /* the same, but goes on without one that does not connect soon */
-    WORKERS_DECLARE, /* the same, but leaves out those that connect */
+    WORKERS_DECLARE,    /* the same, but leaves out those that connect */
 };
 
 /* Starts the configured workers and waits for their declarations. `cfg` must outlive the result.

@@ -31,7 +31,7 @@ struct invocation {
     bool begun;
     char worker[WORKER_BUILD_SIZE]; /* the process that was given the function */
     struct place place;             /* likewise */
-    bool blameless; /* its failure says nothing about that process */
+    bool blameless;                 /* its failure says nothing about that process */
     bool must_stop; /* its connected process ends if the function outlives the connection */
 };
 
@@ -69,8 +69,8 @@ static void note_place(const struct invocation *in)
         placement_note_success(placement, in->place, clock_mono_us());
         return;
     }
-    const char *place = arena_printf(d->arena, "worker %s of pod %s", in->worker,
-                                     d->outbox->config->pod.name);
+    const char *place =
+        arena_printf(d->arena, "worker %s of pod %s", in->worker, d->outbox->config->pod.name);
     d->evidence = evidence_with(d->evidence, "failed_on", span_of(place), d->arena);
     if (in->place.handler != NULL && !in->blameless)
         placement_note_error(placement, in->place, d->claim.attempt == 1, clock_mono_us());

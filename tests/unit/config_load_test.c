@@ -522,6 +522,7 @@ static const char *const of_the_pod[] = {
     "ca_file",
     "allow_private",
     "mcp_revision",
+    "structured_content",
     "mcp_tool",
     "key_secret_env",
     "key_secret_file",

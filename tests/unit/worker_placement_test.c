@@ -67,7 +67,8 @@ static void trials_of_a_tool_grow_rarer_and_leave_its_namesake_alone(void **stat
             placement_note_error(p, call, true, now_us);
             failed++;
         }
-        assert_int_equal(placement_choose(p, (struct place){.handler = "export"}, 0, idle, 3, now_us), 0);
+        assert_int_equal(
+            placement_choose(p, (struct place){.handler = "export"}, 0, idle, 3, now_us), 0);
     }
     assert_in_range(failed, 15, 20);
     placement_free(p);

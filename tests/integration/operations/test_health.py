@@ -429,9 +429,8 @@ def test_a_full_disk_is_named(site):
 @pytest.mark.full
 def test_a_snapshot_that_holds_back_vacuum_is_named(site):
     def horizon():
-        return sum(
-            float(line.split()[1]) for line in site.get("/metrics").splitlines() if line.startswith("holdfast_vac")
-        )
+        lines = site.get("/metrics").splitlines()
+        return sum(float(line.split()[1]) for line in lines if line.startswith("holdfast_vacuum_horizon_age"))
 
     site.full_pod(configure(site))
     with contextlib.closing(site.db.another()) as report:

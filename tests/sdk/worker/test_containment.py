@@ -35,6 +35,7 @@ def await_workers(pod, count):
 def test_a_run_that_blocks_its_worker_is_parked_without_failing(request, new_site, tmp_path, language, setup):
     words = command(request, language, "containment")
     with new_site(tmp_path, setup) as site:
+        site.settings |= {"worker.app.stop_timeout_ms": 25000, "pool.grace_ms": 100}  # it exits after its eviction
         pod = add_pod(site, PRODUCTION) if setup is with_balancer else site.start(PRODUCTION)
         with connected(site, words) as blocked:
             await_workers(pod, 1)

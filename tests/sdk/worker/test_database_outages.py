@@ -79,3 +79,16 @@ def test_a_pod_without_all_its_connections_gives_way_and_returns(request, new_si
         assert len(serve()) == 1
         site.db.sql(f"ALTER ROLE {site.database} CONNECTION LIMIT -1")
         wait_until(lambda: len(serve()) == 2, PATIENCE, "both pods", every=1)
+
+
+@pytest.mark.full
+def test_a_pod_gives_way_whatever_error_refuses_a_connection(request, new_site, tmp_path):
+    with new_site(tmp_path, with_login, with_worker, "PREFIX=a " + worker(request, "python", "fleet")) as site:
+        pod = site.start()
+        site.client.submit("a_nap", {}).result(PATIENCE)
+        site.db.sql(f"ALTER ROLE {site.database} NOLOGIN")
+        sessions = f"FROM pg_stat_activity WHERE usename = '{site.database}'"
+        site.db.sql(f"SELECT pg_terminate_backend(pid) FROM (SELECT pid {sessions} ORDER BY pid OFFSET 3) s")
+        pod.await_events("postgres.connections_given_back", PATIENCE)
+        site.db.sql(f"ALTER ROLE {site.database} LOGIN")
+        site.client.submit("a_nap", {}).result(PATIENCE)

@@ -126,7 +126,9 @@ def test_a_schedule_names_a_run_whose_work_keeps_failing(db, overlap, why):
         [claimed] = db.dispatch("d1", effect(db, run, "mail", verdict=None))
         db.not_answered("record_unknown", of_claim(claimed, "d1"))
     else:
-        commit(db, run, intents=[intent(run, "book.undo", tool="holdfast.undo", declaration={"compensate_tool": "free"})])
+        commit(
+            db, run, intents=[intent(run, "book.undo", tool="holdfast.undo", declaration={"compensate_tool": "free"})]
+        )
         commit(db, run, finish="failed")
     assert fire(db, 2002) == [] and blocker(db)["task_id"] == run.task_id
     assert ("below it" if (why, overlap) == ("child", "queue") else why) in blocker(db)["detail"]

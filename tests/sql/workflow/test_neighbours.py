@@ -169,7 +169,11 @@ def test_an_outage_of_one_handler_is_sampled_and_hides_no_other(db):
     assert counts() == {("small", "run_retrying"): 3, ("other_failing", "run_retrying"): 5000}
     assert buffers(db, counts) < 4 * 5000
     for hours, last in enumerate(("00000000000a", "00000000000b"), 1):  # at most one of them is sampled
-        db.sql("UPDATE @schema@.failing_work SET since = now() - %s * interval '1 h' WHERE name <> 'small' AND subject ~ %s", hours, last + "$")
+        db.sql(
+            "UPDATE @schema@.failing_work SET since = now() - %s * interval '1 h' WHERE name <> 'small' AND subject ~ %s",
+            hours,
+            last + "$",
+        )
         oldest = max(row["oldest_seconds"] for row in db.one("SELECT @schema@.failing_counts()"))
         assert oldest == pytest.approx(3600 * hours, abs=600)
     db.sql("UPDATE @schema@.agent_runs SET failures = 0 WHERE task_id ~ '-[0-9]+[02468]$'")  # they have recovered

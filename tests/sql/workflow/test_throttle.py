@@ -51,7 +51,9 @@ def test_a_large_queue_is_sampled_but_a_small_handler_is_counted(db):
         ages = {row.handler: row.oldest_seconds for row in db.call("handler_backlog")}
         assert ages["mail"] == pytest.approx(3600 * hours, abs=600)
     oldest = "SELECT @schema@.oldest_ready('mail') = min(since) FROM @schema@.ready"
-    neighbour_work.copy_rows(db, "ready", "priority = 5", 2100, {"run_id": "gen_random_uuid()", "tenant_id": "'t' || n"})
+    neighbour_work.copy_rows(
+        db, "ready", "priority = 5", 2100, {"run_id": "gen_random_uuid()", "tenant_id": "'t' || n"}
+    )
     db.sql("UPDATE @schema@.ready SET since = since - interval '1 day' WHERE tenant_id = 'z'")
     assert db.one(oldest)
     db.sql("DELETE FROM @schema@.ready WHERE priority = 5")

@@ -107,7 +107,9 @@ def grow(db, rng, run, depth=0):
             commit(db, run, intents=[own])
             answered(db, db.dispatch("d1", own["operation_id"])[0], "succeeded")
         else:
-            effect(db, run, step, {} if kind == "kept" else UNDOABLE, "failed_final" if kind == "refused" else "succeeded")
+            effect(
+                db, run, step, {} if kind == "kept" else UNDOABLE, "failed_final" if kind == "refused" else "succeeded"
+            )
     if depth:
         end(db, run, rng.choice(["succeeded", "succeeded", "failed"]))
 
@@ -124,7 +126,9 @@ def roll_back(db, rng):
             answered(db, db.dispatch("d1", made.operation_id)[0], verdict)
         else:
             undo_refused(db, {"operation_id": one.operation_id})
-        if db.one("SELECT @schema@.undo_is_open(o) FROM @schema@.tool_operations o WHERE operation_id = %s", one.operation_id):
+        if db.one(
+            "SELECT @schema@.undo_is_open(o) FROM @schema@.tool_operations o WHERE operation_id = %s", one.operation_id
+        ):
             close_undo(db, one.operation_id, rng.choice(["gone", "stands"]))
     return seen
 
@@ -196,7 +200,9 @@ def fan_out(db, parent, count, children):
     for n, (payer, step) in enumerate(calls):
         intents.setdefault(payer.run_id, []).append(intent(payer, step, declaration=UNDOABLE if n < 2 else {}))
     payers = {payer.run_id: payer for payer, _ in calls}.values()
-    for payer, done in zip(payers, db.commit(*(item(p, "pod", intents=intents[p.run_id]) for p in payers)), strict=True):
+    for payer, done in zip(
+        payers, db.commit(*(item(p, "pod", intents=intents[p.run_id]) for p in payers)), strict=True
+    ):
         payer.revision = done.revision
     while claims := db.dispatch("d1", tools=["pay"], limit=200):
         db.answer(*(of_claim(one, "d1") for one in claims))
