@@ -87,14 +87,15 @@ static void on_log(const rd_kafka_t *rk, int level, const char *facility, const 
     client->broker->hooks.log(client->broker->hooks.opaque, level, facility, text);
 }
 
-/* The main thread of librdkafka 2.0 rounds its sleep down to milliseconds and spins for the rest.
+/* The main thread of librdkafka before 2.4 rounds its sleep down to milliseconds and spins for the rest.
  * A millisecond of timer slack lets it sleep through that rest. */
 static rd_kafka_resp_err_t on_thread_start(rd_kafka_t *rk, rd_kafka_thread_type_t type,
                                            const char *name, void *opaque)
 {
     (void)rk, (void)name, (void)opaque;
     /* Other threads are started by the main one, and would inherit its slack. */
-    unsigned long slack_ns = type == RD_KAFKA_THREAD_MAIN ? 1000000 : 50000;
+    bool spins = type == RD_KAFKA_THREAD_MAIN && rd_kafka_version() < 0x02040000;
+    unsigned long slack_ns = spins ? 1000000 : 50000;
     (void)prctl(PR_SET_TIMERSLACK, slack_ns);
     return RD_KAFKA_RESP_ERR_NO_ERROR;
 }

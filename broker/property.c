@@ -79,7 +79,7 @@ static const struct broker_setting classic_preferences[] = {
 static const struct broker_setting producer_preferences[] = {
     {"queue.buffering.max.messages", "100000"},
     {"queue.buffering.max.kbytes", "65536"}, /* default 1 GiB */
-    {"linger.ms", "1"}, /* hints are about latency; batches come from group commits anyway */
+    {"linger.ms", "0"}, /* a call waits for its claim; batches come from group commits anyway */
     {NULL, NULL},
 };
 /* Never a user's: see the guards. */

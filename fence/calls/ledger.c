@@ -222,6 +222,10 @@ struct events_read_in {
     struct db_int max_age_ms;
     bool names_only, details;
 };
+struct skipped_event {
+    int64_t seq;
+};
+#define SKIP DB_ITEM_AS("skip", 1, struct skipped_event, seq)
 #define READ(parameter, member) DB_ITEM_AS(parameter, 0, struct ledger_read, member)
 static const struct db_param events_read_params[] = {
     READ("shards", shard),
@@ -232,6 +236,7 @@ static const struct db_param events_read_params[] = {
     DB_SCALAR(struct events_read_in, max_age_ms),
     DB_SCALAR(struct events_read_in, names_only),
     DB_SCALAR(struct events_read_in, details),
+    SKIP,
 };
 #define EVENT(member) DB_COLUMN(struct ledger_event, member)
 static const struct db_column events_read_columns[] = {
@@ -264,14 +269,34 @@ static const struct db_column events_read_columns[] = {
 static const struct db_call events_read =
     DB_CALL("events_read", events_read_params, events_read_columns, DB_READ);
 
+// The arguments of a read: its shards, and the rows that any of them leaves out.
+static const struct db_group *read_groups(const struct ledger_read *reads, size_t n,
+                                          struct arena *arena)
+{
+    size_t skip_n = 0;
+    for (size_t i = 0; i < n; i++) {
+        skip_n += reads[i].skip_n;
+    }
+    struct skipped_event *skip = arena_array(arena, skip_n + 1, sizeof *skip);
+    for (size_t i = 0, at = 0; i < n; i++) {
+        for (size_t k = 0; k < reads[i].skip_n; k++) {
+            skip[at++].seq = reads[i].skip[k];
+        }
+    }
+    struct db_group *groups = arena_array(arena, 2, sizeof *groups);
+    groups[0] = (struct db_group){.items = reads, .n = n};
+    groups[1] = (struct db_group){.items = skip, .n = skip_n};
+    return groups;
+}
+
 enum outcome ledger_events_read(struct fence *lane, struct span owner,
                                 const struct ledger_read *reads, size_t n, struct db_int max_age_ms,
                                 bool details, struct arena *arena, struct ledger_event **ret_rows,
                                 size_t *ret_n)
 {
     const struct events_read_in in = {.owner = owner, .max_age_ms = max_age_ms, .details = details};
-    const struct db_group group = {.items = reads, .n = n};
-    enum outcome outcome = fence_call(lane, &events_read, &in, &group, arena, ret_rows, ret_n);
+    enum outcome outcome =
+        fence_call(lane, &events_read, &in, read_groups(reads, n, arena), arena, ret_rows, ret_n);
     for (size_t i = 0; outcome == OUTCOME_OK && i < *ret_n; i++) {
         ledger_open_event(lane, &(*ret_rows)[i], arena);
     }
@@ -284,15 +309,14 @@ enum outcome ledger_events_name(struct fence *lane, struct span owner,
 {
     const struct events_read_in in = {
         .owner = owner, .max_age_ms = DB_INT_NULL, .names_only = true};
-    const struct db_group group = {.items = read, .n = 1};
-    return fence_call(lane, &events_read, &in, &group, arena, ret_rows, ret_n);
+    return fence_call(lane, &events_read, &in, read_groups(read, 1, arena), arena, ret_rows, ret_n);
 }
 
 struct events_waiting_out {
     bool waiting;
 };
 static const struct db_param events_waiting_params[] = {READ("shards", shard),
-                                                        READ("afters", after)};
+                                                        READ("afters", after), SKIP};
 static const struct db_column events_waiting_columns[] = {
     DB_COLUMN(struct events_waiting_out, waiting)};
 static const struct db_call events_waiting =
@@ -301,10 +325,10 @@ static const struct db_call events_waiting =
 bool ledger_events_absent(struct fence *lane, const struct ledger_read *reads, size_t n,
                           struct arena *arena)
 {
-    const struct db_group group = {.items = reads, .n = n};
+    const struct db_group *groups = read_groups(reads, n, arena);
     struct events_waiting_out *rows = NULL;
     size_t rows_n = 0;
-    return fence_call(lane, &events_waiting, NULL, &group, arena, &rows, &rows_n) == OUTCOME_OK &&
+    return fence_call(lane, &events_waiting, NULL, groups, arena, &rows, &rows_n) == OUTCOME_OK &&
            rows_n == 1 && !rows->waiting;
 }
 

@@ -248,6 +248,8 @@ struct ledger_read {
     int64_t epoch;
     int64_t after;
     int32_t limit;
+    const int64_t *skip; // sequences of rows to leave out; borrowed for the call
+    size_t skip_n;
 };
 
 // True if these reads would find no event; false also on an error. Much cheaper than a read, but

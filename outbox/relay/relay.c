@@ -15,6 +15,7 @@ enum {
     CONNECT_MS = 1000,
     CHECK_AGAIN_MS = 2000,
     IDLE_FIRST_US = 5000, // the first wait of an idle lane; doubles up to relay.interval_ms
+    LINGER_FROM_EVENTS = 16,
     LINGER_PER_EVENT_US = 400,
     LINGER_MOST_US = 100 * 1000,
     SILENCE_US = 2 * 1000 * 1000,
@@ -52,6 +53,7 @@ static void enter(struct relay_lane *lane, struct shard *s, enum shard_state sta
     }
     s->checked = false;
     s->again_us = 0;
+    s->delete_due_us = 0;
     s->published_n = 0; // what was not deleted the start procedure finds
     s->mark = (struct relay_mark){0};
     shard_forget_search(s);
@@ -257,10 +259,10 @@ static bool turn(struct relay_lane *lane, struct shard *s)
 }
 
 // A transaction costs far more than an event, so a busy lane lets events gather, unless a full
-// batch is waiting. The pause grows with the last batch: a light load is published almost at once.
+// batch is waiting. The pause grows with the last batch: a light load is published at once.
 static void linger(struct relay_lane *lane)
 {
-    int64_t gather_us = (int64_t)lane->read_n * LINGER_PER_EVENT_US;
+    int64_t gather_us = ((int64_t)lane->read_n - LINGER_FROM_EVENTS) * LINGER_PER_EVENT_US;
     gather_us = gather_us < LINGER_MOST_US ? gather_us : LINGER_MOST_US;
     int64_t deadline = lane->worked_us + (lane->behind ? 0 : gather_us);
     LOCK_SCOPE(&lane->lock);
@@ -317,7 +319,8 @@ static void wait_for_work(struct relay_lane *lane, int64_t round_us)
 {
     int64_t deadline = clock_deadline_us(wait_us(lane));
     for (size_t i = 0; i < lane->shards_n; i++) {
-        const int64_t due[] = {lane->shards[i].deferred_until_us, lane->shards[i].again_us};
+        const struct shard *s = &lane->shards[i];
+        const int64_t due[] = {s->deferred_until_us, s->again_us, s->delete_due_us};
         for (size_t k = 0; k < COUNT_OF(due); k++) {
             deadline = due[k] > round_us && due[k] < deadline ? due[k] : deadline;
         }
@@ -478,6 +481,7 @@ static void *lane_thread(void *argument)
     while (lane->shards_n > 0 && !atomic_load(&lane->relay->stop)) {
         round_of(lane);
     }
+    lane_delete_published(lane);
     for (size_t i = 0; i < lane->shards_n; i++) {
         give_back(lane, &lane->shards[i]);
     }

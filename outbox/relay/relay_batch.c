@@ -139,13 +139,14 @@ static enum broker_result produce_rows(struct relay_lane *lane, const struct rel
     return result;
 }
 
-// No event goes out before the batch's identity is in Kafka: where that has forgotten to end the
-// transaction, the next commit would publish the events, and the start procedure sees it by the
-// identity alone.
+// The identity and the events travel together. If Kafka forgets to abort them, the next start finds
+// the events in the results topic (shard_settle). Behind another producer's hanging transaction it
+// cannot, so there the identity goes first, and hangs with them.
 static enum turn fill(struct relay_lane *lane, const struct relay_batch *b, int timeout_ms)
 {
     struct broker_error error = {.text = ""};
-    enum broker_result result = broker_txn_flush(b->shard->txn, timeout_ms, &error);
+    enum broker_result result =
+        b->shard->foreign.known ? broker_txn_flush(b->shard->txn, timeout_ms, &error) : BROKER_OK;
     if (result == BROKER_OK) {
         result = produce_rows(lane, b, &error);
     }

@@ -89,7 +89,9 @@ struct shard {
     int64_t failing_us;          // since when Kafka takes nothing of it; 0: it does
     struct relay_search *search; // a recovery under way
 
-    // The last batch, in Kafka and not deleted yet: nothing more is published before.
+    // The last batch, in Kafka and not deleted yet. Until delete_due_us further transactions may
+    // extend it, each with an identity that names all of its rows. Then it is deleted first.
+    int64_t delete_due_us;
     int64_t *published_seqs;
     struct uuid *published_ids;
     size_t published_n;
@@ -270,6 +272,9 @@ void batches_publish_plainly(struct relay_lane *lane, struct relay_batch *batche
 // Nobody knows what Kafka has of the last transaction: the start procedure finds out.
 enum turn shard_unclear(struct relay_lane *lane, struct shard *s, const char *step,
                         enum broker_result result, const struct broker_error *error);
+
+// Deletes the published rows that wait for delete_due_us, as the lane ends.
+void lane_delete_published(struct relay_lane *lane);
 
 // relay_round.c: reads, publishes and deletes the next batch of each of these shards; sets each
 // one's turn.

@@ -182,9 +182,14 @@ struct broker_message relay_message_of(struct relay_lane *lane, const struct sha
 
 struct broker_message relay_identity_of(struct relay_lane *lane, const struct relay_batch *b)
 {
-    struct relay_pair *pairs = arena_array(lane->arena, b->n, sizeof *pairs);
+    const struct shard *s = b->shard;
+    struct relay_pair *pairs = arena_array(lane->arena, s->published_n + b->n, sizeof *pairs);
+    size_t n = 0;
+    for (; n < s->published_n; n++) {
+        pairs[n] = (struct relay_pair){s->published_seqs[n], s->published_ids[n]};
+    }
     for (size_t i = 0; i < b->n; i++) {
-        pairs[i] = (struct relay_pair){.seq = b->rows[i].seq, .event_id = b->rows[i].event_id};
+        pairs[n++] = (struct relay_pair){.seq = b->rows[i].seq, .event_id = b->rows[i].event_id};
     }
     const struct relay_identity identity = {
         .shard = b->shard->partition,
@@ -193,7 +198,7 @@ struct broker_message relay_identity_of(struct relay_lane *lane, const struct re
         .timeline = b->rows[0].server_timeline,
         .lsn = b->rows[0].lsn,
         .pairs = pairs,
-        .n_pairs = b->n,
+        .n_pairs = n,
     };
     return (struct broker_message){
         .topic = b->shard->to->state_topic,

@@ -1,6 +1,7 @@
 // outbox/relay/relay_round.c: a lane's round over its shards: one read, the transactions, one
 // delete. At most one batch of a shard is between Kafka's commit and the durable delete, and its
-// identity is in Kafka in the same transaction.
+// identity is in Kafka in the same transaction. A small batch is extended for a moment before it is
+// deleted, so that most results wait for no write to the database.
 #include "outbox/relay/relay_int.h"
 
 #include "base/clock.h"
@@ -17,6 +18,8 @@ enum {
     BLOCKED_MS = 5000,
     DELETE_AGAIN_MS = 100,
     LOCKED_MS = 100,
+    EXTEND_MS = 250,
+    EXTEND_ROWS = LEDGER_ROWS_MAX / RELAY_SHARDS_MAX - 1, // so that one delete takes all shards'
     TYPES_COUNTED = 16,
     DEFER_BYTES = 64 << 10, // deferred rows are read again in every round
     PROBE_MS = 3000, // only a full read notices a closed gate or a lost lease
@@ -188,14 +191,20 @@ static bool defer(const struct relay_lane *lane, const struct relay_batch *b, si
 static void read_rows(struct relay_lane *lane, struct relay_batch *batches, size_t n)
 {
     struct ledger_read *reads = arena_array(lane->arena, n, sizeof *reads);
-    int32_t limit = (int32_t)(LEDGER_ROWS_MAX / n);
+    size_t kept = 0; // they count towards the limit of the delete
+    for (size_t i = 0; i < n; i++) {
+        kept += batches[i].shard->published_n;
+    }
+    int32_t limit = (int32_t)((LEDGER_ROWS_MAX - kept) / n);
     int64_t now = clock_mono_us();
     for (size_t i = 0; i < n; i++) {
         struct shard *s = batches[i].shard;
         reads[i] = (struct ledger_read){.shard = s->number,
                                         .epoch = s->epoch,
                                         .after = relay_mark_after(&s->mark, now),
-                                        .limit = s->limit < limit ? s->limit : limit};
+                                        .limit = s->limit < limit ? s->limit : limit,
+                                        .skip = s->published_seqs,
+                                        .skip_n = s->published_n};
     }
     if (still_idle(lane, batches, reads, n)) {
         for (size_t i = 0; i < n; i++) {
@@ -332,20 +341,34 @@ void shards_delete(struct relay_lane *lane, struct relay_gone *gone, size_t n)
 }
 
 // Kept by the shard: a row that somebody has locked may outlast the round.
-static void keep_published(const struct relay_batch *b)
+static void keep_published(const struct relay_lane *lane, const struct relay_batch *b)
 {
     struct shard *s = b->shard;
-    s->published_seqs = memory_resize(s->published_seqs, b->n, sizeof *s->published_seqs);
-    s->published_ids = memory_resize(s->published_ids, b->n, sizeof *s->published_ids);
-    for (size_t i = 0; i < b->n; i++) {
-        s->published_seqs[i] = b->rows[i].seq;
-        s->published_ids[i] = b->rows[i].event_id;
+    size_t n = s->published_n + b->n;
+    // A loss is detected by the batch's last event. Only after a read of all rows is the next
+    // transaction's last event newer than these.
+    if (!b->drained || n > EXTEND_ROWS || !relay_exactly_once(lane->relay)) {
+        s->delete_due_us = 0;
+    } else if (s->published_n == 0) {
+        s->delete_due_us = clock_deadline_us(EXTEND_MS * CLOCK_MS);
     }
-    s->published_n = b->n;
+    s->published_seqs = memory_resize(s->published_seqs, n, sizeof *s->published_seqs);
+    s->published_ids = memory_resize(s->published_ids, n, sizeof *s->published_ids);
+    for (size_t i = 0; i < b->n; i++) {
+        s->published_seqs[s->published_n] = b->rows[i].seq;
+        s->published_ids[s->published_n++] = b->rows[i].event_id;
+    }
     s->published_open_xid = b->rows[0].open_xid;
     s->published_next_xid = b->rows[0].next_xid;
     s->published_us = clock_mono_us();
     s->published_ended = false;
+}
+
+// Whether the next transaction may follow without a delete. It may not before the last one has ended
+// everywhere, because an abort would take a hanging transaction's events with it.
+static bool may_extend(const struct shard *s)
+{
+    return s->published_ended && clock_mono_us() < s->delete_due_us;
 }
 
 static void delete_published(struct relay_lane *lane, struct relay_batch *batches, size_t n)
@@ -361,17 +384,18 @@ static void delete_published(struct relay_lane *lane, struct relay_batch *batche
                                       .seqs = s->published_seqs,
                                       .event_ids = s->published_ids,
                                       .n = s->published_n,
-                                      .turn = batches[i].turn};
+                                      .turn = may_extend(s) ? TURN_IDLE : batches[i].turn};
     }
     shards_delete(lane, gone, n);
     for (size_t i = 0; i < n; i++) {
         struct shard *s = batches[i].shard;
-        batches[i].turn = gone[i].turn;
+        batches[i].turn = gone[i].turn == TURN_IDLE ? batches[i].turn : gone[i].turn;
         if (gone[i].done) {
             relay_mark_move(&s->mark, s->published_seqs[s->published_n - 1], s->published_open_xid,
                             s->published_next_xid);
             s->batch++;
             s->published_n = 0;
+            s->delete_due_us = 0;
             shard_forget_omitted(s);
         }
     }
@@ -433,7 +457,10 @@ static size_t live_first(struct relay_batch *batches, size_t n)
 
 static void after_publishing(struct relay_lane *lane, const struct relay_batch *b)
 {
-    keep_published(b);
+    if (b->shard->published_n > 0) {
+        STOP_POINT("relay.after_extension");
+    }
+    keep_published(lane, b);
     shard_works(lane, b->shard);
     fit_limit(b->shard, b->rows, b->n, lane->relay->outbox->config->relay.batch);
     metric_add(METRIC_RELAY_BATCHES, LABELS("committed"), 1);
@@ -483,7 +510,7 @@ static size_t split_undeleted(struct relay_batch *batches, size_t n)
     size_t front = 0;
     for (size_t i = 0; i < n; i++) {
         struct relay_batch b = batches[i];
-        if (b.shard->published_n == 0) {
+        if (b.shard->published_n == 0 || may_extend(b.shard)) {
             batches[i] = batches[front];
             batches[front++] = b;
         } else {
@@ -491,6 +518,21 @@ static size_t split_undeleted(struct relay_batch *batches, size_t n)
         }
     }
     return front;
+}
+
+void lane_delete_published(struct relay_lane *lane)
+{
+    size_t n = 0;
+    for (size_t i = 0; i < lane->shards_n; i++) {
+        struct shard *s = &lane->shards[i];
+        s->delete_due_us = 0;
+        if (s->published_n > 0 && s->published_ended) {
+            lane->batches[n++] = (struct relay_batch){.shard = s, .turn = TURN_WORKED};
+        }
+    }
+    if (n > 0) {
+        delete_published(lane, lane->batches, n);
+    }
 }
 
 void lane_publish(struct relay_lane *lane, struct relay_batch *batches, size_t n)

@@ -146,7 +146,7 @@ def test_a_batch_whose_transaction_another_producer_ended_is_not_deleted(house):
 
 @pytest.mark.full
 def test_paused_between_commit_and_delete_and_resumed(house):
-    runs(house, 6)
+    runs(house, 8)  # more than a first batch takes, so its delete is not put off
     expected = outbox(house)
     house.arm("relay.after_kafka_commit", "stop")
     pod = house.pod(ONLY_RELAY, QUICK)

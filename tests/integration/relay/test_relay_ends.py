@@ -61,8 +61,7 @@ def in_flight(house):  # noqa: F811
     pod = house.pod(ONLY_RELAY, ONE_LANE)
     house.await_reached("relay.before_kafka_commit", 60)
     # Each batch has one identity. An event that is still unsent when its broker stops would abort the batch.
-    events = FIRST_BATCH * sum(added("relay"))
-    wait_until(lambda: sum(added("results")) == events, 60, f"all {events} events are written")
+    wait_until(lambda: 0 < sum(added("results")) == FIRST_BATCH * sum(added("relay")), 60, "all events are written")
     assert all(added("results")), "both have some of it"
     return pod, outbox(house)
 

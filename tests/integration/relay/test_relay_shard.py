@@ -3,7 +3,7 @@ import pytest
 from confluent_kafka import Producer
 
 from tests.lib.installation import SHARDS
-from tests.integration.relay.relay_events import ONLY_RELAY, QUICK, SHORT, drained, relays_all_shards, runs
+from tests.integration.relay.relay_events import ONLY_RELAY, QUICK, SHORT, drained, outbox, published, relays_all_shards, runs
 from tests.lib.stack import wait_until
 
 
@@ -17,18 +17,18 @@ def refused(house):  # noqa: F811
 
 
 @pytest.mark.full
-def test_no_event_is_in_kafka_before_the_identity_of_its_batch(house):  # noqa: F811
-    """What Kafka forgets to abort goes out with the next commit. A start sees it in the shard's own partition, or not at all."""
+def test_no_event_is_published_without_the_identity_of_its_batch(house):  # noqa: F811
     pod = house.pod(ONLY_RELAY, SHORT)
     wait_until(lambda: relays_all_shards(pod), 60, "both have started")
     house.set_topic("relay", "max.message.bytes", "100")  # less than any identity needs
     wait_until(lambda: refused(house), 60, "Kafka has the setting")
-    before = house.written("results")
     runs(house, 2)
+    expected = outbox(house)
     wait_until(lambda: len(pod.events("relay.batch_aborted")) > 2, 60, "it tries")
-    assert house.written("results") == before
+    assert house.read("results", 0, settle=True) == []
     house.set_topic("relay", "max.message.bytes", "1000000")
     drained(house)
+    published(house, expected)
     pod.stop()
 
 

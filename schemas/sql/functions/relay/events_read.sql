@@ -8,6 +8,7 @@
 -- out. Kafka no longer remembers whether they were published, so a person looks at them (relay_position counts them).
 -- p_names_only: without bodies, for who only wants to know which events there are: of them there may be gigabytes.
 -- Otherwise a shard's rows end once their bodies reach 16 MiB.
+-- p_skip: the sequences of rows that the caller has published, and will delete later.
 -- p_details: also the columns details and answer; see event_details.sql.
 --
 -- Answer per shard, in the order asked: rows with outcome ok; none: nothing to publish; or a single row gate_closed or
@@ -22,7 +23,8 @@
 -- together; 25001. Locks: gate (shared). Tables: control, service_leases, outbox_events.
 CREATE OR REPLACE FUNCTION @iface@.events_read(p_shards integer[], p_owner text, p_epochs bigint[], p_afters bigint[],
                                                p_limits integer[], p_max_age_ms bigint DEFAULT NULL,
-                                               p_names_only boolean DEFAULT false, p_details boolean DEFAULT false)
+                                               p_names_only boolean DEFAULT false, p_details boolean DEFAULT false,
+                                               p_skip bigint[] DEFAULT '{}')
 RETURNS TABLE (item integer, outcome text, seq bigint, event_id uuid, tenant_id text, task_id text, run_id uuid,
                type text, epoch bigint, revision bigint, timeline bigint, at timestamptz, body jsonb, traceparent text,
                tracestate text, lsn text, system_identifier text, server_timeline bigint, server_start timestamptz,
@@ -38,6 +40,7 @@ DECLARE
     v_oldest timestamptz := coalesce(clock_timestamp() - p_max_age_ms * interval '1 millisecond', '-infinity');
     v_start  timestamptz := pg_postmaster_start_time();
     v_writer bigint := @schema@.oldest_writer();
+    c        @schema@.control;
     v_open   boolean;
     v_system text := @schema@.server_system()::text;
     v_n      integer;
@@ -52,7 +55,8 @@ BEGIN
     IF (1 <= ALL (p_limits) AND v_total BETWEEN 1 AND 10000) IS NOT TRUE THEN
         RAISE EXCEPTION 'events_read: the limits % must be positive and total at most 10000', p_limits USING ERRCODE = '22023';
     END IF;
-    v_open := @schema@.gate_open();
+    c := @schema@.read_control(p_hold_gate => true);
+    v_open := @schema@.why_closed(c) IS NULL;
     -- Without the rows' locks: they protect no write of this call, and a relay that lost its shard right after this has
     -- lost its transactional id to the next one, too.
     SELECT coalesce(array_agg(i.n::integer), '{}') INTO v_held
@@ -71,8 +75,8 @@ BEGIN
            q.revision, q.timeline, q.at,
            CASE WHEN p_names_only THEN NULL WHEN q.type ^@ 'submission.' THEN q.body - '$reply' ELSE q.body END,
            q.traceparent, q.tracestate,
-           (SELECT coalesce(@schema@.flushed_lsn(c.failover_mode)::text, '0/0') FROM @schema@.control c), v_system,
-           (SELECT @schema@.timeline_of(c.failover_mode, c.timeline) FROM @schema@.control c), v_start,
+           (SELECT coalesce(@schema@.flushed_lsn(c.failover_mode)::text, '0/0')), v_system,
+           (SELECT @schema@.timeline_of(c.failover_mode, c.timeline)), v_start,
            v_writer, (SELECT pg_snapshot_xmax(pg_current_snapshot())::text::bigint),
            CASE WHEN q.type LIKE 'run.%' THEN (SELECT r.handler FROM @schema@.agent_runs r WHERE r.run_id = q.run_id) END,
            CASE WHEN p_names_only THEN NULL
@@ -86,8 +90,10 @@ BEGIN
       FROM unnest(p_shards, p_afters, p_limits) WITH ORDINALITY i (shard, after, most, n),
            LATERAL (SELECT * FROM @schema@.outbox_events e
                      WHERE e.shard = i.shard AND e.seq > coalesce(i.after, 0) AND e.at >= v_oldest
+                       AND e.seq <> ALL (p_skip)
                      ORDER BY e.seq
-                     LIMIT CASE WHEN p_names_only THEN i.most ELSE @schema@.fitting_events(i.shard, i.after, v_oldest, i.most, p_details) END) q
+                     LIMIT CASE WHEN p_names_only THEN i.most
+                           ELSE @schema@.fitting_events(i.shard, i.after, v_oldest, i.most, p_details, p_skip) END) q
      WHERE v_open AND i.n = ANY (v_held);
 END
 $$;
