@@ -5,6 +5,7 @@
 #include "base/aside.h"
 #include "base/clock.h"
 #include "base/ending.h"
+#include "base/gather.h"
 #include "base/log.h"
 #include "base/metric.h"
 #include "base/stop_point.h"
@@ -383,6 +384,9 @@ static size_t gather(struct settler *s, void **taken)
     struct queue *queue = s->outbox->to_settle;
     int64_t wait_us = queue_len(s->large) > 0 ? 0 : WATCH_MS * CLOCK_MS;
     size_t n = queue_pop_many(queue, taken, GATHER_MAX, wait_us);
+    if ((int64_t)atomic_load(&s->outbox->in_flight) > (int64_t)n) {
+        n = gather_followers(queue, taken, n, GATHER_MAX);
+    }
     int64_t until_us = clock_mono_us() + GATHER_MS * CLOCK_MS;
     while (n > 0 && n < GATHER_MAX && !queue_is_closed(queue) &&
            (int64_t)atomic_load(&s->outbox->in_flight) >= (int64_t)n + GATHER_AT) {
@@ -462,7 +466,9 @@ void *settle_thread(void *argument)
             lingering_report(s.lane); // before a recorded timeout permits another attempt
         }
         if (n > 0) {
+            int64_t began_us = clock_mono_us();
             settle(&s, taken, n);
+            gather_note_write(began_us, clock_mono_us());
         }
         if (given_up(&s)) {
             aside_worked(&s.aside);

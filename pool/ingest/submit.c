@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/gather.h"
 #include "base/log.h"
 #include "base/memory.h"
 #include "base/metric.h"
@@ -760,6 +761,8 @@ static void collect(struct submit *s)
         room = COUNT_OF(taken);
     int64_t timeout_us = at_work == 0 ? aside_timeout_us(&s->aside) : 0;
     size_t n = room > 0 ? queue_pop_many(s->pool->records, taken, room, timeout_us) : 0;
+    if (at_work == 0)
+        n = gather_records(s->pool->records, taken, n, room);
     make_room(s, n);
     for (size_t i = 0; i < n; i++) {
         struct task_record *r = taken[i];
@@ -809,10 +812,12 @@ void *submit_run(void *pool)
         arena_reset(s.round);
         size_t among = s.again > 0 ? s.again : s.pending_n;
         size_t n = round_pick(s.pending, among, &s.aside, &s.limits, s.round);
+        int64_t began_us = clock_mono_us();
         if (n > 0)
             submit_round(&s, n);
         else if (among == s.pending_n)
             s.held = s.pending_n;
+        gather_note_write(began_us, clock_mono_us());
         s.again = 0;
     }
     atomic_store(&p->submit_over, true);

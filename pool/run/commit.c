@@ -8,6 +8,7 @@
 
 #include "base/aside.h"
 #include "base/clock.h"
+#include "base/gather.h"
 #include "base/lock.h"
 #include "base/log.h"
 #include "base/memory.h"
@@ -300,8 +301,10 @@ static void collect(struct commit_lane *lane)
                           ? aside_timeout_us(&lane->aside)
                           : CLOCK_SECOND;
     int64_t timeout_us = lane->pending_n + n > 0 ? 0 : idle_us;
-    if (n == 0 && room > 0)
+    if (n == 0 && room > 0) {
         n = queue_pop_many(lane->queue, taken, room, timeout_us);
+        n = gather_followers(lane->queue, taken, n, room);
+    }
     for (size_t i = 0; i < n; i++)
         lane->pending[lane->pending_n++] = taken[i];
     if (n == 0 && timeout_us > 0 && lane->aside.n > 0 && queue_is_closed(lane->queue))
@@ -341,7 +344,9 @@ static void *run_lane(void *arg)
         arena_reset(lane->names);
         size_t picked = commit_pick(lane->pending, lane->pending_n, &lane->limits, lane->names);
         lane->expected = 0;
+        int64_t began_us = clock_mono_us();
         offer_picked(lane, picked);
+        gather_note_write(began_us, clock_mono_us());
         lane->pending_n -= picked;
         memmove(lane->pending, lane->pending + picked,
                 lane->pending_n * sizeof(struct commit_request *));
