@@ -7,7 +7,7 @@ add_executable(bare_calls bare_calls.c)
 target_link_libraries(bare_calls PRIVATE curl)
 # The load generator and the handler of peers and scale.
 add_executable(kafka_driver drivers/kafka_driver.c)
-target_link_libraries(kafka_driver PRIVATE lib::rdkafka pthread)
+target_link_libraries(kafka_driver PRIVATE lib::rdkafka pthread m)
 add_executable(exec_handler drivers/exec_handler.c)
 add_library(slow_reads MODULE drivers/slow_reads.c)
 set_property(TARGET kafka_driver exec_handler slow_reads APPEND PROPERTY COMPILE_DEFINITIONS _GNU_SOURCE)

@@ -27,12 +27,12 @@ release = importlib.import_module("tests.upgrade.release")  # mypy would see tes
 RELEASE = release.LATEST
 PODS = 12
 RATES = {"noop", "checkpoints", "calls_per_s"}
-COSTS = {"idle", "step_cpu_ms", "step_p50_ms", "empty_p50_ms", "call_cpu_ms", "busy_cpu_ms", "busy_p50_ms"}
+COSTS = {"idle", "step_cpu_ms", "step_p50_ms", "empty_p50_ms"}
 SLACK = 0.05  # of the release's figure
 Figures = dict[str, float]
 COUNTED = ("counts", "instructions")
-TIMED = ("backlog", "calls", "once", "load", "ordinary", "fleet")
-WARMED = ("backlog", "load", "ordinary")
+TIMED = ("backlog", "calls", "once", "load", "fleet")
+WARMED = ("backlog", "load")
 ROWS = {
     "noop": "No-op runs per second",
     "checkpoints": "Runs of three checkpoints per second",
@@ -44,10 +44,6 @@ ROWS = {
     "step_p50_ms": "Its result p50, ms",
     "empty_cpu_ms": "CPU for an empty run at 20 runs/s, ms",
     "empty_p50_ms": "Its result p50, ms",
-    "call_cpu_ms": "CPU for a one-call Python run at 20 runs/s, ms",
-    "call_p50_ms": "Its result p50, ms",
-    "busy_cpu_ms": "Its CPU at 100 runs/s, ms",
-    "busy_p50_ms": "Its result p50 at 100 runs/s, ms",
     "idle_redis": f"Transactions/s of {PODS} idle pods with Redis",
     "idle_alone": "The same without Redis",
     "limited_redis": f"Transactions/s of {PODS} pods on a rate-limited backlog with Redis",
@@ -99,12 +95,6 @@ class Holdfast:
             for name, kind, count, rate in (("step", "steps1", 600, 100), ("empty", "plan", 100, 20)):
                 figures |= per_run(name, system.run(kind, self.scaled(count), rate))
         return figures
-
-    def ordinary(self) -> Figures:
-        with self.started({"worker.app.command": self.worker}) as system:
-            system.run("calls1", 200, 100)  # warm-up
-            light, busy = system.run("calls1", self.scaled(200), 20), system.run("calls1", self.scaled(600), 100)
-        return per_run("call", light) | per_run("busy", busy)
 
     def fleet(self) -> Figures:
         settings = systems.exec_handler("limited", 0) | {"handler.limited.rate_limit": "5"}

@@ -319,6 +319,15 @@ class Effects:
         return effects.measure(options)
 
 
+class Latency:
+    """Time and CPU from record to result at 20 and 100 runs a second, against the latest release."""
+
+    @staticmethod
+    def measure_with(options):
+        import latency
+        return latency.measure(options)
+
+
 class Cost:
     """Statements, buffers and instructions of plain runs; rates and CPU time against the latest release; 12 pods with and without Redis."""
 
@@ -337,7 +346,7 @@ class Zones:
         return zones.measure(options)
 
 
-BENCHES = {"zones": Zones, "cost": Cost, "protected-write": ProtectedWrite, "peers": Peers, "tool-calls": ToolCalls, "takeover": Takeover,
+BENCHES = {"zones": Zones, "cost": Cost, "latency": Latency, "protected-write": ProtectedWrite, "peers": Peers, "tool-calls": ToolCalls, "takeover": Takeover,
            "long-run": LongRun, "sdk-steps": SdkSteps, "scale-out": ScaleOut, "console": Console, "soak": Soak,
            "chat": Chat, "scale": Scale, "capacity": Capacity, "effects": Effects, "streams": Streams, "conversation": Conversation,
            "large-values": LargeValues, "recovery": Recovery, "incidents": Incidents, "neighbours": Neighbours}
@@ -396,12 +405,14 @@ def main():
     parser.add_argument("--repetitions", type=int, default=3, help="pairs of product and other (default 3)")
     parser.add_argument("--seconds", type=int, help="length of a timed side (default 10) or of the soak (default 1200)")
     parser.add_argument("--binary", metavar="PATH", default=HOLDFAST, help="the holdfast program (default: that of the bench build)")
-    group = parser.add_argument_group("peers, scale, capacity, effects and cost")
+    group = parser.add_argument_group("peers, scale, capacity, effects, cost and latency")
     group.add_argument("--workloads", metavar="A,B", help="peers: noop, checkpoints, latency, idle; "
                        "capacity: history; scale: leases, sleeping, once, history; effects: sequence, latency, throughput; "
                        "neighbours: ready, leases, all, rebalance and others; "
-                       "incidents: 503, slow, bug and others; cost: counts, instructions, backlog, calls, once, load, ordinary, fleet (default: all)")
+                       "latency: noop20, call20, noop100, call100, sequence, backlog; "
+                       "incidents: 503, slow, bug and others; cost: counts, instructions, backlog, calls, once, load, fleet (default: all)")
     group.add_argument("--systems", metavar="A,B", help="peers: holdfast, graphile, river, dbos; "
+                       "latency: even, random, fleet; "
                        "effects: holdfast, go, java, restate, restate-intent, temporal; cost: holdfast, 0.6.0, or an earlier release (default: all but those)")
     group.add_argument("--size", type=float, default=1.0, help="factor for the number of runs (default 1)")
     group.add_argument("--set", type=setting, action="append", default=[], metavar="NAME=VALUE", help="an option of the pods")

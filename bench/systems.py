@@ -1,7 +1,8 @@
 """Starts holdfast or a peer on a new database, and runs rounds of jobs on it.
 
 Each system has a driver in bench/drivers. A driver reads lines of `KIND COUNT RATE`, submits COUNT jobs at RATE per
-second (0: as fast as it can) and waits until all are completed. It replies with one line of JSON: `seconds` and, if
+second (0: as fast as it can) and waits until all are completed. holdfast's driver also takes the word `random` after
+them, for random gaps between the jobs. A driver replies with one line of JSON: `seconds` and, if
 there is a rate, each job's latencies in `start_ms` and `result_ms`. A peer's driver is also its worker.
 """
 
@@ -88,9 +89,9 @@ class System:
         result.cpu = {name: seconds - cpu[name] for name, seconds in usage.cpu_seconds(self.groups).items()}
         result.wal_bytes = self.number(position) - wal
 
-    def run(self, kind: str, count: int, rate: int = 0) -> Round:
+    def run(self, kind: str, count: int, rate: int = 0, random: bool = False) -> Round:
         with self.measured() as used:
-            reply = request(self.driver, kind, count, rate)
+            reply = request(self.driver, kind, count, rate, *["random"] * random)
         return Round(count, wal_bytes=used.wal_bytes, cpu=used.cpu, **reply)
 
     def observe(self, seconds: float) -> Round:
@@ -99,9 +100,9 @@ class System:
         return used
 
 
-def request(driver: "subprocess.Popen[str]", kind: str, count: int, rate: int) -> Any:
+def request(driver: "subprocess.Popen[str]", kind: str, count: int, rate: int, *words: str) -> Any:
     assert driver.stdout
-    print(kind, count, rate, file=driver.stdin, flush=True)
+    print(kind, count, rate, *words, file=driver.stdin, flush=True)
     if not select.select([driver.stdout], [], [], ROUND_TIMEOUT_S)[0]:
         raise RuntimeError(f"{count} jobs of kind {kind} did not finish within {ROUND_TIMEOUT_S} s")
     if not (reply := driver.stdout.readline()):

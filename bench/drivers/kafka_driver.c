@@ -7,6 +7,7 @@
  * "transaction" needs no pod: the driver writes each result itself, in a Kafka transaction of its
  * own. A failed run or a second result of a run ends the program. */
 #include <librdkafka/rdkafka.h>
+#include <math.h>
 #include <pthread.h>
 #include <stdbool.h>
 #include <stdio.h>
@@ -23,7 +24,7 @@ struct job {
 struct round {
     char kind[64], prefix[64];
     int count, rate;
-    bool transactional;
+    bool transactional, random;
     struct job *jobs;
     rd_kafka_t *producer;
     const char *topic;
@@ -98,10 +99,12 @@ static void submit(const struct round *round, int number)
 static void *submit_all(void *argument)
 {
     struct round *round = argument;
-    double begin_ms = now_ms();
+    double due_ms = now_ms();
+    unsigned short seed[3] = {1, 2, 3}; /* every round has the same gaps */
     for (int i = 0; i < round->count; i++) {
         if (round->rate) {
-            long long due_ns = (long long)((begin_ms + 1e3 * i / round->rate) * 1e6);
+            long long due_ns = (long long)(due_ms * 1e6);
+            due_ms += 1e3 / round->rate * (round->random ? -log(1 - erand48(seed)) : 1);
             clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME,
                             &(struct timespec){due_ns / 1000000000, due_ns % 1000000000}, NULL);
         }
@@ -161,7 +164,10 @@ int main(int argc, char **argv)
     check(rd_kafka_subscribe(consumer, topics));
 
     struct round round = {.topic = argv[2]};
-    while (scanf("%63s %d %d", round.kind, &round.count, &round.rate) == 3) {
+    char line[128];
+    while (fgets(line, sizeof line, stdin) &&
+           sscanf(line, "%63s %d %d", round.kind, &round.count, &round.rate) == 3) {
+        round.random = strstr(line, " random") != NULL;
         require(round.count > 0, "the count must be positive");
         snprintf(round.prefix, sizeof round.prefix, "job-%llx-", (unsigned long long)now_ms());
         round.transactional = strcmp(round.kind, "transaction") == 0;
