@@ -39,6 +39,8 @@ def test_payloads_in_use_are_not_erased(db):
     assert erase(db) == "unsettled_operations"
     answered(db, claimed)
     assert erase(db) == "busy"
+    waited = "SELECT max(at) <= clock_timestamp() - interval '1 second' FROM @schema@.outbox_events"
+    assert db.one(waited), "the relay gets time to delete a result that the caller has just read"
     assert "$erased" not in str(dump(db))
     publish(db)
     assert erase(db) == "ok"

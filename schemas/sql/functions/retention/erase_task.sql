@@ -83,6 +83,13 @@ DECLARE
 BEGIN
     PERFORM @schema@.read_committed('erase_task');
     v_tasks := @schema@.task_family(v_tenant, v_task);
+    -- The caller may have just read the result, whose row the relay deletes a moment later.
+    FOR attempt IN 1 .. 50 LOOP
+        EXIT WHEN NOT EXISTS (SELECT FROM @schema@.outbox_events v
+                              WHERE v.tenant_id = v_tenant AND v.task_id = ANY (v_tasks)
+                                AND v.at > clock_timestamp() - interval '1 second');
+        PERFORM pg_sleep(0.02);
+    END LOOP;
     -- Tasks are looked up one by one: with stale statistics, "task_id = ANY" reads all of the tenant's index entries.
     PERFORM FROM unnest(v_tasks) u (id),
         LATERAL (SELECT FROM @schema@.agent_tasks k WHERE k.tenant_id = v_tenant AND u.id = k.task_id FOR NO KEY UPDATE) l;
