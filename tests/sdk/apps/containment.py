@@ -62,7 +62,7 @@ def send(op):
 
 @app.task
 async def notify(ctx):
-    await ctx.call("send", send, {})
+    await ctx.call("send", send)
 
 
 @app.task

@@ -90,7 +90,9 @@ def test_replay_checks_another_service_that_connects(request, new_site, tmp_path
             site.until("EXISTS (SELECT FROM holdfast.agent_runs WHERE wait_signal = 'go')")
         site.socket = f"tcp://127.0.0.1:{free_port()}"
         other = {"worker.app.listen": "", "worker.other.listen": site.socket, "worker.other.token": TOKEN}
-        argv = site.command("replay", str(APPS / "refunds.py"), settings=other)
+        (tmp_path / "shop.py").write_text("import holdfast\napp = holdfast.App()\napp.task('buy')(lambda ctx: 1)\n")
+        argv = [*words[:2], *site.command("replay", str(tmp_path / "shop.py"), settings=other)]
+        argv += ["--set", "worker.app.env=PYTHONPATH"]
         with subprocess.Popen(argv) as replay, connected(site, words, STEP="renamed"):
             assert replay.wait(PATIENCE) == 1
         assert "replay.worker_left_out" in execute(argv, None).stderr
