@@ -115,10 +115,13 @@ static void rollback_calls_text(const struct json_value *rollback, struct text *
 static void add_rollback(struct text *t, const struct json_value *rollback)
 {
     const struct json_value *waiting = json_get(rollback, "waiting");
-    text_addf(t, "  %-10s %s: %lld of %lld calls undone, %lld kept", "rollback",
-              *field_text(rollback, "ended_at") != '\0' ? "ended" : "in progress",
-              field_integer(rollback, "undone"), field_integer(rollback, "total"),
-              field_integer(rollback, "kept"));
+    if (json_bool(json_get(rollback, "uncounted")))
+        text_addf(t, "  %-10s in progress: its calls are being counted", "rollback");
+    else
+        text_addf(t, "  %-10s %s: %lld of %lld calls undone, %lld kept", "rollback",
+                  *field_text(rollback, "ended_at") != '\0' ? "ended" : "in progress",
+                  field_integer(rollback, "undone"), field_integer(rollback, "total"),
+                  field_integer(rollback, "kept"));
     text_add_str(t, *field_text(rollback, "by") != '\0' ? "; by " : "");
     add_name(t, rollback, "by");
     text_add_str(t, *field_text(rollback, "reason") != '\0' ? "; " : "");
@@ -258,7 +261,7 @@ static void print_calls(const struct admin_reply *r, const char *accepted)
         text_addf(&t, "%s: %s\n", outcome_word(r->outcome),
                   *detail != '\0' ? detail : outcome_sentence(r->outcome));
     if (json_is(rollback, JSON_OBJECT) && field_integer(rollback, "total") == 0 &&
-        json_get(rollback, "lost_calls") == NULL)
+        json_get(rollback, "lost_calls") == NULL && json_get(rollback, "uncounted") == NULL)
         text_add_str(&t, "    no call has had an effect\n");
     rollback_calls_text(rollback, &t);
     print_safely(stdout, text_span(&t).p);

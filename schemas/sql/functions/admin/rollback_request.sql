@@ -1,10 +1,17 @@
--- current_summary: as rollback_summary(), but from the plan of a large rollback. Internal.
+-- uncounted_limit: a family with more operations cannot be read whole within a call's default timeout. Internal.
+CREATE OR REPLACE FUNCTION @schema@.uncounted_limit() RETURNS integer LANGUAGE sql IMMUTABLE RETURN 5000;
+
+-- current_summary: as rollback_summary(), but from the plan of a large rollback. A very large one in progress is
+-- uncounted until it has that plan. Internal.
 CREATE OR REPLACE FUNCTION @schema@.current_summary(p_run_id uuid, p_since timestamptz, p_until timestamptz) RETURNS jsonb
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     p @schema@.rollback_plans := @schema@.large_plan(p_run_id);
 BEGIN
     RETURN CASE WHEN p.run_id IS NOT NULL AND p.ended_at IS NOT DISTINCT FROM p_until THEN @schema@.planned_summary(p)
+                WHEN CASE WHEN @schema@.rolling_back(p_run_id)
+                          THEN @schema@.is_wide_family(p_run_id, @schema@.uncounted_limit()) END
+                    THEN '{"total": 0, "undone": 0, "kept": 0, "calls": [], "uncounted": true}'
                 ELSE @schema@.rollback_summary(p_run_id, p_since, p_until) END;
 END $$;
 
@@ -12,10 +19,12 @@ END $$;
 CREATE OR REPLACE FUNCTION @schema@.rollback_report(p_run_id uuid) RETURNS jsonb
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
-    RETURN (SELECT @schema@.current_summary(b.run_id, b.since, b.ended_at) || jsonb_build_object(
+    RETURN (SELECT s.summary || jsonb_build_object(
                        'by', b.requested_by, 'reason', b.reason, 'started_at', b.started_at, 'ended_at', b.ended_at,
-                       'waiting', CASE WHEN b.ended_at IS NULL THEN @schema@.rollback_obstacle(@schema@.waiting_chains(b.run_id)) END)
-            FROM @schema@.rollbacks b WHERE b.run_id = p_run_id);
+                       'waiting', CASE WHEN b.ended_at IS NULL AND NOT s.summary ? 'uncounted'
+                                       THEN @schema@.rollback_obstacle(@schema@.waiting_chains(b.run_id)) END)
+            FROM @schema@.rollbacks b, @schema@.current_summary(b.run_id, b.since, b.ended_at) AS s(summary)
+            WHERE b.run_id = p_run_id);
 END $$;
 
 -- is_rolled_back: whether another rollback of an ended run would change nothing. One that ended while the run was active does not

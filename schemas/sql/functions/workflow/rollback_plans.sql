@@ -9,21 +9,25 @@
 --
 -- The order cannot change after the survey, because retries and corrections are refused.
 
--- is_wide_family: whether a chain and those below it have more than 32 operations. It reads no more than that.
-CREATE OR REPLACE FUNCTION @schema@.is_wide_family(p_run_id uuid) RETURNS boolean
+-- is_wide_family: whether a chain and those below it have more than p_limit operations. It reads no more than that.
+CREATE OR REPLACE FUNCTION @schema@.is_wide_family(p_run_id uuid, p_limit integer DEFAULT 32) RETURNS boolean
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
     v_chains uuid[] := ARRAY(SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id);
-    v_left   integer := 32;
-    o        record;
+    v_left   integer := p_limit;
+    v_next   integer := 1;
+    v_tasks  text[];
 BEGIN
-    WHILE v_chains <> '{}' AND v_left >= 0 LOOP
-        FOR o IN SELECT x.operation_id, x.tool_name FROM @schema@.operations_of_chain(v_chains[1]) x LIMIT v_left + 1 LOOP
-            v_left := v_left - 1;
-            CONTINUE WHEN o.tool_name <> 'holdfast.task';
-            v_chains := v_chains || ARRAY(SELECT @schema@.child_link(o.operation_id));
-        END LOOP;
-        v_chains := v_chains[2:];
+    WHILE v_next <= cardinality(v_chains) LOOP
+        SELECT v_left - count(*), array_agg(o.operation_id) FILTER (WHERE o.tool_name = 'holdfast.task')
+          INTO v_left, v_tasks
+          FROM (SELECT x.operation_id, x.tool_name FROM @schema@.operations_of_chain(v_chains[v_next]) x
+                LIMIT v_left + 1) o;
+        EXIT WHEN v_left < 0;
+        IF v_tasks IS NOT NULL THEN
+            v_chains := v_chains || ARRAY(SELECT @schema@.child_link(id) FROM unnest(v_tasks) id);
+        END IF;
+        v_next := v_next + 1;
     END LOOP;
     RETURN v_left < 0;
 END $$;
