@@ -9,7 +9,7 @@ import pytest
 
 from tests.lib.deployment import execute
 from tests.lib.stack import free_port, wait_until
-from tests.sdk.cluster import APPS, PATIENCE
+from tests.sdk.cluster import PATIENCE
 from tests.sdk.connecting import begin, running_app, unblock, with_socket
 from tests.sdk.fleet import add_pod, all_notes, with_balancer
 from tests.sdk.languages import command
