@@ -72,7 +72,7 @@ LOST = (
 
 RELAY = (
     Mutant("read_gate", "gate at the relay", "events are published while the gate is closed",
-           without("events_read", "v_open := @schema@.gate_open();", "v_open := true;"), ledger("events")),
+           without("events_read", "v_open := @schema@.why_closed(c) IS NULL;", "v_open := true;"), ledger("events")),
     Mutant("read_owner", "shard lease", "a relay reads the shard of another one",
            without("events_read", "WHERE s.owner = p_owner AND s.epoch", "WHERE s.epoch"), ledger("events")),
     Mutant("read_epoch", "shard lease", "a relay of an earlier term reads on",
