@@ -101,6 +101,7 @@ def test_an_old_snapshot_is_reported_and_polls_read_each_page_once(db):
         "sweep": db.sweep,
         "urgent": lambda: db.sql("SELECT @iface@.work_waiting('sweep')"),
         "stats": lambda: db.call("stats"),
+        "activity": lambda: db.sql("DELETE FROM @schema@.activity; SELECT @schema@.sample_activity(now() + '1 h')"),
         "health": lambda: call(db, "admin_health"),
         "limited handler": lambda: db.claim("pod", handlers=["other_finished"]),
         "limited tool": lambda: db.sql("SELECT @schema@.in_flight('other_finished', 5, now())"),

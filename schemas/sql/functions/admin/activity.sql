@@ -5,6 +5,7 @@ DECLARE
     v_step constant interval := '5 s';
     v_last timestamptz := date_bin(v_step, t - interval '1 s', 'epoch') - v_step; -- leaves commits a second to finish
     v_at   timestamptz;
+    v_old  boolean := @schema@.snapshot_is_old();
 BEGIN
     IF NOT pg_try_advisory_xact_lock(hashtextextended('holdfast activity @schema@', 0)) THEN
         RETURN;
@@ -22,7 +23,7 @@ BEGIN
         INSERT INTO @schema@.activity (at, submitted, succeeded, failed, cancelled, ready, running, p50_ms, p95_ms, key_backlog)
         SELECT v_at, (SELECT count(*) FROM @schema@.agent_runs r WHERE r.created_at >= v_at AND r.created_at < v_at + v_step),
                e.succeeded, e.failed, e.cancelled, (SELECT coalesce(sum(b.ready), 0) FROM @schema@.ready_by_handler() b),
-               (SELECT count(*) FROM @schema@.worker_leases l WHERE l.owner IS NOT NULL), p.ms[1], p.ms[2],
+               (SELECT count(*) FROM @schema@.owned_leases(v_old)), p.ms[1], p.ms[2],
                (SELECT coalesce(sum((b.value ->> 'waiting')::bigint), 0) FROM jsonb_each(@schema@.count_key_backlog()) b)
           FROM (SELECT count(*) FILTER (WHERE h.kind = 'succeeded') AS succeeded, count(*) FILTER (WHERE h.kind = 'failed') AS failed,
                        count(*) FILTER (WHERE h.kind = 'cancelled') AS cancelled FROM ended h) e,
