@@ -541,8 +541,8 @@ const struct command command_table[] = {
      EXAMPLES_AND_JSON({"holdfast bulk deny --tool payments --dry-run", "review the requests"})},
     {"approval lift", "TOOL", 1, 1, command_approval_lift,
      "stop requiring approval for a tool (operator)",
-     "Remove approval = required from all pods first. Calls that already wait still need a\n"
-     "decision. Needs --reason.",
+     "Also removes a budget. Remove the setting from all pods first. Calls that already wait\n"
+     "still need a decision. Needs --reason.",
      OPTIONS(OPTION_RECORD_REASON, OPTION_BY),
      EXAMPLES_AND_JSON({"holdfast approval lift payments --reason 'limits are in place'",
                         "send new calls at once"})},

@@ -12,7 +12,8 @@ bool config_keeps_order(const struct config_handler *h)
 
 bool config_has_flow_control(const struct config_handler *h)
 {
-    return config_keeps_order(h) || h->key_rate_limit > 0 || h->batch_size > 0;
+    return config_keeps_order(h) || h->key_concurrency > 0 || h->key_rate_limit > 0 ||
+           h->batch_size > 0;
 }
 
 static bool worker_declares(const struct loading *l, const char *section, const char *option)
@@ -36,7 +37,11 @@ void config_check_flow(struct loading *l, const char *section, const struct conf
         {keyed && !config_is_selector(h->key_by), "key_by", CONFIG_SELECTOR_HELP},
         {span_of(h->key_by).n > KEY_BY_MAX_BYTES, "key_by", "is longer than 500 bytes"},
         {keyed && !config_has_flow_control(h), "key_by",
-         "has no effect without ordered, key_rate_limit, debounce_ms or batch_size"},
+         "has no effect without ordered, key_concurrency, key_rate_limit, debounce_ms or "
+         "batch_size"},
+        {h->key_concurrency > 0 && config_keeps_order(h), "key_concurrency",
+         "cannot be combined with ordered, stop_on_failure, entity or debounce_ms, which execute "
+         "one run of a key at a time"},
         {h->key_rate_limit == 0 && h->key_rate_burst > 0, "key_rate_burst", "needs key_rate_limit"},
         {h->key_rate_limit == 0 && h->key_rate_period_ms != 1000, "key_rate_period_ms",
          "needs key_rate_limit"},

@@ -125,6 +125,10 @@ NAMED(tool, key_rate_burst, INT, "0", 0, 1000000, "", OVERALL | SDK, "Requests o
 NAMED(tool, approval, CHOICE, "none", 0, 0, "none|required", DECLARED | SDK,
       "required: each call waits until an operator approves its request. Removing the setting does not end this; holdfast approval lift does")
 NAMED(tool, approval_timeout_ms, INT, "0", 0, 31536000000, "ms", DECLARED | SDK, "A call that is not approved within this time fails. 0: no limit")
+NAMED(tool, budget, INT, "0", 0, 9007199254740991, "", OVERALL | SDK | UNMODELLED,
+      "Calls beyond this [total](tools.md#budgets) per budget_period_ms, tenant and key wait for approval. Only holdfast approval lift removes it. 0: none")
+NAMED(tool, budget_of, TEXT, "", 0, 0, "", OVERALL | SDK, "JSON pointer to the amount in a request. Empty: each call counts one")
+NAMED(tool, budget_period_ms, INT, "86400000", 1000, 31622400000, "ms", OVERALL | SDK, "How long a call counts against the budget after it is settled")
 NAMED(tool, on_cancel, CHOICE, "finish", 0, 0, "finish|remote_cancel|compensate", DECLARED | SHOWN | SDK,
       "What happens to an operation in flight when its run is cancelled")
 NAMED(tool, compensate_tool, TEXT, "", 0, 0, "", DECLARED | SDK, "The tool that undoes an effect of this one")
@@ -192,6 +196,7 @@ NAMED(handler, key_by, TEXT, "", 0, 0, "", SDK | UNMODELLED,
 NAMED(handler, ordered, BOOL, "false", 0, 0, "", SDK | UNMODELLED, "Runs of one key execute one at a time, in the order of their submission")
 NAMED(handler, stop_on_failure, BOOL, "false", 0, 0, "", SDK | UNMODELLED, "A run that fails for good stops its key until it is retried or skipped. Implies ordered")
 NAMED(handler, entity, BOOL, "false", 0, 0, "", SDK | UNTYPED | UNMODELLED, "Each run receives the output of its key's last successful run as its state. Implies stop_on_failure")
+NAMED(handler, key_concurrency, INT, "0", 0, 1000, "", SDK | UNMODELLED, "Runs of one key that may be in progress across all pods, including those that wait. 0: no limit")
 NAMED(handler, key_rate_limit, INT, "0", 0, 1000000, "", SDK, "Runs of one key that may start per key_rate_period_ms across all pods. 0: no limit")
 NAMED(handler, key_rate_period_ms, INT, "1000", 1000, 86400000, "ms", SDK, "Period of key_rate_limit")
 NAMED(handler, key_rate_burst, INT, "0", 0, 1000000, "", SDK, "Runs of one key that may start at once after an idle time. 0: one second's worth, at least 1")

@@ -339,6 +339,8 @@ struct config_tool {
     int64_t rate_burst;
     enum config_approval approval;
     int64_t approval_timeout_ms;
+    int64_t budget, budget_period_ms;
+    const char *budget_of;
     enum config_on_cancel on_cancel;
     const char *compensate_tool;
     const char *compensate_request;
@@ -450,6 +452,7 @@ struct config_handler {
     const char *key_by;
     bool ordered, stop_on_failure, entity;
     bool hook_on_cancel;
+    int64_t key_concurrency;
     int64_t key_rate_limit, key_rate_period_ms, key_rate_burst;
     int64_t debounce_ms, debounce_max_ms;
     int64_t batch_size, batch_wait_ms;

@@ -330,8 +330,15 @@ static void check_times(const struct tool_check *c)
         wrong(c, "key_by", "key_by must be a JSON pointer of at most 500 bytes, like /account_id");
     if (t->key_rate_limit == 0 && (t->key_rate_burst != 0 || t->key_rate_period_ms != 1000))
         wrong(c, "key_rate_limit", "key_rate_burst and key_rate_period_ms require key_rate_limit");
-    if (t->approval_timeout_ms != 0 && t->approval != APPROVAL_REQUIRED)
-        wrong(c, "approval_timeout_ms", "approval_timeout_ms requires approval = required");
+    if (t->approval_timeout_ms != 0 && t->approval != APPROVAL_REQUIRED && t->budget == 0)
+        wrong(c, "approval_timeout_ms",
+              "approval_timeout_ms requires approval = required or a budget");
+    if (!is_pointer(t->budget_of) || strlen(t->budget_of) > 500)
+        wrong(c, "budget_of", "budget_of must be a JSON pointer of at most 500 bytes, like /cents");
+    if (t->budget == 0 && (t->budget_of[0] != '\0' || t->budget_period_ms != 86400000))
+        wrong(c, "budget", "budget_of and budget_period_ms require budget");
+    if (t->budget > 0 && t->approval == APPROVAL_REQUIRED)
+        wrong(c, "budget", "budget has no effect with approval = required; remove one of them");
 }
 
 static void check_statuses(const struct tool_check *c)

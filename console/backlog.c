@@ -131,6 +131,8 @@ static const enum metric_id gauges[] = {
     METRIC_TOOL_OLDEST_QUEUED,
     METRIC_APPROVALS_PENDING,
     METRIC_APPROVAL_OLDEST,
+    METRIC_BUDGET_USED,
+    METRIC_BUDGET_WAITING,
     METRIC_HANDLER_READY,
     METRIC_HANDLER_OLDEST_WAIT,
     METRIC_HANDLER_KEY_BACKLOG,
@@ -177,6 +179,12 @@ static void set_tools(struct span tools, struct arena *arena)
                    json_number(json_get(it.value, "approvals_pending")));
         metric_set(METRIC_APPROVAL_OLDEST, labels,
                    json_number(json_get(it.value, "approval_oldest_seconds")));
+        const struct json_value *budget = json_get(it.value, "budget");
+        if (!json_is(budget, JSON_OBJECT))
+            continue;
+        metric_set(METRIC_BUDGET_USED, labels,
+                   json_number(json_get(budget, "used")) / json_number(json_get(budget, "limit")));
+        metric_set(METRIC_BUDGET_WAITING, labels, json_number(json_get(budget, "waiting")));
     }
 }
 

@@ -286,6 +286,17 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "Tool {{ $labels.name }} is suspended because its calls fail: holdfast failures"
+      - alert: HoldfastBudgetNearlyUsed
+        expr: max by (tool) (holdfast_budget_used_ratio) > 0.8
+        labels: {severity: ticket}
+        annotations:
+          summary: "A tenant or key has used more than 80% of the budget of {{ $labels.tool }}: holdfast status"
+      - alert: HoldfastBudgetHoldsCalls
+        expr: max by (tool) (holdfast_budget_calls_waiting) > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $value }} calls of {{ $labels.tool }} wait because of its budget: holdfast approval list"
       - alert: HoldfastRunsDiverged
         expr: max by (name) (holdfast_runs_diverged) > 0
         for: 5m

@@ -59,7 +59,7 @@ struct json_node *flow_declaration(const struct config_handler *h, struct json_b
         {"key_rate_limit", h->key_rate_limit},   {"key_rate_period_ms", h->key_rate_period_ms},
         {"key_rate_burst", h->key_rate_burst},   {"debounce_ms", h->debounce_ms},
         {"debounce_max_ms", h->debounce_max_ms}, {"batch_size", h->batch_size},
-        {"batch_wait_ms", h->batch_wait_ms},
+        {"batch_wait_ms", h->batch_wait_ms},     {"key_concurrency", h->key_concurrency},
     };
     struct json_node *d = json_new_object(b);
     if (h->key_by[0] != '\0')

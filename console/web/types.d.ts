@@ -63,6 +63,7 @@ interface Status {
     prepared: number;
     dispatching: number;
     needs_approval: boolean;
+    budget?: { limit: number; used: number; waiting: number };
     pending_approvals: number;
     unknown: number;
     held_until: string | null;
@@ -229,6 +230,8 @@ type Approval = TaskReference &
     request_digest: string;
     requested_at?: string;
     expires_at?: string | null;
+    budget_detail?: string;
+    amount?: unknown;
     earlier_effects?: EarlierEffect[] | null;
   };
 type EarlierEffect = Pick<Operation, "operation_id" | "step_id" | "tool_name"> & {

@@ -18,7 +18,7 @@ enum outcome fence_require_approvals(struct fence *lane, const struct config *cf
     bool any = false;
     for (size_t i = 0; i < cfg->n_tools; i++) {
         const struct config_tool *t = &cfg->tools[i];
-        if (t->approval != APPROVAL_REQUIRED)
+        if (t->approval != APPROVAL_REQUIRED && t->budget == 0)
             continue;
         json_put_raw(b, tools, t->name, tool_declaration(t, arena));
         any = true;

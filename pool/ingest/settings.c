@@ -31,6 +31,10 @@ static void put_tool(const struct config_tool *t, struct json_builder *b,
                       span_of(arena_printf(
                           arena, "%s %lld %lld %lld", t->key_by, (long long)t->key_rate_limit,
                           (long long)t->key_rate_period_ms, (long long)t->key_rate_burst)));
+    if (t->budget > 0)
+        json_put_text(b, settings, arena_printf(arena, "tool.%s budget", t->name),
+                      span_of(arena_printf(arena, "%lld %s %lld", (long long)t->budget,
+                                           t->budget_of, (long long)t->budget_period_ms)));
 }
 
 struct json_node *shared_settings(const struct config *cfg, struct json_builder *b,

@@ -8,7 +8,7 @@
 struct span rate_key_select(const struct json_value *request, struct span key_by,
                             struct arena *arena);
 // The tool's declaration with "rate_key", a digest of the key that its "key_by" selects from the
-// unencrypted request. Unchanged if there is no such key.
+// unencrypted request, and "budget_amount", the number at its "budget_of". Each only if it exists.
 struct span rate_key_declare(struct span declaration, struct span request, struct arena *arena);
 
 #endif

@@ -187,6 +187,8 @@ type TaskOpts struct {
 	Ordered bool `option:"ordered"`
 	// A run that fails for good stops its key until it is retried or skipped. Implies ordered.
 	StopOnFailure bool `option:"stop_on_failure"`
+	// Runs of one key that may be in progress across all pods, including those that wait. 0: no limit.
+	KeyConcurrency int `option:"key_concurrency"`
 	// Runs of one key that may start per key_rate_period_ms across all pods. 0: no limit.
 	KeyRateLimit int `option:"key_rate_limit"`
 	// Period of key_rate_limit. Default: 1000 ms.

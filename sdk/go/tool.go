@@ -143,6 +143,13 @@ type ToolOpts struct {
 	KeyRateBurst int `option:"key_rate_burst"`
 	// A call that is not approved within this time fails. 0: no limit.
 	ApprovalTimeout time.Duration `option:"approval_timeout_ms"`
+	// Calls beyond this total per budget_period_ms, tenant and key wait for approval. Only holdfast approval lift
+	// removes it. 0: none.
+	Budget int `option:"budget"`
+	// JSON pointer to the amount in a request. Empty: each call counts one.
+	BudgetOf string `option:"budget_of"`
+	// How long a call counts against the budget after it is settled. Default: 86400000 ms.
+	BudgetPeriod time.Duration `option:"budget_period_ms"`
 	// What happens to an operation in flight when its run is cancelled. One of finish, remote_cancel, compensate.
 	// Default: finish.
 	OnCancel string `option:"on_cancel"`

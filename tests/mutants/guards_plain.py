@@ -42,9 +42,8 @@ PLAIN = (
     differs("mark", "a run ends without closing its mailbox", "commit_plain", "AND r.plain AND", "AND"),
     differs("open_call", "a run succeeds while a call is open", "commit_plain", "OR p_succeeds AND", "OR false AND"),
     differs("approval", "a call is sent without approval", "commit_plain", "a.tool_name = p_call.tool"),
-    differs(
-        "declared_approval", "a call is sent without approval", "commit_plain", "{approval,has_undo}", "{has_undo}"
-    ),
+    differs("declared_approval", "a call is sent without approval", "commit_plain", "{approval,budget,", "{budget,"),
+    differs("declared_budget", "a call is not charged", "commit_plain", "{approval,budget,", "{approval,"),
     differs("tool_limit", "a call exceeds its tool's limit", "commit_plain", "m.tool_name = p_call.tool"),
     differs("tool_pause", "a paused tool is called", "commit_plain", "p.tool_name = p_call.tool"),
     differs("queue", "a call overtakes one with a higher priority", "commit_plain", "o.priority > r.priority"),

@@ -11,6 +11,7 @@ from guards_approval import APPROVAL
 from guards_effects import EFFECTS
 from guards_intake import INTAKE
 from guards_attempts import ATTEMPTS
+from guards_budgets import BUDGETS
 from guards_ledger import LEDGER
 from guards_mailbox import MAILBOX
 from guards_plain import PLAIN
@@ -135,7 +136,7 @@ LISTED = (
 )
 
 GUARDS = LISTED + EFFECTS + SAGAS + RUN + MAILBOX + LIVE + STREAMS + LEDGER + FAILOVER + POD + RETENTION + EVENTS + INTAKE + ROLLBACK + APPROVAL
-GUARDS += ATTEMPTS + CONTINUATION + FLOW + PLAIN
+GUARDS += ATTEMPTS + CONTINUATION + FLOW + PLAIN + BUDGETS
 SCENES = scenes(GUARDS)
 GUARDS += SDK
 MUTANTS = GUARDS + SCENES

@@ -60,6 +60,11 @@ static void print_tools(const struct json_value *tools)
             fputs("  no worker serves it", stdout);
         if (json_bool(json_get(t.value, "needs_approval")))
             printf("  needs approval: %lld pending", field_integer(t.value, "pending_approvals"));
+        const struct json_value *budget = json_get(t.value, "budget");
+        if (json_is(budget, JSON_OBJECT))
+            printf("  budget: %.16g of %lld used, %lld waiting for approval",
+                   json_number(json_get(budget, "used")), field_integer(budget, "limit"),
+                   field_integer(budget, "waiting"));
         print_pause(t.value);
         print_field("  on hold: ", t.value, "hold_reason");
         putchar('\n');

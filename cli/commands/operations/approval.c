@@ -71,6 +71,10 @@ static void print_approval(const struct invocation *inv, const struct json_value
     printf(" (UTC)\n  request   %s\n  digest    %s\n",
            json_write(json_get(item, "request"), arena).p,
            field_line(item, "request_digest", arena));
+    if (*field_text(item, "budget_detail") != '\0')
+        printf("  budget    %s\n", field_line(item, "budget_detail", arena));
+    if (json_is(json_get(item, "amount"), JSON_NUMBER))
+        printf("  amount    %s\n", json_write(json_get(item, "amount"), arena).p);
     if (*field_text(item, "handler") != '\0')
         printf("  child     %s\n", field_line(item, "handler", arena));
     if (json_is(json_get(item, "earlier_effects"), JSON_ARRAY))
@@ -168,18 +172,56 @@ int command_approval_lift(struct invocation *inv)
     struct admin a CLEANUP(admin_close) = {0};
     if (!session_has_reason(inv) || !session_begin(inv, CONFIG_NEEDS_POSTGRES, &a))
         return EXIT_CANNOT_RUN;
-    return finish(inv, admin_lift_approval(&a, span_of(invocation_argument(inv, 0))),
-                  "new calls need no approval; those that already wait still do");
+    struct admin_reply reply = admin_lift_approval(&a, span_of(invocation_argument(inv, 0)));
+    const char *detail = field_text(reply.value, "detail");
+    return finish(inv, reply,
+                  *detail != '\0' ? detail
+                                  : "new calls need no approval; those that already wait still do");
 }
+
+// The selected calls of one tool that has a budget.
+struct total {
+    struct span tool;
+    long double amount;
+    size_t calls, without_amount;
+};
 
 struct selection {
     struct {
         struct span operation, digest;
         bool anyway;
     } calls[BULK_MAX];
-    size_t n, held;
+    struct total totals[BULK_MAX];
+    size_t n, held, n_totals;
     const char *code; // the number of calls, and a digest of their IDs and requests
 };
+
+static void add_to_total(struct selection *s, const struct json_value *call, struct arena *arena)
+{
+    const struct json_value *amount = json_get(call, "amount");
+    if (amount == NULL)
+        return;
+    struct span tool = value_text(call, "tool_name");
+    struct total *total = s->totals;
+    while (total < s->totals + s->n_totals && !span_eq(total->tool, tool))
+        total++;
+    if (total == s->totals + s->n_totals)
+        s->totals[s->n_totals++] = (struct total){.tool = arena_dup(arena, tool)};
+    total->calls++;
+    total->amount += json_number(amount);
+    total->without_amount += !json_is(amount, JSON_NUMBER);
+}
+
+static void print_totals(const struct selection *s)
+{
+    for (const struct total *t = s->totals; t < s->totals + s->n_totals; t++) {
+        (void)fprintf(stderr, "total for %.*s: %.15Lg in %zu calls", SPAN_ARG(t->tool), t->amount,
+                      t->calls - t->without_amount);
+        if (t->without_amount > 0)
+            (void)fprintf(stderr, ", and %zu calls whose amount is unknown", t->without_amount);
+        (void)fputc('\n', stderr);
+    }
+}
 
 // Such a call is probably a duplicate, so it needs a decision of its own.
 static bool repeats_request(const struct json_value *earlier_effects)
@@ -210,6 +252,7 @@ static struct admin_reply select_calls(const struct invocation *inv, struct admi
             const struct json_value *earlier = json_get(it.value, "earlier_effects");
             s->calls[s->n].anyway = invocation_flag(inv, "anyway") && !repeats_request(earlier);
             s->held += json_is(earlier, JSON_ARRAY) && !s->calls[s->n].anyway;
+            add_to_total(s, it.value, a->arena);
             text_addf(&names, "%.*s %.*s\n", SPAN_ARG(s->calls[s->n].operation),
                       SPAN_ARG(s->calls[s->n].digest));
             if (invocation_flag(inv, "dry-run") && invocation_flag(inv, "json"))
@@ -286,6 +329,7 @@ static int decide_in_bulk(struct invocation *inv, enum approval_decision decisio
         return session_finish(inv, reply, NULL);
     if (dry_run) {
         (void)fflush(stdout);
+        print_totals(s);
         if (decision == DECIDE_APPROVE && s->held > 0)
             (void)fprintf(stderr,
                           "warning: %zu of these calls are held and will be refused; decide each "

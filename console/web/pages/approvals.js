@@ -97,6 +97,7 @@ const approvalCard = (approval) =>
       Task: taskLink(approval),
       Tenant: approval.tenant_id !== "default" && approval.tenant_id,
       "Call name": link(operationUrl(approval), approval.step_id),
+      Amount: approval.amount !== undefined && approval.amount !== null && JSON.stringify(approval.amount),
       Requested: time(approval.requested_at ?? null),
       "Times out": time(approval.expires_at ?? null),
       Digest: code(approval.request_digest),
@@ -107,6 +108,7 @@ const approvalCard = (approval) =>
         "This call is held, because an effect of an earlier run stands.",
         "Reuse that effect if it did the work of this call. Deny the call if it needs work that the effect undid, as a refund does.",
       ),
+    approval.budget_detail && notice("warn", `This call waits because ${approval.budget_detail}.`),
     approval.may_have_been_sent && notice("warn", "This call may have been approved and sent before a failover."),
     seesPayloads() ? requestText(approval.request) : h("p.note", {}, "The request is hidden from viewers."),
     approval.earlier_effects?.map(earlierEffect),
@@ -121,7 +123,7 @@ export async function approvalsPage(route) {
     textFilter(route, "Task", "task", { maxlength: 200, placeholder: "Any task" }),
     textFilter(route, "Tenant", "tenant", { maxlength: 64, placeholder: "Any tenant" }),
   ]);
-  const nothing = !page.items.length && empty("Nothing to approve", "A call appears here if its tool has approval = required.");
+  const nothing = !page.items.length && empty("Nothing to approve", "A call appears here if its tool has approval = required, or if it exceeds a budget.");
   return {
     title: "Approvals",
     subtitle: "Tool calls that are sent only if you approve them, oldest first.",

@@ -92,9 +92,12 @@ function handlersAndTools(status) {
       pausedState(tool) ||
       (isDown(status, "tools", tool.name) && badge("down", "bad")) ||
       (held(tool) && badge(tool.hold_reason ?? "suspended", "warn")) ||
-      (tool.needs_approval
+      (tool.needs_approval || tool.budget?.waiting
         ? h("a", { href: withQuery("#/approvals", { tool: tool.name }) }, badge(`${count(tool.pending_approvals)} to approve`, "wait"))
         : badge("active", "good")),
+    ...(tools.some(({ budget }) => budget) && {
+      "Budget used": (/** @type {Status["tools"][number]} */ { budget }) => budget && `${count(budget.used)} of ${count(budget.limit)}`,
+    }),
     "In flight": ({ dispatching }) => count(dispatching),
     Queued: ({ prepared }) => count(prepared),
     Unknown: ({ name, unknown }) => unknown && link(withQuery("#/operations", { tool: name }), count(unknown)),

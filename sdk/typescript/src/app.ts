@@ -71,6 +71,8 @@ export interface TaskOptions<In> {
   ordered?: boolean;
   /** A run that fails for good stops its key until it is retried or skipped. Implies ordered. */
   stopOnFailure?: boolean;
+  /** Runs of one key that may be in progress across all pods, including those that wait. 0: no limit. */
+  keyConcurrency?: number;
   /** Runs of one key that may start per key_rate_period_ms across all pods. 0: no limit. */
   keyRateLimit?: number;
   /** Period of key_rate_limit. Default: 1000 ms. */
@@ -256,6 +258,15 @@ export interface ToolOptions<In> {
   approval?: "none" | "required";
   /** A call that is not approved within this time fails. 0: no limit. */
   approvalTimeoutMs?: number;
+  /**
+   * Calls beyond this total per budget_period_ms, tenant and key wait for approval. Only holdfast approval lift
+   * removes it. 0: none.
+   */
+  budget?: number;
+  /** JSON pointer to the amount in a request. Empty: each call counts one. */
+  budgetOf?: string;
+  /** How long a call counts against the budget after it is settled. Default: 86400000 ms. */
+  budgetPeriodMs?: number;
   /** The tool that undoes an effect of this one. */
   compensateTool?: string;
   /** JSON pointer (RFC 6901) to the service's own ID in the response. Default: /id. */

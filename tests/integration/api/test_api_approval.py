@@ -23,6 +23,12 @@ SETTINGS = [
     "tool.hasty.command=echo 1 #",
     "tool.hasty.approval=required",
     "tool.hasty.approval_timeout_ms=50ms",
+    "tool.spend.kind=exec",
+    "tool.spend.command=echo 1 #",
+    "tool.spend.timeout_ms=60000",
+    "tool.spend.budget=100",
+    "tool.spend.budget_of=/cents",
+    "tool.spend.key_by=/card",
     "tool.server.kind=mcp",
     f"tool.server.command={sys.executable} {ROOT}/tests/lib/mcp/hostile.py /dev/null --stdio",
     "tool.server.mcp_tool=pay",
@@ -81,6 +87,49 @@ def test_a_timeout_fails_the_call(console):
     console.submit("late", {"steps": [{"id": "call", "tool": "hasty"}]}, handler="plan")
     [operation] = console.await_run("late", "failed")["operations"]
     assert (operation["result"]["reason"], operation["attempts"]) == ("approval_timeout", 0)
+
+
+def test_a_budget_reads_encrypted_and_masked_requests(console):
+    for card in ("1", "2"):
+        step = {"id": "call", "tool": "spend", "request": {"card": card, "cents": 90}}
+        console.submit(f"card-{card}", {"steps": [step]}, handler="plan")
+        console.await_run(f"card-{card}", "succeeded")
+    waiting = [pending(console, f"over-{n}", "spend", request={"card": "1", "cents": n}) for n in (10.5, 20, "1")]
+    assert [(one["budget_reason"], one["amount"]) for one in waiting] == [
+        ("budget_exceeded", 10.5),
+        ("budget_exceeded", 20),
+        ("budget_amount_invalid", None),
+    ]
+    assert "budget: 90 of 100 used, 3 waiting" in console.cli("status").stdout
+    assert [tool["budget"]["used"] for tool in console.call("getStatus")["tools"] if "budget" in tool] == [90]
+    metrics = f"http://127.0.0.1:{console.facts['pods'][0]['admin_port']}/metrics"
+
+    def has_gauges():
+        with urllib.request.urlopen(metrics, timeout=60) as response:
+            lines = set(response.read().decode().splitlines())
+        return {'holdfast_budget_used_ratio{tool="spend"} 0.9', 'holdfast_budget_calls_waiting{tool="spend"} 3'} < lines
+
+    wait_until(has_gauges, 60, "the gauges")
+    review = console.cli("bulk", "approve", "--tool", "spend", "--dry-run")
+    assert "would exceed the budget" in review.stdout
+    assert "total for spend: 30.5 in 2 calls, and 1 calls whose amount is unknown" in review.stderr
+    console.cli("bulk", "approve", "--tool", "spend", "--expect", review.stderr.split()[-1], "--reason", "checked")
+    for one in waiting:
+        console.await_run(one["task_id"], "succeeded")
+    assert "budget: 120.5 of 100 used, 0 waiting" in console.cli("status").stdout
+
+
+@pytest.mark.parametrize(
+    ("settings", "message"),
+    [
+        (["budget=1", "budget_of=cents"], "must be a JSON pointer"),
+        (["budget_of=/cents"], "require budget"),
+        (["budget=1", "approval=required"], "remove one of them"),
+    ],
+)
+def test_a_budget_that_makes_no_sense_is_refused(console, settings, message):
+    flags = [f"--set=tool.bad.{setting}" for setting in ("kind=exec", "command=true", *settings)]
+    assert message in console.cli("config", "check", *flags, code=1).stderr
 
 
 def test_roles_and_tenants(console):

@@ -19,6 +19,7 @@ HANDLERS = {
     "keyed": "key_by = key\nordered = true",
     "daily": "key_by = /k\nkey_rate_limit = 2\nkey_rate_period_ms = 86400000\nkey_rate_burst = 2",
     "paced": "key_by = /k\nkey_rate_limit = 10\nkey_rate_burst = 1",
+    "limited": "key_by = /k\nkey_concurrency = 2",
     "debounced": "key_by = /k\ndebounce_ms = 200\non_failure = plain",
     "batched": "key_by = /k\nbatch_size = 3\nbatch_wait_ms = 200\nordered = true\non_failure = plain\nmask = /pin",
 }
@@ -108,6 +109,17 @@ def test_the_events_of_a_record_key_execute_in_order(site):
     assert producer.flush(60) == 0
     for key in range(10):
         assert invocations(site, f"row{key}", 8) == [[n] for n in range(8)]
+
+
+def test_two_runs_of_a_key_are_in_progress_at_a_time(site):
+    enqueue(site, "limited", "busy", {"do": "hold"}, {"do": "hold"}, {})
+    enqueue(site, "limited", "idle", {})
+    result(site, "idle0")
+    assert sorted(invocations(site, "busy", 2)) == [[0], [1]]
+    site.until("count(*) = 1 FROM @schema@.flow_runs WHERE handler = 'limited' AND state = 'waiting'")
+    site.db.cancel(task="busy1")
+    result(site, "busy2")
+    site.db.cancel(task="busy0")
 
 
 @pytest.mark.full
@@ -359,6 +371,7 @@ def test_a_member_that_is_cancelled_too_late_is_not_executed_again(site):
         ("debounce_ms = 5\ndebounce_max_ms = 2", "must not be less"),
         ("batch_wait_ms = 5", "needs batch_size"),
         ("key_rate_burst = 5", "needs key_rate_limit"),
+        ("key_concurrency = 2\nstop_on_failure = true", "one run of a key at a time"),
     ],
 )
 def test_options_that_make_no_sense_are_refused(site, options, message):

@@ -152,6 +152,12 @@ HoldfastUndosResending:
 HoldfastToolFailing:
   fires: {'holdfast_failing{state="tool_held",name="work"}': 1x40}
   quiet: {'holdfast_failing{state="tool_held",name="work"}': 0x38 1x1}
+HoldfastBudgetNearlyUsed:
+  fires: {'holdfast_budget_used_ratio{tool="pay"}': 0.9x40}
+  quiet: {'holdfast_budget_used_ratio{tool="pay"}': 0.7x40}
+HoldfastBudgetHoldsCalls:
+  fires: {'holdfast_budget_calls_waiting{tool="pay"}': 2x40}
+  quiet: {'holdfast_budget_calls_waiting{tool="pay"}': 0x38 2x1}
 HoldfastRunsDiverged:
   fires: {'holdfast_runs_diverged{name="work"}': 2x40}
   quiet: {'holdfast_runs_diverged{name="work"}': 0x38 2x1}

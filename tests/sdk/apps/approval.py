@@ -1,4 +1,4 @@
-"""A payment that needs approval, unless OLD_BUILD is set. approval.mjs is the same application."""
+"""A payment that needs approval, unless OLD_BUILD is set. approval.mjs is the same, without the budget."""
 
 import os
 
@@ -11,6 +11,16 @@ needs = {} if "OLD_BUILD" in os.environ else {"approval": "required", "approval_
 @app.tool(**needs)
 def pay(op, cents):
     return cents
+
+
+@app.tool(budget=5000, budget_of="/cents", key_by="/customer")
+def buy(op, customer, cents):
+    return cents
+
+
+@app.task
+async def spend(ctx, input):
+    return [await ctx.call(f"buy-{n}", buy, name, input["cents"]) for n, name in enumerate(["ann", "bob", "ann"])]
 
 
 @app.task

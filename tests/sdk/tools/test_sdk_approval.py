@@ -95,6 +95,14 @@ def pending(site, task, cents):
     return submission, approval
 
 
+@pytest.mark.parametrize("site", ["python"], indirect=True)
+def test_a_budget_that_the_code_declares(site):
+    submission, third = pending(site, "spend", 3000)
+    assert (third.step_id, third.request) == ("buy-2", {"customer": "ann", "cents": 3000})
+    site.client.approve(third.operation_id, third.request_digest)
+    assert submission.result(PATIENCE) == [3000] * 3
+
+
 def test_the_python_client(site):
     (approved, first), (denied, second) = pending(site, "parent", 1), pending(site, "order", 2)
     assert (first.request, first.tool_name, first.expires_at - first.requested_at) == (

@@ -110,6 +110,7 @@ BEGIN
         WHERE v_verdict = 'succeeded' AND x.operation_id = ANY (ARRAY(
             SELECT y.operation_id FROM unnest(@schema@.effect_steps(v_target)) AS s(step), @schema@.operations_of_chain(r.first_run_id, s.step) y
             WHERE v_target IN (y.operation_id, y.adopted_from)));
+        PERFORM @schema@.correct_charge(t, o, CASE v_verdict WHEN 'succeeded' THEN v_target END);
         PERFORM @schema@.rewind_journal(@schema@.last_of_chain(r.first_run_id), ARRAY[o.step_id]);
         PERFORM @schema@.emit_operations(t, ARRAY[v_id], '{operation.corrected}', ARRAY[v_detail]);
         PERFORM @schema@.emit_operations(t, ARRAY[v_target], '{operation.succeeded}', ARRAY[v_detail]) WHERE v_target <> v_id;

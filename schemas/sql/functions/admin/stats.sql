@@ -194,5 +194,6 @@ BEGIN
                                WHERE a.operation_id = ANY (ARRAY(SELECT DISTINCT e.operation_id FROM @schema@.operation_evidence e
                                      WHERE e.kind = 'contradiction' AND e.at > t - interval '1 hour'))) x
              GROUP BY x.tool_name) g;
+    tools := @schema@.with_budgets(tools);
 END
 $$;

@@ -67,10 +67,11 @@ BEGIN
         SELECT p.tool_name AS name, coalesce(o.prepared + o.unsent, 0) AS prepared, coalesce(o.dispatching, 0) AS dispatching,
                coalesce(o.unknown, 0) AS unknown, p.paused, p.paused_by, p.pause_reason, p.held_until, p.hold_reason,
                coalesce(o.approvals_pending, 0) AS pending_approvals, @schema@.lacks_worker(p.tool_name) AS no_worker,
-               EXISTS (SELECT FROM @schema@.approval_rules a WHERE a.tool_name = p.tool_name) AS needs_approval
+               EXISTS (SELECT FROM @schema@.approval_rules a WHERE a.tool_name = p.tool_name AND a.required)
+                   AS needs_approval, o.budget
           FROM @iface@.tool_pauses() p
           LEFT JOIN jsonb_to_recordset(v_operations.tools) o (tool text, prepared int, unsent int, dispatching int, unknown int,
-                                                              approvals_pending int)
+                                                              approvals_pending int, budget jsonb)
             ON o.tool = p.tool_name)
     SELECT jsonb_build_object(
                'now', clock_timestamp(), 'gate', jsonb_build_object('open', g.reason IS NULL, 'reason', g.reason),
@@ -95,6 +96,7 @@ BEGIN
                'paused_tenants', ARRAY(SELECT jsonb_build_object('name', z.tenant_id, 'paused', true, 'paused_by', z.paused_by,
                                                                    'pause_reason', z.pause_reason)
                                          FROM @schema@.tenant_pauses z WHERE z.paused ORDER BY z.tenant_id),
-               'tools', ARRAY(SELECT to_jsonb(x) FROM tools x ORDER BY x.name))
+               'tools', ARRAY(SELECT to_jsonb(x) - CASE WHEN x.budget IS NULL THEN 'budget' ELSE '' END
+                              FROM tools x ORDER BY x.name))
       FROM @schema@.gate_reason() g (reason);
 END $$;

@@ -6,7 +6,7 @@ CREATE OR REPLACE FUNCTION @schema@.declares_approval(p_declaration jsonb) RETUR
 LANGUAGE sql IMMUTABLE
 RETURN p_declaration @> '{"approval": "required"}';
 
--- keep_approval_rules: stores the requirement of each tool that declares it. Never removes one. Internal.
+-- keep_approval_rules: stores the requirement or budget of each tool that declares it. Never removes one. Internal.
 CREATE OR REPLACE FUNCTION @schema@.keep_approval_rules(p_tools text[], p_declarations jsonb[]) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
@@ -14,7 +14,9 @@ BEGIN
     SELECT u.tool, nullif(@schema@.declared(u.declaration, 'approval_timeout_ms')::bigint, 0)
     FROM unnest(p_tools, p_declarations) AS u(tool, declaration)
     WHERE @schema@.declares_approval(u.declaration) AND u.tool <> 'holdfast.task' ORDER BY u.tool
-    ON CONFLICT (tool_name) DO UPDATE SET timeout_ms = excluded.timeout_ms WHERE a.timeout_ms IS DISTINCT FROM excluded.timeout_ms;
+    ON CONFLICT (tool_name) DO UPDATE SET timeout_ms = excluded.timeout_ms, required = true
+    WHERE a.timeout_ms IS DISTINCT FROM excluded.timeout_ms OR NOT a.required;
+    PERFORM @schema@.keep_budgets(p_tools, p_declarations);
 END $$;
 
 -- require_approval(p_query) → document                                  interface; worker
@@ -37,7 +39,8 @@ END $$;
 
 -- admin_lift_approval(p_query) → document                               interface; operator
 --
--- Removes the requirement of {tool}. Calls that already wait still need a decision. Returns {outcome, detail}.
+-- Removes the requirement of {tool}, and its budget unless a pod declares that. Calls that already wait still need a
+-- decision. Returns {outcome, detail}.
 -- Outcomes: ok; missing (the tool needs no approval); not_allowed (a pod still declares it, and would restore it).
 -- Errors: 25001. Locks: one row of approval_rules.
 CREATE OR REPLACE FUNCTION @iface@.admin_lift_approval(p_query jsonb)
@@ -57,6 +60,17 @@ BEGIN
     IF FOUND THEN
         RETURN QUERY SELECT jsonb_build_object('outcome', 'not_allowed', 'detail',
             format('pod %s declares approval = required for tool %s; deploy without the setting first', v_pod, v_tool));
+        RETURN;
+    END IF;
+    SELECT g.pod INTO v_pod FROM @schema@.registry g
+    WHERE g.kind = 'tool' AND g.name = v_tool AND g.declaration ? 'budget'
+      AND g.seen_at > clock_timestamp() - interval '90 s';
+    IF FOUND THEN
+        UPDATE @schema@.approval_rules a SET required = false WHERE a.tool_name = v_tool AND a.required;
+        RETURN QUERY SELECT CASE WHEN FOUND
+            THEN '{"outcome": "ok", "detail": "new calls need approval only beyond the budget"}'
+            ELSE jsonb_build_object('outcome', 'not_allowed', 'detail',
+                format('pod %s declares a budget for tool %s; deploy without the setting first', v_pod, v_tool)) END;
         RETURN;
     END IF;
     DELETE FROM @schema@.approval_rules a WHERE a.tool_name = v_tool;

@@ -9,6 +9,7 @@
 -- Outcomes: ok (also if this decision was made before); missing; digest_mismatch; terminal (denied, timed out or cancelled);
 --           not_allowed (it needs no approval, cannot be denied because it is approved or may have been sent, or see above).
 -- Errors: 22023, 25001, 54000, 55P03. Locks: with {from}, tasks and their runs; run, operation; then ready and timers by wake_runs().
+-- An approval also locks the call's budget account.
 CREATE OR REPLACE FUNCTION @iface@.admin_decide_approval(p_query jsonb)
 RETURNS TABLE (document jsonb)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -98,6 +99,7 @@ BEGIN
                 PERFORM @schema@.emit_operations(t, ARRAY[v_id], '{operation.approved}', ARRAY[jsonb_build_object('approved_by', p_query ->> 'by')]),
                         @schema@.queue_child(o);
             END IF;
+            PERFORM @schema@.charge_budgets(t, ARRAY[v_id], true) WHERE v_decision = 'approved';
             PERFORM @schema@.release_calls(t, ARRAY[o.run_id]) WHERE v_held;
         ELSE
             PERFORM @schema@.refuse_approvals(t, ARRAY[v_id], 'denied',

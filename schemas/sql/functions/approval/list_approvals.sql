@@ -48,7 +48,8 @@ BEGIN
                         AND (o.tool_name <> 'holdfast.task' OR p_query ? 'all_requests'));
         v_earlier := @schema@.held_for(x.operation_id, v_requests AND p_query ? 'all_requests');
         v_bytes := v_bytes + coalesce(octet_length(v_request), 0) + coalesce(pg_column_size(v_earlier), 0);
-        v_items := v_items || (to_jsonb(x) || jsonb_build_object('request', v_request, 'earlier_effects', v_earlier));
+        v_items := v_items || (to_jsonb(x) || jsonb_build_object('request', v_request, 'earlier_effects', v_earlier)
+                               || @schema@.budget_facts(x.operation_id));
         v_cursor := @schema@.page_cursor(x.requested_at, x.operation_id);
     END LOOP;
     RETURN QUERY SELECT jsonb_build_object('items', v_items, 'next_cursor', CASE WHEN v_more THEN v_cursor END);
@@ -76,9 +77,10 @@ BEGIN
     END IF;
     RETURN (SELECT @schema@.wait_reason('approval',
                        concat('Step ', o.step_id, ' is waiting for approval to call tool ', o.tool_name,
-                              ' until ' || date_trunc('second', p.expires_at), '.'),
+                              ' until ' || date_trunc('second', p.expires_at),
+                              ', because ' || @schema@.budget_detail(p.budget_reason), '.'),
                        concat('Review it with holdfast approval list, then approve or deny it.',
-                              CASE WHEN NOT @schema@.declares_approval(o.declaration)
+                              CASE WHEN NOT @schema@.declares_approval(o.declaration) AND p.budget_reason IS NULL
                                    THEN ' Another pod or an earlier configuration set the requirement; see holdfast approval lift.' END))
             FROM @schema@.pending_approvals p WHERE p.operation_id = o.operation_id);
 END $$;

@@ -1,5 +1,6 @@
 -- sweep_approvals: the sweep's part of approval. Fails calls whose approval has timed out, and moves calls into the inbox that were
--- queued before their tool required approval; no claim takes those meanwhile. Returns the runs that woke. Internal.
+-- queued before their tool required approval or had a budget; no claim takes those meanwhile.
+-- Returns the runs that woke. Internal.
 -- Locks: runs, then operations (SKIP LOCKED).
 CREATE OR REPLACE FUNCTION @schema@.sweep_approvals(p_limit integer, p_careful boolean) RETURNS uuid[]
 LANGUAGE plpgsql VOLATILE AS $$
@@ -17,10 +18,12 @@ BEGIN
         (SELECT q.operation_id FROM @schema@.approval_rules a CROSS JOIN LATERAL (
              SELECT o.operation_id FROM @schema@.tool_operations o
              WHERE o.status = 'prepared' AND o.tool_name = a.tool_name AND o.priority IS NOT NULL AND o.approval IS NULL
+               AND (a.required OR NOT @schema@.is_charged(o.operation_id, o.external_key))
              UNION ALL
              SELECT o.operation_id FROM @schema@.tool_operations o
              WHERE o.status = 'unknown' AND o.tool_name = a.tool_name AND o.not_before IS NOT NULL
                AND o.attempts = o.attempts_not_sent AND o.approval IS NULL
+               AND (a.required OR NOT @schema@.is_charged(o.operation_id, o.external_key))
              OFFSET 0) q
          LIMIT p_limit));
     IF cardinality(v_ids) = 0 THEN

@@ -70,7 +70,7 @@ BEGIN
 
     PERFORM @schema@.keep_approval_rules(array_agg(i.name), array_agg(i.declaration))
        FROM unnest(p_kind, p_names, p_declarations) i (kind, name, declaration)
-      WHERE i.kind = 'tool' AND i.declaration ? 'approval' HAVING count(*) > 0;
+      WHERE i.kind = 'tool' AND i.declaration ?| '{approval,budget}' HAVING count(*) > 0;
 
     -- "served": false marks a build that has connected while the pod still executes another.
     PERFORM @schema@.keep_pod_handlers(t, p_pod, array_agg(i.name), array_agg(i.declaration))

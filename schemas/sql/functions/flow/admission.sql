@@ -93,6 +93,7 @@ DECLARE
     v_serial      boolean := p.ordered OR p.debounce IS NOT NULL;
     v_turn        integer := CASE WHEN p.batch_size IS NULL THEN 100 ELSE 10 END; -- then the other keys have their turn
     v_active      boolean;
+    v_free        integer; -- slots of key_concurrency; NULL: no limit
     v_first       @schema@.flow_runs;
     v_full_at     timestamptz;
     v_reserved    integer;
@@ -116,6 +117,9 @@ BEGIN
     PERFORM FROM @schema@.flow_runs f WHERE f.key = p_key AND f.state IN ('forming', 'admitted', 'charged', 'sharing')
         AND (f.state <> 'sharing' OR (f.batch_size IS NULL AND f.effects IS NULL) OR @schema@.stops_on_failure(p)) LIMIT 1;
     v_active := FOUND;
+    IF p.key_concurrency IS NOT NULL THEN
+        v_free := p.key_concurrency - @schema@.key_holders(p_key);
+    END IF;
     IF p.rate_interval IS NOT NULL THEN
         SELECT * INTO v_full_at, v_reserved, v_reserved_at FROM @schema@.charge_starts(p_key, p.rate_interval);
     END IF;
@@ -130,7 +134,7 @@ BEGIN
         ELSIF NOT FOUND THEN
             EXIT WHEN v_active;
             v_due := v_full_at;
-        ELSIF p_paused THEN
+        ELSIF p_paused OR v_free <= 0 THEN
             EXIT;
         ELSIF v_reserved >= p.rate_burst THEN -- nothing announces a start, so poll, and less often the longer it takes
             v_due := t + greatest(p.rate_interval, least((t - v_reserved_at) / 2, interval '10 seconds'), interval '5 milliseconds');
@@ -146,6 +150,7 @@ BEGIN
             v_reserved := v_reserved + 1;
             v_reserved_at := t;
             v_turn := v_turn - 1;
+            v_free := v_free - 1;
         END IF;
     END LOOP;
     UPDATE @schema@.flow_keys k SET due_at = v_due WHERE k.key = p_key;

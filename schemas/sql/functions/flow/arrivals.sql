@@ -116,7 +116,9 @@ BEGIN
     WITH arrived AS MATERIALIZED (
         SELECT u.run_id, f.tenant_id, f.handler, k.key, u.selected ->> 'label' AS label, (u.selected ->> 'bytes')::integer AS bytes,
                CASE WHEN s.serial THEN hashtextextended(u.selected ->> 'record_key', 0) END AS row_key,
-               s.key_by, k.others, CASE WHEN s.serial AND (f.retry OR (SELECT true FROM @schema@.child_runs c WHERE c.run_id = u.run_id LIMIT 1))
+               s.key_by, k.others, CASE WHEN (s.serial OR p.key_concurrency IS NOT NULL)
+                                         AND (f.retry OR (SELECT true FROM @schema@.child_runs c
+                                                          WHERE c.run_id = u.run_id LIMIT 1))
                                         THEN t + interval '1 second' END AS check_at, CASE
                    WHEN u.selected ? 'failure' THEN u.selected -> 'failure'
                    WHEN p.batch_size IS NOT NULL AND (SELECT true FROM @schema@.keyed_runs c WHERE c.run_id = u.run_id)

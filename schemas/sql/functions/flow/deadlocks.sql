@@ -5,12 +5,16 @@ CREATE OR REPLACE FUNCTION @schema@.awaited_by(p_node uuid) RETURNS TABLE (targe
 LANGUAGE plpgsql STABLE ROWS 1 AS $$
 BEGIN
     RETURN QUERY
-    SELECT f.run_id, 1 FROM @schema@.flow_runs f WHERE f.key = p_node AND f.state IN ('admitted', 'charged')
+    SELECT f.run_id, (SELECT CASE WHEN p.ordered OR p.debounce IS NOT NULL THEN 1
+                                  ELSE coalesce(p.key_concurrency, 1) END
+                      FROM @schema@.flow_policies p WHERE p.handler = f.handler)
+    FROM @schema@.flow_runs f WHERE f.key = p_node AND f.state IN ('admitted', 'charged')
     UNION ALL
     (SELECT @schema@.former_blocker(f), 1 FROM @schema@.flow_runs f WHERE f.key = p_node AND f.state = 'waiting' ORDER BY f.position LIMIT 1)
     UNION ALL
     SELECT CASE f.state WHEN 'merged' THEN f.merged_into WHEN 'waiting' THEN
-               (SELECT f.key FROM @schema@.flow_policies p WHERE p.handler = f.handler AND (p.ordered OR p.debounce IS NOT NULL)) END, 1
+               (SELECT f.key FROM @schema@.flow_policies p WHERE p.handler = f.handler
+                  AND (p.ordered OR p.debounce IS NOT NULL OR p.key_concurrency IS NOT NULL)) END, 1
     FROM @schema@.flow_runs f WHERE f.run_id = p_node
     UNION ALL
     SELECT c.run_id, 1 FROM @schema@.child_runs c WHERE c.parent_run_id = p_node

@@ -1,26 +1,32 @@
 -- The flow control options of handlers, and the reason why one of their runs waits. Internal.
 
 -- keep_flow_policies: stores the "flow" field of handler declarations. When it is removed, queued runs keep their order.
--- During a rollout, old and new pods store their options in turn, every 30 s. A removed order, stop or selector therefore stays for 90 s.
+-- During a rollout, old and new pods store their options in turn, every 30 s. A removed order, stop, selector or
+-- key_concurrency therefore stays for 90 s.
 CREATE OR REPLACE FUNCTION @schema@.keep_flow_policies(p_names text[], p_declarations jsonb[]) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     ms constant interval := '1 millisecond';
 BEGIN
     INSERT INTO @schema@.flow_policies AS p (handler, enabled, key_by, ordered, rate_interval, rate_burst, debounce, debounce_max,
-                                             batch_size, batch_wait, entity, entity_key_by, stops_until)
+                                             batch_size, batch_wait, key_concurrency, declared_concurrency,
+                                             entity, entity_key_by, stops_until)
     SELECT i.name, i.declaration ? 'flow', o.key_by, o.ordered IS TRUE, ms * o.key_rate_period_ms / o.key_rate_limit,
            greatest(1, coalesce(o.key_rate_burst, o.key_rate_limit * 1000 / o.key_rate_period_ms)),
            ms * o.debounce_ms, ms * coalesce(o.debounce_max_ms, 10 * o.debounce_ms), o.batch_size, ms * coalesce(o.batch_wait_ms, 0),
+           o.key_concurrency, o.key_concurrency,
            o.entity IS TRUE, CASE WHEN o.entity THEN o.key_by END, CASE WHEN o.stop_on_failure THEN timestamptz 'infinity' END
     FROM unnest(p_names, p_declarations) AS i(name, declaration),
          jsonb_to_record(coalesce(i.declaration -> 'flow', '{}')) AS o(key_by text, ordered boolean, key_rate_limit bigint,
              key_rate_period_ms bigint, key_rate_burst bigint, debounce_ms bigint, debounce_max_ms bigint, batch_size integer,
-             batch_wait_ms bigint, entity boolean, stop_on_failure boolean)
+             batch_wait_ms bigint, entity boolean, stop_on_failure boolean, key_concurrency integer)
     WHERE i.declaration ? 'flow' OR EXISTS (SELECT FROM @schema@.flow_policies x WHERE x.handler = i.name)
     ORDER BY i.name
     ON CONFLICT (handler) DO UPDATE
-    SET enabled = excluded.enabled OR (p.enabled AND (p.ordered OR p.debounce IS NOT NULL)),
+    SET enabled = excluded.enabled OR (p.enabled AND (p.ordered OR p.debounce IS NOT NULL))
+                  OR (p.enabled AND p.key_concurrency IS NOT NULL),
+        key_concurrency = coalesce(excluded.key_concurrency, p.key_concurrency),
+        declared_concurrency = excluded.key_concurrency,
         retiring = (p.ordered OR p.debounce IS NOT NULL) AND NOT excluded.ordered AND excluded.debounce IS NULL,
         declared = excluded.enabled,
         former_key_by = array_remove(coalesce(CASE WHEN excluded.enabled THEN p.key_by END, '')
@@ -50,10 +56,11 @@ BEGIN
                                      WHERE EXISTS (SELECT FROM @schema@.flow_keys k WHERE k.handler = p.handler AND k.key_by = s OFFSET 0));
             UPDATE @schema@.flow_policies x
             SET former_key_by = p.former_key_by, enabled = x.declared, ordered = x.ordered AND NOT (x.retiring AND x.declared),
+                key_concurrency = x.declared_concurrency,
                 retiring = false, settles_at = CASE WHEN p.former_key_by <> '{}' THEN t + interval '10 seconds' END
             WHERE x.handler = p.handler;
         END IF;
-        CONTINUE WHEN NOT (p.changed OR p.retiring);
+        CONTINUE WHEN NOT (p.changed OR p.retiring OR p.key_concurrency IS DISTINCT FROM p.declared_concurrency);
         UPDATE @schema@.flow_keys k
         SET due_at = t, full_at = least(coalesce(k.full_at, t), t + coalesce(p.rate_interval * p.rate_burst, '0'))
         WHERE k.handler = p.handler;
@@ -80,6 +87,14 @@ BEGIN
                                 UNION ALL
                                 SELECT x.run_id FROM @schema@.flow_runs x WHERE x.key = k.key AND x.state = 'waiting' AND x.position < f.position
                                 LIMIT 1) e LIMIT 1);
+END $$;
+
+-- key_holders: how many runs count against the key_concurrency of a key. A batch counts as one.
+CREATE OR REPLACE FUNCTION @schema@.key_holders(p_key uuid) RETURNS integer
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (SELECT count(*) FROM @schema@.flow_runs f
+            WHERE f.key = p_key AND f.state IN ('forming', 'admitted', 'charged'));
 END $$;
 
 -- flow_limit: as run_limit(), for flow control.
@@ -120,6 +135,9 @@ BEGIN
             THEN ARRAY['paused', format('handler %s is paused', f.handler)]
         WHEN v_holder IS NOT NULL AND (p.ordered OR p.debounce IS NOT NULL)
             THEN ARRAY['ordered', format('task %s holds %s; waiting runs ahead: %s', v_holder, v_key, v_ahead)]
+        WHEN p.key_concurrency <= @schema@.key_holders(f.key) THEN ARRAY['key', format(
+            '%s is at its key_concurrency of %s, with task %s; waiting runs ahead: %s',
+            v_key, p.key_concurrency, coalesce(v_holder, 'a batch'), v_ahead)]
         WHEN @schema@.former_blocker(f) IS NOT NULL THEN ARRAY['ordered', format('task %s was queued earlier, under another key_by',
             (SELECT r.task_id FROM @schema@.agent_runs r WHERE r.run_id = @schema@.former_blocker(f)))]
         -- Starts are charged late, so the bucket alone does not show the limit.

@@ -77,9 +77,11 @@ BEGIN
                    WHEN p_operation_ids IS NOT NULL AND NOT coalesce(i.id = ANY (v_locked), false) THEN 'busy'
                    WHEN o.approval <> 'approved' THEN 'not_ready'
                    WHEN o.priority IS NULL THEN 'not_ready' -- its handler is paused, or it waits for its key
-                   -- Queued before its tool required approval; the sweep will request it.
+                   -- Queued before its tool required approval or had a budget; the sweep will request it.
                    WHEN o.approval IS NULL AND o.attempts = o.attempts_not_sent
-                        AND EXISTS (SELECT FROM @schema@.approval_rules a WHERE a.tool_name = o.tool_name OFFSET 0) THEN 'not_ready'
+                        AND EXISTS (SELECT FROM @schema@.approval_rules a WHERE a.tool_name = o.tool_name
+                                      AND (a.required OR NOT @schema@.is_charged(o.operation_id, o.external_key))
+                                    OFFSET 0) THEN 'not_ready'
                    WHEN o.refused_by IS NOT NULL AND @schema@.is_for_another_build(o.refused_by,
                         (SELECT @schema@.builds_seen_by(p_owner, 'tool')) -> o.tool_name) THEN 'not_ready'
                    WHEN p_which = 'new' THEN CASE

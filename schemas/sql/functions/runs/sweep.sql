@@ -123,6 +123,7 @@ BEGIN
     SELECT x.expired, x.doubtful INTO v_claims, v_doubtful FROM @iface@.expire_claims(p_limit, p_careful) x;
     v_escalated := @schema@.escalate(p_limit, p_careful);
     v_refused := @schema@.sweep_approvals(p_limit, p_careful);
+    PERFORM @schema@.sweep_budgets(t, (p_limit + 4) / 5); -- second, so no account is held while waiting for one
     DELETE FROM @schema@.claims o WHERE o.token = ANY (ARRAY(
         SELECT k.token FROM @schema@.claims k WHERE k.made_at < t - c.token_keep_ms * interval '1 millisecond' LIMIT p_limit FOR UPDATE SKIP LOCKED));
     GET DIAGNOSTICS v_pruned = ROW_COUNT;
@@ -197,6 +198,7 @@ BEGIN
         (SELECT true FROM @schema@.failing_work f WHERE f.check_at <= t ORDER BY f.check_at LIMIT 1),
         (SELECT true FROM @schema@.held_timeouts LIMIT 1),
         (SELECT true FROM @schema@.pending_approvals LIMIT 1),
+        (SELECT true FROM @schema@.budget_accounts b WHERE b.check_at <= t ORDER BY b.check_at LIMIT 1),
         (SELECT true FROM @schema@.paused_calls LIMIT 1),
         (SELECT true FROM @schema@.tenant_pauses LIMIT 1),
         (SELECT true FROM @schema@.pod_presence p WHERE pg_try_advisory_xact_lock(@schema@.presence_key(p.process_id)) LIMIT 1),

@@ -43,6 +43,8 @@ class TaskOptions(TypedDict, total=False):
     """Runs of one key execute one at a time, in the order of their submission."""
     stop_on_failure: bool
     """A run that fails for good stops its key until it is retried or skipped. Implies ordered."""
+    key_concurrency: int
+    """Runs of one key that may be in progress across all pods, including those that wait. 0: no limit."""
     key_rate_limit: int
     """Runs of one key that may start per key_rate_period_ms across all pods. 0: no limit."""
     key_rate_period_ms: int
@@ -106,6 +108,10 @@ class TransactionalToolOptions(TypedDict, total=False):
     rate_burst: int
     escalate_after_ms: int
     approval: Literal["none", "required"]
+    budget: int
+    budget_of: str
+    budget_period_ms: int
+    key_by: str
 
 
 class ToolOptions(TypedDict, total=False):
@@ -195,6 +201,13 @@ class ToolOptions(TypedDict, total=False):
     holdfast approval lift does. Default: none."""
     approval_timeout_ms: int
     """A call that is not approved within this time fails. 0: no limit."""
+    budget: int
+    """Calls beyond this total per budget_period_ms, tenant and key wait for approval. Only holdfast approval lift
+    removes it. 0: none."""
+    budget_of: str
+    """JSON pointer to the amount in a request. Empty: each call counts one."""
+    budget_period_ms: int
+    """How long a call counts against the budget after it is settled. Default: 86400000 ms."""
     on_cancel: Literal["finish", "remote_cancel", "compensate"]
     """What happens to an operation in flight when its run is cancelled. Default: finish."""
     compensate_tool: str

@@ -176,6 +176,11 @@ public final class Task<I, O> extends Definition<Task<I, O>> {
         return with("stop_on_failure", true);
     }
 
+    /** Runs of one key that may be in progress across all pods, including those that wait. 0: no limit. */
+    public Task<I, O> keyConcurrency(int value) {
+        return with("key_concurrency", value);
+    }
+
     /** Runs of one key that may start per key_rate_period_ms across all pods. 0: no limit. */
     public Task<I, O> keyRateLimit(int value) {
         return with("key_rate_limit", value);

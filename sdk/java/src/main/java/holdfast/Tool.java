@@ -300,6 +300,24 @@ public final class Tool<I, O> extends Definition<Tool<I, O>> {
     }
 
     /**
+     * Calls beyond this total per budget_period_ms, tenant and key wait for approval. Only holdfast approval lift
+     * removes it. 0: none.
+     */
+    public Tool<I, O> budget(long value) {
+        return with("budget", value);
+    }
+
+    /** JSON pointer to the amount in a request. Empty: each call counts one. */
+    public Tool<I, O> budgetOf(String value) {
+        return with("budget_of", value);
+    }
+
+    /** How long a call counts against the budget after it is settled. Default: 86400000 ms. */
+    public Tool<I, O> budgetPeriod(Duration time) {
+        return with("budget_period_ms", Names.millis(time));
+    }
+
+    /**
      * What happens to an operation in flight when its run is cancelled. One of finish, remote_cancel, compensate.
      * Default: finish.
      */
