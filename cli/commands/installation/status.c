@@ -17,7 +17,8 @@ static void print_pause(const struct json_value *row)
 static void print_pods(const struct json_value *pods)
 {
     if (json_count(pods) == 0)
-        puts("\nNo pod is running; start one with holdfast run.");
+        puts("\nNo pod is running; start one with holdfast run.\n"
+             "If a pod does not start, read its log or run holdfast doctor.");
     else
         printf("\n%-24s %8s %8s  BUSY/SLOTS\n", "POD", "VERSION", "RUNNING");
     for (struct json_iter pod = json_iter(pods); json_next(&pod);) {
