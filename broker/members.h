@@ -5,6 +5,9 @@
 #include "base/arena.h"
 #include "broker/broker.h"
 
+/* The session.timeout.ms of holdfast's consumers with the classic protocol, unless it is set. */
+#define BROKER_CLASSIC_SESSION_MS "10000"
+
 /* Everything lives in the arena. */
 struct broker_member {
     struct broker_member *next;

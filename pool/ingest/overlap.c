@@ -1,6 +1,10 @@
 /* Compares the members of the pods' groups with those that the database knows. */
 #include "pool/ingest/overlap.h"
 
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/clock.h"
 #include "base/log.h"
 #include "base/memory.h"
 #include "broker/members.h"
@@ -9,7 +13,7 @@
 #include "fence/fence.h"
 #include "pool/ingest/ingest.h"
 
-enum { START_MS = 5000, START_TRIES = 3 };
+enum { START_MS = 5000, START_TRIES = 3, EXPIRY_MARGIN_MS = 5000 };
 
 /* Every member of the wake-ups group has the prefix, whatever it is assigned. */
 static void add_members(const struct broker_member *m, bool same_prefix, struct json_builder *b,
@@ -83,8 +87,51 @@ static bool ask(struct fence *fence, struct span query, struct arena *arena,
     return false;
 }
 
+/* How long a killed pod with this configuration stays in its groups. */
+static int64_t expiry_us(const struct config *cfg)
+{
+    const char *protocol = config_kafka_value(cfg, "group.protocol", KAFKA_CONSUMER);
+    const char *session = config_kafka_value(cfg, "session.timeout.ms", KAFKA_CONSUMER);
+    if (protocol != NULL && strcmp(protocol, "consumer") == 0)
+        session = "45000"; /* the default of the broker's group.consumer.session.timeout.ms */
+    else if (session == NULL)
+        session = BROKER_CLASSIC_SESSION_MS;
+    return (strtoll(session, NULL, 10) + EXPIRY_MARGIN_MS) * CLOCK_MS;
+}
+
+/* Pods that were dead at the first sight have expired a session timeout later. So an overlap after
+ * that proves a live one, even if its member ID has changed. */
+static void note_overlap(const struct config *cfg, struct overlap found, int64_t asked_us,
+                         struct overlap_wait *wait, struct text *why)
+{
+    if (wait->first_us == 0)
+        wait->first_us = clock_mono_us();
+    if (asked_us - wait->first_us <= expiry_us(cfg)) {
+        text_addf(why, "%s; %s. A pod that was killed counts until its session times out",
+                  found.problem, found.fix);
+        return;
+    }
+    text_reset(&wait->alive);
+    text_addf(&wait->alive, "%s; %s", found.problem, found.fix);
+    text_addf(why,
+              "%s. The other installation is running; if you stop it for good, restart this pod",
+              wait->alive.p);
+}
+
+/* An installation that was alive may only be restarting, which the operator alone can know. */
+static bool allows_start_alone(const struct overlap_wait *wait, struct text *why)
+{
+    if (wait->alive.n == 0)
+        return true;
+    text_addf(why,
+              "the other installation has stopped, but may return. Restart this pod if it is gone "
+              "for good. Otherwise: %s",
+              wait->alive.p);
+    return false;
+}
+
 static bool allows_start(struct fence *fence, struct broker *broker, const struct config *cfg,
-                         int *failures, struct text *why)
+                         struct overlap_wait *wait, struct text *why)
 {
     struct arena *arena CLEANUP(arena_drop) = arena_new();
     const struct json_value *reply = NULL;
@@ -94,36 +141,38 @@ static bool allows_start(struct fence *fence, struct broker *broker, const struc
         return false;
     if (!json_bool(json_get(reply, "is_new")))
         return true;
+    int64_t asked_us = clock_mono_us();
     if (!overlap_members(broker, cfg, START_MS, arena, &members, &error)) {
         text_addf(why, "Kafka: %s", error.text);
-        if (++*failures < START_TRIES)
+        if (wait->first_us != 0 || ++wait->failures < START_TRIES)
             return false;
         /* A service that never answers this request must still be usable. */
         log_event(LOG_WARN, "pod.overlap_unknown", LOG_TEXT("detail", error.text));
         return true;
     }
     if (json_count(json_get(members, "members")) == 0)
-        return true;
+        return allows_start_alone(wait, why);
     if (!ask(fence, json_write(members, arena), arena, &reply, why))
         return false;
-    if (!json_bool(json_get(reply, "is_new")) || json_count(json_get(reply, "foreign")) == 0)
+    if (!json_bool(json_get(reply, "is_new")))
         return true;
+    if (json_count(json_get(reply, "foreign")) == 0)
+        return allows_start_alone(wait, why);
     struct overlap found = overlap_explain(cfg, reply, arena);
     if (found.problem == NULL)
         text_addf(why, "group %s has other members and is rebalancing", cfg->ingest.group);
     else
-        text_addf(why, "%s; %s. A pod that was killed counts until its session times out",
-                  found.problem, found.fix);
+        note_overlap(cfg, found, asked_us, wait, why);
     return false;
 }
 
-bool overlap_allows_start(struct broker *broker, const struct config *cfg, int *failures,
-                          struct text *why)
+bool overlap_allows_start(struct broker *broker, const struct config *cfg,
+                          struct overlap_wait *wait, struct text *why)
 {
     struct fence *fence = NULL;
     CHECK(fence_open(cfg, "start", START_MS, &fence) == OUTCOME_OK);
     text_reset(why);
-    bool allowed = allows_start(fence, broker, cfg, failures, why);
+    bool allowed = allows_start(fence, broker, cfg, wait, why);
     fence_close(fence);
     return allowed;
 }

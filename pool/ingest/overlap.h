@@ -25,10 +25,16 @@ struct overlap {
 struct overlap overlap_explain(const struct config *cfg, const struct json_value *reply,
                                struct arena *arena);
 
-/* Whether a pod may start: not on a database that has never taken work, while there is an overlap.
- * Otherwise it sets `why`. *failures starts at 0, and counts the calls that Kafka did not answer.
- */
-bool overlap_allows_start(struct broker *broker, const struct config *cfg, int *failures,
-                          struct text *why);
+/* What a waiting pod has seen so far. It starts as all zeros; the caller frees `alive`. */
+struct overlap_wait {
+    int failures;      /* calls that Kafka did not answer */
+    int64_t first_us;  /* when an overlap was first seen, on the monotonic clock; 0: never */
+    struct text alive; /* the last overlap seen over a session timeout after that, and its fix */
+};
+
+/* Whether a pod may start: not on a database that has never taken work, while there is an overlap,
+ * nor ever after one that outlasted the session timeout. Otherwise it sets `why`. */
+bool overlap_allows_start(struct broker *broker, const struct config *cfg,
+                          struct overlap_wait *wait, struct text *why);
 
 #endif

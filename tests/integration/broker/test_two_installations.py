@@ -36,14 +36,15 @@ def overlap_of(site):
     return [(c["result"], c["fix"]) for c in site.doctor_checks() if c["check"] == "kafka.overlap"]
 
 
-def test_a_new_database_waits_until_the_other_installation_has_stopped(sites):
+def test_a_new_database_waits_beside_another_installation(sites):
     first, second = sites
     first.start_pod()
     run_task(first, "before")
     # With other groups it would take no task from the first, but the relays would fence each other.
     second.overrides = {"ingest.group": second.topic("pods"), "dispatch.group": second.topic("dispatch")}
     second.prefix = first.prefix
-    second.start_pod(second.admin_section())
+    # No overlap in this test outlasts that timeout, so the first counts as a predecessor.
+    second.start_pod(second.admin_section() + "[kafka]\nconsumer.session.timeout.ms = 240000\n")
     await_log(second, "also uses topics.prefix")
     assert "another installation" in second.get("/readyz?verbose")
     [(result, fix)] = overlap_of(second)
@@ -54,6 +55,29 @@ def test_a_new_database_waits_until_the_other_installation_has_stopped(sites):
     assert second.db.one("SELECT topics_prefix FROM @schema@.recovery") is None  # it can still be changed freely
 
     first.end_pods()
+    await_log(second, "pod.running")
+
+
+@pytest.mark.full
+def test_a_new_database_goes_on_waiting_while_a_live_installation_restarts(sites):
+    first, second = sites
+    first.start_pod()
+    run_task(first, "before")
+    second.prefix = first.prefix
+    second.start_pod()
+    await_log(second, "The other installation is running")
+
+    first.end_pods()
+    first.submit("meanwhile", "plan", steps=[])
+    await_log(second, "Restart this pod if it is gone for good")
+    assert "its own topics.prefix" in second.logs().rpartition("may return")[2]
+    successor = first.full_pod(first.config)
+    first.await_run("meanwhile", "succeeded")
+    assert "pod.running" not in second.logs()
+
+    second.end_pods()
+    successor.kill()  # it stays in the groups, and the restarted pod only waits for it to expire
+    second.full_pod(second.config)
     await_log(second, "pod.running")
 
 
@@ -143,7 +167,11 @@ def test_the_recipe_charges_each_order_in_one_installation(sites, tmp_path, orde
 
     before = counts()
     send(range(orders, orders + 4), ("acme", "umbrella"))
-    wait_until(lambda: [now[1] - was[1] for now, was in zip(counts(), before, strict=True)] == [2, 4], 60, "the events are skipped")
+    wait_until(
+        lambda: [now[1] - was[1] for now, was in zip(counts(), before, strict=True)] == [2, 4],
+        60,
+        "the events are skipped",
+    )
     growth = [(now[0] - was[0], now[1] - was[1]) for now, was in zip(counts(), before, strict=True)]
     assert growth[0][0] - sum(read - skipped for read, skipped in growth) == 2  # the manual's formula
 
