@@ -188,6 +188,8 @@ OPTION(failover, fencing, TEXT, "", 0, 0, "", 0,
 OPTION(results, encoding, CHOICE, "json", 0, 0, "json|msgpack", 0, "Encoding of result events")
 OPTION(results, include, TEXT, "", 0, 0, "", 0,
        "[Additions to events](messages.md#additional-fields), separated by commas: details, label:NAME and header:NAME. Empty: none")
+OPTION(results, started, BOOL, "true", 0, 0, "", 0,
+       "Publish `run.started`. Without it, a backlog drains faster. `migrate` applies this setting to the whole installation")
 OPTION(results, tenant_topics, TEXT, "", 0, 0, "", 0,
        "Tenants, separated by commas, whose events go to the topic PREFIXresults.tenant.NAME instead of the results topic")
 OPTION(results, handler_topics, TEXT, "", 0, 0, "", 0,

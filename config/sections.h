@@ -190,6 +190,7 @@ struct config_results {
     const char *tenant_topics;
     const char *handler_topics;
     const char *include;
+    bool started;
 };
 
 struct config_publish {

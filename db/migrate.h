@@ -28,6 +28,7 @@ struct migrate_options {
     const char *mode; /* "async", "strict" or "storage"; used when the control row is made */
     bool claims_wait_for_relay; /* after a start of the server nothing is claimed before a relay
                                    (exactly once) has compared every shard; kept anew each time */
+    bool omits_started; /* runs get no event run.started; kept anew each time */
     int shards; /* relay shards, fixed for ever by the first migration; 0: 1, or what is there */
     int64_t lock_timeout_ms; /* for every lock the migration takes; 0: 10 s */
     const char **ret_fix; /* if not NULL, gets db_error.fix when a connect fails */

@@ -139,6 +139,9 @@ void migrate_add_control(struct text *t, const struct migrate_options *o)
         "the server.\n"
         "UPDATE %s.control SET claims_wait_for_relay = %s WHERE claims_wait_for_relay <> %s;\n",
         o->schema, wait, wait);
+    const char *omits = o->omits_started ? "true" : "false";
+    text_addf(t, "UPDATE %s.control SET omits_started = %s WHERE omits_started <> %s;\n", o->schema,
+              omits, omits);
     text_addf(t,
               "-- What is installed, for everybody to read.\n"
               "COMMENT ON SCHEMA %s IS 'holdfast tables %d sql %s';\n",

@@ -223,6 +223,7 @@ static bool migrate(struct up *up)
                                       .schema = up->cfg->postgres.schema,
                                       .role_prefix = up->cfg->postgres.role_prefix,
                                       .mode = session_failover_word(up->cfg),
+                                      .omits_started = !up->cfg->results.started,
                                       .claims_wait_for_relay =
                                           up->mock == NULL && session_claims_wait(up->cfg)};
     struct text lines CLEANUP(text_free) = TEXT_EMPTY;

@@ -69,6 +69,7 @@ INSERT INTO @schema@.relay_positions (shard)
 SELECT g FROM @schema@.control c, generate_series(0, c.shards - 1) g ON CONFLICT DO NOTHING;
 -- As configured now: whether claims wait for the relay's comparison after a start of the server.
 UPDATE @schema@.control SET claims_wait_for_relay = {wait} WHERE claims_wait_for_relay <> {wait};
+UPDATE @schema@.control SET omits_started = false WHERE omits_started <> false;
 -- What is installed, for everybody to read.
 COMMENT ON SCHEMA @iface@ IS 'holdfast tables {version} sql {digest}';
 """

@@ -213,12 +213,14 @@ static void whether_claims_wait_is_as_configured_last(void **state)
 {
     (void)state;
     struct migrate_options o = options();
-    o.claims_wait_for_relay = true;
+    o.claims_wait_for_relay = o.omits_started = true;
     assert_int_equal(migrate_run(&o, &report), OUTCOME_OK);
+    assert_string_equal(sql("select omits_started from @.control"), "t");
     assert_string_equal(sql("select claims_wait_for_relay from @.control"), "t");
     assert_string_equal(sql("select reason from @_v1.gate_status()"), "relay_unchecked");
     assert_int_equal(migrate(), OUTCOME_OK);
     assert_string_equal(sql("select claims_wait_for_relay from @.control"), "f");
+    assert_string_equal(sql("select omits_started from @.control"), "f");
     assert_string_equal(sql("select open from @_v1.gate_status()"), "t");
 }
 

@@ -80,6 +80,7 @@ int command_migrate(struct invocation *inv)
         .role_prefix = cfg->postgres.role_prefix,
         .mode = session_failover_word(cfg),
         .claims_wait_for_relay = session_claims_wait(cfg),
+        .omits_started = !cfg->results.started,
         .shards = (int)shards,
         .ret_fix = &fix,
         .ret_new = &is_new,

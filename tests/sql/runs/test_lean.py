@@ -5,6 +5,7 @@ import uuid
 
 import psycopg
 import pytest
+from database import item
 from run_calls import later
 
 
@@ -163,3 +164,14 @@ def test_no_run_of_a_mixed_batch_is_leased_after_its_deadline(db):
     db.submit_leased("pod/1", {"task": "invalid", "max_attempts": 0}, {"task": "unlimited"}, *items)
     assert db.one("SELECT count(*) FROM @schema@.agent_runs WHERE started_at >= deadline") == 0
     assert db.one("SELECT status FROM @schema@.agent_runs WHERE task_id = 'unlimited'") == "running"
+
+
+def test_run_started_can_be_left_out(db):
+    db.sql("UPDATE @schema@.control SET omits_started = true")
+    db.submit_leased("a/p", {"task": "leased", "max_attempts": 3})
+    db.submit(task="queued")
+    [got] = db.claim("a/p")
+    db.expire(got.run_id)
+    [got] = db.acquire("b/p", got.run_id)
+    db.commit(item(got, "b/p", finish="succeeded"))
+    assert db.events() == ["run.taken_over", "run.succeeded"]

@@ -88,6 +88,7 @@ ANY_CALL = OTHERS | {
     "tenant route": rule("relay_routes", topic="t", selector="tenant:default"),
     "handler route": rule("relay_routes", topic="h", selector="handler:plan"),
     "one shard": sql("UPDATE @schema@.control SET shards = 1"),
+    "no run.started": sql("UPDATE @schema@.control SET omits_started = true"),
     "gate closed": sql("UPDATE @schema@.control SET gate_closed = true"),
     "small limits": sql("UPDATE @schema@.control SET max_body_bytes = 1024, max_output_bytes = 1024"),
 }

@@ -36,6 +36,7 @@ BEGIN
     FROM unnest(p_events) WITH ORDINALITY e
     LEFT JOIN LATERAL (SELECT x.traceparent, x.tracestate FROM @schema@.run_data x WHERE p_traced AND x.run_id = e.run_id OFFSET 0) d ON true
     WHERE CASE WHEN e.epoch >= @schema@.failover_epochs() THEN NOT @schema@.was_published(e.run_id, e.type, e.body) ELSE true END
+      AND (e.type <> 'run.started' OR NOT (SELECT c.omits_started FROM @schema@.control c))
     ORDER BY e.ordinality;
 END $$;
 

@@ -51,5 +51,8 @@ BEGIN
     END IF;
     INSERT INTO @schema@.worker_leases (run_id, owner, epoch, expires_at, updated_at, handler)
     VALUES (p_run_id, p_owner, 1, t + p_ttl_ms * interval '1 millisecond', t, p_handler);
+    IF c.omits_started THEN
+        RETURN true;
+    END IF;
     RETURN @schema@.emit_event(t, c, p_run_id, p_tenant, p_task, 'run.started', 1, 1, '{}');
 END $$;
