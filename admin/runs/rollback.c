@@ -1,4 +1,4 @@
-// Requests a rollback; the pods carry it out (schemas/sql/functions/workflow/rollback.sql).
+// Requests a rollback; the pods carry it out (schemas/sql/functions/rollback/rollback.sql).
 #include "admin/repair_int.h"
 
 #include "schemas/protect/seal_text.h"

@@ -1,4 +1,4 @@
-// Bindings of the schedule functions; see workflow/schedules.sql.
+// Bindings of the schedule functions; see schedules/schedules.sql.
 #ifndef HOLDFAST_FENCE_CALLS_SCHEDULES_H
 #define HOLDFAST_FENCE_CALLS_SCHEDULES_H
 

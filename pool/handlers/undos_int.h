@@ -1,5 +1,5 @@
 /* The ledger rows behind a decision's undos and rollback requests
- * (schemas/sql/functions/workflow/undos.sql). Results live in the arena. Threads: any. */
+ * (schemas/sql/functions/rollback/undos.sql). Results live in the arena. Threads: any. */
 #ifndef HOLDFAST_POOL_HANDLERS_UNDOS_INT_H
 #define HOLDFAST_POOL_HANDLERS_UNDOS_INT_H
 

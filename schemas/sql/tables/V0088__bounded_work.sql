@@ -1,4 +1,4 @@
--- The position and findings of a wide rollback. See workflow/rollback_plans.sql.
+-- The position and findings of a wide rollback. See rollback/rollback_plans.sql.
 -- It replaces the plan columns of rollbacks. The ledger holds all progress, so an open rollback is simply planned again.
 ALTER TABLE @schema@.rollbacks ADD COLUMN followup_id bigint; -- NULL until it has been advanced once
 
