@@ -88,7 +88,7 @@ ATTEMPTS = (
         "a spawned task keeps its parent's key",
         "a_detached_or_queued_child_does_not_keep_the_key",
         "endings",
-        """ OR x.declaration @> '{"detached": true}'""",
+        """ OR @schema@.is_spawn(x.declaration)""",
     ),
     guard(
         "child_undos",

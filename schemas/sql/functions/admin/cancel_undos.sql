@@ -12,7 +12,7 @@ BEGIN
             RETURN FOUND;
         END IF;
         p_run_id := (SELECT c.parent_run_id FROM @schema@.child_runs c
-                     WHERE c.run_id = p_run_id AND (SELECT NOT o.detached AND NOT o.declaration @> '{"detached": true}'
+                     WHERE c.run_id = p_run_id AND (SELECT NOT o.detached AND NOT @schema@.is_spawn(o.declaration)
                                                     FROM @schema@.tool_operations o WHERE o.operation_id = c.operation_id) LIMIT 1);
     END LOOP;
 END $$;

@@ -12,7 +12,7 @@ BEGIN
             SELECT r.run_id, r.diverged FROM failed f
             CROSS JOIN LATERAL (SELECT x.run_id, x.operation_id FROM @schema@.child_runs x WHERE x.parent_run_id = f.run_id OFFSET 0) c
             CROSS JOIN LATERAL (SELECT * FROM @schema@.agent_runs x WHERE x.run_id = c.run_id OFFSET 0) r
-            WHERE r.status = 'failed' AND (SELECT NOT o.detached AND NOT o.declaration @> '{"detached": true}'
+            WHERE r.status = 'failed' AND (SELECT NOT o.detached AND NOT @schema@.is_spawn(o.declaration)
                                            FROM @schema@.tool_operations o WHERE o.operation_id = c.operation_id))
         SELECT FROM failed f WHERE f.diverged);
 END $$;

@@ -26,7 +26,7 @@ BEGIN
             WHERE c.run_id IN (p_run_id, (SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id))
               AND NOT EXISTS (SELECT FROM @schema@.flow_stops s WHERE s.run_id = p_run_id AND s.state = 'stopped')
               AND (SELECT r.status <> 'running' OR c.run_id <> p_run_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id)
-              AND (SELECT NOT o.detached AND NOT o.declaration @> '{"detached": true}'
+              AND (SELECT NOT o.detached AND NOT @schema@.is_spawn(o.declaration)
                    FROM @schema@.tool_operations o WHERE o.operation_id = c.operation_id)
             ORDER BY c.parent_run_id DESC LIMIT 1);
 END $$;

@@ -34,7 +34,7 @@ LANGUAGE plpgsql STABLE AS $$
 DECLARE
     v_child uuid := @schema@.derived_run_id(o.run_id, o.operation_id);
 BEGIN
-    RETURN c.status IS NULL OR o.declaration @> '{"detached": true}'
+    RETURN c.status IS NULL OR @schema@.is_spawn(o.declaration)
         OR EXISTS (SELECT FROM @schema@.lost_runs l
                    WHERE l.run_id = v_child AND l.ending <> 'continued' AND (l.ending = 'succeeded') = (c.status = 'succeeded'));
 END $$;

@@ -33,6 +33,6 @@ BEGIN
                                                                            'at_ms', @schema@.unix_ms(r.updated_at))
             FROM @schema@.agent_runs r
             WHERE r.run_id = (SELECT c.run_id FROM @schema@.child_runs c WHERE c.operation_id = p_operation_id)
-              AND (SELECT NOT o.declaration @> '{"detached": true}' AND (o.status = 'succeeded') = (r.status = 'succeeded')
+              AND (SELECT NOT @schema@.is_spawn(o.declaration) AND (o.status = 'succeeded') = (r.status = 'succeeded')
                           AND r.status NOT IN ('pending', 'running') FROM @schema@.tool_operations o WHERE o.operation_id = p_operation_id));
 END $$;

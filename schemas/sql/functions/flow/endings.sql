@@ -18,7 +18,7 @@ BEGIN
         UNION ALL
         SELECT @schema@.current_run(c.run_id), n.names || o.step_id || '/' FROM tree n
         CROSS JOIN LATERAL (SELECT * FROM @schema@.child_runs x WHERE x.parent_run_id = n.id OFFSET 0) c
-        CROSS JOIN LATERAL (SELECT x.step_id, x.status, x.detached OR x.declaration @> '{"detached": true}' AS detached
+        CROSS JOIN LATERAL (SELECT x.step_id, x.status, x.detached OR @schema@.is_spawn(x.declaration) AS detached
                             FROM @schema@.tool_operations x WHERE x.operation_id = c.operation_id OFFSET 0) o
         WHERE NOT o.detached AND (p_succeeded OR o.status <> 'succeeded')) CYCLE id SET repeated USING visited
     SELECT n.id, n.names FROM tree n WHERE NOT n.repeated;

@@ -6,6 +6,11 @@ LANGUAGE sql IMMUTABLE
 RETURN CASE WHEN jsonb_typeof(p_declaration -> p_name) = 'number'
             THEN least(greatest((p_declaration ->> p_name)::numeric, 0), 3155760000000) END;
 
+-- is_spawn: whether a child is declared as detached, so that its parent neither waits for it nor rolls it back.
+CREATE OR REPLACE FUNCTION @schema@.is_spawn(p_declaration jsonb) RETURNS boolean
+LANGUAGE sql IMMUTABLE
+RETURN p_declaration @> '{"detached": true}';
+
 -- has_query(…): whether the remote can be asked what became of an operation.
 CREATE OR REPLACE FUNCTION @schema@.has_query(p_capability text, p_declaration jsonb) RETURNS boolean
 LANGUAGE sql IMMUTABLE

@@ -9,7 +9,7 @@ LANGUAGE sql STABLE AS $$
     SELECT (SELECT @schema@.last_link(r.first_run_id) FROM @schema@.agent_runs r WHERE r.run_id = c.run_id)
     FROM (SELECT * FROM @schema@.tool_operations x WHERE x.operation_id = p_operation_id OFFSET 0) o
     CROSS JOIN LATERAL (SELECT x.run_id FROM @schema@.child_runs x WHERE x.operation_id = o.operation_id OFFSET 0) c
-    WHERE o.tool_name = 'holdfast.task' AND NOT o.detached AND NOT o.declaration @> '{"detached": true}'
+    WHERE o.tool_name = 'holdfast.task' AND NOT o.detached AND NOT @schema@.is_spawn(o.declaration)
       AND CASE WHEN @schema@.is_atomic_event(o) THEN NOT @schema@.chain_has_succeeded(c.run_id) ELSE true END
 $$;
 
@@ -60,7 +60,7 @@ LANGUAGE sql STABLE AS $$
     SELECT o.* FROM @schema@.chain_of(p_chain) AS h(run_id)
     CROSS JOIN LATERAL (SELECT x.operation_id FROM @schema@.child_runs x WHERE x.run_id = h.run_id OFFSET 0) c
     CROSS JOIN LATERAL (SELECT * FROM @schema@.tool_operations x WHERE x.operation_id = c.operation_id OFFSET 0) o
-    WHERE NOT o.detached AND NOT o.declaration @> '{"detached": true}'
+    WHERE NOT o.detached AND NOT @schema@.is_spawn(o.declaration)
 $$;
 
 -- chain_ancestry: the chain of a run and all chains above it.
@@ -134,7 +134,7 @@ LANGUAGE sql STABLE AS $$
     SELECT (o.adopted_from IS NULL OR (o.approval = 'approved' AND (@schema@.sending_chain(o.adopted_from) = ANY (p_chains)) IS NOT TRUE))
       AND o.compensates IS NULL AND NOT @schema@.is_bookkeeping(o)
       AND (o.status IN ('succeeded', 'dispatching') OR (o.status = 'unknown' AND o.attempts > o.attempts_not_sent))
-      AND (o.tool_name <> 'holdfast.task' OR o.detached OR o.declaration @> '{"detached": true}' OR @schema@.is_event(o.tool_name, o.declaration))
+      AND (o.tool_name <> 'holdfast.task' OR o.detached OR @schema@.is_spawn(o.declaration) OR @schema@.is_event(o.tool_name, o.declaration))
 $$;
 
 -- rollback_effects: the effects in these chains. One that several runs share
@@ -222,7 +222,7 @@ END $$;
 CREATE OR REPLACE FUNCTION @schema@.delays_rollback(o @schema@.tool_operations) RETURNS boolean
 LANGUAGE sql STABLE AS $$
     SELECT CASE WHEN o.status IN ('prepared', 'dispatching', 'unknown')
-               THEN o.tool_name <> 'holdfast.task' OR o.compensates IS NOT NULL OR NOT (o.detached OR o.declaration @> '{"detached": true}')
+               THEN o.tool_name <> 'holdfast.task' OR o.compensates IS NOT NULL OR NOT (o.detached OR @schema@.is_spawn(o.declaration))
                ELSE o.undo IS NOT NULL AND @schema@.is_to_be_undone(o) END
 $$;
 

@@ -76,7 +76,7 @@ BEGIN
         IF i.tool = 'holdfast.task' AND i.adopted IS NOT NULL THEN
             -- The result of a detached child is not its output. After such a change, start_children() finds the same task.
             i.adopted := (SELECT o.operation_id FROM @schema@.tool_operations o WHERE o.operation_id = i.adopted
-                          AND (o.declaration @> '{"detached": true}') = coalesce(i.declaration @> '{"detached": true}', false));
+                          AND @schema@.is_spawn(o.declaration) = coalesce(@schema@.is_spawn(i.declaration), false));
         END IF;
         IF i.adopted IS NOT NULL AND NOT i.registered THEN
             RETURN i;
