@@ -18,6 +18,18 @@ def test_an_undescribed_table_is_refused(db):
         SCRIPT["render"](db.one(SCRIPT["CATALOG"]) | {"novel": {}})
 
 
+@pytest.mark.parametrize(
+    ("columns", "error"),
+    [
+        (["novel integer"], r"describe .* agent_tasks in schemas/sql/columns\.toml: novel$"),
+        ([], r"columns\.toml has unknown or repeated columns of agent_tasks: active_run_id, "),
+    ],
+)
+def test_columns_and_their_descriptions_must_match(columns, error):
+    with pytest.raises(SystemExit, match=error):
+        SCRIPT["section"]("agent_tasks", {"columns": columns, "rules": [], "unlogged": False}, "", "")
+
+
 def test_no_function_uses_a_retired_column():
     retired = {column for tables in SCRIPT["SUBJECTS"].values() for about in tables.values() for column in about[2:]}
     source = "".join(path.read_text() for path in install.files() if not install.number(path))
