@@ -288,6 +288,19 @@ describe("web console", () => {
     await stack.run("payout-1", "succeeded");
   });
 
+  it("shows why a budget holds a call, and what is used", async () => {
+    const steps = [{ id: "grant", tool: "credit", request: { cents: 700 } }];
+    await stack.api("/tasks", { task_id: "goodwill-1", handler: "plan", input: { steps } });
+    await stack.run("goodwill-1", (run) => run.waiting?.reason === "approval");
+    await open("/approvals", "Approvals");
+    for (const text of ["it would exceed the budget", "Amount"]) await see(text);
+    await press("Approve");
+    await confirm();
+    await stack.run("goodwill-1", "succeeded");
+    await open("/", "Overview");
+    await see("700 of 500", card("Tools"));
+  });
+
   it("explains a rejected task and replays its dead letter", async () => {
     const record = { task_id: "order-2042", handler: "ordres", input: { note: MARKUP } };
     await stack.api("/tasks", record);

@@ -49,6 +49,9 @@ command = ${join(ROOT, ".venv/bin/python")} ${join(ROOT, "tests/browser/handler.
 signals = until_waited
 processes = 2
 ${["stock", "payments", "mailer"].map((name) => tool(name, port)).join("\n")}
+${tool("credit", port)}
+budget = 500
+budget_of = /cents
 ${tool("wire", port)}
 approval = required
 `;

@@ -1,4 +1,4 @@
-"""Pods of 0.2.0, which know nothing of approval, cannot send a call past it."""
+"""Released pods that know nothing of approval, or of budgets, cannot send a call past them."""
 
 import json
 
@@ -51,3 +51,23 @@ def test_a_released_pod_waits_for_approval(services, tmp_path):
         assert [rollout.bank.executions(operation) for operation in operations] == [1, 1, 0, 1]
         rollout.await_published()
         always(world)
+
+
+@pytest.mark.full
+def test_a_released_pod_keeps_to_a_budget(services, tmp_path):
+    old = released_binary("0.7.0")
+    with installation(services, "budget", tmp_path, old) as world:
+        rollout = Rollout(world, old, NEW)
+        rollout.cli(NEW, "migrate", dsn=world.dsn)
+        rollout.start("new", NEW, "tool.pay.budget=1")
+        rollout.stop("new")
+        rollout.start("old", old)
+        rollout.submit("two-calls")
+        rollout.wait("the second call waits", lambda: rollout.sql("SELECT FROM holdfast.pending_approvals"))
+        item = json.loads(rollout.cli(old, "approval", "list", "--json").stdout)
+        operation = item["operation_id"]
+        assert (item["step_id"], item["budget_reason"]) == ("second", "budget_exceeded")
+        assert rollout.bank.executions(operation) == 0
+        rollout.cli(old, "approval", "approve", operation, "--digest", item["request_digest"], "--reason", "checked")
+        rollout.await_run("two-calls")
+        assert rollout.bank.executions(operation) == 1
