@@ -171,6 +171,76 @@ static void a_resumed_run_meets_a_handled_failure_again(void **state)
     expect("/intents/0/id", "'card'");
 }
 
+static void renamed(struct hf *f)
+{
+    if (hf_need(f, hf_signal(f, "approval", "yes", HF_FOREVER)))
+        hf_call(f, "pay", "bank", f->input, "refund");
+    hf_call(f, "fee", "bank", f->input, NULL);
+    hf_children(f, "tag", "label", hf_get(f->input, "/items"));
+    if (hf_get(f->input, "/invalid") != NULL)
+        hf_fail(f, "invalid", NULL);
+}
+
+#define APPROVED "'signals':[" SIGNAL("1", "yes", NOON) "],"
+#define FEE_AND(others) "'operations':[" OPERATION("fee", "bank", "succeeded", "1") "," others "]"
+#define CHARGED(status) FEE_AND(OPERATION("charge", "bank", status, "1"))
+
+static void a_renamed_call_or_child_is_not_sent_again(void **state)
+{
+    (void)state;
+    invoke(renamed, APPROVED CHARGED("succeeded"));
+    expect_error("pay: may repeat charge");
+    invoke(renamed, APPROVED CHARGED("unknown"));
+    expect_error("pay: may repeat charge");
+    invoke(renamed, "'input':{'items':[{}]}," FEE_AND(
+                        OPERATION("label:0", "holdfast.task", "succeeded", "1")));
+    expect_error("tag:0: may repeat label:0");
+}
+
+static void other_operations_hold_no_call(void **state)
+{
+    (void)state;
+    static const char *const contexts[] = {
+        APPROVED "'operations':[" OPERATION("fee", "bank", "prepared", "1") "]", /* reached later */
+        APPROVED FEE_AND(OPERATION("removed", "mail", "succeeded", "1")),
+        APPROVED FEE_AND(OPERATION("fee.undo", "holdfast.undo", "succeeded", "1")),
+        APPROVED FEE_AND(OPERATION("fee.compensate", "bank", "succeeded", "1")),
+        APPROVED "'earlier':[{" CHARGED("succeeded") "}]", /* the ledger decides about these */
+    };
+    for (size_t i = 0; i < sizeof contexts / sizeof *contexts; i++) {
+        invoke(renamed, contexts[i]);
+        expect("/intents/0/id", "'pay'");
+    }
+    invoke(renamed, CHARGED("succeeded")); /* nothing is new */
+    expect("/signals", "['yes']");
+    invoke(renamed, APPROVED "'input':{'invalid':1}," CHARGED("succeeded")); /* nothing is sent */
+    expect("/failure/reason", "'invalid'");
+}
+
+static void one_tool(struct hf *f)
+{
+    for (int i = 0; i < 2; i++) {
+        struct hf_action *paid = hf_call(f, hf_format(f, "try:%d", i), "bank", f->input, NULL);
+        if (!hf_failed(f, paid))
+            return;
+    }
+    if (hf_failed(f, hf_signal(f, "answer", "yes", 0)))
+        hf_call(f, "late", "bank", f->input, NULL);
+}
+
+static void loops_fallbacks_and_timeouts_may_use_one_tool(void **state)
+{
+    (void)state;
+#define REFUSED(n) OPERATION("try:" #n, "bank", "failed_final", "null")
+    invoke(one_tool, "'operations':[" REFUSED(0) "]");
+    expect("/intents/0/id", "'try:1'");
+    invoke(one_tool, "'operations':[" REFUSED(0) "," REFUSED(1) "]");
+    expect("/intents/0/id", "'late'");
+    invoke(one_tool, "'checkpoint':{'$flow':{'try:0':{'failed':'r/try:0'}}},"
+                     "'earlier':[{'operations':[" REFUSED(0) "," REFUSED(1) "]}]");
+    expect("/intents/0/id", "'try:1'");
+}
+
 static void two_answers(struct hf *f)
 {
     struct hf_action *first = hf_signal(f, "first", "yes no", 1000);
@@ -412,6 +482,9 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(open_actions_run_in_parallel_and_values_order_them),
         cmocka_unit_test(a_resumed_run_meets_a_handled_failure_again),
+        cmocka_unit_test(a_renamed_call_or_child_is_not_sent_again),
+        cmocka_unit_test(other_operations_hold_no_call),
+        cmocka_unit_test(loops_fallbacks_and_timeouts_may_use_one_tool),
         cmocka_unit_test(signals_are_kept_and_deadlines_belong_to_one_run),
         cmocka_unit_test(a_step_is_saved_before_anything_can_discard_it),
         cmocka_unit_test(mistakes_are_named_and_commit_nothing),

@@ -5,14 +5,13 @@
  * invoked again once one has ended. It must take the same path each time, so put clocks, random
  * numbers and I/O in hf_step(), and branch only on an action that is done or has failed.
  *
- * Names   1 to 59 characters of A-Z a-z 0-9 _ : -, unique within the task.
+ * Names   1 to 59 characters of A-Z a-z 0-9 _ : -, unique in the task. A deploy must keep them.
  * Values  An action that is given a NULL value does not start, so it may be given that of another
  *         which is still open. If nothing else is open or has failed, NULL is a mistake.
  * Memory  Arguments are copied. Everything returned belongs to the invocation and its thread.
  * Errors  A mistake, a C++ exception or a failed allocation fails the attempt as handler_error, and
  *         commits nothing. After that, or after an ending, actions stay open. None is ever NULL.
- *
- * The public functions are those named hf_. Anything named hfi_ or HFI_ is private. */
+ * Private Anything named hfi_ or HFI_. The public functions are those named hf_. */
 #ifndef HOLDFAST_FLOW_H
 #define HOLDFAST_FLOW_H
 
@@ -49,6 +48,7 @@ struct hf_action {
     yyjson_val *failure, *operation, *saved;
     yyjson_mut_val *intent;
     struct hf_action *older, *chain, *member; /* among all, in a bucket, of hf_children() */
+    const char *added;                        /* in the entry "/TOOL": a new action of that tool */
     bool used, handled;
 };
 
@@ -98,9 +98,8 @@ HFI void *hfi_grow(void *flow, void *old, size_t old_size, size_t size)
     return block && old ? memcpy(block, old, old_size < size ? old_size : size) : block;
 }
 
-HFI void hfi_keep(void *flow, void *block)
+HFI void hfi_keep(void *flow __attribute__((unused)), void *block __attribute__((unused)))
 {
-    (void)flow, (void)block;
 }
 
 HFI const char *hfi_text(yyjson_val *object, const char *key)
@@ -128,16 +127,12 @@ HFI_PRINTF(2, 3) const char *hf_format(struct hf *f, const char *format, ...)
 }
 
 /* A copy of a value that was built with yyjson, for example in f->doc. */
-HFI yyjson_val *hf_value(struct hf *f, yyjson_mut_val *value)
-{
-    return yyjson_doc_get_root(yyjson_mut_val_imut_copy(value, &f->memory));
-}
+#define hf_value(f, value) yyjson_doc_get_root(yyjson_mut_val_imut_copy(value, &(f)->memory))
 
 HFI yyjson_val *hfi_parse(struct hf *f, const char *text)
 {
-    char *json = (char *)text; /* not written to */
     return yyjson_doc_get_root(
-        yyjson_read_opts(json, strlen(json), YYJSON_READ_BIGNUM_AS_RAW, &f->memory, NULL));
+        yyjson_read_opts((char *)text, strlen(text), YYJSON_READ_BIGNUM_AS_RAW, &f->memory, NULL));
 }
 
 /* Builds a value from JSON in which ' stands for ", as in "{'to': %s, 'cents': %d, 'order': %p}".
@@ -178,7 +173,7 @@ HFI_PRINTF(2, 3) yyjson_val *hf_json(struct hf *f, const char *format, ...)
     return value;
 }
 
-/* Finds or adds the entry for a name, or for the ID of an earlier run's operation. */
+/* Finds or adds the entry for a name, the ID of an earlier run's operation, or "/TOOL". */
 HFI struct hf_action *hfi_entry(struct hf *f, const char *name)
 {
     uint32_t hash = 2166136261U;
@@ -226,6 +221,8 @@ HFI struct hf_action *hfi_operate(struct hf *f, const char *name, const char *to
     const char *failed = hfi_text(a->saved, "failed"); /* in an earlier run, which went on */
     yyjson_val *op = a->operation || !*failed ? a->operation : hfi_entry(f, failed)->operation;
     const char *status = hfi_text(op, "status");
+    if (op == NULL)
+        hfi_entry(f, hf_format(f, "/%s", tool))->added = a->name;
     if (op != NULL && strcmp(hfi_text(op, "tool_name"), tool) != 0)
         hfi_error(f, name, "the run has used this name for another tool");
     else if (!strcmp(status, "failed_final") || !strcmp(status, "cancelled"))
@@ -276,11 +273,10 @@ HFI struct hf_action *hf_children(struct hf *f, const char *name, const char *ha
     size_t ended = 0;
     f->waits = open = yyjson_mut_arr(f->doc);
     for (yyjson_arr_iter it = yyjson_arr_iter_with(inputs); (input = yyjson_arr_iter_next(&it));) {
-        struct hf_action *child =
-            hf_child(f, hf_format(f, "%s:%zu", name, it.idx - 1), handler, input);
+        a = a->member = hf_child(f, hf_format(f, "%s:%zu", name, it.idx - 1), handler, input);
         if (f->closed)
             return &f->idle;
-        a = a->member = child, a->handled = true;
+        a->handled = true;
         ended += a->value || a->failure, failure = failure ? failure : a->failure;
         yyjson_mut_arr_append(outputs, yyjson_val_mut_copy(f->doc, a->value));
     }
@@ -343,9 +339,8 @@ HFI void hfi_complete(struct hf *f, struct hf_action *a, void *value, const char
 }
 
 /* Receives the oldest signal with one of the space-separated names; its payload is the value. Fails
- * if none has arrived `timeout_ms` after the action began. A run waits for at most 100 names. */
-HFI struct hf_action *hf_signal(struct hf *f, const char *name, const char *signals,
-                                int64_t timeout_ms)
+ * if none has arrived `ms` after the action began. A run waits for at most 100 names. */
+HFI struct hf_action *hf_signal(struct hf *f, const char *name, const char *signals, int64_t ms)
 {
     struct hf_action *a = hfi_begin(f, name, signals != NULL);
     if (a != NULL && (!signals[strspn(signals, " ")] || signals[strspn(signals, HFI_WORD ". ")]))
@@ -353,7 +348,7 @@ HFI struct hf_action *hf_signal(struct hf *f, const char *name, const char *sign
     if (a == NULL || (a->value = hf_get(a->saved, "/value")) != NULL)
         return a != NULL ? (a->signal = hfi_text(a->saved, "signal"), a) : &f->idle;
     bool late = hf_get(a->saved, "/failed") != NULL;
-    int64_t until = late ? 0 : hfi_deadline(f, a, timeout_ms, hfi_text(f->context, "run_id"));
+    int64_t until = late ? 0 : hfi_deadline(f, a, ms, hfi_text(f->context, "run_id"));
     const char *names = hf_format(f, " %s ", signals);
     yyjson_arr_iter it = yyjson_arr_iter_with(hf_get(f->context, "/signals"));
     for (yyjson_val *s; !late && (s = yyjson_arr_iter_next(&it)) != NULL;) {
@@ -493,6 +488,14 @@ HFI const char *hfi_decide(struct hf *f)
     for (struct hf_action *a = f->newest; a != NULL; a = a->older) {
         failure = a->failure != NULL && !a->handled ? a->failure : failure;
         yyjson_mut_obj_add_val(f->doc, saved, a->name, yyjson_val_mut_copy(f->doc, a->saved));
+        /* A call or child that was not reached may have been renamed, so its tool gets no new one.
+         * The names of undos have a dot, and those of earlier runs' operations a slash. */
+        if (kind != NULL || a->used || a->operation == NULL || strpbrk(a->name, "./") != NULL)
+            continue;
+        const char *tool = hfi_text(a->operation, "tool_name");
+        const char *added = hfi_entry(f, hf_format(f, "/%s", tool))->added;
+        if (added != NULL)
+            hfi_error(f, added, hf_format(f, "may repeat %s; restore that action", a->name));
     }
     if (kind == NULL && !goes_on && failure != NULL)
         kind = hf_json(f, "{'failure': %p}", (void *)failure);
@@ -593,6 +596,4 @@ HFI int hf_serve(void (*handler)(struct hf *), void *state)
     int main(void) { return hf_serve(handler, NULL); } \
     static void hfi_step(void *state, struct holdfast_step *s) { hf_invoke(s, handler, state); } \
     const struct holdfast_plugin holdfast_plugin = {HOLDFAST_PLUGIN_ABI, NULL, hfi_step, NULL}
-// clang-format on
-
 #endif
