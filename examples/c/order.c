@@ -9,11 +9,11 @@ static void order(struct hf *f)
         hf_fail(f, "invalid_input", "an order needs order, items and wait_ms");
     if (!hf_need(f, hf_call(f, "reserve", "reserve", order, "release")) ||
         !hf_need(f, hf_call(f, "charge", "charge", order, "refund")) ||
-        !hf_need(f, hf_signal(f, "approval", "approved", wait_ms)) ||
-        !hf_need(f, hf_call(f, "ship", "ship", order, NULL)))
+        !hf_need(f, hf_signal(f, "approval", "approved", wait_ms)))
         return;
     struct hf_action *labels = hf_children(f, "label", "label", hf_get(f->input, "/items"));
-    if (hf_need(f, labels))
+    /* Shipping cannot be undone, so it comes last. */
+    if (hf_need(f, labels) && hf_need(f, hf_call(f, "ship", "ship", order, NULL)))
         hf_succeed(f, labels->value);
 }
 

@@ -14,10 +14,11 @@ until [ -f "$dir/stack/stack.json" ]; do
 done
 export HOLDFAST_CONFIG="$dir/stack/holdfast.conf"
 
-# start TASK TOOL_THAT_REFUSES WAIT_MS
+# start TASK TOOL_THAT_REFUSES WAIT_MS [TOOL_THAT_STALLS]
 start() {
+    order="{\"id\": \"$1\", \"refuse\": \"$2\", \"stall\": \"${4:-nothing}\"}"
     holdfast submit --task "$1" --dedup task_id --handler order \
-        --input "{\"order\": {\"id\": \"$1\", \"refuse\": \"$2\"}, \"wait_ms\": $3, \"items\": [{\"sku\": 1}, {\"sku\": 2}]}" >/dev/null
+        --input "{\"order\": $order, \"wait_ms\": $3, \"items\": [$order]}" >/dev/null
 }
 
 effects() {
@@ -45,12 +46,23 @@ start approved nothing 60000
 start declined charge 60000
 start unanswered nothing 100
 start cancelled nothing 60000
-reach approved "reserve charge"
-holdfast signal approved approved >/dev/null
+start unlabelled label 60000
+start interrupted nothing 60000 label
+start unshipped ship 60000
+for task in approved unlabelled interrupted unshipped; do
+    reach $task "reserve charge"
+    holdfast signal $task approved >/dev/null
+done
 reach cancelled "reserve charge"
 holdfast cancel cancelled >/dev/null
+reach interrupted "reserve charge label"
+holdfast cancel interrupted >/dev/null
 
-expect approved 0 "reserve charge ship"
+# No order is both shipped and refunded.
+expect approved 0 "reserve charge label ship"
 expect declined 1 "reserve release"
 expect unanswered 1 "reserve charge refund release"
 expect cancelled 1 "reserve charge refund release"
+expect unlabelled 1 "reserve charge refund release"
+expect interrupted 1 "reserve charge label refund release"
+expect unshipped 1 "reserve charge label refund release"

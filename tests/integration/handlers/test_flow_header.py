@@ -18,6 +18,10 @@ TOOL = """request=$(cat); id=${request#*'"id":'}; id=${id#*\\"}; id=${id%%\\"*}
 while [ -e "hold-$1-$id" ]; do sleep 0.05; done
 echo '{}'
 """
+LABEL = """read -r item
+case $item in *refuse*) exit 65 ;; *stall*) touch stalled; sleep 90 ;; esac
+echo "$item"
+"""
 PAID, SHIPPED = ["reserve", "charge"], ["reserve", "charge", "ship"]
 REFUNDED = [*PAID, "refund", "release"]
 ITEMS = [{"sku": n} for n in range(20)]
@@ -31,7 +35,7 @@ def start_pod(site, ingest=False):
         "plugin": f"kind = plugin\nlibrary = {site.build}/examples/liborder_plugin.so",
         "program": f"kind = exec\nprocesses = 1\ncommand = {site.build}/examples/order_program",
         "cases": f"kind = plugin\nlibrary = {site.build}/tests/libflow_cases.so\nmask = /secret",
-        "label": "kind = command\ncommand = cat",
+        "label": f"kind = command\ncommand = cd {site.folder} && . ./label.sh\nfinal_exits = 65",
     }
     for name, options in handlers.items():
         text += f"[handler.{name}]\ndefaults = 0.7\n{options}\n"
@@ -49,6 +53,7 @@ def site(new_site, tmp_path_factory):
         state = NewTopic(made.topic("relay." + made.topic("news")), 1, 1, config={"cleanup.policy": "compact"})
         made.admin.create_topics([state])[state.topic].result(60)
         Path(made.folder, "tool.sh").write_text(TOOL)
+        Path(made.folder, "label.sh").write_text(LABEL)
         made.current = start_pod(made, ingest=True)
         yield made
         made.end_pods()
@@ -131,6 +136,18 @@ def test_a_cancelled_order_is_refunded_and_a_fresh_retry_pays_again(site, handle
     order.end("cancelled", REFUNDED)
     order.cli("retry", "--fresh")
     order.approve().end("succeeded", REFUNDED + SHIPPED)
+
+
+def test_a_failed_label_refunds_and_ships_nothing(site):
+    failure = Order(site, "plugin", items=[ITEMS[0], {"refuse": True}]).approve().end("failed", REFUNDED)
+    assert (failure["reason"], failure["step"]) == ("child_failed", "label:1")
+
+
+def test_a_cancellation_during_the_labels_refunds_and_ships_nothing(site):
+    order = Order(site, "plugin", items=[{"stall": True}]).approve()
+    wait_until(Path(site.folder, "stalled").exists, 90, "the child is executing")
+    order.cli("cancel")
+    order.end("cancelled", REFUNDED)
 
 
 @pytest.mark.parametrize("field", ["reuse_signals", "leave_signals"])
