@@ -7,9 +7,9 @@
 
 enum {
     PERIOD_US = 100 * 1000,
-    /* Of one thread's time, summed over the four writers. Gathering itself halves the load. */
-    ON_PERCENT = 200,
-    OFF_PERCENT = 70,
+    /* Of one thread's time, summed over the four writers. Gathering itself cuts the load to a third. */
+    ON_PERCENT = 150,
+    OFF_PERCENT = 50,
     INTERVAL_US = 30 * 1000,
     FOLLOW_US = 6000,
     GAP_US = 2000, /* a longer pause between two items ends their group */
@@ -64,10 +64,14 @@ size_t gather_records(struct queue *queue, void **items, size_t n, size_t max)
     return n;
 }
 
+bool gather_has_followers(void)
+{
+    return clock_mono_us() < atomic_load(&follow_until_us);
+}
+
 size_t gather_followers(struct queue *queue, void **items, size_t n, size_t max)
 {
-    int64_t now_us = clock_mono_us();
-    if (now_us >= atomic_load(&follow_until_us))
+    if (!gather_has_followers())
         return n;
-    return take_more(queue, items, n, max, now_us + FOLLOW_US, GAP_US);
+    return take_more(queue, items, n, max, clock_deadline_us(FOLLOW_US), GAP_US);
 }

@@ -1,5 +1,5 @@
 /* Larger batches under load. A statement costs far more than an item, so while the threads that
- * write runs are busy for most of their time, intake gathers records briefly and they pass the
+ * write runs are busy, intake gathers records briefly and they pass the
  * later threads together. Otherwise nothing waits. The state is per process. Threads: any. */
 #ifndef HOLDFAST_BASE_GATHER_H
 #define HOLDFAST_BASE_GATHER_H
@@ -13,6 +13,8 @@
 /* Counts a write of the submit, commit or settle thread. The times are monotonic microseconds. */
 void gather_note_write(int64_t began_us, int64_t now_us);
 bool gather_is_on(int64_t now_us);
+/* Whether records that intake has gathered are passing the later threads. */
+bool gather_has_followers(void);
 
 /* Both add to the n items that the caller has just taken from `queue`, up to `max` in all, and
  * return the new count. They wait for nothing if n is 0 or already a large batch. */

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/clock.h"
+#include "base/gather.h"
 #include "base/log.h"
 #include "base/metric.h"
 #include "base/stop_point.h"
@@ -136,9 +137,10 @@ void step_refused(const struct session *s, const struct commit_request *r)
 
 static struct commit_lane *lane_of(struct pool *p, const struct session *s)
 {
-    if (s->max_attempts == 1) /* too few end together to fill two batches */
+    /* Too few of these come together to fill two batches. */
+    if (s->max_attempts == 1 || gather_has_followers())
         return p->commits[0];
-    return p->commits[s->run_id.b[15] % COMMIT_LANES]; /* a run always on the same lane */
+    return p->commits[s->run_id.b[15] % COMMIT_LANES];
 }
 
 static void returned(struct commit_request *r)

@@ -23,11 +23,11 @@ static int64_t work(int64_t from_us, int64_t percent)
 static void it_is_on_only_under_a_high_load(void **state)
 {
     (void)state;
-    int64_t now_us = work(clock_mono_us(), 150);
+    int64_t now_us = work(clock_mono_us(), 120);
     assert_false(gather_is_on(now_us));
-    now_us = work(now_us, 250);
+    now_us = work(now_us, 200);
     assert_true(gather_is_on(now_us));
-    now_us = work(now_us, 100); /* the load that gathering leaves */
+    now_us = work(now_us, 70); /* the load that gathering leaves */
     assert_true(gather_is_on(now_us));
     assert_false(gather_is_on(now_us + CLOCK_SECOND)); /* the writes have stopped */
     now_us = work(now_us, 30);

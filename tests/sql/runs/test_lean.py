@@ -5,7 +5,6 @@ import uuid
 
 import psycopg
 import pytest
-from database import item
 from run_calls import later
 
 
@@ -173,5 +172,5 @@ def test_run_started_can_be_left_out(db):
     [got] = db.claim("a/p")
     db.expire(got.run_id)
     [got] = db.acquire("b/p", got.run_id)
-    db.commit(item(got, "b/p", finish="succeeded"))
+    db.commit({"run_id": got.run_id, "owner": "b/p", "epoch": 2, "revision": got.revision, "finish": "succeeded"})
     assert db.events() == ["run.taken_over", "run.succeeded"]
