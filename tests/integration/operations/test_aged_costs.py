@@ -28,7 +28,7 @@ COMMANDS_BY_ROUTE = (
     "serve run submit cancel retry signal rollback state mailbox handler tenant tool schedule approval op skip entity"
 )
 # Also op find, op export and an exact status.
-COMMANDS_THAT_SCAN = "bulk replay purge rekey failover"
+COMMANDS_THAT_SCAN = "bulk replay purge rekey failover export"
 COMMANDS_WITHOUT_RUNS = "init up tail dlq migrate topics config decrypt drill man docs completion service"
 # Rare repairs, and routes that read only Kafka.
 OTHER_ROUTES = """getDeadLetter replayDeadLetter closeGate openGate bulkResolve adoptOperation undoEarlierEffect raiseOperation

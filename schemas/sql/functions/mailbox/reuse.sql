@@ -51,7 +51,8 @@ BEGIN
     END IF;
     IF v_name IS NOT NULL AND p_options @> '{"is_record": true}' THEN
         RETURN format('the signal %1$s was consumed after the cut; retry with "reuse_signals": ["%1$s"] to receive it '
-                      'again, or with "leave_signals": ["%1$s"] to wait for a new one', v_name);
+                      'again, or with "leave_signals": ["%1$s"] to wait for a new one. From an SDK, use '
+                      '`holdfast retry` instead, which decides about signal:%1$s', v_name);
     END IF;
     RETURN CASE WHEN v_name IS NOT NULL THEN format('the signal %1$s was consumed after the cut; retry with --reuse signal:%1$s to receive it '
                                                     'again, or with --leave signal:%1$s to wait for a new one', v_name) END;
