@@ -303,9 +303,9 @@ def stages(full, after_main=False):
         Stage("sql", f"{PYTHON} tests/sql/run.py -- {selection}", count=count_summary, limit=1800,
               slots=FULL_SQL_SLOTS if full else 1),
         Stage("build tsan", build("tsan"), limit=2400, fills=True, full=True),
-        # Each job starts its own servers, and the default scenarios mostly wait.
-        Stage("scenes", f"{PYTHON} tests/scenario/run.py {'-j 2' if full else '--skip-full'}", ["build asan"], count_summary, 2400,
-              environment=asan, slots=2 if full else 1),
+        # Each job starts its own servers, and the scenarios mostly wait.
+        Stage("scenes", f"{PYTHON} tests/scenario/run.py -j 2 {'' if full else '--skip-full'}", ["build asan"], count_summary, 2400,
+              environment=asan, slots=2),
         main_stage("main python", "tests/sdk"),
         main_stage("main paths", "tests/integration"),
         Stage("integration", f"{pytest} -n {integration_workers} --dist loadfile --max-worker-restart 0 --ignore={drill} "

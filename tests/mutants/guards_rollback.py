@@ -30,7 +30,7 @@ ROLLBACK = (
     guard("rollback_ancestors", "a child is retried during its parent's rollback", ALONE,
           "rollback", "@schema@.parent_operations(a.chain) o", "@schema@.parent_operations(NULL) o"),
     guard("rollback_detached", "a detached child is waited for and undone", "a_detached_child_is_left_alone",
-          "rollback", "'holdfast.task' AND NOT o.detached AND NOT o.declaration @> '{\"detached\": true}'",
+          "rollback", "'holdfast.task' AND NOT o.detached AND NOT @schema@.is_spawn(o.declaration)",
           "'holdfast.task'"),
     guard("rollback_retry", "a retry adopts an effect that is about to be undone",
           "a_retry_waits_for_the_end_and_adopts_only_what_remains",
