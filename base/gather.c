@@ -7,7 +7,7 @@
 
 enum {
     PERIOD_US = 100 * 1000,
-    /* Of one thread's time, summed over the four writers. Gathering itself cuts the load to a third. */
+    /* Of one thread's time, summed over the four writers. Gathering cuts the load to a third. */
     ON_PERCENT = 150,
     OFF_PERCENT = 50,
     INTERVAL_US = 30 * 1000,
