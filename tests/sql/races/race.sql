@@ -382,7 +382,7 @@ END $$;
 -- between runs is nobody's business. (In plpgsql, as broken(): its plan is made once in a session, and that is most of the work.)
 CREATE FUNCTION race.state() RETURNS text LANGUAGE plpgsql AS $$
 BEGIN
-    RETURN (SELECT concat_ws(' | ',
+    RETURN (SELECT concat_ws(' | ', (SELECT 'no task' WHERE NOT EXISTS (SELECT FROM holdfast.agent_tasks)),
         (SELECT string_agg(concat_ws(' ', 'run', right(r.run_id::text, 1), r.status, 'revision', r.revision, 'epoch', l.epoch,
                 'owner', coalesce(l.owner, '-'), CASE WHEN l.expires_at > clock_timestamp() THEN 'valid' END,
                 CASE WHEN l.ran_out THEN 'ran out' END, CASE WHEN y.run_id IS NOT NULL THEN 'ready' END,
