@@ -71,7 +71,8 @@ class Workloads:
         self.system.run("noop", 400, 200)
         result = self.system.run("noop", self.scaled(1000), 100)
         cpu = {f"latency_cpu_{group}": 100 * used / result.seconds for group, used in result.cpu.items()}
-        return percentiles("start", result.start_ms) | percentiles("result", result.result_ms) | cpu
+        light = {"light_start_p50": statistics.median(self.system.run("noop", self.scaled(200), 20).start_ms)}
+        return percentiles("start", result.start_ms) | percentiles("result", result.result_ms) | light | cpu
 
     def idle(self) -> dict[str, float]:
         self.system.db.execute("VACUUM ANALYZE")  # otherwise autovacuum's work on earlier jobs would count
