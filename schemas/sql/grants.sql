@@ -47,6 +47,7 @@ DECLARE
         "report_lingering": "w",
         "tool_pause": "o", "tool_hold": "w", "tool_pauses": "wov", "rate_limited_since": "w",
         "tool_key_hold": "w", "tenant_pause": "o", "admin_queues": "wov", "admin_outages": "wov",
+        "admin_rollups": "wov", "admin_rollup": "wov",
         "converge": "wo", "compensate": "wo", "undo_due": "wo", "undo_refused": "w", "continue_rollbacks": "w",
         "admin_rollback": "o", "admin_correct": "o", "admin_retry_facts": "wo", "admin_journal": "wov",
         "admin_live": "wo", "admin_reply_rows": "wo",

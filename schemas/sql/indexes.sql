@@ -58,3 +58,6 @@ CREATE INDEX IF NOT EXISTS agent_runs_wait_count_idx ON @schema@.agent_runs (uui
 -- The undos and rollback requests of a run, without reading its other calls and children.
 CREATE INDEX IF NOT EXISTS tool_operations_entries_idx ON @schema@.tool_operations (run_id, tool_name)
     WHERE tool_name IN ('holdfast.undo', 'holdfast.rollback');
+
+-- For counting failed attempts (rollups/count.sql).
+CREATE INDEX IF NOT EXISTS failing_work_recent_idx ON @schema@.failing_work (failed_at) WHERE recent_errors IS NOT NULL;

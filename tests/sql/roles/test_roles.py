@@ -82,6 +82,7 @@ TABLES += ["approval_rules", "pending_approvals", "budget_accounts", "budget_cha
 WORKER |= {"admin_signals", "admin_signal_payloads", "mailbox_stats"}
 OPERATOR |= {"admin_signals", "admin_signal_payloads", "mailbox_stats", "admin_move_signals"}
 VIEWER |= {"admin_signals", "admin_signal_payloads", "mailbox_stats"}
+TABLES += ["rollups", "rollup_cursor", "deploys"]
 TABLES += ["stalled_tasks", "uploads"]
 WORKER |= {"older_pods", "upload_store", "upload_read", "upload_finish"}
 OPERATOR |= {"older_pods", "upload_store"}
@@ -94,6 +95,7 @@ ALLOWED = {"worker": WORKER, "operator": OPERATOR, "viewer": VIEWER}
 for functions in ALLOWED.values():
     functions.add("direct_writers")
     functions.add("admin_disk_use")
+    functions |= {"admin_rollups", "admin_rollup"}
     functions |= {"admin_runs", "admin_operations", "admin_status", "admin_activity", "admin_run_details", "admin_lookup",
                   "admin_actions", "admin_replays", "admin_schedule_inputs"}
     functions.add("admin_journal")

@@ -362,3 +362,18 @@ def test_both_paths_write_the_same(db, seed, journal):
         db.sql("UPDATE @schema@.worker_leases SET expires_at = now() + interval '1 hour' WHERE owner IS NOT NULL")
         db.sql("UPDATE @schema@.agent_runs SET created_at = now() + interval '1 hour'")
     assert db.events() == ["run.started", "operation.succeeded", "operation.succeeded", "run.succeeded"]
+
+
+def test_rollups_count_the_short_paths(db):
+    began = db.one("SELECT now()")
+    db.sql("SELECT @schema@.count_rollups(now(), now())")
+    taken = db.one("SELECT last_value FROM holdfast.test_taken")
+    for n, (verb, call) in enumerate(calls(None), 1):
+        send(db, verb, call())
+        assert db.one("SELECT last_value FROM holdfast.test_taken") == taken + n
+    db.sql("SELECT @schema@.count_rollups(%s, now())", began)
+    counted = db.sql("""SELECT name, sum(submitted) AS submitted, sum(succeeded) AS succeeded,
+                               mod(sum(queue_times), 999999999999) AS waits,
+                               mod(sum(durations), 999999999999) AS durations
+                        FROM @schema@.rollups WHERE tenant_id = '' AND seconds = 60 GROUP BY 1 ORDER BY 1""")
+    assert [tuple(vars(row).values()) for row in counted] == [("pay", 0, 2, 2, 2), ("plan", 1, 1, 1, 1)]

@@ -11,6 +11,9 @@ BEGIN
         RETURN;
     END IF;
     SELECT max(a.at) + v_step INTO v_at FROM @schema@.activity a WHERE a.at BETWEEN v_last - interval '1 min' AND v_last;
+    IF coalesce(v_at, v_last) <= v_last THEN
+        PERFORM @schema@.count_rollups(coalesce(v_at, v_last), v_last + v_step);
+    END IF;
     FOR v_at IN SELECT generate_series(coalesce(v_at, v_last), v_last, v_step) LOOP
         WITH ended AS (
             SELECT h.kind, h.at, h.run_id FROM @schema@.run_events h
@@ -67,6 +70,9 @@ BEGIN
      WHERE p.pod = p_query ->> 'pod'
        AND (p.config, p.worker_errors, p.workers, p.expects)
            IS DISTINCT FROM (p_query -> 'config', p_query -> 'worker_errors', p_query -> 'workers', p_query -> 'expects');
+    IF p_query ? 'handler_builds' THEN
+        PERFORM @schema@.note_handler_deploys(t, p_query ->> 'pod', p_query -> 'handler_builds');
+    END IF;
     UPDATE @schema@.pod_reports p SET handler_builds = p_query -> 'handler_builds', overdue = p_query -> 'overdue'
      WHERE p.pod = p_query ->> 'pod'
        AND (p.handler_builds, p.overdue) IS DISTINCT FROM (p_query -> 'handler_builds', p_query -> 'overdue');

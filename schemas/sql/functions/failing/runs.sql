@@ -70,6 +70,7 @@ DECLARE
     f @schema@.failing_work;
     r record;
     v_keep_until timestamptz;
+    v_recent     timestamptz[];
 BEGIN
     SELECT x.handler, x.revision, x.failures, x.max_attempts = @schema@.no_attempt_limit() AS unlimited INTO r
     FROM @schema@.agent_runs x WHERE x.run_id = p_run_id AND x.status = 'running';
@@ -78,16 +79,17 @@ BEGIN
     END IF;
     DELETE FROM @schema@.failing_work x WHERE x.subject = p_run_id::text RETURNING x.* INTO f;
     v_keep_until := greatest(f.keep_until, to_timestamp((p_notes ->> 'keep_until')::bigint / 1000.0));
+    v_recent := t || ARRAY(SELECT e FROM unnest(f.recent_errors[:99]) e WHERE e > t - interval '70 s'); -- for rollups
     IF NOT (f.in_step OR r.failures > 1) OR @schema@.has_recorded(p_run_id, f.revision, r.revision) THEN
         f := NULL; -- it had recovered
     END IF;
     p_crashes := CASE WHEN p_crashes > 0 AND r.unlimited THEN p_crashes + coalesce(f.crashes, 0) ELSE 0 END;
     INSERT INTO @schema@.failing_work (subject, kind, name, run_id, since, check_at, builds, revision, in_step, crashes,
-                                       failed_at, keep_until, probes, error_group, places)
+                                       failed_at, recent_errors, keep_until, probes, error_group, places)
     VALUES (p_run_id::text, 'handler', r.handler, p_run_id, coalesce(f.since, @schema@.inherited_since(p_run_id), t), t + interval '1 minute',
             CASE WHEN r.unlimited AND NOT p_notes ? 'keeps_delay'
                  THEN coalesce((SELECT s.builds FROM @schema@.build_sets('handler') s WHERE s.name = r.handler), '') END,
-            r.revision, p_in_step, p_crashes, t, v_keep_until, f.probes,
+            r.revision, p_in_step, p_crashes, t, v_recent, v_keep_until, f.probes,
             CASE WHEN r.unlimited AND coalesce(f.probes, 0) < 1000 THEN p_notes ->> 'group' END,
             @schema@.with_place(f.places, concat('worker ' || (p_notes ->> 'worker') || ' of ') || 'pod ' || (p_notes ->> 'pod')));
     IF @schema@.has_other_pod(p_notes ->> 'pod', r.handler) THEN
