@@ -156,8 +156,13 @@ const struct command command_table[] = {
      "With more than 1,000 open runs, a quick status does not count them by build, and its number\n"
      "of waiting runs may be a minute old.",
      OPTIONS({"quick", 0, NULL, "avoid reading every open run (default without --json)"},
-             {"exact", 0, NULL, "count every open run now (default with --json)"}),
-     EXAMPLES_AND_JSON({"holdfast status", "see what needs attention"})},
+             {"exact", 0, NULL, "count every open run now (default with --json)"},
+             {"handler", 0, "NAME", "instead, show this handler's rate, errors and times"},
+             {"tool", 0, "NAME", "the same for a tool"},
+             {"window", 0, "AGE", "with either: the period, from 1h (default) to 7d"},
+             {"tenant", 0, "NAME", "with either: only this tenant (default: all tenants)"}),
+     EXAMPLES_AND_JSON({"holdfast status", "see what needs attention"},
+                       {"holdfast status --handler checkout", "see when it got slow"})},
     {"list", "", 0, 0, command_list, "list runs, newest first",
      "With --status failed or cancelled, the most recently ended come first. --json prints a run "
      "per line.",

@@ -7,6 +7,7 @@
 #include "admin/losses.h"
 #include "admin/queries.h"
 #include "admin/repair.h"
+#include "admin/rollups.h"
 #include "admin/schedule.h"
 #include "admin/unknown.h"
 #include "admin/upload.h"
@@ -428,6 +429,10 @@ static const struct route {
     {"listDeadLetters", .query = admin_dead_letters},
     {"getDeadLetter", .run = get_dead_letter},
     {"replayDeadLetter", .run = replay},
+    {"listHandlers", .query = admin_handlers},
+    {"getHandler", .query = admin_handler},
+    {"listTools", .query = admin_tools},
+    {"getTool", .query = admin_tool},
     {"pauseHandler", .run = control_handler},
     {"resumeHandler", .run = control_handler},
     {"pauseTool", .run = control_tool},

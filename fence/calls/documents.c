@@ -17,6 +17,8 @@ const struct db_call query_find_operations =
     DB_CALL("admin_find_operations", params, columns, DB_READ);
 const struct db_call query_disk_use = DB_CALL("admin_disk_use", params, columns, DB_READ);
 const struct db_call query_queues = DB_CALL("admin_queues", params, columns, DB_READ);
+const struct db_call query_rollups = DB_CALL("admin_rollups", params, columns, DB_READ);
+const struct db_call query_rollup = DB_CALL("admin_rollup", params, columns, DB_READ);
 const struct db_call request_skip = DB_CALL("admin_skip", params, columns, 0);
 const struct db_call query_entity = DB_CALL("admin_entity", params, columns, DB_READ);
 const struct db_call query_entities = DB_CALL("admin_entities", params, columns, DB_READ);

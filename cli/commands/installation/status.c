@@ -1,6 +1,7 @@
 // holdfast status: the whole installation on one screen.
 #include "admin/queries.h"
 #include "cli/commands.h"
+#include "cli/commands/installation/figures.h"
 #include "cli/commands/runs/failures.h"
 #include "cli/session.h"
 
@@ -197,6 +198,8 @@ static void print_status(const struct admin_reply *reply)
 
 int command_status(struct invocation *inv)
 {
+    if (status_wants_figures(inv))
+        return status_figures(inv);
     struct admin a CLEANUP(admin_close) = {0};
     if (!session_begin(inv, CONFIG_NEEDS_POSTGRES, &a))
         return EXIT_CANNOT_RUN;

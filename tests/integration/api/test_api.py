@@ -1,6 +1,7 @@
 """The HTTP API, and the commands that share its implementation, against one running stack."""
 
 import json
+import re
 import subprocess
 import sys
 import uuid
@@ -253,6 +254,29 @@ def test_gate_status_and_activity(stack):
     stack.await_run("gated", "succeeded")
     wait_until(lambda: stack.call("getStatus")["lag"] == 0, 60, "no lag")
     wait_until(lambda: any(p["p50_ms"] for p in stack.call("getActivity")["points"]), 60, "a sample")
+
+
+def test_figures_of_handlers_and_tools(stack):
+    stack.submit("counted", {"steps": [{"id": "a", "tool": "pay", "request": {}}]}, handler="plan", tenant_id="figures")
+    once = {"decision": "fail", "failure": {"reason": "busy"}, "retry_after_ms": 1}
+    stack.submit("retried", {"decide": once}, tenant_id="figures")
+
+    def listed(route):
+        items = stack.call(route, tenant="figures", token=VIEWER)["items"]
+        return {one["name"]: (one["total"]["succeeded"], sum(one["trend"]["errors"])) for one in items}
+
+    wait_until(lambda: listed("listHandlers") == {"job": (1, 1), "plan": (1, 0)}, 60, "the rollups")
+    assert listed("listTools") == {"pay": (1, 0)}
+    assert stack.call("getTool", "pay", window=604800, until="1s")["total"]["duration_p95_ms"] > 0
+    [printed] = stack.lines("status", "--handler", "job", "--tenant", "figures")
+    assert printed["total"]["failed_attempts"] == 1 and stack.call("getHandler", "job")["known"]
+    assert re.search(r"^Total +- +1 +0 +0 ", stack.cli("status", "--tool", "pay", "--tenant", "figures").stdout, re.M)
+    misspelled = stack.cli("status", "--handler", "jbo")
+    assert misspelled.stdout == "" and 'no pod has declared a handler "jbo"' in misspelled.stderr
+    for options in ["--window", "2h"], ["--handler", "job", "--window", "8d"], ["--handler", "job", "--tool", "pay"]:
+        stack.cli("status", *options, code=2)
+    for query in {"window": 60}, {"until": "soon"}:
+        stack.call("getHandler", "job", expect=400, **query)
 
 
 @pytest.mark.parametrize(("kind", "name", "reason"), [("handler", "plan", "paused"), ("tool", "pay", "tool_paused")])
