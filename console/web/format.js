@@ -5,6 +5,12 @@ export const compact = new Intl.NumberFormat("en", { notation: "compact", maximu
 export const clock = new Intl.DateTimeFormat(undefined, { timeStyle: "medium", hourCycle: "h23" }).format;
 export const dateTime = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "long", hourCycle: "h23" }).format;
 
+const timeOfDay = new Intl.DateTimeFormat(undefined, { timeStyle: "short", hourCycle: "h23" }).format;
+const day = new Intl.DateTimeFormat(undefined, { month: "short", day: "numeric" }).format;
+
+/** A time to the minute, with its day unless that is today. @param {number} time Unix milliseconds */
+export const minute = (time) => (day(time) === day(Date.now()) ? timeOfDay(time) : `${day(time)} ${timeOfDay(time)}`);
+
 /** @param {number} n @param {string} noun */
 export const plural = (n, noun) => `${count(n)} ${noun}${n === 1 ? "" : "s"}`;
 

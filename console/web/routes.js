@@ -7,6 +7,8 @@ import { gatePage } from "./pages/gate.js";
 import { operationPage, operationsPage } from "./pages/operations.js";
 import { overviewPage } from "./pages/overview.js";
 import { queuesPage } from "./pages/queues.js";
+import { rollupPage } from "./pages/rollup.js";
+import { rollupsPage } from "./pages/rollups.js";
 import { runPage } from "./pages/run.js";
 import { runsPage } from "./pages/runs.js";
 import { schedulesPage } from "./pages/schedules.js";
@@ -27,6 +29,24 @@ export const SECTIONS = [
   { path: "", name: "Overview", icon: "M3 3v14h14M6 12l3-4 3 3 5-6", index: overviewPage },
   { path: "runs", name: "Runs", icon: "M3 5h7M6 10h8M10 15h7", index: runsPage, item: runPage, byTenant: true },
   { path: "failures", name: "Failures", icon: "M10 3l8 14H2zM10 9v3M10 14.5h0", index: failuresPage, refreshMs: 10000, byTenant: true },
+  {
+    path: "handlers",
+    name: "Handlers",
+    icon: "M7 5l-5 5 5 5M13 5l5 5-5 5",
+    index: rollupsPage("handler"),
+    item: rollupPage("handler"),
+    refreshMs: 10000,
+    byTenant: true,
+  },
+  {
+    path: "tools",
+    name: "Tools",
+    icon: "M7 2v4M13 2v4M4 6h12v3a6 6 0 0 1-12 0zM10 15v3",
+    index: rollupsPage("tool"),
+    item: rollupPage("tool"),
+    refreshMs: 10000,
+    byTenant: true,
+  },
   { path: "approvals", name: "Approvals", icon: "M10 2l7 3v5c0 4-3 7-7 8-4-1-7-4-7-8V5zM7 10l2 2 4-4", index: approvalsPage, byTenant: true },
   {
     path: "operations",

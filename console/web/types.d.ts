@@ -75,6 +75,23 @@ type Point = Record<"seconds" | "submitted" | "succeeded" | "failed" | "cancelle
   Record<"p50_ms" | "p95_ms", number | null> & { at: string };
 type Activity = { step_seconds: number; points: Point[] };
 
+type Figures = Record<"seconds" | "succeeded" | "failed" | "failed_attempts", number> &
+  Partial<Record<"submitted" | "cancelled", number>> &
+  Record<`${"queue" | "duration"}_${"p50" | "p95"}_ms`, number | null> & { at: string };
+type Rollups = {
+  complete: boolean;
+  items: { name: string; total: Figures; trend: { errors: number[]; duration_p50_ms: (number | null)[] } }[];
+};
+
+interface Rollup {
+  known: boolean;
+  step_seconds: number;
+  total: Figures;
+  points: Figures[];
+  deploys: { at: string; build: string }[];
+  budget: { limit: number; period_ms: number; key_by: string | null; accounts: { tenant_id: string; used: number }[] } | null;
+}
+
 interface RunState {
   stop?: "stopped" | "skipped" | null;
   continued_as: string | null;

@@ -301,6 +301,39 @@ describe("web console", () => {
     await see("700 of 500", card("Tools"));
   });
 
+  it("lists handlers and tools by their errors, and says when those began", async () => {
+    await until(async () => (await stack.api("/tools/credit")).total.succeeded);
+    await follow("Tools");
+    await heading("Tools");
+    assert.match(await page.locator("tbody tr").first().innerText(), /^(mailer|wire).*\d+ (attempt|failed)/s);
+    await follow("Name");
+    await until(async () => (await page.locator("tbody a").allInnerTexts()).join() === "credit,mailer,payments,stock,wire");
+    await inspect(page, "tools");
+    await follow("credit");
+    await see("700 of 500", card("Budget"));
+    await open("/handlers/orders", "orders");
+    await see(/errors? in this period, the first at .*\d\d:\d\d/);
+    await inspect(page, "handler");
+    await follow("24 h");
+    await page.locator(".plot.zooms").first().click();
+    await page.locator(".plot.zooms").first().waitFor({ state: "detached" });
+    await follow("Failed runs");
+    await heading("Runs");
+    await open(`/handlers/${encodeURIComponent(MARKUP)}`, MARKUP);
+    await see("No pod has declared a handler of this name.");
+    const rises = await page.evaluate(async () => {
+      const { slowdown } = await import("./figures.js");
+      return [[100, null, 90, 400, 2000, 2500], [100, 100, 900, 100], [2, 40, 90], []].map(slowdown);
+    });
+    assert.deepEqual(rises, [{ index: 4, factor: 5 }, null, null, null]);
+    const piles = await page.evaluate(async () => {
+      const { pileUp } = await import("./figures.js");
+      const points = (ends) => ends.map((succeeded) => ({ submitted: 10, succeeded, failed: 0 }));
+      return [[9, 11, 8, 2, 0, 1], [9, 11, 10, 0, 0], [0, 0, 0, 30, 10], []].map((ends) => pileUp(points(ends)));
+    });
+    assert.deepEqual(piles, [{ index: 3, submitted: 30, ended: 3 }, null, null, null]);
+  });
+
   it("explains a rejected task and replays its dead letter", async () => {
     const record = { task_id: "order-2042", handler: "ordres", input: { note: MARKUP } };
     await stack.api("/tasks", record);

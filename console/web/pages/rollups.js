@@ -1,0 +1,85 @@
+// The sortable lists of handlers and of tools.
+import { path, withQuery } from "../api.js";
+import { empty, here, link, notice, small, table } from "../components.js";
+import { h } from "../dom.js";
+import {
+  endedOf,
+  errorsOf,
+  getFigures,
+  liveStates,
+  percentiles,
+  rateText,
+  slowdown,
+  slowerBadge,
+  sparkline,
+  stateBadge,
+  windowTabs,
+} from "../figures.js";
+import { filterForm, selectFilter, textFilter } from "../filters.js";
+import { capitalize, count, duration, plural } from "../format.js";
+
+/** @typedef {Rollups["items"][number] & {rise: ReturnType<typeof slowdown>}} Row */
+
+/** Each order puts the highest value first, and equal ones by name. @type {Record<string, [label: string, value: (row: Row) => number]>} */
+const ORDERS = {
+  "": ["Errors", ({ total }) => errorsOf(total)],
+  name: ["Name", () => 0],
+  rate: ["Per minute", ({ total }) => endedOf(total)],
+  queue: ["Queue time", ({ total }) => total.queue_p95_ms ?? -1],
+  duration: ["Duration", ({ total }) => total.duration_p95_ms ?? -1],
+  trend: ["Duration trend", ({ rise }) => rise?.factor ?? 0],
+};
+
+/** Turns the headings into links that sort. @param {Child} rows @param {Route} route @param {string} order */
+function sortable(rows, route, order) {
+  for (const heading of rows instanceof Element ? rows.querySelectorAll("th") : []) {
+    const [key, [label]] = Object.entries(ORDERS).find(([, [name]]) => name === heading.dataset.label) ?? ["", [""]];
+    if (label) heading.replaceChildren(link(here(route, { sort: key }), label));
+    if (label && key === order) heading.setAttribute("aria-sort", key === "name" ? "ascending" : "descending");
+  }
+  return rows;
+}
+
+/** @param {Row} row */
+function errorsCell({ total, trend }) {
+  const parts = [total.failed && `${count(total.failed)} failed`, total.failed_attempts && plural(total.failed_attempts, "attempt")];
+  const number = h("div", {}, h("b.bad", {}, count(errorsOf(total))), small(parts.filter(Boolean).join(", ")));
+  return errorsOf(total) ? h("div.trend", {}, sparkline(trend.errors, "bad"), number) : "0";
+}
+
+/** @param {import("../figures.js").Kind} kind @returns {(route: Route) => Promise<View>} */
+export const rollupsPage = (kind) => async (route) => {
+  /** @type {[Rollups, Awaited<ReturnType<typeof liveStates>>]} */
+  const [{ items, complete }, states] = await Promise.all([getFigures(`/${kind}s`, route, ["window"]), liveStates(route, kind)]);
+  const [tenant, seconds, asked] = ["tenant", "window", "sort"].map((name) => route.query.get(name) ?? "");
+  const order = Object.hasOwn(ORDERS, asked) ? asked : "";
+  const [value, rise] = [ORDERS[order][1], ORDERS[order ? order : "trend"][1]];
+  const rows = items.map((item) => ({ ...item, rise: slowdown(item.trend.duration_p50_ms) }));
+  rows.sort((a, b) => value(b) - value(a) || rise(b) - rise(a));
+  const list = table(rows, {
+    Name: ({ name }) => [link(withQuery(path`#/${kind}s/${name}`, { tenant, window: seconds }), name), " ", stateBadge(states.get(name))],
+    "Per minute": ({ total }) => rateText(total),
+    Errors: errorsCell,
+    ...(states.size > 0 && { "Queued now": (/** @type {Row} */ { name }) => count(states.get(name)?.queued ?? 0) }),
+    "Queue time": ({ total }) => percentiles(total.queue_p50_ms, total.queue_p95_ms),
+    Duration: ({ total }) => percentiles(total.duration_p50_ms, total.duration_p95_ms),
+    "Duration trend": ({ trend, rise }) =>
+      trend.duration_p50_ms.some(Boolean) &&
+      h("div.trend", {}, sparkline(trend.duration_p50_ms, rise ? "warn" : "info"), rise && slowerBadge(rise)),
+  });
+  const orders = Object.entries(ORDERS).map(([key, [label]]) => [key, label]);
+  const fields = [selectFilter(route, "Sort by", "sort", orders), textFilter(route, "Tenant", "tenant", { maxlength: 64, placeholder: "All tenants" })];
+  const nothing = tenant
+    ? notice("warn", `Tenant ${tenant} has used no ${kind} in the last seven days.`, "Check the name.")
+    : empty(`No ${kind}s`, `A ${kind} appears here once a pod declares it.`);
+  return {
+    title: `${capitalize(kind)}s`,
+    subtitle: `${kind === "tool" ? "Calls" : "Runs"} in the last ${duration(1000 * (Number(seconds) || 3600))}. Errors include attempts that are retried; times are medians.`,
+    actions: windowTabs(route),
+    body: [
+      !complete && notice("warn", `Only the first ${plural(items.length, kind)} by name are listed.`),
+      tenant && !list && nothing,
+      h("div.card.rollups", {}, filterForm(route, fields, ["window"]), sortable(list, route, order) || (!tenant && nothing)),
+    ],
+  };
+};
