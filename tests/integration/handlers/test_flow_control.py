@@ -28,13 +28,14 @@ HANDLERS = {
 def start_pods(site):
     site.log = Path(site.folder, "invocations")
     site.log.touch()
-    site.create_topics("changes")
+    site.create_topics("changes", "imports")
     command = f"exec {sys.executable} -S {Path(__file__).with_name('flow_handler.py')} {site.log}"
     site.config = site.write_config(
         "[key.k1]\nenv = KEY\n[encryption]\nwrite_key = k1\n"
         f"[tool.pay]\nkind = http\ncapability = none\nurl = {site.remote().url}/pay\nallow_private = true\n"
         f"timeout_ms = 25000\n{STALL_TOLERANT}"
         f"[source.changes]\ntopic = {site.topic('changes')}\nhandler = keyed\ntask_id = position\n"
+        f"[source.imports]\ntopic = {site.topic('imports')}\nhandler = limited\ntask_id = /id\n"
         + "".join(f"[handler.{name}]\ncommand = {command}\nprocesses = 1\n{more}\n" for name, more in HANDLERS.items())
     )
     cli(site, "config", "check")
@@ -112,7 +113,14 @@ def test_the_events_of_a_record_key_execute_in_order(site):
 
 
 def test_two_runs_of_a_key_are_in_progress_at_a_time(site):
-    enqueue(site, "limited", "busy", {"do": "hold"}, {"do": "hold"}, {})
+    """One of them, and the run that waits, come from a source."""
+    enqueue(site, "limited", "busy", {"do": "hold"})
+    producer = Producer({"bootstrap.servers": site.kafka.bootstrap})
+    for n, action in (1, "hold"), (2, None):
+        value = {"id": f"busy{n}", "k": "busy", "n": n, "do": action}
+        producer.produce(site.topic("imports"), key="busy", value=json.dumps(value))
+    assert producer.flush(60) == 0
+    site.await_run("busy2", "pending")
     enqueue(site, "limited", "idle", {})
     result(site, "idle0")
     assert sorted(invocations(site, "busy", 2)) == [[0], [1]]

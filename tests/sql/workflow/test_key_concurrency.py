@@ -2,7 +2,7 @@
 
 from database import intent
 from flow_calls import HOUR, claim, declare, elapse, submit, tasks
-from workflow_calls import commit, drain
+from workflow_calls import commit, drain, miss_three
 
 TWO = {"key_concurrency": 2}
 
@@ -24,6 +24,19 @@ def test_each_tenant_and_key_has_its_slots(db):
     assert tasks(claim(db)) == ["a2"]
     db.cancel(task="a0")
     assert tasks(claim(db)) == ["a3"]
+
+
+def test_firings_of_a_schedule_share_the_slots_of_their_key(db):
+    miss_three(db, missed="all", overlap="allow")
+    db.sql("""UPDATE @schema@.schedules SET input = '{"k": "a"}'""")
+    declare(db, TWO)
+    submit(db, "a0")
+    [submitted] = claim(db)
+    drain(db)
+    assert db.one("SELECT count(*) FROM @schema@.agent_runs") == 4
+    assert len(claim(db)) == 1
+    commit(db, submitted, finish="succeeded")
+    assert len(claim(db)) == 1
 
 
 def test_a_cancelled_run_counts_while_it_executes(db):
