@@ -48,6 +48,8 @@ struct admin_reply admin_dead_letter(struct admin *a, struct span id, bool with_
 struct admin_reply admin_wait(struct admin *a, struct span tenant, const char *task_or_run,
                               int64_t deadline_us);
 
+// An array of the "tools" of a quick status.
+struct admin_reply admin_tool_states(struct admin *a);
 // Whether no pod has ever declared the tool. False if the database cannot tell.
 bool admin_tool_is_unknown(struct admin *a, struct span tool);
 

@@ -48,6 +48,14 @@ struct admin_reply admin_find_run(struct admin *a, struct span run_id)
     return admin_value_reply(a, OUTCOME_OK, json_get(found.value, "run"));
 }
 
+struct admin_reply admin_tool_states(struct admin *a)
+{
+    struct admin_reply status =
+        admin_query(a, &query_status, value_with_true(a->arena, NULL, "quick"));
+    return status.error != NULL ? status
+                                : admin_value_reply(a, OUTCOME_OK, json_get(status.value, "tools"));
+}
+
 bool admin_tool_is_unknown(struct admin *a, struct span tool)
 {
     struct admin_reply found =

@@ -30,6 +30,7 @@ int command_tenant_pause(struct invocation *inv);
 int command_tenant_resume(struct invocation *inv);
 int command_handler_pause(struct invocation *inv);
 int command_handler_resume(struct invocation *inv);
+int command_tool_list(struct invocation *inv);
 int command_tool_pause(struct invocation *inv);
 int command_tool_resume(struct invocation *inv);
 int command_migrate(struct invocation *inv);

@@ -102,6 +102,8 @@ def test_a_budget_reads_encrypted_and_masked_requests(console):
     ]
     assert "budget: 90 of 100 used, 3 waiting" in console.cli("status").stdout
     assert [tool["budget"]["used"] for tool in console.call("getStatus")["tools"] if "budget" in tool] == [90]
+    assert "3  90 of 100, by tenant default" in console.cli("tool", "list").stdout
+    assert [tool["budget"]["waiting"] for tool in console.lines("tool", "list") if "budget" in tool] == [3]
     metrics = f"http://127.0.0.1:{console.facts['pods'][0]['admin_port']}/metrics"
 
     def has_gauges():
