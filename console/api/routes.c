@@ -260,6 +260,12 @@ static struct admin_reply decide_approval(struct api_call *c)
     return admin_decide_approval(c->admin, decision, id, c->body);
 }
 
+static struct admin_reply bulk_decide(struct api_call *c)
+{
+    return admin_bulk_decide(
+        c->admin, operation_starts_with(c, "bulkDeny") ? DECIDE_DENY : DECIDE_APPROVE, c->body);
+}
+
 static struct admin_reply lift_approval(struct api_call *c)
 {
     return admin_lift_approval(c->admin, value_text(c->params, "name"));
@@ -421,6 +427,8 @@ static const struct route {
     {"adoptOperation", .run = decide_approval},
     {"undoEarlierEffect", .run = decide_approval},
     {"denyOperation", .run = decide_approval},
+    {"bulkApprove", .run = bulk_decide},
+    {"bulkDeny", .run = bulk_decide},
     {"liftApproval", .run = lift_approval},
     {"listSignals", .query = admin_signals},
     {"replaySignals", .run = move_signals},

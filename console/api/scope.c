@@ -39,6 +39,8 @@ static const struct {
     {"bulkRetry", SCOPE_FILTER},
     {"bulkSkip", SCOPE_FILTER},
     {"bulkResolve", SCOPE_FILTER},
+    {"bulkApprove", SCOPE_FILTER},
+    {"bulkDeny", SCOPE_FILTER},
     {"submitTask", SCOPE_RECORD},
     {"uploadRecord", SCOPE_RECORD},
 };

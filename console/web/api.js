@@ -78,6 +78,9 @@ export const get = async (url, parameters = {}) => JSON.parse(await request(with
 /** Like get(), for responses with payloads: numbers that JavaScript would round keep their digits. @type {typeof get} */
 export const getExact = async (url, parameters = {}) => JSON.parse(await request(withQuery(url, parameters)), keepDigits);
 
+/** Like post(), for responses with payloads. @template T @param {string} url @param {Record<string, unknown>} body @returns {Promise<T>} */
+export const postExact = async (url, body) => JSON.parse(await request(url, JSON.stringify(body)), keepDigits);
+
 /** @template [T=Result] @param {string} url @param {Record<string, unknown>} body @returns {Promise<T>} */
 export async function post(url, body) {
   const fields = Object.entries(body)

@@ -83,6 +83,14 @@ type Rollups = {
   items: { name: string; total: Figures; trend: { errors: number[]; duration_p50_ms: (number | null)[] } }[];
 };
 
+interface BulkDecision extends Record<"matched" | "held" | "applied", number> {
+  totals: (Record<"amount" | "calls" | "without_amount", number> & { tool: string })[];
+  expect: string;
+  more: boolean;
+  items: Approval[];
+  refusals: unknown[];
+}
+
 interface Rollup {
   known: boolean;
   step_seconds: number;

@@ -334,6 +334,21 @@ describe("web console", () => {
     assert.deepEqual(piles, [{ index: 3, submitted: 30, ended: 3 }, null, null, null]);
   });
 
+  it("approves calls in bulk after showing their total", async () => {
+    for (const cents of [600, 1000.5]) {
+      const steps = [{ id: "grant", tool: "credit", request: { cents, note: MARKUP } }];
+      await stack.api("/tasks", { task_id: `goodwill-${cents}`, handler: "plan", input: { steps } });
+      await stack.run(`goodwill-${cents}`, (run) => run.waiting?.reason === "approval");
+    }
+    await open("/approvals?tool=credit", "Approvals");
+    await press("Approve all");
+    await see("Total for credit: 1,600.5 in 2 calls", "dialog");
+    await page.getByText("Review the requests").click();
+    await inspect(page, "approve-all");
+    await confirm();
+    for (const cents of [600, 1000.5]) await stack.run(`goodwill-${cents}`, "succeeded");
+  });
+
   it("explains a rejected task and replays its dead letter", async () => {
     const record = { task_id: "order-2042", handler: "ordres", input: { note: MARKUP } };
     await stack.api("/tasks", record);

@@ -179,42 +179,9 @@ int command_approval_lift(struct invocation *inv)
                                   : "new calls need no approval; those that already wait still do");
 }
 
-// The selected calls of one tool that has a budget.
-struct total {
-    struct span tool;
-    long double amount;
-    size_t calls, without_amount;
-};
-
-struct selection {
-    struct {
-        struct span operation, digest;
-        bool anyway;
-    } calls[BULK_MAX];
-    struct total totals[BULK_MAX];
-    size_t n, held, n_totals;
-    const char *code; // the number of calls, and a digest of their IDs and requests
-};
-
-static void add_to_total(struct selection *s, const struct json_value *call, struct arena *arena)
+static void print_totals(const struct approval_selection *s)
 {
-    const struct json_value *amount = json_get(call, "amount");
-    if (amount == NULL)
-        return;
-    struct span tool = value_text(call, "tool_name");
-    struct total *total = s->totals;
-    while (total < s->totals + s->n_totals && !span_eq(total->tool, tool))
-        total++;
-    if (total == s->totals + s->n_totals)
-        s->totals[s->n_totals++] = (struct total){.tool = arena_dup(arena, tool)};
-    total->calls++;
-    total->amount += json_number(amount);
-    total->without_amount += !json_is(amount, JSON_NUMBER);
-}
-
-static void print_totals(const struct selection *s)
-{
-    for (const struct total *t = s->totals; t < s->totals + s->n_totals; t++) {
+    for (const struct approval_total *t = s->totals; t < s->totals + s->n_totals; t++) {
         (void)fprintf(stderr, "total for %.*s: %.15Lg in %zu calls", SPAN_ARG(t->tool), t->amount,
                       t->calls - t->without_amount);
         if (t->without_amount > 0)
@@ -223,53 +190,34 @@ static void print_totals(const struct selection *s)
     }
 }
 
-// Such a call is probably a duplicate, so it needs a decision of its own.
-static bool repeats_request(const struct json_value *earlier_effects)
-{
-    for (struct json_iter it = json_iter(earlier_effects); json_next(&it);)
-        if (json_bool(json_get(it.value, "same_request")))
-            return true;
-    return false;
-}
-
-// Selects the oldest `limit` calls, and prints them in a dry run.
+// Selects the oldest s->limit calls, and prints them in a dry run.
 static struct admin_reply select_calls(const struct invocation *inv, struct admin *a,
-                                       const struct json_value *filter, size_t limit,
-                                       struct selection *s)
+                                       const struct json_value *filter,
+                                       struct approval_selection *s)
 {
     struct pager pager CLEANUP(pager_close) = pager_open(a);
-    struct text names CLEANUP(text_free) = TEXT_EMPTY;
-    for (bool more = true; more && s->n < limit;) {
+    for (bool more = true; more && s->n < s->limit;) {
         struct admin_reply page =
-            admin_approvals(&pager.admin, pager_query(&pager, filter, (long)(limit - s->n)));
+            admin_approvals(&pager.admin, pager_query(&pager, filter, (long)(s->limit - s->n)));
         if (page.error != NULL)
             return (struct admin_reply){.outcome = page.outcome,
                                         .error = arena_dup_text(a->arena, span_of(page.error))};
         for (struct json_iter it = json_iter(json_get(page.value, "items"));
-             s->n < limit && json_next(&it); s->n++) {
-            s->calls[s->n].operation = arena_dup(a->arena, value_text(it.value, "operation_id"));
-            s->calls[s->n].digest = arena_dup(a->arena, value_text(it.value, "request_digest"));
-            const struct json_value *earlier = json_get(it.value, "earlier_effects");
-            s->calls[s->n].anyway = invocation_flag(inv, "anyway") && !repeats_request(earlier);
-            s->held += json_is(earlier, JSON_ARRAY) && !s->calls[s->n].anyway;
-            add_to_total(s, it.value, a->arena);
-            text_addf(&names, "%.*s %.*s\n", SPAN_ARG(s->calls[s->n].operation),
-                      SPAN_ARG(s->calls[s->n].digest));
+             s->n < s->limit && json_next(&it);) {
             if (invocation_flag(inv, "dry-run") && invocation_flag(inv, "json"))
                 session_print_item(NULL, it.value, SPAN_NULL);
             else if (invocation_flag(inv, "dry-run"))
                 print_approval(inv, it.value, (long)s->n);
+            admin_selection_add(s, it.value, invocation_flag(inv, "anyway"));
         }
         more = pager_advance(&pager, page.value);
     }
-    s->code =
-        arena_printf(a->arena, "%zu-%s", s->n, admin_preview_code(text_span(&names), a->arena).p);
     return (struct admin_reply){0};
 }
 
 // Each call is a transaction and an audit entry of its own.
 static int decide_calls(const struct invocation *inv, const struct admin *a,
-                        enum approval_decision decision, const struct selection *s)
+                        enum approval_decision decision, const struct approval_selection *s)
 {
     struct pager pager CLEANUP(pager_close) = pager_open(a);
     struct arena *arena = pager.admin.arena;
@@ -323,8 +271,8 @@ static int decide_in_bulk(struct invocation *inv, enum approval_decision decisio
     const struct json_value *filter = read_filter(inv, a.arena);
     if (filter == NULL)
         return EXIT_CANNOT_RUN;
-    struct selection *s = arena_array(a.arena, 1, sizeof *s);
-    struct admin_reply reply = select_calls(inv, &a, filter, limit, s);
+    struct approval_selection *s = admin_selection_new(limit, a.arena);
+    struct admin_reply reply = select_calls(inv, &a, filter, s);
     if (reply.error != NULL)
         return session_finish(inv, reply, NULL);
     if (dry_run) {
@@ -336,10 +284,10 @@ static int decide_in_bulk(struct invocation *inv, enum approval_decision decisio
                           "with holdfast approval%s\n",
                           s->held, invocation_flag(inv, "anyway") ? "" : ", or see --anyway");
         (void)fprintf(stderr, "dry run: to decide %s %zu calls, add --expect %s\n",
-                      s->n == BULK_MAX ? "the oldest" : "these", s->n, s->code);
+                      s->n == BULK_MAX ? "the oldest" : "these", s->n, admin_selection_code(s));
         return EXIT_HOLDS;
     }
-    if (span_eq_text(span_of(s->code), expected))
+    if (span_eq_text(span_of(admin_selection_code(s)), expected))
         return decide_calls(inv, &a, decision, s);
     say_error("repeat the dry run", "other calls wait than in the dry run; nothing was done");
     return EXIT_HOLDS_NOT;

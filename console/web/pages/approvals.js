@@ -1,8 +1,9 @@
 import { action, radios } from "../actions.js";
 import { getExact, path, post, seesPayloads } from "../api.js";
+import { bulkApprovalActions } from "../bulk-approvals.js";
 import { block, code, empty, facts, link, notice, operationUrl, pager, taskLink, time } from "../components.js";
 import { h } from "../dom.js";
-import { filterForm, listQuery, textFilter } from "../filters.js";
+import { filterForm, listQuery, shownFilter, textFilter } from "../filters.js";
 
 /**
  * The whole request, never truncated. Invisible and direction-changing characters are escaped, because they could make it
@@ -127,6 +128,7 @@ export async function approvalsPage(route) {
   return {
     title: "Approvals",
     subtitle: "Tool calls that are sent only if you approve them, oldest first.",
+    actions: page.items.length > 1 && bulkApprovalActions(() => shownFilter(route), requestText),
     body: [h("div.card", {}, filters, nothing), page.items.map(approvalCard), pager(route, page)],
   };
 }

@@ -25,7 +25,7 @@ SCHEDULE = {"cron": "0 0 29 2 *", "handler": "job", "input": {"card": "4111", "r
 OBJECTS = ("{run_id}", "{operation_id}", "{task_id}", "/schedules/{name}", "/entities/{name}")
 LISTS = {"listRuns", "listFailures", "listOperations", "listFailedCompensations", "exportOperations", "listSchedules"}
 LISTS |= {"listSignals", "listUnclaimedEvents", "listApprovals", "listQueues"}
-BULK = {"bulkCancel", "bulkRetry", "bulkResolve", "bulkSkip"}
+BULK = {"bulkCancel", "bulkRetry", "bulkResolve", "bulkSkip", "bulkApprove", "bulkDeny"}
 RECORDS = {"submitTask", "uploadRecord"}
 
 
@@ -99,7 +99,7 @@ def test_a_scoped_token_works_in_its_tenant(console, other):
         text = console.send("GET", OPERATIONS[name][1], token=ACME).text
         assert "other-" not in text and ("acme-" in text or '"items":[]' in text), name
         assert "name one of your tenants" in console.call(name, token=BOTH, expect=403)["detail"]
-    for name in BULK - {"bulkSkip"}:  # see test_stopped_keys.py
+    for name in BULK - {"bulkSkip", "bulkApprove", "bulkDeny"}:  # see test_stopped_keys.py and test_api_approval.py
         body = {"filter": {}, "dry_run": True} | ({"verdict": "failed"} if name == "bulkResolve" else {})
         assert [item["tenant_id"] for item in console.call(name, body=body, token=ACME)["items"]] == ["acme"]
     console.call("submitTask", body={"task_id": "own", "handler": "job"}, token=ACME, expect=(201, 202))

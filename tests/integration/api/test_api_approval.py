@@ -121,6 +121,34 @@ def test_a_budget_reads_encrypted_and_masked_requests(console):
     assert "budget: 120.5 of 100 used, 0 waiting" in console.cli("status").stdout
 
 
+def test_the_api_decides_exactly_the_calls_whose_total_it_has_shown(console):
+    def wait(task, cents, tenant="acme"):
+        return pending(console, f"bulk-{task}", "spend", tenant, {"card": "9", "cents": cents})
+
+    def bulk(verb, expect=200, code=None, **fields):
+        body = {"filter": {"tool": "spend"}} | ({"expect": code} if code else {}) | fields
+        return console.call(f"bulk{verb}", body=body, expect=expect, token=ACME)
+
+    foreign, *shown = wait("foreign", 500, "other"), wait("a", 100.1), wait("b", 100.2), wait("c", "many")
+    preview = bulk("Approve", dry_run=True)
+    assert preview["items"] == shown
+    assert preview["totals"] == [{"tool": "spend", "amount": 200.3, "calls": 3, "without_amount": 1}]
+    late = wait("late", 700)
+    for code in None, "1001-x", "-1":
+        bulk("Approve", 400, code)
+    done = bulk("Approve", code=preview["expect"])
+    assert (done["applied"], done["refusals"], done["more"]) == (3, [], True)
+    for one in shown:
+        console.await_run(one["task_id"], "succeeded", "acme")
+    bulk("Deny", 409, preview["expect"])
+    assert console.pages("listApprovals", tool="spend") == [foreign, late]
+    assert bulk("Deny", code=bulk("Deny", dry_run=True)["expect"])["applied"] == 1
+    console.await_run(late["task_id"], "failed", "acme")
+    decide(console, "deny", foreign)
+    entries = [e for e in console.pages("listActions") if e["action"].startswith("bulk") and e["outcome"] == "ok"]
+    assert [(e["action"], e["by"]) for e in entries] == [("bulkDeny", "shop"), ("bulkApprove", "shop")]
+
+
 @pytest.mark.parametrize(
     ("settings", "message"),
     [

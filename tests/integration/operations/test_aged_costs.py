@@ -193,6 +193,8 @@ def measure_operation_writes(api: Api) -> None:
     )
     for route in "listOperations", "listApprovals":
         api.measure(route, query="tool=pay")
+    for route in "bulkApprove", "bulkDeny":
+        api.measure(route, filter={"tool": "pay"}, dry_run=True)
     api.measure("approveOperation", approved, request_digest="sha256:1")
     api.measure("denyOperation", denied, request_digest="sha256:1")
     api.measure("cancelOperation", approved, **evidence(approved))
