@@ -108,6 +108,14 @@ def test_a_scoped_token_works_in_its_tenant(console, other):
     console.call("retryRun", run["run_id"], token=BOTH)
 
 
+def test_a_scoped_token_gets_only_the_figures_of_its_tenant(console, other):
+    wait_until(lambda: console.call("getHandler", "job")["total"]["failed"] >= 2, 60, "the failures of both tenants")
+    assert console.call("getHandler", "job", token=ACME)["total"]["failed"] == 1
+    assert sum(one["total"]["failed"] for one in console.call("listHandlers", token=ACME)["items"]) == 1
+    for name, key in ("listHandlers", ""), ("listTools", ""), ("getHandler", "job"), ("getTool", "lost"):
+        assert "name one of your tenants" in console.call(name, key, token=BOTH, expect=403)["detail"]
+
+
 def test_a_reader_sees_payloads_and_cannot_act(console, other):
     assert console.call("getSession", token=READER)["role"] == "reader"
     assert console.call("getOperation", other["operation_id"], token=READER)["request"] == {"amount": 12}
