@@ -177,7 +177,7 @@ func (w *worker) receive(id, verb string, body []byte) error {
 	}
 	switch verb {
 	case "ping":
-		w.send("0", "pong", map[string]int64{"now_ms": time.Now().UnixMilli()})
+		w.send("0", "pong", map[string]any{"now_ms": time.Now().UnixMilli(), "steps": w.longAttempts()})
 		w.evict()
 		return nil
 	case "forget":

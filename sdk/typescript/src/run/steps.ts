@@ -43,6 +43,7 @@ export interface Step {
 }
 
 const DEFAULT_ATTEMPTS = 3;
+const LONG_MS = 3000;
 /** Task names. */
 const warned = new Set<string>();
 
@@ -84,6 +85,14 @@ export class Steps {
     const deadline = ({ renewedAt = 0, timeoutMs: own }: Step) =>
       own === undefined ? Math.max(renewedAt, progressedAt) + timeoutMs : renewedAt + own;
     return [...this.running.keys()].reduce((last, step) => Math.max(last, deadline(step)), 0);
+  }
+
+  /** Describes the attempts that have been executing for a while, for operators. */
+  longAttempts(): { name: string; attempt: number; ms: number }[] {
+    const now = performance.now();
+    return [...this.running.keys()]
+      .filter((step) => now - step.startedAt! >= LONG_MS)
+      .map((step) => ({ name: step.action.name, attempt: this.failures(step) + 1, ms: Math.round(now - step.startedAt!) }));
   }
 
   dueMs(step: Step): number {

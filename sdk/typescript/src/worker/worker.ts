@@ -28,6 +28,7 @@ const SIGNAL_WINDOW = 100;
 /** Announcing more than a step needs saves a message for each of the next steps. */
 const BUSY_MARGIN_MS = 2000;
 const DEFAULT_SLOTS = 100;
+const LISTED_STEPS = 200;
 const KEPT_RUNS = 1000;
 const KEPT_MS = 600_000;
 
@@ -121,11 +122,11 @@ export class Router {
   }
 
   /** Tells the pod until when a step may block the event loop without exceeding its timeout. */
-  private pong(deadline: number): void {
+  private pong(deadline: number, steps?: object[]): void {
     this.busyUntil = deadline && deadline + BUSY_MARGIN_MS;
     const busyMs = Math.max(0, Math.ceil(this.busyUntil - performance.now()));
     allowBlocking(busyMs);
-    this.send("0", "pong", { busy_ms: busyMs, now_ms: Date.now() });
+    this.send("0", "pong", { busy_ms: busyMs, now_ms: Date.now(), steps });
   }
 
   receive(line: string): void {
@@ -165,7 +166,9 @@ export class Router {
       this.parked.get(body.run_id)?.run.close();
       this.parked.delete(body.run_id);
     } else if (verb === "ping") {
-      this.pong([...this.active.values()].reduce((last, run) => Math.max(last, run.steps.lastDeadline()), 0));
+      const deadline = [...this.active.values()].reduce((last, run) => Math.max(last, run.steps.lastDeadline()), 0);
+      const steps = [...this.active].flatMap(([one, run]) => run.steps.longAttempts().map((step) => ({ id: Number(one), ...step })));
+      this.pong(deadline, steps.slice(0, LISTED_STEPS));
       this.evict();
       this.evictLosers();
     } else if (id === "0") {

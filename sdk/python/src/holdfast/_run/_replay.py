@@ -182,6 +182,9 @@ class Run:
     def has_step(self, task: asyncio.Task[object]) -> bool:
         return any(step.task is task for step in list(self._steps.running))
 
+    def long_attempts(self) -> list[Object]:
+        return self._steps.long_attempts()
+
     def blocking_deadline(self, *, in_function: bool) -> float:
         """Return the monotonic time until which a step, or also the function, may block the loop. Thread-safe."""
         own = max(self._created_at, self.progressed_at) + self.timeout_ms / 1000

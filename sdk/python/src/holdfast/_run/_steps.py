@@ -25,6 +25,7 @@ _OUTLIVED = (
     "to limit a step, use its timeout option instead of a race"
 )
 _CANCELLED = {"reason": "cancelled", "detail": "the task cancelled it"}
+_LONG_MS = 3000
 _warned: set[str] = set()  # task names
 
 
@@ -86,6 +87,15 @@ class Steps:
     def deadline(self) -> float:
         """Return the monotonic time at which the last running step times out, or 0. Any thread may call it."""
         return max((step.timer.when() for step in list(self.running) if step.timer), default=0)
+
+    def long_attempts(self) -> list[Object]:
+        """Describe the attempts that have been executing for a while, for operators."""
+        ages = ((step, self._measured(step)["ms"]) for step in self.running)
+        return [
+            {"name": step.action.name, "attempt": self._failures(step) + 1, "ms": ms}
+            for step, ms in ages
+            if ms >= _LONG_MS
+        ]
 
     def _limit(self, step: Step) -> float:
         return (self._run.timeout_ms if step.timeout_ms is None else step.timeout_ms) / 1000

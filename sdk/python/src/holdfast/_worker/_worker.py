@@ -25,6 +25,7 @@ from ._build import build_id
 
 PROTOCOL = 3
 _SIGNAL_WINDOW = 100  # how many signals of one name the pod shows at a time
+_LISTED_STEPS = 200
 _KEPT_RUNS = 1000
 _KEPT_SECONDS = 600
 
@@ -128,7 +129,8 @@ class Worker:
         elif verb == "forget" and body["run_id"] in self._parked:
             self._parked.pop(body["run_id"])[0].close()
         elif verb == "ping":
-            self._send(0, "pong", {"now_ms": int(time.time() * 1000)})
+            steps = [{"id": one, **step} for one, run in self._active.items() for step in run.long_attempts()]
+            self._send(0, "pong", {"now_ms": int(time.time() * 1000), "steps": steps[:_LISTED_STEPS]})
             self._evict()
 
     def close(self) -> None:

@@ -22,6 +22,7 @@ import java.util.function.Consumer;
 
 /** Executes the steps of one run, with their timeouts and retries. Its methods need the run's lock. */
 final class Steps {
+    private static final long LONG_MS = 3000;
     private static final ThreadLocal<Consumer<Object>> CHUNKS = new ThreadLocal<>();
     private static final ThreadLocal<Attempt> CURRENT = new ThreadLocal<>();
     private static final Set<String> WARNED = ConcurrentHashMap.newKeySet(); // task names
@@ -115,6 +116,15 @@ final class Steps {
 
     boolean anyRunning() {
         return !running.isEmpty();
+    }
+
+    /** Describes the attempts that have been executing for a while, for operators. */
+    List<ObjectNode> longAttempts() {
+        long now = Threads.monotonicMs();
+        return running.stream()
+                .filter(one -> now - one.startedAt >= LONG_MS)
+                .map(one -> Json.object("name", one.step.action.name, "attempt", one.number, "ms", now - one.startedAt))
+                .toList();
     }
 
     long dueMs(Step step) {

@@ -2,7 +2,9 @@ package holdfast.internal;
 
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.node.ObjectNode;
+import java.util.ArrayList;
 import java.util.LinkedHashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Queue;
@@ -11,6 +13,7 @@ import java.util.concurrent.ConcurrentHashMap;
 
 /** Routes the pod's messages to runs and tools. One thread calls {@link #receive}; it never executes application code. */
 final class Worker {
+    private static final int LISTED_STEPS = 200;
     private static final int KEPT_RUNS = 1000;
     private static final int KEPT_PLATFORM_THREADS = 2000;
     private static final long KEPT_MS = 600_000;
@@ -64,7 +67,7 @@ final class Worker {
             case "forget" ->
                 Optional.ofNullable(unpark(body.get("run_id").asText())).ifPresent(Run::close);
             case "ping" -> {
-                pod.send(0, "pong", Json.object("now_ms", System.currentTimeMillis()));
+                pod.send(0, "pong", Json.object("now_ms", System.currentTimeMillis(), "steps", longAttempts()));
                 evict();
             }
             default -> {
@@ -73,6 +76,21 @@ final class Worker {
                 }
             }
         }
+    }
+
+    /** Leaves out a run that is locked, because a pong must not wait. */
+    private List<ObjectNode> longAttempts() {
+        List<ObjectNode> found = new ArrayList<>();
+        active.forEach((id, run) -> {
+            if (run.lock.tryLock()) {
+                try {
+                    run.steps.longAttempts().forEach(step -> found.add(step.put("id", id)));
+                } finally {
+                    run.lock.unlock();
+                }
+            }
+        });
+        return found.subList(0, Math.min(found.size(), LISTED_STEPS));
     }
 
     private void forward(long id, Run run, String verb, JsonNode body) {
