@@ -166,7 +166,8 @@ void report_pod(struct pool *p, struct report_timer *timer, struct arena *arena)
         add_handler_builds(p, b, report);
     plugins_report_overdue(p, b, report);
     if (p->sdk_workers != NULL)
-        json_put_node(b, report, "workers", workers_describe(p->sdk_workers, b));
+        json_put_node(b, report, "workers",
+                      workers_describe(p->sdk_workers, fence_seal(p->sweep_fence), b));
     if (config_listens(p->cfg)) {
         add_outage_times(p->cfg, b, report);
         json_put_node(b, report, "expects", expectations_describe(p, b));

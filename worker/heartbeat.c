@@ -9,6 +9,22 @@
 #define PING_US CLOCK_SECOND
 #define SILENT_US CLOCK_SECOND
 #define REPORT_US (10 * CLOCK_SECOND)
+#define MAX_STEPS_BYTES ((size_t)256 * 1024)
+
+static void note_steps(struct heartbeat *h, struct span pong)
+{
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
+    const struct json_limits limits = {.max_bytes = MAX_STEPS_BYTES};
+    const struct json_value *body;
+    struct json_error error;
+    bool valid = json_parse(pong, &limits, arena, &body, &error);
+    if (valid && json_get(body, "steps") == NULL)
+        return;
+    text_free(&h->steps);
+    h->steps_us = clock_wall_us();
+    if (valid && json_count(json_get(body, "steps")) > 0)
+        text_add_span(&h->steps, pong);
+}
 
 void heartbeat_note(struct worker_process *p, const struct worker_message *m)
 {
@@ -16,9 +32,11 @@ void heartbeat_note(struct worker_process *p, const struct worker_message *m)
     h->awaited = h->silent = h->reported = false; /* any message answers a ping */
     h->blocker = 0;
     p->os.deadline_us = CLOCK_FOREVER;
-    if (m->id == 0 && span_eq_text(m->verb, "pong"))
-        h->busy_us =
-            clock_deadline_us(worker_message_integer(m->body, "busy_ms", MAX_DELAY_MS) * CLOCK_MS);
+    if (m->id != 0 || !span_eq_text(m->verb, "pong"))
+        return;
+    h->busy_us =
+        clock_deadline_us(worker_message_integer(m->body, "busy_ms", MAX_DELAY_MS) * CLOCK_MS);
+    note_steps(h, m->body);
 }
 
 void heartbeat_tick(struct worker_process *p, int64_t now_us)

@@ -36,6 +36,7 @@ void worker_process_reset(struct worker_process *p)
     p->kill_reason = NULL;
     p->trial_us = p->drain_us = 0;
     p->os.input_complete = p->os.waits_for_output = false;
+    text_free(&p->heartbeat.steps);
     p->heartbeat = (struct heartbeat){0};
 }
 

@@ -62,7 +62,9 @@ void workers_admit(struct workers *all, struct worker_build *build, const char *
 void worker_build_id(const struct worker_build *build, char ret[WORKER_BUILD_SIZE]);
 /* Whether a starting pod still expects a first application, which may declare further names. */
 bool workers_awaited(struct workers *all);
-/* An array with the service, build, slots and work of each process. */
-struct json_node *workers_describe(struct workers *all, struct json_builder *b);
+struct seal;
+/* An array with the service, build, slots and work of each process. `seal` encrypts step names. */
+struct json_node *workers_describe(struct workers *all, const struct seal *seal,
+                                   struct json_builder *b);
 
 #endif

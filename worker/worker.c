@@ -417,6 +417,7 @@ void workers_stop(struct workers *all, int64_t grace_us)
     supervisor_close(&all->supervisor, announce_end(all, grace_us), 0);
     for (size_t i = 0; i < all->process_n; i++) {
         text_free(&all->processes[i].start_output);
+        text_free(&all->processes[i].heartbeat.steps);
         kept_clear(&all->processes[i]);
         connection_clear(&all->processes[i]);
     }

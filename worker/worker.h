@@ -70,6 +70,7 @@ struct worker_call {
     /* A callback may raise it. The call is lost when its process ends. */
     enum worker_stuck stuck;
     struct span stuck_task; /* for operators; set with `stuck` */
+    int64_t executing_us;   /* Unix time of an invocation's start or last result; 0: it has ended */
     int64_t due_us; /* monotonic timeout of a tool call, for which a drain waits; otherwise 0 */
 
     /* Private. */

@@ -128,6 +128,8 @@ struct heartbeat {
     bool awaited, silent, reported;
     uint64_t blocker;             /* the call that has had its event loop since blocker_us, or 0 */
     int64_t blocker_us, heard_us; /* heard_us: the last `alive` */
+    struct text steps;            /* the last pong that listed steps, unless it listed none */
+    int64_t steps_us;             /* its Unix time */
 };
 
 struct worker_process {

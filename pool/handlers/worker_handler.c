@@ -83,6 +83,7 @@ static void finish(struct step *step, enum session_phase phase)
             worker_send(&step->call, "stop", SPAN_LIT("{}"));
         live_leave(step->pool->live, step->session);
         step->finished = true;
+        step->call.executing_us = 0;
         step->finished_us = clock_mono_us();
         step->abandoned = step->save == SAVE_COMMITTING;
         step->stopping = step->started && worker_protocol(&step->call) >= 3;
@@ -239,6 +240,8 @@ static void saved(void *argument)
         return;
     }
     resume_note_write(s, r);
+    if (!step->finished && r->decision.journal.text.n > strlen("[]"))
+        step->call.executing_us = clock_wall_us();
     if (r->adopted.n > 0 || signals_exhausted(s, &r->decision, s->step))
         live_refresh(step->pool->live, s);
     if (r->decision.intent_n + r->decision.event_n > 0)
@@ -391,6 +394,7 @@ static void on_begin(struct worker_call *call)
     write_context(step, &line);
     restart_timeout(step);
     step->started = true;
+    call->executing_us = clock_wall_us();
     step->session->place = worker_place(call, step->session->place_name);
     line.n--; /* its newline */
     send_with_ticket(step, "start", &line);
@@ -625,6 +629,7 @@ void worker_step_resume(struct session *s, struct worker_receipt receipt, enum m
     s->step_started_us = clock_mono_us();
     s->place = worker_place(&step->call, s->place_name);
     step->started = true;
+    step->call.executing_us = clock_wall_us();
     step->references++;
     restart_timeout(step);
     if (result == MOVE_STOPS) {
