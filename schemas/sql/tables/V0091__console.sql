@@ -36,3 +36,6 @@ CREATE TABLE @schema@.deploys (
 -- Both are stored with a row that is written anyway.
 ALTER TABLE @schema@.agent_runs ADD COLUMN due_at timestamptz;
 ALTER TABLE @schema@.failing_work ADD COLUMN recent_errors timestamptz[]; -- the times of a run's last failed attempts
+
+-- The open runs that wait after an error, for the console's chart.
+ALTER TABLE @schema@.activity ADD COLUMN failing integer;

@@ -1,15 +1,16 @@
--- story(p_tenant, p_task, p_run) → story jsonb                               interface; worker, operator, viewer
+-- story(p_tenant, p_task, p_run, p_operations) → story jsonb                 interface; worker, operator, viewer
 --
 -- Everything a person asks about a task, newest run first (at most 50): who held it in which epoch, what was written,
 -- which operations it has with their evidence, what was refused to whom, which requests were answered how.
 -- p_run given: that run alone, and p_task is not needed. One row; NULL when there is no such task or run.
+-- p_operations given: each run has only its shown_operations(), and their counts as operation_counts.
 -- Inputs and request bodies are not part of it, nor the tokens of owners. To a login that is neither worker nor operator
 -- checkpoints, outputs, failures, results and what evidence says (answers of remotes) are null: a viewer must not see what
 -- they hold, whoever can open and unmask it. It only informs: nothing may be decided by it (answers to repeated commits and claims come only from the functions that take the row locks).
 --
 -- Errors: 25001. Locks: none. Tables: agent_tasks, agent_runs, run_data, worker_leases, ready, timers, tool_operations,
 --        operation_evidence, run_history, refusals, requests, signals.
-CREATE OR REPLACE FUNCTION @iface@.story(p_tenant text, p_task text, p_run uuid)
+CREATE OR REPLACE FUNCTION @iface@.story(p_tenant text, p_task text, p_run uuid, p_operations integer DEFAULT NULL)
 RETURNS TABLE (story jsonb)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
@@ -30,7 +31,8 @@ BEGIN
                'tenant_id', k.tenant_id, 'task_id', k.task_id, 'active_run_id', k.active_run_id,
                'created_at', k.created_at, 'now', t,
                'runs', coalesce((
-                   SELECT jsonb_agg(@schema@.story_of_run(r.run_id, t, v_values, r.nth <= 3) ORDER BY r.created_at DESC, r.run_id DESC)
+                   SELECT jsonb_agg(@schema@.story_of_run(r.run_id, t, v_values, r.nth <= 3, p_operations)
+                                    ORDER BY r.created_at DESC, r.run_id DESC)
                      FROM (SELECT a.run_id, a.created_at, row_number() OVER (ORDER BY a.created_at DESC, a.run_id DESC) AS nth
                              FROM @schema@.agent_runs a
                             WHERE a.tenant_id = k.tenant_id AND a.task_id = k.task_id
@@ -53,7 +55,8 @@ $$;
 
 -- story_of_run(p_run, p_now, p_values) → jsonb: one run's part of a story; p_values: with what it was given and gave. Internal.
 -- Large tool results are abridged, and so is a large output unless p_recent.
-CREATE OR REPLACE FUNCTION @schema@.story_of_run(p_run uuid, p_now timestamptz, p_values boolean, p_recent boolean) RETURNS jsonb
+CREATE OR REPLACE FUNCTION @schema@.story_of_run(p_run uuid, p_now timestamptz, p_values boolean, p_recent boolean,
+    p_operations integer) RETURNS jsonb
 LANGUAGE sql VOLATILE
 SET search_path = pg_catalog, @schema@, pg_temp
 AS $$
@@ -66,7 +69,8 @@ AS $$
                                  WHEN y.run_id IS NOT NULL THEN 'ready'
                                  ELSE 'parked' END,
                'waits_for', CASE WHEN r.wait_mode IS NOT NULL THEN jsonb_build_object(
-                                'mode', r.wait_mode, 'operations', to_jsonb((@schema@.waited_operations(r.run_id, r.wait_operations))[:2000]),
+                                'mode', r.wait_mode, 'operations', to_jsonb((@schema@.waited_operations(
+                                    r.run_id, r.wait_operations))[:least(p_operations, 2000)]),
                                 'signal', r.wait_signal, 'until', r.wait_until) END,
                'build', @schema@.run_build(r.run_id, 'infinity', l.refused_by), 'refused_by', l.refused_by,
                'due_at', m.at, 'woke_reason', r.woke_reason,
@@ -134,9 +138,13 @@ AS $$
                                              ORDER BY e.evidence_id)
                                     FROM @schema@.operation_evidence e WHERE e.operation_id = o.operation_id), '[]'))
                               ORDER BY o.created_at, o.operation_id)
-                     FROM @schema@.tool_operations o WHERE o.run_id = r.run_id), '[]'))
-           || @schema@.link_facts(r)
-      FROM @schema@.agent_runs r
+                     FROM (SELECT * FROM @schema@.tool_operations x WHERE x.run_id = r.run_id AND shown.ids IS NULL
+                           UNION ALL
+                           SELECT x.* FROM unnest(shown.ids) u (id), LATERAL (
+                               SELECT * FROM @schema@.tool_operations k WHERE k.operation_id = u.id OFFSET 0) x) o),
+                   '[]'))
+           || @schema@.link_facts(r) || jsonb_strip_nulls(jsonb_build_object('operation_counts', shown.counts))
+      FROM @schema@.shown_operations(p_run, p_operations) shown, @schema@.agent_runs r
       JOIN @schema@.worker_leases l ON l.run_id = r.run_id
       LEFT JOIN @schema@.run_data d ON d.run_id = r.run_id
       LEFT JOIN @schema@.ready y ON y.run_id = r.run_id

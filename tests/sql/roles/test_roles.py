@@ -12,6 +12,7 @@ import psycopg
 import pytest
 
 from database import intent, item
+from workflow_calls import call
 
 TABLES = ["run_journal", "handler_limits", "keyed_runs", "child_runs", "followups",
           "agent_tasks", "agent_runs", "run_data", "worker_leases", "tool_operations", "requests", "ready", "timers",
@@ -269,6 +270,11 @@ def test_a_story_shows_values_to_those_who_work_with_them(login, db, group):
         ("SELECT story FROM holdfast_v1.operation_story(%s)", operation))]
     assert [str(story).count("s-e-c-r-e-t") for story in stories] == ([0, 0] if group == "viewer" else [3, 2])
     assert stories[0]["runs"][0]["operations"][0]["evidence"][-1]["kind"] == "claimed"
+    executing = {"run_id": str(got.run_id), "since": "2020-01-01Z", "steps": [{"name": "s-e-c-r-e-t"}]}
+    call(db, "pod_report", pod="a", version="1", slots={}, uptime_ms=0, ttl_ms=600000, workers=[{"executing": [executing]}])
+    query = "SELECT document FROM holdfast_v1.admin_run_details(jsonb_build_object('runs', ARRAY[%s]))"
+    [details] = connection.execute(query, [got.run_id]).fetchone()[0].values()
+    assert ("steps" in details["executing"]) == (group != "viewer")
 
 
 @pytest.mark.parametrize("group", ["operator", "viewer"])

@@ -48,6 +48,10 @@ def test_paging_returns_each_matching_run_once(db):
         label = [f"{k}={v}" for k, v in wanted.pop("labels", {}).items()]
         found = [task for page in pages(db, limit=rng.randint(1, 9), label=label, **wanted) for task in page]
         assert sorted(found) == sorted(expected), wanted
+        oldest = pages(db, limit=rng.randint(1, 9), label=label, order="oldest", **wanted)
+        assert [task for page in oldest for task in page] == found[::-1], wanted
+    ended = {"ended_since": "2000-01-01Z", "limit": 7}
+    assert sum(pages(db, order="oldest", **ended), []) == sum(pages(db, **ended), [])[::-1]
 
 
 def test_scans_are_bounded_and_resume(db):

@@ -6,6 +6,7 @@ DECLARE
     v_last timestamptz := date_bin(v_step, t - interval '1 s', 'epoch') - v_step; -- leaves commits a second to finish
     v_at   timestamptz;
     v_old  boolean := @schema@.snapshot_is_old();
+    v_failing integer;
 BEGIN
     IF NOT pg_try_advisory_xact_lock(hashtextextended('holdfast activity @schema@', 0)) THEN
         RETURN;
@@ -15,6 +16,7 @@ BEGIN
         PERFORM @schema@.count_rollups(coalesce(v_at, v_last), v_last + v_step);
     END IF;
     FOR v_at IN SELECT generate_series(coalesce(v_at, v_last), v_last, v_step) LOOP
+        v_failing := coalesce(v_failing, @schema@.count_failing_runs());
         WITH ended AS (
             SELECT h.kind, h.at, h.run_id FROM @schema@.run_events h
              WHERE h.kind = ANY (ARRAY(SELECT unnest('{succeeded,failed,cancelled}'::text[]))) -- keeps the index condition
@@ -23,8 +25,10 @@ BEGIN
             SELECT 'succeeded', r.succeeded_at, r.run_id FROM @schema@.agent_runs r
              WHERE r.created_at >= v_at - @schema@.short_run() AND r.created_at < v_at + v_step
                AND r.succeeded_at >= v_at AND r.succeeded_at < v_at + v_step)
-        INSERT INTO @schema@.activity (at, submitted, succeeded, failed, cancelled, ready, running, p50_ms, p95_ms, key_backlog)
-        SELECT v_at, (SELECT count(*) FROM @schema@.agent_runs r WHERE r.created_at >= v_at AND r.created_at < v_at + v_step),
+        INSERT INTO @schema@.activity (at, failing, submitted, succeeded, failed, cancelled, ready, running,
+                                       p50_ms, p95_ms, key_backlog)
+        SELECT v_at, v_failing,
+               (SELECT count(*) FROM @schema@.agent_runs r WHERE r.created_at >= v_at AND r.created_at < v_at + v_step),
                e.succeeded, e.failed, e.cancelled, (SELECT coalesce(sum(b.ready), 0) FROM @schema@.ready_by_handler() b),
                (SELECT count(*) FROM @schema@.owned_leases(v_old)), p.ms[1], p.ms[2],
                (SELECT coalesce(sum((b.value ->> 'waiting')::bigint), 0) FROM jsonb_each(@schema@.count_key_backlog()) b)
@@ -114,6 +118,7 @@ BEGIN
       FROM (SELECT date_bin(v_step * interval '1 s', a.at, 'epoch') AS at, 5 * count(*) AS seconds, sum(a.submitted) AS submitted,
                    sum(a.succeeded) AS succeeded, sum(a.failed) AS failed, sum(a.cancelled) AS cancelled,
                    max(a.ready) AS ready, max(a.running) AS running, max(a.key_backlog) AS key_backlog,
+                   max(a.failing) AS failing,
                    round((sum(a.p50_ms * a.succeeded) / nullif(sum(a.succeeded), 0))::numeric, 1) AS p50_ms,
                    round((sum(a.p95_ms * a.succeeded) / nullif(sum(a.succeeded), 0))::numeric, 1) AS p95_ms
               FROM @schema@.activity a WHERE a.at >= now() - v_window * interval '1 s' GROUP BY 1) p;

@@ -164,6 +164,8 @@ BEGIN
             concat('The run is waiting for signal ', replace(r.wait_signal, ' ', ' or '), ' until ' || date_trunc('second', least(r.wait_until, r.deadline)), '.'),
             concat('Send it with holdfast signal ', p_run, ' ', split_part(r.wait_signal, ' ', 1), ' --tenant ' || nullif(r.tenant_id, 'default')))
         WHEN @schema@.failing_state(p_run) IS NOT NULL THEN @schema@.explain_failing(p_run, least(r.wait_until, r.deadline))
+        WHEN least(r.wait_until, r.deadline) IS NULL -- its operations have settled, and it has yet to be woken
+            THEN @schema@.wait_reason('timer', 'The run is about to continue.')
         ELSE @schema@.wait_reason('timer',
             format('The run %s at %s.', CASE WHEN r.status = 'pending' THEN 'starts' ELSE 'continues' END,
                    date_trunc('second', least(r.wait_until, r.deadline))),
@@ -173,6 +175,7 @@ END $$;
 -- admin_run_details(p_query) → document                                 interface; worker, operator, viewer
 --
 -- Maps each ID in "runs" to {waiting, parent, rollback, left_over, failing, ended_by, has_steps, input} and its stop_report().
+-- A run of executing_runs() also has "executing".
 -- The input is null unless "input" is true and the login is an operator.
 -- Errors: 25001. Locks: none.
 CREATE OR REPLACE FUNCTION @iface@.admin_run_details(p_query jsonb)
@@ -185,6 +188,8 @@ SET timezone = 'UTC'
 AS $$
 DECLARE
     v_input boolean := p_query @> '{"input": true}' AND @schema@.login_has_role('operator');
+    v_runs  uuid[] := ARRAY(SELECT jsonb_array_elements_text(p_query -> 'runs')::uuid);
+    v_busy  jsonb := @schema@.executing_by_run(v_runs, @schema@.sees_values());
 BEGIN
     PERFORM @schema@.read_committed('admin_run_details');
     RETURN QUERY
@@ -196,8 +201,9 @@ BEGIN
                'input', CASE WHEN v_input AND d.run_id::text = p_query #>> '{runs,0}' THEN @schema@.whole_input(d.input, d.input_parts)
                              WHEN v_input THEN @schema@.abridged(@schema@.whole_input(d.input, d.input_parts), 'the run ' || d.run_id) END)
                || @schema@.stop_report(d.run_id)
+               || jsonb_strip_nulls(jsonb_build_object('executing', v_busy -> d.run_id::text))
                || coalesce((SELECT @schema@.left_over(r.run_id, r.first_run_id) FROM @schema@.agent_runs r
                             WHERE r.run_id = d.run_id AND r.prev_run_id IS NOT NULL AND r.status NOT IN ('pending', 'running')
                               AND r.run_id = @schema@.last_of_chain(r.first_run_id)), '{}')), '{}')
-      FROM @schema@.run_data d WHERE d.run_id = ANY (ARRAY(SELECT jsonb_array_elements_text(p_query -> 'runs')::uuid));
+      FROM @schema@.run_data d WHERE d.run_id = ANY (v_runs);
 END $$;

@@ -23,6 +23,7 @@ DECLARE
     v_until  timestamptz := coalesce(p_query ->> 'until', 'infinity');
     v_ended  timestamptz := (p_query ->> 'ended_since')::timestamptz;
     v_run    uuid := (SELECT r.run_id FROM @schema@.agent_runs r WHERE r.run_id = @schema@.as_uuid(p_query ->> 'search'));
+    v_oldest boolean := p_query @> '{"order": "oldest"}';
     v_ids    uuid[];
 BEGIN
     IF p_query ? 'run' AND p_query ->> 'bulk' = 'retry' THEN
@@ -38,9 +39,12 @@ BEGIN
              WHERE r.tenant_id = ANY (@schema@.tenants()) AND r.task_id = p_query ->> 'task');
     ELSIF p_query @> '{"failing": true}' THEN
         v_ids := coalesce(@schema@.open_descendants((p_query ->> 'below')::uuid), @schema@.failing_candidates());
-    ELSIF p_query @> '{"stopped": true}' OR p_query ? 'key' THEN
+    ELSIF p_query @> '{"stopped": true}' OR p_query ?| '{key,parent}' OR p_query @> '{"executing": true}' THEN
         v_ids := CASE WHEN p_query @> '{"stopped": true}' THEN ARRAY(SELECT s.run_id FROM @schema@.flow_stops s WHERE s.state = 'stopped')
-                      ELSE @schema@.runs_of_key(p_query) END;
+                      WHEN p_query ? 'key' THEN @schema@.runs_of_key(p_query)
+                      WHEN p_query ? 'parent' THEN ARRAY(SELECT DISTINCT c.run_id FROM @schema@.child_runs c
+                                                          WHERE c.parent_run_id = (p_query ->> 'parent')::uuid)
+                      ELSE ARRAY(SELECT e.run_id FROM @schema@.executing_runs() e) END;
         IF p_query ->> 'bulk' = 'retry' THEN
             RETURN QUERY SELECT * FROM @schema@.retry_candidates(p_query || jsonb_build_object('run', v_ids), p_at, p_id, p_limit);
             RETURN;
@@ -54,10 +58,13 @@ BEGIN
                                               WHERE num_nulls(r.wait_mode) = 0 AND r.has_waited = k.waited
                                                 AND r.created_at <= p_at AND (r.created_at < p_at OR r.run_id < p_id)
                                               ORDER BY r.created_at DESC, r.run_id DESC LIMIT p_limit) w
-                              WHERE NOT (k.waited AND v_status = 'pending'));
+                              WHERE NOT (k.waited AND v_status = 'pending') AND NOT v_oldest
+                       UNION SELECT o.id FROM @schema@.oldest_parked(p_at, p_id, p_limit) o (id) WHERE v_oldest);
     END IF;
 
-    IF v_ids IS NOT NULL AND p_query ->> 'bulk' = 'cancel' THEN
+    IF v_oldest THEN
+        RETURN QUERY SELECT * FROM @schema@.oldest_candidates(p_query, v_ids, p_at, p_id, p_limit);
+    ELSIF v_ids IS NOT NULL AND p_query ->> 'bulk' = 'cancel' THEN
         RETURN QUERY SELECT * FROM @schema@.cancel_candidates(p_query, v_ids, p_at, p_id, p_limit);
     ELSIF v_ids IS NOT NULL THEN
         RETURN QUERY SELECT x.created_at, x.run_id FROM unnest(v_ids) u (id),
@@ -131,6 +138,7 @@ END $$;
 --
 -- One page of runs: {items, next_cursor}. Filters: status (also "unfinished"), handler, build, tenant, task, search, label
 -- (["key=value" or "key"]), run ([IDs]), key, stopped, failing (with below: of that run and its descendants),
+-- parent (a run ID), children, executing, order ("oldest" reverses it),
 -- since, until, ended_since, last_only, continued, bulk (bulk.sql), rolled_back (false in a
 -- bulk retry unless it is given). With "failures", each item also has
 -- its cursor and its failure as JSON text. A call examines a bounded number of runs, so a short page can have a
@@ -145,7 +153,11 @@ SET timezone = 'UTC'
 SET plan_cache_mode = force_custom_plan -- the partial index on the history needs the status as a constant
 AS $$
 DECLARE
-    v_page   record := @schema@.page_request(p_query, 'infinity');
+    v_oldest boolean := p_query @> '{"order": "oldest"}';
+    v_page   record := @schema@.page_request(p_query, CASE WHEN v_oldest THEN '-infinity'::timestamptz
+                                                           ELSE 'infinity' END);
+    v_busy   jsonb := CASE WHEN p_query ? 'executing'
+                           THEN (SELECT jsonb_object_agg(e.run_id, true) FROM @schema@.executing_runs() e) END;
     v_status text[] := CASE p_query ->> 'status' WHEN 'unfinished' THEN '{pending,running}' ELSE ARRAY[p_query ->> 'status'] END;
     v_since  timestamptz := coalesce(p_query ->> 'since', '-infinity');
     v_until  timestamptz := coalesce(p_query ->> 'until', 'infinity');
@@ -192,6 +204,12 @@ BEGIN
                AND (NOT p_query ? 'key' OR @schema@.has_key(r.run_id, p_query ->> 'key'))
                AND (NOT p_query ? 'stopped' OR (p_query -> 'stopped')::boolean = (@schema@.stop_state(r.run_id) IS NOT DISTINCT FROM 'stopped'))
                AND (NOT p_query ? 'failing' OR (p_query -> 'failing')::boolean = (@schema@.failing_state(r.run_id) IS NOT NULL))
+               AND (NOT p_query ? 'executing'
+                    OR (p_query -> 'executing')::boolean = coalesce(v_busy ? r.run_id::text, false))
+               AND (NOT p_query ? 'parent' OR (p_query ->> 'parent')::uuid IN (
+                        SELECT k.parent_run_id FROM @schema@.child_runs k WHERE k.run_id = r.run_id))
+               AND (NOT p_query ? 'children' -- see child_task_id(); child_runs lacks retries and earlier links
+                    OR (p_query -> 'children')::boolean = (r.task_id ~ '^child:[0-9a-f-]{36}:'))
                AND (v_undone IS NULL OR v_undone = (@schema@.listed_rollback(r.run_id, r.status) IS NOT NULL))
              ORDER BY u.n LIMIT v_page.size + 1 - cardinality(v_found)
         LOOP
@@ -207,7 +225,10 @@ BEGIN
         v_next := @schema@.page_cursor(v_page.at, v_page.uuid::text);
         EXIT WHEN v_next IS NULL;
     END LOOP;
-    SELECT jsonb_build_object('next_cursor', v_next, 'items', coalesce(jsonb_agg(to_jsonb(x) || CASE WHEN p_query ? 'failures'
+    v_busy := @schema@.executing_by_run(v_found, false);
+    SELECT jsonb_build_object('next_cursor', v_next, 'items', coalesce(jsonb_agg(to_jsonb(x)
+               || jsonb_strip_nulls(jsonb_build_object('executing', v_busy -> u.id::text))
+               || CASE WHEN p_query ? 'failures'
                THEN jsonb_build_object('cursor', @schema@.page_cursor(v_times[u.n], u.id::text), 'failure',
                         CASE WHEN v_values AND (x.status = 'failed' OR x.failing IS NOT NULL OR (x.status = 'running' AND x.failures > 0))
                              THEN @schema@.listed_failure(u.id) END)
@@ -227,7 +248,7 @@ BEGIN
                       FROM @schema@.runs_view v WHERE v.run_id = u.id OFFSET 0) x;
     -- Clients take a task's newest run for its result, so start over if that run has continued since it was chosen.
     IF document #>> '{items,0,continued_as}' IS NOT NULL AND v_found[1] = v_newest AND p_query ->> 'task' IS NOT NULL
-       AND coalesce(p_query ->> 'cursor', p_query ->> 'run', v_search) IS NULL THEN
+       AND coalesce(p_query ->> 'cursor', p_query ->> 'run', v_search) IS NULL AND NOT v_oldest THEN
         document := coalesce((SELECT @iface@.admin_runs(p_query) FROM @schema@.agent_runs r
                                WHERE r.run_id = (document #>> '{items,0,continued_as}')::uuid AND r.created_at > v_times[1]), document);
     END IF;

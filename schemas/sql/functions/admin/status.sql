@@ -18,6 +18,7 @@ $$;
 --
 -- Pods, handlers, tools and the gate. Counts the waiting runs, and reads every open run if several builds are live.
 -- With {quick: true}, it uses count_waits(), and compares builds only up to 1,000 open runs. "brief" leaves out both.
+-- With {findings: true}, it adds finding_facts() as "facts".
 -- Errors: 25001. Locks: wait_counts (SKIP LOCKED).
 CREATE OR REPLACE FUNCTION @iface@.admin_status(p_query jsonb)
 RETURNS TABLE (document jsonb)
@@ -32,6 +33,7 @@ DECLARE
     v_quick      boolean := coalesce(p_query @> '{"quick": true}', false);
     v_compare    boolean := true;
     v_waiting    bigint;
+    v_failing    jsonb := @schema@.failing_counts();
 BEGIN
     PERFORM @schema@.read_committed('admin_status');
     IF v_quick THEN
@@ -84,7 +86,7 @@ BEGIN
                'builds', CASE WHEN p_query -> 'brief' IS NULL THEN @schema@.build_status(v_compare) END,
                'workers_down', @schema@.workers_down(), 'workers', @schema@.worker_processes(),
                'undeclared', @schema@.undeclared_on_pods(), 'overdue', @schema@.overdue_plugins(),
-               'failing', (SELECT coalesce(sum((f ->> 'count')::bigint), 0) FROM jsonb_array_elements(@schema@.failing_counts()) f
+               'failing', (SELECT coalesce(sum((f ->> 'count')::bigint), 0) FROM jsonb_array_elements(v_failing) f
                            WHERE f ->> 'state' <> 'tool_held'),
                'has_losses', @schema@.has_losses(),
                'diverged_runs', (SELECT count(DISTINCT w.run_id) FROM @schema@.build_waits w),
@@ -98,5 +100,7 @@ BEGIN
                                          FROM @schema@.tenant_pauses z WHERE z.paused ORDER BY z.tenant_id),
                'tools', ARRAY(SELECT to_jsonb(x) - CASE WHEN x.budget IS NULL THEN 'budget' ELSE '' END
                               FROM tools x ORDER BY x.name))
+           || CASE WHEN p_query @> '{"findings": true}'
+                   THEN jsonb_build_object('facts', @schema@.finding_facts(v_failing)) ELSE '{}' END
       FROM @schema@.gate_reason() g (reason);
 END $$;

@@ -41,6 +41,7 @@ END $$;
 -- worker_processes: the worker processes of the live pods, for admin_status. Internal.
 CREATE OR REPLACE FUNCTION @schema@.worker_processes() RETURNS jsonb
 LANGUAGE sql STABLE AS $$
-    SELECT coalesce(jsonb_agg(w || jsonb_build_object('pod', p.pod) ORDER BY w ->> 'service', w ->> 'build', w ->> 'process'), '[]')
+    SELECT coalesce(jsonb_agg(w - 'executing' || jsonb_build_object('pod', p.pod)
+                              ORDER BY w ->> 'service', w ->> 'build', w ->> 'process'), '[]')
       FROM @schema@.pod_reports p, jsonb_array_elements(p.workers) w WHERE p.expires_at > now()
 $$;

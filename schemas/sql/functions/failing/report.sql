@@ -64,6 +64,14 @@ BEGIN
      FROM candidates c JOIN groups g ON g.name = c.name AND g.blocked = c.blocked AND g.oldest = c.since AND g.stride > 1);
 END $$;
 
+-- count_failing_runs: estimated from failing_sample().
+CREATE OR REPLACE FUNCTION @schema@.count_failing_runs() RETURNS integer
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (SELECT coalesce(sum(f.weight), 0) FROM @schema@.failing_sample() f
+            WHERE @schema@.failing_state(f.run_id) IS NOT NULL);
+END $$;
+
 -- failing_counts: [{state, name, count, oldest_seconds}], of the runs of failing_sample() and up to 10,000 calls of each tool.
 CREATE OR REPLACE FUNCTION @schema@.failing_counts() RETURNS jsonb
 LANGUAGE plpgsql VOLATILE @plan_batch@ AS $$

@@ -1,0 +1,25 @@
+-- Shortens the operations in a run's story. Internal.
+
+-- shown_operations: the IDs of up to p_limit children and p_limit calls, or NULL without a limit. The statuses take
+-- turns, so that thousands of one status hide no other, and operations that succeeded come last. The counts are
+-- {children, calls}, each by status.
+CREATE OR REPLACE FUNCTION @schema@.shown_operations(p_run uuid, p_limit integer, OUT ids text[], OUT counts jsonb)
+LANGUAGE plpgsql STABLE @plan_once@ AS $$
+BEGIN
+    IF p_limit IS NULL THEN
+        RETURN;
+    END IF;
+    WITH groups AS MATERIALIZED (
+        SELECT CASE WHEN o.tool_name = 'holdfast.task' THEN 'children' ELSE 'calls' END AS list, o.status,
+               count(*) AS n, (array_agg(o.operation_id ORDER BY o.created_at DESC))[:p_limit] AS newest
+          FROM @schema@.tool_operations o WHERE o.run_id = p_run GROUP BY 1, 2)
+    SELECT ARRAY(SELECT x.id
+                   FROM (SELECT u.id,
+                                row_number() OVER (PARTITION BY g.list ORDER BY g.status = 'succeeded', u.turn) AS nth
+                           FROM groups g, unnest(g.newest) WITH ORDINALITY u (id, turn)) x
+                  WHERE x.nth <= p_limit),
+           (SELECT jsonb_object_agg(l.name, (SELECT coalesce(jsonb_object_agg(g.status, g.n), '{}')
+                                               FROM groups g WHERE g.list = l.name))
+              FROM unnest('{children,calls}'::text[]) l (name))
+      INTO ids, counts;
+END $$;
