@@ -51,6 +51,11 @@ struct admin {
     struct broker *broker;
     int64_t lag, lag_expires_us; // cached by admin_status()
     struct admin_audit audit;
+    struct recent_letters { // cached by admin_recent_letters()
+        int64_t count, first_ms, expires_us;
+        bool more;       // some were not counted
+        char cause[320]; // of the newest; may end within a character
+    } letters;
 };
 void admin_close(struct admin *a);
 // Also discards connections that the server closed while they were idle. Does not block.
@@ -59,7 +64,9 @@ struct admin_reply admin_value_reply(struct admin *a, enum outcome outcome,
                                      const struct json_value *value);
 
 // The history of a task or run, decrypted and masked. A null tenant is the default tenant.
-struct admin_reply admin_show(struct admin *a, struct span tenant, const char *task_or_run);
+// Unless `operations` is 0, each run has at most so many children and so many calls, and counts.
+struct admin_reply admin_show(struct admin *a, struct span tenant, const char *task_or_run,
+                              int operations);
 // Applies a cancel, retry, skip, signal or rollback record at once. `via` names the front end and
 // `by` the operator. Unlike on the tasks topic, a cancel may have "rollback", a retry "from", and a
 // retry or rollback "dry_run".

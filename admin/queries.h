@@ -26,14 +26,15 @@ MUST_CHECK bool admin_resolve_times(struct admin *a, const struct json_value **f
 
 // The lag is null if Kafka is not configured or does not answer, and is cached for five seconds.
 // With `quick`, large counts of runs may be a minute old, and large counts by build are null.
-struct admin_reply admin_status(struct admin *a, bool quick);
+// With `findings`, the reply also lists what needs attention, most urgent first.
+struct admin_reply admin_status(struct admin *a, bool quick, bool findings);
 struct admin_reply admin_outages(struct admin *a, const struct json_value *query);
 struct admin_reply admin_activity(struct admin *a, const struct json_value *query);
 
 // As admin_show(), and each run says why it is waiting. If there is no task because its submission
 // was rejected, the error says why.
 struct admin_reply admin_describe(struct admin *a, struct span tenant, const char *task_or_run,
-                                  bool with_input);
+                                  bool with_input, int operations);
 // The message for a task that was not found. It names a tenant that has it, if any. In the arena.
 const char *admin_missing_task(struct admin *a, struct span tenant, const char *task);
 // {"run_id", "tenant_id", "task_id", "status"}, or the error OUTCOME_MISSING.

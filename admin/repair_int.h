@@ -49,6 +49,10 @@ struct admin_reply admin_journal(struct admin *a, const struct json_value *query
 // Replaces "steps" of a run's story with its latest attempts. *bytes_left limits all runs together.
 void admin_put_steps(struct admin *a, struct json_builder *b, struct json_node *run,
                      struct span run_id, int64_t *bytes_left);
+// Completes "steps" of `reported`, the run's entry of executing_runs(), or returns NULL if they
+// have all ended. `run` has its recorded steps.
+struct json_node *executing_report(struct json_builder *b, const struct json_value *run,
+                                   const struct json_value *reported);
 // Adds "payload", decrypted and masked, to the signals in the field `list`, as far as the login may
 // read them and up to about 4 MB.
 const struct json_value *admin_with_payloads(struct admin *a, const struct json_value *document,

@@ -349,6 +349,12 @@ MUST_CHECK enum broker_result broker_read_since(struct broker *broker, const cha
                                                 int64_t since_ms, int timeout_ms,
                                                 broker_scan_fn *each, void *opaque,
                                                 struct broker_error *ret_error);
+/* The same for the last `offsets` offsets of each partition, with a tenth of a second for `hidden`.
+ * *ret_more: a partition has earlier ones. */
+MUST_CHECK enum broker_result broker_read_last(struct broker *broker, const char *topic,
+                                               int64_t offsets, int timeout_ms,
+                                               broker_scan_fn *each, void *opaque, bool *ret_more,
+                                               struct broker_error *ret_error);
 /* Where a read of a topic ends: its high watermarks as of the first try; and how far it has come.
  * All zero before that. */
 struct broker_ends {

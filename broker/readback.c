@@ -257,6 +257,8 @@ struct scan {
     int32_t begun; /* of them, the first so many: what scan_close must stop */
     int32_t open;
     rd_kafka_queue_t *queue;
+    int64_t last; /* if not 0, read only so many offsets of each partition */
+    bool skipped; /* `last` has left some out */
 };
 
 static void scan_close(struct scan *s)
@@ -369,6 +371,10 @@ static enum broker_result scan_start(struct scan *s, int64_t since_ms, struct br
             break;
         if (from < ends->next[p])
             from = ends->next[p];
+        if (s->last > 0 && from < high - s->last) {
+            from = high - s->last;
+            s->skipped = true;
+        }
         starts[p] = from;
         s->high[p] = from < high ? high : 0;
     }
@@ -407,6 +413,31 @@ static bool scan_message(struct scan *s, const rd_kafka_message_t *m, bool *clos
     return more;
 }
 
+static enum broker_result scan_records(struct scan *s, int64_t since_ms, struct broker_ends *ends,
+                                       broker_scan_fn *each, void *opaque,
+                                       struct broker_error *ret_error)
+{
+    enum broker_result result = scan_start(s, since_ms, ends, ret_error);
+    bool *closed CLEANUP(memory_drop) = memory_new((size_t)s->count + 1, sizeof *closed);
+    bool more = true;
+    while (result == BROKER_OK && more && s->open > 0) {
+        int64_t deadline = ending_cap(s->r.deadline); /* a long scan hears of the end meanwhile */
+        rd_kafka_message_t *m = rd_kafka_consume_queue(s->queue, LOOK_AGAIN_MS);
+        if (!m && clock_mono_us() < deadline)
+            continue;
+        if (!m) {
+            result = failed(&s->r, RD_KAFKA_RESP_ERR__TIMED_OUT, "read", ret_error);
+            break;
+        }
+        if (m->err && m->err != RD_KAFKA_RESP_ERR__PARTITION_EOF)
+            result = failed(&s->r, m->err, "read", ret_error);
+        else
+            more = scan_message(s, m, closed, ends->next, each, opaque);
+        rd_kafka_message_destroy(m);
+    }
+    return result;
+}
+
 static enum broker_result read_since(struct broker *broker, const char *topic, int64_t since_ms,
                                      int timeout_ms, int stable_ms, struct broker_ends *ends,
                                      broker_scan_fn *each, void *opaque,
@@ -415,25 +446,21 @@ static enum broker_result read_since(struct broker *broker, const char *topic, i
     struct scan s CLEANUP(scan_close) = {0};
     enum broker_result result = reader_open(&s.r, broker, topic, timeout_ms, stable_ms, ret_error);
 
+    return result == BROKER_OK ? scan_records(&s, since_ms, ends, each, opaque, ret_error) : result;
+}
+
+enum broker_result broker_read_last(struct broker *broker, const char *topic, int64_t offsets,
+                                    int timeout_ms, broker_scan_fn *each, void *opaque,
+                                    bool *ret_more, struct broker_error *ret_error)
+{
+    struct broker_ends ends CLEANUP(broker_ends_clear) = {0};
+    struct scan s CLEANUP(scan_close) = {.last = offsets};
+    enum broker_result result =
+        reader_open(&s.r, broker, topic, timeout_ms, TRY_STABLE_MS, ret_error);
+
     if (result == BROKER_OK)
-        result = scan_start(&s, since_ms, ends, ret_error);
-    bool *closed CLEANUP(memory_drop) = memory_new((size_t)s.count + 1, sizeof *closed);
-    bool more = true;
-    while (result == BROKER_OK && more && s.open > 0) {
-        int64_t deadline = ending_cap(s.r.deadline); /* a long scan hears of the end meanwhile */
-        rd_kafka_message_t *m = rd_kafka_consume_queue(s.queue, LOOK_AGAIN_MS);
-        if (!m && clock_mono_us() < deadline)
-            continue;
-        if (!m) {
-            result = failed(&s.r, RD_KAFKA_RESP_ERR__TIMED_OUT, "read", ret_error);
-            break;
-        }
-        if (m->err && m->err != RD_KAFKA_RESP_ERR__PARTITION_EOF)
-            result = failed(&s.r, m->err, "read", ret_error);
-        else
-            more = scan_message(&s, m, closed, ends->next, each, opaque);
-        rd_kafka_message_destroy(m);
-    }
+        result = scan_records(&s, 0, &ends, each, opaque, ret_error);
+    *ret_more = s.skipped;
     return result;
 }
 

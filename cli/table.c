@@ -152,7 +152,7 @@ const struct command command_table[] = {
      "mistake an earlier run for the new one. Masks apply, and a viewer login gets null.",
      OPTIONS(OPTION_TENANT, OPTION_TIMEOUT),
      EXAMPLES_AND_JSON({"holdfast wait invoice-2041 --timeout 60 | jq .total", "use the output"})},
-    {"status", "", 0, 0, command_status, "show pods, backlog, lag, unknown operations and the gate",
+    {"status", "", 0, 0, command_status, "show what needs attention, and pods, backlog and lag",
      "With more than 1,000 open runs, a quick status does not count them by build, and its number\n"
      "of waiting runs may be a minute old.",
      OPTIONS({"quick", 0, NULL, "avoid reading every open run (default without --json)"},
@@ -166,7 +166,10 @@ const struct command command_table[] = {
     {"list", "", 0, 0, command_list, "list runs, newest first",
      "With --status failed or cancelled, the most recently ended come first. --json prints a run "
      "per line.",
-     OPTIONS(OPTIONS_FILTER, OPTION_LATEST,
+     OPTIONS(OPTIONS_FILTER, OPTION_LATEST, {"parent", 0, "RUN", "only the children of this run"},
+             {"no-children", 0, NULL, "leave out child tasks"},
+             {"executing", 0, NULL, "only runs that have been in one step for over five seconds"},
+             {"oldest-first", 0, NULL, "reverse the order"},
              {"limit", 'n', "N", "show at most N runs (default: 50)"}),
      EXAMPLES_AND_JSON({"holdfast list --status failed --ended-since 2h", "recent failures"},
                        {"holdfast list --label customer=acme --json", "one customer's runs"})},
@@ -188,7 +191,8 @@ const struct command command_table[] = {
      "Prints runs, leases, operations with their evidence, and refused writes, or the reason why\n"
      "the submission was rejected. A UUID is looked up as a run ID first. A viewer login sees no\n"
      "payloads.",
-     OPTIONS(OPTION_TENANT, {"input", 0, NULL, "also print the input; needs an operator login"}),
+     OPTIONS(OPTION_TENANT, {"input", 0, NULL, "also print the input; needs an operator login"},
+             {"all", 0, NULL, "print more than 20 children and 20 calls (default with --json)"}),
      EXAMPLES_AND_JSON(
          {"holdfast show invoice-2041", "every run of the task"},
          {"holdfast show 01890a5d-ac96-774b-bcce-b302099a8057 --json | jq '.runs[0].operations'",

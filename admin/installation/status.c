@@ -1,6 +1,7 @@
 // The state of the whole installation.
 #include "admin/query_int.h"
 
+#include "admin/installation/findings_int.h"
 #include "base/clock.h"
 #include "pool/ingest/ingest.h"
 #include "schemas/protect/seal_text.h"
@@ -33,20 +34,21 @@ static bool kafka_is_failing(const struct json_value *status)
     return false;
 }
 
-struct admin_reply admin_status(struct admin *a, bool quick)
+struct admin_reply admin_status(struct admin *a, bool quick, bool findings)
 {
-    struct admin_reply status =
-        admin_query(a, &query_status, quick ? value_with_true(a->arena, NULL, "quick") : NULL);
+    const struct json_value *query = quick ? value_with_true(a->arena, NULL, "quick") : NULL;
+    struct admin_reply status = admin_query(
+        a, &query_status, findings ? value_with_true(a->arena, query, "findings") : query);
     if (status.error != NULL)
         return status;
     if (clock_mono_us() >= a->lag_expires_us) {
         a->lag = kafka_is_failing(status.value) ? -1 : admin_ingest_lag(a);
         a->lag_expires_us = clock_deadline_us(LAG_CACHE_MS * CLOCK_MS);
     }
-    return admin_value_reply(a, OUTCOME_OK,
-                             a->lag < 0
-                                 ? value_with(a->arena, status.value, "lag", NULL)
-                                 : value_with_integer(a->arena, status.value, "lag", a->lag));
+    const struct json_value *value =
+        a->lag < 0 ? value_with(a->arena, status.value, "lag", NULL)
+                   : value_with_integer(a->arena, status.value, "lag", a->lag);
+    return admin_value_reply(a, OUTCOME_OK, findings ? status_with_findings(a, value) : value);
 }
 
 void admin_report_failed_start(struct admin *a, struct span worker_errors)

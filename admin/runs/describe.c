@@ -64,9 +64,9 @@ static struct admin_reply read_details(struct admin *a, const struct json_value 
 }
 
 struct admin_reply admin_describe(struct admin *a, struct span tenant, const char *task_or_run,
-                                  bool with_input)
+                                  bool with_input, int operations)
 {
-    struct admin_reply task = admin_show(a, tenant, task_or_run);
+    struct admin_reply task = admin_show(a, tenant, task_or_run, operations);
     if (task.outcome == OUTCOME_MISSING)
         return explain_missing(a, tenant, task_or_run, task);
     const struct json_value *stored = json_get(task.value, "runs");
@@ -97,6 +97,11 @@ struct admin_reply admin_describe(struct admin *a, struct span tenant, const cha
                 json_set(b, run, field.key, json_new_copy(b, field.value));
         if (json_bool(json_get(extra, "has_steps")))
             admin_put_steps(a, b, run, value_text(it.value, "run_id"), &step_bytes);
+        const struct json_value *reported = json_get(extra, "executing");
+        struct json_node *executing =
+            reported != NULL ? executing_report(b, json_seal(b, run), reported) : NULL;
+        if (executing != NULL)
+            json_put_node(b, run, "executing", executing);
         if (with_input)
             json_set(b, run, SPAN_LIT("input"),
                      visible_input(a, b, it.value, json_get(extra, "input")));

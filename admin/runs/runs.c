@@ -68,6 +68,10 @@ static bool check_filter(struct admin *a, const struct json_value *query)
         admin_fail(a, OUTCOME_INVALID, NULL, "group must be an ID from holdfast failures");
         return false;
     }
+    if (json_get(query, "parent") != NULL && !uuid_parse(value_text(query, "parent"), &id)) {
+        admin_fail(a, OUTCOME_INVALID, NULL, "parent must be a run ID, which is a UUID");
+        return false;
+    }
     for (struct json_iter it = json_iter(json_get(query, "run")); json_next(&it);)
         if (!uuid_parse(json_text(it.value), &id)) {
             admin_fail(a, OUTCOME_INVALID, NULL, "run must be a run ID, which is a UUID");

@@ -64,15 +64,25 @@ static bool has_story(const struct story_row *rows, size_t n)
     return n > 0 && !span_is_null(rows[0].story.text);
 }
 
+static bool call_story(struct admin *a, const struct story_in *in, struct story_row **rows,
+                       size_t *n)
+{
+    if (in->operations > 0 && admin_call(a, &read_short_story, in, NULL, a->arena, rows, n))
+        return true;
+    if (in->operations > 0 && a->failure.outcome != OUTCOME_DB_DRIFT) // as before a migration
+        return false;
+    return admin_call(a, &read_story, in, NULL, a->arena, rows, n);
+}
+
 // Tries a UUID as a run first, then as a task; in->run.is_null tells which was found.
 static bool find_story(struct admin *a, struct story_in *in, struct story_row **rows, size_t *n)
 {
-    if (!admin_call(a, &read_story, in, NULL, a->arena, rows, n))
+    if (!call_story(a, in, rows, n))
         return false;
     if (has_story(*rows, *n) || in->run.is_null)
         return true;
     in->run.is_null = true;
-    bool ok = admin_call(a, &read_story, in, NULL, a->arena, rows, n);
+    bool ok = call_story(a, in, rows, n);
     in->run.is_null = ok && has_story(*rows, *n);
     return ok;
 }
@@ -88,9 +98,10 @@ bool admin_is_run(struct admin *a, struct span tenant, const char *id, bool *ret
     return ok;
 }
 
-struct admin_reply admin_show(struct admin *a, struct span tenant, const char *task_or_run)
+struct admin_reply admin_show(struct admin *a, struct span tenant, const char *task_or_run,
+                              int operations)
 {
-    struct story_in in = {.tenant = tenant, .task = span_of(task_or_run)};
+    struct story_in in = {.tenant = tenant, .task = span_of(task_or_run), .operations = operations};
     in.run.is_null = !uuid_parse(in.task, &in.run.v);
     struct story_row *rows;
     size_t n;

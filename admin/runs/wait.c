@@ -102,7 +102,7 @@ struct admin_reply admin_submit_confirmed(struct admin *a, struct span record, c
 static struct admin_reply run_result(struct admin *a, const char *run_id)
 {
     static const char *const fields[] = {"run_id", "status", "output", "failure", "waiting"};
-    struct admin_reply task = admin_describe(a, SPAN_NULL, run_id, false);
+    struct admin_reply task = admin_describe(a, SPAN_NULL, run_id, false, 0);
     if (task.error != NULL)
         return task;
     if (task.value == NULL)

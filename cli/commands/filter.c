@@ -45,6 +45,7 @@ const struct json_value *filter_read(const struct invocation *inv, struct admin 
         {"group", "group", false},   {"tool", "tool", false},
         {"build", "build", false},   {"label", "label", true},
         {"run", "run", true},        {"key", "key", false},
+        {"parent", "parent", false},
     };
     struct json_builder *b = json_builder_new(a->arena);
     struct json_node *node = json_new_object(b);
@@ -60,6 +61,12 @@ const struct json_value *filter_read(const struct invocation *inv, struct admin 
         json_put_bool(b, node, "latest", true);
     if (invocation_flag(inv, "failing"))
         json_put_bool(b, node, "failing", true);
+    if (invocation_flag(inv, "executing"))
+        json_put_bool(b, node, "executing", true);
+    if (invocation_flag(inv, "no-children"))
+        json_put_bool(b, node, "children", false);
+    if (invocation_flag(inv, "oldest-first"))
+        json_put_text(b, node, "order", SPAN_LIT("oldest"));
     if (invocation_flag(inv, "stopped"))
         json_put_bool(b, node, "stopped", true);
     if (invocation_flag(inv, "rolled-back"))

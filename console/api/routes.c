@@ -56,18 +56,25 @@ static struct admin_reply get_session(struct api_call *c)
 
 static struct admin_reply get_status(struct api_call *c)
 {
-    return admin_status(c->admin, json_bool(json_get(c->params, "quick")));
+    return admin_status(c->admin, json_bool(json_get(c->params, "quick")),
+                        json_bool(json_get(c->params, "findings")));
+}
+
+static int max_operations(const struct api_call *c)
+{
+    return (int)json_number(json_get(c->params, "max_operations"));
 }
 
 static struct admin_reply get_run(struct api_call *c)
 {
-    return admin_describe(c->admin, SPAN_NULL, value_text(c->params, "run_id").p, true);
+    return admin_describe(c->admin, SPAN_NULL, value_text(c->params, "run_id").p, true,
+                          max_operations(c));
 }
 
 static struct admin_reply get_task(struct api_call *c)
 {
     return admin_describe(c->admin, value_text(c->params, "tenant"),
-                          value_text(c->params, "task_id").p, true);
+                          value_text(c->params, "task_id").p, true, max_operations(c));
 }
 
 static struct admin_reply list_steps(struct api_call *c)

@@ -60,6 +60,13 @@ static const struct db_param task_params[] = {
 };
 static const struct db_column task_columns[] = {DB_COLUMN(struct story_row, story)};
 const struct db_call read_story = DB_CALL("story", task_params, task_columns, DB_READ);
+static const struct db_param short_params[] = {
+    DB_SCALAR(struct story_in, tenant),
+    DB_SCALAR(struct story_in, task),
+    DB_SCALAR(struct story_in, run),
+    DB_SCALAR(struct story_in, operations),
+};
+const struct db_call read_short_story = DB_CALL("story", short_params, task_columns, DB_READ);
 
 #define PAUSE(kind)                                                                                \
     DB_SCALAR_AS(kind, struct pause_in, name), DB_SCALAR(struct pause_in, paused),                 \
@@ -99,6 +106,6 @@ static const struct db_column problem_columns[] = {
 const struct db_call call_problems = DB_CALL_BARE("workflow_problems", problem_columns, DB_READ);
 
 const struct db_call *const op_calls[] = {&op_story,   &op_resolve,   &op_cancel,     &op_raise,
-                                          &read_story, &call_stats,   &call_handlers, &op_list,
+                                          &read_story, &read_short_story, &call_stats,   &call_handlers, &op_list,
                                           &op_undos,   &op_close_undo, &call_problems, &op_not_sent};
 const size_t op_call_n = COUNT_OF(op_calls);

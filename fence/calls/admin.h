@@ -55,11 +55,12 @@ extern const size_t op_call_n;
 struct story_in {
     struct span tenant, task;
     struct uuid_opt run;
+    int32_t operations; // for read_short_story: the most children, and the most calls, of a run
 };
 struct story_row {
     struct json_span story; // NULL: there is no such task or run
 };
-extern const struct db_call read_story;
+extern const struct db_call read_story, read_short_story;
 
 struct pause_in {
     struct span name;

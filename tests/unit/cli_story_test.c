@@ -60,6 +60,42 @@ static void everything_that_matters_is_told(void **state)
     assert_null(memchr(t.p, 0x1b, t.n));
 }
 
+static void a_long_step_and_a_wide_run_are_summarized(void **state)
+{
+    (void)state;
+    static const char json[] =
+        "{\"now\":\"2030-01-31T08:04:10+00:00\",\"runs\":[{\"run_id\":\"r\",\"status\":\"running\","
+        "\"checkpoint\":{\"$progress\":{\"$task\":3},\"$progress_of\":\"r\"},"
+        "\"executing\":{\"since\":\"2030-01-31T08:00:00+00:00\",\"worker\":\"app:7\",\"pod\":\"p1\","
+        "\"steps\":[{\"description\":\"step load\",\"attempt\":2,"
+        "\"since\":\"2030-01-31T08:00:00+00:00\"}]},"
+        "\"operation_counts\":{\"children\":{\"succeeded\":299,\"failed_final\":1},\"calls\":{}},"
+        "\"operations\":[{\"step_id\":\"good\",\"tool_name\":\"holdfast.task\",\"status\":\"succeeded\"},"
+        "{\"step_id\":\"bad\",\"tool_name\":\"holdfast.task\",\"status\":\"failed_final\","
+        "\"result\":{\"detail\":\"not a JPEG\"}}]}]}";
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
+    const struct json_value *story;
+    struct json_error error;
+    assert_true(json_parse(span_of(json), NULL, arena, &story, &error));
+    struct text t CLEANUP(text_free) = TEXT_EMPTY;
+    story_text(story, arena, &t);
+    static const char *const in_order[] = {
+        "executing  on worker app:7 of pod p1\n",
+        "step load, attempt 2, for 4 min\n",
+        "progress   3\n",
+        "children   300: 1 failed, 299 succeeded\n",
+        "holdfast list --parent r\n",
+        "bad (version",
+        "cause: not a JPEG\n",
+        "good (version",
+    };
+    const char *rest = t.p;
+    for (size_t i = 0; rest != NULL && i < COUNT_OF(in_order); i++)
+        if ((rest = strstr(rest, in_order[i])) == NULL)
+            fail_msg("\"%s\" is missing or misplaced in:\n%s", in_order[i], t.p);
+    assert_null(strstr(t.p, "$progress"));
+}
+
 static void a_story_without_anything_is_no_crash(void **state)
 {
     (void)state;
@@ -76,6 +112,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(everything_that_matters_is_told),
+        cmocka_unit_test(a_long_step_and_a_wide_run_are_summarized),
         cmocka_unit_test(a_story_without_anything_is_no_crash),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

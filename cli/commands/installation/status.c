@@ -2,7 +2,7 @@
 #include "admin/queries.h"
 #include "cli/commands.h"
 #include "cli/commands/installation/figures.h"
-#include "cli/commands/runs/failures.h"
+#include "cli/commands/installation/findings_text.h"
 #include "cli/session.h"
 
 static void print_pause(const struct json_value *row)
@@ -17,10 +17,7 @@ static void print_pause(const struct json_value *row)
 
 static void print_pods(const struct json_value *pods)
 {
-    if (json_count(pods) == 0)
-        puts("\nNo pod is running; start one with holdfast run.\n"
-             "If a pod does not start, read its log or run holdfast doctor.");
-    else
+    if (json_count(pods) > 0)
         printf("\n%-24s %8s %8s  BUSY/SLOTS\n", "POD", "VERSION", "RUNNING");
     for (struct json_iter pod = json_iter(pods); json_next(&pod);) {
         printf("%-24s %8s %8lld", field_text(pod.value, "name"), field_text(pod.value, "version"),
@@ -36,7 +33,7 @@ static void print_handlers(const struct json_value *handlers)
 {
     for (struct json_iter h = json_iter(handlers); json_next(&h);) {
         if (h.index == 0)
-            printf("\n%-24s %8s %8s %8s %8s\n", "HANDLER", "READY", "RUNNING", "SLOTS", "OLDEST");
+            printf("\n%-24s %8s %8s %8s %8s\n", "HANDLER", "QUEUED", "RUNNING", "SLOTS", "OLDEST");
         printf("%-24s %8lld %8lld %8lld %7.0fs%s", field_text(h.value, "name"),
                field_integer(h.value, "ready"), field_integer(h.value, "running"),
                field_integer(h.value, "slots"), json_number(json_get(h.value, "oldest_seconds")),
@@ -123,21 +120,6 @@ static void print_workers(const struct json_value *workers)
         printf(" %5lld %5lld  %s%s%s on %s\n", field_integer(w.value, "runs"),
                field_integer(w.value, "calls"), process, *process != '\0' ? ", " : "",
                field_text(w.value, "state"), field_text(w.value, "pod"));
-        for (struct json_iter task = json_iter(json_get(w.value, "stuck")); json_next(&task);)
-            printf("  STUCK: the code of task %.*s does not stop; restart this worker\n",
-                   SPAN_ARG(json_text(task.value)));
-    }
-}
-
-static void print_workers_down(const struct json_value *workers)
-{
-    for (struct json_iter w = json_iter(workers); json_next(&w);) {
-        printf("\nAPPLICATION DOWN on every pod: %s\n", field_text(w.value, "detail"));
-        for (const char *line = field_text(w.value, "output"); *line != '\0';) {
-            size_t n = strcspn(line, "\n");
-            printf("  | %.*s\n", (int)n, line);
-            line += n + (line[n] != '\0');
-        }
     }
 }
 
@@ -145,50 +127,18 @@ static void print_status(const struct admin_reply *reply)
 {
     const struct json_value *s = reply->value, *gate = json_get(s, "gate"),
                             *runs = json_get(s, "runs");
+    print_findings(json_get(s, "findings"), field_text(s, "now"));
     printf("Failover gate       %s", json_bool(json_get(gate, "open")) ? "open" : "CLOSED: ");
     print_safely(stdout, field_text(gate, "reason"));
-    if (json_bool(json_get(s, "has_losses")))
-        printf("\nLost writes         some are not restored; see holdfast failover recover");
-    printf("\nRuns                %lld ready, %lld running, %lld waiting\n",
+    printf("\nRuns                %lld queued, %lld running, %lld waiting\n",
            field_integer(runs, "ready"), field_integer(runs, "running"),
            field_integer(runs, "waiting"));
-    if (field_integer(s, "failing") > 0)
-        printf("Failing work        %lld; see holdfast failures\n", field_integer(s, "failing"));
-    if (field_integer(s, "key_backlog") > 0)
-        printf("Behind keys         %lld; see holdfast queues\n", field_integer(s, "key_backlog"));
-    if (field_integer(s, "stopped_keys") > 0)
-        printf("Stopped keys        %lld; see holdfast list --stopped\n",
-               field_integer(s, "stopped_keys"));
     if (json_is(json_get(s, "lag"), JSON_NUMBER))
         printf("Kafka lag           %lld\n", field_integer(s, "lag"));
     else
-        puts("Kafka lag           not known; see holdfast doctor");
+        puts("Kafka lag           not known");
     printf("Unpublished events  %lld\n", field_integer(s, "unpublished_events"));
-    long long unknown = field_integer(s, "unknown_operations");
-    printf("Unknown operations  %lld%s\n", unknown, unknown > 0 ? "; see holdfast op list" : "");
-    if (field_integer(s, "pending_approvals") > 0)
-        printf("Pending approvals   %lld; see holdfast approval list\n",
-               field_integer(s, "pending_approvals"));
-    const struct json_value *vacuum = json_get(s, "vacuum");
-    if (json_bool(json_get(vacuum, "held_back")))
-        printf("Vacuum              held back for %lld transactions by %s; %lld s, "
-               "%lld dead rows\n",
-               field_integer(vacuum, "transactions"), field_text(vacuum, "holder"),
-               field_integer(vacuum, "seconds"), field_integer(vacuum, "dead_rows"));
-    for (struct json_iter q = json_iter(json_get(s, "throttled")); json_next(&q);)
-        printf("Throttled           %s\n", field_text(q.value, "message"));
-    for (struct json_iter o = json_iter(json_get(s, "outages")); json_next(&o);)
-        printf("\nOUTAGE: %s\n  last error: %s\n", field_text(o.value, "message"),
-               field_text(o.value, "detail"));
-    for (struct json_iter t = json_iter(json_get(s, "paused_tenants")); json_next(&t);) {
-        printf("Tenant              %s", field_text(t.value, "name"));
-        print_pause(t.value);
-        putchar('\n');
-    }
-    for (struct json_iter u = json_iter(json_get(s, "undeclared")); json_next(&u);)
-        printf("UNUSED SETTING      %.*s\n", SPAN_ARG(json_text(u.value)));
-    print_overdue(json_get(s, "overdue"));
-    print_workers_down(json_get(s, "workers_down"));
+    printf("Unknown operations  %lld\n", field_integer(s, "unknown_operations"));
     print_pods(json_get(s, "pods"));
     print_workers(json_get(s, "workers"));
     print_builds(s);
@@ -206,5 +156,6 @@ int command_status(struct invocation *inv)
     // Scripts decide from the JSON whether a build can stop, so it is exact by default.
     bool quick = !invocation_flag(inv, "exact") &&
                  (invocation_flag(inv, "quick") || !invocation_flag(inv, "json"));
-    return session_finish(inv, admin_status(&a, quick), print_status);
+    return session_finish(inv, admin_status(&a, quick, !invocation_flag(inv, "json")),
+                          print_status);
 }

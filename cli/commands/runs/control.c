@@ -95,7 +95,7 @@ static void print_cancel_preview(const struct admin_reply *r)
 static void note_other_signal(struct admin *a, const char *run_id, const char *signal_id,
                               const char *name)
 {
-    struct admin_reply task = admin_show(a, SPAN_NULL, run_id);
+    struct admin_reply task = admin_show(a, SPAN_NULL, run_id, 0);
     for (struct json_iter it = json_iter(json_get(task.value, "signals")); json_next(&it);)
         if (span_eq_text(value_text(it.value, "signal_id"), signal_id) &&
             !span_is_null(value_text(it.value, "consumed_by")))

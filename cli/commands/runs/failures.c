@@ -83,7 +83,7 @@ static void print_section(const struct section *s, const struct json_value *fail
     }
 }
 
-void print_overdue(const struct json_value *plugins)
+static void print_overdue(const struct json_value *plugins)
 {
     for (struct json_iter it = json_iter(plugins); json_next(&it);)
         printf("\nOVERDUE: %s\n  %s\n", field_text(it.value, "message"),

@@ -13,7 +13,4 @@ void print_error(FILE *out, const struct json_value *error);
 // keeps the groups that it has printed.
 void print_new_errors(void *opaque, const struct json_value *failing, struct span note);
 
-// Prints the list "overdue" of a status to standard output.
-void print_overdue(const struct json_value *plugins);
-
 #endif

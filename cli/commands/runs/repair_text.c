@@ -150,17 +150,33 @@ static void add_left_over(struct text *t, const struct json_value *run)
         text_add_str(t, "    and more\n");
 }
 
+// A shortened list: counts, and the failed attempts first.
+static void add_latest_steps(struct text *t, const struct json_value *run, struct arena *arena)
+{
+    struct json_builder *b = json_builder_new(arena);
+    struct json_node *failed = json_new_array(b), *succeeded = json_new_array(b);
+    for (struct json_iter it = json_iter(json_get(run, "steps")); json_next(&it);)
+        json_push(b, is(it.value, "status", "succeeded") ? succeeded : failed,
+                  json_new_copy(b, it.value));
+    const struct json_value *first = json_seal(b, failed), *second = json_seal(b, succeeded);
+    text_addf(t, "  %-10s only the latest: %zu failed, %zu succeeded; see holdfast steps %s\n",
+              "steps", json_count(first), json_count(second), field_text(run, "run_id"));
+    steps_text(first, false, arena, t);
+    steps_text(second, false, arena, t);
+}
+
 void repairs_text(const struct json_value *run, struct arena *arena, struct text *t)
 {
     const struct json_value *steps = json_get(run, "steps");
+    bool shortened = json_bool(json_get(run, "steps_truncated"));
     if (*field_text(run, "steps_error") != '\0')
         text_addf(t, "  %-10s incomplete: %s\n", "steps", field_text(run, "steps_error"));
-    else if (json_bool(json_get(run, "steps_truncated")))
-        text_addf(t, "  %-10s only the latest; see holdfast steps %s\n", "steps",
-                  field_text(run, "run_id"));
-    else if (json_count(steps) > 0)
+    else if (json_count(steps) > 0 && !shortened)
         text_add_str(t, "  steps\n");
-    steps_text(steps, false, arena, t);
+    if (shortened)
+        add_latest_steps(t, run, arena);
+    else
+        steps_text(steps, false, arena, t);
     if (json_is(json_get(run, "rollback"), JSON_OBJECT))
         add_rollback(t, json_get(run, "rollback"));
     add_left_over(t, run);

@@ -9,6 +9,7 @@
 #include "cli/commands/pager.h"
 #include "cli/commands/runs/failures.h"
 #include "cli/commands/runs/retry_options.h"
+#include "cli/commands/runs/run_state.h"
 
 enum { BULK_CHUNK = 200, ID_LENGTH = UUID_TEXT_SIZE - 1 };
 
@@ -29,11 +30,13 @@ static void print_run(const struct invocation *inv, const struct json_value *run
         printf("%-19s  %-36s  %-9s  %-16s  %-10s  TASK\n", "CREATED (UTC)", "RUN", "STATUS",
                "HANDLER", "TENANT");
     printf("%.19s  %s  %-9s  %-16s  %-10s  ", field_text(run, "created_at"),
-           field_text(run, "run_id"), field_text(run, "status"), field_text(run, "handler"),
+           field_text(run, "run_id"), run_state(run), field_text(run, "handler"),
            field_text(run, "tenant_id"));
     print_safely(stdout, field_text(run, "task_id"));
     if (!json_bool(json_get(run, "is_last")))
         (void)fputs("  (has a newer run)", stdout);
+    if (json_get(run, "executing") != NULL)
+        printf("  (in one step since %.19s)", field_text(json_get(run, "executing"), "since"));
     if (*field_text(run, "stop") != '\0')
         printf("  (%s)",
                span_eq_text(value_text(run, "stop"), "stopped") ? "stops its key" : "skipped");

@@ -4,14 +4,18 @@
 #include "cli/commands/runs/story_text.h"
 #include "cli/session.h"
 
+enum { OPERATIONS_SHOWN = 20 };
+
 int command_show(struct invocation *inv)
 {
     struct admin a CLEANUP(admin_close) = {0};
     if (!session_begin(inv, CONFIG_NEEDS_POSTGRES, &a))
         return EXIT_CANNOT_RUN;
     a.any_server = true;
-    struct admin_reply reply = admin_describe(&a, span_of(invocation_value(inv, "tenant")),
-                                              invocation_argument(inv, 0), invocation_flag(inv, "input"));
+    bool all = invocation_flag(inv, "all") || invocation_flag(inv, "json");
+    struct admin_reply reply =
+        admin_describe(&a, span_of(invocation_value(inv, "tenant")), invocation_argument(inv, 0),
+                       invocation_flag(inv, "input"), all ? 0 : OPERATIONS_SHOWN);
     if (reply.error != NULL || invocation_flag(inv, "json"))
         return session_finish(inv, reply, NULL);
     if (reply.value == NULL) {

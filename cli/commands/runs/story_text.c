@@ -2,10 +2,13 @@
 #include "cli/commands/runs/story_text.h"
 
 #include <stdio.h>
+#include <string.h>
 
 #include "base/outcome.h"
 #include "cli/commands/runs/repair_text.h"
+#include "cli/commands/runs/run_state.h"
 #include "config/config.h"
+#include "schemas/messages/failure_group.h"
 #include "schemas/messages/message.h"
 
 enum { TIME_SHOWN = 23 }; // "2026-12-01T06:51:21.820" of the server's rendering
@@ -174,39 +177,95 @@ static void add_cause(struct text *t, const struct json_value *operation)
     text_add_char(t, '\n');
 }
 
+static bool is_child(const struct json_value *operation)
+{
+    return span_eq_text(text_of(operation, "tool_name"), "holdfast.task");
+}
+
+// A child has the states of a run.
+static const char *state_of(const char *status, bool of_child)
+{
+    return !of_child                             ? status
+           : strcmp(status, "failed_final") == 0 ? "failed"
+           : strcmp(status, "dispatching") == 0  ? "running"
+           : strcmp(status, "prepared") == 0     ? "queued"
+                                                 : status;
+}
+
+static void add_operation(struct text *t, const struct json_value *o, struct arena *arena)
+{
+    long long sent = number_of(o, "attempts") - number_of(o, "attempts_not_sent");
+    text_addf(t, "    %.*s (version %lld), tool %.*s: %s", SPAN_ARG(text_of(o, "step_id")),
+              number_of(o, "effect_version"), SPAN_ARG(text_of(o, "tool_name")),
+              state_of(text_of(o, "status").p, is_child(o)));
+    if (has(o, "approval"))
+        text_addf(t, ", approval %s", text_of(o, "approval").p);
+    if (has(o, "adopted_from"))
+        text_addf(t, ", result reused from %.*s", SPAN_ARG(text_of(o, "adopted_from")));
+    else if (span_eq_text(text_of(o, "tool_name"), "holdfast.undo"))
+        text_add_str(t, ", which means that the undo is registered");
+    else if (sent == 0)
+        text_add_str(t, ", never sent");
+    else
+        text_addf(t, ", %ssent %lld time%s",
+                  sent == 1 && span_eq_text(text_of(o, "status"), "succeeded") ? "" : "may have been ",
+                  sent, sent == 1 ? "" : "s");
+    if (has(o, "remote_id")) {
+        text_add_str(t, ", remote id ");
+        add_text(t, text_of(o, "remote_id"));
+    }
+    text_addf(t, "\n      id %.*s, capability %.*s\n", SPAN_ARG(text_of(o, "operation_id")),
+              SPAN_ARG(text_of(o, "capability")));
+    if (span_eq_text(text_of(o, "status"), "unknown"))
+        add_cause(t, o);
+    if (is_child(o) && span_eq_text(text_of(o, "status"), "failed_final") && has(o, "result")) {
+        text_add_str(t, "      cause: ");
+        const struct json_value *error = failure_summary_of(json_get(o, "result"), arena);
+        add_text(t, text_of(error, text_of(error, "message").n > 0 ? "message" : "reason"));
+        text_add_char(t, '\n');
+    }
+    add_evidence(t, o, arena);
+}
+
+static const char *const statuses_by_urgency[] = {"unknown",  "failed_final", "dispatching",
+                                                  "prepared", "cancelled",    "succeeded"};
+
+// If the children or the calls are shortened, counts them and returns true.
+static bool add_counts(struct text *t, const struct json_value *run, bool children)
+{
+    const char *list = children ? "children" : "calls";
+    const struct json_value *counts = json_get(json_get(run, "operation_counts"), list);
+    long long total = 0, shown = 0;
+    for (struct json_iter it = json_iter(counts); json_next(&it);)
+        total += (long long)json_number(it.value);
+    for (struct json_iter it = json_iter(json_get(run, "operations")); json_next(&it);)
+        shown += is_child(it.value) == children;
+    if (shown >= total)
+        return false;
+    text_addf(t, "  %-10s %lld", list, total);
+    const char *separator = ":";
+    for (size_t i = 0; i < COUNT_OF(statuses_by_urgency); i++)
+        if (has(counts, statuses_by_urgency[i])) {
+            text_addf(t, "%s %lld %s", separator, number_of(counts, statuses_by_urgency[i]),
+                      state_of(statuses_by_urgency[i], children));
+            separator = ",";
+        }
+    text_addf(t, "\n  %-10s %lld are shown; for all, use holdfast %s %s\n", "", shown,
+              children ? "list --parent" : "show --all", text_of(run, "run_id").p);
+    return true;
+}
+
 static void add_operations(struct text *t, const struct json_value *run, struct arena *arena)
 {
-    struct json_iter it = json_iter(json_get(run, "operations"));
-    if (json_count(json_get(run, "operations")) > 0)
-        text_add_str(t, "  operations\n");
-    while (json_next(&it)) {
-        const struct json_value *o = it.value;
-        long long sent = number_of(o, "attempts") - number_of(o, "attempts_not_sent");
-        text_addf(t, "    %.*s (version %lld), tool %.*s: %.*s", SPAN_ARG(text_of(o, "step_id")),
-                  number_of(o, "effect_version"), SPAN_ARG(text_of(o, "tool_name")),
-                  SPAN_ARG(text_of(o, "status")));
-        if (has(o, "approval"))
-            text_addf(t, ", approval %s", text_of(o, "approval").p);
-        if (has(o, "adopted_from"))
-            text_addf(t, ", result reused from %.*s", SPAN_ARG(text_of(o, "adopted_from")));
-        else if (span_eq_text(text_of(o, "tool_name"), "holdfast.undo"))
-            text_add_str(t, ", which means that the undo is registered");
-        else if (sent == 0)
-            text_add_str(t, ", never sent");
-        else
-            text_addf(t, ", %ssent %lld time%s",
-                      sent == 1 && span_eq_text(text_of(o, "status"), "succeeded") ? "" : "may have been ",
-                      sent, sent == 1 ? "" : "s");
-        if (has(o, "remote_id")) {
-            text_add_str(t, ", remote id ");
-            add_text(t, text_of(o, "remote_id"));
-        }
-        text_addf(t, "\n      id %.*s, capability %.*s\n", SPAN_ARG(text_of(o, "operation_id")),
-                  SPAN_ARG(text_of(o, "capability")));
-        if (span_eq_text(text_of(o, "status"), "unknown"))
-            add_cause(t, o);
-        add_evidence(t, o, arena);
-    }
+    const struct json_value *operations = json_get(run, "operations");
+    bool shortened = add_counts(t, run, true);
+    shortened |= add_counts(t, run, false);
+    if (json_count(operations) > 0)
+        text_addf(t, "  operations%s\n", shortened ? ", failed and open ones first" : "");
+    for (size_t i = 0; i < (shortened ? COUNT_OF(statuses_by_urgency) : 1); i++)
+        for (struct json_iter it = json_iter(operations); json_next(&it);)
+            if (!shortened || span_eq_text(text_of(it.value, "status"), statuses_by_urgency[i]))
+                add_operation(t, it.value, arena);
 }
 
 static void add_refusals(struct text *t, const struct json_value *run)
@@ -273,11 +332,49 @@ static void add_stop(struct text *t, const struct json_value *run)
                   number_of(key, "failed"));
 }
 
-static void add_run(struct text *t, const struct json_value *run, struct arena *arena)
+static void add_executing(struct text *t, const struct json_value *executing, struct span now,
+                          struct arena *arena)
 {
-    text_addf(t, "\nrun %.*s: %.*s, epoch %lld, revision %lld\n", SPAN_ARG(text_of(run, "run_id")),
-              SPAN_ARG(text_of(run, "status")), number_of(run, "epoch"),
-              number_of(run, "revision"));
+    if (executing == NULL)
+        return;
+    text_addf(t, "  %-10s on worker ", "executing");
+    add_text(t, text_of(executing, "worker"));
+    text_add_str(t, " of pod ");
+    add_text(t, text_of(executing, "pod"));
+    for (struct json_iter it = json_iter(json_get(executing, "steps")); json_next(&it);) {
+        text_addf(t, "\n  %-10s ", "");
+        add_text(t, text_of(it.value, "description"));
+        text_addf(t, ", attempt %lld, for %s", number_of(it.value, "attempt"),
+                  age_text(text_of(it.value, "since"), now, arena));
+    }
+    text_add_char(t, '\n');
+}
+
+// Prints saved progress by itself, and the rest of the checkpoint without it.
+static void add_checkpoint(struct text *t, const struct json_value *checkpoint, struct arena *arena)
+{
+    const struct json_value *progress = json_get(checkpoint, "$progress");
+    for (struct json_iter it = json_iter(progress); json_next(&it);) {
+        text_addf(t, "  %-10s ", it.index == 0 ? "progress" : "");
+        if (!span_eq_text(it.key, "$task")) {
+            add_text(t, it.key);
+            text_add_str(t, ": ");
+        }
+        text_addf(t, "%s\n", json_write(it.value, arena).p);
+    }
+    struct json_builder *b = json_builder_new(arena);
+    struct json_node *rest = json_new_object(b);
+    for (struct json_iter it = json_iter(checkpoint); progress != NULL && json_next(&it);)
+        if (!span_eq_text(it.key, "$progress") && !span_eq_text(it.key, "$progress_of"))
+            json_put(b, rest, it.key, json_new_copy(b, it.value));
+    add_json(t, "checkpoint", progress != NULL ? json_seal(b, rest) : checkpoint, arena);
+}
+
+static void add_run(struct text *t, const struct json_value *run, struct span now,
+                    struct arena *arena)
+{
+    text_addf(t, "\nrun %.*s: %s, epoch %lld, revision %lld\n", SPAN_ARG(text_of(run, "run_id")),
+              run_state(run), number_of(run, "epoch"), number_of(run, "revision"));
     text_addf(t, "  %-10s %.*s", "handler", SPAN_ARG(text_of(run, "handler")));
     text_addf(t, ", failures %lld", number_of(run, "failures"));
     if (number_of(run, "max_attempts") != CONFIG_NO_ATTEMPT_LIMIT)
@@ -301,6 +398,7 @@ static void add_run(struct text *t, const struct json_value *run, struct arena *
                      "or store large results elsewhere\n", "warning");
     if (!span_eq_text(text_of(run, "condition"), "ended"))
         add_condition(t, run);
+    add_executing(t, json_get(run, "executing"), now, arena);
     add_stop(t, run);
     if (has(run, "parent"))
         text_addf(t, "  %-10s task %s\n", "parent", text_of(json_get(run, "parent"), "task_id").p);
@@ -314,7 +412,7 @@ static void add_run(struct text *t, const struct json_value *run, struct arena *
         add_text(t, it.key);
         text_addf(t, ", attempts %.0f\n", json_number(it.value));
     }
-    add_json(t, "checkpoint", json_get(run, "checkpoint"), arena);
+    add_checkpoint(t, json_get(run, "checkpoint"), arena);
     add_history(t, run, arena);
     add_builds(t, run);
     repairs_text(run, arena, t);
@@ -397,7 +495,7 @@ void story_text(const struct json_value *story, struct arena *arena, struct text
     add_mailbox(t, json_get(story, "mailbox"));
     struct json_iter it = json_iter(json_get(story, "runs"));
     while (json_next(&it))
-        add_run(t, it.value, arena);
+        add_run(t, it.value, text_of(story, "now"), arena);
     add_signals(t, story, arena);
     add_requests(t, story);
 }

@@ -89,6 +89,30 @@ def test_following_the_advice_of_show_unblocks_a_run(stack):
     stack.cli("wait", "approval", "-t", "acme")
 
 
+def test_status_and_the_api_have_the_same_findings(stack):
+    error = {"decision": "fail", "failure": {"reason": "exception", "detail": "KeyError: 'email'"}}
+    stack.submit("flagged", {"decide": error | {"retry_after_ms": 3_600_000, "retry": True}}, max_attempts=5)
+    stack.submit("flagged-too", {"decide": error})
+    stack.call("submitTask", body={"task_id": "rejected", "handler": "absent", "input": {}}, expect=(202, 400))
+
+    def flagged():
+        found = stack.call("getStatus", findings="true")["findings"]
+        ours = [f for f in found if "KeyError" in f.get("cause", "") or f["kind"] == "dead_letters"]
+        return len(ours) == 3 and ours
+
+    failing, failed, letters = wait_until(flagged, 60, "the findings", every=1)
+    assert [f["kind"] for f in (failing, failed, letters)] == ["failing_runs", "failed_runs", "dead_letters"]
+    assert failing["handlers"] == failed["handlers"] == ["job"] and "absent" in letters["cause"]
+    assert [run["task_id"] for run in stack.pages("listRuns", group=failing["group"])] == ["flagged"]
+    text = stack.cli("status").stdout
+    for finding in failing, failed, letters:
+        assert finding["message"] in text and finding["cause"] in text and finding["since"][11:19] in text
+    assert "KeyError" not in json.dumps(stack.call("getStatus", findings="true", token=VIEWER))
+    assert "findings" not in stack.lines("status")[0]
+    assert " failing " in stack.cli("list", "--task", "flagged").stdout
+    stack.call("cancelTask", "flagged")
+
+
 def test_actions_record_who_and_why(stack):
     stack.submit("steered", WAIT, tenant_id="acme", by="somebody-else")
     run = stack.await_run("steered", "signal", "acme")["run_id"]

@@ -62,7 +62,7 @@ def test_status_has_the_last_error_until_the_application_is_back(shop):
     assert [h["name"] for h in stack.call("getStatus")["handlers"] if h["down"]] == ["lost", "order"]
     assert stack.call("getStatus", token=VIEWER)["workers_down"][0]["output"] is None
     text = stack.cli("status").stdout
-    assert "APPLICATION DOWN" in text and "| AssertionError: the settings are wrong" in text
+    assert "Application shop is down on every pod." in text and "| AssertionError: the settings are wrong" in text
 
     (folder / "broken").unlink()
     wait_until(lambda: not stack.call("getStatus")["workers_down"], 60, "the recovery")

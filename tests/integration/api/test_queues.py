@@ -36,7 +36,7 @@ def test_a_paused_tenant_waits_for_its_resume(console):
     console.cli("tenant", "pause", "acme", "-r", "flood", "--by", "oncall")
     pay(console, "during", "b", "acme")
     assert console.await_run("during", "paused", "acme")["status"] == "pending"
-    assert "acme  paused by oncall: flood" in console.cli("status").stdout
+    assert "tenant acme is paused. cause paused by oncall: flood" in " ".join(console.cli("status").stdout.split())
     assert "during  (tenant paused)" in console.cli("queues").stdout
     pay(console, "beside", "b")
     console.await_run("beside", "succeeded")

@@ -36,7 +36,7 @@ def test_a_stopped_key_is_reported_until_it_is_skipped(console):
     assert '"account"' in shown
     assert "stops its key; waiting runs: 1" in shown and f"retry {run}" in shown and f"skip {run}" in shown
     assert "a-2  (stops the key" in console.cli("queues").stdout
-    assert "Stopped keys        1" in console.cli("status").stdout
+    assert "Failures have stopped 1 key of handler job." in console.cli("status").stdout
     gauges = {f'holdfast_{name}{{handler="job"}} 1' for name in ("keys_stopped", "handler_key_backlog")}
     wait_until(lambda: gauges <= metrics(console), 60, "the gauges", every=0.3)
     assert 'holdfast_handler_ready_runs{handler="job"} 0' in metrics(console)

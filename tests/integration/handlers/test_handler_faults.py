@@ -157,7 +157,9 @@ def test_an_overdue_plugin_is_reported_and_gets_no_runs(site):
     assert site.run_status("behind").status == "pending"
     Path(site.folder, "go").touch()
     site.await_run("behind", "succeeded")
-    wait_until(lambda: f"{gauge}0" in site.get("/metrics") and "OVERDUE" not in site.cli("status"), 60, "it is over")
+    wait_until(
+        lambda: f"{gauge}0" in site.get("/metrics") and "Restart pod" not in site.cli("status"), 60, "it is over"
+    )
 
 
 @pytest.mark.parametrize(("library", "error"), [("typo.so", "typo.so"), ("next.so", "does not export")])

@@ -36,7 +36,7 @@ OTHER_ROUTES = """getDeadLetter replayDeadLetter closeGate openGate bulkResolve 
 POD_ROUTES = "submitTask cancelTask retryTask signalTask cancelRun retryRun signalRun requestTask"
 STATUSES = ("pending", "running", "succeeded", "failed", "cancelled&limit=1")
 QUERIES = {
-    "getStatus": ["quick=true"],
+    "getStatus": ["quick=true", "quick=true&findings=true"],
     "getEntity": ["key=k"],
     "listFailures": ["ended_since=1h", "limit=100", "search=failed&limit=100"],
     "listRuns": [
@@ -50,6 +50,7 @@ QUERIES = {
             "search=absent&since=1h",
         ),
         *("handler=plan", "tenant=default", "key=k", "stopped=true", *(f"status={status}" for status in STATUSES)),
+        *("order=oldest", "order=oldest&status=failed", "children=false", "executing=true", "parent={run_id}"),
     ],
 }
 # These stop after 10,000 failures or about 22,000 runs, so only a database of that size is a fair baseline.

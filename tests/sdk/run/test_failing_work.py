@@ -78,7 +78,7 @@ def test_runs_are_grouped_by_their_error_and_retried_by_group_or_singly(site):
     *disks, cache = (site.client.submit("read", {"of": name}) for name in ("disk", "disk", "cache"))
     disk = group(site, "runs", "disk is down", 2)
     assert (disk["state"], disk["error"]["step"]) == ("retrying", "read")
-    assert "see holdfast failures" in run(*site.command("status"))
+    assert "see    holdfast failures" in run(*site.command("status"))
     assert "refused" not in run(*site.command("retry", disks[0].task_id, "--dry-run"))
     with subprocess.Popen(site.command("wait", cache.task_id), stderr=subprocess.PIPE, text=True) as waiting:
         site.cleanup.callback(waiting.kill)

@@ -93,6 +93,24 @@ def test_an_export_repeats_one_part_after_a_kill(site, app):
         assert [(outcome(one), notes(site, one.task_id)) for one in started] == [("done", list("0123345"))] * 2
 
 
+def test_a_long_step_is_named_by_its_worker(site, app):
+    held = hold(site, "long-2")
+    started = site.client.submit("export_step", task_id="long")
+
+    def executing():
+        shown = operate(site, "show", "long", "--json").stdout
+        return json.loads(shown)["runs"][0].get("executing")
+
+    await_notes(site, "long", 3)
+    [step] = wait_until(executing, PATIENCE, "the step is reported", every=1)["steps"]
+    assert (step["name"], step["attempt"], step["progress"]) == ("parts", 1, 2)
+    report = site.db.one("SELECT workers FROM @schema@.pod_reports WHERE expires_at > now()")
+    [stored] = [step for process in report for run in process.get("executing", []) for step in run["steps"]]
+    assert stored["name"].startswith("$sealed:")
+    held.unlink()
+    assert outcome(started) == "done" and executing() is None
+
+
 def begin_exports(site):
     started = []
     for task in ("export", "export_step"):

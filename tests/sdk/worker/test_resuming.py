@@ -126,7 +126,7 @@ def test_code_that_does_not_stop_keeps_its_key_across_pods_and_is_listed(request
         first.signal(signal.SIGTERM)
         listed = [(second.name, ["stuck"])]
         wait_until(lambda: [(w["pod"], w["stuck"]) for w in workers(site)] == listed, PATIENCE, "the listing")
-        assert "STUCK: the code of task stuck" in status(site)
+        assert "The code of task stuck does not stop." in status(site)
         assert site.client.submit("a_nap", {}).result(PATIENCE) == app.pid
         assert site.run_status("next").status == "pending"
         unblock(site, "stuck")
