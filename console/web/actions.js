@@ -18,9 +18,9 @@ export function toast(message) {
 export const field = (label, name, attributes = {}, hint) =>
   h("label.field", {}, label, h("input", { name, autocomplete: "off", ...attributes }), small(hint));
 
-/** @param {string} label @param {string} name @param {string} [hint] */
-export const jsonField = (label, name, hint) =>
-  h("label.field", {}, `${label} (JSON)`, h("textarea", { name, rows: 3, spellcheck: "false" }), small(hint));
+/** @param {string} label @param {string} name @param {string} [hint] @param {string} [text] the initial one */
+export const jsonField = (label, name, hint, text) =>
+  h("label.field", {}, `${label} (JSON)`, h("textarea", { name, rows: text ? 10 : 3, spellcheck: "false" }, text), small(hint));
 
 /** @param {string} label @param {string} hint @param {Attributes} attributes */
 const choice = (label, hint, attributes) => h("label.choice", {}, h("input", attributes), h("span", {}, label, small(hint)));

@@ -56,8 +56,9 @@ async function load() {
   const { section, id, path, query } = currentLocation();
   const page = id ? section?.item : section?.index;
   if (!page) throw new Problem(404, "There is no page at this address.");
+  const wanted = { quick: "true", findings: path === "/" ? "true" : null };
   /** @type {Promise<Status>} */
-  const status = session?.tenants ? Promise.reject(new Problem(403, "The status covers all tenants.")) : get("/status", { quick: "true" });
+  const status = session?.tenants ? Promise.reject(new Problem(403, "The status covers all tenants.")) : get("/status", wanted);
   // Most pages need the status only for the sidebar, and work without it.
   return Promise.all([status.catch(() => undefined), page({ path, id: decodeURIComponent(id), query, status })]);
 }
@@ -94,14 +95,15 @@ async function refresh() {
     // The address changes before hashchange fires. This view would then pass for the new page.
     if (thisLoad !== latestLoad || loadingHash !== location.hash) return;
     const gateClosed = status && !status.gate.open && currentLocation().path !== "/gate";
-    patch(byId("alerts"), [
+    const banners = [
       gateClosed && notice("bad", "The failover gate is closed, so no work starts.", link("#/gate", "Review the gate")),
       status?.has_losses &&
         currentLocation().path !== "/gate" &&
         notice("bad", "Some lost writes have not been restored.", link("#/gate", "Review the losses")),
       dependencies,
-      status && outageBanners(status, currentLocation().path === "/"),
-    ]);
+      status && outageBanners(status),
+    ];
+    patch(byId("alerts"), !status?.findings && banners); // the findings include them
     drawSidebar(status);
     draw(view, Date.now());
   } catch (error) {

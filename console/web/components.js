@@ -1,4 +1,5 @@
 // Elements that several pages share.
+import { consoleAdvice } from "./advice.js";
 import { Problem, isOperator, path, seesPayloads, withQuery } from "./api.js";
 import { h } from "./dom.js";
 import { capitalize, dateTime, relative, words } from "./format.js";
@@ -8,9 +9,11 @@ const TONES = {
   succeeded: "good",
   failed: "bad",
   failed_final: "bad",
+  failing: "bad",
   running: "info",
   dispatching: "info",
   waiting: "wait",
+  "needs approval": "wait",
   unknown: "warn",
 };
 /** @type {Record<string, string>} */
@@ -29,8 +32,12 @@ export const badge = (status, tone = toneOf(status)) =>
 export const callBadge = ({ status, approval }) =>
   status === "prepared" && approval === "pending" ? badge("needs approval", "wait") : badge(status);
 
+/** The same word as run_state() of the commands. @param {RunState & Partial<Pick<Run, "waiting">>} run */
+const runState = (run) =>
+  run.failing ? "failing" : run.waiting?.reason === "approval" ? "needs approval" : (CONDITIONS[run.condition] ?? run.status);
+
 /** @param {RunState} run */
-export const runBadge = (run) => badge(CONDITIONS[run.condition] ?? run.status);
+export const runBadge = (run) => badge(runState(run));
 
 /** @param {string} href @param {Child} text */
 export const link = (href, text) => h("a", { href }, text);
@@ -76,7 +83,7 @@ export const errorText = ({ reason, message }) => message || words(reason ?? "fa
 
 /** @param {unknown} error */
 export const errorNotice = (error) =>
-  error instanceof Problem ? notice("bad", capitalize(error.message), error.advice) : notice("bad", String(error));
+  error instanceof Problem ? notice("bad", capitalize(error.message), error.advice && consoleAdvice(capitalize(error.advice))) : notice("bad", String(error));
 
 /** Leaves out entries without a value. @param {Record<string, Child>} entries */
 export function facts(entries) {
@@ -153,5 +160,5 @@ export function json(value) {
   return block(parts.map((part, i) => (i % 2 ? h(parts[i + 1].startsWith(":") ? "span.key" : "span.string", {}, part) : part)));
 }
 
-/** A value that the server withholds from viewers. @param {string} title @param {Child} content */
-export const payload = (title, content) => card(title, seesPayloads() ? content : h("p.note", {}, "Hidden from viewers."));
+/** A value that the server withholds from viewers. @param {string} title @param {Child} content @param {Child} [aside] */
+export const payload = (title, content, aside) => card(title, seesPayloads() ? content : h("p.note", {}, "Hidden from viewers."), aside);

@@ -28,12 +28,14 @@ export function shownFilter(route) {
   return filterOf([...[...route.query].filter(([name]) => !controlled.includes(name)), ...(form ? new FormData(form) : [])]);
 }
 
+const BOOLEANS = ["latest", "rolled_back", "continued", "stopped", "failing", "children", "executing"];
+
 /** The filter as a request body has it. @param {Filter} filter @returns {Record<string, unknown>} */
 export const bodyFilter = (filter) =>
   Object.fromEntries(
     Object.entries(filter).map(([name, values]) => [
       name,
-      name === "label" || name === "run" ? values : ["latest", "rolled_back", "continued", "stopped", "failing"].includes(name) ? values[0] === "true" : values[0],
+      name === "label" || name === "run" ? values : BOOLEANS.includes(name) ? values[0] === "true" : values[0],
     ]),
   );
 

@@ -11,6 +11,11 @@ const day = new Intl.DateTimeFormat(undefined, { month: "short", day: "numeric" 
 /** A time to the minute, with its day unless that is today. @param {number} time Unix milliseconds */
 export const minute = (time) => (day(time) === day(Date.now()) ? timeOfDay(time) : `${day(time)} ${timeOfDay(time)}`);
 
+const timeWithZone = new Intl.DateTimeFormat(undefined, { timeStyle: "long", hourCycle: "h23" }).format;
+
+/** Leaves out today's date. @param {number} time Unix milliseconds */
+export const moment = (time) => (new Date(time).toDateString() === new Date().toDateString() ? timeWithZone(time) : dateTime(time));
+
 /** @param {number} n @param {string} noun */
 export const plural = (n, noun) => `${count(n)} ${noun}${n === 1 ? "" : "s"}`;
 

@@ -1,13 +1,13 @@
 // Banners for failing dependencies, and for applications and handlers that no pod can run.
 import { get } from "./api.js";
-import { block, link, notice } from "./components.js";
+import { link, notice } from "./components.js";
 import { h } from "./dom.js";
 
 /** @param {Status} status @param {"handlers" | "tools"} kind @param {string} name */
 export const isDown = (status, kind, name) => status.workers_down.some((worker) => worker[kind].includes(name));
 
-/** @param {Status} status @param {boolean} detailed whether to show the application's output */
-export function outageBanners(status, detailed) {
+/** @param {Status} status */
+export function outageBanners(status) {
   const others = status.handlers.filter(({ name, down }) => down && !isDown(status, "handlers", name));
   return [
     status.workers_down.map(({ name, detail, output }) =>
@@ -15,8 +15,7 @@ export function outageBanners(status, detailed) {
         "div.notice.bad",
         {},
         h("strong", {}, `Application ${name} is down on every pod.`),
-        h("p", {}, `Last error: ${detail}. `, !detailed && output && link("#/", "Show its output")),
-        detailed && output && block(output),
+        h("p", {}, `Last error: ${detail}. `, output && link("#/", "Show its output")),
       ),
     ),
     others.length > 0 &&

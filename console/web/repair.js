@@ -1,9 +1,11 @@
 // The steps and the rollback of a run, and the dialogs that retry it or roll it back after a preview.
 import { action, checkbox, radios } from "./actions.js";
+import { consoleAdvice, localTimes } from "./advice.js";
 import { path, post } from "./api.js";
 import { badge, block, card, errorNotice, here, json, link, notice, operationUrl, small, table, taskUrl, time } from "./components.js";
 import { h, patch } from "./dom.js";
 import { capitalize, clock, count, duration, plural } from "./format.js";
+import { countByStatus, countsLine, troubleFirst } from "./shortened.js";
 
 const VALUE_SHOWN = 70;
 const PREVIEW = { dry_run: true, reason: "Preview" };
@@ -34,16 +36,18 @@ function stepValue({ status, result, error, raw }) {
 export function stepsCard(route, run) {
   const steps = run.steps ?? [];
   if (!steps.length && !run.steps_error) return null;
-  const more = run.steps_truncated && (route.query.has("all") ? "Only the latest" : link(here(route, { all: 1 }), "Only the latest; show all"));
-  const rows = table(steps, {
+  const statusOf = (/** @type {Step} */ { status }) => (status === "succeeded" ? status : "failed");
+  const rest = ["Only the latest are counted and shown, failed ones first. ", !route.query.has("all") && link(here(route, { all: 1 }), "Show all")];
+  const counts = run.steps_truncated && countsLine(countByStatus(steps, statusOf), rest);
+  const rows = table(run.steps_truncated ? troubleFirst(steps, statusOf) : steps, {
     Step: ({ name }) => name,
-    Status: ({ status }) => badge(status === "succeeded" ? status : "failed"),
+    Status: (step) => badge(statusOf(step)),
     Attempt: ({ attempt }) => attempt,
     Duration: ({ duration_ms }) => duration_ms != null && duration(duration_ms),
     Ended: ({ at }) => time(at, clock),
     "Result or error": stepValue,
   });
-  return card("Steps", [run.steps_error && h("p.note", {}, `Some steps cannot be read: ${run.steps_error}.`), rows], more);
+  return card("Steps", [run.steps_error && h("p.note", {}, `Some steps cannot be read: ${run.steps_error}.`), counts, rows]);
 }
 
 /** @param {RollbackCall} call */
@@ -71,7 +75,7 @@ export function rollbackCard(task, { rollback }) {
   });
   const progress = `${count(undone)} of ${plural(total, "call")} undone`;
   const title = `${ended_at ? "Rolled back" : stuck ? "The rollback is waiting" : "Rolling back"}: ${progress}.`;
-  const text = waiting ? `${waiting.message} ${waiting.advice ?? ""}` : [by && `Requested by ${by}`, reason].filter(Boolean).join(": ");
+  const text = waiting ? [localTimes(waiting.message), " ", consoleAdvice(waiting.advice)] : [by && `Requested by ${by}`, reason].filter(Boolean).join(": ");
   return [
     notice(stuck ? "warn" : "info", title, text),
     unconfirmedSteps(rollback),

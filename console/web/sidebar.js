@@ -13,6 +13,7 @@ const THEMES = ["auto", "dark", "light"];
 export let live = true;
 let unknownOperations = 0;
 let pendingApprovals = 0;
+let failing = 0;
 
 function toggleLive() {
   live = !live;
@@ -44,6 +45,7 @@ function sectionLink(section) {
     { href: `#/${section.path}`, "aria-current": section === currentLocation().section && "page" },
     h("svg", { viewBox: "0 0 20 20", "aria-hidden": "true" }, h("path", { d: section.icon })),
     section.name,
+    section.path === "failures" && failing > 0 && h("span.count.bad", {}, compact(failing)),
     section.path === "operations" && unknownOperations > 0 && h("span.count.warn", {}, compact(unknownOperations)),
     section.path === "approvals" && pendingApprovals > 0 && h("span.count.warn", {}, compact(pendingApprovals)),
   );
@@ -53,6 +55,7 @@ function sectionLink(section) {
 export function drawSidebar(status) {
   unknownOperations = status?.unknown_operations ?? unknownOperations;
   pendingApprovals = status?.pending_approvals ?? pendingApprovals;
+  failing = status?.failing ?? failing;
   const theme = (document.documentElement.dataset.theme = localStorage.getItem(THEME) ?? "auto");
   function nextTheme() {
     localStorage.setItem(THEME, THEMES[(THEMES.indexOf(theme) + 1) % THEMES.length]);

@@ -1,7 +1,7 @@
 // The dialog that submits a task.
 import { action, field, jsonField } from "./actions.js";
-import { post } from "./api.js";
-import { taskUrl } from "./components.js";
+import { isOperator, post } from "./api.js";
+import { small, taskUrl } from "./components.js";
 import { h } from "./dom.js";
 
 /** @type {Record<string, string>} */
@@ -19,18 +19,37 @@ async function submit(values) {
   return OUTCOMES[outcome] ?? outcome;
 }
 
+/**
+ * @param {string} title @param {{handler?: string, input?: string, tenant: string | null}} initial @param {string[]} suggested handlers
+ * @returns {import("./actions.js").Dialog}
+ */
+const startDialog = (title, { handler, input, tenant }, suggested) => ({
+  title,
+  text: input
+    ? "This starts a new task, which makes all of its calls anew. To reuse the calls that succeeded, retry the run instead."
+    : "A task ID runs once. If it already has a run, nothing is started.",
+  confirm: "Start",
+  fields: [
+    field("Handler", "handler", { required: true, maxlength: 64, list: "handlers", value: handler }),
+    h("datalist", { id: "handlers" }, suggested.map((name) => h("option", { value: name }))),
+    jsonField("Input", "input", "An object. Optional.", input),
+    field("Task ID", "task_id", { required: true, maxlength: 200, value: `console-${Date.now().toString(36)}` }),
+    field("Tenant", "tenant_id", { maxlength: 64, placeholder: "default", value: tenant }),
+  ],
+  run: submit,
+});
+
 /** @param {Route} route @param {Status} [status] its handlers are suggested; a session that is limited to tenants has none */
 export const startAction = (route, status) =>
-  action("Start a task", () => ({
-    title: "Start a task",
-    text: "A task ID runs once. If it already has a run, nothing is started.",
-    confirm: "Start",
-    fields: [
-      field("Handler", "handler", { required: true, maxlength: 64, list: "handlers" }),
-      h("datalist", { id: "handlers" }, status?.handlers.map(({ name }) => h("option", { value: name }))),
-      jsonField("Input", "input", "An object. Optional."),
-      field("Task ID", "task_id", { required: true, maxlength: 200, value: `console-${Date.now().toString(36)}` }),
-      field("Tenant", "tenant_id", { maxlength: 64, placeholder: "default", value: route.query.get("tenant") }),
-    ],
-    run: submit,
-  }));
+  action("Start a task", () => startDialog("Start a task", { tenant: route.query.get("tenant") }, status?.handlers.map(({ name }) => name) ?? []));
+
+/** @param {Task} task @param {Run} run */
+export function startAgainAction(task, { handler, input }) {
+  if (!isOperator() || input === null) return null;
+  // The server puts a text in place of an input that it cannot decrypt, or that is too large.
+  if (typeof input !== "object") return small("An input that is not shown cannot be copied.");
+  if (JSON.stringify(input).includes('"[masked]"')) return small("A masked input cannot be copied.");
+  return action("Start again with this input", () =>
+    startDialog(`Start ${handler} again`, { handler, input: JSON.stringify(input, null, 2), tenant: task.tenant_id }, []),
+  );
+}

@@ -3,9 +3,10 @@ import { card, link, operationUrl, small, taskUrl, toneOf } from "./components.j
 import { h } from "./dom.js";
 import { capitalize, duration, roundUp, unitOf, words } from "./format.js";
 import { callNames, describeCause, describeRefusal, epochsOf, finalEntry, signalsOf } from "./history.js";
+import { troubleFirst } from "./shortened.js";
 
 /** @typedef {{style: string, from: number, to?: number, text: string}} Mark a bar, or an instant if it has no end */
-/** @typedef {{name: Child, note?: string | null, marks: Mark[], result?: string}} Row */
+/** @typedef {{name: Child, note?: string | null, marks: Mark[], result?: string, status?: string}} Row */
 
 export const CHILD_TOOL = "holdfast.task";
 const ROWS_PER_LANE = 20;
@@ -42,8 +43,8 @@ function epochRow(epoch) {
 /** @param {Run["steps"][number]} step @returns {Row} */
 function stepRow({ name, at, status, duration_ms }) {
   const [tone, end, text] = [status === "succeeded" ? "good" : "bad", Date.parse(at), capitalize(words(status))];
-  if (!duration_ms) return { name, note: "step", marks: [{ style: `instant ${tone}`, from: end, text }] };
-  return { name, note: "step", marks: [{ style: `bar ${tone}`, from: end - duration_ms, to: end, text }], result: duration(duration_ms) };
+  if (!duration_ms) return { name, status, note: "step", marks: [{ style: `instant ${tone}`, from: end, text }] };
+  return { name, status, note: "step", marks: [{ style: `bar ${tone}`, from: end - duration_ms, to: end, text }], result: duration(duration_ms) };
 }
 
 /** @param {Task} task @param {Operation} operation @param {string} name @returns {Row} */
@@ -69,6 +70,7 @@ function operationRow(task, operation, name) {
       name,
     ),
     note: isChild ? "child task" : name === tool_name ? "tool call" : tool_name,
+    status,
     marks: [...waits, ...marks],
     result: duration(end - (claims[0] ?? created)),
   };
@@ -80,12 +82,18 @@ function lanesOf(task, run) {
   const epochs = epochsOf(run, now);
   const nameOf = callNames(run);
   const work = [...run.steps.map(stepRow), ...run.operations.map((operation) => operationRow(task, operation, nameOf(operation)))];
+  for (const { name, description, since } of run.executing?.steps ?? []) {
+    const from = Date.parse(since);
+    const marks = [{ style: "bar info", from: Math.max(from, epochs.at(-1)?.start ?? 0), to: now, text: "Executing" }];
+    work.push({ name: name ?? capitalize(description), note: name && "step", marks, result: duration(now - from) });
+  }
   work.sort((a, b) => a.marks[0].from - b.marks[0].from);
   const lanes = epochs.map((epoch, index) => {
     const [from, to] = [epoch.start, epochs.at(index + 1)?.start ?? Infinity];
     const own = work.filter(({ marks }) => marks[0].from >= from && marks[0].from < to);
-    const rows = [epochRow(epoch), ...own.slice(0, ROWS_PER_LANE)];
-    if (own.length > ROWS_PER_LANE) rows.push({ name: `${own.length - ROWS_PER_LANE} more, listed below`, marks: [] });
+    const kept = troubleFirst(own, ({ status = "" }) => status).slice(0, ROWS_PER_LANE);
+    const rows = [epochRow(epoch), ...own.filter((row) => kept.includes(row))];
+    if (own.length > ROWS_PER_LANE) rows.push({ name: "More are listed below", marks: [] });
     for (const refusal of run.refusals.filter((one) => one.epoch === epoch.epoch)) {
       const mark = { style: "instant cross bad", from: Date.parse(refusal.first_at), text: describeRefusal(refusal) };
       rows.push({ name: "Refused write", note: refusal.owner, marks: [mark] });

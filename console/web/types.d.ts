@@ -39,8 +39,18 @@ interface Entity extends Partial<Record<"task_id" | "run_id" | "updated_at", str
   waiting: number;
 }
 
+interface Finding extends Partial<Record<"tool" | "cause" | "since" | "advice" | "command" | "output" | "group", string>> {
+  kind: string;
+  severity: "error" | "warning" | "note";
+  message: string;
+  handlers: string[];
+  example?: TaskReference & { operation_id?: string };
+  deploy?: { build: string; at: string };
+}
+
 interface Status {
-  config_differences?: { setting: string; groups: string[][] }[];
+  findings?: Finding[];
+  failing: number;
   now: string;
   has_losses?: boolean;
   gate: { open: boolean; reason: string | null };
@@ -72,7 +82,7 @@ interface Status {
 }
 
 type Point = Record<"seconds" | "submitted" | "succeeded" | "failed" | "cancelled" | "ready" | "running" | "key_backlog", number> &
-  Record<"p50_ms" | "p95_ms", number | null> & { at: string };
+  Record<"p50_ms" | "p95_ms" | "failing", number | null> & { at: string };
 type Activity = { step_seconds: number; points: Point[] };
 
 type Figures = Record<"seconds" | "succeeded" | "failed" | "failed_attempts", number> &
@@ -100,7 +110,13 @@ interface Rollup {
   budget: { limit: number; period_ms: number; key_by: string | null; accounts: { tenant_id: string; used: number }[] } | null;
 }
 
+interface Executing extends Record<"since" | "worker" | "pod", string> {
+  steps?: { name: string | null; description: string; since: string; attempt: number; progress?: unknown }[];
+}
+
 interface RunState {
+  executing?: Executing;
+  failing: { state: string; since: string; places?: Record<string, number> } | null;
   stop?: "stopped" | "skipped" | null;
   continued_as: string | null;
   run_id: string;
@@ -161,7 +177,7 @@ interface Run extends RunState, Record<"input" | "output" | "failure" | "last_fa
   waits_for: { signal: string | null } | null;
   waiting: { reason: string; message: string; advice: string | null } | null;
   parent: { task_id: string; run_id: string } | null;
-  failing: { state: string; since: string; places?: Record<string, number> } | null;
+  operation_counts?: Record<"children" | "calls", Record<string, number>>;
   ended_by: string | null;
   stopped_key?: { key?: string; waiting: number; failed: number };
   left_over?: EarlierEffect[];

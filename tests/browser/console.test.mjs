@@ -115,6 +115,7 @@ describe("web console", () => {
     await see(`ValueError: ${MARKUP}`, card("Failure"));
     await see("password", card("Input"));
     assert.doesNotMatch(await page.content(), /opensesame/);
+    await see("A masked input cannot be copied.", card("Input"));
     await inspect(page, "failure");
     await press("Retry");
     await confirm(MARKUP);
@@ -128,6 +129,7 @@ describe("web console", () => {
     await stack.run("refund-17", (run) => run.waits_for);
     await openTask("refund-17");
     await see("approve", ".notice");
+    await see("Send it with “Send signal”.", ".notice");
     await inspect(page, "waiting");
     await press("Send signal");
     await page.getByLabel("Payload").fill("{oops");
@@ -179,14 +181,17 @@ describe("web console", () => {
     }
     await open("/runs", "Runs");
     await inspect(page, "runs");
-    assert.equal(await page.locator("form.filters [name]:visible").count(), 2);
-    await follow("region=eu");
+    assert.equal(await page.locator("form.filters [name]:visible").count(), 4);
+    await page.getByLabel("Search").fill("region=eu");
+    await page.locator("select[name=order]").selectOption("Oldest first");
+    await page.waitForURL(/label=region%3Deu/);
     await rows(3);
+    await see("order-2041", "tbody tr:first-child");
     await follow("Failed");
     await page.reload();
     await rows(2);
     assert.equal(await page.getByLabel("Label").inputValue(), "region=eu");
-    assert.equal(await page.locator("form.filters [name]:visible").count(), 13);
+    assert.equal(await page.locator("form.filters [name]:visible").count(), 16);
     await inspect(page, "filters");
     await press("Retry all matching");
     await see("2 runs will be retried", "dialog");
@@ -218,6 +223,10 @@ describe("web console", () => {
     await open(`/runs/${encodeURIComponent(task)}?tenant=shop`, task);
     await see(BIG, card("Input"));
     assert.equal((await stack.api("/runs?tenant=shop")).items.length, 1);
+    await press("Start again with this input");
+    assert.match(await page.locator("dialog").getByLabel("Input").inputValue(), new RegExp(`"account": ${BIG}`));
+    await confirm();
+    await until(async () => (await stack.api("/runs?tenant=shop&handler=orders&status=succeeded")).items?.length === 2);
   });
 
   it("lists a call that needs a decision, and sends it again if it was not executed", async () => {
@@ -356,7 +365,10 @@ describe("web console", () => {
     await see("ordres");
     await inspect(page, "not-found");
     await until(async () => (await stack.api("/dead-letters")).items?.length);
-    await open("/dead-letters", "Dead letters");
+    await open("/", "Overview");
+    await see("ordres", ".findings");
+    await follow("Show the dead letters");
+    await heading("Dead letters");
     await inspect(page, "dead-letters");
     await page.locator("tbody a").first().click();
     await see("</mark>", card("Record"));
@@ -375,6 +387,19 @@ describe("web console", () => {
     await see("Parent", ".facts");
     await follow("album-3");
     await see("child task", card("Timeline"));
+  });
+
+  it("counts the children of a wide run, and puts the failed one first", async () => {
+    await stack.submit("album-4", { children: 51 });
+    await stack.run("album-4", "succeeded");
+    await openTask("album-4");
+    await see(/Failed 1.*Succeeded 50/, ".counts");
+    await see(/photo:0/, `${card("Child tasks")} tbody tr:first-child`);
+    await follow("Show all 51");
+    await follow("Failed");
+    await rows(1);
+    await open("/runs?children=false&handler=orders", "Runs");
+    await see("album-4", "tbody tr:first-child");
   });
 
   it("pauses and deletes a schedule", async () => {
@@ -443,7 +468,7 @@ describe("web console", () => {
       await see(`oncall: Deploying ${target}`);
       await press(`Resume ${target}`);
       await confirm();
-      await page.getByText(`Deploying ${target}`).waitFor({ state: "detached" });
+      await page.getByText(`Deploying ${target}`).first().waitFor({ state: "detached" });
     }
   });
 

@@ -44,7 +44,7 @@ describe("entities", () => {
       await stack.submit(`${account}1`, { account, error: "down" });
       await stack.submit(`${account}2`, { account });
     }
-    await see("Failures have stopped 2 keys.");
+    await see(/Failures have stopped 2 keys of handler/);
     await see("2 behind keys");
     await follow("Entities");
     await see("Stopped", "td .badge");

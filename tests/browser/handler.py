@@ -42,6 +42,10 @@ def decide(context):
         return {"decision": "wait_signal", "name": task["wait"]}
     if "child" in task and not context["operations"]:
         return {"decision": "plan", "intents": [{"id": "thumbnail", "handler": "orders", "input": task["child"]}]}
+    if "children" in task and not context["operations"]:
+        inputs = [{"error": "not a JPEG"} if n == 0 else {} for n in range(task["children"])]
+        intents = [{"id": f"photo:{n}", "handler": "orders", "input": value} for n, value in enumerate(inputs)]
+        return {"decision": "plan", "intents": intents}
     return {"decision": "succeed", "output": {"signals": [signal.get("payload") for signal in context["signals"]]}}
 
 

@@ -7,13 +7,19 @@ import { inspect, launch, newPage } from "./browser.mjs";
 import { ROOT, Stack, TOKENS, until } from "./stack.mjs";
 
 const SCOPED = "scoped-token-for-tests";
-const APP = `import os, pathlib, holdfast
+const APP = `import asyncio, os, pathlib, holdfast
 assert not pathlib.Path("broken").exists(), "DATABASE_URL is not set"
 pathlib.Path("pid").write_text(str(os.getpid()))
 app = holdfast.App()
 @app.task
 async def invoice(ctx, _):
     return 1
+@app.task
+async def report(ctx, _):
+    async def load():
+        await ctx.save_progress({"page": 3})
+        await asyncio.Event().wait()
+    await ctx.step("load_refunds", load)
 `;
 const stack = new Stack();
 const problems = [];
@@ -170,14 +176,26 @@ describe("incidents", () => {
     await see("Succeeded", ".heading");
   });
 
+  it("finds a long step, and shows its worker and progress", async () => {
+    await stack.submit("report-1", {}, { handler: "report" });
+    await open("/runs?executing=true", "Runs");
+    await see("in one step for");
+    await page.getByRole("link", { name: "report-1" }).click();
+    await see(/load_refunds.*shop:\d+ on p1.*"page":3/, 'section[aria-label="Executing"]');
+    await inspect(page, "executing");
+    await stack.api("/tasks/report-1/cancel", { reason: "Too slow" });
+  });
+
   it("shows an application that is down on every pod, with its last error", async () => {
     fs.writeFileSync(stack.path("broken"), "");
     process.kill(Number(fs.readFileSync(stack.path("pid"), "utf8")));
     await open("/", "Overview");
-    await see("Application shop is down on every pod.", "#alerts");
-    await see("AssertionError: DATABASE_URL is not set", "#alerts");
+    await see("Application shop is down on every pod.", ".findings");
+    await see("AssertionError: DATABASE_URL is not set", ".findings");
     await page.locator("tr", { hasText: "invoice" }).locator(".badge.bad", { hasText: "Down" }).waitFor();
     await inspect(page, "down");
+    await open("/runs", "Runs");
+    await see("Application shop is down on every pod.", "#alerts");
     fs.rmSync(stack.path("broken"));
     await page.locator("#alerts .notice").waitFor({ state: "detached" });
   });

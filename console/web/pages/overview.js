@@ -1,18 +1,13 @@
 import { pauseAction } from "../actions.js";
 import { get, withQuery } from "../api.js";
 import { chart } from "../chart.js";
-import { badge, card, code, empty, link, notice, small, table, tabs } from "../components.js";
+import { badge, card, code, empty, link, small, table, tabs } from "../components.js";
 import { h } from "../dom.js";
+import { findingsCard } from "../findings.js";
 import { compact, count, duration, plural } from "../format.js";
 import { isDown } from "../outage.js";
 
 const WINDOWS = { "5 min": "300", "15 min": "", "1 h": "3600", "6 h": "21600", "24 h": "86400" };
-
-/** @param {{ setting: string, groups: string[][] }[]} found */
-function differences(found) {
-  const parts = found.map(({ setting, groups }) => `${setting}: ${groups.map((pods) => pods.join(", ")).join(" against ")}`);
-  return found.length > 0 && notice("warn", "Pods differ in their configuration.", parts.join("; "));
-}
 
 /** @param {import("../chart.js").Period} period */
 function charts(period) {
@@ -26,6 +21,7 @@ function charts(period) {
     chart("Backlog", period, compact, [
       { name: "Queued", tone: "warn", value: (point) => point.ready + point.key_backlog },
       { name: "Running", tone: "info", value: (point) => point.running },
+      { name: "Failing", tone: "bad", value: (point) => point.failing },
     ]),
     chart("Latency", period, duration, [
       { name: "p95", tone: "warn", value: (point) => point.p95_ms },
@@ -156,7 +152,8 @@ export async function overviewPage(route) {
   const stats = [
     stat("Running", status.runs.running, `on ${plural(status.pods.length, "pod")}`),
     stat("Queued", status.runs.ready + status.key_backlog, status.key_backlog ? `${compact(status.key_backlog)} behind keys` : "for a free slot", "#/queues"),
-    stat("Waiting", status.runs.waiting, "for an event, time or key"),
+    stat("Waiting", status.runs.waiting, "for an event, time, key or retry"),
+    stat("Failing", status.failing, "open runs and calls", "#/failures", "bad"),
     stat("Failed", failed, `in the last ${duration(1000 * seconds)}`, `#/failures?ended_since=${seconds % 3600 ? `${Math.ceil(seconds / 60)}m` : `${seconds / 3600}h`}`, "bad"),
     stat("Unknown", status.unknown_operations, "operation outcomes", "#/operations", "warn"),
     stat("Kafka lag", status.lag, "records to read"),
@@ -168,9 +165,7 @@ export async function overviewPage(route) {
     title: "Overview",
     actions: tabs(route, "window", WINDOWS),
     body: [
-      differences(status.config_differences ?? []),
-      status.stopped_keys > 0 &&
-        notice("bad", `Failures have stopped ${plural(status.stopped_keys, "key")}.`, link("#/runs?stopped=true", "Retry or skip the runs")),
+      findingsCard(status.findings ?? []),
       h("div.stats", {}, stats),
       h("div.columns", {}, charts({ ...activity, from, to })),
       card("Pods", pods, small("Busy slots by handler")),

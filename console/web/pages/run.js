@@ -1,3 +1,4 @@
+import { consoleAdvice, localTimes } from "../advice.js";
 import { getExact, path, withQuery } from "../api.js";
 import {
   badge,
@@ -20,6 +21,7 @@ import {
   time,
 } from "../components.js";
 import { h } from "../dom.js";
+import { executingCard, progressCard } from "../executing.js";
 import { placesText } from "../failing.js";
 import { capitalize, clock, count, dateTime, duration } from "../format.js";
 import { callNames, eventsOf, finalEntry, isBookkeeping } from "../history.js";
@@ -27,9 +29,15 @@ import { liveCards } from "../live.js";
 import { mailboxNotices, signalState } from "../mailbox.js";
 import { rollbackCard, stepsCard } from "../repair.js";
 import { runActions } from "../run-actions.js";
+import { countByStatus, countsLine, totalOf, troubleFirst } from "../shortened.js";
+import { startAgainAction } from "../start-task.js";
 import { CHILD_TOOL, timeline } from "../timeline.js";
 
 const ROW_LIMIT = 100;
+const OPERATION_LIMIT = 50;
+const ERROR_SHOWN = 200;
+/** @type {Record<string, string>} */
+const CHILD_STATES = { prepared: "queued", dispatching: "running" };
 const SDK_CHECKPOINT = ["$state", "$streamed", "$unfinished", "$progress", "$progress_of"];
 const ORDINARY_WAITS = ["approval", "queued", "operation", "child", "signal", "timer"];
 
@@ -50,7 +58,7 @@ function notices(task, run) {
   const unknown = run.operations.find(({ status }) => status === "unknown");
   const { waiting } = run;
   const inbox = withQuery("#/approvals", { tenant: task.tenant_id, task: task.task_id });
-  const advice = waiting?.reason === "approval" ? link(inbox, "Review the request") : waiting?.advice;
+  const advice = waiting?.reason === "approval" ? link(inbox, "Review the request") : waiting?.advice && consoleAdvice(waiting.advice);
   return [
     run.run_id !== task.active_run_id &&
       notice("info", run.continued_as && !run.ended_by ? "This run continued as new." : "This task has a newer run.", link(taskUrl(task), "Show the latest run")),
@@ -81,7 +89,7 @@ function notices(task, run) {
       ]),
     waiting &&
       waiting.reason !== "unknown_operation" &&
-      notice(ORDINARY_WAITS.includes(waiting.reason) ? "wait" : "warn", capitalize(waiting.message), advice),
+      notice(ORDINARY_WAITS.includes(waiting.reason) && !run.failing ? "wait" : "warn", capitalize(localTimes(waiting.message)), advice),
   ];
 }
 
@@ -93,6 +101,7 @@ function summary(task, run) {
     Created: time(run.created_at, dateTime),
     Duration: duration(Date.parse(finalEntry(run)?.at ?? task.now) - Date.parse(run.created_at)),
     "Failed attempts": run.failures > 0 && `${run.failures}${run.max_attempts === 2 ** 31 - 1 ? ", without a limit" : ` of ${run.max_attempts}`}`,
+    "Failing since": run.failing && time(run.failing.since, dateTime),
     Build: run.build && code(run.build),
     "Given back by": run.refused_by?.join(", "),
     Deadline: time(run.deadline),
@@ -107,39 +116,76 @@ function summary(task, run) {
   });
 }
 
-/** @param {Route} route @param {Task} task @param {Run} run @param {boolean} brief */
-function lists(route, task, run, brief) {
-  /** @template T @param {string} title @param {T[]} rows @param {Record<string, (row: T) => Child>} columns */
-  function list(title, rows, columns) {
-    const cut = rows.length > ROW_LIMIT && !route.query.has("all");
-    const more = cut && link(here(route, { all: 1 }), `Last ${ROW_LIMIT}; show all ${count(rows.length)}`);
-    return rows.length > 0 && card(title, table(cut ? rows.slice(-ROW_LIMIT) : rows, columns), more);
-  }
-  const calls = run.operations.filter(({ tool_name }) => tool_name !== CHILD_TOOL);
-  const children = run.operations.filter(({ tool_name }) => tool_name === CHILD_TOOL);
+/** @param {string} status of the operation that stands for the child */
+const childBadge = (status) => badge(CHILD_STATES[status] ?? status);
+
+/** @param {Operation} operation */
+function errorOf({ status, result }) {
+  const { detail, message, reason } = Object(result);
+  const text = status === "failed_final" && [detail, message, reason].find((one) => one && typeof one === "string");
+  return text && h("p.error", {}, text.split("\n")[0].slice(0, ERROR_SHOWN));
+}
+
+/**
+ * The server sends only some of a run's calls and children, and counts all.
+ * @param {string} title @param {Operation[]} rows @param {Record<string, (row: Operation) => Child>} columns
+ * @param {{counts?: Record<string, number>, all: string, badgeOf?: (status: string) => HTMLElement}} whole
+ */
+function operationList(title, rows, columns, { counts = {}, all, badgeOf }) {
+  if (totalOf(counts) <= rows.length) return rows.length > 0 && card(title, table(rows, columns));
+  const rest = [`${count(rows.length)} are shown, failed and open ones first. `, link(all, `Show all ${count(totalOf(counts))}`)];
+  return card(title, [countsLine(counts, rest, badgeOf), table(troubleFirst(rows, ({ status }) => status), columns)]);
+}
+
+/** @param {Route} route @param {Task} task @param {Run} run */
+function operationLists(route, task, run) {
   const nameOf = callNames(run);
-  const runs = task.runs.filter((one) => one === run || !one.continued_as || one.status === "failed" || route.query.has("all"));
-  const signals = task.signals.filter(({ consumed_by }) => !consumed_by || (consumed_by === run.run_id && !brief));
-  return [
-    list("Tool calls", calls, {
-      Name: (call) => link(operationUrl(call), nameOf(call)),
+  const calls = operationList(
+    "Tool calls",
+    run.operations.filter(({ tool_name }) => tool_name !== CHILD_TOOL),
+    {
+      Name: (call) => [link(operationUrl(call), nameOf(call)), errorOf(call)],
       Status: callBadge,
       Tool: (call) => call.tool_name,
       Attempts: (call) => call.attempts,
       "Remote ID": (call) => code(call.remote_id),
-    }),
-    list("Child tasks", children, {
-      Name: (child) => child.step_id,
-      Status: (child) => badge(child.status === "dispatching" ? "running" : child.status),
+    },
+    { counts: run.operation_counts?.calls, all: here(route, { all: 1 }) },
+  );
+  const children = operationList(
+    "Child tasks",
+    run.operations.filter(({ tool_name }) => tool_name === CHILD_TOOL),
+    {
+      Name: (child) => [child.step_id, errorOf(child)],
+      Status: (child) => childBadge(child.status),
       Task: (child) => child.remote_id && taskLink({ tenant_id: task.tenant_id, task_id: child.remote_id }),
-    }),
+    },
+    { counts: run.operation_counts?.children, all: withQuery("#/runs", { tenant: task.tenant_id, parent: run.run_id }), badgeOf: childBadge },
+  );
+  return [calls, children];
+}
+
+/** @param {Route} route @param {Task} task @param {Run} run @param {boolean} brief */
+function lists(route, task, run, brief) {
+  /** @template T @param {string} title @param {T[]} rows @param {Record<string, (row: T) => Child>} columns @param {(row: T) => string} [statusOf] */
+  function list(title, rows, columns, statusOf) {
+    if (rows.length <= ROW_LIMIT || route.query.has("all")) return rows.length > 0 && card(title, table(rows, columns));
+    const all = link(here(route, { all: 1 }), `Show all ${count(rows.length)}`);
+    const line = statusOf
+      ? countsLine(countByStatus(rows, statusOf), [`${ROW_LIMIT} are shown, open ones first. `, all])
+      : countsLine({}, [`The last ${ROW_LIMIT} are shown. `, all]);
+    return card(title, [line, table(statusOf ? troubleFirst(rows, statusOf).slice(0, ROW_LIMIT) : rows.slice(-ROW_LIMIT), columns)]);
+  }
+  const runs = task.runs.filter((one) => one === run || !one.continued_as || one.status === "failed" || route.query.has("all"));
+  const signals = task.signals.filter(({ consumed_by }) => !consumed_by || (consumed_by === run.run_id && !brief));
+  return [
     list("Signals", signals, {
       Name: ({ name }) => name,
       ID: ({ signal_id }) => code(signal_id),
       State: signalState,
       Payload: (signal) => "payload" in signal && json(signal.payload),
       Received: ({ at }) => time(at),
-    }),
+    }, ({ state }) => state),
     list("Events", brief ? [] : eventsOf(task, run), {
       Event: ({ text, tone }) => [h("i.swatch", { class: tone }), text],
       By: ({ by }) => by,
@@ -165,15 +211,16 @@ function messageCard(run) {
 /** @param {Route} route @returns {Promise<[Task, Run]>} */
 async function load({ id, query }) {
   const runId = query.get("run");
+  const max_operations = query.has("all") ? null : OPERATION_LIMIT;
   // Browsers remove "." and ".." from a path, so such tasks can only be read by run ID.
   if (!runId || !/^\.\.?$/.test(id)) {
     /** @type {Task} */
-    const task = await getExact(path`/tasks/${id}`, { tenant: query.get("tenant") });
+    const task = await getExact(path`/tasks/${id}`, { tenant: query.get("tenant"), max_operations });
     const run = task.runs.find(({ run_id }) => !runId || run_id === runId);
     if (run) return [task, run];
   }
   /** @type {Task} */
-  const task = await getExact(path`/runs/${String(runId)}`);
+  const task = await getExact(path`/runs/${String(runId)}`, { max_operations });
   return [task, task.runs[0]];
 }
 
@@ -189,29 +236,27 @@ export async function runPage(route) {
   const brief = !route.query.has("all") && ("$chat" in Object(run.input) || run.steps.some(({ name }) => isBookkeeping(name)));
   if (brief) run.steps = run.steps.filter(({ name }) => !isBookkeeping(name));
   const hasCheckpoint = Object.keys(run.checkpoint ?? {}).some((key) => !SDK_CHECKPOINT.includes(key));
-  const saved = Object.entries(run.checkpoint ?? {}).find(([key]) => key === "$progress");
   const progress =
     run.status === "succeeded"
       ? payload("Output", json(run.output))
-      : saved
-        ? payload("Progress", json(saved[1]))
-        : hasCheckpoint && payload("Checkpoint", json(run.checkpoint));
+      : progressCard(run) || (hasCheckpoint && payload("Checkpoint", json(run.checkpoint)));
   const failure =
     run.status === "failed"
       ? payload("Failure", failureView(run.failure))
       : Boolean(run.last_failure) && payload("Last failed attempt", failureView(run.last_failure));
   return {
     title: task.task_id,
-    badge: run.waiting?.reason === "approval" ? badge("needs approval", "wait") : runBadge(run),
+    badge: runBadge(run),
     actions: runActions(task, run),
     body: [
       summary(task, run),
-      h("div.stack", {}, notices(task, run), mailboxNotices(task), rollbackCard(task, run), failure),
+      h("div.stack", {}, notices(task, run), mailboxNotices(task), executingCard(task, run), rollbackCard(task, run), failure),
       message,
       liveCards(run),
       timeline(task, run),
       stepsCard(route, run),
-      !brief && h("div.columns", {}, payload("Input", json(run.input)), progress),
+      !brief && h("div.columns", {}, payload("Input", json(run.input), startAgainAction(task, run)), progress),
+      operationLists(route, task, run),
       lists(route, task, run, brief),
       brief && h("p", {}, link(here(route, { all: 1 }), "Show the chat's bookkeeping steps, input and events")),
     ],

@@ -1,6 +1,6 @@
 import { get, isOperator, seesPayloads } from "../api.js";
 import { bulkAction } from "../bulk-runs.js";
-import { code, empty, errorText, labels, link, pager, runBadge, small, table, tabs, taskLink, time } from "../components.js";
+import { code, empty, errorText, here, labels, link, pager, runBadge, small, table, tabs, taskLink, time } from "../components.js";
 import { h } from "../dom.js";
 import { AGES, filterForm, filterOf, moreFilters, selectFilter, shownFilter, textFilter } from "../filters.js";
 import { duration, plural } from "../format.js";
@@ -29,10 +29,19 @@ const ticked = { hash: "", ids: new Set() };
 
 /** @param {Route} route @param {Status} [status] */
 const fields = (route, status) => [
-  textFilter(route, "Search", "search", { id: "search", type: "search", maxlength: 200, placeholder: "Task ID or run ID" }),
+  textFilter(route, "Search", "search", { id: "search", type: "search", maxlength: 200, placeholder: "Task ID, run ID or label=value" }),
   status
     ? selectFilter(route, "Handler", "handler", [["", "Any handler"], ...status.handlers.map(({ name }) => [name, name])])
     : textFilter(route, "Handler", "handler", { maxlength: 200, placeholder: "Any handler" }),
+  selectFilter(route, "Child tasks", "children", [
+    ["", "Show"],
+    ["false", "Hide"],
+    ["true", "Only"],
+  ]),
+  selectFilter(route, "Order", "order", [
+    ["", "Newest first"],
+    ["oldest", "Oldest first"],
+  ]),
 ];
 
 /** @param {Route} route */
@@ -47,6 +56,10 @@ const rareFields = (route) => [
   selectFilter(route, "Rolled back", "rolled_back", [
     ["", "Show"],
     ["false", "Hide"],
+    ["true", "Only"],
+  ]),
+  selectFilter(route, "In a long step", "executing", [
+    ["", "Show"],
     ["true", "Only"],
   ]),
   selectFilter(route, "Stopping a key", "stopped", [
@@ -76,6 +89,23 @@ async function findRuns(filter, cursor) {
   return { ...page, items: [...exact.items, ...page.items] };
 }
 
+/**
+ * Turns a search for key=value into the filter "label", so that bulk actions get the runs that the page shows. A task ID can
+ * contain "=" too, so the search stays if no run has that label.
+ * @param {Route} route
+ */
+async function searchLabel(route) {
+  const search = route.query.get("search")?.trim();
+  if (!search || !/^[^=]+=/.test(search)) return;
+  const hash = location.hash;
+  /** @type {Page<RunSummary>} */
+  const { items } = await get("/runs", { label: search, tenant: route.query.get("tenant"), limit: 1 });
+  if (items.length && hash === location.hash) location.replace(here(route, { search: null, label: [...route.query.getAll("label"), search] }));
+}
+
+/** Bulk actions have an order of their own. @param {import("../filters.js").Filter} filter */
+const unordered = (filter) => Object.fromEntries(Object.entries(filter).filter(([name]) => name !== "order"));
+
 /** @param {RunSummary} run */
 function tick({ run_id, task_id }) {
   function onchange() {
@@ -101,8 +131,10 @@ function nothing(route, page, filtered) {
 
 /** @param {Route} route @returns {Promise<View>} */
 export async function runsPage(route) {
-  const filter = filterOf(route.query);
-  const [status, page] = await Promise.all([route.status.catch(() => undefined), findRuns(filter, route.query.get("cursor"))]);
+  await searchLabel(route);
+  const listed = filterOf(route.query);
+  const filter = unordered(listed);
+  const [status, page] = await Promise.all([route.status.catch(() => undefined), findRuns(listed, route.query.get("cursor"))]);
   const now = status ? Date.parse(status.now) : Date.now();
   const filtered = Object.keys(filter).length > 0;
   const stopped = filter.stopped?.[0] === "true";
@@ -121,6 +153,7 @@ export async function runsPage(route) {
     ],
     Status: (run) => [
       runBadge(run),
+      run.executing && small(`in one step for ${duration(now - Date.parse(run.executing.since))}`),
       run.stop && small(run.stop === "stopped" ? "stops its key" : "skipped"),
       run.rollback && small(ROLLBACKS[run.rollback]),
       !run.is_last ? small(run.continued_as ? "continued as new" : "has a newer run") : run.failures > 0 && small(plural(run.failures, "failed attempt")),
@@ -137,8 +170,8 @@ export async function runsPage(route) {
     actions: [
       ticked.ids.size > 0 && bulkAction(verb, `${label} ${ticked.ids.size} selected`, () => ({ ...filter, run: [...ticked.ids] })),
       stopped && ticked.ids.size > 0 && bulkAction("skip", `Skip ${ticked.ids.size} selected`, () => ({ ...filter, run: [...ticked.ids] })),
-      stopped && page.items.length > 0 && bulkAction("skip", "Skip all matching", () => shownFilter(route)),
-      filtered && anyEligible && bulkAction(verb, `${label} all matching`, () => shownFilter(route)),
+      stopped && page.items.length > 0 && bulkAction("skip", "Skip all matching", () => unordered(shownFilter(route))),
+      filtered && anyEligible && bulkAction(verb, `${label} all matching`, () => unordered(shownFilter(route))),
       startAction(route, status),
     ],
     body: [
