@@ -1,6 +1,6 @@
 // What needs attention, at the top of the overview. The server decides that, for holdfast status too; this adds the links.
 import { consoleAdvice } from "./advice.js";
-import { withQuery } from "./api.js";
+import { path, withQuery } from "./api.js";
 import { badge, block, card, code, facts, link, notice, operationUrl, taskUrl, time } from "./components.js";
 import { h } from "./dom.js";
 import { moment, plural, relative } from "./format.js";
@@ -44,13 +44,15 @@ function findingItem(finding) {
   const { severity, message, handlers, tool, cause, since, deploy, advice, command, output, example } = finding;
   const main = linkOf(finding);
   const details = facts({
-    [tool ? "Called by" : "Handler"]: handlers.length > 0 && handlers.map((name, i) => [i > 0 && ", ", link(withQuery("#/runs", { handler: name }), name)]),
+    [tool ? "Called by" : "Handler"]: handlers.length > 0 && handlers.map((name, i) => [i > 0 && ", ", link(path`#/handlers/${name}`, name)]),
     Since: when(since),
     "Last deploy": deploy && [when(deploy.at), " ", code(deploy.build)],
   });
+  const charts = tool ? path`#/tools/${tool}` : handlers.length === 1 && path`#/handlers/${handlers[0]}`;
   const links = [
     main && h("a.button", { href: main[1] }, main[0]),
     example && h("a.button", { href: example.operation_id ? operationUrl({ operation_id: example.operation_id }) : taskUrl(example) }, "Open an example"),
+    charts && h("a.button", { href: charts }, "Show the charts"),
   ];
   return h(
     "li",

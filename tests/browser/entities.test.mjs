@@ -46,6 +46,7 @@ describe("entities", () => {
     }
     await see(/Failures have stopped 2 keys of handler/);
     await see("2 behind keys");
+    assert.match(await page.getByRole("link", { name: "Show the charts" }).first().getAttribute("href"), /^#\/handlers\/\w+$/);
     await follow("Entities");
     await see("Stopped", "td .badge");
     await inspect(page, "entities");

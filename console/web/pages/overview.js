@@ -76,6 +76,7 @@ function handlersAndTools(status) {
     State: (handler) =>
       pausedState(handler) ||
       ((handler.down || isDown(status, "handlers", handler.name)) && badge("down", "bad")) ||
+      (status.findings?.some((one) => one.kind === "failing_runs" && one.handlers.includes(handler.name)) && badge("failing")) ||
       (handler.pods ? badge("active", "good") : badge("no pod", handler.ready ? "bad" : "neutral")),
     Running: ({ running }) => count(running),
     Queued: ({ ready, key_backlog }) => count(ready + key_backlog),
