@@ -237,7 +237,7 @@ describe("incidents", () => {
     await tab.close();
     await signIn(SCOPED);
     await see("ValueError: bad address");
-    assert.deepEqual(await page.locator("#sidebar nav a").allInnerTexts(), ["Runs", "Failures", "Approvals", "Unknown operations", "Queues", "Entities", "Schedules"]);
+    assert.deepEqual(await page.locator("#sidebar nav a").allInnerTexts(), ["Runs", "Failures", "Handlers", "Tools", "Approvals", "Unknown operations", "Queues", "Entities", "Schedules"]);
     assert.deepEqual(await page.locator("main button").allInnerTexts(), ["Apply"]);
     await inspect(page, "scoped");
     await page.getByLabel("Your tenant").selectOption("us");
