@@ -1,4 +1,4 @@
-// The time bounds of filters.
+// The time bounds and the names of filters.
 #include "admin/query_int.h"
 
 #include <stdlib.h>
@@ -42,4 +42,23 @@ bool admin_resolve_times(struct admin *a, const struct json_value **filter)
         *filter = value_with_text(a->arena, *filter, bounds[i], span_of(text));
     }
     return true;
+}
+
+const char *const admin_named_filters[] = {"tenant", "handler", "tool", "label",  "task", "run",
+                                           "build",  "name",    "key",  "parent", NULL};
+
+const struct json_value *admin_unmatched_filters(struct admin *a, const char *list,
+                                                 const struct json_value *filter)
+{
+    const struct json_value *named = NULL;
+    for (const char *const *field = admin_named_filters; *field != NULL; field++)
+        if (json_get(filter, *field) != NULL)
+            named = value_with(a->arena, named, *field, json_get(filter, *field));
+    if (named == NULL)
+        return NULL;
+    const struct json_value *query = value_with(a->arena, NULL, "filter", named);
+    query = value_with_text(a->arena, query, "list", span_of(list));
+    if (a->one_tenant)
+        query = value_with_true(a->arena, query, "one_tenant");
+    return json_get(admin_query(a, &query_lookup, query).value, "unmatched");
 }

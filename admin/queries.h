@@ -51,7 +51,12 @@ struct admin_reply admin_wait(struct admin *a, struct span tenant, const char *t
 
 // An array of the "tools" of a quick status.
 struct admin_reply admin_tool_states(struct admin *a);
-// Whether no pod has ever declared the tool. False if the database cannot tell.
-bool admin_tool_is_unknown(struct admin *a, struct span tool);
+// The fields of a filter that name something, such as "handler". Ends with NULL.
+extern const char *const admin_named_filters[];
+// Up to three {"field", "message"} for those of them that match nothing that exists. `list` is
+// "queues", "signals" or "events" if "name" and "key" are filters of that list, and otherwise NULL.
+// NULL if there is no such field, which needs no query, or if the database cannot tell.
+const struct json_value *admin_unmatched_filters(struct admin *a, const char *list,
+                                                 const struct json_value *filter);
 
 #endif

@@ -55,10 +55,3 @@ struct admin_reply admin_tool_states(struct admin *a)
     return status.error != NULL ? status
                                 : admin_value_reply(a, OUTCOME_OK, json_get(status.value, "tools"));
 }
-
-bool admin_tool_is_unknown(struct admin *a, struct span tool)
-{
-    struct admin_reply found =
-        admin_query(a, &query_lookup, value_with_text(a->arena, NULL, "tool", tool));
-    return json_is(json_get(found.value, "declaration"), JSON_NULL);
-}

@@ -88,6 +88,11 @@ int say_usage(const struct invocation *inv, const char *format, ...)
     return EXIT_CANNOT_RUN;
 }
 
+const struct command *invocation_command(const struct invocation *inv)
+{
+    return inv->command;
+}
+
 const char *invocation_value(const struct invocation *inv, const char *option)
 {
     for (size_t i = inv->given_n; i-- > 0;)

@@ -55,6 +55,7 @@ extern const struct option_row command_common_options[];
 
 int command_main(int argc, char **argv);
 
+const struct command *invocation_command(const struct invocation *inv);
 // What the user typed. Values are NULL when the option was not given; the last of a repeated one
 // wins.
 const char *invocation_value(const struct invocation *inv, const char *option);

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "cli/commands/filter.h"
 #include "cli/dev/discovery.h"
 #include "db/password.h"
 
@@ -153,6 +154,13 @@ static void free_config(void *cfg)
     config_free(cfg);
 }
 
+bool session_check_filters(const struct invocation *inv, const struct config *cfg, unsigned needs)
+{
+    struct text ignored CLEANUP(text_free) = TEXT_EMPTY;
+    return !config_has(cfg, CONFIG_NEEDS_POSTGRES, &ignored) ||
+           filter_check_names(inv, cfg, (needs & CONFIG_NEEDS_POSTGRES) != 0);
+}
+
 bool session_begin(const struct invocation *inv, unsigned needs, struct admin *ret)
 {
     struct config *cfg = session_config(inv, needs);
@@ -160,7 +168,7 @@ bool session_begin(const struct invocation *inv, unsigned needs, struct admin *r
         return false;
     *ret = (struct admin){.cfg = cfg, .arena = arena_new(), .actor = session_actor(inv)};
     arena_defer(ret->arena, free_config, cfg);
-    return true;
+    return session_check_filters(inv, cfg, needs);
 }
 
 int session_finish(const struct invocation *inv, struct admin_reply reply, void (*print)(const struct admin_reply *))

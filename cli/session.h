@@ -36,9 +36,12 @@ MUST_CHECK struct workers *session_pod_workers(const struct config *cfg);
 // Adds those declarations to a->cfg. The workers run until admin_close().
 MUST_CHECK bool session_add_workers(struct admin *a);
 
-// Loads the configuration for requests to admin/; admin_close() frees it. False: errors are
-// printed.
+// Loads the configuration for requests to admin/; admin_close() frees it. Warns about filters that
+// name nothing. False: errors are printed.
 MUST_CHECK bool session_begin(const struct invocation *inv, unsigned needs, struct admin *ret);
+// Only those warnings, if PostgreSQL is configured. False: errors are printed.
+MUST_CHECK bool session_check_filters(const struct invocation *inv, const struct config *cfg,
+                                      unsigned needs);
 // Prints the error, or the JSON with --json, or else calls `print` (may be NULL). Returns the exit
 // code.
 int session_finish(const struct invocation *inv, struct admin_reply reply,

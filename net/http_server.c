@@ -281,6 +281,7 @@ static enum MHD_Result answer_with(struct http_server *server, struct http_serve
     add_header(response, "Allow", answer.allow);
     add_header(response, "WWW-Authenticate", answer.authenticate);
     add_header(response, "Retry-After", answer.retry_after);
+    add_header(response, "Holdfast-Warning", answer.warning[0] != '\0' ? answer.warning : NULL);
     add_header(response, "X-Content-Type-Options", "nosniff");
     add_header(response, "Content-Security-Policy",
                answer.security_policy != NULL ? answer.security_policy

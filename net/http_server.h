@@ -77,6 +77,7 @@ struct http_server_answer {
     const char *authenticate; // for 401: WWW-Authenticate
     const char *retry_after;  // for 503: Retry-After, in seconds
     const char *security_policy; // static Content-Security-Policy; NULL forbids everything
+    char warning[2560];       // Holdfast-Warning, unless it is empty
     struct text *body;        // owned by the server, empty; append to it
     struct http_server_feed feed; // if `next` is set, it replaces the body
     bool wants_body;          // no answer yet: call again once the request is whole

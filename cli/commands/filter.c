@@ -1,5 +1,7 @@
 #include "cli/commands/filter.h"
 
+#include <string.h>
+
 #include "admin/queries.h"
 #include "admin/value.h"
 
@@ -24,12 +26,52 @@ const struct json_value *filter_values(const struct invocation *inv, const char 
     return json_seal(values.b, values.list);
 }
 
-void filter_check_tool(const struct invocation *inv, struct admin *a)
+// In a command without a required argument, the options select. Those of submit create instead,
+// and status has its own warning.
+static bool has_filters(const struct command *command)
 {
-    const char *tool = invocation_value(inv, "tool");
-    if (tool != NULL && admin_tool_is_unknown(a, span_of(tool)))
-        say_error(NULL, "warning: no pod has declared a tool \"%s\"; for a tenant, use --tenant",
-                  tool);
+    return command->min_arguments == 0
+               ? strcmp(command->name, "submit") != 0 && strcmp(command->name, "status") != 0
+               : strcmp(command->name, "op find") == 0 || strcmp(command->name, "entity list") == 0;
+}
+
+bool filter_check_names(const struct invocation *inv, const struct config *cfg, bool required)
+{
+    static const struct {
+        const char *command, *list, *argument;
+    } lists[] = {{"queues", "queues", "name"},
+                 {"mailbox list", "signals", "task"},
+                 {"event list", "events", NULL}};
+    const struct command *command = invocation_command(inv);
+    struct admin a CLEANUP(admin_close) = {.cfg = cfg, .arena = arena_new(), .any_server = true};
+    const struct json_value *filter = NULL;
+    const char *list = NULL;
+    if (!has_filters(command))
+        return true;
+    for (const char *const *field = admin_named_filters; *field != NULL; field++) {
+        const struct json_value *values = filter_values(inv, *field, a.arena);
+        if (json_count(values) > 0)
+            filter = value_with(a.arena, filter, *field,
+                                json_count(values) > 1 ? values : json_at(values, 0));
+    }
+    for (size_t i = 0; i < COUNT_OF(lists); i++) {
+        if (strcmp(command->name, lists[i].command) != 0)
+            continue;
+        list = lists[i].list;
+        if (invocation_count(inv) > 0)
+            filter = value_with_text(a.arena, filter, lists[i].argument,
+                                     value_utf8(a.arena, span_of(invocation_argument(inv, 0))));
+    }
+    const struct json_value *unmatched = admin_unmatched_filters(&a, list, filter);
+    for (struct json_iter it = json_iter(unmatched); json_next(&it);)
+        say_error(NULL, "warning: %s%s", field_text(it.value, "message"),
+                  span_eq_text(value_text(it.value, "field"), "tool") // -t is usually the tenant
+                      ? "; for a tenant, use --tenant"
+                      : "");
+    if (!required || a.failure.error == NULL || admin_is_connected(&a))
+        return true;
+    session_finish(inv, a.failure, NULL);
+    return false;
 }
 
 const struct json_value *filter_read(const struct invocation *inv, struct admin *a)
@@ -71,7 +113,6 @@ const struct json_value *filter_read(const struct invocation *inv, struct admin 
         json_put_bool(b, node, "stopped", true);
     if (invocation_flag(inv, "rolled-back"))
         json_put_bool(b, node, "rolled_back", true);
-    filter_check_tool(inv, a);
     const struct json_value *filter = json_seal(b, node);
     if (admin_resolve_times(a, &filter))
         return filter;

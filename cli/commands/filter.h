@@ -13,7 +13,9 @@ const struct json_value *filter_values(const struct invocation *inv, const char 
 // Prints "filter: ..." on standard error.
 void filter_print(const struct json_value *filter);
 
-// Warns if --tool names no known tool. Elsewhere, -t is the tenant.
-void filter_check_tool(const struct invocation *inv, struct admin *a);
+// Warns about each filter of the command that names nothing that exists. It connects only if there
+// is such a filter. False: PostgreSQL is `required` but cannot be reached; an error is printed.
+MUST_CHECK bool filter_check_names(const struct invocation *inv, const struct config *cfg,
+                                   bool required);
 
 #endif

@@ -113,6 +113,9 @@ MUST_CHECK bool api_parse_request(struct api_call *call);
 // check_spec.c. Names a request schema of the document that may not be enforced fully, or is NULL.
 const char *api_check_spec(const struct json_value *spec, struct arena *arena);
 
+// warnings.c. Needs call->admin. It queries only if the reply lists nothing.
+void api_warn_of_filters(struct api_call *call, struct admin_reply reply);
+
 // routes.c. Runs the operation with call->admin and writes the response.
 bool api_dispatch(struct api_call *call);
 

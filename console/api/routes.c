@@ -484,15 +484,18 @@ bool api_dispatch(struct api_call *c)
                            "the login of postgres.dsn lacks the operator role");
     if (route->shows_payloads && !c->is_operator)
         return api_refuse(c, 403, "viewers cannot read payloads");
+    struct admin_reply reply;
     if (route->query != NULL)
-        api_respond(c, route->query(c->admin, c->params));
+        reply = route->query(c->admin, c->params);
     else if (c->body == NULL ||
              (flag(c, "dry_run") && route->run != submit && route->run != upload))
-        api_respond(c, route->run(c));
+        reply = route->run(c);
     else if (admin_audit_begin(c->admin, c->who, route->id,
                                admin_audit_target(c->admin, c->params, c->body)))
-        api_respond(c, admin_audit_end(c->admin, route->run(c)));
+        reply = admin_audit_end(c->admin, route->run(c));
     else
-        api_respond(c, c->admin->failure);
+        reply = c->admin->failure;
+    api_respond(c, reply);
+    api_warn_of_filters(c, reply);
     return true;
 }

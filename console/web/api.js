@@ -47,8 +47,20 @@ function protectId(url) {
   return `${["", collection, "-", ...rest].join("/")}?path_id=${id}${query ? `&${query}` : ""}`;
 }
 
+/** @type {Set<string>} */
+const warnings = new Set();
+addEventListener("hashchange", () => warnings.clear());
+
+/** The server's warnings about the filters of this page, since the last call. */
+export function takeWarnings() {
+  const taken = [...warnings];
+  warnings.clear();
+  return taken;
+}
+
 /** @param {string} url @param {string} [body] */
 async function request(url, body) {
+  const { hash } = location;
   const token = sessionStorage.getItem(TOKEN);
   const headers = { ...(token && { Authorization: `Bearer ${token}` }), ...(body && { "Content-Type": "application/json" }) };
   let response, text;
@@ -65,6 +77,8 @@ async function request(url, body) {
     const advice = body ? "The action may have been applied; check the audit log." : "Check that holdfast serve is running.";
     throw new Problem(0, "The server does not respond.", advice);
   }
+  for (const warning of response.headers.get("Holdfast-Warning")?.split(", ") ?? [])
+    if (hash === location.hash) warnings.add(decodeURIComponent(warning));
   if (response.ok) return text;
   if (session?.by_proxy && !response.headers.get("Content-Type")?.includes("problem+json") && [0, 401, 403].includes(response.status))
     throw new Problem(403, "Your sign-in has expired.", "Reload the page.");

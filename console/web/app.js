@@ -1,9 +1,9 @@
 // Loads the page that the URL names, and keeps it up to date.
-import { Problem, get, hasToken, loadSession, session, setToken, withQuery } from "./api.js";
+import { Problem, get, hasToken, loadSession, session, setToken, takeWarnings, withQuery } from "./api.js";
 import { errorNotice, link, notice } from "./components.js";
 import { byId, h, patch } from "./dom.js";
 import { listQuery } from "./filters.js";
-import { clock } from "./format.js";
+import { capitalize, clock } from "./format.js";
 import { dependencyBanners, outageBanners } from "./outage.js";
 import { signInPage } from "./pages/sign-in.js";
 import { currentLocation } from "./routes.js";
@@ -100,6 +100,7 @@ async function refresh() {
       status?.has_losses &&
         currentLocation().path !== "/gate" &&
         notice("bad", "Some lost writes have not been restored.", link("#/gate", "Review the losses")),
+      takeWarnings().map((warning) => notice("warn", "A filter matches nothing.", `${capitalize(warning)}.`)),
       dependencies,
       status && outageBanners(status),
     ];

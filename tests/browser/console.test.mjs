@@ -202,6 +202,13 @@ describe("web console", () => {
     assert.equal((await stack.api("/tasks/import-2")).runs.length, 1);
   });
 
+  it("warns about a filter that names nothing", async () => {
+    await open(`/failures?handler=${encodeURIComponent(MARKUP)}`, "Failures");
+    await see(`No pod has declared a handler ${JSON.stringify(MARKUP)}.`, "#alerts");
+    await open("/runs", "Runs");
+    assert.equal(await page.getByText("A filter matches nothing.").count(), 0);
+  });
+
   it("starts a task, and reports a duplicate", async () => {
     const task = `new ${MARKUP}`;
     async function start(handler) {

@@ -1,7 +1,6 @@
 // holdfast op …: operations in doubt, and what a person decides about them.
 #include "admin/repair.h"
 #include "cli/commands.h"
-#include "cli/commands/filter.h"
 #include "cli/session.h"
 #include "cli/terminal.h"
 
@@ -128,7 +127,6 @@ int command_op_list(struct invocation *inv)
     if (!session_begin(inv, CONFIG_NEEDS_POSTGRES, &a))
         return EXIT_CANNOT_RUN;
     a.on_item = invocation_flag(inv, "json") ? session_print_item : print_listed;
-    filter_check_tool(inv, &a);
     struct admin_reply reply = admin_op_list(&a, span_of(invocation_value(inv, "tool")),
                                              span_of(invocation_value(inv, "tenant")), limit);
     if (reply.error != NULL)

@@ -140,7 +140,7 @@ int command_tail(struct invocation *inv)
     if (!invocation_flag(inv, "from-beginning"))
         tail.since_ms = clock_wall_us() / CLOCK_MS;
     struct config *cfg CLEANUP(config_drop) = session_config(inv, CONFIG_NEEDS_KAFKA);
-    if (cfg == NULL)
+    if (cfg == NULL || !session_check_filters(inv, cfg, CONFIG_NEEDS_KAFKA))
         return EXIT_CANNOT_RUN;
     const struct broker_hooks hooks = {.error = report_error};
     struct broker *broker CLEANUP(session_broker_drop) = session_broker(cfg, &hooks);

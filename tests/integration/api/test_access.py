@@ -213,3 +213,20 @@ def test_a_schedule_shows_its_input_and_runs_now(console, other):
     console.cli("schedule", "run", "busy")
     assert "overlap = skip" in console.cli("schedule", "run", "busy", code=1).stdout
     assert "no schedule" in console.cli("schedule", "run", "typo", code=1).stderr
+
+
+def test_a_filter_that_names_nothing_gets_a_warning(console, other):
+    def warning(path, token=OPERATOR):
+        response = console.send("GET", f"/api/v1/{path}", token=token)
+        assert response.status == 200, response.text
+        return response.getheader("Holdfast-Warning")
+
+    assert warning("runs?handler=job&status=cancelled") is warning("runs?task=other-task&status=failed") is None
+    assert warning("failures?handler=j%0A%C3%B6,b") == 'no pod has declared a handler "j\\n%C3%B6%2Cb"'
+    assert warning("runs?task=other-task&status=failed", ACME) == 'there is no task "other-task"'
+    for name in LISTS:
+        assert '"acne" has no tasks' in warning(OPERATIONS[name][1].removeprefix("/api/v1/") + "?tenant=acne"), name
+    for words in "list", "failures", "queues", "op list", "approval list", "mailbox list", "schedule list", "export":
+        assert '"acne" has no tasks' in console.cli(*words.split(), "--tenant", "acne").stderr, words
+    assert 'handler or tool "jbo"' in console.cli("queues", "jbo").stderr
+    assert "warning" not in console.cli("list", "--handler", "job", "--tenant", "acme", "--status", "cancelled").stderr

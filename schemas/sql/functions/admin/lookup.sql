@@ -7,6 +7,7 @@
 -- With "operation", the document is {body, is_operator, has_result, result_schema}: that operation's stored request, or null unless the
 -- login is an operator, whether its result is known, and its tool's current schema.
 -- With "tool", it is {declaration}: what the pods last registered.
+-- With "filter", it is {unmatched}: see unmatched_filters().
 -- run.superseded: an invalid submission came after the run's last change, and was meant for the run's handler.
 -- Errors: 25001. Locks: none.
 CREATE OR REPLACE FUNCTION @iface@.admin_lookup(p_query jsonb)
@@ -33,6 +34,9 @@ BEGIN
                                    WHERE o.operation_id = p_query ->> 'operation'),
                    'result_schema', (SELECT g.declaration -> 'result_schema' FROM @schema@.tool_operations o, @schema@.registry g
                                       WHERE o.operation_id = p_query ->> 'operation' AND g.kind = 'tool' AND g.name = o.tool_name));
+        RETURN;
+    ELSIF p_query ? 'filter' THEN
+        RETURN QUERY SELECT jsonb_build_object('unmatched', @schema@.unmatched_filters(p_query));
         RETURN;
     ELSIF p_query ? 'tool' THEN
         RETURN QUERY
