@@ -20,7 +20,8 @@ struct admin_reply admin_schedules(struct admin *a, struct span tenant);
 struct admin_reply admin_schedule_run(struct admin *a, struct span tenant, struct span name);
 
 // Fires the past times of `query`, {tenant, name, since, until}, that have had no task. Replies
-// with {created, skipped}. It can be repeated after a failure.
+// with {created, skipped}. It can be repeated after a failure. With {dry_run: true} it changes
+// nothing, and the reply also has dry_run and the `times` that would fire.
 struct admin_reply admin_schedule_backfill(struct admin *a, const struct json_value *query);
 
 #endif

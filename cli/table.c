@@ -483,7 +483,8 @@ const struct command command_table[] = {
      "Skips the times that have fired, so it can be repeated. The period may have 1,000 times, and\n"
      "must lie within the deduplication window.",
      OPTIONS({"since", 0, "TIME", "the start, as a time or an age such as 2d (required)"},
-             {"until", 0, "TIME", "the end, which is excluded (default: now)"}, OPTION_TENANT,
+             {"until", 0, "TIME", "the end, which is excluded (default: now)"},
+             {"dry-run", 0, NULL, "list the times that would fire and change nothing"}, OPTION_TENANT,
              OPTION_RECORD_REASON, OPTION_BY),
      EXAMPLES_AND_JSON({"holdfast schedule backfill report --since 2d", "fill the last two days"})},
     {"schedule pause", "NAME", 1, 1, command_schedule_pause, "pause a schedule (operator)", NULL,

@@ -107,6 +107,24 @@ static struct admin_reply query_backfill(struct admin *a, const struct json_valu
                : admin_fail(a, OUTCOME_INVALID, NULL, "%s", refusal.p);
 }
 
+static struct admin_reply preview_backfill(struct admin *a, const struct json_value *firings)
+{
+    struct json_builder *b = json_builder_new(a->arena);
+    struct json_node *reply = json_new_object(b), *times = json_new_array(b);
+    int64_t skipped = 0;
+    for (struct json_iter it = json_iter(firings); json_next(&it);) {
+        if (json_bool(json_get(it.value, "fired")))
+            skipped++;
+        else
+            json_push(b, times, json_new_copy(b, json_get(it.value, "at")));
+    }
+    json_put_bool(b, reply, "dry_run", true);
+    json_put_integer(b, reply, "created", (int64_t)json_count(firings) - skipped);
+    json_put_integer(b, reply, "skipped", skipped);
+    json_put_node(b, reply, "times", times);
+    return admin_reply(OUTCOME_OK, b, reply, SPAN_NULL);
+}
+
 static struct admin_reply backfill(struct admin *a, const struct json_value *query)
 {
     enum { MAX_INPUT_BYTES = 64 << 20 }; // of all firings, because the arena keeps their copies
@@ -119,6 +137,8 @@ static struct admin_reply backfill(struct admin *a, const struct json_value *que
     if (json_count(firings) * input.note.n > MAX_INPUT_BYTES)
         return admin_fail(a, OUTCOME_INVALID, "backfill the period in parts",
                           "the inputs exceed 64 MiB together");
+    if (json_bool(json_get(query, "dry_run")))
+        return preview_backfill(a, firings);
     int64_t created = 0;
     for (struct json_iter it = json_iter(firings); json_next(&it);) {
         struct uuid run;
@@ -143,8 +163,11 @@ struct admin_reply admin_schedule_backfill(struct admin *a, const struct json_va
 {
     if (span_is_null(value_text(query, "tenant")))
         query = value_with_text(a->arena, query, "tenant", SPAN_LIT("default"));
-    if (!admin_resolve_times(a, &query) ||
-        !admin_audit_begin(a, a->actor, "backfillSchedule", query))
+    if (!admin_resolve_times(a, &query))
+        return a->failure;
+    if (json_bool(json_get(query, "dry_run")))
+        return backfill(a, query);
+    if (!admin_audit_begin(a, a->actor, "backfillSchedule", query))
         return a->failure;
     return admin_audit_end(a, backfill(a, query));
 }

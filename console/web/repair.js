@@ -214,11 +214,12 @@ function retryPreview({ reused, repeated, refusal, warning, resumes, signals }) 
   const item = (/** @type {PreviewItem} */ { name, kind, note }) => [`${name} `, small(`${kind}: ${note}`)];
   const consumed = [...new Set(signals.map(({ signal }) => `signal:${signal}`))];
   const standing = reused.filter((one) => one.operation_id);
+  const code = reused.length || resumes ? "the handler's code, except what is reused" : "all of the handler's code";
   return [
     refusal && notice("warn", "This retry would be refused now.", `${capitalize(refusal)}.`),
     warning && notice("warn", `${capitalize(warning)}.`),
     previewList("Reuses", [...(resumes ? ["the last checkpoint"] : []), ...reused.filter((one) => !one.operation_id).map(item)]),
-    previewList("Executes or sends again", repeated.map(item)),
+    previewList("Executes or sends again", repeated.length ? repeated.map(item) : [code]),
     standing.length > 0 && previewList("Stands after the cut", standing.map(effectChoice)),
     consumed.length > 0 && previewList("Consumed after the cut", consumed.map((name) => effectChoice({ name, kind: "signal" }))),
   ];

@@ -168,9 +168,14 @@ int command_schedule_run(struct invocation *inv)
 
 static void print_backfilled(const struct admin_reply *r)
 {
-    printf("created %lld tasks; skipped %lld times that had fired\n",
-           (long long)field_integer(r->value, "created"),
-           (long long)field_integer(r->value, "skipped"));
+    for (struct json_iter it = json_iter(json_get(r->value, "times")); json_next(&it);)
+        puts(json_text(it.value).p);
+    printf(
+        json_bool(json_get(r->value, "dry_run"))
+            ? "would create %lld tasks and skip %lld times that have fired; nothing was changed\n"
+            : "created %lld tasks; skipped %lld times that had fired\n",
+        (long long)field_integer(r->value, "created"),
+        (long long)field_integer(r->value, "skipped"));
 }
 
 int command_schedule_backfill(struct invocation *inv)
@@ -186,6 +191,8 @@ int command_schedule_backfill(struct invocation *inv)
     for (size_t i = 0; i < COUNT_OF(options); i++)
         query =
             value_with_text(a.arena, query, options[i], span_of(invocation_value(inv, options[i])));
+    if (invocation_flag(inv, "dry-run"))
+        query = value_with_true(a.arena, query, "dry_run");
     return session_finish(inv, admin_schedule_backfill(&a, query), print_backfilled);
 }
 

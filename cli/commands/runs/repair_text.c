@@ -250,7 +250,14 @@ static void retry_preview_text(const struct json_value *preview, struct text *t)
     if (*field_text(preview, "resumes") != '\0')
         text_addf(t, "continues from the checkpoint of run %s\n", field_text(preview, "resumes"));
     add_actions(t, "reuses:", json_get(preview, "reused"), false);
-    add_actions(t, "executes or sends again:", json_get(preview, "repeated"), false);
+    if (json_count(json_get(preview, "repeated")) > 0)
+        add_actions(t, "executes or sends again:", json_get(preview, "repeated"), false);
+    else
+        text_addf(t, "executes or sends again: %s\n",
+                  json_count(json_get(preview, "reused")) > 0 ||
+                          *field_text(preview, "resumes") != '\0'
+                      ? "the handler's code, except what is reused"
+                      : "all of the handler's code");
     add_actions(t, "stands after the cut:", json_get(preview, "reused"), true);
     add_signals(t, json_get(preview, "signals"));
     if (*field_text(preview, "warning") != '\0')

@@ -233,7 +233,11 @@ def test_backfilled_and_manual_firings_know_their_time(site, app):
     began = int(time.time())
     manual = json.loads(operate(site, "schedule", "run", "sales", "--json").stdout)["task_id"]
     assert began <= int(outcome(site.client.task(manual))) <= time.time()
-    assert "created 2 tasks" in operate(site, "schedule", "backfill", "sales", "--since", "4h", "--until", "1h").stdout
+    backfill = "schedule", "backfill", "sales", "--since", "4h", "--until", "1h"
+    preview = json.loads(operate(site, *backfill, "--dry-run", "--json").stdout)
+    assert (preview["created"], preview["skipped"], len(preview["times"])) == (2, 0, 2)
+    assert "created 2 tasks" in operate(site, *backfill).stdout
+    assert "and skip 2 times" in operate(site, *backfill, "--dry-run").stdout
     for run in site.client.list(label=["schedule=sales"]):
         at = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime(int(outcome(site.client.task(run.task_id)))))
         assert run.task_id in (manual, f"schedule:sales:{at}")

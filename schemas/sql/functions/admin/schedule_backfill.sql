@@ -25,9 +25,20 @@ BEGIN
     RETURN true;
 END $$;
 
+-- has_fired: whether backfill_firing() would skip this time. Internal.
+CREATE OR REPLACE FUNCTION @schema@.has_fired(s @schema@.schedules, p_at timestamptz) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_task constant text := @schema@.firing_task_id(s.name, p_at);
+BEGIN
+    RETURN EXISTS (SELECT FROM @schema@.agent_tasks k WHERE k.tenant_id = s.tenant_id AND k.task_id = v_task)
+        OR @schema@.remembered_run(s.tenant_id, v_task) IS NOT NULL;
+END $$;
+
 -- admin_backfill_schedule(p_query) → document                           interface; operator
 --
 -- With {tenant, name, since, until}, returns {firings: [{at, run}]} for the times from since up to, but excluding, until or now.
+-- With {dry_run: true}, each also has fired.
 -- With one of those and its {input} (JSON text, encrypted for that run) instead, fires it and returns {created}.
 -- Returns {detail} if it refuses. Errors: 25001, 55P03. Locks: gate (shared), the schedule, its last run.
 CREATE OR REPLACE FUNCTION @iface@.admin_backfill_schedule(p_query jsonb)
@@ -66,7 +77,10 @@ BEGIN
     ELSE
         v_at := @schema@.cron_next(s.cron, s.time_zone, v_at - interval '1 microsecond');
         WHILE v_at < v_until LOOP
-            v_firings := v_firings || jsonb_build_object('at', v_at, 'run', @schema@.scheduled_run_id(s, (1000 * extract(epoch FROM v_at))::bigint));
+            v_firings := v_firings || (jsonb_build_object('at', v_at,
+                    'run', @schema@.scheduled_run_id(s, (1000 * extract(epoch FROM v_at))::bigint))
+                || CASE WHEN p_query @> '{"dry_run": true}'
+                        THEN jsonb_build_object('fired', @schema@.has_fired(s, v_at)) ELSE '{}' END);
             v_at := @schema@.cron_next(s.cron, s.time_zone, v_at);
         END LOOP;
         document := jsonb_build_object('firings', v_firings);
