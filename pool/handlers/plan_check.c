@@ -236,9 +236,17 @@ bool plan_read(const struct json_value *input, struct arena *arena, struct plan_
                        "the input of a plan must be an object with \"steps\"");
         return false;
     }
+    const struct json_value *steps = json_get(input, "steps");
+    struct span other = json_other_member(input, fields, COUNT_OF(fields));
+    if (steps == NULL && !span_is_null(other) &&
+        span_is_null(nearest_name(other, fields, COUNT_OF(fields)))) {
+        plan_fault_set(ret_fault, arena, json_pointer_append(root, other, arena),
+                       "the input is not a plan, because it has no \"steps\"; is the handler "
+                       "missing?");
+        return false;
+    }
     if (!known_fields(input, root, fields, COUNT_OF(fields), arena, ret_fault))
         return false;
-    const struct json_value *steps = json_get(input, "steps");
     if (!json_is(steps, JSON_ARRAY)) {
         plan_fault_set(ret_fault, arena, SPAN_LIT("/steps"), "a plan needs \"steps\", an array");
         return false;

@@ -1,14 +1,19 @@
 // holdfast submit: records from flags, a file or a pipe onto the tasks topic.
+#include "base/clock.h"
 #include "cli/commands.h"
+#include "cli/commands/filter.h"
 #include "cli/commands/runs/json_option.h"
 #include "cli/commands/runs/submit_file.h"
 #include "cli/commands/runs/submit_notes.h"
 #include "cli/commands/runs/wait.h"
 #include "cli/session.h"
+#include "schemas/codec/rfc3339.h"
 #include "schemas/messages/message.h"
 
 #include <stdlib.h>
 #include <string.h>
+
+enum { MAX_DELAY_DAYS = 3650 };
 
 static bool put_number(const struct invocation *inv, struct json_builder *b, struct json_node *o,
                        const char *option, const char *member, long min, long max)
@@ -28,6 +33,53 @@ static bool put_input(const struct invocation *inv, struct arena *arena, struct 
     if (!json_option(inv, "input", arena, &value))
         return false;
     json_put_node(b, o, "input", value != NULL ? json_new_copy(b, value) : json_new_object(b));
+    if (invocation_value(inv, "handler") == NULL && json_get(value, "steps") == NULL)
+        say_error("name the task's handler with --handler NAME",
+                  "--handler is missing, and the input is not a plan");
+    return true;
+}
+
+// A time has a colon, and is left to the validation of the record.
+static bool put_time(const struct invocation *inv, struct json_builder *b, struct json_node *o,
+                     const char *option, const char *member)
+{
+    const char *given = invocation_value(inv, option);
+    char text[RFC3339_SIZE];
+    int64_t ms;
+    if (given != NULL && strchr(given, ':') == NULL) {
+        const char *delay = given + (given[0] == '+');
+        if (delay[strspn(delay, "0123456789")] == '\0' || !config_parse_duration(delay, &ms) ||
+            ms < 0 || ms > MAX_DELAY_DAYS * INT64_C(86400000)) {
+            say_usage(inv,
+                      "--%s must be a time such as 2030-01-31T08:00:00Z, or a delay of up to %dd "
+                      "such as 15m, not \"%s\"",
+                      option, MAX_DELAY_DAYS, given);
+            return false;
+        }
+        rfc3339_format(clock_wall_us() + ms * CLOCK_MS, text);
+        given = text;
+    }
+    if (given != NULL)
+        json_put_text(b, o, member, span_of(given));
+    return true;
+}
+
+static bool put_labels(const struct invocation *inv, struct arena *arena, struct json_builder *b,
+                       struct json_node *o)
+{
+    const struct json_value *given = filter_values(inv, "label", arena);
+    struct json_node *labels = json_new_object(b);
+    for (struct json_iter it = json_iter(given); json_next(&it);) {
+        const char *label = json_text(it.value).p, *equals = strchr(label, '=');
+        if (equals == NULL) {
+            say_usage(inv, "--label must be KEY=VALUE, not \"%s\"", label);
+            return false;
+        }
+        json_set(b, labels, (struct span){label, (size_t)(equals - label)},
+                 json_new_text(b, span_of(equals + 1)));
+    }
+    if (json_count(given) > 0)
+        json_put_node(b, o, "labels", labels);
     return true;
 }
 
@@ -36,8 +88,7 @@ static bool flags_record(const struct invocation *inv, struct arena *arena, stru
     static const struct {
         const char *option, *member;
     } texts[] = {{"task", "task_id"},          {"tenant", "tenant_id"},
-                 {"request-id", "request_id"}, {"not-before", "not_before"},
-                 {"deadline", "deadline"},     {"reason", "reason"},
+                 {"request-id", "request_id"}, {"reason", "reason"},
                  {"concurrency-key", "concurrency_key"}};
     struct json_builder *b = json_builder_new(arena);
     struct json_node *o = json_new_object(b);
@@ -47,7 +98,9 @@ static bool flags_record(const struct invocation *inv, struct arena *arena, stru
     json_put_text(b, o, "by", span_of(session_by(inv)));
     const char *handler = invocation_value(inv, "handler");
     json_put_text(b, o, "handler", span_of(handler != NULL ? handler : "plan"));
-    if (!put_input(inv, arena, b, o) ||
+    if (!put_time(inv, b, o, "not-before", "not_before") ||
+        !put_time(inv, b, o, "deadline", "deadline") || !put_labels(inv, arena, b, o) ||
+        !put_input(inv, arena, b, o) ||
         !put_number(inv, b, o, "priority", "priority", -1000, 1000) ||
         !put_number(inv, b, o, "concurrency-limit", "concurrency_limit", 1,
                     MESSAGE_MAX_CONCURRENCY) ||
@@ -88,6 +141,8 @@ int command_submit(struct invocation *inv)
         return say_usage(inv, "--task is missing (or name a FILE of records)");
     if (invocation_argument(inv, 0) != NULL && invocation_value(inv, "task") != NULL)
         return say_usage(inv, "--task and FILE cannot be used together");
+    if (invocation_argument(inv, 0) != NULL && invocation_flag(inv, "label"))
+        return say_usage(inv, "--label needs --task; in a FILE, give each record \"labels\"");
     const char *dedup = invocation_value(inv, "dedup");
     bool by_task = dedup != NULL && strcmp(dedup, "task_id") == 0;
     if (dedup != NULL && !by_task && strcmp(dedup, "none") != 0)

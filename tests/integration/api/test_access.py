@@ -230,3 +230,15 @@ def test_a_filter_that_names_nothing_gets_a_warning(console, other):
         assert '"acne" has no tasks' in console.cli(*words.split(), "--tenant", "acne").stderr, words
     assert 'handler or tool "jbo"' in console.cli("queues", "jbo").stderr
     assert "warning" not in console.cli("list", "--handler", "job", "--tenant", "acme", "--status", "cancelled").stderr
+
+
+def test_submit_takes_labels_and_a_delay_and_misses_the_handler(console):
+    words = "submit", "--task", "later", "--handler", "job"
+    console.cli(*words, "--label", "a=b=c", "-l", "d=", "--not-before", "2d")
+    [run] = wait_until(lambda: console.lines("list", "--task", "later"), 60, "the run")
+    assert (run["labels"], run["status"]) == ({"a": "b=c", "d": ""}, "pending")
+    assert "all of the handler's code" in console.cli("retry", "later", "--dry-run").stdout
+    for option, value in ("--label", "a"), ("--not-before", "15"), ("--not-before", "3651d"), ("--deadline", "soon"):
+        assert f"{option} must be" in console.cli(*words, option, value, code=2).stderr
+    done = console.cli("submit", "--task", "nameless", "--input", '{"order": 7}', "--wait", code=1)
+    assert "--handler is missing" in done.stderr and "unknown plan field" not in done.stdout + done.stderr
