@@ -67,7 +67,8 @@ const struct command command_table[] = {
      "Starts PostgreSQL, Redis, a mock Kafka broker, the pods and the web console, and creates\n"
      "the schema and topics. Ctrl-C stops all of them. The mock broker keeps nothing after exit\n"
      "and delivers results at least once; with --broker and a real Kafka, exactly once.\n"
-     "If the last running pod dies, one is started again.",
+     "If the last running pod dies, one is started again. An edited configuration file needs a\n"
+     "restart, and the command says so.",
      OPTIONS(
          {"pods", 'p', "N", "number of pods (default: 1)"},
          {"broker", 'b', "HOST:PORT", "use this Kafka instead of the embedded mock broker"},

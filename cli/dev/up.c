@@ -61,6 +61,7 @@ struct up {
     struct kafka_proxy *proxy;
     const struct app *app; // NULL: none
     uint64_t app_fingerprint;
+    struct timespec config_changed; // of the user's file, when it was last seen
     struct discovery discovery;
     bool listens; // no worker is configured, so an application may connect
     const char *bootstrap;
@@ -556,6 +557,31 @@ static bool reload_if_edited(struct up *up, const sigset_t *signals, const char 
     return !asked;
 }
 
+// Returns the user's configuration file if it has changed since the last call, and otherwise NULL.
+static const char *edited_config(struct up *up)
+{
+    const char *file = invocation_value(up->inv, "config");
+    struct stat status;
+    file = file != NULL ? file : getenv("HOLDFAST_CONFIG");
+    if (file == NULL || stat(file, &status) != 0 || !S_ISREG(status.st_mode))
+        return NULL;
+    struct timespec before = up->config_changed;
+    up->config_changed = status.st_mtim;
+    return before.tv_sec != status.st_mtim.tv_sec || before.tv_nsec != status.st_mtim.tv_nsec
+               ? file
+               : NULL;
+}
+
+// The topics, the schema and the console also depend on it, so restarting the pods would not do.
+static void tell_config_edit(struct up *up)
+{
+    const char *file = edited_config(up);
+    if (file == NULL)
+        return;
+    printf("%s has changed; restart holdfast up to apply it\n", file);
+    fflush(stdout);
+}
+
 static bool add_app(struct up *up)
 {
     const char *path = invocation_argument(up->inv, 0);
@@ -614,6 +640,7 @@ static bool start_all(struct up *up, char *conf, size_t size)
     stack_sets(up, "holdfast_pod");
     printf("starting %ld pod%s\n", up->pod_n, up->pod_n == 1 ? "" : "s");
     fflush(stdout);
+    (void)edited_config(up);
     return start_pods(up) && start_api(up);
 }
 
@@ -628,6 +655,7 @@ static int run_up(struct up *up, const sigset_t *signals)
         print_welcome(up, conf);
         while (!asked_to_end(signals, WATCH_US) && reload_if_edited(up, signals, conf)) {
             tell_ends(up);
+            tell_config_edit(up);
             restart_last_pod(up, conf);
         }
         code = EXIT_HOLDS;

@@ -48,8 +48,12 @@ def test_a_python_app_reloads_and_keeps_its_runs_and_ports(build, project, pytho
         "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}",
         "WHO": "Ada",
     }
-    with up(build, app.name, **environment) as process, holdfast.Client() as client:
+    (project / "tools.conf").touch()
+    with up(build, app.name, "-c", "tools.conf", **environment) as process, holdfast.Client() as client:
         before = addresses()
+        assert "has changed" not in process.log.read_text()
+        edit(project / "tools.conf", "[pool]\n")
+        await_output(process, "tools.conf has changed; restart holdfast up")
         client.submit("ask", task_id="t")
         await_output(process, "app | [t] asked Ada")
         edit(app, "def broken(")
