@@ -233,5 +233,7 @@ def test_steps_and_log_lines_tell_what_happened(site):
     assert [(line["level"], line.get("step")) for line in logged] == [
         ("info", None), ("info", "flaky"), ("warn", "flaky"), ("info", "flaky"), ("info", "pay"), ("error", None), ("info", None),
     ]  # fmt: skip
+    trace = logged[2]["text"] + logged[2].get("traceback", "")
+    assert "repairs." in next(line for line in trace.splitlines() if line.startswith(("  File ", "    at ")))
     between = logged[5]["text"] + logged[5].get("traceback", "")
     assert between.startswith("between") and "caught" in between and "repairs." in between

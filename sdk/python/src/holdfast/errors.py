@@ -1,13 +1,16 @@
 """Exceptions that application code raises or catches."""
 
 import enum
+import logging
 import traceback
 from pathlib import Path
+from types import TracebackType
 from typing import Any
 
 from ._values._values import Duration, Object, plain, retry_delay_ms, tool_delay_ms, without_none
 
 _PACKAGE = str(Path(__file__).parent)
+_CALLERS = ("holdfast", "asyncio", "concurrent", "contextlib", "threading")
 
 
 class HoldfastError(Exception):
@@ -142,8 +145,25 @@ def _code(error: BaseException) -> str | int | None:
     return None
 
 
+def _user_traceback(whole: TracebackType | None) -> TracebackType | None:
+    """Skip the frames through which the SDK has called the application. Without others, they all stay."""
+    rest = whole
+    while rest and str(rest.tb_frame.f_globals.get("__name__")).partition(".")[0] in _CALLERS:
+        rest = rest.tb_next
+    return rest or whole
+
+
+def _shorten_traceback(record: logging.LogRecord) -> bool:
+    if isinstance(record.exc_info, tuple) and record.exc_info[1] is not None:
+        record.exc_info = record.exc_info[0], record.exc_info[1], _user_traceback(record.exc_info[2])
+    return True
+
+
+logging.getLogger("holdfast").addFilter(_shorten_traceback)
+
+
 def _traceback(error: BaseException, last_line: str) -> str | None:
-    stack = traceback.extract_tb(error.__traceback__)
+    stack = traceback.extract_tb(_user_traceback(error.__traceback__))
     frames = [frame for frame in stack if not frame.filename.startswith(_PACKAGE)]
     if not frames:
         return None
