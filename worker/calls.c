@@ -208,7 +208,7 @@ void calls_lose(struct worker_process *p, const struct worker_call_ops *ops, uin
             next = call->next;
             loss.delivered = call->id != 0 && call->offset < bytes_read;
             loss.calls = call->isolation > 0 ? isolated : active;
-            loss.silence = p->peer.silence;
+            loss.silence = p->heartbeat.silence;
             if (loss.silence == SILENCE_THIS_CALL) /* it clears the others */
                 loss.calls = call->id == p->heartbeat.blocker;
             if (ops != NULL && call->ops != ops)

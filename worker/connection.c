@@ -104,6 +104,8 @@ void connection_close(struct worker_process *p, const char *refusal)
         log_event(level, refusal != NULL ? "worker.refused" : "worker.disconnected",
                   LOG_TEXT("worker", w->config->name), LOG_INT("pid", p->peer.pid),
                   LOG_INT("calls", p->active.n), LOG_TEXT("detail", detail.p));
+    if (refusal == NULL)
+        resume_note_exit(p, clock_mono_us());
     connection_disconnect(p, refusal != NULL, detail.p);
 }
 
@@ -233,6 +235,8 @@ void connection_tick(struct worker_process *p, int64_t now_us)
     if (p->peer.leave_us != 0 && p->active.n == 0) {
         connection_close(p, NULL);
     } else if (is_hung(p, now_us)) {
+        p->heartbeat.silence =
+            worker_is_remote(p->worker) ? SILENCE_UNREACHABLE : SILENCE_REACHABLE;
         connection_evict(p, "the worker process did not respond within stop_timeout_ms");
     } else if (stuck > 0 && stuck == p->active.n) {
         connection_evict(

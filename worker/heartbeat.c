@@ -76,3 +76,9 @@ bool worker_silent(const struct worker_call *call)
 {
     return call->id != 0 && (call->process->heartbeat.silent || congestion_holds(call->process));
 }
+
+bool worker_unresponsive(const struct worker_call *call, int64_t now_us)
+{
+    const struct heartbeat *h = &call->process->heartbeat;
+    return call->id != 0 && h->awaited && now_us - h->ping_us >= SILENT_US;
+}

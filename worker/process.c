@@ -188,6 +188,8 @@ static void on_expired(struct supervised *os)
     struct worker_process *p = (struct worker_process *)os;
     if (p->ready && heartbeat_extend(p))
         return;
+    if (p->ready)
+        p->heartbeat.silence = SILENCE_REACHABLE;
     fail(p, p->ready ? "did not respond within heartbeat_timeout_ms; is its event loop blocked?"
                      : "did not declare its tasks within start_timeout_ms");
 }

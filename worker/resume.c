@@ -190,6 +190,16 @@ static enum worker_silence kind_of_silence(const struct worker_process *p, int64
                                                                          : SILENCE_REACHABLE;
 }
 
+/* A dedicated worker exits when it has been blocked for retire_ms longer than its steps may, which
+ * can be before its eviction. The first ping that it missed was sent up to a second late. */
+void resume_note_exit(struct worker_process *p, int64_t now_us)
+{
+    struct heartbeat *h = &p->heartbeat;
+    if (p->peer.retire_ms > 0 && h->silent && now_us >= h->busy_us &&
+        now_us - h->ping_us + CLOCK_SECOND >= p->peer.retire_ms * CLOCK_MS)
+        h->silence = kind_of_silence(p, now_us);
+}
+
 void resume_tick(struct worker_process *p, int64_t now_us)
 {
     const struct worker *w = p->worker;
@@ -202,7 +212,7 @@ void resume_tick(struct worker_process *p, int64_t now_us)
         supervised_flush(&p->os);
         connection_close(p, NULL);
     } else if (!may_be_debugged && now_us >= resume_deadline_us(p, now_us)) {
-        p->peer.silence = kind_of_silence(p, now_us);
+        p->heartbeat.silence = kind_of_silence(p, now_us);
         connection_evict(p, "the worker process did not respond within lease.ttl_ms");
     } else if (worker_is_remote(w) && w->all->leaving && !drains) {
         send_away(p, "the pod is shutting down");

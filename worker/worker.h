@@ -16,7 +16,7 @@ struct worker_build;
 struct worker_process;
 struct worker_call;
 
-/* Whether the pod gave up a connected process because it had stopped responding. */
+/* Whether a process was given up, or has exited, because it had stopped responding. */
 enum worker_silence {
     SILENCE_NONE,
     SILENCE_UNREACHABLE, /* its machine may be gone */
@@ -144,6 +144,9 @@ bool worker_draining(const struct worker_call *call);
 bool worker_leaving(const struct worker_call *call);
 /* Whether the call's process is paused or computing. Its messages are late, and not overdue. */
 bool worker_silent(const struct worker_call *call);
+/* Whether a ping is overdue, even if no step allows that. The process then responds or is killed.
+ */
+bool worker_unresponsive(const struct worker_call *call, int64_t now_us);
 /* Whether the call's process has connected by itself, so that the pod cannot kill it. */
 bool worker_is_connected(const struct worker_call *call);
 /* The pod's Unix time `wall_us` by the clock of the call's process, in ms and never too late. */

@@ -120,7 +120,6 @@ struct worker_peer {
     int64_t connection; /* the same, in the process */
     size_t receipts;    /* not acknowledged yet */
     int64_t connected_us, alive_us;
-    enum worker_silence silence; /* once evicted. SILENCE_THIS_CALL: see heartbeat.blocker */
 };
 
 struct heartbeat {
@@ -130,6 +129,7 @@ struct heartbeat {
     int64_t blocker_us, heard_us; /* heard_us: the last `alive` */
     struct text steps;            /* the last pong that listed steps, unless it listed none */
     int64_t steps_us;             /* its Unix time */
+    enum worker_silence silence;  /* once silence has ended it. SILENCE_THIS_CALL: see `blocker` */
 };
 
 struct worker_process {
@@ -236,6 +236,8 @@ bool registry_publish(struct worker_build *b, int64_t now_us);
 void resume_invite(struct worker_process *p);
 bool resume_route(struct worker_process *p, const struct worker_message *m);
 void resume_tick(struct worker_process *p, int64_t now_us);
+/* For a process that has closed its connection: notes whether it exited because it was blocked. */
+void resume_note_exit(struct worker_process *p, int64_t now_us);
 void resume_send_acks(struct workers *all);
 /* When the process loses its runs if nothing more arrives from it. */
 int64_t resume_deadline_us(const struct worker_process *p, int64_t now_us);

@@ -531,7 +531,7 @@ static void on_tick(struct worker_call *call, int64_t now_us)
         interrupt(step, worker_count_suspects(call));
     else if (worker_silent(call))
         restart_timeout(step);
-    else if (now_us >= step->deadline_us)
+    else if (now_us >= step->deadline_us && !worker_unresponsive(call, now_us))
         fail(step, "timeout", SPAN_LIT("the task recorded nothing within its timeout"));
 }
 
@@ -546,9 +546,8 @@ static void fail_in_silence(struct step *step, const struct worker_loss *loss)
     if (step->save != SAVE_COMMITTING) {
         struct json_builder *b = json_builder_new(s->step != NULL ? s->step : session_step(s));
         struct json_node *failure = json_new_object(b);
-        const char *detail = loss->silence != SILENCE_THIS_CALL
-                                 ? loss->detail
-                                 : "the run's code blocked its worker for lease.ttl_ms";
+        const char *detail =
+            loss->silence != SILENCE_THIS_CALL ? loss->detail : "the run's code blocked its worker";
         json_put_text(b, failure, "reason", SPAN_LIT("process_ended"));
         json_put_text(b, failure, "detail", span_of(detail));
         json_put_text(b, failure, "silence", span_of(kinds[loss->silence]));

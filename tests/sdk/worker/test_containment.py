@@ -9,10 +9,10 @@ import pytest
 
 from tests.lib.deployment import execute
 from tests.lib.stack import free_port, wait_until
-from tests.sdk.cluster import PATIENCE
+from tests.sdk.cluster import PATIENCE, with_worker
 from tests.sdk.connecting import begin, running_app, unblock, with_socket
 from tests.sdk.fleet import add_pod, all_notes, with_balancer
-from tests.sdk.languages import command
+from tests.sdk.languages import command, worker
 from tests.sdk.remote import PRODUCTION, TOKEN
 
 pytestmark = [pytest.mark.timeout(600), pytest.mark.full]
@@ -51,12 +51,36 @@ def test_a_run_that_blocks_its_worker_is_parked_without_failing(request, new_sit
                 assert spin.result(PATIENCE) == "ended"
 
 
-def test_node_exits_when_its_loop_stays_blocked(request, new_site, tmp_path):
+def await_parking(site):
+    def parked():
+        shown = operate(site, "show", "spin")
+        assert site.db.sql("SELECT 1 FROM holdfast.agent_runs WHERE status = 'failed'") == [], shown
+        return "blocking its process" in shown
+
+    wait_until(parked, PATIENCE, "the parking", every=1)
+
+
+@pytest.mark.parametrize("language", ["python", "typescript"])
+def test_a_worker_that_exits_because_it_is_blocked_fails_no_run(request, new_site, tmp_path, language):
     with new_site(tmp_path, with_socket) as site:
         site.start({"worker.app.on_stuck": "exit", "worker.app.stop_timeout_ms": 1000, "pool.grace_ms": 100})
-        with running_app(site, command(request, "typescript", "containment")) as app:
+        with running_app(site, command(request, language, "containment")) as app:
             begin(site, "spin", "spin")
             assert app.wait(PATIENCE) == 75 and "has blocked the event loop" in app.log.read_text()
+            await_parking(site)
+
+
+@pytest.mark.parametrize("language", ["python", "typescript"])
+def test_a_worker_that_the_pod_kills_for_its_silence_fails_no_run(request, new_site, tmp_path, language):
+    with new_site(tmp_path, with_worker, "DEFAULTS=0.5 " + worker(request, language, "containment")) as site:
+        site.start({"worker.app.heartbeat_timeout_ms": 5000})
+        neighbour, spin = begin(site, "wait", "neighbour"), begin(site, "spin", "spin")
+        site.pods[0].await_events("worker.ended", PATIENCE)
+        unblock(site, "neighbour")
+        await_parking(site)
+        unblock(site, "spin")
+        operate(site, "retry", "spin")
+        assert (neighbour.result(PATIENCE), spin.result(PATIENCE)) == (None, "ended")
 
 
 @pytest.mark.parametrize(("defaults", "workers"), [("0.6", 1), ("0.7", 2)])

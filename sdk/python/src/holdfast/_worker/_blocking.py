@@ -6,7 +6,7 @@ import time
 from collections.abc import Callable
 
 _TICK_SECONDS = 0.5
-_ALIVE = b'0 alive {"busy_ms":5000}\n'
+_BUSY_SECONDS = 5
 
 
 def watch(
@@ -31,8 +31,8 @@ def watch(
                 return
             overdue = 0.0  # counted in ticks, because the whole process may be paused
             while not turned.wait(_TICK_SECONDS) and not loop.is_closed():
-                if time.monotonic() < deadline():
-                    send(_ALIVE)
+                if (left := deadline() - time.monotonic()) > 0:
+                    send(b'0 alive {"busy_ms":%d}\n' % (1000 * min(left, _BUSY_SECONDS)))
                 else:
                     on_overdue(overdue := overdue + _TICK_SECONDS, asyncio.current_task(loop))
 
