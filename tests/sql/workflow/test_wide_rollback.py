@@ -249,3 +249,15 @@ def test_a_very_large_rollback_starts_and_is_shown_before_it_is_counted(db, run)
         assert rollback(db, cancel=True, dry_run=True)["rollback"]["total"] == 1
         assert rollback(db, cancel=True)["rollback"]["uncounted"] and report(db, run)["uncounted"]
     assert "uncounted" not in rollback(db, cancel=True)["rollback"]
+
+
+def test_an_answer_that_reads_the_family_needs_no_lock(db, run):
+    def answer(**query):
+        with transaction(db) as other:
+            other.sql("SELECT FROM @schema@.agent_tasks, @schema@.agent_runs FOR NO KEY UPDATE")
+            return rollback(db, **query)["outcome"]
+
+    effect(db, run, "pay")
+    end(db, run)
+    assert answer(dry_run=True) == rollback(db)["outcome"] == "ok"
+    assert undo_all(db) == ["pay"] and answer() == "exists"

@@ -49,7 +49,7 @@ END $$;
 -- Returns {outcome, detail, run_id, task_id, status, rollback}.
 -- Outcomes: ok; cancelled; exists (it is in progress, or has ended and nothing is left); missing; run_mismatch; task_active;
 --           already_terminal; not_allowed (erased, a child whose parent has its result, or nothing to resend); those of cancel().
--- Errors: 22023, 25001, 55P03. Locks: task, run; then as cancel().
+-- Errors: 22023, 25001, 55P03. Locks: task, run; then as cancel(). None for an answer that reads the whole family.
 CREATE OR REPLACE FUNCTION @iface@.admin_rollback(p_query jsonb)
 RETURNS TABLE (document jsonb)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -64,6 +64,7 @@ DECLARE
     v_run    uuid := p_query ->> 'run';
     v_cancel boolean := p_query @> '{"cancel": true}';
     v_resend boolean := p_query @> '{"resend": true}';
+    v_dry    boolean := p_query @> '{"dry_run": true}';
     v_answer text[]; -- outcome and detail
     r        record;
 BEGIN
@@ -72,11 +73,22 @@ BEGIN
     IF v_run IS NOT NULL THEN
         SELECT x.tenant_id, x.task_id INTO v_tenant, v_task FROM @schema@.agent_runs x WHERE x.run_id = v_run;
     END IF;
+    IF NOT v_dry AND (SELECT b.ended_at IS NOT NULL FROM @schema@.rollbacks b
+                      WHERE b.run_id = coalesce(v_run, @schema@.named_run(p_query))) THEN
+        document := @iface@.admin_rollback(p_query || '{"dry_run": true}');
+        IF document ->> 'outcome' = 'exists' THEN
+            RETURN NEXT;
+            RETURN;
+        END IF;
+    END IF;
+    PERFORM FROM @schema@.agent_tasks k
+    WHERE k.tenant_id = v_tenant AND k.task_id = v_task AND NOT v_dry FOR NO KEY UPDATE;
     SELECT coalesce(v_run, k.active_run_id) INTO v_run FROM @schema@.agent_tasks k
-    WHERE k.tenant_id = v_tenant AND k.task_id = v_task FOR NO KEY UPDATE;
+    WHERE k.tenant_id = v_tenant AND k.task_id = v_task AND (FOUND OR v_dry);
     v_run := CASE WHEN v_cancel THEN @schema@.current_run(v_run) ELSE v_run END;
+    PERFORM FROM @schema@.agent_runs x WHERE x.run_id = v_run AND NOT v_dry FOR NO KEY UPDATE;
     SELECT x.first_run_id, x.status, x.status IN ('pending', 'running') AS active INTO r
-    FROM @schema@.agent_runs x WHERE x.run_id = v_run FOR NO KEY UPDATE;
+    FROM @schema@.agent_runs x WHERE x.run_id = v_run;
 
     v_answer := CASE
         WHEN NOT FOUND THEN ARRAY['missing', 'there is no such task or run; check the spelling and the tenant']
@@ -96,7 +108,7 @@ BEGIN
         WHEN @schema@.parent_relies_on(v_run) THEN ARRAY['not_allowed', 'the parent task relies on this child; roll back the parent']
         ELSE ARRAY[CASE WHEN r.active THEN 'cancelled' ELSE 'ok' END, NULL] END;
 
-    IF v_answer[1] IN ('ok', 'cancelled') AND NOT p_query @> '{"dry_run": true}' THEN
+    IF v_answer[1] IN ('ok', 'cancelled') AND NOT v_dry THEN
         IF v_resend THEN
             PERFORM @schema@.resend_compensations(v_run, p_query ->> 'by', p_query ->> 'reason');
         ELSIF r.active THEN
