@@ -72,3 +72,8 @@ def endings(db):
 def retry(db):
     assert db.retry(task="t")[0].outcome == "created"
     return claim(db)[0]
+
+
+def force_plan(db):
+    """Makes the open rollbacks wide ones."""
+    db.sql("SELECT @schema@.store_plan(@schema@.new_plan(run_id, NULL)) FROM @schema@.rollbacks WHERE ended_at IS NULL")

@@ -25,7 +25,7 @@ CREATE TABLE @schema@.rollback_plans (
     has_undos     boolean NOT NULL,
     unsettled     boolean NOT NULL, -- something has to be waited for, so the findings are provisional
     partial       boolean NOT NULL, -- the family has, or can get, calls that were not read
-    has_started   boolean NOT NULL  -- an undo was started under this plan
+    has_guards    boolean NOT NULL  -- an undo may be subject to cleanup_doubt()
 );
 
 CREATE TABLE @schema@.planned_chains (
@@ -55,9 +55,9 @@ CREATE INDEX planned_effects_order_idx ON @schema@.planned_effects (run_id, bega
 CREATE TABLE @schema@.planned_cleanups (
     run_id  uuid        NOT NULL,
     tool    text        NOT NULL,
-    kind    text        NOT NULL, -- see plan_cleanups()
+    kind    text        NOT NULL, -- see plan_cleanups() and plan_chain()
     at      timestamptz NOT NULL,
-    subject text        NOT NULL, -- an operation, or for a step its run
+    subject text        NOT NULL, -- an operation, or else a run
     PRIMARY KEY (run_id, tool, kind, at, subject)
 );
 

@@ -10,6 +10,7 @@ from database import item, of_claim
 from failover_calls import KEYED, OWNER, ago, ask, call, ended, listed, recover, register, result, run_id, start
 from psycopg.types.json import Jsonb
 from retention_calls import purge
+from rollback_calls import endings as rollback_endings
 
 
 @pytest.mark.parametrize("ending", ["succeeded", "failed", "cancelled"])
@@ -142,6 +143,17 @@ def test_a_rollback_of_a_recovered_run_is_listed(db):
     assert listed(db) == []
     db.sql("SELECT @schema@.start_rollback(now(), %s, 'ann', 'returned')", run)
     assert listed(db) == ["rollback_unfinished t"]
+
+
+def test_a_wide_rollback_finds_the_lost_calls_in_its_plan(db):
+    run = run_id(db)
+    recover(db, [ended(run)], [call(run, f"c{n:02}", at_ms=ago(60 - n)) for n in range(34)])
+    db.submit(task="t", run_id=run)
+    db.sql("SELECT @schema@.start_rollback(now(), %s, 'ann', 'returned')", run)
+    workflow_calls.drain(db)
+    assert db.one("SELECT count(*) FROM @schema@.planned_cleanups WHERE kind = 'lost'") == 1
+    assert listed(db) == ["rollback_unfinished t"]
+    assert rollback_endings(db)[0]["lost_calls"] == ", ".join(f"c{n:02} (succeeded)" for n in range(20)) + " and more"
 
 
 def test_a_transactional_call_is_sent_again_or_listed(db):

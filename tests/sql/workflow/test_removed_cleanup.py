@@ -5,7 +5,7 @@ import uuid
 import pytest
 from database import intent, item
 from retention_calls import call, start
-from rollback_calls import effect, end, report, retry, rollback, try_to_compensate, undo_all, undo_next
+from rollback_calls import effect, end, force_plan, report, retry, rollback, try_to_compensate, undo_all, undo_next
 from verbs import compensate
 from workflow_calls import claim, commit, declare
 
@@ -43,7 +43,7 @@ def pay_with_undo(db, run):
     return undo["operation_id"]
 
 
-@pytest.mark.parametrize("replacement", ["undo", "rollback_on"])
+@pytest.mark.parametrize(("replacement", "planned"), [("undo", False), ("rollback_on", False), ("undo", True)])
 @pytest.mark.parametrize(
     ("earlier", "rewind", "later", "named"),
     [
@@ -57,14 +57,16 @@ def pay_with_undo(db, run):
         (PUBLISH, None, PUBLISH, None),
     ],
 )
-def test_skipped_work_is_left_to_an_operator(db, replacement, earlier, rewind, later, named):
+def test_skipped_work_is_left_to_an_operator(db, replacement, planned, earlier, rewind, later, named):
     fail_with(db, earlier, rewind)
     deploy(db, "new", **{"rollback_on": "failure"} if replacement == "rollback_on" else {})
     run = retry(db)
     chosen = pay_with_undo(db, run) if replacement == "undo" else db.operation(effect(db, run, "pay")).adopted_from
     if later:
         commit(db, run, journal=later)
-    end(db, run)
+    commit(db, run, finish="failed")
+    if planned:
+        force_plan(db)
     if named:
         assert named in try_to_compensate(db)
         assert undo_all(db) == [] and report(db, run)["waiting"]["reason"] == "compensation_failed"

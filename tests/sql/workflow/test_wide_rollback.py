@@ -6,7 +6,20 @@ import pytest
 from database import intent, item, of_claim
 from neighbour_work import buffers
 from retention_calls import publish, purge, start, transaction
-from rollback_calls import UNDOABLE, child, effect, end, endings, report, retry, rollback, undo_all, undo_next
+from rollback_calls import (
+    UNDOABLE,
+    child,
+    effect,
+    end,
+    endings,
+    force_plan,
+    report,
+    retry,
+    rollback,
+    try_to_compensate,
+    undo_all,
+    undo_next,
+)
 from verbs import answered, close_undo, compensate, undo_due, undo_refused
 from workflow_calls import apply, claim, commit, declare, drain, due
 
@@ -91,9 +104,48 @@ def test_work_after_a_request_goes_first_once_the_run_has_failed(db, run):
     assert undo_all(db) == ["later", *newest_first(33)]
 
 
-def force_plan(db):
-    """Makes the open rollbacks wide ones."""
-    db.sql("SELECT @schema@.store_plan(@schema@.new_plan(run_id, NULL)) FROM @schema@.rollbacks WHERE ended_at IS NULL")
+@pytest.mark.parametrize("where", ["run", "child"])
+def test_a_run_that_goes_on_keeps_its_plan_and_its_later_refund_is_seen(db, run, where):
+    for n in range(WIDE):
+        effect(db, run, f"c{n}")
+    commit(db, run, intents=[intent(run, "holdfast.rollback:1", tool="holdfast.rollback")])
+    assert undo_next(db) == "c33"
+    planned = db.sql("SELECT revision FROM @schema@.rollback_plans")
+    commit(db, run)
+    assert undo_next(db) == "c32"
+    payer = run if where == "run" else child(db, run)
+    own = intent(payer, "own", tool="refund", digest="sha256:other")
+    commit(db, payer, intents=[own])
+    answered(db, db.dispatch("d1", own["operation_id"])[0], "succeeded")
+    assert "the task called refund itself" in try_to_compensate(db)
+    assert db.sql("SELECT revision FROM @schema@.rollback_plans") == planned
+
+
+@pytest.mark.parametrize("planned", [False, True])
+def test_an_undo_that_is_added_after_the_request_is_guarded_too(db, run, planned):
+    effect(db, run, "book", declaration={})
+    effect(db, run, "ship", verdict="failed_final")
+    own = intent(run, "own", tool="release", digest="sha256:other")
+    commit(db, run, intents=[own])
+    answered(db, db.dispatch("d1", own["operation_id"])[0], "succeeded")
+    effect(db, run, "pay")
+    commit(db, run, intents=[intent(run, "holdfast.rollback:1", tool="holdfast.rollback")])
+    if planned:
+        force_plan(db)
+    drain(db)
+    undo = {"compensate_tool": "release", "call": "book"}
+    commit(db, run, intents=[intent(run, "book.undo", tool="holdfast.undo", declaration=undo)])
+    assert undo_next(db) == "pay"
+    assert "the task called release itself" in try_to_compensate(db)
+
+
+def test_a_request_covers_only_the_children_before_it(db, run):
+    early = child(db, run, "early")
+    below = child(db, early)
+    commit(db, run, intents=[intent(run, "holdfast.rollback:1", tool="holdfast.rollback")])
+    late = child(db, run, "late")
+    covered = [db.one("SELECT @schema@.rolling_back(%s)", one.run_id) for one in (run, early, below, late)]
+    assert covered == [True, True, True, False]
 
 
 def grow(db, rng, run, depth=0):
@@ -133,7 +185,9 @@ def roll_back(db, rng):
     return seen
 
 
-@pytest.mark.parametrize("seed", [*range(4), *(pytest.param(n, marks=pytest.mark.full) for n in range(4, 40))])
+@pytest.mark.parametrize(
+    "seed", [n if n in (0, 1, 3, 12) else pytest.param(n, marks=pytest.mark.full) for n in range(40)]
+)
 def test_a_plan_does_what_a_reading_of_the_whole_family_does(db, seed):
     def outcome(task, planned):
         rng, root = random.Random(seed), start(db, task)

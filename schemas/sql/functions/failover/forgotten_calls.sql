@@ -1,17 +1,25 @@
 -- Tells an operator about the calls of a recovered run that the ledger can neither undo nor reuse. Internal.
 
--- forgotten_calls: up to 20 calls of these finished runs, as "STEP (STATUS), ...", or NULL. Kafka has neither their requests nor their undos.
+-- forgotten_calls_in: those calls of a finished run. Kafka has neither their requests nor their undos.
+CREATE OR REPLACE FUNCTION @schema@.forgotten_calls_in(p_run_id uuid) RETURNS SETOF @schema@.lost_calls
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN QUERY
+    SELECT * FROM @schema@.lost_calls c
+    WHERE c.run_id = p_run_id AND (SELECT l.ending <> 'continued' FROM @schema@.lost_runs l WHERE l.run_id = p_run_id)
+      AND coalesce(c.status = 'succeeded', c.attempts > 0) AND c.tool_name IS DISTINCT FROM 'holdfast.rollback'
+      AND (SELECT o.declaration <> '{}' FROM @schema@.tool_operations o
+           WHERE o.operation_id = c.operation_id) IS NOT TRUE;
+END $$;
+
+-- forgotten_calls: up to 20 of them for these runs, as "STEP (STATUS), ...", or NULL.
 CREATE OR REPLACE FUNCTION @schema@.forgotten_calls(p_run_ids uuid[]) RETURNS text
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN (SELECT string_agg(x.name, ', ' ORDER BY x.first_at, x.name) FILTER (WHERE x.n <= 20) || CASE WHEN count(*) > 20 THEN ' and more' ELSE '' END
             FROM (SELECT format('%s (%s)', split_part(c.operation_id, '/', 3), coalesce(c.status, 'unknown')) AS name, c.first_at,
                          row_number() OVER (ORDER BY c.first_at, c.operation_id) AS n
-                  FROM unnest(p_run_ids) AS u(run_id)
-                  CROSS JOIN LATERAL (SELECT * FROM @schema@.lost_calls y WHERE y.run_id = u.run_id OFFSET 0) c
-                  WHERE (SELECT l.ending <> 'continued' FROM @schema@.lost_runs l WHERE l.run_id = u.run_id)
-                    AND coalesce(c.status = 'succeeded', c.attempts > 0) AND c.tool_name IS DISTINCT FROM 'holdfast.rollback'
-                    AND (SELECT o.declaration <> '{}' FROM @schema@.tool_operations o WHERE o.operation_id = c.operation_id) IS NOT TRUE) x);
+                  FROM unnest(p_run_ids) AS u(run_id), @schema@.forgotten_calls_in(u.run_id) c) x);
 END $$;
 
 -- forgotten_calls_of: the same for a run's task and its children.

@@ -47,14 +47,22 @@ BEGIN
     END IF;
 END $$;
 
--- note_lost_undos: lists a rollback that cannot undo the effects of a recovered run. Internal.
+-- note_lost_undos_of: lists the recovered runs of these chains, whose effects a rollback cannot undo. Internal.
+CREATE OR REPLACE FUNCTION @schema@.note_lost_undos_of(p_chains uuid[]) RETURNS void
+LANGUAGE plpgsql VOLATILE AS $$
+BEGIN
+    PERFORM @schema@.note_loss('rollback_unfinished', l.tenant_id, l.task_id, l.run_id, l.ending)
+    FROM unnest(p_chains) AS f(chain), @schema@.chain_of(f.chain) AS h(run_id),
+         LATERAL (SELECT * FROM @schema@.lost_runs x WHERE x.run_id = h.run_id OFFSET 0) l WHERE l.undos_lost;
+END $$;
+
+-- note_lost_undos: does that for a new rollback. For a wide one, plan_chain() does. Internal.
 CREATE OR REPLACE FUNCTION @schema@.note_lost_undos() RETURNS trigger
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
     IF (SELECT c.lost_before IS NOT NULL FROM @schema@.control c) THEN
-        PERFORM @schema@.note_loss('rollback_unfinished', l.tenant_id, l.task_id, l.run_id, l.ending)
-        FROM unnest(@schema@.chain_family(NEW.run_id)) AS f(chain), @schema@.chain_of(f.chain) AS h(run_id),
-             LATERAL (SELECT * FROM @schema@.lost_runs x WHERE x.run_id = h.run_id OFFSET 0) l WHERE l.undos_lost;
+        PERFORM @schema@.note_lost_undos_of(@schema@.chain_family(NEW.run_id))
+        WHERE NOT @schema@.is_wide_family(NEW.run_id);
     END IF;
     RETURN NULL;
 END $$;

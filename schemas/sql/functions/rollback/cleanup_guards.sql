@@ -34,16 +34,18 @@ DECLARE
     v_began  timestamptz := @schema@.effect_time(o);
     v_chains uuid[];
 BEGIN
-    IF @schema@.has_planned_cleanups(v_run) THEN
-        RETURN EXISTS (SELECT FROM @schema@.later_cleanups(v_run, v_tool, 'step', v_began))
+    IF @schema@.has_planned_cleanups(v_run, v_tool)
+       AND (EXISTS (SELECT FROM @schema@.later_cleanups(v_run, v_tool, 'step', v_began))
             OR EXISTS (SELECT FROM @schema@.later_cleanups(v_run, v_tool, 'named', v_began) AS c(id)
                        WHERE (SELECT u.compensates IS NULL AND @schema@.effect_remains(u)
-                              FROM @schema@.tool_operations u WHERE u.operation_id = c.id));
+                              FROM @schema@.tool_operations u WHERE u.operation_id = c.id))) THEN
+        RETURN true;
     END IF;
-    v_chains := @schema@.chain_family(v_run);
+    v_chains := @schema@.unplanned_chains(v_run, v_tool)
+                || (SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = v_run);
     RETURN EXISTS (SELECT FROM @schema@.runs_of_chains(v_chains) h
                    WHERE (SELECT r.tool_steps ->> v_tool FROM @schema@.agent_runs r WHERE r.run_id = h.run_id)::timestamptz > v_began)
-        OR EXISTS (SELECT FROM unnest(v_chains) AS c(id), @schema@.operations_of_chain(c.id) u
+        OR EXISTS (SELECT FROM @schema@.unplanned_operations(v_run, v_tool) u
                    WHERE CASE WHEN u.created_at > v_began AND u.compensates IS NULL AND u.adopted_from IS NULL
                                    AND u.tool_name NOT IN (v_tool, 'holdfast.undo') AND @schema@.action_stem(u.step_id) = v_tool
                               THEN @schema@.effect_remains(u) AND NOT EXISTS (SELECT FROM @schema@.call_undo(u)) END);
@@ -112,9 +114,27 @@ END $$;
 -- skipped_in_family: the skipped_work() of a run's chain, or of one above or below it.
 CREATE OR REPLACE FUNCTION @schema@.skipped_in_family(p_run_id uuid, p_since timestamptz, p_unverified boolean) RETURNS text
 LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_planned boolean := @schema@.has_planned_cleanups(p_run_id, NULL);
+    v_kind    text := CASE WHEN p_unverified THEN 'unverified' ELSE 'skipped' END;
+    -- A plan has judged the run's own chain, unless the run has gone on.
+    v_judged  uuid := (SELECT p.root FROM @schema@.rollback_plans p
+                       WHERE p.run_id = p_run_id AND v_planned AND @schema@.plan_is_whole(p));
+    v_chains  uuid[];
 BEGIN
-    RETURN (SELECT w.work FROM (SELECT unnest(@schema@.chain_family(p_run_id)) UNION SELECT @schema@.chain_ancestry(p_run_id)) AS c(id),
-                               @schema@.skipped_work(c.id, p_since, p_unverified) AS w(work)
+    IF v_planned AND NOT (SELECT p.has_guards FROM @schema@.rollback_plans p WHERE p.run_id = p_run_id) THEN
+        v_chains := @schema@.chain_family(p_run_id); -- a deploy has since gone back to older defaults
+    ELSE
+        v_chains := @schema@.unplanned_chains(p_run_id, NULL);
+    END IF;
+    RETURN (SELECT w.work
+            FROM (SELECT s.id::uuid FROM @schema@.later_cleanups(p_run_id, '', v_kind, p_since) AS s(id) WHERE v_planned
+                  UNION ALL
+                  SELECT unnest(v_chains)
+                  UNION ALL
+                  SELECT a.id FROM @schema@.chain_ancestry(p_run_id) AS a(id)
+                  WHERE a.id IS DISTINCT FROM v_judged) AS c(id),
+                 @schema@.skipped_work(c.id, p_since, p_unverified) AS w(work)
             WHERE w.work IS NOT NULL LIMIT 1);
 END $$;
 

@@ -1,14 +1,12 @@
 -- Finds the calls that a task or its failure hook makes to the tool of an undo or compensation. Internal.
 
--- own_calls: the calls without an undo that these chains made themselves to a tool that one of their effects names for a rollback.
-CREATE OR REPLACE FUNCTION @schema@.own_calls(p_chains uuid[]) RETURNS text[]
+-- own_calls: the unplanned_operations() of a rollback that call this tool, and have no undo.
+CREATE OR REPLACE FUNCTION @schema@.own_calls(p_run_id uuid, p_tool text) RETURNS text[]
 LANGUAGE plpgsql STABLE AS $$
-DECLARE
-    v_tools text[] := ARRAY(SELECT DISTINCT o.declaration ->> 'compensate_tool'
-                            FROM unnest(p_chains) AS c(id), @schema@.operations_of_chain(c.id) o);
 BEGIN
-    RETURN ARRAY(SELECT u.operation_id FROM unnest(p_chains) AS c(id), @schema@.operations_of_chain(c.id) u
-                 WHERE CASE WHEN @schema@.call_target(u.tool_name, u.declaration) = ANY (v_tools) AND u.compensates IS NULL AND u.adopted_from IS NULL
+    RETURN ARRAY(SELECT u.operation_id FROM @schema@.unplanned_operations(p_run_id, p_tool) u
+                 WHERE CASE WHEN @schema@.call_target(u.tool_name, u.declaration) = p_tool
+                                 AND u.compensates IS NULL AND u.adopted_from IS NULL
                             THEN NOT EXISTS (SELECT FROM @schema@.call_undo(u)) END);
 END $$;
 
@@ -19,11 +17,11 @@ RETURNS @schema@.tool_operations
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
     v_rollback uuid := @schema@.choosing_rollback(o);
-    v_planned  boolean := @schema@.has_planned_cleanups(v_rollback);
     v_tool     text := o.declaration ->> 'compensate_tool';
+    v_planned  boolean := @schema@.has_planned_cleanups(v_rollback, v_tool);
     v_began    timestamptz := @schema@.effect_time(o);
     v_kind     text := coalesce(@schema@.request_kind(p_digest), CASE WHEN p_late THEN 'late call' ELSE 'call' END);
-    v_calls    text[] := CASE WHEN NOT v_planned THEN @schema@.own_calls(@schema@.chain_family(v_rollback)) END;
+    v_calls    text[] := @schema@.own_calls(v_rollback, v_tool);
     v_id       text;
     u          @schema@.tool_operations;
 BEGIN
@@ -35,7 +33,7 @@ BEGIN
         SELECT * INTO u FROM @schema@.tool_operations x WHERE x.operation_id = v_id;
         CONTINUE WHEN (@schema@.call_target(u.tool_name, u.declaration) = v_tool AND u.created_at > v_began
                        AND u.compensates IS NULL AND u.request_digest = coalesce(p_digest, u.request_digest)) IS NOT TRUE;
-        IF p_late AND NOT v_planned THEN
+        IF p_late AND v_id = ANY (v_calls) THEN
             CONTINUE WHEN NOT EXISTS (SELECT FROM @schema@.tool_operations f
                               WHERE f.run_id = u.run_id AND f.status = 'failed_final' AND f.created_at < u.created_at OFFSET 0);
         END IF;

@@ -74,14 +74,31 @@ LANGUAGE sql STABLE AS $$
     SELECT a.chain FROM above a
 $$;
 
+-- rollback_covers: whether rollback_chains() of the chain p_root has the run's chain. It reads only upwards.
+CREATE OR REPLACE FUNCTION @schema@.rollback_covers(p_root uuid, p_run_id uuid) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_limit timestamptz := @schema@.rollback_limit(p_root);
+BEGIN
+    RETURN p_root IN (
+        WITH RECURSIVE above(chain) AS (
+            SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id
+            UNION
+            SELECT s.chain
+            FROM above b, @schema@.parent_operations(b.chain) o, @schema@.sending_chain(o.operation_id) AS s(chain)
+            WHERE b.chain IN (SELECT @schema@.child_link(o.operation_id))
+              AND (s.chain <> p_root OR o.created_at <= v_limit))
+        SELECT a.chain FROM above a);
+END $$;
+
 -- rolling_back: whether an unfinished rollback covers the run: that of its chain, or of a parent's.
 CREATE OR REPLACE FUNCTION @schema@.rolling_back(p_run_id uuid) RETURNS boolean
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN EXISTS (SELECT FROM @schema@.chain_ancestry(p_run_id) AS a(chain), @schema@.chain_of(a.chain) AS h(run_id)
                    WHERE CASE WHEN (SELECT b.ended_at IS NULL FROM @schema@.rollbacks b WHERE b.run_id = h.run_id)
-                              THEN @schema@.rollback_limit(a.chain) = 'infinity' OR @schema@.rollback_chains(h.run_id)
-                                   @> ARRAY(SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id) END);
+                              THEN @schema@.rollback_limit(a.chain) = 'infinity'
+                                   OR @schema@.rollback_covers(a.chain, p_run_id) END);
 END $$;
 
 -- parent_relies_on: whether a parent has received, or is about to receive, a successful result of the run's chain.

@@ -19,14 +19,62 @@ BEGIN
     RETURN CASE WHEN p.operations > 1000 THEN p END;
 END $$;
 
--- has_planned_cleanups: whether planned_cleanups has every call and step of the family of a run that is rolling back.
-CREATE OR REPLACE FUNCTION @schema@.has_planned_cleanups(p_run_id uuid) RETURNS boolean
+-- plan_is_whole: whether the family has nothing that the plan has not read.
+CREATE OR REPLACE FUNCTION @schema@.plan_is_whole(p @schema@.rollback_plans) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN NOT p.partial AND p.revision = (SELECT r.revision FROM @schema@.agent_runs r WHERE r.run_id = p.run_id);
+END $$;
+
+-- has_planned_cleanups: whether planned_cleanups has every call and step of the family of a run that is rolling back,
+-- except its late_operations() and the run's own later steps. p_tool, unless NULL, is the compensating tool in
+-- question. The plan does not know one that only a late undo names.
+CREATE OR REPLACE FUNCTION @schema@.has_planned_cleanups(p_run_id uuid, p_tool text) RETURNS boolean
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
     p @schema@.rollback_plans := @schema@.ordered_plan(p_run_id);
 BEGIN
-    RETURN (NOT p.partial AND p.ended_at IS NULL
-            AND p.revision = (SELECT r.revision FROM @schema@.agent_runs r WHERE r.run_id = p_run_id)) IS TRUE;
+    RETURN (p.ended_at IS NULL AND (@schema@.plan_is_whole(p)
+                                    OR (p.stage <> 'wait' AND (p_tool IS NULL OR p_tool = ANY (p.tools))))) IS TRUE;
+END $$;
+
+-- late_operations: the operations that a run has made since it requested its wide rollback. The plan lacks them.
+-- No index has them, so this reads the run's own operations, but only if it has gone on.
+CREATE OR REPLACE FUNCTION @schema@.late_operations(p_run_id uuid) RETURNS SETOF @schema@.tool_operations
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    p       @schema@.rollback_plans := (SELECT x FROM @schema@.rollback_plans x WHERE x.run_id = p_run_id);
+    v_limit timestamptz;
+BEGIN
+    IF NOT @schema@.plan_is_whole(p) THEN
+        v_limit := @schema@.rollback_limit(p.root);
+        RETURN QUERY SELECT * FROM @schema@.tool_operations o
+                     WHERE o.run_id = p_run_id AND o.created_at > v_limit AND o.compensates IS NULL;
+    END IF;
+END $$;
+
+-- unplanned_chains: the chains of a rollback's family that the guards do not find in planned_cleanups.
+CREATE OR REPLACE FUNCTION @schema@.unplanned_chains(p_run_id uuid, p_tool text) RETURNS uuid[]
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    IF NOT @schema@.has_planned_cleanups(p_run_id, p_tool) THEN
+        RETURN @schema@.chain_family(p_run_id);
+    END IF;
+    RETURN ARRAY(SELECT DISTINCT unnest(@schema@.chain_family(l.child))
+                 FROM @schema@.late_operations(p_run_id) o, @schema@.child_link(o.operation_id) AS l(child)
+                 WHERE o.tool_name = 'holdfast.task');
+END $$;
+
+-- unplanned_operations: the same for operations.
+CREATE OR REPLACE FUNCTION @schema@.unplanned_operations(p_run_id uuid, p_tool text)
+RETURNS SETOF @schema@.tool_operations
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN QUERY SELECT o.* FROM unnest(@schema@.unplanned_chains(p_run_id, p_tool)) AS c(id),
+                                 @schema@.operations_of_chain(c.id) o;
+    IF @schema@.has_planned_cleanups(p_run_id, p_tool) THEN
+        RETURN QUERY SELECT * FROM @schema@.late_operations(p_run_id);
+    END IF;
 END $$;
 
 -- request_kind: the kind in planned_cleanups of the calls that may have this digest.
@@ -66,7 +114,11 @@ BEGIN
             CROSS JOIN LATERAL (SELECT x FROM @schema@.tool_operations x WHERE x.operation_id = e.call_id OFFSET 0) AS o(o))
         SELECT jsonb_build_object('total', s.total, 'undone', s.undone + r.undone, 'kept', s.kept + r.kept, 'calls', r.calls)
                || jsonb_strip_nulls(jsonb_build_object('unconfirmed', s.unconfirmed,
-                      'earlier_links', nullif(p.earlier_links, 0), 'lost_calls', @schema@.forgotten_calls_of(p.run_id)))
+                      'earlier_links', nullif(p.earlier_links, 0),
+                      -- It lists the oldest 20 calls, and whether there are more.
+                      'lost_calls', @schema@.forgotten_calls(ARRAY(
+                          SELECT c.id::uuid FROM @schema@.later_cleanups(p.run_id, '', 'lost', '-infinity') AS c(id)
+                          LIMIT 21))))
         FROM stored s,
              (SELECT count(*) FILTER (WHERE x.call ->> 'state' = 'undone') - count(*) FILTER (WHERE x.was = 'undone') AS undone,
                      count(*) FILTER (WHERE x.call ->> 'state' = 'kept') - count(*) FILTER (WHERE x.was = 'kept') AS kept,

@@ -60,7 +60,7 @@ BEGIN
     SELECT r.run_id, r.first_run_id, @schema@.rollback_basis(p_run_id), r.revision, 'clear', false, 1,
            1, 0, 0, '{}', p_has_undos IS TRUE, false, false, false
     INTO p.run_id, p.root, p.basis, p.revision, p.stage, p.waiting, p.position,
-         p.chains, p.operations, p.earlier_links, p.tools, p.has_undos, p.unsettled, p.partial, p.has_started
+         p.chains, p.operations, p.earlier_links, p.tools, p.has_undos, p.unsettled, p.partial, p.has_guards
     FROM @schema@.agent_runs r WHERE r.run_id = p_run_id;
     RETURN p;
 END $$;
@@ -130,8 +130,11 @@ END $$;
 CREATE OR REPLACE FUNCTION @schema@.undo_page(p @schema@.rollback_plans) RETURNS @schema@.rollback_plans
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
-    e @schema@.planned_effects;
+    -- A run that goes on after its request can still add an undo to a call.
+    v_changed boolean := p.revision <> (SELECT r.revision FROM @schema@.agent_runs r WHERE r.run_id = p.run_id);
+    e         @schema@.planned_effects;
 BEGIN
+    p.has_undos := p.has_undos OR (v_changed AND @schema@.has_undos(p.root));
     FOR n IN 1 .. @schema@.rollback_page() LOOP
         SELECT * INTO e FROM @schema@.effects_page(p, 1);
         IF NOT FOUND THEN
@@ -139,7 +142,8 @@ BEGIN
             p.last_effect := NULL;
             RETURN p;
         END IF;
-        e := CASE WHEN e.state IN ('undone', 'kept', 'omitted') THEN e ELSE @schema@.review_effect(p, e) END;
+        e := CASE WHEN e.state IN ('undone', 'kept', 'omitted') AND NOT v_changed THEN e
+                  ELSE @schema@.review_effect(p, e) END;
         p.waiting := e.state NOT IN ('undone', 'kept', 'omitted');
         EXIT WHEN p.waiting;
         p.last_effect := e.key;
@@ -147,13 +151,10 @@ BEGIN
     p.waits_for := CASE WHEN p.waiting THEN e.call_id END;
     IF e.state <> 'pending' THEN
         RETURN p;
-    ELSIF p.has_started AND p.revision <> (SELECT r.revision FROM @schema@.agent_runs r WHERE r.run_id = p.run_id) THEN
-        RETURN @schema@.new_plan(p.run_id, p.has_undos); -- the run may have made calls that the guards look for
     END IF;
     IF @schema@.lock_effects(ARRAY[e.operation_id, e.call_id], (@schema@.planned_family(p, ARRAY[e.operation_id]))[2:]) THEN
         IF @schema@.judge_effect(p, e) = e THEN -- unchanged while it was not locked
             PERFORM @schema@.start_undo(p.run_id, e.call_id);
-            p.has_started := true;
         END IF;
     END IF;
     RETURN p;
@@ -188,6 +189,8 @@ BEGIN
             RETURN p;
         END IF;
     END LOOP;
+    v_ids := ARRAY(SELECT o.operation_id FROM @schema@.tool_operations o -- without those that have become undos
+                   WHERE o.operation_id = ANY (v_ids) AND num_nulls(o.compensates) = 1);
     v_undone := @schema@.undone_among(v_ids, @schema@.planned_family(p, v_ids), true);
     p.waiting := NOT @schema@.lock_effects(v_undone, NULL);
     IF NOT p.waiting THEN
@@ -241,8 +244,8 @@ BEGIN
     INSERT INTO @schema@.rollback_plans SELECT (p).*
     ON CONFLICT (run_id) DO UPDATE
     SET (basis, revision, stage, waiting, waits_for, ended_at, position, last_run, last_step, last_version, last_effect,
-         chains, operations, earlier_links, tools, has_undos, unsettled, partial, has_started)
+         chains, operations, earlier_links, tools, has_undos, unsettled, partial, has_guards)
       = (p.basis, p.revision, p.stage, p.waiting, p.waits_for, p.ended_at, p.position, p.last_run, p.last_step,
          p.last_version, p.last_effect, p.chains, p.operations, p.earlier_links, p.tools, p.has_undos, p.unsettled,
-         p.partial, p.has_started);
+         p.partial, p.has_guards);
 END $$;

@@ -100,6 +100,26 @@ BEGIN
     END IF;
 END $$;
 
+-- plan_chain: indexes a chain that later questions would otherwise have to search for. The kinds are "skipped" and
+-- "unverified" for skipped_in_family(), and "lost" for a run that has forgotten_calls().
+CREATE OR REPLACE FUNCTION @schema@.plan_chain(p @schema@.rollback_plans, p_chain uuid, p_retried boolean) RETURNS void
+LANGUAGE plpgsql VOLATILE AS $$
+BEGIN
+    IF p_retried AND p.has_guards THEN
+        INSERT INTO @schema@.planned_cleanups (run_id, tool, kind, at, subject)
+        SELECT p.run_id, '', k.kind, (SELECT max(x.updated_at) FROM @schema@.runs_of_chains(ARRAY[p_chain]) x
+                                      WHERE x.run_id <> @schema@.last_of_chain(p_chain)), p_chain
+        FROM unnest('{skipped,unverified}'::text[]) AS k(kind)
+        WHERE @schema@.skipped_work(p_chain, '-infinity', k.kind = 'unverified') IS NOT NULL;
+    END IF;
+    IF (SELECT c.lost_before IS NOT NULL FROM @schema@.control c) THEN
+        PERFORM @schema@.note_lost_undos_of(ARRAY[p_chain]);
+        INSERT INTO @schema@.planned_cleanups (run_id, tool, kind, at, subject)
+        SELECT p.run_id, '', 'lost', min(c.first_at), h.run_id
+        FROM @schema@.chain_of(p_chain) AS h(run_id), @schema@.forgotten_calls_in(h.run_id) c GROUP BY h.run_id;
+    END IF;
+END $$;
+
 -- visit_chain: begins the chain c. Sets p.waiting if the walk cannot enter it yet.
 -- The survey locks it once. Any later retry or correction then sees the rollback, and is refused.
 CREATE OR REPLACE FUNCTION @schema@.visit_chain(p @schema@.rollback_plans, c @schema@.planned_chains,
@@ -123,7 +143,7 @@ BEGIN
     SELECT bool_or(x.status IN ('pending', 'running')) AND p_limit = 'infinity' AS active,
            bool_or(x.status IN ('failed', 'cancelled')) AS stopped,
            bool_or(num_nonnulls(x.interrupted_at, x.step_interrupted_at) > 0) AS interrupted,
-           bool_or(x.tool_steps IS NOT NULL) AS has_steps
+           bool_or(x.tool_steps IS NOT NULL) AS has_steps, count(*) > 1 AS retried
     INTO r FROM @schema@.runs_of_chains(ARRAY[c.chain]) x;
     v_busy := (r.active OR (r.stopped AND p.has_undos AND @schema@.stopping_task(ARRAY[c.chain]) IS NOT NULL)
                OR (r.interrupted AND @schema@.interrupted_task(ARRAY[c.chain]) IS NOT NULL)) IS TRUE;
@@ -135,6 +155,9 @@ BEGIN
         SELECT p.run_id, s.key, 'step', s.value::timestamptz, h.run_id FROM @schema@.chain_of(c.chain) AS h(run_id),
                jsonb_each_text((SELECT x.tool_steps FROM @schema@.agent_runs x WHERE x.run_id = h.run_id)) s
         WHERE s.key = ANY (p.tools);
+    END IF;
+    IF p.stage = 'order' THEN
+        PERFORM @schema@.plan_chain(p, c.chain, r.retried);
     END IF;
     RETURN p;
 END $$;
@@ -151,6 +174,9 @@ BEGIN
     p.has_undos := p.has_undos OR o.tool_name = 'holdfast.undo';
     IF v_tool IS NOT NULL AND v_tool <> ALL (p.tools) THEN
         p.tools := p.tools || v_tool;
+    END IF;
+    IF v_tool IS NOT NULL AND NOT p.has_guards THEN
+        p.has_guards := @schema@.run_has(o.run_id, @with_exact_retry_rules@) IS NOT TRUE;
     END IF;
     IF o.status = 'failed_final' THEN
         UPDATE @schema@.planned_chains x
