@@ -61,3 +61,6 @@ CREATE INDEX IF NOT EXISTS tool_operations_entries_idx ON @schema@.tool_operatio
 
 -- For counting failed attempts (rollups/count.sql).
 CREATE INDEX IF NOT EXISTS failing_work_recent_idx ON @schema@.failing_work (failed_at) WHERE recent_errors IS NOT NULL;
+
+-- The children for which an ended parent may have to wait.
+CREATE INDEX IF NOT EXISTS child_runs_stopping_idx ON @schema@.child_runs (parent_run_id) WHERE stopped IS NOT TRUE;

@@ -70,3 +70,6 @@ CREATE TABLE @schema@.horizon_notes (
 
 -- Like `failing`, for the tools of workers.
 ALTER TABLE @schema@.pod_reports ADD COLUMN failing_tools text[], ADD COLUMN failing_tools_until timestamptz;
+
+-- See children/stopping_children.sql.
+ALTER TABLE @schema@.child_runs ADD COLUMN stopped boolean;

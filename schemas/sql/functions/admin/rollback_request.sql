@@ -118,6 +118,7 @@ BEGIN
         END IF;
         IF v_answer[1] IN ('ok', 'cancelled') AND NOT v_resend AND NOT @schema@.rolling_back(v_run) THEN
             PERFORM @schema@.start_rollback(clock_timestamp(), v_run, p_query ->> 'by', p_query ->> 'reason');
+            PERFORM @schema@.unmark_stopped(v_run) WHERE NOT r.active;
         ELSIF v_answer[1] = 'cancelled' THEN -- the cancellation or the function has started one, which may cover less than an operator's
             UPDATE @schema@.rollbacks b SET since = NULL WHERE b.run_id = v_run AND b.ended_at IS NULL;
         END IF;

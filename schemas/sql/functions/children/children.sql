@@ -178,8 +178,9 @@ BEGIN
         revision = o.revision + 1, updated_at = p_t
     WHERE o.operation_id = ANY (l.ids);
     WITH linked AS (
-        INSERT INTO @schema@.child_runs (operation_id, parent_run_id, run_id)
-        SELECT q.operation_id, q.parent_run_id, q.last_run_id FROM @schema@.child_requests(p_ids) q WHERE q.id <> ALL (p_rejected)
+        INSERT INTO @schema@.child_runs (operation_id, parent_run_id, run_id, stopped)
+        SELECT q.operation_id, q.parent_run_id, q.last_run_id, nullif(@schema@.is_spawn(q.options), false)
+        FROM @schema@.child_requests(p_ids) q WHERE q.id <> ALL (p_rejected)
         RETURNING operation_id, run_id)
     INSERT INTO @schema@.followups (kind, subject, tenant_id)
     SELECT 'settle_child', c.operation_id, split_part(c.operation_id, '/', 1) FROM linked c
@@ -224,6 +225,7 @@ BEGIN
     LEFT JOIN @schema@.child_runs c ON c.operation_id = q.operation_id
     LEFT JOIN @schema@.agent_runs r ON r.run_id = c.run_id
     WHERE q.status = 'dispatching';
+    PERFORM @schema@.mark_stopped(ARRAY(SELECT f.subject FROM @schema@.followups f WHERE f.id = ANY (o_done)));
 END $$;
 
 -- request_child_cancels: a locked run cancels these of its children. It can be repeated. True if it queued a follow-up.

@@ -80,6 +80,10 @@ END $$;
 CREATE OR REPLACE FUNCTION @schema@.unfinished_work(t timestamptz, p_run_id uuid) RETURNS text
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
+    IF @schema@.has_many_open_children(p_run_id) THEN
+        RETURN (SELECT 'task ' || (SELECT r.task_id FROM @schema@.agent_runs r WHERE r.run_id = n.run_id)
+                FROM @schema@.unstopped_runs(p_run_id, '{dispatching}') n WHERE n.run_id <> p_run_id LIMIT 1);
+    END IF;
     RETURN (
         SELECT w.name FROM @schema@.attached_runs(p_run_id, true) n
         CROSS JOIN LATERAL (SELECT x.run_id, x.first_run_id, x.task_id, x.status FROM @schema@.agent_runs x WHERE x.run_id = n.run_id OFFSET 0) r

@@ -7,17 +7,14 @@ LANGUAGE plpgsql STABLE AS $$
 BEGIN
     IF p_run_id IS NULL THEN
         RETURN false;
+    ELSIF @schema@.has_many_open_children(p_run_id) THEN
+        RETURN true;
     END IF;
     RETURN EXISTS (
-        WITH RECURSIVE tree(id) AS (
-            SELECT p_run_id
-            UNION
-            SELECT c.run_id FROM tree n
-            CROSS JOIN LATERAL (SELECT x.run_id, x.operation_id FROM @schema@.child_runs x WHERE x.parent_run_id = n.id OFFSET 0) c
-            WHERE (SELECT o.status = 'dispatching' AND NOT o.detached FROM @schema@.tool_operations o WHERE o.operation_id = c.operation_id))
-        SELECT FROM tree n
-        WHERE (n.id <> p_run_id AND (SELECT r.status IN ('pending', 'running') FROM @schema@.agent_runs r WHERE r.run_id = n.id))
-           OR @schema@.sending_undos(n.id));
+        SELECT FROM @schema@.unstopped_runs(p_run_id, '{dispatching}') n
+        WHERE (n.run_id <> p_run_id
+               AND (SELECT r.status IN ('pending', 'running') FROM @schema@.agent_runs r WHERE r.run_id = n.run_id))
+           OR @schema@.sending_undos(n.run_id));
 END $$;
 
 -- unfinished_hook: the task ID of a hook that has yet to clean up after the cancellation of this run or a descendant, or NULL.
@@ -25,7 +22,8 @@ END $$;
 CREATE OR REPLACE FUNCTION @schema@.unfinished_hook(p_run_id uuid) RETURNS text
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
-    RETURN (SELECT @schema@.hook_task_id(n.run_id) FROM @schema@.attached_runs(p_run_id, false) n
+    RETURN (SELECT @schema@.hook_task_id(n.run_id)
+            FROM @schema@.unstopped_runs(p_run_id, '{dispatching,unknown,failed_final,cancelled}') n
             CROSS JOIN LATERAL (SELECT x.tenant_id, x.has_hook, x.status FROM @schema@.agent_runs x WHERE x.run_id = n.run_id OFFSET 0) r
             WHERE r.has_hook AND r.status = 'cancelled'
               AND (SELECT h.status IN ('pending', 'running') OR (h.status <> 'succeeded' AND @schema@.is_stopping(h.run_id))

@@ -67,20 +67,6 @@ BEGIN
     RETURN QUERY SELECT k.run_id FROM @schema@.keyed_runs k WHERE k.tenant_id = p_tenant AND k.key = p_key AND k.state = 'stopping';
 END $$;
 
--- has_stopping_child: whether a descendant that ends with this run can still execute or send undos.
--- One that is queued for a key does not count, because it may be waiting for this run's.
-CREATE OR REPLACE FUNCTION @schema@.has_stopping_child(p_run_id uuid) RETURNS boolean
-LANGUAGE plpgsql VOLATILE AS $$
-BEGIN
-    RETURN EXISTS (
-        SELECT FROM @schema@.attached_runs(p_run_id, true) n
-        WHERE n.run_id <> p_run_id
-          AND CASE WHEN (SELECT r.status IN ('pending', 'running') FROM @schema@.agent_runs r WHERE r.run_id = n.run_id)
-                   THEN (SELECT k.state = 'waiting' FROM @schema@.keyed_runs k WHERE k.run_id = n.run_id) IS NOT TRUE
-                   ELSE (SELECT @schema@.may_execute(l, clock_timestamp()) FROM @schema@.worker_leases l WHERE l.run_id = n.run_id)
-                        OR @schema@.sending_undos(n.run_id) END);
-END $$;
-
 -- admit_keys: applies the locked admit_key follow-ups p_ids. o_done: those that are finished. o_runs: the admitted runs.
 -- The follow-up of a key with a stopping run stays, so the end of that lease needs no other trigger.
 -- Locks: one advisory lock, so that two transactions never count the same free slot; leases; runs. Waits for none.

@@ -19,6 +19,7 @@ BEGIN
               SET state = CASE WHEN (SELECT l.owner IS NULL AND l.lingering IS NULL FROM @schema@.worker_leases l WHERE l.run_id = k.run_id)
                                     AND NOT EXISTS (SELECT FROM @schema@.child_runs c WHERE c.parent_run_id = k.run_id OFFSET 0)
                                     AND (SELECT CASE WHEN r.status = 'succeeded' THEN true
+                                                     WHEN @schema@.is_wide_family(r.run_id) THEN false
                                                      ELSE NOT @schema@.any_has_undos(@schema@.chain_family(r.run_id)) END
                                          FROM @schema@.agent_runs r WHERE r.run_id = k.run_id)
                                THEN 'ended' ELSE 'stopping' END
