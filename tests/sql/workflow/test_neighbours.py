@@ -8,6 +8,7 @@ import neighbour_work
 import pytest
 from database import intent, of_claim
 from neighbour_work import NEIGHBOURS, buffers
+from retention_calls import transaction
 from stack import wait_until
 from verbs import signal
 from workflow_calls import apply, call, claim, commit, declare, spawn
@@ -85,6 +86,13 @@ def test_polls_do_not_read_leases_and_claims_that_have_ended(db):
         if first + 100 in (len(runs) // 10, len(runs)):
             costs.append(buffers(db, db.sweep))
     assert costs[1] <= 1.2 * costs[0], costs
+
+
+def test_a_sweep_does_not_wait_for_the_note_of_another(db):
+    with transaction(db) as other:
+        other.sql("SELECT @schema@.note_horizon(now())")
+        db.sweep()
+    assert db.one("SELECT count(*) FROM @schema@.horizon_notes") == 1
 
 
 @pytest.mark.cost

@@ -49,6 +49,8 @@ DECLARE
 BEGIN
     IF t - (SELECT n.at FROM @schema@.horizon_notes n ORDER BY n.xid DESC LIMIT 1) BETWEEN '0' AND '2 seconds' THEN
         RETURN;
+    ELSIF NOT pg_try_advisory_xact_lock(hashtextextended('@schema@.note_horizon', 0)) THEN
+        RETURN; -- the insert would wait for another sweep's note of the same ID
     END IF;
     v_next := @schema@.next_xid();
     v_oldest := v_next - coalesce((@schema@.oldest_xid()).o_age, 0);
