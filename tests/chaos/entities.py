@@ -4,7 +4,9 @@ import collections
 import itertools
 import json
 
-KEYS = [f"{handler}-{n}" for handler in ("entity", "batcher") for n in range(3)]
+HANDLERS = "entity", "batcher"
+KEYS = [f"{handler}-{n}" for handler in HANDLERS for n in range(3)]
+STALLED = "select count(*) from holdfast.stalled_tasks where task_id ~ '^(entity|batcher)-'"
 
 SEEN = {
     "run started from a mailbox": "select count(*) from holdfast.requests where source = 'mailbox'",
@@ -15,8 +17,7 @@ SEEN = {
 STORED = """
     select s.signal_id, case when s.consumed_by is null then 'waiting' when s.set_aside is not null then 'set aside'
                              else (select l.status from holdfast.agent_runs l
-                                   where l.run_id = holdfast.last_of_chain(r.first_run_id)) end,
-           exists (select from holdfast.stalled_tasks k where k.task_id = s.task_id)
+                                   where l.run_id = holdfast.last_of_chain(r.first_run_id)) end
     from holdfast.signals s left join holdfast.agent_runs r on r.run_id = s.consumed_by
     where s.task_id ~ '^(entity|batcher)-'"""
 
@@ -46,8 +47,14 @@ class Feed:
                 load.at(load.rng.uniform(0.2, 1.5), load.control, "retry", f"y-{identity}", task)
 
 
+def repair(command):
+    """One turn of the operator. Otherwise most events would only wait behind a failed run."""
+    for handler in HANDLERS:
+        command("bulk", "retry", "--handler", handler)
+
+
 def violations(accepted, processed, stored):
-    """`processed` has the published "TASK/N" in order. `stored` maps a signal to its state and whether its task is stalled."""
+    """`processed` has the published "TASK/N" in order. `stored` maps a signal to its state."""
     last = {}
     for identity in processed:
         task, n = identity.split("/")
@@ -56,19 +63,19 @@ def violations(accepted, processed, stored):
         last[task] = int(n)
     done = set(processed)
     for identity in sorted(accepted | done):
-        state, stalled = stored.get(identity, ("missing", False))
+        state = stored.get(identity, "missing")
         if identity in done and state not in ("succeeded", "failed"):
             yield f"a processed event is {state}", identity
-        # A run that failed has consumed it, so it can be replayed; or it waits behind such a run.
-        elif identity not in done and state != "failed" and not (state == "waiting" and stalled):
+        # A run that failed has consumed it, so it can be replayed.
+        elif identity not in done and state != "failed":
             yield f"an accepted event was not processed and is {state}", identity
 
 
 async def judge(world, events, wrong):
     accepted = {request for verb, request, _ in world.load.accepted if verb == "entry"}
     processed = [f"{e['task_id']}/{n}" for e in events if e["type"] == "entry.processed" for n in e["data"]["numbers"]]
-    stored = {identity: (state, stalled) for identity, state, stalled in await world.sql(STORED)}
+    stored = dict(await world.sql(STORED))
     for violation in violations(accepted, processed, stored):
         wrong(*violation)
-    states = collections.Counter(stored[identity][0] for identity in stored.keys() - set(processed))
+    states = collections.Counter(stored[identity] for identity in stored.keys() - set(processed))
     world.say(f"events by key: {len(accepted)} accepted, {len(processed)} processed, otherwise {dict(states)}")

@@ -6,6 +6,7 @@ import random
 from typing import NamedTuple
 
 import bulk
+import entities
 
 OPERATOR = "repair-operator"
 ENDS = "run.succeeded", "run.failed", "run.cancelled"
@@ -80,6 +81,7 @@ class Operator(bulk.Operator):
             for task in self._tasks("--handler", "rows", "--status", "pending", "--search=-bad"):
                 self._command("skip", task)  # refused unless it is alone in its batch
                 self._command("retry", task, "--split")
+            entities.repair(self._command)
 
 
 def violations(submissions, events, payments, skipped):

@@ -14,6 +14,7 @@ import time
 import psycopg
 
 import encryption
+import entities
 import stack
 import waiting_runs
 from bulk import Operator
@@ -335,9 +336,10 @@ class World:
             " (select count(*) from holdfast.requests where outcome = 'waiting' or letter_due is not null),"
             " (select count(*) from holdfast.tool_operations where undo_state = 'due' and ((undo = 'compensate'"
             "    and status = 'succeeded') or (undo = 'remote_cancel' and status in ('dispatching', 'unknown')))),"
-            " (select count(*) from holdfast.rollbacks where ended_at is null)"))[0]
-        waiting = dict(zip(("open runs", "events", "operations", "leases", "controls", "undoings", "rollbacks"), facts),
-                       lag=await self.in_thread(self.lag))
+            " (select count(*) from holdfast.rollbacks where ended_at is null),"
+            f" ({entities.STALLED})"))[0]
+        waiting = dict(zip(("open runs", "events", "operations", "leases", "controls", "undoings", "rollbacks", "stalled keys"),
+                           facts), lag=await self.in_thread(self.lag))
         return waiting if any(waiting.values()) else None
 
     async def hurry(self):
