@@ -20,7 +20,8 @@ BEGIN
     PERFORM @schema@.batch_check('admin_endings', ARRAY[cardinality(p_runs)]);
     timeline := (SELECT @schema@.shown_timeline(c) FROM @schema@.control c);
     FOR n IN 1 .. cardinality(p_runs) LOOP
-        SELECT * INTO r FROM @schema@.agent_runs x WHERE x.run_id = p_runs[n] AND x.status NOT IN ('pending', 'running');
+        SELECT * INTO r FROM @schema@.agent_runs x
+        WHERE x.run_id = p_runs[n] AND x.status NOT IN ('pending', 'running');
         SELECT y.epoch, y.revision, y.at, y.detail -> 'merged_into' AS merged_into INTO h FROM @schema@.run_history y
         WHERE y.run_id = r.run_id AND y.kind = r.status LIMIT 1;
         item := n;

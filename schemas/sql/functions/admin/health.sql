@@ -1,7 +1,8 @@
 -- Facts about the database for doctor, status and the gauges, at a cost that does not grow with the data.
 
--- vacuum_horizon() → {transactions, seconds, dead_rows, holder, held_back} of oldest_xid(). The seconds and dead rows count from
--- the sweep's first note after it began. The thresholds are about 10,000 runs, which doubles the cost of a run. Internal.
+-- vacuum_horizon() → {transactions, seconds, dead_rows, holder, held_back} of oldest_xid(). The seconds and dead rows
+-- count from the sweep's first note after it began. The thresholds are about 10,000 runs, which doubles the cost of a
+-- run. Internal.
 CREATE OR REPLACE FUNCTION @schema@.vacuum_horizon() RETURNS jsonb
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
@@ -13,7 +14,8 @@ BEGIN
     SELECT extract(epoch FROM clock_timestamp() - n.at), @schema@.dead_rows_made() - n.dead_rows INTO v_seconds, v_dead
       FROM @schema@.horizon_notes n WHERE n.xid > v_xid AND n.xid <= v_xid + h.o_age ORDER BY n.xid LIMIT 1;
     RETURN CASE WHEN h.o_age IS NOT NULL THEN jsonb_build_object(
-        'transactions', h.o_age, 'holder', h.o_holder, 'seconds', greatest(v_seconds, 0), 'dead_rows', greatest(v_dead, 0),
+        'transactions', h.o_age, 'holder', h.o_holder, 'seconds', greatest(v_seconds, 0),
+        'dead_rows', greatest(v_dead, 0),
         'held_back', h.o_age > 50000 OR (v_seconds >= 30 AND v_dead > 50000) IS TRUE) END;
 END $$;
 

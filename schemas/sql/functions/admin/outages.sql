@@ -49,6 +49,7 @@ SET timezone = 'UTC'
 AS $$
 BEGIN
     PERFORM @schema@.read_committed('admin_outages');
-    RETURN QUERY SELECT jsonb_build_object('items', ARRAY(SELECT o - 'pods' - 'detail' FROM jsonb_array_elements(@schema@.outages()) o))
+    RETURN QUERY SELECT jsonb_build_object('items', ARRAY(SELECT o - 'pods' - 'detail'
+                                                          FROM jsonb_array_elements(@schema@.outages()) o))
         || CASE WHEN p_query ? 'overdue' THEN jsonb_build_object('overdue', @schema@.overdue_plugins()) ELSE '{}' END;
 END $$;

@@ -100,7 +100,8 @@ BEGIN
         v_last := CASE WHEN c.joined THEN @schema@.last_of_chain(c.chain) END;
         CONTINUE WHEN c.chain IS NULL OR CASE WHEN c.joined THEN v_last = c.chain ELSE @schema@.is_left(c.o) END;
         FOR e IN SELECT * FROM @schema@.unreached_calls(c.chain, v_last) LOOP
-            e.created_at := CASE WHEN @schema@.is_spawn((c.o).declaration) THEN least((c.o).created_at, e.created_at) ELSE e.created_at END;
+            e.created_at := CASE WHEN @schema@.is_spawn((c.o).declaration) THEN least((c.o).created_at, e.created_at)
+                                 ELSE e.created_at END;
             RETURN NEXT e;
         END LOOP;
     END LOOP;

@@ -21,7 +21,8 @@ END $$;
 CREATE OR REPLACE FUNCTION @schema@.is_stale_child(o @schema@.tool_operations) RETURNS boolean
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
-    IF o.tool_name <> 'holdfast.task' OR o.status <> 'succeeded' OR @schema@.is_spawn(o.declaration) OR @schema@.is_event(o.tool_name, o.declaration) THEN
+    IF o.tool_name <> 'holdfast.task' OR o.status <> 'succeeded' OR @schema@.is_spawn(o.declaration)
+       OR @schema@.is_event(o.tool_name, o.declaration) THEN
         RETURN false;
     END IF;
     RETURN EXISTS (SELECT FROM @schema@.child_runs c

@@ -1,8 +1,8 @@
 -- Keeps polls cheap while an old snapshot holds back vacuum. Internal.
 --
 -- Polls find open work in hashed indexes, and mark the entries of finished work as dead so that new ones replace them.
--- An old snapshot prevents that, and a scan in hash order then reads one page for each finished run. A bitmap scan reads
--- each page only once, but marks nothing, so polls use it only then.
+-- An old snapshot prevents that, and a scan in hash order then reads one page for each finished run. A bitmap scan
+-- reads each page only once, but marks nothing, so polls use it only then.
 
 -- oldest_xid: the oldest snapshot, transaction or replication slot that keeps vacuum from removing this database's
 -- dead rows, with its age in transactions. Reads only columns that every role may see.
@@ -35,8 +35,9 @@ CREATE OR REPLACE FUNCTION @schema@.dead_rows_made() RETURNS bigint
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
     RETURN (SELECT sum(pg_stat_get_tuples_updated(u.id) + pg_stat_get_tuples_deleted(u.id))
-            FROM unnest(ARRAY['@schema@.agent_runs', '@schema@.worker_leases', '@schema@.tool_operations', '@schema@.ready',
-                              '@schema@.timers', '@schema@.outbox_events', '@schema@.followups']::regclass[]) AS u(id));
+            FROM unnest(ARRAY['@schema@.agent_runs', '@schema@.worker_leases', '@schema@.tool_operations',
+                              '@schema@.ready', '@schema@.timers', '@schema@.outbox_events',
+                              '@schema@.followups']::regclass[]) AS u(id));
 END $$;
 
 -- note_horizon: notes the time of the next transaction ID, every two seconds at most, and forgets the notes that every
@@ -106,7 +107,8 @@ END $$;
 CREATE OR REPLACE FUNCTION @schema@.claimed_calls(p_old boolean, p_tool text DEFAULT NULL)
 RETURNS SETOF @schema@.tool_operations
 LANGUAGE sql STABLE AS $$
-    SELECT * FROM @schema@.tool_operations o WHERE o.status = 'dispatching' AND num_nulls(o.dispatch_until) = 0 AND NOT p_old
+    SELECT * FROM @schema@.tool_operations o
+    WHERE o.status = 'dispatching' AND num_nulls(o.dispatch_until) = 0 AND NOT p_old
     UNION ALL
     SELECT o.* FROM @schema@.claims_by_page(p_tool) AS c(id)
     CROSS JOIN LATERAL (SELECT * FROM @schema@.tool_operations x WHERE x.operation_id = c.id OFFSET 0) o WHERE p_old

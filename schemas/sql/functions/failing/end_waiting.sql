@@ -4,7 +4,8 @@
 CREATE OR REPLACE FUNCTION @schema@.takes_repairs(r @schema@.agent_runs) RETURNS boolean
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
-    RETURN r.max_attempts = @schema@.no_attempt_limit() OR @with_retry_now@ && @schema@.failure_option(r.handler, 'defaults', NULL)
+    RETURN r.max_attempts = @schema@.no_attempt_limit()
+        OR @with_retry_now@ && @schema@.failure_option(r.handler, 'defaults', NULL)
         OR EXISTS (SELECT FROM @schema@.failing_work f -- see note_silence()
                    WHERE f.subject = r.run_id::text AND f.crashes >= @schema@.crash_limit());
 END $$;

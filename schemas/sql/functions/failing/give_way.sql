@@ -114,8 +114,9 @@ BEGIN
         'it waits for the result of the failing task ' || (@schema@.failing_source(p_run_id)).task_id);
 END $$;
 
--- schedule_blocker: {run_id, task_id, detail} of the run that holds a schedule, or NULL. That is a failing run that will not give
--- way, any run for which a firing was skipped, or one that keeps others queued by its failing work or its rollback.
+-- schedule_blocker: {run_id, task_id, detail} of the run that holds a schedule, or NULL. That is a failing run that
+-- will not give way, any run for which a firing was skipped, or one that keeps others queued by its failing work or its
+-- rollback.
 CREATE OR REPLACE FUNCTION @schema@.schedule_blocker(s @schema@.schedules) RETURNS jsonb
 LANGUAGE plpgsql STABLE @plan_batch@ AS $$
 DECLARE
@@ -137,7 +138,8 @@ BEGIN
                  WHERE k.tenant_id = q.tenant_id AND k.key = q.key AND k.state IN ('admitted', 'stopping') LIMIT 1);
     v_queued := EXISTS (SELECT FROM @schema@.keyed_runs k
                         WHERE k.tenant_id = q.tenant_id AND k.key = q.key AND k.state = 'waiting');
-    SELECT * INTO r FROM @schema@.agent_runs x WHERE x.run_id = coalesce(v_holder, CASE s.overlap WHEN 'skip' THEN v_last END);
+    SELECT * INTO r FROM @schema@.agent_runs x
+    WHERE x.run_id = coalesce(v_holder, CASE s.overlap WHEN 'skip' THEN v_last END);
     IF NOT FOUND THEN
         RETURN NULL;
     ELSIF r.status NOT IN ('pending', 'running') THEN
@@ -147,10 +149,13 @@ BEGIN
         v_why := CASE WHEN v_skipped THEN coalesce(@schema@.open_work(r.run_id), 'it has not ended')
                       WHEN v_queued THEN @schema@.failing_below(r.run_id) END;
     ELSIF s.overlap = 'skip' AND s.missed <> 'all' AND @schema@.is_replaceable(s.handler) AND r.run_id = v_last THEN
-        v_why := coalesce('it waits after an error, and ' || coalesce(@schema@.open_work(r.run_id), @schema@.left_behind(r)),
-                          CASE WHEN v_skipped THEN 'it keeps failing, and was executing when the last firing was due' END);
+        v_why := coalesce('it waits after an error, and '
+                          || coalesce(@schema@.open_work(r.run_id), @schema@.left_behind(r)),
+                          CASE WHEN v_skipped
+                              THEN 'it keeps failing, and was executing when the last firing was due' END);
     ELSE
         v_why := 'it waits after an error';
     END IF;
-    RETURN CASE WHEN v_why IS NOT NULL THEN jsonb_build_object('run_id', r.run_id, 'task_id', r.task_id, 'detail', v_why) END;
+    RETURN CASE WHEN v_why IS NOT NULL
+        THEN jsonb_build_object('run_id', r.run_id, 'task_id', r.task_id, 'detail', v_why) END;
 END $$;

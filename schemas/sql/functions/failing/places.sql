@@ -19,7 +19,8 @@ LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN EXISTS (SELECT FROM @schema@.live_builds('tool') b JOIN @schema@.pod_reports p ON p.pod = b.pod
                    WHERE b.name = p_tool AND p.pod <> p_pod AND p.expires_at > statement_timestamp()
-                     AND (p.failing_tools_until > statement_timestamp() AND p_tool = ANY (p.failing_tools)) IS NOT TRUE);
+                     AND (p.failing_tools_until > statement_timestamp()
+                          AND p_tool = ANY (p.failing_tools)) IS NOT TRUE);
 END $$;
 
 -- is_for_another_pod: the pod on which a run has failed leaves it to the others for five seconds. It then takes it, because they
@@ -59,9 +60,11 @@ BEGIN
     PERFORM @schema@.read_committed('report_failing');
     PERFORM set_config('synchronous_commit', 'off', true); -- the sweep shares this connection and must not wait for a standby
     IF p_query ? 'tools' THEN
-        UPDATE @schema@.pod_reports p SET failing_tools = v_tools, failing_tools_until = clock_timestamp() + interval '10 seconds'
+        UPDATE @schema@.pod_reports p
+           SET failing_tools = v_tools, failing_tools_until = clock_timestamp() + interval '10 seconds'
         WHERE p.pod = p_query ->> 'pod';
-        RETURN QUERY SELECT coalesce(jsonb_object_agg(n, @schema@.tool_has_other_pod(p_query ->> 'pod', n)), '{}') FROM unnest(v_tools) n;
+        RETURN QUERY SELECT coalesce(jsonb_object_agg(n, @schema@.tool_has_other_pod(p_query ->> 'pod', n)), '{}')
+                     FROM unnest(v_tools) n;
         RETURN;
     END IF;
     UPDATE @schema@.pod_reports p SET failing = v_handlers, failing_until = clock_timestamp() + interval '10 seconds' WHERE p.pod = p_query ->> 'pod';

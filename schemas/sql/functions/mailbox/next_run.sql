@@ -51,7 +51,8 @@ BEGIN
         ARRAY[o ->> 'by'], '{NULL}', ARRAY[o ->> 'handler'], ARRAY[p_run_id], ARRAY[p_input], ARRAY[(o ->> 'priority')::integer],
         ARRAY[(o ->> 'not_before')::timestamptz], ARRAY[(o ->> 'deadline')::timestamptz], ARRAY[(o ->> 'max_attempts')::integer],
         '{false}', '{false}', ARRAY[o -> 'labels'], ARRAY[o ->> 'traceparent'], ARRAY[o ->> 'tracestate'], p_kafka_record => ARRAY[s.start_record],
-        p_concurrency_key => ARRAY[o ->> 'concurrency_key'], p_concurrency_limit => ARRAY[(o ->> 'concurrency_limit')::integer],
+        p_concurrency_key => ARRAY[o ->> 'concurrency_key'],
+        p_concurrency_limit => ARRAY[(o ->> 'concurrency_limit')::integer],
         p_reply => ARRAY[o -> 'reply']) x
     WHERE x.outcome = 'created';
     IF NOT FOUND THEN

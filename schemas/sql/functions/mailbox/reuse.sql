@@ -47,7 +47,8 @@ BEGIN
         WHERE NOT v_named ? s.name AND (
               (s.chain = r.first_run_id AND NOT v_resume AND NOT @schema@.is_sdk_task(r.handler))
            OR EXISTS (SELECT FROM @schema@.operations_of_chain(s.chain) o
-                      WHERE o.created_at < s.at AND o.operation_id IN (SELECT unnest(@schema@.undone_operations(@schema@.chain_family(r.run_id), true)))));
+                      WHERE o.created_at < s.at AND o.operation_id IN (
+                          SELECT unnest(@schema@.undone_operations(@schema@.chain_family(r.run_id), true)))));
     END IF;
     IF v_name IS NOT NULL AND p_options @> '{"is_record": true}' THEN
         RETURN format('the signal %1$s was consumed after the cut; retry with "reuse_signals": ["%1$s"] to receive it '

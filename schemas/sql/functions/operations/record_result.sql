@@ -200,7 +200,8 @@ CREATE OR REPLACE FUNCTION @schema@.response_evidence(p_verdict text, p_evidence
 LANGUAGE sql STABLE AS $$
 SELECT jsonb_build_object('verdict', p_verdict, 'evidence',
                           CASE WHEN NOT p_evidence ? 'body_is_result' THEN p_evidence
-                               WHEN pg_column_size(p_result) < 65536 AND p_evidence ->> 'body' = left(p_result::text, 2048)
+                               WHEN pg_column_size(p_result) < 65536
+                                    AND p_evidence ->> 'body' = left(p_result::text, 2048)
                                THEN p_evidence - 'body' ELSE p_evidence - 'body_is_result' END)
 $$;
 

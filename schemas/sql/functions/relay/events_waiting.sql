@@ -15,7 +15,8 @@ BEGIN
     PERFORM @schema@.read_committed('events_waiting');
     waiting := false;
     FOR i IN 1 .. coalesce(cardinality(p_shards), 0) LOOP
-        waiting := EXISTS (SELECT FROM @schema@.outbox_events e WHERE e.shard = p_shards[i] AND e.seq > coalesce(p_afters[i], 0)
+        waiting := EXISTS (SELECT FROM @schema@.outbox_events e
+                           WHERE e.shard = p_shards[i] AND e.seq > coalesce(p_afters[i], 0)
                              AND e.seq <> ALL (p_skip));
         EXIT WHEN waiting;
     END LOOP;

@@ -7,7 +7,8 @@
 --   p_task_wait_ms   as in submit
 --   p_keep_ms   if positive, how long it waits for that task, in place of control_grace
 --
--- Outcomes: cancelled; already_terminal (status says how it ended, unless it was purged; detached: operations that may still go on);
+-- Outcomes: cancelled; already_terminal (status says how it ended, unless it was purged;
+--           detached: operations that may still go on);
 --           run_mismatch (the run is not this task's); missing; waiting (no such task yet: applied by the submission that
 --           makes it within control_grace, else missing); duplicate (first_outcome), request_conflict; too_old; invalid.
 -- The run ends first; then, in a later statement, its prepared and unsent operations. Others keep their state and are

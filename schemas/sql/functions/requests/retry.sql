@@ -128,7 +128,8 @@ BEGIN
                        CASE WHEN p_allow_unsettled[g.n] THEN @schema@.in_doubt_before(r.run_id) END AS doubt,
                        @schema@.retry_refusal(r, jsonb_build_object('fresh', p_fresh[g.n], 'resume', p_resume[g.n], 'from', p_from[g.n],
                            'allow_unsettled', p_allow_unsettled[g.n], 'allow_superseded', p_allow_superseded[g.n],
-                           'allow_after_hook', p_allow_after_hook[g.n], 'followed_by', p_followed_by[g.n], 'decisions', p_decisions[g.n],
+                           'allow_after_hook', p_allow_after_hook[g.n], 'followed_by', p_followed_by[g.n],
+                           'decisions', p_decisions[g.n],
                            'signals', coalesce(p_reuse_signals[g.n], '[]') || coalesce(p_leave_signals[g.n], '[]'),
                            'is_record', p_source[g.n] ~ '/[0-9]+/[0-9]+/[0-9]+$')) AS refusal,
                        CASE WHEN p_fresh[g.n] AND r.run_id IS NOT NULL THEN

@@ -12,8 +12,8 @@
 --   p_signal_record   the position, key and headers of a source's record, for the handler
 -- A batch may have several signals of one task, with different IDs. They are stored in order.
 --
--- Outcomes: delivered (it waits in the task's mailbox); terminal (the run has ended; the signal is set aside, unless the run
---           was purged);
+-- Outcomes: delivered (it waits in the task's mailbox); terminal (the run has ended; the signal is set aside, unless
+--           the run was purged);
 --           run_mismatch (the run is not this task's); missing; waiting (no such task yet: applied by the submission that
 --           makes it within control_grace, else missing); duplicate (first_outcome), request_conflict; too_old; invalid.
 -- woke: the run became ready by this call (asked again: is ready); epoch: of its lease, it would get the next one. A run

@@ -89,8 +89,8 @@ BEGIN
                               array_agg(p_deadline[n]) AS deadlines, array_agg(p_max_attempts[n]) AS attempts,
                               array_agg(p_labels[n]) AS labels, array_agg(p_traceparent[n]) AS parents, array_agg(p_kafka_record[n]) AS records,
                               array_agg(p_tracestate[n]) AS states, array_agg(p_concurrency_key[n]) AS groups,
-                              array_agg(p_concurrency_limit[n]) AS limits, array_agg(false) AS never, array_agg(NULL::jsonb) AS rejects,
-                              array_agg(p_reply[n]) AS replies
+                              array_agg(p_concurrency_limit[n]) AS limits, array_agg(false) AS never,
+                              array_agg(NULL::jsonb) AS rejects, array_agg(p_reply[n]) AS replies
                        FROM unnest(v_new) n) a,
                       @iface@.submit(a.tenants, a.tasks, a.keys, a.never, a.digests, a.sources, a.bys, a.rejects, a.handlers, a.run_ids,
                           a.inputs, a.priorities, a.not_before, a.deadlines, a.attempts, a.never, a.never, a.labels, a.parents, a.states,

@@ -112,7 +112,8 @@ BEGIN
         cardinality(p_not_before), cardinality(p_deadline), cardinality(p_max_attempts), cardinality(p_cancel_previous),
         cardinality(p_allow_unsettled), cardinality(p_labels), cardinality(p_traceparent), cardinality(p_tracestate),
         coalesce(cardinality(p_reason), cardinality(p_tenant)), coalesce(cardinality(p_dedup), cardinality(p_tenant)),
-        coalesce(cardinality(p_concurrency_key), cardinality(p_tenant)), coalesce(cardinality(p_concurrency_limit), cardinality(p_tenant)),
+        coalesce(cardinality(p_concurrency_key), cardinality(p_tenant)),
+        coalesce(cardinality(p_concurrency_limit), cardinality(p_tenant)),
         coalesce(cardinality(p_attempt), cardinality(p_tenant))], c.max_batch);
     v_ttl := CASE WHEN p_owner IS NOT NULL THEN @schema@.lessee_ttl(p_owner, p_ttl_ms, c.max_lease_ttl_ms) END;
     v_outcome := array_fill('created'::text, ARRAY[v_n]);

@@ -78,8 +78,8 @@ BEGIN
 END $$;
 
 -- submission_event: reports a record that created no run.
-CREATE OR REPLACE FUNCTION @schema@.submission_event(s @schema@.submission, p_outcome text, p_first text, p_run_id uuid, p_detail jsonb,
-    p_reply jsonb)
+CREATE OR REPLACE FUNCTION @schema@.submission_event(s @schema@.submission, p_outcome text, p_first text, p_run_id uuid,
+    p_detail jsonb, p_reply jsonb)
 RETURNS @schema@.new_event LANGUAGE plpgsql STABLE AS $$
 DECLARE
     v_record jsonb := jsonb_strip_nulls(jsonb_build_object('request_id', CASE WHEN s.own_key THEN substr(s.key, 3) END, 'source', s.source,
@@ -88,7 +88,8 @@ DECLARE
 BEGIN
     IF p_outcome = 'duplicate' THEN
         RETURN ROW(p_run_id, s.tenant_id, s.task_id, 'submission.duplicate', 0, 0,
-                   v_reply || jsonb_build_object('submission', v_record || jsonb_build_object('first_outcome', p_first)))::@schema@.new_event;
+                   v_reply || jsonb_build_object(
+                       'submission', v_record || jsonb_build_object('first_outcome', p_first)))::@schema@.new_event;
     END IF;
     RETURN ROW(NULL, s.tenant_id, s.task_id, 'submission.rejected', 0, 0,
                v_reply || jsonb_build_object('failure', v_record || jsonb_build_object('reason', p_outcome)

@@ -99,7 +99,8 @@ BEGIN
            LATERAL (SELECT * FROM @schema@.agent_runs x WHERE x.tenant_id = v_tenant AND x.task_id = u.id OFFSET 0) r
      WHERE FOUND; -- a task created since then is not locked
     -- A spawner never receives the task's result. Its only copy is the input, in the operations that started the task.
-    SELECT array_agg(o.operation_id), min(p.task_id) FILTER (WHERE NOT @schema@.is_spawn(o.declaration) AND NOT @schema@.is_erased(p.run_id))
+    SELECT array_agg(o.operation_id),
+           min(p.task_id) FILTER (WHERE NOT @schema@.is_spawn(o.declaration) AND NOT @schema@.is_erased(p.run_id))
       INTO v_spawns, v_parent FROM @schema@.child_runs c
      CROSS JOIN LATERAL (SELECT * FROM @schema@.agent_runs x WHERE x.run_id = c.parent_run_id OFFSET 0) p
      CROSS JOIN LATERAL @schema@.operations_of_chain(p.first_run_id) o

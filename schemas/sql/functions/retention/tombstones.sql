@@ -22,7 +22,8 @@ BEGIN
     END IF;
     RETURN (SELECT p.run_id FROM @schema@.purged_runs p
             WHERE p.run_id = p_run_id
-              AND coalesce(p.task = @schema@.task_key(p_tenant, p_task), p.task ^@ @schema@.task_key(p_tenant, ''), true));
+              AND coalesce(p.task = @schema@.task_key(p_tenant, p_task),
+                           p.task ^@ @schema@.task_key(p_tenant, ''), true));
 END $$;
 
 -- is_time_ordered: true for a version 7 UUID. Only a direct caller of submit() can choose another kind of run ID.

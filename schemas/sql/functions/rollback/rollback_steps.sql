@@ -1,6 +1,6 @@
 -- Advances a rollback by one effect at a time. Internal.
--- A follow-up marks the next effect as due; undo_due() and compensate() then treat it like any other. The ledger holds all
--- progress, so any pod continues after a crash.
+-- A follow-up marks the next effect as due; undo_due() and compensate() then treat it like any other. The ledger holds
+-- all progress, so any pod continues after a crash.
 --
 -- In a narrow family, each step reads everything. A wide one follows a plan instead (rollback_plans.sql).
 
@@ -15,12 +15,13 @@ BEGIN
     WHERE x.operation_id = p_operation_id;
     WITH b AS (UPDATE @schema@.rollbacks x SET advanced_at = t WHERE x.run_id = p_run_id RETURNING x.requested_by)
     INSERT INTO @schema@.operation_evidence (at, operation_id, kind, detail)
-    SELECT t, p_operation_id, 'rollback', jsonb_strip_nulls(jsonb_build_object('by', b.requested_by, 'rollback_of', p_run_id)) FROM b;
+    SELECT t, p_operation_id, 'rollback',
+           jsonb_strip_nulls(jsonb_build_object('by', b.requested_by, 'rollback_of', p_run_id)) FROM b;
     PERFORM @schema@.send_undo_event(p_operation_id);
 END $$;
 
--- advance_rollback: marks the next effect as due, or ends the rollback. Returns ended, waiting, or more if it can go on at once.
--- The caller holds the lock of its follow-up.
+-- advance_rollback: marks the next effect as due, or ends the rollback. Returns ended, waiting, or more if it can go on
+-- at once. The caller holds the lock of its follow-up.
 -- Locks: tasks, leases, runs and operations of the family (SKIP LOCKED), and only when nothing has to be waited for.
 CREATE OR REPLACE FUNCTION @schema@.advance_rollback(p_run_id uuid) RETURNS text
 LANGUAGE plpgsql VOLATILE AS $$
@@ -86,7 +87,8 @@ BEGIN
 END $$;
 
 -- continue_rollbacks: advances the rollbacks whose compensations have just settled.                   interface; worker
--- It only saves the wait for the next poll of their follow-ups. Returns the runs that it has woken, with their last epoch.
+-- It only saves the wait for the next poll of their follow-ups. Returns the runs that it has woken, with their last
+-- epoch.
 -- Errors: 22023, 25001. Locks: gate (shared); follow-ups (SKIP LOCKED); then as advance_rollback().
 CREATE OR REPLACE FUNCTION @iface@.continue_rollbacks(p_operation_ids text[])
 RETURNS TABLE (run_id uuid, epoch bigint)
@@ -107,7 +109,8 @@ BEGIN
     v_ids := ARRAY(SELECT (SELECT b.followup_id FROM @schema@.rollbacks b WHERE b.run_id = c.run_id)
                    FROM (SELECT (SELECT @schema@.choosing_rollback(e) FROM @schema@.tool_operations e
                                  WHERE e.operation_id = u.compensates)
-                         FROM @schema@.tool_operations u WHERE u.operation_id = ANY (p_operation_ids) OFFSET 0) AS c(run_id));
+                         FROM @schema@.tool_operations u
+                         WHERE u.operation_id = ANY (p_operation_ids) OFFSET 0) AS c(run_id));
     v_ids := ARRAY(SELECT f.id FROM @schema@.followups f
                    WHERE f.id = ANY (v_ids) AND f.kind = 'rollback' FOR UPDATE SKIP LOCKED);
     r := @schema@.apply_isolated('rollback', v_ids, NULL, NULL, NULL);

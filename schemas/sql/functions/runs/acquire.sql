@@ -26,8 +26,8 @@ RETURNS TABLE (item integer, outcome text, run_id uuid, epoch bigint, revision b
     handler text, attempt integer, failures integer, takeover boolean, takeover_ms bigint, started boolean,
     checkpoint jsonb, input jsonb, woke_reason text, operations jsonb, signals jsonb, earlier jsonb,
     deadline timestamptz, first_run_id uuid, prev_run_id uuid, traceparent text, tracestate text,
-    history_deferred boolean, as_of timestamptz, max_attempts integer, kafka_record jsonb, entity_state jsonb, priority integer,
-    labels jsonb, lock_wait_us bigint)
+    history_deferred boolean, as_of timestamptz, max_attempts integer, kafka_record jsonb, entity_state jsonb,
+    priority integer, labels jsonb, lock_wait_us bigint)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
 SET lock_timeout = '5s'

@@ -133,7 +133,7 @@ BEGIN
            AND v_claims::integer = ALL (ARRAY[cardinality(p_i_item), cardinality(p_i_operation_id),
                 cardinality(p_i_step), cardinality(p_i_version), cardinality(p_i_tool), cardinality(p_i_digest),
                 cardinality(p_i_body), cardinality(p_i_capability), cardinality(p_i_declaration),
-                cardinality(p_i_external_key), cardinality(p_i_after_settled), cardinality(p_i_compensates),
+        cardinality(p_i_external_key), cardinality(p_i_after_settled), cardinality(p_i_compensates),
                 coalesce(cardinality(p_i_claim_ms), 0), cardinality(p_w_item), cardinality(p_w_operation_id),
                 num_nonnulls(p_wait_mode[1])])
            AND p_commit_ids[1] IS NOT NULL AND p_large[1] IS NOT TRUE
@@ -176,10 +176,12 @@ BEGIN
         cardinality(coalesce(p_wait_ms, p_epochs)), cardinality(coalesce(p_journals, p_outputs)),
         cardinality(coalesce(p_stay, p_release))], c.max_batch);
     v_intent_n := @schema@.check_group('commit', 'intents', ARRAY[cardinality(p_i_item), cardinality(p_i_operation_id),
-        cardinality(p_i_step), cardinality(p_i_version), cardinality(p_i_tool), cardinality(p_i_digest), cardinality(p_i_body),
-        cardinality(p_i_capability), cardinality(p_i_declaration), cardinality(p_i_external_key), cardinality(p_i_after_settled),
+        cardinality(p_i_step), cardinality(p_i_version), cardinality(p_i_tool), cardinality(p_i_digest),
+        cardinality(p_i_body), cardinality(p_i_capability), cardinality(p_i_declaration),
+        cardinality(p_i_external_key), cardinality(p_i_after_settled),
         cardinality(p_i_compensates), coalesce(cardinality(p_i_claim_ms), cardinality(p_i_item))], p_i_item, v_n);
-    v_wait_n := @schema@.check_group('commit', 'waits', ARRAY[cardinality(p_w_item), cardinality(p_w_operation_id)], p_w_item, v_n);
+    v_wait_n := @schema@.check_group('commit', 'waits', ARRAY[cardinality(p_w_item), cardinality(p_w_operation_id)],
+                                     p_w_item, v_n);
     v_continues := num_nonnulls(VARIADIC p_next) > 0;
     v_gate_open := (v_claims OR true = ANY (p_stay)) IS TRUE AND @schema@.why_closed(c) IS NULL;
     v_own_waits := p_w_item = p_i_item AND p_w_operation_id = p_i_operation_id;

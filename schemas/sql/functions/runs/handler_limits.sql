@@ -44,7 +44,8 @@ BEGIN
     IF m.max_concurrency IS NOT NULL AND @schema@.snapshot_is_old() THEN
         RETURN m.max_concurrency - (
             SELECT count(*) FROM @schema@.leases_by_page(m.handler) l WHERE @schema@.may_execute(l, t)
-               AND (SELECT r.handler = m.handler AND r.status = 'running' FROM @schema@.agent_runs r WHERE r.run_id = l.run_id));
+               AND (SELECT r.handler = m.handler AND r.status = 'running' FROM @schema@.agent_runs r
+                    WHERE r.run_id = l.run_id));
     END IF;
     RETURN m.max_concurrency - (
         SELECT count(*) FROM (

@@ -24,8 +24,8 @@ BEGIN
     SELECT count(*), min(f.since) INTO ready, oldest FROM (SELECT y.since FROM @schema@.ready y WHERE y.handler = p_handler LIMIT p_limit) f;
 END $$;
 
--- oldest_ready: since when a handler's longest-waiting run is ready. It reads the first run of each priority and tenant,
--- or all of its runs if those are more than 2,000.
+-- oldest_ready: since when a handler's longest-waiting run is ready. It reads the first run of each priority and
+-- tenant, or all of its runs if those are more than 2,000.
 CREATE OR REPLACE FUNCTION @schema@.oldest_ready(p_handler text) RETURNS timestamptz
 LANGUAGE plpgsql STABLE @plan_queue@ AS $$
 DECLARE

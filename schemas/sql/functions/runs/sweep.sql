@@ -80,7 +80,8 @@ BEGIN
     v_leases := ARRAY(SELECT l.run_id FROM @schema@.owned_leases(v_old) l WHERE l.expires_at <= t);
     SELECT array_agg(x.run_id) INTO v_leases
     FROM (SELECT l.run_id FROM @schema@.worker_leases l
-          WHERE l.run_id = ANY (v_leases) AND num_nulls(l.owner) = 0 AND l.expires_at <= t AND NOT @schema@.may_execute(l, t)
+          WHERE l.run_id = ANY (v_leases) AND num_nulls(l.owner) = 0 AND l.expires_at <= t
+            AND NOT @schema@.may_execute(l, t)
           LIMIT p_limit FOR NO KEY UPDATE SKIP LOCKED) x;
     SELECT array_agg(x.run_id) INTO v_leases
     FROM (SELECT r.run_id FROM @schema@.agent_runs r WHERE r.run_id = ANY (v_leases)
