@@ -4,6 +4,9 @@ import collections
 import itertools
 import json
 
+import bulk
+
+OPERATOR = "entity-operator"
 HANDLERS = "entity", "batcher"
 KEYS = [f"{handler}-{n}" for handler in HANDLERS for n in range(3)]
 STALLED = "select count(*) from holdfast.stalled_tasks where task_id ~ '^(entity|batcher)-'"
@@ -47,10 +50,15 @@ class Feed:
                 load.at(load.rng.uniform(0.2, 1.5), load.control, "retry", f"y-{identity}", task)
 
 
-def repair(command):
-    """One turn of the operator. Otherwise most events would only wait behind a failed run."""
-    for handler in HANDLERS:
-        command("bulk", "retry", "--handler", handler)
+class Operator(bulk.Operator):
+    """Retries failed entities until everything has drained. Otherwise most events would only wait behind them."""
+
+    name = OPERATOR
+
+    def _run(self):
+        while not self.stopping.wait(1):
+            for handler in HANDLERS:
+                self._command("bulk", "retry", "--handler", handler)
 
 
 def violations(accepted, processed, stored):

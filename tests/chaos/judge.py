@@ -136,7 +136,7 @@ class Judge:
         load = self.world.load
         answers = {key: (verb, outcome, str(run)) for key, verb, outcome, run in await self.world.sql(
             "select substr(request_key, 3), verb, outcome, run_id from holdfast.requests where request_key like 'r:%'"
-            f" and coalesce(requested_by, '') not in ('{bulk.OPERATOR}', '{waiting_runs.OPERATOR}')")}
+            f" and coalesce(requested_by, '') not in ('{bulk.OPERATOR}', '{waiting_runs.OPERATOR}', '{entities.OPERATOR}')")}
         accepted = {(verb, request) for verb, request, _ in load.accepted}
         first = [request for verb, request in accepted if verb == "submit"]
         lost = [r for r in first if r not in answers]

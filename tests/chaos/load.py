@@ -19,11 +19,12 @@ MIX = (("noop", 66), ("safe", 8), ("chain", 3), ("bare", 2), ("refused", 1), ("e
        ("entry", 3), ("signals", 2), ("limit", 1), ("sleep", 1), ("not_yet", 1), ("deadline", 1), ("flaky", 1), ("early_cancel", 0.7),
        ("orphan", 0.5), ("doubt", 0.7), ("again", 0.7), ("compensate", 1.5), ("remote_cancel", 1.5),
        ("unsent", 3), ("closed", 3), ("queued", 3), ("absent", 1.5), ("told", 1), ("told_no", 1.5), ("denied", 0.7), ("drop", 6), ("overdue", 2), ("wrong", 1.5),
-       ("gated", 1.5), ("gated_later", 1.5), ("repaired", 1), ("flow", 3), ("waits", 1.5), ("parked", 1))
+       ("gated", 1.5), ("gated_later", 1.5), ("repaired", 1), ("flow", 3), ("waits", 1.5), ("parked", 1),
+       ("late_no", 0.3))
 # Kinds of tasks whose request has a plan with one call of a tool: kind -> tool.
 CALLS = {"safe": "safe", "bare": "bare", "refused": "strict", "doubt": "lost", "compensate": "charge", "remote_cancel": "order",
          "unsent": "shut", "closed": "closed", "queued": "narrow", "absent": "asked", "told": "told", "told_no": "told_no", "denied": "denied",
-         "gated": "gated"}
+         "gated": "gated", "late_no": "late_no"}
 # Those that a person may have to decide about, if the machine is slow.
 ALONE = [row for row in MIX if row[0] not in ("entry", "flow", "waits", "parked", "told_no", "refused", "gated", "gated_later", "orphan")]
 MISTAKES = ("open", "conflict", "doubt", "large", "invalid")
@@ -38,7 +39,7 @@ class Load:
     def __init__(self, bootstrap, prefix, rng, rate, burst):
         self.producer = Producer(bootstrap)
         self.topic, self.completions = prefix + "tasks", prefix + "completions"
-        self.rng, self.rate, self.burst_of = rng, rate, burst
+        self.rng, self.rate, self.burst_of, self.mix = rng, rate, burst, MIX
         self.lock = threading.Lock()
         self.accepted, self.doubtful = [], []   # (verb, request_id, task_id)
         self.poisoned = set()                   # (partition, offset)
@@ -75,7 +76,7 @@ class Load:
                     self.submit("noop")
             due = int((time.monotonic() - begin) * self.rate)
             for _ in range(due - done):
-                self._one()
+                self._one(self.mix)
             done = due
             self._due(time.monotonic())
             self.producer.poll(0)
@@ -95,7 +96,7 @@ class Load:
     def at(self, seconds, act, *arguments):
         heapq.heappush(self.later, (time.monotonic() + seconds, next(self.order), lambda: act(*arguments)))
 
-    def _one(self, mix=MIX):
+    def _one(self, mix):
         self.sent += 1
         kind = self.rng.choices([k for k, _ in mix], [w for _, w in mix])[0]
         getattr(self, kind, self.submit)(kind)

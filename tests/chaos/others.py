@@ -76,7 +76,8 @@ class Others:
 
     def remotes_speak(self):
         """By a completion, also while the call is under way."""
-        for operation in self.some("tool_name in ('told', 'told_no') and o.status in ('dispatching', 'unknown')"):
+        for operation in self.some("tool_name in ('told', 'told_no') and o.status in ('dispatching', 'unknown')"
+                                   " or tool_name = 'late_no' and o.status = 'unknown'"):
             verdict, answer = self.books(operation)
             if verdict:
                 self.world.load.complete({

@@ -12,12 +12,12 @@ LABELS = ("once", "again")
 OPERATIONS = f"""
     from holdfast.tool_operations o join holdfast.agent_runs r using (run_id) where r.task_id ^@ '{PREFIX}'"""
 AFTER_ROLLBACK = f"""
-    from holdfast.agent_runs r join holdfast.rollbacks b on b.run_id = r.prev_run_id
-    join holdfast.run_data d on d.run_id = r.run_id where r.task_id ^@ '{PREFIX}'"""
+    from holdfast.agent_runs r join holdfast.rollbacks b on b.run_id = r.prev_run_id where r.task_id ^@ '{PREFIX}'"""
 
 QUERIES = {
     "a bulk retry of a rolled-back run that was not asked for": f"""
-        select r.task_id {AFTER_ROLLBACK} and d.labels ->> 'repair' = 'once'""",
+        select r.task_id {AFTER_ROLLBACK}
+         and (select d.labels ->> 'repair' from holdfast.run_data d where d.run_id = r.run_id) = 'once'""",
     "a rollback that did not end": "select run_id from holdfast.rollbacks where ended_at is null",
 }
 SEEN = {

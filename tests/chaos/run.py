@@ -33,6 +33,7 @@ import entities  # noqa: E402
 import flows    # noqa: E402
 import judge    # noqa: E402
 import meter    # noqa: E402
+import provoke  # noqa: E402
 import repairs  # noqa: E402
 import steps    # noqa: E402
 import waiting_runs  # noqa: E402
@@ -109,7 +110,7 @@ async def coverage(options, world, nemesis, decrypted):
     for module in entities, flows, judge, acts, workflows, bulk, repairs, waiting_runs:
         seen = {name: (await world.sql(sql))[0][0] for name, sql in module.SEEN.items()
                 if decrypted or "run_data" not in sql}   # its values are encrypted until the run is judged
-        workloads[f"workload {module.__name__}"] = sum(seen.values())
+        workloads[f"workload {module.__name__}"] = sum(times - world.before_faults.get(name, 0) for name, times in seen.items())
         races |= seen
     return Coverage(volume, workloads, races)
 
@@ -159,8 +160,15 @@ async def play(options, world):
     world.others.start()
     world.operator.start()
     world.repairer.start()
+    world.entity_operator.start()
     if ("invalid",) in await world.sql(workflows.START_SCHEDULE):
         raise CannotRun("a schedule of workflows.py is invalid")
+
+    async def outcomes():
+        return (await coverage(options, world, nemesis, decrypted=False)).races
+    await provoke.repeat_until_seen(world, outcomes)
+    await provoke.roll_back_under_a_run(world, nemesis, until)
+    world.before_faults = await outcomes()
     ends_before, faults_begin = await world.ends(), time.monotonic()
     await make_faults(options, world, nemesis, rng)
     ends = await world.ends() - ends_before
@@ -178,6 +186,7 @@ async def play(options, world):
     await world.drain(DRAIN_LIMIT_S)
     await world.in_thread(world.others.stop)
     await world.in_thread(world.repairer.stop)
+    await world.in_thread(world.entity_operator.stop)
     world.say("drained: pods hand back")
     await world.hand_back()
     if await world.drained():   # what pods said when they ended may have opened something again
@@ -203,6 +212,7 @@ async def play(options, world):
     refusals = await world.sql("select verb, reason, sum(refused)::bigint from holdfast.refusals group by 1, 2 order by 1, 2")
     print(f"faults: {json.dumps(dict(sorted(nemesis.injected.items())))}")
     print(f"seen: {json.dumps(seen)}")
+    print(f"seen only before the faults: {json.dumps([name for name, n in world.before_faults.items() if 0 < n == seen[name]])}")
     print(f"counted by pods and by the database: {json.dumps(counted)}")
     print(f"refusals: {json.dumps({f'{v} {r}': n for v, r, n in refusals})}")
     print(f"leases judged by Porcupine: {json.dumps(world.porcupine_answer)}; events read: {world.events_read}; "

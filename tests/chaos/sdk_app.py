@@ -51,13 +51,15 @@ notify = app.tool("notify", capability="safe_to_repeat", max_attempts=1000)(new_
 
 
 @app.task(on_diverged="wait")
-async def changed(ctx):
+async def changed(ctx, input: dict):
     """The new code adds a guarded step, and passes an argument that the old tool does not accept."""
     await ctx.step("first", draw)
     await ctx.sleep("500ms")
     patched = NEW and ctx.patched("translate")
     if patched:
         await ctx.step("translate", draw)
+    if input.get("held"):
+        await ctx.signal("go")
     await ctx.sleep("500ms")
     language = await ctx.call("notify", "notify", {"to": "ann"} | ({"language": "fr"} if patched else {}))
     return {"patched": patched, "language": language}

@@ -1,12 +1,11 @@
 """Runs that wait after an error, an operator who replaces, skips and splits them, and the check of their results."""
 
 import collections
+import itertools
 import json
-import random
 from typing import NamedTuple
 
 import bulk
-import entities
 
 OPERATOR = "repair-operator"
 ENDS = "run.succeeded", "run.failed", "run.cancelled"
@@ -74,14 +73,13 @@ class Operator(bulk.Operator):
         return [json.loads(line)["task_id"] for line in listed.splitlines()]
 
     def _run(self):
-        rng = random.Random(0)
+        skips = itertools.cycle((True, False, False, False))
         while not self.stopping.wait(1):
             for task in self._tasks("--handler", "invoice", "--failing"):
-                self._command(*(("skip", task) if rng.random() < 0.25 else ("retry", task, "--from", "customer")))
+                self._command(*(("skip", task) if next(skips) else ("retry", task, "--from", "customer")))
             for task in self._tasks("--handler", "rows", "--status", "pending", "--search=-bad"):
                 self._command("skip", task)  # refused unless it is alone in its batch
                 self._command("retry", task, "--split")
-            entities.repair(self._command)
 
 
 def violations(submissions, events, payments, skipped):

@@ -122,6 +122,7 @@ class World:
         self.logs, self.trouble = [], []
         self.pods, self.extras, self.load, self.reader, self.others = [], 0, None, None, Others(self)
         self.operator, self.repairer = Operator(self), waiting_runs.Operator(self)
+        self.entity_operator = entities.Operator(self)
         self.workers = RemoteWorkers(self)
         with open(os.path.join(directory, "key"), "w", encoding="utf-8") as out:
             out.write(encryption.KEY)
@@ -129,6 +130,7 @@ class World:
         self.porcupine_answer, self.events_read = {}, 0
         self.begin, self.stood_still = time.monotonic(), 0.0
         self.ended = 0   # runs that have ended, as far as somebody looked
+        self.before_faults = {}   # how often each outcome had been seen when the faults began
         self.functions, self.costs = [], []   # what pods may call; what they cost while it answered errors
 
     def say(self, text):
@@ -228,6 +230,7 @@ class World:
                            "query_url": f"http://127.0.0.1:{port['http']}/effects/{{operation_id}}",
                            "absent_is_final_after_ms": "200"},
             "tool.denied": {**tool, "url": f"http://127.0.0.1:{port['http']}/denied?fault=close_before", "capability": "none"},
+            "tool.late_no": {**tool, "url": f"http://127.0.0.1:{port['http']}/no?fault=refuse&delay_ms=2000", "capability": "none"},
             "tool.told": {**tool, **KEY, "url": f"{remote_at}/told?delay_ms=1000"},
             "tool.told_no": {**tool, **KEY, "url": f"http://127.0.0.1:{port['http']}/no?fault=refuse&delay_ms=1000"}}
         dsn = f"postgresql://chaos_pod@127.0.0.1:{port['pg']}/{self.stack.pg.database}?sslmode=disable&gssencmode=disable"
