@@ -107,7 +107,7 @@ interface Rollup {
   total: Figures;
   points: Figures[];
   deploys: { at: string; build: string }[];
-  budget: { limit: number; period_ms: number; key_by: string | null; accounts: { tenant_id: string; used: number }[] } | null;
+  budget: { limit: number; period_ms: number; key_by: string | null; accounts: { tenant_id: string; used: number; task_id: string | null }[] } | null;
 }
 
 interface Executing extends Record<"since" | "worker" | "pod", string> {

@@ -309,7 +309,7 @@ describe("web console", () => {
     await stack.api("/tasks", { task_id: "goodwill-1", handler: "plan", input: { steps } });
     await stack.run("goodwill-1", (run) => run.waiting?.reason === "approval");
     await open("/approvals", "Approvals");
-    for (const text of ["it would exceed the budget", "Amount"]) await see(text);
+    for (const text of ["it exceeded the budget", "Amount"]) await see(text);
     await press("Approve");
     await confirm();
     await stack.run("goodwill-1", "succeeded");

@@ -24,6 +24,8 @@ static void print_tool(const struct json_value *tool, struct arena *arena)
     }
     printf("%.16g of %lld", json_number(json_get(budget, "used")), field_integer(budget, "limit"));
     print_field(", by tenant ", budget, "tenant_id");
+    if (*field_text(budget, "task_id") != '\0')
+        printf(", as in task %s", field_line(budget, "task_id", arena));
     putchar('\n');
 }
 

@@ -2,7 +2,7 @@
 import { pauseAction } from "../actions.js";
 import { path, withQuery } from "../api.js";
 import { chart } from "../chart.js";
-import { card, code, here, link, notice, small, table } from "../components.js";
+import { card, code, here, link, notice, small, table, taskLink } from "../components.js";
 import { h } from "../dom.js";
 import {
   errorsOf,
@@ -119,6 +119,7 @@ function budgetCard(budget, approvalsUrl) {
   const { limit, period_ms, key_by, accounts } = budget;
   const rows = table(accounts, {
     Tenant: ({ tenant_id }) => [tenant_id, key_by && small("one key")],
+    "Latest task": ({ tenant_id, task_id }) => task_id && taskLink({ tenant_id, task_id }),
     Used: ({ used }) => `${count(used)} of ${count(limit)}`,
     Share: ({ used }) => [`${Math.floor((100 * used) / limit)}%`, h("span.meter", {}, h("i", { style: `width:${Math.min(100, (100 * used) / limit)}%` }))],
   });

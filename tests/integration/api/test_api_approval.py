@@ -102,7 +102,7 @@ def test_a_budget_reads_encrypted_and_masked_requests(console):
     ]
     assert "budget: 90 of 100 used, 3 waiting" in console.cli("status").stdout
     assert [tool["budget"]["used"] for tool in console.call("getStatus")["tools"] if "budget" in tool] == [90]
-    assert "3  90 of 100, by tenant default" in console.cli("tool", "list").stdout
+    assert "3  90 of 100, by tenant default, as in task " in console.cli("tool", "list").stdout
     assert [tool["budget"]["waiting"] for tool in console.lines("tool", "list") if "budget" in tool] == [3]
     metrics = f"http://127.0.0.1:{console.facts['pods'][0]['admin_port']}/metrics"
 
@@ -113,7 +113,7 @@ def test_a_budget_reads_encrypted_and_masked_requests(console):
 
     wait_until(has_gauges, 60, "the gauges")
     review = console.cli("bulk", "approve", "--tool", "spend", "--dry-run")
-    assert "would exceed the budget" in review.stdout
+    assert "exceeded the budget" in review.stdout
     assert "total for spend: 30.5 in 2 calls, and 1 calls whose amount is unknown" in review.stderr
     console.cli("bulk", "approve", "--tool", "spend", "--expect", review.stderr.split()[-1], "--reason", "checked")
     for one in waiting:

@@ -64,12 +64,18 @@ def test_a_call_beyond_the_budget_waits_and_counts_once_approved(db):
     assert claim(db, large)[0].outcome == "not_ready"
     assert {row.operation_id for row in claim(db)} == {first, small}
     [entry] = call(db, "admin_approvals")["items"]
-    assert (entry["amount"], entry["budget_detail"]) == (41, "it would exceed the budget of its tool")
+    assert (entry["amount"], entry["budget_detail"]) == (41, "it exceeded the budget of its tool when it was made")
     event = db.one("SELECT body FROM @schema@.outbox_events WHERE type = 'operation.approval_requested'")
     assert EXCEEDED in str(event)
     run = large.split("/")[1]
-    assert "exceed the budget" in str(call(db, "admin_run_details", runs=[run])[run]["waiting"])
-    assert shown(db)["budget"] == {
+    assert "exceeded the budget" in str(call(db, "admin_run_details", runs=[run])[run]["waiting"])
+    charged = db.sql(
+        "SELECT task_id FROM @schema@.agent_runs r JOIN @schema@.tool_operations o USING (run_id)"
+        " WHERE @schema@.is_charged(o.operation_id, o.external_key)"
+    )
+    budget = shown(db)["budget"]
+    assert budget.pop("task_id") in [run.task_id for run in charged]
+    assert budget == {
         "limit": 100,
         "period_ms": 3600000,
         "used": 99.5,
@@ -238,6 +244,8 @@ def test_the_budget_stays_until_it_is_lifted(db):
     register(db, {"approval": "required"})
     register(db, BUDGET | {"approval_timeout_ms": 60000})
     assert (fits(db, 1), lift(), left(db, 100), lift()) == (False, "ok", True, "not_allowed")
+    register(db, {"budget": 100, "approval_timeout_ms": 60000})
+    assert left(db, 100)  # still cents, not calls
     register(db, {})
     waiting = pay(db, 101)
     assert call(db, "admin_approvals")["items"][0]["expires_at"]

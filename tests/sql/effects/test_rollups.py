@@ -149,7 +149,10 @@ def test_a_tool_shows_the_budget_of_the_tenant_that_asks(db):
     answered(db, claim(db)[0])
     db.sql("INSERT INTO @schema@.budget_accounts VALUES (gen_random_uuid(), 'pay', 'other', 70, 'infinity')")
     count(db)
-    accounts = [{"tenant_id": "other", "used": 70}, {"tenant_id": "default", "used": 60}]
+    accounts = [
+        {"tenant_id": "other", "used": 70, "task_id": None},
+        {"tenant_id": "default", "used": 60, "task_id": db.one("SELECT task_id FROM @schema@.agent_runs")},
+    ]
     assert page(db, "pay", "tool")["budget"]["accounts"] == accounts
     assert page(db, "pay", "tool", tenant="default")["budget"]["accounts"] == accounts[1:]
     assert page(db, "pay", "tool", tenant="third")["budget"] is None

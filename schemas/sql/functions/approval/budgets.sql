@@ -2,7 +2,8 @@
 -- Settling a call touches no account, so other tools pay nothing. review_account() reads the outcomes later, which can
 -- only overstate what is used, and always does so before a call is made to wait.
 
--- keep_budgets: stores the budget of each tool that declares one. Never removes one.
+-- keep_budgets: stores the budget of each tool that declares one. Never removes one, nor its budget_of: without that,
+-- a limit of 1,000 cents would allow 1,000 calls.
 CREATE OR REPLACE FUNCTION @schema@.keep_budgets(p_tools text[], p_declarations jsonb[]) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
@@ -14,10 +15,12 @@ BEGIN
     FROM unnest(p_tools, p_declarations) AS u(tool, declared)
     WHERE @schema@.declared(u.declared, 'budget') > 0 AND NOT starts_with(u.tool, 'holdfast.') ORDER BY u.tool
     ON CONFLICT (tool_name) DO UPDATE
-    SET timeout_ms = excluded.timeout_ms, budget = excluded.budget, budget_of = excluded.budget_of,
+    SET timeout_ms = excluded.timeout_ms, budget = excluded.budget,
+        budget_of = coalesce(excluded.budget_of, a.budget_of),
         budget_key_by = excluded.budget_key_by, budget_period = excluded.budget_period
     WHERE (a.timeout_ms, a.budget, a.budget_of, a.budget_key_by, a.budget_period) IS DISTINCT FROM
-          (excluded.timeout_ms, excluded.budget, excluded.budget_of, excluded.budget_key_by, excluded.budget_period);
+          (excluded.timeout_ms, excluded.budget, coalesce(excluded.budget_of, a.budget_of), excluded.budget_key_by,
+           excluded.budget_period);
 END $$;
 
 -- request_field: the value at a JSON pointer. An encrypted request has none.
@@ -219,7 +222,7 @@ END $$;
 CREATE OR REPLACE FUNCTION @schema@.budget_detail(p_reason text) RETURNS text
 LANGUAGE sql IMMUTABLE
 RETURN CASE p_reason
-    WHEN 'budget_exceeded' THEN 'it would exceed the budget of its tool'
+    WHEN 'budget_exceeded' THEN 'it exceeded the budget of its tool when it was made'
     WHEN 'budget_amount_invalid'
         THEN 'budget_of finds no number from 0 to 2^53 - 1, or a pod without that setting has encrypted the request'
     WHEN 'budget_key_missing'
@@ -236,6 +239,15 @@ BEGIN
         || coalesce((SELECT (SELECT jsonb_build_object('amount', @schema@.budget_amount(o, a))
                              FROM @schema@.approval_rules a WHERE a.tool_name = o.tool_name AND a.budget IS NOT NULL)
                      FROM @schema@.tool_operations o WHERE o.operation_id = p_operation_id), '{}');
+END $$;
+
+-- account_task: a task that an account was last charged for, since its key is only a digest. NULL once that is purged.
+CREATE OR REPLACE FUNCTION @schema@.account_task(p_account uuid) RETURNS text
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (SELECT r.task_id FROM @schema@.agent_runs r
+            WHERE r.run_id = (SELECT split_part(c.operation_ids[1], '/', 2)::uuid FROM @schema@.budget_charges c
+                              WHERE c.account = p_account ORDER BY c.settled_at DESC LIMIT 1));
 END $$;
 
 -- with_budgets: the tools of stats_of_operations(), with a field "budget" for each tool that has one, even an idle one.
@@ -255,10 +267,11 @@ BEGIN
         ), budgets AS (
             SELECT a.tool_name, jsonb_build_object('tool', a.tool_name, 'budget', jsonb_build_object(
                        'limit', a.budget, 'period_ms', (extract(epoch FROM a.budget_period) * 1000)::bigint,
-                       'used', coalesce(b.used, 0), 'tenant_id', b.tenant_id, 'waiting', coalesce(w.calls, 0))) AS entry
+                       'used', coalesce(b.used, 0), 'tenant_id', b.tenant_id, 'waiting', coalesce(w.calls, 0),
+                       'task_id', @schema@.account_task(b.account))) AS entry
             FROM @schema@.approval_rules a
             LEFT JOIN waiting w ON w.tool = a.tool_name
-            LEFT JOIN LATERAL (SELECT x.used, x.tenant_id FROM @schema@.budget_accounts x
+            LEFT JOIN LATERAL (SELECT x.used, x.tenant_id, x.account FROM @schema@.budget_accounts x
                                WHERE x.tool_name = a.tool_name ORDER BY x.used DESC LIMIT 1) b ON true
             WHERE a.budget IS NOT NULL)
         SELECT jsonb_agg(coalesce(e.entry, '{"prepared": 0, "dispatching": 0, "unsent": 0, "unknown": 0,

@@ -121,10 +121,12 @@ AS $$
 BEGIN
     RETURN (SELECT jsonb_build_object('limit', a.budget, 'key_by', a.budget_key_by,
                        'period_ms', (extract(epoch FROM a.budget_period) * 1000)::bigint,
-                       'accounts', ARRAY(SELECT jsonb_build_object('tenant_id', b.tenant_id, 'used', b.used)
-                                         FROM @schema@.budget_accounts b
-                                         WHERE b.tool_name = p_tool AND p_tenant IN ('', b.tenant_id) AND b.used > 0
-                                         ORDER BY b.used DESC, b.tenant_id LIMIT 10))
+                       'accounts', ARRAY(
+                           SELECT jsonb_build_object('tenant_id', x.tenant_id, 'used', x.used,
+                                                     'task_id', @schema@.account_task(x.account))
+                           FROM (SELECT * FROM @schema@.budget_accounts b
+                                 WHERE b.tool_name = p_tool AND p_tenant IN ('', b.tenant_id) AND b.used > 0
+                                 ORDER BY b.used DESC, b.tenant_id LIMIT 10) x))
             FROM @schema@.approval_rules a WHERE a.tool_name = p_tool AND a.budget IS NOT NULL);
 END $$;
 
