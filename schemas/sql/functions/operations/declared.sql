@@ -11,6 +11,11 @@ CREATE OR REPLACE FUNCTION @schema@.is_spawn(p_declaration jsonb) RETURNS boolea
 LANGUAGE sql IMMUTABLE
 RETURN p_declaration @> '{"detached": true}';
 
+-- undoes_call: whether an operation of holdfast.undo is the undo of a call, and not of a step. See rollback/undos.sql.
+CREATE OR REPLACE FUNCTION @schema@.undoes_call(p_declaration jsonb) RETURNS boolean
+LANGUAGE sql IMMUTABLE
+RETURN p_declaration ? 'call';
+
 -- has_query(…): whether the remote can be asked what became of an operation.
 CREATE OR REPLACE FUNCTION @schema@.has_query(p_capability text, p_declaration jsonb) RETURNS boolean
 LANGUAGE sql IMMUTABLE

@@ -144,7 +144,7 @@ LANGUAGE plpgsql STABLE AS $$
 BEGIN
     IF o.tool_name <> 'holdfast.undo' OR o.created_at <= p_began THEN
         RETURN false;
-    ELSIF o.declaration ? 'call' THEN
+    ELSIF @schema@.undoes_call(o.declaration) THEN
         RETURN EXISTS (SELECT FROM @schema@.undone_call(o) c, @schema@.same_effect(c) x
                        WHERE x.adopted_from IS NULL AND x.status = 'succeeded'
                          AND NOT EXISTS (SELECT FROM @schema@.tool_operations u WHERE u.run_id = x.run_id AND u.step_id = x.step_id || '.undo' OFFSET 0));

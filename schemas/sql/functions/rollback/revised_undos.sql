@@ -18,7 +18,7 @@ BEGIN
     SELECT * INTO r FROM @schema@.agent_runs x WHERE x.run_id = (SELECT @schema@.last_of_chain(v_chain));
     RETURN CASE WHEN r.created_at > (SELECT max(e.at) FROM @schema@.operation_evidence e WHERE e.operation_id = o.operation_id AND e.kind = 'rollback')
                 THEN format('run %s was started with the earlier verdict; to repeat the work, retry with %s', r.run_id,
-                            CASE WHEN o.declaration ? 'call' THEN '--fresh' ELSE '--from' END)
+                            CASE WHEN @schema@.undoes_call(o.declaration) THEN '--fresh' ELSE '--from' END)
                 WHEN r.status IN ('pending', 'running') AND NOT @schema@.rolling_back(r.run_id)
                 THEN format('run %s has continued with the earlier verdict; wait until it has ended', r.run_id) END;
 END $$;

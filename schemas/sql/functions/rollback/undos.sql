@@ -73,7 +73,7 @@ BEGIN
     SELECT u.* FROM @schema@.same_effect(o) c
     CROSS JOIN LATERAL (SELECT * FROM @schema@.tool_operations x WHERE x.run_id = c.run_id AND x.step_id = c.step_id || '.undo'
                           AND x.effect_version <= c.effect_version ORDER BY x.effect_version DESC LIMIT 1) u
-    WHERE u.tool_name = 'holdfast.undo' AND u.declaration ? 'call'
+    WHERE u.tool_name = 'holdfast.undo' AND @schema@.undoes_call(u.declaration)
     ORDER BY coalesce(u.undo_state, 'stands') = 'stands',
              EXISTS (SELECT FROM @schema@.tool_operations s
                      WHERE s.operation_id = c.adopted_from AND (s.tool_name, s.request_digest) <> (c.tool_name, c.request_digest) OFFSET 0),
@@ -102,7 +102,7 @@ DECLARE
 BEGIN
     IF o.tool_name <> 'holdfast.undo' OR NOT o.declaration ?| '{call,after}' THEN
         RETURN o.created_at;
-    ELSIF o.declaration ? 'call' THEN
+    ELSIF @schema@.undoes_call(o.declaration) THEN
         RETURN (SELECT least(min(x.created_at), o.created_at) FROM @schema@.undone_call(o) c, @schema@.same_effect(c) x WHERE x.status = 'succeeded');
     END IF;
     v_chain := (SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = o.run_id);
@@ -117,7 +117,7 @@ END $$;
 -- is_bookkeeping: the operation is no effect of its own, so a retry registers it again instead of adopting it.
 CREATE OR REPLACE FUNCTION @schema@.is_bookkeeping(o @schema@.tool_operations) RETURNS boolean
 LANGUAGE sql IMMUTABLE AS $$
-    SELECT o.tool_name = 'holdfast.rollback' OR (o.tool_name = 'holdfast.undo' AND o.declaration ? 'call')
+    SELECT o.tool_name = 'holdfast.rollback' OR (o.tool_name = 'holdfast.undo' AND @schema@.undoes_call(o.declaration))
 $$;
 
 -- rollback_requests: the requests of a chain that wait for the end of a rollback.
@@ -172,7 +172,7 @@ BEGIN
     RETURN jsonb_build_object(
         'undone', ARRAY(SELECT (l.o).step_id
                         FROM (SELECT DISTINCT ON (o.step_id) o FROM @schema@.operations_of_chain(v_chain) o
-                              WHERE NOT (o.compensates IS NOT NULL AND o.detached) AND NOT o.declaration ? 'call'
+                              WHERE NOT (o.compensates IS NOT NULL AND o.detached) AND NOT @schema@.undoes_call(o.declaration)
                               ORDER BY o.step_id, o.created_at DESC OFFSET 0) l
                         WHERE CASE WHEN (l.o).status = 'succeeded' THEN NOT @schema@.effect_remains(l.o)
                                    ELSE (l.o).tool_name = 'holdfast.rollback' OR (l.o).operation_id = ANY (v_undone) END),
