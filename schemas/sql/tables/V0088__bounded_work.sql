@@ -1,5 +1,5 @@
 -- The position and findings of a wide rollback. See rollback/rollback_plans.sql.
--- It replaces the plan columns of rollbacks. The ledger holds all progress, so an open rollback is simply planned again.
+-- It replaces the plan columns of rollbacks. The ledger holds all progress, so an open rollback is planned again.
 ALTER TABLE @schema@.rollbacks ADD COLUMN followup_id bigint; -- NULL until it has been advanced once
 
 CREATE TABLE @schema@.rollback_plans (
@@ -13,7 +13,7 @@ CREATE TABLE @schema@.rollback_plans (
     ended_at      timestamptz,
 
     position      integer NOT NULL, -- the current row of planned_chains
-    last_run      uuid,             -- with the next two, the last operation that was read there; NULL: the chain is next
+    last_run      uuid,             -- with the next two, the last operation read there; NULL: the chain is next
     last_step     text,
     last_version  integer,
     last_effect   bytea,            -- the last row of planned_effects that this stage has dealt with

@@ -41,7 +41,8 @@ BEGIN
                'requests', coalesce((
                    SELECT jsonb_agg(jsonb_build_object(
                               'request_key', q.request_key, 'verb', q.verb, 'outcome', q.outcome, 'run_id', q.run_id,
-                              'source', q.source, 'by', q.requested_by, 'at', q.created_at, 'detail', q.detail - 'control')
+                              'source', q.source, 'by', q.requested_by, 'at', q.created_at,
+                              'detail', q.detail - 'control')
                               ORDER BY q.created_at)
                      FROM (SELECT * FROM @schema@.requests_of_task(k.tenant_id, k.task_id) x
                             WHERE p_run IS NULL OR x.run_id = p_run ORDER BY x.created_at DESC LIMIT 2000) q), '[]'))

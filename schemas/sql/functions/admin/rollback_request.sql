@@ -3,8 +3,8 @@ CREATE OR REPLACE FUNCTION @schema@.uncounted_limit() RETURNS integer LANGUAGE s
 
 -- current_summary: as rollback_summary(), but from the plan of a large rollback. A very large one in progress is
 -- uncounted until it has that plan. Internal.
-CREATE OR REPLACE FUNCTION @schema@.current_summary(p_run_id uuid, p_since timestamptz, p_until timestamptz) RETURNS jsonb
-LANGUAGE plpgsql VOLATILE AS $$
+CREATE OR REPLACE FUNCTION @schema@.current_summary(p_run_id uuid, p_since timestamptz, p_until timestamptz)
+RETURNS jsonb LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     p @schema@.rollback_plans := @schema@.large_plan(p_run_id);
 BEGIN
@@ -97,7 +97,8 @@ BEGIN
         WHEN @schema@.last_of_chain(r.first_run_id) <> v_run
             THEN ARRAY['run_mismatch', 'the run was retried; roll back run ' || @schema@.last_of_chain(r.first_run_id)]
         WHEN v_resend THEN CASE WHEN (SELECT b.ended_at IS NULL FROM @schema@.rollbacks b WHERE b.run_id = v_run)
-                                     AND @schema@.failed_compensations(@schema@.waiting_chains(v_run)) <> '{}' THEN ARRAY['ok', NULL]
+                                     AND @schema@.failed_compensations(@schema@.waiting_chains(v_run)) <> '{}'
+                                THEN ARRAY['ok', NULL]
                                 ELSE ARRAY['not_allowed', 'the run has no rollback that waits for a failed compensation'] END
         WHEN r.active AND NOT v_cancel THEN ARRAY['task_active', 'the run has not ended; cancel it with the rollback option']
         WHEN r.status = 'succeeded' AND v_cancel

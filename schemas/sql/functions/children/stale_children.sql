@@ -47,7 +47,8 @@ BEGIN
     RETURN (SELECT array_agg(s.step_id) FILTER (WHERE s.undo_state = 'stands')
             FROM (SELECT DISTINCT ON (o.step_id) o.step_id, o.undo_state
                   FROM @schema@.operations_of_chain((SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id)) o
-                  WHERE o.tool_name = 'holdfast.undo' AND o.adopted_from IS NULL AND NOT @schema@.undoes_call(o.declaration)
+                  WHERE o.tool_name = 'holdfast.undo' AND o.adopted_from IS NULL
+                    AND NOT @schema@.undoes_call(o.declaration)
                   ORDER BY o.step_id, o.created_at DESC) s);
 END $$;
 

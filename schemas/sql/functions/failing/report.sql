@@ -41,8 +41,8 @@ BEGIN
 END $$;
 
 -- failing_sample: the runs that may be failing, each with the number of runs that it stands for. Up to 2,000 are all returned. Beyond
--- that, handlers share the 2,000, so that one handler's outage neither hides another's nor makes a scrape time out. The oldest of
--- each handler is added with the weight 0, so that its age is exact.
+-- that, handlers share the 2,000, so that one handler's outage neither hides another's nor makes a scrape time out. The
+-- oldest of each handler is added with the weight 0, so that its age is exact.
 CREATE OR REPLACE FUNCTION @schema@.failing_sample() RETURNS TABLE (run_id uuid, name text, since timestamptz, weight numeric)
 LANGUAGE plpgsql STABLE SET enable_seqscan = on SET enable_hashjoin = on SET enable_nestloop = off SET jit = off AS $$
 BEGIN
@@ -58,10 +58,12 @@ BEGIN
                CASE WHEN sum(count(*)) OVER () <= 2000 THEN 1 ELSE (count(*) - 1) / greatest(50, 2000 / count(*) OVER ()) + 1 END AS stride
         FROM candidates c GROUP BY 1, 2)
     SELECT c.run_id, c.name, c.since, g.n::numeric / count(*) OVER (PARTITION BY c.name, c.blocked)
-    FROM candidates c JOIN groups g ON g.name = c.name AND g.blocked = c.blocked WHERE uuid_hash(c.run_id) % g.stride = 0
+    FROM candidates c JOIN groups g ON g.name = c.name AND g.blocked = c.blocked
+    WHERE uuid_hash(c.run_id) % g.stride = 0
     UNION ALL
     (SELECT DISTINCT ON (c.name, c.blocked) c.run_id, c.name, c.since, 0
-     FROM candidates c JOIN groups g ON g.name = c.name AND g.blocked = c.blocked AND g.oldest = c.since AND g.stride > 1);
+     FROM candidates c
+     JOIN groups g ON g.name = c.name AND g.blocked = c.blocked AND g.oldest = c.since AND g.stride > 1);
 END $$;
 
 -- count_failing_runs: estimated from failing_sample().

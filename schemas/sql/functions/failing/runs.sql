@@ -88,7 +88,8 @@ BEGIN
                                        failed_at, recent_errors, keep_until, probes, error_group, places)
     VALUES (p_run_id::text, 'handler', r.handler, p_run_id, coalesce(f.since, @schema@.inherited_since(p_run_id), t), t + interval '1 minute',
             CASE WHEN r.unlimited AND NOT p_notes ? 'keeps_delay'
-                 THEN coalesce((SELECT s.builds FROM @schema@.build_sets('handler') s WHERE s.name = r.handler), '') END,
+                 THEN coalesce((SELECT s.builds FROM @schema@.build_sets('handler') s
+                                WHERE s.name = r.handler), '') END,
             r.revision, p_in_step, p_crashes, t, v_recent, v_keep_until, f.probes,
             CASE WHEN r.unlimited AND coalesce(f.probes, 0) < 1000 THEN p_notes ->> 'group' END,
             @schema@.with_place(f.places, concat('worker ' || (p_notes ->> 'worker') || ' of ') || 'pod ' || (p_notes ->> 'pod')));

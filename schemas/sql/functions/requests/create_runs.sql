@@ -56,8 +56,8 @@ BEGIN
     -- A start in the future is a wait for a time, like any other.
     INSERT INTO @schema@.agent_runs (run_id, tenant_id, task_id, handler, priority, max_attempts, deadline, first_run_id,
                                      prev_run_id, fresh, wait_mode, wait_until, created_at, updated_at, inline_created,
-                                     status, revision, attempts, commit_epoch, started_at, started_by, plain, attempts_unset,
-                                     due_at)
+                                     status, revision, attempts, commit_epoch, started_at, started_by, plain,
+                                     attempts_unset, due_at)
     SELECT p_run_ids[n], p_tenants[n], p_tasks[n], p_handlers[n], coalesce(p_priorities[n], 0), p_max_attempts[n],
            p_deadlines[n], coalesce(p_first[n], p_run_ids[n]), p_prev[n], coalesce(p_fresh[n], false),
            CASE WHEN held OR p_not_before[n] > p_t THEN 'none' END, CASE WHEN NOT held AND p_not_before[n] > p_t THEN p_not_before[n] END, p_t, p_t,
@@ -67,8 +67,8 @@ BEGIN
            CASE WHEN p_not_before[n] > p_t THEN p_not_before[n] END
     FROM (SELECT n, p_attempts[n] IS NOT NULL AS leased, n = ANY (v_held) AS held FROM unnest(v_items) n) i;
     INSERT INTO @schema@.run_data (run_id, input, labels, traceparent, tracestate, kafka_record, reply)
-    SELECT p_run_ids[n], coalesce(p_inputs[n], '{}'), p_labels[n], p_traceparents[n], p_tracestates[n], p_kafka_records[n],
-           p_replies[n]
+    SELECT p_run_ids[n], coalesce(p_inputs[n], '{}'), p_labels[n], p_traceparents[n], p_tracestates[n],
+           p_kafka_records[n], p_replies[n]
     FROM unnest(v_items) n;
     IF '{}' <> ANY (p_labels) THEN
         PERFORM @schema@.index_labels(p_t, v_items, p_run_ids, p_labels);

@@ -62,7 +62,8 @@ BEGIN
         INSERT INTO @schema@.operation_evidence (at, operation_id, kind)
         SELECT p_t, o.operation_id, 'step_forgotten'
         FROM (SELECT DISTINCT jsonb_array_elements_text(p_notes -> 'forgotten_undos')) AS s(name), @schema@.operations_of_chain(v_chain, s.name) o
-        WHERE CASE WHEN o.tool_name = 'holdfast.undo' AND o.run_id <> p_run_id AND NOT @schema@.undoes_call(o.declaration)
+        WHERE CASE WHEN o.tool_name = 'holdfast.undo' AND o.run_id <> p_run_id
+                        AND NOT @schema@.undoes_call(o.declaration)
                    THEN @schema@.effect_remains(o) AND NOT @schema@.has_evidence(o.operation_id, 'step_forgotten') END;
     END IF;
     IF p_notes ? 'failed_steps' THEN

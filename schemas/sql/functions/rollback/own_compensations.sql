@@ -10,8 +10,9 @@ BEGIN
                             THEN NOT EXISTS (SELECT FROM @schema@.call_undo(u)) END);
 END $$;
 
--- own_compensation: for an effect that a rollback has chosen, the first later call of its compensating tool that the tasks made
--- themselves, or NULL. With p_digest, the call must have that request. With p_late, it must follow a failed call of its run.
+-- own_compensation: for an effect that a rollback has chosen, the first later call of its compensating tool that the
+-- tasks made themselves, or NULL. With p_digest, the call must have that request. With p_late, it must follow a failed
+-- call of its run.
 CREATE OR REPLACE FUNCTION @schema@.own_compensation(o @schema@.tool_operations, p_digest text, p_late boolean)
 RETURNS @schema@.tool_operations
 LANGUAGE plpgsql STABLE AS $$
@@ -32,10 +33,12 @@ BEGIN
     LOOP
         SELECT * INTO u FROM @schema@.tool_operations x WHERE x.operation_id = v_id;
         CONTINUE WHEN (@schema@.call_target(u.tool_name, u.declaration) = v_tool AND u.created_at > v_began
-                       AND u.compensates IS NULL AND u.request_digest = coalesce(p_digest, u.request_digest)) IS NOT TRUE;
+                       AND u.compensates IS NULL
+                       AND u.request_digest = coalesce(p_digest, u.request_digest)) IS NOT TRUE;
         IF p_late AND v_id = ANY (v_calls) THEN
             CONTINUE WHEN NOT EXISTS (SELECT FROM @schema@.tool_operations f
-                              WHERE f.run_id = u.run_id AND f.status = 'failed_final' AND f.created_at < u.created_at OFFSET 0);
+                              WHERE f.run_id = u.run_id AND f.status = 'failed_final'
+                                AND f.created_at < u.created_at OFFSET 0);
         END IF;
         IF @schema@.effect_remains(u) THEN
             RETURN u;
@@ -81,7 +84,8 @@ BEGIN
     END IF;
     u := @schema@.own_compensation(o, NULL, o.tool_name = 'holdfast.undo');
     RETURN CASE WHEN o.tool_name <> u.tool_name
-                THEN format('the task called %s itself, as %s and with another request; check whether the effect remains',
+                THEN format(
+                    'the task called %s itself, as %s and with another request; check whether the effect remains',
                             u.tool_name, u.operation_id) END;
 END $$;
 

@@ -145,13 +145,16 @@ BEGIN
                 ELSE 'pending' END;
 END $$;
 
--- is_rollback_effect: whether an operation of these chains is a call, an event or the undo of a step that has or may have an effect.
+-- is_rollback_effect: whether an operation of these chains is a call, an event or the undo of a step that has or may
+-- have an effect.
 CREATE OR REPLACE FUNCTION @schema@.is_rollback_effect(o @schema@.tool_operations, p_chains uuid[]) RETURNS boolean
 LANGUAGE sql STABLE AS $$
-    SELECT (o.adopted_from IS NULL OR (o.approval = 'approved' AND (@schema@.sending_chain(o.adopted_from) = ANY (p_chains)) IS NOT TRUE))
+    SELECT (o.adopted_from IS NULL
+            OR (o.approval = 'approved' AND (@schema@.sending_chain(o.adopted_from) = ANY (p_chains)) IS NOT TRUE))
       AND o.compensates IS NULL AND NOT @schema@.is_bookkeeping(o)
       AND (o.status IN ('succeeded', 'dispatching') OR (o.status = 'unknown' AND o.attempts > o.attempts_not_sent))
-      AND (o.tool_name <> 'holdfast.task' OR o.detached OR @schema@.is_spawn(o.declaration) OR @schema@.is_event(o.tool_name, o.declaration))
+      AND (o.tool_name <> 'holdfast.task' OR o.detached OR @schema@.is_spawn(o.declaration)
+           OR @schema@.is_event(o.tool_name, o.declaration))
 $$;
 
 -- rollback_effects: the effects in these chains. One that several runs share
@@ -174,7 +177,8 @@ CREATE OR REPLACE FUNCTION @schema@.is_used_outside(p_effect text, p_chains uuid
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN EXISTS (SELECT FROM @schema@.moved_names(p_effect) m
-                   WHERE @schema@.sending_chain(m.operation_id) <> ALL (p_chains) AND @schema@.is_current_run(m.run_id));
+                   WHERE @schema@.sending_chain(m.operation_id) <> ALL (p_chains)
+                     AND @schema@.is_current_run(m.run_id));
 END $$;
 
 -- rollback_order: the part of rollback_effects() that a rollback deals with, newest first.
@@ -239,7 +243,8 @@ END $$;
 CREATE OR REPLACE FUNCTION @schema@.delays_rollback(o @schema@.tool_operations) RETURNS boolean
 LANGUAGE sql STABLE AS $$
     SELECT CASE WHEN o.status IN ('prepared', 'dispatching', 'unknown')
-               THEN o.tool_name <> 'holdfast.task' OR o.compensates IS NOT NULL OR NOT (o.detached OR @schema@.is_spawn(o.declaration))
+               THEN o.tool_name <> 'holdfast.task' OR o.compensates IS NOT NULL
+                   OR NOT (o.detached OR @schema@.is_spawn(o.declaration))
                ELSE o.undo IS NOT NULL AND @schema@.is_to_be_undone(o) END
 $$;
 
@@ -302,7 +307,8 @@ CREATE OR REPLACE FUNCTION @schema@.rollback_summary(p_run_id uuid, p_since time
 RETURNS jsonb
 LANGUAGE plpgsql VOLATILE @plan_batch@ AS $$
 BEGIN
-    RETURN (SELECT jsonb_build_object('total', count(*), 'undone', count(*) FILTER (WHERE s.call ->> 'state' = 'undone'),
+    RETURN (SELECT jsonb_build_object('total', count(*),
+                                      'undone', count(*) FILTER (WHERE s.call ->> 'state' = 'undone'),
                        'kept', count(*) FILTER (WHERE s.call ->> 'state' = 'kept'),
                        'calls', coalesce(jsonb_agg(s.call ORDER BY s.n) FILTER (WHERE s.n <= 200), '[]'))
                    || jsonb_strip_nulls(jsonb_build_object('unconfirmed', sum(1) FILTER (WHERE s.call ? 'unconfirmed'),
@@ -358,7 +364,8 @@ BEGIN
             < (SELECT r.created_at FROM @schema@.agent_runs r WHERE r.run_id = v_last)) IS TRUE;
 END $$;
 
--- undone_among: the undone ones of these rollback_effects(), and the operations that started a child with one somewhere below it.
+-- undone_among: the undone ones of these rollback_effects(), and the operations that started a child with one somewhere
+-- below it.
 -- p_recent leaves out those that a retry has already had to repeat.
 CREATE OR REPLACE FUNCTION @schema@.undone_among(p_effects text[], p_chains uuid[], p_recent boolean) RETURNS text[]
 LANGUAGE plpgsql STABLE AS $$
@@ -385,7 +392,8 @@ END $$;
 CREATE OR REPLACE FUNCTION @schema@.undone_operations(p_chains uuid[], p_recent boolean DEFAULT false) RETURNS text[]
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
-    RETURN @schema@.undone_among(ARRAY(SELECT o.operation_id FROM @schema@.rollback_effects(p_chains) o), p_chains, p_recent);
+    RETURN @schema@.undone_among(ARRAY(SELECT o.operation_id FROM @schema@.rollback_effects(p_chains) o), p_chains,
+                                 p_recent);
 END $$;
 
 -- rewind_undone: makes the next retry of a locked chain repeat these steps. If it has requested a rollback, requested_rewind() does.

@@ -90,7 +90,7 @@ LANGUAGE sql STABLE AS $$
     WHERE c.run_id = p_run_id AND c.tool = p_tool AND c.kind = p_kind AND c.at > p_after ORDER BY c.at, c.subject
 $$;
 
--- planned_summary: as rollback_summary(). Only the listed calls, and those that an operator has decided, are read again.
+-- planned_summary: as rollback_summary(). It reads again only the listed calls and those that an operator decided.
 CREATE OR REPLACE FUNCTION @schema@.planned_summary(p @schema@.rollback_plans) RETURNS jsonb
 LANGUAGE plpgsql VOLATILE @plan_batch@ SET enable_bitmapscan = on AS $$
 DECLARE
@@ -108,11 +108,14 @@ BEGIN
             WHERE e.run_id = p.run_id AND e.began_at IS NOT NULL AND e.state <> 'omitted'),
         read AS MATERIALIZED (
             SELECT array_position(v_listed, e.key) AS n, e.state AS was,
-                   @schema@.describe_call(CASE e.state WHEN 'unsettled' THEN @schema@.rollback_call(o.o) ELSE o.o END) AS call
+                   @schema@.describe_call(CASE e.state WHEN 'unsettled' THEN @schema@.rollback_call(o.o)
+                                          ELSE o.o END) AS call
             FROM (SELECT unnest(v_listed) UNION SELECT unnest(s.decided) FROM stored s) AS k(key)
             CROSS JOIN LATERAL (SELECT * FROM @schema@.planned_effects x WHERE x.key = k.key OFFSET 0) e
-            CROSS JOIN LATERAL (SELECT x FROM @schema@.tool_operations x WHERE x.operation_id = e.call_id OFFSET 0) AS o(o))
-        SELECT jsonb_build_object('total', s.total, 'undone', s.undone + r.undone, 'kept', s.kept + r.kept, 'calls', r.calls)
+            CROSS JOIN LATERAL (SELECT x FROM @schema@.tool_operations x
+                                WHERE x.operation_id = e.call_id OFFSET 0) AS o(o))
+        SELECT jsonb_build_object('total', s.total, 'undone', s.undone + r.undone, 'kept', s.kept + r.kept,
+                                  'calls', r.calls)
                || jsonb_strip_nulls(jsonb_build_object('unconfirmed', s.unconfirmed,
                       'earlier_links', nullif(p.earlier_links, 0),
                       -- It lists the oldest 20 calls, and whether there are more.
@@ -120,8 +123,10 @@ BEGIN
                           SELECT c.id::uuid FROM @schema@.later_cleanups(p.run_id, '', 'lost', '-infinity') AS c(id)
                           LIMIT 21))))
         FROM stored s,
-             (SELECT count(*) FILTER (WHERE x.call ->> 'state' = 'undone') - count(*) FILTER (WHERE x.was = 'undone') AS undone,
-                     count(*) FILTER (WHERE x.call ->> 'state' = 'kept') - count(*) FILTER (WHERE x.was = 'kept') AS kept,
+             (SELECT count(*) FILTER (WHERE x.call ->> 'state' = 'undone')
+                         - count(*) FILTER (WHERE x.was = 'undone') AS undone,
+                     count(*) FILTER (WHERE x.call ->> 'state' = 'kept')
+                         - count(*) FILTER (WHERE x.was = 'kept') AS kept,
                      coalesce(jsonb_agg(x.call ORDER BY x.n) FILTER (WHERE x.n IS NOT NULL), '[]') AS calls
               FROM read x) r);
 END $$;

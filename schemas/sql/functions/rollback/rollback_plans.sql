@@ -152,7 +152,8 @@ BEGIN
     IF e.state <> 'pending' THEN
         RETURN p;
     END IF;
-    IF @schema@.lock_effects(ARRAY[e.operation_id, e.call_id], (@schema@.planned_family(p, ARRAY[e.operation_id]))[2:]) THEN
+    IF @schema@.lock_effects(ARRAY[e.operation_id, e.call_id],
+                             (@schema@.planned_family(p, ARRAY[e.operation_id]))[2:]) THEN
         IF @schema@.judge_effect(p, e) = e THEN -- unchanged while it was not locked
             PERFORM @schema@.start_undo(p.run_id, e.call_id);
         END IF;

@@ -37,7 +37,8 @@ BEGIN
     IF NOT FOUND OR o.compensates IS NOT NULL -- accept_own_compensation() has since made it an undo
        OR o.created_at < (SELECT b.since FROM @schema@.rollbacks b WHERE b.run_id = p.run_id)
        OR EXISTS (SELECT FROM @schema@.moved_names(e.operation_id) m
-                  WHERE @schema@.is_used_outside(e.operation_id, @schema@.planned_family(p, ARRAY[e.operation_id]))) THEN
+                  WHERE @schema@.is_used_outside(e.operation_id,
+                                                 @schema@.planned_family(p, ARRAY[e.operation_id]))) THEN
         e.state := 'omitted';
         RETURN e;
     END IF;

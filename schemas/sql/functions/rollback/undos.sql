@@ -172,7 +172,8 @@ BEGIN
     RETURN jsonb_build_object(
         'undone', ARRAY(SELECT (l.o).step_id
                         FROM (SELECT DISTINCT ON (o.step_id) o FROM @schema@.operations_of_chain(v_chain) o
-                              WHERE NOT (o.compensates IS NOT NULL AND o.detached) AND NOT @schema@.undoes_call(o.declaration)
+                              WHERE NOT (o.compensates IS NOT NULL AND o.detached)
+                                AND NOT @schema@.undoes_call(o.declaration)
                               ORDER BY o.step_id, o.created_at DESC OFFSET 0) l
                         WHERE CASE WHEN (l.o).status = 'succeeded' THEN NOT @schema@.effect_remains(l.o)
                                    ELSE (l.o).tool_name = 'holdfast.rollback' OR (l.o).operation_id = ANY (v_undone) END),

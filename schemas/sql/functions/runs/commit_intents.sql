@@ -164,7 +164,8 @@ BEGIN
               AND @schema@.compensated_by(o) IS NULL
               AND NOT EXISTS (SELECT 1 FROM @schema@.same_effect(o) x
                               WHERE @schema@.is_to_be_undone(x) OR coalesce(x.undo_state = 'gone', false)
-                                 OR (SELECT @schema@.undoes_call(u.declaration) AND u.undo_state <> 'stands' FROM @schema@.tool_operations u
+                                 OR (SELECT @schema@.undoes_call(u.declaration) AND u.undo_state <> 'stands'
+                                     FROM @schema@.tool_operations u
                                      WHERE u.run_id = x.run_id AND u.step_id = x.step_id || '.undo' AND u.effect_version <= x.effect_version
                                      ORDER BY u.effect_version DESC LIMIT 1))
            );
