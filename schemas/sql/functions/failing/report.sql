@@ -66,12 +66,20 @@ BEGIN
      JOIN groups g ON g.name = c.name AND g.blocked = c.blocked AND g.oldest = c.since AND g.stride > 1);
 END $$;
 
--- count_failing_runs: estimated from failing_sample().
+-- count_failing_runs: estimated from 50 pages of each table, because the sweep waits for the report that calls it.
 CREATE OR REPLACE FUNCTION @schema@.count_failing_runs() RETURNS integer
-LANGUAGE plpgsql STABLE AS $$
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_bytes  bigint := greatest(pg_relation_size('@schema@.failing_work'), pg_relation_size('@schema@.build_waits'));
+    v_sample double precision := 50.0 / greatest(50, v_bytes / current_setting('block_size')::integer);
 BEGIN
-    RETURN (SELECT coalesce(sum(f.weight), 0) FROM @schema@.failing_sample() f
-            WHERE @schema@.failing_state(f.run_id) IS NOT NULL);
+    RETURN (SELECT count(*) / v_sample
+            FROM (SELECT f.run_id FROM @schema@.failing_work f TABLESAMPLE SYSTEM (100 * v_sample) REPEATABLE (0)
+                  WHERE f.kind = 'handler' AND @schema@.is_failing(f)
+                    AND NOT EXISTS (SELECT FROM @schema@.build_waits w WHERE w.subject = f.subject OFFSET 0)
+                  UNION ALL
+                  SELECT w.run_id FROM @schema@.build_waits w TABLESAMPLE SYSTEM (100 * v_sample) REPEATABLE (0)
+                  WHERE w.kind = 'handler' AND @schema@.failing_state(w.run_id) IS NOT NULL) x);
 END $$;
 
 -- failing_counts: [{state, name, count, oldest_seconds}], of the runs of failing_sample() and up to 10,000 calls of each tool.
