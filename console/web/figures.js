@@ -52,6 +52,10 @@ export function slowdown(medians) {
   return rises.filter(({ factor }) => factor >= 2).sort((a, b) => b.factor - a.factor)[0] ?? null;
 }
 
+/** The step in which the runs that ended in step `index` typically began. @param {Rollup} rollup @param {number} index */
+export const startOfRuns = ({ points, step_seconds }, index) =>
+  points[Math.max(0, index - Math.round((points[index].duration_p50_ms ?? 0) / 1000 / step_seconds))];
+
 /**
  * Finds the step since which fewer than half as many runs have ended as were submitted. Open runs have no duration yet,
  * so only this shows that they are stuck. Runs of the last two steps may simply not have had time.

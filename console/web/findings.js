@@ -45,7 +45,7 @@ function findingItem(finding) {
   const main = linkOf(finding);
   const details = facts({
     [tool ? "Called by" : "Handler"]: handlers.length > 0 && handlers.map((name, i) => [i > 0 && ", ", link(path`#/handlers/${name}`, name)]),
-    Since: when(since),
+    [finding.kind === "long_step" ? "Oldest step began" : "Since"]: when(since),
     "Last deploy": deploy && [when(deploy.at), " ", code(deploy.build)],
   });
   const charts = tool ? path`#/tools/${tool}` : handlers.length === 1 && path`#/handlers/${handlers[0]}`;

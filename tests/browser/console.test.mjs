@@ -342,6 +342,12 @@ describe("web console", () => {
       return [[100, null, 90, 400, 2000, 2500], [100, 100, 900, 100], [2, 40, 90], []].map(slowdown);
     });
     assert.deepEqual(rises, [{ index: 4, factor: 5 }, null, null, null]);
+    const onsets = await page.evaluate(async () => {
+      const { startOfRuns } = await import("./figures.js");
+      const points = [900, null, null, 170000, 9e6].map((ms, at) => ({ at, duration_p50_ms: ms }));
+      return [0, 3, 4].map((index) => startOfRuns({ points: [{ at: -1 }, ...points], step_seconds: 60 }, index + 1).at);
+    });
+    assert.deepEqual(onsets, [0, 0, -1]);
     const piles = await page.evaluate(async () => {
       const { pileUp } = await import("./figures.js");
       const points = (ends) => ends.map((succeeded) => ({ submitted: 10, succeeded, failed: 0 }));

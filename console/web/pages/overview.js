@@ -152,7 +152,7 @@ export async function overviewPage(route) {
   const failed = activity.points.reduce((sum, point) => sum + point.failed, 0);
   const stats = [
     stat("Running", status.runs.running, `on ${plural(status.pods.length, "pod")}`),
-    stat("Queued", status.runs.ready + status.key_backlog, status.key_backlog ? `${compact(status.key_backlog)} behind keys` : "for a free slot", "#/queues"),
+    stat("Queued", status.runs.ready + status.key_backlog, status.key_backlog ? `${compact(status.key_backlog)} behind keys` : "for a slot or worker", "#/queues"),
     stat("Waiting", status.runs.waiting, "for an event, time, key or retry"),
     stat("Failing", status.failing, "open runs and calls", "#/failures", "bad"),
     stat("Failed", failed, `in the last ${duration(1000 * seconds)}`, `#/failures?ended_since=${seconds % 3600 ? `${Math.ceil(seconds / 60)}m` : `${seconds / 3600}h`}`, "bad"),

@@ -13,6 +13,7 @@ import {
   pileUp,
   rateText,
   slowdown,
+  startOfRuns,
   stateBadge,
   tenantOf,
   timeText,
@@ -40,6 +41,7 @@ function findings(rollup, urls) {
   const rise = slowdown(points.map((point) => point.duration_p50_ms));
   const pile = pileUp(points);
   const medians = (/** @type {Figures[]} */ some) => some.flatMap((point) => point.duration_p50_ms ?? []);
+  const onset = rise && startOfRuns(rollup, rise.index);
   return [
     failing.length > 0 &&
       notice("bad", `${plural(errorsOf(total), "error")} in this period, the first at ${at(failing[0])}.`, [
@@ -47,11 +49,11 @@ function findings(rollup, urls) {
         ` The latest error was at ${at(failing[failing.length - 1])}. `,
         link(urls.Failures, "See the causes"),
       ]),
-    rise &&
-      notice("warn", `Slower since ${at(points[rise.index])}.`, [
+    onset &&
+      notice("warn", `Slower since about ${at(onset)}.`, [
         `The median duration rose from at most ${duration(Math.max(...medians(points.slice(0, rise.index))))}`,
         ` to at least ${duration(Math.min(...medians(points.slice(rise.index))))}.`,
-        deployBefore(rollup, points[rise.index]),
+        deployBefore(rollup, onset),
       ]),
     pile &&
       notice("warn", `Open runs have piled up since ${at(points[pile.index])}.`, [
@@ -180,7 +182,7 @@ export const rollupPage = (kind) => async (route) => {
     title: name,
     badge: stateBadge(state),
     subtitle: [
-      `Since ${at(rollup.total)}`,
+      `Figures from ${at(rollup.total)}`,
       tenant && `, tenant ${tenant}`,
       ". ",
       until && link(here(route, { until: null }), "Back to the present"),
