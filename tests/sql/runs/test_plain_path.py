@@ -6,6 +6,7 @@ as a stale epoch or a paused tool, and with random pairs of twists: once on each
 
 import collections
 import contextlib
+import functools
 import datetime
 import random
 import re
@@ -13,6 +14,7 @@ import types
 import uuid
 
 import psycopg
+import neighbour_work
 import pytest
 from database import Database, intent
 from verbs import signal
@@ -377,3 +379,18 @@ def test_rollups_count_the_short_paths(db):
                                mod(sum(durations), 999999999999) AS durations
                         FROM @schema@.rollups WHERE tenant_id = '' AND seconds = 60 GROUP BY 1 ORDER BY 1""")
     assert [tuple(vars(row).values()) for row in counted] == [("pay", 0, 2, 2, 2), ("plan", 1, 1, 1, 1)]
+
+
+@pytest.mark.cost
+def test_the_short_paths_read_no_dead_entries_under_an_old_snapshot(db):
+    runs = 3000
+    taken = "SELECT last_value FROM holdfast.test_taken"
+    neighbour_work.finished(db, runs)
+    db.sql("ANALYZE")  # the partial indexes are empty, so reading one whole looks cheap
+    with contextlib.closing(db.another()) as report, report.connection.transaction():
+        report.sql("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; SELECT 1")
+        neighbour_work.pass_through(db)
+        before = db.one(taken)
+        for n, (verb, call) in enumerate(calls(["step"]), 1):
+            assert neighbour_work.buffers(db, functools.partial(send, db, verb, call())) < runs / 3, verb
+            assert db.one(taken) == before + n

@@ -105,10 +105,16 @@ def test_an_old_snapshot_is_reported_and_polls_read_each_page_once(db):
     runs = 9000
     neighbour_work.finished(db, runs)
     declare(db, "other_finished", max_concurrency=5)
+    declare(db)
+    declare(db, "limited", max_concurrency=5)
+    declare(db, "ordered", flow={"key_by": "/k", "ordered": True})
+    db.sql("ANALYZE")
     polls = {
+        "task": lambda: probe(db),
         "sweep": db.sweep,
         "urgent": lambda: db.sql("SELECT @iface@.work_waiting('sweep')"),
         "stats": lambda: db.call("stats"),
+        "gate": lambda: db.call("gate_status"),
         "activity": lambda: db.sql("DELETE FROM @schema@.activity; SELECT @schema@.sample_activity(now() + '1 h')"),
         "health": lambda: call(db, "admin_health"),
         "limited handler": lambda: db.claim("pod", handlers=["other_finished"]),

@@ -162,6 +162,8 @@ SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
 AS $$
 #variable_conflict use_column
+DECLARE
+    v_old boolean := @schema@.snapshot_is_old();
 BEGIN
     SELECT coalesce(sum(g.prepared), 0)::bigint, coalesce(sum(g.dispatching), 0)::bigint,
            coalesce(sum(g.unsent), 0)::bigint, coalesce(sum(g.unknown), 0)::bigint,
@@ -188,7 +190,8 @@ BEGIN
                        FILTER (WHERE x.approval = 'pending' AND x.status IN ('prepared', 'unknown'))::double precision AS unapproved,
                    count(*) FILTER (WHERE x.status IN ('succeeded', 'failed_final', 'cancelled')) AS contradicted
               FROM (SELECT a.* FROM @schema@.tool_operations a WHERE a.status = 'prepared'
-                    UNION ALL SELECT a.* FROM @schema@.tool_operations a WHERE a.status = 'dispatching'
+                    UNION ALL SELECT a.* FROM @schema@.tool_operations a WHERE a.status = 'dispatching' AND NOT v_old
+                    UNION ALL SELECT a.* FROM @schema@.dispatching_by_page() a WHERE v_old
                     UNION ALL SELECT a.* FROM @schema@.tool_operations a WHERE a.status = 'unknown'
                     UNION ALL SELECT a.* FROM @schema@.tool_operations a -- denied, and so settled
                                WHERE a.operation_id = ANY (ARRAY(SELECT DISTINCT e.operation_id FROM @schema@.operation_evidence e

@@ -114,6 +114,13 @@ LANGUAGE sql STABLE AS $$
     CROSS JOIN LATERAL (SELECT * FROM @schema@.tool_operations x WHERE x.operation_id = c.id OFFSET 0) o WHERE p_old
 $$;
 
+-- dispatching_by_page: the claimed calls, and the operations of children in progress.
+CREATE OR REPLACE FUNCTION @schema@.dispatching_by_page() RETURNS SETOF @schema@.tool_operations
+LANGUAGE plpgsql STABLE @plan_by_page@ AS $$
+BEGIN
+    RETURN QUERY SELECT * FROM @schema@.tool_operations o WHERE o.status = 'dispatching';
+END $$;
+
 CREATE OR REPLACE FUNCTION @schema@.parked_by_page() RETURNS bigint
 LANGUAGE plpgsql STABLE @plan_by_page@ AS $$
 BEGIN

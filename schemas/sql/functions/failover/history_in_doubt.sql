@@ -86,8 +86,10 @@ END $$;
 -- sendable_until(p_t) → until when claims already given out can still send: those of this history, and those of a lost one.
 CREATE OR REPLACE FUNCTION @schema@.sendable_until(p_t timestamptz) RETURNS timestamptz
 LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_old boolean := @schema@.snapshot_is_old();
 BEGIN
-    RETURN (SELECT greatest((SELECT max(o.dispatch_until) FROM @schema@.tool_operations o WHERE o.status = 'dispatching'),
+    RETURN (SELECT greatest((SELECT max(o.dispatch_until) FROM @schema@.claimed_calls(v_old) o),
                             CASE WHEN c.lost_claims_until > p_t THEN c.lost_claims_until
                                  WHEN c.foreign_since IS NULL AND (s.system_identifier, @schema@.server_timeline())
                                       IS DISTINCT FROM (c.system_identifier, c.timeline)

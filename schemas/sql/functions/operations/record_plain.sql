@@ -29,8 +29,9 @@ BEGIN
     END IF;
     SELECT l.epoch,
            r.revision >= 16 OR EXISTS (SELECT FROM @schema@.run_journal j WHERE j.run_id = r.run_id) AS deferred
-    INTO s FROM @schema@.worker_leases l
-    WHERE l.run_id = r.run_id AND @schema@.process_of(l.owner) = p_caller AND l.epoch < @schema@.failover_epochs()
+    INTO s -- OFFSET, so that no plan reads the index of all owned leases
+    FROM (SELECT x.owner, x.epoch FROM @schema@.worker_leases x WHERE x.run_id = r.run_id OFFSET 0) l
+    WHERE @schema@.process_of(l.owner) = p_caller AND l.epoch < @schema@.failover_epochs()
       AND NOT EXISTS (SELECT FROM @schema@.handler_limits m WHERE m.handler = r.handler AND @schema@.is_limited(m))
       AND NOT EXISTS (SELECT FROM @schema@.tenant_pauses z WHERE z.tenant_id = r.tenant_id AND z.paused)
       AND NOT EXISTS (SELECT FROM @schema@.tool_pauses p WHERE p.tool_name = o.tool_name);

@@ -140,8 +140,10 @@ BEGIN
         FOR n IN 1 .. v_n LOOP
             v_other[n] := CASE WHEN v_settled[n] IS NULL THEN @schema@.record_unapplied(t, v_results[n], p_results[n], p_kept[n]) END;
             IF v_other[n] = 'recorded' THEN
-                v_held[n] := (SELECT l.run_id FROM @schema@.worker_leases l WHERE @schema@.process_of(l.owner) = v_caller
-                                 AND l.run_id = (SELECT o.run_id FROM @schema@.tool_operations o WHERE o.operation_id = p_operation_ids[n]));
+                v_held[n] := (SELECT CASE WHEN @schema@.process_of(l.owner) = v_caller THEN l.run_id END
+                              FROM @schema@.worker_leases l
+                              WHERE l.run_id = (SELECT o.run_id FROM @schema@.tool_operations o
+                                                WHERE o.operation_id = p_operation_ids[n]));
             END IF;
         END LOOP;
         PERFORM @schema@.refuse_operations(t, 'record_result', p_operation_ids, p_owners, v_other);
