@@ -1,5 +1,7 @@
 """Failing runs are tried in turn, woken together, and left to another pod."""
 
+import uuid
+
 import pytest
 from failing_calls import FAILURE, count, declare, err
 from flow_calls import HOUR, submit, tasks
@@ -105,4 +107,25 @@ def test_silence_parks_a_run_as_soon_as_it_is_the_likely_cause(db, silence, park
         state = call(db, "admin_runs", failing=True)["items"][0]["failing"]["state"]
         assert state == ("blocked" if attempt == parked_at else "retrying")
     db.sweep()
+    assert db.claim("pod") == []
+
+
+@pytest.mark.parametrize("deployed", [True, False])
+def test_a_fix_that_was_deployed_during_the_silence_gets_its_turn(db, deployed):
+    def report(build):
+        worker = {"worker": "w", "build": build, "handlers": ["plan"], "tools": [], "waits": []}
+        call(db, "build_report", pod="pod", token=str(uuid.uuid4()), ttl_ms=HOUR, workers=[worker])
+
+    def block(meanwhile):
+        [run] = db.claim("pod")
+        report(meanwhile)
+        step(db, run, retry_ms=0, output=FAILURE, notes={"error": "crash", "silence": "blocked"})
+        report(meanwhile)
+
+    declare(db)
+    submit(db, "t")
+    report("old")
+    if deployed:
+        block("new")
+    block("old")  # a restart is no deploy
     assert db.claim("pod") == []

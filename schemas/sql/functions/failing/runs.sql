@@ -102,14 +102,29 @@ BEGIN
     END IF;
 END $$;
 
+-- builds_at_attempt: as build_sets(), for the workers that were live when the run was last leased.
+CREATE OR REPLACE FUNCTION @schema@.builds_at_attempt(p_run_id uuid) RETURNS text
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    r record;
+BEGIN
+    SELECT x.handler,
+           greatest(x.started_at, (SELECT max(e.at) FROM @schema@.run_epochs e WHERE e.run_id = p_run_id)) AS at
+    INTO r FROM @schema@.agent_runs x WHERE x.run_id = p_run_id;
+    RETURN (SELECT string_agg(DISTINCT b.build, ' ' ORDER BY b.build) FROM @schema@.pod_builds b
+            WHERE b.expires_at > r.at AND b.since <= r.at AND r.handler = ANY (b.handlers));
+END $$;
+
 -- note_silence: after note_run_error(), parks a run that blocks its worker. p_silence is blocked if that is certain.
 -- It is reachable if the run was alone on a worker that stayed connected, which counts the second time in a row.
+-- Silence takes minutes to show, so a build that was deployed meanwhile still gets its turn.
 CREATE OR REPLACE FUNCTION @schema@.note_silence(p_run_id uuid, p_silence text) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
     UPDATE @schema@.failing_work f
     SET in_step = true, crashes = @schema@.crash_limit(),
-        builds = coalesce((SELECT s.builds FROM @schema@.build_sets('handler') s WHERE s.name = f.name), '')
+        builds = coalesce(@schema@.builds_at_attempt(p_run_id),
+                          (SELECT s.builds FROM @schema@.build_sets('handler') s WHERE s.name = f.name), '')
     WHERE f.subject = p_run_id::text AND (p_silence = 'blocked' OR (p_silence = 'reachable' AND f.crashes >= 2));
     IF FOUND THEN
         UPDATE @schema@.agent_runs r SET wait_until = NULL WHERE r.run_id = p_run_id;
