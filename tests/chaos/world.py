@@ -215,7 +215,7 @@ class World:
                             "compensate_tool": "refund"},
             "tool.booking": {**tool, **KEY, "url": f"{remote_at}/booking", "compensate_tool": "refund"},
             "tool.refund": {**tool, **KEY, "url": f"{remote_at}/refund"},
-            "tool.order": {**tool, **KEY, "url": f"{remote_at}/order?delay_ms=700", "on_cancel": "remote_cancel",
+            "tool.order": {**tool, **KEY, "url": f"{remote_at}/order?delay_ms=1400", "on_cancel": "remote_cancel",
                            "remote_cancel_tool": "stop"},
             "tool.stop": {**tool, **KEY, "url": f"{remote_at}/stop"},
             # Never sent, by a port where nobody gets through and one that is closed; sent one a second; never executed; and those
