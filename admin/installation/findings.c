@@ -191,6 +191,14 @@ static void check_workers(struct findings *all)
                                            ? "Restart that worker."
                                            : arena_printf(all->arena, "Restart worker %s.",
                                                           text_of(it.value, "process"))});
+        else if (span_eq_text(value_text(it.value, "state"), "unresponsive"))
+            findings_add(
+                all,
+                (struct finding){
+                    SEVERITY_WARNING, "worker_unresponsive",
+                    arena_printf(all->arena, "A worker of service %s on pod %s does not respond.",
+                                 text_of(it.value, "service"), text_of(it.value, "pod")),
+                    .advice = "If this lasts, look for a step that blocks its event loop."});
 }
 
 // `list` is "handlers" or "tools".

@@ -64,6 +64,7 @@ def test_a_paused_process_keeps_its_work_and_a_call_that_it_had_not_entered_is_s
         step, call = begin(cluster, "long", "paused"), begin(cluster, "welcome", "late")
         app.freeze()
         await_event(cluster, "worker.unresponsive", app)
+        wait_until(lambda: "does not respond" in execute(cluster.command("status")).stdout, PATIENCE, "the finding")
         with running_app(cluster, words) as other:
             assert {cluster.client.submit("pid").result(PATIENCE) for _ in range(6)} == {other.pid}
             unblock(cluster, "paused")
