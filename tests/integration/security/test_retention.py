@@ -104,7 +104,8 @@ def test_a_pod_applies_the_policy(site):
     cli(site, "retention", "set", "30d")
 
     assert "was purged" in pay(site, "invoice", code=1)
-    assert "was purged" in cli(site, "show", "invoice", code=1)
+    for words in ["show"], ["retry"], ["rollback", "--reason", "test"], ["cancel", "--dry-run"]:
+        assert "was purged" in cli(site, *words, "invoice", code=1), words
     assert run_ids(site) == []
     audit = json.loads(cli(site, "failover", "audit", "--dry-run", "--json").splitlines()[-1])
     assert audit["operations"] > 0

@@ -6,15 +6,15 @@ as a stale epoch or a paused tool, and with random pairs of twists: once on each
 
 import collections
 import contextlib
-import functools
 import datetime
+import functools
 import random
 import re
 import types
 import uuid
 
-import psycopg
 import neighbour_work
+import psycopg
 import pytest
 from database import Database, intent
 from verbs import signal

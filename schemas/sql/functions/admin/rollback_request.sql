@@ -91,6 +91,8 @@ BEGIN
     FROM @schema@.agent_runs x WHERE x.run_id = v_run;
 
     v_answer := CASE
+        WHEN NOT FOUND AND @schema@.purged_target(v_tenant, v_task, (p_query ->> 'run')::uuid) IS NOT NULL
+            THEN ARRAY['missing', 'the task has ended and was purged']
         WHEN NOT FOUND THEN ARRAY['missing', 'there is no such task or run; check the spelling and the tenant']
         WHEN @schema@.last_link(r.first_run_id) <> r.first_run_id
             THEN ARRAY['not_allowed', 'the run has continued as new, which makes its effects final']
