@@ -84,7 +84,9 @@ ACTIVE_RUN = "SELECT active_run_id FROM @schema@.agent_tasks WHERE tenant_id = '
 BACKDATE = """UPDATE @schema@.agent_runs SET created_at = created_at - interval '2 h' WHERE created_at > now() - interval '1 h';
               UPDATE @schema@.run_events SET at = at - interval '2 h' WHERE at > now() - interval '1 h'"""
 # Pods would have counted the aged calls in the rollups when they were made.
-COUNT_CALLS = "UPDATE @schema@.rollup_cursor SET evidence_id = (SELECT max(evidence_id) FROM @schema@.operation_evidence)"
+COUNT_CALLS = (
+    "UPDATE @schema@.rollup_cursor SET evidence_id = (SELECT max(evidence_id) FROM @schema@.operation_evidence)"
+)
 ADD_SIGNALS = """INSERT INTO @schema@.signals (tenant_id, task_id, signal_id, name, consumed_by, consumed_at)
                  SELECT tenant_id, task_id, 'old', 'go', run_id, updated_at FROM @schema@.agent_runs WHERE status = 'succeeded'
                  ON CONFLICT DO NOTHING"""
