@@ -51,6 +51,14 @@ static struct json_node *visible_input(struct admin *a, struct json_builder *b,
     return json_new_copy(b, mask_run_value(a->cfg, value_text(run, "handler"), input, a->arena));
 }
 
+static bool has_uncounted_rollback(const struct json_value *details)
+{
+    for (struct json_iter it = json_iter(details); json_next(&it);)
+        if (json_get(json_get(it.value, "rollback"), "uncounted") != NULL)
+            return true;
+    return false;
+}
+
 static struct admin_reply read_details(struct admin *a, const struct json_value *runs,
                                        bool with_input)
 {
@@ -60,7 +68,14 @@ static struct admin_reply read_details(struct admin *a, const struct json_value 
         json_push(b, ids, json_new_text(b, value_text(it.value, "run_id")));
     json_put_node(b, query, "runs", ids);
     json_put_bool(b, query, "input", with_input);
-    return admin_query(a, &query_run_details, json_seal(b, query));
+    const struct json_value *full = json_seal(b, query);
+    struct admin_reply quick =
+        admin_query(a, &query_run_details, value_with_true(a->arena, full, "quick"));
+    if (!has_uncounted_rollback(quick.value))
+        return quick;
+    struct admin_reply counted = admin_query(a, &query_run_details, full);
+    a->failure = (struct admin_reply){0}; // a count that times out must not hide the rest
+    return counted.error == NULL ? counted : quick;
 }
 
 struct admin_reply admin_describe(struct admin *a, struct span tenant, const char *task_or_run,

@@ -39,5 +39,19 @@ const struct json_value *admin_repair_query(struct admin *a, const struct json_v
 
 struct admin_reply admin_rollback(struct admin *a, const struct json_value *request)
 {
-    return admin_act(a, &request_rollback, admin_repair_query(a, request));
+    const struct json_value *query = admin_repair_query(a, request);
+    struct admin_reply reply =
+        admin_act(a, &request_rollback, value_with_true(a->arena, query, "quick"));
+    if (json_get(json_get(reply.value, "rollback"), "uncounted") == NULL)
+        return reply;
+    // A dry run counts without locks. If it times out, the request has been applied all the same.
+    query = value_with(a->arena, NULL, "run", json_get(reply.value, "run_id"));
+    struct admin_reply counted =
+        admin_query(a, &request_rollback, value_with_true(a->arena, query, "dry_run"));
+    const struct json_value *summary = json_get(counted.value, "rollback");
+    a->failure = (struct admin_reply){0};
+    if (!json_is(summary, JSON_OBJECT))
+        return reply;
+    return admin_value_reply(a, reply.outcome,
+                             value_with(a->arena, reply.value, "rollback", summary));
 }

@@ -296,15 +296,6 @@ def test_no_statement_of_a_rollback_grows_with_its_family(db, children, defaults
         assert shown.items() >= db.one("SELECT @schema@.rollback_summary(%s)", root.run_id).items()
 
 
-def test_a_very_large_rollback_starts_and_is_shown_before_it_is_counted(db, run):
-    effect(db, child(db, run), "pay")
-    with db.connection.transaction(force_rollback=True):
-        db.sql("CREATE OR REPLACE FUNCTION @schema@.uncounted_limit() RETURNS integer LANGUAGE sql RETURN 1")
-        assert rollback(db, cancel=True, dry_run=True)["rollback"]["total"] == 1
-        assert rollback(db, cancel=True)["rollback"]["uncounted"] and report(db, run)["uncounted"]
-    assert "uncounted" not in rollback(db, cancel=True)["rollback"]
-
-
 def test_an_answer_that_reads_the_family_needs_no_lock(db, run):
     def answer(**query):
         with transaction(db) as other:

@@ -175,7 +175,7 @@ END $$;
 -- admin_run_details(p_query) → document                                 interface; worker, operator, viewer
 --
 -- Maps each ID in "runs" to {waiting, parent, rollback, left_over, failing, ended_by, has_steps, input} and its stop_report().
--- A run of executing_runs() also has "executing".
+-- A run of executing_runs() also has "executing". For "quick", see current_summary().
 -- The input is null unless "input" is true and the login is an operator.
 -- Errors: 25001. Locks: none.
 CREATE OR REPLACE FUNCTION @iface@.admin_run_details(p_query jsonb)
@@ -194,7 +194,8 @@ BEGIN
     PERFORM @schema@.read_committed('admin_run_details');
     RETURN QUERY
     SELECT coalesce(jsonb_object_agg(d.run_id, jsonb_build_object('waiting', @schema@.explain_run(d.run_id),
-               'parent', @schema@.run_parent(d.run_id), 'rollback', @schema@.rollback_report(d.run_id),
+               'parent', @schema@.run_parent(d.run_id),
+               'rollback', @schema@.rollback_report(d.run_id, p_query @> '{"quick": true}'),
                'failing', @schema@.failing_state(d.run_id),
                'ended_by', (SELECT r.ended_by FROM @schema@.agent_runs r WHERE r.run_id = d.run_id),
                'has_steps', EXISTS (SELECT FROM @schema@.run_journal j WHERE j.run_id = d.run_id),

@@ -1,29 +1,29 @@
--- uncounted_limit: a family with more operations cannot be read whole within a call's default timeout. Internal.
-CREATE OR REPLACE FUNCTION @schema@.uncounted_limit() RETURNS integer LANGUAGE sql IMMUTABLE RETURN 5000;
+-- Starts a rollback for an operator, and reports on one.
 
--- current_summary: as rollback_summary(), but from the plan of a large rollback. A very large one in progress is
--- uncounted until it has that plan. Internal.
-CREATE OR REPLACE FUNCTION @schema@.current_summary(p_run_id uuid, p_since timestamptz, p_until timestamptz)
-RETURNS jsonb LANGUAGE plpgsql VOLATILE AS $$
+-- current_summary: as rollback_summary(), but from the plan of a large rollback. Until it has that plan, a count reads
+-- the whole family, so p_quick leaves it uncounted. Internal.
+CREATE OR REPLACE FUNCTION @schema@.current_summary(p_run_id uuid, p_since timestamptz, p_until timestamptz,
+    p_quick boolean) RETURNS jsonb
+LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     p @schema@.rollback_plans := @schema@.large_plan(p_run_id);
 BEGIN
     RETURN CASE WHEN p.run_id IS NOT NULL AND p.ended_at IS NOT DISTINCT FROM p_until THEN @schema@.planned_summary(p)
-                WHEN CASE WHEN @schema@.rolling_back(p_run_id)
-                          THEN @schema@.is_wide_family(p_run_id, @schema@.uncounted_limit()) END
+                WHEN CASE WHEN p_quick AND @schema@.rolling_back(p_run_id)
+                          THEN @schema@.is_wide_family(p_run_id, 1000) END
                     THEN '{"total": 0, "undone": 0, "kept": 0, "calls": [], "uncounted": true}'
                 ELSE @schema@.rollback_summary(p_run_id, p_since, p_until) END;
 END $$;
 
 -- rollback_report: the rollback of a run for an operator, or NULL if it has none. Internal.
-CREATE OR REPLACE FUNCTION @schema@.rollback_report(p_run_id uuid) RETURNS jsonb
+CREATE OR REPLACE FUNCTION @schema@.rollback_report(p_run_id uuid, p_quick boolean) RETURNS jsonb
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
     RETURN (SELECT s.summary || jsonb_build_object(
                        'by', b.requested_by, 'reason', b.reason, 'started_at', b.started_at, 'ended_at', b.ended_at,
                        'waiting', CASE WHEN b.ended_at IS NULL AND NOT s.summary ? 'uncounted'
                                        THEN @schema@.rollback_obstacle(@schema@.waiting_chains(b.run_id)) END)
-            FROM @schema@.rollbacks b, @schema@.current_summary(b.run_id, b.since, b.ended_at) AS s(summary)
+            FROM @schema@.rollbacks b, @schema@.current_summary(b.run_id, b.since, b.ended_at, p_quick) AS s(summary)
             WHERE b.run_id = p_run_id);
 END $$;
 
@@ -46,10 +46,11 @@ END $$;
 -- Starts the rollback of {tenant, task}, or of {run}, which must be the last of its retry chain. With {cancel: true, request_id,
 -- source}, an active run is cancelled in the same transaction, and one that has succeeded is left alone. {by, reason} are
 -- recorded. {resend: true} instead sends the failed compensations of the run's rollback again. {dry_run: true} changes nothing.
+-- {quick: true} does not count a large rollback under the locks; see current_summary().
 -- Returns {outcome, detail, run_id, task_id, status, rollback}.
 -- Outcomes: ok; cancelled; exists (it is in progress, or has ended and nothing is left); missing; run_mismatch; task_active;
 --           already_terminal; not_allowed (erased, a child whose parent has its result, or nothing to resend); those of cancel().
--- Errors: 22023, 25001, 55P03. Locks: task, run; then as cancel(). None for an answer that reads the whole family.
+-- Errors: 22023, 25001, 55P03. Locks: task, run; then as cancel(). None for a dry run, or if it has already ended.
 CREATE OR REPLACE FUNCTION @iface@.admin_rollback(p_query jsonb)
 RETURNS TABLE (document jsonb)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -129,5 +130,6 @@ BEGIN
     RETURN QUERY
     SELECT jsonb_build_object('outcome', v_answer[1], 'detail', v_answer[2], 'run_id', v_run, 'task_id', v_task, 'status', r.status,
                'rollback', CASE WHEN v_answer[1] IN ('ok', 'cancelled', 'exists') THEN @schema@.current_summary(v_run,
-                   (SELECT b.since FROM @schema@.rollbacks b WHERE b.run_id = v_run AND b.ended_at IS NULL), NULL) END);
+                   (SELECT b.since FROM @schema@.rollbacks b WHERE b.run_id = v_run AND b.ended_at IS NULL), NULL,
+                   p_query @> '{"quick": true}') END);
 END $$;
