@@ -64,3 +64,4 @@ CREATE INDEX IF NOT EXISTS failing_work_recent_idx ON @schema@.failing_work (fai
 
 -- The children for which an ended parent may have to wait.
 CREATE INDEX IF NOT EXISTS child_runs_stopping_idx ON @schema@.child_runs (parent_run_id) WHERE stopped IS NOT TRUE;
+CREATE INDEX IF NOT EXISTS child_runs_hooks_idx ON @schema@.child_runs (parent_run_id) WHERE awaits_hook;

@@ -258,7 +258,7 @@ UNDOING = (
            without("compensate", "WHEN i.kind = 'compensate' AND @schema@.compensated_by(o) IS NOT NULL THEN", "WHEN false THEN"),
            sql(UNDO + "an_effect_is_undone_once_whatever_run_has_its_name")),
     Mutant("undo_remote_cancel", "compensation", "an effect is not undone because its remote was asked to cancel it",
-           without("compensate", "\n               AND (u.status <> 'succeeded' OR u.step_id <> x.step_id || '.remote_cancel')", ""),
+           without("compensate", "\n      AND (u.status <> 'succeeded' OR u.step_id <> x.step_id || '.remote_cancel')", ""),
            sql(UNDO + "what_its_remote_was_asked_to_cancel_may_still_be_undone")),
     Mutant("undo_beside_cancel", "compensation", "an effect is compensated while its remote is being asked to cancel it",
            without("compensate", "(u.status <> 'succeeded' OR u.step_id <>", "(u.step_id <>"),

@@ -59,7 +59,7 @@ SAGAS = (
     guard("other_refund", "a refund with another request is repeated", "another_refund_by_the_task_is_left_to_an_operator",
           "own_compensations", "WHEN o.tool_name <> u.tool_name", "WHEN false"),
     Mutant("saga_hook_refund", "compensation", "a failure hook repeats a refund",
-           without("own_compensations", "IF v_failed IS NULL", "IF true"),
+           without("hook_rivals", "IF v_chain IS NULL", "IF true"),
            sql("workflow/test_attempts.py::test_a_hook_does_not_repeat_the_rollback")),
     journal("response", "a retry ships without the stock that a step released",
             "if (is_work && has(", "if (!is_work && is_work && has("),

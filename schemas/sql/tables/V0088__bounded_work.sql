@@ -72,4 +72,21 @@ CREATE TABLE @schema@.horizon_notes (
 ALTER TABLE @schema@.pod_reports ADD COLUMN failing_tools text[], ADD COLUMN failing_tools_until timestamptz;
 
 -- See children/stopping_children.sql.
-ALTER TABLE @schema@.child_runs ADD COLUMN stopped boolean;
+ALTER TABLE @schema@.child_runs
+    ADD COLUMN stopped boolean, ADD COLUMN awaits_hook boolean, ADD COLUMN undo_tools text[];
+
+-- The position and findings of the walk through an ended run's family. See flow/ending_walk.sql.
+CREATE TYPE @schema@.walk_frame AS (
+    run_id         uuid,
+    path           text,    -- the names of the child calls that lead to the run
+    above          uuid[],  -- the runs that made those calls
+    awaited        boolean, -- its unfinished work holds the key
+    counted        boolean, -- its effects are recorded
+    step_id        text,    -- with the next, its last operation that was read; NULL: none
+    effect_version integer
+);
+ALTER TABLE @schema@.flow_endings
+    ADD COLUMN unvisited @schema@.walk_frame[],      -- NULL: the walk has not begun
+    ADD COLUMN journals  @schema@.walk_frame[],      -- the runs of the last page whose steps a pod has to report
+    ADD COLUMN passed    bigint NOT NULL DEFAULT 0,  -- how many such runs earlier pages had
+    ADD COLUMN effects   text[];

@@ -271,7 +271,8 @@ def test_a_failed_run_keeps_its_key_until_its_steps_are_known(db, steps):
     submit(db, "a0", "a1")
     for step in steps:
         commit(db, *claim(db), finish="failed", journal=[step])
-        assert apply(db, []) == 0
+        apply(db, [])  # finds the journal, which no pod has read yet
+        assert apply(db, []) == 0 and db.claim("pod") == []
     claim(db)
     assert retry_before(db, "a0", "a1") == "not_allowed"
 

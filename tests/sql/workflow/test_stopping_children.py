@@ -5,7 +5,7 @@ from database import item, lease
 from neighbour_work import buffers
 from retention_calls import start
 from rollback_calls import child, effect, end, rollback, undo_all
-from workflow_calls import claim, commit, declare, drain, spawn
+from workflow_calls import apply, claim, commit, declare, drain, due, spawn
 
 
 def is_stopping(db, run):
@@ -80,4 +80,55 @@ def test_no_poll_grows_with_the_children(db):
 
     declare(db)
     for few, many in zip(costs(100), costs(400), strict=True):
+        assert many < 1.5 * few + 20
+
+
+def cancel_sleepers(db, task, count):
+    """Cancels a parent whose children sleep. Returns the parent."""
+    parent = start(db, task)
+    spawn(db, parent, *(f"k{n}" for n in range(count)))
+    while parts := claim(db, limit=500):
+        db.commit(*(item(part, "pod", wait_mode="none", wait_ms=10**8, release=True) for part in parts))
+    db.cancel(task=task)
+    return parent
+
+
+@pytest.mark.cost
+def test_the_children_of_a_wide_run_are_cancelled_in_pages(db):
+    declare(db)
+    cancel_sleepers(db, "t", 1100)
+    queued = db.sql("SELECT kind, count(*) AS n FROM @schema@.followups GROUP BY 1 ORDER BY 1")
+    assert [(row.kind, row.n) for row in queued] == [("cancel_child", 500), ("cancel_children", 1)]
+    apply(db, due(db))
+    assert db.one("SELECT count(*) FROM @schema@.followups WHERE kind = 'cancel_child'") > 500
+    drain(db)
+    assert db.one("SELECT count(*) FROM @schema@.agent_runs WHERE status = 'cancelled'") == 1101
+    assert db.sql("TABLE @schema@.followups") == []
+
+
+@pytest.mark.cost
+def test_no_poll_grows_with_the_hooks_of_cancelled_children(db):
+    def poll(parent):
+        found = []
+        query = "SELECT @schema@.blocking_run(%s, true) IS NOT NULL"
+        for _ in range(2):  # the first one also marks the dead entries of the indexes
+            cost = buffers(db, lambda: found.append(db.one(query, parent.run_id)))
+        return cost, found[-1]
+
+    def costs(count):
+        parent = cancel_sleepers(db, f"parent-{count}", count)
+        drain(db)
+        db.sql("""SELECT @iface@.followups_apply(ARRAY[id], ARRAY[run], ARRAY['run/' || run || '/input'], '{0}')
+                  FROM @schema@.followups, CAST(md5(subject) AS uuid) run WHERE kind = 'failure_hook'""")
+        last, *others = claim(db, limit=count + 1)
+        polls = [poll(parent)]
+        for hooks in others, [last]:
+            db.commit(*(item(hook, "pod", finish="succeeded") for hook in hooks))
+            polls.append(poll(parent))
+        assert [waits for _, waits in polls] == [True, True, False]
+        return [cost for cost, _ in polls]
+
+    declare(db, on_cancel="hook")
+    declare(db, "hook")
+    for few, many in zip(costs(50), costs(200), strict=True):
         assert many < 1.5 * few + 20

@@ -60,7 +60,7 @@ CREATE OR REPLACE FUNCTION @schema@.explain_approval(o @schema@.tool_operations)
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
     IF EXISTS (SELECT FROM @schema@.pending_approvals p WHERE p.operation_id = o.operation_id AND p.held) THEN
-        IF EXISTS (SELECT FROM @schema@.hook_rivals(o.run_id, o.tool_name, o.request_digest)) THEN
+        IF EXISTS (SELECT FROM @schema@.hook_rivals(o.run_id, o.tool_name, o.request_digest, 1)) THEN
             RETURN @schema@.wait_reason('approval',
                 format('Step %s of a failure hook is held, because a rollback of the failed run also calls tool %s.', o.step_id, o.tool_name),
                 'Deny the call and leave it to the rollback, or approve it with --anyway if it undoes nothing.');

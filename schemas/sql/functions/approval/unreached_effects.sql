@@ -192,8 +192,8 @@ LANGUAGE sql STABLE AS $$
 $$;
 
 -- own_rivals: the effects that hold only this call: one with its name and another request, same_call_in_child() and hook_rivals().
-CREATE OR REPLACE FUNCTION @schema@.own_rivals(p_run_id uuid, p_step text, p_version integer, p_tool text, p_digest text)
-RETURNS SETOF @schema@.tool_operations
+CREATE OR REPLACE FUNCTION @schema@.own_rivals(p_run_id uuid, p_step text, p_version integer, p_tool text,
+    p_digest text, p_limit integer DEFAULT 1) RETURNS SETOF @schema@.tool_operations
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
     v_changed text := (SELECT coalesce(@schema@.changed_effect(r.run_id, r.first_run_id, p_step, p_version, p_tool, p_digest),
@@ -202,14 +202,15 @@ DECLARE
 BEGIN
     RETURN QUERY SELECT * FROM @schema@.tool_operations e WHERE e.operation_id = v_changed
                  UNION ALL
-                 SELECT * FROM @schema@.hook_rivals(p_run_id, p_tool, p_digest);
+                 SELECT * FROM @schema@.hook_rivals(p_run_id, p_tool, p_digest, p_limit);
 END $$;
 
 -- rivals_of: the effects for which a registered call waits. One may appear twice. A NULL limit returns all.
 CREATE OR REPLACE FUNCTION @schema@.rivals_of(o @schema@.tool_operations, p_limit integer) RETURNS SETOF @schema@.tool_operations
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
-    RETURN QUERY SELECT * FROM @schema@.own_rivals(o.run_id, o.step_id, o.effect_version, o.tool_name, o.request_digest)
+    RETURN QUERY SELECT * FROM @schema@.own_rivals(o.run_id, o.step_id, o.effect_version, o.tool_name, o.request_digest,
+                                                   p_limit)
                  UNION ALL
                  SELECT * FROM @schema@.passed_effects(o, @schema@.stood_until(o), p_limit) LIMIT p_limit;
 END $$;

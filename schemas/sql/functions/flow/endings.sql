@@ -24,20 +24,20 @@ BEGIN
     SELECT n.id, n.names FROM tree n WHERE NOT n.repeated;
 END $$;
 
--- unread_journal: the next journal rows of a failed or cancelled run and its failed children. A pod has to report their steps,
--- because only a pod can decrypt them. There are none while work is unfinished, which could change the numbering.
-CREATE OR REPLACE FUNCTION @schema@.unread_journal(t timestamptz, e @schema@.flow_endings, p_limit integer)
+-- unread_journal: the next rows of the journals that the walk of a failed or cancelled run has reached. A pod has to
+-- report their steps, because only a pod can decrypt them. A number is the run's place in the walk, and the revision.
+CREATE OR REPLACE FUNCTION @schema@.unread_journal(e @schema@.flow_endings, p_limit integer)
 RETURNS TABLE (number bigint, run_id uuid, path text, entries jsonb)
 LANGUAGE plpgsql STABLE ROWS 1 AS $$
 BEGIN
-    IF (SELECT r.status <> 'succeeded' AND @schema@.is_ordered(r.handler) AND @schema@.unfinished_work(t, r.run_id) IS NULL
-        FROM @schema@.agent_runs r WHERE r.run_id = e.run_id) THEN
-        RETURN QUERY
-        SELECT row_number() OVER (ORDER BY n.path, n.run_id, j.revision), n.run_id, n.path, @schema@.whole_input(j.entries, j.input_parts)
-        FROM @schema@.attached_runs(e.run_id, false) n
-        CROSS JOIN LATERAL (SELECT * FROM @schema@.run_journal x WHERE x.run_id = n.run_id OFFSET 0) j
-        ORDER BY 1 OFFSET e.read_rows LIMIT p_limit;
-    END IF;
+    RETURN QUERY
+    SELECT n.base + j.revision, n.run_id, n.path, @schema@.whole_input(j.entries, j.input_parts)
+    FROM (SELECT f.run_id, f.path, (e.passed + f.ordinality) << 32 AS base
+          FROM unnest(e.journals) WITH ORDINALITY f OFFSET 0) n
+    CROSS JOIN LATERAL (SELECT * FROM @schema@.run_journal x
+                        WHERE x.run_id = n.run_id AND x.revision > e.read_rows - n.base
+                        ORDER BY x.revision LIMIT p_limit) j
+    LIMIT p_limit; -- the lateral join keeps the order
 END $$;
 
 -- record_steps: stores one {number, steps} for each row of unread_journal(). Returns the number of runs that advanced.
@@ -72,30 +72,4 @@ BEGIN
         p_run_id := (SELECT CASE WHEN NOT r.fresh THEN r.prev_run_id END FROM @schema@.agent_runs r WHERE r.run_id = p_run_id);
     END LOOP;
     RETURN v_steps;
-END $$;
-
--- unfinished_work: a call or task of this ended run, or of the children that end with it, that can still have an effect; or NULL.
--- An unknown call that will not be sent again can still arrive. It counts until it is settled, or an operator has accepted that by
--- retrying its run, which would otherwise wait for itself.
-CREATE OR REPLACE FUNCTION @schema@.unfinished_work(t timestamptz, p_run_id uuid) RETURNS text
-LANGUAGE plpgsql STABLE AS $$
-BEGIN
-    IF @schema@.has_many_open_children(p_run_id) THEN
-        RETURN (SELECT 'task ' || (SELECT r.task_id FROM @schema@.agent_runs r WHERE r.run_id = n.run_id)
-                FROM @schema@.unstopped_runs(p_run_id, '{dispatching}') n WHERE n.run_id <> p_run_id LIMIT 1);
-    END IF;
-    RETURN (
-        SELECT w.name FROM @schema@.attached_runs(p_run_id, true) n
-        CROSS JOIN LATERAL (SELECT x.run_id, x.first_run_id, x.task_id, x.status FROM @schema@.agent_runs x WHERE x.run_id = n.run_id OFFSET 0) r
-        CROSS JOIN LATERAL (
-            SELECT 'operation ' || min(o.operation_id) FILTER (WHERE o.tool_name <> 'holdfast.task' AND (o.status = 'dispatching'
-                       OR (o.status = 'unknown' AND ((o.not_before IS NOT NULL AND @schema@.may_repeat_key(o, t))
-                           OR (o.attempts <> o.attempts_not_sent AND @schema@.last_of_chain(r.first_run_id) = r.run_id)))))
-            FROM @schema@.tool_operations o WHERE o.run_id = n.run_id
-            UNION ALL
-            SELECT CASE WHEN r.status IN ('pending', 'running') OR @schema@.sending_undos(r.run_id)
-                             OR (SELECT @schema@.may_execute(l, t) FROM @schema@.worker_leases l WHERE l.run_id = r.run_id)
-                        THEN 'task ' || r.task_id END
-            WHERE n.run_id <> p_run_id OFFSET 0) AS w(name)
-        WHERE r.status <> 'succeeded' AND w.name IS NOT NULL LIMIT 1);
 END $$;

@@ -1,31 +1,38 @@
 -- The end of a run under flow control frees its key and ends the runs that were merged into it.
 -- Internal; the caller holds the lock of flow_apply().
 
--- take_endings: handles up to p_limit ended runs, and returns how many. A run keeps its key while its handler may still be
--- executing, or its calls or undos are being sent. An ordered key also waits for unfinished_work(). Locks: leases (SKIP LOCKED).
+-- take_endings: handles up to p_limit ended runs, and returns how many advanced. A run keeps its key while its
+-- handler may still be executing, or its calls or undos are being sent. An ordered key also waits for the calls and
+-- tasks of its family that can still have an effect. Locks: leases (SKIP LOCKED).
 CREATE OR REPLACE FUNCTION @schema@.take_endings(t timestamptz, p_limit integer) RETURNS integer
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     v_due  uuid[] := ARRAY(SELECT e.run_id FROM @schema@.flow_endings e WHERE e.due_at <= t ORDER BY e.due_at LIMIT p_limit);
     v_done uuid[];
     v_keys uuid[];
+    v_more uuid[] := '{}';
+    v_others uuid[];
+    v_run  uuid;
 BEGIN
     IF v_due = '{}' THEN
         RETURN 0;
     END IF;
-    v_done := ARRAY(SELECT l.run_id FROM @schema@.worker_leases l
-                    WHERE l.run_id = ANY (v_due) AND NOT @schema@.may_execute(l, t)
-                      AND (SELECT CASE WHEN r.status = 'succeeded'
-                                            AND NOT EXISTS (SELECT FROM @schema@.child_runs c WHERE c.parent_run_id = r.run_id OFFSET 0) THEN true
-                                       WHEN @schema@.is_ordered(r.handler) AND @schema@.unfinished_work(t, r.run_id) IS NOT NULL THEN false
-                                       WHEN r.status = 'succeeded' THEN true
-                                       ELSE NOT @schema@.sending_undos(r.run_id)
-                                       AND NOT EXISTS (SELECT FROM @schema@.flow_endings e, @schema@.unread_journal(t, e, 1)
-                                                       WHERE e.run_id = r.run_id OFFSET 0)
-                                       AND (SELECT bool_or(o.status = 'dispatching' AND o.tool_name <> 'holdfast.task')
-                                            FROM @schema@.tool_operations o WHERE o.run_id = r.run_id) IS NOT TRUE END
-                           FROM @schema@.agent_runs r WHERE r.run_id = l.run_id)
-                    FOR NO KEY UPDATE SKIP LOCKED);
+    SELECT coalesce(array_agg(x.run_id) FILTER (WHERE x.done), '{}'), array_agg(x.run_id) FILTER (WHERE NOT x.done)
+    INTO v_done, v_others
+    FROM (SELECT l.run_id, (SELECT CASE WHEN r.status <> 'succeeded' THEN false
+                                        WHEN NOT EXISTS (SELECT FROM @schema@.child_runs c
+                                                         WHERE c.parent_run_id = r.run_id OFFSET 0) THEN true
+                                        ELSE NOT @schema@.is_ordered(r.handler) END
+                            FROM @schema@.agent_runs r WHERE r.run_id = l.run_id) AS done
+          FROM @schema@.worker_leases l WHERE l.run_id = ANY (v_due) AND NOT @schema@.may_execute(l, t)
+          FOR NO KEY UPDATE SKIP LOCKED) x;
+    FOREACH v_run IN ARRAY coalesce(v_others, '{}') LOOP
+        CASE @schema@.advance_ending(t, v_run)
+        WHEN 'done' THEN v_done := v_done || v_run;
+        WHEN 'more' THEN v_more := v_more || v_run;
+        ELSE NULL;
+        END CASE;
+    END LOOP;
     v_keys := ARRAY(SELECT DISTINCT f.key FROM @schema@.flow_runs f WHERE f.run_id = ANY (v_done));
     PERFORM @schema@.charge_starts(x.key, x.rate_interval)
     FROM (SELECT k.key, (SELECT p.rate_interval FROM @schema@.flow_policies p WHERE p.handler = k.handler)
@@ -33,7 +40,9 @@ BEGIN
     UPDATE @schema@.flow_runs f
     SET state = coalesce((SELECT 'sharing' FROM @schema@.flow_runs m WHERE m.merged_into = f.run_id AND m.state = 'merged' LIMIT 1), 'ended'),
         (effects, attempted) = (
-            SELECT CASE WHEN r.status = 'succeeded' THEN '{*}' ELSE @schema@.chain_effects(r.run_id) END,
+            SELECT CASE WHEN r.status = 'succeeded' THEN '{*}'
+                        ELSE (SELECT array_agg(DISTINCT n) FROM @schema@.flow_endings e, unnest(e.effects) n
+                              WHERE e.run_id = r.run_id) || @schema@.chain_steps(r.run_id) END,
                    r.status <> 'succeeded' AND (f.item IS NOT NULL OR (SELECT l.epoch > 0 FROM @schema@.worker_leases l WHERE l.run_id = r.run_id))
             FROM @schema@.agent_runs r WHERE r.run_id = f.run_id)
     WHERE f.run_id = ANY (v_done);
@@ -43,9 +52,10 @@ BEGIN
         UPDATE @schema@.flow_endings e
         SET due_at = t + greatest(interval '250 milliseconds', least(interval '10 seconds',
                                   (SELECT (t - r.updated_at) / 20 FROM @schema@.agent_runs r WHERE r.run_id = e.run_id)))
-        WHERE e.run_id = ANY (v_due) AND NOT EXISTS (SELECT FROM @schema@.unread_journal(t, e, 1));
+        WHERE e.run_id = ANY (v_due) AND e.run_id <> ALL (v_more)
+          AND NOT EXISTS (SELECT FROM @schema@.unread_journal(e, 1));
     END IF;
-    RETURN cardinality(v_done);
+    RETURN cardinality(v_done) + cardinality(v_more);
 END $$;
 
 -- finish_sharing: a run stops sharing when no merged run is left. One that has continued as new passes them to its next run.

@@ -124,7 +124,7 @@ BEGIN
     FOR kind, run_id, task_id, value, place, record, members, items, batch_size IN
         SELECT 'journal', (d.e).run_id, j.path, j.entries, 'run/' || j.run_id || '/journal', NULL::jsonb, NULL::uuid[], ARRAY[j.number], 0
         FROM (SELECT e FROM @schema@.flow_endings e WHERE e.due_at <= now() ORDER BY e.due_at LIMIT v_limit) d,
-             @schema@.unread_journal(now(), d.e, v_limit) j
+             @schema@.unread_journal(d.e, v_limit) j
     LOOP
         RETURN NEXT;
         v_journal := v_journal - 1 - @schema@.body_bytes(value) / v_unit;

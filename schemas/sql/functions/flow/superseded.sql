@@ -1,5 +1,18 @@
 -- Keeps a retry from applying an older input of an ordered or debounced key after a newer one. Internal.
 
+-- has_effect: whether an operation of an ended run has had an effect that is not undone, or may have one.
+-- p_reusable leaves out a child whose result is stale. Finding that out reads the child's family.
+CREATE OR REPLACE FUNCTION @schema@.has_effect(o @schema@.tool_operations, p_reusable boolean) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    IF o.compensates IS NOT NULL OR @schema@.is_bookkeeping(o) THEN
+        RETURN false;
+    ELSIF o.status <> 'succeeded' THEN
+        RETURN o.status IN ('dispatching', 'unknown') OR (o.status = 'prepared' AND o.detached);
+    END IF;
+    RETURN CASE WHEN p_reusable THEN @schema@.effect_remains(o) ELSE NOT @schema@.is_reversed(o) END;
+END $$;
+
 -- chain_effects: the names of the calls and steps of a run, its earlier runs and their failed children that have had an effect, or
 -- may have. The earlier links of a child that continued as new may have done anything.
 CREATE OR REPLACE FUNCTION @schema@.chain_effects(p_run_id uuid) RETURNS text[]
@@ -10,8 +23,7 @@ BEGIN
     RETURN (SELECT array_agg(DISTINCT e.name) || @schema@.chain_steps(p_run_id)
             FROM @schema@.chain_of(v_first) AS h(run_id), @schema@.attached_runs(h.run_id, false) n, LATERAL (
                 SELECT n.path || o.step_id FROM @schema@.tool_operations o
-                WHERE o.run_id = n.run_id AND o.compensates IS NULL AND NOT @schema@.is_bookkeeping(o)
-                  AND (o.status IN ('dispatching', 'unknown') OR (o.status = 'prepared' AND o.detached) OR @schema@.effect_remains(o))
+                WHERE o.run_id = n.run_id AND @schema@.has_effect(o, true)
                 UNION ALL
                 SELECT '*' WHERE n.path <> '' AND @schema@.is_later_link(n.run_id) OFFSET 0) AS e(name));
 END $$;
@@ -88,7 +100,7 @@ DECLARE
     f       @schema@.flow_runs;
     p       @schema@.flow_policies;
     v_first uuid := (SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id);
-    v_made  text[];
+    v_made  text[] := '{}';
     v_gone  boolean;
     v_newer boolean;
     v_later uuid;
@@ -104,11 +116,20 @@ BEGIN
     ELSIF f.batch_size IS NOT NULL AND f.position < p.rekeyed_position THEN
         RETURN 'key_by has changed, so later runs may have superseded this batch' || v_fix;
     END IF;
-    v_made := coalesce(CASE WHEN p_repeats IS NOT TRUE THEN array_remove(@schema@.chain_effects(p_run_id), '*') END, '{}');
     SELECT p_keys || array_agg(x.key), bool_or(x.superseded) INTO p_keys, v_gone
     FROM @schema@.flow_runs x WHERE x.run_id = ANY (ARRAY(SELECT @schema@.chain_of(v_first)));
     IF NOT v_newer AND NOT v_gone THEN
         RETURN NULL;
+    END IF;
+    -- chain_effects() reads the run's family, so it is left out unless there is something to compare.
+    IF p_repeats IS NOT TRUE AND EXISTS (
+        SELECT FROM unnest(p_keys) k(key) CROSS JOIN LATERAL (
+            SELECT FROM @schema@.flow_runs x WHERE x.key = k.key AND x.state = 'sharing' AND x.position > f.position
+            UNION ALL
+            SELECT FROM @schema@.flow_runs x
+            WHERE x.key = k.key AND x.state = 'ended' AND x.position > f.position AND x.effects IS NOT NULL
+            LIMIT 1) l) THEN
+        v_made := coalesce(array_remove(@schema@.chain_effects(p_run_id), '*'), '{}');
     END IF;
     SELECT l.run_id INTO v_later FROM (SELECT DISTINCT unnest(p_keys)) k(key) CROSS JOIN LATERAL (
         SELECT x.run_id FROM @schema@.flow_runs x

@@ -33,6 +33,7 @@ DECLARE
 BEGIN
     PERFORM 1 FROM @schema@.tool_operations o
     WHERE o.run_id = ANY (p_run_ids) AND o.status IN ('prepared', 'dispatching', 'unknown')
+      AND (o.tool_name, o.status) <> ('holdfast.task', 'dispatching') -- a running child can never become unsent
     ORDER BY o.operation_id || '' FOR NO KEY UPDATE;
     IF NOT FOUND THEN
         RETURN;

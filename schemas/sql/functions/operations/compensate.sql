@@ -170,15 +170,20 @@ BEGIN
       ORDER BY r.run_id FOR NO KEY UPDATE;
 END $$;
 
+-- live_compensations(x): those of this one name of an effect that have undone it, or may yet.
+CREATE OR REPLACE FUNCTION @schema@.live_compensations(x @schema@.tool_operations) RETURNS SETOF text
+LANGUAGE sql STABLE AS $$
+    SELECT u.operation_id FROM @schema@.tool_operations u
+    WHERE u.compensates = x.operation_id AND u.status NOT IN ('cancelled', 'failed_final')
+      AND (u.status <> 'succeeded' OR u.step_id <> x.step_id || '.remote_cancel')
+$$;
+
 -- compensated_by(o) → what has undone the effect or is about to, under the name of whatever run counted on it. NULL: nothing. That a
 -- remote accepted to cancel it proves nothing.
 CREATE OR REPLACE FUNCTION @schema@.compensated_by(o @schema@.tool_operations) RETURNS text
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
-    RETURN (SELECT u.operation_id FROM @schema@.same_effect(o) x
-              JOIN @schema@.tool_operations u ON u.compensates = x.operation_id
-             WHERE u.status NOT IN ('cancelled', 'failed_final')
-               AND (u.status <> 'succeeded' OR u.step_id <> x.step_id || '.remote_cancel') LIMIT 1);
+    RETURN (SELECT u.id FROM @schema@.same_effect(o) x, @schema@.live_compensations(x) AS u(id) LIMIT 1);
 END $$;
 
 -- counted_on_by(o) → a later run of the submission that has the same effect and goes on, or has succeeded. NULL: none.

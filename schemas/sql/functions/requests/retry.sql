@@ -28,7 +28,8 @@
 -- operator's command passes those; for a record or a script, task_active still protects an open run.
 -- The new run has the old one's handler, input, priority, labels and limits; a deadline that has passed is dropped.
 -- Errors: 22023, 25001; 55P03; 40001 as in submit.
--- Locks: tasks; runs that may be replaced; requests by insert in key order. A run that has ended does not change and is not locked.
+-- Locks: tasks; runs that may be replaced; requests by insert in key order; child_runs.
+-- A run that has ended does not change and is not locked.
 -- Tables: as submit.
 CREATE OR REPLACE FUNCTION @iface@.retry(
     p_tenant text[], p_task text[], p_key text[], p_own_key boolean[], p_digest text[], p_source text[], p_by text[],
@@ -181,6 +182,7 @@ BEGIN
         FROM unnest(v_new) AS k(n) WHERE p_resume[k.n] HAVING count(*) > 0;
         PERFORM @schema@.delay_starts(h.run_ids);
         PERFORM @schema@.rewind_for_retry(h.prevs);
+        PERFORM @schema@.unmark_stopped(u.id) FROM unnest(h.prevs) AS u(id);
         PERFORM @schema@.rewind_journal(v_prev[k.n], ARRAY[p_from[k.n]]) FROM unnest(v_new) AS k(n) WHERE p_from[k.n] IS NOT NULL;
         PERFORM @schema@.append_rewind(v_prev[k.n], '{"type": "rewind", "chosen": true}') FROM unnest(v_new) AS k(n)
         WHERE CASE WHEN p_from[k.n] IS NOT NULL THEN @schema@.has_undos(h.firsts[array_position(v_new, k.n)]) END;

@@ -1,4 +1,4 @@
--- Finds the calls that a task or its failure hook makes to the tool of an undo or compensation. Internal.
+-- Finds the calls that a task makes to the tool of an undo or compensation. Internal.
 
 -- own_calls: the unplanned_operations() of a rollback that call this tool, and have no undo.
 CREATE OR REPLACE FUNCTION @schema@.own_calls(p_run_id uuid, p_tool text) RETURNS text[]
@@ -87,46 +87,4 @@ BEGIN
                 THEN format(
                     'the task called %s itself, as %s and with another request; check whether the effect remains',
                             u.tool_name, u.operation_id) END;
-END $$;
-
--- hooked_run: the failed run whose hook is this run or a task above it; or NULL.
-CREATE OR REPLACE FUNCTION @schema@.hooked_run(p_run_id uuid) RETURNS uuid
-LANGUAGE plpgsql STABLE AS $$
-DECLARE
-    r record;
-BEGIN
-    WHILE p_run_id IS NOT NULL LOOP
-        SELECT x.tenant_id, x.task_id INTO r FROM @schema@.agent_runs x WHERE x.run_id = p_run_id;
-        IF r.task_id ~ '^failure:[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$' THEN
-            RETURN (SELECT CASE x.tenant_id WHEN r.tenant_id THEN x.run_id END FROM @schema@.agent_runs x WHERE x.run_id = substr(r.task_id, 9)::uuid);
-        END IF;
-        SELECT o.run_id INTO p_run_id FROM @schema@.started_by(p_run_id) o;
-    END LOOP;
-    RETURN NULL;
-END $$;
-
--- hook_rivals: for a call of a failure hook, the effects and undos of the failed run that name its tool for a rollback. The rollback
--- would repeat the call, and without one a retry would adopt an effect that is gone. If one tool does both the work and its undo,
--- only the undo's request counts.
-CREATE OR REPLACE FUNCTION @schema@.hook_rivals(p_run_id uuid, p_tool text, p_digest text) RETURNS SETOF @schema@.tool_operations
-LANGUAGE plpgsql STABLE AS $$
-DECLARE
-    v_failed uuid := @schema@.hooked_run(p_run_id);
-    e        @schema@.tool_operations;
-    u        @schema@.tool_operations;
-BEGIN
-    IF v_failed IS NULL THEN
-        RETURN;
-    END IF;
-    FOR e IN SELECT * FROM @schema@.rollback_effects(@schema@.chain_family(v_failed)) LOOP
-        SELECT * INTO u FROM @schema@.call_undo(e);
-        IF FOUND THEN
-            IF u.declaration ->> 'compensate_tool' = p_tool AND (e.tool_name <> p_tool OR u.request_digest = p_digest)
-               OR (p_tool, p_digest) = ('holdfast.task', u.request_digest) THEN
-                RETURN NEXT u;
-            END IF;
-        ELSIF e.declaration ->> 'compensate_tool' = p_tool AND e.tool_name <> p_tool THEN
-            RETURN NEXT e;
-        END IF;
-    END LOOP;
 END $$;

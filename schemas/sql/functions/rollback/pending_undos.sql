@@ -23,7 +23,7 @@ CREATE OR REPLACE FUNCTION @schema@.unfinished_hook(p_run_id uuid) RETURNS text
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
     RETURN (SELECT @schema@.hook_task_id(n.run_id)
-            FROM @schema@.unstopped_runs(p_run_id, '{dispatching,unknown,failed_final,cancelled}') n
+            FROM @schema@.unstopped_runs(p_run_id, '{dispatching,unknown,failed_final,cancelled}', true) n
             CROSS JOIN LATERAL (SELECT x.tenant_id, x.has_hook, x.status FROM @schema@.agent_runs x WHERE x.run_id = n.run_id OFFSET 0) r
             WHERE r.has_hook AND r.status = 'cancelled'
               AND (SELECT h.status IN ('pending', 'running') OR (h.status <> 'succeeded' AND @schema@.is_stopping(h.run_id))

@@ -124,8 +124,7 @@ END $$;
 CREATE OR REPLACE FUNCTION @schema@.rollback_state(o @schema@.tool_operations) RETURNS text
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
-    v_by text;
-    x    record;
+    x record;
 BEGIN
     IF o.tool_name = 'holdfast.task' AND (o.status = 'succeeded' OR o.detached OR NOT @schema@.is_event(o.tool_name, o.declaration)) THEN
         RETURN 'kept';
@@ -134,13 +133,14 @@ BEGIN
     ELSIF o.undo = 'compensate' AND 'succeeded' IN (SELECT u.status FROM @schema@.tool_operations u WHERE u.compensates = o.operation_id) THEN
         RETURN 'undone'; -- the usual case, without a search of the chain
     END IF;
-    v_by := @schema@.compensated_by(o);
     SELECT bool_or(s.undo_state = 'gone') AS gone, bool_or(s.undo_state = 'stands') AS stands,
-           bool_or(@schema@.undo_is_open(s)) AS open, bool_or(@schema@.is_to_be_undone(s)) AS due
+           bool_or(@schema@.undo_is_open(s)) AS open, bool_or(@schema@.is_to_be_undone(s)) AS due,
+           min((SELECT u.id FROM @schema@.live_compensations(s) AS u(id) LIMIT 1)) AS undo
     INTO x FROM @schema@.same_effect(o) s;
-    RETURN CASE WHEN x.gone OR (SELECT u.status = 'succeeded' FROM @schema@.tool_operations u WHERE u.operation_id = v_by) THEN 'undone'
+    RETURN CASE WHEN x.gone OR (SELECT u.status = 'succeeded' FROM @schema@.tool_operations u
+                                WHERE u.operation_id = x.undo) THEN 'undone'
                 WHEN x.open THEN 'failed'
-                WHEN x.due OR v_by IS NOT NULL THEN 'undoing'
+                WHEN x.due OR x.undo IS NOT NULL THEN 'undoing'
                 WHEN x.stands OR coalesce(o.declaration ->> 'compensate_tool', '') = '' THEN 'kept'
                 ELSE 'pending' END;
 END $$;
@@ -306,6 +306,10 @@ END $$;
 CREATE OR REPLACE FUNCTION @schema@.rollback_summary(p_run_id uuid, p_since timestamptz DEFAULT NULL, p_until timestamptz DEFAULT NULL)
 RETURNS jsonb
 LANGUAGE plpgsql VOLATILE @plan_batch@ AS $$
+DECLARE
+    v_chains uuid[] := @schema@.rollback_chains(p_run_id);
+    v_family uuid[] := CASE WHEN @schema@.rollback_limit(v_chains[1]) = 'infinity' THEN v_chains
+                            ELSE @schema@.chain_family(p_run_id) END;
 BEGIN
     RETURN (SELECT jsonb_build_object('total', count(*),
                                       'undone', count(*) FILTER (WHERE s.call ->> 'state' = 'undone'),
@@ -314,9 +318,9 @@ BEGIN
                    || jsonb_strip_nulls(jsonb_build_object('unconfirmed', sum(1) FILTER (WHERE s.call ? 'unconfirmed'),
                                                            'lost_calls', @schema@.forgotten_calls_of(p_run_id)))
                    || (SELECT jsonb_strip_nulls(jsonb_build_object('earlier_links', sum(k.link - 1)))
-                       FROM @schema@.run_links k WHERE k.run_id = ANY (@schema@.chain_family(p_run_id)))
+                       FROM @schema@.run_links k WHERE k.run_id = ANY (v_family))
             FROM (SELECT @schema@.describe_call(o) AS call, row_number() OVER () AS n
-                  FROM @schema@.rollback_calls(@schema@.rollback_chains(p_run_id), p_since) o
+                  FROM @schema@.rollback_calls(v_chains, p_since) o
                   WHERE p_until IS NULL OR @schema@.effect_time(o) <= p_until OFFSET 0) s);
 END $$;
 

@@ -7,6 +7,7 @@ LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     v_followups boolean := false;
     v_linked    uuid[];    -- the runs that are not plain
+    v_hooked    uuid[];    -- the runs whose hooks have succeeded
     v_untraced  bigint;
     v_run_ids   uuid[];
     v_owners    text[];
@@ -25,6 +26,9 @@ BEGIN
         v_body := CASE WHEN p_next[n] IS NOT NULL THEN jsonb_build_object('continued_as', (p_next[n] ->> 'run_id')::uuid)
                        ELSE jsonb_set('{}', CASE p_end[n] WHEN 'succeeded' THEN '{output}'::text[] ELSE '{failure}' END,
                                       coalesce(p_outputs[n], 'null')) END;
+        IF r.below_retry AND p_end[n] = 'succeeded' AND r.task_id ^@ 'failure:' THEN
+            v_hooked := v_hooked || @schema@.as_uuid(substr(r.task_id, 9));
+        END IF;
         IF r.is_retry THEN
             v_body := v_body || @schema@.left_over(r.run_id, r.first_run_id);
         END IF;
@@ -40,6 +44,9 @@ BEGIN
     END IF;
     IF v_linked IS NOT NULL THEN
         v_followups := @schema@.runs_ended(v_linked) IS TRUE;
+    END IF;
+    IF v_hooked IS NOT NULL THEN
+        PERFORM @schema@.mark_stopped(@schema@.settled_starts(v_hooked));
     END IF;
     IF 'failed' = ANY (p_end) THEN
         -- The task of a run that continues has not failed, and the run's effects are final.

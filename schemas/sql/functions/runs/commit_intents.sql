@@ -155,26 +155,33 @@ BEGIN
             ORDER BY o.created_at DESC LIMIT 1);
 END $$;
 
--- effect_remains(o): the operation succeeded, and its effect is not compensated, due for compensation or recorded as gone.
+-- is_reversed(o): the effect of an operation that succeeded is compensated, due for compensation or recorded as gone.
+CREATE OR REPLACE FUNCTION @schema@.is_reversed(o @schema@.tool_operations) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN EXISTS (
+        SELECT FROM @schema@.same_effect(o) x
+        WHERE EXISTS (SELECT FROM @schema@.live_compensations(x))
+           OR @schema@.is_to_be_undone(x) OR coalesce(x.undo_state = 'gone', false)
+           OR (SELECT @schema@.undoes_call(u.declaration) AND u.undo_state <> 'stands' FROM @schema@.tool_operations u
+               WHERE u.run_id = x.run_id AND u.step_id = x.step_id || '.undo' AND u.effect_version <= x.effect_version
+               ORDER BY u.effect_version DESC LIMIT 1));
+END $$;
+
+-- effect_remains(o): the operation succeeded, and its effect is neither reversed nor a stale result of a child.
 CREATE OR REPLACE FUNCTION @schema@.effect_remains(o @schema@.tool_operations) RETURNS boolean
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
-    RETURN (SELECT o.status = 'succeeded' AND NOT @schema@.is_stale_child(o)
-              AND NOT @schema@.is_bookkeeping(o)
-              AND @schema@.compensated_by(o) IS NULL
-              AND NOT EXISTS (SELECT 1 FROM @schema@.same_effect(o) x
-                              WHERE @schema@.is_to_be_undone(x) OR coalesce(x.undo_state = 'gone', false)
-                                 OR (SELECT @schema@.undoes_call(u.declaration) AND u.undo_state <> 'stands'
-                                     FROM @schema@.tool_operations u
-                                     WHERE u.run_id = x.run_id AND u.step_id = x.step_id || '.undo' AND u.effect_version <= x.effect_version
-                                     ORDER BY u.effect_version DESC LIMIT 1))
-           );
+    RETURN o.status = 'succeeded' AND NOT @schema@.is_stale_child(o)
+       AND NOT @schema@.is_bookkeeping(o) AND NOT @schema@.is_reversed(o);
 END $$;
 
 -- same_effect(o) → what stands for one effect: the operations that its remote knows by one key, which those of several runs are
 -- with key_scope = submission, and those of later runs that adopted it, also under another step or in another task.
 CREATE OR REPLACE FUNCTION @schema@.same_effect(o @schema@.tool_operations) RETURNS SETOF @schema@.tool_operations
 LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_steps text[];
 BEGIN
     IF o.adopted_from IS NOT NULL AND @schema@.sending_chain(o.adopted_from) IS NULL THEN -- the task that sent it was purged
         RETURN QUERY SELECT x.* FROM @schema@.operations_of_chain(@schema@.sending_chain(o.operation_id), o.step_id) x WHERE x.adopted_from = o.adopted_from;
@@ -182,10 +189,15 @@ BEGIN
     ELSIF o.adopted_from IS NOT NULL THEN
         SELECT * INTO o FROM @schema@.tool_operations x WHERE x.operation_id = o.adopted_from;
     END IF;
-    RETURN QUERY SELECT * FROM @schema@.moved_names(o.operation_id);
+    IF o.adopted_from IS NOT NULL
+       OR EXISTS (SELECT FROM @schema@.operation_evidence e
+                  WHERE e.operation_id = o.operation_id AND e.kind IN ('moved', 'renamed')) THEN
+        RETURN QUERY SELECT * FROM @schema@.moved_names(o.operation_id);
+        v_steps := @schema@.effect_steps(coalesce(o.adopted_from, o.operation_id));
+    END IF;
     RETURN QUERY
     SELECT x.* FROM @schema@.agent_runs r
-     CROSS JOIN unnest(@schema@.effect_steps(coalesce(o.adopted_from, o.operation_id))) AS s(step)
+     CROSS JOIN unnest(coalesce(v_steps, ARRAY[o.step_id])) AS s(step)
      CROSS JOIN LATERAL @schema@.operations_of_chain(r.first_run_id, s.step) x
      WHERE r.run_id = o.run_id AND (x.tool_name = o.tool_name OR x.adopted_from = o.operation_id) AND @schema@.remote_key(x) = @schema@.remote_key(o);
 END $$;

@@ -6,6 +6,14 @@ CREATE OR REPLACE FUNCTION @schema@.hook_task_id(p_run_id uuid) RETURNS text
 LANGUAGE sql IMMUTABLE
 RETURN 'failure:' || p_run_id::text;
 
+CREATE OR REPLACE FUNCTION @schema@.hook_has_succeeded(p_tenant text, p_run_id uuid) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (SELECT h.status = 'succeeded' FROM @schema@.agent_runs h
+            WHERE h.run_id = (SELECT k.active_run_id FROM @schema@.agent_tasks k
+                              WHERE k.tenant_id = p_tenant AND k.task_id = @schema@.hook_task_id(p_run_id))) IS TRUE;
+END $$;
+
 -- queue_failure_hooks: for locked runs that have just ended. True if it queued any. A hook starts no hook, so hooks cannot loop.
 -- A batch starts none either, because each of its members does. p_owners are the lease owners that ended the runs, if any.
 CREATE OR REPLACE FUNCTION @schema@.queue_failure_hooks(p_run_ids uuid[], p_owners text[] DEFAULT NULL) RETURNS boolean
@@ -79,7 +87,8 @@ BEGIN
     IF n.run_ids IS NOT NULL THEN
         PERFORM @schema@.create_runs(t, n.run_ids, n.tenants, n.tasks, n.handlers, n.priorities, NULL, NULL, NULL, NULL, NULL, NULL,
                                      n.inputs, n.labels, n.traceparents, n.tracestates, n.details);
-        UPDATE @schema@.agent_runs r SET below_retry = true WHERE r.run_id = ANY (n.run_ids); -- its calls can be held: see hook_rivals()
+        -- Its calls can be held (hook_rivals()), and its success marks a child (commit_endings()).
+        UPDATE @schema@.agent_runs r SET below_retry = true, plain = NULL WHERE r.run_id = ANY (n.run_ids);
         PERFORM @schema@.apply_waiting(t, n.tenants, n.tasks, n.run_ids);
     END IF;
     o_runs := n.run_ids;

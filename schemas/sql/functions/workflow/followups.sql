@@ -35,9 +35,7 @@ BEGIN
     SELECT 'settle_child', c.operation_id, split_part(c.operation_id, '/', 1) FROM @schema@.child_runs c WHERE c.run_id = ANY (p_run_ids)
        AND c.run_id <> ALL (ARRAY(SELECT x.run_id FROM failed x))
     UNION ALL
-    SELECT 'cancel_child', c.operation_id, split_part(c.operation_id, '/', 1) FROM @schema@.child_runs c
-    WHERE c.parent_run_id = ANY (p_run_ids)
-      AND (SELECT o.status = 'dispatching' AND NOT o.detached FROM @schema@.tool_operations o WHERE o.operation_id = c.operation_id)
+    SELECT c.* FROM unnest(p_run_ids) AS u(id), @schema@.child_cancellations(u.id, '') c
     RETURNING 1)
     SELECT EXISTS (SELECT FROM queued) OR EXISTS (SELECT FROM flowing), ARRAY(SELECT f.run_id FROM flowing f WHERE f.state IN ('admitted', 'charged')),
            ARRAY(SELECT x.run_id FROM failed x) INTO v_queued, v_holders, v_failed;
@@ -196,6 +194,8 @@ BEGIN
         r := @schema@.admit_keys(p_ids);
     WHEN 'cancel_child' THEN
         SELECT @schema@.cancel_children(p_ids) AS o_done, NULL::uuid[] AS o_runs INTO r;
+    WHEN 'cancel_children' THEN
+        SELECT @schema@.queue_cancellations(p_ids) AS o_done, NULL::uuid[] AS o_runs INTO r;
     WHEN 'encrypt_input' THEN
         SELECT @schema@.encrypt_inputs(p_ids, p_values) AS o_done, NULL::uuid[] AS o_runs INTO r;
     WHEN 'complete_operation' THEN
