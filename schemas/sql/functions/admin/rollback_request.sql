@@ -16,7 +16,7 @@ BEGIN
 END $$;
 
 -- rollback_report: the rollback of a run for an operator, or NULL if it has none. Internal.
-CREATE OR REPLACE FUNCTION @schema@.rollback_report(p_run_id uuid, p_quick boolean) RETURNS jsonb
+CREATE OR REPLACE FUNCTION @schema@.rollback_report(p_run_id uuid, p_quick boolean DEFAULT false) RETURNS jsonb
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
     RETURN (SELECT s.summary || jsonb_build_object(
