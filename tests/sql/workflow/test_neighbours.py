@@ -193,3 +193,18 @@ def test_an_outage_of_one_handler_is_sampled_and_hides_no_other(db):
         assert oldest == pytest.approx(3600 * hours, abs=600)
     db.sql("UPDATE @schema@.agent_runs SET failures = 0 WHERE task_id ~ '-[0-9]+[02468]$'")  # they have recovered
     assert counts()["other_failing", "run_retrying"] == pytest.approx(2500, rel=0.2)
+
+
+@pytest.mark.cost
+def test_a_claim_reads_only_the_head_of_a_backlog_of_calls(db):
+    """Statistics without an open run make the planner expect one row, which it would fetch by a bitmap and sort."""
+    declare(db)
+    neighbour_work.finished(db, 300)
+    db.sql("ANALYZE")
+    db.submit(task="t")
+    [run] = claim(db)
+    commit(db, run, intents=[intent(run, f"item:{n}", tool=("pay", "mail")[n % 2]) for n in range(1000)])
+    db.sql("ANALYZE @schema@.tool_operations")
+    claims = []
+    assert buffers(db, lambda: claims.extend(db.dispatch("d1", tools=["pay"], limit=2))) < 500
+    assert len(claims) == 2

@@ -63,6 +63,7 @@ CREATE OR REPLACE FUNCTION @schema@.claim_choose_tool(p_kind text, p_tool text, 
                                                       t timestamptz, p_until timestamptz, p_owner text) RETURNS text[]
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, @schema@, pg_temp
+SET enable_bitmapscan = off -- it would read the tool's whole backlog to find the oldest calls
 AS $$
 DECLARE
     v_unsent   text[];
