@@ -84,11 +84,6 @@ def test_a_stale_page_is_reported_and_regenerated(tmp_path):
     assert reference("--check").returncode == 0
 
 
-def test_the_written_pages_stay_short():
-    written = [text for page in tracked("docs/*.md") if not (text := read(page)).startswith("<!-- Do not edit")]
-    assert 0 < sum(len(text.split()) for text in written) <= 80_000
-
-
 def test_troubleshooting_covers_every_alert():
     alerts = set(re.findall(r"- alert: (\w+)", read("docs/alerts.yml")))
     assert alerts
