@@ -18,6 +18,7 @@ COMMITS = {
     "0.5.0": "5f015c039cf364a29e88d3eb04e2919d41911108",
     "0.6.0": "a67893f5f39a62c1c77fe08bb6201b57bb4a5272",
     "0.7.0": "6d29ffe3e4c8055abcc9a532750e1c3be3cf2cc0",
+    "0.8.0": "e619f729d50c7e9364d4eb2e5005686dd33026fd",
 }
 LATEST = list(COMMITS)[-1]
 
