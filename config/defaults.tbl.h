@@ -27,7 +27,7 @@ SETTING(exact_retry_rules, "Retries and rollbacks", "Follow [the rules](retries.
 SETTING(strict_entity_state, "An entity's state would lose a nested field", "The key stops", "A warning", 0, 1, 1)
 SETTING(strict_entity_events, "An event queued before a deploy no longer matches its type", "The key stops", "It is skipped", 0, 1, 1)
 SETTING(give_way, "A failing debounced run, or firing with `overlap=skip`", "[Gives way](../guides/outages.md#replaceable-work-gives-way) to its successor", "Blocks it", 0, 0, 1)
-SETTING(move_after_error, "The next attempt [after an error](retries.md#where-the-next-attempt-executes)", "Prefers another worker", "Prefers the same worker", 0, 0, 1)
+SETTING(move_after_error, "Where work goes [after an error](retries.md#where-the-next-attempt-executes)", "A run prefers another worker, and calls avoid a worker on which they keep failing", "A run prefers the same worker, and calls avoid none", 0, 0, 1)
 SETTING(wait_for_account, "An [error of the account](agents.md#provider-errors) at a model's provider, outside a chat", "Retried", "Fails the step", 0, 0, 1)
 SETTING(wait_for_cancelled, "A submission while its task's cancelled code executes", "Waits", "Starts, except with `join`", 0, 0, 1)
 SETTING(limit_retry_after, "`RetryAfter` in a task or step that has an attempt limit", "Uses an attempt", "Uses none with 0.6", 0, 0, 1)
