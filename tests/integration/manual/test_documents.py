@@ -10,7 +10,8 @@ import pytest
 
 from tests.lib.stack import ROOT
 
-PAGES = ["README.md", "tests/README.md"] + sorted(glob.glob("docs/**/*.md", root_dir=ROOT, recursive=True))
+PAGES = ["README.md", "tests/README.md", "schemas/sql/README.md"]
+PAGES += sorted(glob.glob("docs/**/*.md", root_dir=ROOT, recursive=True))
 
 
 def test_state_diagrams_are_printed_from_the_rows():
