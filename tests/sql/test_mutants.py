@@ -34,6 +34,8 @@ def test_each_experiment_has_a_guard_that_it_must_notice():
 
 
 def test_the_tests_that_they_name_exist():
-    for kind, name in {test for mutant in MUTANTS for test in mutant.tests if "::" in test[1]}:
-        file, *_, function = name.split("[")[0].split("::")
-        assert f"def {function}(" in (ROOT / "tests" / kind / file).read_text(encoding="utf-8"), name
+    paths = {"scene": "scenario/{}.scn", "unit": "unit/{}.c"}
+    for kind, name in {test for mutant in MUTANTS for test in mutant.tests}:
+        file, *functions = name.split("[")[0].split("::")
+        source = (ROOT / "tests" / paths.get(kind, kind + "/{}").format(file)).read_text(encoding="utf-8")
+        assert not functions or f"def {functions[-1]}(" in source, name
