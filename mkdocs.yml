@@ -1,5 +1,6 @@
 # The manual's site. Build it with scripts/manual.
 site_name: holdfast
+site_description: holdfast runs durable tasks and workflows on Kafka and PostgreSQL.
 site_dir: build/site
 strict: true
 use_directory_urls: false

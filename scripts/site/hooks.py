@@ -1,13 +1,15 @@
-"""MkDocs hooks that turn the repository's plain Markdown into the site: navigation, tabs and cited source files."""
+"""MkDocs hooks that turn the repository's plain Markdown into the site: navigation, tabs, cited files and llms.txt."""
 
 import os
 import re
 import subprocess
 import textwrap
 from pathlib import Path
+from typing import NamedTuple
 
 from mkdocs.config.defaults import MkDocsConfig
 from mkdocs.structure.files import File, Files, InclusionLevel
+from mkdocs.structure.pages import Page
 
 ROOT = Path(__file__).resolve().parents[2]
 DOCS = ROOT / "docs"
@@ -23,6 +25,14 @@ EXAMPLE = re.compile(
 EXAMPLES = re.compile(f"(?:{EXAMPLE.pattern}){{2,}}", re.M)
 # Code is matched in order to skip it: Go's f[T](x) is not a link.
 LINK = re.compile(r"```.*?```|`[^`\n]*`|\]\((?P<path>[^):#\s]+)(?P<anchor>#[^)]*)?\)", re.S)
+
+
+class Entry(NamedTuple):
+    """A page in the table of contents."""
+
+    title: str
+    address: str
+    description: str
 
 
 def tabs(examples: re.Match[str]) -> str:
@@ -74,12 +84,24 @@ def relink(path: Path, text: str, pages: list[Path]) -> str:
     return LINK.sub(replace, text)
 
 
+def contents() -> dict[str, list[Entry]]:
+    """The pages that each table of the contents page lists."""
+    tables = re.findall(r"(?m)^\| (.+) \| \|\n\|-.*\n((?:\|.*\n)+)", (DOCS / "README.md").read_text())
+    return {
+        section: [
+            Entry(title, address((DOCS / name).resolve()), description)
+            for links, description in re.findall(r"(?m)^\| (.+?) \| (.+) \|$", rows)
+            for title, name in re.findall(r"\[([^]]+)]\(([^)#]+)\)", links)
+        ]
+        for section, rows in tables
+    }
+
+
 def on_config(config: MkDocsConfig) -> None:
     """Each table of the contents page becomes a section of the navigation."""
     config.nav = [{"Contents": "README.md"}]
-    for section, rows in re.findall(r"(?m)^\| (.+) \| \|\n\|-.*\n((?:\|.*\n)+)", (DOCS / "README.md").read_text()):
-        links = re.findall(r"\[([^]]+)]\(([^)#]+)\)", rows)
-        config.nav.append({section: [{title: address((DOCS / name).resolve())} for title, name in links]})
+    for section, entries in contents().items():
+        config.nav.append({section: [{entry.title: entry.address} for entry in entries]})
 
 
 def on_files(files: Files, config: MkDocsConfig) -> None:
@@ -90,3 +112,20 @@ def on_files(files: Files, config: MkDocsConfig) -> None:
     for path in pages:  # grows as links are followed
         text = relink(path, markdown(path), pages)
         files.append(File.generated(config, address(path), content=text, inclusion=InclusionLevel.NOT_IN_NAV))
+
+
+def on_post_page(output: str, page: Page, config: MkDocsConfig) -> str:
+    """Writes the page's Markdown beside its HTML, for llms.txt to link to."""
+    path = Path(config.site_dir, page.file.src_uri)
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.write_text(page.file.content_string, encoding="utf-8")
+    return output
+
+
+def on_post_build(config: MkDocsConfig) -> None:
+    """Writes llms.txt, the table of contents for language models. Its links are relative: the site has no fixed URL."""
+    lines = [f"# {config.site_name}", "", f"> {config.site_description}"]
+    for section, entries in contents().items():
+        lines += ["", f"## {section}", ""]
+        lines += [f"- [{entry.title}]({entry.address}): {entry.description}" for entry in entries]
+    Path(config.site_dir, "llms.txt").write_text("\n".join(lines) + "\n", encoding="utf-8")

@@ -16,13 +16,27 @@ def build_site(folder, *flags):
     return folder / "site"
 
 
-def test_the_site_builds_strictly(tmp_path):
-    site = build_site(tmp_path, "--no-api")
+@pytest.fixture(scope="module")
+def site(tmp_path_factory):
+    return build_site(tmp_path_factory.mktemp("manual"), "--no-api")
+
+
+def test_the_site_builds_strictly(site):
     titles = re.findall(r'<label for="__tabbed_1_\d">(\w+)', (site / "guides/payments.html").read_text())
     assert titles == ["Python", "TypeScript", "Go", "Java"]
     index = [gzip.decompress(path.read_bytes()).decode() for path in (site / "pagefind/fragment").iterdir()]
     for page, word in {"cli": "--dedup", "configuration": "pool.grace_ms", "metrics": "holdfast_sweep_total"}.items():
         assert any(f"/reference/{page}.html" in entry and word in entry for entry in index)
+
+
+def test_llms_txt_links_to_each_page_of_the_contents_as_markdown(site):
+    text = (site / "llms.txt").read_text()
+    assert text.startswith("# holdfast\n\n> holdfast runs ")
+    assert "\n## Workflows\n\n- [Calling a payment API](guides/payments.md): Charging once" in text
+    pages = dict(re.findall(r"(?m)^- \[(.+?)]\((.+?)\): .", text))
+    assert set(pages) == set(re.findall(r"\[(.+?)]\(", (ROOT / "docs/README.md").read_text()))
+    assert [name for name in re.findall(r"]\((.+?)\)", text) if "# " not in (site / name).read_text()] == []
+    assert "](../docs/" not in (site / pages["Testing"]).read_text(), "links must lead to the site's own copies"
 
 
 def test_only_adjacent_examples_in_different_languages_become_tabs():
