@@ -42,8 +42,32 @@ def test_install_follow_the_next_step_and_uninstall(tmp_path):
         advice = run(prefix / "bin/holdfast", "init", language, cwd=tmp_path / language, env=env)
         assert f"{prefix}/share/holdfast/sdk/{language}" in advice and command in advice
 
-    run(INSTALL, "--prefix", prefix, "--uninstall", env=env)
+    assert f"  holdfast_sdk-{VERSION}\n" in run(INSTALL, "--prefix", prefix, "--uninstall", env=env)
     assert files_in(prefix) == {prefix / "bin/other"}
+
+
+def test_uninstall_names_what_it_removes_and_the_caches_that_it_leaves(tmp_path):
+    prefix, home = tmp_path / "my tools", tmp_path / "home"
+    data = prefix / "share/holdfast"
+    for folder in data / "venv/lib/python3.11/site-packages/requests-2.34.2.dist-info", prefix / "bin", home / ".npm":
+        folder.mkdir(parents=True)
+    (prefix / "bin/holdfast").touch()
+    (data / "installed-files").write_text("bin/holdfast\n")
+
+    printed = run(INSTALL, "--prefix", prefix, "--uninstall", env={"PATH": os.environ["PATH"], "HOME": str(home)})
+    before, after = printed.split("Removed holdfast")
+    assert f"the Python environment {data}/venv, with these packages:\n  requests-2.34.2\n" in before
+    assert f"  {home}/.npm\n" in after and ".m2" not in after
+    assert (home / ".npm").is_dir() and not data.exists() and files_in(prefix) == set()
+
+
+@pytest.mark.parametrize(("check", "notes"), [("no", 0), ("yes", 1)], ids=["install", "deps --check"])
+def test_the_oldest_supported_librdkafka_is_mentioned_only_on_request(tmp_path, check, notes):
+    (tmp_path / "rdkafka.pc").write_text("Name: rdkafka\nDescription: Debian 12\nVersion: 2.0.2\n")
+    functions = "sed -n '/^at_least()/,/^\\[ .only_yyjson/p' scripts/deps | head -n -1"
+    script = f"source <({functions}); check={check} tests=no; check_versions 2>&1"
+    printed = run("bash", "-euc", script, cwd=ROOT, env=os.environ | {"PKG_CONFIG_PATH": str(tmp_path)})
+    assert printed.count("librdkafka") == printed.count("librdkafka 2.0.2 is sufficient") == notes
 
 
 @pytest.mark.parametrize(("flags", "error"), [(BUILD, "did not install"), (["--uninstall"], "has installed nothing")])
