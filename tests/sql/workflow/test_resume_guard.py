@@ -44,6 +44,37 @@ def test_so_does_one_that_the_handler_has_sent(db):
     assert resume(db) == "not_allowed"
 
 
+@pytest.mark.parametrize("path", ["short", "general"])
+@pytest.mark.parametrize(
+    ("before", "after", "outcome"),
+    [({"page": 1}, {"page": 2}, "created"), ({"page": 2}, {"page": 2}, "not_allowed"), ({"page": 2}, None, "not_allowed")],
+)
+def test_a_planned_reversal_counts_until_the_checkpoint_changes(db, path, before, after, outcome):
+    run = start(db)
+    unlock = intent(run, "unlock", compensates=effect(db, run, "lock"))
+    commit(db, run, checkpoint={"page": 0}, intents=[unlock])
+    commit(db, run, checkpoint=before)
+    answered(db, db.dispatch("d1", unlock["operation_id"])[0], "succeeded")
+    if path == "general":
+        db.sql("UPDATE @schema@.agent_runs SET plain = false")
+    commit(db, run, checkpoint=after)
+    end(db, run)
+    assert resume(db) == outcome
+
+
+def test_a_planned_reversal_does_not_excuse_a_later_rollback(db):
+    run = start(db)
+    effect(db, run, "charge")
+    unlock = intent(run, "unlock", compensates=effect(db, run, "lock"))
+    commit(db, run, intents=[unlock])
+    answered(db, db.dispatch("d1", unlock["operation_id"])[0], "succeeded")
+    commit(db, run, checkpoint={"paid": True})
+    end(db, run)
+    rollback(db)
+    assert undo_all(db) == ["charge"]
+    assert resume(db) == "not_allowed"
+
+
 def test_without_a_checkpoint_nothing_relies_on_the_effect(db):
     effect(db, run := start(db), "charge")
     end(db, run)

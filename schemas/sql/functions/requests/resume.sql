@@ -32,8 +32,20 @@ BEGIN
                      AND u.created_at > s.created_at AND NOT @schema@.has_journal(s.first_run_id));
 END $$;
 
+-- reversed_as_planned: whether the operation's own run planned its reversal, which had succeeded by p_at.
+-- compensate() registers its calls as detached.
+CREATE OR REPLACE FUNCTION @schema@.reversed_as_planned(o @schema@.tool_operations, p_at timestamptz) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN EXISTS (SELECT FROM (SELECT * FROM @schema@.tool_operations x
+                                WHERE x.compensates IN (o.operation_id, o.adopted_from) OFFSET 0) reversal
+                   WHERE reversal.run_id = o.run_id AND NOT reversal.detached AND reversal.status = 'succeeded'
+                     AND coalesce(reversal.settled_at, reversal.updated_at) < p_at);
+END $$;
+
 -- checkpoint_is_undone: whether the checkpoint that a resume would continue from may rely on an effect that was
 -- reversed in any way. A run lists the effects that it has adopted, so its own operations are all that count.
+-- A checkpoint does not rely on an effect that the run itself had already reversed.
 -- An SDK task rewinds its journal instead.
 CREATE OR REPLACE FUNCTION @schema@.checkpoint_is_undone(p_run_id uuid) RETURNS boolean
 LANGUAGE plpgsql STABLE AS $$
@@ -42,13 +54,14 @@ DECLARE
     o        @schema@.tool_operations;
     v_undone text[];
 BEGIN
-    SELECT r.run_id, r.first_run_id, r.handler INTO s FROM @schema@.agent_runs r
+    SELECT r.run_id, r.first_run_id, r.handler, r.checkpoint_at INTO s FROM @schema@.agent_runs r
     WHERE r.run_id = (SELECT @schema@.resume_source(p_run_id)) AND r.checkpoint <> '{}';
     IF NOT FOUND OR (@schema@.is_sdk_task(s.handler) AND @schema@.has_journal(s.first_run_id)) THEN
         RETURN false;
     END IF;
     FOR o IN SELECT * FROM @schema@.tool_operations x WHERE x.run_id = s.run_id LOOP
         CONTINUE WHEN o.status <> 'succeeded' OR @schema@.is_bookkeeping(o) OR @schema@.effect_remains(o);
+        CONTINUE WHEN @schema@.reversed_as_planned(o, s.checkpoint_at);
         IF NOT @schema@.is_stale_child(o) THEN
             RETURN true;
         END IF;

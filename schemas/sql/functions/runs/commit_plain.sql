@@ -69,6 +69,7 @@ BEGIN
     IF p_succeeds THEN
         UPDATE @schema@.agent_runs x
         SET revision = o_revision, checkpoint = coalesce(p_checkpoint, x.checkpoint), attempts = 0, updated_at = t,
+            checkpoint_at = CASE WHEN p_checkpoint <> x.checkpoint THEN t ELSE x.checkpoint_at END,
             status = 'succeeded', succeeded_at = CASE WHEN @schema@.is_short_run(x, p_owner, p_epoch, t) THEN t END,
             wait_mode = NULL, wait_operations = NULL, wait_until = NULL, woke_reason = NULL, diverged = NULL,
             commit_id = p_commit_id, commit_epoch = p_epoch, commit_revision = o_revision, commit_digest = p_digest
@@ -88,6 +89,7 @@ BEGIN
     END IF;
     UPDATE @schema@.agent_runs x
     SET revision = o_revision, checkpoint = coalesce(p_checkpoint, x.checkpoint), attempts = 0, updated_at = t,
+        checkpoint_at = CASE WHEN p_checkpoint <> x.checkpoint THEN t ELSE x.checkpoint_at END,
         failures = CASE WHEN p_wait_mode IS NULL THEN x.failures ELSE 0 END,
         has_waited = x.has_waited OR p_wait_mode IS NOT NULL, wait_mode = p_wait_mode,
         wait_operations = CASE WHEN p_wait_mode IS NOT NULL THEN ARRAY[p_call.operation_id] END,

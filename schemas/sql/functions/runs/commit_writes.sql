@@ -14,6 +14,7 @@ BEGIN
     SET revision = r.revision + 1,
         status = coalesce(p_end[k.n], r.status),
         checkpoint = coalesce(p_checkpoints[k.n], r.checkpoint),
+        checkpoint_at = CASE WHEN p_checkpoints[k.n] <> r.checkpoint THEN t ELSE r.checkpoint_at END,
         attempts = 0,
         failures = CASE WHEN p_retry_ms[k.n] IS NOT NULL THEN r.failures + ((p_notes[k.n] ? 'requested') IS NOT TRUE)::integer
                         WHEN p_finish[k.n] IS NULL AND (p_release[k.n] OR p_waits[k.n]) THEN 0
