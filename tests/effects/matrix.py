@@ -7,6 +7,7 @@ Real PostgreSQL and Kafka, pods of the product (with stop points), and tests/lib
 what was executed. Each cell is a tool of its own and one plan with one step; of the last fault, also a tool that
 compensates it, and what is looked at is that. A cell that may end unknown (capability none,
 a key whose retention has passed) must: one execution, or none where the request was lost, and a person decides.
+The cells of MCP servers are in mcp_cells.py; their names begin with mcp-.
 The last line is JSON: cells, wrong, duplicate_effects. Exit: 0 all as promised, 1 not, 2 could not run.
 """
 import contextlib
@@ -19,6 +20,7 @@ import tempfile
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 sys.path.insert(0, ROOT)
+from tests.effects import mcp_cells  # noqa: E402
 from tests.lib.installation import Installation  # noqa: E402
 from tests.lib.options import Options  # noqa: E402
 from tests.lib.pod import Pod  # noqa: E402
@@ -311,16 +313,26 @@ def main():
         print(table(), end="")
         return 0
     cells = [cell for cell in CELLS if options.only in tool_name(cell)]
+    of_mcp = [cell for cell in mcp_cells.http_cells() + mcp_cells.stdio_cells() if options.only in f"mcp-{cell.name}"]
     folder = tempfile.mkdtemp(prefix="holdfast-effects-")
     pods = []
     try:
         with Postgres() as postgres, Kafka() as kafka, contextlib.ExitStack() as closing:
             house = closing.enter_context(Installation(ROOT, postgres, kafka, folder, with_quick_retries, os.path.abspath(options.binary)))
-            operations, counts, pods = play(house, cells, closing)
-            wrong, duplicates = judge(house, cells, operations, counts)
+            wrong = duplicates = 0
+            if cells:
+                operations, counts, pods = play(house, cells, closing)
+                wrong, duplicates = judge(house, cells, operations, counts)
             if wrong:
                 print("".join(f"--- {pod.log}\n{pod.tail()}" for pod in pods))
-        print(json.dumps({"cells": len(cells), "wrong": wrong, "duplicate_effects": duplicates}))
+            closing.close()
+            mcp_folder = os.path.join(folder, "mcp")
+            with Installation(ROOT, postgres, kafka, mcp_folder) as site:
+                site.binary = os.path.abspath(options.binary)
+                faulty = mcp_cells.play(site, of_mcp)
+            print(f"MCP: {len(of_mcp) - len(faulty)} of {len(of_mcp)} cells as promised", *faulty, sep="\n")
+            wrong += len(faulty)
+        print(json.dumps({"cells": len(cells) + len(of_mcp), "wrong": wrong, "duplicate_effects": duplicates}))
         return 1 if wrong or duplicates else 0
     except Exception as error:  # whatever stands in the way: the last line says so
         for name in sorted(os.listdir(folder)):

@@ -7,8 +7,6 @@
 
 #include "base/clock.h"
 
-#define MCP_PING "ping"
-
 static const char *header_text(const struct json_value *v, struct arena *arena)
 {
     int64_t number = 0;
@@ -31,12 +29,12 @@ static void add(struct http_header_list *list, const char *name, const char *val
 static struct http_header_list headers_of(const struct mcp_exchange *x)
 {
     const struct mcp_server *server = x->server;
-    bool modern = server->revision == MCP_2026_07_28;
+    bool modern = x->revision == MCP_2026_07_28;
     struct http_header_list list =
         http_tool_headers(server->engine->oauth, server->tool, &x->who, x->arena);
     bool handshake = span_eq_text(span_of(x->method), "initialize");
     if (!handshake) {
-        add(&list, "MCP-Protocol-Version", mcp_revision_word(server->revision));
+        add(&list, "MCP-Protocol-Version", mcp_revision_word(x->revision));
         add(&list, "Mcp-Session-Id", x->session_id);
     }
     if (modern && !handshake) {
@@ -66,56 +64,66 @@ static bool is_enough(void *opaque, struct span body)
 
 // ---- a session that may be over ----
 
+struct mcp_exchange *mcp_http_probe(struct mcp_server *server, enum mcp_revision revision,
+                                    struct arena *arena)
+{
+    enum { PROBE_MS = 2000, PROBE_BYTES = 65536 };
+    struct mcp_exchange *probe = arena_alloc(arena, sizeof *probe);
+    int64_t until_us = clock_deadline_us(PROBE_MS * CLOCK_MS);
+    *probe = (struct mcp_exchange){
+        .server = server,
+        .arena = arena,
+        .id = ++server->last_id,
+        .revision = revision,
+        .method = revision == MCP_2026_07_28 ? "server/discover" : "ping",
+        .deadline_us = until_us,
+        .send_before_us = until_us,
+        .late_after_us = until_us,
+        .max_bytes = PROBE_BYTES,
+    };
+    struct mcp_draft draft = mcp_draft(revision, false, arena);
+    probe->text = mcp_request_text(&draft, probe->id, probe->method, arena);
+    return probe;
+}
+
 struct doubt {
     struct mcp_exchange *of;
     struct mcp_reply reply;
 };
 
-static void on_sign(struct mcp_exchange *x, const struct mcp_reply *reply)
+// A refused probe is always a reason to negotiate again, which is harmless. It proves that the call
+// was not executed only if the server used to answer it and has not answered the call itself.
+static void on_probe(struct mcp_exchange *probe, const struct mcp_reply *reply)
 {
-    struct doubt *doubt = x->opaque;
-    bool silent = doubt->of->session_id != NULL && reply->message == NULL;
-    doubt->reply.no_session = (reply->whole && reply->status == 400) ||
-                              (silent && doubt->reply.message == NULL);
-    doubt->of->done(doubt->of, &doubt->reply);
+    struct doubt *doubt = probe->opaque;
+    struct mcp_exchange *call = doubt->of;
+    if (reply->whole && (reply->status == 400 || reply->status == 404)) {
+        mcp_server_lost(call->server, call->session);
+        doubt->reply.no_session = call->probe_succeeded && doubt->reply.message == NULL;
+    }
+    call->done(call, &doubt->reply);
 }
 
-// 400 is said of a session that the server does not know (npm's SDK: "Server not initialized"), of
-// a revision that it does not speak, and of a message that it does not like. A harmless request in
-// the same session and revision tells which.
-static void ask_for_sign(struct mcp_exchange *x, const struct mcp_reply *reply)
+// Servers answer 400 to a session that they do not know (npm's SDK: "Server not initialized"), to a
+// revision that they do not speak, and to a call that failed, possibly after its effect.
+static void probe_session(struct mcp_exchange *x, const struct mcp_reply *reply)
 {
-    enum { SIGN_MS = 2000 };
-    struct mcp_server *server = x->server;
     struct doubt *doubt = arena_alloc(x->arena, sizeof *doubt);
     *doubt = (struct doubt){.of = x, .reply = *reply};
-    if (reply->message != NULL) { // its arena ends before the sign arrives
+    if (reply->message != NULL) { // its arena ends before the probe is answered
         struct json_builder *b = json_builder_new(x->arena);
         doubt->reply.message = json_seal(b, json_new_copy(b, reply->message));
     }
-    struct mcp_exchange *ping = arena_alloc(x->arena, sizeof *ping);
-    int64_t until_us = clock_deadline_us(SIGN_MS * CLOCK_MS);
-    *ping = (struct mcp_exchange){
-        .server = server,
-        .arena = x->arena,
-        .id = ++server->last_id,
-        .session = x->session,
-        .session_id = x->session_id,
-        .method = server->revision == MCP_2026_07_28 ? "server/discover" : MCP_PING,
-        .deadline_us = until_us,
-        .send_before_us = until_us,
-        .late_after_us = until_us,
-        .max_bytes = x->max_bytes,
-        .done = on_sign,
-        .opaque = doubt,
-    };
-    struct mcp_draft draft = mcp_draft(server->revision, false, x->arena);
-    ping->text = mcp_request_text(&draft, ping->id, ping->method, x->arena);
-    mcp_http_send(ping);
+    struct mcp_exchange *probe = mcp_http_probe(x->server, x->revision, x->arena);
+    probe->session = x->session;
+    probe->session_id = x->session_id;
+    probe->done = on_probe;
+    probe->opaque = doubt;
+    mcp_http_send(probe);
 }
 
-// A server says so before it looks at the request. During a rollout, the sign could come from a
-// server that still speaks the revision.
+// A server says so before it looks at the request. During a rollout, a probe could reach a server
+// that still speaks the revision.
 static bool refuses_revision(const struct mcp_reply *reply, struct span body, struct arena *arena)
 {
     enum { UNSUPPORTED_REVISION = -32022, WORDS_MAX = 1024 };
@@ -130,15 +138,17 @@ static bool refuses_revision(const struct mcp_reply *reply, struct span body, st
 
 static void judge_session(struct mcp_exchange *x, struct mcp_reply *reply, struct span body)
 {
-    const struct mcp_server *server = x->server;
-    bool named = reply->whole && x->session_id != NULL;
-    reply->no_session = named && reply->status == 404;
-    if (reply->whole && reply->status == 400 && x->name != NULL) { // of a call or a question
-        bool given_up = x->session != server->session || server->state != MCP_OPEN;
-        reply->no_session =
-            refuses_revision(reply, body, x->arena) || (given_up && reply->message == NULL);
-        if (!reply->no_session && !given_up) {
-            ask_for_sign(x, reply);
+    bool is_call_or_query = x->name != NULL;
+    if (reply->whole && reply->status == 404 && x->session_id != NULL) {
+        // An error with the request's ID shows that the server has read the request.
+        reply->no_session = reply->message == NULL;
+        if (is_call_or_query) {
+            mcp_server_lost(x->server, x->session);
+        }
+    } else if (reply->whole && reply->status == 400 && is_call_or_query) {
+        reply->no_session = refuses_revision(reply, body, x->arena);
+        if (!reply->no_session) {
+            probe_session(x, reply);
             return;
         }
     }
@@ -225,8 +235,11 @@ static void say_aside(struct mcp_server *server, struct http_client *http, const
                       struct span body)
 {
     struct arena *arena = arena_new();
-    const struct mcp_exchange x = {
-        .server = server, .arena = arena, .session_id = server->session_id, .method = method};
+    const struct mcp_exchange x = {.server = server,
+                                   .arena = arena,
+                                   .session_id = server->session_id,
+                                   .revision = server->revision,
+                                   .method = method};
     struct http_header_list list = headers_of(&x);
     int64_t until_us = clock_deadline_us(ASIDE_MS * CLOCK_MS);
     const struct http_request request = {

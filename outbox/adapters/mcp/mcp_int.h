@@ -23,8 +23,7 @@ struct mcp_reply {
     bool whole;                       // an answer was read to its end, whatever it says
     const struct json_value *message; // the response with our id; NULL: none
     int status;                       // streamable HTTP: 0: none
-    bool no_session; // the server refuses the request's session or revision: HTTP 404 says so,
-                     // and 400 where it refuses a harmless request too
+    bool no_session; // proven: the server refused the session or revision, and executed nothing
     int64_t retry_after_ms;
     int64_t took_us;
     size_t bytes;           // of the answer's body
@@ -41,6 +40,8 @@ struct mcp_exchange {
     int64_t id;             // 0: a notification
     unsigned session;       // of the server, when it was sent
     const char *session_id; // the name of it that was sent along; NULL: none
+    enum mcp_revision revision; // of that session
+    bool probe_succeeded;       // in that session; see mcp_http_probe()
     const char *method, *name;
     struct span text;                   // the message
     struct http_identities who;         // of a call
@@ -61,6 +62,10 @@ struct mcp_exchange {
 // Starts it. The server is open, or opening and this is a step of it.
 void mcp_send(struct mcp_exchange *x);
 void mcp_http_send(struct mcp_exchange *x);
+// Builds a request without any effect, whose response shows whether a session is alive. The caller
+// sets `done` and sends it.
+struct mcp_exchange *mcp_http_probe(struct mcp_server *server, enum mcp_revision revision,
+                                    struct arena *arena);
 // Sends what is to be answered to requests in streams; best effort, like the next one.
 void mcp_http_answer(struct mcp_server *server);
 // Ends a session; best effort, what comes of it is not looked at.
@@ -127,6 +132,7 @@ struct mcp_server {
     struct arena *arena; // of this one
     enum mcp_revision revision;
     const char *session_id; // NULL: none
+    bool probe_succeeded;   // ping or server/discover has had a result in this session
     struct mcp_facts facts;
     int64_t last_id;
     int64_t opening_until_us, again_us;

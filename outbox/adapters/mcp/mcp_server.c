@@ -30,6 +30,8 @@ void mcp_send(struct mcp_exchange *x)
 {
     x->started_us = clock_mono_us();
     x->session = x->server->session;
+    x->revision = x->server->revision;
+    x->probe_succeeded = x->server->probe_succeeded;
     x->session_id = x->server->session_id == NULL
                         ? NULL
                         : arena_dup_text(x->arena, span_of(x->server->session_id));
@@ -194,6 +196,26 @@ static void opened(struct mcp_server *server)
     }
 }
 
+static void on_first_ping(struct mcp_exchange *x, const struct mcp_reply *reply)
+{
+    if (x->server->state == MCP_OPENING) {
+        x->server->probe_succeeded = json_get(reply->message, "result") != NULL;
+        opened(x->server);
+    }
+}
+
+// A refused ping shows the end of a session only if the server implements ping.
+static void open_after_ping(struct mcp_server *server)
+{
+    if (server->session_id == NULL) {
+        opened(server);
+        return;
+    }
+    struct mcp_exchange *ping = mcp_http_probe(server, server->revision, server->arena);
+    ping->done = on_first_ping;
+    mcp_send(ping);
+}
+
 static void list(struct mcp_server *server, struct span cursor);
 
 static void read_page(struct mcp_server *server, const struct json_value *result)
@@ -209,7 +231,7 @@ static void read_page(struct mcp_server *server, const struct json_value *result
         fail(server, "the tool has no argument \"%s\" (operation_argument)",
              server->tool->operation_argument);
     } else {
-        opened(server);
+        open_after_ping(server);
     }
 }
 
@@ -373,6 +395,7 @@ static void on_discover(struct mcp_exchange *x, const struct mcp_reply *reply)
     }
     if (lists_revision(json_pointer(reply->message, SPAN_LIT("/result/supportedVersions"), NULL),
                        true)) {
+        server->probe_succeeded = true;
         list(server, SPAN_NULL);
     } else if (!pinned && !mcp_is_http(server) &&
                (strcmp(reply->fault, "timeout") == 0 || strcmp(reply->fault, "closed") == 0)) {
@@ -419,6 +442,7 @@ static void begin(struct mcp_server *server)
     server->listed_bytes = 0;
     server->session++;
     server->state = MCP_OPENING;
+    server->probe_succeeded = false;
     server->said[0] = '\0';
     server->facts = (struct mcp_facts){0};
     int64_t ms = mcp_is_http(server) ? server->tool->timeout_ms : server->tool->start_timeout_ms;
