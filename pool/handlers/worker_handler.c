@@ -535,8 +535,8 @@ static void on_tick(struct worker_call *call, int64_t now_us)
         fail(step, "timeout", SPAN_LIT("the task recorded nothing within its timeout"));
 }
 
-/* The process may be alive and the code correct, so this failure never ends the run: see
- * errors_note(). */
+/* Uses an attempt, as a crash does. The kind of silence decides when a run without a limit is
+ * parked: see errors_note(). */
 static void fail_in_silence(struct step *step, const struct worker_loss *loss)
 {
     static const char *const kinds[] = {[SILENCE_UNREACHABLE] = "unreachable",

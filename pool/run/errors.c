@@ -36,17 +36,13 @@ static bool counts_against_worker(const struct session *s)
            !span_eq_text(s->woke_reason, "retry");
 }
 
-/* Silence never uses a run's last attempt. The run is parked instead; see note_silence(). */
+/* Without a limit of attempts, a run that blocks its worker is parked; see note_silence(). */
 static void note_silence(const struct session *s, const struct decision *d, struct json_builder *b,
                          struct json_node *notes, struct arena *arena)
 {
     struct span silence = decision_failure_field(d->output.text, "silence", arena);
-    if (!d->by_pool || silence.n == 0)
-        return;
-    bool parks = span_eq_text(silence, "blocked") || s->failures >= s->max_attempts - 1;
-    json_put_text(b, notes, "silence", parks ? SPAN_LIT("blocked") : silence);
-    if (parks)
-        json_put_bool(b, notes, "requested", true);
+    if (d->by_pool && silence.n > 0 && s->max_attempts == CONFIG_NO_ATTEMPT_LIMIT)
+        json_put_text(b, notes, "silence", silence);
 }
 
 void errors_note(struct session *s, const struct decision *d, const struct json_value *entries,

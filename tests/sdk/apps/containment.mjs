@@ -19,6 +19,9 @@ async function poll(taskId) {
 }
 
 const retry = { attempts: 100, delay: "0.1s", maxDelay: "0.1s" };
-app.task("spin", { maxAttempts: 1 }, (ctx) => ctx.step("match", () => match(ctx.taskId), { timeout: "1s" }));
+const spin = (ctx) => ctx.step("match", () => match(ctx.taskId), { timeout: "1s" });
+const alert = app.task("alert", (ctx) => ctx.step("page", () => begin("alert")));
+app.task("spin", spin);
+app.task("spin_once", { maxAttempts: 1, onFailure: alert }, spin);
 app.task("wait", { maxAttempts: 1 }, (ctx) => ctx.step("poll", () => poll(ctx.taskId), { timeout: "3s", retry }));
 app.serve({ connect: true });

@@ -22,7 +22,7 @@ def begin(task_id):
     return first
 
 
-@app.task(max_attempts=1)
+@app.task
 async def spin(ctx):
     async def match():
         if not path(ctx.task_id, "go").exists():
@@ -31,6 +31,20 @@ async def spin(ctx):
         return "ended"
 
     return await ctx.step("match", match, timeout="1s")
+
+
+@app.task
+async def alert(ctx, failed):
+    await ctx.step("page", begin, "alert")
+
+
+@app.task(max_attempts=1, on_failure=alert)
+async def spin_once(ctx):
+    async def match():
+        begin(ctx.task_id)
+        time.sleep(600)
+
+    await ctx.step("match", match, timeout="1s")
 
 
 @app.task(max_attempts=1)

@@ -15,7 +15,7 @@ from tests.sdk.fleet import add_pod, all_notes, with_balancer
 from tests.sdk.languages import command, worker
 from tests.sdk.remote import PRODUCTION, TOKEN
 
-pytestmark = [pytest.mark.timeout(600), pytest.mark.full]
+pytestmark = pytest.mark.timeout(600)
 
 
 def operate(site, *words):
@@ -30,9 +30,10 @@ def await_workers(pod, count):
     wait_until(lambda: len(pod.events("worker.serving")) >= count, PATIENCE, "the workers")
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("setup", [with_balancer, with_socket])
 @pytest.mark.parametrize("language", ["python", "typescript"])
-def test_a_run_that_blocks_its_worker_is_parked_without_failing(request, new_site, tmp_path, language, setup):
+def test_a_run_without_a_limit_that_blocks_its_worker_is_parked(request, new_site, tmp_path, language, setup):
     words = command(request, language, "containment")
     with new_site(tmp_path, setup) as site:
         site.settings |= {"worker.app.stop_timeout_ms": 25000, "pool.grace_ms": 100}  # it exits after its eviction
@@ -51,38 +52,50 @@ def test_a_run_that_blocks_its_worker_is_parked_without_failing(request, new_sit
                 assert spin.result(PATIENCE) == "ended"
 
 
-def await_parking(site):
-    def parked():
-        shown = operate(site, "show", "spin")
-        assert site.db.sql("SELECT 1 FROM holdfast.agent_runs WHERE status = 'failed'") == [], shown
-        return "blocking its process" in shown
-
-    wait_until(parked, PATIENCE, "the parking", every=1)
+def await_failure_and_hook(site):
+    site.until("EXISTS (SELECT FROM holdfast.agent_runs WHERE task_id = 'spin' AND status = 'failed')")
+    site.until("EXISTS (SELECT FROM holdfast.agent_runs WHERE handler = 'alert' AND status = 'succeeded')")
+    assert all_notes(site, "alert") == ["began"]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("language", ["python", "typescript"])
-def test_a_worker_that_exits_because_it_is_blocked_fails_no_run(request, new_site, tmp_path, language):
+def test_a_limit_ends_a_run_whose_blocked_worker_exits(request, new_site, tmp_path, language):
+    words = command(request, language, "containment")
     with new_site(tmp_path, with_socket) as site:
         site.start({"worker.app.on_stuck": "exit", "worker.app.stop_timeout_ms": 1000, "pool.grace_ms": 100})
-        with running_app(site, command(request, language, "containment")) as app:
-            begin(site, "spin", "spin")
+        with running_app(site, words) as app:
+            begin(site, "spin_once", "spin")
             assert app.wait(PATIENCE) == 75 and "has blocked the event loop" in app.log.read_text()
-            await_parking(site)
+        with running_app(site, words):
+            await_failure_and_hook(site)
+        assert all_notes(site, "spin") == ["began"]
 
 
+@pytest.mark.full_cases("typescript")
 @pytest.mark.parametrize("language", ["python", "typescript"])
-def test_a_worker_that_the_pod_kills_for_its_silence_fails_no_run(request, new_site, tmp_path, language):
-    with new_site(tmp_path, with_worker, "DEFAULTS=0.5 " + worker(request, language, "containment")) as site:
+def test_a_limit_ends_a_run_whose_worker_the_pod_kills(request, new_site, tmp_path, language):
+    with new_site(tmp_path, with_worker, worker(request, language, "containment")) as site:
         site.start({"worker.app.heartbeat_timeout_ms": 5000})
-        neighbour, spin = begin(site, "wait", "neighbour"), begin(site, "spin", "spin")
+        begin(site, "spin_once", "spin")
+        await_failure_and_hook(site)
+        assert all_notes(site, "spin") == ["began"]
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("language", ["python", "typescript"])
+def test_a_run_that_only_shared_a_killed_worker_uses_no_attempt(request, new_site, tmp_path, language):
+    with new_site(tmp_path, with_worker, worker(request, language, "containment")) as site:
+        site.start({"worker.app.heartbeat_timeout_ms": 5000})
+        neighbour = begin(site, "wait", "neighbour")
+        begin(site, "spin_once", "spin")
         site.pods[0].await_events("worker.ended", PATIENCE)
         unblock(site, "neighbour")
-        await_parking(site)
-        unblock(site, "spin")
-        operate(site, "retry", "spin")
-        assert (neighbour.result(PATIENCE), spin.result(PATIENCE)) == (None, "ended")
+        assert neighbour.result(PATIENCE) is None
+        await_failure_and_hook(site)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(("defaults", "workers"), [("0.6", 1), ("0.7", 2)])
 def test_a_retry_leaves_its_worker_only_with_the_defaults_0_7(request, new_site, tmp_path, defaults, workers):
     words = command(request, "python", "containment")
@@ -92,6 +105,7 @@ def test_a_retry_leaves_its_worker_only_with_the_defaults_0_7(request, new_site,
             assert len(set(site.client.submit("transfer").result(PATIENCE))) == workers
 
 
+@pytest.mark.full
 def test_calls_leave_a_worker_on_which_they_fail(request, new_site, tmp_path):
     words = command(request, "python", "containment")
     with new_site(tmp_path, with_socket) as site:
@@ -105,6 +119,7 @@ def test_calls_leave_a_worker_on_which_they_fail(request, new_site, tmp_path):
             assert 0 < len(unknown) < 10 and f":{broken.pid} of pod" in operate(site, "failures")
 
 
+@pytest.mark.full
 def test_replay_checks_another_service_that_connects(request, new_site, tmp_path):
     words = command(request, "python", "containment")
     with new_site(tmp_path, with_socket) as site:
@@ -139,6 +154,7 @@ class Stock(BaseHTTPRequestHandler):
         self.wfile.write(body)
 
 
+@pytest.mark.full
 def test_a_call_survives_the_rollback_of_an_mcp_server(request, new_site, tmp_path):
     with new_site(tmp_path, with_socket) as site, ThreadingHTTPServer(("127.0.0.1", 0), Stock) as server:
         threading.Thread(target=server.serve_forever, daemon=True).start()

@@ -6,7 +6,7 @@ LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN r.max_attempts = @schema@.no_attempt_limit()
         OR @with_retry_now@ && @schema@.failure_option(r.handler, 'defaults', NULL)
-        OR EXISTS (SELECT FROM @schema@.failing_work f -- see note_silence()
+        OR EXISTS (SELECT FROM @schema@.failing_work f -- release 0.8.0 also parked runs that have a limit
                    WHERE f.subject = r.run_id::text AND f.crashes >= @schema@.crash_limit());
 END $$;
 

@@ -7,8 +7,8 @@
 --   keep_until       in Unix ms, the end of a step's backoff that no probe may end
 --   keeps_delay      a handler without an SDK chose the delay, so a deploy does not end it
 --   replanned        [first, longest] backoff in ms of a plan that changes nothing; see back_off_replan()
---   requested        this retry uses no attempt: the task asked for it, or silence parks the run
---   silence          the worker stopped responding; see note_silence()
+--   requested        this retry uses no attempt, because the task asked for it
+--   silence          the worker of a run without a limit of attempts stopped responding; see note_silence()
 --   failure          "interrupted": the attempt timed out or lost its process; "call": the failure of an action ended it;
 --                    "input": invalid_input
 --   mismatch         an entity's event does not match its type
