@@ -245,11 +245,13 @@ static bool wait_for_other_installation(struct pod *pod, const sigset_t *signals
     int64_t told_us = 0;
     struct overlap_wait wait = {0};
     struct text why CLEANUP(text_free) = TEXT_EMPTY;
-    while (!pod->asked_to_end && !overlap_allows_start(pod->broker, pod->cfg, &wait, &why)) {
+    struct broker_groups *groups = broker_groups_new(pod->broker);
+    while (!pod->asked_to_end && !overlap_allows_start(groups, pod->cfg, &wait, &why)) {
         set_waiting(pod, "another installation may use these topics or groups: see the log");
         tell_progress("topics and groups of its own", why.p, &told_us);
         pod->asked_to_end = asked_to_end(pod, signals, OVERLAP_POLL_US);
     }
+    broker_groups_free(groups);
     text_free(&wait.alive);
     return !pod->asked_to_end;
 }

@@ -18,6 +18,7 @@
 #include "pool/pool_int.h"
 #include "pool/report_int.h"
 #include "pool/retention_int.h"
+#include "pool/statistics_access_int.h"
 
 #define LOOK_US (2 * CLOCK_SECOND)
 #define REGISTER_US (30 * CLOCK_SECOND)
@@ -290,6 +291,7 @@ void *sweep_run(void *pool)
     s.retention = retention_new(p->cfg);
     s.owner =
         span_of(arena_printf(own, "%s/%s", p->cfg->pod.name, uuid_format(presence_token(), text)));
+    struct statistics_access statistics = {0};
     for (;;) {
         uint64_t wakes = pool_wakes(p);
         if (atomic_load(&p->stopping))
@@ -300,6 +302,7 @@ void *sweep_run(void *pool)
         if (fence_connect(s.fence, CLOCK_SECOND) == OUTCOME_OK) {
             report_pod(p, &s.report, s.arena);
             overlap_report(p, s.arena);
+            statistics_access_check(&statistics, s.fence, s.arena);
             look(&s);
             progress_report(p->progress, s.fence);
             acknowledge(&s);

@@ -348,6 +348,16 @@ static void check_backlog_limit(struct doctor *d)
               (long long)d->cfg->ingest.max_due);
 }
 
+static void check_statistics(struct doctor *d)
+{
+    const struct json_value *reply = admin_query(d->admin, &query_refused_statistics, NULL).value;
+    for (struct json_iter it = json_iter(json_get(reply, "refused")); json_next(&it);)
+        found(d, VERDICT_WARN, "postgres.statistics",
+              arena_printf(d->arena, "grant SELECT on %s to the owner of holdfast's schema",
+                           value_text(it.value, "view").p),
+              "%s, so %s", value_text(it.value, "error").p, value_text(it.value, "effect").p);
+}
+
 static void check_health(struct doctor *d)
 {
     struct admin_reply health =
@@ -567,6 +577,7 @@ static void check_postgres(struct doctor *d)
     check_server(d, row);
     check_login(d, row);
     check_direct_writers(d, db);
+    check_statistics(d);
     check_health(d);
     const struct json_value *status = NULL;
     const char *differing = pod_config_problem(db, d->arena, &status);
@@ -931,7 +942,19 @@ static void check_overlap(struct doctor *d, struct broker *broker)
 {
     enum { STORE_ID_MS = 3000 }; // a pod that has just joined needs this long to store its ID
     const struct json_value *members = NULL;
-    if (d->shards == 0 || !overlap_members(broker, d->cfg, KAFKA_MS, d->arena, &members, NULL))
+    if (d->shards == 0)
+        return;
+    struct broker_error error = {.text = ""};
+    struct broker_groups *groups = broker_groups_new(broker);
+    enum broker_result result =
+        overlap_members(groups, d->cfg, KAFKA_MS, d->arena, &members, &error);
+    broker_groups_free(groups);
+    if (result != BROKER_OK)
+        found(d, VERDICT_WARN, "kafka.overlap_unknown",
+              result == BROKER_RETRY ? "check Kafka; the pods of a new database wait for its answer"
+                                     : OVERLAP_REFUSED_FIX,
+              "cannot look for another installation: %s", error.text);
+    if (result == BROKER_RETRY)
         return;
     const struct json_value *reply = foreign_members(d, members);
     if (overlap_explain(d->cfg, reply, d->arena).problem != NULL) {

@@ -1,19 +1,19 @@
 /* Compares the members of the pods' groups with those that the database knows. */
 #include "pool/ingest/overlap.h"
 
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/memory.h"
-#include "broker/members.h"
 #include "broker/routes.h"
 #include "fence/calls/documents.h"
 #include "fence/fence.h"
 #include "pool/ingest/ingest.h"
 
-enum { START_MS = 5000, START_TRIES = 3, EXPIRY_MARGIN_MS = 5000 };
+enum { START_MS = 5000, EXPIRY_MARGIN_MS = 5000 };
 
 /* Every member of the wake-ups group has the prefix, whatever it is assigned. */
 static void add_members(const struct broker_member *m, bool same_prefix, struct json_builder *b,
@@ -29,9 +29,9 @@ static void add_members(const struct broker_member *m, bool same_prefix, struct 
     }
 }
 
-bool overlap_members(struct broker *broker, const struct config *cfg, int timeout_ms,
-                     struct arena *arena, const struct json_value **ret,
-                     struct broker_error *ret_error)
+enum broker_result overlap_members(struct broker_groups *groups, const struct config *cfg,
+                                   int timeout_ms, struct arena *arena,
+                                   const struct json_value **ret, struct broker_error *ret_error)
 {
     char *group CLEANUP(memory_drop) = broker_wakeups_group(cfg->topics.prefix);
     const char *wakeups = arena_printf(arena, "%swakeups", cfg->topics.prefix);
@@ -39,11 +39,14 @@ bool overlap_members(struct broker *broker, const struct config *cfg, int timeou
     size_t n = ingest_topics(cfg, topics, arena);
     struct broker_member *woken = NULL;
     struct broker_member *readers = NULL;
-    if (broker_group_members(broker, group, &wakeups, 1, timeout_ms, arena, &woken, ret_error) ==
-            BROKER_RETRY ||
-        broker_group_members(broker, cfg->ingest.group, topics, n, timeout_ms, arena, &readers,
-                             ret_error) == BROKER_RETRY)
-        return false;
+    enum broker_result of_woken =
+        broker_group_members(groups, group, &wakeups, 1, timeout_ms, arena, &woken, ret_error);
+    if (of_woken == BROKER_RETRY)
+        return BROKER_RETRY;
+    enum broker_result of_readers = broker_group_members(groups, cfg->ingest.group, topics, n,
+                                                         timeout_ms, arena, &readers, ret_error);
+    if (of_readers == BROKER_RETRY)
+        return BROKER_RETRY;
     struct json_builder *b = json_builder_new(arena);
     struct json_node *list = json_new_array(b);
     add_members(woken, true, b, list);
@@ -51,7 +54,15 @@ bool overlap_members(struct broker *broker, const struct config *cfg, int timeou
     struct json_node *query = json_new_object(b);
     json_put_node(b, query, "members", list);
     *ret = json_seal(b, query);
-    return true;
+    return of_woken != BROKER_OK ? of_woken : of_readers;
+}
+
+void overlap_note_refusal(const struct broker_error *error)
+{
+    static atomic_bool logged;
+    if (!atomic_exchange(&logged, true))
+        log_event(LOG_WARN, "pod.overlap_unknown", LOG_TEXT("detail", error->text),
+                  LOG_TEXT("fix", OVERLAP_REFUSED_FIX));
 }
 
 struct overlap overlap_explain(const struct config *cfg, const struct json_value *reply,
@@ -130,8 +141,8 @@ static bool allows_start_alone(const struct overlap_wait *wait, struct text *why
     return false;
 }
 
-static bool allows_start(struct fence *fence, struct broker *broker, const struct config *cfg,
-                         struct overlap_wait *wait, struct text *why)
+static bool allows_start(struct fence *fence, struct broker_groups *groups,
+                         const struct config *cfg, struct overlap_wait *wait, struct text *why)
 {
     struct arena *arena CLEANUP(arena_drop) = arena_new();
     const struct json_value *reply = NULL;
@@ -142,14 +153,13 @@ static bool allows_start(struct fence *fence, struct broker *broker, const struc
     if (!json_bool(json_get(reply, "is_new")))
         return true;
     int64_t asked_us = clock_mono_us();
-    if (!overlap_members(broker, cfg, START_MS, arena, &members, &error)) {
+    enum broker_result result = overlap_members(groups, cfg, START_MS, arena, &members, &error);
+    if (result == BROKER_RETRY) {
         text_addf(why, "Kafka: %s", error.text);
-        if (wait->first_us != 0 || ++wait->failures < START_TRIES)
-            return false;
-        /* A service that never answers this request must still be usable. */
-        log_event(LOG_WARN, "pod.overlap_unknown", LOG_TEXT("detail", error.text));
-        return true;
+        return false;
     }
+    if (result != BROKER_OK)
+        overlap_note_refusal(&error);
     if (json_count(json_get(members, "members")) == 0)
         return allows_start_alone(wait, why);
     if (!ask(fence, json_write(members, arena), arena, &reply, why))
@@ -166,13 +176,13 @@ static bool allows_start(struct fence *fence, struct broker *broker, const struc
     return false;
 }
 
-bool overlap_allows_start(struct broker *broker, const struct config *cfg,
+bool overlap_allows_start(struct broker_groups *groups, const struct config *cfg,
                           struct overlap_wait *wait, struct text *why)
 {
     struct fence *fence = NULL;
     CHECK(fence_open(cfg, "start", START_MS, &fence) == OUTCOME_OK);
     text_reset(why);
-    bool allowed = allows_start(fence, broker, cfg, wait, why);
+    bool allowed = allows_start(fence, groups, cfg, wait, why);
     fence_close(fence);
     return allowed;
 }

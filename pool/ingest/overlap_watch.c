@@ -158,6 +158,7 @@ void *overlap_watch_run(void *pool)
         (session != NULL ? strtoll(session, NULL, 10) : DEFAULT_SESSION_MS) + MARGIN_MS;
     struct arena *kept CLEANUP(arena_drop) = arena_new();
     const struct json_value *before = NULL;
+    struct broker_groups *groups = broker_groups_new(p->broker);
     char cluster[128] = "";
     for (int64_t ms = FIRST_CHECK_MS; sleep_for(p, ms); ms = interval_ms) {
         if (cluster[0] == '\0' &&
@@ -167,11 +168,16 @@ void *overlap_watch_run(void *pool)
             break;
         struct arena *arena = arena_new();
         const struct json_value *now = NULL;
-        if (overlap_members(p->broker, p->cfg, KAFKA_MS, arena, &now, NULL))
+        struct broker_error error = {.text = ""};
+        enum broker_result result = overlap_members(groups, p->cfg, KAFKA_MS, arena, &now, &error);
+        if (result == BROKER_REFUSED)
+            overlap_note_refusal(&error);
+        if (result != BROKER_RETRY)
             free(swap_lasting(p->overlap, lasting_members(before, now, arena)));
         arena_free(kept);
         kept = arena;
         before = now;
     }
+    broker_groups_free(groups);
     return NULL;
 }

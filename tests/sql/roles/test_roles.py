@@ -87,9 +87,9 @@ TABLES += ["rollups", "rollup_cursor", "deploys"]
 TABLES += ["stalled_tasks", "uploads"]
 WORKER |= {"older_pods", "upload_store", "upload_read", "upload_finish"}
 OPERATOR |= {"older_pods", "upload_store"}
-WORKER |= {"record_members", "foreign_members", "admin_endings"}
-OPERATOR |= {"foreign_members", "admin_endings", "admin_note_replay"}
-VIEWER |= {"foreign_members"}
+WORKER |= {"record_members", "foreign_members", "refused_statistics", "admin_endings"}
+OPERATOR |= {"foreign_members", "refused_statistics", "admin_endings", "admin_note_replay"}
+VIEWER |= {"foreign_members", "refused_statistics"}
 TABLES += ["group_members"]
 ALLOWED = {"worker": WORKER, "operator": OPERATOR, "viewer": VIEWER}
 

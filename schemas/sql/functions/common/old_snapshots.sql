@@ -5,7 +5,8 @@
 -- reads each page only once, but marks nothing, so polls use it only then.
 
 -- oldest_xid: the oldest snapshot, transaction or replication slot that keeps vacuum from removing this database's
--- dead rows, with its age in transactions. Reads only columns that every role may see.
+-- dead rows, with its age in transactions. Reads only columns that every role may see. NULL if there is none, or
+-- if a view is refused; see refused_statistics().
 CREATE OR REPLACE FUNCTION @schema@.oldest_xid(OUT o_age integer, OUT o_holder text)
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
@@ -23,6 +24,8 @@ BEGIN
             UNION ALL SELECT s.xmin, 3, 'the replication slot ' || s.slot_name FROM pg_replication_slots s
            ) h (xid, rank, holder)
      WHERE h.xid IS NOT NULL ORDER BY age(h.xid) DESC, h.rank LIMIT 1;
+EXCEPTION WHEN insufficient_privilege OR feature_not_supported THEN
+    RETURN;
 END $$;
 
 -- next_xid: with its epoch, so that it does not wrap around.
@@ -38,6 +41,8 @@ BEGIN
             FROM unnest(ARRAY['@schema@.agent_runs', '@schema@.worker_leases', '@schema@.tool_operations',
                               '@schema@.ready', '@schema@.timers', '@schema@.outbox_events',
                               '@schema@.followups']::regclass[]) AS u(id));
+EXCEPTION WHEN insufficient_privilege OR feature_not_supported THEN
+    RETURN 0;
 END $$;
 
 -- note_horizon: notes the time of the next transaction ID, every two seconds at most, and forgets the notes that every

@@ -21,9 +21,17 @@ AS $$
 DECLARE
     v_standby boolean := pg_is_in_recovery();
     v_reason  text;
+    v_super   boolean;
+    v_limit   integer;
 BEGIN
     PERFORM @schema@.read_committed('server_facts');
     v_reason := @schema@.gate_reason();
+    BEGIN
+        SELECT u.rolsuper, u.rolconnlimit INTO v_super, v_limit FROM pg_roles u WHERE u.rolname = session_user;
+    EXCEPTION WHEN insufficient_privilege THEN
+        v_super := current_setting('is_superuser'); -- SECURITY DEFINER does not change this setting
+        v_limit := -1;
+    END;
     RETURN QUERY
     SELECT v_standby, current_setting('transaction_read_only')::boolean, s.system_identifier,
            @schema@.shown_timeline(c), coalesce(@schema@.flushed_lsn(c.failover_mode) - '0/0'::pg_lsn, 0)::bigint,
@@ -34,14 +42,13 @@ BEGIN
            (extract(epoch FROM current_setting('client_connection_check_interval')::interval) * 1000)::bigint,
            c.schema_version, c.oldest_interface, c.failover_mode, c.shards, c.max_batch, c.max_lease_ttl_ms,
            c.max_claim_ttl_ms, c.max_service_ttl_ms, c.max_body_bytes, c.max_event_bytes, c.request_keep_ms, v_reason IS NULL, v_reason,
-           session_user::text, u.rolsuper,
+           session_user::text, v_super,
            has_database_privilege(session_user, current_database(), 'TEMPORARY'),
            @schema@.login_has_role('worker'), @schema@.login_has_role('operator'),
-           @schema@.login_has_role('viewer'), u.rolconnlimit,
+           @schema@.login_has_role('viewer'), v_limit,
            (extract(epoch FROM current_setting('lock_timeout')::interval) * 1000)::bigint,
            (extract(epoch FROM current_setting('statement_timeout')::interval) * 1000)::bigint,
            (extract(epoch FROM current_setting('idle_in_transaction_session_timeout')::interval) * 1000)::bigint
-      FROM @schema@.control c, pg_control_system() s, pg_roles u
-     WHERE u.rolname = session_user;
+      FROM @schema@.control c, pg_control_system() s;
 END
 $$;

@@ -112,13 +112,19 @@ BEGIN
         RETURN v_open;
     END IF;
     -- pg_locks has the lower half of a transaction's number: it is reckoned back from the next one.
-    RETURN v_next - coalesce((
-        SELECT max(b.behind)
-          FROM pg_locks e
-          JOIN pg_locks x ON x.virtualtransaction = e.virtualtransaction AND x.locktype = 'transactionid' AND x.mode = 'ExclusiveLock'
-         CROSS JOIN LATERAL (SELECT (v_next - x.transactionid::text::bigint) & 4294967295 AS behind) b
-         WHERE e.locktype = 'relation' AND e.relation = '@schema@.outbox_events'::regclass AND e.mode = 'RowExclusiveLock'
-           AND e.database = (SELECT d.oid FROM pg_database d WHERE d.datname = current_database())
-           AND b.behind <= v_next - v_open), 0); -- else of one that has begun meanwhile
+    BEGIN
+        RETURN v_next - coalesce((
+            SELECT max(b.behind)
+              FROM pg_locks e
+              JOIN pg_locks x ON x.virtualtransaction = e.virtualtransaction AND x.locktype = 'transactionid'
+                                 AND x.mode = 'ExclusiveLock'
+             CROSS JOIN LATERAL (SELECT (v_next - x.transactionid::text::bigint) & 4294967295 AS behind) b
+             WHERE e.locktype = 'relation' AND e.relation = '@schema@.outbox_events'::regclass
+               AND e.mode = 'RowExclusiveLock'
+               AND e.database = (SELECT d.oid FROM pg_database d WHERE d.datname = current_database())
+               AND b.behind <= v_next - v_open), 0); -- else of one that has begun meanwhile
+    EXCEPTION WHEN insufficient_privilege OR feature_not_supported THEN
+        RETURN v_open; -- always correct, but the relay then reads from further back
+    END;
 END
 $$;

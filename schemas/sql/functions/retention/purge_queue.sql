@@ -114,6 +114,8 @@ BEGIN
         (SELECT nullif(d.datconnlimit, -1) FROM pg_database d WHERE d.datname = current_database())
             - count(*) FILTER (WHERE a.datname = current_database())) - v_two_pods
         FROM pg_stat_activity a WHERE a.datid IS NOT NULL AND a.usesysid IS NOT NULL);
+EXCEPTION WHEN insufficient_privilege OR feature_not_supported THEN
+    RETURN 0; -- see refused_statistics()
 END $$;
 
 -- retention_sweep(p_cursor, p_limit) → runs, next_cursor, more, lag_seconds, spare                  interface; worker
