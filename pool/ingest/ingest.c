@@ -106,9 +106,7 @@ static void note_reply(const struct pool *p, struct task_record *r, const struct
                           .record_type =
                               reject != NULL ? reject->record_type : message_type_word(m->type)};
     bool fits = reply_select_headers(p->cfg, &r->origin, r->arena, &reply.headers);
-    bool is_answered = m->type == MESSAGE_SUBMIT || m->type == MESSAGE_RETRY ||
-                       m->type == MESSAGE_SIGNAL_OR_START;
-    if (!fits && is_answered && reject == NULL && span_is_null(r->reject))
+    if (!fits && message_is_answered(m->type) && reject == NULL && span_is_null(r->reject))
         record_reject(r, REJECT_TOO_LARGE, SPAN_LIT(""), SPAN_LIT(REPLY_TOO_LARGE));
     reply.headers = seal_text(fence_seal(p->submit_fence), reply.headers, r->arena);
     r->reply = reply_describe(&reply, r->arena);
@@ -169,6 +167,14 @@ static bool take_event(struct ingest *in, struct task_record *r)
     return true;
 }
 
+static bool has_returned_header(const struct config *cfg, const struct raw_record *record)
+{
+    for (size_t i = 0; i < record->n_headers; i++)
+        if (config_includes_header(cfg, record->headers[i].name))
+            return true;
+    return false;
+}
+
 /* See held_take_fn. */
 static bool take(void *opaque, struct broker_record *raw)
 {
@@ -185,6 +191,8 @@ static bool take(void *opaque, struct broker_record *raw)
     bool fine = message_decode(&r->origin, &limits, r->arena, &r->message, &reject);
     if (fine)
         check_topic(p, r);
+    else if (!reject.has_task && has_returned_header(p->cfg, &r->origin))
+        reject.has_task = message_identify(&r->origin, &limits, r->arena, &r->message, &reject);
     pass_on(in, r, fine ? NULL : &reject);
     return true;
 }

@@ -389,3 +389,33 @@ bool message_decode(const struct raw_record *record, const struct message_limits
     ret_reject->has_task = salvage(envelope.value, record, limits, arena, ret) && !ambiguous;
     return false;
 }
+
+bool message_identify(const struct raw_record *record, const struct message_limits *limits,
+                      struct arena *arena, struct message *m, struct reject *reject)
+{
+    enum { MAX_READ_BYTES = 16 * 1024 * 1024 };
+    struct envelope envelope;
+    struct reject problem = {0};
+    if (!envelope_open(record, MAX_READ_BYTES, arena, &envelope, &problem) &&
+        problem.reason == REJECT_DUPLICATE_KEY && span_eq_text(problem.place, "/tenant_id"))
+        envelope.value = NULL;
+    bool is_object = json_is(envelope.value, JSON_OBJECT);
+    enum message_type type = MESSAGE_SUBMIT;
+    bool known = is_object && read_type(envelope.value, arena, &type, &(struct reject){0});
+    if ((!is_object && limits->tenant.p == NULL) || !message_is_answered(type))
+        return false;
+    *m = (struct message){.type = MESSAGE_SUBMIT};
+    (void)salvage(envelope.value, record, limits, arena, m);
+    if (m->task_id.p == NULL || span_eq_text(problem.place, "/task_id"))
+        m->task_id = message_position_id(record, arena);
+    /* The producer may send a corrected record under the same request_id. */
+    m->request_id = SPAN_NULL;
+    make_request_key(record, arena, m);
+    reject->record_type = known ? message_type_word(type) : "unknown";
+    return m->tenant_id.p != NULL;
+}
+
+bool message_is_answered(enum message_type type)
+{
+    return type == MESSAGE_SUBMIT || type == MESSAGE_RETRY || type == MESSAGE_SIGNAL_OR_START;
+}

@@ -170,6 +170,17 @@ struct reject {
 MUST_CHECK bool message_decode(const struct raw_record *record, const struct message_limits *limits,
                                struct arena *arena, struct message *ret, struct reject *ret_reject);
 
+/* Gives an identity to a record that message_decode() refused without one, so that an event can
+ * answer it. The task ID is the record's position if it has no readable one, and the request key
+ * always is. Reads values of up to 16 MiB. False: the tenant cannot be known, or records of its
+ * type are not answered. */
+MUST_CHECK bool message_identify(const struct raw_record *record,
+                                 const struct message_limits *limits, struct arena *arena,
+                                 struct message *m, struct reject *reject);
+
+/* Whether the sender of such a record may wait for an event with its headers. */
+bool message_is_answered(enum message_type type);
+
 /* The object in a record's value, without envelopes and not validated; NULL if there is none. */
 const struct json_value *envelope_object(struct span bytes, struct arena *arena);
 

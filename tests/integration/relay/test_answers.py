@@ -2,10 +2,11 @@
 
 import base64
 import json
+import uuid
 from pathlib import Path
 
 import pytest
-from answering import ENDINGS, WAIT, Client, succeed
+from answering import ENDINGS, WAIT, Client, Event, succeed
 
 from tests.lib.deployment import execute
 from tests.lib.sealed import add_key, await_published, dump_rows, keys_in_use, with_canaries
@@ -163,6 +164,65 @@ def test_a_rejection_names_the_type_of_its_record(client):
     types = [client.wait(task, "submission.rejected")["record_type"] for task in tasks]
     assert types == ["signal", "submit", "unknown", "retry", "cancel"]
     assert client.wait("absent", "submission.rejected").headers[ID] == b"retry"
+
+
+def answers_to(client, records):
+    """Sends each record with a header of its own, and returns the type and reason of every answer to it."""
+    batch = uuid.uuid4().hex
+    for n, (value, options) in enumerate(records):
+        text = value if isinstance(value, str) else json.dumps(value)
+        client.producer.produce(client.site.topic("tasks"), text, "key", headers=tag(f"{batch}{n}"), **options)
+    client.producer.produce(client.site.topic("tasks"), json.dumps({"task_id": batch, "type": "last"}), "key")
+    client.wait(batch, "submission.rejected")
+    await_published(client.site)
+    client.events += [Event(record) for record in client.consumer.consume(1000, 0.5) if not record.error()]
+    events = [[e for e in client.events if e.headers.get(ID) == f"{batch}{n}".encode()] for n in range(len(records))]
+    return [[(e["type"].removeprefix("submission."), e.get("reason")) for e in own] for own in events]
+
+
+def test_every_refused_record_with_a_header_is_answered(client):
+    client.submit("held", WAIT)
+    client.wait("held", "run.started")
+    old = {"timestamp": 1_000_000_000_000}
+    retry = {"type": "retry", "task_id": "held", "request_id": "retry-held"}
+    large = {"task_id": "huge", "handler": "job", "request_id": "r-huge", "input": {"text": "x" * 950_000}}
+    cases = [
+        (large, {}, "rejected", "too_large"),
+        (large, {}, "rejected", "too_large"),
+        ({"handler": "job"}, {}, "rejected", "missing_field"),
+        ({"task_id": "a\n", "handler": "job"}, {}, "rejected", "bad_identifier"),
+        ({"task_id": "ancient", "handler": "job"}, old, "rejected", "too_old"),
+        ({"type": "retry", "task_id": "ancient"}, old, "rejected", "too_old"),
+        ({"type": "retry", "task_id": "nobody"}, {}, "rejected", "missing"),
+        ({"type": "retry", "run_id": str(uuid.uuid4())}, {}, "rejected", "missing"),
+        ({"type": "retry", "task_id": "held", "run_id": str(uuid.uuid4())}, {}, "rejected", "run_mismatch"),
+        (retry, {}, "rejected", "task_active"),
+        (retry, {}, "duplicate", None),
+        (retry, {}, "duplicate", None),
+        (retry | {"fresh": True}, {}, "rejected", "request_conflict"),
+    ]
+    assert answers_to(client, [case[:2] for case in cases]) == [[case[2:]] for case in cases]
+    client.submit("huge", succeed(1), request_id="r-huge")  # the refusal has not used up its ID
+    client.wait("huge", "run.succeeded")
+
+
+def test_a_resent_retry_gets_the_result(client):
+    client.submit("resent", FAIL, input={"retried": succeed("second")})
+    client.wait("resent", "run.failed")
+    client.send("resent", tag(b"1"), type="retry", request_id="retry-resent")
+    assert client.wait("resent", "run.succeeded").headers[ID] == b"1"
+    client.send("resent", tag(b"2"), type="retry", request_id="retry-resent")
+    event = client.wait("resent", "submission.duplicate")
+    assert (event.headers[ID], event["submission"]["output"]) == (b"2", "second")
+
+
+def test_no_event_without_a_tenant_or_a_header(client):
+    client.send("silent", handler="job", input={"text": "x" * 950_000})
+    client.send("silent", type="retry")
+    repeated = '{"tenant_id": "a", "tenant_id": "b", "handler": "job"}'
+    records = ["not JSON", {"tenant_id": "a b", "task_id": "t", "handler": "job"}, repeated]
+    assert answers_to(client, [(record, {}) for record in records]) == [[], [], []]
+    assert client.of("silent") == []
 
 
 def test_a_retry_record_gets_its_own_answer(client):

@@ -23,7 +23,7 @@
 --           request_conflict; too_old; invalid; not_allowed (the run's payloads were erased).
 -- warning: set for a child task, whose parent does not receive the new run's result.
 -- A Kafka record with a request_id that is refused while no run is active emits submission.rejected, because its sender
--- would otherwise wait for ever.
+-- would otherwise wait for ever. A record with a returned header is answered whatever its outcome; see answers.sql.
 -- With p_from, or with p_fresh and p_decisions, a run that waits after an error is ended and replaced (failing/end_waiting.sql). Only an
 -- operator's command passes those; for a record or a script, task_active still protects an open run.
 -- The new run has the old one's handler, input, priority, labels and limits; a deadline that has passed is dropped.
@@ -200,7 +200,13 @@ BEGIN
             || jsonb_strip_nulls(jsonb_build_object('$reply', p_reply[g.n])) ORDER BY g.n))
     FROM generate_series(1, v_n) AS g(n)
     WHERE v_outcome[g.n] IN ('missing', 'not_allowed', 'unsettled_operations') AND v_tasks[g.n] IS NOT NULL
-      AND p_own_key[g.n] AND p_source[g.n] ~ '/[0-9]+/[0-9]+/[0-9]+$';
+      AND p_own_key[g.n] AND p_source[g.n] ~ '/[0-9]+/[0-9]+/[0-9]+$' AND (p_reply[g.n] ? 'headers') IS NOT TRUE;
+    -- An event needs a task ID, so an unknown run's ID stands in for it.
+    PERFORM @schema@.answer_retry(t,
+        ROW(p_tenant[g.n], coalesce(v_tasks[g.n], p_run_id[g.n]::text), v_keys[g.n], p_own_key[g.n], p_digest[g.n],
+            p_source[g.n], p_by[g.n], NULL, NULL, NULL, NULL, NULL, NULL, NULL),
+        v_outcome[g.n], v_first[g.n], v_run[g.n], v_detail[g.n], p_reply[g.n])
+    FROM generate_series(1, v_n) AS g(n) WHERE p_reply[g.n] ? 'headers' AND v_outcome[g.n] <> 'created';
 
     RETURN QUERY
     SELECT g.n, v_outcome[g.n], v_first[g.n], v_run[g.n], y.run_id IS NOT NULL, coalesce(l.epoch, 0),

@@ -22,7 +22,7 @@
 -- attempt, input: set if p_owner holds the run. A repeated call reports the leases that are still valid and extends none.
 -- Outcomes: created; duplicate (first_outcome, run_id and detail are the first delivery's); request_conflict (the key was
 --           used with another content); task_active, unsettled_operations, invalid (detail says what);
---           too_old (older than request keys are kept: not applied, not recorded, no event).
+--           too_old (older than request keys are kept: not applied; an event only with a returned header).
 --           A redelivery (same source) emits nothing; another record with a producer's key emits submission.duplicate,
 --           once. Refusals emit submission.rejected, once.
 -- due, epoch: the run may be acquired now and would get epoch + 1.
@@ -163,6 +163,9 @@ BEGIN
                  p_run_id[i], p_dedup[i], p_cancel_previous[i], p_allow_unsettled[i],
                  CASE WHEN v_bad[i] IS NOT NULL THEN coalesce(p_reject[i], jsonb_build_object('reason', 'invalid', 'detail', v_bad[i])) END);
         d := @schema@.decide_submission(s, v_oldest, p_join[i]);
+        IF d.o_outcome = 'too_old' AND p_reply[i] ? 'headers' THEN
+            d.o_key := @schema@.position_key(s.tenant_id, s.source);
+        END IF;
         v_outcome[i] := d.o_outcome;
         v_first[i] := d.o_first;
         v_run[i] := d.o_run_id;
