@@ -19,17 +19,22 @@ static struct span binary_key(const struct json_value *record, size_t size, stru
     return span_of(arena_printf(arena, "%lld", (long long)n));
 }
 
+/* The last header of that name, as {name, value} or {name, base64}; NULL if there is none. */
+static const struct json_value *last_header(const struct json_value *record, const char *name)
+{
+    const struct json_value *found = NULL;
+    for (struct json_iter it = json_iter(json_get(record, "headers")); json_next(&it);)
+        if (strcasecmp(json_text(json_get(it.value, "name")).p, name) == 0)
+            found = it.value;
+    return found;
+}
+
 static struct span header(const struct json_value *record, const char *name)
 {
     struct span found = SPAN_NULL;
     if (strncmp(name, "ce_", 3) == 0)
         found = json_text(json_get(json_get(record, "cloud_event"), name + 3));
-    if (!span_is_null(found))
-        return found;
-    for (struct json_iter it = json_iter(json_get(record, "headers")); json_next(&it);)
-        if (strcasecmp(json_text(json_get(it.value, "name")).p, name) == 0)
-            found = json_text(json_get(it.value, "value"));
-    return found;
+    return !span_is_null(found) ? found : json_text(json_get(last_header(record, name), "value"));
 }
 
 static int64_t number(const struct json_value *record, const char *name, struct arena *arena)
@@ -70,4 +75,21 @@ struct span selector_text(const char *selector, const struct json_value *value,
     return scalar_text(
         json_get(kafka_record, strcmp(selector, "timestamp") == 0 ? "timestamp_ms" : selector),
         arena);
+}
+
+bool selector_is_unreadable(const char *selector, const struct json_value *kafka_record,
+                            struct arena *arena)
+{
+    if (selector[0] == '/' || !span_is_null(selector_text(selector, NULL, kafka_record, arena)))
+        return false;
+    if (strncmp(selector, "header:", 7) == 0)
+        return json_get(last_header(kafka_record, selector + 7), "base64") != NULL;
+    const struct json_value *key = json_get(kafka_record, "key");
+    if (strncmp(selector, "key:/", 5) == 0 &&
+        (json_is(key, JSON_OBJECT) || json_is(key, JSON_ARRAY))) {
+        const struct json_value *field = json_pointer(key, span_of(selector + 4), NULL);
+        return field != NULL && !json_is(field, JSON_NULL);
+    }
+    return strncmp(selector, "key", 3) == 0 &&
+           json_text(json_get(kafka_record, "key_base64")).n > 0;
 }

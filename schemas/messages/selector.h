@@ -14,4 +14,9 @@ struct span selector_text(const char *selector, const struct json_value *value,
  * (docs/reference/values.md). Borrowed from `value`; NULL if nothing is there. */
 const struct json_value *selector_pointer(const struct json_value *value, struct span pointer);
 
+/* Whether the key or header that the selector names is there, but selector_text() cannot read it,
+ * as with binary data. False for a pointer into the value. */
+bool selector_is_unreadable(const char *selector, const struct json_value *kafka_record,
+                            struct arena *arena);
+
 #endif

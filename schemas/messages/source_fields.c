@@ -16,6 +16,15 @@ static const struct json_value *select_value(const struct selection *from, const
         b, json_new_text(b, selector_text(selector, from->value, from->kafka_record, from->arena)));
 }
 
+/* An optional value that cannot be read must not pass for an absent one. */
+static bool check_readable(const struct selection *from, const char *option, const char *selector)
+{
+    return selector[0] == '\0' ||
+           !selector_is_unreadable(selector, from->kafka_record, from->arena) ||
+           message_refuse(from->reject, from->arena, REJECT_WRONG_TYPE, span_of(selector),
+                          "%s = %s finds a value that is not text or a number", option, selector);
+}
+
 static bool read_field(const struct selection *from, const char *option, const char *selector,
                        const char *field, const struct json_value *value, struct message *m)
 {
@@ -66,9 +75,12 @@ static bool select_labels(const char *list, const struct selection *from, struct
     struct json_node *labels = json_new_object(b);
     struct span name;
     struct span selector;
-    for (const char *rest = list; config_next_pair(&rest, &name, &selector);)
-        json_put(b, labels, name,
-                 json_new_copy(b, select_value(from, arena_dup_text(from->arena, selector))));
+    for (const char *rest = list; config_next_pair(&rest, &name, &selector);) {
+        const char *text = arena_dup_text(from->arena, selector);
+        if (!check_readable(from, "labels_from", text))
+            return false;
+        json_put(b, labels, name, json_new_copy(b, select_value(from, text)));
+    }
     return read_field(from, "labels_from", list, "labels", json_seal(b, labels), m);
 }
 
@@ -94,6 +106,9 @@ bool source_select_options(const struct config_topic_source *source, const struc
                              "concurrency_key", m))
             return false;
     }
+    if (!check_readable(from, "priority_from", source->priority_from) ||
+        !check_readable(from, "not_before_from", source->not_before_from))
+        return false;
     const struct json_value *start = select_value(from, source->not_before_from);
     return (source->labels_from[0] == '\0' || select_labels(source->labels_from, from, m)) &&
            select_priority(source->priority_from, from, m) &&

@@ -118,10 +118,13 @@ def test_an_invalid_value_makes_a_dead_letter(site):
         ({}, {"priority": "high"}, "wrong_type", "priority_from"),
         ({}, {"priority": "1001"}, "out_of_range", "priority_from"),
         ({}, {"region": "x" * 257}, "out_of_range", "labels_from"),
+        ({}, {"priority": (5).to_bytes(4)}, "wrong_type", "priority_from"),
+        ({}, {"region": b"\xff"}, "wrong_type", "labels_from"),
     ]
     for n, (fields, headers, _, _) in enumerate(cases):
         order(site, f"invalid-{n}", headers, **fields)
-    letters = {json.loads(r.value()).get("id"): dict(r.headers()) for r in site.read("dead-letters", 9, settle=True)}
+    records = site.read("dead-letters", len(cases), settle=True)
+    letters = {json.loads(r.value()).get("id"): dict(r.headers()) for r in records}
     for n, (_, _, reason, option) in enumerate(cases):
         letter = letters[f"invalid-{n}"]
         assert letter["reason"].decode() == reason and option in letter["detail"].decode(), letter
