@@ -126,7 +126,7 @@ const struct command command_table[] = {
           "task_id: skip a task that already has a run (also for FILE); none: do not"},
          {"priority", 0, "N", "-1000 to 1000; higher runs first (default: 0)"},
          {"label", 'l', "KEY=VALUE", "a label of the run; may be repeated"},
-         {"not-before", 0, "TIME", "earliest start: RFC 3339, or a delay such as 15m or 2d"},
+         {"not-before", 0, "TIME", "earliest start: RFC 3339, Unix time, or a delay such as 15m"},
          {"deadline", 0, "TIME", "fail the run if it has not finished by then; as --not-before"},
          {"concurrency-key", 0, "KEY", "limit how many runs with this key are active at once"},
          {"ordered", 0, NULL, "the task is ordered or debounced; needed only without PostgreSQL"},
@@ -175,8 +175,10 @@ const struct command command_table[] = {
              {"limit", 'n', "N", "show at most N runs (default: 50)"}),
      EXAMPLES_AND_JSON({"holdfast list --status failed --ended-since 2h", "recent failures"},
                        {"holdfast list --label customer=acme --json", "one customer's runs"})},
-    {"export", "", 0, 0, command_export, "print the events that ended stored runs, oldest first",
+    {"export", "", 0, 0, command_export, "print the events that ended stored runs",
      "Prints JSON Lines in the form of the results topic, with the fields of results.include.\n"
+     "The order is that in which the runs were created, not that in which they ended, so a\n"
+     "task's last run comes last.\n"
      "Masks apply. The event_id differs from the published one, so deduplicate by run_id.\n"
      "Needs a worker or operator login.",
      OPTIONS(OPTIONS_FILTER, OPTION_LATEST),

@@ -8,6 +8,7 @@
 #include "cli/commands/runs/wait.h"
 #include "cli/session.h"
 #include "schemas/codec/rfc3339.h"
+#include "schemas/codec/timestamp.h"
 #include "schemas/messages/message.h"
 
 #include <stdlib.h>
@@ -39,28 +40,30 @@ static bool put_input(const struct invocation *inv, struct arena *arena, struct 
     return true;
 }
 
-// A time has a colon, and is left to the validation of the record.
+// A value is a delay only if it has a unit. One with a colon is left to the record's validation.
 static bool put_time(const struct invocation *inv, struct json_builder *b, struct json_node *o,
                      const char *option, const char *member)
 {
     const char *given = invocation_value(inv, option);
+    if (given == NULL)
+        return true;
     char text[RFC3339_SIZE];
-    int64_t ms;
-    if (given != NULL && strchr(given, ':') == NULL) {
+    int64_t us, ms;
+    if (strchr(given, ':') == NULL && given[0] != '\0' &&
+        timestamp_parse(span_of(given), &us) != NULL) {
         const char *delay = given + (given[0] == '+');
-        if (delay[strspn(delay, "0123456789")] == '\0' || !config_parse_duration(delay, &ms) ||
+        if (delay[strspn(delay, "0123456789. ")] == '\0' || !config_parse_duration(delay, &ms) ||
             ms < 0 || ms > MAX_DELAY_DAYS * INT64_C(86400000)) {
             say_usage(inv,
-                      "--%s must be a time such as 2030-01-31T08:00:00Z, or a delay of up to %dd "
-                      "such as 15m, not \"%s\"",
+                      "--%s must be a time such as 2030-01-31T08:00:00Z or 1896076800, or a delay "
+                      "of up to %dd such as 15m, not \"%s\"",
                       option, MAX_DELAY_DAYS, given);
             return false;
         }
         rfc3339_format(clock_wall_us() + ms * CLOCK_MS, text);
         given = text;
     }
-    if (given != NULL)
-        json_put_text(b, o, member, span_of(given));
+    json_put_text(b, o, member, span_of(given));
     return true;
 }
 

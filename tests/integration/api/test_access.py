@@ -238,6 +238,10 @@ def test_submit_takes_labels_and_a_delay_and_misses_the_handler(console):
     [run] = wait_until(lambda: console.lines("list", "--task", "later"), 60, "the run")
     assert (run["labels"], run["status"]) == ({"a": "b=c", "d": ""}, "pending")
     assert "all of the handler's code" in console.cli("retry", "later", "--dry-run").stdout
+    for n, form in enumerate(("4102444800", "4102444800000", "4102444800.0", "21000101T000000Z")):
+        console.cli("submit", "--task", f"at-{n}", "--handler", "job", "--not-before", form, "--deadline", "4102531200")
+        wait_until(lambda n=n: console.lines("list", "--task", f"at-{n}"), 60, "the run")
+        assert "2100-01-01" in console.cli("show", f"at-{n}", "--json").stdout
     for option, value in ("--label", "a"), ("--not-before", "15"), ("--not-before", "3651d"), ("--deadline", "soon"):
         assert f"{option} must be" in console.cli(*words, option, value, code=2).stderr
     done = console.cli("submit", "--task", "nameless", "--input", '{"order": 7}', "--wait", code=1)
