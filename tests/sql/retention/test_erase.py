@@ -38,9 +38,11 @@ def test_payloads_in_use_are_not_erased(db):
     finish(db, run, detached=[claimed.operation_id])
     assert erase(db) == "unsettled_operations"
     answered(db, claimed)
+    db.sql("UPDATE @schema@.outbox_events SET at = at - interval '1 hour'")
+    began = db.one("SELECT clock_timestamp()")
     assert erase(db) == "busy"
-    waited = "SELECT max(at) <= clock_timestamp() - interval '1 second' FROM @schema@.outbox_events"
-    assert db.one(waited), "the relay gets time to delete a result that the caller has just read"
+    waited = db.one("SELECT clock_timestamp()") - began
+    assert waited.total_seconds() >= 1, "the relay gets time to delete a result that was just read, however old it is"
     assert "$erased" not in str(dump(db))
     publish(db)
     assert erase(db) == "ok"

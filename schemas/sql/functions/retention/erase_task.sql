@@ -86,8 +86,7 @@ BEGIN
     -- The caller may have just read the result, whose row the relay deletes a moment later.
     FOR attempt IN 1 .. 50 LOOP
         EXIT WHEN NOT EXISTS (SELECT FROM @schema@.outbox_events v
-                              WHERE v.tenant_id = v_tenant AND v.task_id = ANY (v_tasks)
-                                AND v.at > clock_timestamp() - interval '1 second');
+                              WHERE v.tenant_id = v_tenant AND v.task_id = ANY (v_tasks));
         PERFORM pg_sleep(0.02);
     END LOOP;
     -- Tasks are looked up one by one: with stale statistics, "task_id = ANY" reads all of the tenant's index entries.
