@@ -92,6 +92,45 @@ def test_a_firing_fails_and_stays_retryable(db):
     assert db.retry(task=run.task_id)[0].outcome == "created"
 
 
+def backfill_three(db):
+    """Returns the run of the first time, which holds the schedule's queue."""
+    query = {"tenant": "default", "name": "s"}
+    since = db.one("SELECT (now() - interval '3 days')::text")
+    for firing in call(db, "admin_backfill_schedule", **query, since=since)["firings"]:
+        assert call(db, "admin_backfill_schedule", **query, **firing, input="{}")["created"]
+    [run] = claim(db)
+    return run
+
+
+@pytest.mark.parametrize("waiting", [False, True])
+def test_a_failing_backfill_gives_way_to_the_regular_firing(db, waiting):
+    declare(db)
+    define(db, cron="@every 1d", overlap="skip")
+    first = backfill_three(db)
+    if waiting:
+        assert fire(db, 2001) == [], "a healthy backfill keeps its turn"
+    err(db, first)
+    assert blocker(db) is None
+    [regular] = fire(db, 2002)
+    assert (":2001" if waiting else ":2002") in regular.task_id
+    assert events(db, first.task_id) == ["started", "failed"]
+    commit(db, regular, finish="succeeded")
+    [second] = claim(db)
+    assert second.task_id > first.task_id
+    assert db.retry(task=first.task_id)[0].outcome == "created"
+
+
+@pytest.mark.parametrize("why", ["0.6", "effect"])
+def test_a_backfill_stays_where_a_regular_firing_would(db, why):
+    declare(db, defaults=why if why == "0.6" else "0.7")
+    define(db, cron="@every 1d", overlap="skip")
+    run = backfill_three(db)
+    if why == "effect":
+        effect(db, run, "mail")
+    err(db, run)
+    assert fire(db, 2002) == [] and blocker(db)["task_id"] == run.task_id
+
+
 @pytest.mark.parametrize("why", ["0.6", "all", "queue", "effect", "slow"])
 def test_a_schedule_names_the_run_that_blocks_it(db, why):
     declare(db, defaults=why if why == "0.6" else "0.7")

@@ -47,7 +47,11 @@ def test_so_does_one_that_the_handler_has_sent(db):
 @pytest.mark.parametrize("path", ["short", "general"])
 @pytest.mark.parametrize(
     ("before", "after", "outcome"),
-    [({"page": 1}, {"page": 2}, "created"), ({"page": 2}, {"page": 2}, "not_allowed"), ({"page": 2}, None, "not_allowed")],
+    [
+        ({"page": 1}, {"page": 2}, "created"),
+        ({"page": 2}, {"page": 2}, "not_allowed"),
+        ({"page": 2}, None, "not_allowed"),
+    ],
 )
 def test_a_planned_reversal_counts_until_the_checkpoint_changes(db, path, before, after, outcome):
     run = start(db)

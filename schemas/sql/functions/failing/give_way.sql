@@ -81,19 +81,42 @@ BEGIN
     RETURN NULL;
 END $$;
 
--- replace_firing: lets the last run of a locked schedule with overlap = skip give way. Returns as give_way().
-CREATE OR REPLACE FUNCTION @schema@.replace_firing(s @schema@.schedules) RETURNS timestamptz
+-- firings_give_way: whether a failing firing of the schedule gives way to the next.
+CREATE OR REPLACE FUNCTION @schema@.firings_give_way(s @schema@.schedules) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN s.overlap = 'skip' AND s.missed <> 'all' AND @schema@.is_replaceable(s.handler);
+END $$;
+
+-- end_failing_firing: lets p_run_id, a firing of a locked schedule, give way. Returns as give_way().
+CREATE OR REPLACE FUNCTION @schema@.end_failing_firing(s @schema@.schedules, p_run_id uuid) RETURNS timestamptz
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
-    v_run   uuid;
     v_since timestamptz;
 BEGIN
-    IF s.overlap = 'skip' AND s.missed <> 'all' AND @schema@.is_replaceable(s.handler) THEN
-        v_run := @schema@.last_of_chain(s.last_run_id);
-        v_since := @schema@.give_way(v_run, NULL);
-        PERFORM @schema@.queue_failure_hooks(ARRAY[v_run]) WHERE v_since IS NOT NULL;
+    IF @schema@.firings_give_way(s) THEN
+        v_since := @schema@.give_way(p_run_id, NULL);
+        PERFORM @schema@.queue_failure_hooks(ARRAY[p_run_id]) WHERE v_since IS NOT NULL;
     END IF;
     RETURN v_since;
+END $$;
+
+-- replace_firing: lets the last run of a locked schedule give way. Returns as give_way().
+CREATE OR REPLACE FUNCTION @schema@.replace_firing(s @schema@.schedules) RETURNS timestamptz
+LANGUAGE plpgsql VOLATILE AS $$
+BEGIN
+    RETURN CASE WHEN s.overlap = 'skip' THEN @schema@.end_failing_firing(s, @schema@.last_of_chain(s.last_run_id)) END;
+END $$;
+
+-- replace_backfilled: lets the backfilled time that holds a locked schedule's queue give way. Returns whether it did.
+CREATE OR REPLACE FUNCTION @schema@.replace_backfilled(s @schema@.schedules) RETURNS boolean
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_holder uuid := (SELECT k.run_id FROM @schema@.keyed_runs k
+                      WHERE k.tenant_id = s.tenant_id AND k.key = 'schedule:' || s.name AND k.state = 'admitted'
+                      LIMIT 1);
+BEGIN
+    RETURN v_holder IS NOT NULL AND @schema@.end_failing_firing(s, v_holder) IS NOT NULL;
 END $$;
 
 -- failing_below: names a call or descendant of an open run that keeps failing; NULL if there is none.
@@ -148,7 +171,7 @@ BEGIN
     ELSIF @schema@.failing_state(r.run_id) IS NULL THEN
         v_why := CASE WHEN v_skipped THEN coalesce(@schema@.open_work(r.run_id), 'it has not ended')
                       WHEN v_queued THEN @schema@.failing_below(r.run_id) END;
-    ELSIF s.overlap = 'skip' AND s.missed <> 'all' AND @schema@.is_replaceable(s.handler) AND r.run_id = v_last THEN
+    ELSIF @schema@.firings_give_way(s) THEN
         v_why := coalesce('it waits after an error, and '
                           || coalesce(@schema@.open_work(r.run_id), @schema@.left_behind(r)),
                           CASE WHEN v_skipped

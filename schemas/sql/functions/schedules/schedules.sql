@@ -56,6 +56,7 @@ DECLARE
     v_due  timestamptz;
     v_expires timestamptz;
     v_failing_since timestamptz;
+    v_goes_first boolean;
 BEGIN
     FOR s IN SELECT * FROM @schema@.schedules x WHERE x.firing_id = ANY (p_ids) FOR UPDATE SKIP LOCKED LOOP
         n := array_position(p_ids, s.firing_id);
@@ -71,6 +72,7 @@ BEGIN
             s.missed_firings := s.missed_firings + @schema@.cron_count(s.cron, s.time_zone, s.next_at, v_at);
         END IF;
         v_failing_since := CASE WHEN NOT v_late THEN @schema@.replace_firing(s) END;
+        v_goes_first := CASE WHEN NOT v_late THEN @schema@.replace_backfilled(s) END;
         v_overlaps := s.overlap = 'skip' AND NOT v_late AND @schema@.firing_is_active(s.last_run_id);
         INSERT INTO @schema@.agent_tasks (tenant_id, task_id, active_run_id)
         SELECT s.tenant_id, v_task, p_run_ids[n]
@@ -87,6 +89,10 @@ BEGIN
             s.last_at := v_at;
             s.last_run_id := p_run_ids[n];
             o_runs := o_runs || p_run_ids[n];
+        END IF;
+        IF v_goes_first THEN -- or each further backfilled time that fails would cost a period
+            UPDATE @schema@.keyed_runs k SET position = -abs(k.position)
+            WHERE k.run_id = s.last_run_id AND k.state = 'waiting';
         END IF;
         UPDATE @schema@.schedules x
         SET next_at = v_next, firing_id = DEFAULT, error = NULL, last_at = s.last_at,
