@@ -7,7 +7,8 @@
 -- this database, which is therefore a restored one, or a lost branch: what it calls not sent may have been sent, until the
 -- gate is opened (history_in_doubt).
 --
--- Outcomes: ok. Errors: 22023 without who or why. Locks: gate (exclusive). Tables: control, gate_log, tool_operations.
+-- Outcomes: ok. Errors: 22023 without who or why, or for sequence_problem().
+-- Locks: gate (exclusive). Tables: control, gate_log, tool_operations.
 CREATE OR REPLACE FUNCTION @iface@.gate_close(p_by text, p_reason text, p_set_back boolean DEFAULT false)
 RETURNS TABLE (outcome text, sendable_until timestamptz)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -20,6 +21,9 @@ BEGIN
     PERFORM @schema@.read_committed('gate_close');
     PERFORM @schema@.check_people('gate_close', ARRAY[p_by], ARRAY[p_reason]);
     PERFORM pg_advisory_xact_lock(@schema@.gate_key());
+    IF @schema@.sequence_problem() IS NOT NULL THEN -- the gate of such a copy is closed, and its log cannot be written
+        RAISE EXCEPTION '%', @schema@.sequence_problem() USING ERRCODE = '22023';
+    END IF;
     UPDATE @schema@.control c
        SET gate_closed = true, gate_reason = p_reason, gate_changed_by = p_by, gate_changed_at = clock_timestamp()
      WHERE NOT c.gate_closed;

@@ -16,7 +16,8 @@
 -- time), unless p_pods_ended states that no pod of that history runs any more. p_restored closes the gate for that time.
 --
 -- Outcomes: ok (also when it was open; reason relay_unchecked: as soon as the relay has compared its shards), not_primary,
---           not_allowed (reason: strict mode, and this server is not synchronous; or claims of a lost history may send).
+--           not_allowed (reason: strict mode, and this server is not synchronous; claims of a lost history may send;
+--           or sequence_problem()).
 -- Errors: 22023 without who or why.
 -- Locks: gate (exclusive), leases, runs, operations (each in key order).
 -- Tables: control, gate_log, worker_leases, agent_runs, tool_operations, operation_evidence, outbox_events.
@@ -48,6 +49,11 @@ BEGIN
         RETURN;
     END IF;
     PERFORM pg_advisory_xact_lock(@schema@.gate_key());
+    v_reason := @schema@.sequence_problem();
+    IF v_reason IS NOT NULL THEN
+        RETURN QUERY SELECT 'not_allowed', v_reason, 0, 0;
+        RETURN;
+    END IF;
     IF p_restored THEN
         UPDATE @schema@.control
            SET gate_closed = true, set_back = true, gate_reason = CASE WHEN gate_closed THEN gate_reason ELSE p_reason END,
