@@ -169,6 +169,16 @@ def test_the_values_of_a_release_can_be_reused(version, objects, tmp_path):
     assert "worker-billing" in pod_templates(render(MINIMAL | with_worker(), chart))
 
 
+@pytest.mark.parametrize("version", list(COMMITS)[-2:])
+def test_a_reverted_chart_can_check_instead_of_migrating(version, tmp_path):
+    objects = render(MINIMAL | {"migration": {"args": ["--check"]}}, released_chart(version, tmp_path))
+    job = objects["Job", "shop-holdfast-migration"]
+    assert "rollback" not in job["metadata"]["annotations"]["helm.sh/hook"]
+    pod = job["spec"]["template"]["spec"]
+    commands = [container["args"] for container in pod["initContainers"] + pod["containers"]]
+    assert commands == [["migrate", "--check"], ["topics", "apply"]]  # tests/upgrade runs them on a newer schema
+
+
 @pytest.mark.parametrize("layout", [{}, {"application": {"image": "app"}}, with_worker()], ids=lambda it: "".join(it))
 def test_the_printed_commands_name_what_was_installed(layout, tmp_path):
     chart = shutil.copytree(CHART, tmp_path / "chart")  # helm template leaves out the notes

@@ -274,6 +274,8 @@ class Rollout:
 
     def run_together(self):
         self.start("new", self.new)
+        self.cli(self.old, "migrate", "--check", dsn=self.world.dsn)  # the job of a chart that goes back
+        self.cli(self.old, "topics", "apply")
         self.start("restarted", self.old)  # an old pod must also be able to start on the new schema
         for n, handler in enumerate(("on_old", "on_new", "on_restarted", "agent") * 3):
             self.submit(f"mixed-{n}", handler)
