@@ -1,4 +1,4 @@
-"""Saved progress, wide rollbacks, pools and unpublished events of release 0.7.0 survive an upgrade."""
+"""Saved progress, wide rollbacks, pools and unpublished events of release 0.7.0 and later survive an upgrade."""
 
 import json
 import shutil
@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 from release import released_binary, released_clients
-from rollout import NEW, PATIENCE, Rollout, installation
+from rollout import NEW, PATIENCE, Rollout, installation, releases_since
 from stack import ROOT, free_port
 from world import always
 
@@ -20,8 +20,8 @@ POOLS = {"shop": "!*_export", "exports": "*_export"}
 
 
 class Rollout070(Rollout):
-    def __init__(self, world):
-        super().__init__(world, released_binary("0.7.0"), NEW)
+    def __init__(self, world, version):
+        super().__init__(world, released_binary(version), NEW)
         self.effects, self.address, self.workers = self.folder / "effects", f"tcp://127.0.0.1:{free_port()}", []
         self.effects.touch()
         del world.sections["handler.agent"], world.sections["handler.decimals"]
@@ -77,9 +77,10 @@ class Rollout070(Rollout):
 
 
 @pytest.mark.timeout(900)
-def test_open_jobs_and_rollbacks_finish_once(services, typescript, tmp_path):
-    with installation(services, "jobs", tmp_path, released_binary("0.7.0")) as world:
-        site, release = Rollout070(world), released_clients("0.7.0")
+@pytest.mark.parametrize("version", releases_since("0.7.0", by_default=("0.7.0", "0.8.0")))
+def test_open_jobs_and_rollbacks_finish_once(services, typescript, tmp_path, version):
+    with installation(services, f"jobs {version}", tmp_path, released_binary(version)) as world:
+        site, release = Rollout070(world, version), released_clients(version)
         site.allow(0)
         site.start("first", site.old)  # only a pod with a relay can open the gate
         site.submit("opening", "on_first")
@@ -93,7 +94,8 @@ def test_open_jobs_and_rollbacks_finish_once(services, typescript, tmp_path):
         for task in tasks:
             site.sql("SELECT holdfast_v1.enqueue(%s, %s::jsonb, %s)", task, json.dumps({"n": WIDTH}), task)
         site.advance(1)
-        assert site.sql("SELECT count(*) FROM holdfast.rollbacks WHERE plan IS NOT NULL") == [(len(LANGUAGES),)]
+        plans = "rollbacks WHERE plan IS NOT NULL" if version == "0.7.0" else "rollback_plans WHERE stage = 'undo'"
+        assert site.sql(f"SELECT count(*) FROM holdfast.{plans}") == [(len(LANGUAGES),)]
         owners = site.owners(site.old)
         assert owners["py_export"] == "py-exports" and owners["ts_campaign"] == "ts-shop"
         unpublished = [event for (event,) in site.sql("SELECT event_id::text FROM holdfast.outbox_events")]
