@@ -1,7 +1,8 @@
--- Keeps new work behind the undos, cancellation hook and code of an ended run, which could otherwise remove it. Internal.
+-- Keeps new work behind the undos, cancellation hook and code of an ended run, which could otherwise remove it.
+-- Internal.
 
--- may_send_undos: whether an ended run or a child that ends with it is sending undos. A child that is still to be cancelled counts,
--- because it can register one until then.
+-- may_send_undos: returns whether an ended run, or a child that ends with it, is sending undos. A child that is still
+-- to be cancelled counts, because it can register one until then.
 CREATE OR REPLACE FUNCTION @schema@.may_send_undos(p_run_id uuid) RETURNS boolean
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
@@ -11,80 +12,95 @@ BEGIN
         RETURN true;
     END IF;
     RETURN EXISTS (
-        SELECT FROM @schema@.unstopped_runs(p_run_id, '{dispatching}') n
-        WHERE (n.run_id <> p_run_id
-               AND (SELECT r.status IN ('pending', 'running') FROM @schema@.agent_runs r WHERE r.run_id = n.run_id))
-           OR @schema@.sending_undos(n.run_id));
+        SELECT FROM @schema@.unstopped_runs(p_run_id, '{dispatching}') unstopped
+        WHERE (unstopped.run_id <> p_run_id
+               AND (SELECT run.status IN ('pending', 'running') FROM @schema@.agent_runs run
+                    WHERE run.run_id = unstopped.run_id))
+           OR @schema@.sending_undos(unstopped.run_id));
 END $$;
 
--- unfinished_hook: the task ID of a hook that has yet to clean up after the cancellation of this run or a descendant, or NULL.
--- A hook without a task is still to be started, because it is never purged before its run.
+-- unfinished_hook: returns the task ID of a hook that has yet to clean up after the cancellation of this run or of a
+-- descendant, or NULL. A hook without a task is still to be started, because it is never purged before its run.
 CREATE OR REPLACE FUNCTION @schema@.unfinished_hook(p_run_id uuid) RETURNS text
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
-    RETURN (SELECT @schema@.hook_task_id(n.run_id)
-            FROM @schema@.unstopped_runs(p_run_id, '{dispatching,unknown,failed_final,cancelled}', true) n
-            CROSS JOIN LATERAL (SELECT x.tenant_id, x.has_hook, x.status FROM @schema@.agent_runs x WHERE x.run_id = n.run_id OFFSET 0) r
-            WHERE r.has_hook AND r.status = 'cancelled'
-              AND (SELECT h.status IN ('pending', 'running') OR (h.status <> 'succeeded' AND @schema@.is_stopping(h.run_id))
-                   FROM @schema@.agent_runs h
-                   WHERE h.run_id = (SELECT k.active_run_id FROM @schema@.agent_tasks k
-                                     WHERE k.tenant_id = r.tenant_id AND k.task_id = @schema@.hook_task_id(n.run_id))) IS NOT FALSE
-            LIMIT 1);
+    RETURN (
+        SELECT @schema@.hook_task_id(unstopped.run_id)
+        FROM @schema@.unstopped_runs(p_run_id, '{dispatching,unknown,failed_final,cancelled}', true) unstopped
+        CROSS JOIN LATERAL (SELECT run.tenant_id, run.has_hook, run.status FROM @schema@.agent_runs run
+                            WHERE run.run_id = unstopped.run_id OFFSET 0) ended
+        WHERE ended.has_hook AND ended.status = 'cancelled'
+          AND (SELECT hook.status IN ('pending', 'running')
+                      OR (hook.status <> 'succeeded' AND @schema@.is_stopping(hook.run_id))
+               FROM @schema@.agent_runs hook
+               WHERE hook.run_id = (SELECT task.active_run_id FROM @schema@.agent_tasks task
+                                    WHERE task.tenant_id = ended.tenant_id
+                                      AND task.task_id = @schema@.hook_task_id(unstopped.run_id))) IS NOT FALSE
+        LIMIT 1);
 END $$;
 
--- blocking_run: the ended run p_run_id if its successor must wait for its undos, its hook or, with p_code, its cancelled code.
--- A run that never started passes its own wait on. NULL if there is nothing to wait for.
+-- blocking_run: returns the run that a successor of the ended run p_run_id must wait for, or NULL. That is p_run_id
+-- itself while its undos or its hook are unfinished or, with p_code, while its cancelled code may be executing. A run
+-- that never started passes its own wait on.
 CREATE OR REPLACE FUNCTION @schema@.blocking_run(p_run_id uuid, p_code boolean) RETURNS uuid
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
-    r record;
+    v_run record;
 BEGIN
     WHILE p_run_id IS NOT NULL LOOP
-        SELECT x.status, x.commit_epoch, x.after_undos_of INTO r FROM @schema@.agent_runs x WHERE x.run_id = p_run_id;
+        SELECT run.status, run.commit_epoch, run.after_undos_of INTO v_run
+        FROM @schema@.agent_runs run WHERE run.run_id = p_run_id;
         IF @schema@.may_send_undos(p_run_id)
-           OR (r.status IN ('failed', 'cancelled') AND @schema@.unfinished_hook(p_run_id) IS NOT NULL)
-           OR (p_code IS TRUE AND r.status = 'cancelled' AND (@schema@.is_stopping(p_run_id) OR @schema@.follows_executing_run(p_run_id))) THEN
+           OR (v_run.status IN ('failed', 'cancelled') AND @schema@.unfinished_hook(p_run_id) IS NOT NULL)
+           OR (p_code IS TRUE AND v_run.status = 'cancelled'
+               AND (@schema@.is_stopping(p_run_id) OR @schema@.follows_executing_run(p_run_id))) THEN
             RETURN p_run_id;
         END IF;
-        p_run_id := CASE WHEN r.commit_epoch IS NULL THEN r.after_undos_of END;
+        p_run_id := CASE WHEN v_run.commit_epoch IS NULL THEN v_run.after_undos_of END;
     END LOOP;
     RETURN NULL;
 END $$;
 
--- note_pending_undos: sets after_undos_of and after_code for these new runs, whose locked tasks still name their previous runs.
-CREATE OR REPLACE FUNCTION @schema@.note_pending_undos(p_items integer[], p_run_ids uuid[], p_tenants text[], p_tasks text[],
-    p_join boolean[]) RETURNS void
+-- note_pending_undos: records for each of these new runs the earlier run that it must wait for, in after_undos_of and
+-- after_code. Their tasks are locked, and still name the previous runs.
+CREATE OR REPLACE FUNCTION @schema@.note_pending_undos(p_items integer[], p_run_ids uuid[], p_tenants text[],
+    p_tasks text[], p_join boolean[]) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
-    w         record;
+    v_new     record;
     v_earlier uuid;
 BEGIN
-    FOR w IN SELECT p_run_ids[n] AS run_id, k.active_run_id AS previous,
-                    p_join[n] OR (SELECT (r.after_code AND r.commit_epoch IS NULL) OR @schema@.handler_has(r.handler, @with_wait_for_cancelled@)
-                                  FROM @schema@.agent_runs r WHERE r.run_id = k.active_run_id) AS code
-             FROM unnest(p_items) n
-             CROSS JOIN LATERAL (SELECT x.active_run_id FROM @schema@.agent_tasks x
-                                 WHERE x.tenant_id = p_tenants[n] AND x.task_id = p_tasks[n] OFFSET 0) k
-             WHERE k.active_run_id <> p_run_ids[n]
+    FOR v_new IN
+        SELECT p_run_ids[n] AS run_id, known.active_run_id AS previous,
+               p_join[n] OR (SELECT (run.after_code AND run.commit_epoch IS NULL)
+                                    OR @schema@.handler_has(run.handler, @with_wait_for_cancelled@)
+                             FROM @schema@.agent_runs run WHERE run.run_id = known.active_run_id) AS code
+        FROM unnest(p_items) n
+        CROSS JOIN LATERAL (SELECT task.active_run_id FROM @schema@.agent_tasks task
+                            WHERE task.tenant_id = p_tenants[n] AND task.task_id = p_tasks[n] OFFSET 0) known
+        WHERE known.active_run_id <> p_run_ids[n]
     LOOP
-        v_earlier := @schema@.blocking_run(w.previous, w.code);
+        v_earlier := @schema@.blocking_run(v_new.previous, v_new.code);
         CONTINUE WHEN v_earlier IS NULL;
-        UPDATE @schema@.agent_runs r SET after_undos_of = v_earlier, after_code = w.code WHERE r.run_id = w.run_id;
+        UPDATE @schema@.agent_runs run SET after_undos_of = v_earlier, after_code = v_new.code
+        WHERE run.run_id = v_new.run_id;
     END LOOP;
 END $$;
 
--- awaited_run: the earlier run that keeps this run from starting, or NULL.
+-- awaited_run: returns the earlier run that keeps this run from starting, or NULL.
 CREATE OR REPLACE FUNCTION @schema@.awaited_run(p_run_id uuid) RETURNS uuid
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
-    RETURN (SELECT @schema@.blocking_run(r.after_undos_of, r.after_code) FROM @schema@.agent_runs r WHERE r.run_id = p_run_id);
+    RETURN (SELECT @schema@.blocking_run(run.after_undos_of, run.after_code)
+            FROM @schema@.agent_runs run WHERE run.run_id = p_run_id);
 END $$;
 
--- next_undo_check: when to look at the undos of an ended run again. An outage can stall many rollbacks, so the interval grows.
+-- next_undo_check: returns when to look at the undos of an ended run again. An outage can stall many rollbacks, so the
+-- interval grows.
 CREATE OR REPLACE FUNCTION @schema@.next_undo_check(p_run_id uuid) RETURNS timestamptz
 LANGUAGE plpgsql VOLATILE STRICT AS $$
 BEGIN
-    RETURN (SELECT clock_timestamp() + least(interval '50 milliseconds' + (clock_timestamp() - r.updated_at) / 8, interval '5 seconds')
-            FROM @schema@.agent_runs r WHERE r.run_id = p_run_id);
+    RETURN (SELECT clock_timestamp() + least(interval '50 milliseconds' + (clock_timestamp() - run.updated_at) / 8,
+                                             interval '5 seconds')
+            FROM @schema@.agent_runs run WHERE run.run_id = p_run_id);
 END $$;

@@ -1,161 +1,178 @@
 -- Answers questions about a wide rollback from its plan, without reading the family. Internal.
 
--- ordered_plan: the plan of a run's rollback, if it is current and has all effects; otherwise a row of NULLs.
+-- ordered_plan: returns the plan of a run's rollback if it is current and has all effects, or else a row of NULLs.
 CREATE OR REPLACE FUNCTION @schema@.ordered_plan(p_run_id uuid) RETURNS @schema@.rollback_plans
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
-    RETURN (SELECT p FROM @schema@.rollback_plans p
-            WHERE p.run_id = p_run_id AND p.stage IN ('wait', 'undo', 'close')
-              AND (SELECT CASE WHEN b.ended_at IS NULL THEN p.basis = @schema@.rollback_basis(p_run_id)
-                               ELSE p.ended_at = b.ended_at END FROM @schema@.rollbacks b WHERE b.run_id = p_run_id));
+    RETURN (SELECT plan_row FROM @schema@.rollback_plans plan_row
+            WHERE plan_row.run_id = p_run_id AND plan_row.stage IN ('wait', 'undo', 'close')
+              AND (SELECT CASE WHEN rollback_row.ended_at IS NULL
+                               THEN plan_row.basis = @schema@.rollback_basis(p_run_id)
+                               ELSE plan_row.ended_at = rollback_row.ended_at END
+                   FROM @schema@.rollbacks rollback_row WHERE rollback_row.run_id = p_run_id));
 END $$;
 
--- large_plan: the ordered_plan(), if the family is too large to be read whole for an operator.
+-- large_plan: returns the run's ordered_plan() if its family is too large to be read whole for an operator, or else
+-- NULL.
 CREATE OR REPLACE FUNCTION @schema@.large_plan(p_run_id uuid) RETURNS @schema@.rollback_plans
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
-    p @schema@.rollback_plans := @schema@.ordered_plan(p_run_id);
+    v_plan @schema@.rollback_plans := @schema@.ordered_plan(p_run_id);
 BEGIN
-    RETURN CASE WHEN p.operations > 1000 THEN p END;
+    RETURN CASE WHEN v_plan.operations > 1000 THEN v_plan END;
 END $$;
 
--- plan_is_whole: whether the family has nothing that the plan has not read.
+-- plan_is_whole: returns whether the plan p has read everything that the family has.
 CREATE OR REPLACE FUNCTION @schema@.plan_is_whole(p @schema@.rollback_plans) RETURNS boolean
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
-    RETURN NOT p.partial AND p.revision = (SELECT r.revision FROM @schema@.agent_runs r WHERE r.run_id = p.run_id);
+    RETURN NOT p.partial AND p.revision = (SELECT run.revision FROM @schema@.agent_runs run
+                                           WHERE run.run_id = p.run_id);
 END $$;
 
--- has_planned_cleanups: whether planned_cleanups has every call and step of the family of a run that is rolling back,
--- except its late_operations() and the run's own later steps. p_tool, unless NULL, is the compensating tool in
--- question. The plan does not know one that only a late undo names.
+-- has_planned_cleanups: returns whether the guards of a run's rollback can search planned_cleanups instead of the
+-- family. That table then lacks only the late_operations() and the run's own later steps.
+-- p_tool, unless NULL, is the compensating tool in question. The plan does not know one that only a late undo names.
 CREATE OR REPLACE FUNCTION @schema@.has_planned_cleanups(p_run_id uuid, p_tool text) RETURNS boolean
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
-    p @schema@.rollback_plans := @schema@.ordered_plan(p_run_id);
+    v_plan @schema@.rollback_plans := @schema@.ordered_plan(p_run_id);
 BEGIN
-    RETURN (p.ended_at IS NULL AND (@schema@.plan_is_whole(p)
-                                    OR (p.stage <> 'wait' AND (p_tool IS NULL OR p_tool = ANY (p.tools))))) IS TRUE;
+    RETURN (v_plan.ended_at IS NULL
+            AND (@schema@.plan_is_whole(v_plan)
+                 OR (v_plan.stage <> 'wait' AND (p_tool IS NULL OR p_tool = ANY (v_plan.tools))))) IS TRUE;
 END $$;
 
--- late_operations: the operations that a run has made since it requested its wide rollback. The plan lacks them.
--- No index has them, so this reads the run's own operations, but only if it has gone on.
+-- late_operations: returns the operations that a run has made since it requested its wide rollback. The plan lacks
+-- them. No index has them either, so this reads the run's own operations, but only if it has gone on.
 CREATE OR REPLACE FUNCTION @schema@.late_operations(p_run_id uuid) RETURNS SETOF @schema@.tool_operations
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
-    p       @schema@.rollback_plans := (SELECT x FROM @schema@.rollback_plans x WHERE x.run_id = p_run_id);
+    v_plan  @schema@.rollback_plans := (SELECT plan_row FROM @schema@.rollback_plans plan_row
+                                        WHERE plan_row.run_id = p_run_id);
     v_limit timestamptz;
 BEGIN
-    IF NOT @schema@.plan_is_whole(p) THEN
-        v_limit := @schema@.rollback_limit(p.root);
-        RETURN QUERY SELECT * FROM @schema@.tool_operations o
-                     WHERE o.run_id = p_run_id AND o.created_at > v_limit AND o.compensates IS NULL;
+    IF NOT @schema@.plan_is_whole(v_plan) THEN
+        v_limit := @schema@.rollback_limit(v_plan.root);
+        RETURN QUERY SELECT * FROM @schema@.tool_operations op
+                     WHERE op.run_id = p_run_id AND op.created_at > v_limit AND op.compensates IS NULL;
     END IF;
 END $$;
 
--- unplanned_chains: the chains of a rollback's family that the guards do not find in planned_cleanups.
+-- unplanned_chains: returns the chains of a rollback's family that the guards must search themselves, because
+-- planned_cleanups does not cover them. Without a plan, that is the whole family.
 CREATE OR REPLACE FUNCTION @schema@.unplanned_chains(p_run_id uuid, p_tool text) RETURNS uuid[]
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
     IF NOT @schema@.has_planned_cleanups(p_run_id, p_tool) THEN
         RETURN @schema@.chain_family(p_run_id);
     END IF;
-    RETURN ARRAY(SELECT DISTINCT unnest(@schema@.chain_family(l.child))
-                 FROM @schema@.late_operations(p_run_id) o, @schema@.child_link(o.operation_id) AS l(child)
-                 WHERE o.tool_name = 'holdfast.task');
+    RETURN ARRAY(SELECT DISTINCT unnest(@schema@.chain_family(link.child))
+                 FROM @schema@.late_operations(p_run_id) op, @schema@.child_link(op.operation_id) AS link(child)
+                 WHERE op.tool_name = 'holdfast.task');
 END $$;
 
--- unplanned_operations: the same for operations.
+-- unplanned_operations: returns the operations of a rollback's family that the guards must search themselves.
 CREATE OR REPLACE FUNCTION @schema@.unplanned_operations(p_run_id uuid, p_tool text)
 RETURNS SETOF @schema@.tool_operations
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
-    RETURN QUERY SELECT o.* FROM unnest(@schema@.unplanned_chains(p_run_id, p_tool)) AS c(id),
-                                 @schema@.operations_of_chain(c.id) o;
+    RETURN QUERY SELECT op.* FROM unnest(@schema@.unplanned_chains(p_run_id, p_tool)) AS unplanned(id),
+                                  @schema@.operations_of_chain(unplanned.id) op;
     IF @schema@.has_planned_cleanups(p_run_id, p_tool) THEN
         RETURN QUERY SELECT * FROM @schema@.late_operations(p_run_id);
     END IF;
 END $$;
 
--- request_kind: the kind in planned_cleanups of the calls that may have this digest.
+-- request_kind: returns the kind under which planned_cleanups lists the calls that may have this digest.
 CREATE OR REPLACE FUNCTION @schema@.request_kind(p_digest text) RETURNS text
 LANGUAGE sql IMMUTABLE
 RETURN 'request ' || hashtext(p_digest)::text;
 
--- later_cleanups: the subjects in planned_cleanups after a time, oldest first.
+-- later_cleanups: returns the operations or runs that planned_cleanups lists for a tool and kind after a time, oldest
+-- first.
 CREATE OR REPLACE FUNCTION @schema@.later_cleanups(p_run_id uuid, p_tool text, p_kind text, p_after timestamptz)
 RETURNS SETOF text
 LANGUAGE sql STABLE AS $$
-    SELECT c.subject FROM @schema@.planned_cleanups c
-    WHERE c.run_id = p_run_id AND c.tool = p_tool AND c.kind = p_kind AND c.at > p_after ORDER BY c.at, c.subject
+    SELECT cleanup.subject FROM @schema@.planned_cleanups cleanup
+    WHERE cleanup.run_id = p_run_id AND cleanup.tool = p_tool AND cleanup.kind = p_kind AND cleanup.at > p_after
+    ORDER BY cleanup.at, cleanup.subject
 $$;
 
--- planned_summary: as rollback_summary(). It reads again only the listed calls and those that an operator decided.
+-- planned_summary: returns what rollback_summary() would, from the plan p. It counts the stored states, and corrects
+-- the counts by the only calls that it reads again: the listed ones, and those that an operator decided.
 CREATE OR REPLACE FUNCTION @schema@.planned_summary(p @schema@.rollback_plans) RETURNS jsonb
 LANGUAGE plpgsql VOLATILE @plan_batch@ SET enable_bitmapscan = on AS $$
 DECLARE
     v_listed bytea[];
 BEGIN
-    v_listed := ARRAY(SELECT e.key FROM @schema@.planned_effects e
-                      WHERE e.run_id = p.run_id AND e.began_at IS NOT NULL AND e.state <> 'omitted'
-                      ORDER BY e.began_at DESC, e.settled_at DESC, e.operation_id DESC LIMIT 200);
+    v_listed := ARRAY(SELECT effect.key FROM @schema@.planned_effects effect
+                      WHERE effect.run_id = p.run_id AND effect.began_at IS NOT NULL AND effect.state <> 'omitted'
+                      ORDER BY effect.began_at DESC, effect.settled_at DESC, effect.operation_id DESC LIMIT 200);
     RETURN (
         WITH stored AS MATERIALIZED (
-            SELECT count(*) AS total, count(*) FILTER (WHERE e.state = 'undone') AS undone,
-                   count(*) FILTER (WHERE e.state = 'kept') AS kept, sum(1) FILTER (WHERE e.unconfirmed) AS unconfirmed,
-                   array_agg(e.key) FILTER (WHERE e.decided) AS decided
-            FROM @schema@.planned_effects e
-            WHERE e.run_id = p.run_id AND e.began_at IS NOT NULL AND e.state <> 'omitted'),
+            SELECT count(*) AS total, count(*) FILTER (WHERE effect.state = 'undone') AS undone,
+                   count(*) FILTER (WHERE effect.state = 'kept') AS kept,
+                   sum(1) FILTER (WHERE effect.unconfirmed) AS unconfirmed,
+                   array_agg(effect.key) FILTER (WHERE effect.decided) AS decided
+            FROM @schema@.planned_effects effect
+            WHERE effect.run_id = p.run_id AND effect.began_at IS NOT NULL AND effect.state <> 'omitted'),
         read AS MATERIALIZED (
-            SELECT array_position(v_listed, e.key) AS n, e.state AS was,
-                   @schema@.describe_call(CASE e.state WHEN 'unsettled' THEN @schema@.rollback_call(o.o)
-                                          ELSE o.o END) AS call
-            FROM (SELECT unnest(v_listed) UNION SELECT unnest(s.decided) FROM stored s) AS k(key)
-            CROSS JOIN LATERAL (SELECT * FROM @schema@.planned_effects x WHERE x.key = k.key OFFSET 0) e
-            CROSS JOIN LATERAL (SELECT x FROM @schema@.tool_operations x
-                                WHERE x.operation_id = e.call_id OFFSET 0) AS o(o))
-        SELECT jsonb_build_object('total', s.total, 'undone', s.undone + r.undone, 'kept', s.kept + r.kept,
-                                  'calls', r.calls)
-               || jsonb_strip_nulls(jsonb_build_object('unconfirmed', s.unconfirmed,
+            SELECT array_position(v_listed, effect.key) AS n, effect.state AS was,
+                   @schema@.describe_call(CASE effect.state WHEN 'unsettled' THEN @schema@.rollback_call(its_call.op)
+                                          ELSE its_call.op END) AS call
+            FROM (SELECT unnest(v_listed) UNION SELECT unnest(counts.decided) FROM stored counts) AS wanted(key)
+            CROSS JOIN LATERAL (SELECT * FROM @schema@.planned_effects planned
+                                WHERE planned.key = wanted.key OFFSET 0) effect
+            CROSS JOIN LATERAL (SELECT ledger_row FROM @schema@.tool_operations ledger_row
+                                WHERE ledger_row.operation_id = effect.call_id OFFSET 0) AS its_call(op))
+        SELECT jsonb_build_object('total', counts.total, 'undone', counts.undone + correction.undone,
+                                  'kept', counts.kept + correction.kept, 'calls', correction.calls)
+               || jsonb_strip_nulls(jsonb_build_object('unconfirmed', counts.unconfirmed,
                       'earlier_links', nullif(p.earlier_links, 0),
                       -- It lists the oldest 20 calls, and whether there are more.
                       'lost_calls', @schema@.forgotten_calls(ARRAY(
-                          SELECT c.id::uuid FROM @schema@.later_cleanups(p.run_id, '', 'lost', '-infinity') AS c(id)
-                          LIMIT 21))))
-        FROM stored s,
-             (SELECT count(*) FILTER (WHERE x.call ->> 'state' = 'undone')
-                         - count(*) FILTER (WHERE x.was = 'undone') AS undone,
-                     count(*) FILTER (WHERE x.call ->> 'state' = 'kept')
-                         - count(*) FILTER (WHERE x.was = 'kept') AS kept,
-                     coalesce(jsonb_agg(x.call ORDER BY x.n) FILTER (WHERE x.n IS NOT NULL), '[]') AS calls
-              FROM read x) r);
+                          SELECT lost.id::uuid
+                          FROM @schema@.later_cleanups(p.run_id, '', 'lost', '-infinity') AS lost(id) LIMIT 21))))
+        FROM stored counts,
+             (SELECT count(*) FILTER (WHERE entry.call ->> 'state' = 'undone')
+                         - count(*) FILTER (WHERE entry.was = 'undone') AS undone,
+                     count(*) FILTER (WHERE entry.call ->> 'state' = 'kept')
+                         - count(*) FILTER (WHERE entry.was = 'kept') AS kept,
+                     coalesce(jsonb_agg(entry.call ORDER BY entry.n) FILTER (WHERE entry.n IS NOT NULL), '[]') AS calls
+              FROM read entry) correction);
 END $$;
 
--- waiting_chains: the chains in which the unfinished rollback of a run may be waiting. Empty while a large one is busy.
+-- waiting_chains: returns the chains in which the unfinished rollback of a run may be waiting. For a large family that
+-- is only the chain at which its plan has stopped, or none while the plan is advancing.
 CREATE OR REPLACE FUNCTION @schema@.waiting_chains(p_run_id uuid) RETURNS uuid[]
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
-    p @schema@.rollback_plans := (SELECT x FROM @schema@.rollback_plans x WHERE x.run_id = p_run_id);
+    v_plan @schema@.rollback_plans := (SELECT plan_row FROM @schema@.rollback_plans plan_row
+                                       WHERE plan_row.run_id = p_run_id);
 BEGIN
-    IF (p.operations > 1000 AND p.ended_at IS NULL) IS NOT TRUE THEN
+    IF (v_plan.operations > 1000 AND v_plan.ended_at IS NULL) IS NOT TRUE THEN
         RETURN @schema@.rollback_chains(p_run_id);
     END IF;
-    RETURN ARRAY(SELECT coalesce(@schema@.sending_chain(p.waits_for), c.chain) FROM @schema@.planned_chains c
-                 WHERE c.run_id = p_run_id AND c.position = p.position AND p.waiting);
+    RETURN ARRAY(SELECT coalesce(@schema@.sending_chain(v_plan.waits_for), planned.chain)
+                 FROM @schema@.planned_chains planned
+                 WHERE planned.run_id = p_run_id AND planned.position = v_plan.position AND v_plan.waiting);
 END $$;
 
--- plan_is_sending: sending_undos() for a wide family.
+-- plan_is_sending: returns whether new work must wait for a wide rollback; see sending_undos(). p_recent says whether
+-- the rollback has advanced in the last minute.
 CREATE OR REPLACE FUNCTION @schema@.plan_is_sending(p_run_id uuid, p_recent boolean) RETURNS boolean
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
-    p @schema@.rollback_plans := (SELECT x FROM @schema@.rollback_plans x WHERE x.run_id = p_run_id);
+    v_plan @schema@.rollback_plans := (SELECT plan_row FROM @schema@.rollback_plans plan_row
+                                       WHERE plan_row.run_id = p_run_id);
 BEGIN
-    IF (p.stage IN ('wait', 'undo', 'close') AND p.ended_at IS NULL AND NOT p.has_undos) IS NOT TRUE THEN
+    IF (v_plan.stage IN ('wait', 'undo', 'close') AND v_plan.ended_at IS NULL AND NOT v_plan.has_undos) IS NOT TRUE THEN
         RETURN true;
     END IF;
     RETURN p_recent AND NOT EXISTS (
-        SELECT FROM (SELECT * FROM @schema@.tool_operations x WHERE x.operation_id = p.waits_for
+        SELECT FROM (SELECT * FROM @schema@.tool_operations op WHERE op.operation_id = v_plan.waits_for
                      UNION ALL
-                     SELECT * FROM @schema@.tool_operations x WHERE x.compensates = p.waits_for) o
-        WHERE @schema@.stalls_rollback(o));
+                     SELECT * FROM @schema@.tool_operations op WHERE op.compensates = v_plan.waits_for) blocker
+        WHERE @schema@.stalls_rollback(blocker));
 END $$;

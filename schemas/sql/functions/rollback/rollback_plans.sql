@@ -8,171 +8,196 @@
 --   close   judges each effect again, and does to a page what advance_rollback() does to a narrow family at its end
 --
 -- The order cannot change after the survey, because retries and corrections are refused.
+--
+-- A parameter p is the plan. A function that advances it returns a changed copy, which follow_rollback_plan() stores.
 
--- is_wide_family: whether a chain and those below it have more than p_limit operations. It reads no more than that.
+-- is_wide_family: returns whether a run's family has more than p_limit operations. It reads no more than that.
 CREATE OR REPLACE FUNCTION @schema@.is_wide_family(p_run_id uuid, p_limit integer DEFAULT 32) RETURNS boolean
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
-    v_chains uuid[] := ARRAY(SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id);
-    v_left   integer := p_limit;
-    v_next   integer := 1;
-    v_tasks  text[];
+    v_chains   uuid[] := ARRAY(SELECT run.first_run_id FROM @schema@.agent_runs run WHERE run.run_id = p_run_id);
+    v_left     integer := p_limit;
+    v_next     integer := 1;
+    v_starters text[]; -- the operations with which the current chain started children
 BEGIN
     WHILE v_next <= cardinality(v_chains) LOOP
-        SELECT v_left - count(*), array_agg(o.operation_id) FILTER (WHERE o.tool_name = 'holdfast.task')
-          INTO v_left, v_tasks
-          FROM (SELECT x.operation_id, x.tool_name FROM @schema@.operations_of_chain(v_chains[v_next]) x
-                LIMIT v_left + 1) o;
+        SELECT v_left - count(*), array_agg(counted.operation_id) FILTER (WHERE counted.tool_name = 'holdfast.task')
+          INTO v_left, v_starters
+          FROM (SELECT op.operation_id, op.tool_name FROM @schema@.operations_of_chain(v_chains[v_next]) op
+                LIMIT v_left + 1) counted;
         EXIT WHEN v_left < 0;
-        IF v_tasks IS NOT NULL THEN
-            v_chains := v_chains || ARRAY(SELECT @schema@.child_link(id) FROM unnest(v_tasks) id);
+        IF v_starters IS NOT NULL THEN
+            v_chains := v_chains || ARRAY(SELECT @schema@.child_link(id) FROM unnest(v_starters) id);
         END IF;
         v_next := v_next + 1;
     END LOOP;
     RETURN v_left < 0;
 END $$;
 
--- follows_plan: whether the rollback of a run is a wide one.
+-- follows_plan: returns whether the rollback of a run uses a plan, because it has one or because its family is wide.
 CREATE OR REPLACE FUNCTION @schema@.follows_plan(p_run_id uuid) RETURNS boolean
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
-    RETURN coalesce((SELECT true FROM @schema@.rollback_plans p WHERE p.run_id = p_run_id),
+    RETURN coalesce((SELECT true FROM @schema@.rollback_plans plan_row WHERE plan_row.run_id = p_run_id),
                     @schema@.is_wide_family(p_run_id));
 END $$;
 
--- rollback_basis: changes when a plan is outdated, because the rollback covers other work or writes may have been lost.
+-- rollback_basis: returns a text that changes when the run's plan becomes outdated, because the rollback covers other
+-- work or because writes may have been lost.
 CREATE OR REPLACE FUNCTION @schema@.rollback_basis(p_run_id uuid) RETURNS text
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
-    RETURN (SELECT format('%s %s %s %s %s %s', r.status IN ('pending', 'running'), c.timeline,
-                          extract(epoch FROM c.gate_changed_at), extract(epoch FROM b.started_at),
-                          extract(epoch FROM b.since), extract(epoch FROM @schema@.rollback_limit(r.first_run_id)))
-            FROM @schema@.agent_runs r, @schema@.rollbacks b, @schema@.control c
-            WHERE r.run_id = p_run_id AND b.run_id = p_run_id AND c.the_one);
+    RETURN (SELECT format('%s %s %s %s %s %s', run.status IN ('pending', 'running'), installation.timeline,
+                          extract(epoch FROM installation.gate_changed_at),
+                          extract(epoch FROM rollback_row.started_at), extract(epoch FROM rollback_row.since),
+                          extract(epoch FROM @schema@.rollback_limit(run.first_run_id)))
+            FROM @schema@.agent_runs run, @schema@.rollbacks rollback_row, @schema@.control installation
+            WHERE run.run_id = p_run_id AND rollback_row.run_id = p_run_id AND installation.the_one);
 END $$;
 
--- new_plan: p_has_undos carries over what an earlier plan has found, for sending_undos().
+-- new_plan: returns a plan at its first stage. p_has_undos carries over what an earlier plan has found, for
+-- sending_undos().
 CREATE OR REPLACE FUNCTION @schema@.new_plan(p_run_id uuid, p_has_undos boolean) RETURNS @schema@.rollback_plans
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
-    p @schema@.rollback_plans;
+    v_plan @schema@.rollback_plans;
 BEGIN
-    SELECT r.run_id, r.first_run_id, @schema@.rollback_basis(p_run_id), r.revision, 'clear', false, 1,
-           1, 0, 0, '{}', p_has_undos IS TRUE, false, false, false
-    INTO p.run_id, p.root, p.basis, p.revision, p.stage, p.waiting, p.position,
-         p.chains, p.operations, p.earlier_links, p.tools, p.has_undos, p.unsettled, p.partial, p.has_guards
-    FROM @schema@.agent_runs r WHERE r.run_id = p_run_id;
-    RETURN p;
+    SELECT run.run_id, run.first_run_id, @schema@.rollback_basis(p_run_id), run.revision,
+           'clear', false, 1,
+           1, 0, 0, '{}',
+           p_has_undos IS TRUE, false, false, false
+    INTO v_plan.run_id, v_plan.root, v_plan.basis, v_plan.revision,
+         v_plan.stage, v_plan.waiting, v_plan.position,
+         v_plan.chains, v_plan.operations, v_plan.earlier_links, v_plan.tools,
+         v_plan.has_undos, v_plan.unsettled, v_plan.partial, v_plan.has_guards
+    FROM @schema@.agent_runs run WHERE run.run_id = p_run_id;
+    RETURN v_plan;
 END $$;
 
--- clear_plan: deletes up to p_limit rows (NULL: all) from each table of a plan's findings. True if there were none.
+-- clear_plan: deletes up to p_limit rows (NULL: all) from each table of a plan's findings. Returns true if there were
+-- none.
 CREATE OR REPLACE FUNCTION @schema@.clear_plan(p_run_id uuid, p_limit integer) RETURNS boolean
 LANGUAGE plpgsql VOLATILE SET enable_bitmapscan = off AS $$
 DECLARE
     v_found boolean;
 BEGIN
-    WITH chains AS (DELETE FROM @schema@.planned_chains x WHERE x.ctid = ANY (ARRAY(
-             SELECT y.ctid FROM @schema@.planned_chains y WHERE y.run_id = p_run_id LIMIT p_limit)) RETURNING 1),
-    effects AS (DELETE FROM @schema@.planned_effects x WHERE x.ctid = ANY (ARRAY(
-             SELECT y.ctid FROM @schema@.planned_effects y WHERE y.run_id = p_run_id AND y.began_at IS NOT NULL
-             LIMIT p_limit)) RETURNING 1),
-    cleanups AS (DELETE FROM @schema@.planned_cleanups x WHERE x.ctid = ANY (ARRAY(
-             SELECT y.ctid FROM @schema@.planned_cleanups y WHERE y.run_id = p_run_id LIMIT p_limit)) RETURNING 1)
+    WITH chains AS (
+        DELETE FROM @schema@.planned_chains deleted WHERE deleted.ctid = ANY (ARRAY(
+            SELECT finding.ctid FROM @schema@.planned_chains finding
+            WHERE finding.run_id = p_run_id LIMIT p_limit)) RETURNING 1),
+    effects AS (
+        DELETE FROM @schema@.planned_effects deleted WHERE deleted.ctid = ANY (ARRAY(
+            SELECT finding.ctid FROM @schema@.planned_effects finding
+            WHERE finding.run_id = p_run_id AND finding.began_at IS NOT NULL LIMIT p_limit)) RETURNING 1),
+    cleanups AS (
+        DELETE FROM @schema@.planned_cleanups deleted WHERE deleted.ctid = ANY (ARRAY(
+            SELECT finding.ctid FROM @schema@.planned_cleanups finding
+            WHERE finding.run_id = p_run_id LIMIT p_limit)) RETURNING 1)
     SELECT EXISTS (TABLE chains UNION ALL TABLE effects UNION ALL TABLE cleanups) INTO v_found;
     RETURN NOT v_found;
 END $$;
 
--- effects_page: the effects after p.last_effect, newest first.
+-- effects_page: returns the next p_limit effects of the plan after p.last_effect, newest first.
 CREATE OR REPLACE FUNCTION @schema@.effects_page(p @schema@.rollback_plans, p_limit integer)
 RETURNS SETOF @schema@.planned_effects
 LANGUAGE plpgsql STABLE SET enable_bitmapscan = off AS $$
 DECLARE
-    l @schema@.planned_effects := (SELECT x FROM @schema@.planned_effects x WHERE x.key = p.last_effect);
+    v_last @schema@.planned_effects := (SELECT effect FROM @schema@.planned_effects effect
+                                        WHERE effect.key = p.last_effect);
 BEGIN
     RETURN QUERY
-    SELECT * FROM @schema@.planned_effects e
-    WHERE e.run_id = p.run_id AND e.began_at IS NOT NULL
-      AND (e.began_at, e.settled_at, e.operation_id) < (coalesce(l.began_at, 'infinity'), l.settled_at, l.operation_id)
-    ORDER BY e.began_at DESC, e.settled_at DESC, e.operation_id DESC LIMIT p_limit;
+    SELECT * FROM @schema@.planned_effects effect
+    WHERE effect.run_id = p.run_id AND effect.began_at IS NOT NULL
+      AND (effect.began_at, effect.settled_at, effect.operation_id)
+          < (coalesce(v_last.began_at, 'infinity'), v_last.settled_at, v_last.operation_id)
+    ORDER BY effect.began_at DESC, effect.settled_at DESC, effect.operation_id DESC LIMIT p_limit;
 END $$;
 
--- review_effect: judge_effect(), and stores the result.
+-- review_effect: brings the planned effect e up to date with the ledger, stores it, and returns it.
 CREATE OR REPLACE FUNCTION @schema@.review_effect(p @schema@.rollback_plans, e @schema@.planned_effects)
 RETURNS @schema@.planned_effects
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
-    n @schema@.planned_effects := @schema@.judge_effect(p, e);
+    v_current @schema@.planned_effects := @schema@.judge_effect(p, e);
 BEGIN
-    IF n <> e THEN
-        UPDATE @schema@.planned_effects x
-        SET call_id = n.call_id, state = n.state, decided = n.decided, unconfirmed = n.unconfirmed WHERE x.key = e.key;
+    IF v_current <> e THEN
+        UPDATE @schema@.planned_effects effect
+        SET call_id = v_current.call_id, state = v_current.state, decided = v_current.decided,
+            unconfirmed = v_current.unconfirmed
+        WHERE effect.key = e.key;
     END IF;
-    RETURN n;
+    RETURN v_current;
 END $$;
 
--- lock_effects: locks these operations, their chains and p_chains, without waiting. False if one is locked already.
+-- lock_effects: locks these operations, their chains and p_chains, without waiting. Returns false if another
+-- transaction holds one of them.
 CREATE OR REPLACE FUNCTION @schema@.lock_effects(p_operation_ids text[], p_chains uuid[]) RETURNS boolean
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
-    v_ids text[] := ARRAY(SELECT o.operation_id FROM @schema@.tool_operations o
-                          WHERE o.operation_id = ANY (p_operation_ids));
+    v_existing text[] := ARRAY(SELECT op.operation_id FROM @schema@.tool_operations op
+                               WHERE op.operation_id = ANY (p_operation_ids));
 BEGIN
-    p_chains := ARRAY(SELECT unnest(p_chains) UNION SELECT @schema@.sending_chain(u.id) FROM unnest(v_ids) AS u(id));
+    p_chains := ARRAY(SELECT unnest(p_chains)
+                      UNION
+                      SELECT @schema@.sending_chain(op.id) FROM unnest(v_existing) AS op(id));
     IF NOT @schema@.lock_chain_runs(p_chains) @> p_chains THEN
         RETURN false;
     END IF;
-    RETURN v_ids <@ ARRAY(SELECT o.operation_id FROM @schema@.tool_operations o
-                          WHERE o.operation_id = ANY (v_ids) FOR UPDATE SKIP LOCKED);
+    RETURN v_existing <@ ARRAY(SELECT op.operation_id FROM @schema@.tool_operations op
+                               WHERE op.operation_id = ANY (v_existing) FOR UPDATE SKIP LOCKED);
 END $$;
 
--- undo_page: waits for the current effect, or marks the next one as due.
+-- undo_page: does one step of the stage undo. It passes up to a page of finished effects, and stops at the first
+-- unfinished one. If that is pending, it marks it as due.
 -- Locks: as lock_effects() for that effect, and only to mark it.
 CREATE OR REPLACE FUNCTION @schema@.undo_page(p @schema@.rollback_plans) RETURNS @schema@.rollback_plans
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     -- A run that goes on after its request can still add an undo to a call.
-    v_changed boolean := p.revision <> (SELECT r.revision FROM @schema@.agent_runs r WHERE r.run_id = p.run_id);
-    e         @schema@.planned_effects;
+    v_changed boolean := p.revision <> (SELECT run.revision FROM @schema@.agent_runs run WHERE run.run_id = p.run_id);
+    v_effect  @schema@.planned_effects;
 BEGIN
     p.has_undos := p.has_undos OR (v_changed AND @schema@.has_undos(p.root));
     FOR n IN 1 .. @schema@.rollback_page() LOOP
-        SELECT * INTO e FROM @schema@.effects_page(p, 1);
+        SELECT * INTO v_effect FROM @schema@.effects_page(p, 1);
         IF NOT FOUND THEN
             p.stage := 'close';
             p.last_effect := NULL;
             RETURN p;
         END IF;
-        e := CASE WHEN e.state IN ('undone', 'kept', 'omitted') AND NOT v_changed THEN e
-                  ELSE @schema@.review_effect(p, e) END;
-        p.waiting := e.state NOT IN ('undone', 'kept', 'omitted');
+        v_effect := CASE WHEN v_effect.state IN ('undone', 'kept', 'omitted') AND NOT v_changed THEN v_effect
+                         ELSE @schema@.review_effect(p, v_effect) END;
+        p.waiting := v_effect.state NOT IN ('undone', 'kept', 'omitted');
         EXIT WHEN p.waiting;
-        p.last_effect := e.key;
+        p.last_effect := v_effect.key;
     END LOOP;
-    p.waits_for := CASE WHEN p.waiting THEN e.call_id END;
-    IF e.state <> 'pending' THEN
+    p.waits_for := CASE WHEN p.waiting THEN v_effect.call_id END;
+    IF v_effect.state <> 'pending' THEN
         RETURN p;
     END IF;
-    IF @schema@.lock_effects(ARRAY[e.operation_id, e.call_id],
-                             (@schema@.planned_family(p, ARRAY[e.operation_id]))[2:]) THEN
-        IF @schema@.judge_effect(p, e) = e THEN -- unchanged while it was not locked
-            PERFORM @schema@.start_undo(p.run_id, e.call_id);
+    IF @schema@.lock_effects(ARRAY[v_effect.operation_id, v_effect.call_id],
+                             (@schema@.planned_family(p, ARRAY[v_effect.operation_id]))[2:]) THEN
+        IF @schema@.judge_effect(p, v_effect) = v_effect THEN -- unchanged while it was not locked
+            PERFORM @schema@.start_undo(p.run_id, v_effect.call_id);
         END IF;
     END IF;
     RETURN p;
 END $$;
 
--- close_page: applies mark_undone() to a page of effects. After the last, it ends the rollback.
+-- close_page: does one step of the stage close. It applies mark_undone() to a page of effects, or goes back to the
+-- stage undo if one of them is no longer finished. After the last page, it ends the rollback.
 -- Locks: as lock_effects() for the page, and for the operations above those that were undone.
 CREATE OR REPLACE FUNCTION @schema@.close_page(p @schema@.rollback_plans) RETURNS @schema@.rollback_plans
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
-    v_page   @schema@.planned_effects[] := ARRAY(SELECT x FROM @schema@.effects_page(p, @schema@.rollback_page()) x);
-    v_ids    text[] := ARRAY(SELECT x.operation_id FROM unnest(v_page) x);
+    v_page   @schema@.planned_effects[] := ARRAY(SELECT effect
+                                                 FROM @schema@.effects_page(p, @schema@.rollback_page()) effect);
+    v_ids    text[] := ARRAY(SELECT effect.operation_id FROM unnest(v_page) effect);
     v_undone text[];
-    e        @schema@.planned_effects;
+    v_effect @schema@.planned_effects;
 BEGIN
     IF v_ids = '{}' THEN
-        v_ids := ARRAY(SELECT o.operation_id FROM @schema@.rollback_requests(p.root) o);
+        v_ids := ARRAY(SELECT request.operation_id FROM @schema@.rollback_requests(p.root) request);
         p.waiting := NOT @schema@.lock_effects(v_ids, ARRAY[p.root]);
         IF NOT p.waiting AND p.basis = @schema@.rollback_basis(p.run_id) THEN
             p.ended_at := clock_timestamp();
@@ -184,61 +209,66 @@ BEGIN
     IF p.waiting THEN
         RETURN p;
     END IF;
-    FOREACH e IN ARRAY v_page LOOP
-        IF (@schema@.review_effect(p, e)).state NOT IN ('undone', 'kept', 'omitted') THEN
+    FOREACH v_effect IN ARRAY v_page LOOP
+        IF (@schema@.review_effect(p, v_effect)).state NOT IN ('undone', 'kept', 'omitted') THEN
             p.stage := 'undo';
             RETURN p;
         END IF;
     END LOOP;
-    v_ids := ARRAY(SELECT o.operation_id FROM @schema@.tool_operations o -- without those that have become undos
-                   WHERE o.operation_id = ANY (v_ids) AND num_nulls(o.compensates) = 1);
+    v_ids := ARRAY(SELECT op.operation_id FROM @schema@.tool_operations op -- without those that have become undos
+                   WHERE op.operation_id = ANY (v_ids) AND num_nulls(op.compensates) = 1);
     v_undone := @schema@.undone_among(v_ids, @schema@.planned_family(p, v_ids), true);
     p.waiting := NOT @schema@.lock_effects(v_undone, NULL);
     IF NOT p.waiting THEN
         PERFORM @schema@.mark_undone(clock_timestamp(), v_undone);
-        p.last_effect := e.key;
+        p.last_effect := v_effect.key;
     END IF;
     RETURN p;
 END $$;
 
--- follow_rollback_plan: does one step of a wide rollback. Returns as advance_rollback().
+-- follow_rollback_plan: does one step of a wide rollback, with a new plan if the stored one is missing or outdated.
+-- Returns ended, waiting or more, as advance_rollback() does.
 CREATE OR REPLACE FUNCTION @schema@.follow_rollback_plan(p_run_id uuid) RETURNS text
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
-    v_old @schema@.rollback_plans := (SELECT x FROM @schema@.rollback_plans x WHERE x.run_id = p_run_id);
-    p     @schema@.rollback_plans := v_old;
+    v_stored @schema@.rollback_plans := (SELECT plan_row FROM @schema@.rollback_plans plan_row
+                                         WHERE plan_row.run_id = p_run_id);
+    v_plan   @schema@.rollback_plans := v_stored;
 BEGIN
     IF @schema@.explain_gate() IS NOT NULL THEN
         RETURN 'waiting';
-    ELSIF p.basis IS DISTINCT FROM @schema@.rollback_basis(p_run_id) THEN
-        p := @schema@.new_plan(p_run_id, p.has_undos AND p.ended_at IS NULL);
+    ELSIF v_plan.basis IS DISTINCT FROM @schema@.rollback_basis(p_run_id) THEN
+        v_plan := @schema@.new_plan(p_run_id, v_plan.has_undos AND v_plan.ended_at IS NULL);
     END IF;
-    p.waiting := false;
-    p.waits_for := NULL;
-    IF p.stage = 'clear' THEN
+    v_plan.waiting := false;
+    v_plan.waits_for := NULL;
+    IF v_plan.stage = 'clear' THEN
         IF @schema@.clear_plan(p_run_id, 1000) THEN
-            INSERT INTO @schema@.planned_chains (run_id, position, chain) VALUES (p_run_id, 1, p.root);
-            p.stage := 'survey';
+            INSERT INTO @schema@.planned_chains (run_id, position, chain) VALUES (p_run_id, 1, v_plan.root);
+            v_plan.stage := 'survey';
         END IF;
-    ELSIF p.stage = 'undo' THEN
-        p := @schema@.undo_page(p);
-    ELSIF p.stage = 'close' THEN
-        p := @schema@.close_page(p);
+    ELSIF v_plan.stage = 'undo' THEN
+        v_plan := @schema@.undo_page(v_plan);
+    ELSIF v_plan.stage = 'close' THEN
+        v_plan := @schema@.close_page(v_plan);
     ELSE
-        p := @schema@.walk_family(p);
-        IF p.position > p.chains AND p.stage = 'wait' THEN
-            p := @schema@.new_plan(p_run_id, p.has_undos);
-        ELSIF p.position > p.chains THEN
-            p.stage := CASE WHEN p.stage = 'survey' THEN 'order' WHEN p.unsettled THEN 'wait' ELSE 'undo' END;
-            p.position := 1;
+        v_plan := @schema@.walk_family(v_plan);
+        IF v_plan.position > v_plan.chains AND v_plan.stage = 'wait' THEN
+            v_plan := @schema@.new_plan(p_run_id, v_plan.has_undos);
+        ELSIF v_plan.position > v_plan.chains THEN
+            v_plan.stage := CASE WHEN v_plan.stage = 'survey' THEN 'order'
+                                 WHEN v_plan.unsettled THEN 'wait'
+                                 ELSE 'undo' END;
+            v_plan.position := 1;
         END IF;
     END IF;
-    IF p IS DISTINCT FROM v_old THEN
-        PERFORM @schema@.store_plan(p);
+    IF v_plan IS DISTINCT FROM v_stored THEN
+        PERFORM @schema@.store_plan(v_plan);
     END IF;
-    RETURN CASE WHEN p.ended_at IS NOT NULL THEN 'ended' WHEN p.waiting THEN 'waiting' ELSE 'more' END;
+    RETURN CASE WHEN v_plan.ended_at IS NOT NULL THEN 'ended' WHEN v_plan.waiting THEN 'waiting' ELSE 'more' END;
 END $$;
 
+-- store_plan: writes the plan's row, in place of the run's earlier one.
 CREATE OR REPLACE FUNCTION @schema@.store_plan(p @schema@.rollback_plans) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN

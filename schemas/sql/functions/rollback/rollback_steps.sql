@@ -4,19 +4,20 @@
 --
 -- In a narrow family, each step reads everything. A wide one follows a plan instead (rollback_plans.sql).
 
--- start_undo: marks a locked operation as due for the rollback of p_run_id.
+-- start_undo: marks a locked operation as due for compensation, and records that the rollback of p_run_id chose it.
 CREATE OR REPLACE FUNCTION @schema@.start_undo(p_run_id uuid, p_operation_id text) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
-    t timestamptz := clock_timestamp();
+    v_now timestamptz := clock_timestamp();
 BEGIN
-    UPDATE @schema@.tool_operations x
-    SET undo = 'compensate', undo_state = 'due', settled_at = coalesce(x.settled_at, x.updated_at), updated_at = t
-    WHERE x.operation_id = p_operation_id;
-    WITH b AS (UPDATE @schema@.rollbacks x SET advanced_at = t WHERE x.run_id = p_run_id RETURNING x.requested_by)
+    UPDATE @schema@.tool_operations op
+    SET undo = 'compensate', undo_state = 'due', settled_at = coalesce(op.settled_at, op.updated_at), updated_at = v_now
+    WHERE op.operation_id = p_operation_id;
+    WITH advanced AS (UPDATE @schema@.rollbacks rollback_row SET advanced_at = v_now
+                      WHERE rollback_row.run_id = p_run_id RETURNING rollback_row.requested_by)
     INSERT INTO @schema@.operation_evidence (at, operation_id, kind, detail)
-    SELECT t, p_operation_id, 'rollback',
-           jsonb_strip_nulls(jsonb_build_object('by', b.requested_by, 'rollback_of', p_run_id)) FROM b;
+    SELECT v_now, p_operation_id, 'rollback',
+           jsonb_strip_nulls(jsonb_build_object('by', advanced.requested_by, 'rollback_of', p_run_id)) FROM advanced;
     PERFORM @schema@.send_undo_event(p_operation_id);
 END $$;
 
@@ -28,8 +29,8 @@ LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     v_chains uuid[];
     v_since  timestamptz;
-    t        timestamptz;
-    o        @schema@.tool_operations;
+    v_now    timestamptz;
+    v_effect @schema@.tool_operations;
 BEGIN
     IF @schema@.follows_plan(p_run_id) THEN
         RETURN @schema@.follow_rollback_plan(p_run_id);
@@ -41,46 +42,50 @@ BEGIN
     IF NOT v_chains @> @schema@.rollback_chains(p_run_id) OR @schema@.rollback_obstacle(v_chains) IS NOT NULL THEN
         RETURN 'waiting'; -- changed before the locks were taken
     END IF;
-    v_since := (SELECT b.since FROM @schema@.rollbacks b WHERE b.run_id = p_run_id);
-    FOR o IN SELECT * FROM @schema@.rollback_order(v_chains, v_since) LOOP
-        o := @schema@.rollback_call(o);
-        CONTINUE WHEN @schema@.rollback_state(o) <> 'pending';
-        PERFORM @schema@.start_undo(p_run_id, o.operation_id);
+    v_since := (SELECT rollback_row.since FROM @schema@.rollbacks rollback_row WHERE rollback_row.run_id = p_run_id);
+    FOR v_effect IN SELECT * FROM @schema@.rollback_order(v_chains, v_since) LOOP
+        v_effect := @schema@.rollback_call(v_effect);
+        CONTINUE WHEN @schema@.rollback_state(v_effect) <> 'pending';
+        PERFORM @schema@.start_undo(p_run_id, v_effect.operation_id);
         RETURN 'waiting';
     END LOOP;
-    t := clock_timestamp();
-    PERFORM @schema@.mark_undone(t, @schema@.undone_operations(v_chains, true));
-    PERFORM @schema@.end_rollback(t, p_run_id, @schema@.rollback_summary(p_run_id, v_since));
+    v_now := clock_timestamp();
+    PERFORM @schema@.mark_undone(v_now, @schema@.undone_operations(v_chains, true));
+    PERFORM @schema@.end_rollback(v_now, p_run_id, @schema@.rollback_summary(p_run_id, v_since));
     RETURN 'ended';
 END $$;
 
--- advance_rollbacks: applies follow-ups that the caller has locked. o_done: those that the caller must delete.
--- o_runs: the runs that it has woken.
+-- advance_rollbacks: applies rollback follow-ups that the caller has locked. Returns those that the caller must delete
+-- in o_done, and the runs that it has woken in o_runs. A rollback that has waited longer is polled less often.
 CREATE OR REPLACE FUNCTION @schema@.advance_rollbacks(p_ids bigint[], OUT o_done bigint[], OUT o_runs uuid[])
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
-    v_until timestamptz := clock_timestamp() + interval '200 milliseconds'; -- the pod's thread also acquires runs
-    f       record;
+    v_until    timestamptz := clock_timestamp() + interval '200 milliseconds'; -- the pod's thread also acquires runs
+    v_followup record;
 BEGIN
-    FOR f IN SELECT x.id, x.subject::uuid AS run_id, x.tenant_id FROM @schema@.followups x
-             WHERE x.id = ANY (p_ids) ORDER BY x.due_at, x.id
+    FOR v_followup IN
+        SELECT followup.id, followup.subject::uuid AS run_id, followup.tenant_id FROM @schema@.followups followup
+        WHERE followup.id = ANY (p_ids) ORDER BY followup.due_at, followup.id
     LOOP
-        CASE @schema@.advance_rollback(f.run_id)
+        CASE @schema@.advance_rollback(v_followup.run_id)
         WHEN 'ended' THEN
-            o_done := o_done || f.id;
-            o_runs := o_runs || ARRAY(SELECT y.run_id FROM @schema@.ready y WHERE y.run_id = f.run_id);
+            o_done := o_done || v_followup.id;
+            o_runs := o_runs || ARRAY(SELECT woken.run_id FROM @schema@.ready woken
+                                      WHERE woken.run_id = v_followup.run_id);
         WHEN 'more' THEN -- a pod goes on at once only after a follow-up that is done
-            o_done := o_done || f.id;
+            o_done := o_done || v_followup.id;
             WITH next AS (INSERT INTO @schema@.followups (kind, subject, tenant_id, due_at)
-                          VALUES ('rollback', f.run_id, f.tenant_id, clock_timestamp()) RETURNING id)
-            UPDATE @schema@.rollbacks b SET followup_id = (TABLE next), advanced_at = clock_timestamp()
-            WHERE b.run_id = f.run_id;
+                          VALUES ('rollback', v_followup.run_id, v_followup.tenant_id, clock_timestamp()) RETURNING id)
+            UPDATE @schema@.rollbacks rollback_row SET followup_id = (TABLE next), advanced_at = clock_timestamp()
+            WHERE rollback_row.run_id = v_followup.run_id;
         WHEN 'waiting' THEN
-            UPDATE @schema@.rollbacks b SET followup_id = f.id
-            WHERE b.run_id = f.run_id AND b.followup_id IS DISTINCT FROM f.id;
-            UPDATE @schema@.followups x
-            SET due_at = clock_timestamp() + least((clock_timestamp() - b.advanced_at) / 4, interval '5 seconds')
-            FROM @schema@.rollbacks b WHERE x.id = f.id AND b.run_id = f.run_id;
+            UPDATE @schema@.rollbacks rollback_row SET followup_id = v_followup.id
+            WHERE rollback_row.run_id = v_followup.run_id AND rollback_row.followup_id IS DISTINCT FROM v_followup.id;
+            UPDATE @schema@.followups followup
+            SET due_at = clock_timestamp()
+                         + least((clock_timestamp() - rollback_row.advanced_at) / 4, interval '5 seconds')
+            FROM @schema@.rollbacks rollback_row
+            WHERE followup.id = v_followup.id AND rollback_row.run_id = v_followup.run_id;
         END CASE;
         EXIT WHEN clock_timestamp() > v_until;
     END LOOP;
@@ -99,21 +104,25 @@ SET lock_timeout = '2s'
 AS $$
 #variable_conflict use_column
 DECLARE
-    v_ids bigint[];
-    r     record;
+    v_followup_ids bigint[];
+    v_applied      record;
 BEGIN
     PERFORM @schema@.batch_check('continue_rollbacks', ARRAY[cardinality(p_operation_ids)]);
     IF NOT @schema@.gate_open() THEN
         RETURN;
     END IF;
-    v_ids := ARRAY(SELECT (SELECT b.followup_id FROM @schema@.rollbacks b WHERE b.run_id = c.run_id)
-                   FROM (SELECT (SELECT @schema@.choosing_rollback(e) FROM @schema@.tool_operations e
-                                 WHERE e.operation_id = u.compensates)
-                         FROM @schema@.tool_operations u
-                         WHERE u.operation_id = ANY (p_operation_ids) OFFSET 0) AS c(run_id));
-    v_ids := ARRAY(SELECT f.id FROM @schema@.followups f
-                   WHERE f.id = ANY (v_ids) AND f.kind = 'rollback' FOR UPDATE SKIP LOCKED);
-    r := @schema@.apply_isolated('rollback', v_ids, NULL, NULL, NULL);
-    DELETE FROM @schema@.followups f WHERE f.id = ANY (r.o_done);
-    RETURN QUERY SELECT l.run_id, l.epoch FROM @schema@.worker_leases l WHERE l.run_id = ANY (r.o_runs);
+    v_followup_ids := ARRAY(
+        SELECT (SELECT rollback_row.followup_id FROM @schema@.rollbacks rollback_row
+                WHERE rollback_row.run_id = chooser.run_id)
+        FROM (SELECT (SELECT @schema@.choosing_rollback(effect) FROM @schema@.tool_operations effect
+                      WHERE effect.operation_id = compensation.compensates)
+              FROM @schema@.tool_operations compensation
+              WHERE compensation.operation_id = ANY (p_operation_ids) OFFSET 0) AS chooser(run_id));
+    v_followup_ids := ARRAY(
+        SELECT followup.id FROM @schema@.followups followup
+        WHERE followup.id = ANY (v_followup_ids) AND followup.kind = 'rollback' FOR UPDATE SKIP LOCKED);
+    v_applied := @schema@.apply_isolated('rollback', v_followup_ids, NULL, NULL, NULL);
+    DELETE FROM @schema@.followups followup WHERE followup.id = ANY (v_applied.o_done);
+    RETURN QUERY SELECT lease.run_id, lease.epoch FROM @schema@.worker_leases lease
+                 WHERE lease.run_id = ANY (v_applied.o_runs);
 END $$;

@@ -1,85 +1,97 @@
 -- The stages of a wide rollback that read its family, a page at a time. See rollback_plans.sql. Internal.
+-- Among the parameters, p is the plan, c one of its chains, e one of its effects, and o an operation.
 
--- rollback_page: how many chains, operations or effects one follow-up reads.
+-- rollback_page: returns how many chains, operations or effects one follow-up reads.
 CREATE OR REPLACE FUNCTION @schema@.rollback_page() RETURNS integer
 LANGUAGE sql IMMUTABLE
 RETURN 64;
 
+-- is_planned_chain: returns whether the plan of a run's rollback lists a chain.
 CREATE OR REPLACE FUNCTION @schema@.is_planned_chain(p_run_id uuid, p_chain uuid) RETURNS boolean
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
-    RETURN p_run_id IN (SELECT c.run_id FROM @schema@.planned_chains c WHERE c.chain = p_chain OFFSET 0);
+    RETURN p_run_id IN (SELECT planned.run_id FROM @schema@.planned_chains planned
+                        WHERE planned.chain = p_chain OFFSET 0);
 END $$;
 
--- planned_family: stands for rollback_chains() in a question about these effects. It has the plan's own chain first,
--- and then those of its chains in which one of the effects has another name.
+-- planned_family: returns as much of rollback_chains() as a question about these effects needs. That is the plan's own
+-- chain first, and then those of its chains in which one of the effects has another name.
 CREATE OR REPLACE FUNCTION @schema@.planned_family(p @schema@.rollback_plans, p_effects text[]) RETURNS uuid[]
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN p.root || ARRAY(
-        SELECT c.chain FROM unnest(p_effects) AS e(id)
-        CROSS JOIN LATERAL (SELECT o.adopted_from FROM @schema@.tool_operations o
-                            WHERE o.operation_id = e.id AND o.adopted_from IS NOT NULL
+        SELECT sender.chain FROM unnest(p_effects) AS effect(id)
+        CROSS JOIN LATERAL (SELECT op.adopted_from FROM @schema@.tool_operations op
+                            WHERE op.operation_id = effect.id AND op.adopted_from IS NOT NULL
                             UNION ALL
-                            SELECT m.operation_id FROM @schema@.moved_names(e.id) m) AS n(id)
-        CROSS JOIN @schema@.sending_chain(n.id) AS c(chain)
-        WHERE @schema@.is_planned_chain(p.run_id, c.chain));
+                            SELECT adopter.operation_id FROM @schema@.moved_names(effect.id) adopter) AS other_name(id)
+        CROSS JOIN @schema@.sending_chain(other_name.id) AS sender(chain)
+        WHERE @schema@.is_planned_chain(p.run_id, sender.chain));
 END $$;
 
--- judge_effect: e with its current call and state. It counts as undoing until its compensations have stopped.
+-- judge_effect: returns the effect e with the call and state that the ledger now shows. Its state is omitted if the
+-- rollback does not deal with it, and undoing until its compensations have stopped.
 CREATE OR REPLACE FUNCTION @schema@.judge_effect(p @schema@.rollback_plans, e @schema@.planned_effects)
 RETURNS @schema@.planned_effects
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
-    o @schema@.tool_operations;
+    v_call @schema@.tool_operations;
 BEGIN
-    SELECT * INTO o FROM @schema@.tool_operations x WHERE x.operation_id = e.operation_id;
-    IF NOT FOUND OR o.compensates IS NOT NULL -- accept_own_compensation() has since made it an undo
-       OR o.created_at < (SELECT b.since FROM @schema@.rollbacks b WHERE b.run_id = p.run_id)
-       OR EXISTS (SELECT FROM @schema@.moved_names(e.operation_id) m
+    SELECT * INTO v_call FROM @schema@.tool_operations op WHERE op.operation_id = e.operation_id;
+    IF NOT FOUND OR v_call.compensates IS NOT NULL -- accept_own_compensation() has since made it an undo
+       OR v_call.created_at < (SELECT rollback_row.since FROM @schema@.rollbacks rollback_row
+                               WHERE rollback_row.run_id = p.run_id)
+       OR EXISTS (SELECT FROM @schema@.moved_names(e.operation_id) adopter
                   WHERE @schema@.is_used_outside(e.operation_id,
                                                  @schema@.planned_family(p, ARRAY[e.operation_id]))) THEN
         e.state := 'omitted';
         RETURN e;
     END IF;
-    o := CASE WHEN p.has_undos THEN @schema@.rollback_call(o) ELSE o END;
-    e.call_id := o.operation_id;
-    e.state := @schema@.rollback_state(o);
-    e.decided := (o.undo_state IN ('gone', 'stands')) IS TRUE;
-    e.unconfirmed := @schema@.is_unconfirmed(o);
-    IF e.state = 'undone' OR (e.state = 'kept' AND o.declaration ?| '{compensate_tool,remote_cancel_tool}') THEN
-        SELECT 'undoing' INTO e.state FROM @schema@.same_effect(o) s
-        CROSS JOIN LATERAL (SELECT x.operation_id, x.status FROM @schema@.tool_operations x
-                            WHERE x.compensates = s.operation_id OFFSET 0) u
-        WHERE u.status IN ('prepared', 'dispatching', 'unknown') OR @schema@.is_lingering(u.operation_id)
+    v_call := CASE WHEN p.has_undos THEN @schema@.rollback_call(v_call) ELSE v_call END;
+    e.call_id := v_call.operation_id;
+    e.state := @schema@.rollback_state(v_call);
+    e.decided := (v_call.undo_state IN ('gone', 'stands')) IS TRUE;
+    e.unconfirmed := @schema@.is_unconfirmed(v_call);
+    IF e.state = 'undone' OR (e.state = 'kept' AND v_call.declaration ?| '{compensate_tool,remote_cancel_tool}') THEN
+        SELECT 'undoing' INTO e.state FROM @schema@.same_effect(v_call) same
+        CROSS JOIN LATERAL (SELECT op.operation_id, op.status FROM @schema@.tool_operations op
+                            WHERE op.compensates = same.operation_id OFFSET 0) compensation
+        WHERE compensation.status IN ('prepared', 'dispatching', 'unknown')
+           OR @schema@.is_lingering(compensation.operation_id)
         UNION ALL SELECT e.state LIMIT 1;
     END IF;
     RETURN e;
 END $$;
 
--- plan_effect: stores an operation that is_rollback_effect(). Of several with one key, it keeps the one that
--- rollback_effects() returns.
+-- plan_effect: stores the operation o as an effect of the plan. Of several operations with one key, it keeps the one
+-- that rollback_effects() returns.
 CREATE OR REPLACE FUNCTION @schema@.plan_effect(p @schema@.rollback_plans, o @schema@.tool_operations) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
-    e @schema@.planned_effects := ROW(
+    v_effect @schema@.planned_effects := ROW(
         sha256(convert_to(concat_ws(' ', p.run_id, o.tool_name, o.external_key), 'UTF8')), p.run_id,
         @schema@.rollback_time(o), coalesce(o.settled_at, 'infinity'), o.operation_id, o.operation_id, 'omitted',
         false, false);
 BEGIN
-    IF (SELECT (x.status <> 'succeeded', x.created_at) <= (o.status <> 'succeeded', o.created_at)
-        FROM @schema@.tool_operations x
-        WHERE x.operation_id = (SELECT y.operation_id FROM @schema@.planned_effects y WHERE y.key = e.key)) THEN
+    IF (SELECT (rival.status <> 'succeeded', rival.created_at) <= (o.status <> 'succeeded', o.created_at)
+        FROM @schema@.tool_operations rival
+        WHERE rival.operation_id = (SELECT planned.operation_id FROM @schema@.planned_effects planned
+                                    WHERE planned.key = v_effect.key)) THEN
         RETURN;
     END IF;
-    DELETE FROM @schema@.planned_effects x WHERE x.key = e.key;
-    e := @schema@.judge_effect(p, e);
-    INSERT INTO @schema@.planned_effects SELECT (e).*;
+    DELETE FROM @schema@.planned_effects planned WHERE planned.key = v_effect.key;
+    v_effect := @schema@.judge_effect(p, v_effect);
+    INSERT INTO @schema@.planned_effects SELECT (v_effect).*;
 END $$;
 
 -- plan_cleanups: indexes an operation by which the task itself may have done the work of a compensating tool, so that
--- the guards of compensate() need not search the family. The kinds are "call" for own_calls(), also "late call" if a
--- call of its run had failed, and also its request_kind(); and "named" and "step" for has_named_cleanup().
+-- the guards of compensate() need not search the family. p_failed_at is when its run's first failed call was created.
+-- The kinds of row are:
+--   call            a call of that tool, for own_compensation()
+--   late call       the same, if a call of its run had failed before
+--   request_kind()  the same, by its request
+--   named           an operation that is named after that tool, for has_named_cleanup()
+--   step            the same for a step; visit_chain() stores these
 CREATE OR REPLACE FUNCTION @schema@.plan_cleanups(p @schema@.rollback_plans, o @schema@.tool_operations,
     p_failed_at timestamptz) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
@@ -89,10 +101,10 @@ DECLARE
 BEGIN
     IF v_tool = ANY (p.tools) THEN
         INSERT INTO @schema@.planned_cleanups (run_id, tool, kind, at, subject)
-        SELECT p.run_id, v_tool, k.kind, o.created_at, o.operation_id
+        SELECT p.run_id, v_tool, entry.kind, o.created_at, o.operation_id
         FROM unnest(ARRAY['call', @schema@.request_kind(o.request_digest),
-                          CASE WHEN p_failed_at < o.created_at THEN 'late call' END]) AS k(kind)
-        WHERE k.kind IS NOT NULL AND NOT EXISTS (SELECT FROM @schema@.call_undo(o));
+                          CASE WHEN p_failed_at < o.created_at THEN 'late call' END]) AS entry(kind)
+        WHERE entry.kind IS NOT NULL AND NOT EXISTS (SELECT FROM @schema@.call_undo(o));
     END IF;
     IF v_stem = ANY (p.tools) AND o.tool_name NOT IN (v_stem, 'holdfast.undo') THEN
         INSERT INTO @schema@.planned_cleanups (run_id, tool, kind, at, subject)
@@ -108,62 +120,68 @@ LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
     IF p_retried AND p.has_guards THEN
         INSERT INTO @schema@.planned_cleanups (run_id, tool, kind, at, subject)
-        SELECT p.run_id, '', k.kind, (SELECT max(x.updated_at) FROM @schema@.runs_of_chains(ARRAY[p_chain]) x
-                                      WHERE x.run_id <> @schema@.last_of_chain(p_chain)), p_chain
-        FROM unnest('{skipped,unverified}'::text[]) AS k(kind)
-        WHERE @schema@.skipped_work(p_chain, '-infinity', k.kind = 'unverified') IS NOT NULL;
+        SELECT p.run_id, '', entry.kind,
+               (SELECT max(run.updated_at) FROM @schema@.runs_of_chains(ARRAY[p_chain]) run
+                WHERE run.run_id <> @schema@.last_of_chain(p_chain)), p_chain
+        FROM unnest('{skipped,unverified}'::text[]) AS entry(kind)
+        WHERE @schema@.skipped_work(p_chain, '-infinity', entry.kind = 'unverified') IS NOT NULL;
     END IF;
-    IF (SELECT c.lost_before IS NOT NULL FROM @schema@.control c) THEN
+    IF (SELECT installation.lost_before IS NOT NULL FROM @schema@.control installation) THEN
         PERFORM @schema@.note_lost_undos_of(ARRAY[p_chain]);
         INSERT INTO @schema@.planned_cleanups (run_id, tool, kind, at, subject)
-        SELECT p.run_id, '', 'lost', min(c.first_at), h.run_id
-        FROM @schema@.chain_of(p_chain) AS h(run_id), @schema@.forgotten_calls_in(h.run_id) c GROUP BY h.run_id;
+        SELECT p.run_id, '', 'lost', min(forgotten.first_at), member.run_id
+        FROM @schema@.chain_of(p_chain) AS member(run_id), @schema@.forgotten_calls_in(member.run_id) forgotten
+        GROUP BY member.run_id;
     END IF;
 END $$;
 
--- visit_chain: begins the chain c. Sets p.waiting if the walk cannot enter it yet.
--- The survey locks it once. Any later retry or correction then sees the rollback, and is refused.
+-- visit_chain: applies the plan's stage to the runs of the chain c, before the walk reads its operations. Returns the
+-- plan, with `waiting` set if the walk cannot enter the chain yet. p_limit is the chain's rollback_limit().
+-- The survey locks the chain once. Any later retry or correction then sees the rollback, and is refused.
 CREATE OR REPLACE FUNCTION @schema@.visit_chain(p @schema@.rollback_plans, c @schema@.planned_chains,
     p_limit timestamptz) RETURNS @schema@.rollback_plans
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     v_busy boolean;
-    r      record;
+    v_runs record; -- what the chain's runs show together
 BEGIN
     IF p.stage = 'survey' THEN
         p.waiting := @schema@.lock_chain_runs(ARRAY[c.chain]) = '{}'
-                     AND EXISTS (SELECT FROM @schema@.agent_runs x WHERE x.run_id = c.chain);
+                     AND EXISTS (SELECT FROM @schema@.agent_runs run WHERE run.run_id = c.chain);
         IF p.waiting THEN
             RETURN p;
         END IF;
         -- It may have continued as new, or applied its event, since its parent was read.
         p.unsettled := p.unsettled OR (c.chain <> p.root AND c.chain NOT IN (SELECT @schema@.child_link(c.started_by)));
-        p.earlier_links := p.earlier_links
-                           + coalesce((SELECT k.link - 1 FROM @schema@.run_links k WHERE k.run_id = c.chain), 0);
+        p.earlier_links := p.earlier_links + coalesce((SELECT continued.link - 1 FROM @schema@.run_links continued
+                                                       WHERE continued.run_id = c.chain), 0);
     END IF;
-    SELECT bool_or(x.status IN ('pending', 'running')) AND p_limit = 'infinity' AS active,
-           bool_or(x.status IN ('failed', 'cancelled')) AS stopped,
-           bool_or(num_nonnulls(x.interrupted_at, x.step_interrupted_at) > 0) AS interrupted,
-           bool_or(x.tool_steps IS NOT NULL) AS has_steps, count(*) > 1 AS retried
-    INTO r FROM @schema@.runs_of_chains(ARRAY[c.chain]) x;
-    v_busy := (r.active OR (r.stopped AND p.has_undos AND @schema@.stopping_task(ARRAY[c.chain]) IS NOT NULL)
-               OR (r.interrupted AND @schema@.interrupted_task(ARRAY[c.chain]) IS NOT NULL)) IS TRUE;
+    SELECT bool_or(run.status IN ('pending', 'running')) AND p_limit = 'infinity' AS active,
+           bool_or(run.status IN ('failed', 'cancelled')) AS stopped,
+           bool_or(num_nonnulls(run.interrupted_at, run.step_interrupted_at) > 0) AS interrupted,
+           bool_or(run.tool_steps IS NOT NULL) AS has_steps, count(*) > 1 AS retried
+    INTO v_runs FROM @schema@.runs_of_chains(ARRAY[c.chain]) run;
+    v_busy := (v_runs.active
+               OR (v_runs.stopped AND p.has_undos AND @schema@.stopping_task(ARRAY[c.chain]) IS NOT NULL)
+               OR (v_runs.interrupted AND @schema@.interrupted_task(ARRAY[c.chain]) IS NOT NULL)) IS TRUE;
     p.waiting := v_busy AND p.stage = 'wait';
     p.unsettled := p.unsettled OR v_busy;
-    p.partial := p.partial OR r.active IS TRUE;
-    IF p.stage = 'order' AND r.has_steps THEN
+    p.partial := p.partial OR v_runs.active IS TRUE;
+    IF p.stage = 'order' AND v_runs.has_steps THEN
         INSERT INTO @schema@.planned_cleanups (run_id, tool, kind, at, subject)
-        SELECT p.run_id, s.key, 'step', s.value::timestamptz, h.run_id FROM @schema@.chain_of(c.chain) AS h(run_id),
-               jsonb_each_text((SELECT x.tool_steps FROM @schema@.agent_runs x WHERE x.run_id = h.run_id)) s
-        WHERE s.key = ANY (p.tools);
+        SELECT p.run_id, step.key, 'step', step.value::timestamptz, member.run_id
+        FROM @schema@.chain_of(c.chain) AS member(run_id),
+             jsonb_each_text((SELECT run.tool_steps FROM @schema@.agent_runs run WHERE run.run_id = member.run_id)) step
+        WHERE step.key = ANY (p.tools);
     END IF;
     IF p.stage = 'order' THEN
-        PERFORM @schema@.plan_chain(p, c.chain, r.retried);
+        PERFORM @schema@.plan_chain(p, c.chain, v_runs.retried);
     END IF;
     RETURN p;
 END $$;
 
--- survey_operation: notes what the next stage has to know about an operation of the chain c, and queues its child.
+-- survey_operation: notes in the plan what the next stage has to know about the operation o of the chain c. If o
+-- started a child, it adds the child's chain to those that the walk will read.
 CREATE OR REPLACE FUNCTION @schema@.survey_operation(p @schema@.rollback_plans, c @schema@.planned_chains,
     o @schema@.tool_operations) RETURNS @schema@.rollback_plans
 LANGUAGE plpgsql VOLATILE AS $$
@@ -180,13 +198,13 @@ BEGIN
         p.has_guards := @schema@.run_has(o.run_id, @with_exact_retry_rules@) IS NOT TRUE;
     END IF;
     IF o.status = 'failed_final' THEN
-        UPDATE @schema@.planned_chains x
-        SET failures = coalesce(x.failures, '{}') || jsonb_build_object(o.run_id, o.created_at)
-        WHERE x.run_id = c.run_id AND x.position = c.position
-          AND o.created_at < coalesce((x.failures ->> o.run_id::text)::timestamptz, 'infinity');
+        UPDATE @schema@.planned_chains planned
+        SET failures = coalesce(planned.failures, '{}') || jsonb_build_object(o.run_id, o.created_at)
+        WHERE planned.run_id = c.run_id AND planned.position = c.position
+          AND o.created_at < coalesce((planned.failures ->> o.run_id::text)::timestamptz, 'infinity');
     END IF;
     IF o.tool_name = 'holdfast.task' THEN
-        SELECT l.child INTO v_child FROM @schema@.child_link(o.operation_id) AS l(child);
+        SELECT link.child INTO v_child FROM @schema@.child_link(o.operation_id) AS link(child);
         IF v_child IS NOT NULL AND NOT @schema@.is_planned_chain(p.run_id, v_child) THEN
             p.chains := p.chains + 1;
             INSERT INTO @schema@.planned_chains (run_id, position, chain, started_by)
@@ -196,7 +214,8 @@ BEGIN
     RETURN p;
 END $$;
 
--- visit_operation: sets p.waiting if the walk cannot pass the operation o of the chain c yet.
+-- visit_operation: applies the plan's stage to the operation o of the chain c. Returns the plan, with `waiting` set if
+-- the walk cannot pass the operation yet.
 CREATE OR REPLACE FUNCTION @schema@.visit_operation(p @schema@.rollback_plans, c @schema@.planned_chains,
     o @schema@.tool_operations) RETURNS @schema@.rollback_plans
 LANGUAGE plpgsql VOLATILE AS $$
@@ -220,45 +239,48 @@ BEGIN
     RETURN p;
 END $$;
 
--- walk_family: applies the plan's stage to the next page. After the last one, p.position exceeds p.chains.
+-- walk_family: applies the stage survey, order or wait to the next page of chains and operations. Returns the plan at
+-- its new position. After the last page, p.position exceeds p.chains.
 -- Locks: in the survey, tasks, leases and runs of the page (SKIP LOCKED).
 CREATE OR REPLACE FUNCTION @schema@.walk_family(p @schema@.rollback_plans) RETURNS @schema@.rollback_plans
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
-    v_left  integer := @schema@.rollback_page();
-    v_limit timestamptz;
-    c       @schema@.planned_chains;
-    o       @schema@.tool_operations;
+    v_left    integer := @schema@.rollback_page();
+    v_limit   timestamptz;
+    v_current @schema@.planned_chains;
+    v_op      @schema@.tool_operations;
 BEGIN
     WHILE v_left > 0 AND p.position <= p.chains LOOP
-        SELECT * INTO c FROM @schema@.planned_chains x WHERE x.run_id = p.run_id AND x.position = p.position;
-        v_limit := CASE WHEN c.chain = p.root THEN @schema@.rollback_limit(p.root) ELSE 'infinity' END;
+        SELECT * INTO v_current FROM @schema@.planned_chains planned
+        WHERE planned.run_id = p.run_id AND planned.position = p.position;
+        v_limit := CASE WHEN v_current.chain = p.root THEN @schema@.rollback_limit(p.root) ELSE 'infinity' END;
         IF p.last_run IS NULL THEN
-            p := @schema@.visit_chain(p, c, v_limit);
+            p := @schema@.visit_chain(p, v_current, v_limit);
             EXIT WHEN p.waiting;
             p.last_run := '00000000-0000-0000-0000-000000000000';
             v_left := v_left - 1;
         END IF;
-        FOR o IN SELECT x.* FROM @schema@.chain_of(c.chain) AS h(run_id)
-                 CROSS JOIN LATERAL (SELECT * FROM @schema@.tool_operations y
-                                     WHERE y.run_id = h.run_id AND (y.step_id, y.effect_version)
-                                           > (CASE h.run_id WHEN p.last_run THEN p.last_step ELSE '' END,
-                                              CASE h.run_id WHEN p.last_run THEN p.last_version ELSE 0 END)
-                                     ORDER BY y.step_id, y.effect_version LIMIT v_left) x
-                 WHERE h.run_id >= p.last_run ORDER BY x.run_id, x.step_id, x.effect_version LIMIT v_left
+        FOR v_op IN
+            SELECT unread.* FROM @schema@.chain_of(v_current.chain) AS member(run_id)
+            CROSS JOIN LATERAL (SELECT * FROM @schema@.tool_operations op
+                                WHERE op.run_id = member.run_id AND (op.step_id, op.effect_version)
+                                      > (CASE member.run_id WHEN p.last_run THEN p.last_step ELSE '' END,
+                                         CASE member.run_id WHEN p.last_run THEN p.last_version ELSE 0 END)
+                                ORDER BY op.step_id, op.effect_version LIMIT v_left) unread
+            WHERE member.run_id >= p.last_run ORDER BY unread.run_id, unread.step_id, unread.effect_version LIMIT v_left
         LOOP
-            IF o.compensates IS NULL AND o.created_at > v_limit THEN
+            IF v_op.compensates IS NULL AND v_op.created_at > v_limit THEN
                 p.partial := true;
-                p.has_undos := p.has_undos OR o.tool_name = 'holdfast.undo';
-            ELSIF o.tool_name <> 'holdfast.rollback' THEN
-                p := @schema@.visit_operation(p, c, o);
+                p.has_undos := p.has_undos OR v_op.tool_name = 'holdfast.undo';
+            ELSIF v_op.tool_name <> 'holdfast.rollback' THEN
+                p := @schema@.visit_operation(p, v_current, v_op);
                 IF p.waiting THEN
                     RETURN p;
                 END IF;
             END IF;
-            p.last_run := o.run_id;
-            p.last_step := o.step_id;
-            p.last_version := o.effect_version;
+            p.last_run := v_op.run_id;
+            p.last_step := v_op.step_id;
+            p.last_version := v_op.effect_version;
             v_left := v_left - 1;
         END LOOP;
         IF v_left > 0 THEN
