@@ -5,6 +5,7 @@ import os
 import signal
 import socket
 import subprocess
+import sys
 import threading
 import time
 import uuid
@@ -18,8 +19,10 @@ from tests.lib.replica import Pair
 from tests.lib.stack import HOST, ROOT, wait_until
 from tests.lib.topics import names_of
 
+sys.path.append(os.path.join(ROOT, "tests", "mutants"))
+from mutants import MUTANTS  # noqa: E402
+
 pytestmark = pytest.mark.timeout(240)
-FUNCTIONS = os.path.join(ROOT, "schemas", "sql", "functions")
 
 
 class Drill:
@@ -77,12 +80,11 @@ class Drill:
         wait_until(lambda: self.left() == [], 60, "all is taken away")
         return True
 
-    def mutate(self, file, text, other):
-        """Takes a guard out of a function as soon as the drill has installed it."""
-        with open(os.path.join(FUNCTIONS, file), encoding="utf-8") as source:
-            sql = source.read()
-        assert sql.count(text) == 1, f"{file} has changed: this test's mutant is out of date"
-        sql = expand(sql.replace(text, other), self.prefix, self.prefix + "_")
+    def mutate(self, name):
+        """Applies a mutant of tests/mutants as soon as the drill has installed its function. CI checks that it matches."""
+        [(file, text, other)] = next(mutant.edits for mutant in MUTANTS if mutant.name == name)
+        with open(os.path.join(ROOT, file), encoding="utf-8") as source:
+            sql = expand(source.read().replace(text, other), self.prefix, self.prefix + "_")
         wait_until(lambda: self.sql(f"select count(*) from pg_roles where rolname = '{self.prefix}_pod'") == "1", 60,
                    "the drill's schema is made", every=0.02)
         self.sql(sql)
@@ -130,7 +132,7 @@ def test_a_stale_worker_is_refused(drill):
 @pytest.mark.full
 def test_a_broken_product_is_not_passed(drill):
     drill.start("C")
-    drill.mutate("runs/commit_fence.sql", "WHEN p_revisions[n] <> r.revision THEN 'revision_conflict'", "")
+    drill.mutate("revision")
     code, said, _ = drill.wait()
     assert code == 1 and said["letters"]["C"]["result"] == "failed" and said["failed"] == 1
     with open(drill.report + ".txt", encoding="utf-8") as report:
