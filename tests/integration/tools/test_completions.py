@@ -2,13 +2,12 @@
 import json
 import os
 import re
-import subprocess
 import uuid
 
 import pytest
 import requests
 
-from tests.lib.stack import wait_until
+from tests.lib.stack import ROOT, wait_until
 
 SETTINGS = """\
 [dispatch]
@@ -252,21 +251,20 @@ def test_without_a_token_nobody_completes(house):
     assert post(house, {}, None).status_code == 403
 
 
-@pytest.mark.full
-def test_every_declared_option_is_stored_with_the_intent(house, build):
-    """Through the whole pod, of each option that docs/reference/configuration.md calls declared or kept by the database."""
-    page = subprocess.check_output([os.path.join(build, "cli", "holdfast"), "config", "docs"], text=True)
-    tool = page.split("## [tool.NAME]")[1].split("\n## ")[0]
-    rows = [[part.strip().strip("`") for part in line.strip("|").split("|")] for line in tool.splitlines() if line.startswith("| `")]
-    declared = {row[0] for row in rows if row[-1].endswith(("Declared: stored with each operation.", "Kept by the database."))}
-    remote = house.remote()
-    asks = {"query_url": remote.url + "/effects/{operation_id}", "query_found_statuses": "200", "query_absent_statuses": "404",
+def declared_options():
+    """The options of a tool that the reference, which CI keeps current, calls declared or kept by the database."""
+    with open(os.path.join(ROOT, "docs/reference/configuration.md"), encoding="utf-8") as page:
+        return set(re.findall(r"(?m)^\| `tool\.NAME\.(\w+)` .*(?:Declared: stored with each operation|Kept by the database)\. \|$", page.read()))
+
+
+def tools_with_every_option(url, secret_file):
+    asks = {"query_url": url + "/effects/{operation_id}", "query_found_statuses": "200", "query_absent_statuses": "404",
             "query_found": "/x", "query_absent": "/y", "state": "/s", "state_succeeded": "ok", "state_failed": "no",
             "absent_is_final_after_ms": 500, "escalate_after_ms": 1000}
-    tools = {
+    return {
         "keyed": {"capability": "idempotency_key", "retention_ms": 3600000, "scope": "account", "key_scope": "submission",
                   "idempotency_header": "X-Key", "key_quoted": "true", "key_field": "/k", "key_length": 20,
-                  "key_secret_file": os.path.join(house.folder, "secret"), "replays_errors": "true", "replayed_header": "X-Again",
+                  "key_secret_file": secret_file, "replays_errors": "true", "replayed_header": "X-Again",
                   "fixed_retention": "true", "conflict_statuses": "418", "in_progress_statuses": "425", "query": "true", "final_statuses": "402",
                   "not_acted_statuses": "503", "not_acted_header": "X-Refused", "final_exits": "9", "not_acted_exits": "8", "max_in_flight_total": 50,
                   "rate_per_s": 500, "rate_burst": 50, "timeout_ms": 20000, "on_cancel": "remote_cancel", "compensate_tool": "refund",
@@ -275,13 +273,24 @@ def test_every_declared_option_is_stored_with_the_intent(house, build):
         "read": {"capability": "safe_to_repeat", "max_attempts": 7, "notice": "true", "defaults": "0.6"},
         "held": {"approval": "required", "approval_timeout_ms": 600000},
         "limited": {"key_by": "/account", "key_rate_limit": 5, "key_rate_period_ms": 2000, "key_rate_burst": 3},
+        "budgeted": {"budget": 500, "budget_of": "/cents", "budget_period_ms": 3600000},
         "named": {"capability": "deterministic_id", "tag": "/tag", "owner": "/owner", "owner_is": "us", "spec": "/spec",
                   "spec_is": "/n", "key_field": "/name"} | asks,
     }
+
+
+def test_the_sample_tools_have_every_declared_option():
+    """The next test is full-only. This one tells at once that a new option is missing from it."""
+    only_mcp = {"operation_argument", "honest_errors", "tool_errors"}
+    assert declared_options() - set().union(*tools_with_every_option("", "").values()) == only_mcp
+
+
+@pytest.mark.full
+def test_every_declared_option_is_stored_with_the_intent(house):
+    remote, declared = house.remote(), declared_options()
+    tools = tools_with_every_option(remote.url, os.path.join(house.folder, "secret"))
     with open(tools["keyed"]["key_secret_file"], "w", encoding="utf-8") as out:
         out.write("s3cret")
-    only_mcp = {"operation_argument", "honest_errors", "tool_errors"}
-    assert declared - only_mcp <= set().union(*tools.values()), declared - only_mcp - set().union(*tools.values())
     start(house, section("refund", remote.url + "/refund"), *(section(name, remote.url + "/" + name, **members) for name, members in tools.items()))
     for name, members in tools.items():
         submit(house, name, name)
