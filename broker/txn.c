@@ -8,6 +8,7 @@
 #include "base/ending.h"
 #include "base/memory.h"
 #include "base/outage.h"
+#include "base/stop_point.h"
 #include "broker/broker_int.h"
 #include "broker/throttle_int.h"
 
@@ -321,6 +322,7 @@ enum broker_result broker_txn_commit(struct broker_txn *txn, int timeout_ms,
      * settles by asking for a new id, which a finished commit passes as well.) */
     if (!deliver(txn, timeout_ms))
         return count(txn, give_up(txn, ret_error));
+    STOP_POINT("broker.before_commit");
     rd_kafka_error_t *error = rd_kafka_commit_transaction(txn->rk, clock_poll_ms(deadline));
     if (!error)
         return count(txn, BROKER_OK);
