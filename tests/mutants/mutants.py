@@ -15,6 +15,7 @@ from guards_budgets import BUDGETS
 from guards_ledger import LEDGER
 from guards_mailbox import MAILBOX
 from guards_plain import PLAIN
+from guards_plans import PLANS
 from guards_pod import POD
 from guards_retention import RETENTION
 from guards_live import LIVE
@@ -136,7 +137,7 @@ LISTED = (
 )
 
 GUARDS = LISTED + EFFECTS + SAGAS + RUN + MAILBOX + LIVE + STREAMS + LEDGER + FAILOVER + POD + RETENTION + EVENTS + INTAKE + ROLLBACK + APPROVAL
-GUARDS += ATTEMPTS + CONTINUATION + FLOW + PLAIN + BUDGETS
+GUARDS += ATTEMPTS + CONTINUATION + FLOW + PLAIN + BUDGETS + PLANS
 SCENES = scenes(GUARDS)
 GUARDS += SDK
 MUTANTS = GUARDS + SCENES

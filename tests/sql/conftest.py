@@ -20,6 +20,7 @@ sys.path.insert(0, str(SQL.parent / "lib"))
 sys.path.insert(0, str(SQL / "effects"))
 from sessions import SessionPool  # noqa: E402
 from stack import Postgres  # noqa: E402
+from wide_rollbacks import every_family_wide  # noqa: E402
 
 INSTALL = SQL.parent.parent / "tests" / "lib" / "install.py"
 
@@ -164,3 +165,10 @@ def db(dsn, session_pool):
             pool.close()
     assert not stranded, stranded
     assert not orphans, orphans
+
+
+@pytest.fixture(params=["narrow", pytest.param("planned", marks=pytest.mark.full)])
+def both_rollback_engines(request, db):
+    """Runs a test as it is, and again with a plan for every rollback."""
+    with every_family_wide(db) if request.param == "planned" else contextlib.nullcontext():
+        yield

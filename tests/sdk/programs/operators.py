@@ -16,6 +16,7 @@ import subprocess
 
 from tests.lib.deployment import execute
 from tests.lib.stack import wait_until
+from tests.lib.wide_rollbacks import every_family_wide
 from tests.sdk.cluster import PATIENCE, with_worker
 from tests.sdk.languages import command, worker
 from tests.sdk.programs.recovery import DECLARATIONS
@@ -219,13 +220,15 @@ class OnPod:
 
 
 @contextlib.contextmanager
-def on_pod(request, language, folder, settings=()):
+def on_pod(request, language, folder, settings=(), planned=False):
+    """With `planned`, every rollback follows a plan, as a wide one does."""
     folder.mkdir(exist_ok=True)
     (folder / "declarations.json").write_text(json.dumps(DECLARATIONS))
     cluster = request.getfixturevalue("new_site")(folder, with_worker, worker(request, language, "recovery"))
     cluster.settings |= {"dispatch.retry_max_ms": 200, "pool.live_ms": 0} | dict(settings)
     try:
         cluster.start().await_events("pod.running", PATIENCE)
-        yield OnPod(cluster, folder)
+        with every_family_wide(cluster.db) if planned else contextlib.nullcontext():
+            yield OnPod(cluster, folder)
     finally:
         cluster.finish()

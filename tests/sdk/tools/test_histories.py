@@ -141,6 +141,13 @@ def test_long_histories_keep_the_rule(request, kind, tmp_path):
         record(pod, kind, portable=False)
 
 
+@pytest.mark.parametrize("kind", [History, RepeatedRollbacks, ChildCommands])
+def test_rollbacks_that_follow_a_plan_keep_the_rule(request, kind, tmp_path):
+    with on_pod(request, "python", tmp_path, planned=True) as pod:
+        record(pod, kind, portable=False)
+        assert pod.db.one("SELECT count(*) FROM @schema@.rollback_plans") > 0
+
+
 @pytest.mark.parametrize("kind", [History, RepeatedRollbacks])
 def test_the_runners_repeat_what_a_pod_did(request, kind, tmp_path):
     with on_pod(request, "python", tmp_path / "pod") as pod:

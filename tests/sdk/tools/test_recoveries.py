@@ -132,8 +132,17 @@ def test_a_step_that_a_retry_leaves_out_is_left_over(request, encrypted, tmp_pat
 @pytest.mark.full
 @pytest.mark.parametrize("language", LANGUAGES)
 def test_no_effect_is_doubled_or_orphaned(request, language, tmp_path):
+    check_sagas(request, language, tmp_path)
+
+
+@pytest.mark.full
+def test_no_effect_is_doubled_or_orphaned_by_a_plan(request, tmp_path):
+    check_sagas(request, "python", tmp_path, planned=True)
+
+
+def check_sagas(request, language, tmp_path, planned=False):
     count, turns = (40, 12) if language == "python" else (10, 6)  # most of the rules are in SQL
-    with on_pod(request, language, tmp_path) as pod:
+    with on_pod(request, language, tmp_path, planned=planned) as pod:
         sagas, history = [Saga(seed, pod) for seed in range(count)], []
         for turn in range(turns):
             history.append({saga.case: saga.command() if turn else "start plain" for saga in sagas})
@@ -145,3 +154,4 @@ def test_no_effect_is_doubled_or_orphaned(request, language, tmp_path):
                     executed = [f"{line['name']} {line['fault']}".strip() for line in log_of(tmp_path, saga.case)]
                     error.add_note(f"{saga.case}: {[one[saga.case] for one in history]}\n{executed}\n{saga.parts}")
                     raise
+        assert not planned or pod.db.one("SELECT count(*) FROM @schema@.rollback_plans") > 0

@@ -9,6 +9,8 @@ from rollback_calls import UNDOABLE, child, effect, end, endings, report, retry,
 from verbs import answered, close_undo, compensate, resolve, sent
 from workflow_calls import claim, commit, declare, drain
 
+pytestmark = pytest.mark.usefixtures("both_rollback_engines")
+
 
 @pytest.fixture
 def run(db):
@@ -193,6 +195,36 @@ def test_an_effect_that_a_successful_retry_adopted_is_undone_once(db, run):
     assert rollback(db, cancel=True)["outcome"] == "already_terminal"
     assert rollback(db)["outcome"] == "ok"
     assert undo_all(db) == ["ship", "pay"]
+
+
+def test_the_saga_of_the_internals_page_has_the_rows_that_it_shows(db, run):
+    reserve = effect(db, run, "reserve")
+    payment = child(db, run, "payment")
+    charge = effect(db, payment, "charge")
+    end(db, payment, "succeeded")
+    effect(db, run, "ship", verdict="failed_final")
+    end(db, run)
+    again = retry(db)
+    assert db.operation(effect(db, again, "reserve")).adopted_from == reserve
+    adopting = intent(again, "payment", tool="holdfast.task", declaration={"handler": "plan"})
+    commit(db, again, intents=[adopting])
+    started = db.operation(adopting["operation_id"]).adopted_from
+    effect(db, again, "ship", verdict="failed_final")
+    end(db, again)
+    assert db.one("SELECT @schema@.chain_family(%s)", again.run_id) == [run.run_id, payment.run_id]
+
+    assert rollback(db)["outcome"] == "ok"
+    assert undo_all(db) == ["charge", "reserve"]
+    marked = db.sql("SELECT operation_id, undo_state FROM @schema@.tool_operations WHERE undo_state IS NOT NULL")
+    states = {one.operation_id: one.undo_state for one in marked}
+    assert states == {reserve: "registered", charge: "registered", started: "gone"}
+    sent_undos = db.sql("SELECT step_id, run_id FROM @schema@.tool_operations WHERE compensates IS NOT NULL")
+    senders = {one.step_id: one.run_id for one in sent_undos}
+    assert senders == {"charge.compensate": payment.run_id, "reserve.compensate": run.run_id}
+    ended = db.sql("SELECT run_id, reason FROM @schema@.rollbacks WHERE ended_at IS NOT NULL")
+    reasons = {one.run_id: one.reason for one in ended}
+    assert reasons == {again.run_id: None, payment.run_id: "its parent was rolled back"}
+    assert [(event["total"], event["undone"], event["kept"]) for event in endings(db)] == [(2, 2, 0)]
 
 
 @pytest.mark.parametrize("policy", [None, "cancel", "failure", "cancel_or_failure"])

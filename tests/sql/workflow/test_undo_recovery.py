@@ -9,6 +9,8 @@ from rollback_calls import child, effect, end, endings, report, retry, rollback,
 from verbs import compensate, undo_due
 from workflow_calls import claim, commit, declare, drain
 
+pytestmark = pytest.mark.usefixtures("both_rollback_engines")
+
 
 @pytest.fixture
 def run(db):

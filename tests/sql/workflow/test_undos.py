@@ -21,6 +21,8 @@ from rollback_calls import (
 from verbs import answered, close_undo, compensate, resolve, sent, undo_due
 from workflow_calls import claim, commit, declare, drain
 
+pytestmark = pytest.mark.usefixtures("both_rollback_engines")
+
 
 @pytest.fixture
 def run(db):

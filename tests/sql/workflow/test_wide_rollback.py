@@ -20,7 +20,8 @@ from rollback_calls import (
     undo_all,
     undo_next,
 )
-from verbs import answered, close_undo, compensate, undo_due, undo_refused
+from verbs import answered, close_undo, compensate, resolve, sent, undo_due, undo_refused
+from wide_rollbacks import every_family_wide
 from workflow_calls import apply, claim, commit, declare, drain, due
 
 WIDE = 34
@@ -225,6 +226,39 @@ def test_a_plan_waits_for_a_child_and_covers_what_that_does_meanwhile(db, run):
     end(db, again, "succeeded")
     assert undo_all(db) == ["late", "early"] and len(endings(db)) == 1
     assert retry(db).task_id == "t"
+
+
+def test_a_plan_waits_for_an_older_call_before_it_undoes_a_newer_one(db, run):
+    pay = effect(db, run, "pay", verdict=None)
+    sent(db, pay)
+    effect(db, run, "ship")
+    rollback(db, cancel=True)
+    force_plan(db)
+    assert undo_all(db) == []
+    resolve(db, {"operation_id": pay, "revision": db.operation(pay).revision, "verdict": "succeeded"})
+    assert undo_all(db) == ["ship", "pay"]
+
+
+def test_the_survey_waits_for_a_locked_child(db, run):
+    below = child(db, run)
+    end(db, below, "succeeded")
+    effect(db, run, "pay")
+    end(db, run)
+    rollback(db)
+    force_plan(db)
+    with transaction(db) as other:
+        other.sql("SELECT FROM @schema@.agent_tasks WHERE task_id = %s FOR NO KEY UPDATE", below.task_id)
+        assert undo_all(db) == []
+    assert undo_all(db) == ["pay"]
+
+
+def test_a_plan_can_be_forced_for_the_tests_of_small_families(db, run):
+    effect(db, run, "pay")
+    with every_family_wide(db):
+        rollback(db, cancel=True)
+        assert undo_all(db) == ["pay"]
+    assert db.one("SELECT count(*) FROM @schema@.rollback_plans WHERE ended_at IS NOT NULL") == 1
+    assert db.one("SELECT @schema@.is_wide_family(%s)", run.run_id) is False
 
 
 @pytest.mark.parametrize("planned", [False, True])
