@@ -332,6 +332,7 @@ def main():
                 faulty = mcp_cells.play(site, of_mcp)
             print(f"MCP: {len(of_mcp) - len(faulty)} of {len(of_mcp)} cells as promised", *faulty, sep="\n")
             wrong += len(faulty)
+            duplicates += sum(max(0, executions - 1) for _, executions, _ in faulty)
         print(json.dumps({"cells": len(cells) + len(of_mcp), "wrong": wrong, "duplicate_effects": duplicates}))
         return 1 if wrong or duplicates else 0
     except Exception as error:  # whatever stands in the way: the last line says so

@@ -60,10 +60,10 @@ def play_some(site, cells):
     for cell in cells:
         row = rows.get(cell.name)
         if counts[cell.name] != 1 or row is None or (row.status == "succeeded") != cell.is_refusal:
-            yield f"{cell.name}: {counts[cell.name]} executions, {row}"
+            yield cell.name, counts[cell.name], row
 
 
 def play(site, cells):
-    """Returns a line for each cell that was not executed exactly once. A call is resent after a refusal, and only then."""
+    """Returns (name, executions, operation) of each cell that was not executed once, or not resent after a refusal."""
     groups = [cells[first : first + TOOLS_PER_POD] for first in range(0, len(cells), TOOLS_PER_POD)]
-    return [line for group in groups for line in play_some(site, group)]
+    return [wrong for group in groups for wrong in play_some(site, group)]

@@ -132,6 +132,10 @@ class CountingServer(ThreadingHTTPServer):
         self.peers = {cell.name: Peer(cell, lambda name=cell.name: self.executions.update([name])) for cell in cells}
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
+    def handle_error(self, request, client_address):
+        if not isinstance(sys.exception(), ConnectionError):  # a pod that stops does not wait for its responses
+            super().handle_error(request, client_address)
+
     def __exit__(self, *_):
         self.shutdown()
         self.server_close()
