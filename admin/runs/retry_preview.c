@@ -17,6 +17,7 @@ struct action {
     bool kept;                     // it began before the cut
     bool failed;
     bool forgotten_undo;
+    bool is_message;
     bool replayed; // it precedes a rollback that the retry keeps
 };
 
@@ -42,12 +43,17 @@ static struct action from_entry(const struct journal_entry *entry, size_t positi
 {
     struct span kind = value_text(entry->value, "kind");
     bool done = span_eq_text(value_text(entry->value, "type"), "done");
+    bool is_event = span_eq_text(kind, "event");
+    // The events of flow.h have the program's own names, and are all messages.
+    bool is_message = is_event && !span_starts_with(entry->name, SPAN_LIT("$event:"));
     return (struct action){.name = entry->name,
                            .kind = span_is_null(kind) ? SPAN_LIT("step") : kind, // an attempt
                            .position = position,
                            .kept = entry->kept,
                            .forgotten_undo = !entry->kept && span_eq_text(kind, "undo"),
-                           .recorded = entry->kept && (done || span_eq_text(kind, "event")),
+                           .is_message = is_message,
+                           .recorded =
+                               entry->kept && (done || is_event || span_eq_text(kind, "value")),
                            .failed = done && json_get(entry->value, "error") != NULL};
 }
 
@@ -108,8 +114,10 @@ static struct fate fate_of(const struct action *action, bool fresh, bool resumes
         return (struct fate){!fresh && !action->forgotten_undo, "is sent only by a rollback"};
     if (action->call == NULL && action->recorded && !fresh)
         return (struct fate){true, "its record is kept"};
-    if (span_starts_with(action->name, SPAN_LIT("$publish:")) && !fresh)
+    if (action->is_message && !fresh)
         return (struct fate){false, "is published only if it has changed"};
+    if (span_eq_text(action->kind, "sleep") && action->kept && !fresh)
+        return (struct fate){true, "ends at the time that it had"};
     if (action->call == NULL)
         return (struct fate){false, span_eq_text(action->kind, "signal") ? "is awaited again"
                                                                          : "is executed again"};
@@ -316,8 +324,8 @@ struct admin_reply admin_retry_preview(struct admin *a, const struct json_value 
     bool replays = json_bool(json_get(facts, "replays"));
     if (!replays && !span_is_null(from))
         return admin_fail(a, OUTCOME_INVALID, NULL,
-                          "only an SDK task can be retried from a step; a plain retry runs every "
-                          "step of this handler again");
+                          "only an SDK task can be retried from a step, or one that version 2 of "
+                          "flow.h has recorded; a plain retry runs every step of this run again");
     if (replays && (rows = retry_journal(a, facts)) == NULL)
         return a->failure;
     struct actions actions = list_actions(rows, json_get(facts, "calls"), from, a->arena);

@@ -5,11 +5,15 @@
 
 #include "schemas/messages/journal.h"
 
-static int64_t count_kept(const struct journal_entry *entries, size_t n, struct span wait)
+static int64_t count_kept(const struct journal_entry *entries, size_t n, struct span signal,
+                          struct arena *arena)
 {
+    struct span wait = span_of(arena_printf(arena, "$signal:%s", signal.p));
     int64_t kept = 0;
     for (const struct journal_entry *e = entries; e < entries + n; e++)
-        kept += e->kept && span_eq((struct span){e->name.p, strcspn(e->name.p, "#")}, wait) &&
+        kept += e->kept &&
+                (span_eq((struct span){e->name.p, strcspn(e->name.p, "#")}, wait) ||
+                 span_eq(journal_flow_signal(e->value), signal)) &&
                 span_eq_text(value_text(e->value, "type"), "done") &&
                 json_get(e->value, "error") == NULL;
     return kept;
@@ -37,9 +41,8 @@ const struct json_value *retry_signals(struct admin *a, const struct json_value 
                                       a->arena, &n);
             loaded = run;
         }
-        const char *wait = arena_printf(a->arena, "$signal:%s", value_text(it.value, "signal").p);
         int64_t nth = (int64_t)json_number(json_get(it.value, "nth"));
-        if (replays ? count_kept(entries, n, span_of(wait)) >= nth
+        if (replays ? count_kept(entries, n, value_text(it.value, "signal"), a->arena) >= nth
                     : json_bool(json_get(request, "resume")))
             continue;
         struct json_node *item = json_new_object(b);

@@ -813,7 +813,7 @@ static bool fields_fit(struct reading *r, const struct kind *kind)
     static const char *const common[] = {"decision", "checkpoint", "events",  "detach",
                                          "consume",  "journal",    "keep",    "publish",
                                          "listen",   "undos",      "withdraw", "progress",
-                                         "cancel"};
+                                         "cancel",   "replays"};
     struct span names[COUNT_OF(common) + FIELDS_MAX];
     size_t n = 0;
     for (; n < COUNT_OF(common); n++)
@@ -834,6 +834,7 @@ static bool read_decision(struct reading *r)
             continue;
         return fields_fit(r, kind) && read_checkpoint(r) && read_events(r) && read_journal(r) &&
                read_publications(r) && read_flag(r, r->line, "keep", &r->d->keep) &&
+               read_flag(r, r->line, "replays", &r->d->replays) &&
                read_texts(r, "detach", &r->d->detach, &r->d->detach_n) && kind->decide(r) &&
                read_listen(r) && read_undos(r) && read_progress(r) &&
                read_intent_ids(r, "withdraw", &r->d->withdraw) &&

@@ -156,8 +156,9 @@ void failure_notes_add(struct session *s, struct decision *d, const struct json_
     bool function_ended = has_undos && (d->finish.n > 0 || !d->retry_ms.is_null);
     bool tracked = tracks_skipped_work(s);
     const char *error = continued_error(s, d, entries, arena);
+    bool begins_journal = d->replays && json_count(entries) > 0 && !journal_has_mark(s->journal);
     if (n.b == NULL && failure == NULL && !function_ended && step_failures == 0 && error == NULL &&
-        !d->requested && !tracked)
+        !d->requested && !tracked && !begins_journal)
         return;
     struct json_builder *b = builder(&n);
     struct json_node *notes = json_new_object(b);
@@ -169,6 +170,8 @@ void failure_notes_add(struct session *s, struct decision *d, const struct json_
         json_put_bool(b, notes, "keeps_delay", true);
     if (d->requested)
         json_put_bool(b, notes, "requested", true);
+    if (begins_journal)
+        json_put_bool(b, notes, "replays", true);
     if (forgotten != NULL)
         json_put_node(b, notes, "forgotten_undos", forgotten);
     if (step_failures > 0)

@@ -85,6 +85,8 @@ static struct span received_by(const struct json_value *entry, const struct json
 {
     const struct span prefix = SPAN_LIT("$signal:");
     struct span name = json_text(json_get(entry, "name"));
+    if (!span_is_null(journal_flow_signal(entry)))
+        return journal_flow_signal(entry);
     if (!span_eq_text(json_text(json_get(entry, "type")), "done") ||
         !span_starts_with(name, prefix) || json_get(entry, "error") != NULL)
         return SPAN_NULL;
@@ -115,7 +117,8 @@ static void count_received(const struct json_value *shown, struct arena *arena, 
 
 bool signals_rewind(const struct session *s, struct arena *arena, struct decision *ret)
 {
-    if (!is_worker(s) || s->prev_run_id.is_null || s->revision != 1)
+    if (s->prev_run_id.is_null || s->revision != 1 ||
+        !(is_worker(s) || journal_has_mark(s->journal)))
         return false;
     const struct json_value *rows = parse(s->journal, arena);
     size_t received = 0, n = 0;
@@ -196,6 +199,8 @@ bool signals_consume(const struct session *s, const struct json_value *list, str
         count_received(shown, arena, d);
         return true;
     }
+    if (journal_has_mark(s->journal)) /* only a signal in the journal counts as consumed */
+        return true;
     /* A failure keeps the mailbox, except for the signal that the invocation was woken for. The
      * database consumes that one only if this was the last attempt. */
     d->consume = arena_array(arena, json_count(shown) + 1, sizeof(*d->consume));

@@ -14,7 +14,7 @@ struct span signals_awaited(const struct session *s, struct arena *arena);
 MUST_CHECK bool signals_consume(const struct session *s, const struct json_value *list,
                                 struct arena *arena, struct decision *d, struct span *ret_why);
 
-/* True if this is the start of an SDK task's retry that has forgotten signals of earlier runs, or
+/* True if this is the start of a retry whose journal has forgotten signals of earlier runs, or
  * keeps a rollback request. Then *ret must be committed, in place of an invocation, to tell the
  * database. */
 MUST_CHECK bool signals_rewind(const struct session *s, struct arena *arena, struct decision *ret);

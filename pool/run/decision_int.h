@@ -15,6 +15,7 @@ struct decision {
     struct fence_successor successor; /* of continue_as_new */
     bool keep;   /* the handler keeps the run's history, so its next context may be a delta */
     bool incompatible; /* the worker rejected the input and did not enter the function */
+    bool replays; /* the handler has no SDK, but keeps a journal in their format */
     bool reload; /* write nothing: the handler needs a full context */
     bool own_delay; /* the handler chose retry_ms */
     bool replanned; /* see replan_back_off() */

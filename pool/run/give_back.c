@@ -1,6 +1,7 @@
 #include "pool/run/give_back_int.h"
 
 #include "base/log.h"
+#include "schemas/messages/journal.h"
 
 /* Thread: commit. */
 static void answered(struct commit_request *r)
@@ -23,15 +24,30 @@ static void answered(struct commit_request *r)
     step_end(p, s);
 }
 
+/* Stands in for the decision of a program that ignores the run's journal, and would repeat it. */
+static struct decision ignored_journal(void)
+{
+    struct decision d =
+        decision_retry(SPAN_LIT("{\"reason\":\"replay_diverged\",\"step\":\"HF_VERSION\","
+                                "\"detail\":\"the run needs a program with version 2 of flow.h\"}"),
+                       0);
+    d.replays = true;
+    return d;
+}
+
 bool give_back_diverged(struct pool *p, struct session *s, const struct decision *d)
 {
     struct arena *arena = s->step;
-    if (s->config->kind != HANDLER_WORKER || s->no_build)
+    bool has_sdk = s->config->kind == HANDLER_WORKER;
+    const struct decision refusal = ignored_journal();
+    if (!has_sdk && !d->replays && journal_has_mark(s->journal))
+        d = &refusal;
+    if (!(has_sdk || d->replays) || s->no_build)
         return false;
     bool diverged =
         !d->retry_ms.is_null &&
         span_eq_text(decision_failure_field(d->output.text, "reason", arena), "replay_diverged");
-    if (!diverged && !d->incompatible)
+    if (!diverged && !(has_sdk && d->incompatible))
         return false;
     char run_id[UUID_TEXT_SIZE];
     struct json_builder *b = json_builder_new(arena);
@@ -39,6 +55,8 @@ bool give_back_diverged(struct pool *p, struct session *s, const struct decision
     json_put_text(b, query, "run", span_of(uuid_format(s->run_id, run_id)));
     json_put_text(b, query, "owner", s->owner);
     json_put_integer(b, query, "epoch", s->epoch);
+    if (!has_sdk)
+        json_put_bool(b, query, "recheck", true);
     if (diverged)
         json_put_text(b, query, "action", decision_failure_field(d->output.text, "step", arena));
     else

@@ -4,7 +4,7 @@
 
 #include "pool/pool_int.h"
 
-/* Returns false unless `d` is a worker's divergence or rejection of the input. Otherwise
+/* Returns false unless `d` is a divergence, or a worker's rejection of the input. Otherwise
  * takes the session. If no live build can take the run and it may not wait, the session returns
  * with `no_build` set and offers its answer again. Thread: the one that holds the session. */
 bool give_back_diverged(struct pool *p, struct session *s, const struct decision *d);

@@ -95,6 +95,12 @@ static void rewind_to(struct walk *w, struct names steps)
     }
 }
 
+struct span journal_flow_signal(const struct json_value *entry)
+{
+    bool is_wait = is_type(entry, "done") && is_kind(entry, "signal");
+    return is_wait ? json_text(json_get(entry, "signal")) : SPAN_NULL;
+}
+
 /* Rewinds to the wait that received the nth signal of this name. */
 static void rewind_to_signal(struct walk *w, struct span signal, int64_t nth)
 {
@@ -102,7 +108,9 @@ static void rewind_to_signal(struct walk *w, struct span signal, int64_t nth)
     struct span first = {repeated.p, repeated.n - 1};
     for (struct journal_entry *e = w->entries; e < w->entries + w->n; e++)
         if (e->kept && is_type(e->value, "done") && json_get(e->value, "error") == NULL &&
-            (span_eq(e->name, first) || span_starts_with(e->name, repeated)) && --nth == 0)
+            (span_eq(e->name, first) || span_starts_with(e->name, repeated) ||
+             span_eq(journal_flow_signal(e->value), signal)) &&
+            --nth == 0)
             rewind_to(w, (struct names){&e->name, 1});
 }
 
@@ -239,7 +247,7 @@ static bool resets_a_response(const struct walk *w, struct names names)
 {
     for (size_t i = 0; names.n > 0 && i < w->n; i++) {
         const struct json_value *entry = w->entries[i].value;
-        bool is_work = is_kind(entry, "step") && json_get(entry, "error") == NULL;
+        bool is_work = is_kind(entry, "step") && is_success(entry);
         if (is_work && has(names, w->entries[i].name))
             return true;
     }
@@ -483,6 +491,12 @@ static bool ends_run(struct json_iter rows)
 static bool mentions(struct span text, const char *word)
 {
     return memmem(text.p, text.n, word, strlen(word)) != NULL;
+}
+
+bool journal_has_mark(struct span rows)
+{
+    return rows.n > 0 &&
+           (mentions(rows, "\"type\": \"$flow\"") || mentions(rows, "\"type\":\"$flow\""));
 }
 
 struct span journal_for_sdk(struct span rows, struct arena *arena)

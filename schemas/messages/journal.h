@@ -30,6 +30,14 @@ struct journal_entry {
 /* Whether the entry is the result of a rollback request, and the retry keeps it. */
 bool journal_keeps_rollback(const struct journal_entry *entry);
 
+/* The name of the signal that an entry of flow.h has received, or the null span. An SDK has that in
+ * the entry's own name. */
+struct span journal_flow_signal(const struct json_value *entry);
+
+/* Whether the text of `rows` has an entry of the type "$flow", which makes it a journal of flow.h.
+ * Values in such a journal are JSON text, so they cannot be mistaken for one. */
+bool journal_has_mark(struct span rows);
+
 /* The named entries of the last run, after those that it inherited. `from` (may be null) is a
  * step to rewind to. */
 struct journal_entry *journal_entries(const struct json_value *rows, struct span from,

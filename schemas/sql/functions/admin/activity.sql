@@ -50,7 +50,8 @@ END $$;
 -- "handler_builds" maps handlers without an SDK to their builds; for "overdue", see failing/overdue.sql.
 -- Passes "token" and "schedules" to declare_schedules(), and returns its errors as {schedule_errors}.
 -- With "expects", returns {undeclared, has_workers}. See also note_availability().
--- Errors: 25001. Locks: the pod's row of pod_reports, then those of retry_after_deploy() and declare_schedules().
+-- Errors: 25001. Locks: the pod's row of pod_reports, then those of retry_after_deploy(), resume_build_waits() and
+-- declare_schedules().
 CREATE OR REPLACE FUNCTION @iface@.pod_report(p_query jsonb)
 RETURNS TABLE (document jsonb)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -83,6 +84,9 @@ BEGIN
     BEGIN
         IF p_query ? 'handler_builds' THEN
             PERFORM @schema@.retry_after_deploy(t);
+        END IF;
+        IF EXISTS (SELECT FROM @schema@.build_waits w WHERE w.recheck_at IS NOT NULL) THEN
+            PERFORM @schema@.resume_build_waits(t);
         END IF;
         PERFORM @schema@.sample_activity(t);
     EXCEPTION WHEN disk_full THEN

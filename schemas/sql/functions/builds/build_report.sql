@@ -1,5 +1,6 @@
 -- resume_build_waits: resumes up to 1000 runs and 1000 calls that a live build has not refused, and forgets the waits of
--- work that has ended. Locks (all SKIP LOCKED): runs, operations, build_waits. Internal.
+-- work that has ended. Runs without an SDK resume when a pod has started, or at their next_recheck().
+-- Locks (all SKIP LOCKED): runs, operations, build_waits. Internal.
 CREATE OR REPLACE FUNCTION @schema@.resume_build_waits(t timestamptz) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
@@ -9,7 +10,16 @@ BEGIN
     v_runs := ARRAY(
         WITH live AS MATERIALIZED (SELECT b.name, array_agg(b.build) AS builds FROM @schema@.live_builds('handler') b GROUP BY 1)
         SELECT r.run_id FROM @schema@.build_waits w JOIN live USING (name) JOIN @schema@.agent_runs r ON r.run_id = w.run_id
-         WHERE w.kind = 'handler' AND NOT w.builds @> live.builds LIMIT 1000 FOR NO KEY UPDATE OF r, w SKIP LOCKED);
+         WHERE w.kind = 'handler' AND w.recheck_at IS NULL AND NOT w.builds @> live.builds
+         LIMIT 1000 FOR NO KEY UPDATE OF r, w SKIP LOCKED);
+    v_runs := v_runs || ARRAY(
+        WITH newest AS MATERIALIZED (SELECT h.name, max(p.started_at) AS started_at
+                                     FROM @schema@.pod_reports p, jsonb_object_keys(p.slots) AS h(name)
+                                     WHERE p.expires_at > t GROUP BY 1)
+        SELECT r.run_id
+          FROM @schema@.build_waits w JOIN newest USING (name) JOIN @schema@.agent_runs r ON r.run_id = w.run_id
+         WHERE w.recheck_at <= t OR w.parked_at < newest.started_at
+         LIMIT 1000 FOR NO KEY UPDATE OF r, w SKIP LOCKED);
     WITH resumed AS (
         UPDATE @schema@.agent_runs r SET wait_mode = NULL, updated_at = t
          WHERE r.run_id = ANY (v_runs) AND r.status = 'running' AND r.wait_mode IS NOT NULL AND r.woke_reason IS NULL

@@ -41,7 +41,7 @@ LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN (SELECT @schema@.wait_reason('diverged',
                        concat('No live build can ', CASE w.kind WHEN 'handler' THEN 'replay the run' ELSE 'accept the call' END,
-                              ' at step ' || w.step, ' (tried ', array_to_string(w.builds, ', '), ')',
+                              ' at step ' || w.step, ' (tried ' || nullif(array_to_string(w.builds, ', '), '') || ')',
                               CASE WHEN @schema@.sees_values() THEN ': ' || w.detail END, '.'),
                        'Deploy a build that can, such as the one that last executed the run; it then resumes by itself.')
               FROM @schema@.build_waits w WHERE w.run_id = p_run ORDER BY w.kind, w.subject LIMIT 1);

@@ -14,12 +14,21 @@ CREATE OR REPLACE FUNCTION @schema@.with_build(p_builds text[], p_build text) RE
 LANGUAGE sql IMMUTABLE
 RETURN CASE WHEN p_build IS NULL OR p_build = 'unknown' OR p_build = ANY (p_builds) THEN p_builds ELSE p_builds || p_build END;
 
+-- next_recheck: when to try a divergent run of a handler without an SDK again. During a rolling deploy, another pod
+-- may have code that fits, so the delay is the age of the handler's newest pod, from 5 seconds to 10 minutes. Internal.
+CREATE OR REPLACE FUNCTION @schema@.next_recheck(t timestamptz, p_handler text) RETURNS timestamptz
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (SELECT t + least(greatest(t - max(p.started_at), interval '5 seconds'), interval '10 minutes')
+            FROM @schema@.pod_reports p WHERE p.expires_at > t AND p.slots ? p_handler);
+END $$;
+
 -- give_back_run(p_query) → document                                     interface; worker
 --
 -- The holder {run, owner, epoch} reports that its build cannot replay the run, with {step, detail}. With {input: true}
 -- it rejected the input, which may be invalid for any build, so the run never waits. {action} is the step's name even
 -- with encryption, and {task_input: true} says that the input was not a signal's, so a build has accepted it if the run has a
--- journal. Returns {outcome}:
+-- journal. With {recheck: true}, the handler has no SDK, and the run always waits. Returns {outcome}:
 --   released    ready for another live build, and the attempt does not count; also if the lease was given back before
 --   waiting     parked until a new build appears or the run's deadline passes
 --   no_build    no live build can take it; the caller keeps the lease and fails the attempt
@@ -37,6 +46,7 @@ DECLARE
     v_run     uuid := p_query ->> 'run';
     v_builds  jsonb;
     v_outcome text;
+    v_recheck timestamptz;
     l         @schema@.worker_leases;
     r         @schema@.agent_runs;
     t         timestamptz;
@@ -55,16 +65,21 @@ BEGIN
         RETURN;
     END IF;
 
-    v_builds := @schema@.builds_seen_by(l.owner, 'handler') -> r.handler;
-    l.refused_by := @schema@.with_build(l.refused_by, v_builds ->> 'own');
-    v_outcome := @schema@.build_verdict(l.refused_by, v_builds, CASE WHEN p_query -> 'input' IS NULL THEN r.handler END);
-    IF v_outcome <> 'released' AND @schema@.unguard_retry(r, p_query ->> 'action') THEN
-        v_outcome := 'released';
-        l.refused_by := NULL;
+    IF p_query ? 'recheck' THEN
+        v_outcome := 'waiting';
+        v_recheck := @schema@.next_recheck(t, r.handler);
+    ELSE
+        v_builds := @schema@.builds_seen_by(l.owner, 'handler') -> r.handler;
+        l.refused_by := @schema@.with_build(l.refused_by, v_builds ->> 'own');
+        v_outcome := @schema@.build_verdict(l.refused_by, v_builds, CASE WHEN p_query -> 'input' IS NULL THEN r.handler END);
+        IF v_outcome <> 'released' AND @schema@.unguard_retry(r, p_query ->> 'action') THEN
+            v_outcome := 'released';
+            l.refused_by := NULL;
+        END IF;
+        UPDATE @schema@.agent_runs x SET diverged = true
+         WHERE x.run_id = v_run AND (p_query -> 'input' IS NULL OR (p_query ? 'task_input' AND @schema@.has_journal(r.first_run_id)));
+        UPDATE @schema@.worker_leases x SET refused_by = l.refused_by WHERE x.run_id = v_run;
     END IF;
-    UPDATE @schema@.agent_runs x SET diverged = true
-     WHERE x.run_id = v_run AND (p_query -> 'input' IS NULL OR (p_query ? 'task_input' AND @schema@.has_journal(r.first_run_id)));
-    UPDATE @schema@.worker_leases x SET refused_by = l.refused_by WHERE x.run_id = v_run;
     IF v_outcome <> 'no_build' THEN
         UPDATE @schema@.worker_leases x SET owner = NULL, expires_at = t, updated_at = t WHERE x.run_id = v_run;
         UPDATE @schema@.agent_runs x SET attempts = greatest(x.attempts - 1, 0), updated_at = t WHERE x.run_id = v_run;
@@ -79,9 +94,11 @@ BEGIN
          WHERE x.run_id = v_run;
         INSERT INTO @schema@.timers (run_id, at) SELECT v_run, r.deadline WHERE r.deadline IS NOT NULL
             ON CONFLICT (run_id) DO UPDATE SET at = excluded.at;
-        INSERT INTO @schema@.build_waits (subject, kind, name, run_id, step, detail, builds)
-        VALUES (v_run::text, 'handler', r.handler, v_run, left(p_query ->> 'step', 200), left(p_query ->> 'detail', 1000), l.refused_by)
-            ON CONFLICT (subject) DO UPDATE SET step = excluded.step, detail = excluded.detail, builds = excluded.builds;
+        INSERT INTO @schema@.build_waits (subject, kind, name, run_id, step, detail, builds, parked_at, recheck_at)
+        VALUES (v_run::text, 'handler', r.handler, v_run, left(p_query ->> 'step', 200), left(p_query ->> 'detail', 1000),
+                coalesce(l.refused_by, '{}'), CASE WHEN v_recheck IS NOT NULL THEN t END, v_recheck)
+            ON CONFLICT (subject) DO UPDATE SET step = excluded.step, detail = excluded.detail, builds = excluded.builds,
+                                                parked_at = excluded.parked_at, recheck_at = excluded.recheck_at;
     END IF;
     RETURN QUERY SELECT jsonb_build_object('outcome', v_outcome);
 END $$;

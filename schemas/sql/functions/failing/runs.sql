@@ -171,5 +171,8 @@ BEGIN
         WHEN 'retrying' THEN @schema@.wait_reason('timer',
             concat('An attempt has failed. The run continues', ' at ' || date_trunc('second', p_until), '.'),
             CASE WHEN @schema@.is_batch(p_run_id) THEN format('If one input causes the error, use holdfast retry %s --split', p_run_id)
-                 ELSE 'holdfast failures shows the error. Fix its cause, or use holdfast retry --from STEP or holdfast skip.' END) END;
+                 WHEN @schema@.replays_journal(p_run_id)
+                 THEN 'holdfast failures shows the error. Fix its cause, or use holdfast retry --from STEP or holdfast skip.'
+                 ELSE 'holdfast failures shows the error. Fix its cause, or use holdfast retry or holdfast skip.'
+            END) END;
 END $$;

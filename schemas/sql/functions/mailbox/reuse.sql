@@ -21,7 +21,7 @@ CREATE OR REPLACE FUNCTION @schema@.signal_facts(p_run_id uuid) RETURNS jsonb
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN (SELECT jsonb_agg(jsonb_build_object('signal', s.name, 'nth', s.nth, 'run_id', r.run_id, 'task_id', r.task_id,
-                                                'replays', @schema@.is_sdk_task(r.handler)))
+                                                'replays', @schema@.replays_journal(r.run_id)))
             FROM @schema@.consumed_signals(p_run_id) s
             CROSS JOIN LATERAL (SELECT * FROM @schema@.agent_runs x WHERE x.run_id = (SELECT @schema@.last_of_chain(s.chain)) OFFSET 0) r
             WHERE r.run_id = p_run_id OR NOT EXISTS (SELECT FROM @schema@.parent_operations(s.chain) o WHERE @schema@.effect_remains(o)));
@@ -45,7 +45,7 @@ BEGIN
     ELSE
         SELECT min(s.name) INTO v_name FROM @schema@.consumed_signals(r.run_id) s
         WHERE NOT v_named ? s.name AND (
-              (s.chain = r.first_run_id AND NOT v_resume AND NOT @schema@.is_sdk_task(r.handler))
+              (s.chain = r.first_run_id AND NOT v_resume AND NOT @schema@.replays_journal(r.run_id))
            OR EXISTS (SELECT FROM @schema@.operations_of_chain(s.chain) o
                       WHERE o.created_at < s.at AND o.operation_id IN (
                           SELECT unnest(@schema@.undone_operations(@schema@.chain_family(r.run_id), true)))));

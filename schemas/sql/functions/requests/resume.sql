@@ -56,7 +56,7 @@ DECLARE
 BEGIN
     SELECT r.run_id, r.first_run_id, r.handler, r.checkpoint_at INTO s FROM @schema@.agent_runs r
     WHERE r.run_id = (SELECT @schema@.resume_source(p_run_id)) AND r.checkpoint <> '{}';
-    IF NOT FOUND OR (@schema@.is_sdk_task(s.handler) AND @schema@.has_journal(s.first_run_id)) THEN
+    IF NOT FOUND OR (@schema@.replays_journal(p_run_id) AND @schema@.has_journal(s.first_run_id)) THEN
         RETURN false;
     END IF;
     FOR o IN SELECT * FROM @schema@.tool_operations x WHERE x.run_id = s.run_id LOOP
@@ -100,7 +100,7 @@ BEGIN
                         WHERE x.run_id = u.source AND @schema@.effect_remains(x) OFFSET 0) o
     CROSS JOIN LATERAL concat_ws('/', r.tenant_id, r.run_id, o.step_id, o.effect_version) AS n(operation_id)
     WHERE NOT (o.compensates IS NOT NULL AND o.detached) -- registered by compensate(), not by a step
-      AND NOT @schema@.is_sdk_task(r.handler) -- its replay adopts what it reaches
+      AND NOT @schema@.replays_journal(r.run_id) -- its replay adopts what it reaches
     ORDER BY n.operation_id;
 END $$;
 

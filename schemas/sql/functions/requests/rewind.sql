@@ -12,7 +12,20 @@ BEGIN
     RETURN EXISTS (SELECT FROM @schema@.registry g WHERE g.kind = 'handler' AND g.name = p_handler AND g.declaration ->> 'kind' = 'worker');
 END $$;
 
--- append_rewind: adds a rewind entry to the journal of this ended run, if it is an SDK run. Internal.
+-- replays_journal: whether a retry of this run replays its journal up to a cut. An SDK task does, and so does a task
+-- whose handler has begun such a journal since the last fresh retry. Internal.
+CREATE OR REPLACE FUNCTION @schema@.replays_journal(p_run_id uuid) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    r record;
+BEGIN
+    SELECT x.handler, x.first_run_id INTO r FROM @schema@.agent_runs x WHERE x.run_id = p_run_id;
+    RETURN @schema@.is_sdk_task(r.handler)
+        OR (SELECT x.replays FROM @schema@.runs_of_chains(ARRAY[r.first_run_id]) x
+            WHERE x.replays OR x.fresh ORDER BY x.created_at DESC LIMIT 1) IS TRUE;
+END $$;
+
+-- append_rewind: adds a rewind entry to the journal of this ended run, if it replays one. Internal.
 -- The journal may be encrypted, so the pod works out which actions are meant (schemas/messages/journal.h).
 -- The caller holds the task's lock.
 CREATE OR REPLACE FUNCTION @schema@.append_rewind(p_run_id uuid, p_entry jsonb) RETURNS void
@@ -22,7 +35,7 @@ BEGIN
     SELECT r.run_id, greatest(r.revision, (SELECT max(j.revision) FROM @schema@.run_journal j WHERE j.run_id = r.run_id)) + 1,
            jsonb_build_array(p_entry)
     FROM @schema@.agent_runs r
-    WHERE r.run_id = p_run_id AND @schema@.has_journal(r.first_run_id) AND @schema@.is_sdk_task(r.handler);
+    WHERE r.run_id = p_run_id AND @schema@.has_journal(r.first_run_id) AND @schema@.replays_journal(r.run_id);
 END $$;
 
 -- rewind_journal: makes a retry of this ended run forget the earliest of p_steps and every later action. Internal.

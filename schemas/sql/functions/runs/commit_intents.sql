@@ -59,7 +59,8 @@ BEGIN
 END $$;
 
 -- decide_retried_intent: a retry adopts the same effect of an earlier run.
--- If the request of a step that succeeded has changed, a notice is sent, the call of an SDK task is held, and any other is refused.
+-- If the request of a step that succeeded has changed, a notice is sent, the call of a task that replays a journal
+-- is held, and any other is refused.
 CREATE OR REPLACE FUNCTION @schema@.decide_retried_intent(p_run_id uuid, i @schema@.intent) RETURNS @schema@.intent
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
@@ -83,7 +84,7 @@ BEGIN
         END IF;
         v_changed := @schema@.changed_effect(r.run_id, r.first_run_id, i.step, i.version, i.tool, i.digest);
     END IF;
-    IF v_changed IS NOT NULL AND (i.registered OR NOT (@schema@.is_sdk_task(r.handler) OR @schema@.is_notice(i.tool, i.declaration))) THEN
+    IF v_changed IS NOT NULL AND (i.registered OR NOT (@schema@.replays_journal(p_run_id) OR @schema@.is_notice(i.tool, i.declaration))) THEN
         i.problem := jsonb_build_object('outcome', 'intent_conflict', 'code', 'changed_request', 'detail',
             format('step "%s" (effect_version %s) already succeeded as %s with a different request or tool, so the new '
                    'request was not sent. Restore the earlier call and retry, or use "holdfast retry --resume" to continue from the previous checkpoint. '

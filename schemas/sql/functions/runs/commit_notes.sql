@@ -45,6 +45,9 @@ BEGIN
         UPDATE @schema@.agent_runs r SET skips_work = (p_notes -> 'skips_work')::boolean
         WHERE r.run_id = p_run_id AND p_notes -> 'skips_work' IS DISTINCT FROM to_jsonb(r.skips_work);
     END IF;
+    IF p_notes ? 'replays' THEN
+        UPDATE @schema@.agent_runs r SET replays = true WHERE r.run_id = p_run_id;
+    END IF;
     IF p_notes ? 'tool_steps' THEN
         PERFORM @schema@.note_tool_steps(p_t, p_run_id, p_notes -> 'tool_steps');
     END IF;
