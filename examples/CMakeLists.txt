@@ -21,7 +21,8 @@ foreach(target order_plugin order_program)
 endforeach()
 
 # That Makefile finds these files beside the program's folder, in an installation and in a build.
-foreach(header flow.h plugin.h)
+file(GLOB_RECURSE headers CONFIGURE_DEPENDS RELATIVE "${CMAKE_SOURCE_DIR}/pool/include/holdfast" "${CMAKE_SOURCE_DIR}/pool/include/holdfast/*.h")
+foreach(header IN LISTS headers)
     configure_file("${CMAKE_SOURCE_DIR}/pool/include/holdfast/${header}" "${CMAKE_BINARY_DIR}/include/holdfast/${header}" COPYONLY)
 endforeach()
 if(TARGET yyjson_source)

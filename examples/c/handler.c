@@ -1,4 +1,5 @@
 /* The handler `invoice`: renders an invoice in a step, and calls a tool to send it. */
+#define HF_VERSION 2
 #include <holdfast/flow.h>
 #include <time.h>
 
@@ -7,7 +8,7 @@ enum { MAX_WORK_MS = 60000 };
 static yyjson_val *render(struct hf *f, void *customer)
 {
     /* Stands in for a slow library call. A loop of your own should poll hf_should_stop(). */
-    long ms = yyjson_get_int(hf_get(f->input, "/work_ms"));
+    int64_t ms = hf_get_int_or(f, f->input, "/work_ms", 0);
     nanosleep(&(struct timespec){ms / 1000, ms % 1000 * 1000000}, NULL);
     return hf_json(f, "%s", hf_format(f, "Invoice for %s", yyjson_get_str(customer)));
 }
@@ -15,11 +16,14 @@ static yyjson_val *render(struct hf *f, void *customer)
 static void invoice(struct hf *f)
 {
     yyjson_val *customer = hf_get(f->input, "/customer");
-    if (!yyjson_is_str(customer) || yyjson_get_uint(hf_get(f->input, "/work_ms")) > MAX_WORK_MS)
+    if (!yyjson_is_str(customer) || hf_get_int_or(f, f->input, "/work_ms", 0) > MAX_WORK_MS)
         hf_fail(f, "invalid_input", "customer must be a string, and work_ms at most 60000");
-    yyjson_val *text = hf_step(f, "render", render, customer)->value;
-    if (hf_need(f, hf_call(f, "deliver", "send", hf_json(f, "{'text': %p}", (void *)text), NULL)))
-        hf_succeed(f, text);
+    struct hf_action *rendered = hf_step(f, "render", render, customer);
+    if (!hf_need(f, rendered))
+        return;
+    yyjson_val *request = hf_json(f, "{'text': %s}", hf_get_string(f, rendered->value, ""));
+    if (hf_need(f, hf_call(f, "deliver", "send", request, NULL)))
+        hf_succeed(f, rendered->value);
 }
 
 HF_HANDLER(invoice);

@@ -1,10 +1,11 @@
 /* The handler `order`: a saga. If the run fails or is cancelled, the undos are sent. */
+#define HF_VERSION 2
 #include <holdfast/flow.h>
 
 static void order(struct hf *f)
 {
     yyjson_val *order = hf_get(f->input, "/order");
-    int64_t wait_ms = yyjson_get_sint(hf_get(f->input, "/wait_ms"));
+    int64_t wait_ms = hf_get_int_or(f, f->input, "/wait_ms", 0);
     if (order == NULL || wait_ms <= 0 || !yyjson_is_arr(hf_get(f->input, "/items")))
         hf_fail(f, "invalid_input", "an order needs order, items and wait_ms");
     if (!hf_need(f, hf_call(f, "reserve", "reserve", order, "release")) ||

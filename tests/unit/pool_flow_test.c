@@ -1,115 +1,9 @@
-/* The decisions that holdfast/flow.h makes of a handler and a context. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdlib.h>
-#include <string.h>
+/* The decisions that holdfast/flow.h makes in version 1, and the rules of both versions. */
 #include <time.h>
 
-#include <cmocka.h>
-#include <yyjson.h>
+#include "tests/unit/flow_harness.h"
 
-static long allocations, failing_allocation = -1, work_done;
-
-static void *counted_calloc(size_t n, size_t size)
-{
-    work_done += (long)(n * size);
-    return allocations++ == failing_allocation ? NULL : calloc(n, size);
-}
-
-static int counted_strcmp(const char *a, const char *b)
-{
-    work_done += 100;
-    return strcmp(a, b);
-}
-
-#define calloc counted_calloc
-#define strcmp counted_strcmp
-#include <holdfast/flow.h>
-#undef calloc
-#undef strcmp
-
-#define NOON "2027-01-04T12:00:00Z"
-#define NOON_MS "1799064000000"
-#define OPERATION(name, tool, status, result)                                                      \
-    "{'operation_id':'r/" name "','step_id':'" name "','tool_name':'" tool "','status':'" status   \
-    "','result':" result "}"
-#define SIGNAL(id, name, at) "{'signal_id':'" id "','name':'" name "','payload':1,'at':'" at "'}"
-
-static char context[1 << 20];
-static yyjson_doc *decision;
-static bool stopping;
 static int steps;
-
-static yyjson_doc *parse(char *text)
-{
-    for (char *c = text; (c = strchr(c, '\'')) != NULL;)
-        *c = '"';
-    return yyjson_read(text, strlen(text), 0);
-}
-
-static const char *get(struct holdfast_step *step, const char *pointer)
-{
-    (void)step, (void)pointer;
-    return context;
-}
-
-static void decide(struct holdfast_step *step, const char *json)
-{
-    (void)step;
-    decision = yyjson_read(json, strlen(json), 0);
-    assert_non_null(decision);
-}
-
-static bool should_stop(struct holdfast_step *step)
-{
-    (void)step;
-    return stopping;
-}
-
-static int forget(void **state)
-{
-    (void)state;
-    yyjson_doc_free(decision);
-    decision = NULL;
-    return 0;
-}
-
-/* `fields` replace those of a first invocation at noon. */
-static void invoke(void (*handler)(struct hf *), const char *fields)
-{
-    struct holdfast_step step = {.get = get, .decide = decide, .should_stop = should_stop};
-    (void)snprintf(context, sizeof context,
-                   "{%s%s'run_id':'now','input':{},'now':'" NOON "','as_of':'" NOON "'}", fields,
-                   *fields != '\0' ? "," : "");
-    yyjson_doc_free(parse(context));
-    forget(NULL);
-    hf_invoke(&step, handler, NULL);
-}
-
-/* An empty `json` expects no value. */
-static void expect(const char *pointer, const char *json)
-{
-    char *text = strdup(json), *all = yyjson_write(decision, 0, NULL);
-    yyjson_doc *wanted = parse(text);
-    yyjson_val *got = yyjson_doc_ptr_get(decision, pointer);
-    if (*json == '\0' ? got != NULL : !yyjson_equals(got, yyjson_doc_get_root(wanted)))
-        fail_msg("%s is not %s in %s", pointer, json, all);
-    yyjson_doc_free(wanted);
-    free(text);
-    free(all);
-}
-
-static void expect_error(const char *words)
-{
-    expect("/failure/reason", "'handler_error'");
-    expect("/retry", "true");
-    assert_int_equal(yyjson_obj_size(yyjson_doc_get_root(decision)), 3);
-    const char *detail = yyjson_get_str(yyjson_doc_ptr_get(decision, "/failure/detail"));
-    if (strstr(detail, words) == NULL)
-        fail_msg("\"%s\" is not in: %s", words, detail);
-}
 
 static void parallel(struct hf *f)
 {
@@ -213,7 +107,9 @@ static void other_operations_hold_no_call(void **state)
     }
     invoke(renamed, CHARGED("succeeded")); /* nothing is new */
     expect("/signals", "['yes']");
-    invoke(renamed, APPROVED "'input':{'invalid':1}," CHARGED("succeeded")); /* nothing is sent */
+    invoke(renamed,
+           "'checkpoint':{'$flow':{'approval':{'value':1}}},'input':{'invalid':1}," CHARGED(
+               "succeeded")); /* nothing is sent */
     expect("/failure/reason", "'invalid'");
 }
 
@@ -358,6 +254,30 @@ static void mistaken(struct hf *f)
     case 10:
         hf_succeed(f, hf_json(f, "[%x]", 1U));
         break;
+    case 11:
+        (void)hf_patched(f, "change");
+        break;
+    case 12:
+        hf_succeed(f, hf_json(f, "%s", hf_get_string_or(f, f->input, "/n", "")));
+        break;
+    case 13:
+        hf_call(f, "a", "tool", hf_json(f, "%g", hf_get_double(f, f->input, "/m")), NULL);
+        break;
+    case 14:
+        (void)hf_get_int_or(f, f->input, "n", 0);
+        break;
+    case 15:
+        hf_succeed(f, hf_json(f, "%5d", 1));
+        break;
+    case 16:
+        hf_continue_as_new(f, hf_json(f, "[]"));
+        break;
+    case 17:
+        hf_yield(f, f->input);
+        break;
+    case 18:
+        hf_first_of(f, "race", NULL, 0);
+        break;
     default:
         break;
     }
@@ -366,10 +286,16 @@ static void mistaken(struct hf *f)
 static void mistakes_are_named_and_commit_nothing(void **state)
 {
     (void)state;
-    static const char *const words[] = {"two actions",   "a name is",     "a: a value is NULL",
-                                        "not JSON",      "not JSON",      "may not start",
-                                        "returned NULL", "signal's name", "100 years",
-                                        "wrong type",    "not JSON",      "no ending"};
+    static const char *const words[] = {"two actions",        "a name is",
+                                        "a: a value is NULL", "not JSON",
+                                        "not JSON",           "may not start",
+                                        "returned NULL",      "signal's name",
+                                        "100 years",          "wrong type",
+                                        "%x: hf_json",        "HF_VERSION 2",
+                                        "/n: not a string",   "/m: the field is missing",
+                                        "begins with /",      "%5d",
+                                        "hf_continue_as_new", "only a step",
+                                        "at least one",       "no ending"};
     for (size_t i = 0; i < sizeof words / sizeof *words; i++) {
         char input[32];
         (void)snprintf(input, sizeof input, "'input':{'n':%zu}", i);
@@ -390,6 +316,292 @@ static void arguments_stay_values(void **state)
     (void)state;
     invoke(values, "");
     expect("/output", "['\\',\\'%s',-1,-2,-9223372036854775808,3,0.1,true]");
+}
+
+static void conversions(struct hf *f)
+{
+    yyjson_val *price = hf_json(f, "%.2f", 12.5);
+    hf_succeed(f, hf_json(f, "[%u,%" PRIu64 ",%hhd,%p,%f,%.*s,'5%%',%p,%.1e,%g]", 4000000000U,
+                          UINT64_MAX, (signed char)-3, (void *)price, 1e-7, 2, "abc",
+                          (void *)f->input, 1500.0, yyjson_get_real(price)));
+}
+
+static void numbers_keep_their_digits(void **state)
+{
+    (void)state;
+    invoke(conversions, "'input':{'a':[19.90,0.12345678901234567891,123456789012345678901234]}");
+    const char *output =
+        "[4000000000,18446744073709551615,-3,12.50,1e-7,\"ab\",\"5%\","
+        "{\"a\":[19.90,0.12345678901234567891,123456789012345678901234]},1.5e+03,12.5]";
+    if (strstr(decision_text, output) == NULL)
+        fail_msg("%s", decision_text);
+}
+
+static void getters(struct hf *f)
+{
+    yyjson_val *in = f->input;
+    hf_succeed(f, hf_json(f, "[%" PRId64 ",%" PRId64 ",%g,%g,%d,%d,%s,%s]", hf_get_int(f, in, "/n"),
+                          hf_get_int_or(f, in, "/null", 7), hf_get_double(f, in, "/whole"),
+                          hf_get_double_or(f, in, "/no/such", 0.5), hf_get_bool(f, in, "/yes"),
+                          hf_get_bool_or(f, in, "/no", true), hf_get_string(f, in, "/text"),
+                          hf_get_string_or(f, in, "/no", "none")));
+}
+
+static void getters_check_types_and_have_defaults(void **state)
+{
+    (void)state;
+#define INPUT(n) "'input':{'n':" n ",'null':null,'whole':2,'yes':true,'text':'a'}"
+    invoke(getters, INPUT("-12.0"));
+    expect("/output", "[-12,7,2.0,0.5,1,1,'a','none']");
+    static const char *const wrong[] = {INPUT("1.5"), INPUT("'1'"), INPUT("null"), INPUT("1e300"),
+                                        INPUT("9223372036854775808")};
+    for (size_t i = 0; i < sizeof wrong / sizeof *wrong; i++) {
+        invoke(getters, wrong[i]);
+        expect_error("/n: not an integer");
+    }
+}
+
+static void priced(struct hf *f)
+{
+    struct hf_action *quote = hf_call(f, "quote", "tool", f->input, NULL);
+    struct hf_action *label = hf_child(f, "label", "label", f->input);
+    int64_t cents = hf_get_int_or(f, quote->value, "", 0);
+    hf_with(f, label, hf_json(f, "{'priority': %" PRId64 "}", cents));
+    hf_progress(f, f->input);
+    hf_publish(f, "news", "topic", NULL, f->input);
+    if (cents == 0)
+        hf_fail(f, "free", NULL);
+    hf_call(f, "charge", "bank", hf_json(f, "%" PRId64, cents), NULL);
+}
+
+static void nothing_follows_a_getter_that_reads_an_open_action(void **state)
+{
+    (void)state;
+    invoke(priced, "");
+    expect("/intents", "[{'id':'quote','tool':'tool','request':{},'undo':null}]");
+    expect("/publish", "[]");
+    expect("/checkpoint", "");
+    invoke(priced, "'operations':[" OPERATION("quote", "tool", "succeeded", "12") "]");
+    expect("/intents/0/priority", "12");
+    expect("/intents/1/request", "12");
+    invoke(priced, "'operations':[" OPERATION("quote", "tool", "failed_final", "null") "]");
+    expect("/failure/reason", "'call_failed'");
+}
+
+static void own_document(struct hf *f)
+{
+    char text[] = "{\"total\": 1200}";
+    yyjson_doc *doc = yyjson_read(text, strlen(text), 0);
+    hf_progress(f, yyjson_doc_get_root(doc));
+    if (hf_get(f->input, "/again") != NULL)
+        hf_continue_as_new(f, yyjson_doc_get_root(doc));
+    hf_succeed(f, yyjson_doc_get_root(doc));
+    yyjson_set_int(hf_get(yyjson_doc_get_root(doc), "/total"), 0);
+    yyjson_doc_free(doc);
+}
+
+static void endings_copy_their_values(void **state)
+{
+    (void)state;
+    invoke(own_document, "");
+    expect("/output", "{'total':1200}");
+    expect("/checkpoint/$state", "{'total':1200}");
+    invoke(own_document, "'input':{'again':1}");
+    expect("/decision", "'continue_as_new'");
+    expect("/input", "{'total':1200}");
+}
+
+static char any_bytes[9];
+
+static void failing_with_bytes(struct hf *f)
+{
+    hf_fail(f, any_bytes, any_bytes);
+}
+
+static void any_bytes_fail_the_run(void **state)
+{
+    (void)state;
+    strcpy(any_bytes, "\xC3\xA9\xED\xA0\x80\xC3");
+    invoke(failing_with_bytes, "");
+    expect("/failure/detail", "'\\u00e9\\ufffd\\ufffd\\ufffd\\ufffd'");
+    unsigned seed = 1;
+    for (int i = 0; i < 3000; i++) {
+        for (size_t k = 0; k + 1 < sizeof any_bytes; k++)
+            any_bytes[k] = (char)(rand_r(&seed) % 3 > 0 ? 0x80 | rand_r(&seed) : rand_r(&seed));
+        invoke(failing_with_bytes, "");
+        expect("/decision", "'fail'");
+        expect("/retry", "");
+    }
+}
+
+static yyjson_val *import_rows(struct hf *f, void *argument)
+{
+    (void)argument;
+    int64_t rows = hf_get_int_or(f, hf_yielded(f), "/rows", 0) + 100;
+    if (!hf_should_stop(f) || hf_get(f->input, "/yields") == NULL)
+        return hf_json(f, "%" PRId64, rows);
+    return hf_yield(f, hf_json(f, "{'rows': %" PRId64 "}", rows));
+}
+
+static void importing(struct hf *f)
+{
+    hf_succeed(f, hf_step(f, "import", import_rows, NULL)->value);
+}
+
+static void a_stopped_step_saves_only_its_progress(void **state)
+{
+    (void)state;
+    stopping = true;
+    invoke(importing, "");
+    assert_null(decision);
+    invoke(importing, "'input':{'yields':1}");
+    stopping = false;
+    expect("/decision", "'continue'");
+    expect("/checkpoint", "{'$flow':{},'$progress':{'import':{'rows':100}}}");
+    invoke(importing, "'checkpoint':{'$progress':{'import':{'rows':100}}}");
+    expect("/checkpoint", "{'$flow':{'import':{'value':200,'signal':''}}}");
+}
+
+static void overdue(struct hf *f)
+{
+    int64_t began = hf_now(f, "began");
+    if (hf_need(f, hf_sleep(f, "late", -5)) && hf_need(f, hf_sleep_until(f, "past", 1)))
+        hf_sleep_until(f, "due", began + 3000);
+}
+
+static void a_past_time_is_now_and_the_clock_is_saved(void **state)
+{
+    (void)state;
+    invoke(overdue, "");
+    expect("/ms", "3000");
+    expect("/checkpoint/$flow/began/value", NOON_MS);
+    invoke(overdue, "'checkpoint':{'$flow':{'began':{'value':1799063999000}}}");
+    expect("/ms", "2000");
+}
+
+static void declined(struct hf *f)
+{
+    if (hf_get(f->input, "/waits") != NULL &&
+        !hf_need(f, hf_signal(f, "answer", "yes", HF_FOREVER)))
+        return;
+    if (hf_failed(f, hf_call(f, "card", "card", f->input, NULL))) {
+        hf_publish(f, "news", "topic", NULL, f->input);
+        hf_fail(f, "declined", NULL);
+    }
+}
+
+static void a_failing_run_keeps_its_signals_and_messages_for_a_resume(void **state)
+{
+    (void)state;
+    invoke(declined, DECLINED);
+    expect("/decision", "'fail'");
+    expect("/checkpoint",
+           "{'$flow':{'news':{'value':null,'signal':''}}}"); /* without the failure */
+    invoke(declined, APPROVED "'input':{'waits':1}," DECLINED);
+    expect("/decision", "'continue'");
+    expect("/consume", "['1']");
+    expect("/checkpoint/$flow/answer/value", "1");
+    expect("/checkpoint/$flow/card", "");
+}
+
+static void racing(struct hf *f)
+{
+    struct hf_action *call = hf_call(f, "call", "tool", f->input, NULL);
+    struct hf_action *answer = hf_signal(f, "answer", "yes", HF_FOREVER);
+    struct hf_action *race = hf_first(f, "race", hf_sleep(f, "timer", 1000), call, answer, NULL);
+    if (hf_need(f, race) && (hf_get(f->input, "/again") == NULL || hf_need(f, answer)))
+        hf_succeed(f, hf_json(f, "%s", race->winner->name));
+}
+
+#define EARLY "2027-01-04T11:00:00Z"
+#define TIMER_DUE                                                                                  \
+    "'checkpoint':{'$flow':{'timer':{'until':1799062200000,'run':''}}}," /* at 11:30 */
+
+static void the_earliest_action_wins_a_race(void **state)
+{
+    (void)state;
+    invoke(racing, TIMER_DUE APPROVED "'operations':[" SETTLED("call", "succeeded", EARLY) "]");
+    expect("/output", "'call'");
+    expect("/consume", "[]");
+    expect("/checkpoint/$flow/answer", "{'lost':true}");
+    invoke(racing, TIMER_DUE "'operations':[" SETTLED("call", "failed_final", NOON) "]");
+    expect("/output", "'timer'");
+    invoke(racing, "'operations':[" SETTLED("call", "failed_final", NOON) "]");
+    expect("/failure/step", "'call'");
+    /* Kafka has not been read up to the deadline, so the call cannot have won yet. */
+    invoke(racing,
+           TIMER_DUE "'as_of':'" EARLY "','operations':[" SETTLED("call", "succeeded", NOON) "]");
+    expect("/ms", "0");
+    expect("/checkpoint", "");
+}
+
+static void losers_are_withdrawn_awaited_or_never_started(void **state)
+{
+    (void)state;
+    invoke(racing, APPROVED "'operations':[]");
+    expect("/output", "'answer'");
+    expect("/consume", "['1']");
+    invoke(racing, TIMER_DUE "'operations':[" OPERATION("call", "tool", "prepared", "null") "]");
+    expect("/withdraw", "['call']");
+    expect("/operations", "['r/call']");
+    expect("/signals", "[]");
+#define TIMER_WON                                                                                  \
+    "'checkpoint':{'$flow':{'race':{'value':'timer'},'timer':{'value':null},'answer':{'lost':"     \
+    "true},"                                                                                       \
+    "'call':{'lost':true}}}," APPROVED "'operations':[" SETTLED("call", "succeeded", EARLY) "]"
+    invoke(racing, TIMER_WON);
+    expect("/output", "'timer'");
+    expect("/consume", "[]");
+    invoke(racing, TIMER_WON ",'input':{'again':1}");
+    expect("/output", "'timer'");
+    expect("/consume", "['1']");
+}
+
+static void some_children_fail(struct hf *f)
+{
+    hf_succeed(f, hf_outcomes(f, hf_children(f, "c", "label", hf_json(f, "[{}, {}]"))));
+}
+
+static void a_fan_out_returns_successes_beside_failures(void **state)
+{
+    (void)state;
+#define SECOND_CHILD(status)                                                                       \
+    "'operations':[" OPERATION("c:0", "holdfast.task", "failed_final",                             \
+                               "{'reason':'x'}") "," OPERATION("c:1", "holdfast.task", status,     \
+                                                               "5") "]"
+    invoke(some_children_fail, SECOND_CHILD("dispatching"));
+    expect("/operations", "['r/c:1']");
+    invoke(some_children_fail, SECOND_CHILD("succeeded"));
+    expect("/output/0/failure/cause", "{'reason':'x'}");
+    expect("/output/1", "{'value':5}");
+}
+
+enum { TURNS = 100, TURN_BYTES = 5000 };
+
+static void agent(struct hf *f)
+{
+    yyjson_mut_val *messages = yyjson_mut_arr(f->doc);
+    for (int turn = 0; turn < TURNS; turn++) {
+        yyjson_val *request = hf_json(f, "{'messages': %p}", (void *)hf_value(f, messages));
+        struct hf_action *answer = hf_call(f, hf_format(f, "%d", turn), "model", request, "undo");
+        yyjson_mut_arr_append(messages, yyjson_val_mut_copy(f->doc, answer->value));
+    }
+    hf_succeed(f, f->input);
+}
+
+static void values_cost_about_their_size(void **state)
+{
+    (void)state;
+    static char fields[sizeof context - 200];
+    char *at = fields + sprintf(fields, "'operations':[");
+    for (int i = 0; i < TURNS; i++)
+        at += sprintf(at, "%s" OPERATION("%d", "model", "succeeded", "'%*s'"), i > 0 ? "," : "", i,
+                      i, TURN_BYTES, "");
+    (void)sprintf(at, "]");
+    invoke(agent, fields);
+    expect("/decision", "'succeed'");
+    size_t returned = 2 * (size_t)TURNS * TURNS / 2 * TURN_BYTES; /* by hf_value() and hf_json() */
+    assert_in_range(most_bytes_held, returned * 9 / 10, returned * 12 / 10);
 }
 
 static void fan_out(struct hf *f)
@@ -438,7 +650,8 @@ static void everything(struct hf *f)
     hf_children(f, "all", "label", hf_json(f, "[{}, {}]"));
     hf_failed(f, hf_call(f, "card", "card", f->input, NULL));
     hf_signal(f, "answer", "yes", 1000);
-    hf_sleep(f, "nap", 10);
+    hf_first(f, "race", hf_sleep(f, "nap", 10), hf_sleep(f, "none", 0), NULL);
+    (void)hf_json(f, "%.2f", (double)hf_now(f, "now"));
     hf_step(f, "count", count, NULL);
     parallel(f);
 }
@@ -472,7 +685,7 @@ static void times_agree_with_the_c_library(void **state)
         (void)sprintf(text + n, ".%03d999%c%02d:%02d'}", ms, minutes < 0 ? '-' : '+',
                       abs(minutes) / 60, abs(minutes) % 60);
         yyjson_doc *doc = parse(text);
-        assert_int_equal(hfi_time(yyjson_doc_get_root(doc), "t"), utc * 1000 + ms);
+        assert_int_equal(hfi_time_field(yyjson_doc_get_root(doc), "t"), utc * 1000 + ms);
         yyjson_doc_free(doc);
     }
 }
@@ -489,6 +702,18 @@ int main(void)
         cmocka_unit_test(a_step_is_saved_before_anything_can_discard_it),
         cmocka_unit_test(mistakes_are_named_and_commit_nothing),
         cmocka_unit_test(arguments_stay_values),
+        cmocka_unit_test(numbers_keep_their_digits),
+        cmocka_unit_test(getters_check_types_and_have_defaults),
+        cmocka_unit_test(nothing_follows_a_getter_that_reads_an_open_action),
+        cmocka_unit_test(endings_copy_their_values),
+        cmocka_unit_test(any_bytes_fail_the_run),
+        cmocka_unit_test(a_stopped_step_saves_only_its_progress),
+        cmocka_unit_test(a_past_time_is_now_and_the_clock_is_saved),
+        cmocka_unit_test(a_failing_run_keeps_its_signals_and_messages_for_a_resume),
+        cmocka_unit_test(the_earliest_action_wins_a_race),
+        cmocka_unit_test(losers_are_withdrawn_awaited_or_never_started),
+        cmocka_unit_test(a_fan_out_returns_successes_beside_failures),
+        cmocka_unit_test(values_cost_about_their_size),
         cmocka_unit_test(children_cost_linear_time_and_start_in_batches),
         cmocka_unit_test(any_allocation_may_fail),
         cmocka_unit_test(times_agree_with_the_c_library),

@@ -1,6 +1,7 @@
 """The saga of `holdfast init c` under faults, as a plugin and as a program. Both have the build's sanitizers."""
 
 import json
+import re
 import signal
 import subprocess
 import uuid
@@ -113,18 +114,19 @@ def test_a_refused_call_rolls_back_and_a_retry_starts_over(site, handler):
     failure = order.end("failed", ["reserve", "release"])
     assert (failure["reason"], failure["step"]) == ("call_failed", "charge")
     order.repair()
-    order.cli("retry", "--resume")  # there is no checkpoint yet
+    order.cli("retry", "--resume")
     order.approve().end("succeeded", ["reserve", "release", *SHIPPED])
 
 
 @pytest.mark.full_cases("program")
 @both_kinds
-def test_a_timeout_refunds_and_the_order_is_not_resumed(site, handler):
+def test_a_timeout_refunds_and_a_retry_pays_again(site, handler):
     order = Order(site, handler, wait_ms=50)
     assert order.end("failed", REFUNDED)["reason"] == "signal_timeout"
-    assert "retry without resume" in order.cli("retry", "--resume", code=1)
-    order.cli("retry")
+    order.cli("retry", "--resume")
     order.end("failed", REFUNDED * 2)
+    order.cli("retry")
+    order.end("failed", REFUNDED * 3)
 
 
 @pytest.mark.full_cases("program")
@@ -181,6 +183,7 @@ def test_a_resumed_run_keeps_its_fallback_step_and_progress(site):
     checkpoint = json.loads(order.cli("show", "--json"))["runs"][0]["checkpoint"]
     assert checkpoint["$flow"]["labels"]["value"] == {"team": "blue", "secret": "[masked]"}
     refusal.unlink()
+    assert "only an SDK task can be retried from a step" in order.cli("retry", "--from", "ship", code=2)
     order.cli("retry", "--resume")
     assert order.end("succeeded", ["reserve", "ship"]) == labels  # the card is not tried again
     [message] = site.read("news", 1)
@@ -227,17 +230,51 @@ def test_another_pod_finishes_the_orders(site, fault):
         order.end("succeeded", SHIPPED)
 
 
+def compile_command(build, compiler):
+    language = ["-x", "c++", "-std=c++17"] if "++" in compiler else ["-x", "c", "-std=c11"]
+    warnings = ["-Wall", "-Wextra", "-Wpedantic", "-Wshadow", "-Wconversion", "-Wformat=2", "-Werror"]
+    includes = ["-I", Path(ROOT, "pool/include"), "-isystem", Path(build, "share/holdfast/yyjson")]
+    return [compiler, *language, *warnings, *includes, "-Dyyjson_inline=inline"]
+
+
 @pytest.mark.full_cases("gcc", "clang", "clang++")
 @pytest.mark.parametrize("compiler", ["gcc", "g++", "clang", "clang++"])
 def test_the_header_compiles_without_warnings(build, compiler):
-    header = Path(ROOT, "pool/include/holdfast/flow.h")
-    language = ["-x", "c++", "-std=c++17"] if "++" in compiler else ["-std=c11"]
-    warnings = ["-Wall", "-Wextra", "-Wpedantic", "-Wshadow", "-Wconversion", "-Wformat=2", "-Werror"]
-    includes = ["-I", header.parent.parent, "-isystem", Path(build, "share/holdfast/yyjson"), "-Dyyjson_inline=inline"]
     source = Path(__file__).parent / "plugins/flow_cases.c"
-    subprocess.run([compiler, *language, *warnings, *includes, "-O1", "-c", source, "-o", "/dev/null"], check=True)
-    assert len(header.read_text().splitlines()) < 600
+    subprocess.run([*compile_command(build, compiler), "-O1", "-c", source, "-o", "/dev/null"], check=True)
     assert len(Path(ROOT, "examples/c/order.c").read_text().splitlines()) <= 30
+
+
+def examples_of_the_reference():
+    """One source file with every example. The parts of handlers become functions, and repeated names are numbered."""
+    page = Path(ROOT, "docs/reference/flow.md").read_text()
+    first, *others = re.findall(r"```c\n(.*?)```", page, re.S)
+    for number, example in enumerate(others):
+        whole = example.startswith(("static", "void"))
+        text = example if whole else f"static void example{number}(struct hf *f)\n{{\n{example}}}\n"
+        first += re.sub(r"\b(greet|main|(?<=holdfast_plugin )holdfast_plugin)\b", rf"\g<1>{number}", text)
+    return first
+
+
+@pytest.mark.full_cases("clang++")
+@pytest.mark.parametrize("compiler", ["gcc", "clang++"])
+def test_the_reference_has_an_example_of_each_function_that_compiles(build, compiler):
+    source = examples_of_the_reference()
+    functions = re.findall(r"HFI_API [^(]*\b(hf_\w+)\(", Path(ROOT, "pool/include/holdfast/flow.h").read_text())
+    assert len(functions) > 30
+    assert [name for name in functions if f"{name}(" not in source] == []
+    unused = "-Wno-unused-function", "-Wno-unused-const-variable"
+    subprocess.run(
+        [*compile_command(build, compiler), *unused, "-fsyntax-only", "-"], input=source, text=True, check=True
+    )
+
+
+@pytest.mark.parametrize(("version", "warns"), [("", False), ("#define HF_VERSION 2", True)])
+def test_an_ignored_need_is_a_warning_in_version_2(build, version, warns):
+    source = f"{version}\n#include <holdfast/flow.h>\nvoid job(struct hf *f) {{ hf_need(f, NULL); }}\n"
+    command = [*compile_command(build, "gcc"), "-S", "-o", "/dev/null", "-"]
+    done = subprocess.run(command, input=source, text=True, capture_output=True, check=False)
+    assert (done.returncode != 0, "unused-result" in done.stderr) == (warns, warns), done.stderr
 
 
 PROGRAM = r"""

@@ -1,0 +1,216 @@
+/* The passes of an invocation, and the entry points of plugins and exec programs. */
+#include "../flow.h"
+
+#ifndef HOLDFAST_FLOW_INVOKE_H
+#define HOLDFAST_FLOW_INVOKE_H
+
+#ifdef __cpp_exceptions
+#include <exception>
+#endif
+
+#if !defined __cplusplus && _POSIX_C_SOURCE < 200809L /* hidden by -std=c11 */
+FILE *fdopen(int, const char *);
+ssize_t getline(char **, size_t *, FILE *);
+#endif
+
+/* ---- Passes ---- */
+
+HFI_PRIVATE void hfi_pass_open(struct hfi_pass *pass, struct hfi_invocation *invocation,
+                               const struct hfi_mark *mark)
+{
+    memset(pass, 0, sizeof *pass);
+    hfi_memory_open(&pass->memory, &invocation->memory, &invocation->error);
+    pass->shown.context = invocation->context;
+    pass->shown.input = hf_get(invocation->context, "/input");
+    pass->shown.doc = yyjson_mut_doc_new(&pass->memory.allocator);
+    pass->shown.state = invocation->state;
+    pass->invocation = invocation;
+    pass->out = yyjson_mut_doc_new(&pass->memory.allocator);
+    pass->mark = mark;
+    pass->position = invocation->journal_length;
+    pass->idle.shown.name = "";
+    pass->idle.shown.signal = "";
+    pass->idle.record = &pass->idle_record;
+    size_t signal_count = yyjson_arr_size(hf_get(invocation->context, "/signals"));
+    pass->taken = HFI_NEW(&pass->memory, bool, signal_count);
+    for (struct hfi_record *record = invocation->first_record; record != NULL;
+         record = record->next)
+        record->action = NULL;
+}
+
+HFI_PRIVATE void hfi_call_handler(struct hfi_pass *pass)
+{
+    if (hfi_is_closed(pass))
+        return;
+#ifdef __cpp_exceptions
+    try {
+        pass->invocation->handler(&pass->shown);
+    } catch (const std::exception &exception) {
+        hfi_mistake(pass, "exception", exception.what());
+    } catch (...) {
+        hfi_mistake(pass, "exception", "of an unknown type");
+    }
+#else
+    pass->invocation->handler(&pass->shown);
+#endif
+}
+
+/* Repeats the pass of a mark. True if the run may advance; `pass` is then closed. Otherwise it has
+ * the invocation's decision. */
+HFI_PRIVATE bool hfi_verify(struct hfi_pass *pass, struct hfi_invocation *invocation,
+                            const struct hfi_mark *mark)
+{
+    if (mark == NULL)
+        return true;
+    hfi_pass_open(pass, invocation, mark);
+    hfi_call_handler(pass);
+    if (hfi_has_error(invocation) || invocation->stopped || pass->adopting ||
+        pass->ending == HFI_RETRY)
+        return false;
+    hfi_compare_with_mark(pass);
+    if (pass->diverged_at != NULL)
+        return false;
+    hfi_memory_close(&pass->memory);
+    return true;
+}
+
+HFI_PRIVATE void hfi_advance(struct hfi_pass *pass, struct hfi_invocation *invocation)
+{
+    hfi_pass_open(pass, invocation, NULL);
+    if (hfi_has_journal(pass))
+        pass->unverified_left = hfi_find_unverified(invocation);
+    else if (invocation->journal_length > 0) /* its steps must not execute again */
+        hfi_diverge(pass, "HF_VERSION", "the run has the history of version 2");
+    hfi_call_handler(pass);
+    if (pass->ending == HFI_RETRY || pass->adopting)
+        return;
+    if (hfi_has_journal(pass))
+        hfi_compare_with_unverified(pass);
+    else if (pass->ending != HFI_FAIL)
+        hfi_refuse_renamed_calls(pass);
+}
+
+/* Executes the passes, and leaves the one that has the decision open in `pass`. */
+HFI_PRIVATE void hfi_execute_passes(struct hfi_pass *pass, struct hfi_invocation *invocation)
+{
+    const struct hfi_mark *last = invocation->mark;
+    if (invocation->version >= 2) {
+        if (!hfi_verify(pass, invocation, hfi_last_whole_mark(invocation)))
+            return;
+        if (last != NULL && last->partial && !hfi_verify(pass, invocation, last))
+            return;
+    }
+    hfi_advance(pass, invocation);
+}
+
+/* ---- Invocations ---- */
+
+HFI_PRIVATE void hfi_invocation_open(struct hfi_invocation *invocation, int version,
+                                     void (*handler)(struct hf *f), void *state)
+{
+    memset(invocation, 0, sizeof *invocation);
+    hfi_memory_open(&invocation->memory, NULL, &invocation->error);
+    invocation->version = version;
+    invocation->handler = handler;
+    invocation->state = state;
+}
+
+/* Loads the context, which is at `pointer` in `json`. */
+HFI_PRIVATE void hfi_load(struct hfi_invocation *invocation, const char *json, const char *pointer)
+{
+    yyjson_doc *doc = hfi_read(&invocation->memory, json, YYJSON_READ_BIGNUM_AS_RAW);
+    hfi_keep_digits(&invocation->memory, doc, json);
+    invocation->context = hf_get(yyjson_doc_get_root(doc), pointer);
+    if (invocation->context == NULL)
+        hfi_set_error(&invocation->error, "the context", "not JSON");
+    invocation->null = hfi_parse(&invocation->memory, "null");
+    invocation->now = hfi_time_field(invocation->context, "now");
+    invocation->as_of = hfi_time_field(invocation->context, "as_of");
+    hfi_load_journal(invocation);
+    hfi_load_checkpoint(invocation);
+    hfi_load_operations(invocation);
+}
+
+/* Writes the decision for an error, without allocating. */
+HFI_PRIVATE void hfi_write_error(struct hfi_invocation *invocation, char *decision, size_t size)
+{
+    for (char *at = invocation->error.text; *at != '\0'; at++)
+        if (*at < ' ' || *at > '~' || *at == '"' || *at == '\\')
+            *at = '?';
+    (void)snprintf(decision, size,
+                   "{\"decision\":\"fail\",\"retry\":true,\"consume\":[],%s"
+                   "\"failure\":{\"reason\":\"handler_error\",\"detail\":\"%s\"}}",
+                   invocation->version >= 2 ? "\"replays\":true," : "", invocation->error.text);
+}
+
+/* Passes the decision to the plugin's step, or else writes it to `out`, and closes the invocation.
+ * False if there is no decision, after a stop. */
+HFI_PRIVATE bool hfi_answer(struct hfi_invocation *invocation, FILE *out)
+{
+    struct hfi_pass pass;
+    char error_decision[sizeof invocation->error.text + 160];
+    hfi_execute_passes(&pass, invocation);
+    const char *decision = hfi_has_error(invocation) ? NULL : hfi_decide(&pass);
+    if (decision == NULL) {
+        hfi_write_error(invocation, error_decision, sizeof error_decision);
+        decision = error_decision;
+    }
+    bool answers = !invocation->stopped || pass.yielded;
+    if (answers && invocation->step != NULL)
+        invocation->step->decide(invocation->step, decision);
+    else if (answers && out != NULL)
+        (void)fprintf(out, "%s\n", decision);
+    hfi_memory_close(&pass.memory);
+    hfi_memory_close(&invocation->memory);
+    return answers;
+}
+
+HFI_PRIVATE void hfi_invoke(int version, struct holdfast_step *step, void (*handler)(struct hf *f),
+                            void *state)
+{
+    struct hfi_invocation invocation;
+    hfi_invocation_open(&invocation, version, handler, state);
+    invocation.step = step;
+    hfi_load(&invocation, step->get(step, ""), "");
+    (void)hfi_answer(&invocation, NULL);
+}
+
+HFI_API void hf_invoke(struct holdfast_step *step, void (*handler)(struct hf *f), void *state)
+{
+    hfi_invoke(HFI_VERSION, step, handler, state);
+}
+
+HFI_API int hf_serve(void (*handler)(struct hf *f), void *state)
+{
+    static const char context_line[] = "{\"context\"";
+    FILE *out = fdopen(dup(STDOUT_FILENO), "w");
+    if (out == NULL)
+        return EXIT_FAILURE;
+    char *line = NULL;
+    size_t size = 0;
+    bool serves = dup2(STDERR_FILENO, STDOUT_FILENO) == STDOUT_FILENO;
+    while (serves && getline(&line, &size, stdin) > 0) {
+        if (strncmp(line, context_line, strlen(context_line)) != 0)
+            continue; /* a stop that arrived after its invocation had ended */
+        struct hfi_invocation invocation;
+        hfi_invocation_open(&invocation, HFI_VERSION, handler, state);
+        hfi_load(&invocation, line, "/context");
+        serves = hfi_answer(&invocation, out) && fflush(out) == 0;
+    }
+    free(line);
+    return fclose(out) == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+}
+
+#define HFI_DEFINE_ENTRY_POINTS(handler)                                                           \
+    int main(void)                                                                                 \
+    {                                                                                              \
+        return hf_serve(handler, NULL);                                                            \
+    }                                                                                              \
+    static void hfi_plugin_step(void *state, struct holdfast_step *step)                           \
+    {                                                                                              \
+        hf_invoke(step, handler, state);                                                           \
+    }                                                                                              \
+    const struct holdfast_plugin holdfast_plugin = {HOLDFAST_PLUGIN_ABI, NULL, hfi_plugin_step,    \
+                                                    NULL}
+
+#endif

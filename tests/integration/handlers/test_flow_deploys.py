@@ -1,0 +1,123 @@
+"""What an operator sees of a flow.h run of version 2: its divergence, its withdrawn calls and its retry."""
+
+import json
+from pathlib import Path
+
+import pytest
+
+from tests.lib.stack import wait_until
+
+# It answers an act or an undo, and logs which it was.
+TOOL = """request=$(cat); task=${request#*'"task":"'}; name=${request#*'"name":"'}
+case $request in *fails*) [ -e repaired ] || exit 65 ;; esac
+echo "$1 ${name%%\\"*}" >>"effects-${task%%\\"*}"
+echo '{}'
+"""
+PAY = {"op": "call", "id": "pay", "undo": True}
+WAIT = {"op": "signal", "id": "go"}
+SHIP = {"op": "call", "id": "ship"}
+
+
+class Flow:
+    def __init__(self, site):
+        self.site, self.pod = site, None
+        Path(site.folder, "tool.sh").write_text(TOOL)
+
+    def deploy(self, release="first", version=2, tool_options=""):
+        site, build = self.site, Path(self.site.build).resolve()
+        if self.pod:
+            self.pod.terminate()
+            assert self.pod.wait(60) == 0, site.logs()[-4000:]
+        text = "[ingest]\nenabled = false\n[handler.job]\ndefaults = 0.7\nkind = exec\nprocesses = 1\n"
+        text += f"command = {build}/tests/flow_program{version}\nenv = FLOW_RELEASE FLOW_TOPIC\nmax_attempts = 1\n"
+        for tool in "act", "undo":
+            text += f"[tool.{tool}]\ndefaults = 0.7\nkind = exec\ncommand = cd {site.folder} && sh tool.sh {tool}\n"
+            text += f"capability = idempotency_key\nretention_ms = 24h\n{tool_options if tool == 'act' else ''}\n"
+        self.pod = site.start_pod(text, FLOW_RELEASE=release, FLOW_TOPIC="unused")
+
+    def submit(self, task, *items):
+        value = {"task": task, "program": {"op": "seq", "items": items}}
+        self.site.db.submit({"task": task, "handler": "job", "input": value})
+
+    def await_effects(self, task, *effects):
+        file = Path(self.site.folder, f"effects-{task}")
+        wait_until(lambda: file.exists() and file.read_text().splitlines() == list(effects), 60, f"{task}: {effects}")
+
+    def await_waiting(self, task, reason):
+        def waiting():
+            found = json.loads(self.site.cli("show", task, "--json"))["runs"][0]["waiting"]
+            return found and found["reason"] == reason and found
+
+        return wait_until(waiting, 60, f"{task} waits with the reason {reason}")
+
+
+@pytest.fixture
+def flow(new_site, tmp_path):
+    with new_site(tmp_path, log_level="info") as site:
+        yield Flow(site)
+
+
+def test_a_divergent_run_waits_without_an_attempt_until_its_code_is_back(flow):
+    site, tasks = flow.site, ("restored", "cancelled", "late")
+    flow.deploy()
+    for task in tasks:
+        flow.submit(task, PAY, WAIT, SHIP)
+    for task in tasks:
+        flow.await_waiting(task, "signal")
+    flow.deploy("bad")
+    site.db.sql("UPDATE @schema@.agent_runs SET deadline = now() + interval '4 seconds' WHERE task_id = 'late'")
+    for task in "late", "restored", "cancelled":
+        site.cli("signal", task, "go", code=None if task == "late" else 0)
+    assert 'at step bad: "bad": the code names this action' in flow.await_waiting("restored", "diverged")["message"]
+    flow.await_waiting("cancelled", "diverged")
+    site.cli("cancel", "cancelled")
+    flow.await_effects("cancelled", "act pay", "undo pay")
+    flow.await_effects("late", "act pay", "undo pay")
+    flow.deploy(version=1)
+    wait_until(lambda: "HF_VERSION" in site.cli("show", "restored"), 60, "version 1 has refused the run")
+    flow.deploy()
+    site.await_run("restored", "succeeded")
+    flow.await_effects("restored", "act pay", "act ship")
+
+
+def test_a_run_of_version_1_finishes_on_version_2(flow):
+    flow.deploy(version=1)
+    flow.submit("old", WAIT, {"op": "patched", "id": "pay"}, WAIT | {"id": "more"}, {"op": "patched", "id": "ship"})
+    flow.await_waiting("old", "signal")
+    flow.site.cli("signal", "old", "go")
+    flow.await_effects("old", "act pay")
+    flow.deploy("patched")
+    flow.site.cli("signal", "old", "more")
+    flow.site.await_run("old", "succeeded")
+    flow.await_effects("old", "act pay", "act ship-fee", "act ship")
+
+
+def test_a_losing_call_that_awaits_approval_is_withdrawn(flow):
+    flow.deploy(tool_options="approval = required")
+    flow.submit("race", {"op": "race", "id": "quote", "ms": 200, "signal": False})
+    run_id = flow.site.await_run("race", "succeeded")
+    [call] = flow.site.db.sql("SELECT status, attempts FROM @schema@.tool_operations WHERE run_id = %s", run_id)
+    assert (call.status, call.attempts) == ("cancelled", 0)
+
+
+def test_the_dry_run_shows_the_cut_and_the_retry_follows_it(flow):
+    site = flow.site
+
+    def preview(*options):
+        report = json.loads(site.cli("retry", "order", "--dry-run", "--json", *options))
+        names = ([item["name"] for item in report[key]] for key in ("reused", "repeated"))
+        return *names, [item["signal"] for item in report["signals"]]
+
+    flow.deploy()
+    step, nap = {"op": "step", "id": "render", "outcome": "ok"}, {"op": "sleep", "id": "nap", "ms": 1}
+    flow.submit("order", step, nap, PAY | {"undo": False}, WAIT, SHIP | {"outcome": "fails"})
+    flow.await_waiting("order", "signal")
+    site.cli("signal", "order", "go")
+    site.await_run("order", "failed")
+    assert "render: succeeded" in site.cli("steps", "order")
+    assert preview() == (["render", "nap-now", "nap", "pay", "go"], ["ship"], [])
+    assert preview("--from", "nap") == (["render", "nap-now", "pay"], ["nap", "go", "ship"], ["go"])
+    Path(site.folder, "repaired").touch()
+    site.cli("retry", "order")
+    site.await_run("order", "succeeded")
+    flow.await_effects("order", "act pay", "act ship")
