@@ -1,0 +1,272 @@
+"""Generated flow.h programs on real pods, through kills, deploys, cancellations and each kind of retry.
+
+The tool's own log, the steps' log and the topic decide. FLOW_SEEDS=7:9 selects the programs of the full test.
+"""
+
+import collections
+import http.server
+import json
+import os
+import random
+import signal
+import threading
+import time
+from pathlib import Path
+
+import pytest
+from confluent_kafka.admin import NewTopic
+
+from tests.integration.handlers.flow_programs import all_actions, generate
+from tests.lib.stack import HOST
+
+HANDLERS = "plugin2", "plugin1", "program2", "program1", "plugin2"
+# A pod runs each release in turn, and then gets the signal.
+DEPLOYS = ("first", signal.SIGKILL), ("bad", signal.SIGTERM), ("first", signal.SIGTERM), ("patched", signal.SIGKILL)
+STATES = """SELECT t.task_id, r.status,
+                   @schema@.rolling_back(r.run_id) OR @schema@.in_doubt_before(r.run_id) IS NOT NULL AS busy
+            FROM @schema@.agent_tasks t JOIN @schema@.agent_runs r ON r.run_id = t.active_run_id"""
+
+HELD = """SELECT operation_id, request_digest FROM @schema@.tool_operations
+          WHERE status = 'prepared' AND approval = 'pending' AND created_at < now() - interval '1 second'"""
+
+
+class Service(http.server.ThreadingHTTPServer):
+    """The tools `act` and `undo`. It answers each idempotency key once, and numbers the effects."""
+
+    request_queue_size = 128
+
+    def __init__(self):
+        self.lock, self.answers, self.serial = threading.Lock(), {}, 0
+        self.standing = collections.defaultdict(list)  # by task and name
+        self.repaired, self.undone, self.surplus_undos = set(), set(), []
+        service = self
+
+        class Handler(http.server.BaseHTTPRequestHandler):
+            def do_POST(self):
+                request = json.loads(self.rfile.read(int(self.headers["content-length"])))
+                if request["outcome"] == "slow":
+                    time.sleep(0.2)
+                status, body = service.answer(self.path, self.headers["idempotency-key"], request)
+                self.send_response(status)
+                self.send_header("content-length", str(len(body)))
+                self.end_headers()
+                self.wfile.write(body.encode())
+
+            def log_message(self, *_):
+                pass
+
+        super().__init__((HOST, 0), Handler)
+
+    def handle_error(self, *_):
+        """A killed pod resets its connections."""
+
+    def answer(self, path, key, request):
+        with self.lock:
+            if key not in self.answers:
+                self.answers[key] = self.act(path, request)
+            return self.answers[key]
+
+    def act(self, path, request):
+        root, effects = request["task"].split("+")[0], self.standing[request["task"], request["name"]]
+        if path == "/undo":
+            self.undone.add(root)
+            if not effects:
+                self.surplus_undos.append(request)
+            del effects[-1:]
+            return 200, "{}"
+        if request["outcome"] == "refused" or (request["outcome"] == "fails" and root not in self.repaired):
+            return 400, "{}"
+        self.serial += 1
+        effects.append(self.serial)
+        return 200, json.dumps({"effect": self.serial})
+
+
+class Task:
+    """One program, with its sender of signals and its operator."""
+
+    def __init__(self, site, service, seed):
+        self.site, self.service, self.rng = site, service, random.Random(seed)
+        self.id, self.handler = f"t{seed}", HANDLERS[seed % len(HANDLERS)]
+        self.input = generate(seed, self.id)
+        self.actions = list(all_actions(self.input))
+        self.retries, self.fresh_since = collections.Counter(), 0
+        self.cancel_in = self.rng.randint(1, 12) if self.rng.random() < 0.4 else None
+        self.unsent = self.signals()
+        site.db.submit({"task": self.id, "handler": self.handler, "input": self.input})
+
+    def signals(self):
+        return [name for _, name, node in self.actions if node["op"] == "signal" or node.get("signal")]
+
+    def command(self, name, *words):
+        return self.site.holdfast(name, self.id, *words, code=None)
+
+    def proceed(self):
+        """Sends each signal once, so a run that forgets one never ends."""
+        if self.unsent and self.rng.random() < 0.5:
+            name = self.unsent[0]
+            if self.command("signal", name, "--payload", json.dumps(name)).returncode == 0:
+                del self.unsent[0]
+        if self.cancel_in is not None:
+            self.cancel_in -= 1
+            if self.cancel_in == 0:
+                self.command("cancel")
+
+    def retry(self):
+        """Uses the options that the dry run accepts, which the retry must then accept too."""
+        kinds = ["plain", "plain", "resume", "resume", "from"] + (["fresh"] if "next" not in self.input else [])
+        kind = self.rng.choice(kinds)
+        options = [] if kind in ("plain", "from") else [f"--{kind}"]
+        preview = json.loads(self.command("retry", "--dry-run", "--json", *options).stdout)
+        if kind == "from" and preview["replays"] and preview["reused"]:
+            options = ["--from", self.rng.choice(preview["reused"])["name"]]
+            preview = json.loads(self.command("retry", "--dry-run", "--json", *options).stdout)
+        elif kind == "from":
+            kind = "plain"
+        if "without resume" in (preview["refusal"] or ""):
+            assert not preview["replays"], preview
+            return
+        for consumed in preview["signals"]:
+            options += ["--reuse", f"signal:{consumed['signal']}"]
+        self.service.repaired.add(self.id)
+        serial = self.service.serial
+        done = self.command("retry", *options)
+        assert done.returncode == 0 or "in progress" in done.stderr or "unsettled" in done.stderr, (self.id, done)
+        self.retries[kind] += done.returncode == 0
+        if kind == "fresh" and done.returncode == 0:
+            self.fresh_since, self.unsent = serial, self.signals()
+
+    def repeats(self, kind):
+        """How many retries may have repeated a finished step or message."""
+        rolled_back = self.id in self.service.undone
+        if self.handler.endswith("1"):
+            return self.retries.total() - (0 if rolled_back else self.retries["resume"])
+        if kind == "message":
+            return self.retries["fresh"]
+        return self.retries.total() if rolled_back else self.retries["fresh"] + self.retries["from"]
+
+    def outputs(self):
+        """The values that the last link and its children have seen, by task and name."""
+        query = "SELECT output FROM @schema@.run_data WHERE run_id = %s"
+        pending, seen = [(self.id, self.site.db.one(query, self.site.run_status(self.id).run_id))], {}
+        for task, values in pending:
+            for name, value in values.items():
+                seen[task, name] = value
+                if name.startswith("children"):
+                    pending += [(f"{task}+{name}:{n}", output) for n, output in enumerate(value)]
+                elif name.startswith("child"):
+                    pending.append((f"{task}+{name}", value))
+        return seen
+
+    def violations(self, messages, steps, interruptions):
+        seen = self.outputs()
+        for task, name, node in self.actions:
+            op, key = node["op"], f"{task}+{name}"
+            calls = {"call": [name], "fallback": [name], "patched": [name, f"{name}-fee"], "race": [f"{name}-call"]}
+            for call in calls.get(op, ()):
+                effects = [serial for serial in self.service.standing[task, call] if serial > self.fresh_since]
+                if len(effects) > 1 or (call == name and not effects):
+                    yield f"{task} {call} has the effects {effects}"
+                elif (task, call) in seen and effects != [seen[task, call]["effect"]]:
+                    yield f"{task} {call} has the effects {effects}, but the run relies on {seen[task, call]}"
+            fee = seen.get((task, f"{name}-fee"))
+            if fee and fee["effect"] > seen[task, name]["effect"] and not self.repeats("step"):
+                yield f"{key} got a fee after the run had passed it"
+            if op == "message" and not 1 <= messages[key] <= 1 + self.repeats(op):
+                yield f"{key} was published {messages[key]} times"
+            if (op == "signal" or node.get("signal")) and seen.get((task, name), name) != name:
+                yield f"{key} received {seen[task, name]}"
+            for part in range(3 if node.get("outcome") == "yields" else 1) if op == "step" else ():
+                restarts = self.retries.total() if node["outcome"] == "yields" else self.repeats(op)
+                cancellations = self.retries.total() if "+" in task else self.cancel_in is not None
+                if not 1 <= steps[f"{key} {part}"] <= 1 + restarts + interruptions + cancellations:
+                    yield f"part {part} of {key} was executed {steps[f'{key} {part}']} times"
+
+
+def configuration(site, service):
+    text = f"[ingest]\nenabled = false\n[publish]\ntopics = {site.topic('news')}\n[pool]\nundo_delay_ms = 0\n"
+    text += "[lease]\nttl_ms = 6500\nheartbeat_ms = 1000\nheartbeat_timeout_ms = 2000\n"
+    text += "[dispatch]\nclaim_ttl_ms = 6000\nretry_ms = 100\n[sweep]\ninterval_ms = 200\n"
+    for version in 1, 2:
+        common = "defaults = 0.7\nretry_ms = 100\nretry_max_ms = 1000"
+        text += f"[handler.plugin{version}]\n{common}\nkind = plugin\n"
+        text += f"library = {site.build}/tests/libflow_plugin{version}.so\n"
+        text += f"[handler.program{version}]\n{common}\nkind = exec\nprocesses = 1\n"
+        text += f"command = {site.build}/tests/flow_program{version}\nenv = FLOW_RELEASE FLOW_STEPS FLOW_TOPIC\n"
+    for tool in "act", "undo":
+        text += f"[tool.{tool}]\ndefaults = 0.7\nkind = http\nurl = http://{HOST}:{service.server_port}/{tool}\n"
+        text += "allow_private = true\ncapability = idempotency_key\nretention_ms = 24h\ntimeout_ms = 3000\n"
+        text += "connect_timeout_ms = 2000\nreplays_errors = true\n"
+    return text
+
+
+def operate(site, tasks):
+    """One round of signals, cancellations and decisions. Returns the tasks that have not succeeded."""
+    states = {row.task_id: (row.status, row.busy) for row in site.db.sql(STATES)}
+    for task in tasks:
+        status, busy = states[task.id]
+        if status in ("pending", "running"):
+            task.proceed()
+        elif status != "succeeded" and not busy:
+            task.retry()
+    # A retry that tries a refused call again asks about the fallback that stands.
+    for held in site.db.sql(HELD):
+        options = "--digest", held.request_digest, "--leave-earlier", "--reason", "test"
+        site.holdfast("approval", "approve", held.operation_id, *options, dsn=site.boss_dsn, code=None)
+    time.sleep(0.2)
+    return [task for task in tasks if states[task.id][0] != "succeeded"]
+
+
+def run_programs(site, service, seeds):
+    steps = Path(site.folder, "steps")
+    steps.touch()
+
+    def deploy(release):
+        environment = {"FLOW_RELEASE": release, "FLOW_STEPS": str(steps), "FLOW_TOPIC": site.topic("news")}
+        pod = site.start_pod(configuration(site, service), **environment)
+        since = site.db.one("SELECT now()")
+        site.until(f"EXISTS (SELECT FROM @schema@.pod_reports WHERE seen_at > '{since}' AND expires_at > now())")
+        return pod
+
+    tasks, unfinished = [], []
+    for number, (release, end) in enumerate(DEPLOYS):
+        pod = deploy(release)
+        added = [Task(site, service, seed) for seed in seeds[number :: len(DEPLOYS)]]
+        tasks, unfinished = tasks + added, unfinished + added
+        for _ in range(4):
+            unfinished = operate(site, unfinished)
+        pod.send_signal(end)
+        assert pod.wait(90) == (0 if end == signal.SIGTERM else -end)
+    pod = deploy("patched")
+    deadline = time.monotonic() + 240
+    while unfinished := operate(site, unfinished):
+        assert time.monotonic() < deadline, [site.cli("show", task.id)[:1000] for task in unfinished]
+    site.until("NOT EXISTS (SELECT FROM @schema@.outbox_events)")
+    messages = collections.Counter(record.key().decode() for record in site.read("news", 1, settle=True))
+    pod.terminate()
+    assert pod.wait(90) == 0
+    executed = collections.Counter(steps.read_text().splitlines())
+    kills = sum(end == signal.SIGKILL for _, end in DEPLOYS)
+    return tasks, messages, [text for task in tasks for text in task.violations(messages, executed, kills)]
+
+
+@pytest.mark.parametrize(
+    "seeds", ["0:19", pytest.param(os.environ.get("FLOW_SEEDS", "20:139"), marks=pytest.mark.full)]
+)
+def test_nothing_is_doubled_or_lost(new_site, tmp_path, seeds):
+    first, last = map(int, seeds.split(":"))
+    with new_site(tmp_path, log_level="info") as site, Service() as service:
+        threading.Thread(target=service.serve_forever, daemon=True).start()
+        site.cleanup.callback(service.shutdown)
+        site.build = Path(site.build).resolve()
+        site.create_topics("news")
+        state = NewTopic(site.topic("relay." + site.topic("news")), 1, 1, config={"cleanup.policy": "compact"})
+        site.admin.create_topics([state])[state.topic].result(60)
+        tasks, messages, violations = run_programs(site, service, range(first, last + 1))
+        print(sum((task.retries for task in tasks), collections.Counter()), f"{service.serial} effects")
+        assert violations == []
+        assert service.surplus_undos == []
+        assert "bad" not in messages
+        assert [key for key, effects in service.standing.items() if key[1].startswith("bad") and effects] == []
+        assert any(task.retries for task in tasks)
+        assert "Sanitizer" not in site.logs()
+        assert "runtime error" not in site.logs()
