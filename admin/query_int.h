@@ -27,8 +27,8 @@ struct stored_letter {
 };
 // Whether the record meets the filters search and since, whose ages are resolved.
 bool admin_letter_matches(const struct json_value *filter, const struct broker_record *record);
-// Counts the dead letters of the last day that were not replayed. The count is cached for a few
-// seconds, and is 0 if the topic cannot be read. The result belongs to `a`.
+// Counts the dead letters of the last day that were not replayed or dismissed. The count is
+// cached for a few seconds, and is 0 if the topic cannot be read. The result belongs to `a`.
 const struct recent_letters *admin_recent_letters(struct admin *a);
 MUST_CHECK bool admin_read_letter(struct admin *a, struct span id, struct stored_letter *ret);
 

@@ -91,6 +91,7 @@ METRIC(GAUGE, OPERATIONS_CONTRADICTED, "holdfast_operations_contradicted", "tool
 METRIC(GAUGE, OUTBOX_ROWS, "holdfast_outbox_rows", "", "Events not yet published.")
 METRIC(GAUGE, OUTBOX_OLDEST_AGE, "holdfast_outbox_oldest_age_seconds", "", "Age of the oldest event not yet published.")
 METRIC(GAUGE, SCHEDULE_FAILING, "holdfast_schedule_failing", "tenant,schedule", "1 for a schedule that an error has paused, or whose time zone no longer exists.")
+METRIC(GAUGE, SCHEDULE_OVERDUE, "holdfast_schedule_overdue_seconds", "tenant,schedule", "Time since a schedule should have fired, if it has not; at most 100 schedules.")
 METRIC(GAUGE, SCHEDULE_SKIPPED, "holdfast_schedule_skipped_firings", "tenant,schedule", "Firings skipped for overlap since the schedule was created; at most 100 schedules.")
 METRIC(GAUGE, SCHEDULE_MISSED, "holdfast_schedule_missed_firings", "tenant,schedule", "Missed firings that were dropped since the schedule was created; at most 100 schedules.")
 METRIC(GAUGE, MAILBOXES_STALLED, "holdfast_mailboxes_stalled", "", "Tasks whose last run failed or was cancelled while signals still wait for it.")

@@ -25,6 +25,7 @@ int command_entity_delete(struct invocation *inv);
 int command_entity_erase(struct invocation *inv);
 int command_dlq_show(struct invocation *inv);
 int command_dlq_replay(struct invocation *inv);
+int command_dlq_dismiss(struct invocation *inv);
 int command_queues(struct invocation *inv);
 int command_tenant_pause(struct invocation *inv);
 int command_tenant_resume(struct invocation *inv);

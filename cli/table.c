@@ -721,6 +721,19 @@ const struct command command_table[] = {
          {"holdfast dlq replay --search bad_schema --since 2h -r imported",
           "replay all that match"},
          {"holdfast dlq replay 0:17 --record fixed.json --reason typo", "replay corrected"})},
+    {"dlq dismiss", "[ID...]", 0, INT_MAX, command_dlq_dismiss,
+     "mark dead letters as needing no attention (operator)",
+     "Needs --reason, which the audit log keeps. A dismissed letter is no longer a finding.\n"
+     "It is not deleted: dlq replay still sends it by its ID, but not by a filter.",
+     OPTIONS(
+         {"search", 0, "TEXT", "instead of IDs: those whose key, topic, reason or detail has TEXT"},
+         {"since", 0, "TIME",
+          "instead of IDs: those rejected at or after TIME, or an age such as 2h"},
+         {"limit", 'n', "N", "instead of IDs: at most the last N (default: all that match)"},
+         OPTION_RECORD_REASON, OPTION_BY),
+     EXAMPLES_AND_JSON(
+         {"holdfast dlq dismiss 0:17 --reason 'a test record'", "dismiss one"},
+         {"holdfast dlq dismiss --search not_json -r 'producer fixed'", "dismiss all that match"})},
 
     {"migrate", "", 0, 0, command_migrate, "install or upgrade the schema in PostgreSQL",
      "Takes an advisory lock and uses a lock timeout, so it is safe to repeat and to run from\n"

@@ -141,6 +141,7 @@ static const enum metric_id gauges[] = {
     METRIC_FAILING,
     METRIC_FAILING_OLDEST,
     METRIC_SCHEDULE_FAILING,
+    METRIC_SCHEDULE_OVERDUE,
     METRIC_SCHEDULE_SKIPPED,
     METRIC_SCHEDULE_MISSED,
     METRIC_FOLLOWUPS_FAILING,
@@ -215,6 +216,17 @@ static void set_failing(const struct json_value *counts)
     }
 }
 
+/* A schedule that an error has paused has no due time, and a gauge of its own. */
+static void set_overdue(const struct json_value *schedules)
+{
+    for (struct json_iter it = json_iter(schedules); json_next(&it);)
+        if (json_is(json_get(it.value, "seconds"), JSON_NUMBER))
+            metric_set(METRIC_SCHEDULE_OVERDUE,
+                       LABELS(json_text(json_get(it.value, "tenant_id")).p,
+                              json_text(json_get(it.value, "name")).p),
+                       json_number(json_get(it.value, "seconds")));
+}
+
 static void set_gauges(const struct answer *answer)
 {
     const struct stats_row *row = answer->stats;
@@ -246,6 +258,7 @@ static void set_gauges(const struct answer *answer)
     for (struct json_iter it = json_iter(json_get(answer->health, "service_work")); json_next(&it);)
         metric_set(METRIC_SERVICE_WORK, LABELS(arena_dup_text(arena, it.key)), json_number(it.value));
     set_failing(json_get(answer->health, "failing"));
+    set_overdue(json_get(answer->health, "overdue_schedules"));
     for (size_t i = 0; i < answer->problem_count; i++)
         set_problem(&answer->problems[i], arena);
     for (size_t i = 0; i < answer->mailbox_count; i++) {

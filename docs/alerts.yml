@@ -184,6 +184,12 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "The schedule {{ $labels.tenant }}/{{ $labels.schedule }} cannot fire: holdfast doctor"
+      - alert: HoldfastScheduleOverdue
+        expr: max by (tenant, schedule) (holdfast_schedule_overdue_seconds) > 0
+        for: 2m
+        labels: {severity: page}
+        annotations:
+          summary: "The schedule {{ $labels.tenant }}/{{ $labels.schedule }} should have fired and has not: holdfast status"
       - alert: HoldfastFollowupsFailing
         expr: max by (kind) (holdfast_followups_failing) > 0
         for: 5m

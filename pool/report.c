@@ -80,6 +80,17 @@ static struct json_node *count_slots(struct pool *p, const struct config *served
     return by_name;
 }
 
+static struct json_node *tool_slots(struct pool *p, struct json_builder *b)
+{
+    struct json_node *by_name = json_new_object(b);
+    for (const struct lease_group *g = capacity_groups(p->capacity); g != NULL; g = g->next)
+        for (size_t i = 0; i < g->cfg->n_tools; i++)
+            if (g->build == NULL || g->build->state == BUILD_LIVE)
+                json_set(b, by_name, span_of(g->cfg->tools[i].name),
+                         json_new_integer(b, g->cfg->tools[i].max_in_flight));
+    return by_name;
+}
+
 /* SDK workers have a report of their own; see builds.c. */
 static void add_handler_builds(const struct pool *p, struct json_builder *b,
                                struct json_node *report)
@@ -164,6 +175,8 @@ void report_pod(struct pool *p, struct report_timer *timer, struct arena *arena)
                                                     : json_new_object(b));
     if (p->cfg->pool.enabled && !stopping)
         add_handler_builds(p, b, report);
+    if (p->cfg->dispatch.enabled)
+        json_put_node(b, report, "tool_slots", tool_slots(p, b));
     plugins_report_overdue(p, b, report);
     if (p->sdk_workers != NULL)
         json_put_node(b, report, "workers",

@@ -86,6 +86,8 @@ static void put_executing(const struct describing *d, const struct worker_proces
         (void)worker_place(call, worker);
         json_put_text(b, run, "run_id", span_of(uuid_format(call->run_id, id)));
         put_time(b, run, "since", since_us != 0 ? since_us : call->executing_us);
+        if (call->progress_us != 0)
+            put_time(b, run, "progress_at", call->progress_us);
         json_put_text(b, run, "worker", span_of(worker));
         json_push(b, list, run);
         run = json_new_object(b);
@@ -113,6 +115,8 @@ static struct json_node *describe(const struct describing *d, const struct worke
     json_put_integer(b, o, "runs", p->active.runs);
     json_put_integer(b, o, "calls", (int64_t)p->active.n - p->active.runs);
     json_put_node(b, o, "stuck", stuck);
+    if (p->heartbeat.silent)
+        json_put_integer(b, o, "silent_ms", (clock_mono_us() - p->heartbeat.ping_us) / CLOCK_MS);
     put_executing(d, p, o);
     return o;
 }

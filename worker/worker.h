@@ -71,6 +71,7 @@ struct worker_call {
     enum worker_stuck stuck;
     struct span stuck_task; /* for operators; set with `stuck` */
     int64_t executing_us;   /* Unix time of an invocation's start or last result; 0: it has ended */
+    int64_t progress_us;    /* Unix time at which it last saved progress, or 0 */
     int64_t due_us; /* monotonic timeout of a tool call, for which a drain waits; otherwise 0 */
 
     /* Private. */

@@ -99,18 +99,24 @@ struct entry {
     const struct json_value *summary;
 };
 
-// Adds replayed_at to each summary and moves it to the arena of `a`.
-static bool add_replay_times(struct admin *a, struct entry *entries, size_t n)
+// Adds replayed_at and dismissed_at to each summary and moves it to the arena of `a`.
+static bool add_action_times(struct admin *a, struct entry *entries, size_t n)
 {
     struct json_builder *b = json_builder_new(a->arena);
-    struct json_node *query = json_new_object(b);
+    struct json_node *ids = json_new_object(b);
     for (const struct entry *e = entries; e < entries + n; e++)
-        json_put_text(b, query, value_text(e->summary, "id").p, value_text(e->summary, "at"));
-    struct admin_reply times = admin_query(a, &query_replays, json_seal(b, query));
-    for (struct entry *e = entries; e < entries + n; e++)
-        e->summary = value_with(a->arena, e->summary, "replayed_at",
-                                json_get_span(times.value, value_text(e->summary, "id")));
-    return times.error == NULL;
+        json_put_text(b, ids, value_text(e->summary, "id").p, value_text(e->summary, "at"));
+    const struct json_value *query = json_seal(b, ids);
+    struct admin_reply replays = admin_query(a, &query_replays, query);
+    struct admin_reply dismissals = replays.error == NULL ? admin_dismissals(a, query) : replays;
+    for (struct entry *e = entries; e < entries + n; e++) {
+        struct span id = value_text(e->summary, "id");
+        e->summary =
+            value_with(a->arena, e->summary, "replayed_at", json_get_span(replays.value, id));
+        e->summary =
+            value_with(a->arena, e->summary, "dismissed_at", json_get_span(dismissals.value, id));
+    }
+    return dismissals.error == NULL;
 }
 
 // The newest `limit` entries before the cursor, newest first.
@@ -171,7 +177,7 @@ struct admin_reply admin_dead_letters(struct admin *a, const struct json_value *
     if (cursor != NULL && !parse_numbers(cursor, page.cursor, KEY_PARTS))
         return admin_fail(a, OUTCOME_INVALID, NULL,
                           "cursor must be the next_cursor of an earlier page");
-    if (!scan(a, keep_newest, &page) || !add_replay_times(a, page.entries, page.n))
+    if (!scan(a, keep_newest, &page) || !add_action_times(a, page.entries, page.n))
         return a->failure;
     struct json_builder *b = json_builder_new(a->arena);
     struct json_node *result = json_new_object(b), *items = json_new_array(b);
@@ -256,7 +262,7 @@ struct admin_reply admin_dead_letter(struct admin *a, struct span id, bool with_
     if (!admin_read_letter(a, id, &letter))
         return a->failure;
     struct entry entry = {.summary = summarize(&letter, a->arena)};
-    if (!add_replay_times(a, &entry, 1))
+    if (!add_action_times(a, &entry, 1))
         return a->failure;
     bool as_text = with_record && letter.parsed == NULL && !has_masks(a->cfg);
     const struct json_value *result =
@@ -265,4 +271,24 @@ struct admin_reply admin_dead_letter(struct admin *a, struct span id, bool with_
         value_with(a->arena, result, "record",
                    with_record && letter.parsed != NULL ? mask_record(a, letter.parsed) : NULL);
     return admin_value_reply(a, OUTCOME_OK, result);
+}
+
+struct admin_reply admin_dismissals(struct admin *a, const struct json_value *letters)
+{
+    return admin_query(a, &query_dismissals, letters);
+}
+
+// The entry in the audit log is the dismissal.
+struct admin_reply admin_dismiss_letter(struct admin *a, struct span id, bool exists)
+{
+    struct stored_letter letter;
+    if (!admin_audit_begin(a, a->actor, "dismissDeadLetter",
+                           value_with_text(a->arena, NULL, "id", id)))
+        return a->failure;
+    if (!exists && !admin_read_letter(a, id, &letter))
+        return admin_audit_end(a, a->failure);
+    a->letters.expires_us = 0;
+    return admin_audit_end(
+        a, admin_value_reply(a, OUTCOME_OK,
+                             value_with_text(a->arena, NULL, "outcome", SPAN_LIT("ok"))));
 }

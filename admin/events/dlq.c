@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#include "base/clock.h"
 #include "schemas/messages/dead_letter.h"
 
 enum { SCAN_MS = 30000 };
@@ -19,7 +20,7 @@ static struct json_node *line_json(const struct broker_record *record,
                                    const struct dead_letter_facts *f, struct json_builder *b)
 {
     struct json_node *o = json_new_object(b);
-    char id[48];
+    char id[48], at[CLOCK_TEXT_SIZE];
     (void)snprintf(id, sizeof id, "%d:%lld", record->partition, (long long)record->offset);
     json_put_text(b, o, "id", span_of(id));
     json_put_integer(b, o, "partition", record->partition);
@@ -34,6 +35,7 @@ static struct json_node *line_json(const struct broker_record *record,
     json_put_integer(b, o, "tried", f->tried);
     json_put_integer(b, o, "bytes", (int64_t)record->value.n);
     json_put_bool(b, o, "omitted", f->omitted);
+    json_put_text(b, o, "at", span_of(clock_format(record->timestamp_ms * CLOCK_MS, at)));
     return o;
 }
 

@@ -1,4 +1,4 @@
-// Counts the recent dead letters that were not replayed, for the findings of a status.
+// Counts the recent dead letters that were neither replayed nor dismissed, for the findings.
 #include "admin/query_int.h"
 
 #include <stdio.h>
@@ -45,14 +45,15 @@ static bool keep_recent(void *opaque, const struct broker_record *record)
     return true;
 }
 
-static const struct json_value *replay_times(struct admin *a, const struct letter *letters)
+static const struct json_value *action_times(struct admin *a, const struct db_call *call,
+                                             const struct letter *letters)
 {
     char at[CLOCK_TEXT_SIZE];
     struct json_builder *b = json_builder_new(a->arena);
     struct json_node *query = json_new_object(b);
     for (const struct letter *l = letters; l != NULL; l = l->next)
         json_put_text(b, query, l->id, span_of(clock_format(l->at_ms * CLOCK_MS, at)));
-    return letters != NULL ? admin_query(a, &query_replays, json_seal(b, query)).value : NULL;
+    return letters != NULL ? admin_query(a, call, json_seal(b, query)).value : NULL;
 }
 
 const struct recent_letters *admin_recent_letters(struct admin *a)
@@ -68,10 +69,12 @@ const struct recent_letters *admin_recent_letters(struct admin *a)
                                                     keep_recent, &r, &skipped, NULL) == BROKER_OK;
     *found = (struct recent_letters){.first_ms = INT64_MAX,
                                      .expires_us = clock_deadline_us(CACHE_MS * CLOCK_MS)};
-    const struct json_value *replayed = replay_times(a, r.recent);
+    const struct json_value *replayed = action_times(a, &query_replays, r.recent);
+    const struct json_value *dismissed = action_times(a, &query_dismissals, r.recent);
     int64_t newest_ms = 0, recent = 0;
     for (const struct letter *l = r.recent; l != NULL; l = l->next, recent++) {
-        if (!span_is_null(value_text(replayed, l->id)))
+        if (!span_is_null(value_text(replayed, l->id)) ||
+            !span_is_null(value_text(dismissed, l->id)))
             continue;
         found->count++;
         found->first_ms = l->at_ms < found->first_ms ? l->at_ms : found->first_ms;

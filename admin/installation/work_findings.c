@@ -3,24 +3,37 @@
 
 enum { GROUPED = 1000, LISTED = 5 }; // the items read, and the findings shown, of each kind
 
+// When retried work stops being a note; see retry_severity().
+enum { LASTING_ATTEMPTS = 3, LASTING_SECONDS = 60, MANY_ATTEMPTS = 5, LONG_SECONDS = 600 };
+
 // The states of failing_counts() that need attention.
 static const struct failing_state {
     const char *name;         // there
     const char *list, *state; // in admin_failing_groups()
-    const char *noun, *one, *many;
+    const char *noun;
+    const char *retried;    // for work that goes on by itself
+    const char *one, *many; // for any other
 } states[] = {
-    {"run_blocked", "runs", "blocked", "run", "cannot continue without a fix",
-     "cannot continue without a fix"},
-    {"run_retrying", "runs", "retrying", "run", "keeps failing and is being retried",
-     "keep failing and are being retried"},
+    {"run_blocked", "runs", "blocked", "run", .one = "cannot continue without a fix",
+     .many = "cannot continue without a fix"},
+    {"run_retrying", "runs", "retrying", "run", .retried = "retried"},
     {"call_needs_decision", "calls", "needs_decision", "call",
-     "has an unknown outcome and needs a decision", "have an unknown outcome and need a decision"},
-    {"call_resending", "calls", "resending", "call", "keeps failing and is being resent",
-     "keep failing and are being resent"},
+     .one = "has an unknown outcome and needs a decision",
+     .many = "have an unknown outcome and need a decision"},
+    {"call_resending", "calls", "resending", "call", .retried = "resent"},
     {"undo_needs_decision", "calls", "needs_decision", "undo",
-     "has an unknown outcome and needs a decision", "have an unknown outcome and need a decision"},
-    {"undo_resending", "calls", "resending", "undo", "keeps failing and is being resent",
-     "keep failing and are being resent"},
+     .one = "has an unknown outcome and needs a decision",
+     .many = "have an unknown outcome and need a decision"},
+    {"undo_resending", "calls", "resending", "undo", .retried = "resent"},
+};
+
+// Runs or calls that fail in one way.
+struct failing {
+    const struct failing_state *state;
+    const char *name; // of the handler or tool
+    int64_t count;
+    int64_t attempts; // the most that one of them has failed in a row; 0: not known
+    double seconds;   // since the first of those errors
 };
 
 static bool is_of_runs(const struct failing_state *s)
@@ -54,24 +67,74 @@ static const char *suspension_of(const struct findings *all, const char *tool)
     return "";
 }
 
-// `f` has the time, and what is known of the error.
-static void add_failing(struct findings *all, const struct failing_state *s, const char *name,
-                        int64_t count, struct finding f)
+// One error says nothing yet, because the next attempt usually succeeds.
+static enum severity retry_severity(const struct failing *work)
 {
-    bool of_runs = is_of_runs(s);
-    f.severity = SEVERITY_ERROR;
+    bool unknown = work->attempts == 0;
+    if (work->seconds >= LASTING_SECONDS && (unknown || work->attempts >= LASTING_ATTEMPTS))
+        return SEVERITY_ERROR;
+    return unknown || work->attempts >= MANY_ATTEMPTS || work->seconds >= LONG_SECONDS
+               ? SEVERITY_WARNING
+               : SEVERITY_NOTE;
+}
+
+static enum severity severity_of(const struct findings *all, const struct failing *work)
+{
+    bool suspended = !is_of_runs(work->state) && *suspension_of(all, work->name) != '\0';
+    return work->state->retried == NULL || suspended ? SEVERITY_ERROR : retry_severity(work);
+}
+
+// What follows "3 runs of handler order".
+static const char *predicate_of(const struct findings *all, const struct failing *work)
+{
+    bool one = work->count == 1;
+    if (work->state->retried == NULL)
+        return one ? work->state->one : work->state->many;
+    const char *retried =
+        arena_printf(all->arena, "%s being %s", one ? "is" : "are", work->state->retried);
+    const char *extent =
+        work->attempts == 0
+            ? ""
+            : arena_printf(all->arena, " (%s%s in %s)", one || work->attempts == 1 ? "" : "up to ",
+                           findings_count(all, work->attempts, "attempt"),
+                           findings_duration(all, work->seconds));
+    if (retry_severity(work) == SEVERITY_ERROR)
+        return arena_printf(all->arena, "%s failing and %s%s", one ? "keeps" : "keep", retried,
+                            extent);
+    return arena_printf(all->arena, "%s after an error%s", retried, extent);
+}
+
+// Whether the error is only that the work lost its process.
+static bool was_interrupted(const struct json_value *group)
+{
+    struct span reason = value_text(json_get(group, "error"), "reason");
+    return span_eq_text(reason, "process_ended") || span_eq_text(reason, "pod_lost");
+}
+
+// `f` has the time, and what is known of the error.
+static void add_failing(struct findings *all, const struct failing *work, struct finding f)
+{
+    bool of_runs = is_of_runs(work->state);
+    const char *suspension = of_runs ? "" : suspension_of(all, work->name);
+    f.severity = severity_of(all, work);
     f.kind = of_runs ? "failing_runs" : "failing_calls";
-    f.message = arena_printf(all->arena, "%s of %s %s %s.%s", findings_count(all, count, s->noun),
-                             of_runs ? "handler" : "tool", name, count == 1 ? s->one : s->many,
-                             of_runs ? "" : suspension_of(all, name));
+    f.message = arena_printf(
+        all->arena, "%s of %s %s %s.%s", findings_count(all, work->count, work->state->noun),
+        of_runs ? "handler" : "tool", work->name, predicate_of(all, work), suspension);
     f.command = "holdfast failures";
+    f.role = ROLE_FAILING | (*suspension != '\0' ? ROLE_HOLD : 0);
     if (of_runs) {
-        f.handler = name;
-        f.deploy = deploy_of(all, name);
+        f.handler = work->name;
+        f.deploy = deploy_of(all, work->name);
     } else {
-        f.tool = name;
-        f.handlers = json_get(json_get(all->facts, "callers"), name);
+        f.tool = work->name;
+        f.handlers = findings_callers(all, work->name);
     }
+    // Without its worker, nothing is retried. What needs an operator outlasts the worker's return.
+    if (work->state->retried == NULL)
+        f.effect_of = 0;
+    else if (!of_runs)
+        f.effect_of = ROLE_BAD_WORKER | ROLE_NO_WORKER;
     findings_add(all, f);
 }
 
@@ -84,32 +147,56 @@ static void add_more(struct findings *all, enum severity severity, const char *k
                      const char *what)
 {
     if (n > LISTED)
-        findings_add(
-            all, (struct finding){
-                     severity, kind,
-                     arena_printf(all->arena, "And %s of %s.",
-                                  findings_count(all, (int64_t)n - LISTED, "smaller group"), what),
-                     .command = "holdfast failures"});
+        findings_add(all,
+                     (struct finding){
+                         severity, kind,
+                         arena_printf(all->arena, "And %s of %s.",
+                                      findings_count(all, (int64_t)n - LISTED, "more group"), what),
+                         .command = "holdfast failures"});
 }
 
-// One finding for each error, when all failing work could be read.
-static void add_groups(struct findings *all, const struct json_value *failing)
+// Its state is NULL if the group needs no attention.
+static struct failing failing_of(const struct findings *all, const char *list,
+                                 const struct json_value *group)
 {
-    size_t n[2] = {0};
+    struct failing work = {.count = value_integer(group, "count"),
+                           .attempts = value_integer(group, "most_attempts")};
+    bool only_undos = value_integer(group, "undos") == work.count;
     for (const struct failing_state *s = states; s < states + COUNT_OF(states); s++)
-        for (struct json_iter it = json_iter(json_get(failing, s->list)); json_next(&it);) {
-            int64_t count = value_integer(it.value, "count");
-            bool only_undos = value_integer(it.value, "undos") == count;
-            if (span_eq_text(value_text(it.value, "state"), s->state) &&
-                only_undos == (strcmp(s->noun, "undo") == 0) && n[is_of_runs(s)]++ < LISTED)
-                add_failing(all, s, subject_of(s, it.value), count,
-                            (struct finding){.cause = cause_of(all, it.value),
-                                             .since = value_text(it.value, "first_at").p,
-                                             .group = value_text(it.value, "group").p,
-                                             .example = json_get(it.value, "example")});
+        if (strcmp(s->list, list) == 0 && span_eq_text(value_text(group, "state"), s->state) &&
+            only_undos == (strcmp(s->noun, "undo") == 0)) {
+            work.state = s;
+            work.name = subject_of(s, group);
         }
-    add_more(all, SEVERITY_ERROR, "failing_runs", n[true], "failing runs");
-    add_more(all, SEVERITY_ERROR, "failing_calls", n[false], "failing calls");
+    work.attempts += work.attempts == 0;
+    work.seconds = findings_age(all, value_text(group, "failing_since").p);
+    return work;
+}
+
+// One finding for each error, the most severe first, when all failing work could be read.
+static void add_groups(struct findings *all, const struct json_value *failing, const char *list)
+{
+    size_t n = 0;
+    enum severity unlisted = SEVERITY_NOTE;
+    for (enum severity severity = SEVERITY_ERROR; severity < SEVERITIES; severity++)
+        for (struct json_iter it = json_iter(json_get(failing, list)); json_next(&it);) {
+            const struct failing work = failing_of(all, list, it.value);
+            if (work.state == NULL || severity_of(all, &work) != severity)
+                continue;
+            if (n == LISTED)
+                unlisted = severity;
+            if (n++ < LISTED)
+                add_failing(all, &work,
+                            (struct finding){.cause = cause_of(all, it.value),
+                                             .since = value_text(it.value, "failing_since").p,
+                                             .group = value_text(it.value, "group").p,
+                                             .example = json_get(it.value, "example"),
+                                             .effect_of = was_interrupted(it.value)
+                                                              ? ROLE_BAD_WORKER | ROLE_NO_WORKER
+                                                              : 0});
+        }
+    add_more(all, unlisted, arena_printf(all->arena, "failing_%s", list), n,
+             arena_printf(all->arena, "failing %s", list));
 }
 
 // Otherwise one for each handler or tool, with its commonest error among those that were read.
@@ -119,18 +206,31 @@ static void add_totals(struct findings *all, const struct json_value *failing)
         for (struct json_iter it = json_iter(json_get(all->facts, "failing")); json_next(&it);) {
             if (!span_eq_text(value_text(it.value, "state"), s->name))
                 continue;
-            struct span name = value_text(it.value, "name");
-            struct finding f = {.since =
-                                    findings_time_ago(all, json_get(it.value, "oldest_seconds"))};
+            const struct json_value *age = json_get(it.value, "oldest_seconds");
+            struct failing work = {s, text_of(it.value, "name"), value_integer(it.value, "count"),
+                                   .seconds = json_number(age)};
+            struct finding f = {.since = findings_time_ago(all, age)};
             for (struct json_iter g = json_iter(json_get(failing, s->list));
                  f.example == NULL && json_next(&g);)
-                if (span_eq_text(name, subject_of(s, g.value)) &&
+                if (strcmp(work.name, subject_of(s, g.value)) == 0 &&
                     span_eq_text(value_text(g.value, "state"), s->state)) {
                     f.cause = cause_of(all, g.value);
                     f.example = json_get(g.value, "example");
+                    if (value_integer(g.value, "count") >= work.count)
+                        work.attempts = value_integer(g.value, "most_attempts");
                 }
-            add_failing(all, s, name.p, value_integer(it.value, "count"), f);
+            add_failing(all, &work, f);
         }
+}
+
+static bool has_failing_calls(const struct findings *all, const char *tool)
+{
+    for (struct json_iter it = json_iter(json_get(all->facts, "failing")); json_next(&it);)
+        for (const struct failing_state *s = states; s < states + COUNT_OF(states); s++)
+            if (!is_of_runs(s) && span_eq_text(value_text(it.value, "state"), s->name) &&
+                span_eq_text(value_text(it.value, "name"), tool))
+                return true;
+    return false;
 }
 
 // A suspension outlasts the calls that caused it if those have ended.
@@ -139,14 +239,14 @@ static void add_suspensions(struct findings *all)
     for (struct json_iter it = json_iter(json_get(all->facts, "failing")); json_next(&it);) {
         const char *tool = value_text(it.value, "name").p;
         if (span_eq_text(value_text(it.value, "state"), "tool_held") &&
-            json_count(json_get(json_get(all->facts, "callers"), tool)) == 0)
-            findings_add(all,
-                         (struct finding){
-                             SEVERITY_ERROR, "tool_held",
-                             arena_printf(all->arena, "Calls of tool %s have failed.%s", tool,
-                                          suspension_of(all, tool)),
-                             .since = findings_time_ago(all, json_get(it.value, "oldest_seconds")),
-                             .tool = tool});
+            !has_failing_calls(all, tool))
+            findings_add(
+                all, (struct finding){
+                         SEVERITY_ERROR, "tool_held",
+                         arena_printf(all->arena, "Calls of tool %s have failed.%s", tool,
+                                      suspension_of(all, tool)),
+                         .since = findings_time_ago(all, json_get(it.value, "oldest_seconds")),
+                         .tool = tool, .handlers = findings_callers(all, tool), .role = ROLE_HOLD});
     }
 }
 
@@ -179,11 +279,14 @@ static void add_long_step(struct findings *all, const struct json_value *row, bo
     struct finding f = {
         SEVERITY_WARNING,
         "long_step",
-        arena_printf(all->arena, "%s of handler %s %s been in one step for over a minute.",
+        arena_printf(all->arena,
+                     "%s of handler %s %s been in one step for over a minute without progress.",
                      findings_count(all, count, "run"), handler, count == 1 ? "has" : "have"),
         .since = value_text(row, "since").p,
         .command = arena_printf(all->arena, "holdfast list --executing --handler %s", handler),
-        .handler = handler};
+        .handler = handler,
+        .role = ROLE_LONG_STEP,
+        .effect_of = ROLE_BAD_WORKER};
     const struct json_value *task =
         with_example
             ? admin_describe(all->admin, SPAN_NULL, value_text(row, "run_id").p, false, 1).value
@@ -209,10 +312,12 @@ void findings_of_work(struct findings *all)
         admin_failure_groups(all->admin, value_with_integer(all->arena, query, "limit", GROUPED))
             .value;
     const struct json_value *failing = json_get(failures, "failing");
-    if (json_bool(json_get(failing, "complete")))
-        add_groups(all, failing);
-    else
+    if (json_bool(json_get(failing, "complete"))) {
+        add_groups(all, failing, "runs");
+        add_groups(all, failing, "calls");
+    } else {
         add_totals(all, failing);
+    }
     add_suspensions(all);
     add_failed(all, failures);
     for (struct json_iter it = json_iter(json_get(all->facts, "long_steps")); json_next(&it);)

@@ -9,9 +9,8 @@ static const char *without_response(struct span kind)
                                                 : NULL;
 }
 
-// NULL if the login may not read it.
-static const struct json_value *error_of(struct admin *a, const struct json_value *row,
-                                         struct span *ret_place)
+const struct json_value *call_error_summary(struct admin *a, const struct json_value *row,
+                                            struct span *ret_place)
 {
     const struct json_value *story =
         value_with(a->arena, NULL, "evidence", json_get(row, "evidence"));
@@ -52,7 +51,7 @@ static const struct json_value *visible_call(struct admin *a, const struct json_
         if (!span_eq_text(it.key, "evidence"))
             json_put(b, call, it.key, json_new_copy(b, it.value));
     struct span place = SPAN_NULL;
-    const struct json_value *error = error_of(a, row, &place);
+    const struct json_value *error = call_error_summary(a, row, &place);
     if (!span_is_null(place))
         json_put_text(b, call, "failed_on", place);
     const char *subject =

@@ -10,7 +10,8 @@ struct group {
     const char *id;
     const struct json_value *example; // the first that was listed
     const char *first_at, *last_at;
-    int64_t count, not_retried, undos;
+    const char *failing_since; // of open work, the earliest known error
+    int64_t count, not_retried, undos, most_attempts;
     struct {
         const char *name;
         int64_t errors;
@@ -76,6 +77,21 @@ static void count_places(struct group *g, const struct json_value *item, struct 
         count_place(g, value_text(item, "failed_on"), 1, arena);
 }
 
+// A call's first_at includes its time in the queue, during which it was not failing.
+static void count_attempts(struct group *g, const struct json_value *item, struct arena *arena)
+{
+    const struct json_value *failing = json_get(item, "failing");
+    bool is_call = json_get(item, "operation_id") != NULL;
+    int64_t attempts = is_call ? (int64_t)json_number(json_get(item, "attempts")) : 0;
+    for (struct json_iter it = json_iter(json_get(failing, "places")); json_next(&it);)
+        attempts += (int64_t)json_number(it.value);
+    if (attempts > g->most_attempts)
+        g->most_attempts = attempts;
+    struct span since = is_call ? value_text(item, "first_error_at") : value_text(failing, "since");
+    if (!span_is_null(since) && (g->failing_since == NULL || strcmp(since.p, g->failing_since) < 0))
+        g->failing_since = arena_dup_text(arena, since);
+}
+
 static void count_item(struct groups *groups, const struct json_value *item)
 {
     const struct group wanted = {.id = value_text(item, "group").p};
@@ -102,6 +118,7 @@ static void count_item(struct groups *groups, const struct json_value *item)
         g->last_at = arena_dup_text(groups->arena, span_of(at));
     g->count++;
     count_places(g, item, groups->arena);
+    count_attempts(g, item, groups->arena);
     g->not_retried += json_bool(json_get(item, "is_last"));
     g->undos += json_bool(json_get(item, "is_undo")) || value_text(item, "rollback").n > 0;
 }
@@ -134,6 +151,10 @@ static struct json_node *group_node(struct json_builder *b, const struct group *
         json_put_text(b, o, "handler", value_text(g->example, "handler"));
         json_put_integer(b, o, "not_retried", g->not_retried);
         json_put_integer(b, o, "rolled_back", g->undos);
+    }
+    if (g->failing_since != NULL) {
+        json_put_integer(b, o, "most_attempts", g->most_attempts);
+        json_put_text(b, o, "failing_since", span_of(g->failing_since));
     }
     json_put_copy(b, o, "error", json_get(g->example, "error"));
     json_put_integer(b, o, "count", g->count);

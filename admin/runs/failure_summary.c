@@ -3,8 +3,8 @@
 
 #include "schemas/protect/mask.h"
 
-static const struct json_value *open_failure(const struct config *cfg, const struct seal *seal,
-                                             const struct json_value *run, struct arena *arena)
+static const struct json_value *open_failure(const struct seal *seal, const struct json_value *run,
+                                             struct arena *arena)
 {
     struct uuid id;
     struct span plain, why;
@@ -14,7 +14,7 @@ static const struct json_value *open_failure(const struct config *cfg, const str
     if (seal_open(seal, value_text(run, "failure"), seal_run_place(id, "output", arena), arena,
                   &plain, &why) == SEAL_OPENED) {
         if (json_parse(plain, NULL, arena, &failure, &problem))
-            return mask_run_value(cfg, value_text(run, "handler"), failure, arena);
+            return failure;
         why = problem.detail;
     }
     return value_with_text(arena, value_with_text(arena, NULL, "reason", SPAN_LIT("unreadable")),
@@ -26,5 +26,16 @@ const struct json_value *failure_summary(const struct config *cfg, const struct 
 {
     if (span_is_null(value_text(run, "failure")))
         return NULL;
-    return failure_summary_of(open_failure(cfg, seal, run, arena), arena);
+    const struct json_value *failure = open_failure(seal, run, arena);
+    return failure_summary_of(mask_run_value(cfg, value_text(run, "handler"), failure, arena),
+                              arena);
+}
+
+bool failure_has_digest(const struct seal *seal, const struct json_value *run, struct span digest,
+                        struct arena *arena)
+{
+    if (span_is_null(value_text(run, "failure")))
+        return false;
+    const struct json_value *error = failure_summary_of(open_failure(seal, run, arena), arena);
+    return span_eq(digest, failure_group(value_text(run, "handler"), error, arena));
 }

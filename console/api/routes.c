@@ -305,6 +305,11 @@ static struct admin_reply replay(struct api_call *c)
     return admin_replay(c->admin, value_text(c->params, "id"), json_get(c->body, "record"));
 }
 
+static struct admin_reply dismiss_letter(struct api_call *c)
+{
+    return admin_dismiss_letter(c->admin, value_text(c->params, "id"), false);
+}
+
 static struct admin_reply control_handler(struct api_call *c)
 {
     return admin_pause(c->admin, c->who, PAUSE_HANDLER, value_text(c->params, "name"),
@@ -444,6 +449,7 @@ static const struct route {
     {"listDeadLetters", .query = admin_dead_letters},
     {"getDeadLetter", .run = get_dead_letter},
     {"replayDeadLetter", .run = replay},
+    {"dismissDeadLetter", .run = dismiss_letter},
     {"listHandlers", .query = admin_handlers},
     {"getHandler", .query = admin_handler},
     {"listTools", .query = admin_tools},

@@ -242,6 +242,8 @@ static void saved(void *argument)
     resume_note_write(s, r);
     if (!step->finished && r->decision.journal.text.n > strlen("[]"))
         step->call.executing_us = clock_wall_us();
+    if (r->decision.saves_progress)
+        step->call.progress_us = clock_wall_us();
     if (r->adopted.n > 0 || signals_exhausted(s, &r->decision, s->step))
         live_refresh(step->pool->live, s);
     if (r->decision.intent_n + r->decision.event_n > 0)

@@ -18,6 +18,7 @@ struct decision {
     bool replays; /* the handler has no SDK, but keeps a journal in their format */
     bool reload; /* write nothing: the handler needs a full context */
     bool own_delay; /* the handler chose retry_ms */
+    bool saves_progress; /* of an unfinished step */
     bool replanned; /* see replan_back_off() */
     bool requested; /* the task asked for this retry, which uses no attempt */
     struct fence_intent *intents; /* their item is set when the batch is built, as that of events */

@@ -61,12 +61,14 @@ void errors_note(struct session *s, const struct decision *d, const struct json_
     int64_t keep_ms = 0;
     const struct json_value *failure;
     struct json_error invalid;
-    if (allows_probe(s, d, entries, &keep_ms) &&
-        json_parse(d->output.text, NULL, arena, &failure, &invalid) &&
-        !span_eq_text(json_text(json_get(failure, "reason")),
-                      "process_ended")) /* a crash also interrupts other runs */
-        json_put_text(b, notes, "group",
-                      failure_group(s->handler, failure_summary_of(failure, arena), arena));
+    bool probes = allows_probe(s, d, entries, &keep_ms);
+    if (json_parse(d->output.text, NULL, arena, &failure, &invalid)) {
+        struct span cause = failure_group(s->handler, failure_summary_of(failure, arena), arena);
+        json_put_text(b, notes, "cause", cause);
+        if (probes && !span_eq_text(json_text(json_get(failure, "reason")),
+                                    "process_ended")) /* a crash also interrupts other runs */
+            json_put_text(b, notes, "group", cause);
+    }
     if (keep_ms > 0)
         json_put_integer(b, notes, "keep_until", keep_ms);
 }

@@ -4,7 +4,7 @@
 
 #include "pool/pool_int.h"
 
-/* Records that the run goes on after the error d->output, and adds pod, worker, group and
+/* Records that the run goes on after the error d->output, and adds pod, worker, cause, group and
  * keep_until to its `notes` (commit_notes.sql). `entries` are those of the decision's journal.
  * Thread: the session's holder. */
 void errors_note(struct session *s, const struct decision *d, const struct json_value *entries,

@@ -43,6 +43,7 @@ void saved_progress_apply(const struct session *s, struct decision *d,
                           const struct json_value *saved, const struct json_value *journal,
                           struct arena *arena)
 {
+    d->saves_progress = json_count(saved) > 0;
     if (saved == NULL && !may_have_progress(s))
         return;
     struct json_builder *b = json_builder_new(arena);

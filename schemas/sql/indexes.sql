@@ -62,6 +62,10 @@ CREATE INDEX IF NOT EXISTS tool_operations_entries_idx ON @schema@.tool_operatio
 -- For counting failed attempts (rollups/count.sql).
 CREATE INDEX IF NOT EXISTS failing_work_recent_idx ON @schema@.failing_work (failed_at) WHERE recent_errors IS NOT NULL;
 
+-- Whether an operator has dismissed a dead letter.
+CREATE INDEX IF NOT EXISTS operator_actions_dismissal_idx ON @schema@.operator_actions ((target ->> 'id'))
+    WHERE action = 'dismissDeadLetter';
+
 -- The children for which an ended parent may have to wait.
 CREATE INDEX IF NOT EXISTS child_runs_stopping_idx ON @schema@.child_runs (parent_run_id) WHERE stopped IS NOT TRUE;
 CREATE INDEX IF NOT EXISTS child_runs_hooks_idx ON @schema@.child_runs (parent_run_id) WHERE awaits_hook;

@@ -35,7 +35,7 @@ QUERIES = {
         left join holdfast.run_data d on d.run_id = c.run_id
         where o.tool_name = 'holdfast.task' and o.adopted_from is null and (o.status, o.result) is distinct from (
             case when r.status is null then 'cancelled' when r.status = 'succeeded' then r.status else 'failed_final' end,
-            coalesce(d.output, d.failure))""",
+            case r.status when 'succeeded' then d.output else d.failure end)""",
     "a child that was cancelled without its parent": """
         select r.task_id from holdfast.child_runs c join holdfast.agent_runs r using (run_id)
         join holdfast.agent_runs p on p.run_id = c.parent_run_id

@@ -1,4 +1,4 @@
-// holdfast dlq show and dlq replay.
+// holdfast dlq show, dlq replay and dlq dismiss.
 #include <errno.h>
 
 #include "admin/queries.h"
@@ -61,57 +61,103 @@ static void print_replay(const struct admin_reply *r)
     putchar('\n');
 }
 
-struct id_list {
+struct selection {
     struct json_builder *b;
-    struct json_node *ids;
+    struct json_node *times; // by ID
 };
 
-static void add_id(void *opaque, const struct json_value *letter, struct span note)
+static void select_letter(void *opaque, const struct json_value *letter, struct span note)
 {
     (void)note;
-    struct id_list *list = opaque;
-    json_push(list->b, list->ids, json_new_copy(list->b, json_get(letter, "id")));
+    struct selection *s = opaque;
+    json_put_copy(s->b, s->times, value_text(letter, "id").p, json_get(letter, "at"));
 }
 
-// The arguments, or else the IDs that the filters select. NULL: an error was printed.
-static const struct json_value *ids_to_replay(struct invocation *inv, struct admin *a)
+static bool has_selection(struct invocation *inv, int *ret_code)
+{
+    const char *search = invocation_value(inv, "search");
+    bool filtered = search != NULL || invocation_value(inv, "since") != NULL ||
+                    invocation_value(inv, "limit") != NULL;
+    if (filtered == (invocation_count(inv) > 0))
+        *ret_code = say_usage(inv, "give either IDs, or the filters --search, --since and --limit");
+    else if (search != NULL && *search == '\0')
+        *ret_code = say_usage(inv, "--search is empty, which would select every dead letter");
+    else
+        return true;
+    return false;
+}
+
+// The arguments, or else the IDs that the filters select and that are not dismissed. NULL: an error
+// was printed.
+static const struct json_value *selected_ids(struct invocation *inv, struct admin *a,
+                                             const char *doing)
 {
     enum { MAX_LETTERS = 1000000 };
-    struct id_list list = {.b = json_builder_new(a->arena)};
-    list.ids = json_new_array(list.b);
+    struct json_builder *b = json_builder_new(a->arena);
+    struct json_node *ids = json_new_array(b);
     for (size_t i = 0; i < invocation_count(inv); i++)
-        json_push(list.b, list.ids, json_new_text(list.b, span_of(invocation_argument(inv, i))));
+        json_push(b, ids, json_new_text(b, span_of(invocation_argument(inv, i))));
     if (invocation_count(inv) > 0)
-        return json_seal(list.b, list.ids);
+        return json_seal(b, ids);
     long limit = MAX_LETTERS;
     const struct json_value *filter = filter_read(inv, a);
     if (filter == NULL || !invocation_integer(inv, "limit", 1, MAX_LETTERS, &limit))
         return NULL;
-    a->on_item = add_id;
-    a->opaque = &list;
-    struct admin_reply reply = admin_dlq_list(a, filter, (size_t)limit);
+    struct selection all = {.b = json_builder_new(a->arena)};
+    all.times = json_new_object(all.b);
+    a->on_item = select_letter;
+    a->opaque = &all;
+    struct admin_reply listed = admin_dlq_list(a, filter, (size_t)limit);
     a->on_item = NULL;
     a->opaque = NULL;
-    if (reply.error != NULL) {
-        (void)session_finish(inv, reply, NULL);
+    const struct json_value *times = json_seal(all.b, all.times);
+    struct admin_reply dismissed = listed.error == NULL ? admin_dismissals(a, times) : listed;
+    if (dismissed.error != NULL) {
+        (void)session_finish(inv, dismissed, NULL);
         return NULL;
     }
-    const struct json_value *ids = json_seal(list.b, list.ids);
-    (void)fprintf(stderr, "replaying %zu of %lld matching dead letters\n", json_count(ids),
-                  field_integer(reply.value, "total"));
-    return ids;
+    for (struct json_iter it = json_iter(times); json_next(&it);)
+        if (json_get_span(dismissed.value, it.key) == NULL)
+            json_push(b, ids, json_new_text(b, it.key));
+    const struct json_value *selected = json_seal(b, ids);
+    (void)fprintf(stderr, "%s %zu of %lld matching dead letters\n", doing, json_count(selected),
+                  field_integer(listed.value, "total"));
+    return selected;
+}
+
+static void print_dismissal(const struct admin_reply *reply)
+{
+    printf("%s  dismissed\n", field_text(reply->value, "id"));
+}
+
+int command_dlq_dismiss(struct invocation *inv)
+{
+    int worst = EXIT_HOLDS;
+    if (!has_selection(inv, &worst))
+        return worst;
+    struct admin a CLEANUP(admin_close) = {0};
+    if (!session_has_reason(inv) ||
+        !session_begin(inv, CONFIG_NEEDS_POSTGRES | CONFIG_NEEDS_KAFKA, &a))
+        return EXIT_CANNOT_RUN;
+    const struct json_value *ids = selected_ids(inv, &a, "dismissing");
+    for (struct json_iter it = json_iter(ids); json_next(&it);) {
+        struct span id = json_text(it.value);
+        struct admin_reply reply = admin_dismiss_letter(&a, id, invocation_count(inv) == 0);
+        if (reply.error == NULL)
+            reply = admin_value_reply(&a, reply.outcome,
+                                      value_with_text(a.arena, reply.value, "id", id));
+        int code = session_finish(inv, reply, print_dismissal);
+        worst = code > worst ? code : worst;
+    }
+    return ids != NULL ? worst : EXIT_CANNOT_RUN;
 }
 
 int command_dlq_replay(struct invocation *inv)
 {
     const char *path = invocation_value(inv, "record");
-    const char *search = invocation_value(inv, "search");
-    bool filtered = search != NULL || invocation_value(inv, "since") != NULL ||
-                    invocation_value(inv, "limit") != NULL;
-    if (filtered == (invocation_count(inv) > 0))
-        return say_usage(inv, "give either IDs, or the filters --search, --since and --limit");
-    if (search != NULL && *search == '\0')
-        return say_usage(inv, "--search is empty, which would select every dead letter");
+    int worst = EXIT_HOLDS;
+    if (!has_selection(inv, &worst))
+        return worst;
     if (path != NULL && invocation_count(inv) != 1)
         return say_usage(inv, "--record applies to one dead letter only");
     struct admin a CLEANUP(admin_close) = {0};
@@ -120,8 +166,9 @@ int command_dlq_replay(struct invocation *inv)
         !session_begin(inv, CONFIG_NEEDS_POSTGRES | CONFIG_NEEDS_KAFKA, &a) ||
         (path != NULL && !read_record(path, a.arena, &corrected)))
         return EXIT_CANNOT_RUN;
-    const struct json_value *ids = ids_to_replay(inv, &a);
-    int worst = ids != NULL ? EXIT_HOLDS : EXIT_CANNOT_RUN;
+    const struct json_value *ids = selected_ids(inv, &a, "replaying");
+    if (ids == NULL)
+        return EXIT_CANNOT_RUN;
     for (struct json_iter it = json_iter(ids); json_next(&it);) {
         struct span id = json_text(it.value);
         struct admin_reply reply = admin_replay(&a, id, corrected);

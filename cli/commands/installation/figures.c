@@ -30,11 +30,15 @@ static void print_row(const char *label, const struct json_value *figures, struc
     const char *submitted = json_get(figures, "submitted") == NULL
                                 ? "-"
                                 : arena_printf(arena, "%lld", field_integer(figures, "submitted"));
-    printf("%-16.16s %9s %9lld %7lld %8lld %9s %9s %9s %9s\n", label, submitted,
+    printf("%-16.16s %9s %9lld %7lld %8lld %9s %9s %9s %9s", label, submitted,
            field_integer(figures, "succeeded"), field_integer(figures, "failed"),
            field_integer(figures, "failed_attempts"), time_text(figures, "queue_p50_ms", arena),
            time_text(figures, "queue_p95_ms", arena), time_text(figures, "duration_p50_ms", arena),
            time_text(figures, "duration_p95_ms", arena));
+    if (json_get(figures, "kafka_p50_ms") != NULL)
+        printf(" %9s %9s", time_text(figures, "kafka_p50_ms", arena),
+               time_text(figures, "kafka_p95_ms", arena));
+    putchar('\n');
 }
 
 static bool is_idle(const struct json_value *figures)
@@ -59,6 +63,22 @@ static void print_deploys(const struct json_value *deploys, size_t *next, const 
     }
 }
 
+static void print_causes(const struct json_value *causes, struct arena *arena)
+{
+    for (struct json_iter it = json_iter(causes); json_next(&it);) {
+        const struct json_value *error = json_get(it.value, "error");
+        const char *text =
+            field_line(error, *field_text(error, "message") != '\0' ? "message" : "reason", arena);
+        if (it.index == 0)
+            printf("\n%8s  %-16s  %-24s  CAUSE\n", "ERRORS", "FROM (UTC)", "SAMPLE TASK");
+        printf("%8lld  %-16.16s  %-24s  ", field_integer(it.value, "count"),
+               field_text(it.value, "first_at"),
+               field_line(json_get(it.value, "example"), "task_id", arena));
+        print_safely(stdout, *text != '\0' ? text : "(hidden, or no longer stored)");
+        putchar('\n');
+    }
+}
+
 static void print_figures(const struct admin_reply *reply)
 {
     struct arena *arena CLEANUP(arena_drop) = arena_new();
@@ -66,9 +86,12 @@ static void print_figures(const struct admin_reply *reply)
                             *total = json_get(reply->value, "total");
     if (!json_bool(json_get(reply->value, "known")))
         return;
-    printf("%-16s %9s %9s %7s %8s %19s %19s\n", "", "", "", "", "FAILED", "QUEUE TIME", "DURATION");
-    printf("%-16s %9s %9s %7s %8s %9s %9s %9s %9s\n", "FROM (UTC)", "SUBMITTED", "SUCCEEDED",
-           "FAILED", "ATTEMPTS", "MEDIAN", "P95", "MEDIAN", "P95");
+    bool has_kafka = json_get(total, "kafka_p50_ms") != NULL;
+    printf("%-16s %9s %9s %7s %8s %19s %19s%s\n", "", "", "", "", "FAILED", "QUEUE TIME",
+           "DURATION", has_kafka ? "       WAIT IN KAFKA" : "");
+    printf("%-16s %9s %9s %7s %8s %9s %9s %9s %9s%s\n", "FROM (UTC)", "SUBMITTED", "SUCCEEDED",
+           "FAILED", "ATTEMPTS", "MEDIAN", "P95", "MEDIAN", "P95",
+           has_kafka ? "    MEDIAN       P95" : "");
     size_t deploy = 0;
     for (struct json_iter it = json_iter(points); json_next(&it);) {
         print_deploys(json_get(reply->value, "deploys"), &deploy,
@@ -83,6 +106,7 @@ static void print_figures(const struct admin_reply *reply)
     printf("\n%.2f ended per minute. Each row covers %lld min; idle ones are left out.\n",
            seconds > 0 ? 60.0 * (double)ended / (double)seconds : 0.0,
            field_integer(reply->value, "step_seconds") / 60);
+    print_causes(json_get(reply->value, "causes"), arena);
 }
 
 bool status_wants_figures(const struct invocation *inv)

@@ -38,6 +38,8 @@ static void print_finding(const struct json_value *finding, const char *now)
         print_line("build",
                    arena_printf(arena, "%s, deployed %s", field_line(deploy, "build", arena),
                                 time_text(field_text(deploy, "at"), now, arena)));
+    for (struct json_iter it = json_iter(json_get(finding, "effects")); json_next(&it);)
+        print_line(it.index == 0 ? "effect" : "", json_text(it.value).p);
     print_line("fix", field_line(finding, "advice", arena));
     print_line("see", field_line(finding, "command", arena));
     for (const char *line = field_text(finding, "output"); *line != '\0';) {

@@ -85,7 +85,8 @@ AS $$
                               WHEN p_values THEN @schema@.abridged(d.output, 'holdfast show ' || r.run_id) END,
                'last_failure', CASE WHEN p_values AND r.status = 'running' AND (r.failures > 0 OR @schema@.failing_state(r.run_id) ->> 'state' = 'retrying')
                                     THEN d.failure END,
-               'failure', CASE WHEN p_values AND r.status <> 'running' THEN d.failure END, 'labels', d.labels,
+               'failure', CASE WHEN p_values AND r.status NOT IN ('running', 'succeeded') THEN d.failure END,
+               'labels', d.labels,
                'traceparent', d.traceparent, 'history_warned_at', d.history_warned_at,
                'history', coalesce((
                    SELECT jsonb_agg(jsonb_build_object(

@@ -100,13 +100,18 @@ def test_status_and_the_api_have_the_same_findings(stack):
         ours = [f for f in found if "KeyError" in f.get("cause", "") or f["kind"] == "dead_letters"]
         return len(ours) == 3 and ours
 
-    failing, failed, letters = wait_until(flagged, 60, "the findings", every=1)
+    failed, letters, failing = wait_until(flagged, 60, "the findings", every=1)
     assert [f["kind"] for f in (failing, failed, letters)] == ["failing_runs", "failed_runs", "dead_letters"]
+    assert [f["severity"] for f in (failing, failed)] == ["note", "warning"], "one failed attempt is no alarm"
     assert failing["handlers"] == failed["handlers"] == ["job"] and "absent" in letters["cause"]
     assert [run["task_id"] for run in stack.pages("listRuns", group=failing["group"])] == ["flagged"]
     text = stack.cli("status").stdout
     for finding in failing, failed, letters:
-        assert finding["message"] in text and finding["cause"] in text and finding["since"][11:19] in text
+        assert (
+            finding["message"].partition(" (")[0] in text
+            and finding["cause"] in text
+            and finding["since"][11:19] in text
+        )
     assert "KeyError" not in json.dumps(stack.call("getStatus", findings="true", token=VIEWER))
     assert "findings" not in stack.lines("status")[0]
     assert " failing " in stack.cli("list", "--task", "flagged").stdout

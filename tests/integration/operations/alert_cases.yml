@@ -97,6 +97,9 @@ HoldfastCallsWaiting:
 HoldfastScheduleFailing:
   fires: {'holdfast_schedule_failing{tenant="default",schedule="report"}': _x38 1x2}
   quiet: {'holdfast_schedule_failing{tenant="default",schedule="report"}': 1x20 stale}
+HoldfastScheduleOverdue:
+  fires: {'holdfast_schedule_overdue_seconds{tenant="default",schedule="report"}': _x35 20+60x5}
+  quiet: {'holdfast_schedule_overdue_seconds{tenant="default",schedule="report"}': _x39 20 80}
 HoldfastFollowupsFailing:
   fires: {'holdfast_followups_failing{kind="start_child"}': _x30 1x10}
   quiet: {'holdfast_followups_failing{kind="start_child"}': _x38 1x2}

@@ -31,7 +31,8 @@ COMMANDS_BY_ROUTE = (
 COMMANDS_THAT_SCAN = "bulk replay purge rekey failover export"
 COMMANDS_WITHOUT_RUNS = "init up tail dlq migrate topics config decrypt drill man docs completion service"
 # Rare repairs, and routes that read only Kafka.
-OTHER_ROUTES = """getDeadLetter replayDeadLetter closeGate openGate bulkResolve adoptOperation undoEarlierEffect raiseOperation
+OTHER_ROUTES = """getDeadLetter replayDeadLetter dismissDeadLetter
+closeGate openGate bulkResolve adoptOperation undoEarlierEffect raiseOperation
     compensateOperation closeCompensation liftApproval setEntity skipRun skipTask listLosses dismissLosses"""
 POD_ROUTES = "submitTask cancelTask retryTask signalTask cancelRun retryRun signalRun requestTask"
 STATUSES = ("pending", "running", "succeeded", "failed", "cancelled&limit=1")

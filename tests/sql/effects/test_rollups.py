@@ -11,7 +11,7 @@ import pytest
 from database import item
 from neighbour_work import buffers, finished
 from verbs import answered, claim, converge, planned, register, said
-from workflow_calls import call, declare
+from workflow_calls import call, declare, drain, spawn
 
 NO_LIMIT, MINUTE, WEEK = 2**31 - 1, 60_000, 604_800
 COUNTS = ("submitted", "succeeded", "failed", "cancelled", "failed_attempts")
@@ -182,6 +182,97 @@ def test_a_new_build_is_marked_once(db, sdk):
     db.sql("UPDATE @schema@.deploys SET at = at - interval '8 days'")
     report("restarted", "v3")
     assert db.one("SELECT array_agg(build) FROM @schema@.deploys WHERE kind = 'handler'") == ["v3"]
+
+
+@pytest.mark.parametrize("sdk", [True, False])
+def test_a_return_to_an_earlier_build_is_marked(db, sdk):
+    def report(build, ttl_ms=10 * MINUTE):
+        if sdk:
+            worker = {"worker": "app", "build": build, "handlers": ["plan"], "tools": [], "waits": []}
+            token = str(uuid.uuid5(uuid.NAMESPACE_OID, build))  # a connected build keeps its token
+            call(db, "build_report", pod="p", token=token, ttl_ms=ttl_ms, workers=[worker])
+        else:
+            builds = {"plan": build}
+            call(db, "pod_report", pod=build, version="1", slots={}, uptime_ms=0, ttl_ms=ttl_ms, handler_builds=builds)
+        return "".join(deploy["build"] for deploy in page(db)["deploys"])
+
+    declare(db)
+    assert [report("a"), report("a", 0), report("b"), report("b", 0), report("a")] == ["a", "a", "ab", "ab", "aba"]
+    assert [report("c"), report("a"), report("c", 0), report("a")] == ["abac", "abac", "abac", "abaca"], "a canary"
+    assert call(db, "admin_status", findings=True)["facts"]["deploys"]["plan"]["build"] == "a"
+
+
+def test_the_wait_in_kafka_is_a_figure_of_its_own(db):
+    now_ms = db.one("SELECT (1000 * extract(epoch FROM now()))::bigint")
+    sources = {"late": now_ms - 5 * MINUTE, "clock ahead": now_ms + 60 * MINUTE, "no timestamp": -1}
+    for offset, (handler, ms) in enumerate(sources.items()):
+        end(db, start(db, handler=handler, source=f"tasks/0/{offset}/{ms}"))
+    count(db)
+    totals = [page(db, handler)["total"] for handler in sources]
+    assert [total["kafka_p50_ms"] for total in totals] == [pytest.approx(5 * MINUTE, rel=0.3), 0, None]
+    assert all(total["queue_p50_ms"] < MINUTE for total in totals)
+
+
+def test_a_delay_is_not_latency(db):
+    end(db, start(db))
+    db.sql("UPDATE @schema@.agent_runs SET due_at = created_at, created_at = created_at - interval '1 hour'")
+    db.sql("""INSERT INTO @schema@.run_events (at, tenant_id, task_id, run_id, kind, to_status, epoch, revision)
+              SELECT succeeded_at, tenant_id, task_id, run_id, status, status, 1, 2 FROM @schema@.agent_runs
+              WHERE succeeded_at IS NOT NULL""")
+    db.sql("SELECT @schema@.sample_activity(updated_at + interval '6 s') FROM @schema@.agent_runs")
+    [point] = call(db, "admin_activity")["points"]
+    assert point["succeeded"] == 1 and point["p50_ms"] < 10 * MINUTE
+
+
+@pytest.mark.parametrize("counter", ["a reader", "the next pod"])
+def test_the_last_seconds_of_the_last_pod_are_counted(db, counter):
+    end(db, start(db))
+    db.sql("""UPDATE @schema@.agent_runs SET created_at = created_at - interval '10 min',
+                  started_at = started_at - interval '10 min', succeeded_at = succeeded_at - interval '10 min';
+              SELECT @schema@.sample_activity(created_at) FROM @schema@.agent_runs""")
+    if counter == "a reader":
+        db.sql("""INSERT INTO @schema@.pod_reports (pod, version, slots, started_at, seen_at, expires_at)
+                  SELECT 'p', '1', '{}', '2020-01-01', succeeded_at, succeeded_at FROM @schema@.agent_runs""")
+        assert call(db, "admin_status", findings=True)["facts"]["last_pod_at"] is not None
+    else:
+        call(db, "pod_report", pod="p", version="1", slots={}, uptime_ms=0, ttl_ms=MINUTE)
+    for _ in range(2):
+        assert counts(db) == {"submitted": 1, "succeeded": 1}
+        points = call(db, "admin_activity")["points"]
+        assert sum(point["succeeded"] for point in points) == 1 and len(points) < 20, "the outage is a gap"
+        call(db, "pod_report", pod="p", version="1", slots={}, uptime_ms=0, ttl_ms=MINUTE)
+
+
+def test_the_main_causes_are_kept_by_tenant_and_their_text_stays_with_the_run(db):
+    def fail_once(cause, tenant):
+        run = start(db, max_attempts=NO_LIMIT, tenant=tenant)
+        end(db, run, notes={"error": "attempt", "cause": cause}, output={"detail": f"text of {cause}"}, retry_ms=0)
+        db.sweep()
+        end(db, db.claim("pod")[0])
+
+    for cause in ["common"] * 3 + [f"rare{n}" for n in range(12)]:
+        fail_once(cause, "a")
+    fail_once("other", "b")
+    count(db)
+    causes = page(db, tenant="a", window=WEEK)["causes"]
+    assert (len(causes), causes[0]["count"], causes[0]["failure"]) == (10, 3, '{"detail": "text of common"}')
+    assert [cause["digest"] for cause in page(db, tenant="b")["causes"]] == ["other"]
+    assert db.one("SELECT count(*) FROM @schema@.rollup_causes c WHERE c::text LIKE '%text of%'") == 0
+    db.sql("UPDATE @schema@.rollup_causes SET sample = gen_random_uuid()")  # as after a purge
+    assert "example" not in page(db, tenant="b")["causes"][0]
+    db.sql("SELECT @schema@.count_rollups(t, t) FROM (SELECT now() + interval '8 days') x(t)")
+    assert db.one("SELECT count(*) FROM @schema@.rollup_causes") == 0
+
+
+def test_a_parent_does_not_get_the_error_that_its_child_recovered_from(db):
+    declare(db)
+    spawn(db, start(db), "child")
+    drain(db)
+    end(db, db.claim("pod")[0], notes={"error": "attempt"}, output={"reason": "exception"}, retry_ms=0)
+    db.sweep()
+    end(db, db.claim("pod")[0])
+    drain(db)
+    assert db.one("SELECT status || ' ' || result::text FROM @schema@.tool_operations") == "succeeded null"
 
 
 def test_rows_expire_and_an_idle_installation_writes_none(db):

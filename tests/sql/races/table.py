@@ -81,7 +81,7 @@ ELSEWHERE = {
     "enqueue": "calls submit",
     "handler_limits": "reads",
     "handler_pause": "no run's rows",
-    "admin_rollups": "reads", "admin_rollup": "reads",
+    "admin_rollups": "reads", "admin_rollup": "reads", "admin_dismissals": "reads",
     "tenant_pause": "no run's rows", "tool_key_hold": "no run's rows", "admin_queues": "reads", "admin_outages": "reads",
     "admin_health": "reads",
     "admin_signal_payloads": "reads",

@@ -38,6 +38,8 @@ def test_a_run_is_executing_until_it_records_a_result_or_leaves_the_pod(db):
     assert facts(db)["long_steps"] == [{"handler": "plan", "count": 1, "since": LONG_AGO, "run_id": slow}]
     status = call(db, "admin_status")
     assert "facts" not in status and all("executing" not in worker for worker in status["workers"])
+    report(db, runs["slow"], progress_at=db.one("SELECT now()").isoformat())
+    assert facts(db)["long_steps"] == []
 
 
 def test_a_named_step_outlasts_the_results_of_other_steps(db):

@@ -71,3 +71,25 @@ BEGIN
                   AND a.outcome IN ('ok', 'created', 'duplicate', 'waiting', 'cancelled', 'delivered'))), '{}')
       FROM jsonb_each_text(p_query) l;
 END $$;
+
+-- admin_dismissals(p_query) → document                                  interface; worker, operator, viewer
+--
+-- As admin_replays(), for the time at which each dead letter was dismissed. It leaves out the others.
+-- Errors: 25001. Locks: none.
+CREATE OR REPLACE FUNCTION @iface@.admin_dismissals(p_query jsonb)
+RETURNS TABLE (document jsonb)
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pg_catalog, @schema@, pg_temp
+SET lock_timeout = '2s'
+SET timezone = 'UTC'
+@plan_by_index@
+AS $$
+BEGIN
+    PERFORM @schema@.read_committed('admin_dismissals');
+    RETURN QUERY
+    SELECT coalesce(jsonb_strip_nulls(jsonb_object_agg(l.key, (
+               SELECT min(a.at) FROM @schema@.operator_actions a
+                WHERE a.action = 'dismissDeadLetter' AND a.target ->> 'id' = l.key
+                  AND a.at >= l.value::timestamptz AND a.outcome = 'ok'))), '{}')
+      FROM jsonb_each_text(p_query) l;
+END $$;

@@ -1,4 +1,5 @@
--- Adds the five-second samples that are complete at t, at most a minute's worth. One pod does it; the others skip.
+-- Adds the five-second samples that are complete at t. One pod does it; the others skip. After a time without pods, it
+-- adds the latest sample, and those of the first minute that have their last work. The rollups count the whole time.
 CREATE OR REPLACE FUNCTION @schema@.sample_activity(t timestamptz) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
@@ -6,16 +7,19 @@ DECLARE
     v_last timestamptz := date_bin(v_step, t - interval '1 s', 'epoch') - v_step; -- leaves commits a second to finish
     v_at   timestamptz;
     v_old  boolean := @schema@.snapshot_is_old();
+    v_next timestamptz;
     v_failing integer;
 BEGIN
     IF NOT pg_try_advisory_xact_lock(hashtextextended('holdfast activity @schema@', 0)) THEN
         RETURN;
     END IF;
-    SELECT max(a.at) + v_step INTO v_at FROM @schema@.activity a WHERE a.at BETWEEN v_last - interval '1 min' AND v_last;
-    IF coalesce(v_at, v_last) <= v_last THEN
-        PERFORM @schema@.count_rollups(coalesce(v_at, v_last), v_last + v_step);
+    SELECT coalesce(max(a.at) + v_step, v_last) INTO v_next FROM @schema@.activity a WHERE a.at <= v_last;
+    IF v_next > v_last THEN
+        RETURN;
     END IF;
-    FOR v_at IN SELECT generate_series(coalesce(v_at, v_last), v_last, v_step) LOOP
+    PERFORM @schema@.count_rollups(v_next, v_last + v_step);
+    FOR v_at IN SELECT generate_series(v_next, least(v_last, v_next + interval '1 min'), v_step)
+                UNION SELECT v_last ORDER BY 1 LOOP
         v_failing := coalesce(v_failing, @schema@.count_failing_runs());
         WITH ended AS (
             SELECT h.kind, h.at, h.run_id FROM @schema@.run_events h
@@ -26,27 +30,58 @@ BEGIN
              WHERE r.created_at >= v_at - @schema@.short_run() AND r.created_at < v_at + v_step
                AND r.succeeded_at >= v_at AND r.succeeded_at < v_at + v_step)
         INSERT INTO @schema@.activity (at, failing, submitted, succeeded, failed, cancelled, ready, running,
-                                       p50_ms, p95_ms, key_backlog)
+                                       p50_ms, p95_ms, key_backlog, queues)
         SELECT v_at, v_failing,
                (SELECT count(*) FROM @schema@.agent_runs r WHERE r.created_at >= v_at AND r.created_at < v_at + v_step),
                e.succeeded, e.failed, e.cancelled, (SELECT coalesce(sum(b.ready), 0) FROM @schema@.ready_by_handler() b),
                (SELECT count(*) FROM @schema@.owned_leases(v_old)), p.ms[1], p.ms[2],
-               (SELECT coalesce(sum((b.value ->> 'waiting')::bigint), 0) FROM jsonb_each(@schema@.count_key_backlog()) b)
+               (SELECT coalesce(sum((b.value ->> 'waiting')::bigint), 0) FROM jsonb_each(@schema@.count_key_backlog()) b),
+               CASE WHEN v_at = v_last AND NOT EXISTS (SELECT FROM @schema@.activity a WHERE a.queues IS NOT NULL
+                                                       AND a.at BETWEEN v_at - 2 * v_step AND v_at)
+                    THEN @schema@.queue_lengths() END
           FROM (SELECT count(*) FILTER (WHERE h.kind = 'succeeded') AS succeeded, count(*) FILTER (WHERE h.kind = 'failed') AS failed,
                        count(*) FILTER (WHERE h.kind = 'cancelled') AS cancelled FROM ended h) e,
                (SELECT percentile_disc('{0.5,0.95}'::float8[]) WITHIN GROUP (ORDER BY 1000 * extract(epoch FROM
-                           s.at - (SELECT r.created_at FROM @schema@.agent_runs r WHERE r.run_id = s.run_id))) AS ms
-                  FROM (SELECT h.at, h.run_id FROM ended h WHERE h.kind = 'succeeded' ORDER BY random() LIMIT 500) s) p;
+                           s.at - (SELECT coalesce(r.due_at, r.created_at) FROM @schema@.agent_runs r
+                                   WHERE r.run_id = s.run_id))) AS ms
+                  FROM (SELECT h.at, h.run_id FROM ended h WHERE h.kind = 'succeeded' ORDER BY random() LIMIT 500) s) p
+         WHERE v_at = v_last OR v_next > v_last - interval '1 min' OR EXISTS (SELECT FROM ended)
+            OR EXISTS (SELECT FROM @schema@.agent_runs r WHERE r.created_at >= v_at AND r.created_at < v_at + v_step);
         DELETE FROM @schema@.activity a WHERE a.at < t - interval '1 day';
         DELETE FROM @schema@.pod_reports WHERE pod = ANY (ARRAY(
             SELECT p.pod FROM @schema@.pod_reports p WHERE p.expires_at < t - interval '1 hour' FOR UPDATE SKIP LOCKED));
     END LOOP;
 END $$;
 
+-- last_pod_seen: when a pod last reported; NULL while one is live. A pod that failed to start does not count.
+CREATE OR REPLACE FUNCTION @schema@.last_pod_seen() RETURNS timestamptz
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (SELECT max(p.seen_at) FILTER (WHERE p.seen_at > p.started_at) FROM @schema@.pod_reports p
+            HAVING max(p.expires_at) <= now());
+END $$;
+
+-- count_after_last_pod: no pod can count its own last seconds, so while none is live, the readers of the figures do.
+-- Locks: those of sample_activity(), which waits for none.
+CREATE OR REPLACE FUNCTION @schema@.count_after_last_pod() RETURNS void
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_seen timestamptz := @schema@.last_pod_seen();
+BEGIN
+    IF v_seen IS NULL OR current_setting('transaction_read_only') = 'on' THEN
+        RETURN;
+    END IF;
+    PERFORM set_config('synchronous_commit', 'off', true); -- the reader must not wait for a standby
+    PERFORM @schema@.sample_activity(least(clock_timestamp(), v_seen + interval '20 s'));
+EXCEPTION WHEN disk_full OR insufficient_privilege OR lock_not_available THEN
+    NULL; -- the next pod counts them
+END $$;
+
 -- pod_report(p_query) → document                                        interface; worker
 --
 -- Records {pod, version, slots, uptime_ms} for ttl_ms (0: the pod is stopping), and samples the activity.
--- Also records "config", "outages", "workers" and "worker_errors", and returns {others}: the sources of other pods (other_sources).
+-- Also records "config", "outages", "tool_slots", "workers" and "worker_errors", and returns {others}:
+-- the sources of other pods (other_sources).
 -- "handler_builds" maps handlers without an SDK to their builds; for "overdue", see failing/overdue.sql.
 -- Passes "token" and "schedules" to declare_schedules(), and returns its errors as {schedule_errors}.
 -- With "expects", returns {undeclared, has_workers}. See also note_availability().
@@ -75,12 +110,14 @@ BEGIN
      WHERE p.pod = p_query ->> 'pod'
        AND (p.config, p.worker_errors, p.workers, p.expects)
            IS DISTINCT FROM (p_query -> 'config', p_query -> 'worker_errors', p_query -> 'workers', p_query -> 'expects');
-    IF p_query ? 'handler_builds' THEN
-        PERFORM @schema@.note_handler_deploys(t, p_query ->> 'pod', p_query -> 'handler_builds');
+    IF p_query ? 'handler_builds' AND (p_query ->> 'ttl_ms')::bigint > 0 THEN
+        PERFORM @schema@.note_handler_deploys(t, p_query -> 'handler_builds');
     END IF;
-    UPDATE @schema@.pod_reports p SET handler_builds = p_query -> 'handler_builds', overdue = p_query -> 'overdue'
+    UPDATE @schema@.pod_reports p SET handler_builds = p_query -> 'handler_builds', overdue = p_query -> 'overdue',
+                                      tool_slots = p_query -> 'tool_slots'
      WHERE p.pod = p_query ->> 'pod'
-       AND (p.handler_builds, p.overdue) IS DISTINCT FROM (p_query -> 'handler_builds', p_query -> 'overdue');
+       AND (p.handler_builds, p.overdue, p.tool_slots)
+           IS DISTINCT FROM (p_query -> 'handler_builds', p_query -> 'overdue', p_query -> 'tool_slots');
     BEGIN
         IF p_query ? 'handler_builds' THEN
             PERFORM @schema@.retry_after_deploy(t);
@@ -103,7 +140,7 @@ END $$;
 -- admin_activity(p_query) → document                                    interface; worker, operator, viewer
 --
 -- The samples of the last "window" seconds, merged into about 180 points. Merged percentiles are weighted means.
--- Errors: 25001. Locks: none.
+-- Errors: 25001. Locks: those of count_after_last_pod().
 CREATE OR REPLACE FUNCTION @iface@.admin_activity(p_query jsonb)
 RETURNS TABLE (document jsonb)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -117,6 +154,7 @@ DECLARE
     v_step   integer := 5 * ceil(v_window / 900.0);
 BEGIN
     PERFORM @schema@.read_committed('admin_activity');
+    PERFORM @schema@.count_after_last_pod();
     RETURN QUERY
     SELECT jsonb_build_object('step_seconds', v_step, 'points', coalesce(jsonb_agg(to_jsonb(p) ORDER BY p.at), '[]'))
       FROM (SELECT date_bin(v_step * interval '1 s', a.at, 'epoch') AS at, 5 * count(*) AS seconds, sum(a.submitted) AS submitted,

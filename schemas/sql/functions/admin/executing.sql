@@ -3,15 +3,16 @@
 
 -- executing_runs: the runs of live reports, or only p_run_ids. A report is a few seconds old, so this leaves out a run
 -- that has since left the pod, and one without steps that has since recorded a result. steps is NULL or the worker's
--- [{name, attempt, since}].
+-- [{name, attempt, since}]. progress_at is NULL until the run has saved progress.
 CREATE OR REPLACE FUNCTION @schema@.executing_runs(p_run_ids uuid[] DEFAULT NULL)
-RETURNS TABLE (run_id uuid, since timestamptz, worker text, pod text, steps jsonb)
+RETURNS TABLE (run_id uuid, since timestamptz, worker text, pod text, steps jsonb, progress_at timestamptz)
 LANGUAGE plpgsql STABLE @plan_batch@ AS $$
 BEGIN
     RETURN QUERY
-    SELECT DISTINCT ON (e.run_id) e.run_id, e.since, e.worker, p.pod, e.steps
+    SELECT DISTINCT ON (e.run_id) e.run_id, e.since, e.worker, p.pod, e.steps, e.progress_at
       FROM @schema@.pod_reports p, jsonb_array_elements(p.workers) w,
-           jsonb_to_recordset(w -> 'executing') AS e(run_id uuid, since timestamptz, worker text, steps jsonb)
+           jsonb_to_recordset(w -> 'executing')
+               AS e(run_id uuid, since timestamptz, worker text, steps jsonb, progress_at timestamptz)
      WHERE p.expires_at > now()
        AND CASE WHEN p_run_ids IS NULL OR e.run_id = ANY (p_run_ids) THEN
                (SELECT @schema@.pod_of(l.owner) = p.pod AND l.expires_at > now()
@@ -27,6 +28,7 @@ END $$;
 CREATE OR REPLACE FUNCTION @schema@.executing_by_run(p_run_ids uuid[], p_steps boolean) RETURNS jsonb
 LANGUAGE plpgsql STABLE STRICT AS $$
 BEGIN
-    RETURN (SELECT jsonb_object_agg(e.run_id, to_jsonb(e) - 'run_id' - CASE WHEN p_steps THEN '' ELSE 'steps' END)
+    RETURN (SELECT jsonb_object_agg(e.run_id, to_jsonb(e) - 'run_id' - 'progress_at'
+                                              - CASE WHEN p_steps THEN '' ELSE 'steps' END)
               FROM @schema@.executing_runs(p_run_ids) e);
 END $$;

@@ -1,8 +1,25 @@
 -- Why a run is waiting. Suggested commands use run IDs and declared names, which need no shell quoting.
 
-CREATE OR REPLACE FUNCTION @schema@.wait_reason(p_reason text, p_message text, p_advice text DEFAULT NULL) RETURNS jsonb
+-- advised: an array with one of the Actions of openapi.json, from which the console draws a button.
+CREATE OR REPLACE FUNCTION @schema@.advised(p_name text, p_key text DEFAULT NULL, p_value text DEFAULT NULL)
+RETURNS jsonb LANGUAGE sql STABLE
+RETURN jsonb_build_array(jsonb_build_object('name', p_name)
+                         || CASE WHEN p_key IS NULL THEN '{}' ELSE jsonb_build_object(p_key, p_value) END);
+
+-- wait_reason: p_actions is needed only where the reason alone does not determine them.
+CREATE OR REPLACE FUNCTION @schema@.wait_reason(p_reason text, p_message text, p_advice text DEFAULT NULL,
+    p_actions jsonb DEFAULT NULL) RETURNS jsonb
 LANGUAGE sql STABLE
-RETURN jsonb_build_object('reason', p_reason, 'message', p_message, 'advice', p_advice);
+RETURN jsonb_build_object('reason', p_reason, 'message', p_message, 'advice', p_advice)
+    || jsonb_strip_nulls(jsonb_build_object('actions', coalesce(p_actions, CASE
+           WHEN p_reason = 'gate' THEN @schema@.advised('show_gate')
+           WHEN p_reason = 'approval' THEN @schema@.advised('show_approvals')
+           WHEN p_reason = 'signal' THEN @schema@.advised('signal')
+           WHEN p_reason = 'crashing' THEN @schema@.advised('retry_now')
+           WHEN p_reason = 'stopped' THEN @schema@.advised('show_stopped')
+           WHEN p_reason = 'compensation_failed' THEN @schema@.advised('show_operations') || @schema@.advised('resend')
+           WHEN p_reason IN ('rate', 'max_concurrency', 'no_slot') THEN @schema@.advised('show_queues')
+           WHEN p_reason IN ('no_pod', 'no_tool_pod', 'lease_expired') THEN @schema@.advised('show_status') END)));
 
 -- NULL while the gate is open, and on a standby, which cannot tell.
 CREATE OR REPLACE FUNCTION @schema@.explain_gate() RETURNS jsonb
@@ -19,7 +36,8 @@ $$;
 CREATE OR REPLACE FUNCTION @schema@.explain_tenant(p_tenant text) RETURNS jsonb
 LANGUAGE sql STABLE AS $$
     SELECT @schema@.wait_reason('paused', concat('Tenant ', p_tenant, ' is paused', ' by ' || p.paused_by, ': ' || p.pause_reason, '.'),
-                                'Resume it with holdfast tenant resume ' || p_tenant)
+                                'Resume it with holdfast tenant resume ' || p_tenant,
+                                @schema@.advised('resume', 'tenant', p_tenant))
       FROM @schema@.tenant_pauses p WHERE p.tenant_id = p_tenant AND p.paused
 $$;
 
@@ -57,7 +75,8 @@ BEGIN
             'holdfast queues lists the keys with the most waiting calls.');
     ELSIF o.priority IS NULL AND o.approval IS NULL AND o.status = 'prepared' THEN
         RETURN @schema@.wait_reason('paused', format('Step %s has not started, because the handler is paused.', o.step_id),
-            'Resume it with holdfast handler resume ' || (SELECT r.handler FROM @schema@.agent_runs r WHERE r.run_id = o.run_id));
+            'Resume it with holdfast handler resume ' || @schema@.handler_of(o.run_id),
+            @schema@.advised('resume', 'handler', @schema@.handler_of(o.run_id)));
     ELSIF o.tool_name = 'holdfast.task' AND o.approval IS DISTINCT FROM 'pending' THEN
         RETURN @schema@.wait_reason('child', format('Step %s is waiting for child task %s.', o.step_id, coalesce(o.remote_id, 'creation')),
                                     'Inspect the child with holdfast show.');
@@ -79,19 +98,21 @@ BEGIN
             format('The outcome of step %s is unknown: tool %s may have executed the request.', o.step_id, o.tool_name),
             format(CASE WHEN @schema@.call_state(o) = 'needs_decision'
                         THEN 'Read holdfast op show %s, check the remote system, then use holdfast op resolve.'
-                        ELSE 'It may still settle automatically, and needs no decision yet. See holdfast op show %s.' END, o.operation_id));
+                        ELSE 'It may still settle automatically, and needs no decision yet. See holdfast op show %s.' END, o.operation_id),
+            @schema@.advised('show_operation', 'operation_id', o.operation_id));
     END IF;
     SELECT * INTO p FROM @iface@.tool_pauses() x WHERE x.tool_name = o.tool_name;
     RETURN coalesce(@schema@.explain_gate(), @schema@.explain_approval(o), @schema@.explain_tenant(split_part(o.operation_id, '/', 1)), CASE
         WHEN p.paused THEN @schema@.wait_reason('tool_paused',
             concat('Tool ', o.tool_name, ' is paused', ' by ' || p.paused_by, ': ' || p.pause_reason, '.'),
-            'Resume it with holdfast tool resume ' || o.tool_name)
+            'Resume it with holdfast tool resume ' || o.tool_name, @schema@.advised('resume', 'tool', o.tool_name))
         WHEN p.hold_reason = 'failing' THEN @schema@.wait_reason('tool_held',
             format('Tool %s is suspended because its calls fail. It resumes when a probe is answered.', o.tool_name),
-            'holdfast failures shows the error.')
+            'holdfast failures shows the error.', @schema@.advised('show_failures'))
         WHEN p.held_until IS NOT NULL THEN @schema@.wait_reason('tool_held',
             format('Calls to tool %s are on hold until %s (%s).', o.tool_name, date_trunc('second', p.held_until), p.hold_reason),
-            'Wait, or fix the cause and run holdfast tool resume ' || o.tool_name)
+            'Wait, or fix the cause and run holdfast tool resume ' || o.tool_name,
+            @schema@.advised('resume', 'tool', o.tool_name))
         WHEN NOT EXISTS (SELECT FROM @schema@.registry g
                           WHERE g.kind = 'tool' AND g.name = o.tool_name AND g.seen_at > now() - interval '90 s')
             THEN @schema@.wait_reason('no_tool_pod', format('No running pod declares tool %s.', o.tool_name),
@@ -100,7 +121,8 @@ BEGIN
             THEN @schema@.wait_reason('no_tool_pod', format('No running worker has tool %s.', o.tool_name), 'Start its worker.')
         WHEN o.attempts > 0 THEN @schema@.wait_reason('operation',
             format('Step %s could not be delivered to tool %s and will be retried.', o.step_id, o.tool_name),
-            'The error is in holdfast op show ' || o.operation_id)
+            'The error is in holdfast op show ' || o.operation_id,
+            @schema@.advised('show_operation', 'operation_id', o.operation_id))
         ELSE @schema@.wait_reason('operation', format('Step %s is queued for tool %s.', o.step_id, o.tool_name),
             'If it is not sent, check that its worker is up, then its max_in_flight and rate_per_s.') END);
 END $$;
@@ -142,7 +164,8 @@ BEGIN
                                      WHEN 'stopped' THEN 'Retry or skip the failed runs; holdfast list --stopped shows them.'
                                      WHEN 'merged' THEN 'Look at that task.'
                                      WHEN 'key' THEN NULL WHEN 'debounce' THEN NULL WHEN 'batch' THEN NULL
-                                     ELSE 'Wait, or raise the limit in the handler''s configuration.' END);
+                                     ELSE 'Wait, or raise the limit in the handler''s configuration.' END,
+            CASE v_limit ->> 'limit' WHEN 'paused' THEN @schema@.advised('resume', 'handler', r.handler) END);
     ELSIF r.condition = 'parked' AND r.status = 'pending' AND r.wait_until IS NULL THEN
         RETURN @schema@.wait_reason('step', 'The run starts when the cancelled run that it retries has stopped executing.');
     ELSIF r.condition = 'ready' THEN

@@ -13,37 +13,76 @@ BEGIN
              WHERE x.expires_at <= now());
 END $$;
 
--- latest_deploys: maps each handler that has had several builds within a day to {build, at} of the newest.
+-- latest_deploys: maps each handler whose build was replaced within a day to {build, at} of its last deploy.
 CREATE OR REPLACE FUNCTION @schema@.latest_deploys() RETURNS jsonb
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN (SELECT jsonb_object_agg(x.name, jsonb_build_object('build', x.build, 'at', x.at))
-              FROM (SELECT DISTINCT ON (n.name) n.name, b.build, min(b.since) AS at,
-                           count(*) OVER (PARTITION BY n.name) AS builds
-                      FROM @schema@.pod_builds b, unnest(b.handlers) AS n(name)
-                     WHERE b.expires_at > now() - interval '1 day' GROUP BY n.name, b.build
-                     ORDER BY n.name, max(b.expires_at) > now() DESC, min(b.since) DESC) x
-             WHERE x.builds > 1);
+              FROM (SELECT DISTINCT ON (d.name) d.name, d.build, d.at FROM @schema@.deploys d
+                     WHERE d.kind = 'handler' AND d.at > now() - interval '1 day' ORDER BY d.name, d.at DESC) x
+             WHERE EXISTS (SELECT FROM @schema@.deploys d
+                            WHERE d.kind = 'handler' AND d.name = x.name AND d.build <> x.build OFFSET 0));
+END $$;
+
+-- recent_trends: [{kind, name, slower, piled_up}] of what the last hour's pages of handlers and tools flag.
+CREATE OR REPLACE FUNCTION @schema@.recent_trends() RETURNS jsonb
+LANGUAGE plpgsql STABLE @plan_queue@ AS $$
+DECLARE
+    p record := @schema@.rollup_period('{"kind": "handler"}', 180, 60);
+BEGIN
+    RETURN to_jsonb(ARRAY(
+        SELECT x.trends || jsonb_build_object('kind', k.kind, 'name', n.name)
+          FROM unnest('{tool,handler}'::text[]) AS k(kind), unnest(@schema@.rollup_names(k.kind, '', 1000)) AS n(name),
+               jsonb_strip_nulls(@schema@.rollup_trends(k.kind, '', n.name, p.o_seconds, p.o_from, p.o_until, p.o_step))
+                   AS x(trends)
+         WHERE x.trends <> '{}'));
+END $$;
+
+-- tool_callers: maps tools to the handlers of up to 200 of their unknown calls and 200 of their queued ones, and of the
+-- last 200 attempts of all tools.
+CREATE OR REPLACE FUNCTION @schema@.tool_callers() RETURNS jsonb
+LANGUAGE plpgsql VOLATILE @plan_batch@ AS $$
+BEGIN
+    RETURN (SELECT jsonb_object_agg(g.name, g.handlers) FROM (
+        SELECT c.name, array_agg(DISTINCT h.name) AS handlers
+          FROM (SELECT t.name, o.run_id FROM unnest(@schema@.open_tools()) AS t(name), LATERAL (
+                    (SELECT x.run_id FROM @schema@.tool_operations x
+                      WHERE x.status = 'unknown' AND x.tool_name = t.name LIMIT 200)
+                    UNION ALL
+                    (SELECT x.run_id FROM @schema@.tool_operations x
+                      WHERE x.status = 'prepared' AND x.tool_name = t.name LIMIT 200)) o
+                UNION ALL
+                SELECT o.tool_name, o.run_id
+                  FROM (SELECT x.operation_id FROM @schema@.operation_evidence x
+                         ORDER BY x.evidence_id DESC LIMIT 200) e,
+                       LATERAL (SELECT x.tool_name, x.run_id FROM @schema@.tool_operations x
+                                 WHERE x.operation_id = e.operation_id OFFSET 0) o) c,
+               @schema@.handler_of(c.run_id) AS h(name)
+         WHERE h.name IS NOT NULL GROUP BY c.name) g);
 END $$;
 
 -- finding_facts: p_failing is the result of failing_counts().
---   long_steps   [{handler, count, since, run_id}] of the runs that have been executing for over a minute, oldest first
---   callers      maps a tool to the handlers of up to 200 of its unknown calls
+--   long_steps   [{handler, count, since, run_id}] of the runs that have been executing for over a minute without
+--                saving progress, oldest first
+--   builds       maps each build of a worker that a live pod reports to {handlers, tools}
 CREATE OR REPLACE FUNCTION @schema@.finding_facts(p_failing jsonb) RETURNS jsonb
 LANGUAGE plpgsql VOLATILE @plan_batch@ AS $$
 BEGIN
     RETURN jsonb_build_object(
-        'failing', p_failing, 'deploys', @schema@.latest_deploys(),
+        'failing', p_failing, 'deploys', @schema@.latest_deploys(), 'callers', @schema@.tool_callers(),
         'lost_handlers', @schema@.last_served('handler'), 'lost_tools', @schema@.last_served('tool'),
+        'last_pod_at', @schema@.last_pod_seen(), 'queues', @schema@.old_queues(),
+        'schedules', @schema@.overdue_schedules(), 'trends', @schema@.recent_trends(),
+        'oldest_event_at', (SELECT min(e.at) FROM @schema@.outbox_events e),
+        'builds', (
+            SELECT jsonb_object_agg(b.build, jsonb_build_object('handlers', b.handlers, 'tools', b.tools))
+              FROM @schema@.pod_builds b
+             WHERE b.expires_at > now() - interval '1 day' AND b.build = ANY (ARRAY(
+                       SELECT w ->> 'build' FROM jsonb_array_elements(@schema@.worker_processes()) w))),
         'long_steps', ARRAY(
-            SELECT jsonb_build_object('handler', h.name, 'count', count(*), 'since', min(e.since),
-                                      'run_id', (array_agg(e.run_id ORDER BY e.since))[1])
-              FROM @schema@.executing_runs() e, @schema@.handler_of(e.run_id) AS h(name)
-             WHERE e.since < now() - interval '1 minute' GROUP BY h.name ORDER BY min(e.since)),
-        'callers', (
-            SELECT jsonb_object_agg(t.name, ARRAY(
-                       SELECT DISTINCT @schema@.handler_of(c.run_id)
-                         FROM (SELECT o.run_id FROM @schema@.tool_operations o
-                                WHERE o.status = 'unknown' AND o.tool_name = t.name LIMIT 200) c ORDER BY 1))
-              FROM unnest(@schema@.open_tools()) AS t(name)));
+            SELECT jsonb_build_object('handler', x.handler, 'count', count(*), 'since', min(x.since),
+                                      'run_id', (array_agg(e.run_id ORDER BY x.since))[1])
+              FROM @schema@.executing_runs() e,
+                   LATERAL (SELECT @schema@.handler_of(e.run_id), greatest(e.since, e.progress_at)) x(handler, since)
+             WHERE x.since < now() - interval '1 minute' GROUP BY x.handler ORDER BY min(x.since)));
 END $$;

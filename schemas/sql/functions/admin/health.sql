@@ -55,7 +55,8 @@ END $$;
 
 -- admin_health(p_query) → document                                      interface; worker, operator, viewer
 --
--- {vacuum, outages, has_roles, key_backlog, failing, service_work, purge_lag_seconds}, and with "keys" also {keys, toast}.
+-- {vacuum, outages, has_roles, key_backlog, failing, service_work, overdue_schedules, purge_lag_seconds}, and with
+-- "keys" also {keys, toast}.
 -- Errors: 25001. Locks: wait_counts (SKIP LOCKED).
 CREATE OR REPLACE FUNCTION @iface@.admin_health(p_query jsonb)
 RETURNS TABLE (document jsonb)
@@ -70,6 +71,7 @@ BEGIN
                                            'throttled', @schema@.kafka_throttling(),
                                            'has_roles', current_user = '@role@owner', 'failing', @schema@.failing_counts(),
                                            'has_losses', @schema@.has_losses(), 'service_work', @schema@.service_work(),
+                                           'overdue_schedules', @schema@.overdue_schedules(),
                                            'key_backlog', (SELECT jsonb_object_agg(k.handler, to_jsonb(k)) FROM @schema@.key_backlog() k),
                                            'purge_lag_seconds', @schema@.purge_lag(),
                                            'toast', CASE WHEN p_query ? 'keys' THEN @schema@.toast_use() END,

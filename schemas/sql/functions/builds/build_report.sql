@@ -80,10 +80,10 @@ BEGIN
                 SELECT b.ctid FROM @schema@.pod_builds b
                  WHERE b.expires_at > v_last.seen_at AND b.expires_at < v_until AND b.expires_at > b.seen_at FOR UPDATE SKIP LOCKED));
         END IF;
+        PERFORM @schema@.note_worker_deploy(t, w.build, w.handlers, w.tools) WHERE v_until > t;
         UPDATE @schema@.pod_builds b SET seen_at = t, expires_at = CASE WHEN b.build = w.build THEN v_until ELSE t END
          WHERE b.process_id = v_process AND b.worker = w.worker AND b.since = v_last.since;
         IF v_last.build IS DISTINCT FROM w.build THEN
-            PERFORM @schema@.note_worker_deploy(t, w.build, w.handlers, w.tools);
             INSERT INTO @schema@.pod_builds (process_id, worker, since, pod, build, handlers, tools, waits, seen_at, expires_at,
                                              signal_windows)
             VALUES (v_process, w.worker, greatest(t, v_last.since + interval '1 us'), p_query ->> 'pod', w.build, w.handlers,

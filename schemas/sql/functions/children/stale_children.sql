@@ -64,7 +64,8 @@ DECLARE
     v_requested   jsonb := @schema@.requested_rewind(p_run_id);
     -- requested_rewind() counts stale children as undone, but does not go back past a rollback whose replacement stands.
     v_steps       text[] := CASE WHEN v_requested IS NULL THEN @schema@.stale_children(p_run_id) END;
-    v_interrupted boolean := (SELECT d.failure ->> 'reason' IN ('cancelled', 'deadline_exceeded', 'attempts_exhausted')
+    v_interrupted boolean := (SELECT @schema@.final_failure(d) ->> 'reason'
+                                     IN ('cancelled', 'deadline_exceeded', 'attempts_exhausted')
                               FROM @schema@.run_data d WHERE d.run_id = p_run_id);
 BEGIN
     RETURN CASE WHEN num_nonnulls(v_steps, v_requested, v_standing, v_notices) > 0 OR v_interrupted THEN

@@ -20,6 +20,10 @@ LANGUAGE plpgsql STABLE @plan_once@ AS $$
 BEGIN
     RETURN (SELECT jsonb_build_object('state', @schema@.call_state(o), 'is_undo', o.compensates IS NOT NULL,
                 'unsent', o.attempts = o.attempts_not_sent, 'created_at', o.created_at,
+                'first_error_at', coalesce((SELECT e.at FROM @schema@.operation_evidence e
+                                            WHERE e.operation_id = o.operation_id
+                                              AND e.kind IN ('not_sent', 'unknown', 'expired', 'lost_history')
+                                            ORDER BY e.evidence_id + 0 LIMIT 1), o.updated_at),
                 'evidence', ARRAY(SELECT jsonb_build_object('kind', e.kind, 'detail', CASE WHEN p_values
                                              THEN jsonb_build_object('evidence', e.detail -> 'evidence') END)
                                   FROM @schema@.operation_evidence e

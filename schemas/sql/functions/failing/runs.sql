@@ -85,14 +85,15 @@ BEGIN
     END IF;
     p_crashes := CASE WHEN p_crashes > 0 AND r.unlimited THEN p_crashes + coalesce(f.crashes, 0) ELSE 0 END;
     INSERT INTO @schema@.failing_work (subject, kind, name, run_id, since, check_at, builds, revision, in_step, crashes,
-                                       failed_at, recent_errors, keep_until, probes, error_group, places)
+                                       failed_at, recent_errors, keep_until, probes, error_group, places, cause)
     VALUES (p_run_id::text, 'handler', r.handler, p_run_id, coalesce(f.since, @schema@.inherited_since(p_run_id), t), t + interval '1 minute',
             CASE WHEN r.unlimited AND NOT p_notes ? 'keeps_delay'
                  THEN coalesce((SELECT s.builds FROM @schema@.build_sets('handler') s
                                 WHERE s.name = r.handler), '') END,
             r.revision, p_in_step, p_crashes, t, v_recent, v_keep_until, f.probes,
             CASE WHEN r.unlimited AND coalesce(f.probes, 0) < 1000 THEN p_notes ->> 'group' END,
-            @schema@.with_place(f.places, concat('worker ' || (p_notes ->> 'worker') || ' of ') || 'pod ' || (p_notes ->> 'pod')));
+            @schema@.with_place(f.places, concat('worker ' || (p_notes ->> 'worker') || ' of ') || 'pod ' || (p_notes ->> 'pod')),
+            coalesce(p_notes ->> 'cause', p_notes ->> 'group') /* a pod of 0.8.0 sends no cause */);
     IF @schema@.has_other_pod(p_notes ->> 'pod', r.handler) THEN
         UPDATE @schema@.worker_leases l SET failed_on = p_notes ->> 'pod' WHERE l.run_id = p_run_id;
     END IF;
@@ -174,5 +175,11 @@ BEGIN
                  WHEN @schema@.replays_journal(p_run_id)
                  THEN 'holdfast failures shows the error. Fix its cause, or use holdfast retry --from STEP or holdfast skip.'
                  ELSE 'holdfast failures shows the error. Fix its cause, or use holdfast retry or holdfast skip.'
+            END,
+            CASE WHEN @schema@.is_batch(p_run_id) THEN @schema@.advised('split')
+                 ELSE @schema@.advised('show_failures')
+                      || @schema@.advised(CASE WHEN @schema@.replays_journal(p_run_id) THEN 'retry_from'
+                                               ELSE 'retry_now' END)
+                      || @schema@.advised('skip')
             END) END;
 END $$;

@@ -15,6 +15,7 @@ LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN (SELECT string_agg((to_jsonb(r)
         || coalesce((SELECT to_jsonb(d) || jsonb_build_object('input', @schema@.whole_input(d.input, d.input_parts), 'input_parts', NULL)
+                            || jsonb_build_object('failure', @schema@.final_failure(d))
                        FROM @schema@.run_data d WHERE d.run_id = r.run_id), '{}')
         || jsonb_build_object(
             'archive_version', 1,

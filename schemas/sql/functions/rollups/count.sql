@@ -13,15 +13,28 @@ RETURN CASE WHEN p_seconds = 3600 THEN interval '176 hours' WHEN p_tenant = '' T
 -- runs are not counted; further evidence waits for the next count.
 CREATE OR REPLACE FUNCTION @schema@.rollup_batch() RETURNS integer LANGUAGE sql IMMUTABLE RETURN 50000;
 
+-- record_time: the timestamp in a record's position, topic/partition/offset/milliseconds. NULL for any other source.
+CREATE OR REPLACE FUNCTION @schema@.record_time(p_source text) RETURNS timestamptz
+LANGUAGE sql IMMUTABLE
+RETURN CASE WHEN octet_length(split_part(p_source, '/', -1)) BETWEEN 12 AND 14 AND split_part(p_source, '/', -4) <> ''
+                 AND ltrim(split_part(p_source, '/', -1), '0123456789') = ''
+            THEN to_timestamp(split_part(p_source, '/', -1)::float8 / 1000) END;
+
 -- run_facts: what the runs have done in a period. A queue time is read when its run ends, because no index has the
--- starts, but it belongs to the time of the start.
+-- starts, but it belongs to the time of the start. An error has a cause and a sample; see causes.sql.
 CREATE OR REPLACE FUNCTION @schema@.run_facts(p_from timestamptz, p_until timestamptz)
-RETURNS TABLE (tenant_id text, name text, at timestamptz, fact text, took interval)
+RETURNS TABLE (tenant_id text, name text, at timestamptz, fact text, took interval, cause text, sample text)
 LANGUAGE sql STABLE AS $$
-    (SELECT r.tenant_id, r.handler, r.created_at, 'submitted', NULL::interval FROM @schema@.agent_runs r
+    (SELECT r.tenant_id, r.handler, r.created_at, 'submitted', NULL::interval, NULL, NULL FROM @schema@.agent_runs r
      WHERE r.created_at >= p_from AND r.created_at < p_until LIMIT @schema@.rollup_batch())
     UNION ALL
-    SELECT e.tenant_id, e.handler, f.at, f.fact, f.took
+    SELECT q.tenant_id, r.handler, q.created_at, 'read', q.created_at - @schema@.record_time(q.source), NULL, NULL
+    FROM (SELECT x.tenant_id, x.created_at, x.source, x.run_id, x.verb, x.outcome FROM @schema@.requests x
+          WHERE x.created_at >= p_from AND x.created_at < p_until LIMIT @schema@.rollup_batch()) q
+    CROSS JOIN LATERAL (SELECT x.handler FROM @schema@.agent_runs x WHERE x.run_id = q.run_id OFFSET 0) r
+    WHERE q.outcome = 'created' AND q.source IS NOT NULL
+    UNION ALL
+    SELECT e.tenant_id, e.handler, f.at, f.fact, f.took, NULL, NULL
     FROM (SELECT r.tenant_id, r.handler, 'succeeded' AS status, coalesce(r.due_at, r.created_at) AS due_at,
                  r.started_at, r.succeeded_at AS ended_at
           FROM @schema@.agent_runs r
@@ -44,7 +57,7 @@ LANGUAGE sql STABLE AS $$
                        ) AS f(at, fact, took)
     UNION ALL
     (SELECT (SELECT r.tenant_id FROM @schema@.agent_runs r WHERE r.run_id = w.run_id), w.name, e.at, 'failed_attempt',
-            NULL
+            NULL, coalesce(w.cause, ''), w.run_id::text
      FROM @schema@.failing_work w CROSS JOIN unnest(w.recent_errors) AS e(at)
      WHERE w.recent_errors IS NOT NULL AND w.failed_at >= p_from AND e.at >= p_from AND e.at < p_until
      LIMIT @schema@.rollup_batch())
@@ -53,9 +66,11 @@ $$;
 -- call_facts: the same for calls, from a range of their evidence. A call that the service has accepted and answers
 -- later is unknown meanwhile, which is no error.
 CREATE OR REPLACE FUNCTION @schema@.call_facts(p_after bigint, p_last bigint)
-RETURNS TABLE (tenant_id text, name text, at timestamptz, fact text, took interval)
+RETURNS TABLE (tenant_id text, name text, at timestamptz, fact text, took interval, cause text, sample text)
 LANGUAGE sql STABLE AS $$
-    SELECT split_part(e.operation_id, '/', 1), o.tool_name, f.at, f.fact, f.took
+    SELECT split_part(e.operation_id, '/', 1), o.tool_name, f.at, f.fact, f.took,
+           CASE WHEN starts_with(f.fact, 'failed') THEN @schema@.evidence_digest(e.kind, e.detail -> 'evidence') END,
+           CASE WHEN starts_with(f.fact, 'failed') THEN e.evidence_id::text END
     FROM @schema@.operation_evidence e
     CROSS JOIN LATERAL (SELECT x.tool_name, x.status, x.taken, x.first_sent_at,
                                greatest(x.created_at, x.approved_at) AS due_at,
@@ -108,43 +123,62 @@ DECLARE
     v_part     integer := CASE WHEN v_old THEN floor(date_part('epoch', p_until) / 300) ELSE 0 END;
     v_oldest   timestamptz := CASE WHEN v_old THEN p_from - interval '5 min' ELSE '-infinity' END;
     v_written  bigint;
+    v_causes   @schema@.rollup_causes[];
 BEGIN
     WITH counted AS (
-        SELECT f.kind, f.tenant_id, f.name, date_bin('1 min', f.at, 'epoch') AS at, f.fact,
-               @schema@.histogram_bucket(f.took) AS bucket, count(*) AS n
+        SELECT f.kind, f.tenant_id, f.name, date_bin('1 min', f.at, 'epoch') AS at, f.fact, f.cause,
+               @schema@.histogram_bucket(f.took) AS bucket, count(*) AS n, max(f.sample) AS sample
         FROM (SELECT 'handler' AS kind, r.* FROM @schema@.run_facts(p_from, p_until) r
               UNION ALL
               SELECT 'tool', c.* FROM @schema@.call_facts(v_evidence.o_after, v_evidence.o_last) c) f
-        GROUP BY 1, 2, 3, 4, 5, 6
-    ), summed AS (
-        SELECT c.kind, u.tenant_id, c.name, u.seconds, date_bin(u.seconds * interval '1 s', c.at, 'epoch') AS at,
-               sum(CASE c.fact WHEN 'submitted' THEN c.n ELSE 0 END) AS submitted,
-               sum(CASE c.fact WHEN 'succeeded' THEN c.n ELSE 0 END) AS succeeded,
-               sum(CASE c.fact WHEN 'failed' THEN c.n ELSE 0 END) AS failed,
-               sum(CASE c.fact WHEN 'cancelled' THEN c.n ELSE 0 END) AS cancelled,
-               sum(CASE c.fact WHEN 'failed_attempt' THEN c.n ELSE 0 END) AS failed_attempts,
-               sum(@schema@.histogram_of(c.bucket, c.n)) FILTER (WHERE c.fact = 'started') AS queue_times,
-               sum(@schema@.histogram_of(c.bucket, c.n)) FILTER (WHERE c.fact = 'succeeded') AS durations
+        GROUP BY 1, 2, 3, 4, 5, 6, 7
+    ), periods AS (
+        SELECT c.kind, u.tenant_id, c.name, u.seconds, p.at, c.fact, c.cause, c.bucket, c.n, c.sample,
+               p.at + @schema@.rollup_retention(u.seconds, u.tenant_id) AS expires_at
         FROM counted c
         CROSS JOIN LATERAL (VALUES ('', 60), ('', 3600), (c.tenant_id, 60), (c.tenant_id, 3600))
             AS u(tenant_id, seconds)
+        CROSS JOIN LATERAL (SELECT date_bin(u.seconds * interval '1 s', c.at, 'epoch')) AS p(at)
         WHERE c.at IS NOT NULL AND c.tenant_id IS NOT NULL -- it never started, or is purged
-        GROUP BY 1, 2, 3, 4, 5)
-    INSERT INTO @schema@.rollups AS r (kind, tenant_id, name, seconds, at, part, expires_at, submitted, succeeded,
-                                       failed, cancelled, failed_attempts, queue_times, durations)
-    SELECT s.kind, s.tenant_id, s.name, s.seconds, s.at, v_part,
-           s.at + @schema@.rollup_retention(s.seconds, s.tenant_id),
-           s.submitted, s.succeeded, s.failed, s.cancelled, s.failed_attempts, coalesce(s.queue_times, 0),
-           coalesce(s.durations, 0)
-    FROM summed s WHERE s.at + @schema@.rollup_retention(s.seconds, s.tenant_id) > p_until
-    ON CONFLICT (kind, tenant_id, name, seconds, at, part) DO UPDATE
-    SET submitted = r.submitted + excluded.submitted, succeeded = r.succeeded + excluded.succeeded,
-        failed = r.failed + excluded.failed, cancelled = r.cancelled + excluded.cancelled,
-        failed_attempts = r.failed_attempts + excluded.failed_attempts,
-        queue_times = r.queue_times + excluded.queue_times, durations = r.durations + excluded.durations;
-    GET DIAGNOSTICS v_written = ROW_COUNT;
-    -- The limit keeps the call short, and is always above the number of rows that it has added.
+          AND p.at + @schema@.rollup_retention(u.seconds, u.tenant_id) > p_until
+    ), written AS (
+        INSERT INTO @schema@.rollups AS r (kind, tenant_id, name, seconds, at, part, expires_at, submitted, succeeded,
+                                           failed, cancelled, failed_attempts, queue_times, durations, kafka_times)
+        SELECT c.kind, c.tenant_id, c.name, c.seconds, c.at, v_part, c.expires_at,
+               sum(CASE c.fact WHEN 'submitted' THEN c.n ELSE 0 END),
+               sum(CASE c.fact WHEN 'succeeded' THEN c.n ELSE 0 END),
+               sum(CASE c.fact WHEN 'failed' THEN c.n ELSE 0 END),
+               sum(CASE c.fact WHEN 'cancelled' THEN c.n ELSE 0 END),
+               sum(CASE c.fact WHEN 'failed_attempt' THEN c.n ELSE 0 END),
+               coalesce(sum(@schema@.histogram_of(c.bucket, c.n)) FILTER (WHERE c.fact = 'started'), 0),
+               coalesce(sum(@schema@.histogram_of(c.bucket, c.n)) FILTER (WHERE c.fact = 'succeeded'), 0),
+               coalesce(sum(@schema@.histogram_of(c.bucket, c.n)) FILTER (WHERE c.fact = 'read'), 0)
+        FROM periods c GROUP BY c.kind, c.tenant_id, c.name, c.seconds, c.at, c.expires_at
+        ON CONFLICT (kind, tenant_id, name, seconds, at, part) DO UPDATE
+        SET submitted = r.submitted + excluded.submitted, succeeded = r.succeeded + excluded.succeeded,
+            failed = r.failed + excluded.failed, cancelled = r.cancelled + excluded.cancelled,
+            failed_attempts = r.failed_attempts + excluded.failed_attempts,
+            queue_times = r.queue_times + excluded.queue_times, durations = r.durations + excluded.durations,
+            kafka_times = coalesce(r.kafka_times, 0) + excluded.kafka_times
+        RETURNING 1)
+    SELECT (SELECT count(*) FROM written), ARRAY(
+        SELECT ROW(c.kind, c.tenant_id, c.name, c.seconds, c.at, v_part, c.cause, c.errors, c.sample, c.expires_at)
+                   ::@schema@.rollup_causes
+        FROM (SELECT x.kind, x.tenant_id, x.name, x.seconds, x.at, x.cause, x.expires_at, sum(x.n) AS errors,
+                     max(x.sample) AS sample,
+                     row_number() OVER (PARTITION BY x.kind, x.tenant_id, x.name, x.seconds, x.at
+                                        ORDER BY sum(x.n) DESC) AS place
+              FROM periods x WHERE x.cause IS NOT NULL GROUP BY 1, 2, 3, 4, 5, 6, 7) c
+        WHERE c.place <= @schema@.causes_kept())
+    INTO v_written, v_causes;
+    IF v_causes <> '{}' THEN
+        PERFORM @schema@.keep_causes(v_causes);
+    END IF;
+    -- The limits keep the call short, and are always above the number of rows that it has added.
     DELETE FROM @schema@.rollups WHERE ctid = ANY (ARRAY(
         SELECT r.ctid FROM @schema@.rollups r WHERE r.expires_at > v_oldest AND r.expires_at <= p_until
         ORDER BY r.expires_at LIMIT v_written + 2000));
+    DELETE FROM @schema@.rollup_causes WHERE ctid = ANY (ARRAY(
+        SELECT c.ctid FROM @schema@.rollup_causes c WHERE c.expires_at > v_oldest AND c.expires_at <= p_until
+        ORDER BY c.expires_at LIMIT cardinality(v_causes) + 2000));
 END $$;

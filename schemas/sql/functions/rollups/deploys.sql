@@ -1,7 +1,8 @@
 -- The times at which a handler or tool got a new build. Internal.
 
--- note_deploys: call it before storing that a pod serves p_names with p_builds. It is no deploy if another pod serves
--- that build already, or if the build is the last one noted, as after a restart. Locks: deploys (SKIP LOCKED).
+-- note_deploys: call it before storing that a pod serves p_names with p_builds. It notes a build that no pod served
+-- until now, and one that remains after the last noted build has gone, as when a canary is withdrawn. It does not note
+-- the same build twice in a row, as after a restart. Locks: deploys (SKIP LOCKED).
 CREATE OR REPLACE FUNCTION @schema@.note_deploys(t timestamptz, p_kind text, p_names text[], p_builds text[])
 RETURNS void LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
@@ -10,9 +11,11 @@ BEGIN
     WITH noted AS (
         INSERT INTO @schema@.deploys (kind, name, at, build)
         SELECT p_kind, u.name, t, u.build FROM unnest(p_names, p_builds) AS u(name, build)
-        WHERE coalesce(strpos(v_live ->> u.name, ' ' || u.build || ' '), 0) = 0
-          AND u.build IS DISTINCT FROM (SELECT d.build FROM @schema@.deploys d WHERE d.kind = p_kind AND d.name = u.name
-                                        ORDER BY d.at DESC LIMIT 1)
+        LEFT JOIN LATERAL (SELECT d.build FROM @schema@.deploys d WHERE d.kind = p_kind AND d.name = u.name
+                           ORDER BY d.at DESC LIMIT 1) latest ON true
+        WHERE u.build IS DISTINCT FROM latest.build
+          AND (coalesce(strpos(v_live ->> u.name, ' ' || u.build || ' '), 0) = 0
+               OR strpos(v_live ->> u.name, ' ' || latest.build || ' ') = 0)
         ON CONFLICT DO NOTHING RETURNING name)
     DELETE FROM @schema@.deploys WHERE ctid = ANY (ARRAY(
         SELECT d.ctid FROM @schema@.deploys d
@@ -29,13 +32,10 @@ BEGIN
 END $$;
 
 -- note_handler_deploys: for the handlers without an SDK, whose builds are in the report of their pod.
-CREATE OR REPLACE FUNCTION @schema@.note_handler_deploys(t timestamptz, p_pod text, p_builds jsonb) RETURNS void
+CREATE OR REPLACE FUNCTION @schema@.note_handler_deploys(t timestamptz, p_builds jsonb) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
-    IF p_builds IS DISTINCT FROM (SELECT p.handler_builds FROM @schema@.pod_reports p WHERE p.pod = p_pod) THEN
-        PERFORM @schema@.note_deploys(t, 'handler', array_agg(b.key), array_agg(b.value))
-        FROM jsonb_each_text(p_builds) b;
-    END IF;
+    PERFORM @schema@.note_deploys(t, 'handler', array_agg(b.key), array_agg(b.value)) FROM jsonb_each_text(p_builds) b;
 END $$;
 
 -- deploys_between: the last 100, oldest first. Pods that start together may each have noted the same build.

@@ -33,10 +33,11 @@ END $$;
 CREATE OR REPLACE FUNCTION @schema@.rollup_sum(p_kind text, p_tenant text, p_name text, p_seconds integer,
     p_from timestamptz, p_until timestamptz)
 RETURNS TABLE (submitted numeric, succeeded numeric, failed numeric, cancelled numeric, failed_attempts numeric,
-    queue_times numeric, durations numeric)
+    queue_times numeric, durations numeric, kafka_times numeric)
 LANGUAGE sql STABLE AS $$
     SELECT coalesce(sum(r.submitted), 0), coalesce(sum(r.succeeded), 0), coalesce(sum(r.failed), 0),
-           coalesce(sum(r.cancelled), 0), coalesce(sum(r.failed_attempts), 0), sum(r.queue_times), sum(r.durations)
+           coalesce(sum(r.cancelled), 0), coalesce(sum(r.failed_attempts), 0), sum(r.queue_times), sum(r.durations),
+           sum(r.kafka_times)
     FROM @schema@.rollups r
     WHERE r.kind = p_kind AND r.tenant_id = p_tenant AND r.name = p_name AND r.seconds = p_seconds
       AND r.at >= p_from AND r.at < p_until
@@ -54,7 +55,9 @@ BEGIN
                        'duration_p50_ms', @schema@.percentile_ms(s.durations, 0.5),
                        'duration_p95_ms', @schema@.percentile_ms(s.durations, 0.95))
                    || CASE p_kind WHEN 'tool' THEN '{}'
-                      ELSE jsonb_build_object('submitted', s.submitted, 'cancelled', s.cancelled) END
+                      ELSE jsonb_build_object('submitted', s.submitted, 'cancelled', s.cancelled,
+                               'kafka_p50_ms', @schema@.percentile_ms(s.kafka_times, 0.5),
+                               'kafka_p95_ms', @schema@.percentile_ms(s.kafka_times, 0.95)) END
             FROM @schema@.rollup_sum(p_kind, p_tenant, p_name, p_seconds, p_from, p_until) s);
 END $$;
 
@@ -81,8 +84,8 @@ END $$;
 -- admin_rollups(p_query) → document                                     interface; worker, operator, viewer
 --
 -- The first 1000 handlers or tools ("kind") by name, each with its total for the last "window" seconds, and its errors
--- and median duration in about 24 steps. With "tenant", only that tenant's names and figures.
--- Errors: 22023, 25001. Locks: none.
+-- and median duration in about 24 steps, and its rollup_trends(). With "tenant", only that tenant's names and figures.
+-- Errors: 22023, 25001. Locks: those of count_after_last_pod().
 CREATE OR REPLACE FUNCTION @iface@.admin_rollups(p_query jsonb)
 RETURNS TABLE (document jsonb)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -93,16 +96,21 @@ SET timezone = 'UTC'
 AS $$
 DECLARE
     p       record;
+    v_fine  record;
     v_names text[];
 BEGIN
     PERFORM @schema@.read_committed('admin_rollups');
+    PERFORM @schema@.count_after_last_pod();
     p := @schema@.rollup_period(p_query, 24, 60);
+    v_fine := @schema@.rollup_period(p_query, 180, 60);
     v_names := @schema@.rollup_names(p.o_kind, p.o_tenant, 1001);
     RETURN QUERY
     SELECT jsonb_build_object('step_seconds', date_part('epoch', p.o_step), 'complete', cardinality(v_names) <= 1000,
                'items', coalesce(jsonb_agg(jsonb_build_object('name', n.name, 'trend', x.trend,
                    'total', @schema@.rollup_figures(p.o_kind, p.o_tenant, n.name, p.o_seconds, p.o_from, p.o_until,
                                                     least(p.o_until, p.o_counted) - greatest(p.o_from, p.o_since)))
+                   || @schema@.rollup_trends(p.o_kind, p.o_tenant, n.name, v_fine.o_seconds, v_fine.o_from,
+                                             v_fine.o_until, v_fine.o_step)
                    ORDER BY n.name), '[]'))
     FROM unnest(v_names[:1000]) AS n(name)
     CROSS JOIN LATERAL (
@@ -133,8 +141,9 @@ END $$;
 -- admin_rollup(p_query) → document                                      interface; worker, operator, viewer
 --
 -- The figures of the handler or tool "name" for the "window" seconds before "until", in at most about 180 steps, with
--- its deploys and budget. With "tenant", a name that the tenant has not used looks like one that does not exist.
--- Errors: 22023, 25001. Locks: none.
+-- its deploys, budget, causes_between() and rollup_trends(). With "tenant", a name that the tenant has not used looks
+-- like one that does not exist.
+-- Errors: 22023, 25001. Locks: those of count_after_last_pod().
 CREATE OR REPLACE FUNCTION @iface@.admin_rollup(p_query jsonb)
 RETURNS TABLE (document jsonb)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -149,6 +158,7 @@ DECLARE
     v_known boolean;
 BEGIN
     PERFORM @schema@.read_committed('admin_rollup');
+    PERFORM @schema@.count_after_last_pod();
     p := @schema@.rollup_period(p_query, 180, 1440);
     v_known := EXISTS (SELECT FROM @schema@.rollups r
                        WHERE r.kind = p.o_kind AND r.tenant_id = p.o_tenant AND r.name = v_name)
@@ -161,6 +171,8 @@ BEGIN
             SELECT @schema@.rollup_figures(p.o_kind, p.o_tenant, v_name, p.o_seconds, g.at, g.at + p.o_step,
                                            least(g.at + p.o_step, p.o_counted) - greatest(g.at, p.o_since))
             FROM generate_series(p.o_from, p.o_until - p.o_step, p.o_step) AS g(at)),
+        'causes', @schema@.causes_between(p.o_kind, p.o_tenant, v_name, p.o_seconds, p.o_from, p.o_until),
         'deploys', CASE WHEN v_known THEN @schema@.deploys_between(p.o_kind, v_name, p.o_from, p.o_until) ELSE '[]' END,
-        'budget', CASE WHEN v_known AND p.o_kind = 'tool' THEN @schema@.budget_use(v_name, p.o_tenant) END);
+        'budget', CASE WHEN v_known AND p.o_kind = 'tool' THEN @schema@.budget_use(v_name, p.o_tenant) END)
+        || @schema@.rollup_trends(p.o_kind, p.o_tenant, v_name, p.o_seconds, p.o_from, p.o_until, p.o_step);
 END $$;

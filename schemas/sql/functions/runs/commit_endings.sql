@@ -57,7 +57,9 @@ BEGIN
     END IF;
     WITH stored AS (
         UPDATE @schema@.run_data d
-        SET output = CASE WHEN p_end[k] = 'succeeded' THEN p_outputs[k] END, failure = CASE WHEN p_end[k] = 'failed' THEN p_outputs[k] END
+        SET output = CASE WHEN p_end[k] = 'succeeded' THEN p_outputs[k] END,
+            -- A run that has recovered keeps its last error, as the sample of a cause; see rollups/causes.sql.
+            failure = CASE p_end[k] WHEN 'failed' THEN p_outputs[k] WHEN 'succeeded' THEN d.failure END
         FROM unnest(p_ended) k WHERE d.run_id = ANY (ARRAY[p_runs[k].run_id]) AND coalesce(p_outputs[k], d.failure) IS NOT NULL
         RETURNING coalesce(d.traceparent, d.tracestate) IS NULL AS untraced)
     SELECT count(*) INTO v_untraced FROM stored s WHERE s.untraced;

@@ -3,7 +3,8 @@
 --
 --   error            "step", "attempt" or "crash": the run goes on after the unexpected error p_failure
 --   pod, worker      where that error happened
---   group            its error group, if a probe may end the backoff
+--   cause            the digest of that error, for rollups/causes.sql
+--   group            the same digest, if a probe may end the backoff
 --   keep_until       in Unix ms, the end of a step's backoff that no probe may end
 --   keeps_delay      a handler without an SDK chose the delay, so a deploy does not end it
 --   replanned        [first, longest] backoff in ms of a plan that changes nothing; see back_off_replan()

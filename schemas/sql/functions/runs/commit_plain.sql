@@ -75,8 +75,7 @@ BEGIN
             commit_id = p_commit_id, commit_epoch = p_epoch, commit_revision = o_revision, commit_digest = p_digest
         WHERE x.run_id = p_run_id RETURNING x.succeeded_at INTO r.succeeded_at;
         UPDATE @schema@.worker_leases x SET owner = NULL, expires_at = t, updated_at = t WHERE x.run_id = p_run_id;
-        UPDATE @schema@.run_data d SET output = p_output, failure = NULL
-        WHERE d.run_id = p_run_id AND coalesce(p_output, d.failure) IS NOT NULL;
+        UPDATE @schema@.run_data d SET output = p_output WHERE d.run_id = p_run_id AND p_output IS NOT NULL;
         IF r.succeeded_at IS NULL THEN
             INSERT INTO @schema@.run_events (at, tenant_id, task_id, run_id, kind, from_status, to_status, epoch,
                 revision, owner, commit_id)

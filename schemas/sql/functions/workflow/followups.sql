@@ -160,7 +160,8 @@ BEGIN
                    CASE WHEN s.start_input IS NOT NULL THEN 'run/' || followups_due.run_id || '/input' END INTO value, from_place, to_place
             FROM (SELECT) x LEFT JOIN @schema@.starter_of_followup(f.subject) s ON true;
         ELSIF f.kind = 'settle_child' THEN
-            SELECT coalesce(d.output, d.failure, 'null'), 'run/' || c.run_id || '/output', 'operation/' || f.subject || '/result'
+            SELECT coalesce(d.output, @schema@.final_failure(d), 'null'),
+                   'run/' || c.run_id || '/output', 'operation/' || f.subject || '/result'
             INTO value, from_place, to_place
             FROM @schema@.child_runs c LEFT JOIN @schema@.run_data d ON d.run_id = c.run_id WHERE c.operation_id = f.subject;
         ELSIF f.kind = 'complete_operation' THEN
