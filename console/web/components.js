@@ -1,5 +1,4 @@
 // Elements that several pages share.
-import { consoleAdvice } from "./advice.js";
 import { Problem, isOperator, path, seesPayloads, withQuery } from "./api.js";
 import { h } from "./dom.js";
 import { capitalize, dateTime, relative, words } from "./format.js";
@@ -83,7 +82,7 @@ export const errorText = ({ reason, message }) => message || words(reason ?? "fa
 
 /** @param {unknown} error */
 export const errorNotice = (error) =>
-  error instanceof Problem ? notice("bad", capitalize(error.message), error.advice && consoleAdvice(capitalize(error.advice))) : notice("bad", String(error));
+  error instanceof Problem ? notice("bad", capitalize(error.message), error.advice && (error.advice.startsWith("holdfast ") ? error.advice : capitalize(error.advice))) : notice("bad", String(error));
 
 /** Leaves out entries without a value. @param {Record<string, Child>} entries */
 export function facts(entries) {

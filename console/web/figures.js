@@ -5,7 +5,6 @@ import { h } from "./dom.js";
 import { compact, duration } from "./format.js";
 
 const WINDOWS = { "1 h": "", "6 h": "21600", "24 h": "86400", "7 d": "604800" };
-const NOTICEABLE_MS = 50;
 
 /** @typedef {"handler" | "tool"} Kind */
 
@@ -40,41 +39,11 @@ export const timeText = (ms) => (ms === null ? "–" : duration(ms));
 /** @param {number | null} median @param {number | null} p95 */
 export const percentiles = (median, p95) => (median === null ? "–" : [timeText(median), small(`p95 ${timeText(p95)}`)]);
 
-/**
- * Finds the step from which every median is at least twice every earlier one. Times below 50 ms count as equal.
- * @param {(number | null)[]} medians
- * @returns {{index: number, factor: number} | null} the largest such rise
- */
-export function slowdown(medians) {
-  const measured = medians.flatMap((ms, index) => (ms === null ? [] : { index, ms: Math.max(ms, NOTICEABLE_MS) }));
-  const times = measured.map(({ ms }) => ms);
-  const rises = measured.map(({ index }, n) => ({ index, factor: n && Math.min(...times.slice(n)) / Math.max(...times.slice(0, n)) }));
-  return rises.filter(({ factor }) => factor >= 2).sort((a, b) => b.factor - a.factor)[0] ?? null;
-}
+/** @param {Slowdown} rise */
+export const slowerTone = ({ severity }) => (severity === "warning" ? "warn" : "info");
 
-/** The step in which the runs that ended in step `index` typically began. @param {Rollup} rollup @param {number} index */
-export const startOfRuns = ({ points, step_seconds }, index) =>
-  points[Math.max(0, index - Math.round((points[index].duration_p50_ms ?? 0) / 1000 / step_seconds))];
-
-/**
- * Finds the step since which fewer than half as many runs have ended as were submitted. Open runs have no duration yet,
- * so only this shows that they are stuck. Runs of the last two steps may simply not have had time.
- * @param {Figures[]} points
- * @returns {{index: number, submitted: number, ended: number} | null} the step with the largest shortfall
- */
-export function pileUp(points) {
-  let [submitted, ended, largest] = [0, 0, 0];
-  let found = null;
-  for (let index = points.length - 1; index >= 0; index--) {
-    submitted += points[index].submitted ?? 0;
-    ended += endedOf(points[index]);
-    if (submitted - 2 * ended > largest) [found, largest] = [{ index, submitted, ended }, submitted - 2 * ended];
-  }
-  return found && found.index < points.length - 2 ? found : null;
-}
-
-/** @param {{factor: number}} rise */
-export const slowerBadge = ({ factor }) => badge(`${compact(Math.floor(factor))}× slower`, "warn");
+/** @param {Slowdown} rise */
+export const slowerBadge = (rise) => badge(`${compact(rise.factor)}× slower`, slowerTone(rise));
 
 /** A small bar chart. @param {(number | null)[]} values @param {string} tone */
 export function sparkline(values, tone) {

@@ -1,11 +1,22 @@
 // What needs attention, at the top of the overview. The server decides that, for holdfast status too; this adds the links.
-import { consoleAdvice } from "./advice.js";
+import { actionButtons } from "./advice.js";
 import { path, withQuery } from "./api.js";
 import { badge, block, card, code, facts, link, notice, operationUrl, taskUrl, time } from "./components.js";
 import { h } from "./dom.js";
 import { moment, plural, relative } from "./format.js";
 
 const TONES = { error: "bad", warning: "warn", note: "info" };
+/** @type {Record<string, string>} */
+const STATES = {
+  failing_runs: "failing",
+  failing_calls: "failing",
+  backlog: "behind",
+  no_slot: "behind",
+  key_backlog: "behind",
+  slower: "slower",
+  no_worker: "no worker",
+  worker_unresponsive: "unresponsive",
+};
 
 /** @param {Finding} finding @returns {[text: string, href: string] | undefined} */
 function linkOf({ kind, handlers: [handler], tool, group }) {
@@ -29,6 +40,9 @@ function linkOf({ kind, handlers: [handler], tool, group }) {
     no_pod: ["Show the queues", "#/queues"],
     no_worker: ["Show the queue", queues],
     no_slot: ["Show the queue", queues],
+    backlog: ["Show the queue", queues],
+    piled_up: ["Show the open runs", runs({ status: "running", order: "oldest" })],
+    schedule_overdue: ["Show the schedules", "#/schedules"],
     key_backlog: ["Show the keys", queues],
     paused: ["Show the queue", queues],
     tool_held: ["Show the queue", queues],
@@ -41,11 +55,11 @@ const when = (at) => at && [time(at, moment), " ", h("span.muted", {}, `(${relat
 
 /** @param {Finding} finding */
 function findingItem(finding) {
-  const { severity, message, handlers, tool, cause, since, deploy, advice, command, output, example } = finding;
+  const { severity, message, handlers, tool, cause, since, deploy, advice, command, output, example, effects, actions } = finding;
   const main = linkOf(finding);
   const details = facts({
     [tool ? "Called by" : "Handler"]: handlers.length > 0 && handlers.map((name, i) => [i > 0 && ", ", link(path`#/handlers/${name}`, name)]),
-    [finding.kind === "long_step" ? "Oldest step began" : "Since"]: when(since),
+    [finding.kind === "long_step" ? "No progress since" : "Since"]: when(since),
     "Last deploy": deploy && [when(deploy.at), " ", code(deploy.build)],
   });
   const charts = tool ? path`#/tools/${tool}` : handlers.length === 1 && path`#/handlers/${handlers[0]}`;
@@ -53,6 +67,7 @@ function findingItem(finding) {
     main && h("a.button", { href: main[1] }, main[0]),
     example && h("a.button", { href: example.operation_id ? operationUrl({ operation_id: example.operation_id }) : taskUrl(example) }, "Open an example"),
     charts && h("a.button", { href: charts }, "Show the charts"),
+    actionButtons(actions),
   ];
   return h(
     "li",
@@ -62,17 +77,31 @@ function findingItem(finding) {
       {},
       h("p", {}, badge(severity, TONES[severity]), " ", h("strong", {}, message)),
       cause && h("p.cause", {}, h("span.muted", {}, "Cause: "), cause),
+      effects?.map((effect) => h("p", {}, h("span.muted", {}, "Effect: "), effect)),
       output && block(output),
       details.childElementCount > 0 && details,
-      advice && h("p.muted", {}, consoleAdvice(advice)),
-      !main && command && h("p.muted", {}, "For details, run ", code(command), "."),
+      advice && h("p.muted", {}, advice),
+      !main && !charts && command && h("p.muted", {}, "For details, run ", code(command), "."),
     ),
     h("div.buttons", {}, links),
   );
 }
 
 /** @param {Finding[]} findings */
-export const findingsCard = (findings) =>
-  findings.length
-    ? card("Needs attention", h("ul.findings", {}, findings.map(findingItem)), h("small", {}, plural(findings.length, "finding")))
-    : notice("good", "Nothing needs attention.");
+export function findingsCard(findings) {
+  if (!findings.length) return notice("good", "Nothing needs attention.");
+  const title = findings.some(({ severity }) => severity !== "note") ? "Needs attention" : "Notes";
+  return card(title, h("ul.findings", {}, findings.map(findingItem)), h("small", {}, plural(findings.length, "finding")));
+}
+
+/** The state of a handler or tool, from the worst warning or error about it. @param {Status} status @param {(finding: Finding) => boolean} concerns */
+export function findingBadge({ findings }, concerns) {
+  const worst = findings?.find((one) => one.severity !== "note" && one.kind in STATES && concerns(one));
+  return worst && badge(STATES[worst.kind], TONES[worst.severity]);
+}
+
+/** Failing work is coloured only once it is more than a note. @param {Status} status */
+export function failingTone({ findings }) {
+  const worst = findings?.find(({ kind, severity }) => STATES[kind] === "failing" && severity !== "note");
+  return worst && TONES[worst.severity];
+}

@@ -5,11 +5,14 @@ export const compact = new Intl.NumberFormat("en", { notation: "compact", maximu
 export const clock = new Intl.DateTimeFormat(undefined, { timeStyle: "medium", hourCycle: "h23" }).format;
 export const dateTime = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "long", hourCycle: "h23" }).format;
 
-const timeOfDay = new Intl.DateTimeFormat(undefined, { timeStyle: "short", hourCycle: "h23" }).format;
-const day = new Intl.DateTimeFormat(undefined, { month: "short", day: "numeric" }).format;
+export const timeOfDay = new Intl.DateTimeFormat(undefined, { timeStyle: "short", hourCycle: "h23" }).format;
+export const day = new Intl.DateTimeFormat(undefined, { month: "short", day: "numeric" }).format;
 
 /** A time to the minute, with its day unless that is today. @param {number} time Unix milliseconds */
 export const minute = (time) => (day(time) === day(Date.now()) ? timeOfDay(time) : `${day(time)} ${timeOfDay(time)}`);
+
+/** The start and end of an interval. @param {number} start Unix milliseconds @param {number} ms its length */
+export const interval = (start, ms) => [start, start + ms].map((time) => (ms % 60000 ? clock(time) : minute(time)));
 
 const timeWithZone = new Intl.DateTimeFormat(undefined, { timeStyle: "long", hourCycle: "h23" }).format;
 

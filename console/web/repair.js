@@ -1,6 +1,6 @@
 // The steps and the rollback of a run, and the dialogs that retry it or roll it back after a preview.
 import { action, checkbox, radios } from "./actions.js";
-import { consoleAdvice, localTimes } from "./advice.js";
+import { adviceOf, localTimes } from "./advice.js";
 import { path, post } from "./api.js";
 import { badge, block, card, errorNotice, here, json, link, notice, operationUrl, small, table, taskUrl, time } from "./components.js";
 import { h, patch } from "./dom.js";
@@ -8,6 +8,8 @@ import { capitalize, clock, count, duration, plural } from "./format.js";
 import { countByStatus, countsLine, troubleFirst } from "./shortened.js";
 
 const VALUE_SHOWN = 70;
+const REUSED_SHOWN = 5;
+const REPEATED_SHOWN = 30;
 const PREVIEW = { dry_run: true, reason: "Preview" };
 
 /** @type {Record<RollbackCall["state"], [label: string, tone: string]>} */
@@ -62,7 +64,8 @@ function keptBecause({ state, tool_name, compensate_tool, entity }) {
 const olderCalls = ({ total, calls }) => total > calls.length && h("p.note", {}, `And ${count(total - calls.length)} older calls.`);
 
 /** @param {Task} task @param {Run} run */
-export function rollbackCard(task, { rollback }) {
+export function rollbackCard(task, run) {
+  const { rollback } = run;
   if (!rollback) return null;
   const { waiting, ended_at, undone, total, by, reason } = rollback;
   const stuck = waiting && ["unknown_operation", "compensation_failed", "gate"].includes(waiting.reason);
@@ -75,7 +78,8 @@ export function rollbackCard(task, { rollback }) {
   });
   const progress = `${count(undone)} of ${plural(total, "call")} undone`;
   const title = `${ended_at ? "Rolled back" : stuck ? "The rollback is waiting" : "Rolling back"}: ${progress}.`;
-  const text = waiting ? [localTimes(waiting.message), " ", consoleAdvice(waiting.advice)] : [by && `Requested by ${by}`, reason].filter(Boolean).join(": ");
+  const own = { resend: () => rollbackAction(task, run) };
+  const text = waiting ? [localTimes(waiting.message), " ", adviceOf(waiting, own)] : [by && `Requested by ${by}`, reason].filter(Boolean).join(": ");
   return [
     notice(stuck ? "warn" : "info", title, text),
     unconfirmedSteps(rollback),
@@ -209,6 +213,19 @@ export function effectChoice({ name, kind, undoable }) {
 
 export const afterHookChoice = () => checkbox("Allow after a failure hook", "allow_after_hook", "The hook undoes no work that is reused.");
 
+/**
+ * Counts the items that share a kind and a fate if there are more than `shown`, and lists those only on request.
+ * @param {PreviewItem[]} items @param {number} shown @param {(item: PreviewItem) => Child} line
+ */
+function counted(items, shown, line) {
+  return [...Map.groupBy(items, ({ kind, note }) => `${kind}: ${note}`).values()].flatMap((group) => {
+    if (group.length <= shown) return group.map(line);
+    const [{ kind, note }] = group;
+    const summary = h("summary", {}, kind === "child" ? `${count(group.length)} children` : plural(group.length, kind), " ", small(`each: ${note}`));
+    return [h("details", {}, summary, h("ul", {}, group.map((item) => h("li", {}, item.operation_id ? line(item) : item.name))))];
+  });
+}
+
 /** @param {RetryPreview} preview */
 function retryPreview({ reused, repeated, refusal, warning, resumes, signals }) {
   const item = (/** @type {PreviewItem} */ { name, kind, note }) => [`${name} `, small(`${kind}: ${note}`)];
@@ -218,9 +235,9 @@ function retryPreview({ reused, repeated, refusal, warning, resumes, signals }) 
   return [
     refusal && notice("warn", "This retry would be refused now.", `${capitalize(refusal)}.`),
     warning && notice("warn", `${capitalize(warning)}.`),
-    previewList("Reuses", [...(resumes ? ["the last checkpoint"] : []), ...reused.filter((one) => !one.operation_id).map(item)]),
-    previewList("Executes or sends again", repeated.length ? repeated.map(item) : [code]),
-    standing.length > 0 && previewList("Stands after the cut", standing.map(effectChoice)),
+    previewList("Reuses", [...(resumes ? ["the last checkpoint"] : []), ...counted(reused.filter((one) => !one.operation_id), REUSED_SHOWN, item)]),
+    previewList("Executes or sends again", repeated.length ? counted(repeated, REPEATED_SHOWN, item) : [code]),
+    standing.length > 0 && previewList("Stands after the cut", counted(standing, REPEATED_SHOWN, effectChoice)),
     consumed.length > 0 && previewList("Consumed after the cut", consumed.map((name) => effectChoice({ name, kind: "signal" }))),
   ];
 }

@@ -28,39 +28,58 @@ const skipAction = (task, run) =>
   }));
 
 /** @param {Task} task @param {Run} run */
+const retryNowAction = (task, run) =>
+  action("Retry now", () => ({
+    title: `Retry ${task.task_id} now`,
+    text: "The run continues without waiting for its backoff or a new build.",
+    confirm: "Retry now",
+    run: (values, { requestId }) => post(path`/runs/${run.run_id}/retry`, { ...values, request_id: requestId }).then(() => "Resumed the run."),
+  }));
+
+/** @param {Task} task @param {Run} run */
+const splitAction = (task, run) =>
+  action("Split", () => ({
+    title: `Split ${task.task_id}`,
+    text: "The batch ends, and each input that was not cancelled gets a batch of its own. Its steps are executed again.",
+    confirm: "Split",
+    run: (values) => post(path`/runs/${run.run_id}/retry`, { ...values, split: true }).then(() => "Split the batch."),
+  }));
+
+/** @param {Task} task @param {Run} run */
+function signalAction(task, run) {
+  const awaited = run.waits_for?.signal?.split(" ") ?? [];
+  return action("Send signal", () => ({
+    title: `Signal ${task.task_id}`,
+    text: awaited.length ? `The run is waiting for ${awaited.join(" or ")}.` : "The run is not waiting for a signal now.",
+    confirm: "Send",
+    fields: [
+      field("Name", "name", { required: true, maxlength: 64, value: awaited.length === 1 && awaited[0] }),
+      jsonField("Payload", "payload", "Optional."),
+    ],
+    run: (values, { requestId }) => post(path`/runs/${run.run_id}/signal`, { ...values, signal_id: requestId }).then(() => "Sent the signal."),
+  }));
+}
+
+/** The buttons for the actions that the server can advise for a run. @param {Task} task @param {Run} run @returns {import("./advice.js").Buttons} */
+export const advisedRunActions = (task, run) => ({
+  signal: () => signalAction(task, run),
+  retry_now: () => retryNowAction(task, run),
+  retry_from: () => retryAction(task, run),
+  split: () => splitAction(task, run),
+  skip: () => skipAction(task, run),
+});
+
+/** @param {Task} task @param {Run} run */
 export function runActions(task, run) {
   const url = path`/runs/${run.run_id}`;
   if (run.run_id !== task.active_run_id) return skipAction(task, run);
   if (run.condition === "ended") return [rollbackAction(task, run), skipAction(task, run), retryAction(task, run)];
-  const awaited = run.waits_for?.signal?.split(" ") ?? [];
   return [
-    (Boolean(run.last_failure) || run.waiting?.reason === "diverged") &&
-      action("Retry now", () => ({
-        title: `Retry ${task.task_id} now`,
-        text: "The run continues without waiting for its backoff or a new build.",
-        confirm: "Retry now",
-        run: (values, { requestId }) => post(`${url}/retry`, { ...values, request_id: requestId }).then(() => "Resumed the run."),
-      })),
+    (Boolean(run.last_failure) || run.waiting?.reason === "diverged") && retryNowAction(task, run),
     run.failing && retryAction(task, run),
-    run.failing &&
-      task.task_id.startsWith("batch:") &&
-      action("Split", () => ({
-        title: `Split ${task.task_id}`,
-        text: "The batch ends, and each input that was not cancelled gets a batch of its own. Its steps are executed again.",
-        confirm: "Split",
-        run: (values) => post(`${url}/retry`, { ...values, split: true }).then(() => "Split the batch."),
-      })),
+    run.failing && task.task_id.startsWith("batch:") && splitAction(task, run),
     skipAction(task, run),
-    action("Send signal", () => ({
-      title: `Signal ${task.task_id}`,
-      text: awaited.length ? `The run is waiting for ${awaited.join(" or ")}.` : "The run is not waiting for a signal now.",
-      confirm: "Send",
-      fields: [
-        field("Name", "name", { required: true, maxlength: 64, value: awaited.length === 1 && awaited[0] }),
-        jsonField("Payload", "payload", "Optional."),
-      ],
-      run: (values, { requestId }) => post(`${url}/signal`, { ...values, signal_id: requestId }).then(() => "Sent the signal."),
-    })),
+    signalAction(task, run),
     action("Cancel run", () => ({
       title: `Cancel ${task.task_id}`,
       text: "The run stops, and its unsent tool calls are never sent. Calls in progress may still take effect.",

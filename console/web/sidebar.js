@@ -14,6 +14,8 @@ export let live = true;
 let unknownOperations = 0;
 let pendingApprovals = 0;
 let failing = 0;
+/** The address at which the menu of a narrow screen was unfolded. Following a link folds it. @type {string | null} */
+let menuOpenAt = null;
 
 function toggleLive() {
   live = !live;
@@ -45,7 +47,7 @@ function sectionLink(section) {
     { href: `#/${section.path}`, "aria-current": section === currentLocation().section && "page" },
     h("svg", { viewBox: "0 0 20 20", "aria-hidden": "true" }, h("path", { d: section.icon })),
     section.name,
-    section.path === "failures" && failing > 0 && h("span.count.bad", {}, compact(failing)),
+    section.path === "failures" && failing > 0 && h("span.count.neutral", {}, compact(failing)),
     section.path === "operations" && unknownOperations > 0 && h("span.count.warn", {}, compact(unknownOperations)),
     section.path === "approvals" && pendingApprovals > 0 && h("span.count.warn", {}, compact(pendingApprovals)),
   );
@@ -61,10 +63,16 @@ export function drawSidebar(status) {
     localStorage.setItem(THEME, THEMES[(THEMES.indexOf(theme) + 1) % THEMES.length]);
     drawSidebar();
   }
+  if (menuOpenAt !== location.hash) menuOpenAt = null;
+  function toggleMenu() {
+    menuOpenAt = menuOpenAt === null ? location.hash : null;
+    drawSidebar();
+  }
   patch(byId("sidebar"), [
     h("button.skip", { onclick: () => byId("main").focus() }, "Skip to content"),
     h("a.brand", { href: "#/" }, h("img", { src: "icon.svg", alt: "", width: 26, height: 26 }), "holdfast"),
     session && [
+      h("button.menu", { onclick: toggleMenu, "aria-expanded": String(menuOpenAt !== null) }, "Menu"),
       session.tenants && tenantChoice(session.tenants),
       h("nav", { "aria-label": "Sections" }, SECTIONS.filter((section) => section.byTenant || !session?.tenants).map(sectionLink)),
       h(

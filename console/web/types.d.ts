@@ -46,7 +46,14 @@ interface Finding extends Partial<Record<"tool" | "cause" | "since" | "advice" |
   handlers: string[];
   example?: TaskReference & { operation_id?: string };
   deploy?: { build: string; at: string };
+  effects?: string[];
+  actions?: AdvisedAction[];
 }
+
+type AdvisedAction = { name: string } & Partial<Record<"handler" | "tool" | "tenant" | "schedule" | "operation_id", string>>;
+type Waiting = { reason: string; message: string; advice: string | null; actions?: AdvisedAction[] };
+type Slowdown = Record<"before_ms" | "after_ms" | "factor", number> & { at: string; severity: "warning" | "note" };
+type Trends = { slower: Slowdown | null; piled_up: { at: string; submitted: number; ended: number } | null };
 
 interface Status {
   findings?: Finding[];
@@ -87,10 +94,11 @@ type Activity = { step_seconds: number; points: Point[] };
 
 type Figures = Record<"seconds" | "succeeded" | "failed" | "failed_attempts", number> &
   Partial<Record<"submitted" | "cancelled", number>> &
+  Partial<Record<"kafka_p50_ms" | "kafka_p95_ms", number | null>> &
   Record<`${"queue" | "duration"}_${"p50" | "p95"}_ms`, number | null> & { at: string };
 type Rollups = {
   complete: boolean;
-  items: { name: string; total: Figures; trend: { errors: number[]; duration_p50_ms: (number | null)[] } }[];
+  items: (Trends & { name: string; total: Figures; trend: { errors: number[]; duration_p50_ms: (number | null)[] } })[];
 };
 
 interface BulkDecision extends Record<"matched" | "held" | "applied", number> {
@@ -101,7 +109,8 @@ interface BulkDecision extends Record<"matched" | "held" | "applied", number> {
   refusals: unknown[];
 }
 
-interface Rollup {
+interface Rollup extends Trends {
+  causes: (Record<"first_at" | "last_at", string> & { count: number; error: ErrorSummary | null; example: Finding["example"] | null })[];
   known: boolean;
   step_seconds: number;
   total: Figures;
@@ -175,7 +184,7 @@ interface Run extends RunState, Record<"input" | "output" | "failure" | "last_fa
   traceparent: string | null;
   lease_ended_at: string | null;
   waits_for: { signal: string | null } | null;
-  waiting: { reason: string; message: string; advice: string | null } | null;
+  waiting: Waiting | null;
   parent: { task_id: string; run_id: string } | null;
   operation_counts?: Record<"children" | "calls", Record<string, number>>;
   ended_by: string | null;
@@ -296,7 +305,7 @@ type Resolution = Record<"matched" | "ambiguous" | "absent" | "other_rows" | "de
 };
 type OperationDetail = Operation & UnknownOperation & Approval & { remote_key: string | null; run_status: string; declaration: { compensate_tool?: string }; undo_state: string | null };
 
-interface DeadLetter extends Record<"detail" | "key" | "original_topic" | "replayed_at", string | null> {
+interface DeadLetter extends Record<"detail" | "key" | "original_topic" | "replayed_at" | "dismissed_at", string | null> {
   id: string;
   at: string;
   reason: string;

@@ -129,9 +129,9 @@ describe("web console", () => {
     await stack.run("refund-17", (run) => run.waits_for);
     await openTask("refund-17");
     await see("approve", ".notice");
-    await see("Send it with “Send signal”.", ".notice");
+    await see("Send it with holdfast signal", ".notice");
     await inspect(page, "waiting");
-    await press("Send signal");
+    await page.locator(".notice").getByRole("button", { name: "Send signal" }).click();
     await page.getByLabel("Payload").fill("{oops");
     await assert.rejects(confirm(), /not valid JSON/);
     await page.getByLabel("Payload").fill(`{"account": ${BIG}}`);
@@ -315,6 +315,8 @@ describe("web console", () => {
     await stack.run("goodwill-1", "succeeded");
     await open("/", "Overview");
     await see("700 of 500", card("Tools"));
+    await page.locator(card("Tools")).getByRole("link", { name: "credit", exact: true }).click();
+    await heading("credit");
   });
 
   it("lists handlers and tools by their errors, and says when those began", async () => {
@@ -327,8 +329,10 @@ describe("web console", () => {
     await inspect(page, "tools");
     await follow("credit");
     await see("700 of 500", card("Budget"));
+    await open("/tools/mailer", "mailer");
+    await page.locator(`${card("Causes of errors")} a`).first().waitFor();
     await open("/handlers/orders", "orders");
-    await see(/errors? in this period, the first at .*\d\d:\d\d/);
+    await see(/errors? in this period, the first between .*\d\d:\d\d and .*\d\d:\d\d/);
     await inspect(page, "handler");
     await follow("24 h");
     await page.locator(".plot.zooms").first().click();
@@ -337,23 +341,40 @@ describe("web console", () => {
     await heading("Runs");
     await open(`/handlers/${encodeURIComponent(MARKUP)}`, MARKUP);
     await see("No pod has declared a handler of this name.");
-    const rises = await page.evaluate(async () => {
-      const { slowdown } = await import("./figures.js");
-      return [[100, null, 90, 400, 2000, 2500], [100, 100, 900, 100], [2, 40, 90], []].map(slowdown);
+  });
+
+  it("puts the ticks of charts at round times and values, and keeps a spike from flattening the rest", async () => {
+    const axes = await page.evaluate(async () => {
+      const { countScale, durationScale, timeTicks } = await import("./axes.js");
+      const labels = (from, to) => timeTicks(Date.parse(from), Date.parse(to)).map(({ label }) => label);
+      const spiky = countScale([4, 5, 6, 5, 9000]);
+      return {
+        quarter: labels("2030-01-31T10:25:13Z", "2030-01-31T10:40:13Z"),
+        week: labels("2030-01-24T10:00Z", "2030-01-31T10:00Z").length,
+        durations: durationScale([30, 102000]).ticks,
+        counts: countScale([4, 5, 7]).ticks,
+        spiky: [spiky.ticks, spiky.height(5) > 0.15],
+      };
     });
-    assert.deepEqual(rises, [{ index: 4, factor: 5 }, null, null, null]);
-    const onsets = await page.evaluate(async () => {
-      const { startOfRuns } = await import("./figures.js");
-      const points = [900, null, null, 170000, 9e6].map((ms, at) => ({ at, duration_p50_ms: ms }));
-      return [0, 3, 4].map((index) => startOfRuns({ points: [{ at: -1 }, ...points], step_seconds: 60 }, index + 1).at);
+    assert.deepEqual(axes, {
+      quarter: ["10:30", "10:35", "10:40"],
+      week: 3,
+      durations: [100, 10000, 600000],
+      counts: [0, 5, 10],
+      spiky: [[0, 10, 100, 1000, 10000], true],
     });
-    assert.deepEqual(onsets, [0, 0, -1]);
-    const piles = await page.evaluate(async () => {
-      const { pileUp } = await import("./figures.js");
-      const points = (ends) => ends.map((succeeded) => ({ submitted: 10, succeeded, failed: 0 }));
-      return [[9, 11, 8, 2, 0, 1], [9, 11, 10, 0, 0], [0, 0, 0, 30, 10], []].map((ends) => pileUp(points(ends)));
-    });
-    assert.deepEqual(piles, [{ index: 3, submitted: 30, ended: 3 }, null, null, null]);
+  });
+
+  it("folds the menu away on a phone", async () => {
+    const desktop = page.viewportSize();
+    await page.setViewportSize({ width: 400, height: 740 });
+    const menu = page.getByRole("navigation", { name: "Sections" });
+    await menu.waitFor({ state: "hidden" });
+    await press("Menu");
+    await menu.getByRole("link", { name: "Queues" }).click();
+    await heading("Queues");
+    await menu.waitFor({ state: "hidden" });
+    await page.setViewportSize(desktop);
   });
 
   it("approves calls in bulk after showing their total", async () => {
@@ -386,6 +407,9 @@ describe("web console", () => {
     await page.locator("tbody a").first().click();
     await see("</mark>", card("Record"));
     await inspect(page, "dead-letter");
+    await press("Dismiss");
+    await confirm();
+    await see("Dismissed", ".heading");
     await press("Replay");
     await page.getByLabel("Corrected record").fill(JSON.stringify({ ...record, handler: "orders" }));
     await confirm();
@@ -408,6 +432,11 @@ describe("web console", () => {
     await openTask("album-4");
     await see(/Failed 1.*Succeeded 50/, ".counts");
     await see(/photo:0/, `${card("Child tasks")} tbody tr:first-child`);
+    await press("Retry");
+    await see("50 children", "dialog");
+    assert.deepEqual((await page.locator("dialog .preview").innerText()).match(/photo:\d+/g), ["photo:0"]);
+    await inspect(page, "wide-retry");
+    await press("Back");
     await follow("Show all 51");
     await follow("Failed");
     await rows(1);
@@ -479,7 +508,7 @@ describe("web console", () => {
       await press(`Pause ${target}`);
       await confirm(`Deploying ${target}`);
       await see(`oncall: Deploying ${target}`);
-      await press(`Resume ${target}`);
+      await page.locator(".findings").getByRole("button", { name: `Resume ${target}` }).click();
       await confirm();
       await page.getByText(`Deploying ${target}`).first().waitFor({ state: "detached" });
     }

@@ -1,13 +1,13 @@
 import { action, jsonField } from "../actions.js";
 import { get, getExact, path, post } from "../api.js";
-import { bulkReplayAction } from "../bulk-replay.js";
+import { bulkLettersAction } from "../bulk-letters.js";
 import { badge, block, code, empty, facts, json, link, notice, pager, payload, table, time } from "../components.js";
 import { h } from "../dom.js";
 import { AGES, filterForm, listQuery, selectFilter, shownFilter, textFilter } from "../filters.js";
 import { dateTime, plural, words } from "../format.js";
 
 /** @param {DeadLetter} letter */
-const state = (letter) => (letter.replayed_at ? badge("replayed", "good") : badge("rejected", "bad"));
+const state = ({ replayed_at, dismissed_at }) => (replayed_at ? badge("replayed", "good") : dismissed_at ? badge("dismissed") : badge("rejected", "bad"));
 
 /** @param {Route} route @returns {Promise<View>} */
 export async function deadLettersPage(route) {
@@ -22,7 +22,7 @@ export async function deadLettersPage(route) {
   return {
     title: "Dead letters",
     subtitle: "Kafka records that could not be applied, newest first.",
-    actions: rows && bulkReplayAction(() => shownFilter(route)),
+    actions: rows && [bulkLettersAction("dismiss", () => shownFilter(route)), bulkLettersAction("replay", () => shownFilter(route))],
     body: [
       h(
         "div.card",
@@ -69,15 +69,23 @@ export async function deadLetterPage(route) {
     ),
     run: (values) => post(`${url}/replay`, values).then(({ outcome }) => `Replayed the record: ${words(outcome)}.`),
   });
+  /** @returns {import("../actions.js").Dialog} */
+  const dismiss = () => ({
+    title: "Dismiss this record",
+    text: "It no longer needs attention. It is not deleted, and you can still replay it.",
+    confirm: "Dismiss",
+    run: (values) => post(`${url}/dismiss`, values).then(() => "Dismissed the record."),
+  });
   return {
     title: letter.key || `Dead letter ${letter.id}`,
     badge: state(letter),
-    actions: action("Replay", replay, { class: "primary" }),
+    actions: [!letter.replayed_at && !letter.dismissed_at && action("Dismiss", dismiss), action("Replay", replay, { class: "primary" })],
     body: [
       facts({
         Topic: letter.original_topic,
         Rejected: time(letter.at, dateTime),
         Replayed: time(letter.replayed_at, dateTime),
+        Dismissed: time(letter.dismissed_at, dateTime),
         Size: plural(letter.bytes, "byte"),
         Code: code(letter.reason),
         ID: code(letter.id),

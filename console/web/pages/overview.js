@@ -1,9 +1,9 @@
 import { pauseAction } from "../actions.js";
-import { get, withQuery } from "../api.js";
+import { get, path, withQuery } from "../api.js";
 import { chart } from "../chart.js";
 import { badge, card, code, empty, link, small, table, tabs } from "../components.js";
 import { h } from "../dom.js";
-import { findingsCard } from "../findings.js";
+import { failingTone, findingBadge, findingsCard } from "../findings.js";
 import { compact, count, duration, plural } from "../format.js";
 import { isDown } from "../outage.js";
 
@@ -14,20 +14,20 @@ function charts(period) {
   /** @param {"submitted" | "succeeded" | "failed" | "cancelled"} name */
   const rate = (name) => (/** @type {Point} */ point) => (point.seconds ? (60 * point[name]) / point.seconds : null);
   return [
-    chart("Runs per minute", period, compact, [
+    chart("Runs per minute", period, "count", [
       { name: "Submitted", tone: "info", value: rate("submitted") },
       { name: "Succeeded", tone: "good", value: rate("succeeded") },
     ]),
-    chart("Backlog", period, compact, [
+    chart("Backlog", period, "count", [
       { name: "Queued", tone: "warn", value: (point) => point.ready + point.key_backlog },
       { name: "Running", tone: "info", value: (point) => point.running },
       { name: "Failing", tone: "bad", value: (point) => point.failing },
     ]),
-    chart("Latency", period, duration, [
+    chart("Latency", period, "duration", [
       { name: "p95", tone: "warn", value: (point) => point.p95_ms },
       { name: "Median", tone: "info", value: (point) => point.p50_ms },
     ]),
-    chart("Failures per minute", period, compact, [
+    chart("Failures per minute", period, "count", [
       { name: "Cancelled", tone: "neutral", value: rate("cancelled") },
       { name: "Failed", tone: "bad", value: rate("failed") },
     ]),
@@ -72,11 +72,11 @@ function handlersAndTools(status) {
   const { handlers, tools, now } = status;
   const held = (/** @type {Status["tools"][number]} */ tool) => Date.parse(tool.held_until ?? now) > Date.parse(now);
   const handlerTable = table(handlers, {
-    Handler: ({ name }) => link(withQuery("#/runs", { handler: name }), name),
+    Handler: ({ name }) => link(path`#/handlers/${name}`, name),
     State: (handler) =>
       pausedState(handler) ||
       ((handler.down || isDown(status, "handlers", handler.name)) && badge("down", "bad")) ||
-      (status.findings?.some((one) => one.kind === "failing_runs" && one.handlers.includes(handler.name)) && badge("failing")) ||
+      findingBadge(status, (one) => !one.tool && one.handlers.includes(handler.name)) ||
       (handler.pods ? badge("active", "good") : badge("no pod", handler.ready ? "bad" : "neutral")),
     Running: ({ running }) => count(running),
     Queued: ({ ready, key_backlog }) => count(ready + key_backlog),
@@ -84,11 +84,12 @@ function handlersAndTools(status) {
     Actions: ({ name, paused }) => pauseAction("handler", name, paused),
   });
   const toolTable = table(tools, {
-    Tool: ({ name }) => name,
+    Tool: ({ name }) => link(path`#/tools/${name}`, name),
     State: (tool) =>
       pausedState(tool) ||
       (isDown(status, "tools", tool.name) && badge("down", "bad")) ||
       (held(tool) && badge(tool.hold_reason ?? "suspended", "warn")) ||
+      findingBadge(status, (one) => one.tool === tool.name) ||
       (tool.needs_approval || tool.budget?.waiting
         ? h("a", { href: withQuery("#/approvals", { tool: tool.name }) }, badge(`${count(tool.pending_approvals)} to approve`, "wait"))
         : badge("active", "good")),
@@ -154,9 +155,9 @@ export async function overviewPage(route) {
     stat("Running", status.runs.running, `on ${plural(status.pods.length, "pod")}`),
     stat("Queued", status.runs.ready + status.key_backlog, status.key_backlog ? `${compact(status.key_backlog)} behind keys` : "for a slot or worker", "#/queues"),
     stat("Waiting", status.runs.waiting, "for an event, time, key or retry"),
-    stat("Failing", status.failing, "open runs and calls", "#/failures", "bad"),
+    stat("Failing", status.failing, "open runs and calls", "#/failures", failingTone(status)),
     stat("Failed", failed, `in the last ${duration(1000 * seconds)}`, `#/failures?ended_since=${seconds % 3600 ? `${Math.ceil(seconds / 60)}m` : `${seconds / 3600}h`}`, "bad"),
-    stat("Unknown", status.unknown_operations, "operation outcomes", "#/operations", "warn"),
+    stat("Unknown", status.unknown_operations, "operation outcomes", "#/operations", status.findings?.some((one) => one.kind === "failing_calls" && one.severity !== "note") ? "warn" : undefined),
     stat("Kafka lag", status.lag, "records to read"),
   ];
   const pods = status.pods.length

@@ -4,64 +4,15 @@ import { path, withQuery } from "../api.js";
 import { chart } from "../chart.js";
 import { card, code, here, link, notice, small, table, taskLink } from "../components.js";
 import { h } from "../dom.js";
-import {
-  errorsOf,
-  getFigures,
-  liveStates,
-  perMinute,
-  percentiles,
-  pileUp,
-  rateText,
-  slowdown,
-  startOfRuns,
-  stateBadge,
-  tenantOf,
-  timeText,
-  windowTabs,
-} from "../figures.js";
+import { errorsOf, getFigures, liveStates, perMinute, percentiles, rateText, stateBadge, tenantOf, timeText, windowTabs } from "../figures.js";
 import { compact, count, dateTime, duration, minute, plural } from "../format.js";
+import { causesCard, trendNotices } from "../trends.js";
 
 const HOUR_MS = 3600000;
 
 /** @typedef {import("../figures.js").Kind} Kind */
 
 const at = (/** @type {{at: string}} */ item) => minute(Date.parse(item.at));
-
-/** Names the last deploy up to the end of an interval. @param {Rollup} rollup @param {Figures} point */
-function deployBefore({ deploys, step_seconds }, point) {
-  const start = Date.parse(point.at);
-  const deploy = deploys.findLast((one) => Date.parse(one.at) < start + 1000 * step_seconds);
-  return deploy && [" The last deploy before that was ", code(deploy.build), ` at ${at(deploy)}.`];
-}
-
-/** Says in words when errors, a slowdown and a pile-up began. @param {Rollup} rollup @param {ReturnType<typeof links>} urls */
-function findings(rollup, urls) {
-  const { points, total } = rollup;
-  const failing = points.filter(errorsOf);
-  const rise = slowdown(points.map((point) => point.duration_p50_ms));
-  const pile = pileUp(points);
-  const medians = (/** @type {Figures[]} */ some) => some.flatMap((point) => point.duration_p50_ms ?? []);
-  const onset = rise && startOfRuns(rollup, rise.index);
-  return [
-    failing.length > 0 &&
-      notice("bad", `${plural(errorsOf(total), "error")} in this period, the first at ${at(failing[0])}.`, [
-        deployBefore(rollup, failing[0]),
-        ` The latest error was at ${at(failing[failing.length - 1])}. `,
-        link(urls.Failures, "See the causes"),
-      ]),
-    onset &&
-      notice("warn", `Slower since about ${at(onset)}.`, [
-        `The median duration rose from at most ${duration(Math.max(...medians(points.slice(0, rise.index))))}`,
-        ` to at least ${duration(Math.min(...medians(points.slice(rise.index))))}.`,
-        deployBefore(rollup, onset),
-      ]),
-    pile &&
-      notice("warn", `Open runs have piled up since ${at(points[pile.index])}.`, [
-        deployBefore(rollup, points[pile.index]),
-        ` Since ${at(points[pile.index])}, ${count(pile.submitted)} arrived and ${count(pile.ended)} ended. Open runs have no duration yet.`,
-      ]),
-  ];
-}
 
 /** @param {Rollup} rollup @param {Kind} kind @param {Route} route */
 function charts({ points, step_seconds, deploys }, kind, route) {
@@ -73,44 +24,46 @@ function charts({ points, step_seconds, deploys }, kind, route) {
     step_seconds,
     from,
     to,
-    label: minute,
     marks: deploys.map((deploy) => ({ at: Date.parse(deploy.at), name: `Deploy of ${deploy.build}` })),
     zoom: route.query.get("window") ? (/** @type {number} */ time) => here(route, { window: null, until: until(time) }) : undefined,
   };
   /** @param {"submitted" | "succeeded" | "failed" | "failed_attempts"} name */
   const rate = (name) => (/** @type {Figures} */ point) => perMinute(point[name] ?? 0, point);
-  /** @param {string} title @param {"queue" | "duration"} name */
+  /** @param {string} title @param {"queue" | "duration" | "kafka"} name */
   const times = (title, name) =>
-    chart(title, { ...period, logarithmic: true }, duration, [
-      { name: "p95", tone: "warn", value: (point) => point[`${name}_p95_ms`] },
-      { name: "Median", tone: "info", value: (point) => point[`${name}_p50_ms`] },
+    chart(title, period, "duration", [
+      { name: "p95", tone: "warn", value: (point) => point[`${name}_p95_ms`] ?? null },
+      { name: "Median", tone: "info", value: (point) => point[`${name}_p50_ms`] ?? null },
     ]);
   return [
-    chart(`${kind === "tool" ? "Calls" : "Runs"} per minute`, period, compact, [
+    chart(`${kind === "tool" ? "Calls" : "Runs"} per minute`, period, "count", [
       ...(kind === "tool" ? [] : [{ name: "Submitted", tone: "info", value: rate("submitted") }]),
       { name: "Succeeded", tone: "good", value: rate("succeeded") },
     ]),
-    chart("Errors per minute", period, compact, [
+    chart("Errors per minute", period, "count", [
       { name: "Failed attempts", tone: "warn", value: rate("failed_attempts") },
       { name: "Failed", tone: "bad", value: rate("failed") },
     ]),
     times("Queue time", "queue"),
     times("Duration", "duration"),
+    points.some((point) => point.kafka_p50_ms != null) && times("Wait in Kafka", "kafka"),
   ];
 }
 
 /** @param {Rollup} rollup @param {Kind} kind @param {Child} live */
 function tiles({ total }, kind, live) {
-  /** @param {string} name @param {string} value @param {string} hint @param {string | false} [tone] */
+  /** @param {string} name @param {string} value @param {Child} hint @param {string | false} [tone] */
   const tile = (name, value, hint, tone) => h("div.card.stat", {}, name, h("strong", { class: tone }, value), small(hint));
+  const median = (/** @type {number | null} */ p95) => ["median", h("br"), `p95 ${timeText(p95)}`];
   return h(
     "div.stats",
     {},
     tile("Per minute", rateText(total), `${compact(total.succeeded)} succeeded`),
     tile("Failed", compact(total.failed), kind === "tool" ? "calls" : "runs", total.failed > 0 && "bad"),
-    tile("Failed attempts", compact(total.failed_attempts), "retried or still open", total.failed_attempts > 0 && "warn"),
-    tile("Queue time", timeText(total.queue_p50_ms), `median; p95 ${timeText(total.queue_p95_ms)}`),
-    tile("Duration", timeText(total.duration_p50_ms), `median; p95 ${timeText(total.duration_p95_ms)}`),
+    tile("Failed attempts", compact(total.failed_attempts), "retried or still open"),
+    total.kafka_p50_ms != null && tile("Wait in Kafka", timeText(total.kafka_p50_ms), median(total.kafka_p95_ms ?? null)),
+    tile("Queue time", timeText(total.queue_p50_ms), median(total.queue_p95_ms)),
+    tile("Duration", timeText(total.duration_p50_ms), median(total.duration_p95_ms)),
     live,
   );
 }
@@ -138,6 +91,7 @@ function intervals({ points, step_seconds, total }) {
     Succeeded: ({ succeeded }) => count(succeeded),
     Failed: ({ failed }) => count(failed),
     "Failed attempts": ({ failed_attempts }) => count(failed_attempts),
+    ...("kafka_p50_ms" in total && { "Wait in Kafka": (/** @type {Figures} */ point) => percentiles(point.kafka_p50_ms ?? null, point.kafka_p95_ms ?? null) }),
     "Queue time": (point) => percentiles(point.queue_p50_ms, point.queue_p95_ms),
     Duration: (point) => percentiles(point.duration_p50_ms, point.duration_p95_ms),
   });
@@ -190,7 +144,8 @@ export const rollupPage = (kind) => async (route) => {
     ],
     actions: [state && pauseAction(kind, name, state.paused || state.problem === "suspended"), windowTabs(route)],
     body: [
-      findings(rollup, urls),
+      trendNotices(rollup, kind === "handler" && link(urls.Failures, `See why ${plural(rollup.total.failed, "run")} failed`)),
+      causesCard(rollup, kind),
       h("nav.related", { "aria-label": "Related lists" }, Object.entries(urls).map(([text, href]) => h("a.button", { href }, text))),
       tiles(rollup, kind, live),
       rollup.points.length > 0 && h("div.columns", {}, charts(rollup, kind, route)),

@@ -1,6 +1,6 @@
 // The sortable lists of handlers and of tools.
 import { path, withQuery } from "../api.js";
-import { empty, here, link, notice, small, table } from "../components.js";
+import { badge, empty, here, link, notice, small, table } from "../components.js";
 import { h } from "../dom.js";
 import {
   endedOf,
@@ -9,8 +9,8 @@ import {
   liveStates,
   percentiles,
   rateText,
-  slowdown,
   slowerBadge,
+  slowerTone,
   sparkline,
   stateBadge,
   windowTabs,
@@ -18,7 +18,7 @@ import {
 import { filterForm, selectFilter, textFilter } from "../filters.js";
 import { capitalize, count, duration, plural } from "../format.js";
 
-/** @typedef {Rollups["items"][number] & {rise: ReturnType<typeof slowdown>}} Row */
+/** @typedef {Rollups["items"][number]} Row */
 
 /** Each order puts the highest value first, and equal ones by name. @type {Record<string, [label: string, value: (row: Row) => number]>} */
 const ORDERS = {
@@ -27,7 +27,7 @@ const ORDERS = {
   rate: ["Per minute", ({ total }) => endedOf(total)],
   queue: ["Queue time", ({ total }) => total.queue_p95_ms ?? -1],
   duration: ["Duration", ({ total }) => total.duration_p95_ms ?? -1],
-  trend: ["Duration trend", ({ rise }) => rise?.factor ?? 0],
+  trend: ["Duration trend", ({ slower }) => slower?.factor ?? 0],
 };
 
 /** Turns the headings into links that sort. @param {Child} rows @param {Route} route @param {string} order */
@@ -43,8 +43,9 @@ function sortable(rows, route, order) {
 /** @param {Row} row */
 function errorsCell({ total, trend }) {
   const parts = [total.failed && `${count(total.failed)} failed`, total.failed_attempts && plural(total.failed_attempts, "attempt")];
-  const number = h("div", {}, h("b.bad", {}, count(errorsOf(total))), small(parts.filter(Boolean).join(", ")));
-  return errorsOf(total) ? h("div.trend", {}, sparkline(trend.errors, "bad"), number) : "0";
+  const tone = total.failed ? "bad" : "neutral";
+  const number = h("div", {}, h("b", { class: tone }, count(errorsOf(total))), small(parts.filter(Boolean).join(", ")));
+  return errorsOf(total) ? h("div.trend", {}, sparkline(trend.errors, tone), number) : "0";
 }
 
 /** @param {import("../figures.js").Kind} kind @returns {(route: Route) => Promise<View>} */
@@ -54,18 +55,21 @@ export const rollupsPage = (kind) => async (route) => {
   const [tenant, seconds, asked] = ["tenant", "window", "sort"].map((name) => route.query.get(name) ?? "");
   const order = Object.hasOwn(ORDERS, asked) ? asked : "";
   const [value, rise] = [ORDERS[order][1], ORDERS[order ? order : "trend"][1]];
-  const rows = items.map((item) => ({ ...item, rise: slowdown(item.trend.duration_p50_ms) }));
-  rows.sort((a, b) => value(b) - value(a) || rise(b) - rise(a));
+  const rows = items.toSorted((a, b) => value(b) - value(a) || rise(b) - rise(a));
   const list = table(rows, {
-    Name: ({ name }) => [link(withQuery(path`#/${kind}s/${name}`, { tenant, window: seconds }), name), " ", stateBadge(states.get(name))],
+    Name: ({ name, piled_up }) => [
+      link(withQuery(path`#/${kind}s/${name}`, { tenant, window: seconds }), name),
+      " ",
+      stateBadge(states.get(name)) || (piled_up && badge("piled up", "info")),
+    ],
     "Per minute": ({ total }) => rateText(total),
     Errors: errorsCell,
     ...(states.size > 0 && { "Queued now": (/** @type {Row} */ { name }) => count(states.get(name)?.queued ?? 0) }),
     "Queue time": ({ total }) => percentiles(total.queue_p50_ms, total.queue_p95_ms),
     Duration: ({ total }) => percentiles(total.duration_p50_ms, total.duration_p95_ms),
-    "Duration trend": ({ trend, rise }) =>
+    "Duration trend": ({ trend, slower }) =>
       trend.duration_p50_ms.some(Boolean) &&
-      h("div.trend", {}, sparkline(trend.duration_p50_ms, rise ? "warn" : "info"), rise && slowerBadge(rise)),
+      h("div.trend", {}, sparkline(trend.duration_p50_ms, slower ? slowerTone(slower) : "info"), slower && slowerBadge(slower)),
   });
   const orders = Object.entries(ORDERS).map(([key, [label]]) => [key, label]);
   const fields = [selectFilter(route, "Sort by", "sort", orders), textFilter(route, "Tenant", "tenant", { maxlength: 64, placeholder: "All tenants" })];

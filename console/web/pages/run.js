@@ -1,4 +1,4 @@
-import { consoleAdvice, localTimes } from "../advice.js";
+import { adviceOf, localTimes } from "../advice.js";
 import { getExact, path, withQuery } from "../api.js";
 import {
   badge,
@@ -28,7 +28,7 @@ import { callNames, eventsOf, finalEntry, isBookkeeping } from "../history.js";
 import { liveCards } from "../live.js";
 import { mailboxNotices, signalState } from "../mailbox.js";
 import { rollbackCard, stepsCard } from "../repair.js";
-import { runActions } from "../run-actions.js";
+import { advisedRunActions, runActions } from "../run-actions.js";
 import { countByStatus, countsLine, totalOf, troubleFirst } from "../shortened.js";
 import { startAgainAction } from "../start-task.js";
 import { CHILD_TOOL, timeline } from "../timeline.js";
@@ -58,7 +58,7 @@ function notices(task, run) {
   const unknown = run.operations.find(({ status }) => status === "unknown");
   const { waiting } = run;
   const inbox = withQuery("#/approvals", { tenant: task.tenant_id, task: task.task_id });
-  const advice = waiting?.reason === "approval" ? link(inbox, "Review the request") : waiting?.advice && consoleAdvice(waiting.advice);
+  const advice = waiting?.reason === "approval" ? link(inbox, "Review the request") : waiting && adviceOf(waiting, advisedRunActions(task, run));
   return [
     run.run_id !== task.active_run_id &&
       notice("info", run.continued_as && !run.ended_by ? "This run continued as new." : "This task has a newer run.", link(taskUrl(task), "Show the latest run")),
