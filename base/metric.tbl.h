@@ -84,7 +84,7 @@ METRIC(GAUGE, RUNS_STRANDED, "holdfast_runs_stranded", "", "Active runs that are
 METRIC(GAUGE, OPERATIONS_UNKNOWN, "holdfast_operations_unknown", "tool", "Operations with unknown outcome now.")
 METRIC(GAUGE, TOOL_OLDEST_QUEUED, "holdfast_tool_oldest_queued_seconds", "tool", "Age of the oldest call that is due but has not been executed; 0 if there is none.")
 METRIC(GAUGE, APPROVALS_PENDING, "holdfast_approvals_pending", "tool", "Calls that wait for approval.")
-METRIC(GAUGE, BUDGET_USED, "holdfast_budget_used_ratio", "tool", "Share of a tool's budget that is used, for the tenant or key that has used most.")
+METRIC(GAUGE, BUDGET_USED, "holdfast_budget_used_ratio", "tool", "Share of a tool's budget that is used, for the tenant or key that has used most. With a total and a budget for each key, the higher share. 1 under an override of 0.")
 METRIC(GAUGE, BUDGET_WAITING, "holdfast_budget_calls_waiting", "tool", "Calls that wait for approval because of their tool's budget.")
 METRIC(GAUGE, APPROVAL_OLDEST, "holdfast_approval_oldest_seconds", "tool", "Age of the oldest call that waits for approval; 0 if there is none.")
 METRIC(GAUGE, OPERATIONS_CONTRADICTED, "holdfast_operations_contradicted", "tool", "Settled operations contradicted in the last hour by a response, status query, completion or operator.")

@@ -44,7 +44,16 @@
 #define OPTIONS_APPROVALS                                                                          \
     {"tool", 0, "NAME", "only this tool"},                                                         \
         {"tenant", 't', "NAME", "only this tenant (default: all tenants)"},                        \
+        {"key", 0, "KEY", "only calls with this value of their tool's key_by"},                    \
         {"task", 0, "TASK", "only this task and its child tasks"}
+#define OPTIONS_LIMIT(tenant_help) \
+    {"tool", 0, "NAME", "the budget of this tool"}, \
+    {"handler", 0, "NAME", "the key_concurrency of this handler"}, \
+    {"tenant", 't', "NAME", tenant_help}, \
+    {"key", 0, "KEY", "this value of key_by"}
+#define OPTIONS_OVERRIDE \
+    OPTIONS_LIMIT("this tenant (default: all tenants, or default with --key)"), \
+    {"total", 0, NULL, "the total of a tool that also has a budget for each key"}
 #define OPTION_DIGEST {"digest", 0, "DIGEST", "the digest of the request that you reviewed"}
 #define OPTION_LATEST {"latest", 0, NULL, "hide runs that a retry or resubmission has replaced"}
 #define OPTION_EXPECT {"expect", 0, "CODE", "act only if the selection is that of the dry run that printed CODE"}
@@ -406,7 +415,8 @@ const struct command command_table[] = {
      OPTIONS(OPTION_RECORD_REASON, OPTION_BY),
      EXAMPLES_AND_JSON({"holdfast service release shop --reason 'shut down'", "free its names"})},
     {"tool list", "", 0, 0, command_tool_list, "list tools with their open calls and budgets",
-     "For a budget, shows the tenant or key that has used most. --json prints a tool per line.",
+     "For each budget, shows the tenant or key that has used most, and the build that declares it.\n"
+     "--json prints a tool per line.",
      NULL, EXAMPLES_AND_JSON({"holdfast tool list", "see how much of each budget is used"})},
     {"tool pause", "NAME", 1, 1, command_tool_pause, "pause a tool on all pods (operator)",
      "Calls in flight finish, and new ones wait. Needs --reason.",
@@ -417,6 +427,34 @@ const struct command command_table[] = {
      "Also ends the suspension of a tool that kept failing, and retries its waiting calls.",
      OPTIONS(OPTION_RECORD_REASON, OPTION_BY),
      EXAMPLES_AND_JSON({"holdfast tool resume payments", "send the queued calls"})},
+    {"limit show", "", 0, 0, command_limit_show, "show what a tenant or key has left of a limit",
+     "Needs --tool or --handler. Also shows the declared value, and any override that applies.",
+     OPTIONS(OPTIONS_LIMIT("this tenant (default: default)")),
+     EXAMPLES_AND_JSON({"holdfast limit show --tool refund --key acme",
+                        "see how much this customer can still be refunded"})},
+    {"limit set", "VALUE", 1, 1, command_limit_set,
+     "override a budget or key_concurrency (operator)",
+     "Needs --tool or --handler, and --reason. An override for a key beats one for its tenant,\n"
+     "which beats one for all tenants, and any beats the declared value. 0 admits nothing.",
+     OPTIONS(OPTIONS_OVERRIDE,
+             {"until", 0, "TIME", "when it ends: RFC 3339, or a duration such as 2h (default: never)"},
+             OPTION_RECORD_REASON, OPTION_BY),
+     EXAMPLES_AND_JSON(
+         {"holdfast limit set 50000 --tool refund --key acme --reason 'enterprise plan'",
+          "raise one customer's budget"},
+         {"holdfast limit set 0 --handler import --key acme --until 2h --reason flood",
+          "start none of this customer's runs for two hours"})},
+    {"limit list", "", 0, 0, command_limit_list, "list the overrides of limits",
+     "Lists the oldest first. Keys are stored as digests, so find a key's override with --key.",
+     OPTIONS(OPTIONS_LIMIT("only overrides for this tenant"),
+             {"limit", 'n', "N", "at most N (default: 50)"}),
+     EXAMPLES_AND_JSON({"holdfast limit list --tool refund", "see who has another budget, and why"})},
+    {"limit remove", "", 0, 0, command_limit_remove, "remove an override (operator)",
+     "Needs --reason, and either --id or the options with which the override was set.",
+     OPTIONS(OPTIONS_OVERRIDE, {"id", 0, "ID", "the override that holdfast limit list shows with ID"},
+             OPTION_RECORD_REASON, OPTION_BY),
+     EXAMPLES_AND_JSON({"holdfast limit remove --tool refund --key acme --reason 'plan ended'",
+                        "return to the declared budget"})},
 
     {"entity show", "NAME KEY", 2, 2, command_entity_show, "print the state of an entity",
      "Also shows how many events wait, and the task that stops the key. Masks apply, and a viewer\n"
@@ -558,8 +596,8 @@ const struct command command_table[] = {
      EXAMPLES_AND_JSON({"holdfast bulk deny --tool payments --dry-run", "review the requests"})},
     {"approval lift", "TOOL", 1, 1, command_approval_lift,
      "stop requiring approval for a tool (operator)",
-     "Also removes a budget. Remove the setting from all pods first. Calls that already wait\n"
-     "still need a decision. Needs --reason.",
+     "Also removes its budgets. Remove the setting from all pods first, and any override. Calls\n"
+     "that already wait still need a decision. Needs --reason.",
      OPTIONS(OPTION_RECORD_REASON, OPTION_BY),
      EXAMPLES_AND_JSON({"holdfast approval lift payments --reason 'limits are in place'",
                         "send new calls at once"})},

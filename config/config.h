@@ -136,6 +136,11 @@ static inline bool config_tool_undeclared(const struct config_tool *t)
 {
     return t->kind == TOOL_WORKER && t->worker[0] == '\0';
 }
+
+static inline bool config_tool_has_budget(const struct config_tool *t)
+{
+    return t->budget > 0 || t->total_budget > 0 || t->key_budget > 0;
+}
 /* The name in the first {name} of a URL, pointing into it; the null span if there is none. */
 struct span config_url_parameter(const char *url);
 
@@ -224,5 +229,8 @@ struct span config_pair_value(const char *list, struct span name);
 /* Converts a duration with units, such as "30s" or "1h30m", to milliseconds. Returns false if it is
  * not a whole number of them. Thread: any. */
 bool config_parse_duration(const char *text, int64_t *ret_ms);
+/* Whether a text is an amount for a budget, such as "19.99" or "1E+3", as as_amount() in SQL reads
+ * it. Thread: any. */
+bool config_is_amount(struct span text);
 
 #endif

@@ -126,8 +126,16 @@ NAMED(tool, approval, CHOICE, "none", 0, 0, "none|required", DECLARED | SDK,
       "required: each call waits until an operator approves its request. Removing the setting does not end this; holdfast approval lift does")
 NAMED(tool, approval_timeout_ms, INT, "0", 0, 31536000000, "ms", DECLARED | SDK, "A call that is not approved within this time fails. 0: no limit")
 NAMED(tool, budget, INT, "0", 0, 9007199254740991, "", OVERALL | SDK | UNMODELLED,
-      "Calls beyond this [total](tools.md#budgets) per budget_period_ms, tenant and key wait for approval. Only holdfast approval lift removes it. 0: none")
-NAMED(tool, budget_of, TEXT, "", 0, 0, "", OVERALL | SDK, "JSON pointer to the amount in a request. Empty: each call counts one")
+      "Calls beyond this [budget](tools.md#budgets) wait for approval. It is the key_budget of a tool that has key_by and no key_budget, and otherwise the total_budget. 0: none")
+NAMED(tool, total_budget, INT, "0", 0, 9007199254740991, "", OVERALL | SDK | UNMODELLED,
+      "The budget of each tenant per budget_period_ms, whatever the keys. Only holdfast approval lift removes a tool's last budget. 0: none")
+NAMED(tool, key_budget, INT, "0", 0, 9007199254740991, "", OVERALL | SDK | UNMODELLED,
+      "The budget of each value of key_by per budget_period_ms. 0: none")
+NAMED(tool, budget_of, TEXT, "", 0, 0, "", OVERALL | SDK, "JSON pointer to the amount in a request. Empty: each call counts budget_default, or one")
+NAMED(tool, budget_default, TEXT, "", 0, 0, "", OVERALL | SDK,
+      "The amount of a call whose request has nothing at budget_of, such as 19.99. The SDKs derive it from the default of that parameter")
+NAMED(tool, budget_of_result, TEXT, "", 0, 0, "", OVERALL | SDK,
+      "JSON pointer to the actual amount in a result, which replaces the amount of the request")
 NAMED(tool, budget_period_ms, INT, "86400000", 1000, 31622400000, "ms", OVERALL | SDK, "How long a call counts against the budget after it is settled")
 NAMED(tool, on_cancel, CHOICE, "finish", 0, 0, "finish|remote_cancel|compensate", DECLARED | SHOWN | SDK,
       "What happens to an operation in flight when its run is cancelled")

@@ -340,8 +340,8 @@ struct config_tool {
     int64_t rate_burst;
     enum config_approval approval;
     int64_t approval_timeout_ms;
-    int64_t budget, budget_period_ms;
-    const char *budget_of;
+    int64_t budget, total_budget, key_budget, budget_period_ms;
+    const char *budget_of, *budget_default, *budget_of_result;
     enum config_on_cancel on_cancel;
     const char *compensate_tool;
     const char *compensate_request;

@@ -330,15 +330,56 @@ static void check_times(const struct tool_check *c)
         wrong(c, "key_by", "key_by must be a JSON pointer of at most 500 bytes, like /account_id");
     if (t->key_rate_limit == 0 && (t->key_rate_burst != 0 || t->key_rate_period_ms != 1000))
         wrong(c, "key_rate_limit", "key_rate_burst and key_rate_period_ms require key_rate_limit");
-    if (t->approval_timeout_ms != 0 && t->approval != APPROVAL_REQUIRED && t->budget == 0)
+    if (t->approval_timeout_ms != 0 && t->approval != APPROVAL_REQUIRED &&
+        !config_tool_has_budget(t))
         wrong(c, "approval_timeout_ms",
               "approval_timeout_ms requires approval = required or a budget");
+}
+
+static void check_budget(const struct tool_check *c)
+{
+    const struct config_tool *t = c->t;
+    bool has_budget = config_tool_has_budget(t);
     if (!is_pointer(t->budget_of) || strlen(t->budget_of) > 500)
         wrong(c, "budget_of", "budget_of must be a JSON pointer of at most 500 bytes, like /cents");
-    if (t->budget == 0 && (t->budget_of[0] != '\0' || t->budget_period_ms != 86400000))
+    if (!is_pointer(t->budget_of_result) || strlen(t->budget_of_result) > 500)
+        wrong(c, "budget_of_result",
+              "budget_of_result must be a JSON pointer of at most 500 bytes, like /cost");
+    if (t->budget_default[0] != '\0' && !config_is_amount(span_of(t->budget_default)))
+        wrong(c, "budget_default", "budget_default must be a number such as 500 or 19.99");
+    if (!has_budget && (t->budget_of[0] != '\0' || t->budget_period_ms != 86400000))
         wrong(c, "budget", "budget_of and budget_period_ms require budget");
-    if (t->budget > 0 && t->approval == APPROVAL_REQUIRED)
+    if (!has_budget && (t->budget_default[0] != '\0' || t->budget_of_result[0] != '\0'))
+        wrong(c, "budget", "budget_default and budget_of_result require budget");
+    if (has_budget && t->approval == APPROVAL_REQUIRED)
         wrong(c, "budget", "budget has no effect with approval = required; remove one of them");
+    if (t->key_budget > 0 && t->key_by[0] == '\0')
+        wrong(c, "key_budget", "key_budget requires key_by");
+    if (t->budget > 0 && t->total_budget > 0)
+        wrong(c, "budget", "budget cannot be combined with total_budget; for each key, use key_budget");
+}
+
+static size_t skip_digits(struct span text, size_t at)
+{
+    while (at < text.n && text.p[at] >= '0' && text.p[at] <= '9')
+        at++;
+    return at;
+}
+
+bool config_is_amount(struct span text)
+{
+    size_t start = 0, end = skip_digits(text, 0);
+    if (end > start && end < text.n && text.p[end] == '.') {
+        start = end + 1;
+        end = skip_digits(text, start);
+    }
+    if (end > start && end + 1 < text.n && (text.p[end] == 'e' || text.p[end] == 'E')) {
+        start = end + 1 + (text.p[end + 1] == '+' || text.p[end + 1] == '-');
+        end = skip_digits(text, start);
+        if (end - start > 2)
+            return false;
+    }
+    return end > start && end == text.n && text.n <= 64;
 }
 
 static void check_statuses(const struct tool_check *c)
@@ -376,6 +417,7 @@ void config_check_tools(struct loading *l)
         check_comparison(&c);
         check_undo(&c);
         check_times(&c);
+        check_budget(&c);
         check_statuses(&c);
     }
 }

@@ -183,8 +183,9 @@ static void set_tools(struct span tools, struct arena *arena)
         const struct json_value *budget = json_get(it.value, "budget");
         if (!json_is(budget, JSON_OBJECT))
             continue;
+        double limit = json_number(json_get(budget, "limit")); // an override may be 0
         metric_set(METRIC_BUDGET_USED, labels,
-                   json_number(json_get(budget, "used")) / json_number(json_get(budget, "limit")));
+                   limit > 0 ? json_number(json_get(budget, "used")) / limit : 1);
         metric_set(METRIC_BUDGET_WAITING, labels, json_number(json_get(budget, "waiting")));
     }
 }

@@ -47,7 +47,8 @@ struct json_node *expectations_describe(const struct pool *p, struct json_builde
     }
     for (size_t i = 0; i < p->cfg->n_tools; i++) {
         const struct config_tool *t = &p->cfg->tools[i];
-        bool protects = t->masks.n > 0 || t->approval == APPROVAL_REQUIRED || t->budget > 0;
+        bool protects =
+            t->masks.n > 0 || t->approval == APPROVAL_REQUIRED || config_tool_has_budget(t);
         if (config_tool_undeclared(t))
             json_push(b, list, section(b, "tool", t->name, t->service, protects));
     }

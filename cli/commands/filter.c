@@ -39,9 +39,11 @@ bool filter_check_names(const struct invocation *inv, const struct config *cfg, 
 {
     static const struct {
         const char *command, *list, *argument;
-    } lists[] = {{"queues", "queues", "name"},
-                 {"mailbox list", "signals", "task"},
-                 {"event list", "events", NULL}};
+    } lists[] = {{"queues", "queues", "name"},     {"mailbox list", "signals", "task"},
+                 {"event list", "events", NULL},   {"approval list", "limits", NULL},
+                 {"bulk approve", "limits", NULL}, {"bulk deny", "limits", NULL},
+                 {"limit show", "limits", NULL},   {"limit list", "limits", NULL},
+                 {"limit remove", "limits", NULL}};
     const struct command *command = invocation_command(inv);
     struct admin a CLEANUP(admin_close) = {.cfg = cfg, .arena = arena_new(), .any_server = true};
     const struct json_value *filter = NULL;

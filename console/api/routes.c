@@ -3,6 +3,7 @@
 
 #include "admin/approval.h"
 #include "admin/entities.h"
+#include "admin/limits.h"
 #include "admin/live.h"
 #include "admin/losses.h"
 #include "admin/queries.h"
@@ -278,6 +279,12 @@ static struct admin_reply lift_approval(struct api_call *c)
     return admin_lift_approval(c->admin, value_text(c->params, "name"));
 }
 
+static struct admin_reply change_override(struct api_call *c)
+{
+    return operation_starts_with(c, "set") ? admin_set_override(c->admin, c->body)
+                                           : admin_remove_override(c->admin, c->body);
+}
+
 static struct admin_reply close_compensation(struct api_call *c)
 {
     return admin_op_decide(c->admin, &op_close_undo, decision(c),
@@ -388,6 +395,7 @@ static const struct route {
     struct admin_reply (*run)(struct api_call *);
     struct admin_reply (*query)(struct admin *, const struct json_value *params); // or this
     bool shows_payloads; // refused for viewers
+    bool audits_itself;
 } routes[] = {
     {"getSession", .run = get_session},
     {"getStatus", .run = get_status},
@@ -442,6 +450,10 @@ static const struct route {
     {"bulkApprove", .run = bulk_decide},
     {"bulkDeny", .run = bulk_decide},
     {"liftApproval", .run = lift_approval},
+    {"getLimits", .query = admin_limits},
+    {"listOverrides", .query = admin_overrides},
+    {"setOverride", .run = change_override, .audits_itself = true},
+    {"removeOverride", .run = change_override, .audits_itself = true},
     {"listSignals", .query = admin_signals},
     {"replaySignals", .run = move_signals},
     {"setAsideSignals", .run = move_signals},
@@ -493,7 +505,7 @@ bool api_dispatch(struct api_call *c)
     struct admin_reply reply;
     if (route->query != NULL)
         reply = route->query(c->admin, c->params);
-    else if (c->body == NULL ||
+    else if (c->body == NULL || route->audits_itself ||
              (flag(c, "dry_run") && route->run != submit && route->run != upload))
         reply = route->run(c);
     else if (admin_audit_begin(c->admin, c->who, route->id,

@@ -29,6 +29,8 @@ static const struct {
     {"listSignals", SCOPE_LIST},
     {"listUnclaimedEvents", SCOPE_LIST},
     {"listApprovals", SCOPE_LIST},
+    {"getLimits", SCOPE_PARAMETER},
+    {"listOverrides", SCOPE_LIST},
     {"listQueues", SCOPE_LIST},
     {"listSchedules", SCOPE_LIST},
     {"listHandlers", SCOPE_LIST},

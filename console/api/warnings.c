@@ -18,6 +18,10 @@ static const struct json_value *filter_of(const struct api_call *c)
 static const char *list_of(const struct api_call *c)
 {
     struct span id = value_text(c->operation, "operationId");
+    // The key of these is not that of a run.
+    if (strstr(c->route.p, "/approv") != NULL || span_eq_text(id, "bulkDeny") ||
+        span_eq_text(id, "listOverrides") || span_eq_text(id, "getLimits"))
+        return "limits";
     return span_eq_text(id, "listQueues")            ? "queues"
            : span_eq_text(id, "listSignals")         ? "signals"
            : span_eq_text(id, "listUnclaimedEvents") ? "events"

@@ -80,7 +80,7 @@ interface Status {
     prepared: number;
     dispatching: number;
     needs_approval: boolean;
-    budget?: { limit: number; used: number; waiting: number };
+    budget?: { kind: string; limit: number; used: number; waiting: number };
     pending_approvals: number;
     unknown: number;
     held_until: string | null;
@@ -116,7 +116,13 @@ interface Rollup extends Trends {
   total: Figures;
   points: Figures[];
   deploys: { at: string; build: string }[];
-  budget: { limit: number; period_ms: number; key_by: string | null; accounts: { tenant_id: string; used: number; task_id: string | null }[] } | null;
+  budget: {
+    total_budget: number | null;
+    key_budget: number | null;
+    period_ms: number;
+    key_by: string | null;
+    accounts: { kind: string; tenant_id: string; used: number; limit: number; task_id: string | null }[];
+  } | null;
 }
 
 interface Executing extends Record<"since" | "worker" | "pod", string> {

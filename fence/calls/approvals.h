@@ -7,8 +7,9 @@
 
 extern const struct db_call query_approvals, decide_approval, lift_approval;
 
-// Stores the requirement of each tool of `cfg` that has approval = required. Makes no call if there
-// is none. Safe to repeat. Thread: the lane's.
+// Stores the requirement of each tool of `cfg` that has approval = required, and each budget. Logs
+// the database's warnings. Makes no call if there is nothing to store.
+// Safe to repeat. Thread: the lane's.
 MUST_CHECK enum outcome fence_require_approvals(struct fence *lane, const struct config *cfg,
                                                 struct arena *arena);
 

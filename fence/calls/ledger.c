@@ -1,6 +1,8 @@
 // fence/calls/ledger.c: descriptor rows of the ledger's and the relay's functions.
 #include "fence/calls/ledger.h"
 
+#include "schemas/messages/rate_key.h"
+
 #include <string.h>
 #include "fence/calls/idle.h"
 #include "fence/calls/presence.h"
@@ -152,6 +154,10 @@ enum outcome ledger_record(struct fence *lane, enum ledger_verb verb,
     struct ledger_record *sealed = arena_array(arena, n + 1, sizeof *sealed);
     for (size_t i = 0; i < n; i++) {
         sealed[i] = records[i];
+        if (seal_is_on(fence_seal(lane)) && span_eq_text(records[i].verdict, "succeeded"))
+            sealed[i].evidence.text = budget_report(
+                records[i].evidence.text, budget_result_pointer(records[i].declaration, arena),
+                records[i].result.text, arena);
         ledger_seal(lane, records[i].operation_id, &sealed[i].result.text, &sealed[i].kept.text,
                     &sealed[i].evidence.text, arena);
     }

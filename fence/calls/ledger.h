@@ -76,6 +76,7 @@ struct ledger_record {
     struct span remote_id;   // result, unknown
     struct json_span result; // result
     struct json_span kept;   // result: what evidence holds instead of it (mask_result)
+    struct span declaration; // result: of the call, for its budget_of_result
     int64_t retry_ms;        // not_sent, unknown: not again before
     bool taken;              // unknown: the remote said that it has the request
     struct json_span evidence;

@@ -1,6 +1,7 @@
 // fence/calls/ledger_facts.c: descriptor rows of the calls about facts: questions to remotes, and
 // what they, or a callback, say.
 #include "fence/calls/ledger.h"
+#include "fence/calls/limits.h"
 
 struct questions_in {
     struct span owner;
@@ -116,8 +117,12 @@ enum outcome ledger_converge(struct fence *lane, const struct ledger_fact *facts
                              struct arena *arena, struct ledger_recorded **ret_rows, size_t *ret_n)
 {
     struct ledger_fact *sealed = arena_array(arena, n + 1, sizeof *sealed);
-    for (size_t i = 0; i < n; i++) {
+    for (size_t i = 0; i < n; i++)
         sealed[i] = facts[i];
+    enum outcome outcome = ledger_report_amounts(lane, sealed, n, arena);
+    if (outcome != OUTCOME_OK)
+        return outcome;
+    for (size_t i = 0; i < n; i++) {
         ledger_seal(lane, facts[i].operation_id, &sealed[i].result.text, &sealed[i].kept.text,
                     &sealed[i].evidence.text, arena);
     }

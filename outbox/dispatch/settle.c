@@ -70,6 +70,7 @@ static struct ledger_record record_of(const struct dispatch *d)
                          ? evidence_with(d->evidence, "body_is_result", SPAN_LIT("yes"), d->arena)
                          : d->evidence},
         .kept = {d->kept},
+        .declaration = d->claim.declaration.text,
     };
 }
 

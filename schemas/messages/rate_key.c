@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "config/config.h"
 #include "schemas/codec/canon.h"
 
 struct span rate_key_select(const struct json_value *request, struct span key_by,
@@ -20,6 +21,15 @@ static bool mentions(struct span declaration, const char *option)
            memmem(declaration.p, declaration.n, option, strlen(option)) != NULL;
 }
 
+// Only a number may be stored unencrypted, so other text is left out. as_amount() in SQL accepts
+// the same forms.
+static const struct json_value *amount_select(const struct json_value *value)
+{
+    if (json_get(value, "$holdfast") != NULL) // an SDK's tag for a decimal or a big integer
+        value = json_get(value, "value");
+    return json_is(value, JSON_NUMBER) || config_is_amount(json_text(value)) ? value : NULL;
+}
+
 struct span rate_key_declare(struct span declaration, struct span request, struct arena *arena)
 {
     const struct json_value *declared, *body;
@@ -31,13 +41,55 @@ struct span rate_key_declare(struct span declaration, struct span request, struc
     struct span key = rate_key_select(body, json_text(json_get(declared, "key_by")), arena);
     struct span budget_of = json_text(json_get(declared, "budget_of"));
     const struct json_value *amount = budget_of.n > 0 ? json_pointer(body, budget_of, NULL) : NULL;
-    if (span_is_null(key) && !json_is(amount, JSON_NUMBER))
+    if (amount == NULL && budget_of.n > 0)
+        amount = json_get(declared, "budget_default");
+    amount = amount_select(amount);
+    if (span_is_null(key) && amount == NULL)
         return declaration;
     struct json_builder *b = json_builder_new(arena);
     struct json_node *keyed = json_new_copy(b, declared);
     if (!span_is_null(key))
         json_set(b, keyed, SPAN_LIT("rate_key"), json_new_text(b, digest_span(key, arena)));
-    if (json_is(amount, JSON_NUMBER))
+    if (amount != NULL)
         json_set(b, keyed, SPAN_LIT("budget_amount"), json_new_copy(b, amount));
     return json_build(b, keyed);
+}
+
+struct span budget_result_pointer(struct span declaration, struct arena *arena)
+{
+    const struct json_value *declared;
+    struct json_error error;
+    return mentions(declaration, "\"budget_of_result\"") &&
+                   json_parse(declaration, NULL, arena, &declared, &error)
+               ? json_text(json_get(declared, "budget_of_result"))
+               : SPAN_NULL;
+}
+
+// An agent adapter may wrap what the tool has returned.
+static const struct json_value *returned_value(const struct json_value *result)
+{
+    const struct json_value *wrapped = json_get(json_get(result, "$agent"), "result");
+    if (span_eq_text(json_text(json_get(wrapped, "kind")), "tool_return"))
+        return json_get(wrapped, "result");
+    return wrapped != NULL ? wrapped : result;
+}
+
+struct span budget_report(struct span evidence, struct span pointer, struct span result,
+                          struct arena *arena)
+{
+    const struct json_value *value, *facts;
+    struct json_error error;
+    if (pointer.n == 0 || result.n == 0 || !json_parse(result, NULL, arena, &value, &error) ||
+        !json_parse(evidence.n > 0 ? evidence : SPAN_LIT("{}"), NULL, arena, &facts, &error))
+        return evidence;
+    value = returned_value(value);
+    const struct json_value *amount =
+        value != NULL ? amount_select(json_pointer(value, pointer, NULL)) : NULL;
+    if (amount == NULL || !json_is(facts, JSON_OBJECT))
+        return evidence;
+    struct json_builder *b = json_builder_new(arena);
+    struct json_node *reported = json_new_copy(b, facts);
+    json_set(b, reported, SPAN_LIT("budget_of_result"), json_new_text(b, pointer));
+    json_set(b, reported, SPAN_LIT("budget_amount"), json_new_copy(b, amount));
+    return json_build(b, reported);
 }

@@ -1,4 +1,4 @@
-// The key of a call for a tool's rate limit. Pure; results live in the arena. Threads: any.
+// The key and amount of a call, for a tool's limits. Pure; results live in the arena. Threads: any.
 #ifndef HOLDFAST_SCHEMAS_MESSAGES_RATE_KEY_H
 #define HOLDFAST_SCHEMAS_MESSAGES_RATE_KEY_H
 
@@ -8,7 +8,14 @@
 struct span rate_key_select(const struct json_value *request, struct span key_by,
                             struct arena *arena);
 // The tool's declaration with "rate_key", a digest of the key that its "key_by" selects from the
-// unencrypted request, and "budget_amount", the number at its "budget_of". Each only if it exists.
+// unencrypted request, and "budget_amount", the amount at its "budget_of" or else its
+// "budget_default". Each only if it exists.
 struct span rate_key_declare(struct span declaration, struct span request, struct arena *arena);
+// The declaration's "budget_of_result", or the null span.
+struct span budget_result_pointer(struct span declaration, struct arena *arena);
+// The evidence (a JSON object) with the pointer, and the amount that it selects from the
+// unencrypted result. The evidence itself if there is no pointer or no amount.
+struct span budget_report(struct span evidence, struct span pointer, struct span result,
+                          struct arena *arena);
 
 #endif

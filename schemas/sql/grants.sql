@@ -55,6 +55,8 @@ DECLARE
         "resolve": "o", "cancel_operation": "o", "raise_capability": "o", "close_undo": "o",
 
         "require_approval": "w", "admin_approvals": "wov", "admin_decide_approval": "o", "admin_lift_approval": "o",
+        "admin_set_override": "o", "admin_remove_override": "o", "admin_overrides": "wov", "admin_limits": "wov",
+        "result_selectors": "wo",
 
         "service_acquire": "w", "service_renew": "w", "service_release": "w",
         "presence_join": "w", "presence_leave": "w", "presence_check": "w",

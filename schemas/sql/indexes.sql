@@ -69,3 +69,7 @@ CREATE INDEX IF NOT EXISTS operator_actions_dismissal_idx ON @schema@.operator_a
 -- The children for which an ended parent may have to wait.
 CREATE INDEX IF NOT EXISTS child_runs_stopping_idx ON @schema@.child_runs (parent_run_id) WHERE stopped IS NOT TRUE;
 CREATE INDEX IF NOT EXISTS child_runs_hooks_idx ON @schema@.child_runs (parent_run_id) WHERE awaits_hook;
+
+-- The fullest accounts of a budget, and the queue that an override names.
+CREATE INDEX IF NOT EXISTS budget_accounts_used_idx ON @schema@.budget_accounts (tool_name, per_key, used DESC);
+CREATE INDEX IF NOT EXISTS flow_keys_limit_idx ON @schema@.flow_keys (limit_key) WHERE limit_key IS NOT NULL;

@@ -392,6 +392,19 @@ describe("web console", () => {
     for (const cents of [600, 1000.5]) await stack.run(`goodwill-${cents}`, "succeeded");
   });
 
+  it("overrides a budget for one tenant, and shows what is left", async () => {
+    await open("/tools/credit", "credit");
+    await press("Override");
+    await page.getByLabel("Value").fill("3000");
+    await page.locator("dialog").getByLabel("Tenant").fill("default");
+    await confirm(MARKUP);
+    for (const text of ["overridden for tenant default", "699.5", MARKUP]) await see(text, card("Limits"));
+    await inspect(page, "limits");
+    await press("Remove");
+    await confirm();
+    await page.getByText("overridden for").waitFor({ state: "detached" });
+  });
+
   it("explains a rejected task and replays its dead letter", async () => {
     const record = { task_id: "order-2042", handler: "ordres", input: { note: MARKUP } };
     await stack.api("/tasks", record);

@@ -18,14 +18,14 @@ BUDGETS = (
         "two commits spend the same amount",
         "two_commits_cannot_spend_the_same_amount",
         "budgets",
-        "VALUES (v_account, x.tool_name, x.tenant_id, 0, t + interval '5 seconds')",
-        "SELECT v_account, x.tool_name, x.tenant_id, 0, t "
-        "WHERE NOT EXISTS (SELECT FROM @schema@.budget_accounts e WHERE e.account = v_account)",
+        "VALUES (x.account, x.tool_name, x.tenant_id, x.per_key, 0, t + interval '5 seconds')",
+        "SELECT x.account, x.tool_name, x.tenant_id, x.per_key, 0, t "
+        "WHERE NOT EXISTS (SELECT FROM @schema@.budget_accounts e WHERE e.account = x.account)",
     ),
     budget(
         "claim",
         "a call that was queued before the budget is sent uncharged",
-        "calls_that_were_queued_before_the_budget_are_charged",
+        "a_queued_call_whose_run_is_locked_is_not_claimed_uncharged",
         "claim_dispatches",
         " OR NOT @schema@.is_charged(o.operation_id, o.external_key)",
     ),
@@ -41,7 +41,7 @@ BUDGETS = (
         "given_up",
         "a call that may have acted frees its amount",
         "only_a_call_that_has_not_acted_frees_its_amount",
-        "budgets",
+        "budget_reviews",
         "o.capability <> 'safe_to_repeat'",
         "true",
     ),
@@ -51,6 +51,14 @@ BUDGETS = (
         "each_tenant_and_key_has_its_slots",
         "admission",
         "v_free := v_free - 1;",
+    ),
+    slots(
+        "backlog",
+        "a run that was queued before the limit starts beyond it",
+        "a_new_limit_applies_to_every_run_that_has_not_started",
+        "take_runs",
+        "AND @schema@.escapes_key_concurrency(r.run_id, r.handler)",
+        "AND false",
     ),
     slots(
         "deadlock",

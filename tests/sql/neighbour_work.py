@@ -4,6 +4,7 @@ import uuid
 
 import flow_calls
 from database import intent, item, of_claim
+from psycopg.types.json import Jsonb
 from workflow_calls import commit, declare, define
 
 DAY_MS = 86_400_000
@@ -94,6 +95,39 @@ def suspended_calls(db, count):
     multiply(db, run.run_id, count)
 
 
+def declare_budget(db, tool, **options):
+    declaration = {"key_by": "/to", "key_budget": 10**9, "rate_per_s": 1} | options
+    db.sql("SELECT @iface@.register('{tool}', %s, %s, %s, 'pod')", [tool], [str(declaration)], [Jsonb(declaration)])
+
+
+def charged_calls(db, count, tool, keys):
+    """Calls that count against a budget and wait for their tool's rate limit."""
+    declare_budget(db, tool)
+    db.sweep()
+    run = lease(db, "other_calling")
+    call = intent(run, "call", tool=tool, body={"to": str(run.run_id) if keys else "one"})
+    commit(db, run, intents=[call], waits=[call["operation_id"]], wait_mode="all")
+    multiply(db, run.run_id, count)
+    charge = f"external_key = '{call['operation_id']}'"
+    account = db.one(f"SELECT account FROM @schema@.budget_charges WHERE {charge}")
+    copy = f"replace(s.external_key, '{run.run_id}', '{str(run.run_id)[:24]}' || lpad(to_hex(n), 12, '0'))"
+    own = {"account": "md5(s.account::text || n)::uuid"} if keys else {}
+    copy_rows(db, "budget_charges", charge, count - 1, {"external_key": copy, "operation_ids": f"ARRAY[{copy}]"} | own)
+    if keys:
+        later = {"check_at": "now() + mod(n, 3600) * interval '1 second' + interval '1 minute'"}
+        copy_rows(db, "budget_accounts", f"account = '{account}'", count - 1, own | later)
+    else:
+        db.sql("UPDATE @schema@.budget_accounts SET used = used + %s WHERE account = %s", count - 1, account)
+
+
+def budgeted_calls(db, count):
+    charged_calls(db, count, "other_budgeted", keys=False)
+
+
+def budget_keys(db, count):
+    charged_calls(db, count, "other_keyed", keys=True)
+
+
 def one_key(db, count):
     runs = [submit(db, "other_ordered", flow={"key_by": "/k", "ordered": True, "key_concurrency": 1}) for _ in range(2)]
     flow_calls.claim(db, limit=0)
@@ -152,6 +186,8 @@ NEIGHBOURS = {
     paused: 1_000_000,
     failing: 100_000,
     suspended_calls: 100_000,
+    budgeted_calls: 300_000,
+    budget_keys: 100_000,
     one_key: 100_000,
     leases: 10_000,
     tenants: 10_000,

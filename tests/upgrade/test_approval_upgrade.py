@@ -71,3 +71,22 @@ def test_a_released_pod_keeps_to_a_budget(services, tmp_path):
         rollout.cli(old, "approval", "approve", operation, "--digest", item["request_digest"], "--reason", "checked")
         rollout.await_run("two-calls")
         assert rollout.bank.executions(operation) == 1
+
+
+@pytest.mark.full
+def test_a_released_pod_keeps_to_an_override(services, tmp_path):
+    old = released_binary("0.8.0")
+    with installation(services, "override", tmp_path, old) as world:
+        rollout = Rollout(world, old, NEW)
+        rollout.start("first", old, "tool.pay.budget=10")
+        rollout.cli(NEW, "migrate", dsn=world.dsn)
+        rollout.cli(NEW, "limit", "set", "1", "--tool", "pay", "--reason", "an incident")
+        rollout.stop("first")
+        rollout.start("second", old, "tool.pay.budget=20")
+        rollout.submit("two-calls")
+        rollout.wait("the second call waits", lambda: rollout.sql("SELECT FROM holdfast.pending_approvals"))
+        item = json.loads(rollout.cli(old, "approval", "list", "--json").stdout)
+        assert (item["step_id"], rollout.bank.executions(item["operation_id"])) == ("second", 0)
+        assert "1 of 1" in rollout.cli(old, "tool", "list").stdout
+        [limit] = json.loads(rollout.cli(NEW, "limit", "show", "--tool", "pay", "--json").stdout)["items"]
+        assert (limit["declared"], limit["declared_by"], limit["limit"]) == (20, "pod second", 1)

@@ -61,9 +61,9 @@ static void print_tools(const struct json_value *tools)
             printf("  needs approval: %lld pending", field_integer(t.value, "pending_approvals"));
         const struct json_value *budget = json_get(t.value, "budget");
         if (json_is(budget, JSON_OBJECT))
-            printf("  budget: %.16g of %lld used, %lld waiting for approval",
+            printf("  budget: %.16g of %lld used, %lld waiting for approval (%s)",
                    json_number(json_get(budget, "used")), field_integer(budget, "limit"),
-                   field_integer(budget, "waiting"));
+                   field_integer(budget, "waiting"), field_text(budget, "kind"));
         print_pause(t.value);
         print_field("  on hold: ", t.value, "hold_reason");
         putchar('\n');

@@ -86,7 +86,7 @@ static void print_approval(const struct invocation *inv, const struct json_value
 // NULL after a usage error.
 static const struct json_value *read_filter(struct invocation *inv, struct arena *arena)
 {
-    static const char *const filters[] = {"tenant", "task", "tool"};
+    static const char *const filters[] = {"tenant", "task", "tool", "key"};
     const struct json_value *filter = NULL;
     for (size_t i = 0; i < COUNT_OF(filters); i++) {
         if (!invocation_once(inv, filters[i]))

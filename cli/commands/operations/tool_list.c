@@ -12,6 +12,21 @@ static const char *state_of(const struct json_value *tool)
     return json_bool(json_get(tool, "no_worker")) ? "no worker" : "active";
 }
 
+static void print_budget(const struct json_value *budget, struct arena *arena)
+{
+    printf("%.16g of %lld", json_number(json_get(budget, "used")), field_integer(budget, "limit"));
+    print_field(", by tenant ", budget, "tenant_id");
+    if (*field_text(budget, "task_id") != '\0')
+        printf(", as in task %s", field_line(budget, "task_id", arena));
+    printf(" (%s", span_eq_text(json_text(json_get(budget, "kind")), "key_budget") ? "for each key"
+                                                                                   : "total");
+    if (field_integer(budget, "limit") != field_integer(budget, "declared"))
+        printf(", an override of %lld", field_integer(budget, "declared"));
+    if (*field_text(budget, "declared_by") != '\0')
+        printf(", declared by %s", field_line(budget, "declared_by", arena));
+    putchar(')');
+}
+
 static void print_tool(const struct json_value *tool, struct arena *arena)
 {
     const struct json_value *budget = json_get(tool, "budget");
@@ -22,11 +37,16 @@ static void print_tool(const struct json_value *tool, struct arena *arena)
         puts("-");
         return;
     }
-    printf("%.16g of %lld", json_number(json_get(budget, "used")), field_integer(budget, "limit"));
-    print_field(", by tenant ", budget, "tenant_id");
-    if (*field_text(budget, "task_id") != '\0')
-        printf(", as in task %s", field_line(budget, "task_id", arena));
+    const char *separator = "";
+    for (struct json_iter it = json_iter(json_get(budget, "budgets")); json_next(&it);) {
+        fputs(separator, stdout);
+        print_budget(it.value, arena);
+        separator = "; ";
+    }
     putchar('\n');
+    (void)fflush(stdout);
+    if (*field_text(budget, "warning") != '\0')
+        (void)fprintf(stderr, "warning: %s\n", field_line(budget, "warning", arena));
 }
 
 int command_tool_list(struct invocation *inv)

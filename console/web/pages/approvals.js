@@ -121,6 +121,7 @@ export async function approvalsPage(route) {
   const page = await getExact("/approvals", listQuery(route));
   const filters = filterForm(route, [
     textFilter(route, "Tool", "tool", { maxlength: 200, placeholder: "Any tool" }),
+    textFilter(route, "Key", "key", { maxlength: 1000, placeholder: "Any key" }),
     textFilter(route, "Task", "task", { maxlength: 200, placeholder: "Any task" }),
     textFilter(route, "Tenant", "tenant", { maxlength: 64, placeholder: "Any tenant" }),
   ]);

@@ -94,7 +94,8 @@ function handlersAndTools(status) {
         ? h("a", { href: withQuery("#/approvals", { tool: tool.name }) }, badge(`${count(tool.pending_approvals)} to approve`, "wait"))
         : badge("active", "good")),
     ...(tools.some(({ budget }) => budget) && {
-      "Budget used": (/** @type {Status["tools"][number]} */ { budget }) => budget && `${count(budget.used)} of ${count(budget.limit)}`,
+      "Budget used": (/** @type {Status["tools"][number]} */ { budget }) =>
+        budget && `${count(budget.used)} of ${count(budget.limit)} ${budget.kind === "key_budget" ? "for one key" : "in total"}`,
     }),
     "In flight": ({ dispatching }) => count(dispatching),
     Queued: ({ prepared }) => count(prepared),

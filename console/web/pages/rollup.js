@@ -6,6 +6,7 @@ import { card, code, here, link, notice, small, table, taskLink } from "../compo
 import { h } from "../dom.js";
 import { errorsOf, getFigures, liveStates, perMinute, percentiles, rateText, stateBadge, tenantOf, timeText, windowTabs } from "../figures.js";
 import { compact, count, dateTime, duration, minute, plural } from "../format.js";
+import { limitsCard } from "../limits.js";
 import { causesCard, trendNotices } from "../trends.js";
 
 const HOUR_MS = 3600000;
@@ -71,14 +72,16 @@ function tiles({ total }, kind, live) {
 /** @param {Rollup["budget"]} budget @param {string} approvalsUrl */
 function budgetCard(budget, approvalsUrl) {
   if (!budget) return null;
-  const { limit, period_ms, key_by, accounts } = budget;
+  const { total_budget, key_budget, period_ms, key_by, accounts } = budget;
+  const share = (/** @type {{used: number, limit: number}} */ { used, limit }) => (limit ? (100 * used) / limit : 100);
   const rows = table(accounts, {
-    Tenant: ({ tenant_id }) => [tenant_id, key_by && small("one key")],
+    Tenant: ({ tenant_id, kind }) => [tenant_id, small(kind === "key_budget" ? "one key" : "total")],
     "Latest task": ({ tenant_id, task_id }) => task_id && taskLink({ tenant_id, task_id }),
-    Used: ({ used }) => `${count(used)} of ${count(limit)}`,
-    Share: ({ used }) => [`${Math.floor((100 * used) / limit)}%`, h("span.meter", {}, h("i", { style: `width:${Math.min(100, (100 * used) / limit)}%` }))],
+    Used: ({ used, limit }) => `${count(used)} of ${count(limit)}`,
+    Share: (one) => [`${Math.floor(share(one))}%`, h("span.meter", {}, h("i", { style: `width:${Math.min(100, share(one))}%` }))],
   });
-  const rule = [`${count(limit)} in any ${duration(period_ms)} for each tenant`, key_by && [" and value of ", code(key_by)], ". "];
+  const each = (/** @type {number} */ limit) => `${count(limit)} in any ${duration(period_ms)} for each tenant`;
+  const rule = [total_budget && `${each(total_budget)} in total. `, key_budget && [each(key_budget), " and value of ", code(key_by), ". "]];
   const listed = accounts.length ? "Those that have used most are listed." : "Nothing is used.";
   return card("Budget", [h("p.note", {}, rule, listed), rows], link(approvalsUrl, "Calls that wait for approval"));
 }
@@ -150,6 +153,7 @@ export const rollupPage = (kind) => async (route) => {
       tiles(rollup, kind, live),
       rollup.points.length > 0 && h("div.columns", {}, charts(rollup, kind, route)),
       budgetCard(rollup.budget, withQuery("#/approvals", { tool: name, tenant })),
+      await limitsCard(route, kind),
       deploys && card("Deploys", deploys, small("Dashed lines in the charts")),
       intervals(rollup),
     ],

@@ -24,7 +24,7 @@ LOST = {"steps": [{"id": "pay", "tool": "lost", "request": {"amount": 12}}]}
 SCHEDULE = {"cron": "0 0 29 2 *", "handler": "job", "input": {"card": "4111", "report": "sales"}}
 OBJECTS = ("{run_id}", "{operation_id}", "{task_id}", "/schedules/{name}", "/entities/{name}")
 LISTS = {"listRuns", "listFailures", "listOperations", "listFailedCompensations", "exportOperations", "listSchedules"}
-LISTS |= {"listSignals", "listUnclaimedEvents", "listApprovals", "listQueues"}
+LISTS |= {"listSignals", "listUnclaimedEvents", "listApprovals", "listQueues", "listOverrides"}
 BULK = {"bulkCancel", "bulkRetry", "bulkResolve", "bulkSkip", "bulkApprove", "bulkDeny"}
 RECORDS = {"submitTask", "uploadRecord"}
 

@@ -94,7 +94,7 @@ def test_a_budget_reads_encrypted_and_masked_requests(console):
         step = {"id": "call", "tool": "spend", "request": {"card": card, "cents": 90}}
         console.submit(f"card-{card}", {"steps": [step]}, handler="plan")
         console.await_run(f"card-{card}", "succeeded")
-    waiting = [pending(console, f"over-{n}", "spend", request={"card": "1", "cents": n}) for n in (10.5, 20, "1")]
+    waiting = [pending(console, f"over-{n}", "spend", request={"card": "1", "cents": n}) for n in (10.5, 20, "one")]
     assert [(one["budget_reason"], one["amount"]) for one in waiting] == [
         ("budget_exceeded", 10.5),
         ("budget_exceeded", 20),
@@ -154,6 +154,11 @@ def test_the_api_decides_exactly_the_calls_whose_total_it_has_shown(console):
     [
         (["budget=1", "budget_of=cents"], "must be a JSON pointer"),
         (["budget_of=/cents"], "require budget"),
+        (["key_budget=1"], "requires key_by"),
+        (["budget=1", "total_budget=1"], "cannot be combined"),
+        (["budget=1", "budget_default=1,5"], "must be a number"),
+        (["budget_of_result=/cost"], "require budget"),
+        (["total_budget=1", "approval=required"], "remove one of them"),
         (["budget=1", "approval=required"], "remove one of them"),
     ],
 )

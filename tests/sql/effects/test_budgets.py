@@ -4,57 +4,26 @@ import hashlib
 import random
 
 import pytest
+from budget_calls import (
+    BUDGET,
+    BY_KEY,
+    EXCEEDED,
+    KEYED,
+    SEALED,
+    decide,
+    elapse,
+    fits,
+    inbox,
+    left,
+    pay,
+    register,
+    shown,
+)
 from database import intent, item
-from psycopg.types.json import Jsonb
-from retention_calls import call, publish, purge, race, start
+from retention_calls import call, publish, purge, race, start, transaction
 from verbs import answered, claim, compensate, due, planned, resolve, said, sent
 from workflow_calls import claim as claim_runs
 from workflow_calls import commit, drain
-
-BUDGET = {"budget": 100, "budget_of": "/cents", "budget_period_ms": 3600000}
-BY_KEY = BUDGET | {"key_by": "/to"}
-SEALED = {"$sealed": "k1:AAAA"}
-KEYED = {"capability": "idempotency_key", "declaration": {"retention_ms": 86400000}}
-EXCEEDED = "budget_exceeded"
-
-
-def register(db, declaration=BUDGET, tool="pay"):
-    db.sql("SELECT @iface@.register('{tool}', %s, %s, %s, 'pod')", [tool], [str(declaration)], [Jsonb(declaration)])
-
-
-def pay(db, cents, to=None, **fields):
-    """A call of a pod that knows nothing of the budget."""
-    return planned(db, "pay", **{"body": {"cents": cents, "to": to}} | fields)[1][0]
-
-
-def inbox(db):
-    return {one["operation_id"]: one.get("budget_reason") for one in call(db, "admin_approvals")["items"]}
-
-
-def fits(db, cents, **fields):
-    """Whether a call would be charged now. Leaves nothing behind."""
-    with db.connection.transaction(force_rollback=True):
-        return pay(db, cents, **fields) not in inbox(db)
-
-
-def left(db, cents, **fields):
-    return fits(db, cents, **fields) and not fits(db, cents + 1, **fields)
-
-
-def decide(db, operation, decision="approved"):
-    query = {"operation": operation, "decision": decision, "digest": "sha256:1", "by": "ann", "reason": "checked"}
-    assert call(db, "admin_decide_approval", **query)["outcome"] == "ok"
-
-
-def elapse(db, minutes):
-    ago = f"- interval '{minutes} minutes'"
-    db.sql(f"UPDATE @schema@.tool_operations SET settled_at = settled_at {ago}")
-    db.sql(f"UPDATE @schema@.budget_charges SET settled_at = settled_at {ago}")
-    db.sql(f"UPDATE @schema@.budget_accounts SET check_at = check_at {ago}")
-
-
-def shown(db):
-    return call(db, "admin_status")["tools"][0]
 
 
 def test_a_call_beyond_the_budget_waits_and_counts_once_approved(db):
@@ -75,7 +44,13 @@ def test_a_call_beyond_the_budget_waits_and_counts_once_approved(db):
     )
     budget = shown(db)["budget"]
     assert budget.pop("task_id") in [run.task_id for run in charged]
+    [only] = budget.pop("budgets")
+    assert only["kind"] == "total_budget"
     assert budget == {
+        "kind": "total_budget",
+        "declared": 100,
+        "declared_by": "pod pod",
+        "warning": None,
         "limit": 100,
         "period_ms": 3600000,
         "used": 99.5,
@@ -146,7 +121,7 @@ def test_a_correction_changes_the_charge(db, resolved, corrected, swept):
 
 def test_an_amount_that_is_no_exact_number_waits(db):
     register(db)
-    calls = [pay(db, cents) for cents in (None, -1, "5", [5], True, 2**53)]
+    calls = [pay(db, cents) for cents in (None, -1, "-5", "5 ", "NaN", "1e999", "", [5], True, 2**53)]
     calls += [pay(db, 0, body=body) for body in ({}, SEALED, 5)]
     calls.append(pay(db, 0, body=SEALED, declaration={"budget_of": "/other", "budget_amount": 1}))
     assert inbox(db) == dict.fromkeys(calls, "budget_amount_invalid")
@@ -181,16 +156,72 @@ def test_a_commit_charges_its_calls_once_and_claims_none(db, source):
     assert (inbox(db), len(claim(db))) == ({calls[2]["operation_id"]: EXCEEDED}, 2)
 
 
+@pytest.mark.parametrize("first", ["sweep", "claim", "hint"])
 @pytest.mark.parametrize("unsent", [False, True])
-def test_calls_that_were_queued_before_the_budget_are_charged(db, unsent):
+def test_calls_that_were_queued_before_the_budget_are_charged(db, unsent, first):
     calls = [pay(db, 60), pay(db, 60)]
     for claimed in claim(db) if unsent else []:
         said(db, "record_not_sent", claimed)
         due(db, claimed.operation_id)
     register(db)
-    assert (claim(db), [row.outcome for row in claim(db, *calls)]) == ([], ["not_ready"] * 2)
+    if first == "sweep":
+        db.sweep()
+        assert len(inbox(db)) == 1
+    outcomes = [row.outcome for row in claim(db, *calls * (first == "hint"))]
+    assert (len(inbox(db)), outcomes.count("claimed"), left(db, 40)) == (1, 1, True)
+
+
+def test_a_queued_call_whose_run_is_locked_is_not_claimed_uncharged(db):
+    queued = pay(db, 101)
+    register(db)
+    with transaction(db) as other:
+        other.sql("SELECT FROM @schema@.agent_runs FOR NO KEY UPDATE")
+        db.sweep()
+        assert (claim(db), claim(db, queued)[0].outcome) == ([], "not_ready")
+    assert (claim(db), inbox(db)) == ([], {queued: EXCEEDED})
+
+
+def test_the_sweep_reads_an_earlier_queue_once_in_pages(db):
+    for tenant, priority in ("a", 5), ("b", 5), ("b", 0), ("a", -1):
+        for n in range(3):
+            db.submit(task=f"{priority}-{n}", tenant=tenant, priority=priority)
+            [run] = claim_runs(db)
+            commit(db, run, intents=[intent(run, step, body={"cents": 101}) for step in "xy"])
+    register(db)
+    waiting = []
+    while db.one("SELECT review_priority IS NOT NULL FROM @schema@.approval_rules"):
+        db.sql("SELECT @schema@.sweep_approvals(10, false)")
+        waiting.append(len(inbox(db)))
+    assert waiting == [*range(2, 25, 2), 24]
+
+
+@pytest.mark.parametrize(
+    "amount", [19.99, "19.99", "1999E-2", {"$holdfast": "Decimal", "value": "19.99"}, "absent"], ids=str
+)
+def test_every_form_of_an_amount_counts_exactly(db, amount):
+    register(db, BUDGET | {"budget_default": "19.99"})
+    for _ in range(6):
+        last = pay(db, 0, body={} if amount == "absent" else {"cents": amount})
+    assert (inbox(db), fits(db, "0.05"), fits(db, "0.051")) == ({last: EXCEEDED}, True, False)
+    decide(db, last)
+    assert shown(db)["budget"]["used"] == 119.94
+
+
+def test_a_default_does_not_stand_for_an_amount_that_cannot_be_read(db):
+    register(db, BUDGET | {"budget_default": "1"})
+    calls = [pay(db, 0, body=SEALED), pay(db, None)]
+    assert inbox(db) == dict.fromkeys(calls, "budget_amount_invalid")
+
+
+def test_open_charges_of_an_earlier_release_end_with_their_calls(db):
+    register(db)
+    pay(db, 60, task="t"), pay(db, 30)
+    db.sql("UPDATE @schema@.tool_operations SET charged = NULL; UPDATE @schema@.budget_charges SET settled_at = NULL")
+    db.sql("UPDATE @schema@.budget_accounts SET per_key = NULL, check_at = now()")
+    assert (shown(db)["budget"]["used"], left(db, 10)) == (90, True)
     db.sweep()
-    assert (len(inbox(db)), len(claim(db)), left(db, 40)) == (1, 1, True)
+    db.cancel(task="t")
+    assert left(db, 70)
 
 
 @pytest.mark.parametrize("outcome", ["succeeded", "unknown"])

@@ -153,6 +153,7 @@ def test_a_tool_shows_the_budget_of_the_tenant_that_asks(db):
         {"tenant_id": "other", "used": 70, "task_id": None},
         {"tenant_id": "default", "used": 60, "task_id": db.one("SELECT task_id FROM @schema@.agent_runs")},
     ]
+    accounts = [one | {"kind": "total_budget", "limit": 100} for one in accounts]
     assert page(db, "pay", "tool")["budget"]["accounts"] == accounts
     assert page(db, "pay", "tool", tenant="default")["budget"]["accounts"] == accounts[1:]
     assert page(db, "pay", "tool", tenant="third")["budget"] is None

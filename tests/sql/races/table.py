@@ -95,6 +95,8 @@ ELSEWHERE = {
     "admin_retry_facts": "reads", "admin_journal": "reads", "admin_live": "reads", "admin_reply_rows": "reads",
     "admin_decide_approval": "effects/test_approval.py", "admin_approvals": "reads",
     "require_approval": "no run's rows", "admin_lift_approval": "no run's rows",
+    "admin_set_override": "no run's rows", "admin_remove_override": "no run's rows",
+    "admin_limits": "reads", "admin_overrides": "reads", "result_selectors": "reads",
     "admin_runs": "reads", "admin_operations": "reads", "admin_status": "reads", "admin_activity": "reads",
     "admin_find_operations": "reads", "admin_disk_use": "reads",
     "admin_run_details": "reads", "admin_lookup": "reads", "admin_actions": "reads", "admin_replays": "reads",

@@ -77,6 +77,10 @@ TABLES += ["keyed_events", "event_claims", "event_waits", "unclaimed_events", "r
 WORKER |= {"require_approval", "admin_approvals"}
 OPERATOR |= {"admin_decide_approval", "admin_lift_approval", "admin_approvals"}
 VIEWER |= {"admin_approvals"}
+
+WORKER |= {"admin_limits", "admin_overrides", "result_selectors"}
+OPERATOR |= {"admin_limits", "admin_overrides", "result_selectors", "admin_set_override", "admin_remove_override"}
+VIEWER |= {"admin_limits", "admin_overrides"}
 WORKER |= {"intake_report"}
 TABLES += ["intake_topics", "intake_partitions", "held_timeouts", "forced_timeouts"]
 TABLES += ["approval_rules", "pending_approvals", "budget_accounts", "budget_charges"]

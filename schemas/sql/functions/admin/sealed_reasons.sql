@@ -22,7 +22,8 @@ LANGUAGE sql IMMUTABLE AS $$
            (14, 'tenant_pauses', '{tenant_id}', 'pause_reason', NULL, 'true'),
            (15, 'signals', '{tenant_id,task_id,signal_id}', 'start', '{reply,headers}', 'true'),
            (16, 'run_data', '{run_id}', 'reply', '{headers}', 'true'),
-           (17, 'outbox_events', '{shard,seq}', 'body', '{$reply,headers}', 'type LIKE ''submission.%''')
+           (17, 'outbox_events', '{shard,seq}', 'body', '{$reply,headers}', 'type LIKE ''submission.%'''),
+           (18, 'limit_overrides', '{id}', 'reason', NULL, 'true')
 $$;
 
 -- reason_expression: SQL for a row's reason as jsonb, or NULL.

@@ -132,7 +132,8 @@ BEGIN
 END $$;
 
 -- unmatched_filters: [{field, message}] for the first three of them in {filter}. With {list} queues, signals or events,
--- its name and key mean what they do there. With {one_tenant: true}, the answer rests on the filter's tenant alone.
+-- its name and key mean what they do there. With {list} limits, a key is not checked.
+-- With {one_tenant: true}, the answer rests on the filter's tenant alone.
 CREATE OR REPLACE FUNCTION @schema@.unmatched_filters(p_query jsonb) RETURNS jsonb
 LANGUAGE plpgsql STABLE SET enable_bitmapscan = off AS $$
 BEGIN

@@ -6,7 +6,7 @@ CREATE OR REPLACE FUNCTION @schema@.declares_approval(p_declaration jsonb) RETUR
 LANGUAGE sql IMMUTABLE
 RETURN p_declaration @> '{"approval": "required"}';
 
--- keep_approval_rules: stores the requirement or budget of each tool that declares it. Never removes one. Internal.
+-- keep_approval_rules: stores the requirement of each tool that declares it. Never removes one. Internal.
 CREATE OR REPLACE FUNCTION @schema@.keep_approval_rules(p_tools text[], p_declarations jsonb[]) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
@@ -14,15 +14,18 @@ BEGIN
     SELECT u.tool, nullif(@schema@.declared(u.declaration, 'approval_timeout_ms')::bigint, 0)
     FROM unnest(p_tools, p_declarations) AS u(tool, declaration)
     WHERE @schema@.declares_approval(u.declaration) AND u.tool <> 'holdfast.task' ORDER BY u.tool
-    ON CONFLICT (tool_name) DO UPDATE SET timeout_ms = excluded.timeout_ms, required = true
+    ON CONFLICT (tool_name) DO UPDATE
+    SET timeout_ms = excluded.timeout_ms, required = true,
+        review_priority = CASE WHEN a.required THEN a.review_priority ELSE excluded.review_priority END,
+        review_tenant = CASE WHEN a.required THEN a.review_tenant END
     WHERE a.timeout_ms IS DISTINCT FROM excluded.timeout_ms OR NOT a.required;
-    PERFORM @schema@.keep_budgets(p_tools, p_declarations);
 END $$;
 
 -- require_approval(p_query) → document                                  interface; worker
 --
 -- p_query maps tool names to declarations. A pod calls this before it claims anything; register() does the same later.
--- Returns {outcome: ok}. Errors: 22023, 25001, 54000. Locks: rows of approval_rules, in key order.
+-- Returns {outcome: ok}, with {warnings} for the pod's log if there are any.
+-- Errors: 22023, 25001, 54000. Locks: rows of approval_rules, in key order.
 CREATE OR REPLACE FUNCTION @iface@.require_approval(p_query jsonb)
 RETURNS TABLE (document jsonb)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -32,16 +35,21 @@ AS $$
 BEGIN
     PERFORM @schema@.batch_check('require_approval', ARRAY[count(*)::integer]),
             @schema@.check_texts('require_approval', 'name', array_agg(e.key)),
-            @schema@.keep_approval_rules(array_agg(e.key), array_agg(e.value))
+            @schema@.keep_approval_rules(array_agg(e.key), array_agg(e.value)),
+            @schema@.keep_budgets(array_agg(e.key), array_agg(e.value))
     FROM jsonb_each(p_query) e;
-    RETURN QUERY SELECT '{"outcome": "ok"}'::jsonb;
+    RETURN QUERY
+    SELECT jsonb_strip_nulls(jsonb_build_object('outcome', 'ok', 'warnings', jsonb_agg(w.warning)))
+    FROM (SELECT (SELECT @schema@.budget_warning(a, e.value) FROM @schema@.approval_rules a WHERE a.tool_name = e.key)
+          FROM jsonb_each(p_query) e) AS w(warning) WHERE w.warning IS NOT NULL;
 END $$;
 
 -- admin_lift_approval(p_query) → document                               interface; operator
 --
 -- Removes the requirement of {tool}, and its budget unless a pod declares that. Calls that already wait still need a
 -- decision. Returns {outcome, detail}.
--- Outcomes: ok; missing (the tool needs no approval); not_allowed (a pod still declares it, and would restore it).
+-- Outcomes: ok; missing (the tool needs no approval); not_allowed (a pod still declares it, and would restore it,
+--           or the budget has an override).
 -- Errors: 25001. Locks: one row of approval_rules.
 CREATE OR REPLACE FUNCTION @iface@.admin_lift_approval(p_query jsonb)
 RETURNS TABLE (document jsonb)
@@ -63,12 +71,15 @@ BEGIN
         RETURN;
     END IF;
     SELECT g.pod INTO v_pod FROM @schema@.registry g
-    WHERE g.kind = 'tool' AND g.name = v_tool AND g.declaration ? 'budget'
-      AND g.seen_at > clock_timestamp() - interval '90 s';
-    IF FOUND THEN
+    WHERE g.kind = 'tool' AND g.name = v_tool AND @schema@.declares_budget(g.declaration)
+      AND g.seen_at > clock_timestamp() - interval '90 s'
+    UNION ALL SELECT @schema@.pod_of(d.pod || '/') FROM @schema@.running_limits('tool', v_tool) d;
+    IF FOUND OR @schema@.is_overridden('total_budget', v_tool) OR @schema@.is_overridden('key_budget', v_tool) THEN
         UPDATE @schema@.approval_rules a SET required = false WHERE a.tool_name = v_tool AND a.required;
         RETURN QUERY SELECT CASE WHEN FOUND
             THEN '{"outcome": "ok", "detail": "new calls need approval only beyond the budget"}'
+            WHEN v_pod IS NULL THEN jsonb_build_object('outcome', 'not_allowed', 'detail',
+                format('the budget of tool %s has overrides; remove them first', v_tool))
             ELSE jsonb_build_object('outcome', 'not_allowed', 'detail',
                 format('pod %s declares a budget for tool %s; deploy without the setting first', v_pod, v_tool)) END;
         RETURN;

@@ -1,6 +1,7 @@
 -- admin_approvals(p_query) → document                                   interface; worker, operator, viewer
 --
--- One page of pending approvals, oldest first. Filters: tenant, tool, and task, which includes its child tasks.
+-- One page of pending approvals, oldest first. Filters: tenant, tool, key (a value of the tool's key_by), and task,
+-- which includes its child tasks.
 -- An operator also gets each stored request as JSON text; the page then ends after about 4 MB of them.
 -- Those of children and earlier effects need {all_requests: true}, because commands of release 0.4.0 would not mask them.
 -- Errors: 22023, 25001. Locks: none.
@@ -17,6 +18,7 @@ DECLARE
     v_page     record := @schema@.page_request(p_query, '-infinity');
     v_tenant   text := p_query ->> 'tenant';
     v_task     text := p_query ->> 'task';
+    v_key      text := @schema@.key_digest(p_query ->> 'key');
     v_requests boolean := @schema@.login_has_role('operator');
     v_tasks    text[];
     v_items    jsonb[] := '{}';
@@ -40,6 +42,10 @@ BEGIN
              WHERE NOT p.quiet AND p.requested_at >= v_page.at AND (p.requested_at, p.operation_id) > (v_page.at, v_page.id)
                AND (v_tenant IS NULL OR p.tenant_id = v_tenant)
                AND (v_task IS NULL OR p.task_id = ANY (v_tasks)) AND o.tool_name = coalesce(p_query ->> 'tool', o.tool_name)
+               AND (v_key IS NULL OR v_key = (
+                   SELECT coalesce(nullif(@schema@.budget_key(y, a), ''), y.declaration ->> 'rate_key')
+                   FROM @schema@.tool_operations y LEFT JOIN @schema@.approval_rules a ON a.tool_name = y.tool_name
+                   WHERE y.operation_id = p.operation_id))
              ORDER BY p.requested_at, p.operation_id LIMIT v_page.size + 1
     LOOP
         v_more := cardinality(v_items) = v_page.size OR v_bytes > 4000000;

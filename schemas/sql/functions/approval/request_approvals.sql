@@ -18,14 +18,16 @@ BEGIN
                  ON true
              WHERE x.approval IS NULL AND x.status IN ('prepared', 'unknown') AND x.attempts = x.attempts_not_sent
                AND x.tool_name <> 'holdfast.task'
-               AND (a.tool_name IS NOT NULL OR x.declaration ?| '{approval,budget}') ORDER BY u.ord
+               AND (a.tool_name IS NOT NULL OR x.declaration ? 'approval' OR @schema@.declares_budget(x.declaration))
+             ORDER BY u.ord
     LOOP
-        IF n.budget IS NULL AND n.declaration ? 'budget' AND n.created_at = p_t THEN -- a failover has lost the rule
+        -- A failover may have lost the rule.
+        IF n.budget IS NULL AND @schema@.declares_budget(n.declaration) AND n.created_at = p_t THEN
             PERFORM @schema@.keep_budgets(ARRAY[n.tool_name], ARRAY[n.declaration]);
         END IF;
         IF @schema@.declares_approval(n.declaration) OR n.required THEN
             v_waiting := v_waiting || n.operation_id;
-        ELSIF n.budget IS NOT NULL OR n.declaration ? 'budget' THEN
+        ELSIF n.budget IS NOT NULL OR @schema@.declares_budget(n.declaration) THEN
             v_budgeted := v_budgeted || n.operation_id;
         END IF;
     END LOOP;

@@ -1,5 +1,5 @@
 -- sweep_approvals: the sweep's part of approval. Fails calls whose approval has timed out, and moves calls into the inbox that were
--- queued before their tool required approval or had a budget; no claim takes those meanwhile.
+-- queued before their tool required approval or had a budget (queued_calls.sql).
 -- Returns the runs that woke. Internal.
 -- Locks: runs, then operations (SKIP LOCKED).
 CREATE OR REPLACE FUNCTION @schema@.sweep_approvals(p_limit integer, p_careful boolean) RETURNS uuid[]
@@ -7,7 +7,6 @@ LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     t         timestamptz := clock_timestamp();
     v_ids     text[];
-    v_runs    uuid[];
     v_expired text[];
 BEGIN
     PERFORM @schema@.review_held_calls();
@@ -15,24 +14,12 @@ BEGIN
     v_ids := ARRAY(
         (SELECT p.operation_id FROM @schema@.pending_approvals p WHERE p.expires_at <= t ORDER BY p.expires_at LIMIT p_limit)
         UNION ALL
-        (SELECT q.operation_id FROM @schema@.approval_rules a CROSS JOIN LATERAL (
-             SELECT o.operation_id FROM @schema@.tool_operations o
-             WHERE o.status = 'prepared' AND o.tool_name = a.tool_name AND o.priority IS NOT NULL AND o.approval IS NULL
-               AND (a.required OR NOT @schema@.is_charged(o.operation_id, o.external_key))
-             UNION ALL
-             SELECT o.operation_id FROM @schema@.tool_operations o
-             WHERE o.status = 'unknown' AND o.tool_name = a.tool_name AND o.not_before IS NOT NULL
-               AND o.attempts = o.attempts_not_sent AND o.approval IS NULL
-               AND (a.required OR NOT @schema@.is_charged(o.operation_id, o.external_key))
-             OFFSET 0) q
-         LIMIT p_limit));
+        SELECT unnest(@schema@.unreviewed_calls(@schema@.next_queued_calls(a.tool_name, (p_limit + 4) / 5)))
+        FROM (SELECT r.tool_name FROM @schema@.approval_rules r WHERE r.review_priority IS NOT NULL LIMIT 5) a);
     IF cardinality(v_ids) = 0 THEN
         RETURN '{}';
     END IF;
-    v_runs := ARRAY(SELECT o.run_id FROM @schema@.tool_operations o WHERE o.operation_id = ANY (v_ids));
-    v_runs := ARRAY(SELECT r.run_id FROM @schema@.agent_runs r WHERE r.run_id = ANY (v_runs) FOR NO KEY UPDATE SKIP LOCKED);
-    v_ids := ARRAY(SELECT o.operation_id FROM @schema@.tool_operations o
-                   WHERE o.operation_id = ANY (v_ids) AND o.run_id = ANY (v_runs) FOR NO KEY UPDATE SKIP LOCKED);
+    v_ids := @schema@.lock_calls(v_ids);
     t := clock_timestamp();
 
     -- A history that was lost may have approved and sent the call, so it cannot be reported as failed.

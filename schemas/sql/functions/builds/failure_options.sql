@@ -27,11 +27,8 @@ BEGIN
             RETURN array_remove(ARRAY[v_own ->> p_option], NULL);
         END IF;
     END IF;
-    -- A pod registers every 30 s. Its report expires sooner, and at once when it stops.
     RETURN array_remove((SELECT g.declaration ->> p_option FROM @schema@.registry g WHERE g.kind = 'handler' AND g.name = p_handler) || ARRAY(
         SELECT h.options ->> p_option FROM @schema@.pod_handlers h
-        WHERE h.handler = p_handler AND h.options ? p_option AND h.seen_at > statement_timestamp() - interval '90 s'
-          AND (SELECT p.expires_at BETWEEN h.seen_at AND statement_timestamp() FROM @schema@.pod_reports p WHERE p.pod = h.pod) IS NOT TRUE
-          AND (SELECT max(b.expires_at) <= statement_timestamp() FROM @schema@.pod_builds b WHERE b.process_id = @schema@.process_of(h.pod)) IS NOT TRUE
+        WHERE h.handler = p_handler AND h.options ? p_option AND @schema@.is_running(h.pod, h.seen_at)
         ORDER BY h.seen_at DESC), NULL);
 END $$;

@@ -9,7 +9,8 @@
 -- Outcomes: registered (new, or with another digest than before), exists (seen_at moves).
 -- Errors: 22023 for unequal lengths, an unknown kind, an empty name, pod or digest, the same name twice, a limit that is
 -- no positive number; a name or a declaration beyond its length (limits.sql, control.max_body_bytes).
--- Locks: rows of registry, then of tool_limits and approval_rules, in key order. Tables: those and pod_handlers.
+-- Locks: rows of registry, then of tool_limits and approval_rules, in key order. Tables: those, pod_handlers and
+-- limit_declarations.
 CREATE OR REPLACE FUNCTION @iface@.register(p_kind text[], p_names text[], p_digests text[], p_declarations jsonb[],
                                             p_pod text)
 RETURNS TABLE (item integer, outcome text)
@@ -70,7 +71,7 @@ BEGIN
 
     PERFORM @schema@.keep_approval_rules(array_agg(i.name), array_agg(i.declaration))
        FROM unnest(p_kind, p_names, p_declarations) i (kind, name, declaration)
-      WHERE i.kind = 'tool' AND i.declaration ?| '{approval,budget}' HAVING count(*) > 0;
+      WHERE i.kind = 'tool' AND i.declaration ? 'approval' HAVING count(*) > 0;
 
     -- "served": false marks a build that has connected while the pod still executes another.
     PERFORM @schema@.keep_pod_handlers(t, p_pod, array_agg(i.name), array_agg(i.declaration))
@@ -81,6 +82,13 @@ BEGIN
             @schema@.keep_flow_policies(array_agg(i.name), array_agg(i.declaration))
        FROM unnest(p_kind, p_names, p_digests, p_declarations) WITH ORDINALITY i (kind, name, digest, declaration, ord)
       WHERE i.kind = 'handler' AND v_before[i.ord] IS DISTINCT FROM i.digest HAVING count(*) > 0;
+
+    PERFORM @schema@.keep_declared_limits(t, p_pod, array_agg(i.kind), array_agg(i.name), array_agg(i.declaration))
+       FROM unnest(p_kind, p_names, p_declarations) i (kind, name, declaration)
+      WHERE NOT starts_with(i.name, 'holdfast.')
+        AND (@schema@.declares_budget(i.declaration) OR i.declaration -> 'flow' ? 'key_concurrency'
+             OR EXISTS (SELECT FROM @schema@.limit_declarations d WHERE d.kind = i.kind AND d.name = i.name))
+     HAVING count(*) > 0;
 
     RETURN QUERY SELECT i.ord::integer, CASE WHEN v_before[i.ord] = i.digest THEN 'exists' ELSE 'registered' END
                    FROM unnest(p_digests) WITH ORDINALITY i (digest, ord);

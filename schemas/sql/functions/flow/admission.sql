@@ -118,7 +118,8 @@ BEGIN
         AND (f.state <> 'sharing' OR (f.batch_size IS NULL AND f.effects IS NULL) OR @schema@.stops_on_failure(p)) LIMIT 1;
     v_active := FOUND;
     IF p.key_concurrency IS NOT NULL THEN
-        v_free := p.key_concurrency - @schema@.key_holders(p_key);
+        v_free := @schema@.key_slots(p, p_key) - @schema@.key_holders(p_key);
+        PERFORM @schema@.revoke_admissions(p_key, -v_free) WHERE v_free < 0 AND NOT v_serial;
     END IF;
     IF p.rate_interval IS NOT NULL THEN
         SELECT * INTO v_full_at, v_reserved, v_reserved_at FROM @schema@.charge_starts(p_key, p.rate_interval);
@@ -158,7 +159,6 @@ BEGIN
 END $$;
 
 -- admit_due_keys: examines up to p_limit keys, the longest due first. Returns the runs that became ready.
--- A run that also has a concurrency key joins that queue only now, so it cannot hold a slot that an earlier run of its key needs.
 CREATE OR REPLACE FUNCTION @schema@.admit_due_keys(t timestamptz, p_limit integer) RETURNS uuid[]
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
@@ -172,6 +172,17 @@ BEGIN
         v_runs := v_runs || @schema@.examine_key(t, k.policy, k.key, k.paused);
         EXIT WHEN cardinality(v_runs) >= p_limit;
     END LOOP;
+    RETURN @schema@.ready_admitted(t, v_runs);
+END $$;
+
+-- ready_admitted: ends the wait of locked runs that were just admitted. Returns those that became ready.
+-- A run that also has a concurrency key joins that queue only now, so it cannot hold a slot that an earlier run of
+-- its key needs.
+CREATE OR REPLACE FUNCTION @schema@.ready_admitted(t timestamptz, p_run_ids uuid[]) RETURNS uuid[]
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_runs uuid[] := p_run_ids;
+BEGIN
     IF v_runs = '{}' THEN
         RETURN v_runs;
     END IF;

@@ -7,7 +7,8 @@ CREATE OR REPLACE FUNCTION @schema@.hold_for_flow(t timestamptz, p_items integer
     p_not_before timestamptz[], p_deadlines timestamptz[], p_prev uuid[], p_fresh boolean[], p_inputs jsonb[]) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
-    INSERT INTO @schema@.flow_runs (run_id, position, at, key, merged_into, item, batch_size, inherited, retry, state, tenant_id, handler, row_key)
+    INSERT INTO @schema@.flow_runs (run_id, position, at, key, merged_into, item, batch_size, inherited, retry, state,
+                                    tenant_id, handler, row_key, adopted)
     SELECT p_run_ids[n],
            coalesce(e.position, nextval('@schema@.flow_position_seq') - CASE WHEN p_prev[n] IS NULL THEN 0 ELSE 1::bigint << 52 END),
            greatest(t, p_not_before[n]),
@@ -17,7 +18,7 @@ BEGIN
                 WHEN (SELECT r.after_undos_of IS NULL FROM @schema@.agent_runs r WHERE r.run_id = p_run_ids[n]) THEN 'new'
                 WHEN @schema@.awaited_run(p_run_ids[n]) IS NULL OR @schema@.is_ordered(p_handlers[n]) THEN 'new'
                 ELSE 'delayed' END, -- in the queue, it would reserve a token that other runs can use
-           p_tenants[n], p_handlers[n], e.row_key
+           p_tenants[n], p_handlers[n], e.row_key, e.adopted
     FROM unnest(p_items) n
     LEFT JOIN LATERAL (SELECT x.*, x.merged_into IS NOT NULL AND (x.item IS NOT NULL OR NOT @schema@.is_batch(x.merged_into))
                               AND p_fresh[n] IS NOT TRUE AND @schema@.same_value(p_inputs[n],
@@ -116,6 +117,9 @@ BEGIN
     WITH arrived AS MATERIALIZED (
         SELECT u.run_id, f.tenant_id, f.handler, k.key, u.selected ->> 'label' AS label, (u.selected ->> 'bytes')::integer AS bytes,
                CASE WHEN s.serial THEN hashtextextended(u.selected ->> 'record_key', 0) END AS row_key,
+               CASE WHEN p.key_concurrency IS NOT NULL
+                    THEN @schema@.limit_key(f.tenant_id, f.handler, u.selected -> 'digests' ->> s.key_by)
+               END AS limit_key,
                s.key_by, k.others, CASE WHEN (s.serial OR p.key_concurrency IS NOT NULL)
                                          AND (f.retry OR (SELECT true FROM @schema@.child_runs c
                                                           WHERE c.run_id = u.run_id LIMIT 1))
@@ -143,8 +147,9 @@ BEGIN
         WHERE f.state = 'new' AND (f.key IS NOT NULL OR NOT u.selected ? 'digests'
                                    OR u.selected -> 'digests' ?& (coalesce(p.key_by, '') || p.former_key_by))
     ), announced AS (
-        INSERT INTO @schema@.flow_keys AS k (key, due_at, tenant_id, handler, label, key_by, check_at)
-        SELECT DISTINCT ON (x.key) x.key, t, x.tenant_id, x.handler, x.label, x.key_by, x.check_at FROM arrived x
+        INSERT INTO @schema@.flow_keys AS k (key, due_at, tenant_id, handler, label, key_by, check_at, limit_key)
+        SELECT DISTINCT ON (x.key) x.key, t, x.tenant_id, x.handler, x.label, x.key_by, x.check_at, x.limit_key
+        FROM arrived x
         WHERE x.failure IS NULL ORDER BY x.key, x.check_at
         ON CONFLICT (key) DO UPDATE SET due_at = least(k.due_at, t), check_at = least(k.check_at, excluded.check_at)
         WHERE (k.due_at <= t) IS NOT TRUE OR excluded.check_at IS NOT NULL
@@ -152,9 +157,15 @@ BEGIN
         UPDATE @schema@.flow_runs f
         SET state = 'waiting', key = x.key, other_keys = x.others, bytes = x.bytes, row_key = x.row_key, at = t, unreadable_at = NULL
         FROM arrived x WHERE f.run_id = x.run_id AND x.failure IS NULL)
-    SELECT count(*) FILTER (WHERE x.failure IS NULL) AS queued, array_agg(x.run_id) FILTER (WHERE x.failure IS NOT NULL) AS failed,
-           array_agg(x.failure) FILTER (WHERE x.failure IS NOT NULL) AS failures
-    INTO a FROM arrived x;
+    SELECT count(*) FILTER (WHERE x.failure IS NULL) AS queued, array_agg(x.run_id) FILTER (WHERE x.fails) AS failed,
+           array_agg(x.failure) FILTER (WHERE x.fails) AS failures,
+           array_agg(x.run_id) FILTER (WHERE x.failure IS NOT NULL AND NOT x.fails) AS keyless
+    INTO a FROM (SELECT y.*, CASE WHEN y.failure IS NULL THEN false
+                                  ELSE y.key IS NOT NULL OR NOT @schema@.may_lack_key(y.run_id) END AS fails
+                 FROM arrived y) x;
+    IF a.keyless IS NOT NULL THEN
+        a.queued := a.queued + @schema@.admit_keyless(t, a.keyless);
+    END IF;
     IF a.failed IS NULL THEN
         RETURN a.queued;
     END IF;

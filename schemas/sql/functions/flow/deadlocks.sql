@@ -6,7 +6,8 @@ LANGUAGE plpgsql STABLE ROWS 1 AS $$
 BEGIN
     RETURN QUERY
     SELECT f.run_id, (SELECT CASE WHEN p.ordered OR p.debounce IS NOT NULL THEN 1
-                                  ELSE coalesce(p.key_concurrency, 1) END
+                                  -- Under an override of 0, runs wait for the operator and not for each other.
+                                  ELSE nullif(coalesce(@schema@.key_slots(p, p_node), 1), 0) END
                       FROM @schema@.flow_policies p WHERE p.handler = f.handler)
     FROM @schema@.flow_runs f WHERE f.key = p_node AND f.state IN ('admitted', 'charged')
     UNION ALL

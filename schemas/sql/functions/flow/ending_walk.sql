@@ -103,12 +103,14 @@ CREATE OR REPLACE FUNCTION @schema@.advance_ending(t timestamptz, p_run_id uuid)
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     e         @schema@.flow_endings := (SELECT x FROM @schema@.flow_endings x WHERE x.run_id = p_run_id);
-    v_ordered boolean;
+    v_holds   boolean; -- its unfinished work holds the key
     v_failed  boolean;
     v_chain   uuid;
     w         record;
 BEGIN
-    SELECT @schema@.is_ordered(r.handler), r.status <> 'succeeded', r.first_run_id INTO v_ordered, v_failed, v_chain
+    SELECT @schema@.is_ordered(r.handler)
+           OR (SELECT p.key_concurrency FROM @schema@.flow_policies p WHERE p.handler = r.handler) IS NOT NULL,
+           r.status <> 'succeeded', r.first_run_id INTO v_holds, v_failed, v_chain
     FROM @schema@.agent_runs r WHERE r.run_id = p_run_id;
     IF v_failed AND @schema@.sending_undos(p_run_id) THEN -- they change what it has found
         UPDATE @schema@.flow_endings x SET unvisited = NULL, effects = NULL
@@ -118,7 +120,7 @@ BEGIN
         RETURN 'waiting';
     END IF;
     e.unvisited := coalesce(e.unvisited, ARRAY(
-        SELECT ROW(h.run_id, '', '{}', v_ordered AND h.run_id = p_run_id, v_failed, NULL, NULL)::@schema@.walk_frame
+        SELECT ROW(h.run_id, '', '{}', v_holds AND h.run_id = p_run_id, v_failed, NULL, NULL)::@schema@.walk_frame
         FROM @schema@.chain_of(v_chain) AS h(run_id) WHERE v_failed OR h.run_id = p_run_id));
     e.passed := e.passed + coalesce(cardinality(e.journals), 0);
     e.journals := NULL;

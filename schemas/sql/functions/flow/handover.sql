@@ -24,6 +24,7 @@ BEGIN
         LEFT JOIN LATERAL (SELECT * FROM @schema@.flow_runs x WHERE x.key = f.key AND x.state = 'waiting' ORDER BY x.position LIMIT 1) n ON true
         WHERE CASE
             WHEN f.state <> 'admitted' OR NOT p.ordered OR num_nonnulls(p.rate_interval, p.debounce, p.batch_size, n.other_keys) > 0 OR n.retry
+                 OR (p.key_concurrency IS NOT NULL AND @schema@.is_overridden('key_concurrency', p.handler))
                  OR (SELECT l.lingering IS NOT NULL FROM @schema@.worker_leases l WHERE l.run_id = f.run_id)
                  OR EXISTS (SELECT FROM @schema@.child_runs c WHERE c.parent_run_id = f.run_id OFFSET 0)
                  OR EXISTS (SELECT FROM @schema@.flow_runs m WHERE m.merged_into = f.run_id OFFSET 0)

@@ -10,12 +10,14 @@ DECLARE
 BEGIN
     INSERT INTO @schema@.flow_policies AS p (handler, enabled, key_by, ordered, rate_interval, rate_burst, debounce, debounce_max,
                                              batch_size, batch_wait, key_concurrency, declared_concurrency,
-                                             entity, entity_key_by, stops_until)
+                                             entity, entity_key_by, stops_until, adopt_priority)
     SELECT i.name, i.declaration ? 'flow', o.key_by, o.ordered IS TRUE, ms * o.key_rate_period_ms / o.key_rate_limit,
            greatest(1, coalesce(o.key_rate_burst, o.key_rate_limit * 1000 / o.key_rate_period_ms)),
            ms * o.debounce_ms, ms * coalesce(o.debounce_max_ms, 10 * o.debounce_ms), o.batch_size, ms * coalesce(o.batch_wait_ms, 0),
            o.key_concurrency, o.key_concurrency,
-           o.entity IS TRUE, CASE WHEN o.entity THEN o.key_by END, CASE WHEN o.stop_on_failure THEN timestamptz 'infinity' END
+           o.entity IS TRUE, CASE WHEN o.entity THEN o.key_by END,
+           CASE WHEN o.stop_on_failure THEN timestamptz 'infinity' END,
+           CASE WHEN o.key_concurrency IS NOT NULL THEN 2147483647 END
     FROM unnest(p_names, p_declarations) AS i(name, declaration),
          jsonb_to_record(coalesce(i.declaration -> 'flow', '{}')) AS o(key_by text, ordered boolean, key_rate_limit bigint,
              key_rate_period_ms bigint, key_rate_burst bigint, debounce_ms bigint, debounce_max_ms bigint, batch_size integer,
@@ -27,6 +29,8 @@ BEGIN
                   OR (p.enabled AND p.key_concurrency IS NOT NULL),
         key_concurrency = coalesce(excluded.key_concurrency, p.key_concurrency),
         declared_concurrency = excluded.key_concurrency,
+        adopt_priority = coalesce(p.adopt_priority,
+                                  CASE WHEN p.key_concurrency IS NULL THEN excluded.adopt_priority END),
         retiring = (p.ordered OR p.debounce IS NOT NULL) AND NOT excluded.ordered AND excluded.debounce IS NULL,
         declared = excluded.enabled,
         former_key_by = array_remove(coalesce(CASE WHEN excluded.enabled THEN p.key_by END, '')
@@ -48,19 +52,23 @@ END $$;
 CREATE OR REPLACE FUNCTION @schema@.apply_policy_changes(t timestamptz) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
-    p @schema@.flow_policies;
+    v_limited boolean;
+    p         @schema@.flow_policies;
 BEGIN
     FOR p IN SELECT * FROM @schema@.flow_policies x WHERE x.changed OR x.settles_at <= t FOR NO KEY UPDATE SKIP LOCKED LOOP
         IF p.settles_at <= t THEN
             p.former_key_by := ARRAY(SELECT s FROM unnest(p.former_key_by) s
                                      WHERE EXISTS (SELECT FROM @schema@.flow_keys k WHERE k.handler = p.handler AND k.key_by = s OFFSET 0));
+            v_limited := p.declared_concurrency IS NOT NULL OR @schema@.is_overridden('key_concurrency', p.handler);
+            p.changed := p.changed OR (p.key_concurrency IS NOT NULL AND NOT v_limited);
             UPDATE @schema@.flow_policies x
-            SET former_key_by = p.former_key_by, enabled = x.declared, ordered = x.ordered AND NOT (x.retiring AND x.declared),
-                key_concurrency = x.declared_concurrency,
+            SET former_key_by = p.former_key_by, enabled = x.declared OR v_limited,
+                ordered = x.ordered AND NOT (x.retiring AND (x.declared OR v_limited)),
+                key_concurrency = CASE WHEN v_limited THEN x.key_concurrency END,
                 retiring = false, settles_at = CASE WHEN p.former_key_by <> '{}' THEN t + interval '10 seconds' END
             WHERE x.handler = p.handler;
         END IF;
-        CONTINUE WHEN NOT (p.changed OR p.retiring OR p.key_concurrency IS DISTINCT FROM p.declared_concurrency);
+        CONTINUE WHEN NOT (p.changed OR p.retiring);
         UPDATE @schema@.flow_keys k
         SET due_at = t, full_at = least(coalesce(k.full_at, t), t + coalesce(p.rate_interval * p.rate_burst, '0'))
         WHERE k.handler = p.handler;
@@ -135,9 +143,11 @@ BEGIN
             THEN ARRAY['paused', format('handler %s is paused', f.handler)]
         WHEN v_holder IS NOT NULL AND (p.ordered OR p.debounce IS NOT NULL)
             THEN ARRAY['ordered', format('task %s holds %s; waiting runs ahead: %s', v_holder, v_key, v_ahead)]
-        WHEN p.key_concurrency <= @schema@.key_holders(f.key) THEN ARRAY['key', format(
+        WHEN @schema@.key_slots(p, f.key) = 0
+            THEN ARRAY['key', format('an override admits no run of %s; see holdfast limit list', v_key)]
+        WHEN @schema@.key_slots(p, f.key) <= @schema@.key_holders(f.key) THEN ARRAY['key', format(
             '%s is at its key_concurrency of %s, with task %s; waiting runs ahead: %s',
-            v_key, p.key_concurrency, coalesce(v_holder, 'a batch'), v_ahead)]
+            v_key, @schema@.key_slots(p, f.key), coalesce(v_holder, 'a batch'), v_ahead)]
         WHEN @schema@.former_blocker(f) IS NOT NULL THEN ARRAY['ordered', format('task %s was queued earlier, under another key_by',
             (SELECT r.task_id FROM @schema@.agent_runs r WHERE r.run_id = @schema@.former_blocker(f)))]
         -- Starts are charged late, so the bucket alone does not show the limit.

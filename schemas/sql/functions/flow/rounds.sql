@@ -29,7 +29,10 @@ AS $$
 BEGIN
     RETURN least((SELECT t FROM @schema@.flow_runs f WHERE f.state IN ('new', 'rejoining', 'forming', 'sharing') ORDER BY f.handler LIMIT 1),
                  (SELECT t FROM @schema@.flow_stops s WHERE s.state <> 'stopped' ORDER BY s.position LIMIT 1),
-                 (SELECT min(CASE WHEN p.changed THEN t ELSE p.settles_at END) FROM @schema@.flow_policies p),
+                 (SELECT min(CASE WHEN p.changed OR p.adopt_priority IS NOT NULL THEN t ELSE p.settles_at END)
+                  FROM @schema@.flow_policies p),
+                 (SELECT o.apply_at FROM @schema@.limit_overrides o WHERE o.apply_at IS NOT NULL
+                  ORDER BY o.apply_at LIMIT 1),
                  (SELECT greatest(t, e.due_at) FROM @schema@.flow_endings e ORDER BY e.due_at LIMIT 1),
                  (SELECT k.due_at FROM @schema@.flow_keys k WHERE k.due_at IS NOT NULL ORDER BY k.due_at LIMIT 1),
                  (SELECT k.check_at FROM @schema@.flow_keys k WHERE k.check_at IS NOT NULL ORDER BY k.check_at LIMIT 1),
@@ -158,9 +161,11 @@ BEGIN
     END IF;
     PERFORM pg_advisory_xact_lock(@schema@.queues_lock()); -- waits only for hand-overs that have begun
     t := clock_timestamp();
+    PERFORM @schema@.apply_overrides(t, v_limit);
     PERFORM @schema@.apply_policy_changes(t);
     applied := CASE WHEN 'steps' = ANY (p_kinds) THEN @schema@.record_steps(p_kinds, p_run_ids, p_values) ELSE 0 END;
     applied := applied + @schema@.take_endings(t, v_limit) + @schema@.release_delayed(t, v_limit) + @schema@.break_deadlocks(t, v_limit);
+    applied := applied + @schema@.adopt_backlog(t, v_limit);
     FOR g IN SELECT CASE WHEN u.kind IN ('key', 'batch', 'unreadable', 'invalid_input') THEN u.kind END AS kind,
                     array_agg(u.kind ORDER BY u.n) AS kinds,
                     array_agg(u.run_id ORDER BY u.n) AS run_ids, array_agg(u.value ORDER BY u.n) AS payloads

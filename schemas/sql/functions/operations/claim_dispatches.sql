@@ -2,7 +2,8 @@
 --
 -- claim_operations (p_which 'new') and claim_unknown ('again'): one way to lock, to answer a token that is asked again, and to
 -- share out what a tool may be given. They differ in what may be claimed.
--- Locks: token (advisory), gate (shared), tool_limits and operations (SKIP LOCKED).
+-- Locks: token (advisory), gate (shared), tool_limits and operations (SKIP LOCKED); rarely those of
+--        review_claimed_calls().
 CREATE OR REPLACE FUNCTION @schema@.claim_dispatches(p_verb text, p_which text, p_owner text, p_token uuid, p_limit integer,
     p_ttl_ms bigint, p_tools text[], p_operation_ids text[], p_careful boolean)
 RETURNS TABLE (
@@ -59,6 +60,9 @@ BEGIN
             SELECT o.operation_id FROM @schema@.tool_operations o WHERE o.operation_id = ANY (p_operation_ids)
              ORDER BY o.operation_id FOR NO KEY UPDATE SKIP LOCKED) l;
     END IF;
+    IF v_locked <> '{}' AND EXISTS (SELECT FROM @schema@.approval_rules a WHERE a.tool_name = ANY (v_tools)) THEN
+        PERFORM @schema@.review_claimed_calls(v_locked, p_careful);
+    END IF;
 
     t := clock_timestamp();
     v_until := t + p_ttl_ms * interval '1 millisecond';
@@ -77,7 +81,7 @@ BEGIN
                    WHEN p_operation_ids IS NOT NULL AND NOT coalesce(i.id = ANY (v_locked), false) THEN 'busy'
                    WHEN o.approval <> 'approved' THEN 'not_ready'
                    WHEN o.priority IS NULL THEN 'not_ready' -- its handler is paused, or it waits for its key
-                   -- Queued before its tool required approval or had a budget; the sweep will request it.
+                   -- Queued before its tool required approval or had a budget, and its run is locked elsewhere.
                    WHEN o.approval IS NULL AND o.attempts = o.attempts_not_sent
                         AND EXISTS (SELECT FROM @schema@.approval_rules a WHERE a.tool_name = o.tool_name
                                       AND (a.required OR NOT @schema@.is_charged(o.operation_id, o.external_key))

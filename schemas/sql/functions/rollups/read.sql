@@ -121,23 +121,6 @@ BEGIN
     ) AS x(trend);
 END $$;
 
--- budget_use: a tool's budget with its ten fullest accounts, of one tenant or all (''). NULL if it has none.
-CREATE OR REPLACE FUNCTION @schema@.budget_use(p_tool text, p_tenant text) RETURNS jsonb
-LANGUAGE plpgsql STABLE
-SET enable_seqscan = on
-AS $$
-BEGIN
-    RETURN (SELECT jsonb_build_object('limit', a.budget, 'key_by', a.budget_key_by,
-                       'period_ms', (extract(epoch FROM a.budget_period) * 1000)::bigint,
-                       'accounts', ARRAY(
-                           SELECT jsonb_build_object('tenant_id', x.tenant_id, 'used', x.used,
-                                                     'task_id', @schema@.account_task(x.account))
-                           FROM (SELECT * FROM @schema@.budget_accounts b
-                                 WHERE b.tool_name = p_tool AND p_tenant IN ('', b.tenant_id) AND b.used > 0
-                                 ORDER BY b.used DESC, b.tenant_id LIMIT 10) x))
-            FROM @schema@.approval_rules a WHERE a.tool_name = p_tool AND a.budget IS NOT NULL);
-END $$;
-
 -- admin_rollup(p_query) → document                                      interface; worker, operator, viewer
 --
 -- The figures of the handler or tool "name" for the "window" seconds before "until", in at most about 180 steps, with

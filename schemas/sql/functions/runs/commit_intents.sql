@@ -14,7 +14,7 @@ BEGIN
     SELECT EXISTS (SELECT FROM @schema@.tool_operations e WHERE e.run_id = r.run_id AND e.step_id = i.step),
            (SELECT e.run_id <> r.run_id OR e.tool_name IS DISTINCT FROM i.tool OR e.request_digest IS DISTINCT FROM i.digest
             FROM @schema@.tool_operations e WHERE e.operation_id = i.operation_id),
-           i.declaration ? 'budget' OR -- request_approvals() charges it
+           @schema@.declares_budget(i.declaration) OR -- request_approvals() charges it
            @schema@.declares_approval(i.declaration) OR EXISTS (SELECT FROM @schema@.approval_rules a WHERE a.tool_name = i.tool)
     INTO v_known, v_conflict, i.needs_approval;
     i.registered := v_conflict IS NOT NULL;

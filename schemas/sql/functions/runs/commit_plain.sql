@@ -5,7 +5,8 @@
 CREATE OR REPLACE FUNCTION @schema@.is_plain_call(i @schema@.intent) RETURNS boolean
 LANGUAGE sql IMMUTABLE AS $$
 SELECT '' <> ALL (ARRAY[i.step, i.tool, i.digest]) AND length(i.operation_id) <= 200 AND length(i.tool) <= 250
-       AND NOT starts_with(i.tool, 'holdfast.') AND NOT i.declaration ?| '{approval,budget,has_undo}'
+       AND NOT starts_with(i.tool, 'holdfast.')
+       AND NOT i.declaration ?| '{approval,budget,total_budget,key_budget,has_undo}'
        AND i.capability = ANY ('{idempotency_key,deterministic_id,query,none,safe_to_repeat}')
 $$;
 

@@ -200,6 +200,8 @@ BEGIN
         (SELECT true FROM @schema@.held_timeouts LIMIT 1),
         (SELECT true FROM @schema@.pending_approvals LIMIT 1),
         (SELECT true FROM @schema@.budget_accounts b WHERE b.check_at <= t ORDER BY b.check_at LIMIT 1),
+        (SELECT true FROM @schema@.budget_settlements s ORDER BY s.account LIMIT 1),
+        (SELECT true FROM @schema@.approval_rules a WHERE a.review_priority IS NOT NULL LIMIT 1),
         (SELECT true FROM @schema@.paused_calls LIMIT 1),
         (SELECT true FROM @schema@.tenant_pauses LIMIT 1),
         (SELECT true FROM @schema@.pod_presence p WHERE pg_try_advisory_xact_lock(@schema@.presence_key(p.process_id)) LIMIT 1),

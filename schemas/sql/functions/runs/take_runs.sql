@@ -50,6 +50,10 @@ BEGIN
                       WHEN l.failed_on IS NOT NULL AND @schema@.is_for_another_pod(l.failed_on, p_owner, y.since) THEN 'not_ready'
                       WHEN l.refused_by IS NOT NULL AND @schema@.is_for_another_build(l.refused_by,
                            (SELECT @schema@.builds_seen_by(p_owner, 'handler')) -> r.handler) THEN 'not_ready'
+                      WHEN r.status = 'pending' AND r.admitted IS NULL
+                           AND (SELECT p.key_concurrency FROM @schema@.flow_policies p
+                                WHERE p.handler = r.handler) IS NOT NULL
+                           AND @schema@.escapes_key_concurrency(r.run_id, r.handler) THEN 'unqueued'
                       WHEN r.handler = ANY (v_queued) THEN 'not_ready'
                       WHEN r.tenant_id = ANY (ARRAY(SELECT z.tenant_id FROM @schema@.tenant_pauses z WHERE z.paused)) THEN 'not_ready'
                       ELSE coalesce(i.too_much, 'acquired') END AS outcome
@@ -59,6 +63,11 @@ BEGIN
           LEFT JOIN @schema@.ready y ON y.run_id = i.run_id
           ORDER BY i.ord OFFSET 0) d;
 
+    IF 'unqueued' = ANY (o_outcomes) THEN
+        PERFORM @schema@.adopt_claimed_runs(p_t, ARRAY(SELECT DISTINCT p_run_ids[n]
+                                                       FROM unnest(array_positions(o_outcomes, 'unqueued')) n));
+        o_outcomes := array_replace(o_outcomes, 'unqueued', 'not_ready');
+    END IF;
     IF 'crashing' = ANY (o_outcomes) THEN
         PERFORM @schema@.block_crashing_runs(p_t, ARRAY(SELECT p_run_ids[n] FROM unnest(array_positions(o_outcomes, 'crashing')) n));
         o_outcomes := array_replace(o_outcomes, 'crashing', 'not_ready');

@@ -1,0 +1,114 @@
+// The limits of one tool or handler: what a tenant or key has left, and the overrides of operators.
+import { action, checkbox, field } from "./actions.js";
+import { get, post, session } from "./api.js";
+import { card, code, small, table, time } from "./components.js";
+import { h } from "./dom.js";
+import { tenantOf } from "./figures.js";
+import { filterForm, textFilter } from "./filters.js";
+import { count } from "./format.js";
+
+/**
+ * @typedef {object} Override
+ * @property {string} id
+ * @property {keyof typeof KINDS} kind
+ * @property {string | null} tenant_id
+ * @property {string | null} key_id
+ * @property {number} value
+ * @property {string | null} until
+ * @property {string} [set_by]
+ * @property {string} [reason]
+ */
+
+/**
+ * @typedef {object} Limit
+ * @property {keyof typeof KINDS} kind
+ * @property {number} limit
+ * @property {number} declared
+ * @property {string | null} declared_by
+ * @property {number | null} used
+ * @property {number | null} remaining
+ * @property {Override | null} override
+ */
+
+const KINDS = { total_budget: "Total budget", key_budget: "Budget for each key", key_concurrency: "Runs of each key" };
+const LISTED = 100;
+
+/** @param {number} value */
+const amount = (value) => value.toLocaleString("en", { maximumSignificantDigits: 16 });
+
+/** @param {Override} override */
+const scopeOf = ({ tenant_id, key_id }) => (tenant_id ? `${key_id ? "one key of " : ""}tenant ${tenant_id}` : "all tenants");
+
+/** A token that is limited to some tenants can only read overrides. @type {typeof action} */
+const globalAction = (label, dialog) => !session?.tenants && action(label, dialog);
+
+/** @param {Record<string, string>} target @param {Limit[]} limits @param {string | null} tenant @param {string | null} key */
+const overrideAction = (target, limits, tenant, key) =>
+  globalAction("Override", () => ({
+    title: `Override the limit of ${Object.values(target)[0]}`,
+    text: "The value applies on all pods within seconds, and outlasts deploys. 0 admits nothing.",
+    confirm: "Override",
+    fields: [
+      field("Value", "value", { type: "number", required: true, min: 0, step: 1 }),
+      field("Tenant", "tenant", { value: tenant, maxlength: 64 }, "Empty: all tenants, or the default tenant if there is a key."),
+      limits.some(({ kind }) => kind !== "total_budget") && field("Key", "key", { value: key, maxlength: 1000 }, "Empty: every key."),
+      limits.length > 1 && checkbox("Override the total", "total", "Instead of the budget for each key."),
+      field("Until", "until", { maxlength: 64 }, "A duration such as 2h, or an RFC 3339 time. Empty: until it is removed."),
+    ],
+    async run(values) {
+      await post("/overrides", { ...values, ...target, value: Number(values.value) });
+      return "The override is set.";
+    },
+  }));
+
+/** @param {Override} override */
+const removeAction = (override) =>
+  globalAction("Remove", () => ({
+    title: `Remove the override for ${scopeOf(override)}`,
+    text: "A wider override applies instead, or else the declared value.",
+    confirm: "Remove",
+    run: (values) => post("/overrides/remove", { ...values, id: override.id }).then(() => "The override is removed."),
+  }));
+
+/** @param {Limit[]} limits */
+const limitTable = (limits) =>
+  table(limits, {
+    Kind: ({ kind }) => KINDS[kind],
+    Limit: ({ limit, override }) => [amount(limit), override && small(`overridden for ${scopeOf(override)}`)],
+    Declared: ({ declared, declared_by }) => [amount(declared), small(declared_by)],
+    Used: ({ used }) => used !== null && amount(used),
+    Left: ({ remaining }) => (remaining === null ? small("Enter a key") : amount(remaining)),
+  });
+
+/** @param {Override[]} overrides */
+const overrideTable = (overrides) =>
+  table(overrides, {
+    "Override for": (override) => [scopeOf(override), small(code(override.key_id?.slice(0, 8)))],
+    Kind: ({ kind }) => KINDS[kind],
+    Value: ({ value }) => amount(value),
+    Until: ({ until }) => time(until) ?? "No end",
+    Reason: ({ reason, set_by }) => [reason, small(set_by)],
+    Action: removeAction,
+  });
+
+/** Resolves to nothing if the tool or handler has no limit. @param {Route} route @param {"tool" | "handler"} kind */
+export async function limitsCard(route, kind) {
+  const [target, tenant, key] = [{ [kind]: route.id }, tenantOf(route), route.query.get("key")];
+  /** @type {{tenant_id: string, items: Limit[]}} */
+  const limits = await get("/limits", { ...target, tenant, key });
+  if (!limits.items.length) return null;
+  /** @type {Page<Override>} */
+  const overrides = await get("/overrides", { ...target, tenant, key, limit: LISTED });
+  const lookUp = [
+    textFilter(route, "Tenant", "tenant", { maxlength: 64, placeholder: "default" }),
+    textFilter(route, "Key", "key", { maxlength: 1000, placeholder: "A value of key_by" }),
+  ];
+  const content = [
+    filterForm(route, lookUp, ["window", "until"]),
+    h("p.note", {}, `What tenant ${limits.tenant_id} has left`, key && [", for the key ", code(key)], "."),
+    limitTable(limits.items),
+    overrideTable(overrides.items),
+    overrides.next_cursor && h("p.note", {}, `These are the oldest ${count(LISTED)} overrides. Enter a tenant or key to find another.`),
+  ];
+  return card("Limits", content, overrideAction(target, limits.items, tenant, key));
+}
