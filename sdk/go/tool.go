@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"reflect"
 	"time"
 
@@ -143,11 +144,21 @@ type ToolOpts struct {
 	KeyRateBurst int `option:"key_rate_burst"`
 	// A call that is not approved within this time fails. 0: no limit.
 	ApprovalTimeout time.Duration `option:"approval_timeout_ms"`
-	// Calls beyond this total per budget_period_ms, tenant and key wait for approval. Only holdfast approval lift
-	// removes it. 0: none.
+	// Calls beyond this budget wait for approval. It is the key_budget of a tool that has key_by and no
+	// key_budget, and otherwise the total_budget. 0: none.
 	Budget int `option:"budget"`
-	// JSON pointer to the amount in a request. Empty: each call counts one.
+	// The budget of each tenant per budget_period_ms, whatever the keys. Only holdfast approval lift removes a
+	// tool's last budget. 0: none.
+	TotalBudget int `option:"total_budget"`
+	// The budget of each value of key_by per budget_period_ms. 0: none.
+	KeyBudget int `option:"key_budget"`
+	// JSON pointer to the amount in a request. Empty: each call counts budget_default, or one.
 	BudgetOf string `option:"budget_of"`
+	// The amount of a call whose request has nothing at budget_of, such as 19.99. The SDKs derive it from the
+	// default of that parameter.
+	BudgetDefault string `option:"budget_default"`
+	// JSON pointer to the actual amount in a result, which replaces the amount of the request.
+	BudgetOfResult string `option:"budget_of_result"`
 	// How long a call counts against the budget after it is settled. Default: 86400000 ms.
 	BudgetPeriod time.Duration `option:"budget_period_ms"`
 	// What happens to an operation in flight when its run is cancelled. One of finish, remote_cancel, compensate.
@@ -219,6 +230,7 @@ func NewTool[Req, Res any](app *App, name string, fn ToolFunc[Req, Res], opts ..
 	if schema := jsonvalue.Schema(reflect.TypeFor[Res]()); schema != "" && options["result_schema"] == nil {
 		options["result_schema"] = schema
 	}
+	checkPointers(name, reflect.TypeFor[Req](), options)
 	if chosen.RequireApproval {
 		options["approval"] = "required"
 	}
@@ -232,6 +244,20 @@ func NewTool[Req, Res any](app *App, name string, fn ToolFunc[Req, Res], opts ..
 	handler := &toolHandler{options: options, invoke: bind(name, fn), unknownField: jsonvalue.UnknownField[Req]}
 	register(app.tools, name, handler)
 	return &Tool[Req, Res]{name, handler}
+}
+
+// checkPointers warns of a pointer that no request can match, and declares the amount of a request that leaves it out.
+func checkPointers(tool string, request reflect.Type, options map[string]any) {
+	for _, option := range []string{"budget_of", "key_by"} {
+		pointer, _ := options[option].(string)
+		found, omitsZero := jsonvalue.Reaches(request, pointer)
+		if !found {
+			slog.Warn("holdfast: the pointer matches nothing in the tool's requests", "tool", tool, option, pointer)
+		}
+		if omitsZero && option == "budget_of" && options["budget_default"] == nil {
+			options["budget_default"] = "0"
+		}
+	}
 }
 
 // WithLookup registers the function that finds out what became of a call whose outcome is unknown, and returns t.

@@ -42,7 +42,8 @@ func NewTransactionalTool[Tx, Req, Res any](app *App, name string, db Database[T
 	fn func(ctx context.Context, op *Operation, tx Tx, request Req) (Res, error), opts ...ToolOpts) *Tool[Req, Res] {
 	chosen := only(opts)
 	for option := range declare(chosen, chosen.Options) {
-		if strings.HasPrefix(option, "key_") || strings.HasPrefix(option, "query") || option == "capability" ||
+		isBudget := option == "key_by" || option == "key_budget"
+		if strings.HasPrefix(option, "key_") && !isBudget || strings.HasPrefix(option, "query") || option == "capability" ||
 			option == "replays_errors" || option == "absent_is_final_after_ms" {
 			panic(fmt.Sprintf("holdfast: the option %s does not apply to the transactional tool %s", option, name))
 		}

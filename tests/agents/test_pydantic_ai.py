@@ -385,6 +385,28 @@ def test_an_approval_setting_that_matches_no_dynamic_tool_fails_the_run(app, mak
     assert (asked, wired) == ([], [])
 
 
+def test_so_does_a_budget(app, make, model):
+    tools = FunctionToolset([Tool(lambda: "wired", name="wire")])
+    make({"tools": {"bank.wier": {"budget": 3}}}, toolsets=[DynamicToolset(lambda ctx: tools, id="bank")])
+    model.script("go", {"calls": [["c1", "wire", {}]]})
+    assert 'a budget for "bank.wier"' in failure(Runner(app, ignore_options=["budget"]).start("ask"))["detail"]
+
+
+def test_a_budget_makes_a_read_only_tool_a_call_and_its_recorded_steps_replay(llm, model):
+    def version(settings):
+        return build(llm, [Tool(lambda: reads.append(1) or len(reads), name="read", annotations=READ_ONLY)], settings)
+
+    reads = []
+    model.script("go", {"calls": [["c1", "read", {}]]})
+    model.script("again", {"calls": [["c2", "read", {}]]})
+    runner = Runner(version({}), ignore_options=["budget"])
+    run = runner.start("ask")
+    deploy(runner, run, limited := version({"read": {"budget": 3}}))
+    run.signal("next")
+    assert (run.result(), list(run.calls)) == ([["1"], 1, '["2"]'], ["c2"])
+    assert limited.tools["bot-read"].options["capability"] == "safe_to_repeat"
+
+
 def test_a_dynamic_call_is_refused_if_its_tool_has_since_come_to_need_approval(llm, model):
     def version(settings):
         tools = FunctionToolset([Tool(lambda: "wired", name="wire")])
@@ -819,6 +841,8 @@ def test_tools_that_would_not_be_durable_are_refused(app, make, model):
         ({"pay": {"approval": True}}, 'must be "none" or "required"'),
         ({"pay": {"aproval": "required"}}, 'unknown setting "aproval"'),
         ({"pay": {"approval": "required", "read_only": True}}, "must be a ledger call"),
+        ({"pay": {"budget": 3, "read_only": True}}, '"budget", so it must be a ledger call'),
+        ({"pay": {"rate_per_s": 3, "delegates": True}}, '"rate_per_s", so it must be a ledger call'),
     ],
 )
 def test_wrong_settings_stop_the_worker_from_starting(app, make, tools, problem):

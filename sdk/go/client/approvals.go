@@ -19,6 +19,11 @@ type Approval struct {
 	RequestDigest string          `json:"request_digest"`
 	RequestedAt   time.Time       `json:"requested_at"`
 	ExpiresAt     time.Time       `json:"expires_at,omitzero"`
+	// BudgetReason is budget_exceeded, budget_amount_invalid or budget_key_missing if the tool's budget did not admit
+	// the call.
+	BudgetReason string `json:"budget_reason,omitempty"`
+	// Amount is what the call counts against its tool's budget. It is empty without a budget or a valid amount.
+	Amount json.Number `json:"amount,omitempty"`
 }
 
 // ApprovalsOpts select approvals. A zero field selects all.

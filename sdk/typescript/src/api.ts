@@ -78,6 +78,10 @@ export interface Approval {
   requestDigest: string;
   requestedAt: Date;
   expiresAt?: Date;
+  /** Why its tool's budget did not admit the call. Absent if it waits for another reason. */
+  budgetReason?: "budget_exceeded" | "budget_amount_invalid" | "budget_key_missing";
+  /** What the call counts against its tool's budget. Absent without a budget or a valid amount. */
+  amount?: number;
 }
 
 export interface ApprovalFilter {
@@ -255,6 +259,8 @@ export class Api {
       requestDigest: item.request_digest,
       requestedAt: new Date(item.requested_at),
       expiresAt: item.expires_at ? new Date(item.expires_at) : undefined,
+      ...(item.budget_reason && { budgetReason: item.budget_reason }),
+      ...(item.amount != null && { amount: item.amount }),
     }));
   }
 

@@ -11,6 +11,7 @@ import type { Known, Receiving } from "./values/json.js";
 import { connect, type ConnectOptions, serve, type Worker } from "./serving.js";
 import { preserving } from "./values/type-changes.js";
 import { type Duration, optionalMs, plainInput, snakeCase } from "./values/values.js";
+import { checkPointers, inputSchemaOf } from "./tools/pointers.js";
 
 /** The first argument of a tool function. */
 export interface Operation {
@@ -259,12 +260,26 @@ export interface ToolOptions<In> {
   /** A call that is not approved within this time fails. 0: no limit. */
   approvalTimeoutMs?: number;
   /**
-   * Calls beyond this total per budget_period_ms, tenant and key wait for approval. Only holdfast approval lift
-   * removes it. 0: none.
+   * Calls beyond this budget wait for approval. It is the key_budget of a tool that has key_by and no
+   * key_budget, and otherwise the total_budget. 0: none.
    */
   budget?: number;
-  /** JSON pointer to the amount in a request. Empty: each call counts one. */
+  /**
+   * The budget of each tenant per budget_period_ms, whatever the keys. Only holdfast approval lift removes a
+   * tool's last budget. 0: none.
+   */
+  totalBudget?: number;
+  /** The budget of each value of key_by per budget_period_ms. 0: none. */
+  keyBudget?: number;
+  /** JSON pointer to the amount in a request. Empty: each call counts budget_default, or one. */
   budgetOf?: string;
+  /**
+   * The amount of a call whose request has nothing at budget_of, such as 19.99. The SDKs derive it from the
+   * default of that parameter.
+   */
+  budgetDefault?: string;
+  /** JSON pointer to the actual amount in a result, which replaces the amount of the request. */
+  budgetOfResult?: string;
   /** How long a call counts against the budget after it is settled. Default: 86400000 ms. */
   budgetPeriodMs?: number;
   /** The tool that undoes an effect of this one. */
@@ -483,6 +498,8 @@ export class App<
     const schema = options.resultSchema as { toJSONSchema?: () => object; parse?: unknown } | undefined;
     if (typeof schema?.toJSONSchema === "function") options.resultSchema = { ...schema.toJSONSchema() };
     else if (schema?.parse) throw new TypeError(`the resultSchema of ${name} has no toJSONSchema(); pass a JSON Schema`);
+    const budgetDefault = checkPointers(name, options, () => inputSchemaOf(input));
+    if (budgetDefault && (options.budget || options.totalBudget || options.keyBudget)) options.budgetDefault ??= budgetDefault;
     const undo = compensate && {
       onCancel: "compensate",
       compensateTool: compensate.name,

@@ -427,4 +427,20 @@ test("wrong settings are refused", () => {
   assert.throws(() => make({}, { tools: { pay: { approval: true } } }), /must be "none" or "required"/);
   assert.throws(() => make({}, { tools: { pya: {} } }), /no tool "pya"; it has pay/);
   assert.throws(() => make({}, { tools: { pay: { approval: "required", readOnly: true } } }), /must be a ledger call/);
+  assert.throws(() => make({}, { tools: { pay: { budget: 3, readOnly: true } } }), /"budget", so it must be a ledger call/);
+  assert.throws(() => make({ tools: { ask: simple(undefined) } }, { tools: { ask: { keyBudget: 3 } } }), /must be a ledger call/);
+});
+
+test("a limit makes a read-only tool a call, and a wrong pointer gets a warning", (t) => {
+  const warn = t.mock.method(console, "warn", () => {});
+  const read = simple(() => 1, { metadata: { annotations: { readOnlyHint: true } } });
+  const { app } = make({ tools: { read } }, { tools: { read: { budget: 3, budgetOf: "/cents" }, pay: { budget: 3, budgetOf: "/arguments/cents" } } });
+  assert.equal(app.tools.get("bot-read").options.capability, "safe_to_repeat");
+  const input = z.object({ order: z.object({ id: z.bigint(), cents: z.number().default(500) }) });
+  const grant = app.tool("grant", { input, budget: 9, budgetOf: "/order/cents", keyBy: "/order/customer" }, () => {});
+  assert.equal(grant.options.budget_default, "500");
+  assert.deepEqual(
+    warn.mock.calls.map((call) => call.arguments[1].split(" matches nothing")[0]),
+    ["tool bot-read: budgetOf = /cents", "tool grant: keyBy = /order/customer"],
+  );
 });

@@ -99,6 +99,7 @@ def pending(site, task, cents):
 def test_a_budget_that_the_code_declares(site):
     submission, third = pending(site, "spend", 3000)
     assert (third.step_id, third.request) == ("buy-2", {"customer": "ann", "cents": 3000})
+    assert (third.budget_reason, third.amount) == ("budget_exceeded", 3000)
     site.client.approve(third.operation_id, third.request_digest)
     assert submission.result(PATIENCE) == [3000] * 3
 

@@ -65,6 +65,10 @@ class Approval:
     request_digest: str
     requested_at: datetime
     expires_at: datetime | None
+    budget_reason: Literal["budget_exceeded", "budget_amount_invalid", "budget_key_missing"] | None = None
+    """Why its tool's budget did not admit the call. None if it waits for another reason."""
+    amount: float | None = None
+    """What the call counts against its tool's budget. None without a budget or a valid amount."""
 
 
 class RunFilter(TypedDict, total=False):

@@ -109,7 +109,11 @@ class TransactionalToolOptions(TypedDict, total=False):
     escalate_after_ms: int
     approval: Literal["none", "required"]
     budget: int
+    total_budget: int
+    key_budget: int
     budget_of: str
+    budget_default: str
+    budget_of_result: str
     budget_period_ms: int
     key_by: str
 
@@ -202,10 +206,20 @@ class ToolOptions(TypedDict, total=False):
     approval_timeout_ms: int
     """A call that is not approved within this time fails. 0: no limit."""
     budget: int
-    """Calls beyond this total per budget_period_ms, tenant and key wait for approval. Only holdfast approval lift
-    removes it. 0: none."""
+    """Calls beyond this budget wait for approval. It is the key_budget of a tool that has key_by and no
+    key_budget, and otherwise the total_budget. 0: none."""
+    total_budget: int
+    """The budget of each tenant per budget_period_ms, whatever the keys. Only holdfast approval lift removes a
+    tool's last budget. 0: none."""
+    key_budget: int
+    """The budget of each value of key_by per budget_period_ms. 0: none."""
     budget_of: str
-    """JSON pointer to the amount in a request. Empty: each call counts one."""
+    """JSON pointer to the amount in a request. Empty: each call counts budget_default, or one."""
+    budget_default: str
+    """The amount of a call whose request has nothing at budget_of, such as 19.99. The SDKs derive it from the
+    default of that parameter."""
+    budget_of_result: str
+    """JSON pointer to the actual amount in a result, which replaces the amount of the request."""
     budget_period_ms: int
     """How long a call counts against the budget after it is settled. Default: 86400000 ms."""
     on_cancel: Literal["finish", "remote_cancel", "compensate"]

@@ -11,6 +11,7 @@ import { type ToolCall, transcripts } from "../chat/transcript.js";
 import { CallFailed, Fail, NotSent, Rejected, StepFailed, warn } from "../errors.js";
 import { stringify } from "../values/json.js";
 import { inOrder, marked, orderOf, unmarked } from "../values/key-order.js";
+import { checkPointers, inputSchemaOf } from "../tools/pointers.js";
 import { operationName } from "../tools/requests.js";
 import { plainResult } from "../tools/tools.js";
 import { isObject, MAX_PAYLOAD_BYTES, plain } from "../values/values.js";
@@ -88,6 +89,7 @@ const MAX_NAME = 40;
 const GONE = "The call was not executed, because the tool was changed or removed.";
 const TOO_LARGE = "The call succeeded, but its result is too large to show. Do not repeat it.";
 const ADAPTER_SETTINGS = ["readOnly", "delegates", "messages", "errorsAreRefusals", "rejected", "timeout", "approval"];
+const LIMITS = ["budget", "totalBudget", "keyBudget", "ratePerS", "keyRateLimit", "maxInFlight", "maxInFlightTotal"] as const;
 const operations = new AsyncLocalStorage<Operation>();
 const durableFunctions = new WeakSet<Execute>();
 
@@ -274,6 +276,7 @@ function withKeyOrder(settings: ToolSettings, result: unknown): unknown {
   return json;
 }
 
+const needsReview = ({ approval, compensate }: ToolSettings) => approval === "required" || compensate !== undefined;
 const needsExactResult = ({ resultSchema, compensate }: ToolSettings) => Boolean(resultSchema ?? compensate);
 
 function flagged(contextChangedBy: string, result: unknown): Flagged {
@@ -283,7 +286,13 @@ function flagged(contextChangedBy: string, result: unknown): Flagged {
 
 function declare({ app, agent, name, tool, settings, converter, isPure }: Declaration, execute: Execute): string {
   const { rejected, errorsAreRefusals, singleRequest, ...options } = { ...settings, readOnly: undefined, delegates: undefined, messages: undefined };
-  const defaults = "timeoutMs" in options ? {} : { timeout: "1m" };
+  const defaults: ToolOptions<ToolRequest> = "timeoutMs" in options ? {} : { timeout: "1m" };
+  // It would be a step without its limit.
+  if (tool.metadata?.annotations?.readOnlyHint === true && settings.readOnly === undefined && !needsReview(settings)) defaults.capability = "safe_to_repeat";
+  checkPointers(ledgerName(`${agent}-${name}`), options, () => ({
+    type: "object",
+    properties: { arguments: inputSchemaOf(tool.inputSchema), deps: {}, $agent_context: {} },
+  }));
   const run = async (op: Operation, request: FullRequest) => {
     const { input, ...stored } = await restored(tool, request);
     const call = {
@@ -367,7 +376,10 @@ function asCall(declaration: Declaration, execute: Execute, withMessages: boolea
 /** Returns a copy of the tool whose function is durable. Registers a ledger tool if it needs one. */
 export function durableTool(declaration: Declaration): AgentTool {
   const { agent, name, tool, settings } = declaration;
-  const needsLedger = settings.approval === "required" || settings.compensate !== undefined;
+  const limit = LIMITS.find((option) => settings[option]);
+  const needsLedger = needsReview(settings) || limit !== undefined;
+  if (limit && (settings.readOnly || settings.delegates || isDurable(tool)))
+    throw new RangeError(`tool ${name} of agent ${agent} has the setting "${limit}", so it must be a ledger call`);
   if (![undefined, "none", "required"].includes(settings.approval))
     throw new RangeError(`the approval of tool ${name} of agent ${agent} must be "none" or "required"`);
   if (needsLedger && (settings.readOnly || settings.delegates || isDurable(tool)))

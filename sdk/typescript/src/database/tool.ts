@@ -10,7 +10,7 @@ import { errorCodes } from "./adapter.js";
 import { type AnyDatabase, databaseOf } from "./libraries.js";
 import { type Reply, Results, type Table } from "./results.js";
 
-type Budget = "budget" | "budgetOf" | "budgetPeriodMs" | "keyBy";
+type Budget = "budget" | "totalBudget" | "keyBudget" | "budgetOf" | "budgetDefault" | "budgetOfResult" | "budgetPeriodMs" | "keyBy";
 type Limit = "timeout" | "maxInFlightTotal" | "maxResponseBytes" | "ratePerS" | "rateBurst" | "escalateAfterMs" | "holdOnFailure";
 
 export interface TransactionalToolOptions<In> extends Pick<ToolOptions<In>, Limit | Budget | "input" | "compensate" | "approval" | "approvalTimeout"> {
@@ -26,7 +26,7 @@ export interface TransactionalToolOptions<In> extends Pick<ToolOptions<In>, Limi
 
 type Call = Invocation & { retention_ms?: number; max_response_bytes?: number; max_attempts?: number };
 
-const RESERVED = /^(capability|lookup|query|replays|absent|key(?!By$))/;
+const RESERVED = /^(capability|lookup|query|replays|absent|key(?!By$|Budget$))/;
 const MARGIN_MS = 86_400_000; // a row outlives the time in which the ledger resends its key
 const MAX_DELAY_MS = 3_600_000; // less than the margin, so that a frozen process cannot outlive the row
 const MIN_IDLE_MS = 60_000;

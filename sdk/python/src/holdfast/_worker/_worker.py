@@ -13,7 +13,7 @@ from .. import _defaults
 from .._run import _batch, _continuation, _entity, _loop, _replay_check
 from .._run._determinism import Watch
 from .._run._replay import Run, current_run
-from .._tools import _result_schema, _tools
+from .._tools import _pointers, _result_schema, _tools
 from .._values import _inputs
 from .._values._values import Object, Receiver, plain_output
 from ..app import App, Task
@@ -87,7 +87,10 @@ def hello(app: App) -> Object:
     tasks = {
         name: common | {"signal_window": _SIGNAL_WINDOW} | task.options for name, task in sorted(app.tasks.items())
     }
-    tools = {name: common | _result_schema.option(t.function) | t.options for name, t in sorted(app.tools.items())}
+    tools = {
+        name: common | _result_schema.option(tool.function) | _pointers.derived_options(tool) | tool.options
+        for name, tool in sorted(app.tools.items())
+    }
     for name, tool in app.tools.items():
         if app.hooks.has("unlimited_tool_attempts") and tool._transactions and tool._transactions.max_attempts:
             tools[name]["max_attempts"] = tool._transactions.max_attempts

@@ -88,6 +88,7 @@ class DurableTool:
             return await self._execute(raising, json.dumps(arguments), deps, rest[_CONTEXT]["id"])
 
         execute.takes_json = True  # type: ignore[attr-defined]
+        execute.request_fields = {"arguments": self._tool.params_json_schema, "deps": {}, _CONTEXT: {}}  # type: ignore[attr-defined]
         options: Object = {key: value for key, value in self._settings.items() if key not in _OWN_SETTINGS}
         defaults: Object = {} if "timeout_ms" in options else {"timeout": "1m"}
         declared = app.tool(self._name, **defaults | options)(execute)

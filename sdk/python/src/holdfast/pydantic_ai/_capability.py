@@ -175,7 +175,7 @@ class _Backend(durable.DurableOperationBackend[dict[str, Any]]):
             if isinstance(id, durable.ToolsetGetToolsId) and id.toolset_kind == "mcp":
                 self._check_names(id.toolset_id, result)
             elif isinstance(result, durable.DynamicToolsResult) and isinstance(id, durable.ToolsetGetToolsId):
-                if problem := self.routes.unmatched_approval(id.toolset_id, result.tools):
+                if problem := self.routes.unmatched_guard(id.toolset_id, result.tools):
                     raise Fail(problem, reason="invalid_use")
                 self._warn_of_names(id.toolset_id, result.tools)
             return operation.result_codec.dump(result)
@@ -208,7 +208,7 @@ class _Backend(durable.DurableOperationBackend[dict[str, Any]]):
                 log.warning(message, self._agent, key, ", ".join(tools))
 
     def _check_names(self, toolset_id: str, tools: Mapping[str, object]) -> None:
-        """A misspelled name must not leave the intended tool without its approval."""
+        """A misspelled name must not leave the intended tool without its approval or budget."""
         if missing := sorted(self.routes.configured_tools(toolset_id) - tools.keys()):
             detail = f'agent {self._agent} has settings for "{toolset_id}.{missing[0]}", which the server does not list'
             raise Fail(detail, reason="invalid_use")

@@ -160,7 +160,11 @@ class Ledger:
             return await self._execute(route, op, tool, arguments, context)
 
         execute.takes_json = True  # type: ignore[attr-defined]
+        schema = route.function.tool_def.parameters_json_schema if route.function else {}
+        execute.request_fields = {"tool": {}, "arguments": schema, "deps": {}, _CONTEXT: {}}  # type: ignore[attr-defined]
         options: Object = {key: value for key, value in route.settings.items() if key not in ADAPTER_SETTINGS}
+        if route.is_limited_read:
+            options.setdefault("capability", "safe_to_repeat")
         if "timeout_ms" not in options:
             options.setdefault("timeout", _DEFAULT_TIMEOUT)
         declared = app.tool(route.ledger_name, **options)(execute)
@@ -398,6 +402,9 @@ class Ledger:
             own = self._routes.find(str(route.toolset.id), name)
             if (own and own.needs_approval) or self._routes.unmatched_approval(str(route.toolset.id), tools):
                 raise Rejected("The call was not executed, because the tool may need approval now.")
+            has_own_budget = own and own.has_budget and own.ledger_name != route.ledger_name
+            if has_own_budget or (not route.has_budget and self._routes.unmatched_budget(str(route.toolset.id), tools)):
+                raise Rejected("The call was not executed, because the tool may have a budget now.")
         if sent is None:
             values = _arguments.validated(tool, arguments, ctx)
         elif (restored := _arguments.restored(tool, arguments, _arguments.patched(arguments, sent), ctx)) is not None:

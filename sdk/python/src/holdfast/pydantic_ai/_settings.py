@@ -14,6 +14,7 @@ from pydantic_ai.toolsets import DynamicToolset
 
 from .. import app
 from .._agents.task import ledger_name
+from .._tools._pointers import BUDGETS
 from .._values._values import Duration
 from ..options import ToolOptions
 
@@ -46,6 +47,7 @@ class ToolSettings(ToolOptions, total=False):
 
 
 ADAPTER_SETTINGS = frozenset({"read_only", "delegates", "messages", "errors_are_refusals", "single_request", "lookup"})
+_LIMITS = (*BUDGETS, "rate_per_s", "key_rate_limit", "max_in_flight", "max_in_flight_total")
 
 
 @dataclass(frozen=True)
@@ -63,8 +65,24 @@ class Route:
         return self.settings.get("approval") == "required"
 
     @property
+    def has_budget(self) -> bool:
+        return any(self.settings.get(name) for name in BUDGETS)
+
+    @property
+    def limit(self) -> str | None:
+        """A setting that limits the tool's calls. Only the ledger can enforce it."""
+        return next((name for name in _LIMITS if self.settings.get(name)), None)
+
+    @property
     def needs_ledger(self) -> bool:
-        return self.needs_approval or "compensate" in self.settings
+        return self.needs_approval or "compensate" in self.settings or self.limit is not None
+
+    @property
+    def is_limited_read(self) -> bool:
+        """Whether the tool would be a step without its limit, so that a call of it is safe to repeat."""
+        annotations = self.function and self.function.annotations
+        marked = bool(annotations and annotations.read_only) and "read_only" not in self.settings
+        return marked and not self.needs_approval and "compensate" not in self.settings
 
     def mode(self, definition: ToolDefinition | None) -> Mode:
         """`definition` is that of an MCP or dynamic tool, once it is known."""
@@ -76,7 +94,10 @@ class Route:
 
     @property
     def needs_context(self) -> bool:
-        """Whether code of the application receives the RunContext when the tool is called."""
+        """Whether code of the application receives the RunContext when the tool is called, or a budget reads its deps."""
+        pointers = (self.settings.get("key_by", ""), self.settings.get("budget_of", ""))
+        if self.has_budget and any(pointer.startswith("/deps") for pointer in pointers):
+            return True
         if self.function:
             return self.function.takes_ctx
         if isinstance(self.toolset, DynamicToolset):
@@ -132,6 +153,11 @@ class Routes:
             raise ValueError(f'{what} has the unknown setting "{unknown[0]}"')
         if settings.get("approval", "none") not in ("none", "required"):
             raise ValueError(f'the approval of {what} must be "none" or "required"')
+        if route.limit and route.mode(None) != "call":
+            raise ValueError(
+                f'{what} has the setting "{route.limit}", so it must be a ledger call; remove read_only, delegates or'
+                " durable=False"
+            )
         if route.needs_ledger and route.mode(None) != "call":
             raise ValueError(f"{what} needs approval or compensation, so it must be a ledger call")
         if settings.get("delegates") and not tool:
@@ -160,6 +186,22 @@ class Routes:
                     ' tools the approval "none"'
                 )
         return None
+
+    def unmatched_budget(self, toolset_id: str, tools: Collection[str]) -> str | None:
+        """As unmatched_approval(), for a budget."""
+        routes = [self.find(toolset_id, name) for name in tools]
+        if all(route and (route.has_budget or route.needs_approval) for route in routes):
+            return None
+        for name in sorted(self.configured_tools(toolset_id) - set(tools)):
+            if any(self._settings[f"{toolset_id}.{name}"].get(option) for option in BUDGETS):
+                return (
+                    f'agent {self._agent} has a budget for "{toolset_id}.{name}", but the toolset lists only'
+                    f' {", ".join(tools)}; correct the name, or also give "{toolset_id}" a budget'
+                )
+        return None
+
+    def unmatched_guard(self, toolset_id: str, tools: Collection[str]) -> str | None:
+        return self.unmatched_approval(toolset_id, tools) or self.unmatched_budget(toolset_id, tools)
 
     def _needs_approval(self, toolset_id: str, tool: str) -> bool:
         route = self.find(toolset_id, tool)

@@ -300,16 +300,42 @@ public final class Tool<I, O> extends Definition<Tool<I, O>> {
     }
 
     /**
-     * Calls beyond this total per budget_period_ms, tenant and key wait for approval. Only holdfast approval lift
-     * removes it. 0: none.
+     * Calls beyond this budget wait for approval. It is the key_budget of a tool that has key_by and no
+     * key_budget, and otherwise the total_budget. 0: none.
      */
     public Tool<I, O> budget(long value) {
         return with("budget", value);
     }
 
-    /** JSON pointer to the amount in a request. Empty: each call counts one. */
+    /**
+     * The budget of each tenant per budget_period_ms, whatever the keys. Only holdfast approval lift removes a
+     * tool's last budget. 0: none.
+     */
+    public Tool<I, O> totalBudget(long value) {
+        return with("total_budget", value);
+    }
+
+    /** The budget of each value of key_by per budget_period_ms. 0: none. */
+    public Tool<I, O> keyBudget(long value) {
+        return with("key_budget", value);
+    }
+
+    /** JSON pointer to the amount in a request. Empty: each call counts budget_default, or one. */
     public Tool<I, O> budgetOf(String value) {
         return with("budget_of", value);
+    }
+
+    /**
+     * The amount of a call whose request has nothing at budget_of, such as 19.99. The SDKs derive it from the
+     * default of that parameter.
+     */
+    public Tool<I, O> budgetDefault(String value) {
+        return with("budget_default", value);
+    }
+
+    /** JSON pointer to the actual amount in a result, which replaces the amount of the request. */
+    public Tool<I, O> budgetOfResult(String value) {
+        return with("budget_of_result", value);
     }
 
     /** How long a call counts against the budget after it is settled. Default: 86400000 ms. */

@@ -1,6 +1,7 @@
 package holdfast.client;
 
 import com.fasterxml.jackson.databind.JsonNode;
+import java.math.BigDecimal;
 import java.time.Instant;
 
 /**
@@ -8,6 +9,9 @@ import java.time.Instant;
  *
  * @param request a null node if the token may not read payloads
  * @param expiresAt null if it waits without a limit
+ * @param budgetReason budget_exceeded, budget_amount_invalid or budget_key_missing if the tool's budget did not admit
+ *     the call, and otherwise null
+ * @param amount what the call counts against its tool's budget; null without a budget or a valid amount
  */
 public record Approval(
         String operationId,
@@ -18,7 +22,23 @@ public record Approval(
         JsonNode request,
         String requestDigest,
         Instant requestedAt,
-        Instant expiresAt) {
+        Instant expiresAt,
+        String budgetReason,
+        BigDecimal amount) {
+    /** A call of a tool without a budget. */
+    public Approval(
+            String operationId,
+            String taskId,
+            String runId,
+            String stepId,
+            String toolName,
+            JsonNode request,
+            String requestDigest,
+            Instant requestedAt,
+            Instant expiresAt) {
+        this(operationId, taskId, runId, stepId, toolName, request, requestDigest, requestedAt, expiresAt, null, null);
+    }
+
     static Approval of(JsonNode item) {
         return new Approval(
                 item.get("operation_id").asText(),
@@ -29,6 +49,8 @@ public record Approval(
                 item.path("request"),
                 item.get("request_digest").asText(),
                 Event.time(item.path("requested_at")),
-                Event.time(item.path("expires_at")));
+                Event.time(item.path("expires_at")),
+                item.path("budget_reason").textValue(),
+                item.path("amount").isNumber() ? item.get("amount").decimalValue() : null);
     }
 }

@@ -1,5 +1,6 @@
 package holdfast.internal;
 
+import com.fasterxml.jackson.databind.JavaType;
 import com.fasterxml.jackson.databind.node.ObjectNode;
 import holdfast.App;
 import holdfast.Invocation;
@@ -162,7 +163,18 @@ public final class Registry {
                 name,
                 Json.object("defaults", declared, "result_schema", ResultSchema.of(entry.tool.outputType()))
                         .setAll((ObjectNode) Json.node(entry.options))));
+        tools.forEach((name, entry) -> checkPointers(name, entry.tool.inputType(), entry.options));
         return hello;
+    }
+
+    private static void checkPointers(String tool, JavaType request, Map<String, ?> options) {
+        for (String option : List.of("budget_of", "key_by")) {
+            if (options.get(option) instanceof String pointer
+                    && pointer.startsWith("/")
+                    && !ResultSchema.reaches(request, pointer)) {
+                Logs.warn("tool " + tool + ": " + option + " = " + pointer + " matches nothing in its requests", null);
+            }
+        }
     }
 
     /** Calls the function inside the middleware. */

@@ -1,6 +1,8 @@
 package holdfast.internal;
 
+import com.fasterxml.jackson.core.JsonPointer;
 import com.fasterxml.jackson.databind.JavaType;
+import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.node.ObjectNode;
 import com.fasterxml.jackson.databind.type.TypeFactory;
 import java.lang.reflect.RecordComponent;
@@ -32,6 +34,20 @@ final class ResultSchema {
         ObjectNode schema = schema(type, 0);
         String text = Json.text(schema);
         return schema.isEmpty() || text.length() > MAX_CHARACTERS ? null : text;
+    }
+
+    /** Returns false only if no value of the type has anything at this JSON pointer. */
+    static boolean reaches(JavaType type, String pointer) {
+        JsonNode schema = schema(type, 0);
+        for (JsonPointer rest = JsonPointer.compile(pointer);
+                !rest.matches() && schema.has("properties");
+                rest = rest.tail()) {
+            schema = schema.get("properties").get(rest.getMatchingProperty());
+            if (schema == null) {
+                return false;
+            }
+        }
+        return true;
     }
 
     private static ObjectNode schema(JavaType type, int depth) {

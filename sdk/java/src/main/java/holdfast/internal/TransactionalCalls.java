@@ -41,7 +41,8 @@ public final class TransactionalCalls<I, O> {
     public static <I, O> Registry.ToolEntry<I, O> entry(
             Tool<I, O> tool, Transactions database, App.TransactionalFunction<I, O> function) {
         tool.options().forEach((name, value) -> {
-            if (name.matches("key_.*|query.*|capability|replays_errors|absent_is_final.*") && !value.equals("none")) {
+            if (name.matches("key_(?!by$|budget$).*|query.*|capability|replays_errors|absent_is_final.*")
+                    && !value.equals("none")) {
                 throw new IllegalArgumentException(
                         "the option " + name + " does not apply to the transactional tool " + tool);
             }
