@@ -10,6 +10,7 @@ from datetime import datetime
 import bulk
 import entities
 import flows
+import limits
 import repairs
 import waiting_runs
 import workflows
@@ -120,6 +121,7 @@ class Judge:
         await Acts(self.world, events, self.wrong).all()
         await entities.judge(self.world, events, self.wrong)
         await flows.judge(self.world, events, self.wrong)
+        await limits.judge(self.world, self.wrong)
         await repairs.judge(self.world, events, self.wrong)
         await waiting_runs.judge(self.world, events, self.wrong)
         await self.leases()

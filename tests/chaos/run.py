@@ -32,6 +32,7 @@ import encryption  # noqa: E402
 import entities  # noqa: E402
 import flows    # noqa: E402
 import judge    # noqa: E402
+import limits   # noqa: E402
 import meter    # noqa: E402
 import provoke  # noqa: E402
 import repairs  # noqa: E402
@@ -107,7 +108,7 @@ async def coverage(options, world, nemesis, decrypted):
               "operations": (int(operations), options.operations)}
     workloads = {f"fault {kind}": nemesis.injected.get(kind, 0) for kind in nemesis.kinds}
     races = await steps.reached(world) | {"a pod measured while the database answered errors": len(world.costs)}
-    for module in entities, flows, judge, acts, workflows, bulk, repairs, waiting_runs:
+    for module in entities, flows, limits, judge, acts, workflows, bulk, repairs, waiting_runs:
         seen = {name: (await world.sql(sql))[0][0] for name, sql in module.SEEN.items()
                 if decrypted or "run_data" not in sql}   # its values are encrypted until the run is judged
         workloads[f"workload {module.__name__}"] = sum(times - world.before_faults.get(name, 0) for name, times in seen.items())
@@ -145,6 +146,7 @@ async def play(options, world):
 
     await until(world.relays, "the calm pods do not take the relay's shards")
     world.load.start()   # first records also warm what is cold: the calm rate is taken after them
+    watchers.append(asyncio.ensure_future(limits.operate(world)))
     await until(world.has_published, "the calm pods do not work")
     before, began = await world.ends(), time.monotonic()
     readings = {pod: meter.read(pod) for pod in world.pods}
