@@ -9,7 +9,7 @@ def guard(name, harm, test, *edit):
 
 DIGEST = "only_the_approved_digest_is_sent"
 COMMIT = "a_commit_claims_its_other_calls_only"
-QUEUED = "a_call_that_was_queued_before_the_requirement_waits_too"
+QUEUED = "such_a_call_waits_while_its_run_is_locked_and_reaches_the_inbox_without_a_claim"
 FAILOVER = "a_failover_neither_sends_the_call_nor_reports_it_as_failed"
 POLLING = "waiting_calls_are_not_queued_and_cost_no_polling"
 

@@ -175,6 +175,16 @@ def test_a_call_that_was_queued_before_the_requirement_waits_too(db, unsent, end
     assert (db.operation(pay).approval, claimable(db, pay), inbox(db)) == (ending, ending == "approved", [])
 
 
+def test_such_a_call_waits_while_its_run_is_locked_and_reaches_the_inbox_without_a_claim(db):
+    _, pay = waiting(db, {})
+    register(db, TIMED)
+    with transaction(db) as other:
+        other.sql("SELECT FROM @schema@.agent_runs FOR NO KEY UPDATE")
+        assert not claimable(db, pay)
+    db.sweep()
+    assert inbox(db) == [pay]
+
+
 def test_one_approval_covers_the_resends_of_its_call(db):
     register(db)
     _, [pay] = planned(db, "pay", **KEYED)
