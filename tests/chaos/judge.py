@@ -8,6 +8,7 @@ import subprocess
 from datetime import datetime
 
 import bulk
+import c_handlers
 import entities
 import flows
 import limits
@@ -128,7 +129,7 @@ class Judge:
         return self.violations
 
     async def by_sql(self):
-        for what, sql in (QUERIES | workflows.QUERIES | bulk.QUERIES | repairs.QUERIES).items():
+        for what, sql in (QUERIES | workflows.QUERIES | bulk.QUERIES | repairs.QUERIES | c_handlers.QUERIES).items():
             found = await self.world.sql(sql)
             if found:
                 self.wrong(f"{what} ({len(found)})", str([tuple(map(str, row)) for row in found[:3]]))

@@ -13,6 +13,7 @@ import time
 
 import psycopg
 
+import c_handlers
 import encryption
 import entities
 import limits
@@ -107,6 +108,7 @@ class World:
                               capture_output=True, text=True, check=False)
         if done.returncode:
             raise CannotRun(f"clock.c: {done.stderr}")
+        self.c_handlers = c_handlers.build(directory)
         os.chmod(directory, 0o755)
         self.packets = Packets()
         self.stack = stack.Stack("pg", "redis", "kafka", folder=os.path.join(directory, "stack"),
@@ -235,6 +237,7 @@ class World:
             "tool.told": {**tool, **KEY, "url": f"{remote_at}/told?delay_ms=1000"},
             "tool.told_no": {**tool, **KEY, "url": f"http://127.0.0.1:{port['http']}/no?fault=refuse&delay_ms=1000"}}
         sections |= limits.sections(tool | KEY, remote_at)
+        sections |= self.c_handlers
         dsn = f"postgresql://chaos_pod@127.0.0.1:{port['pg']}/{self.stack.pg.database}?sslmode=disable&gssencmode=disable"
         return Deployment(self.binary, dsn, f"127.0.0.1:{port['kafka']}", flatten(sections), PREFIX)
 
