@@ -134,6 +134,8 @@ class Task:
         self.retries[kind] += done.returncode == 0
         if kind == "fresh" and done.returncode == 0:
             self.fresh_since, self.unsent = serial, self.signals()
+            if self.cancel_in is not None:
+                self.cancel_in = 0  # cancelling a fresh run would make the older effects count again
 
     def repeats(self, kind):
         """How many retries may have repeated a finished step or message."""
