@@ -148,7 +148,8 @@ const char *findings_duration(const struct findings *all, double seconds)
     } units[] = {{1, 0.001, "ms"}, {120, 1, "s"}, {7200, 60, "min"}, {172800, 3600, "h"}};
     for (size_t i = 0; i < COUNT_OF(units); i++)
         if (seconds < units[i].below)
-            return arena_printf(all->arena, "%.0f %s", seconds / units[i].length, units[i].symbol);
+            return arena_printf(all->arena, "%.*f %s", seconds >= 1 && seconds < 10,
+                                seconds / units[i].length, units[i].symbol);
     return arena_printf(all->arena, "%.0f d", seconds / 86400);
 }
 

@@ -113,7 +113,8 @@ static void add_key_backlog(struct findings *all, const struct json_value *handl
                               .through_calls = true});
 }
 
-// `trends` is an entry of recent_trends(), here and below.
+// `trends` is an entry of recent_trends(), here and below. Durations are those of work that has
+// ended, so a missing pod or worker does not explain them.
 static void add_slowdown(struct findings *all, const struct json_value *trends)
 {
     const struct json_value *rise = json_get(trends, "slower");
@@ -134,7 +135,8 @@ static void add_slowdown(struct findings *all, const struct json_value *trends)
             .handler = of_tool ? NULL : name, .tool = of_tool ? name : NULL,
             .handlers = of_tool ? findings_callers(all, name) : NULL,
             .deploy = of_tool ? NULL : json_get(json_get(all->facts, "deploys"), name),
-            .role = of_tool ? ROLE_SLOW_TOOL : 0, .effect_of = ROLES_DELAYING,
+            .role = of_tool ? ROLE_SLOW_TOOL : 0,
+            .effect_of = ROLE_HOLD | ROLE_FAILING | ROLE_SLOW_TOOL | ROLE_BACKLOG,
             .through_calls = true});
 }
 

@@ -7,6 +7,8 @@ import { moment, plural, relative } from "./format.js";
 
 const TONES = { error: "bad", warning: "warn", note: "info" };
 /** @type {Record<string, string>} */
+const ONSETS = { long_step: "No progress since", slower: "Since about", piled_up: "Since about" };
+/** @type {Record<string, string>} */
 const STATES = {
   failing_runs: "failing",
   failing_calls: "failing",
@@ -59,7 +61,7 @@ function findingItem(finding) {
   const main = linkOf(finding);
   const details = facts({
     [tool ? "Called by" : "Handler"]: handlers.length > 0 && handlers.map((name, i) => [i > 0 && ", ", link(path`#/handlers/${name}`, name)]),
-    [finding.kind === "long_step" ? "No progress since" : "Since"]: when(since),
+    [ONSETS[finding.kind] ?? "Since"]: when(since),
     "Last deploy": deploy && [when(deploy.at), " ", code(deploy.build)],
   });
   const charts = tool ? path`#/tools/${tool}` : handlers.length === 1 && path`#/handlers/${handlers[0]}`;

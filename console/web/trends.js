@@ -24,8 +24,8 @@ function errorsNotice(rollup, failures) {
   const [first, latest] = [failing[0].at, failing[failing.length - 1].at];
   return notice(rollup.total.failed ? "bad" : "info", `${plural(errorsOf(rollup.total), "error")} in this period, the first ${between(rollup, first)}.`, [
     deploysAround(rollup, first),
-    latest !== first && ` The latest was ${between(rollup, latest)}.`,
-    rollup.total.failed ? [" ", failures] : " Each was an attempt that is retried.",
+    latest !== first && ` The latest error was ${between(rollup, latest)}.`,
+    rollup.total.failed ? [" ", failures] : " All were attempts, after which the work stayed open.",
   ]);
 }
 

@@ -88,6 +88,8 @@ BACKDATE = """UPDATE @schema@.agent_runs SET created_at = created_at - interval 
 COUNT_CALLS = (
     "UPDATE @schema@.rollup_cursor SET evidence_id = (SELECT max(evidence_id) FROM @schema@.operation_evidence)"
 )
+# Otherwise the first page that is read, a few seconds after the last pod has stopped, counts its last work.
+FORGET_PODS = "DELETE FROM @schema@.pod_reports"
 ADD_SIGNALS = """INSERT INTO @schema@.signals (tenant_id, task_id, signal_id, name, consumed_by, consumed_at)
                  SELECT tenant_id, task_id, 'old', 'go', run_id, updated_at FROM @schema@.agent_runs WHERE status = 'succeeded'
                  ON CONFLICT DO NOTHING"""
@@ -305,6 +307,7 @@ def test_costs_do_not_grow(
             site.db.sql(maintenance)
             site.db.sql("SELECT @schema@.count_waits()")
             costs = measure_commands(site, ids) | measure_pod(site)
+            site.db.sql(FORGET_PODS)
             with serving(site) as api:
                 measure_pages(api, ids, CAPPED_QUERIES if first >= CAP else {})
                 measure_writes(api)
