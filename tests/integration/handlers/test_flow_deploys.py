@@ -23,13 +23,13 @@ class Flow:
         self.site, self.pod = site, None
         Path(site.folder, "tool.sh").write_text(TOOL)
 
-    def deploy(self, release="first", version=2, tool_options=""):
+    def deploy(self, release="first", version=2, tool_options="", command=None):
         site, build = self.site, Path(self.site.build).resolve()
         if self.pod:
             self.pod.terminate()
             assert self.pod.wait(60) == 0, site.logs()[-4000:]
         text = "[ingest]\nenabled = false\n[handler.job]\ndefaults = 0.7\nkind = exec\nprocesses = 1\n"
-        text += f"command = {build}/tests/flow_program{version}\nenv = FLOW_RELEASE FLOW_TOPIC\nmax_attempts = 1\n"
+        text += f"command = {command or build / f'tests/flow_program{version}'}\nenv = FLOW_RELEASE FLOW_TOPIC\nmax_attempts = 1\n"
         for tool in "act", "undo":
             text += f"[tool.{tool}]\ndefaults = 0.7\nkind = exec\ncommand = cd {site.folder} && sh tool.sh {tool}\n"
             text += f"capability = idempotency_key\nretention_ms = 24h\n{tool_options if tool == 'act' else ''}\n"
@@ -78,6 +78,18 @@ def test_a_divergent_run_waits_without_an_attempt_until_its_code_is_back(flow):
     flow.deploy()
     site.await_run("restored", "succeeded")
     flow.await_effects("restored", "act pay", "act ship")
+
+
+def test_the_pod_refuses_a_program_that_ignores_the_journal(flow):
+    """A binary of release 0.8.0 is such a program."""
+    flow.deploy()
+    flow.submit("order", PAY, WAIT)
+    flow.await_waiting("order", "signal")
+    script = Path(flow.site.folder, "old.sh")
+    script.write_text("""while read -r line; do echo '{"decision": "succeed"}'; done""")
+    flow.deploy(command=f"sh {script}")
+    flow.site.cli("signal", "order", "go")
+    assert "version 2 of flow.h" in flow.await_waiting("order", "diverged")["message"]
 
 
 def test_a_run_of_version_1_finishes_on_version_2(flow):
