@@ -12,6 +12,7 @@ or succeeds. The work is a wait: what matters is that the run is held while faul
     {"drop": tool, "listen": true}    waits for signals instead, for ever
     {"children": [intent, …]}         starts these child tasks and waits for all of them
     {"order": n, "runs": [calls, …]}  each run makes its calls [name, item] in turn; every run but the last then fails
+    {"customer": key}                 calls the tool "slot" twice in turn, which shows there when the run was in progress
     {"wrong": mistake}                calls a tool and then decides what must be refused; after that, what is right
 """
 import json
@@ -102,10 +103,16 @@ def order(context, wanted):
     return {"decision": "succeed"}
 
 
+def occupy(context, wanted):
+    if len(context["operations"]) == 2:
+        return {"decision": "succeed"}
+    return {"decision": "plan", "intents": [call("slot", id=f"s{len(context['operations'])}", request=wanted)]}
+
+
 def step(context):
     wanted = context["input"]
     for word, act in (("collect", collect), ("sleep_ms", sleep), ("flaky", flaky), ("drop", drop), ("wrong", wrong),
-                      ("order", order)):
+                      ("order", order), ("customer", occupy)):
         if word in wanted:
             return act(context, wanted)
     if context.get("operations"):

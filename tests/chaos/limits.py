@@ -11,6 +11,7 @@ BUDGETS = {"usual": 200, "paused": 200, "vip": 600, "frozen": 0}
 SLOTS = {"usual": 2, "paused": 2, "vip": 4}
 
 CALLS = "select count(*) from holdfast.tool_operations where tool_name = 'spend' and"
+APPROVED = "select external_key from holdfast.tool_operations where approval = 'approved'"
 SEEN = {
     "call within its budget": f"{CALLS} status = 'succeeded'",
     "call beyond its budget": f"{CALLS} approval is not null",
@@ -18,15 +19,15 @@ SEEN = {
 }
 
 
-def sections(tool, remote_at):
-    """`tool` has the options that every tool with idempotency keys shares."""
+def sections(tool, remote_at, handler):
+    """`tool` has the options that every tool with idempotency keys shares, and `handler` those for handler.py."""
     budget = {"total_budget": str(TOTAL), "key_budget": str(BUDGETS["usual"]), "budget_period_ms": f"{PERIOD_S}s"}
     budget |= {"key_by": "/customer", "budget_of": "/cents", "approval_timeout_ms": "1000"}
-    slots = {"key_by": "/steps/0/request/customer", "key_concurrency": str(SLOTS["usual"])}
+    slots = {"key_by": "/customer", "key_concurrency": str(SLOTS["usual"])}
     return {
         "tool.spend": tool | budget | {"url": f"{remote_at}/spend"},
         "tool.slot": tool | {"url": f"{remote_at}/slot?delay_ms=200"},
-        "handler.capped": {"kind": "plan"} | slots,
+        "handler.capped": handler | slots,
     }
 
 
@@ -36,11 +37,11 @@ class Feed:
     def __init__(self, load):
         self.load, self.sent, self.is_ready = load, 0, False
 
-    def submit(self, handler, steps):
+    def submit(self, handler, value):
         self.sent += 1
         task = f"limited-{self.sent}"
         record = {"task_id": task, "request_id": task, "handler": handler, "max_attempts": 1000}
-        self.load.produce("submit", task, task, json.dumps(record | {"input": {"steps": steps}}))
+        self.load.produce("submit", task, task, json.dumps(record | {"input": value}))
 
     def send(self):
         rng = self.load.rng
@@ -49,11 +50,12 @@ class Feed:
         if rng.random() < 0.7:
             customer = rng.choice(list(BUDGETS))
             requests = [{"customer": customer, "cents": rng.randint(20, 150)} for _ in range(rng.randint(2, 8))]
-            self.submit("plan", [{"id": f"s{n}", "tool": "spend", "request": one} for n, one in enumerate(requests)])
+            steps = [{"id": f"s{n}", "tool": "spend", "request": one} for n, one in enumerate(requests)]
+            self.submit("plan", {"steps": steps})
             return
-        call = {"tool": "slot", "request": {"customer": rng.choice(list(SLOTS))}}
+        customer = rng.choice(list(SLOTS))
         for _ in range(rng.randint(3, 6)):
-            self.submit("capped", [call | {"id": "begin"}, call | {"id": "end", "after": ["begin"]}])
+            self.submit("capped", {"customer": customer})
 
 
 async def operate(world):
@@ -85,7 +87,7 @@ def most_at_once(spans):
 
 
 def peaks(executions):
-    """Yields what, its peak and its limit. No call of these tools is ever approved, so all of them count."""
+    """Yields what, its peak and its limit."""
     spent, times = collections.defaultdict(list), collections.defaultdict(lambda: collections.defaultdict(list))
     for one in executions:
         if one["path"].startswith("/idem/spend"):
@@ -102,7 +104,9 @@ def peaks(executions):
 
 
 async def judge(world, wrong):
-    found = list(peaks((await world.in_thread(world.remote.ledger))["executions"]))
+    approved = {key for (key,) in await world.sql(APPROVED)}  # an operator may exceed a budget
+    executions = (await world.in_thread(world.remote.ledger))["executions"]
+    found = list(peaks(one for one in executions if one["key"] not in approved))
     for what, peak, limit in found:
         if peak > limit:
             wrong(f"the tool's log exceeds {what}", f"{peak} of {limit}")

@@ -52,6 +52,8 @@ def decide_held_calls(db):
     """An item is identified by its request, so the operator adopts an earlier effect with the same one."""
     [page] = db.call("admin_approvals", p_query=(Jsonb({"tool": "booking"}), "jsonb"))
     for held in page.document["items"]:
+        if held["earlier_effects"] is None:  # released while the page was read
+            continue
         same = [one["operation_id"] for one in held["earlier_effects"] if one["same_request"]]
         query = {"operation": held["operation_id"], "digest": held["request_digest"], "by": "chaos", "reason": "chaos"}
         query |= {"decision": "adopted", "from": same[0]} if same else {"decision": "approved", "anyway": True}

@@ -236,7 +236,7 @@ class World:
             "tool.late_no": {**tool, "url": f"http://127.0.0.1:{port['http']}/no?fault=refuse&delay_ms=2000", "capability": "none"},
             "tool.told": {**tool, **KEY, "url": f"{remote_at}/told?delay_ms=1000"},
             "tool.told_no": {**tool, **KEY, "url": f"http://127.0.0.1:{port['http']}/no?fault=refuse&delay_ms=1000"}}
-        sections |= limits.sections(tool | KEY, remote_at)
+        sections |= limits.sections(tool | KEY, remote_at, sections["handler.brief"])
         sections |= self.c_handlers
         dsn = f"postgresql://chaos_pod@127.0.0.1:{port['pg']}/{self.stack.pg.database}?sslmode=disable&gssencmode=disable"
         return Deployment(self.binary, dsn, f"127.0.0.1:{port['kafka']}", flatten(sections), PREFIX)
