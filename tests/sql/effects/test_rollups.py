@@ -276,6 +276,17 @@ def test_a_parent_does_not_get_the_error_that_its_child_recovered_from(db):
     assert db.one("SELECT status || ' ' || result::text FROM @schema@.tool_operations") == "succeeded null"
 
 
+def test_nor_does_the_retry_of_a_run_that_recovered(db):
+    end(db, run := start(db), notes={"error": "attempt"}, output={"reason": "exception"}, retry_ms=0)
+    db.sweep()
+    end(db, db.claim("pod")[0])
+    [retry] = db.retry(task=run.task_id)
+    [earlier] = db.one(
+        "SELECT @schema@.earlier_runs(run_id, first_run_id) FROM @schema@.agent_runs WHERE run_id = %s", retry.run_id
+    )
+    assert (earlier["status"], earlier["failure"]) == ("succeeded", None)
+
+
 def test_rows_expire_and_an_idle_installation_writes_none(db):
     def kept_after(hours):
         db.sql("SELECT @schema@.count_rollups(t, t) FROM (SELECT now() + %s) x(t)", timedelta(hours=hours))

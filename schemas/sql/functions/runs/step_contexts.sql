@@ -48,7 +48,7 @@ CREATE OR REPLACE FUNCTION @schema@.earlier_runs(p_run_id uuid, p_first_run_id u
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN (SELECT jsonb_agg(jsonb_build_object('run_id', c.run_id, 'status', c.status,
-                       'output', cd.output, 'failure', cd.failure,
+                       'output', cd.output, 'failure', CASE WHEN c.status <> 'succeeded' THEN cd.failure END,
                        'operations', coalesce((
                            SELECT jsonb_agg(@schema@.operation_context(o) || @schema@.said_of_effect(o)
                                             ORDER BY o.created_at, o.step_id, o.effect_version)
