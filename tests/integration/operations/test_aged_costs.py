@@ -24,9 +24,8 @@ COMMANDS = """status, doctor, disk, queues, list, failures --ended-since 1h, sho
     stream {task_id}, audit, op list, op show {operation_id}, approval list, mailbox list, event list, schedule list,
     retention show, retention set off, gate status, erase {finished} --reason test"""
 # These share their statements with a route, which is cheaper to call.
-COMMANDS_BY_ROUTE = (
-    "serve run submit cancel retry signal rollback state mailbox handler tenant tool schedule approval op skip entity"
-)
+COMMANDS_BY_ROUTE = """serve run submit cancel retry signal rollback state mailbox handler tenant tool schedule approval op
+    skip entity limit"""
 # Also op find, op export and an exact status.
 COMMANDS_THAT_SCAN = "bulk replay purge rekey failover export"
 COMMANDS_WITHOUT_RUNS = "init up tail dlq migrate topics config decrypt drill man docs completion service"
@@ -39,6 +38,7 @@ STATUSES = ("pending", "running", "succeeded", "failed", "cancelled&limit=1")
 QUERIES = {
     "getStatus": ["quick=true", "quick=true&findings=true"],
     "getEntity": ["key=k"],
+    "getLimits": ["tool=budgeted&key=k"],
     "listFailures": ["ended_since=1h", "limit=100", "search=failed&limit=100"],
     "listRuns": [
         *(
@@ -66,6 +66,11 @@ POD = """
     [tool.echo]
     kind = exec
     command = echo {{}}
+    [tool.budgeted]
+    kind = exec
+    command = echo {{}}
+    key_budget = 5
+    key_by = /customer
     [handler.sleeper]
     command = sh {folder}/sleeper
 """.replace("    ", "")
@@ -231,6 +236,8 @@ def measure_writes(api: Api) -> None:
     for kind, name in ("Handler", "plan"), ("Tenant", "default"), ("Tool", "echo"):
         api.measure(f"pause{kind}", name)
         api.measure(f"resume{kind}", name)
+    api.measure("setOverride", tool="budgeted", key="k", value=1)
+    api.measure("removeOverride", tool="budgeted", key="k")
     name = uuid.uuid4().hex
     api.measure("setSchedule", name, schedule={"cron": "@yearly", "handler": "plan", "input": {"steps": []}})
     for verb in "run", "pause", "resume", "delete":
