@@ -80,3 +80,6 @@ ALTER TABLE @schema@.flow_policies
 
 ALTER TABLE @schema@.flow_runs ADD COLUMN adopted boolean;  -- it was accepted before the limit, and may have no key
 ALTER TABLE @schema@.flow_keys ADD COLUMN limit_key uuid;   -- identifies its override
+
+-- The last result of count_operations(), while many calls wait.
+ALTER TABLE @schema@.wait_counts ADD COLUMN operations_at timestamptz, ADD COLUMN operations jsonb;

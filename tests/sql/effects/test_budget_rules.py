@@ -161,3 +161,21 @@ def test_costs_do_not_grow_with_queued_calls_or_keys(db):
         costs.append([buffers(db, action) for action in (db.sweep, call_beyond_the_budget, scrape)])
         assert len(inbox(db)) == len(costs)
     assert all(large <= 1.5 * small + 20 for small, large in zip(*costs, strict=True)), costs
+
+
+@pytest.mark.cost
+def test_scrapes_share_one_count_of_a_long_queue(db):
+    def scrape():
+        return db.one("SELECT prepared FROM @iface@.stats()")
+
+    costs = []
+    for added in (100, 10_000):
+        neighbour_work.budgeted_calls(db, added)
+        counted = scrape()
+        assert counted == db.one("SELECT count(*) FROM @schema@.tool_operations WHERE status = 'prepared'")
+        costs.append(buffers(db, lambda: db.sql("SELECT @schema@.count_operations(clock_timestamp())")))
+    assert costs[1] <= costs[0], costs
+    neighbour_work.budgeted_calls(db, 100)
+    assert scrape() == counted
+    db.sql("UPDATE @schema@.wait_counts SET operations_at = operations_at - interval '1 minute'")
+    assert scrape() == counted + 100

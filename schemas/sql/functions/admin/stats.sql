@@ -12,7 +12,8 @@
 --   shards  [{"shard", "rows", "oldest_seconds"}, …] of every shard
 -- Each call checks the next 250 runs for stranded ones: the count rises at once, and falls after a whole pass.
 -- parked and stranded are costly. All pods together spend at most a twentieth of one core on it: an answer
--- younger than twenty times what it cost to get is given again. Large values of parked and timers may be a minute old.
+-- younger than twenty times what it cost to get is given again. Large values of parked and timers may be a minute old,
+-- and so may the figures of operations while more than 10,000 wait.
 -- Errors: 25001.
 -- Locks: wait_counts, gauges (SKIP LOCKED). Tables: ready, worker_leases, agent_runs, timers, tool_operations, operation_evidence,
 --         outbox_events, control, gauges; view stranded.
@@ -36,7 +37,8 @@ BEGIN
     PERFORM @schema@.read_committed('stats');
     w := @schema@.count_waits();
     r := @schema@.stats_of_runs(w.parked);
-    SELECT * INTO o FROM @schema@.stats_of_operations(t);
+    SELECT * INTO o FROM jsonb_to_record(@schema@.count_operations(t))
+        AS x(prepared bigint, dispatching bigint, unsent bigint, unknown bigint, oldest double precision, tools jsonb);
     SELECT sum(g.rows)::bigint AS rows, max(g.oldest) AS oldest,
            jsonb_agg(jsonb_build_object('shard', g.shard, 'rows', g.rows, 'oldest_seconds', g.oldest) ORDER BY g.shard)
                AS shards
@@ -103,6 +105,29 @@ BEGIN
         UPDATE @schema@.wait_counts c SET at = clock_timestamp(), parked = count_waits.parked, timers = count_waits.timers
          WHERE c.the_one = (SELECT x.the_one FROM @schema@.wait_counts x WHERE x.the_one FOR NO KEY UPDATE SKIP LOCKED);
     END IF;
+END $$;
+
+-- count_operations: stats_of_operations() as a document. That reads every waiting call, so with more than 10,000 of them
+-- all callers share one count a minute. Locks: wait_counts (SKIP LOCKED). Internal.
+CREATE OR REPLACE FUNCTION @schema@.count_operations(t timestamptz) RETURNS jsonb
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_counts  jsonb := (SELECT c.operations FROM @schema@.wait_counts c
+                        WHERE c.the_one AND t BETWEEN c.operations_at AND c.operations_at + interval '1 minute');
+    v_waiting numeric;
+BEGIN
+    IF v_counts IS NOT NULL THEN
+        RETURN v_counts;
+    END IF;
+    v_counts := to_jsonb(@schema@.stats_of_operations(t));
+    v_waiting := (SELECT sum((tool -> 'prepared')::bigint + (tool -> 'unsent')::bigint
+                             + (tool -> 'approvals_pending')::bigint)
+                  FROM jsonb_array_elements(v_counts -> 'tools') tool);
+    IF v_waiting > 10000 AND current_setting('transaction_read_only') = 'off' THEN
+        UPDATE @schema@.wait_counts c SET operations_at = t, operations = v_counts
+         WHERE c.the_one = (SELECT x.the_one FROM @schema@.wait_counts x WHERE x.the_one FOR NO KEY UPDATE SKIP LOCKED);
+    END IF;
+    RETURN v_counts;
 END $$;
 
 -- stats_of_runs(p_parked, OUT parked, OUT stranded): counted now, or by whoever counted last.
