@@ -320,12 +320,21 @@ class Effects:
 
 
 class Latency:
-    """Time and CPU from record to result at 20 and 100 runs a second, against the latest release."""
+    """Time and CPU from record to result at 20 to 300 runs a second, also on a slow database, against the latest release."""
 
     @staticmethod
     def measure_with(options):
         import latency
         return latency.measure(options)
+
+
+class EndToEnd:
+    """Protected calls from a Kafka record to a result in Kafka, in TypeScript, against Restate doing the same work."""
+
+    @staticmethod
+    def measure_with(options):
+        import end_to_end
+        return end_to_end.measure(options)
 
 
 class Cost:
@@ -346,7 +355,7 @@ class Zones:
         return zones.measure(options)
 
 
-BENCHES = {"zones": Zones, "cost": Cost, "latency": Latency, "protected-write": ProtectedWrite, "peers": Peers, "tool-calls": ToolCalls, "takeover": Takeover,
+BENCHES = {"end-to-end": EndToEnd, "zones": Zones, "cost": Cost, "latency": Latency, "protected-write": ProtectedWrite, "peers": Peers, "tool-calls": ToolCalls, "takeover": Takeover,
            "long-run": LongRun, "sdk-steps": SdkSteps, "scale-out": ScaleOut, "console": Console, "soak": Soak,
            "chat": Chat, "scale": Scale, "capacity": Capacity, "effects": Effects, "streams": Streams, "conversation": Conversation,
            "large-values": LargeValues, "recovery": Recovery, "incidents": Incidents, "neighbours": Neighbours}
@@ -409,10 +418,10 @@ def main():
     group.add_argument("--workloads", metavar="A,B", help="peers: noop, checkpoints, latency, idle; "
                        "capacity: history; scale: leases, sleeping, once, history; effects: sequence, latency, throughput; "
                        "neighbours: ready, leases, all, rebalance and others; "
-                       "latency: noop20, call20, noop100, call100, sequence, backlog; "
+                       "latency: noop20, call20, noop100, call100, call300, sequence, backlog; "
                        "incidents: 503, slow, bug and others; cost: counts, instructions, backlog, calls, once, load, fleet (default: all)")
     group.add_argument("--systems", metavar="A,B", help="peers: holdfast, graphile, river, dbos; "
-                       "latency: even, random, fleet; "
+                       "latency: even, random, fleet, standby, distant; end-to-end: holdfast, at-least-once, restate; "
                        "effects: holdfast, go, java, restate, restate-intent, temporal; cost: holdfast, 0.6.0, or an earlier release (default: all but those)")
     group.add_argument("--size", type=float, default=1.0, help="factor for the number of runs (default 1)")
     group.add_argument("--set", type=setting, action="append", default=[], metavar="NAME=VALUE", help="an option of the pods")

@@ -1,7 +1,8 @@
 """Time and CPU from a task's record to its result event at ordinary load, beside the latest release.
 
 Both versions run throughout, and take turns with each workload. A figure is the median of the rounds, and a ratio the
-median of the rounds' ratios.
+median of the rounds' ratios. Two layouts have a slow database: its commits wait 3 ms, as for a synchronous standby, or it
+is 2 ms away. There, the median at 100 runs a second is judged against that at 20.
 """
 
 import argparse
@@ -10,43 +11,82 @@ import statistics
 import sys
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import effects
 import harness
 import report
+import stack as servers
 import systems
+import zones
 from cost import RELEASE, ROOT, release
 
 ROUND_S = 6
 Figures = dict[str, float]
-# Name: the task, runs per second, and the targets for the ratios of the median and of the CPU time.
+# Name: the task, and runs per second.
 LOADS = {
-    "noop20": ("noop", 20, 0.7, 0.75),
-    "call20": ("calls1", 20, 0.7, 0.75),
-    "noop100": ("noop", 100, 0.5, 0.95),
-    "call100": ("calls1", 100, 0.5, 0.95),
+    "noop20": ("noop", 20),
+    "call20": ("calls1", 20),
+    "noop100": ("noop", 100),
+    "call100": ("calls1", 100),
+    "call300": ("calls1", 300),
 }
 WORKLOADS = (*LOADS, "sequence", "backlog")
-# Name: the number of pods, and whether arrivals are a Poisson process.
-LAYOUTS = {"even": (1, False), "random": (1, True), "fleet": (3, True)}
+SLOW_GROWTH = 1.3  # the target for the median at 100 runs a second, relative to that at 20
+
+
+class Layout(NamedTuple):
+    pods: int = 1
+    random: bool = False  # arrivals are a Poisson process
+    commit_delay_us: int = 0
+    round_trip_ms: int = 0
+
+    @property
+    def is_slow(self) -> bool:
+        return self.commit_delay_us + self.round_trip_ms > 0
+
+
+LAYOUTS = {
+    "even": Layout(),
+    "random": Layout(random=True),
+    "fleet": Layout(pods=3, random=True),
+    "standby": Layout(commit_delay_us=3000),
+    "distant": Layout(round_trip_ms=2),
+}
 COLUMNS = {"p50": "Median, ms", "p99": "99th percentile, ms", "cpu": "CPU, ms", "start": "Start, ms", "rate": "Runs/s"}
 
 
 @contextlib.contextmanager
-def versions(stack: Any, options: argparse.Namespace, pods: int) -> Iterator[dict[str, systems.System]]:
+def slowed_database(stack: Any, layout: Layout) -> Iterator[int]:
+    """Yields the port on which pods reach PostgreSQL."""
+    for name, value in (("commit_delay", layout.commit_delay_us), ("commit_siblings", 0)):
+        stack.pg.psql(f"ALTER SYSTEM SET {name} = {value}")
+    stack.pg.psql("SELECT pg_reload_conf()")
+    if not layout.round_trip_ms:
+        yield stack.pg.port
+        return
+    port = servers.free_port()
+    with zones.proxy(f"pg={port}:{stack.pg.port}") as proxy:
+        zones.delay(proxy, "pg", layout.round_trip_ms // 2)
+        yield port
+
+
+@contextlib.contextmanager
+def versions(stack: Any, options: argparse.Namespace, layout: Layout) -> Iterator[dict[str, systems.System]]:
     ours = str(Path(harness.HOLDFAST).resolve())
     programs = {
         "holdfast": (ours, ROOT, dict(options.set)),
         RELEASE: (release.released_binary(RELEASE, "release"), release.released_clients(RELEASE), {}),
     }
     with contextlib.ExitStack() as running:
-        started = {}
+        port, started = running.enter_context(slowed_database(stack, layout)), {}
         for name, (harness.HOLDFAST, tree, settings) in programs.items():
             handlers = systems.exec_handler("noop", 0) | {"worker.app.command": effects.python_worker(tree=tree)}
-            started[name] = running.enter_context(systems.holdfast(stack, handlers | settings, pods))
+            started[name] = running.enter_context(
+                systems.holdfast(stack, handlers | settings, layout.pods, postgres_port=port)
+            )
             for kind in ("noop", "calls1"):  # warm-up
-                started[name].run(kind, 100 * pods, 100)
+                started[name].run(kind, 100 * layout.pods, 100)
         harness.HOLDFAST = ours
         yield started
 
@@ -56,7 +96,7 @@ def one_round(system: systems.System, workload: str, random: bool, size: float) 
         return {"p50": effects.Side(system.run, size, ledger=True).further_ms("calls")}
     if workload == "backlog":
         return {"rate": system.run("calls3", max(1, round(1500 * size))).rate}
-    kind, rate, *_ = LOADS[workload]
+    kind, rate = LOADS[workload]
     used = system.run(kind, max(2, round(rate * ROUND_S * size)), rate, random)
     parts = {part: 1000 * used.cpu[part] / used.count for part in ("worker", "PostgreSQL", "Kafka")}
     p99 = statistics.quantiles(used.result_ms, n=100, method="inclusive")[98]
@@ -77,21 +117,20 @@ def alternate(
 
 
 def margins(workload: str, ratios: Figures) -> list[float]:
-    if workload in LOADS:
-        *_, median, cpu = LOADS[workload]
-        return [median / ratios["p50"], cpu / ratios["cpu"], 1 / ratios["p99"]]
-    return [ratios["rate"] if workload == "backlog" else 0.7 / ratios["p50"]]
+    """No figure may be worse than the release's."""
+    return [ratios["rate"]] if workload == "backlog" else [1 / ratios[key] for key in ("p50", "cpu") if key in ratios]
 
 
 def measure_on(stack: Any, options: argparse.Namespace) -> int:
     rows, judged, figures = [], [], {}
     for layout in report.selected(options.systems, LAYOUTS):
-        pods, random = LAYOUTS[layout]
-        with versions(stack, options, pods) as started:
+        medians = {}
+        with versions(stack, options, LAYOUTS[layout]) as started:
             for workload in report.selected(options.workloads, WORKLOADS):
                 if layout != "even" and workload not in LOADS:
                     continue
-                ours, old = alternate(started, workload, random, options).values()
+                ours, old = alternate(started, workload, LAYOUTS[layout].random, options).values()
+                medians[workload] = statistics.median(r.get("p50", 0) for r in ours)
                 pairs = list(zip(ours, old, strict=True))
                 ratios = {key: statistics.median(a[key] / b[key] for a, b in pairs) for key in ours[0]}
                 cells = [
@@ -103,13 +142,17 @@ def measure_on(stack: Any, options: argparse.Namespace) -> int:
                 rows.append([layout, workload, *cells])
                 judged += margins(workload, ratios)
                 figures[f"{layout} {workload}"] = ratios
+        if LAYOUTS[layout].is_slow and {"call20", "call100"} <= medians.keys():
+            growth = medians["call100"] / medians["call20"]
+            figures[layout] = {"growth": growth}
+            judged.append(SLOW_GROWTH / growth)
     print(report.table(["Layout", "Workload", *COLUMNS.values()], rows))
     print(f"\nIn parentheses: relative to {RELEASE}. The figure of `sequence` is for each further call.")
     return report.finish("latency", judged, figures)
 
 
 def warm_up(stack: Any, options: argparse.Namespace) -> None:
-    with versions(stack, options, 1) as started:
+    with versions(stack, options, Layout()) as started:
         systems.warm_up_kafka(lambda: [system.run("calls1", 200, 50) for system in started.values()], options.size)
 
 

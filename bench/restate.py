@@ -10,6 +10,7 @@ import os
 import subprocess
 import sys
 import urllib.request
+from collections.abc import Iterator
 from pathlib import Path
 
 import stack as servers
@@ -18,7 +19,10 @@ import systems
 VERSION = "1.7.12"
 INSTALLED = Path(servers.DEPS, f"restate-{VERSION}").resolve()
 SERVER = "@restatedev/" + systems.NODE.replace("node", "restate-server")
-PACKAGES = [f"{systems.NODE}@22.23.5", "@restatedev/restate-sdk@1.17.2", f"{SERVER}@{VERSION}"]
+PACKAGES = [f"{systems.NODE}@22.23.5", "@restatedev/restate-sdk@1.17.2", f"{SERVER}@{VERSION}", "kafkajs@2.2.4"]
+NODE = INSTALLED / "node_modules" / systems.NODE / "bin/node"
+SCRIPT = systems.DRIVERS / "restate.mjs"
+NODE_PORT, ADMIN_PORT, INGRESS_PORT, SERVICE_PORT = range(7001, 7005)
 CONFIG = """\
 base-dir = "{folder}/data"
 listen-mode = "tcp"
@@ -35,13 +39,19 @@ disable-web-ui = true
 bind-ip = "{host}"
 bind-port = {ingress}
 """
+KAFKA = """\
+[[ingress.kafka-clusters]]
+name = "k"
+brokers = ["PLAINTEXT://{bootstrap}"]
+"""
 
 
 def install() -> None:
-    if not (INSTALLED / "installed").exists():
+    stamp = INSTALLED / "packages.txt"
+    if not stamp.exists() or stamp.read_text().split() != PACKAGES:
         npm = ["npm", "install", "--prefix", os.fspath(INSTALLED), "--no-audit", "--ignore-scripts", "--loglevel=error"]
         subprocess.run([*npm, *PACKAGES], check=True, stdout=sys.stderr)
-        (INSTALLED / "installed").touch()
+        stamp.write_text("\n".join(PACKAGES))
 
 
 def accepted(port: int, path: str, body: object) -> bool:
@@ -59,25 +69,53 @@ def start() -> contextlib.AbstractContextManager["subprocess.Popen[str]"]:
     return systems.isolated(__file__)
 
 
-def main(folder: str) -> None:
-    node, admin, ingress, service = range(7001, 7005)
-    script = [INSTALLED / "node_modules" / systems.NODE / "bin/node", systems.DRIVERS / "restate.mjs"]
+@contextlib.contextmanager
+def serving(folder: str, bootstrap: str = "", results: str = "") -> Iterator[list[int]]:
+    """Runs the server and the service in this network namespace, and yields their process IDs.
+
+    With a Kafka address, the server knows that cluster as `k`, and the handler `publishing` writes to the topic `results`.
+    """
     config = Path(folder, "restate.toml")
-    config.write_text(CONFIG.format(folder=folder, host=servers.HOST, node=node, admin=admin, ingress=ingress))
+    text = CONFIG.format(folder=folder, host=servers.HOST, node=NODE_PORT, admin=ADMIN_PORT, ingress=INGRESS_PORT)
+    config.write_text(text + (KAFKA.format(bootstrap=bootstrap) if bootstrap else ""))
     server = INSTALLED / "node_modules" / SERVER / "bin/restate-server"
-    os.environ |= {"RESTATE_LOGGING": "ERROR", "NODE_ENV": "production"}
+    environment = os.environ | {"RESTATE_LOGGING": "ERROR", "NODE_ENV": "production"}
     commands: list[list[str | Path]] = [
         [server, "--no-logo", "--config-file", config],
-        [*script, "serve", str(service)],
+        [NODE, SCRIPT, "serve", str(SERVICE_PORT), bootstrap, results],
     ]
-    for command in commands:
-        subprocess.Popen(
-            command, cwd=INSTALLED, stdin=subprocess.DEVNULL, stdout=sys.stderr, preexec_fn=servers.die_with_parent
-        )
-    deployment = {"uri": f"http://{servers.HOST}:{service}"}
-    servers.wait_until(lambda: accepted(admin, "/deployments", deployment), 60, "Restate has the service", 0.5)
-    servers.wait_until(lambda: accepted(ingress, "/effects/actions", 0), 60, "Restate runs the service", 0.5)
-    subprocess.run([*script, "drive", str(ingress)], check=True, preexec_fn=servers.die_with_parent)
+    with contextlib.ExitStack() as running:
+        pids = []
+        for command in commands:
+            child = subprocess.Popen(
+                command,
+                cwd=INSTALLED,
+                env=environment,
+                stdin=subprocess.DEVNULL,
+                stdout=sys.stderr,
+                preexec_fn=servers.die_with_parent,
+            )
+            running.enter_context(child)
+            running.callback(child.kill)
+            pids.append(child.pid)
+        deployment = {"uri": f"http://{servers.HOST}:{SERVICE_PORT}"}
+        servers.wait_until(lambda: accepted(ADMIN_PORT, "/deployments", deployment), 60, "Restate has the service", 0.5)
+        servers.wait_until(lambda: accepted(INGRESS_PORT, "/effects/actions", 0), 60, "Restate runs the service", 0.5)
+        yield pids
+
+
+def subscribe(topic: str) -> None:
+    subscription = {
+        "source": f"kafka://k/{topic}",
+        "sink": "service://effects/publishing",
+        "options": {"auto.offset.reset": "earliest"},
+    }
+    servers.wait_until(lambda: accepted(ADMIN_PORT, "/subscriptions", subscription), 60, "Restate subscribes", 0.5)
+
+
+def main(folder: str) -> None:
+    with serving(folder):
+        subprocess.run([NODE, SCRIPT, "drive", str(INGRESS_PORT)], check=True, preexec_fn=servers.die_with_parent)
 
 
 if __name__ == "__main__":

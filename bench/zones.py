@@ -4,8 +4,10 @@ Both sides connect through the same proxy, so they differ only in its delay. The
 """
 
 import argparse
+import contextlib
 import statistics
 import subprocess
+from collections.abc import Iterator
 from typing import Any
 
 import effects
@@ -31,24 +33,36 @@ def one_round(stack: Any, dsn_port: int, options: argparse.Namespace) -> dict[st
     return {"runs_per_s": backlog.rate, "busy": busy, "result_ms": statistics.median(paced.result_ms)}
 
 
-def measure(options: argparse.Namespace) -> int:
+@contextlib.contextmanager
+def proxy(*routes: str) -> Iterator["subprocess.Popen[str]"]:
+    """A route is NAME=PORT:TARGET_PORT."""
     program = effects.ROOT / "build/front"
     subprocess.run(
         ["go", "build", "-mod=readonly", "-o", program, "./front"], cwd=effects.ROOT / "tests/chaos", check=True
     )
+    with systems.process(program, *routes) as front:
+        assert front.stdout and front.stdout.readline() == "ready\n"
+        yield front
+
+
+def delay(front: "subprocess.Popen[str]", route: str, ms: int) -> None:
+    """Delays each direction of a route."""
+    print(route, "slow", ms, file=front.stdin, flush=True)
+    assert front.stdout and front.stdout.readline() == "ok\n"
+
+
+def measure(options: argparse.Namespace) -> int:
     ports = {"pg": servers.free_port(), "kafka": servers.free_port()}
     stack = systems.start_servers(
         kafka_settings={"advertised.listeners": f"PLAINTEXT://{servers.HOST}:{ports['kafka']}"}
     )
     routes = [f"{name}={port}:{stack.servers[name].port}" for name, port in ports.items()]
     rounds: dict[str, list[dict[str, float]]] = {side: [] for side in SIDES}
-    with systems.process(program, *routes) as proxy, stack:
-        assert proxy.stdout and proxy.stdout.readline() == "ready\n"
+    with proxy(*routes) as front, stack:
         for repetition in range(options.repetitions):
             for side in list(SIDES)[:: -1 if repetition % 2 else 1]:
                 for name in ports:
-                    print(name, "slow", SIDES[side], file=proxy.stdin, flush=True)
-                    assert proxy.stdout.readline() == "ok\n"
+                    delay(front, name, SIDES[side])
                 rounds[side].append(one_round(stack, ports["pg"], options))
     rows = [[title, *(report.spread(got, key) for got in rounds.values())] for key, title in ROWS.items()]
     print(report.table(["Measurement", *rounds], rows))

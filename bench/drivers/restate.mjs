@@ -1,4 +1,5 @@
-// `serve PORT` runs the service. `drive INGRESS_PORT` speaks the driver protocol of systems.py; a kind such as calls3
+// `serve PORT [BOOTSTRAP RESULT_TOPIC]` runs the service.
+// `drive INGRESS_PORT` speaks the driver protocol of systems.py; a kind such as calls3
 // ends in the number of ctx.run actions.
 import { Agent, request } from "node:http";
 import { createServer } from "node:http2";
@@ -8,19 +9,42 @@ import { load } from "./serve.mjs";
 
 const HOST = "127.0.0.1";
 const CONNECTIONS = 128;
-const [role, port] = process.argv.slice(2);
+const [role, port, bootstrap, topic] = process.argv.slice(2);
 const agent = new Agent({ keepAlive: true });
 
-function serve() {
+/** @typedef {{ run: (name: string, action: () => unknown) => Promise<unknown> }} Context */
+
+async function connectProducer() {
+  const { Kafka, Partitioners, logLevel } = load("kafkajs");
+  const kafka = new Kafka({ brokers: [bootstrap], logLevel: logLevel.ERROR });
+  const producer = kafka.producer({ createPartitioner: Partitioners.DefaultPartitioner });
+  await producer.connect();
+  return producer;
+}
+
+async function serve() {
+  const producer = bootstrap ? await connectProducer() : undefined;
   const restate = load("@restatedev/restate-sdk");
   /**
-   * @param {{ run: (name: string, action: () => null) => Promise<null> }} ctx
+   * @param {Context} ctx
    * @param {number} count
    */
   async function actions(ctx, count) {
     for (let n = 0; n < count; n++) await ctx.run(`c${n}`, () => null);
   }
-  const services = [restate.service({ name: "effects", handlers: { actions } })];
+  /**
+   * Takes a record of kafka_driver.c. Each call has one action for its intent and one for its effect.
+   * @param {Context} ctx
+   * @param {{ task_id: string, handler: string }} task
+   */
+  async function publishing(ctx, task) {
+    await actions(ctx, 2 * Number(task.handler.replace(/^\D+/, "")));
+    const value = JSON.stringify({ type: "run.succeeded", task_id: task.task_id, output: null });
+    await ctx.run("publish", async () => {
+      await producer.send({ topic, messages: [{ key: task.task_id, value }] });
+    });
+  }
+  const services = [restate.service({ name: "effects", handlers: { actions, publishing } })];
   createServer(restate.createEndpointHandler({ services })).listen(Number(port), HOST);
 }
 
@@ -66,5 +90,5 @@ async function drive() {
   process.exit();
 }
 
-if (role === "serve") serve();
+if (role === "serve") await serve();
 else await drive();

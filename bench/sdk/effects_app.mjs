@@ -1,0 +1,11 @@
+// The tasks of `bench/run end-to-end`: effects_app.mjs SDK_ENTRY_POINT
+const { App } = await import(process.argv[2]);
+const app = new App();
+const effect = app.tool("effect", async () => null);
+
+for (const count of [1, 3]) {
+  app.task(`calls${count}`, async (/** @type {import("../../sdk/typescript/src/context.js").Context} */ ctx) => {
+    for (let n = 0; n < count; n++) await ctx.call(`c${n}`, effect);
+  });
+}
+app.serve();
