@@ -1,4 +1,4 @@
-/* The load of the writing threads, and the waits that follow from it. */
+/* The load that the writing threads put on PostgreSQL, and the waits that follow from it. */
 #include "base/gather.h"
 
 #include <stdatomic.h>
@@ -7,9 +7,10 @@
 
 enum {
     PERIOD_US = 100 * 1000,
-    /* Of one thread's time, summed over the four writers. Gathering cuts the load to a third. */
-    ON_PERCENT = 150,
-    OFF_PERCENT = 50,
+    /* Of one core, summed over the four writers. On two cores, the load is about 120 at the rate
+     * where gathering helps, and 35 with it. At a third of that rate, it is 40, and 22 with it. */
+    ON_PERCENT = 80,
+    OFF_PERCENT = 25,
     INTERVAL_US = 30 * 1000,
     FOLLOW_US = 6000,
     GAP_US = 2000, /* a longer pause between two items ends their group */
@@ -18,9 +19,9 @@ enum {
 
 static _Atomic int64_t busy_us, period_began_us, on_until_us, last_batch_us, follow_until_us;
 
-void gather_note_write(int64_t began_us, int64_t now_us)
+void gather_note_write(int64_t execution_us, int64_t now_us)
 {
-    atomic_fetch_add(&busy_us, now_us - began_us);
+    atomic_fetch_add(&busy_us, execution_us);
     int64_t period_began = atomic_load(&period_began_us), period_us = now_us - period_began;
     if (period_us < PERIOD_US ||
         !atomic_compare_exchange_strong(&period_began_us, &period_began, now_us))

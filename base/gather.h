@@ -1,6 +1,7 @@
-/* Larger batches under load. A statement costs far more than an item, so while the threads that
- * write runs are busy, intake gathers records briefly and they pass the
- * later threads together. Otherwise nothing waits. The state is per process. Threads: any. */
+/* Larger batches under load. A statement costs far more than an item, so while PostgreSQL is busy
+ * executing this pod's writes, intake gathers records briefly and they pass the later threads
+ * together. Otherwise nothing waits. Time spent on the network or waiting for a commit is no load:
+ * batches would save no CPU time there. The state is per process. Threads: any. */
 #ifndef HOLDFAST_BASE_GATHER_H
 #define HOLDFAST_BASE_GATHER_H
 
@@ -10,8 +11,9 @@
 
 #include "base/queue.h"
 
-/* Counts a write of the submit, commit or settle thread. The times are monotonic microseconds. */
-void gather_note_write(int64_t began_us, int64_t now_us);
+/* Counts a write of the submit, commit or settle thread by the microseconds for which the server
+ * executed it. now_us is monotonic. */
+void gather_note_write(int64_t execution_us, int64_t now_us);
 bool gather_is_on(int64_t now_us);
 /* Whether records that intake has gathered are passing the later threads. */
 bool gather_has_followers(void);

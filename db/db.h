@@ -152,6 +152,12 @@ MUST_CHECK enum outcome db_call(struct db *db, const struct db_call *call, const
 MUST_CHECK enum outcome db_check_calls(struct db *db, const struct db_call *const calls[],
                                        size_t n);
 
+/* Makes every call also ask the server how long it executed. That time leaves out the network and
+ * the commit, including any wait for a standby. Call it before the first db_call(). */
+void db_time_calls(struct db *db);
+/* Returns and resets the sum of those times, in microseconds. Calls without rows are missing. */
+int64_t db_take_execution_us(struct db *db);
+
 /* The last outcome that was not OK, for logs and whoever called: never NULL; texts are borrowed
  * until the next use of db. No text holds a value of a call or of a row: the server's DETAIL is
  * left out, and so is what it says of data that it does not take, unless one of our functions

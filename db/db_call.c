@@ -1,3 +1,4 @@
+#include <endian.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -58,6 +59,8 @@ struct db_statement *db_statement_of(struct db *db, const struct db_call *call)
     db->n_statements++;
     struct text sql = TEXT_EMPTY;
     add_columns(&sql, call);
+    if (db->timed) /* a function has returned all its rows before the first one is formed */
+        text_add_str(&sql, ", clock_timestamp() - now()");
     if (call->flags & DB_VIEW_OF)
         add_view(&sql, db, call);
     else
@@ -74,7 +77,7 @@ static enum outcome compare(struct db *db, const struct db_statement *s, const P
 {
     const struct db_call *call = s->call;
     if ((size_t)PQnparams(described) != call->n_params ||
-        (size_t)PQnfields(described) != call->n_columns)
+        (size_t)PQnfields(described) != call->n_columns + db->timed)
         return db_fail(db, OUTCOME_DB_DRIFT,
                        "%s: %d parameters and %d columns, this program has %zu and %zu", call->name,
                        PQnparams(described), PQnfields(described), call->n_params, call->n_columns);
@@ -241,6 +244,31 @@ static enum outcome fail_call(struct db *db, const PGresult *result, bool is_rea
     return o;
 }
 
+void db_time_calls(struct db *db)
+{
+    CHECK(db->n_statements == 0);
+    db->timed = true;
+}
+
+int64_t db_take_execution_us(struct db *db)
+{
+    int64_t us = db->execution_us;
+    db->execution_us = 0;
+    return us;
+}
+
+/* A binary interval begins with its microseconds. */
+static void note_execution(struct db *db, const struct db_call *call, const PGresult *result)
+{
+    uint64_t us;
+    if (!db->timed || PQntuples(result) == 0 ||
+        PQgetlength(result, 0, (int)call->n_columns) < (int)sizeof us)
+        return;
+    memcpy(&us, PQgetvalue(result, 0, (int)call->n_columns), sizeof us);
+    if ((int64_t)be64toh(us) > 0) /* the server's clock can be set back */
+        db->execution_us += (int64_t)be64toh(us);
+}
+
 enum { BYTES_PER_TIMEOUT = 4 << 20 };
 
 static enum outcome exchange(struct db *db, const struct db_statement *s, struct arena *arena,
@@ -268,6 +296,7 @@ static enum outcome exchange(struct db *db, const struct db_statement *s, struct
         db_close(db);
         return db_fail(db, OUTCOME_DB_UNKNOWN, "the wait for a synchronous standby was cancelled");
     }
+    note_execution(db, s->call, result);
     PGresult *taken = result;
     result = NULL;
     return db_decode(db, s->call, taken, arena, ret_rows, ret_n);

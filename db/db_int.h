@@ -53,6 +53,8 @@ struct db {
     uint32_t timeline;               /* the history's when connecting; 0: none */
     struct db_identity identity;
     bool standby_wait_cancelled; /* said by a notice during this call */
+    bool timed;                  /* see db_time_calls() */
+    int64_t execution_us;
     bool server_went;            /* said by a notice while idle */
     struct db_statement *statements;
     size_t n_statements;

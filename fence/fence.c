@@ -398,6 +398,16 @@ void fence_shorten_task_waits(struct fence *f)
     f->short_task_waits = true;
 }
 
+void fence_time_calls(struct fence *f)
+{
+    db_time_calls(f->db);
+}
+
+int64_t fence_take_execution_us(struct fence *f)
+{
+    return db_take_execution_us(f->db);
+}
+
 /* After a timeout, records are offered one by one, and the waits of all blocked ones add up. */
 int64_t fence_task_wait_ms(const struct fence *f, size_t n)
 {

@@ -282,6 +282,9 @@ struct fence_session {
 /* From now on, submit, cancel, signal and retry wait at most 250 ms instead of 5 s for a task that
  * another transaction holds, such as an open enqueue(). For a caller that defers such records. */
 void fence_shorten_task_waits(struct fence *f);
+/* See db_time_calls() and db_take_execution_us(). */
+void fence_time_calls(struct fence *f);
+int64_t fence_take_execution_us(struct fence *f);
 /* As fence_submit(), and leases new runs to the session's owner for its ttl_ms (see submit.sql). */
 MUST_CHECK enum outcome fence_submit_leased(struct fence *f, const struct fence_session *s,
                                             const struct fence_submit_item *items, size_t n,

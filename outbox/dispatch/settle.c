@@ -458,6 +458,7 @@ void *settle_thread(void *argument)
 {
     struct settler s = {.outbox = argument, .call = arena_new(), .give_up_us = CLOCK_FOREVER};
     CHECK(fence_open_essential(s.outbox->config, "dispatch settle", 0, &s.lane) == OUTCOME_OK);
+    fence_time_calls(s.lane);
     s.large = queue_new(SETTLE_MAX);
     void *taken[SETTLE_MAX];
     for (;;) {
@@ -467,9 +468,8 @@ void *settle_thread(void *argument)
             lingering_report(s.lane); // before a recorded timeout permits another attempt
         }
         if (n > 0) {
-            int64_t began_us = clock_mono_us();
             settle(&s, taken, n);
-            gather_note_write(began_us, clock_mono_us());
+            gather_note_write(fence_take_execution_us(s.lane), clock_mono_us());
         }
         if (given_up(&s)) {
             aside_worked(&s.aside);

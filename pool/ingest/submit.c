@@ -801,6 +801,7 @@ void *submit_run(void *pool)
     s.limits = (struct fence_limits){(size_t)p->cfg->ingest.batch, FENCE_STATEMENT_BYTES};
     s.max = s.limits.items * 2;
     fence_shorten_task_waits(s.fence);
+    fence_time_calls(s.fence);
     first_contact(&s);
     for (;;) {
         collect(&s);
@@ -812,12 +813,11 @@ void *submit_run(void *pool)
         arena_reset(s.round);
         size_t among = s.again > 0 ? s.again : s.pending_n;
         size_t n = round_pick(s.pending, among, &s.aside, &s.limits, s.round);
-        int64_t began_us = clock_mono_us();
         if (n > 0)
             submit_round(&s, n);
         else if (among == s.pending_n)
             s.held = s.pending_n;
-        gather_note_write(began_us, clock_mono_us());
+        gather_note_write(fence_take_execution_us(s.fence), clock_mono_us());
         s.again = 0;
     }
     atomic_store(&p->submit_over, true);

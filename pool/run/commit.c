@@ -329,6 +329,7 @@ static void wait_for_group(struct commit_lane *lane, size_t expected)
 static void *run_lane(void *arg)
 {
     struct commit_lane *lane = arg;
+    fence_time_calls(lane->fence);
     atomic_store(&lane->connected, fence_connect(lane->fence, CLOCK_SECOND) == OUTCOME_OK);
     for (;;) {
         collect(lane);
@@ -344,9 +345,8 @@ static void *run_lane(void *arg)
         arena_reset(lane->names);
         size_t picked = commit_pick(lane->pending, lane->pending_n, &lane->limits, lane->names);
         lane->expected = 0;
-        int64_t began_us = clock_mono_us();
         offer_picked(lane, picked);
-        gather_note_write(began_us, clock_mono_us());
+        gather_note_write(fence_take_execution_us(lane->fence), clock_mono_us());
         lane->pending_n -= picked;
         memmove(lane->pending, lane->pending + picked,
                 lane->pending_n * sizeof(struct commit_request *));

@@ -500,6 +500,30 @@ static void no_answer_in_time_is_unknown(void **state)
     assert_int_equal(db_call(db, &waiting, &in, NULL, arena, &rows, &n), OUTCOME_OK);
 }
 
+static void a_timed_call_leaves_out_its_commit(void **state)
+{
+    (void)state;
+    sql("create table @.slow(n int);"
+        "create function @.pause() returns trigger language plpgsql as"
+        " $$ begin perform pg_sleep(0.2); return null; end $$;"
+        "create constraint trigger at_commit after insert on @.slow initially deferred"
+        " for each row execute function @.pause();"
+        "create function @.write(p_seconds float8) returns table(n bigint) language plpgsql as"
+        " $$ begin insert into @.slow values (1); perform pg_sleep(p_seconds);"
+        " return query select 1::bigint; end $$;");
+    static const struct db_call writing = DB_CALL("write", wait_params, n_columns, 0);
+    const struct fail_in in = {.seconds = 0.05};
+    struct two_row *rows;
+    size_t n;
+    db_time_calls(db);
+    int64_t start = clock_mono_us();
+    assert_int_equal(db_call(db, &writing, &in, NULL, arena, &rows, &n), OUTCOME_OK);
+    int64_t took_us = clock_mono_us() - start;
+    assert_true(n == 1 && rows->a == 1);
+    assert_in_range(db_take_execution_us(db), 50 * CLOCK_MS, took_us - 200 * CLOCK_MS);
+    assert_int_equal(db_take_execution_us(db), 0);
+}
+
 static void terminate(void)
 {
     char text[96];
@@ -592,6 +616,7 @@ int main(void)
         TEST(an_unknown_outcome_is_drift_and_never_ok),
         TEST(each_sqlstate_has_its_outcome),
         TEST(no_answer_in_time_is_unknown),
+        TEST(a_timed_call_leaves_out_its_commit),
         TEST(a_connection_lost_while_idle_sends_nothing),
         TEST(a_connection_lost_in_a_call_is_unknown),
         TEST(a_pooler_gets_no_named_statements),
