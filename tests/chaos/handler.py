@@ -13,6 +13,7 @@ or succeeds. The work is a wait: what matters is that the run is held while faul
     {"children": [intent, …]}         starts these child tasks and waits for all of them
     {"order": n, "runs": [calls, …]}  each run makes its calls [name, item] in turn; every run but the last then fails
     {"customer": key}                 calls the tool "slot" twice in turn, which shows there when the run was in progress
+    {"saga": task, "by": "parent", "bookings": n}   books n items, lets a child do the same, rolls back and fails
     {"wrong": mistake}                calls a tool and then decides what must be refused; after that, what is right
 """
 import json
@@ -109,10 +110,25 @@ def occupy(context, wanted):
     return {"decision": "plan", "intents": [call("slot", id=f"s{len(context['operations'])}", request=wanted)]}
 
 
+def saga(context, wanted):
+    made = {o["step_id"] for o in context["operations"]}
+    if not made:
+        requests = [{"saga": wanted["saga"], "by": wanted["by"], "item": n} for n in range(wanted["bookings"])]
+        return {"decision": "plan", "intents": [call("booking", id=f"b{r['item']}", request=r) for r in requests]}
+    if wanted["by"] == "child":
+        return {"decision": "succeed"}
+    if "child" not in made:
+        child = {"id": "child", "handler": "brief", "max_attempts": 1000, "input": wanted | {"by": "child"}}
+        return {"decision": "plan", "intents": [child]}
+    if "back" not in made:
+        return {"decision": "plan", "intents": [call("holdfast.rollback", id="back", request={})]}
+    return {"decision": "fail", "failure": {"reason": "rolled back"}}
+
+
 def step(context):
     wanted = context["input"]
     for word, act in (("collect", collect), ("sleep_ms", sleep), ("flaky", flaky), ("drop", drop), ("wrong", wrong),
-                      ("order", order), ("customer", occupy)):
+                      ("order", order), ("customer", occupy), ("saga", saga)):
         if word in wanted:
             return act(context, wanted)
     if context.get("operations"):

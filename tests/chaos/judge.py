@@ -14,6 +14,7 @@ import flows
 import limits
 import repairs
 import waiting_runs
+import wide_sagas
 import workflows
 from acts import Acts
 
@@ -125,11 +126,13 @@ class Judge:
         await limits.judge(self.world, self.wrong)
         await repairs.judge(self.world, events, self.wrong)
         await waiting_runs.judge(self.world, events, self.wrong)
+        await wide_sagas.judge(self.world, self.wrong)
         await self.leases()
         return self.violations
 
     async def by_sql(self):
-        for what, sql in (QUERIES | workflows.QUERIES | bulk.QUERIES | repairs.QUERIES | c_handlers.QUERIES).items():
+        workloads = workflows.QUERIES | bulk.QUERIES | repairs.QUERIES | c_handlers.QUERIES | wide_sagas.QUERIES
+        for what, sql in (QUERIES | workloads).items():
             found = await self.world.sql(sql)
             if found:
                 self.wrong(f"{what} ({len(found)})", str([tuple(map(str, row)) for row in found[:3]]))
@@ -162,7 +165,8 @@ class Judge:
         operations = await self.world.sql(
             "select operation_id, external_key, status, capability, attempts, attempts_not_sent, adopted_from"
             " , declaration ->> 'on_cancel' = 'remote_cancel' and run_id in (select run_id from holdfast.agent_runs"
-            "   where status = 'cancelled') from holdfast.tool_operations where tool_name not in ('holdfast.task', 'notify')")
+            "   where status = 'cancelled') from holdfast.tool_operations"
+            " where tool_name not in ('holdfast.task', 'holdfast.rollback', 'notify')")
         known = {key for _, key, *_ in operations}
         for key in executions:
             if key not in known:

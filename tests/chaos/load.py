@@ -11,6 +11,7 @@ import flows
 import limits
 import repairs
 import waiting_runs
+import wide_sagas
 from bulk import BATCHES
 from entities import Feed
 from producer import Producer
@@ -22,7 +23,7 @@ MIX = (("noop", 66), ("safe", 8), ("chain", 3), ("bare", 2), ("refused", 1), ("e
        ("orphan", 0.5), ("doubt", 0.7), ("again", 0.7), ("compensate", 1.5), ("remote_cancel", 1.5),
        ("unsent", 3), ("closed", 3), ("queued", 3), ("absent", 1.5), ("told", 1), ("told_no", 1.5), ("denied", 0.7), ("drop", 6), ("overdue", 2), ("wrong", 1.5),
        ("gated", 1.5), ("gated_later", 1.5), ("repaired", 1), ("flow", 3), ("waits", 1.5), ("parked", 1),
-       ("late_no", 0.3), ("limited", 3), ("c_order", 1.5))
+       ("late_no", 0.3), ("limited", 3), ("c_order", 1.5), ("wide_saga", 0.15))
 # Kinds of tasks whose request has a plan with one call of a tool: kind -> tool.
 CALLS = {"safe": "safe", "bare": "bare", "refused": "strict", "doubt": "lost", "compensate": "charge", "remote_cancel": "order",
          "unsent": "shut", "closed": "closed", "queued": "narrow", "absent": "asked", "told": "told", "told_no": "told_no", "denied": "denied",
@@ -201,6 +202,9 @@ class Load:
 
     def c_order(self, _):
         c_handlers.send(self)
+
+    def wide_saga(self, _):
+        wide_sagas.send(self)
 
     def waits(self, _):
         self.waiting.send()

@@ -39,6 +39,7 @@ import provoke  # noqa: E402
 import repairs  # noqa: E402
 import steps    # noqa: E402
 import waiting_runs  # noqa: E402
+import wide_sagas  # noqa: E402
 import workflows  # noqa: E402
 from coverage_rules import Coverage  # noqa: E402
 from faults import Nemesis            # noqa: E402
@@ -109,7 +110,7 @@ async def coverage(options, world, nemesis, decrypted):
               "operations": (int(operations), options.operations)}
     workloads = {f"fault {kind}": nemesis.injected.get(kind, 0) for kind in nemesis.kinds}
     races = await steps.reached(world) | {"a pod measured while the database answered errors": len(world.costs)}
-    for module in c_handlers, entities, flows, limits, judge, acts, workflows, bulk, repairs, waiting_runs:
+    for module in c_handlers, entities, flows, limits, judge, acts, workflows, bulk, repairs, waiting_runs, wide_sagas:
         seen = {name: (await world.sql(sql))[0][0] for name, sql in module.SEEN.items()
                 if decrypted or "run_data" not in sql}   # its values are encrypted until the run is judged
         workloads[f"workload {module.__name__}"] = sum(times - world.before_faults.get(name, 0) for name, times in seen.items())
