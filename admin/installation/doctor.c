@@ -353,7 +353,7 @@ static void check_statistics(struct doctor *d)
     const struct json_value *reply = admin_query(d->admin, &query_refused_statistics, NULL).value;
     for (struct json_iter it = json_iter(json_get(reply, "refused")); json_next(&it);)
         found(d, VERDICT_WARN, "postgres.statistics",
-              arena_printf(d->arena, "grant SELECT on %s to the owner of holdfast's schema",
+              arena_printf(d->arena, "let the owner of holdfast's schema read %s",
                            value_text(it.value, "view").p),
               "%s, so %s", value_text(it.value, "error").p, value_text(it.value, "effect").p);
 }
