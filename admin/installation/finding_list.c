@@ -4,7 +4,10 @@
 #include "base/clock.h"
 #include "schemas/codec/rfc3339.h"
 
-enum { LISTED_EFFECTS = 10 };
+enum {
+    LISTED_EFFECTS = 10,
+    TREND_ONSET_SECONDS = 120, // a trend begins within two intervals of its `since`
+};
 
 struct listed_finding {
     struct finding f;
@@ -33,8 +36,17 @@ static bool contains(const struct json_value *names, const char *name)
     return false;
 }
 
-static bool explains(const struct finding *cause, const struct finding *effect)
+bool findings_trend_precedes(const struct findings *all, const char *since, const char *at)
 {
+    double age = findings_age(all, at);
+    return age > 0 && findings_age(all, since) > age + TREND_ONSET_SECONDS;
+}
+
+static bool explains(const struct findings *all, const struct finding *cause,
+                     const struct finding *effect)
+{
+    if (effect->is_trend && findings_trend_precedes(all, effect->since, cause->since))
+        return false;
     if (same(cause->kind, effect->kind) && same(cause->service, effect->service) &&
         cause->role == effect->role)
         return true;
@@ -54,7 +66,7 @@ static bool explains(const struct finding *cause, const struct finding *effect)
 static void find_cause(const struct findings *all, struct listed_finding *effect)
 {
     for (struct listed_finding *c = all->first; c != effect; c = c->next)
-        if (explains(&c->f, &effect->f)) {
+        if (explains(all, &c->f, &effect->f)) {
             effect->cause = c->cause != NULL ? c->cause : c;
             if (effect->severity < effect->cause->severity &&
                 effect->cause->f.role != ROLE_BRIEF_SILENCE)

@@ -72,7 +72,10 @@ static void check_dead_letters(struct findings *all)
     findings_add(
         all,
         (struct finding){
-            SEVERITY_WARNING, "dead_letters", message, .cause = letters->cause,
+            SEVERITY_WARNING, "dead_letters", message,
+            .cause = letters->count == 1
+                         ? letters->cause
+                         : arena_printf(all->arena, "%s (the latest one)", letters->cause),
             .since = letters->more ? NULL
                                    : clock_format(letters->first_ms * CLOCK_MS,
                                                   arena_alloc(all->arena, CLOCK_TEXT_SIZE)),
@@ -120,8 +123,9 @@ static void check_pods(struct findings *all)
 
 static void check_worker(struct findings *all, const struct json_value *worker)
 {
-    const struct json_value *build =
-        json_get(json_get(all->facts, "builds"), text_of(worker, "build"));
+    const struct json_value *build = json_get(
+        json_get(all->facts, "builds"),
+        arena_printf(all->arena, "%s %s", text_of(worker, "service"), text_of(worker, "build")));
     const char *process = text_of(worker, "process");
     struct finding f = {.handlers = json_get(build, "handlers"),
                         .tools = json_get(build, "tools"),

@@ -36,6 +36,7 @@ struct finding {
     // The rest only relates it to other findings.
     unsigned role, effect_of;
     bool through_calls;             // it can also be the effect of a tool that its handler calls
+    bool is_trend;                  // `since` is only the start of an interval
     bool minor;                     // as an effect, it is not worth a line
     const struct json_value *tools; // those of a worker
     const char *service;            // findings of one kind about one service are one finding
@@ -61,6 +62,8 @@ const char *findings_joined(const struct findings *all, const struct json_value 
 const char *findings_time_ago(const struct findings *all, const struct json_value *seconds);
 // The seconds from an RFC 3339 time to the status; 0 if `at` is NULL or no such time.
 double findings_age(const struct findings *all, const char *at);
+// Whether a trend whose interval starts at `since` had certainly begun before `at`.
+bool findings_trend_precedes(const struct findings *all, const char *since, const char *at);
 // An Action of openapi.json with one more field.
 const struct json_value *findings_action(const struct findings *all, const char *name,
                                          const char *key, const char *value);

@@ -120,6 +120,9 @@ static void add_slowdown(struct findings *all, const struct json_value *trends)
     const struct json_value *rise = json_get(trends, "slower");
     const char *name = text_of(trends, "name");
     bool of_tool = has_text(trends, "kind", "tool");
+    const struct json_value *deploy = json_get(json_get(all->facts, "deploys"), name);
+    if (of_tool || findings_trend_precedes(all, text_of(rise, "at"), text_of(deploy, "at")))
+        deploy = NULL;
     findings_add(
         all,
         (struct finding){
@@ -133,9 +136,8 @@ static void add_slowdown(struct findings *all, const struct json_value *trends)
             .command =
                 arena_printf(all->arena, "holdfast status --%s %s", text_of(trends, "kind"), name),
             .handler = of_tool ? NULL : name, .tool = of_tool ? name : NULL,
-            .handlers = of_tool ? findings_callers(all, name) : NULL,
-            .deploy = of_tool ? NULL : json_get(json_get(all->facts, "deploys"), name),
-            .role = of_tool ? ROLE_SLOW_TOOL : 0,
+            .handlers = of_tool ? findings_callers(all, name) : NULL, .deploy = deploy,
+            .is_trend = true, .role = of_tool ? ROLE_SLOW_TOOL : 0,
             .effect_of = ROLE_HOLD | ROLE_FAILING | ROLE_SLOW_TOOL | ROLE_BACKLOG,
             .through_calls = true});
 }
@@ -145,15 +147,16 @@ static void add_pile_up(struct findings *all, const struct json_value *trends)
     const struct json_value *pile = json_get(trends, "piled_up");
     const char *name = text_of(trends, "name");
     findings_add(
-        all, (struct finding){
-                 SEVERITY_NOTE, "piled_up",
-                 arena_printf(all->arena,
-                              "Open runs of handler %s have piled up: %lld arrived and %lld ended.",
-                              name, (long long)value_integer(pile, "submitted"),
-                              (long long)value_integer(pile, "ended")),
-                 .since = text_of(pile, "at"),
-                 .command = arena_printf(all->arena, "holdfast status --handler %s", name),
-                 .handler = name, .effect_of = ROLES_DELAYING, .through_calls = true});
+        all,
+        (struct finding){
+            SEVERITY_NOTE, "piled_up",
+            arena_printf(all->arena,
+                         "Open runs of handler %s have piled up: %lld arrived and %lld ended.",
+                         name, (long long)value_integer(pile, "submitted"),
+                         (long long)value_integer(pile, "ended")),
+            .since = text_of(pile, "at"),
+            .command = arena_printf(all->arena, "holdfast status --handler %s", name),
+            .handler = name, .effect_of = ROLES_DELAYING, .through_calls = true, .is_trend = true});
 }
 
 // `schedule` is an entry of overdue_schedules().

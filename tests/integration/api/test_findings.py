@@ -183,7 +183,7 @@ def malformed_record(site):
 
 
 def frozen_worker(site):
-    with blocked(site):
+    with blocked(site), service(site, "media"):  # a healthy service with the same build
         submit(site, "resize")
         submit(site, "buy", 2, {"tool": "ship"})
         await_count(site, 2, "tool_operations WHERE status IN ('prepared', 'dispatching')")
@@ -196,6 +196,7 @@ def frozen_worker(site):
             backdate(site, "ready", "since")
             backdate(site, "tool_operations", "created_at", "status = 'prepared'")
             yield
+            assert "thumbnail" not in alarms(site)[0]["handlers"]
         finally:
             site.shop.signal(signal.SIGCONT)
     site.cli("bulk", "cancel", "--handler", "approve", "--reason", "test")

@@ -64,7 +64,8 @@ END $$;
 -- finding_facts: p_failing is the result of failing_counts().
 --   long_steps   [{handler, count, since, run_id}] of the runs that have been executing for over a minute without
 --                saving progress, oldest first
---   builds       maps each build of a worker that a live pod reports to {handlers, tools}
+--   builds       maps "SERVICE BUILD" to {handlers, tools} for the workers that live pods report. Services that
+--                are started from one folder have the same build.
 CREATE OR REPLACE FUNCTION @schema@.finding_facts(p_failing jsonb) RETURNS jsonb
 LANGUAGE plpgsql VOLATILE @plan_batch@ AS $$
 BEGIN
@@ -75,7 +76,8 @@ BEGIN
         'schedules', @schema@.overdue_schedules(), 'trends', @schema@.recent_trends(),
         'oldest_event_at', (SELECT min(e.at) FROM @schema@.outbox_events e),
         'builds', (
-            SELECT jsonb_object_agg(b.build, jsonb_build_object('handlers', b.handlers, 'tools', b.tools))
+            SELECT jsonb_object_agg(coalesce(b.service, b.worker) || ' ' || b.build,
+                                    jsonb_build_object('handlers', b.handlers, 'tools', b.tools))
               FROM @schema@.pod_builds b
              WHERE b.expires_at > now() - interval '1 day' AND b.build = ANY (ARRAY(
                        SELECT w ->> 'build' FROM jsonb_array_elements(@schema@.worker_processes()) w))),
