@@ -18,7 +18,9 @@ struct action {
     bool failed;
     bool forgotten_undo;
     bool is_message;
-    bool replayed; // it precedes a rollback that the retry keeps
+    bool lost;          // a race of flow.h, before the cut
+    struct span winner; // of such a race, as JSON
+    bool replayed;      // it precedes a rollback that the retry keeps
 };
 
 struct actions {
@@ -43,6 +45,8 @@ static struct action from_entry(const struct journal_entry *entry, size_t positi
 {
     struct span kind = value_text(entry->value, "kind");
     bool done = span_eq_text(value_text(entry->value, "type"), "done");
+    bool lost = span_eq_text(value_text(entry->value, "type"), "lost");
+    bool decided = entry->kept && done && span_eq_text(kind, "race");
     bool is_event = span_eq_text(kind, "event");
     // The events of flow.h have the program's own names, and are all messages.
     bool is_message = is_event && !span_starts_with(entry->name, SPAN_LIT("$event:"));
@@ -52,6 +56,8 @@ static struct action from_entry(const struct journal_entry *entry, size_t positi
                            .kept = entry->kept,
                            .forgotten_undo = !entry->kept && span_eq_text(kind, "undo"),
                            .is_message = is_message,
+                           .lost = entry->kept && lost,
+                           .winner = decided ? value_text(entry->value, "value") : SPAN_NULL,
                            .recorded =
                                entry->kept && (done || is_event || span_eq_text(kind, "value")),
                            .failed = done && json_get(entry->value, "error") != NULL};
@@ -85,6 +91,8 @@ static struct actions list_actions(const struct json_value *rows, const struct j
         struct action *last = &v[joined.n - 1];
         last->recorded |= v[i].recorded;
         last->failed |= v[i].failed;
+        last->lost |= v[i].lost;
+        last->winner = span_is_null(v[i].winner) ? last->winner : v[i].winner;
         last->call = v[i].call != NULL ? v[i].call : last->call;
     }
     qsort(v, joined.n, sizeof(*v), by_position);
@@ -114,6 +122,9 @@ static struct fate fate_of(const struct action *action, bool fresh, bool resumes
         return (struct fate){!fresh && !action->forgotten_undo, "is sent only by a rollback"};
     if (action->call == NULL && action->recorded && !fresh)
         return (struct fate){true, "its record is kept"};
+    if (action->lost && !fresh && !span_eq_text(state, "remains") &&
+        !span_eq_text(state, "unsettled"))
+        return (struct fate){true, "has lost a race, and goes on only if it is awaited again"};
     if (action->is_message && !fresh)
         return (struct fate){false, "is published only if it has changed"};
     if (span_eq_text(action->kind, "sleep") && action->kept && !fresh)
@@ -233,6 +244,27 @@ static struct span with_failure_warning(struct span warning, struct actions acti
         "%.*s%sthe task responded to the failure of \"%s\", so the retry replays it and tries no "
         "failed work again. If that failure is what you fixed, use holdfast retry --from \"%s\"",
         SPAN_ARG(warning), warning.n > 0 ? ". " : "", failed->name.p, failed->name.p));
+}
+
+// A timeout that is written as a race is no failure, so it does not move the cut.
+static struct span with_timeout_warning(struct span warning, struct actions actions,
+                                        struct arena *arena)
+{
+    struct span winner = SPAN_NULL;
+    for (const struct action *x = actions.v; x < actions.v + actions.n; x++) {
+        if (x->failed)
+            return warning;
+        winner = span_eq_text(x->kind, "race") ? x->winner : winner;
+    }
+    for (const struct action *x = actions.v; winner.n > 0 && x < actions.v + actions.n; x++)
+        if (span_eq_text(x->kind, "sleep") &&
+            span_eq_text(winner, arena_printf(arena, "\"%s\"", x->name.p)))
+            return span_of(arena_printf(arena,
+                                        "%.*s%sthe sleep %s has won a race, and the retry keeps "
+                                        "that outcome. To wait again, use holdfast retry --from %s",
+                                        SPAN_ARG(warning), warning.n > 0 ? ". " : "", winner.p,
+                                        winner.p));
+    return warning;
 }
 
 // The sender of a webhook or approval does not know that it is needed again.
@@ -366,7 +398,8 @@ struct admin_reply admin_retry_preview(struct admin *a, const struct json_value 
                       ? stop.detail
                       : with_effect_warning(warning, actions, request, a->arena);
     if (!fresh && span_is_null(from) && span_eq_text(value_text(facts, "status"), "failed"))
-        warning = with_failure_warning(warning, actions, a->arena);
+        warning = with_timeout_warning(with_failure_warning(warning, actions, a->arena), actions,
+                                       a->arena);
     if (resumes_open_run)
         warning = SPAN_LIT("the run is open; a retry only ends its wait after an error");
     json_put_text(b, preview, "warning", warning);

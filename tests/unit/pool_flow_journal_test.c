@@ -269,6 +269,47 @@ static void a_race_that_failed_is_run_again_with_a_new_timeout(void **state)
     expect("/output", "'quote'");
 }
 
+static void stoppable(struct hf *f)
+{
+    struct hf_action *stop = hf_signal(f, "stop", "due", HF_FOREVER);
+    struct hf_action *month = hf_sleep(f, "month", 1000);
+    if (!hf_need(f, hf_signal(f, "paid", "paid", HF_FOREVER)))
+        return;
+    struct hf_action *race = hf_first(f, "race", month, stop, NULL);
+    if (hf_need(f, race))
+        hf_succeed(f, hf_json(f, "%s", race->winner->name));
+}
+
+#define EVENING "2027-01-04T18:00:00Z"
+#define IN_THE_EVENING "'now':'" EVENING "','as_of':'" EVENING "',"
+
+static void a_signal_that_was_consumed_before_a_race_wins_it(void **state)
+{
+    (void)state;
+    run(stoppable, "", "");
+    run(stoppable, IN_THE_EVENING "'signals':[" SIGNAL("1", "due", EVENING) "]", "");
+    expect("/consume", "['1']");
+    run(stoppable, IN_THE_EVENING "'signals':[" SIGNAL("2", "paid", EVENING) "]", "");
+    expect("/output", "'stop'");
+}
+
+static void announcing(struct hf *f)
+{
+    for (int i = 0; i < 250; i++)
+        hf_publish(f, hf_format(f, "m%d", i), "topic", "m", f->input);
+    hf_fail(f, "late", NULL);
+}
+
+static void a_run_fails_only_after_all_its_messages(void **state)
+{
+    (void)state;
+    char sent[501] = "";
+    for (int i = 0; i < 250; i++)
+        APPEND(sent, "m ");
+    run(announcing, "", sent);
+    expect("/failure/reason", "'late'");
+}
+
 static void formatted(struct hf *f)
 {
     const char *id = yyjson_get_str(hf_get(call(f, "ship")->value, "/id"));
@@ -324,6 +365,8 @@ int main(void)
         cmocka_unit_test_setup(a_failure_with_a_response_stands_and_changed_messages_are_published,
                                new_task),
         cmocka_unit_test_setup(a_race_that_failed_is_run_again_with_a_new_timeout, new_task),
+        cmocka_unit_test_setup(a_signal_that_was_consumed_before_a_race_wins_it, new_task),
+        cmocka_unit_test_setup(a_run_fails_only_after_all_its_messages, new_task),
         cmocka_unit_test(a_null_string_is_never_formatted),
         cmocka_unit_test_setup(any_allocation_may_fail, new_task),
     };

@@ -104,12 +104,21 @@ def test_a_run_of_version_1_finishes_on_version_2(flow):
     flow.await_effects("old", "act pay", "act ship-fee", "act ship")
 
 
-def test_a_losing_call_that_awaits_approval_is_withdrawn(flow):
+def test_a_losing_call_that_awaits_approval_is_withdrawn_and_stays_so_in_a_plain_retry(flow):
+    def preview(*options):
+        return json.loads(flow.site.cli("retry", "expired", "--dry-run", "--json", *options))
+
     flow.deploy(tool_options="approval = required")
-    flow.submit("race", {"op": "race", "id": "quote", "ms": 200, "signal": False})
+    race = {"op": "race", "id": "quote", "ms": 200, "signal": False}
+    flow.submit("race", race)
+    flow.submit("expired", race, {"op": "fail", "id": "end"})
     run_id = flow.site.await_run("race", "succeeded")
     [call] = flow.site.db.sql("SELECT status, attempts FROM @schema@.tool_operations WHERE run_id = %s", run_id)
     assert (call.status, call.attempts) == ("cancelled", 0)
+    flow.site.await_run("expired", "failed")
+    assert preview()["repeated"] == []
+    assert 'retry --from "quote-timer"' in preview()["warning"]
+    assert {item["name"] for item in preview("--from", "quote-timer")["repeated"]} >= {"quote-timer", "quote"}
 
 
 def test_the_dry_run_shows_the_cut_and_the_retry_follows_it(flow):

@@ -103,6 +103,7 @@ HFI_API struct hf_action *hf_publish(struct hf *f, const char *name, const char 
         return &action->shown;
     if (pass->message_count == HFI_MAX_MESSAGES) {
         pass->again = true;
+        hfi_suspend(pass); /* a later failure would drop the message */
         return &action->shown;
     }
     yyjson_mut_val *message = yyjson_mut_obj(pass->out);

@@ -200,6 +200,10 @@ static bool execute(struct run *run, yyjson_val *node, const char *path)
         return need(run, hf_publish(f, name, getenv("FLOW_TOPIC"), key, hf_json(f, "{}")));
     if (strcmp(op, "children") == 0)
         return execute_children(run, node, name);
+    if (strcmp(op, "fail") == 0) {
+        hf_fail(f, "expired", NULL);
+        return false;
+    }
     if (strcmp(op, "race") == 0)
         return execute_race(run, node, name);
     if (strcmp(op, "patched") == 0)
