@@ -69,9 +69,10 @@ struct span budget_result_pointer(struct span declaration, struct arena *arena)
 static const struct json_value *returned_value(const struct json_value *result)
 {
     const struct json_value *wrapped = json_get(json_get(result, "$agent"), "result");
-    if (span_eq_text(json_text(json_get(wrapped, "kind")), "tool_return"))
-        return json_get(wrapped, "result");
-    return wrapped != NULL ? wrapped : result;
+    if (!span_eq_text(json_text(json_get(wrapped, "kind")), "tool_return"))
+        return wrapped != NULL ? wrapped : result;
+    const struct json_value *inner = json_get(json_get(wrapped, "result"), "return_value");
+    return inner != NULL ? inner : json_get(wrapped, "result");
 }
 
 struct span budget_report(struct span evidence, struct span pointer, struct span result,

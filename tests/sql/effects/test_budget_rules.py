@@ -118,6 +118,7 @@ def settle(db, result, evidence=None):
         ({}, None, 25),
         (None, None, 25),
         ({"$agent": {"result": {"kind": "tool_return", "result": {"cost": 2}}}}, None, 2),
+        ({"$agent": {"result": {"kind": "tool_return", "result": {"return_value": {"cost": 2}}}}}, None, 2),
         ({"$agent": {"result": {"cost": 2}}}, None, 2),
         (SEALED, {"budget_of_result": "/cost", "budget_amount": 80}, 80),
         (SEALED, {"budget_of_result": "/other", "budget_amount": 80}, 25),
@@ -131,6 +132,7 @@ def test_a_reported_amount_replaces_the_reservation(db, result, evidence, cost, 
     if swept:
         db.sweep()
         assert shown(db)["budget"]["used"] == cost
+        assert ("found no amount" in (shown(db)["budget"]["warning"] or "")) == (cost == 25)
     assert left(db, 100 - cost)
     elapse(db, 61)
     assert left(db, 100)

@@ -43,7 +43,8 @@ LANGUAGE plpgsql STABLE AS $$
 DECLARE
     -- An agent adapter may wrap what the tool has returned.
     v_wrapped jsonb := o.result #> '{$agent,result}';
-    v_result  jsonb := CASE WHEN v_wrapped ->> 'kind' = 'tool_return' THEN v_wrapped -> 'result'
+    v_result  jsonb := CASE WHEN v_wrapped ->> 'kind' = 'tool_return'
+                            THEN coalesce(v_wrapped #> '{result,return_value}', v_wrapped -> 'result')
                             ELSE coalesce(v_wrapped, o.result) END;
 BEGIN
     IF (o.result ? '$sealed') IS NOT TRUE THEN

@@ -56,6 +56,26 @@ BEGIN
         ORDER BY x.used DESC, x.tenant_id);
 END $$;
 
+-- unreported_warning: a sentence if budget_of_result found no amount in the result that the tool's fullest account has
+-- counted last, otherwise NULL. A wrong pointer would leave the real costs uncounted in silence.
+CREATE OR REPLACE FUNCTION @schema@.unreported_warning(a @schema@.approval_rules) RETURNS text
+LANGUAGE plpgsql STABLE
+@plan_queue@
+AS $$
+BEGIN
+    RETURN (
+        SELECT format('tool %s: budget_of_result = %s found no amount in the result of %s, so its reservation stands',
+                      a.tool_name, a.budget_of_result, o.operation_id)
+        FROM (SELECT b.account FROM @schema@.budget_accounts b
+              WHERE b.tool_name = a.tool_name AND b.per_key = (a.budget_key_by IS NOT NULL)
+                AND a.budget_of_result IS NOT NULL ORDER BY b.used DESC LIMIT 1) b,
+             LATERAL (SELECT x.operation_ids FROM @schema@.budget_charges x
+                      WHERE x.account = b.account AND x.settled_at < 'infinity' ORDER BY x.settled_at DESC LIMIT 1) c,
+             LATERAL (SELECT * FROM @schema@.tool_operations x WHERE x.operation_id = c.operation_ids[1] OFFSET 0) o
+        WHERE o.status = 'succeeded' AND o.adopted_from IS NULL AND NOT @schema@.is_erased(o.run_id)
+          AND @schema@.reported_amount(o, a.budget_of_result) IS NULL);
+END $$;
+
 -- budget_state: each budget of a tool with its fullest account, as "budgets". The other fields repeat the one that has
 -- the smaller share left.
 CREATE OR REPLACE FUNCTION @schema@.budget_state(a @schema@.approval_rules) RETURNS jsonb
@@ -73,8 +93,9 @@ BEGIN
     RETURN (SELECT b FROM unnest(v_budgets) b
             ORDER BY (b -> 'used')::numeric / nullif((b -> 'limit')::numeric, 0) DESC LIMIT 1)
         || jsonb_build_object('budgets', v_budgets, 'period_ms', (extract(epoch FROM a.budget_period) * 1000)::bigint,
-                              'warning', (SELECT min(@schema@.budget_warning(a, d.options))
-                                          FROM @schema@.running_limits('tool', a.tool_name) d));
+                              'warning', coalesce((SELECT min(@schema@.budget_warning(a, d.options))
+                                                   FROM @schema@.running_limits('tool', a.tool_name) d),
+                                                  @schema@.unreported_warning(a)));
 END $$;
 
 -- budget_use: a tool's budgets with the ten fullest accounts of each, of one tenant or all (''). NULL if it has none.
