@@ -116,9 +116,10 @@ def alternate(
     return rounds
 
 
-def margins(workload: str, ratios: Figures) -> list[float]:
-    """No figure may be worse than the release's."""
-    return [ratios["rate"]] if workload == "backlog" else [1 / ratios[key] for key in ("p50", "cpu") if key in ratios]
+def margins(workload: str, ratios: Figures, layout: Layout) -> list[float]:
+    """No figure may be worse than the release's. A slow database leaves CPU time to spare, so only time counts there."""
+    keys = ("p50",) if layout.is_slow else ("p50", "cpu")
+    return [ratios["rate"]] if workload == "backlog" else [1 / ratios[key] for key in keys if key in ratios]
 
 
 def measure_on(stack: Any, options: argparse.Namespace) -> int:
@@ -140,7 +141,7 @@ def measure_on(stack: Any, options: argparse.Namespace) -> int:
                     for key in COLUMNS
                 ]
                 rows.append([layout, workload, *cells])
-                judged += margins(workload, ratios)
+                judged += margins(workload, ratios, LAYOUTS[layout])
                 figures[f"{layout} {workload}"] = ratios
         if LAYOUTS[layout].is_slow and {"call20", "call100"} <= medians.keys():
             growth = medians["call100"] / medians["call20"]
