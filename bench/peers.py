@@ -11,8 +11,6 @@ import peers_report
 import report
 import systems
 import usage
-from confluent_kafka.admin import AdminClient
-from confluent_kafka.cimpl import NewTopic
 
 WORKLOADS = ("noop", "checkpoints", "latency", "idle")
 HANDLERS = {
@@ -72,7 +70,7 @@ class Workloads:
         result = self.system.run("noop", self.scaled(1000), 100)
         cpu = {f"latency_cpu_{group}": 100 * used / result.seconds for group, used in result.cpu.items()}
         light = {"light_start_p50": statistics.median(self.system.run("noop", self.scaled(200), 20).start_ms)}
-        return percentiles("start", result.start_ms) | percentiles("result", result.result_ms) | light | cpu
+        return percentiles("start", result.start_ms) | light | cpu
 
     def idle(self) -> dict[str, float]:
         self.system.db.execute("VACUUM ANALYZE")  # otherwise autovacuum's work on earlier jobs would count
@@ -81,15 +79,6 @@ class Workloads:
         cpu = {f"idle_cpu_{group}": 100 * used / result.seconds for group, used in result.cpu.items()}
         threads = usage.status(self.system.groups["worker"][0], "Threads")
         return cpu | {"idle": cpu["idle_cpu_worker"] + cpu["idle_cpu_PostgreSQL"], "threads": threads}
-
-
-def bare_transaction(stack: Any) -> dict[str, float]:
-    """Time from the start of a one-record Kafka transaction until a read_committed consumer has the record."""
-    admin = AdminClient({"bootstrap.servers": stack.kafka.bootstrap})
-    admin.create_topics([NewTopic("bare", 1, 1)])["bare"].result()
-    with systems.process(systems.PROGRAMS / "kafka_driver", stack.kafka.bootstrap, "bare", "bare") as driver:
-        systems.request(driver, "transaction", 25, 25)  # back-to-back transactions would wait for each other
-        return percentiles("transaction", systems.request(driver, "transaction", 125, 25)["result_ms"])
 
 
 def run_workloads(
@@ -125,8 +114,6 @@ def measure(options: argparse.Namespace) -> int:
                 figures[name] |= run_workloads(stack, name, ["idle"], options, "--default-polling")
             else:
                 figures[name] = run_workloads(stack, name, workloads, options)
-            if name == "holdfast" and "latency" in workloads:
-                figures[name] |= bare_transaction(stack)
     text, margins = peers_report.tables(figures)
     print(text)
     if options.write:

@@ -3,9 +3,8 @@
  *
  *   kafka_driver BOOTSTRAP TASK_TOPIC RESULT_TOPIC
  *
- * The kind of a request is a handler name. Tasks of the kind "once" have max_attempts = 1. The kind
- * "transaction" needs no pod: the driver writes each result itself, in a Kafka transaction of its
- * own. A failed run or a second result of a run ends the program. */
+ * The kind of a request is a handler name. Tasks of the kind "once" have max_attempts = 1. A failed
+ * run or a second result of a run ends the program. */
 #include <librdkafka/rdkafka.h>
 #include <math.h>
 #include <pthread.h>
@@ -24,7 +23,7 @@ struct job {
 struct round {
     char kind[64], prefix[64];
     int count, rate;
-    bool transactional, random;
+    bool random;
     struct job *jobs;
     rd_kafka_t *producer;
     const char *topic;
@@ -66,17 +65,12 @@ static rd_kafka_t *client(rd_kafka_type_t type, const char *bootstrap, const cha
 
 static rd_kafka_t *producer_for(const struct round *round, const char *bootstrap)
 {
-    static rd_kafka_t *bulk, *paced, *transactional;
-    rd_kafka_t **producer = round->transactional ? &transactional : round->rate ? &paced : &bulk;
-    if (!*producer) {
+    static rd_kafka_t *bulk, *paced;
+    rd_kafka_t **producer = round->rate ? &paced : &bulk;
+    if (!*producer)
         *producer = client(RD_KAFKA_PRODUCER, bootstrap,
                            (const char *[]){"linger.ms", round->rate ? "0" : "5",
-                                            "queue.buffering.max.messages", "10000000",
-                                            round->transactional ? "transactional.id" : NULL,
-                                            round->prefix, NULL});
-        if (round->transactional)
-            check(rd_kafka_error_code(rd_kafka_init_transactions(*producer, TIMEOUT_MS)));
-    }
+                                            "queue.buffering.max.messages", "10000000", NULL});
     return *producer;
 }
 
@@ -87,13 +81,9 @@ static void submit(const struct round *round, int number)
     snprintf(value, sizeof value,
              "{\"task_id\":\"%s\",\"handler\":\"%s\",%s\"input\":{\"steps\":[]}}", key, round->kind,
              strcmp(round->kind, "once") == 0 ? "\"max_attempts\":1," : "");
-    if (round->transactional)
-        check(rd_kafka_error_code(rd_kafka_begin_transaction(round->producer)));
     check(rd_kafka_producev(
         round->producer, RD_KAFKA_V_TOPIC(round->topic), RD_KAFKA_V_MSGFLAGS(RD_KAFKA_MSG_F_COPY),
         RD_KAFKA_V_KEY(key, strlen(key)), RD_KAFKA_V_VALUE(value, strlen(value)), RD_KAFKA_V_END));
-    if (round->transactional)
-        check(rd_kafka_error_code(rd_kafka_commit_transaction(round->producer, -1)));
 }
 
 static void *submit_all(void *argument)
@@ -130,8 +120,7 @@ static bool record(struct round *round, const rd_kafka_message_t *message)
     long long number = number_after(event, round->prefix);
     if (number < 0 || strstr(event, "run.started\"") || strstr(event, "operation.succeeded\""))
         return false;
-    require(number < round->count && (round->transactional || strstr(event, "run.succeeded\"")),
-            event);
+    require(number < round->count && strstr(event, "run.succeeded\""), event);
     struct job *job = &round->jobs[number];
     require(job->read_ms == 0, "a result was read twice");
     job->read_ms = now_ms();
@@ -170,7 +159,6 @@ int main(int argc, char **argv)
         round.random = strstr(line, " random") != NULL;
         require(round.count > 0, "the count must be positive");
         snprintf(round.prefix, sizeof round.prefix, "job-%llx-", (unsigned long long)now_ms());
-        round.transactional = strcmp(round.kind, "transaction") == 0;
         round.producer = producer_for(&round, argv[1]);
         round.jobs = calloc((size_t)round.count, sizeof *round.jobs);
         pthread_t sender;
