@@ -35,7 +35,8 @@ BEGIN
                (SELECT count(*) FROM @schema@.agent_runs r WHERE r.created_at >= v_at AND r.created_at < v_at + v_step),
                e.succeeded, e.failed, e.cancelled, (SELECT coalesce(sum(b.ready), 0) FROM @schema@.ready_by_handler() b),
                (SELECT count(*) FROM @schema@.owned_leases(v_old)), p.ms[1], p.ms[2],
-               (SELECT coalesce(sum((b.value ->> 'waiting')::bigint), 0) FROM jsonb_each(@schema@.count_key_backlog()) b),
+               (SELECT coalesce(sum((b.value ->> 'waiting')::bigint), 0)
+                  FROM jsonb_each(@schema@.count_key_backlog()) b),
                CASE WHEN v_at = v_last AND NOT EXISTS (SELECT FROM @schema@.activity a WHERE a.queues IS NOT NULL
                                                        AND a.at BETWEEN v_at - 2 * v_step AND v_at)
                     THEN @schema@.queue_lengths() END

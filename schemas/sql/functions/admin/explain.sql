@@ -98,7 +98,8 @@ BEGIN
             format('The outcome of step %s is unknown: tool %s may have executed the request.', o.step_id, o.tool_name),
             format(CASE WHEN @schema@.call_state(o) = 'needs_decision'
                         THEN 'Read holdfast op show %s, check the remote system, then use holdfast op resolve.'
-                        ELSE 'It may still settle automatically, and needs no decision yet. See holdfast op show %s.' END, o.operation_id),
+                        ELSE 'It may still settle automatically, and needs no decision yet. See holdfast op show %s.'
+                   END, o.operation_id),
             @schema@.advised('show_operation', 'operation_id', o.operation_id));
     END IF;
     SELECT * INTO p FROM @iface@.tool_pauses() x WHERE x.tool_name = o.tool_name;

@@ -1,8 +1,9 @@
 -- admin_retry_facts(p_query) → document                                 interface; worker, operator
 --
--- What a retry of {tenant, task} or {run} would start from: {run_id, tenant_id, task_id, replays, outcome, unsettled, warning,
--- resumes, calls}, or null if there is no such run. outcome is what retry() would answer without allow_unsettled. replays: see
--- replays_journal(). calls has the decisive operation of each step, in the state remains, stale, undone, failed, unsent or unsettled.
+-- What a retry of {tenant, task} or {run} would start from: {run_id, tenant_id, task_id, replays, outcome, unsettled,
+-- warning, resumes, calls}, or null if there is no such run. outcome is what retry() would answer without
+-- allow_unsettled. replays: see replays_journal(). calls has the decisive operation of each step, in the state remains,
+-- stale, undone, failed, unsent or unsettled.
 -- Its effect is {operation_id, undoable, exempt} if it would hold new calls until the retry reaches it.
 -- refusal is retry_refusal() for {options}. Commands of release 0.4.0 derive it from the other fields.
 -- Errors: 25001. Locks: none.
@@ -21,7 +22,8 @@ BEGIN
     PERFORM @schema@.read_committed('admin_retry_facts');
     RETURN QUERY SELECT coalesce((
         SELECT jsonb_build_object('run_id', r.run_id, 'tenant_id', r.tenant_id, 'task_id', r.task_id,
-                   'replays', @schema@.replays_journal(r.run_id), 'status', r.status, 'refusal', @schema@.retry_refusal(r, p_query -> 'options'),
+                   'replays', @schema@.replays_journal(r.run_id), 'status', r.status,
+                   'refusal', @schema@.retry_refusal(r, p_query -> 'options'),
                    'outcome', CASE WHEN r.run_id <> (SELECT k.active_run_id FROM @schema@.agent_tasks k
                                                      WHERE k.tenant_id = r.tenant_id AND k.task_id = r.task_id) THEN 'run_mismatch'
                                    WHEN r.status IN ('pending', 'running') THEN 'task_active'

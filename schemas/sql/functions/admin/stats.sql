@@ -107,8 +107,8 @@ BEGIN
     END IF;
 END $$;
 
--- count_operations: stats_of_operations() as a document. That reads every waiting call, so with more than 10,000 of them
--- all callers share one count a minute. Locks: wait_counts (SKIP LOCKED). Internal.
+-- count_operations: stats_of_operations() as a document. That reads every waiting call, so with more than 10,000 of
+-- them all callers share one count a minute. Locks: wait_counts (SKIP LOCKED). Internal.
 CREATE OR REPLACE FUNCTION @schema@.count_operations(t timestamptz) RETURNS jsonb
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE

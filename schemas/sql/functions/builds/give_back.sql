@@ -71,13 +71,15 @@ BEGIN
     ELSE
         v_builds := @schema@.builds_seen_by(l.owner, 'handler') -> r.handler;
         l.refused_by := @schema@.with_build(l.refused_by, v_builds ->> 'own');
-        v_outcome := @schema@.build_verdict(l.refused_by, v_builds, CASE WHEN p_query -> 'input' IS NULL THEN r.handler END);
+        v_outcome := @schema@.build_verdict(l.refused_by, v_builds,
+                                            CASE WHEN p_query -> 'input' IS NULL THEN r.handler END);
         IF v_outcome <> 'released' AND @schema@.unguard_retry(r, p_query ->> 'action') THEN
             v_outcome := 'released';
             l.refused_by := NULL;
         END IF;
         UPDATE @schema@.agent_runs x SET diverged = true
-         WHERE x.run_id = v_run AND (p_query -> 'input' IS NULL OR (p_query ? 'task_input' AND @schema@.has_journal(r.first_run_id)));
+         WHERE x.run_id = v_run
+           AND (p_query -> 'input' IS NULL OR (p_query ? 'task_input' AND @schema@.has_journal(r.first_run_id)));
         UPDATE @schema@.worker_leases x SET refused_by = l.refused_by WHERE x.run_id = v_run;
     END IF;
     IF v_outcome <> 'no_build' THEN
@@ -95,10 +97,12 @@ BEGIN
         INSERT INTO @schema@.timers (run_id, at) SELECT v_run, r.deadline WHERE r.deadline IS NOT NULL
             ON CONFLICT (run_id) DO UPDATE SET at = excluded.at;
         INSERT INTO @schema@.build_waits (subject, kind, name, run_id, step, detail, builds, parked_at, recheck_at)
-        VALUES (v_run::text, 'handler', r.handler, v_run, left(p_query ->> 'step', 200), left(p_query ->> 'detail', 1000),
-                coalesce(l.refused_by, '{}'), CASE WHEN v_recheck IS NOT NULL THEN t END, v_recheck)
-            ON CONFLICT (subject) DO UPDATE SET step = excluded.step, detail = excluded.detail, builds = excluded.builds,
-                                                parked_at = excluded.parked_at, recheck_at = excluded.recheck_at;
+        VALUES (v_run::text, 'handler', r.handler, v_run, left(p_query ->> 'step', 200),
+                left(p_query ->> 'detail', 1000), coalesce(l.refused_by, '{}'),
+                CASE WHEN v_recheck IS NOT NULL THEN t END, v_recheck)
+            ON CONFLICT (subject) DO UPDATE
+           SET step = excluded.step, detail = excluded.detail, builds = excluded.builds,
+               parked_at = excluded.parked_at, recheck_at = excluded.recheck_at;
     END IF;
     RETURN QUERY SELECT jsonb_build_object('outcome', v_outcome);
 END $$;

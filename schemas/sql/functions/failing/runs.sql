@@ -92,7 +92,8 @@ BEGIN
                                 WHERE s.name = r.handler), '') END,
             r.revision, p_in_step, p_crashes, t, v_recent, v_keep_until, f.probes,
             CASE WHEN r.unlimited AND coalesce(f.probes, 0) < 1000 THEN p_notes ->> 'group' END,
-            @schema@.with_place(f.places, concat('worker ' || (p_notes ->> 'worker') || ' of ') || 'pod ' || (p_notes ->> 'pod')),
+            @schema@.with_place(f.places,
+                                concat('worker ' || (p_notes ->> 'worker') || ' of ') || 'pod ' || (p_notes ->> 'pod')),
             coalesce(p_notes ->> 'cause', p_notes ->> 'group') /* a pod of 0.8.0 sends no cause */);
     IF @schema@.has_other_pod(p_notes ->> 'pod', r.handler) THEN
         UPDATE @schema@.worker_leases l SET failed_on = p_notes ->> 'pod' WHERE l.run_id = p_run_id;
@@ -173,7 +174,8 @@ BEGIN
             concat('An attempt has failed. The run continues', ' at ' || date_trunc('second', p_until), '.'),
             CASE WHEN @schema@.is_batch(p_run_id) THEN format('If one input causes the error, use holdfast retry %s --split', p_run_id)
                  WHEN @schema@.replays_journal(p_run_id)
-                 THEN 'holdfast failures shows the error. Fix its cause, or use holdfast retry --from STEP or holdfast skip.'
+                 THEN 'holdfast failures shows the error. Fix its cause, or use holdfast retry --from STEP or '
+                      'holdfast skip.'
                  ELSE 'holdfast failures shows the error. Fix its cause, or use holdfast retry or holdfast skip.'
             END,
             CASE WHEN @schema@.is_batch(p_run_id) THEN @schema@.advised('split')

@@ -84,7 +84,8 @@ BEGIN
         END IF;
         v_changed := @schema@.changed_effect(r.run_id, r.first_run_id, i.step, i.version, i.tool, i.digest);
     END IF;
-    IF v_changed IS NOT NULL AND (i.registered OR NOT (@schema@.replays_journal(p_run_id) OR @schema@.is_notice(i.tool, i.declaration))) THEN
+    IF v_changed IS NOT NULL
+       AND (i.registered OR NOT (@schema@.replays_journal(p_run_id) OR @schema@.is_notice(i.tool, i.declaration))) THEN
         i.problem := jsonb_build_object('outcome', 'intent_conflict', 'code', 'changed_request', 'detail',
             format('step "%s" (effect_version %s) already succeeded as %s with a different request or tool, so the new '
                    'request was not sent. Restore the earlier call and retry, or use "holdfast retry --resume" to continue from the previous checkpoint. '
