@@ -115,12 +115,16 @@ def test_a_run_that_keeps_crashing_its_worker_waits_for_a_retry(site):
 
 @pytest.mark.full
 def test_a_call_that_crashes_its_worker_is_separated_from_the_others(site):
+    def ordinary_starts():
+        return sum(not event["isolation"] for event in site.pods[0].await_events("worker.started", PATIENCE))
+
+    assert site.client.submit("upload", {"fatal": False}).result(PATIENCE) is None
+    before = ordinary_starts()
     fatal, *others = (site.client.submit("upload", {"fatal": n == 0}) for n in range(4))
     assert [task.result(PATIENCE) for task in others] == [None] * 3
-    site.until("max(attempts) >= 5 FROM holdfast.tool_operations")
-    starts = [event for event in site.pods[0].await_events("worker.started", PATIENCE) if not event["isolation"]]
+    site.until("count(*) = 1 FROM holdfast.tool_operations WHERE crashes = 5 AND not_before IS NULL")
     assert site.client.submit("upload", {"fatal": False}).result(PATIENCE) is None
-    site.until("max(attempts) >= 7 FROM holdfast.tool_operations")
-    assert [e for e in site.pods[0].await_events("worker.started", PATIENCE) if not e["isolation"]] == starts
+    assert ordinary_starts() - before == 2  # the later crashes ended only the isolation process
     repair(site, "convert")
+    run(*site.command("retry", fatal.task_id))
     assert fatal.result(PATIENCE) is None
