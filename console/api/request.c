@@ -35,6 +35,13 @@ static const struct json_value *for_method(const struct api_call *call,
     return strcmp(method, "POST") == 0 ? json_get(item, "post") : NULL;
 }
 
+static const char *allowed_methods(const struct json_value *item)
+{
+    if (json_get(item, "get") == NULL)
+        return "POST";
+    return json_get(item, "post") == NULL ? "GET, HEAD" : "GET, HEAD, POST";
+}
+
 static bool find_operation(struct api_call *call, struct http_argument *ret_parameter)
 {
     const char *path = http_server_path(call->request);
@@ -46,7 +53,7 @@ static bool find_operation(struct api_call *call, struct http_argument *ret_para
         call->operation = for_method(call, it.value);
         if (call->operation != NULL)
             return true;
-        call->answer->allow = json_get(it.value, "get") != NULL ? "GET, HEAD" : "POST";
+        call->answer->allow = allowed_methods(it.value);
         return api_problem(call, 405, "method_not_allowed", "use %s", call->answer->allow);
     }
     for (struct json_iter it = json_iter(paths); json_next(&it);) {

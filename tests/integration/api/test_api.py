@@ -12,7 +12,7 @@ import psycopg
 import pytest
 from confluent_kafka import Producer
 
-from tests.lib.api_stack import OPERATIONS, OPERATOR, VIEWER, send
+from tests.lib.api_stack import OPERATIONS, OPERATOR, SPEC, VIEWER, send
 from tests.lib.stack import wait_until
 
 FAIL = {"decide": {"decision": "fail", "failure": {"reason": "out_of_stock"}}}
@@ -408,6 +408,13 @@ def test_bad_requests_name_the_problem(stack):
     assert stack.send("POST", path, "{}", **{"Content-Type": "text/plain"}).status == 415
     assert json.loads(stack.send("POST", path, " " * (49 << 20)).text)["status"] == 413
     assert stack.send("GET", path).getheader("Allow") == "POST"
+
+
+def test_another_method_gets_all_methods_of_the_path(stack):
+    for path, item in SPEC["paths"].items():
+        response = stack.send("PUT", re.sub(r"\{\w+}", "x", path))
+        expected = {method.upper() for method in item} | ({"HEAD"} if "get" in item else set())
+        assert (response.status, set(response.getheader("Allow").split(", "))) == (405, expected), path
 
 
 @pytest.mark.full
