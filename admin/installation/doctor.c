@@ -938,6 +938,25 @@ static const struct json_value *foreign_members(struct doctor *d, const struct j
     return members != NULL ? admin_query(d->admin, &query_foreign_members, members).value : NULL;
 }
 
+// A new cluster has no group coordinator for a moment after the first request for one.
+static enum broker_result await_members(struct doctor *d, struct broker *broker,
+                                        const struct json_value **ret,
+                                        struct broker_error *ret_error)
+{
+    enum { AGAIN_MS = 250 };
+    int64_t deadline = clock_deadline_us(KAFKA_MS * CLOCK_MS);
+    struct broker_groups *groups = broker_groups_new(broker);
+    enum broker_result result;
+    for (;;) {
+        result = overlap_members(groups, d->cfg, KAFKA_MS, d->arena, ret, ret_error);
+        if (result != BROKER_RETRY || clock_mono_us() >= deadline)
+            break;
+        (void)poll(NULL, 0, AGAIN_MS);
+    }
+    broker_groups_free(groups);
+    return result;
+}
+
 static void check_overlap(struct doctor *d, struct broker *broker)
 {
     enum { STORE_ID_MS = 3000 }; // a pod that has just joined needs this long to store its ID
@@ -945,10 +964,7 @@ static void check_overlap(struct doctor *d, struct broker *broker)
     if (d->shards == 0)
         return;
     struct broker_error error = {.text = ""};
-    struct broker_groups *groups = broker_groups_new(broker);
-    enum broker_result result =
-        overlap_members(groups, d->cfg, KAFKA_MS, d->arena, &members, &error);
-    broker_groups_free(groups);
+    enum broker_result result = await_members(d, broker, &members, &error);
     if (result != BROKER_OK)
         found(d, VERDICT_WARN, "kafka.overlap_unknown",
               result == BROKER_RETRY ? "check Kafka; the pods of a new database wait for its answer"

@@ -11,6 +11,7 @@ from tests.lib.proxy import Wire
 from tests.lib.stack import HOST, Kafka, wait_until
 
 FIND_COORDINATOR, DESCRIBE_GROUPS, API_VERSIONS = 10, 15, 18
+NOT_COORDINATOR = 16
 QUICK_CHECKS = "[kafka]\nconsumer.session.timeout.ms = 6000\nconsumer.client.id = reader\n"
 
 
@@ -43,6 +44,19 @@ class Broker(Wire):
         return super().rewrite(link, response)
 
 
+class NewBroker(Broker):
+    """Answers the first DescribeGroups request as a cluster does whose group coordinators are still starting."""
+
+    refused = False
+
+    def rewrite(self, link, response):
+        first = [(message.link, message.correlation) for message in self.descriptions[:1]]
+        if (link, int.from_bytes(response[4:8])) in first:
+            self.refused = True
+            return response[:16] + NOT_COORDINATOR.to_bytes(2) + response[18:]
+        return super().rewrite(link, response)
+
+
 def start(site, broker):
     site.overrides |= {"kafka.bootstrap.servers": f"{HOST}:{broker.port}"}
     return site.start_pod(QUICK_CHECKS)
@@ -66,6 +80,14 @@ def test_a_broker_without_the_request_gets_one_warning(new_site, kafka, tmp_path
         assert "does not support DescribeGroups" in doctor_says(site)
         site.assert_clean_exit()
         assert site.logs().count("pod.overlap_unknown") == 1 and not broker.descriptions
+
+
+@pytest.mark.full
+def test_doctor_waits_for_the_coordinator_of_a_new_cluster(new_site, kafka, tmp_path):
+    with NewBroker(kafka) as broker, new_site(tmp_path) as site:
+        site.overrides |= {"kafka.bootstrap.servers": f"{HOST}:{broker.port}"}
+        site.config = site.write_config("")
+        assert "overlap" not in str(site.doctor_checks()) and broker.refused
 
 
 @pytest.mark.full
