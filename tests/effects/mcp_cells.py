@@ -13,8 +13,10 @@ BODIES = ("empty", "text", "error", "error_without_id", "tool_error", "version_c
 SESSIONS = ("none", "named", "newest")
 PINGS = ("answered", "missing200", "missing400", "refused", "then400", "then404", "then500")
 TOOLS_PER_POD = 60
+# A call that waits to be resent is `unknown` too.
 SETTLED = """SELECT tool_name, status, attempts FROM holdfast.tool_operations
-             WHERE tool_name = ANY (%s) AND status IN ('succeeded', 'failed_final', 'unknown')"""
+             WHERE tool_name = ANY (%s)
+               AND (status IN ('succeeded', 'failed_final') OR (status = 'unknown' AND not_before IS NULL))"""
 
 
 def http_cells(statuses=STATUSES, pings=PINGS):
