@@ -26,6 +26,7 @@ class Nemesis:
     def __init__(self, world, rng):
         self.world, self.rng = world, rng
         self.locks = {}
+        self.failed = False  # a fault raised an exception, so a server may stay down
         self.injected, self.running, self.heavy, self.heavy_at = {}, set(), 0, 0
         self.kinds = {name[6:]: getattr(self, name) for name in dir(self) if name.startswith("fault_")
                       if not name.endswith("_loss") or world.packets.can_be_lost}
@@ -88,6 +89,8 @@ class Nemesis:
         self.running.discard(task)
         if not task.cancelled() and task.exception():
             self.world.trouble.append(f"a fault could not be made: {task.exception()!r}")
+            self.world.say(self.world.trouble[-1])
+            self.failed = True
 
     async def heal(self):
         if self.running:

@@ -132,6 +132,8 @@ async def make_faults(options, world, nemesis, rng):
             if (await coverage(options, world, nemesis, decrypted=False)).is_complete():
                 break
             look = time.monotonic() + 5
+        if nemesis.failed:
+            break
         await world.watch_pods()
         if now >= due and (chosen := nemesis.draw()):
             nemesis.start(*chosen, rng.uniform(0.2, options.longest))

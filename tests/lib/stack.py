@@ -96,19 +96,23 @@ def wait_until(fact, timeout, what, every=0.05):
         time.sleep(every)
 
 
-def freeze(*pids):
-    """SIGSTOP, and every thread stands still: a signal is only sent, and one that runs may go on for a moment."""
-    def moving(pid):
+def signal_and_wait(pids, number, states):
+    """Waits until each thread has ended or is in one of these states of proc(5), because a signal takes effect only later."""
+    def pending(pid):
         for path in glob.glob(f"/proc/{pid}/task/*/stat"):
             with contextlib.suppress(OSError), open(path, encoding="utf-8") as stat:   # it may have ended
-                if stat.read().rpartition(")")[2].split()[0] not in "TZX":
+                if stat.read().rpartition(")")[2].split()[0] not in states + "ZX":
                     return True
         return False
 
     for pid in pids:
         with contextlib.suppress(ProcessLookupError):
-            os.kill(pid, signal.SIGSTOP)
-    wait_until(lambda: not any(moving(pid) for pid in pids), 60, f"{pids} stand still", every=0.002)
+            os.kill(pid, number)
+    wait_until(lambda: not any(pending(pid) for pid in pids), 60, f"{number.name} takes effect in {pids}", every=0.002)
+
+
+def freeze(*pids):
+    signal_and_wait(pids, signal.SIGSTOP, "T")
 
 
 class Server:
@@ -345,14 +349,11 @@ class Postgres(Server):
         return self.url()
 
     def _sweep_group(self):
-        # Backends are in groups of their own: without their postmaster's shared memory they would linger.
-        with contextlib.suppress(subprocess.SubprocessError, ProcessLookupError, PermissionError):
-            children = subprocess.run(["pgrep", "-P", str(self.process.pid)], capture_output=True, text=True,
-                                      check=False).stdout.split()
-            super()._sweep_group()
-            for child in children:
-                with contextlib.suppress(ProcessLookupError):
-                    os.kill(int(child), signal.SIGKILL)
+        # Backends are in groups of their own, and the server refuses to start while one is attached to its old shared memory.
+        if self.alive():
+            freeze(self.process.pid)  # so that it forks no further backend
+            signal_and_wait(self._family()[1:], signal.SIGKILL, "")
+        super()._sweep_group()
 
     def discard(self):
         """An immediate shutdown. SIGKILL would leave the server's shared memory behind, until /dev/shm is full."""
@@ -364,6 +365,7 @@ class Postgres(Server):
             self.kill()
 
     def pause(self):
+        freeze(self.process.pid)  # so that it forks no further backend
         freeze(*self._family())
 
     def resume(self):
