@@ -4,6 +4,7 @@ import uuid
 
 import pytest
 from database import intent
+from psycopg.types.json import Jsonb
 from retention_calls import call
 from workflow_calls import claim, commit, declare, drain, miss_three
 
@@ -184,3 +185,23 @@ def test_cancel(db, world, target, cancelled, started):
 )
 def test_retry(db, world, target, started, warned):
     assert act(db, world, "retry", target) == (started, warned)
+
+
+def test_a_bulk_retry_does_not_page_through_other_handlers_and_tenants(db):
+    runs = {"wanted": ("a", "red"), "other handler": ("b", "red"), "other tenant": ("a", "blue")}
+    for task, (handler, tenant) in runs.items():
+        db.submit(task=task, handler=handler, tenant=tenant)
+    for run in claim(db):
+        commit(db, run, finish="failed")
+
+    def candidates(**query):
+        found = db.sql(
+            "SELECT r.task_id FROM @schema@.retry_candidates(%s, 'infinity', gen_random_uuid(), 10) WITH ORDINALITY c"
+            " JOIN @schema@.agent_runs r USING (run_id) ORDER BY c.ordinality",
+            Jsonb({"status": "failed"} | query),
+        )
+        return [run.task_id for run in found]
+
+    assert candidates() == list(runs)
+    assert candidates(handler="a") == ["wanted", "other tenant"]
+    assert candidates(handler="a", tenant="red") == ["wanted"]

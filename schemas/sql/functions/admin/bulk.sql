@@ -18,6 +18,8 @@ BEGIN
 END $$;
 
 -- retry_candidates: as run_candidates() for failed or cancelled runs, but in the order of their first submission.
+-- No index has that order, so each call sorts all such runs. Those of other handlers and tenants are left out here, or
+-- admin_runs would sort them again for each slice that it discards.
 CREATE OR REPLACE FUNCTION @schema@.retry_candidates(p_query jsonb, p_at timestamptz, p_id uuid, p_limit integer)
 RETURNS TABLE (at timestamptz, run_id uuid)
 LANGUAGE plpgsql VOLATILE AS $$
@@ -26,14 +28,18 @@ DECLARE
     v_at       timestamptz := CASE WHEN p_at = 'infinity' THEN '-infinity' ELSE p_at END;
     v_since    timestamptz := greatest((p_query ->> 'since')::timestamptz, (p_query ->> 'ended_since')::timestamptz, v_at);
     v_listed   boolean := p_query ? 'run';
+    v_handler  text := p_query ->> 'handler';
+    v_tenant   text := p_query ->> 'tenant';
     v_position bigint := @schema@.key_position(p_id);
 BEGIN
     RETURN QUERY
     SELECT f.created_at, h.run_id
       FROM (SELECT e.run_id FROM @schema@.run_events e WHERE NOT v_listed AND e.kind = v_status AND e.at >= v_since
             UNION ALL SELECT unnest(@schema@.listed_runs(p_query))) h
-     CROSS JOIN LATERAL (SELECT x.run_id, x.created_at FROM @schema@.agent_runs x
-                          WHERE x.run_id = (SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = h.run_id) OFFSET 0) f
+     CROSS JOIN LATERAL (SELECT x.first_run_id FROM @schema@.agent_runs x
+                          WHERE x.run_id = h.run_id AND x.handler = coalesce(v_handler, x.handler)
+                            AND x.tenant_id = coalesce(v_tenant, x.tenant_id) OFFSET 0) r
+     CROSS JOIN LATERAL (SELECT x.run_id, x.created_at FROM @schema@.agent_runs x WHERE x.run_id = r.first_run_id OFFSET 0) f
      CROSS JOIN LATERAL (SELECT coalesce((SELECT k.position FROM @schema@.flow_runs k WHERE k.run_id = f.run_id),
                                          (SELECT k.position FROM @schema@.keyed_runs k WHERE k.run_id = f.run_id), 0) OFFSET 0) q(n)
      WHERE (f.created_at, q.n, h.run_id) > (v_at, v_position, p_id)
