@@ -16,11 +16,13 @@ QUERIES = {
         select r.task_id, d.output {TASKS} and r.status = 'succeeded' and (2, true) is distinct from (
             select (count(*)::integer, bool_and(o.request_body = d.output -> 'request'))
             from holdfast.agent_runs c join holdfast.tool_operations o using (run_id)
-            where c.first_run_id = r.first_run_id and o.adopted_from is null)""",
+            where (c.tenant_id, c.task_id, c.first_run_id) = (r.tenant_id, r.task_id, r.first_run_id)
+              and o.adopted_from is null)""",
     "a flow.h race whose signal was consumed without winning, or the reverse": f"""
         select r.task_id, d.output {TASKS} and r.status = 'succeeded' and (d.output ->> 'signalled')::integer <> (
             select count(*) from holdfast.signals s
-            where s.task_id = r.task_id and s.consumed_by is not null and s.set_aside is null)""",
+            where (s.tenant_id, s.task_id) = (r.tenant_id, r.task_id)
+              and s.consumed_by is not null and s.set_aside is null)""",
 }
 
 SUCCEEDED = "select count(*) from holdfast.agent_runs where handler = 'c_order' and status = 'succeeded'"
