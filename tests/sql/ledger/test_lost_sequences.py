@@ -5,6 +5,7 @@ from pathlib import Path
 
 import psycopg
 import pytest
+from failover_calls import ended, recover, result, run_id
 from retention_calls import finish, start
 
 MANUAL = Path(__file__).resolve().parents[3] / "docs/operations/failover.md"
@@ -34,4 +35,14 @@ def test_the_gate_opens_once_the_sequences_are_copied(db, history):
                 db.sql("SELECT FROM @iface@.gate_close('ann', 'audit')")
     for row in copies:
         db.sql(row.format)
+    assert open_gate(db).outcome == "ok"
+
+
+def test_a_recovery_before_the_first_event_is_not_taken_for_a_copy(db):
+    db.sql("SELECT setval('@schema@.outbox_seq', 1, false)")
+    run = run_id(db)
+    db.submit(task="t", run_id=run)
+    recover(db, [ended(run)])
+    assert result(db, run)[0] == "succeeded" and not db.one("SELECT is_called FROM @schema@.outbox_seq")
+    assert db.one("SELECT outcome FROM @iface@.gate_close('ann', 'audit')") == "ok"
     assert open_gate(db).outcome == "ok"
