@@ -7,6 +7,7 @@ import contextlib
 import ctypes
 import os
 import subprocess
+from pathlib import Path
 
 from tests.lib.pod import Pod
 from tests.lib.stack import StackError, die_with_parent, wait_until
@@ -50,6 +51,12 @@ def running(folder, name, *command):
         process.kill()
 
 
+def accelerators():
+    """QEMU takes the first that opens. Without the processor's support, /dev/kvm may open and then fail to run the kernel."""
+    in_hardware = {"vmx", "svm"} & set(Path("/proc/cpuinfo").read_text().split())
+    return "-accel kvm " * bool(in_hardware) + "-accel tcg,tb-size=1024"
+
+
 def wait(fact, what):
     """Polls slowly, to leave the processor to the guest."""
     return wait_until(fact, PATIENCE, what, every=4)
@@ -86,8 +93,8 @@ class Guest:
         os.rename(self.folder / "key.pub", self.folder / "files/key.pub")
         run("mkfs.ext4", "-q", "-O", "^has_journal", "-d", self.folder / "files", self.folder / "files.disk", "1G")
         drives = [f"{system}/disk,snapshot=on", *(f"{disk},readonly=on" for disk in ("files.disk", *disks))]
-        # QEMU takes the first accelerator that works. It emulates the vector instructions of newer processors slowly.
-        machine = """-accel kvm -accel tcg,tb-size=1024 -cpu Nehalem -m 4G -nodefaults -display none -serial stdio -device virtio-rng-pci
+        # QEMU emulates the vector instructions of newer processors slowly.
+        machine = f"""{accelerators()} -cpu Nehalem -m 4G -nodefaults -display none -serial stdio -device virtio-rng-pci
             -netdev tap,id=net,ifname=tap0,script=no,downscript=no -device virtio-net-pci,netdev=net,romfile="""
         command = ["qemu-system-x86_64", *machine.split(), "-kernel", system / "kernel", "-initrd", system / "initrd"]
         command += ["-smp", str(min(len(os.sched_getaffinity(0)), 4))]
