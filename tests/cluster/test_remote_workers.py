@@ -33,7 +33,8 @@ def test_payments_continue_while_the_pod_and_then_the_worker_is_replaced(node):
         with chart.shop.selling() as provider:
             with provider.holding(worker):
                 chart.kubectl("rollout", "restart", "deploy/holdfast")
-                wait(lambda: chart.stopping(pod), "the old pod stops")
+                # The pod does not wait for a remote worker's call, so it can be gone between two polls.
+                wait(lambda: pod.isdisjoint(chart.pods()) or chart.stopping(pod), "the old pod stops")
             chart.settled(1, without=pod)
             with provider.holding(worker):
                 chart.kubectl("rollout", "restart", "deploy/holdfast-worker-billing")
