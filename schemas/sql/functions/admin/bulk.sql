@@ -39,7 +39,8 @@ BEGIN
      CROSS JOIN LATERAL (SELECT x.first_run_id FROM @schema@.agent_runs x
                           WHERE x.run_id = h.run_id AND x.handler = coalesce(v_handler, x.handler)
                             AND x.tenant_id = coalesce(v_tenant, x.tenant_id) OFFSET 0) r
-     CROSS JOIN LATERAL (SELECT x.run_id, x.created_at FROM @schema@.agent_runs x WHERE x.run_id = r.first_run_id OFFSET 0) f
+     CROSS JOIN LATERAL (SELECT x.run_id, x.created_at FROM @schema@.agent_runs x
+                          WHERE x.run_id = r.first_run_id OFFSET 0) f
      CROSS JOIN LATERAL (SELECT coalesce((SELECT k.position FROM @schema@.flow_runs k WHERE k.run_id = f.run_id),
                                          (SELECT k.position FROM @schema@.keyed_runs k WHERE k.run_id = f.run_id), 0) OFFSET 0) q(n)
      WHERE (f.created_at, q.n, h.run_id) > (v_at, v_position, p_id)

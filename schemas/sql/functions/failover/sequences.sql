@@ -5,7 +5,8 @@ LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
     IF (SELECT max(g.log_id) FROM @schema@.gate_log g)
        > (SELECT s.last_value - (NOT s.is_called)::integer FROM @schema@.gate_log_log_id_seq s)
-       OR (NOT (SELECT s.is_called FROM @schema@.outbox_seq s) -- the end of a run takes a value, unless Kafka already has it
+       -- The end of a run takes a value, unless Kafka already has it.
+       OR (NOT (SELECT s.is_called FROM @schema@.outbox_seq s)
            AND EXISTS (SELECT FROM @schema@.agent_runs r
                         WHERE r.status NOT IN ('pending', 'running') AND NOT @schema@.is_lost_run(r.run_id))) THEN
         RETURN 'the sequences of schema @schema@ are behind its data, as after a move by logical replication; copy '
