@@ -87,8 +87,16 @@ ATTEMPTS = (
         "spawn_key",
         "a spawned task keeps its parent's key",
         "a_detached_or_queued_child_does_not_keep_the_key",
+        "stopping_children",
+        " OR @schema@.is_spawn(x.declaration)",
+    ),
+    guard(
+        "spawn_attached",
+        "a retry's call is held for the effect of an independent task",
+        "a_spawned_task_does_not_hold_the_same_call",
         "endings",
-        """ OR @schema@.is_spawn(x.declaration)""",
+        " OR @schema@.is_spawn(x.declaration)",
+        file="earlier_effects",
     ),
     guard(
         "child_undos",

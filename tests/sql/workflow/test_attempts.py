@@ -312,10 +312,13 @@ def test_a_parent_keeps_its_key_until_its_descendants_have_stopped(db, depth):
     assert [run.task_id for run in claim(db)] == ["b"]
 
 
+@pytest.mark.parametrize("marked", [True, False])
 @pytest.mark.parametrize("options", [{"detached": True}, {"concurrency_key": "k"}])
-def test_a_detached_or_queued_child_does_not_keep_the_key(db, options):
+def test_a_detached_or_queued_child_does_not_keep_the_key(db, options, marked):
     spawn(db, keyed_parent(db), "child", **options)
     drain(db)
+    if not marked:  # as stored before V0088
+        db.sql("UPDATE @schema@.child_runs SET stopped = NULL")
     db.cancel(task="a")
     assert "b" in [run.task_id for run in claim(db)]
 

@@ -683,3 +683,14 @@ def test_a_reused_child_holds_the_same_call_without_the_new_defaults(db, default
     tip, charge = plan(db, run, "tip", "charge")
     assert (is_held(db, tip), is_held(db, charge)) == (False, defaults == "0.5")
     assert (adopt(db, charge, paid) == "ok") == (defaults == "0.5")
+
+
+def test_a_spawned_task_does_not_hold_the_same_call(db):
+    declare(db, defaults="0.5")
+    first = start(db)
+    spawned = child(db, first, detached=True)
+    effects(db, spawned, "charge")
+    end(db, spawned, "succeeded")
+    run = retry(db, first)
+    plan(db, run, "child", tool="holdfast.task", declaration={"handler": "plan", "detached": True}, digest="sha256:1")
+    assert not is_held(db, *plan(db, run, "charge"))
