@@ -64,8 +64,10 @@ SHOWN = (
        + without("sweep", " AND r.attempts >= r.max_attempts)", " AND false)")),
     of("K_unusable_records", "quarantine", "a record that jsonb refuses gets no reason that a person understands",
        (("schemas/codec/json.c", "    if (memchr(text.p, 0, text.n) == NULL)\n", "    if (memchr(text.p, 0, text.n) == NULL || at != NULL)\n"),)),
+    # The short path takes the run's lock before the general path does, so both are removed.
     of("L_the_last_of_two_results", "wake rule", "of two results at one instant neither sees the other, and the run waits for ever",
-       without("record_lock", "ORDER BY r.run_id FOR NO KEY UPDATE")),
+       without("record_lock", "ORDER BY r.run_id FOR NO KEY UPDATE")
+       + without("record_plain", "p_operation_id)\n    FOR NO KEY UPDATE;", "p_operation_id);")),
     # Two guards: a recorded reason stays, and a signal that was sent after the timeout does not replace it.
     of("L_timeout_against_arrival", "one wake", "the reason of a wake changes before its run has seen it",
        without("wake_runs", " AND r.woke_reason IS NULL AS waits", " AS waits")
