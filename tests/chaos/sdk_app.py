@@ -70,15 +70,19 @@ def check(events):
         raise holdfast.Fail("bad event")
 
 
-@app.task
+@app.task(on_diverged="wait")
 async def entity(ctx, first: dict):
-    """Handles one event at a time, continues as new after five, and returns when it is idle."""
+    """Handles one event at a time, continues as new after five, and returns when it is idle.
+
+    After a rollback, a run with the guarded step waits minutes for the next deploy. Few events have that step, or a key
+    with a backlog would meet it at every rollback and never catch up.
+    """
     for _ in range(5):
         try:
             event = await ctx.signal("entry", timeout="300ms")
         except holdfast.SignalTimeout:
             return
-        if NEW and ctx.patched("audit"):
+        if NEW and event["n"] % 20 == 0 and ctx.patched("audit"):
             await ctx.step("audit", draw)
         await ctx.step("check", check, [event])
         ctx.emit("entry.processed", {"numbers": [event["n"]]})
