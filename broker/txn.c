@@ -30,6 +30,7 @@ struct broker_txn {
     rd_kafka_t *rk;
     int transaction_timeout_ms;
     size_t batch_bytes; /* before compression; a larger message is sent in a batch of its own */
+    atomic_bool end_unanswered; /* set by the client's threads; see confirm_end() */
     /* Of the transaction under way, from the delivery reports. */
     size_t undelivered;
     bool refused;
@@ -92,8 +93,33 @@ static void on_delivered(rd_kafka_t *rk, const rd_kafka_message_t *message, void
     }
 }
 
+static rd_kafka_resp_err_t on_response(rd_kafka_t *rk, int fd, const char *broker_name,
+                                       int32_t broker_id, int16_t api_key, int16_t api_version,
+                                       int32_t correlation_id, size_t size, int64_t rtt,
+                                       rd_kafka_resp_err_t err, void *opaque)
+{
+    enum { API_END_TXN = 26 };
+    struct broker_txn *t = opaque;
+
+    (void)rk, (void)fd, (void)broker_name, (void)broker_id, (void)api_version;
+    (void)correlation_id, (void)size, (void)rtt;
+    /* err is a timeout or a lost connection. A refusal by the broker is a response. */
+    if (api_key == API_END_TXN && err)
+        atomic_store(&t->end_unanswered, true);
+    return RD_KAFKA_RESP_ERR_NO_ERROR;
+}
+
+static rd_kafka_resp_err_t on_new(rd_kafka_t *rk, const rd_kafka_conf_t *conf, void *opaque,
+                                  char *error, size_t error_size)
+{
+    (void)conf, (void)opaque, (void)error, (void)error_size;
+    return rd_kafka_interceptor_add_on_response_received(rk, "transactions", on_response,
+                                                         rd_kafka_opaque(rk));
+}
+
 static void set_delivery(rd_kafka_conf_t *conf)
 {
+    CHECK(!rd_kafka_conf_interceptor_add_on_new(conf, "transactions", on_new, NULL));
     rd_kafka_conf_set_dr_msg_cb(conf, on_delivered);
     broker_throttle_use(conf);
 }
@@ -254,6 +280,18 @@ static enum broker_result count(struct broker_txn *t, enum broker_result result)
     return result;
 }
 
+/* The client repeats a commit or abort that got no response, but the first request may still
+ * arrive. It names only the producer's epoch, so it would end the next transaction halfway. The
+ * caller must therefore open a new handle, which has a new epoch. */
+static enum broker_result confirm_end(struct broker_txn *t, const char *what,
+                                      struct broker_error *ret_error)
+{
+    if (!atomic_load(&t->end_unanswered))
+        return BROKER_OK;
+    return broker_fail(ret_error, BROKER_UNKNOWN,
+                       "%s: a request got no response and may still arrive", what);
+}
+
 static enum broker_result abort_it(struct broker_txn *t, int timeout_ms,
                                    struct broker_error *ret_error)
 {
@@ -261,7 +299,8 @@ static enum broker_result abort_it(struct broker_txn *t, int timeout_ms,
 
     /* The reports of what the abort purged belong to this transaction, not to the next. */
     (void)rd_kafka_flush(t->rk, broker_wait_ms(timeout_ms));
-    return error ? judge(t, error, BROKER_UNKNOWN, "abort", ret_error) : BROKER_OK;
+    return error ? judge(t, error, BROKER_UNKNOWN, "abort", ret_error)
+                 : confirm_end(t, "abort", ret_error);
 }
 
 /* Why something was not delivered. Where the coordinator would not take a partition, the client has
@@ -325,7 +364,7 @@ enum broker_result broker_txn_commit(struct broker_txn *txn, int timeout_ms,
     STOP_POINT("broker.before_commit");
     rd_kafka_error_t *error = rd_kafka_commit_transaction(txn->rk, clock_poll_ms(deadline));
     if (!error)
-        return count(txn, BROKER_OK);
+        return count(txn, confirm_end(txn, "commit", ret_error));
     return count(txn, judge(txn, error, BROKER_UNKNOWN, "commit", ret_error));
 }
 
