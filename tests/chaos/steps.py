@@ -22,7 +22,10 @@ begin
     insert into public.steps_taken values
         (tg_table_name, case when tg_op = 'UPDATE' then to_jsonb(old) ->> 'status'
                              when new.status = 'running' then 'pending' else '' end, new.status, -- leased as it is created
-         array(select replace(f.call[1], 'commit_step', 'commit') from regexp_matches(v_stack, 'function (?:\\w+\\.)?(\\w+)\\(', 'g') as f(call)));
+         -- continue_rollbacks applies a rollback's follow-up without waiting for the poll.
+         array(select case f.call[1] when 'continue_rollbacks' then 'followups_apply'
+                                     else replace(f.call[1], 'commit_step', 'commit') end
+               from regexp_matches(v_stack, 'function (?:\\w+\\.)?(\\w+)\\(', 'g') as f(call)));
     return null;
 end $$;
 """ + "".join(f"""
