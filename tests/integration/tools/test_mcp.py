@@ -5,6 +5,7 @@ import functools
 import json
 import os
 import select
+import signal
 import socket
 import subprocess
 import sys
@@ -14,7 +15,7 @@ import pytest
 
 from tests.lib.installation import Installation
 from tests.lib.proxy import Front
-from tests.lib.stack import DEPS, ROOT, die_with_parent, wait_until
+from tests.lib.stack import DEPS, ROOT, die_with_parent, free_port, wait_until
 
 ONLY_DISPATCH = "[relay]\nenabled = false"
 BY_SWEEP = "[dispatch]\ninterval_ms = 50\nretry_ms = 50\nretry_max_ms = 200"
@@ -39,9 +40,9 @@ class Server:
         if transport == "http":
             self.start()
 
-    def start(self, port=0):
+    def start(self, port=None):
         self.process = subprocess.Popen(self.argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, preexec_fn=die_with_parent,
-                                        env=self.environment | {"TEST_PORT": str(port)})
+                                        env=self.environment | {"TEST_PORT": str(port or free_port())})
         self.port = json.loads(self.process.stdout.readline())["port"]
 
     def script(self):
@@ -68,6 +69,12 @@ class Server:
 
     def executions(self, step=None):
         return [e for e in self.entries() if "tool" in e and step in (None, e["step"])]
+
+    def connections(self):
+        """Counts the established connections, including those that the server has not accepted yet."""
+        with open("/proc/net/tcp", encoding="ascii") as table:
+            rows = [line.split() for line in table]
+        return sum(row[1].endswith(f":{self.port:04X}") and row[3] == "01" for row in rows)
 
     def release(self):
         with open(self.ledger + ".release", "w", encoding="utf-8"):
@@ -277,7 +284,10 @@ def test_a_server_that_forgot_its_sessions_is_asked_for_a_new_one(house, sdk, fl
     server.kill()
     server.start(port)
     steps = [f"s{i}" for i in range(8)]
+    server.process.send_signal(signal.SIGSTOP)  # or the first refusal could arrive before another call is sent
     second = house.register(house.run_of("many"), steps)
+    wait_until(lambda: server.connections() > 1, PATIENCE, "several calls are under way")
+    server.process.send_signal(signal.SIGCONT)
     for operation in second:
         house.await_status(operation, "succeeded")
     assert all(len(server.executions(step)) == 1 for step in steps) and len(pod.events("mcp.open")) == 2
