@@ -2,7 +2,7 @@ module guides
 
 go 1.26.0
 
-require holdfast.local/holdfast v0.9.0
+require holdfast.local/holdfast v0.10.0
 
 require (
 	github.com/klauspost/compress v1.20.3 // indirect

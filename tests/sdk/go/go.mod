@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/jackc/pgx/v5 v5.9.2
-	holdfast.local/holdfast v0.9.0
+	holdfast.local/holdfast v0.10.0
 )
 
 require (
