@@ -49,6 +49,8 @@ bool config_tool_counts_attempts(const struct config_tool *tool)
 void config_apply_tool_defaults(struct loading *l, struct config_tool *t)
 {
     const char *section = arena_printf(l->arena, "tool.%s", t->name);
+    if (is_unset(l, section, "defaults"))
+        t->defaults = (enum config_defaults)2;
     if (defaults_have(t->defaults, SETTING_unlimited_tool_attempts) &&
         is_unset(l, section, "max_attempts") && config_tool_counts_attempts(t))
         t->max_attempts = 0;

@@ -173,7 +173,8 @@ static void apply_handlers(struct loading *l, const char **names)
     if (!has_plan) {
         apply(l, "handler", "plan", &handlers[n]);
         handlers[n].name = "plan";
-        handlers[n++].kind = HANDLER_PLAN;
+        handlers[n].kind = HANDLER_PLAN;
+        config_apply_handler_defaults(l, &handlers[n++]);
     }
     /* Only exec handlers can have been written for next_decision. */
     for (size_t i = 0; i < n; i++) {

@@ -172,7 +172,7 @@ NAMED(tool, mcp_revision, CHOICE, "auto", 0, 0, "auto|2025-03-26|2025-06-18|2025
 NAMED(tool, start_timeout_ms, INT, "120000", 100, 3600000, "ms", 0, "kind = mcp: how long a stdio server may take to start and list its tools")
 
 NAMED(handler, kind, CHOICE, "exec", 0, 0, "plan|exec|http|plugin|command|worker", 0, "What executes the handler; see [Handlers](../guides/handlers.md)")
-NAMED(handler, defaults, CHOICE, "0.5", 0, 0, CONFIG_DEFAULTS_VERSIONS, 0, "The release whose [defaults](defaults.md) apply. Use the latest for a new handler")
+NAMED(handler, defaults, CHOICE, "0.7", 0, 0, CONFIG_DEFAULTS_VERSIONS, 0, "The release whose [defaults](defaults.md) apply. Use the latest for a new handler")
 NAMED(handler, command, TEXT, "", 0, 0, "", 0, "Command line of the child processes, for /bin/sh")
 NAMED(handler, env, TEXT, "", 0, 0, "", 0,
       "Environment variables that a child process inherits besides PATH, HOME, USER, TMPDIR, LANG, LC_* and TZ: names, separated by commas")
