@@ -364,7 +364,7 @@ export class App<
     this.service = options.service;
     this.slots = options.slots;
     this.only = options.only;
-    this.defaults = options.defaults;
+    this.defaults = options.defaults ?? "0.7";
     if (![undefined, ...VERSIONS].includes(options.defaults))
       throw new RangeError(`defaults must be one of the strings ${JSON.stringify(VERSIONS)}, not ${JSON.stringify(this.defaults)}`);
     this.preserveTypes = options.preserveTypes ?? (has(this, "preserve_types") || undefined);

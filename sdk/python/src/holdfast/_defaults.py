@@ -66,7 +66,7 @@ SETTINGS: dict[Setting, list[Defaults]] = {
 def checked(defaults: Defaults | None) -> Defaults | None:
     if defaults not in (None, *get_args(Defaults)):
         raise ValueError(f"defaults must be one of the strings {get_args(Defaults)}, not {defaults!r}")
-    return defaults
+    return defaults or "0.7"
 
 
 @functools.cache
