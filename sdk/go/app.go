@@ -1,6 +1,7 @@
 package holdfast
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -48,7 +49,7 @@ type AppOpts struct {
 
 // NewApp returns an App without tasks or tools. It panics if an option is invalid.
 func NewApp(opts ...AppOpts) *App {
-	defaults := only(opts).Defaults
+	defaults := cmp.Or(only(opts).Defaults, "0.7")
 	if defaults != "" && !slices.Contains(setting.Versions, defaults) {
 		panic(fmt.Sprintf("holdfast: Defaults must be one of %q, not %q", setting.Versions, defaults))
 	}

@@ -29,7 +29,7 @@ public final class Registry {
     public String service; // these two are null by default
     public String only; // these two are null by default
     public Integer slots;
-    public String defaults; // null if the application has not chosen
+    public String defaults = "0.7";
 
     public boolean has(Setting setting) {
         return defaults != null && setting.versions.contains(defaults);
