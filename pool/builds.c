@@ -64,7 +64,7 @@ static struct json_node *declared_names(const struct worker_build *build, struct
         json_push(b, tools, json_new_text(b, span_of(build->cfg.tools[i].name)));
     json_put_node(b, names, "handlers", handlers);
     json_put_node(b, names, "tools", tools);
-    json_put_bool(b, names, "owns", worker_build_has(build, SETTING_owned_names));
+    json_put_bool(b, names, "owns", true);
     return names;
 }
 

@@ -132,11 +132,7 @@ static struct worker_build *find_build(struct worker_process *p, const struct he
 static int64_t retire_ms(const struct worker_process *p)
 {
     const struct worker *w = p->worker;
-    struct text section CLEANUP(text_free) = TEXT_EMPTY;
-    text_addf(&section, "worker.%s", w->config->name);
-    bool wanted = worker_build_has(p->build, SETTING_retire_when_stuck) ||
-                  config_is_set(w->all->base, section.p, "on_stuck");
-    return wanted && worker_is_resumable(p) && w->config->on_stuck == ON_STUCK_EXIT
+    return worker_is_resumable(p) && w->config->on_stuck == ON_STUCK_EXIT
                ? w->config->stop_timeout_ms
                : 0;
 }

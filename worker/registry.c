@@ -235,13 +235,6 @@ void worker_build_id(const struct worker_build *build, char ret[WORKER_BUILD_SIZ
     memcpy(ret, build->id, WORKER_BUILD_SIZE);
 }
 
-bool worker_build_has(const struct worker_build *build, enum defaults_setting setting)
-{
-    const struct config *cfg = &build->cfg;
-    return cfg->n_handlers > 0 ? defaults_have(cfg->handlers->defaults, setting)
-                               : cfg->n_tools > 0 && defaults_have(cfg->tools->defaults, setting);
-}
-
 void workers_note_elsewhere(struct workers *all)
 {
     all->served_elsewhere = true;

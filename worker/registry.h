@@ -47,8 +47,6 @@ struct worker_build {
 /* The build of the nth [worker.NAME] if the pod starts it, or NULL. Thread: any. */
 const struct worker_build *workers_started_build(const struct workers *all, size_t n);
 
-/* Whether its application's defaults have the setting. Thread: any. */
-bool worker_build_has(const struct worker_build *build, enum defaults_setting setting);
 /* Some pod has a connected worker. Thread: any. */
 void workers_note_elsewhere(struct workers *all);
 

@@ -31,7 +31,7 @@ struct replay {
     const struct json_value *filter; // NULL unless --failed
     struct group *groups;
     size_t group_n;
-    int64_t checked, diverged, others, states, bad_states, unconfirmed, progress_us;
+    int64_t checked, diverged, others, states, bad_states, progress_us;
     bool *warned; // for each configured tool
 };
 
@@ -94,18 +94,6 @@ static const char *worker_of(const struct replay *r, const char *handler)
 static bool has_tool(const struct config *cfg, const char *name)
 {
     return config_tool(cfg, name) != NULL && !config_tool_undeclared(config_tool(cfg, name));
-}
-
-// An SDK of 0.5.0 reports no failure for any state. One that has versioned defaults is later.
-static bool state_was_checked(const struct replay *r, const struct json_value *context,
-                              const struct worker_check *check, struct arena *arena)
-{
-    const struct config_handler *h = config_handler(r->admin->cfg, field_text(context, "handler"));
-    const struct json_value *reply = NULL;
-    struct json_error error;
-    return h->defaults != DEFAULTS_UNSET ||
-           (json_parse(check->reply, NULL, arena, &reply, &error) &&
-            json_bool(json_get(reply, "checks_states")));
 }
 
 // The divergence, or JSON null. NULL after an error.
@@ -187,10 +175,8 @@ static bool record_reply(struct replay *r, const struct json_value *context,
         return false;
     if (json_get(context, "state_only") == NULL)
         r->checked++;
-    else if (!json_is(failure, JSON_NULL) || state_was_checked(r, context, check, arena))
-        r->states++;
     else
-        r->unconfirmed++;
+        r->states++;
     if (!json_is(failure, JSON_NULL))
         add_divergence(r, context, failure);
     else
@@ -245,8 +231,6 @@ static void print_json(const struct replay *r)
     json_put_integer(b, report, "other_runs", r->others);
     json_put_integer(b, report, "states", r->states);
     json_put_integer(b, report, "incompatible_states", r->bad_states);
-    if (r->unconfirmed > 0)
-        json_put_integer(b, report, "unconfirmed_states", r->unconfirmed);
     json_put_node(b, report, "groups", groups);
     session_print_json(b, report);
 }
@@ -270,9 +254,6 @@ static void print_text(const struct replay *r)
     if (r->states > 0)
         printf("Entity states checked: %lld. Incompatible: %lld.\n", (long long)r->states,
                (long long)r->bad_states);
-    if (r->unconfirmed > 0)
-        printf("Entity states without a confirmed check: %lld. Upgrade the SDK.\n",
-               (long long)r->unconfirmed);
     if (r->others > 0)
         printf("%s runs of other handlers, not checked: %lld.\n", kind, (long long)r->others);
 }

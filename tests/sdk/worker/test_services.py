@@ -25,11 +25,6 @@ SECTIONS = {
     "handler.m_step": {"max_in_flight": 2},
     "tool.m_send": {"max_in_flight": 2},
 }
-# Like the SDKs of 0.5.0, it finds no failure in a state, because it does not look.
-UNCHECKING = """
-echo '0 hello {"protocol":3,"tasks":{"books_counter":{"entity":true,"key_by":"/id"}},"tools":{}}' >&4
-while read -r id _ <&3; do echo "$id" 'checked {"failure":null}' >&4; done
-"""
 
 
 @pytest.fixture(scope="module")
@@ -89,7 +84,7 @@ def test_a_name_moves_to_another_service_and_back(site, words):
     assert "tools  email, shop_fatal" in operate(site, "service", "list")
 
 
-def test_replay_checks_a_connecting_application_and_a_gauge_counts_its_work(site, words, monkeypatch, tmp_path):
+def test_replay_checks_a_connecting_application_and_a_gauge_counts_its_work(site, words, monkeypatch):
     with service(site, words, "books"):
         site.client.submit("books_counter", {"id": "a"}, ordered=True).result(PATIENCE)
     site.client.submit("books_counter", {"id": "b"}, ordered=True)
@@ -104,10 +99,6 @@ def test_replay_checks_a_connecting_application_and_a_gauge_counts_its_work(site
     ):
         report = json.loads(replay.communicate(timeout=PATIENCE)[0])
     assert (replay.returncode, report["checked"], report["states"]) == (0, 1, 1)
-    (tmp_path / "old.sh").write_text(UNCHECKING)
-    old = site.argv("replay", "--json", settings={"worker.app.command": f"sh {tmp_path}/old.sh"})
-    report = json.loads(execute(old).stdout)
-    assert (report["states"], report["unconfirmed_states"]) == (0, 1)
 
 
 @pytest.mark.full
