@@ -1,6 +1,6 @@
 import holdfast
 
-app = holdfast.App(defaults="0.7")
+app = holdfast.App()
 
 
 @app.tool()

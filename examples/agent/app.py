@@ -12,7 +12,7 @@ from holdfast.chat import Turn, chat_task
 from holdfast.pydantic_ai import HoldfastDurability, current_operation, respond
 
 BANK_URL = os.environ.get("BANK_URL", "http://127.0.0.1:8702")
-app = holdfast.App(defaults="0.7")
+app = holdfast.App()
 
 
 @dataclass

@@ -11,7 +11,7 @@ from langgraph.runtime import Runtime
 
 import holdfast
 
-app = holdfast.App(defaults="0.7")
+app = holdfast.App()
 Message = dict[str, Any]
 refunds: list[int] = []  # stands in for a payment provider
 PARAMETERS = {"type": "object", "properties": {"order": {"type": "integer"}}, "required": ["order"]}

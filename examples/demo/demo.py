@@ -205,13 +205,11 @@ interval_ms = 250
 [dispatch]
 claim_ttl_ms = 4000
 [handler.report]
-defaults = 0.7
 kind = exec
 command = python3 {here}/report.py
 signals = until_waited
 processes = {processes}
 [handler.account]
-defaults = 0.7
 kind = exec
 command = python3 {here}/account.py
 signals = until_waited
@@ -220,7 +218,6 @@ processes = 2
 """
 TOOL = """\
 [tool.{name}]
-defaults = 0.7
 kind = http
 url = {url}
 allow_private = true

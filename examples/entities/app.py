@@ -5,7 +5,7 @@ from typing import Any
 
 import holdfast
 
-app = holdfast.App(defaults="0.7")
+app = holdfast.App()
 
 
 @dataclass

@@ -30,7 +30,7 @@ class Payment(Base):
 
 engine = create_async_engine(make_url(holdfast.database_url()).set(drivername="postgresql+asyncpg"))
 Session = async_sessionmaker(engine, expire_on_commit=False)
-app = holdfast.App(defaults="0.7")
+app = holdfast.App()
 
 
 async def price(order_id: int) -> int:

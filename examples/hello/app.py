@@ -2,7 +2,7 @@ import random
 
 import holdfast
 
-app = holdfast.App(defaults="0.7")
+app = holdfast.App()
 
 
 @app.task

@@ -9,7 +9,7 @@ from decimal import Decimal
 
 import holdfast
 
-app = holdfast.App(defaults="0.7")
+app = holdfast.App()
 # The shop answers a repeated key with its first response, even if that was a refusal.
 shop_tool = app.tool(capability="idempotency_key", retention="23h", replays_errors=True)
 

@@ -8,7 +8,7 @@ from reading_pb2 import Reading  # type: ignore[import-not-found]  # generated b
 
 import holdfast
 
-app = holdfast.App(defaults="0.7")
+app = holdfast.App()
 
 
 @dataclass

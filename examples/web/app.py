@@ -11,7 +11,7 @@ from pydantic import BaseModel
 
 import holdfast
 
-app = holdfast.App(defaults="0.7")
+app = holdfast.App()
 
 
 class Document(BaseModel):

@@ -13,7 +13,7 @@ import (
 	"holdfast.local/holdfast/client"
 )
 
-var app = holdfast.NewApp(holdfast.AppOpts{Defaults: "0.7"})
+var app = holdfast.NewApp(holdfast.AppOpts{})
 
 // docs/guides/payments.md
 

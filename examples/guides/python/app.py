@@ -6,7 +6,7 @@ import services
 
 import holdfast
 
-app = holdfast.App(defaults="0.7")
+app = holdfast.App()
 
 
 # docs/guides/payments.md

@@ -11,7 +11,7 @@ import stripe
 
 import holdfast
 
-app = holdfast.App(defaults="0.7")
+app = holdfast.App()
 PAYMENTS_URL, API_KEY = os.environ["PAYMENTS_URL"], os.environ["PAYMENTS_KEY"]
 SMTP_HOST, SMTP_PORT = os.environ["SMTP_HOST"], int(os.environ["SMTP_PORT"])
 

@@ -2,7 +2,7 @@
 import { App, CallFailed, type Client, Fail, NotSent, Rejected, SignalTimeout } from "holdfast-sdk";
 import * as services from "./services.js";
 
-export const app = new App({ defaults: "0.7" });
+export const app = new App();
 
 // docs/guides/payments.md
 type Order = { card: string; cents: number };

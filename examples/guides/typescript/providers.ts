@@ -1,7 +1,7 @@
 // The recipe of the payment guide for fetch.
 import { App, NotSent, type Operation, Rejected } from "holdfast-sdk";
 
-export const app = new App({ defaults: "0.7" });
+export const app = new App();
 
 export async function charge(op: Operation, order: { card: string; cents: number }): Promise<string> {
   const response = await fetch(`${process.env.PAYMENTS_URL}/charges`, {

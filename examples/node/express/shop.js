@@ -6,7 +6,7 @@ import { orders, payments } from "./schema.js";
 
 export const db = drizzle(String(process.env.DATABASE_URL));
 db.$client.on("error", console.error);
-export const app = new App({ defaults: "0.7" });
+export const app = new App();
 
 const book = app.transactionalTool("book", db, async (op, tx, /** @type {{ id: number }} */ order) => {
   await tx.insert(payments).values({ orderId: order.id });

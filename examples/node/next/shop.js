@@ -4,7 +4,7 @@ import { App } from "holdfast-sdk";
 import { PrismaClient } from "./generated/index.js";
 
 export const prisma = new PrismaClient({ adapter: new PrismaPg({ connectionString: process.env.DATABASE_URL }) });
-export const app = new App({ defaults: "0.7" });
+export const app = new App();
 
 const book = app.transactionalTool("book", prisma, (op, tx, /** @type {{ id: number }} */ order) =>
   tx.payment.create({ data: { orderId: order.id } }),

@@ -61,7 +61,7 @@ func fulfil(ctx *holdfast.Context, order OrderCreated) (string, error) {
 	return shipment, ctx.Publish("order.shipped", order.OrderID, shipped)
 }
 
-var app = holdfast.NewApp(holdfast.AppOpts{Defaults: "0.7"})
+var app = holdfast.NewApp(holdfast.AppOpts{})
 
 func main() {
 	holdfast.NewTask(app, "checkout", checkout, holdfast.TaskOpts{OnDiverged: "wait"})

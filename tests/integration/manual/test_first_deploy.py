@@ -18,7 +18,7 @@ APP = """
 import os
 import holdfast
 
-app = holdfast.App(defaults="0.7")
+app = holdfast.App()
 
 @app.task
 async def token(ctx: holdfast.Context, _: dict[str, str]) -> str:

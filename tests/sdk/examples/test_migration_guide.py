@@ -75,7 +75,7 @@ def test_a_step_that_loses_its_file_downloads_it_again():
             path.unlink()
         return path.read_text()
 
-    app = holdfast.App(defaults="0.7")
+    app = holdfast.App()
 
     @app.task
     def video(ctx):

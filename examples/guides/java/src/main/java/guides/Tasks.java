@@ -21,7 +21,7 @@ final class Tasks {
     private Tasks() {}
 
     static App app() {
-        var app = App.withDefaults("0.7");
+        var app = new App();
         registerCheckout(app);
         registerOnboard(app);
         registerVerify(app);

@@ -102,7 +102,7 @@ public final class Orders {
     }
 
     public static void main(String[] args) {
-        var app = App.withDefaults("0.7");
+        var app = new App();
         app.tool(CHARGE, (op, charge) -> post(op, "/charges", charge));
         app.tool(SHIP, (op, shipment) -> post(op, "/shipments", shipment));
         app.tool(REFUND, (op, refund) -> post(op, "/refunds", refund));
