@@ -9,7 +9,6 @@ DATABASES = {
     "default": {"ENGINE": "django.db.backends.postgresql", "NAME": _database.pop("dbname"), "OPTIONS": _database}
 }
 INSTALLED_APPS = ["holdfast.django", "shop"]
-HOLDFAST = {"DEFAULTS": "0.7"}
 
 DEBUG = True
 SECRET_KEY = "for development only"

@@ -13,7 +13,7 @@ import (
 	"holdfast.local/holdfast/client"
 )
 
-var app = holdfast.NewApp(holdfast.AppOpts{})
+var app = holdfast.NewApp()
 
 // docs/guides/payments.md
 

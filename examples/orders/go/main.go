@@ -61,7 +61,7 @@ func fulfil(ctx *holdfast.Context, order OrderCreated) (string, error) {
 	return shipment, ctx.Publish("order.shipped", order.OrderID, shipped)
 }
 
-var app = holdfast.NewApp(holdfast.AppOpts{})
+var app = holdfast.NewApp()
 
 func main() {
 	holdfast.NewTask(app, "checkout", checkout, holdfast.TaskOpts{OnDiverged: "wait"})
