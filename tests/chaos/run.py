@@ -1,11 +1,11 @@
 """Random overlapping faults under load, then quiet, a full drain, and independent judges.
 
-    run.py --binary HOLDFAST --programs DIR [--minutes N] [--seed S] [--rate R] [--write]
+    run.py --binary HOLDFAST --programs DIR [--minutes N] [--seed S] [--rate R]
     run.py --binary HOLDFAST --programs DIR --check     the volume of scripts/check --full, its seed taken from the commit
 
 Seed and commit say which schedule of faults it was. N is the time with faults; start, calm run and drain come on top.
 A run also fails if it is inconclusive: it missed its volume, a kind of fault, a whole workload, or an outcome that
-coverage_rules.py requires. --write replaces the result in tests/README.md.
+coverage_rules.py requires.
 The last line is JSON. Exit: 0 holds, 1 does not, 2 could not run.
 """
 import asyncio
@@ -248,19 +248,6 @@ def seed_of(text):
     return int(hashlib.sha256(text.encode()).hexdigest()[:6], 16)
 
 
-def write(answer):
-    """Replaces the published result."""
-    row = (f"| {answer['commit']} | {answer['seed']} | {answer['minutes']:g} | {answer['faults']} | "
-           f"{answer['kinds']} | {answer['runs']} | {answer['operations']} | {answer['refused']} | {answer['violations']}"
-           f"{' (inconclusive)' if answer['hollow'] else ''} |\n")
-    path = os.path.join(ROOT, "tests/README.md")
-    with open(path, encoding="utf-8") as text:
-        lines = text.readlines()
-    lines[lines.index("<!-- chaos -->\n") + 3] = row
-    with open(path, "w", encoding="utf-8") as out:
-        out.writelines(lines)
-
-
 def main():
     answer = {"faults": 0, "kinds": 0, "runs": 0, "operations": 0, "violations": 0}
     parser = Options(answer, __doc__)
@@ -271,7 +258,6 @@ def main():
     parser.add_argument("--rate", type=float, help="submissions a second")
     parser.add_argument("--check", action="store_true", help="the volume of scripts/check --full, its seed taken from the commit")
     parser.add_argument("--mutant", help="without this guard of tests/mutants/mutants.py, which must be found")
-    parser.add_argument("--write", action="store_true", help="replace the result in tests/README.md")
     parser.add_argument("--keep", action="store_true", help="leave the logs")
     options = parser.parse_args()
     options.commit = commit()
@@ -305,8 +291,6 @@ def main():
                     await world.close()
             answer = asyncio.run(whole())
             code = 1 if answer["violations"] or answer["hollow"] else 0
-            if options.write:
-                write(answer)
     except Exception as error:  # whatever it is: the caller wants its line
         answer["error"] = f"{type(error).__name__}: {error}"
     if code == 0 and not options.keep:
