@@ -356,7 +356,7 @@ struct admin_reply admin_retry_preview(struct admin *a, const struct json_value 
     bool replays = json_bool(json_get(facts, "replays"));
     if (!replays && !span_is_null(from))
         return admin_fail(a, OUTCOME_INVALID, NULL,
-                          "only an SDK task can be retried from a step, or one that version 2 of "
+                          "only an SDK task can be retried from a step, or one whose journal "
                           "flow.h has recorded; a plain retry runs every step of this run again");
     if (replays && (rows = retry_journal(a, facts)) == NULL)
         return a->failure;

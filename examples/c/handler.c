@@ -1,5 +1,4 @@
 /* The handler `invoice`: renders an invoice in a step, and calls a tool to send it. */
-#define HF_VERSION 2
 #include <holdfast/flow.h>
 #include <time.h>
 

@@ -1,5 +1,4 @@
 /* The handler `order`: a saga. If the run fails or is cancelled, the undos are sent. */
-#define HF_VERSION 2
 #include <holdfast/flow.h>
 
 static void order(struct hf *f)

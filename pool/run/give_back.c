@@ -28,8 +28,9 @@ static void answered(struct commit_request *r)
 static struct decision ignored_journal(void)
 {
     struct decision d =
-        decision_retry(SPAN_LIT("{\"reason\":\"replay_diverged\",\"step\":\"HF_VERSION\","
-                                "\"detail\":\"the run needs a program with version 2 of flow.h\"}"),
+        decision_retry(SPAN_LIT("{\"reason\":\"replay_diverged\",\"step\":\"flow.h\","
+                                "\"detail\":\"the program ignores the journal of this run; "
+                                "rebuild it with the current flow.h\"}"),
                        0);
     d.replays = true;
     return d;

@@ -1,5 +1,4 @@
 /* A flow.h plugin for the random faults; c_handlers.py submits and checks its tasks. */
-#define HF_VERSION 2
 #include <holdfast/flow.h>
 
 #include <sys/random.h>

@@ -1,5 +1,5 @@
-/* Invokes a flow.h handler with a given context, and counts its allocations. A test defines
- * HF_VERSION first. In JSON, ' stands for ". */
+/* Invokes a flow.h handler with a given context, and counts its allocations. In JSON, ' stands for
+ * ". */
 #ifndef HOLDFAST_TESTS_UNIT_FLOW_HARNESS_H
 #define HOLDFAST_TESTS_UNIT_FLOW_HARNESS_H
 
@@ -121,6 +121,15 @@ static void expect(const char *pointer, const char *json)
     yyjson_doc_free(wanted);
     free(text);
     free(all);
+}
+
+static void expect_divergence(const char *json)
+{
+    expect("/failure/reason", "'replay_diverged'");
+    expect("/failure/step", json);
+    expect("/journal", "");
+    expect("/intents", "");
+    expect("/consume", "[]");
 }
 
 static void expect_error(const char *words)

@@ -1,5 +1,4 @@
-/* Version 2 of holdfast/flow.h: its journal, deploys, and what a retry keeps. */
-#define HF_VERSION 2
+/* The journal of holdfast/flow.h, deploys, and what a retry keeps. */
 #include "tests/unit/flow_harness.h"
 
 /* What a pod would store. Each call succeeds before the next invocation, unless it is `refused`. */
@@ -69,14 +68,6 @@ static void retry(const char *names)
     *pod.operations = '\0';
     pod.run = "retry";
     pod.refused = "";
-}
-
-static void expect_divergence(const char *json)
-{
-    expect("/failure/reason", "'replay_diverged'");
-    expect("/failure/step", json);
-    expect("/journal", "");
-    expect("/consume", "[]");
 }
 
 static struct hf_action *call(struct hf *f, const char *name)
@@ -163,17 +154,6 @@ static void a_run_of_version_1_continues(void **state)
     pod.release = GUARDED;
     run(subscription, old, "fee:2 ");
     run(subscription, DUE, "charge:3 fee:3 "); /* the journal now has the signal */
-}
-
-static void version_1_refuses_the_journal(void **state)
-{
-    (void)state;
-    struct holdfast_step plugin_step = {.get = get, .decide = decide};
-    run(subscription, "", "charge:1 ");
-    step(subscription, DUE);
-    forget(NULL);
-    hfi_invoke(1, &plugin_step, subscription, NULL);
-    expect_divergence("'HF_VERSION'");
 }
 
 static int executions;
@@ -359,7 +339,6 @@ int main(void)
         cmocka_unit_test_setup(a_guard_can_be_removed_once_old_runs_have_ended, new_task),
         cmocka_unit_test_setup(a_retry_adopts_its_calls_and_is_verified_too, new_task),
         cmocka_unit_test_setup(a_run_of_version_1_continues, new_task),
-        cmocka_unit_test_setup(version_1_refuses_the_journal, new_task),
         cmocka_unit_test_setup(a_step_hides_no_change_behind_it, new_task),
         cmocka_unit_test_setup(a_retry_keeps_the_history_up_to_the_failure, new_task),
         cmocka_unit_test_setup(a_failure_with_a_response_stands_and_changed_messages_are_published,

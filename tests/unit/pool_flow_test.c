@@ -1,4 +1,5 @@
-/* The decisions that holdfast/flow.h makes in version 1, and the rules of both versions. */
+/* The decisions that holdfast/flow.h makes for one context. Where a context has "$flow", its
+ * history is that of a run that version 1 has stored. */
 #include <time.h>
 
 #include "tests/unit/flow_harness.h"
@@ -40,7 +41,7 @@ static void open_actions_run_in_parallel_and_values_order_them(void **state)
     expect("/failure/cause", "{'reason':'x'}");
     expect("/retry", "");
     invoke(parallel, "'operations':[" OPERATION("a", "other", "succeeded", "7") "]");
-    expect_error("another tool");
+    expect_divergence("'a'");
 }
 
 static void fallback(struct hf *f)
@@ -57,7 +58,7 @@ static void a_resumed_run_meets_a_handled_failure_again(void **state)
 #define DECLINED "'operations':[" OPERATION("card", "card", "failed_final", "null") "]"
     invoke(fallback, DECLINED);
     expect("/intents/0/id", "'wallet'");
-    expect("/checkpoint", "{'$flow':{'card':{'failed':'r/card'}}}");
+    expect("/journal/1", "{'type':'done','name':'card','kind':'call','error':'null'}");
     invoke(fallback, "'checkpoint':{'$flow':{'card':{'failed':'r/card'}}},'earlier':[{" DECLINED
                      "}],'operations':[" OPERATION("wallet", "wallet", "succeeded", "1") "]");
     expect("/output", "1");
@@ -76,19 +77,21 @@ static void renamed(struct hf *f)
 }
 
 #define APPROVED "'signals':[" SIGNAL("1", "yes", NOON) "],"
+#define WAS_APPROVED "'checkpoint':{'$flow':{'approval':{'value':1}}},"
 #define FEE_AND(others) "'operations':[" OPERATION("fee", "bank", "succeeded", "1") "," others "]"
 #define CHARGED(status) FEE_AND(OPERATION("charge", "bank", status, "1"))
 
 static void a_renamed_call_or_child_is_not_sent_again(void **state)
 {
     (void)state;
-    invoke(renamed, APPROVED CHARGED("succeeded"));
-    expect_error("pay: may repeat charge");
-    invoke(renamed, APPROVED CHARGED("unknown"));
-    expect_error("pay: may repeat charge");
-    invoke(renamed, "'input':{'items':[{}]}," FEE_AND(
-                        OPERATION("label:0", "holdfast.task", "succeeded", "1")));
-    expect_error("tag:0: may repeat label:0");
+    invoke(renamed, WAS_APPROVED CHARGED("succeeded"));
+    expect_divergence("'pay'");
+    invoke(renamed, WAS_APPROVED CHARGED("unknown"));
+    expect_divergence("'pay'");
+    invoke(renamed,
+           "'checkpoint':{'$flow':{'approval':{'until':1}}},'input':{'items':[{}]}," FEE_AND(
+               OPERATION("label:0", "holdfast.task", "succeeded", "1")));
+    expect_divergence("'tag:0'");
 }
 
 static void other_operations_hold_no_call(void **state)
@@ -96,7 +99,6 @@ static void other_operations_hold_no_call(void **state)
     (void)state;
     static const char *const contexts[] = {
         APPROVED "'operations':[" OPERATION("fee", "bank", "prepared", "1") "]", /* reached later */
-        APPROVED FEE_AND(OPERATION("removed", "mail", "succeeded", "1")),
         APPROVED FEE_AND(OPERATION("fee.undo", "holdfast.undo", "succeeded", "1")),
         APPROVED FEE_AND(OPERATION("fee.compensate", "bank", "succeeded", "1")),
         APPROVED "'earlier':[{" CHARGED("succeeded") "}]", /* the ledger decides about these */
@@ -105,12 +107,8 @@ static void other_operations_hold_no_call(void **state)
         invoke(renamed, contexts[i]);
         expect("/intents/0/id", "'pay'");
     }
-    invoke(renamed, CHARGED("succeeded")); /* nothing is new */
-    expect("/signals", "['yes']");
-    invoke(renamed,
-           "'checkpoint':{'$flow':{'approval':{'value':1}}},'input':{'invalid':1}," CHARGED(
-               "succeeded")); /* nothing is sent */
-    expect("/failure/reason", "'invalid'");
+    invoke(renamed, WAS_APPROVED "'input':{'invalid':1}," CHARGED("succeeded"));
+    expect("/failure/reason", "'invalid'"); /* nothing is sent */
 }
 
 static void one_tool(struct hf *f)
@@ -152,17 +150,18 @@ static void signals_are_kept_and_deadlines_belong_to_one_run(void **state)
     expect("/signals", "['yes','no']");
     expect("/consume", "[]");
     expect("/ms", "1000");
-    expect("/checkpoint/$flow/first", "{'until':1799064001000,'run':'now'}");
+    expect("/journal/0", "{'type':'start','name':'first','kind':'signal','value':1799064001000}");
 #define DUE(run) "'checkpoint':{'$flow':{'first':{'until':" NOON_MS ",'run':'" run "'}}}"
     invoke(two_answers,
            DUE("now") ",'signals':[" SIGNAL("1", "no", "2027-01-04T12:59:59.5+01:00") "]");
     expect("/consume", "['1']");
     expect("/signals", "['no']");
-    expect("/checkpoint/$flow/first", "{'value':1,'signal':'no'}");
+    expect("/journal/1", "{'type':'done','name':'first','kind':'signal','value':'1',"
+                         "'at':1799063999500000,'signal':'no'}");
     invoke(two_answers, DUE("now") ",'signals':[" SIGNAL("1", "no", "2027-01-04T12:00:00.5Z") "]");
     expect("/failure/reason", "'signal_timeout'");
     expect("/consume", "[]");
-    expect("/checkpoint", "");
+    expect("/journal/3", "{'type':'reset','names':['first']}");
     invoke(two_answers, DUE("now") ",'as_of':'2027-01-04T11:59:00Z'"); /* Kafka may hold one */
     expect("/ms", "0");
     invoke(two_answers, DUE("earlier"));
@@ -198,13 +197,14 @@ static void a_step_is_saved_before_anything_can_discard_it(void **state)
     expect("/checkpoint/$state", "'begun'");
     assert_int_equal(steps, 0);
 #define STARTED "'operations':[" OPERATION("beside", "tool", "prepared", "null") "],"
+#define PUBLISHED "'checkpoint':{'$flow':{'news':{'value':null}}}"
     stopping = true;
-    invoke(stepping, STARTED "'checkpoint':{}");
+    invoke(stepping, STARTED PUBLISHED);
     assert_null(decision);
     stopping = false;
-    invoke(stepping, STARTED "'checkpoint':{'$flow':{'news':{'value':null}}}");
+    invoke(stepping, STARTED PUBLISHED);
     expect("/publish", "[]");
-    expect("/checkpoint/$flow/count/value", "1");
+    expect("/journal/4", "{'type':'done','name':'count','kind':'step','value':'1'}");
     expect("/checkpoint/$flow/news", "{'value':null}");
     invoke(stepping, STARTED "'checkpoint':{'$flow':{'count':{'value':1}}}");
     expect("/retry_after_ms", "250");
@@ -228,7 +228,7 @@ static void mistaken(struct hf *f)
         hf_call(f, "a\"\n.undo", "tool", f->input, NULL);
         break;
     case 2:
-        hf_call(f, "a", "tool", hf_json(f, "[%s]", yyjson_get_str(f->input)), NULL);
+        hf_call(f, "a", "tool", hf_json(f, "[%p]", (void *)hf_get(f->input, "/none")), NULL);
         break;
     case 3:
         hf_succeed(f, hf_json(f, "['%s']", ","));
@@ -255,7 +255,8 @@ static void mistaken(struct hf *f)
         hf_succeed(f, hf_json(f, "[%x]", 1U));
         break;
     case 11:
-        (void)hf_patched(f, "change");
+        if (hf_patched(f, "a change"))
+            hf_succeed(f, f->input);
         break;
     case 12:
         hf_succeed(f, hf_json(f, "%s", hf_get_string_or(f, f->input, "/n", "")));
@@ -291,7 +292,7 @@ static void mistakes_are_named_and_commit_nothing(void **state)
                                         "not JSON",           "may not start",
                                         "returned NULL",      "signal's name",
                                         "100 years",          "wrong type",
-                                        "%x: hf_json",        "HF_VERSION 2",
+                                        "%x: hf_json",        "a change: a name is",
                                         "/n: not a string",   "/m: the field is missing",
                                         "begins with /",      "%5d",
                                         "hf_continue_as_new", "only a step",
@@ -457,9 +458,10 @@ static void a_stopped_step_saves_only_its_progress(void **state)
     invoke(importing, "'input':{'yields':1}");
     stopping = false;
     expect("/decision", "'continue'");
-    expect("/checkpoint", "{'$flow':{},'$progress':{'import':{'rows':100}}}");
+    expect("/checkpoint", "{'$progress':{'import':{'rows':100}}}");
     invoke(importing, "'checkpoint':{'$progress':{'import':{'rows':100}}}");
-    expect("/checkpoint", "{'$flow':{'import':{'value':200,'signal':''}}}");
+    expect("/journal/2", "{'type':'done','name':'import','kind':'step','value':'200'}");
+    expect("/checkpoint", "{}");
 }
 
 static void overdue(struct hf *f)
@@ -474,7 +476,7 @@ static void a_past_time_is_now_and_the_clock_is_saved(void **state)
     (void)state;
     invoke(overdue, "");
     expect("/ms", "3000");
-    expect("/checkpoint/$flow/began/value", NOON_MS);
+    expect("/journal/0/value", NOON_MS);
     invoke(overdue, "'checkpoint':{'$flow':{'began':{'value':1799063999000}}}");
     expect("/ms", "2000");
 }
@@ -490,18 +492,18 @@ static void declined(struct hf *f)
     }
 }
 
-static void a_failing_run_keeps_its_signals_and_messages_for_a_resume(void **state)
+static void a_failing_run_publishes_and_keeps_its_signals(void **state)
 {
     (void)state;
     invoke(declined, DECLINED);
     expect("/decision", "'fail'");
-    expect("/checkpoint",
-           "{'$flow':{'news':{'value':null,'signal':''}}}"); /* without the failure */
+    expect("/publish", "[{'topic':'topic','key':null,'value':{}}]");
+    expect("/journal/4", "{'type':'reset','names':['card','news']}");
     invoke(declined, APPROVED "'input':{'waits':1}," DECLINED);
-    expect("/decision", "'continue'");
+    expect("/decision", "'fail'");
     expect("/consume", "['1']");
-    expect("/checkpoint/$flow/answer/value", "1");
-    expect("/checkpoint/$flow/card", "");
+    expect("/journal/1/signal", "'yes'");
+    expect("/journal/6", "{'type':'reset','names':['card','news']}");
 }
 
 static void racing(struct hf *f)
@@ -523,7 +525,7 @@ static void the_earliest_action_wins_a_race(void **state)
     invoke(racing, TIMER_DUE APPROVED "'operations':[" SETTLED("call", "succeeded", EARLY) "]");
     expect("/output", "'call'");
     expect("/consume", "[]");
-    expect("/checkpoint/$flow/answer", "{'lost':true}");
+    expect("/journal/6", "{'type':'lost','name':'answer','kind':'signal'}");
     invoke(racing, TIMER_DUE "'operations':[" SETTLED("call", "failed_final", NOON) "]");
     expect("/output", "'timer'");
     invoke(racing, "'operations':[" SETTLED("call", "failed_final", NOON) "]");
@@ -532,7 +534,7 @@ static void the_earliest_action_wins_a_race(void **state)
     invoke(racing,
            TIMER_DUE "'as_of':'" EARLY "','operations':[" SETTLED("call", "succeeded", NOON) "]");
     expect("/ms", "0");
-    expect("/checkpoint", "");
+    assert_null(strstr(decision_text, "lost"));
 }
 
 static void losers_are_withdrawn_awaited_or_never_started(void **state)
@@ -709,7 +711,7 @@ int main(void)
         cmocka_unit_test(any_bytes_fail_the_run),
         cmocka_unit_test(a_stopped_step_saves_only_its_progress),
         cmocka_unit_test(a_past_time_is_now_and_the_clock_is_saved),
-        cmocka_unit_test(a_failing_run_keeps_its_signals_and_messages_for_a_resume),
+        cmocka_unit_test(a_failing_run_publishes_and_keeps_its_signals),
         cmocka_unit_test(the_earliest_action_wins_a_race),
         cmocka_unit_test(losers_are_withdrawn_awaited_or_never_started),
         cmocka_unit_test(a_fan_out_returns_successes_beside_failures),

@@ -1,7 +1,6 @@
 /* Durable handlers in C11 or C++17, over yyjson 0.8 or later. There is nothing else to link.
  * docs/guides/c.md is a tutorial, and docs/reference/flow.md has an example of each function.
  *
- *     #define HF_VERSION 2
  *     #include <holdfast/flow.h>
  *
  *     static void order(struct hf *f)
@@ -20,9 +19,7 @@
  * again once one has ended. It must take the same path each time, so put random numbers and I/O in
  * hf_step(), read the clock with hf_now(), and branch only on an action that has ended.
  *
- * Versions  Without HF_VERSION, a program has version 1: the rules of release 0.8.0. Version 2
- *           detects a deploy that changes the past of a run, keeps that past in a plain retry,
- *           never formats a NULL string, and warns if the result of hf_need() is ignored.
+ * Deploys   A run waits if a deploy has changed actions that it has passed. See hf_patched().
  * Names     1 to 59 characters of A-Z a-z 0-9 _ : -, unique in the run.
  * Values    An action that is given a NULL value does not start, so it may be given the value of
  *           another that is still open. If nothing is open or has failed, NULL is a mistake.
@@ -171,7 +168,7 @@ HFI_API void hf_progress(struct hf *f, yyjson_val *value);
 
 /* Guards a change of the code: false in runs that passed this point before the guard was deployed,
  * otherwise true. A run always gets the same answer for a name, so in a loop, put the round in the
- * name. Needs version 2. */
+ * name. */
 HFI_MUST_CHECK HFI_API bool hf_patched(struct hf *f, const char *change);
 
 /* ---- Reading values ----
@@ -203,7 +200,7 @@ HFI_API const char *hf_get_string_or(struct hf *f, yyjson_val *value, const char
 
 /* ---- Building values ----
  *
- * In version 2, NULL for %s has the effect of a typed getter that reads an open action. */
+ * NULL for %s has the effect of a typed getter that reads an open action. */
 
 /* Builds a value from JSON in which ' stands for ", as in "{'to': %s, 'cents': %d, 'order': %p}".
  *

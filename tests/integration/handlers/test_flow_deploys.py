@@ -1,4 +1,4 @@
-"""What an operator sees of a flow.h run of version 2: its divergence, its withdrawn calls and its retry."""
+"""What an operator sees of a flow.h run: its divergence, its withdrawn calls and its retry."""
 
 import json
 from pathlib import Path
@@ -23,15 +23,17 @@ class Flow:
         self.site, self.pod = site, None
         Path(site.folder, "tool.sh").write_text(TOOL)
 
-    def deploy(self, release="first", version=2, tool_options="", command=None):
+    def deploy(self, release="first", tool_options="", command=None):
         site, build = self.site, Path(self.site.build).resolve()
         if self.pod:
             self.pod.terminate()
             assert self.pod.wait(60) == 0, site.logs()[-4000:]
-        text = "[ingest]\nenabled = false\n[handler.job]\ndefaults = 0.7\nkind = exec\nprocesses = 1\n"
-        text += f"command = {command or build / f'tests/flow_program{version}'}\nenv = FLOW_RELEASE FLOW_TOPIC\nmax_attempts = 1\n"
+        text = "[ingest]\nenabled = false\n[handler.job]\nkind = exec\nprocesses = 1\n"
+        text += (
+            f"command = {command or build / 'tests/flow_program'}\nenv = FLOW_RELEASE FLOW_TOPIC\nmax_attempts = 1\n"
+        )
         for tool in "act", "undo":
-            text += f"[tool.{tool}]\ndefaults = 0.7\nkind = exec\ncommand = cd {site.folder} && sh tool.sh {tool}\n"
+            text += f"[tool.{tool}]\nkind = exec\ncommand = cd {site.folder} && sh tool.sh {tool}\n"
             text += f"capability = idempotency_key\nretention_ms = 24h\n{tool_options if tool == 'act' else ''}\n"
         self.pod = site.start_pod(text, FLOW_RELEASE=release, FLOW_TOPIC="unused")
 
@@ -73,8 +75,6 @@ def test_a_divergent_run_waits_without_an_attempt_until_its_code_is_back(flow):
     site.cli("cancel", "cancelled")
     flow.await_effects("cancelled", "act pay", "undo pay")
     flow.await_effects("late", "act pay", "undo pay")
-    flow.deploy(version=1)
-    wait_until(lambda: "HF_VERSION" in site.cli("show", "restored"), 60, "version 1 has refused the run")
     flow.deploy()
     site.await_run("restored", "succeeded")
     flow.await_effects("restored", "act pay", "act ship")
@@ -89,19 +89,7 @@ def test_the_pod_refuses_a_program_that_ignores_the_journal(flow):
     script.write_text("""while read -r line; do echo '{"decision": "succeed"}'; done""")
     flow.deploy(command=f"sh {script}")
     flow.site.cli("signal", "order", "go")
-    assert "version 2 of flow.h" in flow.await_waiting("order", "diverged")["message"]
-
-
-def test_a_run_of_version_1_finishes_on_version_2(flow):
-    flow.deploy(version=1)
-    flow.submit("old", WAIT, {"op": "patched", "id": "pay"}, WAIT | {"id": "more"}, {"op": "patched", "id": "ship"})
-    flow.await_waiting("old", "signal")
-    flow.site.cli("signal", "old", "go")
-    flow.await_effects("old", "act pay")
-    flow.deploy("patched")
-    flow.site.cli("signal", "old", "more")
-    flow.site.await_run("old", "succeeded")
-    flow.await_effects("old", "act pay", "act ship-fee", "act ship")
+    assert "rebuild it with the current flow.h" in flow.await_waiting("order", "diverged")["message"]
 
 
 def test_a_losing_call_that_awaits_approval_is_withdrawn_and_stays_so_in_a_plain_retry(flow):

@@ -39,9 +39,9 @@ def start_pod(site, ingest=False):
         "label": f"kind = command\ncommand = cd {site.folder} && . ./label.sh\nfinal_exits = 65",
     }
     for name, options in handlers.items():
-        text += f"[handler.{name}]\ndefaults = 0.7\n{options}\n"
+        text += f"[handler.{name}]\n{options}\n"
     for tool in "reserve", "release", "charge", "refund", "ship":
-        text += f"[tool.{tool}]\ndefaults = 0.7\nkind = exec\ncommand = cd {site.folder} && sh tool.sh {tool}\n"
+        text += f"[tool.{tool}]\nkind = exec\ncommand = cd {site.folder} && sh tool.sh {tool}\n"
         text += "capability = idempotency_key\nretention_ms = 24h\n"
     return site.start_pod(text)
 
@@ -180,10 +180,9 @@ def test_a_resumed_run_keeps_its_fallback_step_and_progress(site):
     order.repair()
     assert order.end("failed", ["reserve"])["step"] == "ship"
     assert "paying" in order.cli("state")
-    checkpoint = json.loads(order.cli("show", "--json"))["runs"][0]["checkpoint"]
-    assert checkpoint["$flow"]["labels"]["value"] == {"team": "blue", "secret": "[masked]"}
+    steps = order.cli("steps", "--json")
+    assert "blue" in steps and "[masked]" in steps and "hidden" not in steps
     refusal.unlink()
-    assert "only an SDK task can be retried from a step" in order.cli("retry", "--from", "ship", code=2)
     order.cli("retry", "--resume")
     assert order.end("succeeded", ["reserve", "ship"]) == labels  # the card is not tried again
     [message] = site.read("news", 1)
@@ -269,12 +268,19 @@ def test_the_reference_has_an_example_of_each_function_that_compiles(build, comp
     )
 
 
-@pytest.mark.parametrize(("version", "warns"), [("", False), ("#define HF_VERSION 2", True)])
-def test_an_ignored_need_is_a_warning_in_version_2(build, version, warns):
-    source = f"{version}\n#include <holdfast/flow.h>\nvoid job(struct hf *f) {{ hf_need(f, NULL); }}\n"
+@pytest.mark.parametrize(
+    ("setting", "body", "error"),
+    [
+        ("", "hf_need(f, NULL);", "unused-result"),
+        ("#define HF_VERSION 2", "hf_succeed(f, f->input);", None),
+        ("#define HF_VERSION 1", "hf_succeed(f, f->input);", "Upgrading to 0.10.0"),
+    ],
+)
+def test_the_compiler_rejects_an_ignored_need_and_version_1(build, setting, body, error):
+    source = f"{setting}\n#include <holdfast/flow.h>\nvoid job(struct hf *f) {{ {body} }}\n"
     command = [*compile_command(build, "gcc"), "-S", "-o", "/dev/null", "-"]
     done = subprocess.run(command, input=source, text=True, capture_output=True, check=False)
-    assert (done.returncode != 0, "unused-result" in done.stderr) == (warns, warns), done.stderr
+    assert (done.returncode != 0 and error in done.stderr) if error else done.returncode == 0, done.stderr
 
 
 PROGRAM = r"""

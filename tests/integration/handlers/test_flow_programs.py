@@ -19,7 +19,7 @@ from confluent_kafka.admin import NewTopic
 from tests.integration.handlers.flow_programs import all_actions, generate
 from tests.lib.stack import HOST
 
-HANDLERS = "plugin2", "plugin1", "program2", "program1", "plugin2"
+HANDLERS = "plugin", "plugin", "program", "program", "plugin"
 # A pod runs each release in turn, and then gets the signal.
 DEPLOYS = ("first", signal.SIGKILL), ("bad", signal.SIGTERM), ("first", signal.SIGTERM), ("patched", signal.SIGKILL)
 STATES = """SELECT t.task_id, r.status,
@@ -117,14 +117,11 @@ class Task:
         kind = self.rng.choice(kinds)
         options = [] if kind in ("plain", "from") else [f"--{kind}"]
         preview = json.loads(self.command("retry", "--dry-run", "--json", *options).stdout)
-        if kind == "from" and preview["replays"] and preview["reused"]:
+        if kind == "from" and preview["reused"]:
             options = ["--from", self.rng.choice(preview["reused"])["name"]]
             preview = json.loads(self.command("retry", "--dry-run", "--json", *options).stdout)
         elif kind == "from":
             kind = "plain"
-        if "without resume" in (preview["refusal"] or ""):
-            assert not preview["replays"], preview
-            return
         for consumed in preview["signals"]:
             options += ["--reuse", f"signal:{consumed['signal']}"]
         self.service.repaired.add(self.id)
@@ -140,8 +137,6 @@ class Task:
     def repeats(self, kind):
         """How many retries may have repeated a finished step or message."""
         rolled_back = self.id in self.service.undone
-        if self.handler.endswith("1"):
-            return self.retries.total() - (0 if rolled_back else self.retries["resume"])
         if kind == "message":
             return self.retries["fresh"]
         return self.retries.total() if rolled_back else self.retries["fresh"] + self.retries["from"]
@@ -188,14 +183,12 @@ def configuration(site, service):
     text = f"[ingest]\nenabled = false\n[publish]\ntopics = {site.topic('news')}\n[pool]\nundo_delay_ms = 0\n"
     text += "[lease]\nttl_ms = 6500\nheartbeat_ms = 1000\nheartbeat_timeout_ms = 2000\n"
     text += "[dispatch]\nclaim_ttl_ms = 6000\nretry_ms = 100\n[sweep]\ninterval_ms = 200\n"
-    for version in 1, 2:
-        common = "defaults = 0.7\nretry_ms = 100\nretry_max_ms = 1000"
-        text += f"[handler.plugin{version}]\n{common}\nkind = plugin\n"
-        text += f"library = {site.build}/tests/libflow_plugin{version}.so\n"
-        text += f"[handler.program{version}]\n{common}\nkind = exec\nprocesses = 1\n"
-        text += f"command = {site.build}/tests/flow_program{version}\nenv = FLOW_RELEASE FLOW_STEPS FLOW_TOPIC\n"
+    common = "retry_ms = 100\nretry_max_ms = 1000"
+    text += f"[handler.plugin]\n{common}\nkind = plugin\nlibrary = {site.build}/tests/libflow_plugin.so\n"
+    text += f"[handler.program]\n{common}\nkind = exec\nprocesses = 1\n"
+    text += f"command = {site.build}/tests/flow_program\nenv = FLOW_RELEASE FLOW_STEPS FLOW_TOPIC\n"
     for tool in "act", "undo":
-        text += f"[tool.{tool}]\ndefaults = 0.7\nkind = http\nurl = http://{HOST}:{service.server_port}/{tool}\n"
+        text += f"[tool.{tool}]\nkind = http\nurl = http://{HOST}:{service.server_port}/{tool}\n"
         text += "allow_private = true\ncapability = idempotency_key\nretention_ms = 24h\ntimeout_ms = 3000\n"
         text += "connect_timeout_ms = 2000\nreplays_errors = true\n"
     return text

@@ -143,7 +143,6 @@ HFI_PRIVATE bool hfi_may_advance(const struct hfi_pass *pass, const struct hfi_a
 HFI_PRIVATE void hfi_store_end(struct hfi_pass *pass, struct hfi_action *action)
 {
     action->state.ended = true;
-    action->changed = true;
     hfi_add_event(pass, action, HFI_ENDED);
 }
 
@@ -190,7 +189,7 @@ HFI_PRIVATE void hfi_store_failure(struct hfi_pass *pass, struct hfi_action *act
     } else if (action->failure != NULL && !action->state.failed) {
         action->state.failed = true;
         hfi_store_end(pass, action);
-        pass->must_commit |= hfi_has_journal(pass);
+        pass->must_commit = true;
     }
 }
 

@@ -25,14 +25,10 @@ HFI_PRIVATE bool hfi_read_operation(struct hfi_pass *pass, struct hfi_action *ac
         return false;
     if (operation != NULL &&
         !hfi_equals(hfi_string_field(operation, "tool_name"), hfi_tool_of(action))) {
-        const char *problem = "the run has used this name for another tool";
-        if (hfi_has_journal(pass))
-            hfi_diverge(pass, action->shown.name, problem);
-        else
-            hfi_mistake(pass, action->shown.name, problem);
+        hfi_diverge(pass, action->shown.name, "the run has used this name for another tool");
     } else if (hfi_has_status(operation, "succeeded")) {
         action->shown.value = yyjson_obj_get(operation, "result");
-        if (hfi_has_journal(pass) && !action->state.ended)
+        if (!action->state.ended)
             hfi_store_end(pass, action);
     } else if (hfi_has_status(operation, "failed_final") ||
                hfi_has_status(operation, "cancelled")) {

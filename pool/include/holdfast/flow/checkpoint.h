@@ -1,9 +1,9 @@
 /* The checkpoint: {"$flow": {NAME: STATE}, "$state": PROGRESS, "$progress": {STEP: PROGRESS}}.
  *
- * "$flow" is the history of version 1, which programs built with release 0.8.0 also read and write.
- * A STATE is {"until", "run"} for an open wait, {"value", "signal"} for a result, or {"failed"}
- * with the operation's ID for a handled failure. Any of them may have "lost". Version 2 only reads
- * "$flow", so that it can continue such a run. */
+ * "$flow" is the history that version 1 of flow.h stored, up to release 0.9.0. It is only read and
+ * copied, so that such a run can continue. A STATE is {"until", "run"} for an open wait, {"value",
+ * "signal"} for a result, or {"failed"} with the operation's ID for a handled failure. Any of them
+ * may have "lost". */
 #include "../flow.h"
 
 #ifndef HOLDFAST_FLOW_CHECKPOINT_H
@@ -70,52 +70,6 @@ HFI_PRIVATE void hfi_load_operations(struct hfi_invocation *invocation)
 
 /* ---- Saving ---- */
 
-/* A failing run does not save its last failures, so that a resumed one tries that work again. */
-HFI_PRIVATE bool hfi_needs_saving(const struct hfi_pass *pass, const struct hfi_action *action)
-{
-    return action != NULL && action->changed && !(action->state.failed && pass->ending == HFI_FAIL);
-}
-
-HFI_PRIVATE yyjson_mut_val *hfi_encode_state(struct hfi_pass *pass, const struct hfi_action *action)
-{
-    const struct hfi_state *state = &action->state;
-    yyjson_mut_doc *out = pass->out;
-    yyjson_mut_val *saved = yyjson_mut_obj(out);
-    if (state->ended && (action->result != NULL || state->value != NULL)) {
-        if (action->result != NULL)
-            yyjson_mut_obj_add_val(out, saved, "value", yyjson_mut_raw(out, action->result));
-        else
-            hfi_put_value(pass, saved, "value", state->value);
-        yyjson_mut_obj_add_str(out, saved, "signal", state->signal != NULL ? state->signal : "");
-    } else if (state->failed) {
-        yyjson_val *operation = action->record->operation;
-        const char *id = operation != NULL ? hfi_string_field(operation, "operation_id")
-                                           : hfi_string_field(action->record->saved, "failed");
-        yyjson_mut_obj_add_str(out, saved, "failed", id);
-    } else if (state->until != 0) {
-        const char *run = hfi_string_field(pass->shown.context, "run_id");
-        yyjson_mut_obj_add_int(out, saved, "until", state->until);
-        yyjson_mut_obj_add_str(out, saved, "run", action->kind == HFI_SIGNAL ? run : "");
-    }
-    if (state->lost)
-        yyjson_mut_obj_add_true(out, saved, "lost");
-    return saved;
-}
-
-HFI_PRIVATE yyjson_mut_val *hfi_encode_history(struct hfi_pass *pass)
-{
-    yyjson_mut_val *history = yyjson_mut_obj(pass->out);
-    for (struct hfi_record *record = pass->invocation->first_record; record != NULL;
-         record = record->next) {
-        if (hfi_needs_saving(pass, record->action))
-            yyjson_mut_obj_add_val(pass->out, history, record->name,
-                                   hfi_encode_state(pass, record->action));
-        else
-            hfi_put_value(pass, history, record->name, record->saved);
-    }
-    return history;
-}
-
 /* Whether a stored progress is obsolete: its step has gone on, or begins anew in a retry. */
 HFI_PRIVATE bool hfi_replaces_progress(const struct hfi_record *record)
 {
@@ -150,16 +104,9 @@ HFI_PRIVATE void hfi_put_checkpoint(struct hfi_pass *pass, yyjson_mut_val *decis
 {
     yyjson_val *stored = hf_get(pass->shown.context, "/checkpoint");
     yyjson_mut_val *checkpoint = yyjson_mut_obj(pass->out);
-    bool changed = hfi_put_step_progress(pass, checkpoint) || pass->progress != NULL;
-    for (const struct hfi_action *action = pass->first_action; action != NULL;
-         action = action->next)
-        changed |= !hfi_has_journal(pass) && hfi_needs_saving(pass, action);
-    if (!changed)
+    if (!hfi_put_step_progress(pass, checkpoint) && pass->progress == NULL)
         return;
-    if (hfi_has_journal(pass))
-        hfi_put_value(pass, checkpoint, "$flow", yyjson_obj_get(stored, "$flow"));
-    else
-        yyjson_mut_obj_add_val(pass->out, checkpoint, "$flow", hfi_encode_history(pass));
+    hfi_put_value(pass, checkpoint, "$flow", yyjson_obj_get(stored, "$flow"));
     if (pass->progress != NULL)
         yyjson_mut_obj_add_val(pass->out, checkpoint, "$state",
                                yyjson_mut_raw(pass->out, pass->progress));

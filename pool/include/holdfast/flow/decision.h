@@ -255,20 +255,12 @@ HFI_PRIVATE void hfi_put_advance(struct hfi_pass *pass, yyjson_mut_val *consume,
         if (action->kind == HFI_MESSAGE)
             yyjson_mut_arr_append(publish, action->request);
     }
-    bool fails = pass->ending == HFI_FAIL;
-    bool consumes = yyjson_mut_arr_size(consume) > 0;
-    /* Without a journal, a retry takes back the signals that the last decision consumed. They are
-     * therefore saved first, and the next invocation fails the run. */
-    if (fails && consumes && !hfi_has_journal(pass))
-        yyjson_mut_obj_add_str(pass->out, decision, "decision", "continue");
-    else if (fails || !hfi_goes_on(&plan))
+    if (pass->ending == HFI_FAIL || !hfi_goes_on(&plan))
         hfi_put_ending(pass, decision);
     else
         hfi_put_plan(pass, &plan, decision);
-    if (hfi_has_journal(pass))
-        hfi_put_journal(pass, decision);
-    if (!fails || consumes || pass->message_count > 0 || hfi_has_journal(pass))
-        hfi_put_checkpoint(pass, decision);
+    hfi_put_journal(pass, decision);
+    hfi_put_checkpoint(pass, decision);
 }
 
 /* The decision as JSON in the pass's memory, or NULL after an error. */
@@ -276,8 +268,7 @@ HFI_PRIVATE const char *hfi_decide(struct hfi_pass *pass)
 {
     yyjson_mut_val *decision = yyjson_mut_obj(pass->out);
     yyjson_mut_val *consume = yyjson_mut_obj_add_arr(pass->out, decision, "consume");
-    if (hfi_has_journal(pass) || pass->diverged_at != NULL)
-        yyjson_mut_obj_add_true(pass->out, decision, "replays");
+    yyjson_mut_obj_add_true(pass->out, decision, "replays");
     if (pass->diverged_at != NULL) {
         hfi_put_divergence(pass, decision);
     } else if (pass->adopting) {

@@ -1,6 +1,6 @@
 /* Detects code that no longer fits the history of a run, and implements hf_patched().
  *
- * In version 2, a verifying pass gets the results that the pass of a mark had, and must name the
+ * A verifying pass gets the results that the pass of a mark had, and must name the
  * same actions. No mark describes the actions of a run that began with version 1, nor the last ones
  * before the cut of a retry. These are "unverified", and no new action may take their place. */
 #include "../flow.h"
@@ -90,37 +90,10 @@ HFI_PRIVATE void hfi_compare_with_unverified(struct hfi_pass *pass)
                               skipped->name));
 }
 
-/* The only rule of version 1: a call or child that the pass has skipped may have been renamed, so
- * its tool gets no new one. */
-HFI_PRIVATE void hfi_refuse_renamed_calls(struct hfi_pass *pass)
-{
-    struct hfi_table new_by_tool = {NULL, 0, 0};
-    for (struct hfi_action *action = pass->first_action; action != NULL; action = action->next) {
-        const char *tool = hfi_tool_of(action);
-        uint64_t hash = hfi_hash(HFI_HASH_START, tool);
-        if (hfi_wants_start(action) && hfi_table_get(&new_by_tool, hash, tool) == NULL)
-            hfi_table_add(&new_by_tool, &pass->memory, hash, tool, action);
-    }
-    for (const struct hfi_record *record = pass->invocation->first_record; record != NULL;
-         record = record->next) {
-        if (record->action != NULL || record->operation == NULL)
-            continue;
-        const char *tool = hfi_string_field(record->operation, "tool_name");
-        const struct hfi_action *added = (const struct hfi_action *)hfi_table_get(
-            &new_by_tool, hfi_hash(HFI_HASH_START, tool), tool);
-        if (added != NULL)
-            hfi_mistake(
-                pass, added->shown.name,
-                hf_format(&pass->shown, "may repeat %s; restore that action", record->name));
-    }
-}
-
 /* A patch is not counted in a mark, so that its guard can be removed later. */
 HFI_API bool hf_patched(struct hf *f, const char *change)
 {
     struct hfi_pass *pass = hfi_pass_of(f);
-    if (!hfi_has_journal(pass))
-        hfi_mistake(pass, "hf_patched()", "needs #define HF_VERSION 2 before the #include");
     if (change == NULL)
         return hfi_may_name(pass, change);
     char name[sizeof HFI_PATCH_PREFIX + HFI_MAX_NAME];

@@ -144,7 +144,7 @@ HFI_API const char *hf_format(struct hf *f, const char *format, ...)
     struct hfi_pass *pass = hfi_pass_of(f);
     va_list arguments;
     va_start(arguments, format);
-    bool lacks_string = pass->invocation->version >= 2 && hfi_has_null_string(format, &arguments);
+    bool lacks_string = hfi_has_null_string(format, &arguments);
     va_end(arguments);
     if (lacks_string) {
         hfi_cannot_read(pass, format, "the argument of %s is NULL");
@@ -237,7 +237,7 @@ HFI_PRIVATE bool hfi_convert(struct hfi_pass *pass, struct hfi_text *text, const
         return false;
     }
     if (hfi_is_one_of(conversion->type, "sp") && conversion->pointer == NULL) {
-        if (conversion->type == 's' && pass->invocation->version >= 2)
+        if (conversion->type == 's')
             hfi_cannot_read(pass, format, "the argument of %s is NULL");
         return false;
     }

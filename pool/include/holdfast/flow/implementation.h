@@ -3,8 +3,8 @@
  *
  * An invocation loads the run's history into one record for each name. It then executes the handler
  * in one or more passes, each with its own actions and memory. The last pass advances the run and
- * yields the decision. In version 2, the passes before it repeat earlier ones, to verify that the
- * code still names the same actions. */
+ * yields the decision. The passes before it repeat earlier ones, to verify that the code still
+ * names the same actions. */
 #include "../flow.h"
 
 #ifndef HOLDFAST_FLOW_IMPLEMENTATION_H
@@ -29,8 +29,8 @@
 #include "waits.h"      /* signals, sleeps and the clock */
 #include "steps.h"      /* steps and messages */
 #include "outcomes.h"   /* hf_need(), hf_failed() and races */
-#include "checkpoint.h" /* the history of version 1 */
-#include "journal.h"    /* the history of version 2 */
+#include "checkpoint.h" /* progress, and the history of version 1 */
+#include "journal.h"    /* the history */
 #include "deploys.h"    /* divergence and hf_patched() */
 #include "decision.h"   /* endings, and the answer to the pod */
 #include "invoke.h"     /* the entry points */

@@ -77,40 +77,30 @@ HFI_PRIVATE bool hfi_verify(struct hfi_pass *pass, struct hfi_invocation *invoca
 HFI_PRIVATE void hfi_advance(struct hfi_pass *pass, struct hfi_invocation *invocation)
 {
     hfi_pass_open(pass, invocation, NULL);
-    if (hfi_has_journal(pass))
-        pass->unverified_left = hfi_find_unverified(invocation);
-    else if (invocation->journal_length > 0) /* its steps must not execute again */
-        hfi_diverge(pass, "HF_VERSION", "the run has the history of version 2");
+    pass->unverified_left = hfi_find_unverified(invocation);
     hfi_call_handler(pass);
-    if (pass->ending == HFI_RETRY || pass->adopting)
-        return;
-    if (hfi_has_journal(pass))
+    if (pass->ending != HFI_RETRY && !pass->adopting)
         hfi_compare_with_unverified(pass);
-    else if (pass->ending != HFI_FAIL)
-        hfi_refuse_renamed_calls(pass);
 }
 
 /* Executes the passes, and leaves the one that has the decision open in `pass`. */
 HFI_PRIVATE void hfi_execute_passes(struct hfi_pass *pass, struct hfi_invocation *invocation)
 {
     const struct hfi_mark *last = invocation->mark;
-    if (invocation->version >= 2) {
-        if (!hfi_verify(pass, invocation, hfi_last_whole_mark(invocation)))
-            return;
-        if (last != NULL && last->partial && !hfi_verify(pass, invocation, last))
-            return;
-    }
+    if (!hfi_verify(pass, invocation, hfi_last_whole_mark(invocation)))
+        return;
+    if (last != NULL && last->partial && !hfi_verify(pass, invocation, last))
+        return;
     hfi_advance(pass, invocation);
 }
 
 /* ---- Invocations ---- */
 
-HFI_PRIVATE void hfi_invocation_open(struct hfi_invocation *invocation, int version,
+HFI_PRIVATE void hfi_invocation_open(struct hfi_invocation *invocation,
                                      void (*handler)(struct hf *f), void *state)
 {
     memset(invocation, 0, sizeof *invocation);
     hfi_memory_open(&invocation->memory, NULL, &invocation->error);
-    invocation->version = version;
     invocation->handler = handler;
     invocation->state = state;
 }
@@ -138,9 +128,9 @@ HFI_PRIVATE void hfi_write_error(struct hfi_invocation *invocation, char *decisi
         if (*at < ' ' || *at > '~' || *at == '"' || *at == '\\')
             *at = '?';
     (void)snprintf(decision, size,
-                   "{\"decision\":\"fail\",\"retry\":true,\"consume\":[],%s"
+                   "{\"decision\":\"fail\",\"retry\":true,\"consume\":[],\"replays\":true,"
                    "\"failure\":{\"reason\":\"handler_error\",\"detail\":\"%s\"}}",
-                   invocation->version >= 2 ? "\"replays\":true," : "", invocation->error.text);
+                   invocation->error.text);
 }
 
 /* Passes the decision to the plugin's step, or else writes it to `out`, and closes the invocation.
@@ -165,19 +155,13 @@ HFI_PRIVATE bool hfi_answer(struct hfi_invocation *invocation, FILE *out)
     return answers;
 }
 
-HFI_PRIVATE void hfi_invoke(int version, struct holdfast_step *step, void (*handler)(struct hf *f),
-                            void *state)
+HFI_API void hf_invoke(struct holdfast_step *step, void (*handler)(struct hf *f), void *state)
 {
     struct hfi_invocation invocation;
-    hfi_invocation_open(&invocation, version, handler, state);
+    hfi_invocation_open(&invocation, handler, state);
     invocation.step = step;
     hfi_load(&invocation, step->get(step, ""), "");
     (void)hfi_answer(&invocation, NULL);
-}
-
-HFI_API void hf_invoke(struct holdfast_step *step, void (*handler)(struct hf *f), void *state)
-{
-    hfi_invoke(HFI_VERSION, step, handler, state);
 }
 
 HFI_API int hf_serve(void (*handler)(struct hf *f), void *state)
@@ -193,7 +177,7 @@ HFI_API int hf_serve(void (*handler)(struct hf *f), void *state)
         if (strncmp(line, context_line, strlen(context_line)) != 0)
             continue; /* a stop that arrived after its invocation had ended */
         struct hfi_invocation invocation;
-        hfi_invocation_open(&invocation, HFI_VERSION, handler, state);
+        hfi_invocation_open(&invocation, handler, state);
         hfi_load(&invocation, line, "/context");
         serves = hfi_answer(&invocation, out) && fflush(out) == 0;
     }

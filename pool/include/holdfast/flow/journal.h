@@ -1,4 +1,4 @@
-/* The history of version 2: a journal in the format of the SDKs (sdk/worker-protocol.md), so that
+/* The history of a run: a journal in the format of the SDKs (sdk/worker-protocol.md), so that
  * the pod finds the cut of a retry by the same rules.
  *
  *   start  {name, kind}, with the `target` of a call or child, and a wait's deadline as `value`

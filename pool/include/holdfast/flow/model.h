@@ -64,7 +64,6 @@ struct hfi_mark {
 };
 
 struct hfi_invocation {
-    int version;
     void (*handler)(struct hf *f);
     void *state;
     struct holdfast_step *step; /* NULL in an exec program */
@@ -90,7 +89,6 @@ struct hfi_action {
     struct hfi_record *record;
     enum hfi_kind kind;
     struct hfi_state state; /* begins as that of the record */
-    bool changed;           /* the state has to be stored */
     bool given;             /* no argument is NULL */
     yyjson_val *failure;
     bool handled;  /* its failure does not fail the run */
@@ -186,11 +184,6 @@ HFI_PRIVATE bool hfi_has_error(const struct hfi_invocation *invocation)
 HFI_PRIVATE bool hfi_is_closed(const struct hfi_pass *pass)
 {
     return pass->closed || hfi_has_error(pass->invocation);
-}
-
-HFI_PRIVATE bool hfi_has_journal(const struct hfi_pass *pass)
-{
-    return pass->invocation->version >= 2;
 }
 
 HFI_PRIVATE void hfi_mistake(struct hfi_pass *pass, const char *subject, const char *problem)

@@ -138,7 +138,6 @@ HFI_PRIVATE void hfi_lose(struct hfi_pass *pass, struct hfi_action *action)
     action->awaited = false;
     if (!action->state.lost) {
         action->state.lost = true;
-        action->changed = true;
         hfi_add_event(pass, action, HFI_LOST);
     }
     for (size_t i = 0; i < action->member_count; i++)
@@ -169,8 +168,7 @@ HFI_PRIVATE void hfi_decide_race(struct hfi_pass *pass, struct hfi_action *race)
         if (race->members[i] != winner)
             hfi_lose(pass, race->members[i]);
     /* A verifying pass has to see the winner's failure too. */
-    if (hfi_has_journal(pass))
-        hfi_store_failure(pass, winner);
+    hfi_store_failure(pass, winner);
     hfi_show_winner(race, winner);
     race->state.value = hf_json(&pass->shown, "%s", winner->shown.name);
     race->state.failed = race->failure != NULL;
@@ -185,10 +183,8 @@ HFI_PRIVATE bool hfi_recall_race(struct hfi_pass *pass, struct hfi_action *race)
     for (size_t i = 0; i < race->member_count; i++)
         if (yyjson_equals_str(race->state.value, race->members[i]->shown.name))
             winner = race->members[i];
-    if (winner == NULL && hfi_has_journal(pass))
+    if (winner == NULL)
         hfi_diverge(pass, race->shown.name, "the race no longer has the action that won it");
-    else if (winner == NULL)
-        hfi_mistake(pass, race->shown.name, "the race no longer has the action that won it");
     if (winner == NULL || hfi_is_open(winner))
         return false;
     for (size_t i = 0; i < race->member_count; i++)

@@ -35,9 +35,7 @@ HFI_API struct hf_action *hf_step(struct hf *f, const char *name,
     if (!action->given || work == NULL || hfi_show_value(action))
         return &action->shown;
     pass->again = true;
-    /* New calls start first, to run beside the step. In version 1, so do later ones. */
-    if (pass->intent_count > 0 && !hfi_has_journal(pass))
-        return &action->shown;
+    /* New calls start first, to run beside the step. */
     if (hfi_may_advance(pass, action) && pass->intent_count == 0 && !pass->must_commit &&
         !pass->adopting)
         hfi_execute(pass, action, work, argument);
@@ -121,7 +119,7 @@ HFI_API struct hf_action *hf_publish(struct hf *f, const char *name, const char 
         pass->message_count++;
     }
     hfi_complete(pass, action, pass->invocation->null);
-    pass->must_commit |= hfi_has_journal(pass);
+    pass->must_commit = true;
     return &action->shown;
 }
 

@@ -13,7 +13,6 @@ HFI_PRIVATE void hfi_set_deadline(struct hfi_pass *pass, struct hfi_action *acti
         hfi_mistake(pass, action->shown.name, "the time must be at most 100 years");
     } else if (action->state.until == 0) {
         action->state.until = pass->invocation->now + (ms > 0 ? ms : 0);
-        action->changed = true;
         /* A deploy has added a timeout to a wait that had none. */
         if (action->record->start_position > 0)
             hfi_add_event(pass, action, HFI_STARTED);

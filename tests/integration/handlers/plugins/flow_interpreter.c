@@ -145,7 +145,7 @@ static bool execute_race(struct run *run, yyjson_val *node, const char *name)
 static bool execute_patched(struct run *run, yyjson_val *node, const char *name)
 {
     struct hf *f = run->f;
-    if (HF_VERSION >= 2 && is_release("patched") && hf_patched(f, name) &&
+    if (is_release("patched") && hf_patched(f, name) &&
         !need(run, call_of(run, node, hf_format(f, "%s-fee", name))))
         return false;
     return need(run, call_of(run, node, name));
