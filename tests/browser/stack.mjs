@@ -48,7 +48,9 @@ kind = exec
 command = ${join(ROOT, ".venv/bin/python")} ${join(ROOT, "tests/browser/handler.py")}
 signals = until_waited
 processes = 2
-${["stock", "payments", "mailer"].map((name) => tool(name, port)).join("\n")}
+${["stock", "payments"].map((name) => tool(name, port)).join("\n")}
+${tool("mailer", port)}
+hold_on_failure = false
 ${tool("credit", port)}
 budget = 500
 budget_of = /cents

@@ -9,7 +9,7 @@ import urllib.request
 
 import holdfast
 
-app = holdfast.App(defaults="0.6", service="remote", slots=20)
+app = holdfast.App(service="remote", slots=20)
 
 
 @app.tool(timeout="2s")

@@ -5,7 +5,7 @@ import random
 
 import holdfast
 
-app = holdfast.App(defaults="0.7", service="waiting", slots=20)
+app = holdfast.App(service="waiting", slots=20)
 
 
 def load_customer():

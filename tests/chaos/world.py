@@ -236,6 +236,9 @@ class World:
             "tool.late_no": {**tool, "url": f"http://127.0.0.1:{port['http']}/no?fault=refuse&delay_ms=2000", "capability": "none"},
             "tool.told": {**tool, **KEY, "url": f"{remote_at}/told?delay_ms=1000"},
             "tool.told_no": {**tool, **KEY, "url": f"http://127.0.0.1:{port['http']}/no?fault=refuse&delay_ms=1000"}}
+        # Every call of these fails. A suspension would let only one call a minute reach its fault.
+        for name in ("lost", "closed", "shut", "gated_later", "asked", "denied", "late_no"):
+            sections[f"tool.{name}"]["hold_on_failure"] = "false"
         sections |= limits.sections(tool | KEY, remote_at, sections["handler.brief"])
         sections |= self.c_handlers
         dsn = f"postgresql://chaos_pod@127.0.0.1:{port['pg']}/{self.stack.pg.database}?sslmode=disable&gssencmode=disable"

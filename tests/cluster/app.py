@@ -6,7 +6,7 @@ import socket
 
 import holdfast
 
-app = holdfast.App(defaults="0.7")
+app = holdfast.App()
 
 
 @app.tool(timeout="10m")

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import holdfast
 
-app = holdfast.App(defaults="0.7", service=os.environ["SERVICE"], slots=int(os.environ.get("SLOTS", "50")))
+app = holdfast.App(service=os.environ["SERVICE"], slots=int(os.environ.get("SLOTS", "50")))
 
 
 async def blocked():

@@ -11,7 +11,7 @@ import pytest
 from tests.lib.api_stack import VIEWER
 from tests.lib.stack import wait_until
 
-SETTINGS = ["tool.lost.kind=exec", "tool.lost.command=exit 1"]
+SETTINGS = ["tool.lost.kind=exec", "tool.lost.command=exit 1", "tool.lost.hold_on_failure=false"]
 BY_ORDER = ["--match", "/order=Order ID", "--succeeded-if", "Status=paid", "--failed-if", "status=declined"]
 RESULT = ["--result", '{"id": {"$ref": "/Charge"}}']
 

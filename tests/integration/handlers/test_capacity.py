@@ -51,8 +51,8 @@ def test_the_highest_priority_gets_the_next_free_slot(cluster):
 
 @pytest.mark.full
 def test_only_the_run_that_kills_its_pod_fails(cluster):
-    enqueue(cluster, "poison", 1, input={"kill_pod": True})
-    enqueue(cluster, "t", 100, input={"wait": "go"})
+    enqueue(cluster, "poison", 1, input={"kill_pod": True}, max_attempts=3)
+    enqueue(cluster, "t", 100, input={"wait": "go"}, max_attempts=3)
     sessions = "SELECT pid FROM pg_stat_activity WHERE usename = 'pod' AND datname = current_database()"
     for _ in range(3):
         assert start(cluster).wait(60) == -9

@@ -67,7 +67,7 @@ def compile_plugin(folder, name, source, *flags):
 
 
 def start_pod(site):
-    plugin = "kind = plugin\ndefaults = 0.7\nlibrary = " + site.folder
+    plugin = "kind = plugin\nlibrary = " + site.folder
     loops = f"kind = exec\nprocesses = 1\ncommand = {sys.executable} -S {site.folder}/loops.py\nretry_ms = "
     handlers = {
         "copied": f"{plugin}/a/plugin.so\nretry_ms = 1h",

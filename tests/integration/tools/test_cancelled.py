@@ -165,7 +165,8 @@ def in_doubt(house, count, declaration, tools, remote, **more):
         got = house.run_of(f"t{number}")
         ids += house.register(got, ["a"], declaration=declaration, **more)
     remote.script("/pay", *["close_after"] * count)
-    pods = [house.pod(ONLY_DISPATCH, BY_SWEEP, section("pay", remote.url + "/pay"), tools) for _ in range(3)]
+    pay = section("pay", remote.url + "/pay", hold_on_failure="false")
+    pods = [house.pod(ONLY_DISPATCH, BY_SWEEP, pay, tools) for _ in range(3)]
     for operation in ids:
         house.await_status(operation, "unknown")
         house.db.cancel(run_id=house.db.operation(operation).run_id)

@@ -270,7 +270,7 @@ def tools_with_every_option(url, secret_file):
                   "rate_per_s": 500, "rate_burst": 50, "timeout_ms": 20000, "on_cancel": "remote_cancel", "compensate_tool": "refund",
                   "compensate_request": '{"a": 1}', "remote_id": "/other", "remote_cancel_tool": "refund",
                   "remote_cancel_request": '{"b": 2}'} | asks,
-        "read": {"capability": "safe_to_repeat", "max_attempts": 7, "notice": "true", "defaults": "0.6"},
+        "read": {"capability": "safe_to_repeat", "max_attempts": 7, "notice": "true"},
         "held": {"approval": "required", "approval_timeout_ms": 600000},
         "limited": {"key_by": "/account", "key_rate_limit": 5, "key_rate_period_ms": 2000, "key_rate_burst": 3},
         "budgeted": {"budget": 500, "budget_of": "/cents", "budget_period_ms": 3600000},

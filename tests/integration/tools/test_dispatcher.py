@@ -136,7 +136,7 @@ def test_hints_that_name_nothing_are_dead_lettered(house, remote):
 def test_what_a_status_means(house, remote):
     remote.script("/pay", {"status": 422, "body": '{"error":"no money"}'})
     [refused] = house.register(house.run_of("t1"), ["a"])
-    pod = house.pod(ONLY_DISPATCH, BY_SWEEP, tool(remote))
+    pod = house.pod(ONLY_DISPATCH, BY_SWEEP, tool(remote, hold_on_failure="false"))
     row = house.await_status(refused, "failed_final")
     assert row.result == {"status": 422, "body": {"error": "no money"}}
 
@@ -307,7 +307,8 @@ def test_what_the_schema_does_not_let_pass_for_one_is_no_others_fault(house, rem
                     IF NEW.step_id = 'd' AND NEW.status = 'succeeded' THEN NEW.no_such_column := 1; END IF; RETURN NEW; END $$""")
     house.db.sql("CREATE TRIGGER of_one BEFORE UPDATE ON @schema@.tool_operations FOR EACH ROW EXECUTE FUNCTION public.of_one()")
     pod = house.pod(ONLY_DISPATCH, BY_SWEEP + "\nclaim_ttl_ms = 2000", tool(
-        remote, capability="query", timeout_ms=1000, connect_timeout_ms=1000, query_url=remote.url + "/asked?of={operation_id}"))
+        remote, capability="query", timeout_ms=1000, connect_timeout_ms=1000, query_url=remote.url + "/asked?of={operation_id}",
+        hold_on_failure="false"))
     for operation in operations:
         house.await_status(operation, "unknown" if "/d/" in operation else "succeeded")
     given_up = pod.await_events("reconcile.record_given_up")

@@ -20,7 +20,7 @@ def doubtful(house, remote, count, tool, path, query_url, **members):
     """Operations in doubt that can be asked about, and the section of their tool."""
     remote.script(path, *["close_after"] * count)
     ids = house.register(house.run_of(tool), [f"s{n}" for n in range(count)], tool=tool, capability="query", declaration=QUERY)
-    return ids, section(tool, remote.url + path, query_url=query_url, **QUERY | members)
+    return ids, section(tool, remote.url + path, query_url=query_url, hold_on_failure="false", **QUERY | members)
 
 
 def declare(house, name, **limits):
