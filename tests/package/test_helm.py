@@ -226,8 +226,6 @@ def test_remote_workers_get_an_address_and_scale_from_zero(tmp_path):
 
     scaler = objects["ScaledObject", "shop-holdfast-worker-billing"]["spec"]
     assert scaler["minReplicaCount"] == 0
-    named = render(EVERYTHING | with_worker(maxReplicas=2, tasks=["invoice"], tools=["charge"]))
-    named = named["ScaledObject", "shop-holdfast-worker-billing"]["spec"]
 
     def case(spec, expected, metric, label):
         names = f"holdfast_build_info{{{SERIES}}}", *(f'{metric}{{{SERIES},{label},pod="{pod}"}}' for pod in "ab")
@@ -238,10 +236,6 @@ def test_remote_workers_get_an_address_and_scale_from_zero(tmp_path):
     cases = [
         case(scaler, 7, "holdfast_service_work", 'exported_service="billing"'),
         case(scaler, None, "holdfast_service_work", 'exported_service="other"'),
-        case(named, 7, "holdfast_service_work", 'exported_service="billing"'),
-        case(named, 0, "holdfast_handler_ready_runs", 'handler="other"'),
-        case(named, 7, "holdfast_handler_ready_runs", 'handler="invoice"'),
-        case(named, 1, "holdfast_tool_oldest_queued_seconds", 'tool="charge"'),
     ]
     (tmp_path / "cases.yml").write_text(json.dumps({"tests": [{"interval": "1m"} | case for case in cases]}))
     assert "SUCCESS" in run(tool("promtool"), "test", "rules", tmp_path / "cases.yml")

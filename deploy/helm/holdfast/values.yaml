@@ -26,8 +26,6 @@ workers:
   #    replicas: 2              # with maxReplicas, the minimum, which may be 0; null for your own autoscaler
   #    maxReplicas: 20          # needs KEDA, monitoring.enabled and keda.prometheusAddress
   #    nodeSelector: {pool: a}  # or any other pod setting; see below
-  #    tasks: [invoice, remind] # only for pods of release 0.6.0: KEDA counts the work of these tasks and tools
-  #    tools: [charge]
 
 # Required. Kafka brokers, as a list of host:port or one string with commas.
 bootstrapServers: ""
@@ -63,7 +61,7 @@ migration:
   enabled: true
   # An existing Secret whose key postgres.dsn is a login that can create roles and schemas.
   secretName: holdfast-migration
-  # Arguments of `holdfast migrate`, such as [--shards, "4"].
+  # Arguments of `holdfast migrate`, such as [--shards, "4"], or [--accept-changes] to confirm an upgrade.
   args: []
   createTopics: true
 

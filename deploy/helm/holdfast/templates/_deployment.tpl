@@ -34,10 +34,6 @@ the count again. Server-side apply resets a field that has no other manager; cli
 {{- end }}
 {{- end }}
 {{- $wasSet := dig "annotations" "holdfast/sets-replicas" "" .metadata }}
-{{- /* Chart 0.6.0 had no annotation, and set no count for a worker under KEDA. */}}
-{{- if and (not $wasSet) $.pod.service ($root.Capabilities.APIVersions.Has "keda.sh/v1alpha1") }}
-{{- $wasSet = lookup "keda.sh/v1alpha1" "ScaledObject" $root.Release.Namespace $.name | empty | toString }}
-{{- end }}
 {{- if and (ne (int .spec.replicas) 1) ($serverSide | ternary (and $ours (not $shared)) (ne $wasSet "false")) }}
 {{- int .spec.replicas }}
 {{- end }}

@@ -56,16 +56,8 @@ spec:
 {{- if $own.maxReplicas }}
 {{- if not $.Values.monitoring.enabled }}{{ fail "maxReplicas of a worker needs monitoring.enabled" }}{{ end }}
 {{- if gt (int $replicas) (int $own.maxReplicas) }}{{ fail "replicas of a worker exceeds its maxReplicas" }}{{ end }}
-{{- $series := include "holdfast.series" $ }}
 {{- /* Prometheus renames the gauge's label, because the target has its own `service`. Without a result, KEDA keeps the count. */}}
-{{- $query := printf "max(holdfast_service_work{%s,exported_service=%q})" $series $service }}
-{{- if or $own.tasks $own.tools }}
-{{- $runs := include "holdfast.runs" (printf "%s,handler=~%q" $series (join "|" $own.tasks)) }}
-{{- $tools := printf "%s,tool=~%q" $series (join "|" $own.tools) }}
-{{- /* For 0.6.0 pods, which lack the gauge. Calls keep one worker running. The last term empties the result if no pod is scraped. */}}
-{{- $calls := printf "(group(holdfast_tool_oldest_queued_seconds{%s} > 0 or holdfast_requests_in_flight{%s} > 0) or vector(0))" $tools $tools }}
-{{- $query = printf "%s or (%s + %s + 0 * sum(holdfast_build_info{%s}))" $query $runs $calls $series }}
-{{- end }}
+{{- $query := printf "max(holdfast_service_work{%s,exported_service=%q})" (include "holdfast.series" $) $service }}
 ---
 apiVersion: keda.sh/v1alpha1
 kind: ScaledObject
