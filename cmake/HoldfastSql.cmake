@@ -14,7 +14,7 @@ function(holdfast_embed_sql output)
             -P "${HOLDFAST_SQL_SCRIPT}"
         DEPENDS ${inputs} "${output}.inputs"
             "${CMAKE_SOURCE_DIR}/schemas/sql/functions/ORDER" "${CMAKE_SOURCE_DIR}/schemas/sql/planner.txt"
-            "${CMAKE_SOURCE_DIR}/config/defaults.tbl.h" "${HOLDFAST_SQL_SCRIPT}"
+            "${HOLDFAST_SQL_SCRIPT}"
         COMMENT "Embedding schemas/sql"
         VERBATIM)
     # The plain library and the one with stop points both compile it: one command makes it for both.
@@ -46,28 +46,6 @@ function(holdfast_sql_files result)
     set(${result} "${files}" PARENT_SCOPE)
 endfunction()
 
-# One "@with_NAME@ REPLACEMENT" for each setting of config/defaults.tbl.h.
-function(holdfast_sql_settings result)
-    file(READ "${SQL_DIR}/../../config/defaults.tbl.h" table)
-    string(REGEX MATCH "VERSIONS \"([^\"]+)" versions "${table}")
-    string(REPLACE "|" ";" versions "${CMAKE_MATCH_1}")
-    string(REGEX REPLACE "\"[^\n]*\", " "" table "${table}")
-    string(REGEX MATCHALL "\nSETTING[^)]+" rows "${table}")
-    foreach(row IN LISTS rows)
-        string(REGEX MATCHALL "[a-z0-9_]+" flags "${row}")
-        list(POP_FRONT flags name)
-        set(with "")
-        foreach(version flag IN ZIP_LISTS versions flags)
-            if(flag)
-                list(APPEND with "${version}")
-            endif()
-        endforeach()
-        list(JOIN with "," with)
-        list(APPEND ${result} "@with_${name}@ '{${with}}'::text[]")
-    endforeach()
-    set(${result} "${${result}}" PARENT_SCOPE)
-endfunction()
-
 function(holdfast_write_sql)
     holdfast_sql_files(files)
     set(arrays "")
@@ -76,7 +54,6 @@ function(holdfast_write_sql)
     set(n 0)
     file(STRINGS "${SQL_DIR}/planner.txt" blocks REGEX "^@")
     list(REVERSE blocks) # a block may use earlier ones
-    holdfast_sql_settings(blocks)
     foreach(name IN LISTS files)
         file(READ "${SQL_DIR}/${name}" sql)
         foreach(block IN LISTS blocks)

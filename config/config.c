@@ -56,7 +56,7 @@ static void refuse_unknown(struct loading *l)
     const struct config_origin *o = l->cfg->origins;
     for (size_t i = 0; i < o->n; i++) {
         const struct setting *s = &o->settings[i];
-        if (is_known(s))
+        if (is_known(s) || config_check_retired_defaults(l, s))
             continue;
         const char *near = config_nearest(l, s->section, s->name);
         config_error(l, s->origin, "there is no option %s.%s%s%s%s", s->section, s->name,

@@ -213,9 +213,9 @@ bool config_is_selector(const char *text);
 bool config_selector_needs_value(const char *selector);
 /* Whether filter_value or filter_values has this text. Thread: any. */
 bool config_filter_matches(const struct config_topic_source *source, struct span text);
-/* Whether the source selects a tenant or options of its runs, which needs release 0.8.0. */
+/* Whether the source selects a tenant or options of its runs. */
 bool config_source_selects_fields(const struct config_topic_source *source);
-/* Whether release 0.3.0 would understand the source. Thread: any. */
+/* Whether the source has none of the options that pods exchange as extended ones. Thread: any. */
 bool config_source_is_basic(const struct config_topic_source *source);
 /* Whether one of the source's selectors needs the record's key decoded. Thread: any. */
 bool config_source_selects_key(const struct config_topic_source *source);

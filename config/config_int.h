@@ -18,6 +18,7 @@ enum option_flags {
     SDK = 32, /* only scripts/sdk-tables reads these three */
     UNTYPED = 64,
     UNMODELLED = 128,
+    DERIVED = 256, /* the preset is not shown, because defaults.c replaces it */
     STORED = DECLARED | OVERALL | SHOWN
 };
 
@@ -102,6 +103,8 @@ void config_apply_named(struct loading *l);
 /* Sets the defaults that depend on other options. */
 void config_apply_handler_defaults(struct loading *l, struct config_handler *h);
 void config_apply_tool_defaults(struct loading *l, struct config_tool *t);
+/* Whether the setting is `defaults` of a handler or tool. Reports any value but CONFIG_DEFAULTS. */
+bool config_check_retired_defaults(struct loading *l, const struct setting *s);
 void config_tool_defaults(struct loading *l, struct config_tool *tool);
 void config_check_worker_address(struct loading *l, const char *section, struct config_worker *w);
 void config_check_worker(struct loading *l, struct config_worker *w);

@@ -34,7 +34,7 @@ void config_tool_declare(const struct config_tool *tool, struct text *t)
     struct text value CLEANUP(text_free) = TEXT_EMPTY;
     struct text preset CLEANUP(text_free) = TEXT_EMPTY;
     struct config_tool presets = {0};
-    text_add_str(t, "{\"declared\":true");
+    text_add_str(t, "{\"declared\":true,\"defaults\":\"" CONFIG_DEFAULTS "\"");
     for (size_t i = 0; i < n_config_named; i++) {
         const struct option *o = &config_named[i];
         if (strcmp(o->section, "tool") != 0 || !(o->flags & STORED))

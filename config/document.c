@@ -63,10 +63,15 @@ static void add_range(struct text *t, const struct option *o)
     }
 }
 
+static const char *shown_preset(const struct option *o)
+{
+    return o->flags & DERIVED ? "" : o->preset;
+}
+
 static void add_row(struct text *t, const struct option *o)
 {
-    text_addf(t, "| `%s` | %s%s%s | ", o->name, o->preset[0] ? "`" : "", o->preset,
-              o->preset[0] ? "`" : "");
+    const char *preset = shown_preset(o);
+    text_addf(t, "| `%s` | %s%s%s | ", o->name, preset[0] ? "`" : "", preset, preset[0] ? "`" : "");
     add_range(t, o);
     text_add_str(t, " | ");
     for (const char *p = o->sentence; *p; p++)
@@ -166,10 +171,7 @@ static const char tool_section[] =
     "[handler](../guides/handlers.md) or an\n"
     "[encryption key](../operations/stored-data.md#encryption). Set their options in the\n"
     "file or with `--set tool.pay.url=…`; the environment cannot set them. A tool also takes\n"
-    "`header.X = value`, which adds a header to every request. The handler `plan` is built in.\n"
-    "\n"
-    "The listed default applies to a tool or handler without the option `defaults`. Where the\n"
-    "[current defaults](defaults.md) have another value, the description gives it.\n";
+    "`header.X = value`, which adds a header to every request. The handler `plan` is built in.\n";
 
 void config_print_document(struct text *t)
 {
@@ -207,8 +209,9 @@ static void add_example(struct text *t, const struct option *o)
                         "include = details\n");
         return;
     }
-    text_addf(t, "\n%s%s =%s%s\n", o->flags & REQUIRED ? "" : ";", o->name, o->preset[0] ? " " : "",
-              o->preset);
+    const char *preset = shown_preset(o);
+    text_addf(t, "\n%s%s =%s%s\n", o->flags & REQUIRED ? "" : ";", o->name, preset[0] ? " " : "",
+              preset);
 }
 
 static const char example_head[] =

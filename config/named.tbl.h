@@ -2,14 +2,14 @@
  * sections that repeat, [tool.NAME] and [handler.NAME]. Kinds as in options.tbl.h, and STATUSES:
  * numbers as "400-404,410". DECLARED: stored with each operation of the tool, and decides about it
  * whatever the file says later. OVERALL: a limit that the database keeps over all pods. SHOWN:
- * stored also where it is the default.
+ * stored also where it is the default. DERIVED: an unset option does not have the value in this
+ * table, so the sentence states its default.
  *
  * SDK: scripts/sdk-tables declares it in each SDK, unless UNTYPED, and lets the test runners accept
  * it, unless UNMODELLED. */
 /* clang-format off */
 
 NAMED(tool, kind, CHOICE, "http", 0, 0, "http|mcp|exec|worker", SHOWN, "How the tool is called")
-NAMED(tool, defaults, CHOICE, "0.5", 0, 0, CONFIG_DEFAULTS_VERSIONS, DECLARED, "The release whose [defaults](defaults.md) apply. Use the latest for a new tool")
 NAMED(tool, url, TEXT, "", 0, 0, "", 0, "Address of a tool of kind http, or of an MCP server (streamable HTTP). For kind = http, {name} in the path or query is filled from the request; the host is fixed")
 NAMED(tool, method, CHOICE, "POST", 0, 0, "POST|PUT|PATCH|DELETE|GET", 0, "HTTP method")
 NAMED(tool, encoding, CHOICE, "auto", 0, 0, "auto|json|form|query", 0,
@@ -36,10 +36,10 @@ NAMED(tool, oauth_auth, CHOICE, "basic", 0, 0, "basic|body", 0, "Send the client
 
 NAMED(tool, capability, CHOICE, "none", 0, 0, "none|idempotency_key|deterministic_id|query|safe_to_repeat", DECLARED | SHOWN | SDK,
       "How an unknown outcome is resolved. none: by an operator")
-NAMED(tool, max_attempts, INT, "5", 0, 1000, "", DECLARED | SDK,
-      "capability = safe_to_repeat: attempts before the operation fails. Attempts that were not executed (no connection, 401, 429) do not count. 0, the default with the current defaults: as many as its run has")
-NAMED(tool, hold_on_failure, BOOL, "false", 0, 0, "", SDK,
-      "After five calls in a row have failed, [suspend the tool](../guides/outages.md#a-failing-tool-is-suspended) until a probe is answered. On with the current defaults")
+NAMED(tool, max_attempts, INT, "5", 0, 1000, "", DECLARED | DERIVED | SDK,
+      "capability = safe_to_repeat: attempts before the operation fails. Attempts that were not executed (no connection, 401, 429) do not count. 0, the default: as many as its run has")
+NAMED(tool, hold_on_failure, BOOL, "true", 0, 0, "", SDK,
+      "After five calls in a row have failed, [suspend the tool](../guides/outages.md#a-failing-tool-is-suspended) until a probe is answered")
 NAMED(tool, retention_ms, INT, "0", 0, 31536000000, "ms", DECLARED | SDK,
       "How long the remote remembers an idempotency key, counted from the first attempt that may have been sent")
 NAMED(tool, fixed_retention, BOOL, "false", 0, 0, "", DECLARED | SDK | UNTYPED,
@@ -172,7 +172,6 @@ NAMED(tool, mcp_revision, CHOICE, "auto", 0, 0, "auto|2025-03-26|2025-06-18|2025
 NAMED(tool, start_timeout_ms, INT, "120000", 100, 3600000, "ms", 0, "kind = mcp: how long a stdio server may take to start and list its tools")
 
 NAMED(handler, kind, CHOICE, "exec", 0, 0, "plan|exec|http|plugin|command|worker", 0, "What executes the handler; see [Handlers](../guides/handlers.md)")
-NAMED(handler, defaults, CHOICE, "0.7", 0, 0, CONFIG_DEFAULTS_VERSIONS, 0, "The release whose [defaults](defaults.md) apply. Use the latest for a new handler")
 NAMED(handler, command, TEXT, "", 0, 0, "", 0, "Command line of the child processes, for /bin/sh")
 NAMED(handler, env, TEXT, "", 0, 0, "", 0,
       "Environment variables that a child process inherits besides PATH, HOME, USER, TMPDIR, LANG, LC_* and TZ: names, separated by commas")
@@ -213,7 +212,7 @@ NAMED(handler, debounce_max_ms, INT, "0", 0, 604800000, "ms", SDK, "Longest wait
 NAMED(handler, batch_size, INT, "0", 0, 1000, "", SDK | UNTYPED, "Execute up to this many inputs of a key in one run. 0: off")
 NAMED(handler, batch_wait_ms, INT, "1000", 0, 86400000, "ms", SDK, "Longest wait for a batch to fill")
 NAMED(handler, timeout_ms, INT, "300000", 10, 86400000, "ms", SDK, "How long an invocation may take before the attempt fails")
-NAMED(handler, max_attempts, INT, "3", 1, 1000, "", SDK, "Attempts before a run fails, unless its submission sets max_attempts. With the current defaults, there is no limit by default")
+NAMED(handler, max_attempts, INT, "3", 1, 1000, "", DERIVED | SDK, "Attempts before a run fails, unless its submission sets max_attempts. By default, there is no limit")
 NAMED(handler, on_failure, TEXT, "", 0, 0, "", SDK,
       "The handler of a task that starts when a run has failed for good; see [Failure hooks](tasks.md#failure-hooks)")
 NAMED(handler, hook_on_cancel, BOOL, "false", 0, 0, "", SDK, "Also start on_failure after a cancellation, once the run's code has stopped")
@@ -229,13 +228,13 @@ NAMED(handler, schedule_expire_ms, INT, "0", 0, 604800000, "ms", SDK, "A firing 
 NAMED(handler, schedule_jitter_ms, INT, "0", 0, 86400000, "ms", SDK, "Delay each firing by up to this long. Its ID and scheduled time do not change")
 NAMED(handler, retry_ms, INT, "1000", 10, 86400000, "ms", SDK,
       "First back-off after a failed attempt; doubles with every failure")
-NAMED(handler, retry_max_ms, INT, "60000", 10, 86400000, "ms", SDK, "Longest back-off. An hour with the current defaults")
+NAMED(handler, retry_max_ms, INT, "3600000", 10, 86400000, "ms", SDK, "Longest back-off")
 NAMED(handler, signals, CHOICE, "next_decision", 0, 0, "next_decision|until_waited", SDK,
       "When a signal is consumed. until_waited (recommended, and the default for kinds other than exec): by the invocation after a wait_signal for its name. next_decision: by the first invocation that sees it")
 NAMED(handler, signal_window, INT, "100000", 1, 100000, "", 0,
       "How many waiting signals of each name a context shows. A small number keeps a long [mailbox](handlers.md#consuming-signals) cheap. The SDKs set it themselves")
-NAMED(handler, on_diverged, CHOICE, "fail", 0, 0, "fail|wait", SDK,
-      "kind = worker: what happens when no live build can replay a run or accept one of its calls; see [Changing code](../guides/deploying.md). With the current defaults: wait")
+NAMED(handler, on_diverged, CHOICE, "wait", 0, 0, "fail|wait", SDK,
+      "kind = worker: what happens when no live build can replay a run or accept one of its calls; see [Changing code](../guides/deploying.md)")
 NAMED(handler, rollback_on, CHOICE, "never", 0, 0, "never|cancel|failure|cancel_or_failure", SDK,
       "When a run is [rolled back](../operations/managing-runs.md#rolling-back) automatically: after it is cancelled, after it has failed for good, or both")
 NAMED(handler, service, TEXT, "", 0, 0, "", 0,

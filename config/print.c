@@ -78,6 +78,10 @@ static void print_named(const struct config *cfg, struct text *t, const char *ki
         const struct option *o = &config_named[i];
         if (strcmp(o->section, kind) != 0)
             continue;
+        if ((o->flags & DERIVED) && config_setting(cfg, section.p, o->name) == NULL) {
+            text_addf(t, "; %s is not set\n", o->name);
+            continue;
+        }
         struct text value CLEANUP(text_free) = TEXT_EMPTY;
         config_value_text(o, base, &value);
         add_line(t, o->name, text_span(&value), o->flags & SECRET,

@@ -8,8 +8,6 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "config/defaults.h"
-
 struct config_postgres {
     const char *dsn;
     const char *dsn_file; /* where dsn was read from, or NULL; change both together */
@@ -258,9 +256,10 @@ enum config_mcp_revision {
 };
 enum { CONFIG_NO_ATTEMPT_LIMIT = INT32_MAX }; /* no_attempt_limit() in SQL */
 enum { CONFIG_LONGEST_BACKOFF_MS = 3600000 };
+/* Every declaration has this as "defaults". Without it, it describes the behaviour of release 0.5.0. */
+#define CONFIG_DEFAULTS "0.7"
 struct config_tool {
     const char *name;
-    enum config_defaults defaults;
     enum config_tool_kind kind;
     const char *worker; /* that declares it; "" before config_extend() */
     const char *url;
@@ -415,7 +414,6 @@ enum config_schedule_overlap { OVERLAP_ALLOW, OVERLAP_SKIP, OVERLAP_QUEUE };
 struct config_handler {
     const char *name;
     enum config_handler_kind kind;
-    enum config_defaults defaults;
     const char *worker; /* that declares it; "" before config_extend() */
     bool worker_is_remote;
     enum config_signals signals;

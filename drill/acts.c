@@ -55,7 +55,7 @@ const char *act_commit(struct letter *l, enum act_kind kind, const char *run, co
         snprintf(checkpoint, sizeof checkpoint, "'{\"saved\": %d}'", n);
     return arena_printf(
         l->drill->arena,
-        "select outcome from %s.commit(p_run_ids => array['%s']::uuid[], p_owners => array['%s'], "
+        "select outcome from %s.commit_step(p_run_ids => array['%s']::uuid[], p_owners => array['%s'], "
         "p_epochs => array[%lld]::bigint[], p_revisions => array[%lld]::bigint[], p_commit_ids => "
         "array[gen_random_uuid()], p_digests => array[md5(random()::text)], p_checkpoints => "
         "array[%s]::jsonb[], p_finish => array[%s]::text[], p_outputs => array[%s]::jsonb[], "

@@ -100,9 +100,7 @@ const struct plan_tool *directory_tools(const struct pool *p, const struct sessi
 {
     struct directory *d = p->directory;
     *ret_n = p->tool_n;
-    /* A released application may rely on the failure of a call to a tool that it has removed. */
-    if (d == NULL || (!config_listens(p->cfg) &&
-                      !defaults_have(s->config->defaults, SETTING_tools_of_other_pods)))
+    if (d == NULL)
         return p->tools;
     const struct names *names = capacity_group_of(p->capacity, s->config)->names;
     size_t own_n = 0;

@@ -84,8 +84,7 @@ static struct span handler_declaration(const struct config *cfg,
     struct json_node *d = json_new_object(b);
     json_put_text(b, d, "kind", span_of(handler_kind_word(handler->kind)));
     json_put_integer(b, d, "timeout_ms", handler->timeout_ms);
-    if (handler->defaults != DEFAULTS_UNSET)
-        json_put_text(b, d, "defaults", config_defaults_version(handler->defaults));
+    json_put_text(b, d, "defaults", SPAN_LIT(CONFIG_DEFAULTS));
     if (handler->max_concurrency > 0)
         json_put_integer(b, d, "max_concurrency", handler->max_concurrency);
     if (handler->rate_limit > 0) {
@@ -99,9 +98,7 @@ static struct span handler_declaration(const struct config *cfg,
     /* A worker's is reported with its build. */
     if (handler->kind != HANDLER_WORKER && handler->signal_window < CONFIG_MAX_SIGNAL_WINDOW)
         json_put_integer(b, d, "signal_window", handler->signal_window);
-    if (handler->max_attempts != MESSAGE_DEFAULT_ATTEMPTS ||
-        defaults_have(handler->defaults, SETTING_unlimited_attempts))
-        json_put_integer(b, d, "max_attempts", handler->max_attempts);
+    json_put_integer(b, d, "max_attempts", handler->max_attempts);
     if (handler->on_failure[0] != '\0')
         json_put_text(b, d, "on_failure", span_of(handler->on_failure));
     if (handler->hook_on_cancel && handler->on_failure[0] != '\0')

@@ -23,8 +23,7 @@ static struct json_node *visible_call(struct admin *a, struct json_builder *b,
 
 struct admin_reply admin_approvals(struct admin *a, const struct json_value *query)
 {
-    struct admin_reply page =
-        admin_query(a, &query_approvals, value_with_true(a->arena, query, "all_requests"));
+    struct admin_reply page = admin_query(a, &query_approvals, query);
     if (page.error != NULL)
         return page;
     struct json_builder *b = json_builder_new(a->arena);

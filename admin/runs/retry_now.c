@@ -23,7 +23,7 @@ struct admin_reply admin_retry_now(struct admin *a, const struct json_value *req
             a, &request_retry_now, dry_run ? value_with_true(a->arena, query, "dry_run") : query);
         if (reply.outcome != OUTCOME_NOT_ALLOWED)
             return dry_run && reply.error == NULL ? (struct admin_reply){0} : reply;
-        refusal = "the run is no longer failing, or its handler lacks defaults 0.6 or later";
+        refusal = "the run is no longer failing";
     }
     const struct json_value *item =
         value_with_text(a->arena, NULL, dry_run ? "refusal" : "warning", span_of(refusal));

@@ -138,13 +138,9 @@ static struct fate fate_of(const struct action *action, bool fresh, bool resumes
     if (span_eq_text(state, "remains") && (action->recorded || resumes))
         return (struct fate){true,
                              "its result is kept; if its request has changed, retry --from it"};
-    const struct json_value *effect = json_get(action->call, "effect");
-    if (json_is(effect, JSON_OBJECT))
-        return (struct fate){true, json_bool(json_get(effect, "exempt"))
-                                       ? "is reused if made again with this name and request; "
-                                         "until then, new calls of its tool are held"
-                                       : "is reused if made again with this name and request; "
-                                         "until then, new calls are held"};
+    if (json_is(json_get(action->call, "effect"), JSON_OBJECT))
+        return (struct fate){true, "is reused if made again with this name and request; "
+                                   "until then, new calls are held"};
     if (span_eq_text(state, "remains"))
         return (struct fate){
             true, "is reused if made again with this name and request; it does not hold new calls"};
@@ -215,8 +211,8 @@ static struct span with_effect_warning(struct span warning, struct actions actio
     size_t n = 0;
     for (const struct action *x = actions.v; x < actions.v + actions.n; x++) {
         const struct json_value *effect = after_cut(x, false, false);
-        if (effect != NULL && !x->kept && !json_bool(json_get(effect, "exempt")) &&
-            retry_decision_for(request, x->name).word == NULL && n++ == 0)
+        if (effect != NULL && !x->kept && retry_decision_for(request, x->name).word == NULL &&
+            n++ == 0)
             first = x->name.p;
     }
     if (n == 0)

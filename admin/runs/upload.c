@@ -4,9 +4,8 @@
 #include "fence/calls/uploads.h"
 #include "schemas/protect/seal.h"
 
-static bool can_upload(struct admin *a, const struct message *m, struct arena *arena)
+static bool can_upload(struct admin *a, const struct message *m)
 {
-    struct older_pods_row *older;
     if (span_is_null(m->task_id) || m->input.n + m->payload.n == 0 || !uuid_is_nil(m->upload_id)) {
         admin_fail(a, OUTCOME_INVALID, NULL, "an upload needs task_id, and an input or a payload");
         return false;
@@ -16,20 +15,13 @@ static bool can_upload(struct admin *a, const struct message *m, struct arena *a
                    "a record of more than %d bytes is stored in PostgreSQL", MESSAGE_MAX_BYTES);
         return false;
     }
-    if (!admin_call(a, &call_older_pods, NULL, NULL, arena, &older, NULL))
-        return false;
-    if (older->names.n > 0)
-        admin_fail(a, OUTCOME_NOT_ALLOWED, NULL,
-                   "the record is too large for Kafka, and pods before 0.4.0 cannot read uploads; "
-                   "upgrade or stop %.*s",
-                   SPAN_ARG(older->names));
-    return older->names.n == 0;
+    return true;
 }
 
 bool admin_upload_message(struct admin *a, const struct message *m, struct arena *arena,
                           struct span *ret)
 {
-    if (!can_upload(a, m, arena))
+    if (!can_upload(a, m))
         return false;
     struct arena *scratch CLEANUP(arena_drop) = arena_new();
     struct seal *seal CLEANUP(seal_drop) = seal_new(a->cfg);

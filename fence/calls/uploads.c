@@ -7,12 +7,10 @@ static const struct db_param finish[] = {IN(id), IN(tenant), IN(task), IN(keep)}
 static const struct db_column answer[] = {DB_COLUMN(struct upload_row, outcome)};
 static const struct db_column stored[] = {DB_COLUMN(struct upload_row, outcome),
                                           DB_COLUMN(struct upload_row, content)};
-static const struct db_column pods[] = {DB_COLUMN(struct older_pods_row, names)};
 
 const struct db_call call_upload_store = DB_CALL("upload_store", store, answer, 0);
 const struct db_call call_upload_read = DB_CALL("upload_read", identity, stored, DB_READ);
 const struct db_call call_upload_finish = DB_CALL("upload_finish", finish, answer, 0);
-const struct db_call call_older_pods = DB_CALL_BARE("older_pods", pods, DB_READ);
 
 struct span upload_place(const struct upload_in *upload, struct arena *arena)
 {

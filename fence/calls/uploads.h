@@ -14,12 +14,8 @@ struct upload_row {
     enum outcome outcome;
     struct json_span content; /* as stored */
 };
-struct older_pods_row {
-    struct span names; /* the null span: none */
-};
 /* Each returns one row. */
 extern const struct db_call call_upload_store, call_upload_read, call_upload_finish;
-extern const struct db_call call_older_pods;
 
 struct span upload_place(const struct upload_in *upload, struct arena *arena);
 

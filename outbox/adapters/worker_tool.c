@@ -441,10 +441,10 @@ static void send_call(struct dispatch *d)
     if (!adapter_make_body(d, d->declared))
         return;
     struct invocation *in = memory_new(1, sizeof(*in));
-    in->call = (struct worker_call){
-        .ops = &ops, .worker = d->tool->config->worker, .build = d->tool->build};
-    if (defaults_have(d->tool->config->defaults, SETTING_move_after_error))
-        in->call.handler = d->tool->config->name;
+    in->call = (struct worker_call){.ops = &ops,
+                                    .worker = d->tool->config->worker,
+                                    .build = d->tool->build,
+                                    .handler = d->tool->config->name};
     in->call.run_id = suspect_id(d);
     in->d = d;
     uuid_random_bytes(&in->call.affinity, sizeof(in->call.affinity));

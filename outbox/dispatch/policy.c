@@ -244,7 +244,7 @@ static void after_tool_error(struct dispatch *d)
         return;
     if (d->tool->config->hold_on_failure)
         d->evidence = evidence_with(d->evidence, "holds_tool", SPAN_LIT("yes"), d->arena);
-    if (!defaults_have(d->tool->config->defaults, SETTING_long_backoff) || d->retry_after_ms > 0)
+    if (d->retry_after_ms > 0)
         return;
     d->evidence = evidence_with(d->evidence, "backs_off", SPAN_LIT("yes"), d->arena);
     if (!has_no_limit(d))

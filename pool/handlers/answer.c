@@ -715,9 +715,7 @@ static bool retry_after_is_free(const struct session *s)
 {
     if (s->config == NULL || s->config->kind != HANDLER_WORKER)
         return false;
-    bool counts = s->max_attempts != CONFIG_NO_ATTEMPT_LIMIT && !s->knows_of_shutdown &&
-                  defaults_have(s->config->defaults, SETTING_limit_retry_after);
-    return !counts && defaults_have(s->config->defaults, SETTING_free_retry_after);
+    return s->max_attempts == CONFIG_NO_ATTEMPT_LIMIT || s->knows_of_shutdown;
 }
 
 static bool decide_fail(struct reading *r)

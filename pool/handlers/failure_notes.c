@@ -5,11 +5,8 @@
 
 #include "pool/handlers/failure_int.h"
 #include "pool/handlers/undos_int.h"
-#include "pool/pool_int.h"
 #include "pool/run/errors_int.h"
-#include "pool/run/history_int.h"
 #include "schemas/messages/journal.h"
-#include "worker/registry.h"
 
 /* Returns the error of an entry for a step that did not end itself on purpose, or NULL. */
 static const struct json_value *unexpected_error(const struct json_value *entry,
@@ -35,9 +32,6 @@ static const char *failure_class(const struct decision *d, struct arena *arena)
     struct span reason = decision_failure_field(d->output.text, "reason", arena);
     if (span_eq_text(reason, "timeout") || span_eq_text(reason, "process_ended"))
         return "interrupted";
-    if (span_eq_text(reason, "call_failed") || span_eq_text(reason, "child_failed") ||
-        span_eq_text(reason, "step_failed") || span_eq_text(reason, "signal_timeout"))
-        return "call";
     return span_eq_text(reason, "invalid_input") ? "input" : NULL;
 }
 
@@ -73,7 +67,7 @@ static const char *continued_error(const struct session *s, struct decision *d,
 struct notes {
     struct arena *arena;
     struct json_builder *b;
-    struct json_node *failed_steps, *ended_steps, *tool_steps;
+    struct json_node *failed_steps, *ended_steps;
 };
 
 static struct json_builder *builder(struct notes *n)
@@ -90,36 +84,6 @@ static void add_step(struct notes *n, struct json_node **steps, struct span name
     json_push(n->b, *steps, json_new_text(n->b, name));
 }
 
-/* A step that is named after a tool may do the work of an undo; see cleanup_guards.sql. */
-static bool is_tool_step(const struct session *s, const struct json_value *entry,
-                         struct arena *arena)
-{
-    if (!span_eq_text(json_text(json_get(entry, "kind")), "step") &&
-        !span_eq_text(json_text(json_get(entry, "type")), "response"))
-        return false;
-    char *stem = arena_dup_text(arena, json_text(json_get(entry, "name")));
-    stem[strcspn(stem, ":#")] = '\0';
-    const struct pool *p = s->pool;
-    return config_tool(p->cfg, stem) != NULL ||
-           (s->build != NULL && config_tool(&s->build->cfg, stem) != NULL);
-}
-
-/* Whether a retry's skipped work is followed here, because cleanup_guards.sql cannot read an
- * encrypted journal. Sets s->skipped then. */
-static bool tracks_skipped_work(struct session *s)
-{
-    const struct pool *p = s->pool;
-    if (s->prev_run_id.is_null || s->config == NULL || s->config->kind != HANDLER_WORKER ||
-        defaults_have(s->config->defaults, SETTING_exact_retry_rules) || p->cfg->n_keys == 0)
-        return false;
-    char run_id[UUID_TEXT_SIZE];
-    if (s->skipped == NULL && session_since_epoch(s) == 0)
-        s->skipped = skipped_work_new(s->journal, span_of(uuid_format(s->run_id, run_id)));
-    else if (s->skipped == NULL && s->history != NULL && s->history->skipped != NULL)
-        s->skipped = skipped_work_copy(s->history->skipped, s->journal);
-    return s->skipped != NULL;
-}
-
 bool failure_notes_is_mismatch(const struct session *s, const struct decision *d,
                                struct arena *arena)
 {
@@ -132,7 +96,6 @@ void failure_notes_add(struct session *s, struct decision *d, const struct json_
 {
     struct notes n = {.arena = arena};
     bool has_undos = undos_in_sdk_task(s, d);
-    int64_t step_failures = 0;
     struct json_node *forgotten = NULL;
     if (has_undos && !s->prev_run_id.is_null && !s->forgotten_noted) {
         s->forgotten_noted = true;
@@ -141,24 +104,19 @@ void failure_notes_add(struct session *s, struct decision *d, const struct json_
     for (struct json_iter it = json_iter(entries); json_next(&it);) {
         struct span name = json_text(json_get(it.value, "name"));
         struct span kind = json_text(json_get(it.value, "kind"));
-        step_failures += json_get(it.value, "error") != NULL &&
-                         (span_eq_text(kind, "step") || span_eq_text(kind, "signal"));
         if (name.n > 0 && unexpected_error(it.value, arena) != NULL)
             add_step(&n, &n.failed_steps, name);
         if (has_undos && name.n > 0 && span_eq_text(kind, "step"))
             add_step(&n, &n.ended_steps, name);
-        if (name.n > 0 && is_tool_step(s, it.value, arena))
-            add_step(&n, &n.tool_steps, name);
     }
     if (span_eq_text(d->finish, "succeeded"))
         errors_note_success(s);
     const char *failure = failure_class(d, arena);
     bool function_ended = has_undos && (d->finish.n > 0 || !d->retry_ms.is_null);
-    bool tracked = tracks_skipped_work(s);
     const char *error = continued_error(s, d, entries, arena);
     bool begins_journal = d->replays && json_count(entries) > 0 && !journal_has_mark(s->journal);
-    if (n.b == NULL && failure == NULL && !function_ended && step_failures == 0 && error == NULL &&
-        !d->requested && !tracked && !begins_journal)
+    if (n.b == NULL && failure == NULL && !function_ended && error == NULL && !d->requested &&
+        !begins_journal)
         return;
     struct json_builder *b = builder(&n);
     struct json_node *notes = json_new_object(b);
@@ -174,16 +132,10 @@ void failure_notes_add(struct session *s, struct decision *d, const struct json_
         json_put_bool(b, notes, "replays", true);
     if (forgotten != NULL)
         json_put_node(b, notes, "forgotten_undos", forgotten);
-    if (step_failures > 0)
-        json_put_integer(b, notes, "step_failures", step_failures);
     if (n.failed_steps != NULL)
         json_put_node(b, notes, "failed_steps", n.failed_steps);
     if (n.ended_steps != NULL)
         json_put_node(b, notes, "ended_steps", n.ended_steps);
-    if (tracked)
-        json_put_bool(b, notes, "skips_work", skipped_work_update(s->skipped, entries));
-    if (n.tool_steps != NULL)
-        json_put_node(b, notes, "tool_steps", n.tool_steps);
     if (failure_notes_is_mismatch(s, d, arena))
         json_put_bool(b, notes, "mismatch", true);
     if (function_ended)

@@ -56,8 +56,7 @@ static const char **field_of(struct config_topic_source *source, const struct fi
     return (const char **)(void *)((char *)source + field->offset);
 }
 
-/* A pod before release 0.8.0 would ignore these options and use the wrong tenant. It is shown a
- * dedup_key that finds nothing, so that it makes a dead letter of the event instead. */
+/* The placeholder in dedup_key is part of the digest that pods of release 0.9.0 compute. */
 static void encode_selects(struct config_topic_source *source, struct json_builder *b,
                            struct json_node *item)
 {
@@ -90,7 +89,7 @@ static struct json_node *encode_sources(const struct config *cfg, bool for_diges
     for (size_t i = 0; i < cfg->n_sources; i++) {
         struct config_topic_source source = cfg->sources[i];
         struct json_node *item = json_new_object(b);
-        /* Release 0.3.0 would apply such a source wrongly, so it is shown one without a topic. */
+        /* Pods of release 0.9.0 read and digest these options only in this form. */
         if (!config_source_is_basic(&source)) {
             json_put_text(b, item, "extended_topic", span_of(source.topic));
             json_put_text(b, item, "filter_values", span_of(source.filter_values));
@@ -105,12 +104,12 @@ static struct json_node *encode_sources(const struct config *cfg, bool for_diges
             json_put_text(b, item, text_fields[f].name,
                           span_of(*field_of(&source, &text_fields[f])));
         json_put_integer(b, item, "start_ms", source.start_ms);
-        /* Earlier releases read the limit, and have the default in their digest. */
+        /* Pods of release 0.9.0 have the default in their digest. */
         json_put_integer(b, item, "max_attempts",
                          source.max_attempts > 0 ? source.max_attempts : MESSAGE_DEFAULT_ATTEMPTS);
         if (source.max_attempts == 0 && !for_digest)
             json_put_bool(b, item, "handler_attempts", true);
-        if (source.format != SOURCE_FORMAT_JSON) /* keeps the digest of earlier releases */
+        if (source.format != SOURCE_FORMAT_JSON) /* keeps the digest of release 0.9.0 */
             json_put_integer(b, item, "format", source.format);
         json_put_integer(b, item, "action", source.action);
         json_put_integer(b, item, "outcome", source.outcome);
@@ -127,13 +126,14 @@ static bool decode_extended(const struct json_value *item, struct arena *arena,
     int64_t tombstones = 0, types = 0;
     struct span values = json_text(json_get(item, "filter_values"));
     ret->filter_values = values.n > 0 ? arena_dup_text(arena, values) : "";
-    if (span_is_null(topic))
+    if (json_get(item, "tombstones") == NULL)
         return true;
     if (!json_integer(json_get(item, "tombstones"), &tombstones) || tombstones < 0 ||
         tombstones > TOMBSTONES_ONLY || !json_integer(json_get(item, "connect_types"), &types) ||
         types < 0 || types > CONNECT_NONE)
         return false;
-    ret->topic = arena_dup_text(arena, topic);
+    if (!span_is_null(topic))
+        ret->topic = arena_dup_text(arena, topic);
     ret->fan_out = json_bool(json_get(item, "fan_out"));
     ret->tombstones = (enum config_tombstones)tombstones;
     ret->connect_types = (enum config_connect_types)types;
@@ -223,8 +223,6 @@ struct json_node *peers_describe(struct peers *peers, struct json_builder *b, st
     if (cfg->ingest.enabled)
         json_put_text(b, settings, "sources", span_of(peers->digest.text));
     json_put_node(b, config, "settings", settings);
-    json_put_bool(b, config, "reports_intake", true);
-    json_put_bool(b, config, "stores_members", true);
     json_put_bool(b, config, "publishes_claims", cfg->failover.mode != FAILOVER_STRICT);
     if (!reads_sources(cfg))
         return config;

@@ -2,7 +2,6 @@
 #include "pool/run/errors_int.h"
 
 #include "base/clock.h"
-#include "config/defaults.h"
 #include "fence/calls/builds.h"
 #include "schemas/messages/failure_group.h"
 
@@ -52,7 +51,7 @@ void errors_note(struct session *s, const struct decision *d, const struct json_
     json_put_text(b, notes, "pod", span_of(p->cfg->pod.name));
     if (s->place.process != NULL)
         json_put_text(b, notes, "worker", span_of(s->place_name));
-    if (s->place.process != NULL && defaults_have(s->config->defaults, SETTING_move_after_error))
+    if (s->place.process != NULL)
         placement_note_error(workers_placement(p->sdk_workers), s->place, counts_against_worker(s),
                              clock_mono_us());
     s->had_error = true;

@@ -46,7 +46,6 @@ void history_free(struct history *h)
     arena_free(h->arena);
     arena_free(h->plan.arena);
     sent_signals_free(&h->sent);
-    skipped_work_free(h->skipped);
     free(h);
 }
 

@@ -6,7 +6,6 @@
 #include "fence/fence.h"
 #include "pool/handlers/plan.h"
 #include "pool/run/sent_signals_int.h"
-#include "schemas/messages/skipped_work.h"
 
 /* See wide_wait_int.h. */
 struct results_seen {
@@ -28,7 +27,6 @@ struct history {
     struct arena *arena;
     struct sent_signals sent;
     struct plan_memo plan;
-    struct skipped_work *skipped; /* owned; see failure_notes.c */
 };
 MUST_CHECK struct history *history_new(struct uuid run_id);
 void history_free(struct history *h); /* NULL is allowed */

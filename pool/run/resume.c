@@ -35,10 +35,6 @@ void resume_keep_history(struct pool *p, struct session *s)
         if (s->live.seen.wide)
             s->history->seen = s->live.seen;
         s->history->has_undos |= s->has_undos;
-        if (s->skipped != NULL) { /* a live session goes on using its own */
-            skipped_work_free(s->history->skipped);
-            s->history->skipped = skipped_work_copy(s->skipped, SPAN_NULL);
-        }
         sent_signals_move(&s->history->sent, &s->live.sent);
     }
     history_keep(p->histories, s->history);

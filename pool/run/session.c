@@ -143,7 +143,6 @@ void session_free(struct session *s)
         return;
     transit_set(&s->live.transit, 0);
     arena_free(s->step);
-    skipped_work_free(s->skipped);
     history_free(s->history);
     run_stream_free(s->stream);
     for (size_t i = 0; i < COUNT_OF(s->replaced); i++)

@@ -86,7 +86,6 @@ struct session {
     char place_name[WORKER_BUILD_SIZE];
     bool had_error; /* in this invocation */
     bool has_saved; /* this invocation has changed the checkpoint with a save message */
-    struct skipped_work *skipped; /* owned; see failure_notes.c */
     bool no_build; /* no other live build can take the run */
     struct history *history; /* NULL unless the history was loaded separately */
     void *pool;             /* for callbacks */

@@ -8,8 +8,6 @@
 #define OMITTED_RESULT "{\"" OMITTED_KEY "\":true}"
 /* The same for a call that was refused. */
 #define OMITTED_FAILURE "{\"error\":\"response_too_large\"}"
-/* The key that a context names in place of OMITTED_RESULT; see result_for_pods() in SQL. */
-#define OMITTED_SEAL_KEY "(needs holdfast newer than 0-3)"
 
 /* Whether the JSON text is OMITTED_RESULT, also as PostgreSQL prints it. */
 bool omitted_is_result(struct span json);

@@ -259,10 +259,6 @@ static enum seal_result open_form(const struct seal *seal, const struct sealed *
         return refuse(arena, place, "is not of the form v1.KEY.MARK.DATA", ret_why);
     if (!span_eq_text(s->version, version))
         return refuse(arena, place, "has an unsupported format version", ret_why);
-    if (span_eq_text(s->key, OMITTED_SEAL_KEY)) {
-        *ret = SPAN_LIT(OMITTED_RESULT);
-        return SEAL_OPENED;
-    }
     if (!span_eq(s->place, place))
         return refuse(arena, place, "was encrypted for another location and has been moved", ret_why);
     const struct config_key *key = config_key(seal->cfg, arena_dup_text(arena, s->key));

@@ -14,7 +14,7 @@ DECLARE
         "admin_entity_states": "wo", "admin_set_entity": "o",
         "admin_schedule_inputs": "wov", "admin_run_schedule": "o", "admin_backfill_schedule": "o",
 
-        "submit": "wo", "acquire": "w", "claim": "w", "renew": "w", "release": "w", "commit": "w",
+        "submit": "wo", "acquire": "w", "claim": "w", "renew": "w", "release": "w",
         "cancel": "wo", "retry": "wo", "signal": "wo", "sweep": "w", "letters_sent": "w",
 
         "step_history": "w", "commit_step": "w", "run_updates": "w", "take_notices": "w",
@@ -72,7 +72,7 @@ DECLARE
         "record_members": "w", "foreign_members": "wov", "admin_endings": "wo", "admin_note_replay": "o",
         "refused_statistics": "wov",
         "audit_runs": "wov", "audit_operations": "wov", "audit_pods": "ov", "audit_adopt": "o",
-        "register": "w", "known": "wov", "server_facts": "wov", "stats": "wov", "backlog": "wov", "story": "wov",
+        "register": "w", "known": "wov", "server_facts": "wov", "stats": "wov", "story": "wov",
         "handler_backlog": "wov", "intake_backlog": "wov", "direct_writers": "wov", "admin_health": "wov",
         "operation_story": "wov", "sealed_keys": "wov", "sealed_values": "o", "sealed_replace": "o"
     }';

@@ -10,10 +10,8 @@ import argparse
 import hashlib
 import pathlib
 import re
-import runpy
 
 SQL = pathlib.Path(__file__).resolve().parents[2] / "schemas" / "sql"
-SETTINGS = runpy.run_path(str(pathlib.Path(__file__).with_name("defaults_table.py")))["SETTINGS"]
 
 
 def files():
@@ -37,10 +35,10 @@ def number(path):
 
 
 def expand_planner(text):
-    """Replaces the placeholders of planner.txt and defaults.tbl.h, as the build does before it computes a file's digest."""
+    """Replaces the placeholders of planner.txt, as the build does before it computes a file's digest."""
     for name, settings in reversed(re.findall(r"^(@\w+@) (.*)", (SQL / "planner.txt").read_text(), re.M)):
         text = text.replace(name, settings)
-    return re.sub(r"@with_(\w+)@", lambda m: "'{" + ",".join(SETTINGS[m[1]].versions) + "}'::text[]", text)
+    return text
 
 
 def expand(text, schema="holdfast", role="holdfast_"):

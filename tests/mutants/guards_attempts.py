@@ -112,7 +112,7 @@ ATTEMPTS = (
         "a new submission overtakes its task's undos",
         "a_new_submission_waits_for_the_undos_of_its_task",
         "stopping",
-        "AND @schema@.blocking_run(r.after_undos_of, r.after_code) IS NULL",
+        "AND @schema@.blocking_run(r.after_undos_of) IS NULL",
         file="undo_order",
     ),
     guard(

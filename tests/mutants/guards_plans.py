@@ -74,7 +74,7 @@ OWN_GUARDS = (
           "rollback_findings", "IF NOT @schema@.plan_is_whole(v_plan) THEN", "IF false THEN"),
     guard("late_undo", "an undo that was added after the request repeats the task's own call", "wide_rollback",
           "an_undo_that_is_added_after_the_request_is_guarded_too",
-          "rollback_findings", "(p_tool IS NULL OR p_tool = ANY (v_plan.tools))", "true"),
+          "rollback_findings", "p_tool = ANY (v_plan.tools)", "true"),
     guard("sending", "the next holder of a key starts before the undos", "undos",
           "a_run_keeps_its_concurrency_key_until_its_undos_have_been_sent",
           "rollback_findings", "RETURN true;", "RETURN false;"),

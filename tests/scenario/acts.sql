@@ -15,7 +15,7 @@ CREATE FUNCTION acts.release(run uuid, owner text, epoch bigint) RETURNS text LA
 -- The protected write: with what it finishes, and whether it parks (a wait for a time).
 CREATE FUNCTION acts.write(run uuid, owner text, epoch bigint, revision bigint, checkpoint jsonb, finish text,
                            park boolean) RETURNS text LANGUAGE sql AS $$
-    SELECT outcome FROM holdfast_v1.commit(
+    SELECT outcome FROM holdfast_v1.commit_step(
         p_run_ids => ARRAY[run], p_owners => ARRAY[owner], p_epochs => ARRAY[epoch], p_revisions => ARRAY[revision],
         p_commit_ids => ARRAY[gen_random_uuid()], p_digests => ARRAY[md5(random()::text)],
         p_checkpoints => ARRAY[checkpoint], p_finish => ARRAY[finish],

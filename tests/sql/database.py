@@ -159,7 +159,7 @@ class Database:
     def commit(self, *items, dispatcher=None):
         """Items of members of COMMIT_ITEM, plus intents, waits, events, detached, signals as lists.
 
-        With a dispatcher this is commit_step(): an item may have `stay`, and an intent `claim_ms`."""
+        With a dispatcher, an item may have `stay`, and an intent `claim_ms`."""
         plain, groups = [], {"i": [], "w": [], "e": [], "d": [], "s": []}
         for number, item in enumerate(items, 1):
             item = dict(item)
@@ -187,7 +187,7 @@ class Database:
         parameters["p_e_type"] = ([part[0] for _, part in groups["e"]], "text[]")
         parameters["p_e_body"] = ([wrap(part[1], "jsonb") for _, part in groups["e"]], "jsonb[]")
         if dispatcher is None:
-            return self.call("commit", **parameters)
+            return self.call("commit_step", **parameters)
         if any(open_waits):
             parameters["p_open_waits"] = (open_waits, "jsonb[]")
         return self.call("commit_step", **parameters, **continuation, p_dispatcher=(dispatcher, "text"),

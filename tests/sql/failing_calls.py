@@ -8,9 +8,9 @@ NO_LIMIT = 2**31 - 1
 FAILURE = {"reason": "exception", "detail": "KeyError"}
 
 
-def declare(db, flow=None, defaults="0.7", **options):
+def declare(db, flow=None, **options):
     options |= {"flow": {"key_by": "/k"} | flow} if flow else {}
-    workflow_calls.declare(db, kind="worker", defaults=defaults, max_attempts=NO_LIMIT, **options)
+    workflow_calls.declare(db, kind="worker", max_attempts=NO_LIMIT, **options)
 
 
 def claim(db):

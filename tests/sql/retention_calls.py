@@ -26,8 +26,8 @@ def export(db, chains, skip=0):
     return db.sql("SELECT * FROM @iface@.purge_export(%s)", Jsonb({"chains": chains, "skip": skip}))
 
 
-def sweep(db, cursor=None):
-    return db.one("SELECT * FROM @iface@.retention_sweep(%s)", cursor)
+def sweep(db):
+    return db.one("SELECT * FROM @iface@.retention_sweep()")
 
 
 def publish(db):

@@ -30,7 +30,7 @@ def test_each_step_of_the_page_is_in_the_model_and_its_function_in_the_sql():
 def test_each_verb_that_changes_a_lease_a_run_or_the_ledger_is_on_the_page():
     named = {name.split("(")[0] for _, database in steps() for name in database}
     left_out = PAGE.partition("## What is left out")[2]
-    verbs = {"submit", "acquire", "claim", "renew", "release", "commit", "cancel", "sweep", "claim_operations", "claim_unknown",
+    verbs = {"submit", "acquire", "claim", "renew", "release", "commit_step", "cancel", "sweep", "claim_operations", "claim_unknown",
              "record_result", "record_not_sent", "record_unknown", "expire_claims", "gate_open", "converge", "resolve", "compensate",
              "cancel_operation", "retry", "signal"}
     missing = {verb for verb in verbs - named if not re.search(rf"\b{verb}|{verb}s\b", left_out)}

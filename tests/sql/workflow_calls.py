@@ -11,7 +11,7 @@ def call(db, function, **query):
 
 
 def declare(db, handler="plan", pod="pod", **declaration):
-    declaration.setdefault("undo_delay_ms", 0)
+    declaration = {"defaults": "0.7", "undo_delay_ms": 0} | declaration
     db.sql(
         "SELECT @iface@.register('{handler}', %s, %s, %s, %s)", [handler], [str(declaration)], [Jsonb(declaration)], pod
     )

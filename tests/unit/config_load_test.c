@@ -92,6 +92,35 @@ static void defaults_hold_together(void **state)
     assert_non_null(strstr(errors.p, "HOLDFAST_KAFKA_BOOTSTRAP_SERVERS"));
 }
 
+static void errors_delay_work_without_any_setting(void **state)
+{
+    (void)state;
+    static const char *const files[] = {
+        "[tool.t]\nurl = http://127.0.0.1/\ncapability = safe_to_repeat\n",
+        "[tool.t]\nurl = http://127.0.0.1/\ncapability = safe_to_repeat\ndefaults = 0.7\n"
+        "[handler.plan]\ndefaults = 0.7\n",
+    };
+    for (size_t i = 0; i < COUNT_OF(files); i++) {
+        struct config *cfg CLEANUP(config_drop) = must_load(files[i], NOTHING, NULL);
+        assert_int_equal(config_handler(cfg, "plan")->max_attempts, CONFIG_NO_ATTEMPT_LIMIT);
+        assert_int_equal(config_handler(cfg, "plan")->retry_max_ms, CONFIG_LONGEST_BACKOFF_MS);
+        assert_true(config_tool(cfg, "t")->hold_on_failure);
+        /* Pods of 0.9.0 read a missing max_attempts as 5. */
+        struct text declared CLEANUP(text_free) = TEXT_EMPTY;
+        config_tool_declare(config_tool(cfg, "t"), &declared);
+        assert_non_null(strstr(declared.p, "\"defaults\":\"0.7\""));
+        assert_non_null(strstr(declared.p, "\"max_attempts\":0"));
+    }
+}
+
+static void earlier_defaults_are_refused(void **state)
+{
+    (void)state;
+    refused_env(NULL, NOTHING, "handler.plan.defaults=0.6",
+                "--set handler.plan.defaults: handler.plan.defaults: \"0.6\" is no longer supported; "
+                "follow \"Upgrading to 0.10.0\" in the changelog, then remove the setting\n");
+}
+
 static void the_stronger_source_wins(void **state)
 {
     (void)state;
@@ -468,7 +497,8 @@ static void a_declaration_is_kept(void **state)
     struct text t CLEANUP(text_free) = TEXT_EMPTY;
     config_tool_declare(&then->tools[0], &t);
     assert_string_equal(t.p,
-                        "{\"declared\":true,\"kind\":\"http\",\"capability\":\"idempotency_key\","
+                        "{\"declared\":true,\"defaults\":\"0.7\","
+                        "\"kind\":\"http\",\"capability\":\"idempotency_key\","
                         "\"retention_ms\":90000,\"key_scope\":\"run\",\"key_field\":"
                         "\"/meta/\\\"key\\\"\",\"timeout_ms\":10000,\"final_statuses\":"
                         "\"400-404,410\",\"rate_per_s\":7,\"on_cancel\":\"finish\"}");
@@ -595,6 +625,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(defaults_hold_together),
+        cmocka_unit_test(errors_delay_work_without_any_setting),
+        cmocka_unit_test(earlier_defaults_are_refused),
         cmocka_unit_test(the_stronger_source_wins),
         cmocka_unit_test(long_values_go_on_in_the_next_line),
         cmocka_unit_test(a_typo_names_the_nearest_option),

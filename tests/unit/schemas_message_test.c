@@ -470,8 +470,7 @@ static void the_page_says_the_same(void **state)
         arena_printf(arena, "| `labels` | %d labels, keys %d characters, values %d bytes |",
                      MESSAGE_MAX_LABELS, MESSAGE_MAX_LABEL_KEY, MESSAGE_MAX_LABEL_VALUE),
         arena_printf(arena, "| `priority` | %d to %d,", MESSAGE_MIN_PRIORITY, MESSAGE_MAX_PRIORITY),
-        arena_printf(arena, "| 1 to %d, default %d ", MESSAGE_MAX_ATTEMPTS,
-                     MESSAGE_DEFAULT_ATTEMPTS),
+        arena_printf(arena, "| `max_attempts` | 1 to %d;", MESSAGE_MAX_ATTEMPTS),
     };
     for (size_t i = 0; i < COUNT_OF(limits); i++)
         if (strstr(page, limits[i]) == NULL)

@@ -24,7 +24,7 @@ def test_a_pod_works_and_says_once_what_is_refused(new_site, tmp_path):
         site.until("EXISTS (SELECT FROM @schema@.horizon_notes)")  # a sweep has ended
         wait_until(lambda: "holdfast_gauges_missing 0" in site.get("/metrics"), 60, "the gauges")
         assert json.loads(site.cli("status", "--json", dsn=site.boss_dsn))
-        assert site.db.one("SELECT spare FROM @iface@.retention_sweep(NULL, 10)") == 0
+        assert site.db.one("SELECT spare FROM @iface@.retention_sweep(10)") == 0
 
         checks = site.doctor_checks()
         refused = [check["says"] for check in checks if check["check"] == "postgres.statistics"]

@@ -17,7 +17,7 @@ DECLARE
     v_n integer := (p_version IS NOT NULL)::integer;
     v_id text := 'default/' || p_run || '/' || p_step || '/' || p_version;
 BEGIN
-    RETURN (SELECT outcome FROM holdfast_v1.commit(ARRAY[p_run], ARRAY['pod'], ARRAY[7::bigint],
+    RETURN (SELECT outcome FROM holdfast_v1.commit_step(ARRAY[p_run], ARRAY['pod'], ARRAY[7::bigint],
         (SELECT array_agg(revision) FROM holdfast.agent_runs WHERE run_id = p_run), ARRAY[gen_random_uuid()], ARRAY['d'],
         ARRAY[NULL::jsonb], ARRAY[p_finish], ARRAY['{}'::jsonb], ARRAY[false], ARRAY[NULL::text], ARRAY[NULL::text],
         ARRAY[NULL::timestamptz], ARRAY[NULL::bigint],

@@ -177,7 +177,7 @@ def test_the_policy_works_in_batches_past_runs_that_stay(db):
     assert call(db, "retention_set", keep="168h")["keep"] == "7d"
     batches = [sweep(db)]
     while batches[-1].more:
-        batches.append(sweep(db, batches[-1].next_cursor))
+        batches.append(sweep(db))
     assert [batch.runs for batch in batches] == [200, 100]
 
 

@@ -1,6 +1,5 @@
 """docs/internals/schema.md shows the tables that the migrations create."""
 
-import re
 import runpy
 
 import install
@@ -28,9 +27,3 @@ def test_an_undescribed_table_is_refused(db):
 def test_columns_and_their_descriptions_must_match(columns, error):
     with pytest.raises(SystemExit, match=error):
         SCRIPT["section"]("agent_tasks", {"columns": columns, "rules": [], "unlogged": False}, "", "")
-
-
-def test_no_function_uses_a_retired_column():
-    retired = {column for tables in SCRIPT["SUBJECTS"].values() for about in tables.values() for column in about[2:]}
-    source = "".join(path.read_text() for path in install.files() if not install.number(path))
-    assert retired and not retired & set(re.findall(r"\w+", re.sub(r"--.*|'\w+'", "", source)))

@@ -150,6 +150,7 @@ def test_waiting_signals_and_controls_follow_the_task(db):
     assert call(db, "admin_lookup", run=str(first.run_id))["run"]["run_id"] == str(first.run_id)
     [cancelled] = db.cancel(run_id=second.run_id)
     assert (cancelled.outcome, cancelled.run_id) == ("cancelled", third.run_id)
+    db.expire(third.run_id)
 
     newer = start(db)  # another submission, which the old IDs must not reach
     assert db.cancel(run_id=first.run_id)[0].outcome == "already_terminal"

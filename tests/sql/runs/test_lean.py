@@ -44,7 +44,7 @@ def test_short_and_general_paths_agree(db, seed):
         assert state(db, short.run_id) == state(db, general.run_id)
         [one] = db.commit(write(short.run_id, revision=revision, **step))
         other, _ = db.commit(write(general.run_id, revision=revision, **step), write(uuid.uuid4()))
-        one.lock_wait_us = other.lock_wait_us
+        one.lock_wait_us, one.claimed_at = other.lock_wait_us, other.claimed_at
         assert one == other and one.outcome == "ok"
     assert state(db, short.run_id) == state(db, general.run_id)
 

@@ -172,14 +172,6 @@ def test_a_beat_that_crosses_its_own_release_is_no_refusal(db):
     assert [r.outcome for r in db.renew(lease(again, "b"))] == ["renewed"]
 
 
-def test_the_backlog_is_counted_no_further_than_asked(db):
-    for task in ("t1", "t2", "t3"):
-        db.submit(task=task)
-    assert [db.one("SELECT ready FROM @iface@.backlog(%s)", n) for n in (0, 2, 3, 1000)] == [0, 2, 3, 3]
-    with pytest.raises(psycopg.errors.InvalidParameterValue):
-        db.one("SELECT ready FROM @iface@.backlog(-1)")
-
-
 def test_renew_never_waits(db):
     a, b = held(db, "t1"), held(db, "t2")
     with db.another().connection as blocker:

@@ -21,12 +21,10 @@ def test_members_and_new_databases(db):
     db.sql("UPDATE @schema@.group_members SET seen_at = now() - interval '16 min' WHERE member_id = 'stale'")
     assert ask(db, "other", "own", "stale") == (True, ["other", "stale"])
 
-    report(db, 60000, settings={"sources": "digest"}, stores_members=True)
+    report(db, 60000, settings={"sources": "digest"})
     assert ask(db, "other") == (False, ["other"])  # a pod of its own is reading
-    report(db, 0, settings={"sources": "digest"}, stores_members=True)
+    report(db, 0, settings={"sources": "digest"})
     assert ask(db, "other") == (True, ["other"])
-    report(db, 60000, settings={})
-    assert ask(db, "other") == (True, [])  # it may be this pod of an earlier release
     db.sql("DELETE FROM @schema@.pod_reports")
 
     [run] = db.submit(task="enqueued", source="sql")

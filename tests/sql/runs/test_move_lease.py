@@ -80,7 +80,7 @@ def admit(db, build, service="", pod="p", **options):
     """Returns the reply, and an owner of the build's leases."""
     token = str(uuid.uuid4())
     worker = {"worker": "app", "service": service, "build": build, "handlers": ["h"], "tools": [], "waits": []}
-    report = {"pod": pod, "token": token, "ttl_ms": 600000, "workers": [worker]}
+    report = {"pod": pod, "token": token, "ttl_ms": 600000, "workers": [worker], "declares": worker}
     register = "SELECT holdfast_v1.register('{handler}', '{h}', %s, ARRAY[%s::jsonb], %s)"
     db.sql(register, [build], json.dumps(options), f"{pod}/{token}")
     return db.one("SELECT * FROM holdfast_v1.admit_build(%s)", json.dumps(report)), f"{pod}/{token}/{uuid.uuid4()}"

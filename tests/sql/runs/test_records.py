@@ -6,6 +6,7 @@ import pytest
 
 from database import intent, item, lease
 from run_calls import commit, held, later, settle
+from workflow_calls import drain
 
 
 def test_a_pod_of_before_submits_without_a_reason(db):
@@ -101,6 +102,9 @@ def test_cancel_previous(db):
     assert made.outcome == "created" and made.detail["cancelled_run_id"] == str(old.run_id)
     assert db.run(old.run_id).status == "cancelled" and db.operation(op["operation_id"]).status == "cancelled"
     assert db.events(task="t1") == ["run.started", "operation.cancelled", "run.cancelled"]
+    assert db.claim("b") == [], "it waits for the cancelled code"
+    db.release(lease(old, "a"))
+    drain(db)
     assert [g.run_id for g in db.claim("b")] == [made.run_id]
     assert db.submit(task="new", cancel_previous=True)[0].outcome == "created"
 
@@ -156,6 +160,7 @@ def test_cancel_by_run(db):
     assert db.run(one.run_id).status == "running"
     [done] = db.cancel(run_id=one.run_id)
     assert (done.outcome, done.run_id) == ("cancelled", one.run_id)
+    db.release(lease(one, "a"))
     db.submit(task="t1")
     [done] = db.cancel(task="t1", run_id=one.run_id)
     assert (done.outcome, done.status) == ("already_terminal", "cancelled"), "an older run: that run, never the new one"

@@ -47,7 +47,7 @@ def test_a_retry_waits_until_the_cancelled_run_has_stopped(db, key, released):
         [retry] = db.retry(task="a", stop=False)
         assert (retry.outcome, retry.due, claim(db)) == ("created", False, [])
     [details] = call(db, "admin_run_details", runs=[str(retry.run_id)]).values()
-    assert details["waiting"]["reason"] == ("concurrency_key" if key else "step")
+    assert details["waiting"]["reason"] == "step"
     db.release(lease(first, "pod")) if released else db.expire(first.run_id)
     assert [run.run_id for run in claim(db)] == [retry.run_id]
     assert db.one("SELECT count(*) FROM @schema@.followups") == 0
@@ -279,9 +279,11 @@ def test_the_calls_and_children_of_a_paused_handler_wait_for_the_resume(db):
 def test_a_child_that_is_retried_under_another_key_waits_for_its_cancelled_run(db):
     declare(db)
     db.submit(task="parent")
-    spawn(db, claim(db)[0], "child", concurrency_key="old")
+    [parent] = claim(db)
+    child = intent(parent, "child", tool="holdfast.task", declaration={"handler": "plan", "concurrency_key": "old"})
+    commit(db, parent, intents=[child])
     [first] = claim(db)
-    db.cancel(task="parent")
+    commit(db, parent, finish="failed")  # the retry of a cancelled parent would itself wait for the child
     drain(db)
     db.retry(task="parent", stop=False)
     spawn(db, claim(db)[0], "child", concurrency_key="new")

@@ -478,7 +478,7 @@ def test_an_unfinished_step_with_an_undo_is_left_over_if_the_retry_skips_it(db, 
     db.retry(task="t", resume=how == "resumed")
     [run] = claim(db)
     notes = {"ended_steps": ["s"]} if how == "finished" else None
-    db.commit(item(run, "pod", finish="succeeded", mailbox=notes), dispatcher="d1")
+    db.commit(item(run, "pod", finish="succeeded", notes=notes), dispatcher="d1")
     assert left_over(db, run) == ["s.undo"] * (how == "skipped")
 
 
@@ -532,21 +532,6 @@ def test_a_child_answers_for_its_effects_until_it_ends(db):
     effects(db, parent, "beside")
     end(db, below, "succeeded")
     assert choices(db, *plan(db, parent, "moved")) == {"charge": ["reuse", "leave"]}
-
-
-@pytest.mark.parametrize("field", ["notes", "mailbox"])  # pods of release 0.4.0 use the second
-@pytest.mark.parametrize("older", [[], ["charge"]])
-def test_a_call_after_the_failure_is_exempt_only_if_nothing_older_stands(db, older, field):
-    first = start(db)
-    effects(db, first, *older)
-    send(db, *plan(db, first, "ship", tool="ship"), "failed_final")
-    effects(db, first, "response", tool="mail")
-    db.commit(item(first, "pod", finish="failed", **{field: {"failure": "call"}}), dispatcher="d1")
-    db.retry(task="t")
-    [run] = claim(db)
-    plan(db, run, *older)
-    assert is_held(db, *plan(db, run, "ship", tool="ship")) == bool(older)
-    assert is_held(db, *plan(db, run, "renamed", tool="mail"))
 
 
 def test_declaring_a_notice_ends_the_holds_of_its_earlier_calls(db):
@@ -661,19 +646,15 @@ def test_leaving_an_effect_does_not_send_its_request_under_another_name(db, kind
     assert is_held(db, shifted) and adopt(db, shifted, paid) == "ok"
 
 
-def test_the_new_defaults_exempt_no_call(db):
-    declare(db, defaults="0.6")
+def test_a_call_after_the_failure_holds_new_calls_too(db):
     first = start(db)
     send(db, *plan(db, first, "ship", tool="ship"), "failed_final")
     effects(db, first, "response", tool="mail")
-    db.commit(item(first, "pod", finish="failed", notes={"failure": "call"}), dispatcher="d1")
-    db.retry(task="t")
-    assert is_held(db, *plan(db, claim(db)[0], "ship", tool="ship"))
+    assert is_held(db, *plan(db, retry(db, first), "ship", tool="ship"))
 
 
-@pytest.mark.parametrize("defaults", ["0.5", "0.6"])
-def test_a_reused_child_holds_the_same_call_without_the_new_defaults(db, defaults):
-    declare(db, defaults=defaults)
+def test_a_reused_child_does_not_hold_the_same_call(db):
+    declare(db)
     first = start(db)
     below = child(db, first)
     [paid] = effects(db, below, "charge")
@@ -681,12 +662,12 @@ def test_a_reused_child_holds_the_same_call_without_the_new_defaults(db, default
     run = retry(db, first)
     commit(db, run, intents=[intent(run, "child", **CHILD)])
     tip, charge = plan(db, run, "tip", "charge")
-    assert (is_held(db, tip), is_held(db, charge)) == (False, defaults == "0.5")
-    assert (adopt(db, charge, paid) == "ok") == (defaults == "0.5")
+    assert (is_held(db, tip), is_held(db, charge)) == (False, False)
+    assert adopt(db, charge, paid) != "ok"
 
 
 def test_a_spawned_task_does_not_hold_the_same_call(db):
-    declare(db, defaults="0.5")
+    declare(db)
     first = start(db)
     spawned = child(db, first, detached=True)
     effects(db, spawned, "charge")

@@ -65,13 +65,6 @@ def test_a_run_that_has_recovered_is_left_asleep_and_forgotten(db, error):
     assert db.sql("SELECT * FROM @schema@.failing_work") == []
 
 
-def test_a_run_with_the_old_defaults_is_listed_but_keeps_its_backoff(db):
-    db.submit(task="t")
-    execute(db, **ATTEMPT)
-    report(db, "new")
-    assert (failing(db), retry(db), db.claim("a")) == (["retrying"], "not_allowed", [])
-
-
 def test_a_requested_retry_uses_no_attempt(db):
     db.submit(task="t", max_attempts=1)
     for _ in range(2):
@@ -109,13 +102,12 @@ def test_a_diverged_run_can_be_retried(db):
 @pytest.mark.parametrize(
     ("submitted", "declared", "limit"),
     [
-        (None, {"defaults": "0.6", "max_attempts": NO_LIMIT}, NO_LIMIT),
-        (None, {"defaults": "0.6", "max_attempts": 7}, 7),
-        (3, {"defaults": "0.6", "max_attempts": NO_LIMIT}, 3),
-        (None, {"max_attempts": 7}, 3),
+        (None, {"max_attempts": NO_LIMIT}, NO_LIMIT),
+        (None, {"max_attempts": 7}, 7),
+        (3, {"max_attempts": NO_LIMIT}, 3),
     ],
 )
-def test_a_run_that_is_older_than_the_declaration_of_the_defaults_gets_their_limit(db, submitted, declared, limit):
+def test_a_run_that_is_older_than_its_handlers_declaration_gets_the_declared_limit(db, submitted, declared, limit):
     db.submit(task="t", max_attempts=submitted)
     declare(db, **declared)
     assert [run.max_attempts for run in db.claim("a")] == [limit]

@@ -63,9 +63,9 @@ def test_a_run_that_fails_after_its_successor_is_due_gives_way_and_returns_if_th
     assert tasks(returned + claim(db)) == ["a0"]
 
 
-@pytest.mark.parametrize("why", ["defaults", "stop", "effect", "call", "undo", "signal", "executing"])
+@pytest.mark.parametrize("why", ["stop", "effect", "call", "undo", "signal", "executing"])
 def test_a_debounced_run_stays(db, why):
-    declare(db, DEBOUNCE | {"stop_on_failure": why == "stop"}, "0.6" if why == "defaults" else "0.7")
+    declare(db, DEBOUNCE | {"stop_on_failure": why == "stop"})
     [run] = save(db, "a0")
     if why in ("effect", "call"):
         effect(db, run, "mail", {}, "succeeded" if why == "effect" else None)
@@ -120,20 +120,18 @@ def test_a_failing_backfill_gives_way_to_the_regular_firing(db, waiting):
     assert db.retry(task=first.task_id)[0].outcome == "created"
 
 
-@pytest.mark.parametrize("why", ["0.6", "effect"])
-def test_a_backfill_stays_where_a_regular_firing_would(db, why):
-    declare(db, defaults=why if why == "0.6" else "0.7")
+def test_a_backfill_stays_where_a_regular_firing_would(db):
+    declare(db)
     define(db, cron="@every 1d", overlap="skip")
     run = backfill_three(db)
-    if why == "effect":
-        effect(db, run, "mail")
+    effect(db, run, "mail")
     err(db, run)
     assert fire(db, 2002) == [] and blocker(db)["task_id"] == run.task_id
 
 
-@pytest.mark.parametrize("why", ["0.6", "all", "queue", "effect", "slow"])
+@pytest.mark.parametrize("why", ["all", "queue", "effect", "slow"])
 def test_a_schedule_names_the_run_that_blocks_it(db, why):
-    declare(db, defaults=why if why == "0.6" else "0.7")
+    declare(db)
     define(db, overlap=why if why == "queue" else "skip", missed=why if why == "all" else None)
     [run] = fire(db, 2001)
     assert blocker(db) is None

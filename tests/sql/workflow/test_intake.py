@@ -381,22 +381,3 @@ def test_a_source_that_a_newer_pod_lacks_was_removed(intake, db, uptime_ms, reas
     db.sql("UPDATE @schema@.intake_topics SET declared_at = now() - interval '1 minute'")
     intake.report(uptime_ms=uptime_ms)
     assert intake.woke(run) == reason
-
-
-@pytest.mark.parametrize(
-    ("config", "reason"),
-    [
-        ({"settings": {"sources": "x"}}, "timeout"),
-        ({"settings": {"sources": "x"}, "reports_intake": True}, None),
-        ({"settings": {}}, None),
-    ],
-)
-def test_partitions_that_an_older_pod_may_read_hold_nothing(intake, db, config, reason):
-    run = intake.wait()
-    pod = {"pod": "p", "version": "0.3.0", "slots": {}, "uptime_ms": 0, "ttl_ms": 60000, "config": config}
-    db.sql("SELECT @iface@.pod_report(%s)", Jsonb(pod))
-    intake.sweep_for(2)
-    assert intake.woke(run) is None  # a current pod has the partition
-    db.sql("UPDATE @schema@.intake_partitions SET reported_at = now() - interval '10 s'")
-    intake.sweep_for(2)
-    assert intake.woke(run) == reason

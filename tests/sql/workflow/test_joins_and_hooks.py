@@ -125,14 +125,12 @@ def test_a_new_run_waits_for_the_hook_of_a_child_but_not_of_a_failure(db):
     assert started(db) == [new.run_id]
 
 
-@pytest.mark.parametrize("defaults", ["0.6", "0.7"])
 @pytest.mark.parametrize("hows", ["join", "submit", "cancel_previous", "join retry", "retry join"])
-def test_a_new_run_waits_for_cancelled_code(db, hows, defaults):
-    old = begin(db, defaults=defaults)
+def test_a_new_run_waits_for_cancelled_code(db, hows):
+    old = begin(db)
     *_, new = (RESTARTS[how](db) for how in hows.split())
-    if "join" in hows or defaults == "0.7":
-        assert started(db) == []
-        db.release(lease(old, "pod"))
+    assert started(db) == []
+    db.release(lease(old, "pod"))
     assert started(db) == [new.run_id]
 
 

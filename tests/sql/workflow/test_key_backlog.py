@@ -40,7 +40,7 @@ def test_a_run_counts_once_only_its_key_holds_it_back(db, flow, early, late):
     assert backlog(db) == early
     elapse(db, 4)
     assert backlog(db) == late
-    assert db.one("SELECT ready FROM @iface@.backlog(10)") == 0, "intake must go on"
+    assert db.one("SELECT count(*) FROM @schema@.ready WHERE priority IS NOT NULL") == 0, "intake must go on"
 
 
 def test_concurrency_keys_count_and_are_found(db):

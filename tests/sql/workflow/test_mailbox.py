@@ -5,7 +5,7 @@ import random
 import uuid
 
 import pytest
-from database import arrays, intent, of_claim
+from database import arrays, intent, lease, of_claim
 from mailbox_calls import START, end, listed, move, send, shown, stalled, start_record, states, step, take
 from retention_calls import call, dump, plan, publish, purge
 from stack import wait_until
@@ -86,6 +86,7 @@ def test_a_failure_keeps_the_mailbox(db, how, successor):
     assert (db.claim("pod"), stalled(db)) == ([], 1)
     assert [signal["signal_id"] for signal in listed(db, state="waiting")] == ["b", "c"]
     assert (plan(db)["kept"], purge(db)) == ({"active" if how == "cancel" else "signals": 1}, 0)
+    db.release(lease(first, "pod"))  # the next run waits for cancelled code
     if successor == "retry":
         db.retry(task="t")
     elif successor == "signal":
@@ -194,6 +195,7 @@ def test_a_retry_gets_the_signal_that_started_its_first_run(db):
 
 @pytest.mark.parametrize("fresh", [False, True])
 def test_a_retry_gets_back_what_it_has_forgotten(db, fresh):
+    declare(db, kind="worker")
     send(db, "a", "b", "c", "d")
     plain(db, "approval")
     first = take(db)
@@ -408,6 +410,7 @@ def test_pages_list_every_signal_once(db):
 @pytest.mark.parametrize("seed", range(6))
 def test_events_are_conserved_and_stay_in_order(db, seed):
     """Runs take any number of events and end in any way. Each event is finally consumed once."""
+    declare(db, kind="worker")
     choice, sent, received, run = random.Random(seed), [], [], None
     for turn in range(400):
         if turn < 60 and choice.random() < 0.4:
@@ -431,6 +434,7 @@ def test_events_are_conserved_and_stay_in_order(db, seed):
             end(db, run)
         else:
             fail(db, run, how)
+            db.release(lease(run, "pod"))
         if turn >= 60 and len(received) >= len(sent):
             break
     assert received == sent

@@ -77,9 +77,9 @@ def test_a_run_keeps_its_backoff(db, why):
     assert after(db, 61) == []
 
 
-@pytest.mark.parametrize("other", ["takes it", "is full", "fails too", "is absent", "has the defaults 0.6"])
+@pytest.mark.parametrize("other", ["takes it", "is full", "fails too", "is absent"])
 def test_the_next_attempt_prefers_another_pod(db, other):
-    declare(db, defaults="0.6" if other.endswith("0.6") else "0.7")
+    declare(db)
     for pod in ["pod"] if other == "is absent" else ["pod", "other"]:
         call(db, "pod_report", pod=pod, version="0", ttl_ms=HOUR, uptime_ms=1, max_running=9, slots={"plan": 1})
     call(db, "report_failing", pod="other", handlers=["plan"] * (other == "fails too"))

@@ -58,7 +58,7 @@ def test_an_operators_rollback_removes_the_marks_above_it(db, root):
 def test_no_poll_grows_with_the_children(db):
     def poll(parent):
         found = []
-        blocker = "SELECT @schema@.blocking_run(%s, true) IS NOT NULL"
+        blocker = "SELECT @schema@.blocking_run(%s) IS NOT NULL"
         for _ in range(2):  # the first one also marks the dead entries of the index
             cost = buffers(db, lambda: found.append((db.one(blocker, parent.run_id), is_stopping(db, parent))))
         return cost, found[-1]
@@ -110,7 +110,7 @@ def test_the_children_of_a_wide_run_are_cancelled_in_pages(db):
 def test_no_poll_grows_with_the_hooks_of_cancelled_children(db):
     def poll(parent):
         found = []
-        query = "SELECT @schema@.blocking_run(%s, true) IS NOT NULL"
+        query = "SELECT @schema@.blocking_run(%s) IS NOT NULL"
         for _ in range(2):  # the first one also marks the dead entries of the indexes
             cost = buffers(db, lambda: found.append(db.one(query, parent.run_id)))
         return cost, found[-1]

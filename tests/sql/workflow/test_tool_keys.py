@@ -130,7 +130,7 @@ def test_a_paused_tenant_starts_nothing_and_blocks_no_other(db, swept):
     db.commit(item(running, "pod", intents=[intent(running, "late", claim_ms=1000)]), dispatcher="pod")
     if swept:
         db.sweep()
-        assert db.one("SELECT ready FROM @iface@.backlog(100)") == 2
+        assert db.one("SELECT count(*) FROM @schema@.ready WHERE priority IS NOT NULL") == 2
     assert sorted(run.tenant_id for run in claim(db, limit=2)) == ["b", "c"]
     assert (claim(db), db.acquire("pod", made[0].run_id)[0].outcome) == ([], "not_ready")
     assert (sent(db, *queued), sent(db)) == ({}, {"other": 1})

@@ -25,12 +25,12 @@ def register_undo(db, run, step="s", **declaration):
 
 
 def save(db, run, **notes):
-    [done] = db.commit(item(run, "pod", mailbox=notes), dispatcher="d1")
+    [done] = db.commit(item(run, "pod", notes=notes), dispatcher="d1")
     run.revision = done.revision
 
 
 def fail(db, run, **notes):
-    [done] = db.commit(item(run, "pod", finish="failed", mailbox=notes), dispatcher="d1")
+    [done] = db.commit(item(run, "pod", finish="failed", notes=notes), dispatcher="d1")
     assert done.outcome == "ok", done
     drain(db)
 

@@ -390,7 +390,7 @@ def test_a_retry_that_keeps_a_rollback_replays_what_it_undid(db, run):
         assert undo_all(db) == ["fee.undo"]
         earlier, run = run, retry(db)
         assert (rewound(db, earlier), rewound(db, earlier, "followed")) == (set(), {"holdfast.rollback:1"})
-        [done] = db.commit(item(run, "pod", mailbox={"rollback": "holdfast.rollback:1"}), dispatcher="d")
+        [done] = db.commit(item(run, "pod", notes={"rollback": "holdfast.rollback:1"}), dispatcher="d")
         run.revision = done.revision
         again = call_with_undo(db, run, "charge"), request(db, run), effect(db, run, "other", {})
         assert [db.operation(one).adopted_from for one in again] == [charge, asked, other]

@@ -29,7 +29,7 @@ WIDE = 34
 
 @pytest.fixture
 def run(db):
-    declare(db, kind="worker", defaults="0.7")
+    declare(db, kind="worker")
     return start(db)
 
 
@@ -206,7 +206,7 @@ def test_a_plan_does_what_a_reading_of_the_whole_family_does(db, seed):
         )
         return seen, summary, marks
 
-    declare(db, kind="worker", defaults="0.7" if seed % 2 else "0.5")
+    declare(db, kind="worker")
     assert outcome("planned", True) == outcome("whole", False)
     assert len(endings(db)) == 2
 
@@ -301,8 +301,7 @@ def fan_out(db, parent, count, children):
 
 @pytest.mark.cost
 @pytest.mark.parametrize("children", [False, True], ids=["calls", "children"])
-@pytest.mark.parametrize("defaults", ["0.5", pytest.param("0.7", marks=pytest.mark.full)])
-def test_no_statement_of_a_rollback_grows_with_its_family(db, children, defaults):
+def test_no_statement_of_a_rollback_grows_with_its_family(db, children):
     def costs(task, count):
         """The buffers of each follow-up. Those of each registration of an undo go to `registered`."""
         found, ended = [], len(endings(db))
@@ -318,7 +317,7 @@ def test_no_statement_of_a_rollback_grows_with_its_family(db, children, defaults
         assert (summary["total"], summary["undone"], len(summary["calls"])) == (count, 2, min(count, 200))
         return found
 
-    declare(db, kind="worker", defaults=defaults)
+    declare(db, kind="worker")
     registered = []
     few, many = costs("few", 200), costs("many", 600)
     assert registered[-1] < 1.3 * registered[1]

@@ -4,8 +4,8 @@
 -- warning, resumes, calls}, or null if there is no such run. outcome is what retry() would answer without
 -- allow_unsettled. replays: see replays_journal(). calls has the decisive operation of each step, in the state remains,
 -- stale, undone, failed, unsent or unsettled.
--- Its effect is {operation_id, undoable, exempt} if it would hold new calls until the retry reaches it.
--- refusal is retry_refusal() for {options}. Commands of release 0.4.0 derive it from the other fields.
+-- Its effect is {operation_id, undoable} if it would hold new calls until the retry reaches it.
+-- refusal is retry_refusal() for {options}.
 -- Errors: 25001. Locks: none.
 CREATE OR REPLACE FUNCTION @iface@.admin_retry_facts(p_query jsonb)
 RETURNS TABLE (document jsonb)
@@ -30,7 +30,7 @@ BEGIN
                                    WHEN @schema@.is_erased(r.run_id) THEN 'not_allowed'
                                    WHEN @schema@.is_batch(r.run_id) AND NOT @schema@.batch_has_effects(r.run_id) THEN 'not_allowed'
                                    WHEN d.rolling_back OR d.doubt IS NOT NULL THEN 'unsettled_operations' ELSE 'created' END,
-                   'failed_by_call', r.failed_by_call, 'rolling_back', d.rolling_back, 'unsettled', coalesce(d.doubt, '{}'),
+                   'rolling_back', d.rolling_back, 'unsettled', coalesce(d.doubt, '{}'),
                    'superseded', @schema@.superseded_refusal(r.run_id, false),
                    'superseded_if_repeated', @schema@.superseded_refusal(r.run_id, true),
                    'warning', @schema@.retry_warning(r.run_id), 'signals', @schema@.signal_facts(r.run_id),
@@ -40,7 +40,7 @@ BEGIN
                                WHERE s.run_id = @schema@.resume_source(r.run_id) AND s.checkpoint <> '{}'),
                    'calls', (SELECT coalesce(jsonb_agg(jsonb_build_object('name', o.step_id, 'tool_name', o.tool_name,
                                         'superseded', o.run_id = ANY (d.superseded),
-                                        'effect', (SELECT jsonb_build_object('operation_id', e.operation_id, 'exempt', @schema@.is_exempt(e),
+                                        'effect', (SELECT jsonb_build_object('operation_id', e.operation_id,
                                                                              'undoable', @schema@.pending_undo(e) IS NOT NULL)
                                                    FROM @schema@.tool_operations e
                                                    WHERE e.operation_id = o.sent AND o.remains AND e.run_id <> ALL (d.superseded) AND NOT @schema@.is_left(e)

@@ -16,8 +16,7 @@ DECLARE
     v_reuse text[] := CASE WHEN (e.tool_name = 'holdfast.task') = (o.tool_name = 'holdfast.task') THEN '{reuse}'::text[] END;
 BEGIN
     RETURN CASE WHEN @schema@.hooked_run(o.run_id) IS DISTINCT FROM @schema@.hooked_run(e.run_id) THEN '{leave}'
-                WHEN @schema@.is_reused(e)
-                THEN CASE WHEN e.operation_id = @schema@.same_call_in_child(o.run_id, o.step_id, o.tool_name, o.request_digest) THEN v_reuse END || '{leave}'
+                WHEN @schema@.is_reused(e) THEN '{leave}'
                 WHEN e.tool_name = 'holdfast.task' AND NOT (e.status = 'succeeded' AND EXISTS (SELECT FROM @schema@.call_undo(e)))
                 THEN CASE WHEN e.status = 'succeeded' OR e.declaration -> 'handler' = o.declaration -> 'handler' THEN v_reuse END || '{leave}'
                 WHEN e.status <> 'succeeded' THEN '{leave}'

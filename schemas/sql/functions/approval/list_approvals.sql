@@ -3,7 +3,6 @@
 -- One page of pending approvals, oldest first. Filters: tenant, tool, key (a value of the tool's key_by), and task,
 -- which includes its child tasks.
 -- An operator also gets each stored request as JSON text; the page then ends after about 4 MB of them.
--- Those of children and earlier effects need {all_requests: true}, because commands of release 0.4.0 would not mask them.
 -- Errors: 22023, 25001. Locks: none.
 CREATE OR REPLACE FUNCTION @iface@.admin_approvals(p_query jsonb)
 RETURNS TABLE (document jsonb)
@@ -50,9 +49,8 @@ BEGIN
     LOOP
         v_more := cardinality(v_items) = v_page.size OR v_bytes > 4000000;
         EXIT WHEN v_more;
-        v_request := (SELECT o.request_body::text FROM @schema@.tool_operations o WHERE o.operation_id = x.operation_id AND v_requests
-                        AND (o.tool_name <> 'holdfast.task' OR p_query ? 'all_requests'));
-        v_earlier := @schema@.held_for(x.operation_id, v_requests AND p_query ? 'all_requests');
+        v_request := (SELECT o.request_body::text FROM @schema@.tool_operations o WHERE o.operation_id = x.operation_id AND v_requests);
+        v_earlier := @schema@.held_for(x.operation_id, v_requests);
         v_bytes := v_bytes + coalesce(octet_length(v_request), 0) + coalesce(pg_column_size(v_earlier), 0);
         v_items := v_items || (to_jsonb(x) || jsonb_build_object('request', v_request, 'earlier_effects', v_earlier)
                                || @schema@.budget_facts(x.operation_id));

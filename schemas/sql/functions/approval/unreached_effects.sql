@@ -32,29 +32,6 @@ BEGIN
        AND NOT EXISTS (SELECT FROM @schema@.call_undo(e) u WHERE @schema@.rollback_state(u) = 'undone');
 END $$;
 
--- follows_failure: whether the operation began after the failure with which its run ended. That must be the run's only failure,
--- because in parallel branches the operation could be the fallback of another.
-CREATE OR REPLACE FUNCTION @schema@.follows_failure(e @schema@.tool_operations) RETURNS boolean
-LANGUAGE plpgsql STABLE AS $$
-BEGIN
-    RETURN (SELECT (SELECT count(f.at) = 1 AND e.created_at >= max(f.at)
-                    FROM (SELECT r.step_failed_at
-                          UNION ALL
-                          SELECT CASE WHEN x.status = 'failed_final' AND x.compensates IS NULL THEN coalesce(x.settled_at, x.updated_at) END
-                          FROM @schema@.tool_operations x WHERE x.run_id = e.run_id) AS f(at))
-            FROM @schema@.agent_runs r WHERE r.run_id = e.run_id AND r.failed_by_call) IS TRUE;
-END $$;
-
--- is_exempt: whether the operation followed that failure, and no older call stands that it could have undone. Programs report failures
--- in this way without declaring notices. Such a call holds only calls of its own tool. The new defaults have no exemption.
-CREATE OR REPLACE FUNCTION @schema@.is_exempt(e @schema@.tool_operations) RETURNS boolean
-LANGUAGE plpgsql STABLE AS $$
-BEGIN
-    RETURN @schema@.follows_failure(e) AND NOT @schema@.run_has(e.run_id, @with_exact_retry_rules@) AND NOT EXISTS (
-        SELECT FROM @schema@.unreached_calls(@schema@.sending_chain(e.operation_id), NULL) x
-        WHERE CASE WHEN x.created_at < e.created_at THEN @schema@.is_standing(x) AND NOT @schema@.follows_failure(x) END);
-END $$;
-
 -- unreached_operations: the operations that a chain has sent, and that its run p_run_id has not made again under the same name.
 CREATE OR REPLACE FUNCTION @schema@.unreached_operations(p_chain uuid, p_run_id uuid) RETURNS SETOF @schema@.tool_operations
 LANGUAGE sql STABLE AS $$
@@ -136,7 +113,7 @@ BEGIN
                 THEN NOT @schema@.is_unadopted(e, r.run_id, r.first_run_id)
             ELSE NOT @schema@.is_standing(e) OR @schema@.is_reused(e) END;
         CONTINUE WHEN (@schema@.call_target(e.tool_name, e.declaration) <> @schema@.call_target(o.tool_name, o.declaration)) IS TRUE
-                      AND (@schema@.call_target(e.tool_name, e.declaration) = ANY (v_approved) OR @schema@.is_exempt(e));
+                      AND @schema@.call_target(e.tool_name, e.declaration) = ANY (v_approved);
         RETURN NEXT e;
         p_limit := p_limit - 1;
         EXIT WHEN p_limit = 0;
@@ -191,13 +168,12 @@ LANGUAGE sql STABLE AS $$
                     @schema@.unreached_effects(s.r, o, p_since, p_limit) e
 $$;
 
--- own_rivals: the effects that hold only this call: one with its name and another request, same_call_in_child() and hook_rivals().
+-- own_rivals: the effects that hold only this call: one with its name and another request, and hook_rivals().
 CREATE OR REPLACE FUNCTION @schema@.own_rivals(p_run_id uuid, p_step text, p_version integer, p_tool text,
     p_digest text, p_limit integer DEFAULT 1) RETURNS SETOF @schema@.tool_operations
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
-    v_changed text := (SELECT coalesce(@schema@.changed_effect(r.run_id, r.first_run_id, p_step, p_version, p_tool, p_digest),
-                                       @schema@.same_call_in_child(r.run_id, p_step, p_tool, p_digest))
+    v_changed text := (SELECT @schema@.changed_effect(r.run_id, r.first_run_id, p_step, p_version, p_tool, p_digest)
                        FROM @schema@.agent_runs r WHERE r.run_id = p_run_id AND r.prev_run_id IS NOT NULL);
 BEGIN
     RETURN QUERY SELECT * FROM @schema@.tool_operations e WHERE e.operation_id = v_changed

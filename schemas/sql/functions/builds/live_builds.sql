@@ -1,6 +1,6 @@
 -- Which builds are running. p_kind is handler or tool. Internal.
 
--- live_builds: one row per live pod and name that it serves. A pod of an earlier release reports no build, and its
+-- live_builds: one row per live pod and name that it serves. A pod without workers reports no build, and its
 -- handlers count as the build "unknown".
 CREATE OR REPLACE FUNCTION @schema@.live_builds(p_kind text) RETURNS TABLE (name text, build text, pod text, process_id text)
 LANGUAGE sql STABLE AS $$

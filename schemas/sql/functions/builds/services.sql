@@ -1,11 +1,11 @@
 -- The names that each service declares. They are those of its live builds or, while it has no worker, of its last ones.
 
--- declaration_of: the row for a connected build's report, without its times. A pod of 0.6.0 sends no "declares". Internal.
+-- declaration_of: the row for a connected build's report, without its times. Internal.
 CREATE OR REPLACE FUNCTION @schema@.declaration_of(p_report jsonb) RETURNS @schema@.service_declarations
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
     w       constant jsonb := p_report #> '{workers,0}';
-    v_names constant jsonb := coalesce(p_report -> 'declares', w);
+    v_names constant jsonb := p_report -> 'declares';
     d       @schema@.service_declarations;
 BEGIN
     d.named := coalesce(w ->> 'service' <> '', false);

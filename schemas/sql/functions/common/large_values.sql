@@ -11,14 +11,6 @@ CREATE OR REPLACE FUNCTION @schema@.is_omitted(p_value jsonb) RETURNS boolean
 LANGUAGE sql STABLE
 RETURN pg_column_size(p_value) < 64 AND p_value = '{"$result_too_large": true}';
 
--- result_for_pods: a pod of 0.3.0 would give that marker to the task. It leaves work to other pods if it lacks an encryption key,
--- so the marker is presented as encrypted with a key that cannot be declared. p_operation_id: the call that the pod decrypts it for.
-CREATE OR REPLACE FUNCTION @schema@.result_for_pods(p_result jsonb, p_operation_id text) RETURNS jsonb
-LANGUAGE sql STABLE
-RETURN CASE WHEN @schema@.is_omitted(p_result)
-            THEN jsonb_build_object('$sealed', 'v1.(needs holdfast newer than 0-3).0.0', 'place', 'operation/' || p_operation_id || '/result')
-            ELSE p_result END;
-
 -- abridged: the value or, if it is larger than an encrypted Kafka record, a string that says where to read it.
 CREATE OR REPLACE FUNCTION @schema@.abridged(p_value jsonb, p_where text) RETURNS jsonb
 LANGUAGE plpgsql STABLE AS $$

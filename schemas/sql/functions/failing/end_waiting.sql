@@ -1,15 +1,5 @@
 -- Ends a run that waits after an error, without the rollback and the hook of a failure. Internal.
 
--- takes_repairs: without this setting, scripts rely on the refusal to retry or skip an open run.
-CREATE OR REPLACE FUNCTION @schema@.takes_repairs(r @schema@.agent_runs) RETURNS boolean
-LANGUAGE plpgsql STABLE AS $$
-BEGIN
-    RETURN r.max_attempts = @schema@.no_attempt_limit()
-        OR @with_retry_now@ && @schema@.failure_option(r.handler, 'defaults', NULL)
-        OR EXISTS (SELECT FROM @schema@.failing_work f -- release 0.8.0 also parked runs that have a limit
-                   WHERE f.subject = r.run_id::text AND f.crashes >= @schema@.crash_limit());
-END $$;
-
 -- failing_source: the failing batch or debounced run whose result this run waits for, or NULL.
 CREATE OR REPLACE FUNCTION @schema@.failing_source(p_run_id uuid) RETURNS @schema@.agent_runs
 LANGUAGE plpgsql STABLE AS $$
@@ -37,8 +27,6 @@ BEGIN
     IF @schema@.failing_state(r.run_id) IS NULL THEN
         RETURN coalesce('the run waits for the result of task ' || (@schema@.failing_source(r.run_id)).task_id || '; repair that task',
                         concat('the run is not waiting after an error', '; ' || @schema@.open_work(r.run_id)));
-    ELSIF NOT @schema@.takes_repairs(r) THEN
-        RETURN 'the run is open, and its handler has the earliest defaults';
     ELSIF (SELECT CASE WHEN l.owner IS NOT NULL OR l.ran_out THEN r.wait_mode IS NULL OR r.woke_reason IS NOT NULL
                        ELSE @schema@.may_execute(l, statement_timestamp()) END
            FROM @schema@.worker_leases l WHERE l.run_id = r.run_id) THEN

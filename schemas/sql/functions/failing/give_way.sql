@@ -4,8 +4,7 @@
 CREATE OR REPLACE FUNCTION @schema@.is_replaceable(p_handler text) RETURNS boolean
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
-    RETURN @schema@.handler_has(p_handler, @with_give_way@)
-       AND (SELECT @schema@.stops_on_failure(p) FROM @schema@.flow_policies p WHERE p.handler = p_handler) IS NOT TRUE;
+    RETURN (SELECT @schema@.stops_on_failure(p) FROM @schema@.flow_policies p WHERE p.handler = p_handler) IS NOT TRUE;
 END $$;
 
 -- give_way: ends the run if it waits after an error and has left nothing behind. Returns the time of its first error, or NULL if it

@@ -1,13 +1,10 @@
 -- After an error, work prefers another pod. A pod chooses among its own workers (worker/placement.h).
 
--- has_other_pod: whether the handler's runs move after an error, and a live pod besides p_pod serves it and has not
--- reported that it fails there. Internal.
+-- has_other_pod: whether a live pod besides p_pod serves the handler, and has not reported that it fails there.
+-- Internal.
 CREATE OR REPLACE FUNCTION @schema@.has_other_pod(p_pod text, p_handler text) RETURNS boolean
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
-    IF NOT @schema@.handler_has(p_handler, @with_move_after_error@) THEN
-        RETURN false;
-    END IF;
     RETURN EXISTS (SELECT FROM @schema@.pod_reports p
                    WHERE p.pod <> p_pod AND p.expires_at > statement_timestamp() AND (p.slots ->> p_handler)::bigint > 0
                      AND (p.failing_until > statement_timestamp() AND p_handler = ANY (p.failing)) IS NOT TRUE);

@@ -80,7 +80,7 @@ END $$;
 -- admin_retry_now(p_query) → document                                   interface; worker, operator
 --
 -- Ends the backoff of the open run {run} or {tenant, task}, and of its calls. Returns {outcome, run_id}: resumed, or not_allowed
--- if nothing of it is failing. So it is without the new defaults, because scripts rely on the refusal to retry an open run.
+-- if nothing of it is failing.
 -- {dry_run} changes nothing. Errors: 25001, 55P03. Locks: the run; operations and tool_pauses (SKIP LOCKED).
 CREATE OR REPLACE FUNCTION @iface@.admin_retry_now(p_query jsonb)
 RETURNS TABLE (document jsonb)
@@ -99,7 +99,7 @@ DECLARE
 BEGIN
     PERFORM @schema@.read_committed('admin_retry_now');
     PERFORM FROM @schema@.agent_runs r
-    WHERE r.run_id = v_run AND r.tenant_id = v_tenant AND r.status = 'running' AND @schema@.takes_repairs(r)
+    WHERE r.run_id = v_run AND r.tenant_id = v_tenant AND r.status = 'running'
     FOR NO KEY UPDATE;
     IF FOUND THEN
         v_failing := @schema@.failing_state(v_run) IS NOT NULL;

@@ -94,7 +94,7 @@ BEGIN
             CASE WHEN r.unlimited AND coalesce(f.probes, 0) < 1000 THEN p_notes ->> 'group' END,
             @schema@.with_place(f.places,
                                 concat('worker ' || (p_notes ->> 'worker') || ' of ') || 'pod ' || (p_notes ->> 'pod')),
-            coalesce(p_notes ->> 'cause', p_notes ->> 'group') /* a pod of 0.8.0 sends no cause */);
+            p_notes ->> 'cause');
     IF @schema@.has_other_pod(p_notes ->> 'pod', r.handler) THEN
         UPDATE @schema@.worker_leases l SET failed_on = p_notes ->> 'pod' WHERE l.run_id = p_run_id;
     END IF;

@@ -36,7 +36,7 @@ BEGIN
         WHEN v_mode = 'strict' AND btrim(current_setting('synchronous_standby_names')) = ''
             THEN 'strict mode needs a synchronous standby; set synchronous_standby_names first'
         WHEN v_mode <> 'strict' AND @schema@.pods_without_claims() IS NOT NULL
-            THEN format('these pods have failover.mode = strict or a release before 0.6.0: %s; restart them with failover.mode = %s first',
+            THEN format('these pods have failover.mode = strict: %s; restart them with failover.mode = %s first',
                         @schema@.pods_without_claims(), v_mode)
         WHEN @schema@.timeline_of(v_mode, c.timeline) < c.timeline THEN 'the server is on an earlier timeline than the published events' END;
     IF v_refusal IS NULL AND v_mode <> c.failover_mode THEN

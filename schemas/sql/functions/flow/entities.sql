@@ -74,12 +74,12 @@ BEGIN
             WHERE r.entity_key IS NOT NULL AND NOT @schema@.stops_key(p_run_id) GROUP BY r.first_run_id);
 END $$;
 
--- mismatch_stops_key: with the new defaults, whether the event was stored before the newest build replaced another, which may have
+-- mismatch_stops_key: whether the event was stored before the newest build replaced another, which may have
 -- accepted it.
 CREATE OR REPLACE FUNCTION @schema@.mismatch_stops_key(r @schema@.agent_runs) RETURNS boolean
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
-    RETURN @schema@.run_has(r.run_id, @with_strict_entity_events@) AND (
+    RETURN (
         SELECT count(*) > 1 AND max(d.since) > (SELECT x.created_at FROM @schema@.agent_runs x WHERE x.run_id = r.first_run_id)
         FROM (SELECT min(b.since) AS since FROM @schema@.pod_builds b WHERE r.handler = ANY (b.handlers) GROUP BY b.build) d);
 END $$;

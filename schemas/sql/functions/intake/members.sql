@@ -26,8 +26,7 @@ END $$;
 --
 -- Returns {is_new, foreign}.
 --   is_new    the database has never taken work, and none of its pods is reading records
---   foreign   those of {members: [{id, ...}]} that no pod has stored in the last 15 minutes. Pods before release 0.8.0
---             store none, so it is empty while one of them may be in a group.
+--   foreign   those of {members: [{id, ...}]} that no pod has stored in the last 15 minutes.
 -- Errors: 25001. Locks: none.
 CREATE OR REPLACE FUNCTION @iface@.foreign_members(p_query jsonb)
 RETURNS TABLE (document jsonb)
@@ -36,9 +35,7 @@ SET search_path = pg_catalog, @schema@, pg_temp
 SET lock_timeout = '2s'
 AS $$
 DECLARE
-    v_new   boolean := NOT (SELECT s.is_called FROM @schema@.outbox_seq s); -- no event, so no run has started
-    v_older boolean := EXISTS (SELECT FROM @schema@.pod_reports p WHERE p.expires_at > now() - interval '2 min'
-                                 AND (p.config ? 'stores_members') IS NOT TRUE);
+    v_new boolean := NOT (SELECT s.is_called FROM @schema@.outbox_seq s); -- no event, so no run has started
 BEGIN
     PERFORM @schema@.read_committed('foreign_members');
     IF v_new THEN
@@ -48,7 +45,7 @@ BEGIN
     END IF;
     RETURN QUERY SELECT jsonb_build_object('is_new', v_new, 'foreign', ARRAY(
         SELECT m.item FROM jsonb_array_elements(p_query -> 'members') WITH ORDINALITY m (item, n)
-        WHERE NOT v_older AND NOT EXISTS (
+        WHERE NOT EXISTS (
             SELECT FROM @schema@.group_members g
             WHERE g.member_id = left(m.item ->> 'id', 500) AND g.seen_at > now() - interval '15 min')
         ORDER BY m.n));

@@ -161,7 +161,7 @@ BEGIN
     SELECT jsonb_strip_nulls(jsonb_build_object('forced', coalesce(jsonb_agg(to_jsonb(k)), '[]'), 'state', v_state)) FROM taken k;
 END $$;
 
--- waive_topics: stops waiting for topics that have been behind for too long, or that a pod of an earlier release may be reading.
+-- waive_topics: stops waiting for topics that have been behind for too long.
 -- Time in which no pod swept does not count, so that pods can catch up after an outage of any length. Internal, for the sweep.
 -- Locks: intake_topics (SKIP LOCKED).
 CREATE OR REPLACE FUNCTION @schema@.waive_topics(t timestamptz) RETURNS void
@@ -181,11 +181,6 @@ BEGIN
         v_delay := k.max_delay_ms * interval '1 ms';
         IF k.behind_ms >= k.max_delay_ms THEN
             k.waived_until := greatest(k.waived_until, t - v_delay);
-        END IF;
-        IF EXISTS (SELECT FROM @schema@.pod_reports p
-                   WHERE p.expires_at > t AND (p.config IS NULL OR (p.config -> 'settings' ? 'sources' AND NOT p.config ? 'reports_intake'))) THEN
-            SELECT greatest(k.waived_until, least(t, min(p.read_until)) + @schema@.intake_grace()) INTO k.waived_until
-            FROM @schema@.intake_partitions p WHERE p.topic = k.topic AND p.reported_at > t - @schema@.intake_grace();
         END IF;
         UPDATE @schema@.intake_topics x SET behind_ms = k.behind_ms, waived_until = k.waived_until, checked_at = t WHERE x.topic = k.topic;
     END LOOP;

@@ -27,7 +27,7 @@ BEGIN
             WHERE r.run_id = p_run_id OR NOT EXISTS (SELECT FROM @schema@.parent_operations(s.chain) o WHERE @schema@.effect_remains(o)));
 END $$;
 
--- signal_refusal: with the new defaults, why the retry of this run needs a decision first; or NULL.
+-- signal_refusal: why the retry of this run needs a decision first; or NULL.
 -- Without decisions, the caller has not read the journal. The ledger then shows the cut: the first action that was undone.
 -- p_options are those of retry_refusal().
 CREATE OR REPLACE FUNCTION @schema@.signal_refusal(r @schema@.agent_runs, p_options jsonb) RETURNS text
@@ -37,9 +37,7 @@ DECLARE
     v_resume boolean := p_options @> '{"resume": true}';
     v_name   text;
 BEGIN
-    IF NOT @schema@.run_has(r.run_id, @with_exact_retry_rules@) THEN
-        RETURN NULL;
-    ELSIF jsonb_typeof(p_options -> 'decisions') = 'array' THEN
+    IF jsonb_typeof(p_options -> 'decisions') = 'array' THEN
         SELECT min(d ->> 'signal') INTO v_name FROM jsonb_array_elements(p_options -> 'decisions') d
         WHERE d ->> 'decision' IS NULL AND NOT v_named ? (d ->> 'signal');
     ELSE

@@ -243,7 +243,7 @@ BEGIN
         status, remote_id, result, external_key, declaration, compensation_id IN
     SELECT o.operation_id, o.undo, o.tool_name, o.declaration ->> (o.undo || '_tool'), o.run_id, r.tenant_id, r.task_id,
            o.step_id, o.effect_version, o.request_digest, o.request_body, o.status, o.remote_id,
-           CASE WHEN NOT @schema@.result_was_dropped(o) THEN @schema@.result_for_pods(o.result, o.operation_id) END, o.external_key,
+           CASE WHEN NOT @schema@.result_was_dropped(o) THEN o.result END, o.external_key,
            o.declaration, @schema@.operation_key(r.tenant_id, r.run_id, @schema@.compensation_step(o, o.undo), o.effect_version)
       FROM @schema@.tool_operations o JOIN @schema@.agent_runs r ON r.run_id = ANY (ARRAY[o.run_id])
      WHERE o.undo_state = 'due'

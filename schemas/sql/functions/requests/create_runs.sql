@@ -17,7 +17,7 @@ CREATE OR REPLACE FUNCTION @schema@.create_runs(p_t timestamptz, p_run_ids uuid[
     p_not_before timestamptz[], p_first uuid[], p_prev uuid[], p_fresh boolean[], p_inputs jsonb[], p_labels jsonb[],
     p_traceparents text[], p_tracestates text[], p_details jsonb[], p_items integer[] DEFAULT NULL,
     p_new_tasks boolean DEFAULT false, p_attempts integer[] DEFAULT NULL, p_owner text DEFAULT NULL,
-    p_until timestamptz DEFAULT NULL, p_kafka_records jsonb[] DEFAULT NULL, p_join boolean[] DEFAULT NULL,
+    p_until timestamptz DEFAULT NULL, p_kafka_records jsonb[] DEFAULT NULL,
     p_replies jsonb[] DEFAULT NULL) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
@@ -82,7 +82,7 @@ BEGIN
         WHERE p_attempts[n] IS NULL AND @schema@.may_be_lost(p_run_ids[n], p_tenants[n], p_tasks[n], c.lost_before);
     END IF;
     IF NOT p_new_tasks THEN
-        PERFORM @schema@.note_pending_undos(v_items, p_run_ids, p_tenants, p_tasks, p_join);
+        PERFORM @schema@.note_pending_undos(v_items, p_run_ids, p_tenants, p_tasks);
         UPDATE @schema@.agent_tasks k SET active_run_id = p_run_ids[n], updated_at = p_t FROM unnest(v_items) n
         WHERE k.tenant_id = ANY (ARRAY[p_tenants[n]]) AND k.task_id = p_tasks[n] AND k.active_run_id IS DISTINCT FROM p_run_ids[n];
     END IF;

@@ -204,7 +204,7 @@ BEGIN
     END IF;
     PERFORM @schema@.create_runs(t, p_run_id, p_tenant, p_task, p_handler, p_priority, p_max_attempts, p_deadline, p_not_before,
         NULL, NULL, NULL, p_input, p_labels, p_traceparent, p_tracestate, v_detail, v_new, v_plain, v_attempt, p_owner, t + v_ttl,
-        p_kafka_record, p_join, p_reply);
+        p_kafka_record, p_reply);
     PERFORM @schema@.keep_requests(t, 'submit', p_tenant, v_keys, p_digest, p_source, p_task, v_run, v_outcome, v_detail, p_by);
     IF v_plain THEN
         RETURN QUERY

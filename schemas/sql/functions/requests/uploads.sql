@@ -1,7 +1,7 @@
 -- Uploads: the values of records that are too large for Kafka, from the client's request until a pod has applied the record.
 
 -- older_pods() → names                                                                       interface; worker, operator
--- The live pods of releases that know neither uploads nor omitted tool results; NULL if there is none. Errors: 25001. Locks: none.
+-- Returns NULL. Commands of release 0.9.0 call it before each upload. Errors: 25001. Locks: none.
 CREATE OR REPLACE FUNCTION @iface@.older_pods() RETURNS TABLE (names text)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
@@ -10,8 +10,7 @@ SET jit = off
 AS $$
 BEGIN
     PERFORM @schema@.read_committed('older_pods');
-    RETURN QUERY SELECT string_agg(p.pod, ', ' ORDER BY p.pod) FROM @schema@.pod_reports p
-                 WHERE p.expires_at > now() AND p.version ~ '^0[.][0-3][.]';
+    RETURN QUERY SELECT NULL::text;
 END $$;
 
 -- upload_store(p_id, p_tenant, p_task, p_content) → outcome                                  interface; worker, operator

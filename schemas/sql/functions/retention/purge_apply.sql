@@ -52,7 +52,6 @@ BEGIN
     DELETE FROM @schema@.child_runs x WHERE x.parent_run_id = ANY (v_runs);
     PERFORM @schema@.purge_flow_runs(v_runs);
     DELETE FROM @schema@.keyed_runs x WHERE x.run_id = ANY (v_runs);
-    DELETE FROM @schema@.sibling_effects x WHERE x.run_id = ANY (v_runs);
     DELETE FROM @schema@.run_labels x WHERE x.run_id = ANY (v_runs);
     DELETE FROM @schema@.purge_queue q WHERE q.ctid = ANY (ARRAY(
         SELECT x.ctid FROM @schema@.purge_queue x WHERE x.run_id = ANY (p_chains) FOR UPDATE SKIP LOCKED));

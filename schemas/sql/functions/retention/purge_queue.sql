@@ -118,13 +118,13 @@ EXCEPTION WHEN insufficient_privilege OR feature_not_supported THEN
     RETURN 0; -- see refused_statistics()
 END $$;
 
--- retention_sweep(p_cursor, p_limit) → runs, next_cursor, more, lag_seconds, spare                  interface; worker
+-- retention_sweep(p_limit) → runs, more, lag_seconds, spare                                         interface; worker
 --
 -- Applies the policy to up to p_limit (0 to 1,000) retry chains. Repeat it while `more` is true, in any number of sessions.
--- Does nothing while the gate is closed. spare: see spare_connections(). The cursors are for pods before 0.7.0, and mean nothing.
+-- Does nothing while the gate is closed. spare: see spare_connections().
 -- Errors and locks: as purge_apply.
-CREATE OR REPLACE FUNCTION @iface@.retention_sweep(p_cursor text DEFAULT NULL, p_limit integer DEFAULT 200)
-RETURNS TABLE (runs integer, next_cursor text, more boolean, lag_seconds bigint, spare integer)
+CREATE OR REPLACE FUNCTION @iface@.retention_sweep(p_limit integer DEFAULT 200)
+RETURNS TABLE (runs integer, more boolean, lag_seconds bigint, spare integer)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
 SET lock_timeout = '500ms'

@@ -1,5 +1,14 @@
 -- Finds the calls that a task makes to the tool of an undo or compensation. Internal.
 
+-- choosing_rollback: returns the run whose rollback has last marked the effect o as due, or NULL.
+CREATE OR REPLACE FUNCTION @schema@.choosing_rollback(o @schema@.tool_operations) RETURNS uuid
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (SELECT evidence.detail ->> 'rollback_of' FROM @schema@.operation_evidence evidence
+            WHERE evidence.operation_id = o.operation_id AND evidence.kind = 'rollback'
+            ORDER BY evidence.at DESC LIMIT 1)::uuid;
+END $$;
+
 -- own_calls: returns the calls of this tool that the tasks of a rollback's family made themselves, and that have no
 -- undo. It leaves out those that planned_cleanups covers.
 CREATE OR REPLACE FUNCTION @schema@.own_calls(p_run_id uuid, p_tool text) RETURNS text[]
@@ -78,11 +87,11 @@ END $$;
 CREATE OR REPLACE FUNCTION @schema@.compensation_doubt(o @schema@.tool_operations) RETURNS text
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
-    v_cleanup text := @schema@.cleanup_doubt(o);
-    v_own     @schema@.tool_operations;
+    v_own @schema@.tool_operations;
 BEGIN
-    IF v_cleanup IS NOT NULL THEN
-        RETURN v_cleanup;
+    IF @schema@.choosing_rollback(o) IS NOT NULL AND @schema@.may_have_own_cleanup(o.run_id) THEN
+        RETURN 'its task began before the upgrade to 0.10.0, and may have cleaned up by itself; '
+               'check whether the effect remains';
     ELSIF @schema@.has_untracked_attempt(o) THEN
         RETURN 'an attempt from before this undo was deployed may still be executing; restart its worker, then use '
                'holdfast op compensate';

@@ -40,9 +40,9 @@ BEGIN
 END $$;
 
 -- blocking_run: returns the run that a successor of the ended run p_run_id must wait for, or NULL. That is p_run_id
--- itself while its undos or its hook are unfinished or, with p_code, while its cancelled code may be executing. A run
+-- itself while its undos or its hook are unfinished, or while its cancelled code may be executing. A run
 -- that never started passes its own wait on.
-CREATE OR REPLACE FUNCTION @schema@.blocking_run(p_run_id uuid, p_code boolean) RETURNS uuid
+CREATE OR REPLACE FUNCTION @schema@.blocking_run(p_run_id uuid) RETURNS uuid
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     v_run record;
@@ -52,7 +52,7 @@ BEGIN
         FROM @schema@.agent_runs run WHERE run.run_id = p_run_id;
         IF @schema@.may_send_undos(p_run_id)
            OR (v_run.status IN ('failed', 'cancelled') AND @schema@.unfinished_hook(p_run_id) IS NOT NULL)
-           OR (p_code IS TRUE AND v_run.status = 'cancelled'
+           OR (v_run.status = 'cancelled'
                AND (@schema@.is_stopping(p_run_id) OR @schema@.follows_executing_run(p_run_id))) THEN
             RETURN p_run_id;
         END IF;
@@ -61,29 +61,25 @@ BEGIN
     RETURN NULL;
 END $$;
 
--- note_pending_undos: records for each of these new runs the earlier run that it must wait for, in after_undos_of and
--- after_code. Their tasks are locked, and still name the previous runs.
+-- note_pending_undos: records for each of these new runs the earlier run that it must wait for, in after_undos_of.
+-- Their tasks are locked, and still name the previous runs.
 CREATE OR REPLACE FUNCTION @schema@.note_pending_undos(p_items integer[], p_run_ids uuid[], p_tenants text[],
-    p_tasks text[], p_join boolean[]) RETURNS void
+    p_tasks text[]) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     v_new     record;
     v_earlier uuid;
 BEGIN
     FOR v_new IN
-        SELECT p_run_ids[n] AS run_id, known.active_run_id AS previous,
-               p_join[n] OR (SELECT (run.after_code AND run.commit_epoch IS NULL)
-                                    OR @schema@.handler_has(run.handler, @with_wait_for_cancelled@)
-                             FROM @schema@.agent_runs run WHERE run.run_id = known.active_run_id) AS code
+        SELECT p_run_ids[n] AS run_id, known.active_run_id AS previous
         FROM unnest(p_items) n
         CROSS JOIN LATERAL (SELECT task.active_run_id FROM @schema@.agent_tasks task
                             WHERE task.tenant_id = p_tenants[n] AND task.task_id = p_tasks[n] OFFSET 0) known
         WHERE known.active_run_id <> p_run_ids[n]
     LOOP
-        v_earlier := @schema@.blocking_run(v_new.previous, v_new.code);
+        v_earlier := @schema@.blocking_run(v_new.previous);
         CONTINUE WHEN v_earlier IS NULL;
-        UPDATE @schema@.agent_runs run SET after_undos_of = v_earlier, after_code = v_new.code
-        WHERE run.run_id = v_new.run_id;
+        UPDATE @schema@.agent_runs run SET after_undos_of = v_earlier WHERE run.run_id = v_new.run_id;
     END LOOP;
 END $$;
 
@@ -91,7 +87,7 @@ END $$;
 CREATE OR REPLACE FUNCTION @schema@.awaited_run(p_run_id uuid) RETURNS uuid
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
-    RETURN (SELECT @schema@.blocking_run(run.after_undos_of, run.after_code)
+    RETURN (SELECT @schema@.blocking_run(run.after_undos_of)
             FROM @schema@.agent_runs run WHERE run.run_id = p_run_id);
 END $$;
 

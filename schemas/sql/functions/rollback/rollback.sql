@@ -15,7 +15,8 @@ LANGUAGE sql STABLE AS $$
     CROSS JOIN LATERAL (SELECT started.run_id FROM @schema@.child_runs started
                         WHERE started.operation_id = starter.operation_id OFFSET 0) child
     WHERE starter.tool_name = 'holdfast.task' AND NOT starter.detached AND NOT @schema@.is_spawn(starter.declaration)
-      AND CASE WHEN @schema@.is_atomic_event(starter) THEN NOT @schema@.chain_has_succeeded(child.run_id) ELSE true END
+      AND CASE WHEN @schema@.is_event(starter.tool_name, starter.declaration)
+               THEN NOT @schema@.chain_has_succeeded(child.run_id) ELSE true END
 $$;
 
 -- child_links: returns the chains directly below a chain, each with the operation that started it.

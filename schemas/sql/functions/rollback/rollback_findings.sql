@@ -31,8 +31,8 @@ BEGIN
 END $$;
 
 -- has_planned_cleanups: returns whether the guards of a run's rollback can search planned_cleanups instead of the
--- family. That table then lacks only the late_operations() and the run's own later steps.
--- p_tool, unless NULL, is the compensating tool in question. The plan does not know one that only a late undo names.
+-- family. That table then lacks only the late_operations().
+-- p_tool is the compensating tool in question. The plan does not know one that only a late undo names.
 CREATE OR REPLACE FUNCTION @schema@.has_planned_cleanups(p_run_id uuid, p_tool text) RETURNS boolean
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
@@ -40,7 +40,7 @@ DECLARE
 BEGIN
     RETURN (v_plan.ended_at IS NULL
             AND (@schema@.plan_is_whole(v_plan)
-                 OR (v_plan.stage <> 'wait' AND (p_tool IS NULL OR p_tool = ANY (v_plan.tools))))) IS TRUE;
+                 OR (v_plan.stage <> 'wait' AND p_tool = ANY (v_plan.tools)))) IS TRUE;
 END $$;
 
 -- late_operations: returns the operations that a run has made since it requested its wide rollback. The plan lacks

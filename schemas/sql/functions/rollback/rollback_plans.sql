@@ -65,11 +65,11 @@ BEGIN
     SELECT run.run_id, run.first_run_id, @schema@.rollback_basis(p_run_id), run.revision,
            'clear', false, 1,
            1, 0, 0, '{}',
-           p_has_undos IS TRUE, false, false, false
+           p_has_undos IS TRUE, false, false
     INTO v_plan.run_id, v_plan.root, v_plan.basis, v_plan.revision,
          v_plan.stage, v_plan.waiting, v_plan.position,
          v_plan.chains, v_plan.operations, v_plan.earlier_links, v_plan.tools,
-         v_plan.has_undos, v_plan.unsettled, v_plan.partial, v_plan.has_guards
+         v_plan.has_undos, v_plan.unsettled, v_plan.partial
     FROM @schema@.agent_runs run WHERE run.run_id = p_run_id;
     RETURN v_plan;
 END $$;
@@ -275,8 +275,8 @@ BEGIN
     INSERT INTO @schema@.rollback_plans SELECT (p).*
     ON CONFLICT (run_id) DO UPDATE
     SET (basis, revision, stage, waiting, waits_for, ended_at, position, last_run, last_step, last_version, last_effect,
-         chains, operations, earlier_links, tools, has_undos, unsettled, partial, has_guards)
+         chains, operations, earlier_links, tools, has_undos, unsettled, partial)
       = (p.basis, p.revision, p.stage, p.waiting, p.waits_for, p.ended_at, p.position, p.last_run, p.last_step,
          p.last_version, p.last_effect, p.chains, p.operations, p.earlier_links, p.tools, p.has_undos, p.unsettled,
-         p.partial, p.has_guards);
+         p.partial);
 END $$;

@@ -90,14 +90,11 @@ END $$;
 --   call            a call of that tool, for own_compensation()
 --   late call       the same, if a call of its run had failed before
 --   request_kind()  the same, by its request
---   named           an operation that is named after that tool, for has_named_cleanup()
---   step            the same for a step; visit_chain() stores these
 CREATE OR REPLACE FUNCTION @schema@.plan_cleanups(p @schema@.rollback_plans, o @schema@.tool_operations,
     p_failed_at timestamptz) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     v_tool text := @schema@.call_target(o.tool_name, o.declaration);
-    v_stem text := @schema@.action_stem(o.step_id);
 BEGIN
     IF v_tool = ANY (p.tools) THEN
         INSERT INTO @schema@.planned_cleanups (run_id, tool, kind, at, subject)
@@ -106,26 +103,12 @@ BEGIN
                           CASE WHEN p_failed_at < o.created_at THEN 'late call' END]) AS entry(kind)
         WHERE entry.kind IS NOT NULL AND NOT EXISTS (SELECT FROM @schema@.call_undo(o));
     END IF;
-    IF v_stem = ANY (p.tools) AND o.tool_name NOT IN (v_stem, 'holdfast.undo') THEN
-        INSERT INTO @schema@.planned_cleanups (run_id, tool, kind, at, subject)
-        SELECT p.run_id, v_stem, 'named', o.created_at, o.operation_id
-        WHERE NOT EXISTS (SELECT FROM @schema@.call_undo(o));
-    END IF;
 END $$;
 
--- plan_chain: indexes a chain that later questions would otherwise have to search for. The kinds are "skipped" and
--- "unverified" for skipped_in_family(), and "lost" for a run that has forgotten_calls().
-CREATE OR REPLACE FUNCTION @schema@.plan_chain(p @schema@.rollback_plans, p_chain uuid, p_retried boolean) RETURNS void
+-- plan_chain: indexes the runs of a chain that have forgotten_calls(), under the kind "lost".
+CREATE OR REPLACE FUNCTION @schema@.plan_chain(p @schema@.rollback_plans, p_chain uuid) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
-    IF p_retried AND p.has_guards THEN
-        INSERT INTO @schema@.planned_cleanups (run_id, tool, kind, at, subject)
-        SELECT p.run_id, '', entry.kind,
-               (SELECT max(run.updated_at) FROM @schema@.runs_of_chains(ARRAY[p_chain]) run
-                WHERE run.run_id <> @schema@.last_of_chain(p_chain)), p_chain
-        FROM unnest('{skipped,unverified}'::text[]) AS entry(kind)
-        WHERE @schema@.skipped_work(p_chain, '-infinity', entry.kind = 'unverified') IS NOT NULL;
-    END IF;
     IF (SELECT installation.lost_before IS NOT NULL FROM @schema@.control installation) THEN
         PERFORM @schema@.note_lost_undos_of(ARRAY[p_chain]);
         INSERT INTO @schema@.planned_cleanups (run_id, tool, kind, at, subject)
@@ -158,8 +141,7 @@ BEGIN
     END IF;
     SELECT bool_or(run.status IN ('pending', 'running')) AND p_limit = 'infinity' AS active,
            bool_or(run.status IN ('failed', 'cancelled')) AS stopped,
-           bool_or(num_nonnulls(run.interrupted_at, run.step_interrupted_at) > 0) AS interrupted,
-           bool_or(run.tool_steps IS NOT NULL) AS has_steps, count(*) > 1 AS retried
+           bool_or(num_nonnulls(run.interrupted_at, run.step_interrupted_at) > 0) AS interrupted
     INTO v_runs FROM @schema@.runs_of_chains(ARRAY[c.chain]) run;
     v_busy := (v_runs.active
                OR (v_runs.stopped AND p.has_undos AND @schema@.stopping_task(ARRAY[c.chain]) IS NOT NULL)
@@ -167,15 +149,8 @@ BEGIN
     p.waiting := v_busy AND p.stage = 'wait';
     p.unsettled := p.unsettled OR v_busy;
     p.partial := p.partial OR v_runs.active IS TRUE;
-    IF p.stage = 'order' AND v_runs.has_steps THEN
-        INSERT INTO @schema@.planned_cleanups (run_id, tool, kind, at, subject)
-        SELECT p.run_id, step.key, 'step', step.value::timestamptz, member.run_id
-        FROM @schema@.chain_of(c.chain) AS member(run_id),
-             jsonb_each_text((SELECT run.tool_steps FROM @schema@.agent_runs run WHERE run.run_id = member.run_id)) step
-        WHERE step.key = ANY (p.tools);
-    END IF;
     IF p.stage = 'order' THEN
-        PERFORM @schema@.plan_chain(p, c.chain, v_runs.retried);
+        PERFORM @schema@.plan_chain(p, c.chain);
     END IF;
     RETURN p;
 END $$;
@@ -193,9 +168,6 @@ BEGIN
     p.has_undos := p.has_undos OR o.tool_name = 'holdfast.undo';
     IF v_tool IS NOT NULL AND v_tool <> ALL (p.tools) THEN
         p.tools := p.tools || v_tool;
-    END IF;
-    IF v_tool IS NOT NULL AND NOT p.has_guards THEN
-        p.has_guards := @schema@.run_has(o.run_id, @with_exact_retry_rules@) IS NOT TRUE;
     END IF;
     IF o.status = 'failed_final' THEN
         UPDATE @schema@.planned_chains planned

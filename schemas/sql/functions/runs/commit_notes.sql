@@ -10,16 +10,12 @@
 --   replanned        [first, longest] backoff in ms of a plan that changes nothing; see back_off_replan()
 --   requested        this retry uses no attempt, because the task asked for it
 --   silence          the worker of a run without a limit of attempts stopped responding; see note_silence()
---   failure          "interrupted": the attempt timed out or lost its process; "call": the failure of an action ended it;
---                    "input": invalid_input
+--   failure          "interrupted": the attempt timed out or lost its process; "input": invalid_input
 --   mismatch         an entity's event does not match its type
---   step_failures    the number of steps and waits that failed
 --   failed_steps     the names of the steps with an attempt that raised an unexpected error or timed out
 --   ended_steps      the names of the steps with an outcome
---   tool_steps       the names of the steps that are named after a tool
 --   function_ended   the SDK has stopped all other steps
 --   forgotten_undos  the undos of earlier runs whose work this retry does not build on
---   skips_work       whether this retry has forgotten work of an earlier run and not done it again
 --   results_seen     the wait is wide, and the worker has the results up to this number; see widen_wait()
 --   rollback         the rollback request that this retry keeps
 CREATE OR REPLACE FUNCTION @schema@.apply_notes(p_t timestamptz, p_run_id uuid, p_notes jsonb, p_failure jsonb) RETURNS void
@@ -42,25 +38,15 @@ BEGIN
     IF p_notes ? 'results_seen' THEN
         PERFORM @schema@.widen_wait(p_run_id, (p_notes -> 'results_seen')::integer);
     END IF;
-    IF p_notes ? 'skips_work' THEN
-        UPDATE @schema@.agent_runs r SET skips_work = (p_notes -> 'skips_work')::boolean
-        WHERE r.run_id = p_run_id AND p_notes -> 'skips_work' IS DISTINCT FROM to_jsonb(r.skips_work);
-    END IF;
     IF p_notes ? 'replays' THEN
         UPDATE @schema@.agent_runs r SET replays = true WHERE r.run_id = p_run_id;
     END IF;
-    IF p_notes ? 'tool_steps' THEN
-        PERFORM @schema@.note_tool_steps(p_t, p_run_id, p_notes -> 'tool_steps');
-    END IF;
-    IF p_notes ?| '{rollback,step_failures,failure}' THEN
+    IF p_notes ?| '{rollback,failure}' THEN
         UPDATE @schema@.agent_runs r
         SET kept_rollback = coalesce(p_notes ->> 'rollback', r.kept_rollback),
-            step_failed_at = CASE WHEN NOT p_notes ? 'step_failures' THEN r.step_failed_at
-                                  WHEN p_notes -> 'step_failures' = '1' AND r.step_failed_at IS NULL THEN p_t ELSE 'infinity' END,
             interrupted_at = CASE WHEN p_notes ->> 'failure' = 'interrupted' THEN p_t ELSE r.interrupted_at END,
             input_rejected = nullif(p_notes ->> 'failure' = 'input' AND r.status = 'failed'
-                                    AND NOT (p_notes ? 'mismatch' AND @schema@.mismatch_stops_key(r)), false),
-            failed_by_call = nullif(p_notes ->> 'failure' = 'call' AND r.status = 'failed', false)
+                                    AND NOT (p_notes ? 'mismatch' AND @schema@.mismatch_stops_key(r)), false)
         WHERE r.run_id = p_run_id;
     END IF;
 END $$;

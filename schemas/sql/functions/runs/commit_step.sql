@@ -16,7 +16,7 @@
 --   p_open_waits              the sleeps and signal waits that an SDK's journal entries start and end; see track_waits()
 --   p_mailbox                 {"received": {name: n}} consumes the n oldest signals of each name; for "kept" and "offered", see
 --                             rewind_signals() and close_mailboxes().
---   p_notes                   see apply_notes(); pods of release 0.4.0 pass these in p_mailbox
+--   p_notes                   see apply_notes()
 --   p_withdraw                the step IDs of calls to cancel if they still wait for approval, separated by spaces
 --   p_cancel                  the step IDs of children to cancel, separated by spaces
 --   p_next                    with p_finish: {run_id, input, checkpoint} of the run that continues this one

@@ -73,7 +73,6 @@ BEGIN
     IF num_nonnulls(VARIADIC p_mailbox) > 0 THEN
         PERFORM @schema@.rewind_signals(t, r, p_mailbox[k.n] -> 'kept')
         FROM unnest(p_ok) AS k(n) JOIN @schema@.agent_runs r ON r.run_id = ANY (ARRAY[p_run_ids[k.n]]) WHERE p_mailbox[k.n] ? 'kept';
-        p_notes := coalesce(p_notes, p_mailbox);
     END IF;
     IF num_nonnulls(VARIADIC p_notes) > 0 THEN
         PERFORM @schema@.apply_notes(t, p_run_ids[k.n], p_notes[k.n], p_outputs[k.n])

@@ -67,7 +67,7 @@ SELECT jsonb_build_object(
     'operation_id', o.operation_id, 'step_id', o.step_id, 'effect_version', o.effect_version,
     'tool_name', o.tool_name, 'request_digest', o.request_digest, 'status', o.status,
     'unsent', o.status = 'unknown' AND o.attempts = o.attempts_not_sent,
-    'remote_id', o.remote_id, 'result', @schema@.result_for_pods(o.result, coalesce(o.adopted_from, o.operation_id)),
+    'remote_id', o.remote_id, 'result', o.result,
     'adopted_from', o.adopted_from, 'detached', o.detached,
     'settled_at', CASE WHEN o.status IN ('succeeded', 'failed_final', 'cancelled') THEN coalesce(o.settled_at, o.updated_at) END)
     || CASE WHEN o.result_number IS NULL THEN '{}' ELSE jsonb_build_object('result_number', o.result_number) END

@@ -149,9 +149,8 @@ BEGIN
         interrupted_at = CASE WHEN r.run_id = ANY (v_lapsed) AND r.wait_mode IS NULL THEN p_t ELSE r.interrupted_at END,
         attempts = r.attempts + ((r.run_id = ANY (v_waiting)) IS NOT TRUE)::integer,
         deadline = CASE WHEN r.deadline_to_start IS NULL THEN r.deadline END,
-        -- The run may be older than its handler's first declaration, or than its switch of defaults.
-        max_attempts = CASE WHEN r.attempts_unset AND r.max_attempts = 3 AND r.handler = ANY (ARRAY(
-                                SELECT g.name FROM @schema@.registry g WHERE g.kind = 'handler' AND g.declaration ->> 'defaults' = ANY (@with_unlimited_attempts@)))
+        -- The run may be older than its handler's first declaration.
+        max_attempts = CASE WHEN r.attempts_unset AND r.max_attempts = 3
                             THEN @schema@.default_attempts(r.handler) ELSE r.max_attempts END,
         started_at = CASE WHEN r.inline_created AND l.epoch = 1 AND r.revision = 0 THEN p_t ELSE r.started_at END,
         started_by = CASE WHEN r.inline_created AND l.epoch = 1 AND r.revision = 0 THEN p_owner ELSE r.started_by END,

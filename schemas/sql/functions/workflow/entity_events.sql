@@ -17,16 +17,6 @@ CREATE OR REPLACE FUNCTION @schema@.undo_entity(p_tool text) RETURNS text
 LANGUAGE sql IMMUTABLE
 RETURN CASE WHEN p_tool ^@ 'holdfast.task/' THEN split_part(p_tool, '/', 2) END;
 
--- is_atomic_event: whether the sender's rollback and retry stay outside the event. In release 0.5.0 they did not.
-CREATE OR REPLACE FUNCTION @schema@.is_atomic_event(o @schema@.tool_operations) RETURNS boolean
-LANGUAGE plpgsql STABLE AS $$
-BEGIN
-    IF NOT @schema@.is_event(o.tool_name, o.declaration) THEN
-        RETURN false;
-    END IF;
-    RETURN @schema@.run_has(o.run_id, @with_exact_retry_rules@) OR EXISTS (SELECT FROM @schema@.call_undo(o));
-END $$;
-
 CREATE OR REPLACE FUNCTION @schema@.chain_has_succeeded(p_run_id uuid) RETURNS boolean
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
@@ -42,7 +32,7 @@ BEGIN
                             THEN EXISTS (SELECT FROM @schema@.call_undo(o) u WHERE @schema@.rollback_state(u) = 'undone')
                         WHEN r.status IN ('pending', 'running') OR @schema@.stops_key(r.run_id) THEN false
                         WHEN r.admitted IS NULL AND r.prev_run_id IS NULL THEN true
-                        ELSE @schema@.is_atomic_event(o) AND NOT @schema@.rolling_back(r.run_id) AND NOT @schema@.child_has_effects(o.operation_id) END
+                        ELSE @schema@.is_event(o.tool_name, o.declaration) AND NOT @schema@.rolling_back(r.run_id) AND NOT @schema@.child_has_effects(o.operation_id) END
             FROM @schema@.agent_runs r, @schema@.started_by(r.run_id) o WHERE r.run_id = p_last_run_id);
 END $$;
 
@@ -56,7 +46,7 @@ BEGIN
                           (SELECT r.task_id FROM @schema@.agent_runs r WHERE r.run_id = o.run_id))
             FROM @schema@.started_by(p_run_id) o
             WHERE o.status = 'failed_final' AND NOT @schema@.stops_key(p_run_id)
-              AND (o.compensates IS NOT NULL OR (NOT o.detached AND @schema@.is_atomic_event(o))) LIMIT 1);
+              AND (o.compensates IS NOT NULL OR (NOT o.detached AND @schema@.is_event(o.tool_name, o.declaration))) LIMIT 1);
 END $$;
 
 -- renew_events: gives a new task to each of these child starts that repeats a spent event. The old task has lost its place in the

@@ -52,8 +52,8 @@ BEGIN
     FROM @schema@.agent_runs r LEFT JOIN @schema@.run_data d ON d.run_id = p_run_id WHERE r.run_id = p_run_id;
 END $$;
 
--- start_failure_hooks: applies the locked follow-ups p_ids; see followups_apply(). Pods before 0.4.0 cannot build the input and pass
--- no place. A hook whose handler no pod has declared is created too, and waits for one.
+-- start_failure_hooks: applies the locked follow-ups p_ids; see followups_apply().
+-- A hook whose handler no pod has declared is created too, and waits for one.
 CREATE OR REPLACE FUNCTION @schema@.start_failure_hooks(p_ids bigint[], p_run_ids uuid[], p_places text[], p_inputs jsonb[],
     OUT o_done bigint[], OUT o_runs uuid[])
 LANGUAGE plpgsql VOLATILE AS $$

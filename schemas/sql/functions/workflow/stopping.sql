@@ -16,7 +16,7 @@ DECLARE
     v_ids uuid[] := ARRAY(SELECT r.run_id FROM @schema@.agent_runs r
                           WHERE r.run_id = ANY (p_run_ids) AND (r.wait_mode IS NULL OR r.wait_until IS NOT NULL)
                             AND ((r.prev_run_id IS NOT NULL AND @schema@.follows_executing_run(r.run_id))
-                                 OR @schema@.blocking_run(r.after_undos_of, r.after_code) IS NOT NULL));
+                                 OR @schema@.blocking_run(r.after_undos_of) IS NOT NULL));
 BEGIN
     IF v_ids = '{}' THEN
         RETURN;
@@ -35,7 +35,7 @@ BEGIN
     o_runs := ARRAY(SELECT f.subject::uuid FROM @schema@.followups f WHERE f.id = ANY (p_ids));
     o_runs := ARRAY(SELECT r.run_id FROM @schema@.agent_runs r
                     WHERE r.run_id = ANY (o_runs) AND r.status = 'pending' AND NOT @schema@.follows_executing_run(r.run_id)
-                      AND @schema@.blocking_run(r.after_undos_of, r.after_code) IS NULL FOR NO KEY UPDATE SKIP LOCKED);
+                      AND @schema@.blocking_run(r.after_undos_of) IS NULL FOR NO KEY UPDATE SKIP LOCKED);
     UPDATE @schema@.agent_runs r
     SET (wait_mode, wait_until) = (SELECT 'none', r.delayed_start WHERE r.delayed_start > clock_timestamp()),
         woke_reason = NULL, updated_at = clock_timestamp()
