@@ -775,8 +775,11 @@ const struct command command_table[] = {
 
     {"migrate", "", 0, 0, command_migrate, "install or upgrade the schema in PostgreSQL",
      "Takes an advisory lock and uses a lock timeout, so it is safe to repeat and to run from\n"
-     "several hosts at once. Needs a login that can create schemas, and normally roles.",
-     OPTIONS({"print", 0, NULL, "print the SQL script for psql instead of running it"},
+     "several hosts at once. Needs a login that can create schemas, and normally roles.\n"
+     "An upgrade is refused while a pod before 0.9.0 is live. If it changes the behaviour of\n"
+     "programs that are in use, it lists them and changes nothing until you confirm it.",
+     OPTIONS({"accept-changes", 0, NULL, "confirm the listed changes of behaviour, and upgrade"},
+             {"print", 0, NULL, "print the SQL script for psql instead of running it"},
              {"check", 0, NULL, "change nothing; exit with 1 if the schema is out of date"},
              {"shards", 0, "N", "relay shards; fixed by the first migration (default: 1)"}),
      EXAMPLES_AND_JSON(

@@ -211,6 +211,8 @@ static enum outcome inspect(struct migration *m, bool *done)
         o = steps[i](m);
     if (o == OUTCOME_OK)
         o = compare_versions(m, done);
+    if (o == OUTCOME_OK && m->has_tables && !done[migrate_version()])
+        o = migrate_check_upgrade(m);
     return o == OUTCOME_OK ? migrate_execute(m, "rollback", "ROLLBACK", NULL) : o;
 }
 

@@ -31,6 +31,8 @@ struct migrate_options {
     bool omits_started; /* runs get no event run.started; kept anew each time */
     int shards; /* relay shards, fixed for ever by the first migration; 0: 1, or what is there */
     int64_t lock_timeout_ms; /* for every lock the migration takes; 0: 10 s */
+    bool accept_changes; /* upgrade even if that changes the behaviour of programs in use */
+    struct text *ret_changes; /* if not NULL, gets the list of those changes instead of the report */
     const char **ret_fix; /* if not NULL, gets db_error.fix when a connect fails */
     bool *ret_new; /* if not NULL, migrate_run sets it to whether it created the installation */
 };
@@ -40,7 +42,8 @@ MUST_CHECK char *migrate_iface(const char *schema);
 
 /* What happened, or why not, in lines for a person; always ends with a newline. OK: the schema is
  * at this program's version. invalid: bad names in the options. not_allowed: refused to touch it (a
- * newer schema, an edited file, other shards). db_…: as in db.h; safe to repeat. */
+ * newer schema, an edited file, other shards, old pods, unconfirmed changes).
+ * db_…: as in db.h; safe to repeat. */
 MUST_CHECK enum outcome migrate_run(const struct migrate_options *options, struct text *ret_report);
 
 /* The whole script that a fresh installation runs, for psql. */

@@ -45,6 +45,9 @@ MUST_CHECK enum outcome migrate_lock_database(struct migration *m);
 /* In the transaction: takes every lock at once, so that no later statement can deadlock. */
 MUST_CHECK enum outcome migrate_lock_tables(struct migration *m);
 
+/* Before an upgrade, in a transaction that the caller rolls back. not_allowed: it must not begin. */
+MUST_CHECK enum outcome migrate_check_upgrade(struct migration *m);
+
 /* Before and after the transaction. done[version] is set for the table files that have run. */
 MUST_CHECK enum outcome migrate_indexes_before(struct migration *m, const bool *done);
 MUST_CHECK enum outcome migrate_indexes_after(struct migration *m);

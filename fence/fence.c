@@ -169,6 +169,14 @@ static enum outcome check_interface(struct fence *f)
         keep_error(f);
         return o != OUTCOME_OK ? o : OUTCOME_DB_DRIFT;
     }
+    const char *oldest = arena_dup_text(arena, rows[0].oldest_release);
+    if (strverscmp(HOLDFAST_VERSION, oldest) < 0) {
+        (void)snprintf(f->error, sizeof(f->error),
+                       "this program is release %s, but the database requires %s or later; "
+                       "upgrade holdfast",
+                       HOLDFAST_VERSION, oldest);
+        return OUTCOME_DB_DRIFT;
+    }
     if (rows[0].oldest_interface <= MIGRATE_INTERFACE)
         return OUTCOME_OK;
     (void)snprintf(f->error, sizeof(f->error),

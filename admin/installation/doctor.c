@@ -583,6 +583,9 @@ static void check_postgres(struct doctor *d)
     const char *differing = pod_config_problem(db, d->arena, &status);
     must(d, differing == NULL, VERDICT_WARN, "pods.config", "the live pods agree", differing,
          "finish the deploy, or give every pod the same settings (docs/operations/upgrading.md)");
+    for (struct json_iter it = json_iter(json_get(status, "outdated_pods")); json_next(&it);)
+        found(d, VERDICT_FAIL, "pods.release", "stop or upgrade it (docs/operations/upgrading.md)",
+              "pod %.*s is too old for the schema", SPAN_ARG(json_text(it.value)));
     for (struct json_iter it = json_iter(json_get(status, "undeclared")); json_next(&it);)
         found(d, VERDICT_WARN, "workers.undeclared",
               "correct the name, deploy the worker that has it, or remove the setting", "%.*s",

@@ -91,6 +91,12 @@ static void check_pods(struct findings *all)
                                                      "start, read its log.",
                                            .since = text_of(all->facts, "last_pod_at"),
                                            .command = "holdfast doctor", .role = ROLE_STOPS_ALL});
+    const struct json_value *outdated = json_get(all->status, "outdated_pods");
+    if (json_count(outdated) > 0)
+        findings_add(all, (struct finding){SEVERITY_ERROR, "outdated_pod",
+                                           "Some pods are too old for the schema.",
+                                           .cause = findings_joined(all, outdated),
+                                           .advice = "Stop or upgrade them."});
     const char *unpublished = text_of(all->facts, "oldest_event_at");
     if (findings_age(all, unpublished) >= DELAYED_RESULT_SECONDS)
         findings_add(all, (struct finding){SEVERITY_WARNING, "results_delayed",

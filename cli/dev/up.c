@@ -220,7 +220,10 @@ static bool migrate(struct up *up)
 {
     char dsn[128];
     stack_dsn(&up->stack, "postgres", dsn, sizeof dsn);
+    struct text changes CLEANUP(text_free) = TEXT_EMPTY;
     struct migrate_options options = {.dsn = dsn,
+                                      .accept_changes = true,
+                                      .ret_changes = &changes,
                                       .schema = up->cfg->postgres.schema,
                                       .role_prefix = up->cfg->postgres.role_prefix,
                                       .mode = session_failover_word(up->cfg),
@@ -229,6 +232,7 @@ static bool migrate(struct up *up)
                                           up->mock == NULL && session_claims_wait(up->cfg)};
     struct text lines CLEANUP(text_free) = TEXT_EMPTY;
     enum outcome outcome = migrate_run(&options, &lines);
+    fprintf(stderr, "%.*s", SPAN_ARG(text_span(&changes)));
     if (outcome == OUTCOME_OK)
         return stack_make_logins(&up->stack, up->cfg->postgres.role_prefix);
     say_error("use a fresh --dir", "the migration: %s\n%.*s", outcome_sentence(outcome),

@@ -15,6 +15,7 @@ static const struct db_column server_columns[] = {
     SERVER(login_viewer),
     SERVER(clock),
     SERVER(oldest_interface),
+    SERVER(oldest_release),
     SERVER(version_num),
     SERVER(schema_version),
     SERVER(shards),

@@ -6,6 +6,7 @@
 
 struct server_row {
     int32_t oldest_interface;
+    struct span oldest_release;
     bool in_recovery, read_only, fsync, full_page_writes, gate_open;
     bool login_superuser, login_can_make_temp, login_worker, login_operator, login_viewer;
     struct db_time clock;

@@ -82,6 +82,7 @@ int command_migrate(struct invocation *inv)
         .claims_wait_for_relay = session_claims_wait(cfg),
         .omits_started = !cfg->results.started,
         .shards = (int)shards,
+        .accept_changes = invocation_flag(inv, "accept-changes"),
         .ret_fix = &fix,
         .ret_new = &is_new,
     };

@@ -1,13 +1,9 @@
--- Slots and leased runs of each live pod and handler. Pods of 0.1.0 send no report, so their slots are NULL.
+-- Slots and leased runs of each live pod and handler.
 CREATE OR REPLACE FUNCTION @schema@.pod_slots() RETURNS TABLE (pod text, handler text, slots integer, running bigint)
 LANGUAGE sql VOLATILE AS $$
     SELECT pod, handler, s.slots, coalesce(h.running, 0)
       FROM (SELECT p.pod, e.key AS handler, e.value::integer AS slots
-              FROM @schema@.pod_reports p, jsonb_each(p.slots) e WHERE p.expires_at > now()
-            UNION ALL
-            SELECT g.pod, g.name, NULL FROM @schema@.registry g
-             WHERE g.kind = 'handler' AND g.seen_at > now() - interval '45 s'
-               AND NOT EXISTS (SELECT FROM @schema@.pod_reports p WHERE p.pod = g.pod)) s
+              FROM @schema@.pod_reports p, jsonb_each(p.slots) e WHERE p.expires_at > now()) s
       FULL JOIN (SELECT @schema@.pod_of(l.owner) AS pod, r.handler, count(*) AS running
                    FROM @schema@.worker_leases l,
                         LATERAL (SELECT a.handler, a.status FROM @schema@.agent_runs a WHERE a.run_id = l.run_id OFFSET 0) r
@@ -76,6 +72,7 @@ BEGIN
                                                               approvals_pending int, budget jsonb)
             ON o.tool = p.tool_name)
     SELECT jsonb_build_object(
+               'outdated_pods', @schema@.outdated_pods(),
                'now', clock_timestamp(), 'gate', jsonb_build_object('open', g.reason IS NULL, 'reason', g.reason),
                'runs', (SELECT jsonb_build_object('ready', coalesce(sum(h.ready), 0), 'running', coalesce(sum(h.running), 0),
                                    'waiting', v_waiting) FROM handlers h),

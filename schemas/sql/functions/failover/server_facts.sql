@@ -13,7 +13,7 @@ RETURNS TABLE (
     max_event_bytes integer, request_keep_ms bigint, gate_open boolean, gate_reason text,
     login text, login_superuser boolean, login_can_make_temp boolean, login_worker boolean, login_operator boolean,
     login_viewer boolean, login_connection_limit integer, lock_timeout_ms bigint, statement_timeout_ms bigint,
-    idle_in_transaction_timeout_ms bigint)
+    idle_in_transaction_timeout_ms bigint, oldest_release text)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
 AS $$
@@ -48,7 +48,8 @@ BEGIN
            @schema@.login_has_role('viewer'), v_limit,
            (extract(epoch FROM current_setting('lock_timeout')::interval) * 1000)::bigint,
            (extract(epoch FROM current_setting('statement_timeout')::interval) * 1000)::bigint,
-           (extract(epoch FROM current_setting('idle_in_transaction_session_timeout')::interval) * 1000)::bigint
+           (extract(epoch FROM current_setting('idle_in_transaction_session_timeout')::interval) * 1000)::bigint,
+           @schema@.oldest_release()
       FROM @schema@.control c, pg_control_system() s;
 END
 $$;

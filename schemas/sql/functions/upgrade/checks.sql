@@ -1,0 +1,82 @@
+-- What `holdfast migrate` checks before an upgrade. Internal.
+--
+-- The migrator first runs this file on the earlier schema, in a transaction that it rolls back. These functions may
+-- therefore call only each other, and must look for a table or column that release 0.1.0 lacks before they use it.
+
+-- oldest_release: returns the oldest release whose pods and commands may use this schema.
+CREATE OR REPLACE FUNCTION @schema@.oldest_release() RETURNS text
+LANGUAGE sql IMMUTABLE
+RETURN '0.9.0';
+
+-- release_numbers: returns a version in a form that sorts 0.10.0 after 0.9.0.
+CREATE OR REPLACE FUNCTION @schema@.release_numbers(p_version text) RETURNS numeric[]
+LANGUAGE sql IMMUTABLE
+RETURN string_to_array(substring(p_version FROM '^[0-9]+(?:[.][0-9]+)*'), '.')::numeric[];
+
+-- outdated_pods: returns the live pods that are older than oldest_release(), each as "NAME (VERSION)".
+CREATE OR REPLACE FUNCTION @schema@.outdated_pods() RETURNS text[]
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    IF to_regclass('@schema@.pod_reports') IS NULL THEN -- pods of 0.1.0 send no report, but one of them sweeps
+        RETURN ARRAY(SELECT DISTINCT split_part(lease.owner, '/', 1) || ' (0.1.0)' FROM @schema@.service_leases lease
+                     WHERE lease.owner IS NOT NULL AND lease.expires_at > now() ORDER BY 1);
+    END IF;
+    RETURN ARRAY(SELECT format('%s (%s)', report.pod, report.version) FROM @schema@.pod_reports report
+                 WHERE report.expires_at > now()
+                   AND @schema@.release_numbers(report.version) < @schema@.release_numbers(@schema@.oldest_release())
+                 ORDER BY report.pod);
+END $$;
+
+-- declarations_in_use: returns the handlers and tools that have open work, or that a pod has declared in the last day.
+-- Every open run is ready, leased or parked, so this reads no finished one.
+CREATE OR REPLACE FUNCTION @schema@.declarations_in_use() RETURNS TABLE (kind text, name text, declaration jsonb)
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN QUERY
+    SELECT declared.kind, declared.name, declared.declaration FROM @schema@.registry declared
+    WHERE CASE
+        WHEN declared.name ^@ 'holdfast.' THEN false
+        WHEN declared.seen_at > now() - interval '1 day' THEN true
+        WHEN declared.kind = 'tool' THEN declared.name IN (
+            SELECT op.tool_name FROM @schema@.tool_operations op WHERE op.status = 'prepared'
+            UNION SELECT op.tool_name FROM @schema@.tool_operations op WHERE op.status = 'dispatching'
+            UNION SELECT op.tool_name FROM @schema@.tool_operations op WHERE op.status = 'unknown')
+        ELSE declared.name IN (
+            SELECT run.handler
+            FROM (SELECT queued.run_id FROM @schema@.ready queued
+                  UNION SELECT timer.run_id FROM @schema@.timers timer
+                  UNION SELECT lease.run_id FROM @schema@.worker_leases lease WHERE lease.owner IS NOT NULL
+                  UNION SELECT parked.run_id FROM @schema@.agent_runs parked WHERE num_nulls(parked.wait_mode) = 0) open
+            JOIN @schema@.agent_runs run ON run.run_id = open.run_id
+            WHERE run.status IN ('pending', 'running')) END;
+END $$;
+
+-- upgrade_changes: returns what an upgrade from the schema version p_version changes without a change of the program.
+-- Each row has a kind of subject, the names of those subjects, and their upgrade step.
+CREATE OR REPLACE FUNCTION @schema@.upgrade_changes(p_version integer)
+RETURNS TABLE (subject text, names text[], step text)
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    IF p_version > 95 THEN -- later than release 0.9.0
+        RETURN;
+    END IF;
+    RETURN QUERY
+    SELECT format('%ss with the behaviour of %s', change.kind, change.defaults),
+           array_agg(used.name ORDER BY used.name), change.step
+    FROM (VALUES
+        ('handler', '0.5', 'Errors are now retried without limit, and an undo is sent even after your own cleanup. '
+                           'Set max_attempts where you rely on a failure, and remove cleanup code that an undo '
+                           'replaces. In Python and TypeScript, values keep their types and a missing await fails '
+                           'the run. Upgrade an application''s SDK before its pods.'),
+        ('handler', '0.6', 'RetryAfter now uses a limited attempt, a failing debounced run or firing gives way to the '
+                           'next, and a service keeps its names. Remove the setting defaults, and upgrade an '
+                           'application''s SDK before its pods.'),
+        ('tool', '0.5', 'A failing tool is now suspended, and a repeatable one is retried without limit. '
+                        'Set max_attempts where you rely on a failure.'),
+        ('tool', '0.6', 'Calls now avoid a worker on which they keep failing. Remove the setting defaults.')
+    ) AS change(kind, defaults, step)
+    JOIN @schema@.declarations_in_use() used
+      ON used.kind = change.kind AND coalesce(used.declaration ->> 'defaults', '0.5') = change.defaults
+    WHERE used.declaration ->> 'kind' IS DISTINCT FROM 'plan'
+    GROUP BY change.kind, change.defaults, change.step ORDER BY 1;
+END $$;

@@ -1,0 +1,54 @@
+"""What `holdfast migrate` refuses or lists before an upgrade. tests/upgrade runs the same on earlier schemas."""
+
+import pytest
+from database import intent, item
+from psycopg.types.json import Jsonb
+from retention_calls import call, start
+from workflow_calls import commit, declare
+
+
+def changes(db, version=95):
+    return {row.subject: row.names for row in db.sql("SELECT * FROM @schema@.upgrade_changes(%s)", version)}
+
+
+def declare_tool(db, name, **declaration):
+    db.sql("SELECT @iface@.register('{tool}', %s, '{d}', %s, 'pod')", [name], [Jsonb(declaration)])
+
+
+def test_versions_are_compared_as_numbers(db):
+    for version in ("0.2.0", "0.8.12", "0.9.0", "0.10.0", "0.10.0-rc1", "1.0.0"):
+        call(db, "pod_report", pod=f"p{version}", version=version, slots={}, uptime_ms=0, ttl_ms=60000)
+    call(db, "pod_report", pod="stopped", version="0.8.0", slots={}, uptime_ms=0, ttl_ms=-1000)
+    assert call(db, "admin_status")["outdated_pods"] == ["p0.2.0 (0.2.0)", "p0.8.12 (0.8.12)"]
+
+
+def test_handlers_and_tools_with_earlier_defaults_are_listed(db):
+    declare(db, "plan", kind="plan", defaults=None)
+    for name, defaults in (("b", None), ("a", "0.5"), ("c", "0.6"), ("d", "0.7")):
+        declare(db, name, kind="worker", defaults=defaults)
+        declare_tool(db, name, defaults=defaults)
+    assert changes(db) == {
+        f"{kind} with the behaviour of {release}": names
+        for kind in ("handlers", "tools")
+        for release, names in (("0.5", ["a", "b"]), ("0.6", ["c"]))
+    }
+    assert changes(db, version=96) == {}
+
+
+@pytest.mark.parametrize("work", ["none", "finished", "ready", "leased", "parked", "call"])
+def test_a_name_that_no_pod_declares_is_listed_only_with_open_work(db, work):
+    declare(db, kind="worker", defaults=None)
+    declare_tool(db, "mail")
+    if work == "ready":
+        db.submit(task="t")
+    elif work != "none":
+        run = start(db)
+    if work == "finished":
+        db.commit(item(run, "pod", finish="succeeded"))
+    elif work == "parked":
+        db.commit(item(run, "pod", wait_mode="none", wait_signal="go"))
+    elif work == "call":
+        commit(db, run, intents=[intent(run, "mail", tool="mail")])
+    db.sql("UPDATE @schema@.registry SET seen_at = now() - interval '25 hours'")
+    expected = {"none": [], "finished": [], "call": [["plan"], ["mail"]]}.get(work, [["plan"]])
+    assert list(changes(db).values()) == expected
