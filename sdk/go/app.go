@@ -1,7 +1,6 @@
 package holdfast
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -14,7 +13,6 @@ import (
 	"time"
 
 	"holdfast.local/holdfast/internal/jsonvalue"
-	"holdfast.local/holdfast/internal/setting"
 	"holdfast.local/holdfast/internal/wire"
 )
 
@@ -27,7 +25,6 @@ type App struct {
 	onError    []func(*Invocation, error, Failure)
 	middleware []Middleware
 	deferred   deferredCalls
-	defaults   string
 	service    string
 	selection  string
 	slots      int
@@ -35,12 +32,11 @@ type App struct {
 
 // AppOpts are the options of [NewApp].
 type AppOpts struct {
-	// Defaults is the release whose defaults apply. Give a new application "0.7", with which an
-	// unexpected error delays a run instead of failing it.
+	// Deprecated: Defaults has no effect, and accepts only "0.7".
 	Defaults string
 	// Service names the application among those that share a pod. Default: $HOLDFAST_WORKER_SERVICE.
 	Service string
-	// Slots is how many runs a process executes at once. Default: $HOLDFAST_WORKER_SLOTS, or 100 since the defaults "0.6".
+	// Slots is how many runs a process executes at once. Default: $HOLDFAST_WORKER_SLOTS, or 100.
 	Slots int
 	// Only selects the tasks and tools that the process serves, as in "export,report_*" or "!export".
 	// Default: $HOLDFAST_WORKER_ONLY, or all.
@@ -49,15 +45,13 @@ type AppOpts struct {
 
 // NewApp returns an App without tasks or tools. It panics if an option is invalid.
 func NewApp(opts ...AppOpts) *App {
-	defaults := cmp.Or(only(opts).Defaults, "0.7")
-	if defaults != "" && !slices.Contains(setting.Versions, defaults) {
-		panic(fmt.Sprintf("holdfast: Defaults must be one of %q, not %q", setting.Versions, defaults))
+	if defaults := only(opts).Defaults; defaults != "" && defaults != declaredDefaults {
+		panic(fmt.Sprintf(`holdfast: Defaults %q is no longer supported; follow "Upgrading to 0.10.0" in the changelog, `+
+			"then remove the setting", defaults))
 	}
-	return &App{tasks: map[string]*taskHandler{}, tools: map[string]*toolHandler{}, defaults: defaults,
+	return &App{tasks: map[string]*taskHandler{}, tools: map[string]*toolHandler{},
 		service: only(opts).Service, selection: only(opts).Only, slots: only(opts).Slots}
 }
-
-func (a *App) has(s setting.Setting) bool { return s.In(a.defaults) }
 
 // OnStart adds a hook that runs in each worker process before it accepts work. An error ends the process.
 func (a *App) OnStart(hook func(context.Context) error) { a.onStart = append(a.onStart, hook) }

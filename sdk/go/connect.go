@@ -20,8 +20,7 @@ import (
 const (
 	retryDelay   = 250 * time.Millisecond
 	refusedDelay = 10 * time.Second
-	welcomeTime  = 5 * time.Second
-	lingerTime   = time.Minute
+	answerTime   = 5 * time.Second
 	maxGrace     = time.Hour // a pod enforces its grace period on a process that it started
 	stuckStatus  = 75        // EX_TEMPFAIL
 )
@@ -31,16 +30,15 @@ type Worker struct {
 	app      *App
 	hello    json.RawMessage
 	piped    bool
-	lasting  *worker         // with the new defaults, it serves all connections
+	lasting  *worker         // serves all connections to a socket; nil if piped
 	ctx      context.Context // of the start hooks and tools
 	cancel   context.CancelFunc
 	hooksRun sync.Once
 	grace    atomic.Int64  // nanoseconds
 	changed  chan struct{} // problem was set
 	ended    chan struct{}
-	retired  chan string   // the pod has asked a dedicated worker to exit
-	exitTime time.Duration // belongs to the serving goroutine
-	fatal    error         // belongs to the serving goroutine until ended is closed
+	retired  chan string // the pod has asked a dedicated worker to exit
+	fatal    error       // belongs to the serving goroutine until ended is closed
 
 	mu       sync.Mutex
 	problem  string
@@ -62,7 +60,7 @@ func (a *App) Connect(socket string) (*Worker, error) {
 	}
 	select {
 	case <-w.changed: // from now on, the pod knows the names of the tasks
-	case <-time.After(welcomeTime):
+	case <-time.After(answerTime):
 	}
 	return w, nil
 }
@@ -145,7 +143,6 @@ func (w *Worker) onStatus(verb string, body []byte) {
 	var status struct {
 		Detail  string `json:"detail"`
 		GraceMS int64  `json:"grace_ms"`
-		ExitMS  int64  `json:"exit_ms"`
 	}
 	if json.Unmarshal(body, &status) != nil {
 		return
@@ -153,12 +150,7 @@ func (w *Worker) onStatus(verb string, body []byte) {
 	if status.GraceMS > 0 {
 		w.grace.Store(status.GraceMS * int64(time.Millisecond))
 	}
-	if verb != "shutdown" {
-		w.exitTime = time.Duration(status.ExitMS) * time.Millisecond
-	}
 	switch verb {
-	case "welcome":
-		w.report(slog.LevelDebug, status.Detail)
 	case "standby":
 		w.report(slog.LevelWarn, status.Detail)
 	case "refused":
@@ -194,12 +186,10 @@ func (w *Worker) use(router *worker) bool {
 }
 
 func (w *Worker) stayConnected(socket string, foreground bool) {
-	if w.lasting != nil {
-		defer w.lasting.close()
-	}
+	defer w.lasting.close()
 	for {
 		w.fatal = nil
-		if err := w.connectOnce(cmp.Or(socket, findSocket()), foreground); err != nil {
+		if err := w.connectOnce(cmp.Or(socket, findSocket())); err != nil {
 			w.report(slog.LevelWarn, "waiting for a pod: "+err.Error())
 		}
 		if !w.use(nil) || w.fatal != nil && foreground {
@@ -217,7 +207,7 @@ func (w *Worker) stayConnected(socket string, foreground bool) {
 	}
 }
 
-func (w *Worker) connectOnce(path string, foreground bool) error {
+func (w *Worker) connectOnce(path string) error {
 	if path == "" && testing.Testing() {
 		return errors.New("a test connects to a pod only if it passes a socket or sets HOLDFAST_WORKER_SOCKET")
 	}
@@ -230,62 +220,14 @@ func (w *Worker) connectOnce(path string, foreground bool) error {
 		return err
 	}
 	defer connection.Close()
-	router := cmp.Or(w.lasting, w.newRouter())
-	if !w.use(router) {
+	if !w.use(w.lasting) {
 		return nil
 	}
-	err = router.serve(connection, connection)
-	if w.lasting != nil {
-		if w.fatal == nil {
-			w.report(slog.LevelWarn, "lost the pod; reconnecting")
-		}
-		return nil
-	}
+	_ = w.lasting.serve(connection, connection) // reported below, like the end of the input
 	if w.fatal == nil {
-		w.report(slog.LevelWarn, "lost the pod; reconnecting once the running functions have stopped")
+		w.report(slog.LevelWarn, "lost the pod; reconnecting")
 	}
-	if w.exitTime > 0 {
-		w.exitIfStuck(router, foreground)
-	}
-	if w.fatal != nil {
-		return nil
-	}
-	for end := time.Now().Add(lingerTime); router.isExecuting() && time.Now().Before(end); {
-		time.Sleep(50 * time.Millisecond)
-	}
-	return err
-}
-
-// exitIfStuck returns once no task code is running. The application gets half of exitTime to finish its requests.
-func (w *Worker) exitIfStuck(router *worker, foreground bool) {
-	start := time.Now()
-	if !router.staysInTask(start.Add(w.exitTime / 4)) {
-		return
-	}
-	defer endSubprocessesAtExit()()
-	if !router.staysInTask(start.Add(w.exitTime / 2)) {
-		return
-	}
-	slog.Error("holdfast: exiting, because task code did not stop after the connection to the pod ended" +
-		" and would overlap its next attempt; see worker.NAME.on_stuck")
-	if !foreground && w.use(nil) { // without a connection, Stop does not wait
-		terminate()
-	}
-	if router.staysInTask(start.Add(w.exitTime)) {
-		os.Exit(stuckStatus)
-	}
-}
-
-func (w *worker) staysInTask(until time.Time) bool {
-	for ; ; time.Sleep(50 * time.Millisecond) {
-		inTask := false
-		for _, isTask := range w.executing.Range {
-			inTask = inTask || isTask.(bool)
-		}
-		if !inTask || time.Now().After(until) {
-			return inTask
-		}
-	}
+	return nil
 }
 
 func findSocket() string { return cmp.Or(os.Getenv("HOLDFAST_WORKER_SOCKET"), socketOfStack()) }

@@ -7,10 +7,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"log/slog"
 
 	"holdfast.local/holdfast/internal/jsonvalue"
-	"holdfast.local/holdfast/internal/setting"
 )
 
 // NewEntity registers a function from the state of a key and one event to the next state. Submit each event like the
@@ -32,7 +30,7 @@ func NewEntity[Event, State any](app *App, name string, initial State, fn func(*
 	task.ordered, task.initial = true, string(first)
 	handler.options["entity"], handler.source = true, fn
 	handler.checkState = func(text json.RawMessage) error {
-		_, err := wholeState[State](name, text, true)
+		_, err := wholeState[State](name, text)
 		return err
 	}
 	handler.execute = func(ctx context.Context, r *run, text json.RawMessage) (json.RawMessage, error) {
@@ -40,7 +38,7 @@ func NewEntity[Event, State any](app *App, name string, initial State, fn func(*
 		if err != nil {
 			return nil, err
 		}
-		state, err := currentState[State](r, first, app.has(setting.StrictEntityState))
+		state, err := currentState[State](r, first)
 		if err != nil {
 			return nil, &FailError{Reason: "invalid_state", Err: err, incompatible: true}
 		}
@@ -69,7 +67,7 @@ func (t *Task[In, Out]) Initial() (state Out, err error) {
 	return jsonvalue.Decode[Out](json.RawMessage(t.initial))
 }
 
-func currentState[State any](r *run, initial json.RawMessage, strict bool) (state State, err error) {
+func currentState[State any](r *run, initial json.RawMessage) (state State, err error) {
 	if r.entity == nil { // the initial state could overwrite a stored one
 		return state, fmt.Errorf("the run has no state, because the pod did not start %s as an entity", r.invocation.Name)
 	}
@@ -77,11 +75,11 @@ func currentState[State any](r *run, initial json.RawMessage, strict bool) (stat
 	if text == nil {
 		text = initial
 	}
-	return wholeState[State](r.invocation.Name, text, strict)
+	return wholeState[State](r.invocation.Name, text)
 }
 
-// wholeState decodes a state, and refuses to drop a field. Unless it is strict, it only warns of a nested one.
-func wholeState[State any](name string, text json.RawMessage, strict bool) (State, error) {
+// wholeState decodes a state, and refuses to drop a field.
+func wholeState[State any](name string, text json.RawMessage) (State, error) {
 	state, err := jsonvalue.Accept[State](jsonvalue.Ordered(text))
 	if err != nil {
 		return state, fmt.Errorf("the state of %s does not match its type: %w", name, err)
@@ -90,12 +88,8 @@ func wholeState[State any](name string, text json.RawMessage, strict bool) (Stat
 	if err != nil {
 		return state, err
 	}
-	stored, kept := jsonvalue.Parse(text), jsonvalue.Parse(again)
-	if path, lost := jsonvalue.LostField(stored, kept, strict); lost {
+	if path, lost := jsonvalue.LostField(jsonvalue.Parse(text), jsonvalue.Parse(again)); lost {
 		return state, fmt.Errorf("the state of %s would lose its field %q; keep it in the type", name, path)
-	}
-	if path, lost := jsonvalue.LostField(stored, kept, !strict); lost {
-		slog.Warn("holdfast: the state of an entity loses its field; keep it in the type", "entity", name, "field", path)
 	}
 	return state, nil
 }

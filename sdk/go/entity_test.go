@@ -140,20 +140,18 @@ func TestEntityTypeCannotDropAStoredValue(t *testing.T) {
 	wantEnding(t, holdfasttest.Start(runner, entity, posting{ID: "a"}), "invalid_state")
 }
 
-func TestEntityDropsANestedValueOnlyWithTheOldDefaults(t *testing.T) {
-	for defaults, want := range map[string]string{"0.6": "invalid_state", "0.5": "[{<nil> 0}]"} {
-		app := hf.NewApp(hf.AppOpts{Defaults: defaults})
-		keep := func(_ *hf.Context, state []posting, _ posting) ([]posting, error) { return state, nil }
-		entity := hf.NewEntity(app, "account", []posting{}, keep, hf.TaskOpts{KeyBy: "/ID"})
-		runner := holdfasttest.NewRunner(app)
-		holdfasttest.SetEntityState(runner, hf.TaskNamed[any, any]("account"), "a", any([]map[string]int{{"Renamed": 5}}))
-		wantEnding(t, holdfasttest.Start(runner, entity, posting{ID: "a"}), want)
-	}
+func TestEntityRefusesToDropANestedValue(t *testing.T) {
+	app := hf.NewApp()
+	keep := func(_ *hf.Context, state []posting, _ posting) ([]posting, error) { return state, nil }
+	entity := hf.NewEntity(app, "account", []posting{}, keep, hf.TaskOpts{KeyBy: "/ID"})
+	runner := holdfasttest.NewRunner(app)
+	holdfasttest.SetEntityState(runner, hf.TaskNamed[any, any]("account"), "a", any([]map[string]int{{"Renamed": 5}}))
+	wantEnding(t, holdfasttest.Start(runner, entity, posting{ID: "a"}), "invalid_state")
 }
 
 func TestEntityEventIsUndoneOrHoldsARetry(t *testing.T) {
 	for undoes, want := range map[bool]string{true: "70 <nil>", false: "ship"} {
-		app, closed, opts := hf.NewApp(hf.AppOpts{Defaults: "0.6"}), true, hf.ChildOpts{}
+		app, closed, opts := hf.NewApp(), true, hf.ChildOpts{}
 		add := func(_ *hf.Context, state int, p posting) (int, error) { return state + p.Cents, nil }
 		wallet := hf.NewEntity(app, "wallet", 100, add, hf.TaskOpts{KeyBy: "/ID"})
 		ship := hf.NewTool(app, "ship", func(_ context.Context, _ *hf.Operation, left int) (int, error) { return left, nil })

@@ -106,7 +106,7 @@ func (e *FailError) Unwrap() error { return e.Err }
 func invalidUse(err error) error { return &FailError{Reason: reasonInvalidUse, Err: err} }
 
 // RetryAfterError chooses the delay before the next attempt of a task or step.
-// With the defaults "0.7" it counts towards an attempt limit, except during a shutdown. With "0.6" it never does.
+// It counts towards an attempt limit, except during a shutdown.
 type RetryAfterError struct {
 	Err   error
 	Delay time.Duration // at most 366 days

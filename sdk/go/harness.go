@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"holdfast.local/holdfast/internal/jsonvalue"
-	"holdfast.local/holdfast/internal/setting"
 	"holdfast.local/holdfast/internal/wire"
 )
 
@@ -82,14 +81,14 @@ func init() { wire.Open = func(app any) wire.Harness { return harness{app.(*App)
 
 func (h harness) Task(name string) (wire.Options, bool) {
 	if task := h.app.tasks[name]; task != nil {
-		return h.app.withDefaults(task.options), true
+		return task.options, true
 	}
 	return nil, false
 }
 
 func (h harness) Tool(name string) (wire.Options, bool) {
 	if tool := h.app.tools[name]; tool != nil {
-		return h.app.withDefaults(tool.options), true
+		return tool.options, true
 	}
 	return nil, false
 }
@@ -121,10 +120,8 @@ func (h harness) Rehearse(history *wire.Context) (json.RawMessage, []json.RawMes
 	return produced.output, produced.sent, nil
 }
 
-func (h harness) Has(s setting.Setting) bool { return h.app.has(s) }
-
 func (h harness) Scratch() any {
-	app := NewApp(AppOpts{Defaults: h.app.defaults})
+	app := NewApp()
 	app.middleware = h.app.middleware
 	return app
 }

@@ -147,7 +147,7 @@ func newRun(app *App, task *taskHandler, start *wire.Context) *run {
 func (r *run) open(start *wire.Context, timeout, age time.Duration, send wire.Send) {
 	r.update(func() {
 		r.send, r.epoch, r.timeout, r.timerMS, r.draining = send, start.Epoch, timeout, 0, false
-		r.attempt, r.maxAttempts = start.Failures+1, cmp.Or(start.MaxAttempts, 3)
+		r.attempt, r.maxAttempts = start.Failures+1, cmp.Or(start.MaxAttempts, wire.NoLimit)
 		r.wideWait = start.WideWait
 		if start.WokeReason == "retry" {
 			r.endBackoff()

@@ -21,7 +21,7 @@ func TestRegisteredErrorsSurviveReplay(t *testing.T) {
 	tool := hf.NewTool(app, "tool", func(context.Context, *hf.Operation, none) (int, error) { return 0, hf.Reject(wrapped) })
 	child := hf.NewTask(app, "child", func(ctx *hf.Context, _ none) (int, error) { return hf.Call(ctx, "call", tool, none{}) })
 	task := hf.NewTask(app, "task", func(ctx *hf.Context, _ none) (int, error) {
-		_, step := hf.Step(ctx, "step", func(context.Context) (int, error) { return 0, wrapped })
+		_, step := hf.Step(ctx, "step", func(context.Context) (int, error) { return 0, wrapped }, hf.StepOpts{Attempts: 3})
 		_, call := hf.Call(ctx, "call", tool, none{})
 		_, last := hf.Child(ctx, "child", child, none{})
 		for _, err := range []error{step, call, last} {

@@ -22,13 +22,15 @@ import (
 	"time"
 
 	"holdfast.local/holdfast/internal/jsonvalue"
-	"holdfast.local/holdfast/internal/setting"
 	"holdfast.local/holdfast/internal/wire"
 )
 
 const inputFD, outputFD = 3, 4
 
 const defaultSlots = 100
+
+// A pod refuses a task or tool that does not declare this value.
+const declaredDefaults = "0.7"
 
 const retireMargin = 10 * time.Second
 
@@ -79,9 +81,6 @@ func (a *App) serveForeground() error {
 func claimPipes() (bool, error) {
 	if os.Getenv("HOLDFAST_WORKER_PROTOCOL") == "" {
 		return false, nil
-	}
-	if highest, _ := strconv.Atoi(os.Getenv("HOLDFAST_WORKER_PROTOCOL_MAX")); highest < protocol {
-		return false, errors.New("this SDK needs holdfast 0.4.0 or later; upgrade the pod")
 	}
 	// Programs that the application starts are not workers.
 	os.Unsetenv("HOLDFAST_WORKER_PROTOCOL")
@@ -135,7 +134,7 @@ func (a *App) launch(socket string, foreground bool) (*Worker, error) {
 		return nil, err
 	}
 	w.piped = piped
-	if a.has(setting.SurviveDisconnect) && !piped {
+	if !piped {
 		w.lasting = w.newRouter()
 		w.lasting.tickets = &tickets{kept: map[string]*keptWork{}}
 	}
@@ -164,9 +163,6 @@ func (a *App) startWorker(build string) (w *Worker, err error) {
 	if info, ok := debug.ReadBuildInfo(); ok && a.missesSentry(info) {
 		slog.Warn("holdfast: task failures do not reach Sentry; call holdfastsentry.Install(app)")
 	}
-	if a.defaults == "" {
-		slog.Warn(`holdfast: for an outage or a bug to delay runs instead of failing them, use AppOpts{Defaults: "0.7"}; "0.5" hides this hint`)
-	}
 	if w.hello, err = a.hello(build); err != nil {
 		w.runStopHooks()
 		return nil, fmt.Errorf("an option of a task or tool is invalid: %w", err)
@@ -174,23 +170,15 @@ func (a *App) startWorker(build string) (w *Worker, err error) {
 	return w, nil
 }
 
-func (a *App) withDefaults(options wire.Options) wire.Options {
-	if !a.has(setting.DeclareDefaults) {
-		return options
-	}
-	declared := wire.Options{"defaults": a.defaults}
-	maps.Copy(declared, options)
-	return declared
-}
-
 func (a *App) hello(build string) (json.RawMessage, error) {
 	tasks, tools := map[string]wire.Options{}, map[string]wire.Options{}
 	for name, task := range a.tasks {
-		tasks[name] = a.withDefaults(wire.Options{"signal_window": signalWindow})
+		tasks[name] = wire.Options{"defaults": declaredDefaults, "signal_window": signalWindow}
 		maps.Copy(tasks[name], task.options)
 	}
 	for name, tool := range a.tools {
-		tools[name] = a.withDefaults(tool.options)
+		tools[name] = wire.Options{"defaults": declaredDefaults}
+		maps.Copy(tools[name], tool.options)
 	}
 	return jsonvalue.Marshal(a.identify(map[string]any{
 		"protocol": protocol, "build": build, "started_ms": time.Now().UnixMilli(), "tasks": tasks, "tools": tools,
@@ -199,13 +187,9 @@ func (a *App) hello(build string) (json.RawMessage, error) {
 
 // identify adds the service, slots and name of the process.
 func (a *App) identify(hello map[string]any) map[string]any {
-	if a.has(setting.DeclareDefaults) { // a pod before 0.6.0 would take the name for a declaration, which all processes must share
-		host, _ := os.Hostname()
-		hello["process"] = fmt.Sprintf("%s:%d", host, os.Getpid())
-	}
-	if a.has(setting.LimitedSlots) {
-		hello["slots"] = defaultSlots
-	}
+	host, _ := os.Hostname()
+	hello["process"] = fmt.Sprintf("%s:%d", host, os.Getpid())
+	hello["slots"] = defaultSlots
 	if selection := cmp.Or(a.selection, strings.TrimSpace(os.Getenv("HOLDFAST_WORKER_ONLY"))); selection != "" {
 		hello["only"] = selection
 	}

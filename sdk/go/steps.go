@@ -13,7 +13,6 @@ import (
 
 	"holdfast.local/holdfast/internal/jsonvalue"
 	"holdfast.local/holdfast/internal/names"
-	"holdfast.local/holdfast/internal/setting"
 	"holdfast.local/holdfast/internal/wire"
 )
 
@@ -21,10 +20,9 @@ const timeoutType = "TimeoutError"
 
 // StepOpts control the attempts of a step.
 type StepOpts struct {
-	// Attempts is the number of attempts. Default: 3; since the defaults "0.6" the limit of the run, usually none.
+	// Attempts is the number of attempts. Default: the limit of the run, usually none.
 	Attempts int
-	// Delay is the back-off after the first failure. It doubles up to MaxDelay, with jitter. Defaults: 1 s and 1 min,
-	// or 1 hour since the defaults "0.6".
+	// Delay is the back-off after the first failure. It doubles up to MaxDelay, with jitter. Defaults: 1 s and 1 hour.
 	Delay, MaxDelay time.Duration
 	// Timeout limits each attempt. Default: the task's timeout.
 	Timeout time.Duration
@@ -256,17 +254,12 @@ func (r *run) measured(a *attempt, entry wire.Entry) wire.Entry {
 	return entry
 }
 
-func (r *run) attemptLimit(s *step) int {
-	if r.app.has(setting.InheritAttempts) {
-		return cmp.Or(s.opts.Attempts, r.maxAttempts)
-	}
-	return cmp.Or(s.opts.Attempts, 3)
-}
+func (r *run) attemptLimit(s *step) int { return cmp.Or(s.opts.Attempts, r.maxAttempts) }
 
 // isRequested reports whether the error asks for a retry that uses no attempt.
 func (r *run) isRequested(v verdict, limit int) bool {
-	counts := limit != wire.NoLimit && !r.shuttingDown.Load() && r.app.has(setting.LimitRetryAfter)
-	return !counts && r.app.has(setting.FreeRetryAfter) && !v.final && v.delayMS != nil
+	counts := limit != wire.NoLimit && !r.shuttingDown.Load()
+	return !counts && !v.final && v.delayMS != nil
 }
 
 // isReported reports whether a failed attempt goes to [App.OnError]: the last one or, without a limit, the third.
@@ -286,10 +279,7 @@ func (r *run) attemptFailed(a *attempt, v verdict) {
 	entry := r.measured(a, wire.Entry{})
 	failures := entry.Failures + 1
 	warn(a.ctx, v.failure.Traceback, "attempt %d of step %q failed: %s", failures, a.action.name, v.failure.Detail)
-	attempts, longest := r.attemptLimit(a.step), time.Minute
-	if r.app.has(setting.LongBackoff) {
-		longest = time.Hour
-	}
+	attempts := r.attemptLimit(a.step)
 	requested := r.isRequested(v, attempts)
 	if v.final || isReported(failures, attempts) && !requested {
 		r.app.report(*InvocationFrom(a.ctx), v)
@@ -302,7 +292,7 @@ func (r *run) attemptFailed(a *attempt, v verdict) {
 		r.arrived(a.action, r.nowMS()*1000, entry)
 		return
 	}
-	delay, limit := milliseconds(cmp.Or(a.opts.Delay, time.Second)), milliseconds(cmp.Or(a.opts.MaxDelay, max(longest, a.opts.Delay)))
+	delay, limit := milliseconds(cmp.Or(a.opts.Delay, time.Second)), milliseconds(cmp.Or(a.opts.MaxDelay, max(time.Hour, a.opts.Delay)))
 	entry.Probe = attempts == math.MaxInt32 && v.delayMS == nil && delay <= 2000 && limit == time.Hour.Milliseconds()
 	for i := 1; i < failures && delay < limit; i++ {
 		delay *= 2

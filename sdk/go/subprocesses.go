@@ -3,7 +3,6 @@ package holdfast
 // This file ends the subprocesses of stuck code, which would outlive the exit of a connected worker.
 
 import (
-	"context"
 	"os"
 	"os/exec"
 	"strconv"
@@ -25,10 +24,7 @@ done
 for pid in $before $last; do end "$pid"; done
 `
 
-// endSubprocessesAtExit applies until cancel is called. It has no effect without a shell or /proc.
-func endSubprocessesAtExit() (cancel func()) {
-	ctx, cancel := context.WithCancel(context.Background())
-	shell := exec.CommandContext(ctx, "/bin/sh", "-c", endSubprocesses, "holdfast", strconv.Itoa(os.Getpid()))
-	go func() { _ = shell.Run() }()
-	return cancel
+// endSubprocessesAtExit has no effect without a shell or /proc.
+func endSubprocessesAtExit() {
+	_ = exec.Command("/bin/sh", "-c", endSubprocesses, "holdfast", strconv.Itoa(os.Getpid())).Start()
 }

@@ -27,6 +27,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
+var threeAttempts = hf.TaskOpts{MaxAttempts: 3}
+
 var echo = hf.ToolNamed[any, any]("echo")
 
 func newRunner(app *hf.App) *holdfasttest.Runner {
@@ -35,13 +37,13 @@ func newRunner(app *hf.App) *holdfasttest.Runner {
 	return runner
 }
 
-func appOf(fn func(*hf.Context) (any, error)) (*hf.App, *hf.Task[none, any]) {
+func appOf(fn func(*hf.Context) (any, error), opts ...hf.TaskOpts) (*hf.App, *hf.Task[none, any]) {
 	app := hf.NewApp()
-	return app, hf.NewTask(app, "task", func(ctx *hf.Context, _ none) (any, error) { return fn(ctx) })
+	return app, hf.NewTask(app, "task", func(ctx *hf.Context, _ none) (any, error) { return fn(ctx) }, opts...)
 }
 
-func start(fn func(*hf.Context) (any, error)) (*holdfasttest.Runner, *holdfasttest.Run[any]) {
-	app, task := appOf(fn)
+func start(fn func(*hf.Context) (any, error), opts ...hf.TaskOpts) (*holdfasttest.Runner, *holdfasttest.Run[any]) {
+	app, task := appOf(fn, opts...)
 	runner := newRunner(app)
 	return runner, holdfasttest.Start(runner, task, none{})
 }
@@ -111,15 +113,15 @@ func TestCrashesAreFailedAttempts(t *testing.T) {
 		t.Run(detail, func(t *testing.T) {
 			attempts := 0
 			counted := func() (int, error) { attempts++; return crash() }
-			_, run := start(func(*hf.Context) (any, error) { return counted() })
+			_, run := start(func(*hf.Context) (any, error) { return counted() }, threeAttempts)
 			if failure := wantFailure(t, run, "exception", detail); !strings.Contains(failure.Traceback, "task_test.go") {
 				t.Error("no traceback:", failure.Traceback)
 			}
-			_, run = start(func(ctx *hf.Context) (any, error) { return hf.Go(ctx, counted).Wait() })
+			_, run = start(func(ctx *hf.Context) (any, error) { return hf.Go(ctx, counted).Wait() }, threeAttempts)
 			wantFailure(t, run, "exception", detail)
 			_, run = start(func(ctx *hf.Context) (any, error) {
 				return hf.Step(ctx, "s", func(context.Context) (int, error) { return counted() })
-			})
+			}, threeAttempts)
 			if wantFailure(t, run, "step_failed", detail); attempts != 9 {
 				t.Errorf("%d attempts, want 3 of each", attempts)
 			}
@@ -138,7 +140,7 @@ func TestAPanicInABranchIsNotHandledAsAFailure(t *testing.T) {
 	_, run := start(func(ctx *hf.Context) (any, error) {
 		_, _ = hf.Go(ctx, func() (int, error) { panic("kaput") }).Wait()
 		return hf.Call(ctx, "refund", echo, 1)
-	})
+	}, threeAttempts)
 	if wantFailure(t, run, "exception", "kaput"); len(run.Calls()) > 0 {
 		t.Error("the function responded to a panic")
 	}
@@ -169,7 +171,7 @@ func TestBranchesThatBlockEachOtherFail(t *testing.T) {
 			return hf.Signal[any](ctx, "go")
 		}
 		return nil, hf.All(ctx, hf.Go(ctx, locked), hf.Go(ctx, locked))
-	})
+	}, threeAttempts)
 	wantFailure(t, run, "invalid_use", "cannot share channels or locks")
 }
 
@@ -227,7 +229,7 @@ func TestAResultOfAnotherTypeIsNotACallFailure(t *testing.T) {
 			return hf.Call(ctx, "pay-again", echo, 1)
 		}
 		return nil, nil
-	})
+	}, threeAttempts)
 	if wantFailure(t, run, "replay_diverged", "does not fit int); change the type"); len(run.Calls()) != 1 {
 		t.Error("the function paid again")
 	}
@@ -467,7 +469,7 @@ func TestADivergenceAfterAFailedAttemptNamesDeferredWork(t *testing.T) {
 			return nil, errors.New("transient")
 		}
 		return hf.Call(ctx, "work", echo, 2)
-	})
+	}, threeAttempts)
 	wantFailure(t, run, "replay_diverged", "such as in a deferred function")
 }
 

@@ -14,7 +14,6 @@ import (
 
 	"holdfast.local/holdfast/internal/appdb"
 	"holdfast.local/holdfast/internal/jsonvalue"
-	"holdfast.local/holdfast/internal/setting"
 	"holdfast.local/holdfast/internal/wire"
 )
 
@@ -33,7 +32,7 @@ type Database[Tx any] = appdb.Database[Tx]
 // use the pool, or pass its context to another pool.
 //
 // An error or panic rolls the writes back. [Reject] fails the call at once, and any other error does after
-// [ToolOpts.MaxAttempts] attempts: by default 5, or since the defaults "0.6" those of the run.
+// [ToolOpts.MaxAttempts] attempts, by default those of the run.
 // [NotSent], deadlocks and serialization failures are always retried.
 // [ToolOpts.Retention] is how long the result is kept, by default 7 days. [ToolOpts.MaxInFlight] defaults to 8.
 //
@@ -53,9 +52,6 @@ func NewTransactionalTool[Tx, Req, Res any](app *App, name string, db Database[T
 		panic(fmt.Sprintf("holdfast: MaxAttempts of tool %s must be from 1 to 1000", name))
 	}
 	chosen.Capability, chosen.ReplaysErrors = IdempotencyKey, true
-	if !app.has(setting.UnlimitedToolAttempts) {
-		chosen.MaxAttempts = 0 // earlier pods refuse it
-	}
 	chosen.Retention = cmp.Or(chosen.Retention, 7*24*time.Hour)
 	t.retentionMS = milliseconds(chosen.Retention)
 	tool := NewTool[Req, Res](app, name, nil, chosen)
@@ -215,7 +211,7 @@ func (t *transactional[Tx]) resolve(ctx context.Context, op *Operation, cause er
 }
 
 func (t *transactional[Tx]) attempts(op *Operation) int {
-	return cmp.Or(t.maxAttempts, op.exchange.call.MaxAttempts, 5)
+	return cmp.Or(t.maxAttempts, op.exchange.call.MaxAttempts)
 }
 
 func (t *transactional[Tx]) failure(ctx context.Context, op *Operation, err error) (failure Failure, final bool) {

@@ -60,12 +60,11 @@ func (w *worker) serve(input io.Reader, output io.Writer) error {
 
 // worker is the connection to the pod. A run may take its lock while holding its own, but not the reverse.
 type worker struct {
-	app       *App
-	ctx       context.Context
-	tickets   *tickets // nil if its work ends with the connection
-	onStatus  func(verb string, body []byte)
-	closed    atomic.Bool
-	executing sync.Map // by ID: true for an invocation that has not stopped; false for a tool, until must_stop
+	app      *App
+	ctx      context.Context
+	tickets  *tickets // nil on pipes, where its work ends with the input
+	onStatus func(verb string, body []byte)
+	closed   atomic.Bool
 
 	mu      sync.Mutex
 	output  []byte
@@ -183,17 +182,12 @@ func (w *worker) receive(id, verb string, body []byte) error {
 	case "forget":
 		w.forget(body)
 		return nil
-	case "must_stop":
-		w.executing.CompareAndSwap(id, false, true)
-		return nil
 	case "invoke", "lookup":
 		call := new(wire.Call)
 		if err := json.Unmarshal(body, call); err != nil {
 			return err
 		}
-		w.executing.Store(id, false)
 		go w.app.answer(context.WithValue(w.ctx, closedKey{}, &w.closed), verb, call, func(reply string, body any) {
-			w.executing.Delete(id)
 			w.send(id, reply, body)
 		})
 		return nil
@@ -221,7 +215,7 @@ func (w *worker) receive(id, verb string, body []byte) error {
 		return w.start(id, message.Context, timeout, age)
 	case verb == "check":
 		go func() {
-			w.send(id, "checked", map[string]any{"failure": w.app.check(message.Context), "checks_states": true})
+			w.send(id, "checked", map[string]any{"failure": w.app.check(message.Context)})
 		}()
 	case r == nil:
 	case verb == "saved":
@@ -246,20 +240,12 @@ func (w *worker) stop(id string, r *run) {
 }
 
 func (w *worker) reportStop(id string) {
-	w.executing.Delete(id)
 	w.send(id, "stopped", struct{}{})
-}
-
-func (w *worker) isExecuting() bool {
-	for range w.executing.Range {
-		return true
-	}
-	return false
 }
 
 type closedKey struct{}
 
-// lostPod reports whether the connection that brought a tool call has ended.
+// lostPod reports whether the worker that received a tool call has stopped serving.
 func lostPod(ctx context.Context) bool {
 	closed, ok := ctx.Value(closedKey{}).(*atomic.Bool)
 	return ok && closed.Load()
@@ -282,7 +268,6 @@ func (w *worker) refuse(id, verb string, err error) {
 	case verb == "start" || r != nil:
 		if r != nil {
 			r.Stop()
-			w.executing.Delete(id)
 		}
 		w.send(id, "decide", wire.Decision{Decision: "fail", Failure: jsonvalue.Must(failure), Retry: true})
 	}
@@ -310,15 +295,12 @@ func (w *worker) start(id string, start *wire.Context, timeout, age time.Duratio
 	w.mu.Lock()
 	w.active[id] = r
 	w.mu.Unlock()
-	w.executing.Store(id, true)
 	r.open(start, timeout, age, func(verb string, body any) {
 		if verb == "decide" {
 			w.release(id, r, body.(*wire.Decision).Keep)
 			if r.lingers() {
 				w.send(id, "lingering", struct{}{})
 				defer r.whenStopped(func() { w.reportStop(id) })
-			} else {
-				w.executing.Delete(id)
 			}
 		}
 		w.send(id, verb, body)

@@ -5,7 +5,6 @@ package holdfasttest
 import (
 	"bytes"
 	"slices"
-	"strings"
 
 	"holdfast.local/holdfast/internal/names"
 )
@@ -35,9 +34,6 @@ func (t *task) undoneBy(tool string) (effects []*Call) {
 
 func (t *task) noteStep(name string) {
 	undo := names.Operation(name + ".undo")
-	if t.named[undo] == nil {
-		t.bareSteps = append(t.bareSteps, &Call{Name: name, created: t.runner.next()})
-	}
 	for _, call := range t.effects {
 		if call.Name == undo && call.remains() {
 			call.step = name
@@ -45,17 +41,6 @@ func (t *task) noteStep(name string) {
 			call.step = ""
 		}
 	}
-}
-
-// hasNamedCleanup reports whether a step, or one of the later calls, has followed the effect under the tool's name.
-func (t *task) hasNamedCleanup(effect *Call, tool string, later []*Call) bool {
-	for _, member := range t.root().family() {
-		later = slices.Concat(later, member.bareSteps)
-	}
-	return slices.ContainsFunc(later, func(c *Call) bool {
-		stem, _, _ := strings.Cut(strings.ReplaceAll(c.Name, "#", ":"), ":")
-		return stem == tool && c.Tool != tool && c.created > effect.created
-	})
 }
 
 // repeatsUndo reports whether the call belongs to a failure hook, and a rollback of the failed run would make it too.

@@ -10,7 +10,6 @@ import (
 
 	"holdfast.local/holdfast"
 	"holdfast.local/holdfast/internal/jsonvalue"
-	"holdfast.local/holdfast/internal/setting"
 )
 
 type keyQueue struct {
@@ -103,8 +102,3 @@ func (c *Call) isEvent() bool {
 
 // single reports whether it is one effect: a call, or an event that an entity has taken.
 func (c *Call) single() bool { return c.child == nil || c.isEvent() && c.Status == "succeeded" }
-
-// atomicEvent reports whether the sender's rollback and retry stay outside the event.
-func (c *Call) atomicEvent() bool {
-	return c.isEvent() && (c.owner.runner.app.Has(setting.ExactRetryRules) || c.registered != nil)
-}

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 
-	"holdfast.local/holdfast/internal/setting"
 	"holdfast.local/holdfast/internal/wire"
 )
 
@@ -18,12 +17,7 @@ type attemptErrors struct {
 	counts  map[string]int
 }
 
-func (t *task) has(s setting.Setting) bool { return s.In(fmt.Sprint(t.options["defaults"])) }
-
 func (t *task) noteErrors(d *wire.Decision) {
-	if !t.has(setting.UnlimitedAttempts) {
-		return
-	}
 	for _, entry := range d.Journal {
 		if entry.Type == "attempt" {
 			t.noteError(fmt.Sprintf("step %q of %s", entry.Name, t.id), []byte(entry.Error), entry.Requested)

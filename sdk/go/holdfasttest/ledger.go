@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"holdfast.local/holdfast/internal/jsonvalue"
-	"holdfast.local/holdfast/internal/setting"
 	"holdfast.local/holdfast/internal/wire"
 )
 
@@ -58,7 +57,6 @@ type Call struct {
 
 	undoneBeforeRetry bool
 	stoodUntil        int  // a sequence number: when it was undone
-	followsFailure    bool // it began after the failure with which its run ended
 	left              bool // it holds nothing, because a changed request was sent as well
 }
 
@@ -109,7 +107,7 @@ func (t *task) admit(call *Call) {
 	var earlier *task
 	for _, old := range t.effects {
 		if old.child != nil && old.Name == call.Name && old.version == call.version {
-			if earlier = old.child; old.atomicEvent() && !old.hasEffects() {
+			if earlier = old.child; old.isEvent() && !old.hasEffects() {
 				earlier = nil
 			}
 		}
@@ -201,10 +199,7 @@ func (t *task) invocation(call *Call, attempt int) *wire.Call {
 
 func (t *task) attemptsOf(call *Call) int {
 	options, _ := t.runner.app.Tool(call.Tool)
-	if t.has(setting.UnlimitedToolAttempts) {
-		return cmp.Or(int(number(options, "max_attempts", 0)), t.maxAttempts)
-	}
-	return int(number(options, "max_attempts", 5))
+	return cmp.Or(int(number(options, "max_attempts", 0)), t.maxAttempts)
 }
 
 // lookupOf returns the app that has the tool's lookup function, or nil.

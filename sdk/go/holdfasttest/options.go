@@ -59,7 +59,7 @@ func (r *Runner) refuse(kind, name, option, context string) {
 
 func (r *Runner) checkOptions(kind, name string, options wire.Options) {
 	for _, option := range slices.Sorted(maps.Keys(options)) {
-		if option != "defaults" && !slices.Contains(accepted[kind], option) && (options["entity"] != true || !slices.Contains(ofEntities, option)) {
+		if !slices.Contains(accepted[kind], option) && (options["entity"] != true || !slices.Contains(ofEntities, option)) {
 			r.refuse(kind, name, option, "")
 		}
 	}

@@ -12,7 +12,6 @@ import (
 
 	"holdfast.local/holdfast/internal/jsonvalue"
 	"holdfast.local/holdfast/internal/names"
-	"holdfast.local/holdfast/internal/setting"
 	"holdfast.local/holdfast/internal/wire"
 )
 
@@ -306,7 +305,7 @@ func (t *task) passesOver(call *Call, since int) bool {
 	holds := func(old *Call) bool {
 		sameTarget := func(c *Call) bool { return old.Tool == c.Tool && old.intent.Handler == c.intent.Handler }
 		approved := slices.ContainsFunc(t.effects, func(c *Call) bool { return c.created > t.began && c.Approval == "approved" && sameTarget(c) })
-		return since < old.created && old.created < t.began && (sameTarget(call) || !approved && !old.exempt())
+		return since < old.created && old.created < t.began && (sameTarget(call) || !approved)
 	}
 	isRetry := len(t.earlierCalls) > 0
 	if call.intent.Handler != "" {
@@ -318,11 +317,6 @@ func (t *task) passesOver(call *Call, since int) bool {
 		}
 	}
 	return isRetry && slices.ContainsFunc(t.unreached(t.named), holds) || t.queue == nil && t.parent != nil && t.parent.passesOver(call, since)
-}
-
-func (c *Call) exempt() bool {
-	return c.followsFailure && !c.owner.runner.app.Has(setting.ExactRetryRules) &&
-		!slices.ContainsFunc(c.owner.unreached(nil), func(old *Call) bool { return old.created < c.created && !old.followsFailure })
 }
 
 // reached reports whether a run with these calls has made this earlier call or child again, or need not.

@@ -11,7 +11,6 @@ import (
 
 	"holdfast.local/holdfast/internal/jsonvalue"
 	"holdfast.local/holdfast/internal/names"
-	"holdfast.local/holdfast/internal/setting"
 	"holdfast.local/holdfast/internal/wire"
 )
 
@@ -46,11 +45,11 @@ func (c *Call) undoFailed() bool {
 	return c.undo != nil && !c.undo.open() && !c.undone() && !c.stands
 }
 
-// family returns this task and the children that a rollback covers.
+// family returns this task and the children that a rollback covers, which leaves out an applied event of an entity.
 func (t *task) family() []*task {
 	family := []*task{t}
 	for _, call := range t.effects {
-		if call.child != nil && !call.detached && (!call.child.applied || !call.atomicEvent()) && !slices.Contains(family, call.child) {
+		if call.child != nil && !call.detached && !call.child.applied && !slices.Contains(family, call.child) {
 			family = append(family, call.child.family()...)
 		}
 	}
@@ -148,9 +147,6 @@ func (t *task) startUndo(call *Call, later []*Call) {
 		} else if sameTool && doubtful {
 			err = fmt.Errorf("the task called %s itself, with another request", own.Tool)
 		}
-	}
-	if !t.runner.app.Has(setting.ExactRetryRules) && t.hasNamedCleanup(call, undo.Tool, later) {
-		err = fmt.Errorf("the task went on to a step or call named %s, which may have done its work", undo.Tool)
 	}
 	call.undo, t.calls, t.named[undo.Name] = undo, append(t.calls, undo), undo
 	if err != nil {

@@ -17,7 +17,6 @@ import (
 	"holdfast.local/holdfast"
 	"holdfast.local/holdfast/internal/jsonvalue"
 	"holdfast.local/holdfast/internal/names"
-	"holdfast.local/holdfast/internal/setting"
 	"holdfast.local/holdfast/internal/wire"
 )
 
@@ -168,10 +167,7 @@ func (r *Runner) create(handler string, input json.RawMessage, id string, maxAtt
 	r.checkOptions("task", handler, options)
 	t := &task{
 		runner: r, id: id, handler: handler, options: options, input: input, kafkaRecord: record, consumed: map[string]bool{},
-		maxAttempts: cmp.Or(maxAttempts, int(number(options, "max_attempts", 3))),
-	}
-	if t.has(setting.UnlimitedAttempts) && maxAttempts == 0 && options["max_attempts"] == nil {
-		t.maxAttempts = wire.NoLimit
+		maxAttempts: cmp.Or(maxAttempts, int(number(options, "max_attempts", wire.NoLimit))),
 	}
 	t.begin()
 	t.joinKey()

@@ -13,7 +13,6 @@ import (
 	"holdfast.local/holdfast"
 	"holdfast.local/holdfast/internal/jsonvalue"
 	"holdfast.local/holdfast/internal/names"
-	"holdfast.local/holdfast/internal/setting"
 	"holdfast.local/holdfast/internal/wire"
 )
 
@@ -30,7 +29,6 @@ type task struct {
 	runner      *Runner
 	id, handler string
 	options     wire.Options
-	bareSteps   []*Call // the name and sequence number of each step without an undo
 	input       json.RawMessage
 	kafkaRecord *wire.Record
 	maxAttempts int
@@ -58,8 +56,7 @@ type task struct {
 
 	// The latest run.
 	runID, status                        string
-	began                                int   // a sequence number
-	failedAt                             []int // a sequence number for each action that has failed
+	began                                int // a sequence number
 	hook, hookOf                         *task
 	afterHook                            bool
 	diverged                             bool
@@ -83,7 +80,7 @@ func (t *task) begin() {
 	t.runID, t.status, t.outcome = names.UUID(), running, nil
 	t.state, t.chunks, t.finishedSteps = nil, nil, map[string]bool{}
 	t.savedProgress = map[string]json.RawMessage{}
-	t.calls, t.named, t.failedAt = nil, map[string]*Call{}, nil
+	t.calls, t.named = nil, map[string]*Call{}
 	t.revision, t.failures, t.idleWakes, t.wakeMS = 0, 0, 0, 0
 	t.awaitedCalls, t.awaitedSignals, t.listen = nil, nil, nil
 }
@@ -116,11 +113,6 @@ func (t *task) end(status string, outcome json.RawMessage) {
 		t.stopsKey = t.queue != nil && failure.Reason != "invalid_input"
 		t.diverged = failure.Reason == "replay_diverged" ||
 			slices.ContainsFunc(t.calls, func(c *Call) bool { return c.child != nil && c.Status == "failed_final" && c.child.diverged })
-		if len(t.failedAt) == 1 && slices.Contains([]string{"call_failed", "child_failed", "step_failed", "signal_timeout"}, failure.Reason) {
-			for _, call := range t.effects {
-				call.followsFailure = call.followsFailure || call.created > t.failedAt[0]
-			}
-		}
 	}
 	for _, call := range t.calls {
 		if call.Status == "prepared" && (call.Tool == rollbackTool || slices.Contains(t.effects, call)) {
@@ -195,9 +187,6 @@ func (t *task) apply(d *wire.Decision) {
 		if entry.Kind == "step" {
 			t.noteStep(entry.Name)
 		}
-		if entry.Type == "done" && entry.Error != "" {
-			t.failedAt = append(t.failedAt, t.runner.next())
-		}
 		if entry.Type == "done" {
 			t.finishedSteps[entry.Name] = true
 		} else if entry.Type == "attempt" {
@@ -247,13 +236,8 @@ func (t *task) apply(d *wire.Decision) {
 	case d.Decision == "continue_as_new":
 		t.continueAsNew(d.Input)
 	case d.Decision == "fail":
-		longest := int64(60_000)
-		if t.has(setting.LongBackoff) {
-			longest = 3_600_000
-		}
-		delay := min(number(t.options, "retry_ms", 1000)<<min(t.failures, 30), number(t.options, "retry_max_ms", longest))
-		counts := t.has(setting.LimitRetryAfter) && t.maxAttempts != wire.NoLimit
-		if counts || d.RetryAfterMS == nil || !t.has(setting.FreeRetryAfter) {
+		delay := min(number(t.options, "retry_ms", 1000)<<min(t.failures, 30), number(t.options, "retry_max_ms", 3_600_000))
+		if t.maxAttempts != wire.NoLimit || d.RetryAfterMS == nil {
 			t.failures++
 		}
 		t.wakeMS = t.runner.nowMS + *cmp.Or(d.RetryAfterMS, &delay)

@@ -26,11 +26,11 @@ func EncodeState[T any](state T) (json.RawMessage, error) {
 var omitted = []string{"null", "0", "false", `""`, "[]", "{}"} // by omitempty
 
 // LostField returns the path of a stored value that kept lacks. Both come from Parse.
-func LostField(stored, kept any, deep bool) (string, bool) {
+func LostField(stored, kept any) (string, bool) {
 	items, _ := stored.([]any)
 	keptItems, _ := kept.([]any)
-	for i := 0; deep && i < min(len(items), len(keptItems)); i++ {
-		if path, lost := LostField(items[i], keptItems[i], true); lost {
+	for i := range min(len(items), len(keptItems)) {
+		if path, lost := LostField(items[i], keptItems[i]); lost {
 			return fmt.Sprintf("%d.%s", i, path), true
 		}
 	}
@@ -39,10 +39,8 @@ func LostField(stored, kept any, deep bool) (string, bool) {
 	for name, value := range fields {
 		if other, found := keptFields[name]; isObject && !found && !slices.Contains(omitted, string(Must(value))) {
 			return name, true
-		} else if deep {
-			if path, lost := LostField(value, other, true); lost {
-				return name + "." + path, true
-			}
+		} else if path, lost := LostField(value, other); lost {
+			return name + "." + path, true
 		}
 	}
 	return "", false

@@ -1,10 +1,6 @@
 package wire
 
-import (
-	"encoding/json"
-
-	"holdfast.local/holdfast/internal/setting"
-)
+import "encoding/json"
 
 // Options are those of [handler.NAME] or [tool.NAME].
 type Options = map[string]any
@@ -16,7 +12,6 @@ type Send func(verb string, body any)
 type Harness interface {
 	Task(name string) (Options, bool)
 	Tool(name string) (Options, bool)
-	Has(setting.Setting) bool
 	// Start executes a run whose clock moves only with as_of.
 	Start(context *Context, timeoutMS int64, send Send) Execution
 	// Answer returns the reply to invoke or lookup.

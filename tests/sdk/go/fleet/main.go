@@ -28,7 +28,7 @@ func hold(taskID string) (int, error) {
 }
 
 func main() {
-	app, prefix := hf.NewApp(hf.AppOpts{Defaults: "0.6"}), os.Getenv("PREFIX")
+	app, prefix := hf.NewApp(), os.Getenv("PREFIX")
 	send := hf.NewTool(app, prefix+"_send", func(_ context.Context, op *hf.Operation, _ struct{}) (int, error) {
 		return hold(op.TaskID)
 	}, hf.ToolOpts{Timeout: 2 * time.Minute})

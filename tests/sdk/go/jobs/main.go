@@ -16,7 +16,7 @@ import (
 type none struct{}
 
 var (
-	app   = holdfast.NewApp(holdfast.AppOpts{Defaults: "0.7"})
+	app   = holdfast.NewApp()
 	tasks = map[string]*holdfast.Task[none, string]{}
 )
 

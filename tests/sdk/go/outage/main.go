@@ -28,7 +28,7 @@ func failing(times int64) func(context.Context) (int64, error) {
 }
 
 func main() {
-	app := holdfast.NewApp(holdfast.AppOpts{Defaults: "0.6"})
+	app := holdfast.NewApp()
 	quick := holdfast.StepOpts{Delay: time.Millisecond, MaxDelay: time.Millisecond}
 	inStep, inTool, inTask := failing(5), failing(5), failing(5)
 	look := holdfast.NewTool(app, "look", func(ctx context.Context, _ *holdfast.Operation, _ none) (int64, error) {

@@ -182,7 +182,7 @@ type (
 )
 
 var (
-	app     = hf.NewApp(hf.AppOpts{Defaults: os.Getenv("DEFAULTS")})
+	app     = hf.NewApp()
 	runners = map[string]*holdfasttest.Runner{}
 	runs    = map[string]*testRun{}
 )

@@ -14,7 +14,7 @@ import (
 )
 
 func main() {
-	app := holdfast.NewApp(holdfast.AppOpts{Defaults: "0.7"})
+	app := holdfast.NewApp()
 	holdfast.NewTask(app, "greet", func(_ *holdfast.Context, person map[string]string) (string, error) {
 		return "Hello " + person["name"], nil
 	})
