@@ -28,7 +28,7 @@ public final class Fleet {
     }
 
     public static void main(String[] args) {
-        var app = App.withDefaults("0.6");
+        var app = new App();
         String prefix = System.getenv("PREFIX");
         var send = Tool.of(prefix + "_send", Empty.class, Long.class).timeout(Duration.ofMinutes(2));
         app.tool(send, (op, request) -> hold(op.taskId()));

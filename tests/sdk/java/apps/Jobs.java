@@ -123,7 +123,7 @@ public final class Jobs {
     }
 
     public static void main(String[] args) {
-        var app = App.withDefaults("0.7");
+        var app = new App();
         app.task(task("deliver").maxAttempts(3), (ctx, none) -> deliver(ctx));
         app.task(
                 task("deliver_step"),

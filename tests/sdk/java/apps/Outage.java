@@ -45,7 +45,7 @@ public final class Outage {
     }
 
     public static void main(String[] args) throws Exception {
-        var app = App.withDefaults("0.6");
+        var app = new App();
         app.tool(LOOK, (op, none) -> fail("tool", 5));
         app.task(PATIENT, (ctx, none) -> {
             int step = ctx.step("read", Integer.class, QUICK, () -> fail("step", 5));

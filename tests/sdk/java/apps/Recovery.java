@@ -47,7 +47,7 @@ public final class Recovery {
     record Input(@JsonProperty("case") String id, String body) {}
 
     private static final ObjectMapper JSON = new ObjectMapper();
-    private static final App APP = App.withDefaults(System.getenv().getOrDefault("DEFAULTS", "0.5"));
+    private static final App APP = new App();
     private static final Map<String, Runner> RUNNERS = new HashMap<>();
     private static final Map<String, TestRun<?>> RUNS = new HashMap<>();
 

@@ -13,7 +13,7 @@ public final class Web {
 
     public static void main(String[] args) throws IOException {
         record Person(String name) {}
-        var app = App.withDefaults("0.7");
+        var app = new App();
         app.task(Task.of("greet", Person.class, String.class), (ctx, person) -> "Hello " + person.name());
         Worker worker = app.connect();
         Runtime.getRuntime().addShutdownHook(new Thread(worker::close));

@@ -123,15 +123,13 @@ class EntityTest {
     }
 
     @Test
-    void aNestedValueIsDroppedOnlyWithTheOldDefaults() {
+    void aNestedValueIsNotDropped() {
         var ledger = Task.of("account", Entry.class, Ledger.class)
                 .entity(new Ledger(List.of()))
                 .keyBy("/id");
-        Map.of("0.6", "failed", "0.5", "succeeded").forEach((defaults, status) -> {
-            var runner = new Runner(App.withDefaults(defaults).entity(ledger, (ctx, state, entry) -> state));
-            runner.setEntityState(UNTYPED, "a", Map.of("entries", List.of(Map.of("id", 1, "cents", 1, "renamed", 5))));
-            assertEquals(status, runner.start(ledger, new Entry("a", 1)).status());
-        });
+        var runner = new Runner(new App().entity(ledger, (ctx, state, entry) -> state));
+        runner.setEntityState(UNTYPED, "a", Map.of("entries", List.of(Map.of("id", 1, "cents", 1, "renamed", 5))));
+        assertEquals("failed", runner.start(ledger, new Entry("a", 1)).status());
     }
 
     @Test
@@ -140,7 +138,7 @@ class EntityTest {
         var order = Task.of("order", Entry.class, Entry.class);
         var ship = Tool.of("ship", Entry.class, Entry.class);
         for (boolean undoes : List.of(true, false)) {
-            App own = App.withDefaults("0.6").entity(wallet, (ctx, state, entry) -> state + entry.cents());
+            App own = new App().entity(wallet, (ctx, state, entry) -> state + entry.cents());
             own.tool(ship, (op, entry) -> entry);
             own.task(order, (ctx, refund) -> {
                 var options = undoes ? ChildOptions.DEFAULT.undo(Undo.of(wallet, refund)) : ChildOptions.DEFAULT;

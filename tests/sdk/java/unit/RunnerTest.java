@@ -12,6 +12,7 @@ import static unit.Tasks.assertContains;
 import static unit.Tasks.assertFails;
 import static unit.Tasks.failure;
 import static unit.Tasks.start;
+import static unit.Tasks.startLimited;
 
 import com.fasterxml.jackson.databind.JsonNode;
 import holdfast.AcceptedException;
@@ -142,7 +143,7 @@ class RunnerTest {
     @Test
     void aRetryKeepsEffectsAndMessagesAndRepeatsTheFailedStep() {
         var fixed = new AtomicBoolean();
-        var run = start(ctx -> {
+        var run = startLimited(ctx -> {
             ctx.call("pay", ECHO, "x");
             ctx.publish("orders", "k", Map.of("a", 1));
             return ctx.step("check", Boolean.class, () -> {
@@ -291,7 +292,7 @@ class RunnerTest {
     @Test
     void nondeterminismIsExposed() {
         assertFails(
-                start(ctx -> ctx.call("pay", ECHO, UUID.randomUUID().toString())),
+                startLimited(ctx -> ctx.call("pay", ECHO, UUID.randomUUID().toString())),
                 "replay_diverged",
                 "different request");
     }

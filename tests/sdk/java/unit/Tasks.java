@@ -37,6 +37,13 @@ final class Tasks {
         return new Runner(app(body)).start(TASK, null);
     }
 
+    /** Starts a task whose unexpected errors fail it after three attempts. */
+    static TestRun<Object> startLimited(Body body) {
+        var app = new App().task(TASK.maxAttempts(3), (ctx, none) -> body.run(ctx));
+        app.tool(ECHO, (op, text) -> text);
+        return new Runner(app).start(TASK, null);
+    }
+
     static JsonNode failure(TestRun<?> run) {
         return assertThrows(TaskFailedException.class, run::result).failure();
     }

@@ -7,6 +7,7 @@ import static unit.Tasks.ECHO;
 import static unit.Tasks.HOUR;
 import static unit.Tasks.assertFails;
 import static unit.Tasks.start;
+import static unit.Tasks.startLimited;
 
 import holdfast.FailException;
 import holdfast.Handle;
@@ -116,8 +117,8 @@ class ThreadsTest {
             }
             throw error;
         };
-        assertFails(start(ctx -> ctx.step("work", Object.class, deep)), "step_failed", "deep");
-        assertFails(start(ctx -> deep.call()), "exception", "deep");
+        assertFails(startLimited(ctx -> ctx.step("work", Object.class, deep)), "step_failed", "deep");
+        assertFails(startLimited(ctx -> deep.call()), "exception", "deep");
     }
 
     @Test
@@ -137,7 +138,7 @@ class ThreadsTest {
     @Tag("slow")
     void aLockThatBlocksAnotherBranchFailsTheRunAndIsReleased() {
         var lock = new ReentrantLock();
-        var run = start(ctx -> ctx.all(Stream.of("a", "b")
+        var run = startLimited(ctx -> ctx.all(Stream.of("a", "b")
                 .map(name -> ctx.start().branch(() -> {
                     lock.lock();
                     try {

@@ -9,6 +9,7 @@ import static unit.Tasks.app;
 import static unit.Tasks.assertContains;
 import static unit.Tasks.assertFails;
 import static unit.Tasks.start;
+import static unit.Tasks.startLimited;
 
 import com.fasterxml.jackson.annotation.JsonFormat;
 import com.fasterxml.jackson.annotation.JsonSubTypes;
@@ -255,7 +256,7 @@ class ValuesTest {
 
     @Test
     void aResultOfAnotherTypeIsNotReportedAsAFailedCall() {
-        var run = start(ctx -> {
+        var run = startLimited(ctx -> {
             try {
                 return ctx.call("pay", Tool.of("echo", String.class, Circle.class), "text");
             } catch (RuntimeException e) {

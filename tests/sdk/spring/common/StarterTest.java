@@ -35,6 +35,7 @@ import java.util.function.Consumer;
 import org.junit.jupiter.api.Test;
 import org.slf4j.LoggerFactory;
 import org.slf4j.MDC;
+import org.springframework.beans.factory.BeanCreationException;
 import org.springframework.beans.factory.annotation.Autowired;
 import org.springframework.context.ApplicationEventPublisher;
 import org.springframework.context.annotation.AnnotationConfigApplicationContext;
@@ -112,7 +113,8 @@ class StarterTest {
     }
 
     static class Writer {
-        static final Tool<Entry, String> WRITE = Tool.of("write", Entry.class, String.class);
+        static final Tool<Entry, String> WRITE =
+                Tool.of("write", Entry.class, String.class).maxAttempts(5);
         static final Tool<Compensation<Entry, String>, Void> ERASE = WRITE.compensation("erase");
 
         @Autowired
@@ -313,6 +315,24 @@ class StarterTest {
         @HoldfastTool
         @Async
         void send() {}
+    }
+
+    private static AnnotationConfigApplicationContext startWithDefaults(String release) {
+        var context = new AnnotationConfigApplicationContext();
+        context.getEnvironment()
+                .getPropertySources()
+                .addFirst(new MapPropertySource(
+                        "test", Map.of("holdfast.worker.enabled", false, "holdfast.defaults", release)));
+        context.register(HoldfastAutoConfiguration.class);
+        context.refresh();
+        return context;
+    }
+
+    @Test
+    void onlyTheLastDefaultsAreAccepted() {
+        startWithDefaults("0.7").close();
+        var refusal = assertThrows(BeanCreationException.class, () -> startWithDefaults("0.5"));
+        assertTrue(refusal.getMostSpecificCause().getMessage().contains("Upgrading to 0.10.0"), refusal::getMessage);
     }
 
     @Test

@@ -4,7 +4,6 @@ import holdfast.internal.Entities;
 import holdfast.internal.Logs;
 import holdfast.internal.Registry;
 import holdfast.internal.Serving;
-import holdfast.internal.Setting;
 import holdfast.internal.TransactionalCalls;
 import holdfast.internal.Values;
 import java.nio.file.Path;
@@ -23,19 +22,19 @@ import javax.sql.DataSource;
 public final class App {
     private final Registry registry = new Registry();
 
+    // No annotation or Javadoc tag marks this method, because their warning would fail builds with -Werror.
+
     /**
-     * Returns an application with the defaults of a release. Give a new application "0.7", with which an unexpected error
-     * delays a run instead of failing it.
+     * Deprecated: this is the same as {@code new App()}.
      *
-     * @throws IllegalArgumentException if no release has these defaults
+     * @throws IllegalArgumentException unless the release is "0.7"
      */
     public static App withDefaults(String release) {
-        if (release == null || !Setting.VERSIONS.contains(release)) {
-            throw new IllegalArgumentException("defaults must be one of " + Setting.VERSIONS + ", not " + release);
+        if (!Registry.DECLARED_DEFAULTS.equals(release)) {
+            throw new IllegalArgumentException("defaults \"" + release + "\" is no longer supported;"
+                    + " follow \"Upgrading to 0.10.0\" in the changelog, then remove the setting");
         }
-        var app = new App();
-        app.registry.defaults = release;
-        return app;
+        return new App();
     }
 
     /** Names the application among those that share a pod. The default is {@code HOLDFAST_WORKER_SERVICE}. */
@@ -53,7 +52,7 @@ public final class App {
         return this;
     }
 
-    /** Sets how many runs a process executes at once: by default {@code HOLDFAST_WORKER_SLOTS}, or 100 since the defaults "0.6". */
+    /** Sets how many runs a process executes at once: by default {@code HOLDFAST_WORKER_SLOTS}, or 100. */
     public App slots(int count) {
         registry.slots = count;
         return this;
@@ -182,7 +181,7 @@ public final class App {
      * the table holdfast_tool_results, and a call that is sent again returns it.
      *
      * <p>An exception rolls the writes back. {@link RejectedException} fails the call at once, and any other does after
-     * {@link Tool#maxAttempts} attempts: by default 5, or since the defaults "0.6" those of the run.
+     * {@link Tool#maxAttempts} attempts, by default those of the run.
      * {@link NotSentException}, deadlocks and serialization failures are always retried.
      *
      * @throws IllegalArgumentException if the tool declares a capability or the form of its key, or if

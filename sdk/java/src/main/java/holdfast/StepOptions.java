@@ -7,16 +7,13 @@ import java.util.Objects;
 /**
  * How a step is attempted. The delay doubles after each failure, with jitter, up to {@code maxDelay}.
  *
- * @param attempts 0 for the default
- * @param maxDelay null for the default
+ * @param attempts 0 for as many as the run has
+ * @param maxDelay null for one hour
  * @param timeout of each attempt; null for the task's timeout
  * @param undo is sent if the run fails, is cancelled or rolls back; may be null
  */
 public record StepOptions(int attempts, Duration delay, Duration maxDelay, Duration timeout, Undo<?> undo) {
-    /**
-     * Three attempts, one second apart at first and at most one minute. Since the defaults "0.6": as many attempts as the
-     * run has, usually without a limit, and at most an hour apart.
-     */
+    /** As many attempts as the run has, usually without a limit, one second apart at first and at most an hour. */
     public static final StepOptions DEFAULT = new StepOptions(0, Duration.ofSeconds(1), null, null);
 
     public StepOptions {
@@ -28,12 +25,6 @@ public record StepOptions(int attempts, Duration delay, Duration maxDelay, Durat
         this(attempts, delay, maxDelay, timeout, null);
     }
 
-    /** Returns the chosen number of attempts, or 3. */
-    @Override
-    public int attempts() {
-        return attempts == 0 ? 3 : attempts;
-    }
-
     public StepOptions attempts(int value) {
         Names.inRange("attempts", value, 1, Integer.MAX_VALUE);
         return new StepOptions(value, delay, maxDelay, timeout, undo);
@@ -43,10 +34,10 @@ public record StepOptions(int attempts, Duration delay, Duration maxDelay, Durat
         return new StepOptions(attempts, value, maxDelay, timeout, undo);
     }
 
-    /** Returns the chosen longest delay, or one minute. */
+    /** Returns the chosen longest delay, or one hour. */
     @Override
     public Duration maxDelay() {
-        return maxDelay == null ? Duration.ofMinutes(1) : maxDelay;
+        return maxDelay == null ? Duration.ofHours(1) : maxDelay;
     }
 
     public StepOptions maxDelay(Duration value) {

@@ -44,7 +44,7 @@ public final class Checks {
 
     private static JsonNode refusedState(Task<?, ?> task, JsonNode stored) {
         try {
-            Entities.requireWhole(task, stored, Values.decode(Json.stored(stored), task.outputType()), true);
+            Entities.requireWhole(task, stored, Values.decode(Json.stored(stored), task.outputType()));
             return null;
         } catch (RuntimeException | LinkageError e) {
             return failure(String.valueOf(e.getMessage())).put("step", "$state");

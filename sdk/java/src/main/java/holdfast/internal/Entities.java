@@ -43,9 +43,9 @@ public final class Entities {
     }
 
     /** Returns the path of a stored value that {@code kept} lacks, or null. */
-    private static String lostField(JsonNode stored, JsonNode kept, boolean deep) {
-        for (int i = 0; deep && stored.isArray() && i < Math.min(stored.size(), kept.size()); i++) {
-            String below = lostField(stored.get(i), kept.path(i), true);
+    private static String lostField(JsonNode stored, JsonNode kept) {
+        for (int i = 0; stored.isArray() && i < Math.min(stored.size(), kept.size()); i++) {
+            String below = lostField(stored.get(i), kept.path(i));
             if (below != null) {
                 return i + "." + below;
             }
@@ -54,7 +54,7 @@ public final class Entities {
             if (!field.getValue().isNull() && !kept.has(field.getKey())) {
                 return field.getKey();
             }
-            String below = deep ? lostField(field.getValue(), kept.path(field.getKey()), true) : null;
+            String below = lostField(field.getValue(), kept.path(field.getKey()));
             if (below != null) {
                 return field.getKey() + "." + below;
             }
@@ -62,23 +62,17 @@ public final class Entities {
         return null;
     }
 
-    /** Throws if decoding has dropped a field. Unless it is strict, it only warns of a nested one. */
-    static void requireWhole(Task<?, ?> task, JsonNode stored, Object state, boolean strict) {
-        JsonNode kept = encode(task, state);
-        String lost = lostField(stored, kept, strict);
+    /** Throws if decoding has dropped a field. */
+    static void requireWhole(Task<?, ?> task, JsonNode stored, Object state) {
+        String lost = lostField(stored, encode(task, state));
         if (lost != null) {
             throw new IllegalArgumentException(
                     "the state of " + task + " would lose its field \"" + lost + "\"; keep it in the type");
         }
-        lost = strict ? null : lostField(stored, kept, true);
-        if (lost != null) {
-            Logs.warn("the state of " + task + " loses its field \"" + lost + "\"; keep it in the type", null);
-        }
     }
 
     /** Returns the task function of one execution. {@code field} is the context's "entity". */
-    static <E, S> App.TaskFunction<E, S> withState(
-            Task<E, S> task, Declared<E, S> entity, Run run, JsonNode field, boolean strict) {
+    static <E, S> App.TaskFunction<E, S> withState(Task<E, S> task, Declared<E, S> entity, Run run, JsonNode field) {
         S state;
         try {
             if (!field.isObject()) { // the initial state could overwrite a stored one
@@ -87,7 +81,7 @@ public final class Entities {
             }
             JsonNode json = field.has("state") ? field.get("state") : entity.initial();
             state = GeneratedDefaults.decode(run, "state", Json.text(Json.stored(json)), task.outputType());
-            requireWhole(task, json, state, strict);
+            requireWhole(task, json, state);
         } catch (IllegalArgumentException e) {
             run.asBranch(branch -> run.replay.inputRejected = true);
             throw Failures.refused("invalid_state", e);

@@ -23,9 +23,7 @@ final class PodPipes implements Transport.Channel {
 
     /** Returns why the offered pipes cannot be used, or null. */
     static String problem() {
-        if (Integer.parseInt(System.getenv().getOrDefault("HOLDFAST_WORKER_PROTOCOL_MAX", "1")) < Transport.PROTOCOL) {
-            return "this SDK needs holdfast 0.4.0 or later; upgrade the pod";
-        } else if (!isPipe("/dev/fd/3") || !isPipe("/dev/fd/4")) {
+        if (!isPipe("/dev/fd/3") || !isPipe("/dev/fd/4")) {
             return "descriptors 3 and 4 are not the pod's pipes; start java directly, not through Maven or Gradle";
         }
         return null;

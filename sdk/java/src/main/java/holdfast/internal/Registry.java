@@ -18,6 +18,9 @@ import java.util.regex.Pattern;
 
 /** What an App has registered. */
 public final class Registry {
+    /** A pod refuses a task or tool that does not declare this value. */
+    public static final String DECLARED_DEFAULTS = "0.7";
+
     private static final Pattern NAME = Pattern.compile("[A-Za-z0-9_-]{1,40}");
     private static final int SIGNAL_WINDOW = 100; // how many signals of one name the pod shows at a time
 
@@ -29,11 +32,6 @@ public final class Registry {
     public String service; // these two are null by default
     public String only; // these two are null by default
     public Integer slots;
-    public String defaults = "0.7";
-
-    public boolean has(Setting setting) {
-        return defaults != null && setting.versions.contains(defaults);
-    }
 
     /** A task and its function, which is one of the three kinds. */
     public record TaskEntry<I, O>(
@@ -99,7 +97,6 @@ public final class Registry {
     /** Returns a registry, without hooks, in which a test can replace functions. */
     public Registry copy() {
         var copy = new Registry();
-        copy.defaults = defaults;
         copy.tasks.putAll(tasks);
         copy.tools.putAll(tools);
         copy.middleware.addAll(middleware);
@@ -129,10 +126,6 @@ public final class Registry {
     public void add(ToolEntry<?, ?> entry) {
         // Otherwise this would show only after the effect.
         Values.checkReadable("the result of tool " + entry.tool, entry.tool.outputType());
-        if (has(Setting.UNLIMITED_TOOL_ATTEMPTS)
-                && entry.tool.options().containsKey("max_attempts")) { // also of a transactional tool
-            entry.options.put("max_attempts", entry.tool.options().get("max_attempts"));
-        }
         put(tools, entry.tool.name(), entry);
     }
 
@@ -145,23 +138,16 @@ public final class Registry {
     }
 
     ObjectNode hello() {
-        if (defaults == null) {
-            Logs.warn(
-                    "for an outage or a bug to delay runs instead of failing them, use App.withDefaults(\"0.7\"), "
-                            + "or holdfast.defaults in Spring; \"0.5\" hides this hint",
-                    null);
-        }
         ObjectNode hello = Json.object("protocol", Transport.PROTOCOL, "build", BuildId.of(this));
         ObjectNode taskOptions = hello.putObject("tasks");
         ObjectNode toolOptions = hello.putObject("tools");
-        String declared = has(Setting.DECLARE_DEFAULTS) ? defaults : null;
         tasks.forEach((name, entry) -> taskOptions.set(
                 name,
-                Json.object("defaults", declared, "signal_window", SIGNAL_WINDOW)
+                Json.object("defaults", DECLARED_DEFAULTS, "signal_window", SIGNAL_WINDOW)
                         .setAll((ObjectNode) Json.node(entry.task.options()))));
         tools.forEach((name, entry) -> toolOptions.set(
                 name,
-                Json.object("defaults", declared, "result_schema", ResultSchema.of(entry.tool.outputType()))
+                Json.object("defaults", DECLARED_DEFAULTS, "result_schema", ResultSchema.of(entry.tool.outputType()))
                         .setAll((ObjectNode) Json.node(entry.options))));
         tools.forEach((name, entry) -> checkPointers(name, entry.tool.inputType(), entry.options));
         return hello;

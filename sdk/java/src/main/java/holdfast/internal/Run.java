@@ -129,9 +129,8 @@ public final class Run {
             asBranch(branch -> replay.inputRejected = true);
             throw Failures.refused("invalid_input", e);
         }
-        var function = entry.entity() == null
-                ? entry.function()
-                : Entities.withState(task, entry.entity(), this, entity, registry.has(Setting.STRICT_ENTITY_STATE));
+        var function =
+                entry.entity() == null ? entry.function() : Entities.withState(task, entry.entity(), this, entity);
         Object output = around(Invocation.Kind.TASK, task.name(), () -> {
             try {
                 O returned = function.run(new TaskContext(this), input);
@@ -171,8 +170,8 @@ public final class Run {
 
     /** Returns whether the error asks for a retry that uses no attempt. */
     boolean isRequested(Throwable error, int limit) {
-        boolean counts = limit != Integer.MAX_VALUE && !shuttingDown && registry.has(Setting.LIMIT_RETRY_AFTER);
-        return !counts && registry.has(Setting.FREE_RETRY_AFTER) && error instanceof RetryAfterException;
+        boolean counts = limit != Integer.MAX_VALUE && !shuttingDown;
+        return !counts && error instanceof RetryAfterException;
     }
 
     /** Waits until the value is durable. Returns false if the caller's attempt has ended. */
@@ -205,7 +204,7 @@ public final class Run {
             LEASED.add(this);
             epoch = context.get("epoch").asLong();
             attempt = context.path("failures").asInt() + 1;
-            maxAttempts = context.path("max_attempts").asInt(3);
+            maxAttempts = context.path("max_attempts").asInt(Integer.MAX_VALUE);
             timeoutMs = taskTimeoutMs;
             timerMs = 0;
             draining = false;

@@ -18,8 +18,7 @@ import java.util.concurrent.atomic.AtomicBoolean;
 public final class Serving implements holdfast.Worker {
     private static final long RETRY_MS = 250;
     private static final long REFUSED_MS = 10_000;
-    private static final long WELCOME_MS = 5000;
-    private static final long LINGER_MS = 60_000;
+    private static final long ANSWER_MS = 5000;
     private static final long RETIRE_MARGIN_MS = 10_000;
     private static final long MAX_GRACE_MS = 3_600_000; // a pod enforces its own on a process that it started
     private static final int DEFAULT_SLOTS = 100;
@@ -27,7 +26,7 @@ public final class Serving implements holdfast.Worker {
 
     private final Registry registry;
     private final String socket;
-    private final Tickets tickets; // null if work ends with its connection
+    private final Tickets tickets; // unused on pipes
     private final boolean inTest = PodSocket.inTest();
     private final CountDownLatch answered = new CountDownLatch(1);
     private final CountDownLatch stopping = new CountDownLatch(1);
@@ -38,7 +37,6 @@ public final class Serving implements holdfast.Worker {
     private volatile long stopAtMs;
     private volatile Transport transport;
     private JsonNode hello;
-    private long exitMs;
     private boolean refused;
     private boolean dedicated;
     private boolean retired;
@@ -46,7 +44,7 @@ public final class Serving implements holdfast.Worker {
     private Serving(Registry registry, String socket) {
         this.registry = registry;
         this.socket = socket;
-        this.tickets = registry.has(Setting.SURVIVE_DISCONNECT) ? new Tickets(registry) : null;
+        this.tickets = new Tickets(registry);
     }
 
     /** Serves on this thread, and returns the exit status. */
@@ -91,7 +89,7 @@ public final class Serving implements holdfast.Worker {
         var thread = new Thread(job, "holdfast-worker");
         thread.setDaemon(true);
         thread.start();
-        await(serving.answered, WELCOME_MS); // from then on, the pod knows the names of the tasks
+        await(serving.answered, ANSWER_MS); // from then on, the pod knows the names of the tasks
         return serving;
     }
 
@@ -125,7 +123,7 @@ public final class Serving implements holdfast.Worker {
 
     /** Whether a stopping worker still needs a pod. */
     private boolean hasTickets() {
-        return tickets != null && tickets.isOpen() && !hooksRan.get();
+        return tickets.isOpen() && !hooksRan.get();
     }
 
     private void start() throws Exception {
@@ -141,15 +139,11 @@ public final class Serving implements holdfast.Worker {
     /** Adds the service, slots and name of the process. */
     private ObjectNode identify(ObjectNode fields) {
         var environment = System.getenv();
-        if (registry.has(Setting.DECLARE_DEFAULTS)) { // a pod before 0.6.0 would take the name for a declaration
-            fields.put(
-                    "process",
-                    environment.getOrDefault("HOSTNAME", "pid") + ":"
-                            + ProcessHandle.current().pid());
-        }
-        if (registry.has(Setting.LIMITED_SLOTS)) {
-            fields.put("slots", DEFAULT_SLOTS);
-        }
+        fields.put(
+                "process",
+                environment.getOrDefault("HOSTNAME", "pid") + ":"
+                        + ProcessHandle.current().pid());
+        fields.put("slots", DEFAULT_SLOTS);
         String service = registry.service != null
                 ? registry.service
                 : environment.getOrDefault("HOLDFAST_WORKER_SERVICE", "").strip();
@@ -234,9 +228,7 @@ public final class Serving implements holdfast.Worker {
                 report(Level.WARNING, "waiting for a pod at " + path + ": " + e.getMessage());
             }
         } while (!(refused && foreground) && !await(hasTickets() ? ended : stopping, refused ? REFUSED_MS : RETRY_MS));
-        if (tickets != null) {
-            tickets.worker.close();
-        }
+        tickets.worker.close();
         ended.countDown();
     }
 
@@ -253,46 +245,16 @@ public final class Serving implements holdfast.Worker {
             Logs.warn("cannot serve the pod", e);
         }
         if (!refused) {
-            report(
-                    Level.WARNING,
-                    "lost the pod; reconnecting" + (tickets != null ? "" : " once the running functions have stopped"));
-        }
-        if (tickets == null) {
-            try (var subprocesses = new Subprocesses()) {
-                awaitFunctions(transport.worker, subprocesses);
-            }
+            report(Level.WARNING, "lost the pod; reconnecting");
         }
         transport = null;
-    }
-
-    private void awaitFunctions(Worker worker, Subprocesses subprocesses) {
-        for (long since = Threads.monotonicMs(); worker.isExecuting(); await(ended, 50)) {
-            long waitedMs = Threads.monotonicMs() - since;
-            if (exitMs > 0 && waitedMs >= exitMs / 4 && worker.isInTask()) {
-                subprocesses.endAtExit();
-            }
-            boolean stuck = exitMs > 0 && waitedMs >= exitMs / 2 && worker.isInTask();
-            if (stuck && transport != null) {
-                String why = "exiting, because task code did not stop after the connection to the pod ended"
-                        + " and would overlap its next attempt; see worker.NAME.on_stuck";
-                System.getLogger("holdfast").log(Level.ERROR, why);
-                transport = null; // so that stop() leaves the remaining time to the application's requests
-                new Thread(() -> System.exit(STUCK_STATUS), "holdfast-exit").start();
-            } else if (stuck && waitedMs >= exitMs) {
-                Runtime.getRuntime().halt(STUCK_STATUS); // the shutdown hooks must not outlast the lease
-            } else if (waitedMs >= Math.max(LINGER_MS, exitMs)) {
-                return;
-            }
-        }
     }
 
     private void onStatus(String verb, JsonNode body) {
         String detail = body.path("detail").asText();
         graceMs = body.path("grace_ms").asLong(graceMs);
-        exitMs = body.path("exit_ms").asLong(exitMs);
         refused = verb.equals("refused");
         switch (verb) {
-            case "welcome" -> report(Level.DEBUG, detail);
             case "standby" -> report(Level.WARNING, detail);
             case "refused" -> report(Level.ERROR, detail);
             case "warning" -> Logs.warn(detail, null);
@@ -312,7 +274,7 @@ public final class Serving implements holdfast.Worker {
         }
         retired = true;
         System.getLogger("holdfast").log(Level.ERROR, why);
-        new Subprocesses().endAtExit();
+        Subprocesses.endAtExit();
         Runnable exit = () -> {
             close(); // before the application's shutdown hooks close what steps need
             System.exit(STUCK_STATUS);

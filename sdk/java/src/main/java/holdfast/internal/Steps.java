@@ -109,9 +109,7 @@ final class Steps {
     }
 
     private StepOptions policy(Step step) {
-        return step.options.orElse(
-                run.registry.has(Setting.INHERIT_ATTEMPTS) ? run.maxAttempts : step.options.attempts(),
-                run.registry.has(Setting.LONG_BACKOFF) ? Duration.ofHours(1) : step.options.maxDelay());
+        return step.options.orElse(run.maxAttempts, step.options.maxDelay());
     }
 
     boolean anyRunning() {

@@ -3,8 +3,8 @@ package holdfast.internal;
 import java.io.IOException;
 import java.lang.ProcessBuilder.Redirect;
 
-/** Ends the subprocesses of stuck code, which would outlive the exit of a connected worker. One thread uses it. */
-final class Subprocesses implements AutoCloseable {
+/** Ends the subprocesses of stuck code, which would outlive the exit of a connected worker. */
+final class Subprocesses {
     /** Kills the descendants of a process once that has ended. Every SDK has this script. */
     private static final String END_SUBPROCESSES = """
         trap '' HUP INT TERM
@@ -21,29 +21,17 @@ final class Subprocesses implements AutoCloseable {
         for pid in $before $last; do end "$pid"; done
         """;
 
-    private boolean requested;
-    private Process shell;
+    private Subprocesses() {}
 
-    /** Applies until {@link #close}. It has no effect without a shell or /proc. */
-    void endAtExit() {
-        if (requested) {
-            return;
-        }
-        requested = true;
+    /** Has no effect without a shell or /proc. */
+    static void endAtExit() {
         String pid = Long.toString(ProcessHandle.current().pid());
         try {
-            shell = new ProcessBuilder("/bin/sh", "-c", END_SUBPROCESSES, "holdfast", pid)
+            new ProcessBuilder("/bin/sh", "-c", END_SUBPROCESSES, "holdfast", pid)
                     .redirectError(Redirect.DISCARD)
                     .start();
         } catch (IOException noShell) {
             // Such an image is a container, whose processes end together.
-        }
-    }
-
-    @Override
-    public void close() {
-        if (shell != null) {
-            shell.destroyForcibly();
         }
     }
 }

@@ -25,7 +25,6 @@ public final class TransactionalCalls<I, O> {
     private final Tool<I, O> tool;
     private final Transactions database;
     private final long retentionMs;
-    private final long maxAttempts;
     private final AtomicLong cleanAtMs = new AtomicLong(Long.MIN_VALUE);
     private volatile boolean hasTable;
 
@@ -34,7 +33,7 @@ public final class TransactionalCalls<I, O> {
         this.database = database;
         this.function = function;
         this.retentionMs = option("retention_ms", Duration.ofDays(7).toMillis());
-        this.maxAttempts = Names.inRange("max_attempts", option("max_attempts", 5), 1, 1000);
+        Names.inRange("max_attempts", option("max_attempts", 1), 1, 1000);
     }
 
     /** Declares the tool to the ledger as one whose remote system remembers keys. */
@@ -49,7 +48,6 @@ public final class TransactionalCalls<I, O> {
         });
         var entry = new Registry.ToolEntry<>(tool, null);
         entry.transactional = new TransactionalCalls<>(tool, database, function);
-        entry.options.remove("max_attempts");
         entry.options.putIfAbsent("max_in_flight", 8); // leaves the application some of its pool
         entry.options.put("capability", "idempotency_key");
         entry.options.put("replays_errors", true);
@@ -210,9 +208,7 @@ public final class TransactionalCalls<I, O> {
         }
 
         private long limit() {
-            return tool.options().containsKey("max_attempts")
-                    ? maxAttempts
-                    : call.path("max_attempts").asLong(maxAttempts);
+            return option("max_attempts", call.path("max_attempts").asLong());
         }
 
         private JsonNode describe(Throwable error) {

@@ -25,12 +25,12 @@ final class Transport {
     /** A channel that the worker has opened. */
     interface Connection extends Channel, Closeable {}
 
-    final Worker worker;
+    private final Worker worker;
     private final Channel channel;
     private final Tickets tickets;
     private final ReentrantLock writing = new ReentrantLock();
 
-    /** With {@code tickets}, which may be null, the functions outlive the connection. */
+    /** On a socket, the functions outlive the connection. On pipes, {@code tickets} is null. */
     Transport(Registry registry, Channel channel, JsonNode hello, Tickets tickets) {
         this.channel = channel;
         this.tickets = tickets;
@@ -49,7 +49,7 @@ final class Transport {
         }
     }
 
-    /** Serves until the connection ends, and then stops its functions. */
+    /** Serves until the connection ends, and on pipes then stops the functions. */
     void run(BiConsumer<String, JsonNode> onStatus) throws IOException {
         var line = new ByteArrayOutputStream();
         byte[] buffer = new byte[65_536];

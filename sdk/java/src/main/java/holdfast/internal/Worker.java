@@ -8,7 +8,6 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Queue;
-import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 
 /** Routes the pod's messages to runs and tools. One thread calls {@link #receive}; it never executes application code. */
@@ -31,8 +30,6 @@ final class Worker {
     private final Map<Long, Run> active = new ConcurrentHashMap<>();
     private final Map<String, Parked> parked = new LinkedHashMap<>(); // oldest first; guarded by itself
     private final Queue<Run> replaced = new java.util.concurrent.ConcurrentLinkedQueue<>();
-    private final Set<Long> executing = ConcurrentHashMap.newKeySet(); // invocations that have not stopped
-    private final Map<Long, Boolean> calling = new ConcurrentHashMap<>(); // true after must_stop
     private int parkedThreads;
 
     Worker(Registry registry, Sender pod) {
@@ -45,25 +42,15 @@ final class Worker {
         Run run = active.get(id);
         switch (verb) {
             case "start" -> start(id, body);
-            case "invoke", "lookup" -> {
-                calling.put(id, false);
+            case "invoke", "lookup" ->
                 Threads.start(() -> {
                     Message reply =
                             tools.answer(registry.tools.get(body.get("tool").asText()), verb, body);
-                    calling.remove(id);
                     pod.send(id, reply.verb(), reply.body());
                 });
-            }
-            case "must_stop" -> calling.replace(id, true);
             case "check" ->
                 Threads.start(() -> pod.send(
-                        id,
-                        "checked",
-                        Json.object(
-                                "failure",
-                                Json.node(Checks.check(registry, body.get("context"))),
-                                "checks_states",
-                                true)));
+                        id, "checked", Json.object("failure", Json.node(Checks.check(registry, body.get("context"))))));
             case "forget" ->
                 Optional.ofNullable(unpark(body.get("run_id").asText())).ifPresent(Run::close);
             case "ping" -> {
@@ -107,7 +94,6 @@ final class Worker {
     }
 
     private void reportStop(long id) {
-        executing.remove(id);
         pod.send(id, "stopped", Json.object());
     }
 
@@ -116,14 +102,6 @@ final class Worker {
         tools.disconnected = true;
         active.forEach((id, run) -> forward(id, run, "stop", null));
         evict();
-    }
-
-    boolean isExecuting() {
-        return isInTask() || !calling.isEmpty();
-    }
-
-    boolean isInTask() {
-        return !executing.isEmpty() || calling.containsValue(true);
     }
 
     private void start(long id, JsonNode start) {
@@ -140,7 +118,6 @@ final class Worker {
         }
         Run run = kept == null ? new Run(registry, context, Run.Mode.LIVE) : kept;
         active.put(id, run);
-        executing.add(id);
         long ageMs =
                 Math.max(0, System.currentTimeMillis() - start.path("sent_ms").asLong(Long.MAX_VALUE));
         run.resume(context, start.get("timeout_ms").asLong(), ageMs, message -> {
@@ -155,8 +132,6 @@ final class Worker {
             pod.send(id, message.verb(), message.body());
             if (lingering) {
                 run.whenStopped(() -> reportStop(id));
-            } else if (message.verb().equals("decide")) {
-                executing.remove(id);
             }
         });
         evict();

@@ -36,7 +36,6 @@ public final class Call {
     int nth; // orders the undos that new code has added after one effect
     String step = ""; // of an undo: its step, if that last executed before the undo was sent
     long stoodUntil; // a sequence number: when it was undone
-    boolean followsFailure; // it began after the failure with which its run ended
     boolean left; // it holds nothing, because a changed request was sent as well
     boolean held; // because it may repeat an earlier effect
     boolean detached;

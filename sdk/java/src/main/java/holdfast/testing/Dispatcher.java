@@ -5,7 +5,6 @@ import com.fasterxml.jackson.databind.node.ObjectNode;
 import holdfast.internal.Json;
 import holdfast.internal.Message;
 import holdfast.internal.Registry;
-import holdfast.internal.Setting;
 import holdfast.internal.ToolCalls;
 import holdfast.internal.Values;
 import java.util.HashMap;
@@ -14,7 +13,6 @@ import java.util.Map;
 /** The model of the pod's dispatcher: when a call is sent again, looked up or left unknown. */
 final class Dispatcher {
     private static final int MAX_SENDS = 10;
-    private static final long SAFE_ATTEMPTS = 5; // the default of tool.NAME.max_attempts
     private static final long RESPONSE_BYTES = Values.MAX_BYTES; // the default of tool.NAME.max_response_bytes
     private static final long LOOKUP_MS = 1000; // the delay doubles
     private static final long MAX_LOOKUP_MS = 3_600_000;
@@ -53,8 +51,7 @@ final class Dispatcher {
         long maxBytes = ((Number) tool.options.getOrDefault("max_response_bytes", RESPONSE_BYTES)).longValue();
         boolean safe = tool.options.get("capability").equals("safe_to_repeat");
         boolean repeatable = safe || tool.options.get("capability").equals("idempotency_key");
-        long otherwise = runner.registry.has(Setting.UNLIMITED_TOOL_ATTEMPTS) ? runAttempts : SAFE_ATTEMPTS;
-        long most = ((Number) tool.options.getOrDefault("max_attempts", otherwise)).longValue();
+        long most = ((Number) tool.options.getOrDefault("max_attempts", runAttempts)).longValue();
         boolean inDoubt = false;
         call.status = "unknown";
         for (int attempt = 1; attempt <= MAX_SENDS && call.isOpen(); attempt++) {

@@ -7,7 +7,6 @@ import com.fasterxml.jackson.databind.node.ObjectNode;
 import holdfast.internal.Entities;
 import holdfast.internal.Json;
 import holdfast.internal.Names;
-import holdfast.internal.Setting;
 import java.util.ArrayList;
 import java.util.Comparator;
 import java.util.HashMap;
@@ -19,8 +18,6 @@ import java.util.stream.Stream;
 
 /** The calls and children that all runs of one task have made: what a retry adopts, and what a rollback undoes. */
 final class Effects {
-    private static final List<String> ACTION_FAILURES =
-            List.of("call_failed", "child_failed", "step_failed", "signal_timeout");
     private static final String DEFAULT_COMPENSATION = """
         {"operation_id": {"$ref": "/operation_id"}, "key": {"$ref": "/key"},
          "remote_id": {"$ref": "/remote_id"}, "result": {"$ref": "/result"}}\
@@ -29,7 +26,6 @@ final class Effects {
     final List<Call> all = new ArrayList<>(); // oldest first
     final List<Map<String, Call>> earlierCalls = new ArrayList<>(); // of each earlier run
     final Map<String, Call> replayed = new HashMap<>(); // up to a rollback request that the latest run keeps
-    final List<Long> failedAt = new ArrayList<>(); // a sequence number for each failed action of the latest run
     Call startedBy; // of the parent
     Effects hookOf;
     boolean afterHook; // the next retry is allowed despite a failure hook
@@ -38,7 +34,6 @@ final class Effects {
     boolean rolledBack; // the latest run
     boolean hasSucceeded; // and has not been rolled back since
 
-    private final Map<String, Long> bareSteps = new HashMap<>(); // by stem, the latest step without an undo
     private final Runner runner;
     private final TestRun<?> run;
 
@@ -135,25 +130,13 @@ final class Effects {
                 .filter(call -> undoTool(call).equals(tool));
     }
 
-    void noteFailure(String reason) {
-        if (ACTION_FAILURES.contains(reason) && failedAt.size() == 1) {
-            all.forEach(call -> call.followsFailure |= call.created > failedAt.get(0));
-        }
-    }
-
     void noteSteps(JsonNode entries) {
         for (JsonNode entry : entries) {
             String name = entry.path("name").asText();
-            if (entry.path("type").asText().equals("done") && entry.has("error")) {
-                failedAt.add(++runner.sequence);
-            }
             if (!entry.path("kind").asText().equals("step")) {
                 continue;
             }
             String undo = Names.undoOf(name);
-            if (!run.calls().containsKey(undo)) {
-                bareSteps.put(stem(name), ++runner.sequence);
-            }
             all.stream().filter(call -> call.name.equals(undo)).forEach(call -> call.step = call.remains() ? name : "");
         }
     }
@@ -169,7 +152,7 @@ final class Effects {
 
     private boolean holdsOthers(Call old) {
         Predicate<Call> approved = call -> call.created > run.began && "approved".equals(call.approval);
-        return all.stream().filter(approved).noneMatch(call -> sameTarget(old, call)) && !isExempt(old);
+        return all.stream().filter(approved).noneMatch(call -> sameTarget(old, call));
     }
 
     /** Returns whether this retry, or for a call one above it, has not reached an effect that began since then. */
@@ -190,20 +173,8 @@ final class Effects {
                 || startedBy != null && !startedBy.event && startedBy.owner.effects.passesOver(call, since);
     }
 
-    /** Returns whether the sender's rollback and retry stay outside the event. */
-    private boolean isAtomicEvent(Call call) {
-        return call.event && (runner.registry.has(Setting.EXACT_RETRY_RULES) || call.registered != null);
-    }
-
     boolean isSpentEvent(Call call) {
-        return isAtomicEvent(call) && !hasEffects(call);
-    }
-
-    private boolean isExempt(Call old) {
-        return old.followsFailure
-                && !runner.registry.has(Setting.EXACT_RETRY_RULES)
-                && old.owner.effects.unreached(Map.of()).stream()
-                        .allMatch(other -> other.created >= old.created || other.followsFailure);
+        return call.event && !hasEffects(call);
     }
 
     /** Returns the standing calls of this task and its children that a run with these calls has not reached. */
@@ -255,14 +226,11 @@ final class Effects {
                 || all.stream().anyMatch(Call::undoFailed);
     }
 
-    /** Returns the effects of this task and of the children that a rollback covers. */
+    /** Returns the effects of this task and of the children that a rollback covers, without applied events. */
     private List<Effects> family() {
         List<Effects> family = new ArrayList<>(List.of(this));
         for (Call call : all) {
-            if (call.child != null
-                    && !call.detached
-                    && !(call.child.applied && isAtomicEvent(call))
-                    && !family.contains(call.child.effects)) {
+            if (call.child != null && !call.detached && !call.child.applied && !family.contains(call.child.effects)) {
                 family.addAll(call.child.effects.family());
             }
         }
@@ -424,26 +392,13 @@ final class Effects {
                 undo.settle(false, Json.object("detail", "the task called " + tool + " itself, with another request"));
             }
         }
-        if (!runner.registry.has(Setting.EXACT_RETRY_RULES) && hasNamedCleanup(call, tool, later)) {
-            undo.settle(false, Json.object("detail", "the task went on to a step or call named " + tool));
-        } else if (tool.startsWith(Entities.EVENT_PREFIX) && undo.isOpen()) {
+        if (tool.startsWith(Entities.EVENT_PREFIX) && undo.isOpen()) {
             String entity = tool.substring(Entities.EVENT_PREFIX.length());
             undo.child = runner.create(entity, undo.request, call.owner.taskId() + ":" + name, 0);
             undo.status = "dispatching";
         }
         call.undo = undo;
         call.owner.add(undo);
-    }
-
-    private static String stem(String name) {
-        return name.split("[:#]", 2)[0];
-    }
-
-    private boolean hasNamedCleanup(Call effect, String tool, List<Call> later) {
-        return later.stream()
-                        .anyMatch(call ->
-                                !call.tool.equals(tool) && stem(call.name).equals(tool))
-                || family().stream().anyMatch(member -> member.bareSteps.getOrDefault(tool, 0L) > effect.created);
     }
 
     private static boolean followsFailedCall(Call call) {

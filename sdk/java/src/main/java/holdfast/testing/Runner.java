@@ -13,7 +13,6 @@ import holdfast.internal.Json;
 import holdfast.internal.KafkaRecords;
 import holdfast.internal.Names;
 import holdfast.internal.Registry;
-import holdfast.internal.Setting;
 import holdfast.internal.Values;
 import java.io.IOException;
 import java.nio.file.Files;
@@ -237,9 +236,7 @@ public final class Runner {
             throw new IllegalStateException("the app has no task \"" + name + "\"; supply one with runner.task");
         }
         options.check("task", name, entry.task().options());
-        Number declared = (Number) entry.task()
-                .options()
-                .getOrDefault("max_attempts", registry.has(Setting.UNLIMITED_ATTEMPTS) ? Integer.MAX_VALUE : 3);
+        Number declared = (Number) entry.task().options().getOrDefault("max_attempts", Integer.MAX_VALUE);
         var run =
                 new TestRun<O>(this, entry.task(), input, taskId, maxAttempts > 0 ? maxAttempts : declared.intValue());
         run.kafkaRecord = record;

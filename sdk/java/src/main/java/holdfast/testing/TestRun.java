@@ -16,7 +16,6 @@ import holdfast.internal.Message;
 import holdfast.internal.Mistakes;
 import holdfast.internal.Names;
 import holdfast.internal.Run;
-import holdfast.internal.Setting;
 import holdfast.internal.Values;
 import java.time.Instant;
 import java.util.ArrayList;
@@ -40,7 +39,7 @@ import java.util.stream.Stream;
 /** A task under test. Its methods act as a client or an operator, and return once all runs have ended or are waiting. */
 public final class TestRun<O> {
     private static final long RETRY_MS = 1000; // the defaults of handler.NAME
-    private static final long MAX_RETRY_MS = 60_000;
+    private static final long MAX_RETRY_MS = 3_600_000;
     private static final long TIMEOUT_MS = 300_000;
     private static final long STALL_MS =
             5000; // added to the task's timeout, so that a busy machine does not fail a test
@@ -110,7 +109,6 @@ public final class TestRun<O> {
         status = "running";
         began = ++runner.sequence;
         effects.rolledBack = false;
-        effects.failedAt.clear();
         effects.diverged = false;
         hook = null;
         decision = Json.object();
@@ -494,7 +492,6 @@ public final class TestRun<O> {
         if (status.equals("failed")) {
             String reason = result.path("reason").asText();
             stopsKey = queue != null && !reason.equals("invalid_input");
-            effects.noteFailure(reason);
             effects.diverged = reason.equals("replay_diverged")
                     || calls.values().stream()
                             .anyMatch(call -> call.child != null
@@ -712,19 +709,15 @@ public final class TestRun<O> {
                 .filter(call -> call != null && (call.awaitsApproval() || runner.dispatcher.needsApproval(call)))
                 .forEach(Call::cancel);
         wakeMs = 0;
-        if (runner.registry.has(Setting.UNLIMITED_ATTEMPTS)) {
-            runner.errors.note(runId, taskId, next);
-        }
+        runner.errors.note(runId, taskId, next);
         if (next.has("output")) {
             end("succeeded", next.get("output"));
         } else if (next.has("input")) {
             continueAsNew(next.get("input"));
         } else if (next.has("failure")) {
             long backOffMs = Math.min(
-                    option("retry_ms", RETRY_MS) << Math.min(failures, 20),
-                    option("retry_max_ms", runner.registry.has(Setting.LONG_BACKOFF) ? 3_600_000 : MAX_RETRY_MS));
-            boolean counts = runner.registry.has(Setting.LIMIT_RETRY_AFTER) && maxAttempts != Integer.MAX_VALUE;
-            failures += !counts && runner.registry.has(Setting.FREE_RETRY_AFTER) && next.has("retry_after_ms") ? 0 : 1;
+                    option("retry_ms", RETRY_MS) << Math.min(failures, 20), option("retry_max_ms", MAX_RETRY_MS));
+            failures += maxAttempts == Integer.MAX_VALUE && next.has("retry_after_ms") ? 0 : 1;
             wakeMs = runner.nowMs + next.path("retry_after_ms").asLong(backOffMs);
             if (!next.has("retry") && !next.has("retry_after_ms") || failures >= maxAttempts) {
                 end("failed", next.get("failure"));
