@@ -196,8 +196,7 @@ type TaskOpts struct {
 	DebounceMax time.Duration `option:"debounce_max_ms"`
 	// Longest wait for a batch to fill. Default: 1000 ms.
 	BatchWait time.Duration `option:"batch_wait_ms"`
-	// Attempts before a run fails, unless its submission sets max_attempts. With the current defaults, there is no
-	// limit by default.
+	// Attempts before a run fails, unless its submission sets max_attempts. By default, there is no limit.
 	MaxAttempts int `option:"max_attempts"`
 	// Also start on_failure after a cancellation, once the run's code has stopped.
 	HookOnCancel bool `option:"hook_on_cancel"`
@@ -223,8 +222,8 @@ type TaskOpts struct {
 	// invocation after a wait_signal for its name. next_decision: by the first invocation that sees it. One of
 	// next_decision, until_waited.
 	Signals string `option:"signals"`
-	// kind = worker: what happens when no live build can replay a run or accept one of its calls. With the current
-	// defaults: wait. One of fail, wait.
+	// kind = worker: what happens when no live build can replay a run or accept one of its calls. One of fail,
+	// wait. Default: wait.
 	OnDiverged string `option:"on_diverged"`
 	// When a run is rolled back automatically: after it is cancelled, after it has failed for good, or both. One
 	// of never, cancel, failure, cancel_or_failure. Default: never.

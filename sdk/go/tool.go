@@ -69,8 +69,7 @@ type ToolOpts struct {
 
 	// BEGIN scripts/sdk-tables: tool except capability timeout_ms max_attempts rate_per_s approval
 
-	// After five calls in a row have failed, suspend the tool until a probe is answered. On with the current
-	// defaults.
+	// After five calls in a row have failed, suspend the tool until a probe is answered. Default: true.
 	HoldOnFailure *bool `option:"hold_on_failure"`
 	// How long the remote remembers an idempotency key, counted from the first attempt that may have been sent.
 	Retention time.Duration `option:"retention_ms"`

@@ -211,10 +211,7 @@ public final class Task<I, O> extends Definition<Task<I, O>> {
         return with("batch_wait_ms", Names.millis(time));
     }
 
-    /**
-     * Attempts before a run fails, unless its submission sets max_attempts. With the current defaults, there is no
-     * limit by default.
-     */
+    /** Attempts before a run fails, unless its submission sets max_attempts. By default, there is no limit. */
     public Task<I, O> maxAttempts(int value) {
         return with("max_attempts", value);
     }
@@ -264,7 +261,7 @@ public final class Task<I, O> extends Definition<Task<I, O>> {
         return with("retry_ms", Names.millis(time));
     }
 
-    /** Longest back-off. An hour with the current defaults. */
+    /** Longest back-off. Default: 3600000 ms. */
     public Task<I, O> retryMax(Duration time) {
         return with("retry_max_ms", Names.millis(time));
     }
@@ -279,8 +276,8 @@ public final class Task<I, O> extends Definition<Task<I, O>> {
     }
 
     /**
-     * kind = worker: what happens when no live build can replay a run or accept one of its calls. With the current
-     * defaults: wait. One of fail, wait.
+     * kind = worker: what happens when no live build can replay a run or accept one of its calls. One of fail,
+     * wait. Default: wait.
      */
     public Task<I, O> onDiverged(String value) {
         return with("on_diverged", value);

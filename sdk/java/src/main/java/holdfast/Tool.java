@@ -106,16 +106,13 @@ public final class Tool<I, O> extends Definition<Tool<I, O>> {
 
     /**
      * capability = safe_to_repeat: attempts before the operation fails. Attempts that were not executed (no
-     * connection, 401, 429) do not count. 0, the default with the current defaults: as many as its run has.
+     * connection, 401, 429) do not count. 0, the default: as many as its run has.
      */
     public Tool<I, O> maxAttempts(int value) {
         return with("max_attempts", value);
     }
 
-    /**
-     * After five calls in a row have failed, suspend the tool until a probe is answered. On with the current
-     * defaults.
-     */
+    /** After five calls in a row have failed, suspend the tool until a probe is answered. Default: true. */
     public Tool<I, O> holdOnFailure(boolean on) {
         return with("hold_on_failure", on);
     }
