@@ -67,8 +67,7 @@ def test_generated_pages_are_current():
 
 
 def test_a_stale_page_is_reported_and_regenerated(tmp_path):
-    defaults = ("config/defaults.tbl.h", "tests/lib/defaults_table.py", "docs/reference/defaults.md")
-    for name in ("scripts/reference", "base/metric.tbl.h", "config/holdfast.conf", *defaults):
+    for name in ("scripts/reference", "base/metric.tbl.h", "config/holdfast.conf"):
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(ROOT / name, tmp_path / name)
     (tmp_path / "docs/reference/cli.md").write_text("# Commands\n")
