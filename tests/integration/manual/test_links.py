@@ -70,6 +70,7 @@ def test_a_stale_page_is_reported_and_regenerated(tmp_path):
     for name in ("scripts/reference", "base/metric.tbl.h", "config/holdfast.conf"):
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(ROOT / name, tmp_path / name)
+    (tmp_path / "docs/reference").mkdir(parents=True)
     (tmp_path / "docs/reference/cli.md").write_text("# Commands\n")
     environment = {**os.environ, "HOLDFAST_BUILD": str(ROOT / os.environ.get("HOLDFAST_BUILD", "build/debug"))}
 

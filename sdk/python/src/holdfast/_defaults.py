@@ -1,4 +1,4 @@
-"""The versioned defaults of an App (docs/reference/defaults.md)."""
+"""The versioned defaults of an App."""
 
 import functools
 import logging
