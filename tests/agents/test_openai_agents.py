@@ -55,8 +55,8 @@ def bot(client):
     return Agent("bot", model=agents.OpenAIChatCompletionsModel("scripted", client), tools=[pay, balance])
 
 
-def make(agent, settings=None, stream=True, defaults=None, **options):
-    app, tools = holdfast.App(defaults=defaults), {"pay": settings or {}, "balance": {"read_only": True}}
+def make(agent, settings=None, stream=True, **options):
+    app, tools = holdfast.App(), {"pay": settings or {}, "balance": {"read_only": True}}
     durable = DurableAgent(app, agent, tools=tools, context_type=Account, stream=stream)
 
     @app.task
@@ -155,16 +155,15 @@ def test_only_the_step_repeats_a_failed_or_truncated_request(bot, client, model,
     assert "".join(chunk["text"] for _, chunk in run.chunks) == text
 
 
-@pytest.mark.parametrize(("defaults", "requests"), [("0.6", 1), ("0.7", 5)])
-def test_errors_of_the_account_are_retried_outside_a_chat(bot, model, defaults, requests):
-    runner = Runner(make(bot, defaults=defaults))
+def test_errors_of_the_account_are_retried_outside_a_chat(bot, model):
+    runner = Runner(make(bot))
     asked = model.script("go", {"faults": [401, 402, 403, "no credit", 400]})
     with pytest.raises(holdfast.TaskFailed):
         runner.start("ask").result()
     in_chat = model.script("hi", {"text": "ok", "faults": [401]})
     say(runner.start("chat"), "hi")
     runner.advance("1m")
-    assert (len(asked), len(in_chat)) == (requests, 1)
+    assert (len(asked), len(in_chat)) == (5, 1)
 
 
 def test_a_replay_calls_no_function_again_across_a_handoff(bot, model):

@@ -705,7 +705,7 @@ def test_transient_provider_errors_are_retried(app, make, model):
     ]
 
 
-@pytest.mark.parametrize(("status", "requests"), [(400, 1), (401, 1), (500, 2)])
+@pytest.mark.parametrize(("status", "requests"), [(400, 1), (401, 2), (500, 2)])
 def test_a_final_provider_error_keeps_its_type(app, make, model, status, requests):
     agent = make({"retry": holdfast.Retry(attempts=2)})
 
@@ -727,7 +727,6 @@ def test_a_final_provider_error_keeps_its_type(app, make, model, status, request
     assert run.result() == "recovered"
 
 
-@pytest.mark.parametrize("app", [holdfast.App(defaults="0.7")], ids=["0.7"])
 def test_errors_of_the_account_are_retried_and_those_of_the_request_are_not(app, make, model):
     make()
     asked = model.script("go", {"faults": [401, 402, 403, "no credit", 400]})

@@ -7,7 +7,7 @@ from tests.sdk.cluster import PATIENCE
 from tests.sdk.connecting import running_app
 
 TOKEN = "a-token-for-the-tests"
-# The pod may be silent for 4.75 s, and code may go on for as long again.
+# The pod may be silent for 4.75 s.
 PRODUCTION = {"worker.app.on_stuck": "exit", "lease.ttl_ms": 15000, "lease.heartbeat_timeout_ms": 6900}
 
 
@@ -27,11 +27,3 @@ def serving(cluster, words, **environment):
         wait_until(lambda: "is serving" in app.log.read_text() or not app.alive(), PATIENCE, "the connection")
         assert app.alive(), app.tail()
         yield app
-
-
-def assert_ends_before_next_attempt(cluster, task_id, app):
-    query = """SELECT 1 FROM holdfast.worker_leases l JOIN holdfast.agent_runs r USING (run_id)
-        WHERE r.task_id = %s AND l.epoch > 1"""
-    wait_until(lambda: cluster.db.sql(query, task_id), PATIENCE, "the next attempt")
-    assert not app.alive()
-    assert "would overlap its next attempt" in app.log.read_text()

@@ -1,4 +1,4 @@
-"""Runs a suite's Python application as in production: over TCP, with the current defaults, beside another service."""
+"""Runs a suite's Python application as in production: over TCP, beside another service."""
 
 import sys
 import threading
@@ -17,13 +17,13 @@ CONNECTED = pytest.param("connected", marks=pytest.mark.full)
 def supervise(site, service, app, environment):
     """Starts a worker, and restarts it like a process manager."""
     worker, over = Pod(service, f"{site.folder}/{service}.log"), threading.Event()
-    environment |= {"APP": str(app), "D": site.folder, "PYTHONPATH": str(ROOT / "sdk/python/src")}
+    environment |= {"D": site.folder, "PYTHONPATH": str(ROOT / "sdk/python/src")}
     environment |= {"HOLDFAST_WORKER_SOCKET": site.socket, "HOLDFAST_WORKER_TOKEN": TOKEN}
     environment |= {"HOLDFAST_WORKER_SERVICE": service}
 
     def keep_running():
         while not over.is_set():
-            worker.launch([sys.executable, "-m", "holdfast", APPS / "current_defaults.py"], environment)
+            worker.launch([sys.executable, "-m", "holdfast", app], environment)
             while worker.alive() and not over.wait(0.2):
                 pass
         worker.kill()

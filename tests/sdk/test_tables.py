@@ -1,4 +1,4 @@
-"""Every SDK has the options and settings of the tables in config/."""
+"""Every SDK has the options of the table in config/."""
 
 import re
 import runpy

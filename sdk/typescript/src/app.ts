@@ -1,5 +1,5 @@
 // Registration of tasks and tools.
-import { type Defaults, type DefaultsWith, has, VERSIONS } from "./defaults.js";
+import { checkDefaults } from "./defaults.js";
 import { type BatchFunction, batched } from "./run/batch.js";
 import type { Context } from "./context.js";
 import type { Pool } from "./database/connection.js";
@@ -299,8 +299,6 @@ export interface ToolOptions<In> {
 export interface Task<In = never, Out = unknown, Preserve extends boolean = boolean> {
   readonly name: string;
   readonly preserveTypes?: Preserve;
-  /** @internal */
-  readonly defaults?: string;
   readonly options: Record<string, unknown>;
   readonly input?: Schema<unknown>;
   readonly middleware?: readonly Middleware[];
@@ -313,8 +311,6 @@ export interface Task<In = never, Out = unknown, Preserve extends boolean = bool
 export interface Tool<In = never, Out = unknown, Preserve extends boolean = boolean> {
   readonly name: string;
   readonly preserveTypes?: Preserve;
-  /** @internal */
-  readonly defaults?: string;
   readonly options: Record<string, unknown>;
   readonly input?: Schema<unknown>;
   readonly middleware?: readonly Middleware[];
@@ -333,20 +329,15 @@ function add<T extends { name: string }>(registry: Map<string, T>, item: T): T {
   return item;
 }
 
-/** The tasks and tools that one worker serves. `App<true>` and `App<"0.7">` are the type of one that preserves types. */
-export class App<
-  Setting extends boolean | Defaults = boolean,
-  Preserve extends boolean = Setting extends boolean ? Setting : Setting extends DefaultsWith<"preserve_types"> ? true : boolean,
-> {
+/** The tasks and tools that one worker serves. `App<false>` is the type of one with `preserveTypes: false`, and `App<boolean>` of either. */
+export class App<Setting extends boolean | "0.7" = true, Preserve extends boolean = Setting extends boolean ? Setting : true> {
   readonly tasks = new Map<string, Task>();
   readonly tools = new Map<string, Tool>();
   /** @internal */
   readonly stopHooks: (() => unknown)[] = [];
   private readonly startHooks: (() => unknown)[] = [];
   private readonly wrappers: Middleware[] = [];
-  private readonly preserveTypes?: boolean;
-  /** @internal */
-  readonly defaults?: string;
+  private readonly preserveTypes: boolean;
   /** @internal */
   readonly service?: string;
   /** @internal */
@@ -354,20 +345,18 @@ export class App<
   readonly only?: string;
 
   /**
-   * Give a new application `defaults: "0.7"`: an unexpected error then delays a run instead of failing it, and `preserveTypes` is on.
-   * With `preserveTypes`, a Date, Buffer, Uint8Array or bigint in an input, request or result keeps its type.
+   * A Date, Buffer, Uint8Array or bigint in an input, request or result keeps its type, unless `preserveTypes` is false.
    * `service` names the application among those that share a pod, and `slots` is how many runs a process executes at once.
    * They default to HOLDFAST_WORKER_SERVICE and HOLDFAST_WORKER_SLOTS.
    * `only`, or else HOLDFAST_WORKER_ONLY, selects the tasks and tools that the process serves, as in "export,report_*" or "!export".
+   * `defaults` is deprecated and has no effect.
    */
-  constructor(options: { defaults?: Extract<Setting, string>; preserveTypes?: Preserve; service?: string; slots?: number; only?: string } = {}) {
+  constructor(options: { defaults?: "0.7"; preserveTypes?: Preserve; service?: string; slots?: number; only?: string } = {}) {
+    checkDefaults(options.defaults);
     this.service = options.service;
     this.slots = options.slots;
     this.only = options.only;
-    this.defaults = options.defaults ?? "0.7";
-    if (![undefined, ...VERSIONS].includes(options.defaults))
-      throw new RangeError(`defaults must be one of the strings ${JSON.stringify(VERSIONS)}, not ${JSON.stringify(this.defaults)}`);
-    this.preserveTypes = options.preserveTypes ?? (has(this, "preserve_types") || undefined);
+    this.preserveTypes = options.preserveTypes ?? true;
   }
 
   /** Runs `hook` in each worker process before it accepts work. Hooks run in order, and an error ends the process. */
@@ -408,9 +397,9 @@ export class App<
     const declared = snakeCase({ timeoutMs: optionalMs(timeout), ...options });
     if (declared.batch_size) throw new TypeError(`task ${name} has a batchSize; register it with app.batch()`);
     if (declared.entity) throw new TypeError(`task ${name} has the option entity; register it with app.entity()`);
-    const { preserveTypes, defaults } = this;
+    const { preserveTypes } = this;
     if (preserveTypes) preserving.tasks = true;
-    const task = { name, run, input, preserveTypes, defaults, middleware: this.wrappers, options: declared };
+    const task = { name, run, input, preserveTypes, middleware: this.wrappers, options: declared };
     if (declared.schedule_input !== undefined) declared.schedule_input = plainInput(task, declared.schedule_input);
     return add(this.tasks, task);
   }
@@ -436,7 +425,7 @@ export class App<
     const run = args.pop() as TransactionalFunction<Pool, never, unknown>;
     const given: TransactionalToolOptions<never> = args[0] ?? {};
     const [options, direct] = declare(name, database, given, run);
-    return this.tool(name, has(this, "unlimited_tool_attempts") && given.maxAttempts ? { ...options, maxAttempts: given.maxAttempts } : options, direct);
+    return this.tool(name, given.maxAttempts ? { ...options, maxAttempts: given.maxAttempts } : options, direct);
   }
 
   /**
@@ -512,7 +501,6 @@ export class App<
       input,
       lookup,
       preserveTypes: this.preserveTypes,
-      defaults: this.defaults,
       middleware: this.wrappers,
       options: snakeCase({
         retentionMs: optionalMs(retention),

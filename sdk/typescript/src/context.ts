@@ -8,6 +8,7 @@ import { around, stepMiddleware } from "./hooks.js";
 import { digest, type MessageHeaders, publication, PUBLISH } from "./run/publish.js";
 import { type Json, type Known, withIntegers } from "./values/json.js";
 import { encodeLive, plainState, REPLY, type Request as SignalRequest } from "./run/live.js";
+import { maxAttempts } from "./run/attempts.js";
 import { race } from "./run/race.js";
 import { type KafkaRecord, kafkaRecord, type WireRecord } from "./records.js";
 import type { Run } from "./run/replay.js";
@@ -86,7 +87,7 @@ export class Context<Preserve extends boolean = boolean> {
 
   /** True if the step or run fails for good when this attempt fails. Like `attempt`, it differs on replay. */
   get isLastAttempt(): boolean {
-    return scope.getStore()?.attempt?.isLast ?? this.attempt >= (this.run.context.max_attempts ?? 3);
+    return scope.getStore()?.attempt?.isLast ?? this.attempt >= maxAttempts(this.run);
   }
 
   /** True once the worker's grace period has begun. Save the progress, and throw `new RetryAfter(0)` to move on. */

@@ -21,7 +21,7 @@ export class Fail extends HoldfastError {
 
 /**
  * Throw in a task or step to choose the delay before the next attempt, of up to 366 days.
- * With the defaults "0.7" it counts towards an attempt limit, except during a shutdown. With "0.6" it never does.
+ * It counts towards an attempt limit, except during a shutdown.
  */
 export class RetryAfter extends HoldfastError {
   readonly delayMs: number;

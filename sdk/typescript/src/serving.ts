@@ -4,11 +4,10 @@ import { readFileSync } from "node:fs";
 import { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { setTimeout as sleep } from "node:timers/promises";
-import { has } from "./defaults.js";
 import type { App } from "./app.js";
 import { ActionFailed, warn } from "./errors.js";
 import { runStopHooks } from "./hooks.js";
-import { exitWhenBlocked, shareSocket, watchBlocking } from "./worker/blocking.js";
+import { exitWhenBlocked, shareSocket, UnixSocket, watchBlocking } from "./worker/blocking.js";
 import { inNext, inTest, stopBeforeHandlers } from "./worker/host.js";
 import { stringify } from "./values/json.js";
 import { captureOutput } from "./worker/logs.js";
@@ -16,13 +15,13 @@ import { isRemote, RemoteSocket } from "./worker/remote.js";
 import { scope } from "./run/scope.js";
 import { Tickets, type Write } from "./worker/tickets.js";
 import { type Duration, MAX_TIMER_MS, milliseconds } from "./values/values.js";
-import { exitWithin, STUCK_STATUS, WatchedSocket } from "./worker/watchdog.js";
-import { hello, PROTOCOL, Router, type Status } from "./worker/worker.js";
+import { exitWithin, STUCK_STATUS } from "./worker/watchdog.js";
+import { hello, Router, type Status } from "./worker/worker.js";
 
 /** Longer lines are written at once, and as bytes: together they could exceed the size of a string. */
 const LONG_LINE = 65_536;
 const [INPUT_FD, OUTPUT_FD] = [3, 4];
-const [RETRY_MS, REFUSED_MS, WELCOME_MS, LINGER_MS] = [250, 10_000, 5000, 60_000];
+const [RETRY_MS, REFUSED_MS, ANSWER_MS] = [250, 10_000, 5000];
 const RETIRE_MARGIN_MS = 10_000; // a stop hook may wait for the stuck code
 const NETWORK_RETRY_MS = 2000; // each attempt starts a thread
 
@@ -66,12 +65,7 @@ function writer(output: Duplex, write = (data: string | Buffer): void => void ou
   };
 }
 
-function route(app: App, input: Duplex, output: Duplex, onStatus: (verb: string, body: Status) => void): Router {
-  const write = writer(output);
-  return feed(input, new Router(app, (...message) => write(frame(...message)), onStatus));
-}
-
-function feed(input: Duplex, router: Router): Router {
+function feed(input: Duplex, router: Router): void {
   // Not node:readline, which also ends a line at U+2028 inside a JSON string.
   let partial = "";
   input.setEncoding("utf8").on("data", (chunk: string) => {
@@ -80,7 +74,6 @@ function feed(input: Duplex, router: Router): Router {
     partial = parts.pop()!;
     for (const line of parts) router.receive(line);
   });
-  return router;
 }
 
 let tolerating = false;
@@ -119,26 +112,25 @@ class Connection implements Worker {
   readonly answered: Promise<void>;
   readonly ended: Promise<void>;
   private answer!: () => void;
-  private stuck = false;
   private graceMs = 10_000;
-  private current?: { socket: Socket | RemoteSocket; router: Router };
+  private socket?: Socket | RemoteSocket;
   private stopped?: Promise<void>;
   private readonly stopping = new AbortController();
   private stopAt = Infinity;
-  /** With the new defaults, one router serves all connections. */
-  private readonly lasting?: Router;
+  /** It serves all connections. */
+  private readonly router: Router;
   private readonly tickets = new Tickets();
 
   constructor(
-    private readonly app: App,
+    private readonly app: App<boolean>,
     options: ConnectOptions,
     private readonly foreground: boolean,
   ) {
     tolerateRejections(foreground);
     const send: Router["send"] = (id, verb, body) => this.tickets.send(id, verb, frame(id, verb, body));
-    if (has(app, "survive_disconnect")) this.lasting = new Router(app, send, (verb, body) => this.onStatus(verb, body), this.tickets);
+    this.router = new Router(app, send, (verb, body) => this.onStatus(verb, body), this.tickets);
     this.answered = new Promise((resolve) => (this.answer = resolve));
-    this.ended = this.stayConnected({ ...hello(app), started_ms: Date.now(), write_probe: 1 }, options);
+    this.ended = this.stayConnected({ ...hello(app), started_ms: Date.now() }, options);
   }
 
   get connected(): boolean {
@@ -153,17 +145,11 @@ class Connection implements Worker {
     this.problem = "stopped";
     this.stopAt = performance.now() + timeoutMs;
     if (!this.tickets.open) this.stopping.abort();
-    this.current?.router.send("0", "drain", { timeout_ms: timeoutMs });
-    if (!this.stuck) await within(timeoutMs + 1000, this.ended);
+    if (this.socket) this.router.send("0", "drain", { timeout_ms: timeoutMs });
+    await within(timeoutMs + 1000, this.ended);
     this.stopping.abort();
-    this.current?.socket.unref(); // closing it would tell the pod that our code has stopped
+    this.socket?.unref(); // closing it would tell the pod that our code has stopped
     await runStopHooks(this.app.stopHooks);
-  }
-
-  /** Lets the application finish its requests. stop() then does not wait, which would use up their time. */
-  private onStuck(): void {
-    this.stuck = true;
-    if (!this.foreground && !this.stopped && process.listenerCount("SIGTERM")) process.kill(process.pid, "SIGTERM");
   }
 
   private report(problem: string | undefined, line = problem): void {
@@ -178,7 +164,6 @@ class Connection implements Worker {
     if (this.foreground && retire_ms !== undefined) exitWhenBlocked(retire_ms && retire_ms + this.graceMs);
     this.refused = verb === "refused";
     if (verb === "serving") this.report(undefined, detail);
-    else if (verb === "welcome") this.report(detail, "");
     else if (verb === "standby" || verb === "refused") this.report(detail);
     else if (verb === "warning") warn(`holdfast: ${detail}`);
     else if (verb === "retire" && this.foreground && !this.stopped) this.retire(detail);
@@ -197,7 +182,7 @@ class Connection implements Worker {
 
   private async stayConnected(greeting: object, options: ConnectOptions): Promise<void> {
     while (this.needsPod) {
-      this.refused = this.stuck = false;
+      this.refused = false;
       const path = options.socket || findSocket();
       const fix = `run "holdfast up" without an application in ${process.cwd()}, or set HOLDFAST_WORKER_SOCKET`;
       let delayMs = RETRY_MS;
@@ -212,38 +197,24 @@ class Connection implements Worker {
       if (!this.needsPod || (this.refused && this.foreground)) break;
       await sleep(this.refused ? REFUSED_MS : delayMs, null, { signal: this.stopping.signal }).catch(() => {});
     }
-    this.lasting?.close();
+    this.router.close();
   }
 
   private async connectOnce(path: string, greeting: object): Promise<void> {
-    const socket = isRemote(path) ? new RemoteSocket(path, has(this.app, "survive_disconnect")) : new WatchedSocket().connect({ path });
+    const socket = isRemote(path) ? new RemoteSocket(path) : new UnixSocket().connect({ path });
     const closed = new Promise((resolve) => (socket as Duplex).on("error", () => {}).on("lost", resolve));
     await once(socket, "connect");
     if (!this.needsPod) return void socket.destroy();
-    if (this.lasting) {
-      watchBlocking();
-      this.current = { socket, router: feed(socket, this.lasting) };
-      const write = socket instanceof Socket ? writer(socket, shareSocket(socket)) : writer(socket);
-      this.lasting.send("0", "hello", { ...greeting, ...this.tickets.connect(write) });
-      if (this.stopped) this.lasting.send("0", "drain", { timeout_ms: Math.ceil(this.stopAt - performance.now()) });
-      await closed;
-      socket.removeAllListeners("data");
-      this.current = undefined;
-      if (!this.refused) this.report("lost the pod; reconnecting");
-      return;
-    }
-    const router: Router = route(this.app, socket, socket, (verb, body) => {
-      if (body.exit_ms) socket.watch(body.exit_ms, () => router.inTask, () => this.onStuck());
-      this.onStatus(verb, body);
-    });
-    this.current = { socket, router };
-    router.send("0", "hello", greeting);
+    watchBlocking();
+    this.socket = socket;
+    feed(socket, this.router);
+    const write = socket instanceof Socket ? writer(socket, shareSocket(socket)) : writer(socket);
+    this.router.send("0", "hello", { ...greeting, ...this.tickets.connect(write) });
+    if (this.stopped) this.router.send("0", "drain", { timeout_ms: Math.ceil(this.stopAt - performance.now()) });
     await closed;
-    router.close();
-    if (!this.refused) this.report("lost the pod; reconnecting once the running functions have stopped");
-    for (const end = performance.now() + LINGER_MS; router.executing && performance.now() < end; )
-      await sleep(50, null, { ref: !this.stopped });
-    this.current = undefined;
+    socket.removeAllListeners("data");
+    this.socket = undefined;
+    if (!this.refused) this.report("lost the pod; reconnecting");
   }
 }
 
@@ -253,9 +224,11 @@ class Pipes implements Worker {
   private readonly ended: Promise<unknown>;
   private stopped?: Promise<void>;
 
-  constructor(private readonly app: App) {
+  constructor(private readonly app: App<boolean>) {
     const input = new Socket({ fd: INPUT_FD, readable: true, writable: false });
-    this.router = route(app, input, new Socket({ fd: OUTPUT_FD, readable: false, writable: true }), () => {});
+    const write = writer(new Socket({ fd: OUTPUT_FD, readable: false, writable: true }));
+    this.router = new Router(app, (...message) => write(frame(...message)), () => {});
+    feed(input, this.router);
     this.ended = new Promise((resolve) => input.on("end", resolve));
     input.on("end", () => {
       this.stopped ??= runStopHooks(app.stopHooks).then(() => process.exit());
@@ -282,19 +255,15 @@ class Pipes implements Worker {
 }
 
 /** Returns the pipes if a pod started this process. The caller sends `hello`. */
-function claimPipes(app: App): Pipes | undefined {
+function claimPipes(app: App<boolean>): Pipes | undefined {
   if (process.env.HOLDFAST_WORKER_PROTOCOL === undefined) return undefined;
   delete process.env.HOLDFAST_WORKER_PROTOCOL;
-  if (Number(process.env.HOLDFAST_WORKER_PROTOCOL_MAX ?? 1) < PROTOCOL) {
-    console.error("holdfast: this SDK needs holdfast 0.4.0 or later; upgrade the pod or install the SDK of its release");
-    process.exit(1);
-  }
   captureOutput();
   tolerateRejections(true);
   return new Pipes(app);
 }
 
-async function serveInForeground(app: App, options: ConnectOptions, piped?: Pipes): Promise<void> {
+async function serveInForeground(app: App<boolean>, options: ConnectOptions, piped?: Pipes): Promise<void> {
   await app.start().catch((error: unknown) => {
     console.error("a start hook failed:", error);
     process.exit(1);
@@ -309,17 +278,17 @@ async function serveInForeground(app: App, options: ConnectOptions, piped?: Pipe
   process.exit(connection.retired ? STUCK_STATUS : connection.refused ? 2 : 0);
 }
 
-export function serve(app: App, options: ConnectOptions & { connect?: boolean }): void {
+export function serve(app: App<boolean>, options: ConnectOptions & { connect?: boolean }): void {
   const piped = claimPipes(app);
   if (piped || options.connect || options.socket) setImmediate(() => void serveInForeground(app, options, piped));
 }
 
-export async function connect(app: App, options: ConnectOptions): Promise<Worker> {
+export async function connect(app: App<boolean>, options: ConnectOptions): Promise<Worker> {
   const piped = claimPipes(app);
   await app.start();
   piped?.router.send("0", "hello", hello(app));
   const worker = piped ?? new Connection(app, options, false);
   if (options.stopOnSignal ?? inNext()) stopBeforeHandlers(() => worker.stop());
-  if (worker instanceof Connection) await within(WELCOME_MS, worker.answered); // then the pod knows the names of the tasks
+  if (worker instanceof Connection) await within(ANSWER_MS, worker.answered); // then the pod knows the names of the tasks
   return worker;
 }

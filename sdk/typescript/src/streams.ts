@@ -7,8 +7,6 @@ import { parse } from "./values/json.js";
 const OUTAGE_MS = 60_000;
 const RETRY_MS = 500;
 const LONG_POLL_MS = 10_000;
-/** From a server before 0.3.0. */
-const NO_ROUTE = "there is no route";
 const TRANSIENT = [502, 503, 504];
 const TYPES = ["chunk", "reset", "gap", "state", "log", "end"];
 
@@ -59,7 +57,7 @@ class Retries {
   async pauseOrThrow(error: unknown, signal: AbortSignal): Promise<void> {
     signal.throwIfAborted();
     if (!(error instanceof ApiError)) throw error;
-    if (error.status === 404 && !error.message.startsWith(NO_ROUTE)) throw new TaskNotFound(error.message);
+    if (error.status === 404) throw new TaskNotFound(error.message);
     this.failingSince ??= performance.now();
     const transient = error.status === undefined ? this.answered : TRANSIENT.includes(error.status);
     if (!transient || performance.now() - this.failingSince > OUTAGE_MS) throw error;

@@ -3,7 +3,6 @@
 import { randomUUID } from "node:crypto";
 import { readFile } from "node:fs/promises";
 import { isDeepStrictEqual } from "node:util";
-import { has } from "./defaults.js";
 import { NO_LIMIT } from "./run/attempts.js";
 import { Errors } from "./testing/testing-errors.js";
 import type { App, Task, Tool } from "./app.js";
@@ -34,18 +33,14 @@ import { runTask } from "./worker/worker.js";
 const UNDO = "holdfast.undo";
 const ROLLBACK = "holdfast.rollback";
 const SENT_UNDO = ".undo.compensate";
-const ACTION_FAILURES = ["call_failed", "child_failed", "step_failed", "signal_timeout"];
 const MAX_SENDS = 10;
 /** The default of worker.NAME.stop_timeout_ms. */
 const STOP_MS = 5000;
-/** The default of tool.NAME.max_attempts. */
-const SAFE_ATTEMPTS = 5;
 /** The default of tool.NAME.max_response_bytes. */
 const RESPONSE_BYTES = 16 * 1024 * 1024;
 /** The defaults of handler.NAME. */
 const RETRY_MS = 1000;
-const RETRY_MAX_MS = 60_000;
-const HOUR_MS = 3_600_000;
+const RETRY_MAX_MS = 3_600_000;
 /** A periodic timer in the task function would wake a blocked run for ever. */
 const MAX_IDLE_WAKES = 100;
 /** Between lookups of one call. The delay doubles. */
@@ -108,8 +103,6 @@ interface Effect {
   step?: string;
   /** A sequence number: when it was undone. */
   stoodUntil?: number;
-  /** It began after the failure with which its run ended. */
-  followsFailure?: boolean;
   /** It holds nothing, because a changed request was sent as well. */
   left?: boolean;
   undoneBeforeRetry?: boolean;
@@ -186,8 +179,6 @@ export class TestRun<Out = unknown> {
   readonly events: [type: string, data: unknown][] = [];
   readonly published: Published[] = [];
   readonly calls = new Map<string, Call>();
-  /** A sequence number and the name of each step without an undo. */
-  private readonly bareSteps: [number, string][] = [];
   /** The last committed value of ctx.setState(). */
   state: unknown = null;
   /** As a reader has them after applying the resets. */
@@ -214,8 +205,6 @@ export class TestRun<Out = unknown> {
   /** And has not been rolled back since. */
   private hasSucceeded = false;
   private diverged = false;
-  /** A sequence number for each action that has failed. */
-  private failedAt: number[] = [];
   private outcome: unknown;
   private failures = 0;
   private idleWakes = 0;
@@ -427,11 +416,6 @@ export class TestRun<Out = unknown> {
     return !call.child || (Boolean(call.child.task.entity) && call.status === "succeeded");
   }
 
-  /** Whether the sender's rollback and retry stay outside the event. */
-  private isAtomicEvent({ call, registered }: Effect): boolean {
-    return Boolean(call.child?.task.entity && (has(this.task, "exact_retry_rules") || registered));
-  }
-
   /** Chooses the calls to replay, and returns what a retry forgets because the task has requested rollbacks. */
   private requestedRewind(steps: string[]): string[] {
     if (!this.hasRequestedRollback()) return [];
@@ -459,7 +443,6 @@ export class TestRun<Out = unknown> {
     this.state = null;
     this.status = "running";
     this.runId = randomUUID();
-    this.failedAt = [];
     this.failures = this.wakeMs = this.idleWakes = 0;
     if (this.task.entity) this.joinKey();
     if (steps.length > 0 || !this.effects.some((effect) => effect.registered)) return;
@@ -494,8 +477,6 @@ export class TestRun<Out = unknown> {
       const { reason } = outcome as Divergence;
       this.diverged =
         reason === "replay_diverged" || [...this.calls.values()].some((call) => call.status === "failed_final" && call.child?.diverged);
-      if (ACTION_FAILURES.includes(reason) && this.failedAt.length === 1)
-        for (const effect of this.effects) effect.followsFailure ||= effect.created > this.failedAt[0]!;
     }
     for (const call of this.calls.values()) {
       if (this.effects.some(({ undo }) => undo === call)) continue;
@@ -524,7 +505,6 @@ export class TestRun<Out = unknown> {
 
   private noteStep(name: string): void {
     const undo = storedName(`${name}.undo`);
-    if (!this.calls.has(undo)) this.bareSteps.push([this.runner.sequence++, name]);
     for (const effect of this.effects) if (effect.call.name === undo) effect.step = remains(effect) ? name : undefined;
   }
 
@@ -546,7 +526,7 @@ export class TestRun<Out = unknown> {
 
   /** Returns this task and the children that a rollback covers. */
   private family(): TestRun[] {
-    const covered = this.effects.filter((effect) => !(effect.call.child?.applied && this.isAtomicEvent(effect)));
+    const covered = this.effects.filter((effect) => !effect.call.child?.applied);
     const children = new Set(covered.flatMap(({ call, detached }) => (detached ? [] : (call.child ?? []))));
     return [this, ...[...children].flatMap((child) => child.family())];
   }
@@ -628,10 +608,6 @@ export class TestRun<Out = unknown> {
       const responded = failure >= 0 && own.some((other) => calls.indexOf(other.call) > failure);
       if (registered ? responded : own.length && undo.tool !== call.tool)
         throw new RangeError(`the task called ${undo.tool} itself, with another request`);
-      const steps = this.root().family().flatMap((run) => run.bareSteps.flatMap(([at, step]) => (at > effect.created ? step : [])));
-      const names = [...steps, ...later.filter((other) => !own.includes(other)).map((other) => other.call.name)];
-      if (!has(this.task, "exact_retry_rules") && names.some((other) => other.split(/[:#]/)[0] === undo.tool))
-        throw new RangeError(`the task went on to a step or call named ${undo.tool}, which may have done its work`);
       this.runner.requestApproval(undo);
       if (undo.tool.startsWith(EVENT_PREFIX)) {
         undo.child = this.runner.create(undo.tool.slice(EVENT_PREFIX.length), undo.request, `${this.taskId}:${name}`);
@@ -709,38 +685,34 @@ export class TestRun<Out = unknown> {
 
   /** Returns whether this retry, or for a call one above it, has not reached an effect that began after `since`. */
   private passesOver(intent: Intent, since: number): boolean {
-    const holds = (run: TestRun, old: Effect) => {
+    const holds = (old: Effect) => {
       const sameTarget = (other: Intent) => old.call.tool === toolOf(other) && old.intent.handler === other.handler;
       const approved = this.effects.some((one) => one.created > this.began && one.call.approval === "approved" && sameTarget(one.intent));
-      return since < old.created && old.created < this.began && (sameTarget(intent) || !(approved || run.isExempt(old)));
+      return since < old.created && old.created < this.began && (sameTarget(intent) || !approved);
     };
     const isRetry = this.earlierCalls.length > 0;
-    const passesChild = (old: Effect) => old.call.child && this.stands(old) && !isReached(old, this.calls) && holds(this, old);
+    const passesChild = (old: Effect) => old.call.child && this.stands(old) && !isReached(old, this.calls) && holds(old);
     if (intent.handler && isRetry && this.effects.some(passesChild)) return true;
     if (intent.handler && !this.runner.app.tasks.get(intent.handler)?.entity) return false; // an event also waits like a call
-    if (isRetry && this.unreached(this.calls).some(([run, old]) => holds(run, old))) return true;
+    if (isRetry && this.unreached(this.calls).some(holds)) return true;
     return !this.task.entity && (this.parent?.passesOver(intent, since) ?? false);
   }
 
-  private isExempt({ followsFailure = false, created }: Effect): boolean {
-    return followsFailure && !has(this.task, "exact_retry_rules") && this.unreached().every(([, other]) => other.created >= created || other.followsFailure);
-  }
-
   /** Returns the standing calls of this task and its children that a run with these `calls` has not reached. */
-  private unreached(calls = new Map<string, Call>()): [TestRun, Effect][] {
-    const found: [TestRun, Effect][] = [];
+  private unreached(calls = new Map<string, Call>()): Effect[] {
+    const found: Effect[] = [];
     const latest = new Map<TestRun, Effect>();
     for (const old of this.effects) {
       const { child, status } = old.call;
       if (child && (!calls.size || old.created < this.began)) latest.set(child, old);
-      if (this.isSingle(old) && (remains(old) || status === "unknown") && this.isEffect(old.call) && !isReached(old, calls)) found.push([this, old]);
+      if (this.isSingle(old) && (remains(old) || status === "unknown") && this.isEffect(old.call) && !isReached(old, calls)) found.push(old);
     }
     for (const [child, old] of latest) {
       const call = calls.get(old.call.name);
       const rejoins = call && isOpen(call) && isDeepStrictEqual(call.request, old.call.request);
       if (old.left || this.isSingle(old) || rejoins || (call && versionOf(call) > old.version)) continue;
       const below = child.unreached(call?.child === child && call.status !== "prepared" ? child.calls : undefined);
-      if (below.length && old.detached) found.push([this, old]);
+      if (below.length && old.detached) found.push(old);
       else found.push(...below);
     }
     return found;
@@ -768,7 +740,7 @@ export class TestRun<Out = unknown> {
       this.control(call);
     } else if (!intent.handler) {
       if (!call.approval) runner.requestApproval(call);
-    } else if (earlier && (this.stands(earlier) || !this.isAtomicEvent(earlier))) {
+    } else if (earlier && (this.stands(earlier) || !earlier.call.child?.task.entity)) {
       call.child = earlier.call.child;
     } else {
       const { concurrency_key: key, concurrency_limit: limit = 1 } = intent;
@@ -812,10 +784,9 @@ export class TestRun<Out = unknown> {
     if (decision.checkpoint) this.state = inStoredOrder(decision.checkpoint.$state);
     for (const entry of decision.journal ?? []) {
       if (entry.type === "done" && entry.kind === "step") this.noteStep(entry.name);
-      if (entry.type === "done" && entry.error !== undefined) this.failedAt.push(this.runner.sequence++);
       if (entry.type === "done") this.streaming.delete(entry.name);
       else if (entry.type === "attempt") this.reset(entry.name);
-      if (entry.type === "attempt" && has(this.task, "unlimited_attempts"))
+      if (entry.type === "attempt")
         this.runner.errors.note(`step "${this.streamName(entry.name)}" of ${this.taskId}`, parse(entry.error!), entry.requested);
     }
     for (const event of decision.events ?? []) this.events.push([event.type, event.body]);
@@ -836,7 +807,7 @@ export class TestRun<Out = unknown> {
     for (const id of decision.consume ?? []) this.consumed.add(id);
     this.listen = decision.listen ?? [];
     this.matchEvents();
-    const { retry_ms = RETRY_MS, retry_max_ms = has(this.task, "long_backoff") ? HOUR_MS : RETRY_MAX_MS } = this.task.options;
+    const { retry_ms = RETRY_MS, retry_max_ms = RETRY_MAX_MS } = this.task.options;
     const backoffMs = Math.min(Number(retry_ms) * 2 ** this.failures, Number(retry_max_ms));
     this.wakeMs = this.runner.nowMs + (decision.retry_after_ms ?? (decision.retry ? backoffMs : 0));
     if (decision.decision === "succeed") {
@@ -845,10 +816,9 @@ export class TestRun<Out = unknown> {
       this.continueAsNew(decision.input);
     } else if (decision.decision === "fail") {
       const requested = decision.retry_after_ms !== undefined;
-      const counts = has(this.task, "limit_retry_after") && this.maxAttempts !== NO_LIMIT;
-      if (counts || !(requested && has(this.task, "free_retry_after"))) this.failures++;
+      if (this.maxAttempts !== NO_LIMIT || !requested) this.failures++;
       if (this.failures >= this.maxAttempts || (!decision.retry && !requested)) this.end("failed", decision.failure);
-      else if (has(this.task, "unlimited_attempts")) this.runner.errors.note(this.streamName(this.taskId), decision.failure, requested);
+      else this.runner.errors.note(this.streamName(this.taskId), decision.failure, requested);
     } else if (decision.wait === "any") {
       this.failures = 0;
       this.idleWakes = decision.journal?.some(({ type }) => type !== "timer") ? 0 : this.idleWakes + 1;
@@ -865,7 +835,6 @@ export class TestRun<Out = unknown> {
     this.earlierLinks = this.earlierLinks.concat(this.journal.splice(0));
     for (const ofRun of [this.calls, this.settledAt, this.streaming]) ofRun.clear();
     this.runId = randomUUID();
-    this.failedAt = [];
     this.failures = this.wakeMs = this.idleWakes = 0;
   }
 
@@ -1049,7 +1018,7 @@ export class Runner {
   private readonly due = new Map<Call, { atMs: number; left: number }>();
 
   constructor(
-    readonly app: App,
+    readonly app: App<boolean>,
     private readonly options: RunnerOptions = {},
   ) {}
 
@@ -1133,7 +1102,7 @@ export class Runner {
     const task = this.app.tasks.get(name);
     if (!task) throw new RangeError(`the app has no task "${name}"`);
     for (const option of unaccepted("task", task.options)) this.refuse("task", name, option);
-    maxAttempts ??= Number(task.options.max_attempts ?? (has(task, "unlimited_attempts") ? NO_LIMIT : 3));
+    maxAttempts ??= Number(task.options.max_attempts ?? NO_LIMIT);
     const run = new TestRun<Out>(this, task, plainInput(task, input), taskId, maxAttempts);
     run.kafkaRecord = record;
     if (task.entity) run.joinKey();
@@ -1268,7 +1237,7 @@ export class Runner {
     const repeatable = options.capability === "idempotency_key" || options.capability === "safe_to_repeat";
     let inDoubt = false;
     call.status = "unknown";
-    const most = Number(transactional.get(run)?.maxAttempts ?? options.max_attempts) || (has(this.app, "unlimited_tool_attempts") ? owner.maxAttempts : SAFE_ATTEMPTS);
+    const most = Number(transactional.get(run)?.maxAttempts ?? options.max_attempts) || owner.maxAttempts;
     for (let attempt = 1; attempt < MAX_SENDS + (transactional.has(run) && most !== NO_LIMIT ? most : 1); attempt++) {
       const executed = this.unknown.get(call.name);
       this.unknown.delete(call.name);
@@ -1312,7 +1281,7 @@ export class Runner {
  * Yields a runner for each point at which the loop's body can crash, and last one that does not crash.
  * The points are before and after each commit, and after each execution of a tool that may be resent.
  */
-export function* eachCrash(app: App, options: Omit<RunnerOptions, "crashAt"> = {}): Generator<Runner> {
+export function* eachCrash(app: App<boolean>, options: Omit<RunnerOptions, "crashAt"> = {}): Generator<Runner> {
   for (let crashAt = 0; ; crashAt++) {
     const runner = new Runner(app, { ...options, crashAt });
     yield runner;
@@ -1324,7 +1293,7 @@ export function* eachCrash(app: App, options: Omit<RunnerOptions, "crashAt"> = {
  * Checks that the app can continue a recorded run, without executing a step or tool. Throws Diverged.
  * `history` comes from run.history(), or is the path of a JSON file such as `holdfast replay` exports.
  */
-export async function replay(app: App, history: History | string | URL): Promise<void> {
+export async function replay(app: App<boolean>, history: History | string | URL): Promise<void> {
   const loaded =
     typeof history === "string" || history instanceof URL
       ? parse(new TextDecoder().decode(await readFile(history)))

@@ -10,7 +10,7 @@ from pydantic_ai.providers.openai import OpenAIProvider
 import holdfast
 from holdfast.pydantic_ai import HoldfastDurability, ToolSettings
 
-app = holdfast.App(defaults="0.7")
+app = holdfast.App()
 model = OpenAIChatModel("scripted", provider=OpenAIProvider(base_url=os.environ["MODEL_URL"], api_key="none"))
 
 

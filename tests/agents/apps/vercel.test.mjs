@@ -254,11 +254,9 @@ test("transient provider errors are retried", async () => {
 });
 
 test("errors of the account are retried, and those of the request are not", async () => {
-  for (const [defaults, requests] of [["0.6", 1], ["0.7", 5]]) {
-    await script("go", { faults: [401, 402, 403, "no credit", 400] });
-    await assert.rejects((await make({}, {}, new App({ defaults })).start()).result());
-    assert.equal((await asked()).length, requests);
-  }
+  await script("go", { faults: [401, 402, 403, "no credit", 400] });
+  await assert.rejects((await make().start()).result());
+  assert.equal((await asked()).length, 5);
 });
 
 test("a final provider error keeps its type", async () => {

@@ -44,7 +44,7 @@ app.task("replay", async (ctx, { text }) => {
   const draw = () => ctx.step("draw", () => note(ctx, "draw") && Math.random());
   const drawn = [await draw(), await draw()];
   const keys = Object.keys(await ctx.step("order", () => ({ zebra: "\0", a: 1 })));
-  const value = [...drawn, ctx.uuid(), ctx.now(), keys, text];
+  const value = [...drawn, ctx.uuid(), ctx.now().toISOString(), keys, text];
   ctx.emit("drawn", { value });
   await ctx.call("pay", effect, { what: "pay", value });
   await ctx.signal("go");

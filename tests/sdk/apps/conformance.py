@@ -72,7 +72,7 @@ def replay(ctx, input):
     print("stdout is mine")
     drawn = [ctx.step("draw", lambda: note(ctx, "draw") and random.random()) for _ in range(2)]
     keys = list(ctx.step("order", lambda: {"zebra": "\0", "a": 1}))
-    value = [*drawn, ctx.uuid(), ctx.now(), keys, input["text"]]
+    value = [*drawn, ctx.uuid(), ctx.now().isoformat(), keys, input["text"]]
     ctx.emit("drawn", {"value": value})
     ctx.call("pay", effect, "pay", value)
     ctx.signal("go")

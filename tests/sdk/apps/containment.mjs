@@ -3,7 +3,7 @@ import { appendFileSync, existsSync } from "node:fs";
 import { setTimeout } from "node:timers/promises";
 import { App } from "holdfast-sdk";
 
-const app = new App({ defaults: "0.7" });
+const app = new App();
 const begin = (taskId) => appendFileSync(`${process.env.D}/${taskId}.notes`, "began\n");
 const released = (taskId) => existsSync(`${process.env.D}/${taskId}.go`);
 

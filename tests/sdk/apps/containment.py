@@ -7,7 +7,7 @@ from pathlib import Path
 
 import holdfast
 
-app = holdfast.App(defaults=os.environ.get("DEFAULTS", "0.7"))
+app = holdfast.App()
 
 
 def path(task_id, suffix):

@@ -16,11 +16,11 @@ console.warn = () => {};
 function call(body) {
   const tool = new App().transactionalTool("write", pool, (op, db) => db.query(WRITE).then(() => body(db)));
   const key = crypto.randomUUID();
-  return (attempt, more) => runTool(tool, { key, attempt, request: {}, start_before_ms: Infinity, ...more });
+  return (attempt, more) => runTool(tool, { key, attempt, request: {}, start_before_ms: Infinity, max_attempts: 5, ...more });
 }
 
 test("tool: one write through every crash", async () => {
-  const app = new App({ preserveTypes: true });
+  const app = new App();
   const tool = app.transactionalTool("write", pool, (op, db) => db.query(`${WRITE} RETURNING to_timestamp(1) AS at`));
   const task = app.task("task", (ctx) => ctx.call("write", tool));
   for (const runner of eachCrash(app)) {

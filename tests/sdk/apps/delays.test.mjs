@@ -10,7 +10,7 @@ const DAY_MS = 86_400_000;
 /** Returns how long the task took to fail. */
 async function failsWith(message, task) {
   const app = new App();
-  app.task("task", task);
+  app.task("task", { maxAttempts: 3 }, task);
   const runner = new Runner(app);
   const began = runner.nowMs;
   await assert.rejects(async () => (await runner.start("task")).result(), message);

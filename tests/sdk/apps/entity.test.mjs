@@ -20,7 +20,7 @@ const deposit = app.task("deposit", (ctx) => ctx.child("book", account, { id: "a
 const outcome = async (run) => (await run).result().catch((error) => error.failure.reason);
 
 function declare(body, options) {
-  const own = new App({ preserveTypes: true });
+  const own = new App();
   return [new Runner(own), own.entity("it", { keyBy: "/id", initial: 0, ...options }, body)];
 }
 
@@ -106,21 +106,17 @@ test("runner: a schema cannot drop a stored value", async () => {
   assert.deepEqual(await outcome(runner.start(entity, { id: 2 })), { cents: 0 });
 });
 
-test("runner: a nested field is not dropped in silence", async (t) => {
-  const warn = t.mock.method(console, "warn", () => {});
-  for (const [defaults, expected] of [["0.6", "invalid_state"], ["0.5", [{}]]]) {
-    const own = new App({ defaults });
-    const entity = own.entity("it", { keyBy: "/id", initial: [], state: { parse: (items) => items.map(() => ({})) } }, (_ctx, state) => state);
-    const runner = new Runner(own);
-    runner.setEntityState(declare(() => 1)[1], 1, [{ renamed: 5 }]);
-    assert.deepEqual(await outcome(runner.start(entity, { id: 1 })), expected);
-  }
-  assert.ok(warn.mock.calls.some((call) => call.arguments.includes("0.renamed")));
+test("runner: a nested field is not dropped", async () => {
+  const own = new App();
+  const entity = own.entity("it", { keyBy: "/id", initial: [], state: { parse: (items) => items.map(() => ({})) } }, (_ctx, state) => state);
+  const runner = new Runner(own);
+  runner.setEntityState(declare(() => 1)[1], 1, [{ renamed: 5 }]);
+  assert.equal(await outcome(runner.start(entity, { id: 1 })), "invalid_state");
 });
 
 test("runner: an event is undone, or holds a retry", async () => {
   for (const [undoes, ...expected] of [[true, "succeeded", 70], [false, "running", 100]]) {
-    const own = new App({ defaults: "0.6" });
+    const own = new App();
     const wallet = own.entity("wallet", { keyBy: "/id", initial: 100 }, (_ctx, state, { cents }) => state + cents);
     const refund = { id: 1, cents: 30 };
     let closed = true;

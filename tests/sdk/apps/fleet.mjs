@@ -3,7 +3,7 @@ import { appendFileSync, existsSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { App } from "holdfast-sdk";
 
-const app = new App({ defaults: "0.6" });
+const app = new App();
 const { D, PREFIX } = process.env;
 
 async function hold(taskId) {

@@ -1,4 +1,4 @@
-"""A service with the new defaults. Its step and its unkeyed call note their start, and end once TASK.go exists."""
+"""A service. Its step and its unkeyed call note their start, and end once TASK.go exists."""
 
 import asyncio
 import os
@@ -7,7 +7,7 @@ from pathlib import Path
 
 import holdfast
 
-app = holdfast.App(defaults="0.6")
+app = holdfast.App()
 PREFIX = os.environ["PREFIX"]
 
 

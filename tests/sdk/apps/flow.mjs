@@ -1,7 +1,7 @@
 // The tasks of flow.py in TypeScript's SDK.
 import { App, Fail } from "holdfast-sdk";
 
-const app = new App({ preserveTypes: true });
+const app = new App();
 const Product = {
   parse(value) {
     if (typeof value.cents !== "number") throw new TypeError("cents must be a number");

@@ -11,7 +11,7 @@ import { replay, Runner } from "holdfast-sdk/testing";
 const result = async (app, task, input) => (await new Runner(app).start(task, input)).result();
 
 test("values keep their types on every path", async () => {
-  const app = new App({ preserveTypes: true });
+  const app = new App();
   const tool = app.tool("echo", (op, request) => request);
   const child = app.task("child", (ctx, input) => (input.again ? ctx.continueAsNew({ value: input.value }) : input.value));
   const task = app.task("task", async (ctx, input) => {
@@ -24,7 +24,7 @@ test("values keep their types on every path", async () => {
 });
 
 test("-0 keeps its sign, except in an output", async () => {
-  const app = new App({ preserveTypes: true });
+  const app = new App();
   const tool = app.tool("echo", (op, request) => request);
   const task = app.task("task", async (ctx, input) => {
     const value = await ctx.call("call", tool, await ctx.step("step", () => input.value));
@@ -34,7 +34,7 @@ test("-0 keeps its sign, except in an output", async () => {
 });
 
 test("signals, replies and targets given by name keep their types", async () => {
-  const app = new App({ preserveTypes: true });
+  const app = new App();
   app.tool("own", (op, request) => request);
   app.task("child", (ctx, input) => input);
   const task = app.task("task", async (ctx) => {
@@ -47,9 +47,9 @@ test("signals, replies and targets given by name keep their types", async () => 
   assert.deepEqual(await run.request("ask", value), [value, "1970-01-01T00:00:00.000Z"]);
 });
 
-test("without the setting, each change is reported once", async (t) => {
+test("without preserveTypes, each change is reported once", async (t) => {
   const { mock } = t.mock.method(console, "warn", () => {});
-  const app = new App();
+  const app = new App({ preserveTypes: false });
   const task = app.task("task", (ctx, { n }) => ctx.step(`load:${n}`, () => [{ at: new Date(0), pdf: Buffer.of(1) }]));
   for (const n of [1, 2]) assert.equal((await result(app, task, { n }))[0].at, "1970-01-01T00:00:00.000Z");
   assert.equal(mock.callCount(), 1);

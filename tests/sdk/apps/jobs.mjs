@@ -4,7 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { App, RetryAfter, TaskFailed } from "holdfast-sdk";
 import { Runner } from "holdfast-sdk/testing";
 
-const app = new App({ defaults: "0.7" });
+const app = new App();
 const note = (taskId, text) => appendFileSync(`${process.env.D}/${taskId}.notes`, `${text}\n`);
 
 function deliver(ctx) {

@@ -9,7 +9,7 @@ from pathlib import Path
 import holdfast
 from holdfast.testing import Runner
 
-app = holdfast.App(defaults="0.7")
+app = holdfast.App()
 
 
 def note(task_id, text):

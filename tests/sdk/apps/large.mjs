@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { App, Client } from "holdfast-sdk";
 import { Runner } from "holdfast-sdk/testing";
 
-const app = new App({ preserveTypes: true });
+const app = new App();
 const mirror = app.tool("mirror", { timeout: "2m" }, (_op, request) => request);
 const inflate = app.tool("inflate", { timeout: "2m" }, (_op, { size }) => "x".repeat(size));
 const echo = app.task("echo", async (_ctx, input) => input);

@@ -33,7 +33,7 @@ def broken_step():
     raise ValueError("MARK-step-exception")
 
 
-@app.task
+@app.task(max_attempts=3)
 async def child(ctx, request: dict):
     if request.get("fail"):
         raise ValueError("MARK-child-exception")

@@ -9,14 +9,14 @@ import { Runner } from "holdfast-sdk/testing";
 const lines = readFileSync(new URL(import.meta.url), "utf8").split("\n");
 const marked = (name) => lines.flatMap((line, i) => (line.endsWith(`// ${name}`) ? [i + 1] : []));
 
-async function payAfter(t, before, defaults) {
-  const [app, outcome] = [new App({ defaults }), { paid: false, failed: false, reported: [] }];
+async function payAfter(t, before) {
+  const [app, outcome] = [new App(), { paid: false, failed: false, reported: [] }];
   const warn = t.mock.method(console, "warn", (_, text) => {
     const line = /s:(\d+):/.exec(text)?.[1];
     if (line) outcome.reported.push(Number(line));
   });
   const pay = app.tool("pay", () => (outcome.paid = true));
-  const task = app.task(`task-${defaults.at(-1)}`, async (ctx) => {
+  const task = app.task("task", async (ctx) => {
     await before(ctx);
     await ctx.call("pay", pay);
   });
@@ -51,9 +51,8 @@ const mistakes = {
 };
 
 for (const [name, mistake] of Object.entries(mistakes))
-  test(`a missing await stops a new program and warns an old one: ${name}`, async (t) => {
-    assert.deepEqual(await payAfter(t, mistake, "0.6"), { paid: false, failed: true, reported: marked(name) });
-    assert.deepEqual(await payAfter(t, mistake, "0.5"), { paid: true, failed: false, reported: marked(name) });
+  test(`a missing await stops the run: ${name}`, async (t) => {
+    assert.deepEqual(await payAfter(t, mistake), { paid: false, failed: true, reported: marked(name) });
   });
 
 test("a test that may be meant only warns", async (t) => {
@@ -61,7 +60,7 @@ test("a test that may be meant only warns", async (t) => {
     const affordable = ctx.step("affordable", () => false); // doubtful
     if (!affordable) throw new Error(`too much: ${affordable}`);
   };
-  assert.deepEqual(await payAfter(t, doubtful, "0.6"), { paid: true, failed: false, reported: marked("doubtful") });
+  assert.deepEqual(await payAfter(t, doubtful), { paid: true, failed: false, reported: marked("doubtful") });
 });
 
 test("correct code is not reported", async (t) => {
@@ -94,7 +93,7 @@ test("correct code is not reported", async (t) => {
     }
     await ctx.race({ a: ctx.signal("never"), later });
   };
-  assert.deepEqual(await payAfter(t, correct, "0.6"), { paid: true, failed: false, reported: [] });
+  assert.deepEqual(await payAfter(t, correct), { paid: true, failed: false, reported: [] });
 });
 
 test("unrecorded values are reported once", async (t) => {
@@ -105,5 +104,5 @@ test("unrecorded values are reported once", async (t) => {
     Date.now(); // unrecorded
     await fetch("data:,text"); // unrecorded
   };
-  assert.deepEqual(await payAfter(t, draw, "0.6"), { paid: true, failed: false, reported: marked("unrecorded") });
+  assert.deepEqual(await payAfter(t, draw), { paid: true, failed: false, reported: marked("unrecorded") });
 });

@@ -42,11 +42,11 @@ const LIBRARIES = {
 for (const [name, { database, sql, transaction, escapes }] of Object.entries(LIBRARIES)) {
   const send = (body, { attempt = 1, key = crypto.randomUUID(), ...options } = {}) => {
     const tool = new App().transactionalTool("write", database, options, (op, tx) => sql(tx, WRITE).then(() => body(tx)));
-    return runTool(tool, { key, attempt, request: {}, start_before_ms: Infinity });
+    return runTool(tool, { key, attempt, request: {}, start_before_ms: Infinity, max_attempts: 5 });
   };
 
   test(`${name}: a committed task writes once through every crash`, async () => {
-    const app = new App({ preserveTypes: true });
+    const app = new App();
     const tool = app.transactionalTool("write", database, (op, tx, input) => sql(tx, WRITE).then(() => input));
     const task = app.task("task", (ctx, input) => ctx.call("write", tool, input));
     const input = { at: new Date(0), text: "'$1\\" };

@@ -2,7 +2,7 @@
 import { App, RetryAfter, StepFailed } from "holdfast-sdk";
 import { Runner } from "holdfast-sdk/testing";
 
-const app = new App({ defaults: "0.6" });
+const app = new App();
 const quick = { retry: { delay: "1ms", maxDelay: "1ms" } };
 const tries = { step: 0, tool: 0, task: 0, busy: 0, broken: 0 };
 

@@ -1,11 +1,11 @@
-"""Tasks that meet errors under the defaults 0.6. As a program, it prints what the test runner makes of them."""
+"""Tasks that meet errors. As a program, it prints what the test runner makes of them."""
 
 from collections import Counter
 
 import holdfast
 from holdfast.testing import Blocked, Runner
 
-app = holdfast.App(defaults="0.6")
+app = holdfast.App()
 QUICK = holdfast.Retry(delay="1ms", max_delay="1ms")
 tries = Counter()
 

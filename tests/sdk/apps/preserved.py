@@ -2,7 +2,7 @@
 
 import holdfast
 
-app = holdfast.App(preserve_types=True)
+app = holdfast.App()
 echo = app.tool("echo")(lambda op, value: value)
 relay = app.task("relay")(lambda ctx, value: ctx.call("call", echo, ctx.step("step", lambda: value)))
 

@@ -1,7 +1,7 @@
 // The tasks of records.py in TypeScript's SDK.
 import { App } from "holdfast-sdk";
 
-const app = new App({ preserveTypes: true });
+const app = new App();
 const hex = (bytes) => Buffer.from(bytes).toString("hex");
 
 app.task("book", async (ctx, payment) => {

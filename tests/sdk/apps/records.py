@@ -10,7 +10,7 @@ import pydantic
 
 import holdfast
 
-app = holdfast.App(preserve_types=True)
+app = holdfast.App()
 
 
 @dataclass

@@ -5,7 +5,7 @@ import { createInterface } from "node:readline";
 import { Accepted, ActionFailed, App, Fail, Rejected, TaskFailed, undo } from "holdfast-sdk";
 import { NotModelled, Runner } from "holdfast-sdk/testing";
 
-const app = new App({ defaults: process.env.DEFAULTS });
+const app = new App();
 const read = (name) => JSON.parse(readFileSync(`${process.env.D}/${name}.json`, "utf8"));
 
 /** Records an execution, and returns its fault. */

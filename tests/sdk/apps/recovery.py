@@ -9,7 +9,7 @@ from pathlib import Path
 import holdfast
 from holdfast.testing import NotModelled, Runner
 
-app, folder = holdfast.App(defaults=os.environ.get("DEFAULTS")), Path(os.environ["D"])
+app, folder = holdfast.App(), Path(os.environ["D"])
 
 
 def read(name):

@@ -96,7 +96,7 @@ test("a step has its caller's storage, and its failure keeps class, code and cau
     throw new CardError("declined", { cause: new Error(tenant.getStore()) });
   };
   const failure = await resultOf((ctx) =>
-    tenant.run("acme", () => ctx.step("charge", charge)).catch((error) => error.failure),
+    tenant.run("acme", () => ctx.step("charge", charge, { retry: { attempts: 1 } })).catch((error) => error.failure),
   );
   assert.deepEqual([failure.type, failure.code, failure.cause.detail], ["CardError", "no_funds", "Error: acme"]);
 });

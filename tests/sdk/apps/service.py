@@ -7,7 +7,7 @@ from pathlib import Path
 
 import holdfast
 
-app = holdfast.App(defaults="0.7")
+app = holdfast.App()
 SERVICE = os.environ["HOLDFAST_WORKER_SERVICE"]
 
 for name in os.environ.get("TOOLS", "").split():

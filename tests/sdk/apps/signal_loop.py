@@ -4,7 +4,7 @@ from dataclasses import dataclass
 
 import holdfast
 
-app = holdfast.App(preserve_types=True)
+app = holdfast.App()
 
 
 @dataclass

@@ -4,7 +4,7 @@ import pg from "pg";
 
 export const pool = new pg.Pool({ connectionString: process.env.DATABASE_URL ?? process.env.HOLDFAST_DATABASE_URL });
 pool.on("error", console.error);
-export const app = new App({ defaults: "0.7" });
+export const app = new App();
 
 const reserve = app.transactionalTool("reserve", pool, async (op, db, order) => {
   const update = "UPDATE stock SET units = units - $2 WHERE sku = $1 AND units >= $2 RETURNING units";

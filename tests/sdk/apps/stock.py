@@ -9,7 +9,7 @@ import holdfast
 
 url = make_url(holdfast.database_url())
 engine = create_engine(url.set(drivername="postgresql+psycopg"))
-app = holdfast.App(defaults="0.7")
+app = holdfast.App()
 
 
 @dataclass

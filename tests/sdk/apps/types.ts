@@ -18,7 +18,7 @@ declare function is<Expected>(): <T>(value: T, ...mismatch: Same<T, Expected> ex
 declare const order: Order;
 declare const schema: { parse(value: unknown): Order };
 
-const app = new App();
+const app = new App({ preserveTypes: false });
 const load = app.task("load", () => order);
 const fetchOrder = app.tool("fetch", async () => order);
 const convertedTask = app.task("converted", { input: schema }, (_ctx, input) => input.at.getTime());
@@ -59,7 +59,7 @@ export async function generic<In, Out>(ctx: Context, client: Client, run: (input
 }
 
 export async function preserved(pool: Pool, connection: PoolClient, client: Client) {
-  const typed = new App({ preserveTypes: true });
+  const typed = new App();
   const save = typed.transactionalTool("save", pool, (_op, db, request: Order) => {
     is<PoolClient>()(db);
     return request;
@@ -78,7 +78,7 @@ export async function preserved(pool: Pool, connection: PoolClient, client: Clie
   await enqueue(connection, task, { at: "today" });
 }
 
-export async function entities(own: App, client: Client): Promise<[number, string[], Date]> {
+export async function entities(own: App<false>, client: Client): Promise<[number, string[], Date]> {
   const keyBy = "/id";
   const counter = own.entity("counter", { keyBy, initial: 0 }, (_ctx, n, event: { by: number }) => n + event.by);
   const cart = own.entity("cart", { keyBy, initial: { items: [] } }, async (_ctx, state: { items: string[] }, event: { item: string }) => ({

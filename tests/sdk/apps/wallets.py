@@ -8,7 +8,7 @@ from pathlib import Path
 import holdfast
 from holdfast import Undo
 
-app = holdfast.App(defaults=os.environ.get("DEFAULTS", "0.6"))
+app = holdfast.App()
 FOLDER, CHANGED = Path(os.environ["D"]), "CHANGED" in os.environ
 
 

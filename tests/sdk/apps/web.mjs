@@ -2,7 +2,7 @@
 import { createServer } from "node:http";
 import { App } from "holdfast-sdk";
 
-const app = new App({ defaults: "0.7" });
+const app = new App();
 app.task("greet", (ctx, { name }) => `Hello ${name}`);
 
 const worker = await app.connect();

@@ -7,7 +7,7 @@ from wsgiref.simple_server import make_server
 
 import holdfast
 
-app = holdfast.App(defaults="0.7")
+app = holdfast.App()
 
 
 @app.task

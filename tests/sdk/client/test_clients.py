@@ -6,7 +6,6 @@ import json
 import os
 import shlex
 import shutil
-import subprocess
 import sys
 from datetime import UTC, datetime
 from pathlib import Path
@@ -114,10 +113,14 @@ def test_python_installs_from_a_git_url(tmp_path):
     assert Path(found.strip()).is_relative_to(tmp_path) and (tmp_path / "site/holdfast/py.typed").exists()
 
 
+def declared(options_by_name):
+    return {name: {"defaults": "0.7"} | options for name, options in options_by_name.items()}
+
+
 def hello(**fields):
-    return (
-        f"echo {shlex.quote('0 hello ' + json.dumps({'protocol': 1, 'tasks': {}, 'tools': {}} | fields))} >&4; cat <&3"
-    )
+    body = {"protocol": 3, "tasks": {}, "tools": {}} | fields
+    body |= {kind: declared(body[kind]) for kind in ("tasks", "tools") if body[kind]}
+    return f"echo {shlex.quote('0 hello ' + json.dumps(body))} >&4; cat <&3"
 
 
 @pytest.mark.full
@@ -155,13 +158,6 @@ def test_a_restarted_worker_cannot_change_its_declarations(cluster, tmp_path):
     wait_until(lambda: len(pod.events("worker.ended")) > 1, PATIENCE, "two worker processes ended")
     first, second, *_ = (event["detail"] for event in pod.events("worker.ended"))
     assert "did not respond" in first and "restart the pod" in second
-
-
-def test_the_sdks_refuse_a_pod_that_is_too_old(python_site, node_project):
-    env = os.environ | {"HOLDFAST_WORKER_PROTOCOL": "1", "HOLDFAST_WORKER_PROTOCOL_MAX": "2"}
-    for command in python_worker(python_site, APPS / "conformance.py"), f"node {node_project}/conformance.mjs":
-        done = subprocess.run(command, shell=True, env=env, capture_output=True, text=True, check=False)
-        assert done.returncode == 1 and "needs holdfast 0.4.0 or later" in done.stderr
 
 
 @pytest.mark.full

@@ -18,7 +18,7 @@ from tests.sdk.local import await_output, up
 pytestmark = pytest.mark.timeout(600)
 APP = """
 import holdfast
-app = holdfast.App(defaults="0.6")
+app = holdfast.App()
 app.task("job")(lambda ctx: 7)
 """
 

@@ -62,7 +62,7 @@ def empty():
 @pytest.fixture(params=["django", "sqlalchemy", "autocommit", "async"])
 def tool(request):
     """Makes a tool that writes a row and then calls `body(sql)`."""
-    app, url = holdfast.App(preserve_types=True), URL.replace("://", "+psycopg://")
+    app, url = holdfast.App(), URL.replace("://", "+psycopg://")
     more = {"isolation_level": "AUTOCOMMIT"} if request.param == "autocommit" else {}
 
     def make(body):
@@ -86,7 +86,7 @@ def tool(request):
 
 def begin(tool, **fields):
     call = dict.fromkeys(["operation_id", "key", "tenant_id", "task_id", "run_id"], "k")
-    call |= {"request": {}, "attempt": 1, "start_before_ms": math.inf} | fields
+    call |= {"request": {}, "attempt": 1, "max_attempts": 5, "start_before_ms": math.inf} | fields
     return asyncio.run_coroutine_threadsafe(_tools.run_tool(tool, call), _loop.background())
 
 

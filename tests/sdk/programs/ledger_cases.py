@@ -42,7 +42,7 @@ FALLBACK, RETHROW = attempt(PAY, call("other", "mail", 2)), {"rethrow": True}
 HANDLED = both(attempt(MAIL, BOOK), seq(wait(), PAY))
 
 SORRY, BY_CALL = call("sorry", "mail", 2), "failed call_failed, rolled back"
-REPORTING = [CHARGE, attempt(BOOK, SORRY) | {"rethrow": True}, MAIL]
+REPORTING = [CHARGE, attempt(BOOK, SORRY) | RETHROW]
 
 CASES = {
     # Outcomes of calls
@@ -229,17 +229,7 @@ CASES = {
         Turn("start plain", BY_CALL, "charge mail book! charge.undo.compensate", [CHARGE, MAIL, BOOK], NO_BOOK),
         Turn("retry", "succeeded", "charge book", faults=FIXED),
     ],
-    "the report of a failed step holds no call of another tool": [
-        Turn(
-            "start plain",
-            "failed step_failed, rolled back",
-            "charge pack! sorry charge.undo.compensate",
-            [CHARGE, attempt(PACK, SORRY) | RETHROW, BOOK],
-            {"pack": "rejected"},
-        ),
-        Turn("retry", "succeeded", "charge pack book", faults=FIXED),
-    ],
-    "a call after the failure holds every call if an older effect stands": [
+    "a call after the failure holds every call": [
         Turn("start plain", "failed call_failed", "pay mail! refund", [PAY, attempt(MAIL, REFUND) | RETHROW], NO_MAIL),
         Turn("retry mail", "running", faults=FIXED),
     ],
@@ -335,7 +325,7 @@ CASES = {
         ),
         Turn("retry", "succeeded", "charge mail", faults=FIXED),
     ],
-    "a retry that adopts nothing may skip a response": [
+    "a response that a retry skips holds a new call": [
         Turn(
             "start plain",
             "failed call_failed",
@@ -343,7 +333,8 @@ CASES = {
             [QUOTE, attempt(MAIL, PAY, BOOK) | RETHROW],
             NO_MAIL,
         ),
-        Turn("retry quote", "succeeded", "quote mail", faults=FIXED),
+        Turn("retry quote", "running", "quote", faults=FIXED),
+        Turn("approve mail", "succeeded", "mail"),
     ],
     "a call that moves into a child is held": [
         Turn("start plain", FAILED, "quote pay", [QUOTE, PAY, FAIL]),
@@ -638,19 +629,16 @@ CASES = {
         Turn("start plain", "running", "charge", [CHARGE, wait(), attempt(MAIL, step("alert"), FAIL)], NO_MAIL),
         Turn("signal go", UNDONE, "mail! alert charge.undo.compensate"),
     ],
-    "a call that followed a failure holds another call of its tool": [  # in `finally`, it can be the same work
-        Turn("start plain", BY_CALL, "charge book! sorry charge.undo.compensate", REPORTING, NO_BOOK),
-        Turn("retry", "running", "charge book", faults=FIXED),
-        Turn("approve mail", "succeeded", "mail"),
+    "the report of a failure holds a call of another tool": [
+        Turn("start plain", BY_CALL, "charge book! sorry charge.undo.compensate", [*REPORTING, PAY], NO_BOOK),
+        Turn("retry", "running", "charge", faults=FIXED),
+        Turn("approve book", "running", "book"),
+        Turn("approve pay", "succeeded", "pay"),
     ],
-    "the report of a failure holds no call of another tool": [
-        Turn("start plain", BY_CALL, "charge book! sorry charge.undo.compensate", [*REPORTING[:2], PAY], NO_BOOK),
-        Turn("retry", "succeeded", "charge book pay", faults=FIXED),
-    ],
-    "a call of another branch holds a call of its tool": [
+    "a call of another branch holds a new call": [
         Turn("start plain", "running", "charge book!", [CHARGE, both(BOOK, seq(wait(), SORRY))], NO_BOOK),
         Turn("signal go", BY_CALL, "sorry charge.undo.compensate"),
-        Turn("retry", "running", "charge book", [CHARGE, BOOK, MAIL], FIXED),
+        Turn("retry", "running", "charge", [CHARGE, BOOK, MAIL], FIXED),
     ],
     "a hook's call of the compensating tool is held": [
         Turn("start hooked", FAILED, "pay hook:hooked:gave_up mail", [hook(MAIL, call("refund", "undo")), PAY, FAIL]),
@@ -801,19 +789,14 @@ CASES = {
         Turn("start failure", FAILED, "book pay pay.compensate", [BOOK, PAY, FAIL], {"pay.compensate": "lost"}),
         Turn("resolve pay.compensate", UNDONE, "book.compensate"),
     ],
-    "a cleanup step with the name of the undo's tool needs an operator": [
+    "the name of a cleanup step does not hold an undo": [
         Turn(
-            "start plain", FAILED, "charge mail! pack undo", [CHARGE, attempt(MAIL, PACK, step("undo"), FAIL)], NO_MAIL
+            "start plain",
+            UNDONE,
+            "charge mail! undo charge.undo.compensate",
+            [CHARGE, attempt(MAIL, step("undo"), FAIL)],
+            NO_MAIL,
         ),
-        Turn("gone charge", UNDONE),
-    ],
-    "a call of another tool under the name of the compensating one needs an operator": [
-        Turn("start failure", FAILED, "pay undo:7", [PAY, call("undo:7", "mail"), FAIL]),
-        Turn("gone pay", UNDONE),
-    ],
-    "a child's step with that name counts, but only for earlier effects": [
-        Turn("start failure", FAILED, "pay undo book book.compensate", [PAY, child("a", step("undo")), BOOK, FAIL]),
-        Turn("gone pay", UNDONE),
     ],
     "a step with that name and an undo of its own is no cleanup": [
         Turn(
@@ -905,44 +888,5 @@ DEPLOYS = {
         Turn("start plain", "running", "charge", [CHARGE, wait()], NO_MAIL),
         Turn("signal go", "failed replay_diverged", "", [BARE_CHARGE, wait(), attempt(MAIL, OWN_REFUND, FAIL)]),
         Turn("retry", UNDONE, "mail! give-back"),
-    ],
-}
-
-# Guards of release 0.4.0 that compare builds. Only a pod has them, and only without the new defaults.
-GUARDED_DEPLOYS = {
-    "a child that remains holds only the same call": [
-        Turn("start plain", FAILED, "pay", [child("a", PAY), FAIL]),
-        Turn("retry", "running", "tip", [child("a"), call("tip", "pay"), PAY]),
-    ],
-    "an added undo waits if the retry forgets a cleanup step": [
-        Turn("start plain", FAILED, "charge mail! pack", [BARE_CHARGE, CLEANUP], NO_MAIL),
-        Turn("retry mail", "failed call_failed", "mail!", [CHARGE, MAIL]),
-        Turn("gone charge", BY_CALL),
-    ],
-    "an added undo waits if the retry diverges at cleanup": [
-        Turn("start plain", FAILED, "charge mail! pack", [BARE_CHARGE, CLEANUP], NO_MAIL),
-        Turn("retry", "failed replay_diverged", "", [CHARGE, MAIL]),
-        Turn("rollback", "failed replay_diverged"),
-        Turn("gone charge", "failed replay_diverged, rolled back"),
-    ],
-    "the added undo of a step waits if the retry forgets a cleanup call": [
-        Turn("start plain", FAILED, "reserve pack sorry", [BARE_RESERVE, PACK, SORRY, FAIL]),
-        Turn("retry pack", FAILED, "pack", [RESERVE, PACK, FAIL]),
-        Turn("gone reserve.undo", UNDONE),
-    ],
-    "a child's added undo waits if its parent forgets cleanup": [
-        Turn("start plain", FAILED, "charge pack", [attempt(child("a", BARE_CHARGE, FAIL), PACK, FAIL)]),
-        Turn("retry a", "running", "", [child("a", CHARGE, FAIL)]),
-        Turn("gone a/charge", "failed child_failed"),
-    ],
-    "the undo of a repeated step does not wait for earlier cleanup": [
-        Turn("start plain", FAILED, "reserve mail! pack", [BARE_RESERVE, CLEANUP], NO_MAIL),
-        Turn("retry reserve", BY_CALL, f"reserve mail! {RELEASED}", [RESERVE, MAIL]),
-    ],
-    "a cleanup step and the undo of another build do not both refund": [
-        Turn("start plain", "running", "charge", [CHARGE, wait()], NO_MAIL),
-        Turn("signal go", "failed replay_diverged", "", [BARE_CHARGE, wait(), attempt(MAIL, step("repay"), FAIL)]),
-        Turn("retry", FAILED, "mail! repay"),
-        Turn("gone charge", UNDONE),
     ],
 }

@@ -35,7 +35,8 @@ TOOLS = {
 }
 TASKS = {"plain": {}} | {cause: {"rollback_on": cause} for cause in ("failure", "cancel", "cancel_or_failure")}
 TASKS |= {"twice": {"max_attempts": 2}, "hooked": {"on_failure": "hook"}}
-DECLARATIONS = {"tasks": {name: {"retry_ms": 10} | options for name, options in TASKS.items()}, "tools": TOOLS}
+COMMON = {"retry_ms": 10, "max_attempts": 3, "on_diverged": "fail"}
+DECLARATIONS = {"tasks": {name: COMMON | options for name, options in TASKS.items()}, "tools": TOOLS}
 
 FAIL, THROW, ROLLBACK = {"op": "fail"}, {"op": "throw"}, {"op": "rollback"}
 

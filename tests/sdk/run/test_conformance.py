@@ -61,6 +61,8 @@ def cluster(new_site, request, tmp_path_factory):
     command = worker(request, request.param, "conformance")
     with new_site(tmp_path_factory.mktemp("cluster"), with_worker, command) as made:
         made.settings |= {"handler.flaky.kind": "worker", "handler.flaky.mask": "/secret", "pool.grace_ms": 60000}
+        for name in ("changing", "poison"):
+            made.settings |= {f"handler.{name}.kind": "worker", f"handler.{name}.on_diverged": "fail"}
         made.start().await_events("pod.running", PATIENCE)
         yield made
 

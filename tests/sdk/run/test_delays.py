@@ -26,7 +26,7 @@ def test_an_impossible_retry_delay_is_an_ordinary_failure(delay, in_step):
     runner = Runner(app_of(task))
     began = runner.now
     with pytest.raises(holdfast.TaskFailed, match="invalid duration nan" if delay is nan else "exceeds 366 days"):
-        runner.start("task").result()
+        runner.start("task", max_attempts=3).result()
     assert runner.now - began < timedelta(hours=1)
 
 

@@ -16,8 +16,8 @@ pytestmark = pytest.mark.timeout(600)
 
 
 @contextlib.contextmanager
-def started(new_site, python_site, folder, defaults="0.6"):
-    worker = f"DEFAULTS={defaults} " + python_worker(python_site, APPS / "wallets.py")
+def started(new_site, python_site, folder):
+    worker = python_worker(python_site, APPS / "wallets.py")
     with stack.Redis() as redis, new_site(folder, with_streams, worker, redis) as made:
         made.start().await_events("worker.started", PATIENCE)
         serve(made)
@@ -205,11 +205,9 @@ def test_the_audit_log_names_the_key_id_of_a_correction(site):
     assert key_id in cli(site, "audit --json")
 
 
-@pytest.mark.full_cases("0.5")
-@pytest.mark.parametrize("defaults", ["0.6", "0.5"])
-def test_a_deploy_loses_no_state_or_event_in_silence(new_site, python_site, tmp_path, defaults):
-    with started(new_site, python_site, tmp_path, defaults) as site:
-        original, strict = site.settings["worker.app.command"], defaults == "0.6"
+def test_a_deploy_loses_no_state_or_event_in_silence(new_site, python_site, tmp_path):
+    with started(new_site, python_site, tmp_path) as site:
+        original = site.settings["worker.app.command"]
 
         def deposit(task, key, **fields):
             site.client.submit("savings", {"id": key, "add": 5, **fields}, task_id=task, ordered=True)
@@ -234,21 +232,16 @@ def test_a_deploy_loses_no_state_or_event_in_silence(new_site, python_site, tmp_
         assert pod.await_events("entity.event_mismatched", PATIENCE)[0]["task_id"] == "queued"
         deposit("malformed", "c")
         ends(site, "malformed", "failed")
-        ends(site, "renamed", "failed" if strict else "succeeded")
-        ends(site, "behind", "pending" if strict else "succeeded")
-        assert site.db.one("SELECT count(*) FROM @schema@.flow_stops") == 2 * strict
-        if strict:
-            correct = 'entity set savings a --reason test --state {"balance":{"amount":5}} --if-run'
-            assert "stale" in cli(site, correct, "other", code=1)
-            cli(site, correct, json.loads(cli(site, "entity show savings a --json"))["run_id"])
-            assert "setEntity" in cli(site, "audit")
-            cli(site, "retry renamed")
-            ends(site, "renamed", "succeeded")
-            assert site.client.entity_state("savings", "a") == {"balance": {"amount": 10}}
-        else:
-            warned = ("warn", "renamed")  # the text is encrypted
-            stack.wait_until(lambda: warned in [(e["level"], e.get("task_id")) for e in pod.lines()], PATIENCE, "a log")
-            cli(site, 'entity set savings b --reason test --state {"balance":{"cents":5}}')
+        ends(site, "renamed", "failed")
+        ends(site, "behind", "pending")
+        assert site.db.one("SELECT count(*) FROM @schema@.flow_stops") == 2
+        correct = 'entity set savings a --reason test --state {"balance":{"amount":5}} --if-run'
+        assert "stale" in cli(site, correct, "other", code=1)
+        cli(site, correct, json.loads(cli(site, "entity show savings a --json"))["run_id"])
+        assert "setEntity" in cli(site, "audit")
+        cli(site, "retry renamed")
+        ends(site, "renamed", "succeeded")
+        assert site.client.entity_state("savings", "a") == {"balance": {"amount": 10}}
         deploy("fixed", original)
         cli(site, "retry queued --allow-superseded")
         for task in ("queued", "behind"):

@@ -12,7 +12,7 @@ from tests.sdk.cluster import PATIENCE, python_worker, run, with_worker
 pytestmark = pytest.mark.timeout(600)
 APP = """
 import os, pathlib, time, holdfast
-app = holdfast.App(defaults="0.6")
+app = holdfast.App()
 D = pathlib.Path(os.environ["D"])
 
 def use(name):

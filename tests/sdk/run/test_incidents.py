@@ -1,4 +1,4 @@
-"""A short version of `bench/run incidents`. Each outage lasts until it would have failed a run without the defaults 0.6."""
+"""A short version of `bench/run incidents`. Each outage lasts until it would have failed a run with three attempts."""
 
 import contextlib
 

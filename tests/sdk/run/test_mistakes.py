@@ -24,8 +24,8 @@ def no_earlier_warnings():
     _awaits.warn_once.cache_clear()
 
 
-def pay_after(before, defaults="0.6"):
-    app, paid = holdfast.App(defaults=defaults), []
+def pay_after(before):
+    app, paid = holdfast.App(), []
     pay = app.tool("pay")(lambda op: paid.append(1))
 
     @app.task
@@ -77,18 +77,15 @@ async def operand(ctx):
 
 
 @pytest.mark.parametrize("mistake", [approval, sleep, unused, condition, comparison, operand])
-def test_a_missing_await_stops_a_new_program_and_warns_an_old_one(mistake, caplog):
-    started, paid = pay_after(mistake, None)
-    started.result()
-    assert paid and marked(mistake)[0] in reported(caplog)
+def test_a_missing_await_stops_the_run(mistake, caplog):
     started, paid = pay_after(mistake)
     with pytest.raises(holdfast.TaskFailed, match=marked(mistake)[0]):
         started.result()
-    assert not paid
+    assert not paid and marked(mistake)[0] in reported(caplog)
 
 
 def test_a_wait_that_a_thread_starts_and_discards():
-    app = holdfast.App(defaults="0.6")
+    app = holdfast.App()
 
     @app.task
     def task(ctx):
@@ -112,7 +109,7 @@ def test_a_test_that_may_be_meant_only_warns(caplog):
     assert paid and reported(caplog) == marked(doubtful)
 
 
-def test_an_open_run_that_has_passed_the_mistake_continues():
+def test_an_open_run_that_has_passed_the_mistake_continues(monkeypatch):
     app = holdfast.App()
 
     @app.task
@@ -122,8 +119,9 @@ def test_an_open_run_that_has_passed_the_mistake_continues():
         await ctx.signal("go")
         return await ctx.step("last", int, "7")
 
-    started = Runner(app).start(task)
-    app.hooks.defaults = "0.6"
+    with monkeypatch.context() as earlier_release:
+        earlier_release.setattr(_awaits, "check", lambda *_: None)
+        started = Runner(app).start(task)
     started.signal("go")
     assert started.result() == 7
 

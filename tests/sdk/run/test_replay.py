@@ -81,7 +81,7 @@ def test_a_wrapped_failure_keeps_its_class_code_and_cause():
             return error
 
     with pytest.raises(holdfast.TaskFailed) as raised:
-        start(lambda ctx: ctx.step("charge", charge)).result()
+        start(lambda ctx: ctx.step("charge", charge, retry=holdfast.Retry(attempts=1))).result()
     cause = raised.value.failure["cause"]
     assert (cause["type"], cause["code"], cause["cause"]["code"]) == ("CardError", "no_funds", 104)
     assert "in failure" in raised.value.failure["traceback"]

@@ -107,7 +107,7 @@ def deployment(new_site, request, tmp_path_factory):
     folder = tmp_path_factory.mktemp("replay")
     if request.param != "typescript":
         app = folder / "app.py"
-        app.write_text(PYTHON.replace("App()", 'App(defaults="0.7")') if request.param == "connected" else PYTHON)
+        app.write_text(PYTHON)
         worker = python_worker(ROOT / "sdk/python/src", app)
     else:
         app = request.getfixturevalue("node_project") / "replayed.js"

@@ -2,7 +2,6 @@
 
 import json
 import os
-import signal
 import subprocess
 import uuid
 
@@ -11,10 +10,8 @@ from confluent_kafka import Producer
 from confluent_kafka.admin import NewTopic
 
 import holdfast
-from tests.lib.pod import Pod
 from tests.lib.stack import wait_until
 from tests.sdk.cluster import APPS, PATIENCE, python_worker, run, with_worker
-from tests.upgrade.release import released_binary
 
 pytestmark = pytest.mark.timeout(600)
 LANGUAGES = pytest.mark.parametrize("language", ["python", "typescript"])
@@ -231,49 +228,6 @@ def test_dead_letters_of_sources_are_replayed(shop, key, tmp_path):
     replay = ("dlq", "replay", "--reason=test", dead_letter(shop, "missing_field"), "--record", str(tmp_path / "fixed"))
     assert [cli(shop, *replay)[0]["outcome"] for _ in range(2)] == ["recorded", "duplicate"]
     assert shop.client.submit("python-pay", {"key": key, "count": 1}).result(PATIENCE) == [3]
-
-
-@pytest.mark.full
-def test_a_pod_of_release_0_2_0_loses_nothing(new_site, tmp_path):
-    with new_site(tmp_path, with_worker, "") as shop:
-        del shop.settings["worker.app.command"], shop.settings["pool.undo_delay_ms"]
-        topic = shop.topic("shop")
-        shop.admin.create_topics([NewTopic(topic, 4, 1)])[topic].result(PATIENCE)
-        (tmp_path / "handler.py").write_text(HANDLER)
-        handler = {"handler.exec.command": f"python3 {tmp_path}/handler.py"}
-        source = {f"source.paid.{option}": value for option, value in (SOURCES["paid"] | {"topic": topic}).items()}
-
-        def start_old(settings):
-            shop.pods.append(Pod("old", f"{tmp_path}/old{len(shop.pods)}.log", f"{shop.stops}/old{len(shop.pods)}"))
-            return shop.pods[-1].launch([released_binary("0.2.0"), *shop.command("run", settings=settings)[1:]])
-
-        def stop(pod):
-            pod.signal(signal.SIGTERM)
-            assert pod.wait(PATIENCE) == 0
-
-        old = start_old({})
-        shop.client.signal_or_start("early", "item", {"n": 1}, task="exec", input={"key": 0}, signal_id="s")
-        letter = dead_letter(shop, "out_of_range")
-        new = shop.start(handler | source)
-        new.await_events("pod.running", PATIENCE)
-        until(shop, "registry", "name = 'exec'")  # or the old pod rejects the tasks
-        tasks = [shop.client.submit("exec", {"key": n}) for n in range(9)]
-        for n in range(8):
-            send(shop, "paid", n, n)
-        assert [task.result(PATIENCE) for task in tasks[:8]] == list(range(8))
-        waiting(shop, 8)
-        stop(old)
-        cli(shop, "dlq", "replay", "--reason=test", letter)
-        until(shop, "agent_runs", "task_id = 'early' AND status = 'succeeded'")
-
-        # The new pod dies after storing an event. An old one delivers it and continues the run.
-        stop(new)
-        shop.db.sql(
-            "SELECT @iface@.store_events('{default}', '{e}', '{t}', '{d}', '{NULL}', '{NULL}', '{e}', '{paid}', '{8}', "
-            """ARRAY[jsonb '{"n": 8}'], '{NULL}', '{60000}')"""
-        )
-        start_old(handler)
-        assert tasks[8].result(PATIENCE) == 8
 
 
 @pytest.mark.full

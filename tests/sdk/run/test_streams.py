@@ -15,7 +15,6 @@ from tests.lib import stack
 from tests.lib.certificates import certificates  # noqa: F401
 from tests.lib.imitations import redis_cluster
 from tests.lib.stack import wait_until
-from tests.lib.web_api import WebApi, reply
 from tests.sdk.cluster import APPS, PATIENCE, node_tests, python_worker, replace_worker
 from tests.sdk.streaming import (
     ACME,
@@ -212,13 +211,6 @@ def test_the_async_client(site):
 
     task = begin(site, "chat")
     assert asyncio.run(converse()) == list(range(10))
-
-
-def test_a_server_without_the_route_is_not_a_missing_task():
-    with WebApi() as old:
-        old.scripts["api"] = [reply({"code": "missing", "detail": "there is no route /api/v1/tasks/t/request"}, 404)]
-        with holdfast.Client("127.0.0.1:1", api=old.url) as client, pytest.raises(holdfast.ApiError, match="no route"):
-            client.request("t", "ask")
 
 
 def test_the_typescript_client(site, node_project):

@@ -1,4 +1,4 @@
-"""With the defaults 0.6, only a limit of the program or the submission lets an unexpected error fail a run."""
+"""Only a limit of the program or the submission lets an unexpected error fail a run."""
 
 import pytest
 
@@ -13,7 +13,7 @@ pytestmark = pytest.mark.timeout(600)
 def test_a_runner_retries_a_passing_error_and_reports_a_lasting_one(request, language):
     words = [word for word in command(request, language, "outage") if word not in ("-m", "holdfast")]
     patient, fallback, broken = run(*words, "runner").splitlines()
-    assert (patient, fallback) == ("18", "6")
+    assert (patient, fallback) == ("18", "2")  # RetryAfter uses the attempts of a step that has a limit
     assert "keeps failing" in broken
     assert "the disk is gone" in broken
 
@@ -22,7 +22,7 @@ def test_a_runner_retries_a_passing_error_and_reports_a_lasting_one(request, lan
 def test_a_pod_retries_until_a_limit_that_was_set(request, new_site, tmp_path, language):
     with new_site(tmp_path, with_worker, worker(request, language, "outage")) as site:
         site.start().await_events("worker.started", PATIENCE)
-        assert [site.client.submit(task, {}).result(PATIENCE) for task in ("patient", "fallback")] == [18, 6]
+        assert [site.client.submit(task, {}).result(PATIENCE) for task in ("patient", "fallback")] == [18, 2]
         with pytest.raises(holdfast.TaskFailed, match="the disk is gone"):
             site.client.submit("broken", {}, max_attempts=4).result(PATIENCE)
         site.until("count(*) = 0 FROM holdfast.run_journal WHERE entries @? '$[*].probe'")

@@ -216,9 +216,8 @@ class Ledger:
     accounts: list[Account] = field(default_factory=list)
 
 
-@pytest.mark.parametrize("defaults", ["0.5", "0.6"])
-def test_a_nested_field_is_not_dropped_in_silence(defaults, caplog):
-    own = holdfast.App(defaults=defaults)
+def test_a_nested_field_is_not_dropped():
+    own = holdfast.App()
 
     @own.entity(key_by="/id", initial=Ledger())
     async def it(ctx, state: Ledger, event: dict) -> Ledger:
@@ -227,12 +226,12 @@ def test_a_nested_field_is_not_dropped_in_silence(defaults, caplog):
     runner, key = Runner(own), uuid.uuid4()
     runner.set_entity_state(declare(lambda ctx, state, event: state)[1], key, {"accounts": [{"renamed": 5}]})
     run = runner.start(it, {"id": str(key)})
-    assert reason(run) == "invalid_state" if defaults == "0.6" else "accounts.0.renamed" in caplog.text
+    assert reason(run) == "invalid_state"
 
 
 @pytest.mark.parametrize(("undoes", "status", "left"), [(True, "succeeded", 70), (False, "running", 100)])
 def test_an_event_is_undone_or_holds_a_retry(undoes, status, left):
-    own, closed = holdfast.App(defaults="0.6"), True
+    own, closed = holdfast.App(), True
     wallet = own.entity("wallet", key_by="/id", initial=100)(lambda ctx, state, event: state + event["cents"])
     ship, refund = own.tool("ship")(lambda op: None), {"id": 1, "cents": 30}
 

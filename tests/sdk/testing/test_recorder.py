@@ -12,7 +12,7 @@ from holdfast.testing import EnqueuedTask, Recorder, Runner
 @pytest.mark.parametrize("follows_commits", [True, False])
 def test_each_task_id_runs_once(tmp_path, follows_commits):
     engine = pytest.importorskip("sqlalchemy").create_engine(f"sqlite:///{tmp_path}/db")
-    app = holdfast.App(preserve_types=True)
+    app = holdfast.App()
     task, runner = app.task("double")(lambda ctx, given: given["price"] * 2), Runner(app)
     due, price = runner.now + timedelta(days=3), Decimal(2 if follows_commits else 1)
     with engine.connect() as db:

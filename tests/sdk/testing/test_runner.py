@@ -106,7 +106,7 @@ def test_a_safe_call_fails_after_its_attempts():
 
 def result_of(function, **options):
     own = holdfast.App()
-    return Runner(own, **options).start(own.task("task")(function)).result()
+    return Runner(own, **options).start(own.task("task", max_attempts=3)(function)).result()
 
 
 def test_a_random_request_is_found():

@@ -42,7 +42,7 @@ async def reads(ctx):
 @app.task
 async def listens(ctx): return (await ctx.signal("method", type=Method)).kind
 
-@app.task
+@app.task(on_diverged="fail")
 async def renames(ctx):
     await ctx.step(CODE, lambda: 1)
     return await ctx.signal("go")

@@ -7,15 +7,7 @@ import re
 import pytest
 
 from tests.sdk.languages import LANGUAGES
-from tests.sdk.programs.ledger_cases import (
-    CASES,
-    DEPLOYS,
-    GUARDED_DEPLOYS,
-    RELEASED,
-    RESERVE,
-    UNDONE,
-    Turn,
-)
+from tests.sdk.programs.ledger_cases import CASES, DEPLOYS, RELEASED, RESERVE, UNDONE, Turn
 from tests.sdk.programs.long_names import with_long_names
 from tests.sdk.programs.operators import in_runner, on_pod
 from tests.sdk.programs.recovery import DECLARATIONS, FAIL, call, deploy, log_of, seq, step, wait
@@ -55,7 +47,7 @@ def encrypted(folder):
 @pytest.mark.full
 def test_a_pod_agrees_with_long_names_encryption_and_live_runs(request, tmp_path):
     with on_pod(request, "python", tmp_path, encrypted(tmp_path) | {"pool.live_ms": 300}) as operator:
-        cases = CASES | DEPLOYS | GUARDED_DEPLOYS
+        cases = CASES | DEPLOYS
         del cases["the hook starts once for each failed run"]  # SQL cannot see that an encrypted journal has no work
         take_turns(operator, with_long_names(cases), operator.replace_pod)
 
@@ -64,7 +56,7 @@ def test_a_pod_agrees_with_long_names_encryption_and_live_runs(request, tmp_path
 @pytest.mark.full
 def test_a_pod_agrees_across_deploys(request, language, tmp_path):
     with on_pod(request, language, tmp_path) as operator:
-        take_turns(operator, DEPLOYS | GUARDED_DEPLOYS, operator.replace_pod)
+        take_turns(operator, DEPLOYS, operator.replace_pod)
         # An adoption has no journal entry yet when another build gets the run, so the ledger must be checked too.
         [refusal] = operator.db.sql(
             "SELECT d.failure FROM @schema@.agent_runs r JOIN @schema@.run_data d USING (run_id) "

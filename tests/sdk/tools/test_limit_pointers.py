@@ -44,7 +44,7 @@ def grant(op, voucher: Voucher, order: Order, anything: Any, large: Voucher = Vo
     ],
 )
 def test_a_pointer_is_compared_with_the_parameters(caplog, pointer, default, warns):
-    app = holdfast.App(defaults="0.7")
+    app = holdfast.App()
     app.tool(budget=1000, budget_of=pointer)(grant)
     assert hello(app)["tools"]["grant"].get("budget_default") == default
     assert (f"budget_of = {pointer} matches nothing" in caplog.text) == warns

@@ -67,13 +67,13 @@ async def guarded(ctx):
     await ctx.step("mail", note, ctx.task_id, "mail")
     await ctx.step("depot", depot, ctx)
 
-@app.task
+@app.task(on_diverged="fail", max_attempts=3)
 async def reserving(ctx):
     if not is_fixed(ctx) and ctx.patched("stock"):
         await ctx.step("reserve", note, ctx.task_id, "reserve", undo=holdfast.Undo(refund, {}, ""))
     await ctx.signal("go")
 
-@app.task(rollback_on="failure")
+@app.task(on_diverged="fail", max_attempts=3)
 async def incompatible(ctx):
     await ctx.call("charge", charge)
     await ctx.step("new" if is_fixed(ctx) else "old", int, 1)

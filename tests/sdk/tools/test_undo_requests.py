@@ -32,7 +32,7 @@ class Shop:
         self.charge, self.refund = charge, refund
 
     def start(self, function):
-        return Runner(self.app).start(self.app.task(function))
+        return Runner(self.app).start(self.app.task(function), max_attempts=3)
 
 
 @pytest.fixture

@@ -194,16 +194,6 @@ def test_refusals_are_immediate(site):
 
 
 @pytest.mark.full
-def test_older_pods_get_no_uploads(site):
-    site.db.sql("INSERT INTO @schema@.pod_reports VALUES ('old', '0.3.0', '{}', now(), now(), 'infinity')")
-    try:
-        with pytest.raises(holdfast.ApiError, match="upgrade or stop old"):
-            site.web.submit("echo", {"text": PHOTO})
-    finally:
-        site.db.sql("DELETE FROM @schema@.pod_reports WHERE pod = 'old'")
-
-
-@pytest.mark.full
 def test_an_upload_is_encrypted_rekeyed_applied_once_and_erased(site):
     reference = upload(site, "once", handler="echo")
     stored = "SELECT left(content::text, 150) FROM @schema@.uploads WHERE task_id = 'once'"

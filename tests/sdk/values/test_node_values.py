@@ -30,7 +30,7 @@ def test_the_runner_under_the_fake_timers_of_jest(node_project):
     (node_project / "timers").mkdir()
     (node_project / "timers/sdk.test.cjs").write_text("""
         test("runner", async () => {
-          const app = new (require("holdfast-sdk").App)({ preserveTypes: true });
+          const app = new (require("holdfast-sdk").App)();
           const task = app.task("one", (ctx) => ctx.sleep("1h").then(() => ctx.step("now", () => new Date())));
           const run = await new (require("holdfast-sdk/testing").Runner)(app).start(task);
           expect(await run.result()).toEqual(new Date());

@@ -36,7 +36,7 @@ def generate(rng, depth=3):
 
 
 def test_values_keep_their_types_on_every_path(caplog):
-    app, rng, seen = holdfast.App(preserve_types=True), random.Random(1), []
+    app, rng, seen = holdfast.App(), random.Random(1), []
     echo = app.tool("echo")(lambda op, value: value)
     child = app.task("child")(lambda ctx, input: seen.append(input["value"]) or [input["value"], Decimal(1)])
 
@@ -52,7 +52,7 @@ def test_values_keep_their_types_on_every_path(caplog):
 
 
 def test_negative_zero_is_tagged_also_for_a_target_given_by_name():
-    app = holdfast.App(preserve_types=True)
+    app = holdfast.App()
     echo = app.tool("echo")(lambda op, value: value)
     task = app.task("task")(lambda ctx: [ctx.call("own", echo, -0.0), ctx.call("named", "echo", {"value": -0.0})])
     calls = Runner(app).start(task).calls
@@ -66,7 +66,7 @@ class Invoice(pydantic.BaseModel):
 
 
 def test_an_annotated_value_stays_plain_json():
-    app = holdfast.App(preserve_types=True)
+    app = holdfast.App()
 
     @app.tool
     def send(op, invoice: Invoice) -> Invoice:
@@ -81,14 +81,14 @@ def test_an_annotated_value_stays_plain_json():
     assert Runner(app).start(bill, mixed).result() == mixed
 
 
-def test_without_the_setting_each_change_is_reported_once():
-    app = holdfast.App()
+def test_without_preserve_types_each_change_is_reported_once():
+    app = holdfast.App(preserve_types=False)
     task = app.task("old")(lambda ctx, it: ctx.step(f"prices:{it['n']}", lambda: {7: [{"net": Decimal(12)}] * 2}))
     with pytest.warns(TypeChangeWarning) as warned:
         assert [Runner(app).start(task, {"n": n}).result() for n in (1, 2)] == [{"7": [{"net": "12"}] * 2}] * 2
     assert [str(warning.message) for warning in warned if warning.category is TypeChangeWarning] == [
         'the result of step "prices:1" changes type: a key of the value is int and arrives as str; '
-        "[][].net is Decimal and arrives as str. Annotate the type, or use App(preserve_types=True)"
+        "[][].net is Decimal and arrives as str. Annotate the type, or remove preserve_types=False"
     ]
 
 

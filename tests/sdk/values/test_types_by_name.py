@@ -15,7 +15,7 @@ VALUE = {"amount": Decimal("12"), "at": datetime(2026, 1, 2, tzinfo=UTC), "by_ye
 
 
 def test_a_value_passes_through_a_signal_a_child_a_tool_an_undo_and_a_reply():
-    app, seen = holdfast.App(preserve_types=True), []
+    app, seen = holdfast.App(), []
     app.task("child")(lambda ctx, input: input)
     app.tool("echo")(lambda op, value: seen.append(value) or value)
 
@@ -32,7 +32,7 @@ def test_a_value_passes_through_a_signal_a_child_a_tool_an_undo_and_a_reply():
 
 
 def test_a_configured_tool_gets_plain_json_and_a_warning():
-    app = holdfast.App(preserve_types=True)
+    app = holdfast.App()
     task = app.task("pay")(lambda ctx: ctx.call("pay", "bank", amount=Decimal("12")))
     with pytest.warns(UserWarning, match="the request of bank is sent as plain JSON: amount is Decimal"):
         assert Runner(app, tools={"bank": lambda op, amount: amount}).start(task).result() == "12"
@@ -45,7 +45,7 @@ def test_a_client_follows_the_app_of_its_process(new_site, request, tmp_path):
     request.addfinalizer(cluster.finish)
     cluster.start()
     submission = cluster.client.submit("signalled", {"amount": Decimal("12")})
-    holdfast.App(preserve_types=True).task("any")(lambda ctx: None)
+    holdfast.App().task("any")(lambda ctx: None)
     cluster.client.signal(submission.task_id, "value", VALUE)
     assert submission.result(PATIENCE) == [{"amount": "12"}, VALUE]
     submission = cluster.client.submit("signalled", VALUE)

@@ -157,7 +157,7 @@ def test_generated_defaults_do_not_diverge():
     @app.task
     async def task(ctx, order: Order):
         await ctx.call("new", send, Order())
-        return await ctx.call("input", send, order) == str(order.id)
+        return await ctx.call("input", send, order) == order.id
 
     assert Runner(app).start(task, {}, max_attempts=1).result() is True
 

@@ -15,11 +15,12 @@ from tests.sdk.cluster import PATIENCE, ROOT, run
 from tests.sdk.connecting import begin, unblock, with_socket
 from tests.sdk.languages import command
 from tests.sdk.local import await_output
-from tests.sdk.remote import PRODUCTION, assert_ends_before_next_attempt, listen, serving
+from tests.sdk.remote import PRODUCTION, listen, serving
 
 assert not run("ip", "-o", "address"), "this file changes the network; run it with unshare --net"
 run("ip", "link", "set", "lo", "up")
 HERE, THERE = "192.0.2.1", "192.0.2.2"
+NEXT_ATTEMPT = "SELECT 1 FROM holdfast.worker_leases WHERE epoch > 1"
 DROP = "table ip loss { chain input { type filter hook input priority 0; iifname wire drop; }; }"
 
 
@@ -45,7 +46,7 @@ def there():
     [(name, "both") for name in ("python", "typescript", "go", "java")]
     + [("python", loss) for loss in ("to-pod", "to-worker", "with-pod")],
 )
-def test_a_worker_stops_before_its_run_starts_elsewhere(request, new_site, tmp_path, there, language, loss):
+def test_the_run_of_a_worker_that_is_cut_off_starts_elsewhere(request, new_site, tmp_path, there, language, loss):
     words = command(request, language, "attempts")
     sides = {"to-pod": [[]], "to-worker": [there]}.get(loss, [[], there])
     with new_site(tmp_path, with_socket) as cluster:
@@ -61,14 +62,14 @@ def test_a_worker_stops_before_its_run_starts_elsewhere(request, new_site, tmp_p
                         run(*side, "nft", DROP)
                     if loss == "with-pod":
                         pod.kill()
-                    assert_ends_before_next_attempt(cluster, "cut", first)
+                    wait_until(lambda: cluster.db.sql(NEXT_ATTEMPT), PATIENCE, "the next attempt")
                     unblock(cluster, "cut")
                     assert work.result(PATIENCE) == second.pid
                 for side in sides:
                     run(*side, "nft", "flush ruleset")
                 if loss != "with-pod":
                     wait_until(lambda: idle.log.read_text().count("is serving") > 1, PATIENCE, "a new connection")
-                assert idle.alive()
+                assert first.alive() and idle.alive()
 
 
 def test_the_script_of_the_image_offers_all_four_ports(request, build, project, there, monkeypatch):

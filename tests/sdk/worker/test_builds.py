@@ -27,7 +27,7 @@ async def order(ctx):
 async def welcome(ctx):
     return await ctx.call("mail", "mail", {"to": "ann", "language": "fr"})
 
-@app.task
+@app.task(on_diverged="fail")
 async def impatient(ctx):
     return await ctx.call("mail", "mail", {"to": "ann", "colour": "red"})
 """

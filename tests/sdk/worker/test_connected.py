@@ -71,19 +71,6 @@ def test_a_stopping_process_finishes_its_work_and_a_stopped_worker_keeps_a_run_w
                 assert kept.result(PATIENCE) == last.pid
 
 
-@pytest.mark.full
-def test_after_the_death_of_its_pod_a_process_reconnects_once_its_code_has_stopped(cluster, words):
-    with running_app(cluster, words) as app:
-        work = begin(cluster, "long", "orphan")
-        cluster.pods[-1].kill()
-        await_output(app, "lost the pod")
-        pod = cluster.start({"pod.development": "false"})
-        pod.await_events("sweep.acquired", PATIENCE)
-        assert not pod.events("worker.connected")
-        unblock(cluster, "orphan")
-        assert work.result(PATIENCE) == app.pid
-
-
 def test_without_a_pod_or_a_socket_a_released_entry_point_still_exits(language, words, tmp_path):
     if language == "typescript":
         pytest.skip("serve() connects only on request")

@@ -96,13 +96,12 @@ def test_a_run_that_only_shared_a_killed_worker_uses_no_attempt(request, new_sit
 
 
 @pytest.mark.full
-@pytest.mark.parametrize(("defaults", "workers"), [("0.6", 1), ("0.7", 2)])
-def test_a_retry_leaves_its_worker_only_with_the_defaults_0_7(request, new_site, tmp_path, defaults, workers):
+def test_a_retry_leaves_its_worker(request, new_site, tmp_path):
     words = command(request, "python", "containment")
     with new_site(tmp_path, with_socket) as site:
         site.start()
-        with running_app(site, words, DEFAULTS=defaults), running_app(site, words, DEFAULTS=defaults):
-            assert len(set(site.client.submit("transfer").result(PATIENCE))) == workers
+        with running_app(site, words), running_app(site, words):
+            assert len(set(site.client.submit("transfer").result(PATIENCE))) == 2
 
 
 @pytest.mark.full

@@ -22,6 +22,7 @@ from tests.sdk.local import await_output
 from tests.sdk.remote import PRODUCTION, TOKEN, listen, serving
 
 pytestmark = pytest.mark.timeout(1800)
+DECLARED = {"defaults": "0.7"}
 
 
 @pytest.fixture
@@ -86,7 +87,8 @@ def scripted_worker(cluster, skew_ms=0):
 
     with connect(cluster) as peer, peer.makefile() as lines:
         send("token", token=TOKEN)
-        send("hello", protocol=3, build="b", tasks={"task": {}}, tools={"tool": {"timeout_ms": 100_000}})
+        tasks, tools = {"task": DECLARED}, {"tool": DECLARED | {"timeout_ms": 100_000}}
+        send("hello", protocol=3, build="b", connection=1, last_id=0, tasks=tasks, tools=tools)
         expect("serving")
         yield expect
 
@@ -127,35 +129,6 @@ def test_the_pod_keeps_the_runs_of_a_closed_connection_for_a_lease(cluster):
         expect("start")
         assert time.monotonic() - closed > PRODUCTION["lease.ttl_ms"] / 1000
         cluster.pods[-1].kill()  # a shutdown would wait for this run too
-
-
-BLOCKED = {
-    "python": """import ctypes, holdfast
-app = holdfast.App()
-app.tool("tool")(lambda op: ctypes.PyDLL(None).sleep(3600))
-app.serve()""",
-    "typescript": """const app = new (require("holdfast-sdk").App)();
-app.tool("tool", () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0));
-app.serve({ connect: true });""",
-}
-
-
-@pytest.mark.parametrize("language", BLOCKED)
-def test_a_blocked_process_ends_when_its_pod_falls_silent(request, language):
-    words, folder = [sys.executable, "-c", BLOCKED[language]], ROOT / "sdk/python/src"
-    if language == "typescript":
-        words, folder = ["node", "-e", BLOCKED[language]], request.getfixturevalue("node_project")
-    call = dict.fromkeys(["tool", "operation_id", "key", "tenant_id", "task_id", "run_id"], "tool")
-    call |= {"request": {}, "attempt": 1, "start_before_ms": 2**50}
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        listener.settimeout(PATIENCE)
-        env = os.environ | {"HOLDFAST_WORKER_SOCKET": f"tcp://127.0.0.1:{listener.getsockname()[1]}"}
-        app = subprocess.Popen(words, cwd=folder, env=env, stderr=subprocess.PIPE)
-        request.addfinalizer(app.kill)
-        with listener.accept()[0] as pod:
-            pod.sendall(f'0 accepted {{"silence_ms":5000,"exit_ms":100}}\n1 invoke {json.dumps(call)}\n'.encode())
-            assert b"would overlap its next attempt" in app.communicate(timeout=PATIENCE)[1]
-    assert app.returncode == -signal.SIGKILL
 
 
 @pytest.mark.parametrize(

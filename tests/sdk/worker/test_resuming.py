@@ -1,4 +1,4 @@
-"""With the new defaults, steps and calls outlive the connection and the pod on which they began."""
+"""Steps and calls outlive the connection and the pod on which they began."""
 
 import signal
 

@@ -86,7 +86,7 @@ def test_an_exit_fails_the_step_and_not_the_service(serve):
     async def step():
         sys.exit(3)
 
-    app.task("task")(lambda ctx: ctx.step("step", step))
+    app.task("task", max_attempts=1)(lambda ctx: ctx.step("step", step))
     with pytest.raises(holdfast.TaskFailed, match="SystemExit"):
         serve(app)
 

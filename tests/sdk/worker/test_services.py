@@ -134,7 +134,7 @@ def test_a_worker_in_the_background_is_not_ended(site, words):
 
 @pytest.mark.full
 @pytest.mark.parametrize("language", LANGUAGES)
-def test_an_explicit_on_stuck_drains_a_worker_with_earlier_defaults(request, new_site, tmp_path, language):
+def test_a_worker_with_stuck_code_finishes_its_other_work_and_exits(request, new_site, tmp_path, language):
     with new_site(tmp_path, with_socket) as site:
         pod = site.start({"worker.app.on_stuck": "exit", "worker.app.stop_timeout_ms": 100, "pool.grace_ms": 10000})
         with running_app(site, command(request, language, "fleet"), PREFIX="a") as app:

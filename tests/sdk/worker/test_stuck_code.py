@@ -32,8 +32,8 @@ def await_next_attempt(cluster, task_id, first):
     query = """SELECT 1 FROM holdfast.worker_leases l JOIN holdfast.agent_runs r USING (run_id)
         WHERE r.task_id = %s AND l.epoch > 1"""
     wait_until(lambda: cluster.db.sql(query, task_id), PATIENCE, "the next attempt")
-    assert first.wait(1) is not None  # its socket closes just before it can be reaped
-    assert "would overlap its next attempt" in first.log.read_text()
+    assert first.wait(1) == STUCK_STATUS  # its socket closes just before it can be reaped
+    assert "stop_timeout_ms" in first.log.read_text()
     unblock(cluster, task_id)
 
 
@@ -51,44 +51,6 @@ def with_subprocess(cluster, words):
                 os.kill(pid, signal.SIGKILL)
 
 
-@pytest.mark.full
-@pytest.mark.parametrize("end", ["SIGKILL", "SIGTERM"])
-@pytest.mark.parametrize("language", LANGUAGES)
-def test_a_process_that_loses_its_pod_exits_before_the_next_attempt(request, cluster, language, end):
-    words, pod = command(request, language, "attempts"), cluster.start({"pool.grace_ms": 100})
-    with with_subprocess(cluster, words) as (first, subprocess_runs), contextlib.ExitStack() as others:
-        work = begin(cluster, "long", "orphan")
-        idle = others.enter_context(running_app(cluster, words))
-        cluster.socket = cluster.socket.with_name("other.sock")
-        cluster.start({"worker.app.listen": cluster.socket})
-        with running_app(cluster, words) as second:
-            pod.signal(signal.Signals[end])
-            await_next_attempt(cluster, "orphan", first)
-            assert (work.result(PATIENCE), first.wait(PATIENCE)) == (second.pid, STUCK_STATUS)
-            assert idle.alive()
-            wait_until(lambda: not subprocess_runs(), 10, "the end of the subprocess")
-
-
-@pytest.mark.full
-@pytest.mark.parametrize("language", LANGUAGES)
-def test_a_process_whose_code_stops_in_time_keeps_its_subprocesses(request, cluster, language):
-    def is_watched():
-        found = False
-        for path in Path("/proc").glob("[0-9]*/cmdline"):
-            with contextlib.suppress(OSError):
-                found |= path.read_bytes().endswith(b"\0holdfast\0%d\0" % app.pid)
-        return found
-
-    pod = cluster.start({"lease.ttl_ms": 20000})
-    with with_subprocess(cluster, command(request, language, "attempts")) as (app, subprocess_runs):
-        begin(cluster, "long", "late")
-        pod.signal(signal.SIGKILL)
-        wait_until(is_watched, PATIENCE, "the shell that would end them")
-        unblock(cluster, "late")
-        wait_until(lambda: not is_watched(), PATIENCE, "the end of that shell")
-        assert subprocess_runs()
-
-
 def test_every_sdk_ends_subprocesses_with_the_same_script():
     files = ["python/src/holdfast/_worker/_watchdog.py", "typescript/src/worker/watchdog.ts", "go/subprocesses.go"]
     files += ["java/src/main/java/holdfast/internal/Subprocesses.java"]
@@ -97,63 +59,16 @@ def test_every_sdk_ends_subprocesses_with_the_same_script():
 
 
 @pytest.mark.full
-def test_a_stuck_process_finishes_its_other_work_and_exits(request, cluster):
-    words = command(request, "python", "attempts")
-    pod = cluster.start({"worker.app.stop_timeout_ms": 4000})
-    with running_app(cluster, words) as first:
-        other, job = begin(cluster, "long", "other"), begin(cluster, "job", "job", {})
-        pod.await_events("attempt.stuck", PATIENCE)
-        with running_app(cluster, words) as second:
-            assert not pod.events("worker.evicted")
-            unblock(cluster, "other")
-            assert other.result(PATIENCE) == first.pid
-            await_next_attempt(cluster, "job", first)
-            assert (job.result(PATIENCE), notes(cluster, "job")) == (second.pid, ["1 false", "2 true"])
-
-
-@pytest.mark.full
 @pytest.mark.parametrize(("language", "app"), [("typescript", "computing"), ("python", "hosted")])
 def test_a_process_whose_event_loop_stays_blocked_exits(request, cluster, language, app):
     words = command(request, language, app)
-    cluster.start({"worker.app.stop_timeout_ms": 4000})
+    cluster.start({"worker.app.stop_timeout_ms": 1000, "pool.grace_ms": 1000})
     with with_subprocess(cluster, words) as (first, subprocess_runs):
         work = begin(cluster, "render", "render", {"timeout": "1s"})
         with running_app(cluster, words) as second:
             await_next_attempt(cluster, "render", first)
             assert work.result(PATIENCE) == second.pid
             wait_until(lambda: not subprocess_runs(), 10, "the end of the subprocess")
-
-
-@contextlib.contextmanager
-def frozen(pid):
-    """Like a paused container, it includes Python's watchdog process."""
-    pids = [pid]
-    for status in Path("/proc").glob("[0-9]*/status"):
-        with contextlib.suppress(OSError):
-            if f"\nPPid:\t{pid}\n" in status.read_text():
-                pids.append(int(status.parent.name))
-    with contextlib.ExitStack() as stack:
-        for each in pids:
-            os.kill(each, signal.SIGSTOP)
-            stack.callback(os.kill, each, signal.SIGCONT)
-        yield
-
-
-@pytest.mark.full
-@pytest.mark.parametrize("language", LANGUAGES)
-def test_a_frozen_process_keeps_its_run_and_then_shuts_down_gracefully(request, cluster, language):
-    words, pod = command(request, language, "attempts"), cluster.start({"worker.app.stop_timeout_ms": 4000})
-    in_background = [*(word for word in words if word not in ("-m", "holdfast")), "background"]
-    with running_app(cluster, in_background) as first, contextlib.ExitStack() as others:
-        # Node.js may be computing, so it is evicted only after the step's timeout.
-        work = begin(cluster, "long", "frozen", {"timeout": "5s"} if language == "typescript" else None)
-        with frozen(first.pid):
-            pod.await_events("worker.evicted", PATIENCE)
-            second = others.enter_context(running_app(cluster, words))
-            time.sleep(5)  # a pod that trusted exit_ms would now start the next attempt before the exit
-        await_next_attempt(cluster, "frozen", first)
-        assert "shutting down" in first.log.read_text()
-        assert (work.result(PATIENCE), first.wait(PATIENCE)) == (second.pid, STUCK_STATUS)
 
 
 @pytest.mark.full
@@ -222,26 +137,6 @@ def test_an_undo_waits_for_the_timeout_of_a_tool_function_whose_pod_has_stopped(
             await_undo(cluster, "order")
 
 
-@pytest.mark.full
-@pytest.mark.parametrize(("end", "live_ms"), [("SIGKILL", 1000), ("SIGTERM", 0)])  # claimed by the commit, or later
-@pytest.mark.parametrize("language", LANGUAGES)
-def test_a_tool_function_that_loses_its_pod_ends_before_its_undo(request, cluster, language, end, live_ms):
-    words = command(request, language, "attempts")
-    cluster.settings |= {"tool.slow.kind": "worker", "tool.slow.timeout_ms": 5000, "dispatch.claim_ttl_ms": 6000}
-    pod = cluster.start({"pool.grace_ms": 100, "pool.live_ms": live_ms})
-    with running_app(cluster, words) as first:
-        begin(cluster, "undone", "order")
-        wait_until(lambda: cluster.db.sql("SELECT 1 FROM holdfast.lingering_calls"), PATIENCE, "the report")
-        assert cluster.db.sql("SELECT 1 FROM holdfast.tool_operations WHERE status = 'dispatching'")
-        pod.signal(signal.Signals[end])
-        assert first.wait(PATIENCE) == STUCK_STATUS
-        assert cluster.db.sql("SELECT 1 FROM holdfast.lingering_calls WHERE expires_at > now()")
-    cluster.start()
-    with running_app(cluster, words):
-        resolve_call(cluster)
-        await_undo(cluster, "order")
-
-
 SAGA = """
 import os, holdfast
 from attempts import app, release, slow
@@ -273,15 +168,3 @@ def test_a_tool_function_that_loses_its_pod_ends_before_an_undo_that_is_deployed
             wait_until(lambda: "released" in notes(cluster, "order"), PATIENCE, "the undo")
             time.sleep(0.5)  # a function that still executes would write again
             assert notes(cluster, "order") == ["call 1", "released"]
-
-
-@pytest.mark.full
-def test_a_tool_function_that_is_safe_to_repeat_outlives_its_pod(request, cluster):
-    cluster.settings |= {"tool.slow.kind": "worker", "tool.slow.capability": "safe_to_repeat"}
-    pod = cluster.start({"lease.ttl_ms": 6000, "lease.heartbeat_timeout_ms": 2000})
-    with running_app(cluster, command(request, "python", "attempts")) as app:
-        begin(cluster, "called", "order")
-        pod.signal(signal.SIGKILL)
-        time.sleep(4)  # beyond the time for which a step may go on
-        assert app.alive()
-        unblock(cluster, "order")

@@ -129,20 +129,6 @@ def test_replay_waits_for_the_application_to_connect(cluster, words):
 
 
 @pytest.mark.full
-def test_no_tool_is_entered_after_the_connection_is_lost(cluster, words):
-    cluster.pods[-1].signal(signal.SIGTERM)
-    assert cluster.pods[-1].wait(PATIENCE) == 0
-    pod = cluster.start({"tool.mail.kind": "worker", "tool.mail.timeout_ms": 120000, "dispatch.claim_ttl_ms": 300000})
-    with running_app(cluster, words) as app:
-        begin(cluster, "welcome", "cut")
-        pod.kill()
-        await_output(app, "lost the pod")
-        unblock(cluster, "cut")
-        wait_until(lambda: "waiting for a pod" in app.tail().partition("lost the pod")[2], PATIENCE, "the call's end")
-        assert notes(cluster, "cut") == ["waiting"]
-
-
-@pytest.mark.full
 def test_an_application_finds_up_and_its_database(build, project, words, monkeypatch):
     monkeypatch.delenv("DATABASE_URL", raising=False)
     script = [word for word in words if word not in ("-m", "holdfast")]

@@ -175,36 +175,34 @@ def _optional_ms(duration: Duration | None) -> int | None:
 class App:
     """The tasks and tools that one worker serves.
 
-    Give a new application `defaults="0.7"`: an unexpected error then delays a run instead of failing it, and
-    `preserve_types` is on.
-
-    With `preserve_types`, decimals, times, UUIDs, bytes, tuples, sets and dict keys keep their types without an
-    annotation. `max_threads` limits how many `def` tasks, steps and tools execute at once in a process. A task that
-    waits for `ctx` does not count. By default there is no limit, except that of holdfast.django.
+    Decimals, times, UUIDs, bytes, tuples, sets and dict keys keep their types without an annotation, unless
+    `preserve_types` is False. `max_threads` limits how many `def` tasks, steps and tools execute at once in a process.
+    A task that waits for `ctx` does not count. By default there is no limit, except that of holdfast.django.
 
     `service` names the application among those that share a pod, and `slots` is how many runs a process executes at
     once. They default to HOLDFAST_WORKER_SERVICE and HOLDFAST_WORKER_SLOTS. `only`, or else HOLDFAST_WORKER_ONLY,
     selects the tasks and tools that the process serves, as in "export,report_*" or "!export".
+
+    `defaults` is deprecated and has no effect.
     """
 
     def __init__(
         self,
         *,
-        defaults: _defaults.Defaults | None = None,
-        preserve_types: bool | None = None,
+        defaults: Literal["0.7"] | None = None,
+        preserve_types: bool = True,
         max_threads: int | None = None,
         service: str | None = None,
         slots: int | None = None,
         only: str | None = None,
     ) -> None:
+        _defaults.check(defaults)
         self.only = only
         self.service, self.slots = service, slots
         self.tasks: dict[str, Task[Any, Any]] = {}
         self.tools: dict[str, Tool[..., Any]] = {}
-        self.hooks = Hooks(
-            defaults=_defaults.checked(defaults), slots=None if max_threads is None else Slots(max_threads)
-        )
-        self.hooks.preserve_types = self.hooks.has("preserve_types") if preserve_types is None else preserve_types
+        self.hooks = Hooks(slots=None if max_threads is None else Slots(max_threads))
+        self.hooks.preserve_types = preserve_types is not False
         self.hooks.tool_names = self.tools
 
     def _add(self, registry: dict[str, Any], item: _Registered) -> Any:
@@ -301,7 +299,7 @@ class App:
         With django.db.connection, the function gets the connection inside atomic(). With an engine or sessionmaker of
         SQLAlchemy it gets a Session, or an AsyncSession. Its result commits with its writes and is kept for `retention`.
         Any exception rolls back. Rejected then fails the call, and so do others from attempt `max_attempts` on.
-        That defaults to the run's limit since the defaults "0.6", and otherwise to 5.
+        That defaults to the run's limit.
         """
         if unknown := options.keys() - TransactionalToolOptions.__annotations__.keys():
             raise TypeError(f"a transactional tool has no option {min(unknown)}")

@@ -131,7 +131,7 @@ class _Common:
     def is_last_attempt(self) -> bool:
         """True if the step or run fails for good when this attempt fails. Like `attempt`, it differs on replay."""
         step = current_attempt.get()
-        return step.is_last if step else self.attempt >= int(self._run.context.get("max_attempts", 3))
+        return step.is_last if step else self.attempt >= self._run.max_attempts
 
     @property
     def stopped(self) -> bool:

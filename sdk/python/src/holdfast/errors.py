@@ -29,7 +29,7 @@ class Fail(HoldfastError):
 class RetryAfter(HoldfastError):
     """Raise in a task or step to choose the delay before the next attempt, of up to 366 days.
 
-    With the defaults "0.7" it counts towards an attempt limit, except during a shutdown. With "0.6" it never does.
+    It counts towards an attempt limit, except during a shutdown.
     """
 
     def __init__(self, delay: Duration, detail: str = "retry requested") -> None:

@@ -10,7 +10,6 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Container
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Literal
 
-from ._defaults import SETTINGS, Setting
 from ._worker import _service_loop
 
 if TYPE_CHECKING:
@@ -57,15 +56,11 @@ class Hooks:
     thread_middleware: list[ThreadMiddleware] = field(default_factory=list)
     slots: "Slots | None" = None
     preserve_types: bool = False
-    defaults: str | None = None
     tool_names: Container[str] = ()
     embedded: bool = False
     """The app has been served in the background, so the process may have another event loop."""
     service_loop: asyncio.AbstractEventLoop | None = None
     """Set inside App.connect_async()."""
-
-    def has(self, setting: Setting) -> bool:
-        return self.defaults in SETTINGS[setting]
 
     def finish_registration(self) -> None:
         while self.late:

@@ -25,7 +25,7 @@ from .app import App
 from .errors import HoldfastError
 
 log = logging.getLogger("holdfast")
-_RETRY_SECONDS, _REFUSED_SECONDS, _WELCOME_SECONDS, _LINGER_SECONDS = 0.25, 10, 5, 60
+_RETRY_SECONDS, _REFUSED_SECONDS, _ANSWER_SECONDS = 0.25, 10, 5
 _NETWORK_RETRY_SECONDS = 2  # each attempt starts a process
 _RETIRE_MARGIN_SECONDS = 10  # a stop hook may wait for the stuck code
 _MAX_GRACE_MS = 3_600_000  # a pod enforces its grace period on a process that it started
@@ -38,8 +38,6 @@ def claim_pipes() -> bool:
     """Return whether a pod started this process, and if so pass the output to it."""
     if os.environ.pop("HOLDFAST_WORKER_PROTOCOL", None) is None:
         return False
-    if int(os.environ.get("HOLDFAST_WORKER_PROTOCOL_MAX", "1")) < _worker.PROTOCOL:
-        sys.exit("holdfast: this SDK needs holdfast 0.4.0 or later; upgrade the pod or install the SDK of its release")
     for fd in (_link.INPUT_FD, _link.OUTPUT_FD):
         os.set_inheritable(fd, False)
     _logs.capture()
@@ -62,10 +60,11 @@ class Worker:
         self._pid, self._in_test = os.getpid(), _stack.in_test()
         self._loop: asyncio.AbstractEventLoop | None = None
         self._link: _link.Link | None = None
-        self._tickets = Tickets(app) if app.hooks.has("survive_disconnect") and not piped else None
+        self._tickets = None if piped else Tickets(app)
+        self._functions = self._tickets.worker if self._tickets else None
         self._stop_at = 0.0
         self._grace_ms = _MAX_GRACE_MS if piped else 10_000
-        self._foreground = self._refused = self._stopping = self._stuck = self._retired = False
+        self._foreground = self._refused = self._stopping = self._retired = False
         self._retire_ms = 0
         self._error: BaseException | None = None
         self._over = asyncio.Event()
@@ -86,14 +85,12 @@ class Worker:
             return
         _service_loop.refuse_blocking(self._app.hooks.service_loop, "stop()")
         timeout_ms = self._grace_ms if timeout is None else milliseconds(timeout)
-        if self._stuck:  # the rest of the application needs the remaining time
-            timeout_ms = 0
         try:
             self._loop.call_soon_threadsafe(self._drain, timeout_ms)
         except RuntimeError:  # it has just ended
             return
         # A step may be blocking the loop.
-        self._ended.wait(2 + (0 if self._stuck else (timeout_ms + self._grace_ms) / 1000))
+        self._ended.wait(2 + (timeout_ms + self._grace_ms) / 1000)
 
     def __enter__(self) -> Self:
         return self
@@ -124,19 +121,13 @@ class Worker:
             return _SIGNALS
         return (signal.SIGTERM,) if signal.getsignal(signal.SIGTERM) == signal.SIG_DFL else ()
 
-    def _on_stuck(self) -> None:
-        self._stuck = True
-        if not (self._foreground or self._stopping) and callable(signal.getsignal(signal.SIGTERM)):
-            os.kill(self._pid, signal.SIGTERM)
-
     def _retire(self, why: str, seconds: float) -> None:
         self._retired = True
         log.critical("holdfast: %s", why)
         _watchdog.exit_within(seconds)
 
     def _blocking_deadline(self) -> float:
-        source = self._tickets or self._link
-        return source.worker.blocking_deadline(in_function=bool(self._tickets)) if source else 0
+        return self._functions.blocking_deadline(in_function=not self._piped) if self._functions else 0
 
     def _interject(self, line: bytes) -> None:
         if link := self._link:
@@ -158,7 +149,7 @@ class Worker:
         self._grace_ms = body.get("grace_ms", self._grace_ms)
         self._retire_ms = body.get("retire_ms", self._retire_ms)
         self._refused = verb == "refused"
-        levels = {"welcome": logging.DEBUG, "standby": logging.WARNING, "refused": logging.ERROR}
+        levels = {"standby": logging.WARNING, "refused": logging.ERROR}
         if verb in levels:
             self._report(body["detail"], levels[verb])
         elif verb == "warning":
@@ -173,36 +164,31 @@ class Worker:
                 print(f"holdfast: {body['detail']}", file=sys.stderr)
             log.info("holdfast: %s", body["detail"])
 
-    async def _connect_once(self, path: str, hello: Object) -> None:
+    async def _connect_once(self, path: str, hello: Object, tickets: Tickets) -> None:
         over = _remote.over_network if path.startswith(_remote.SCHEMES) else _link.over_socket
-        async with over(self._app, path) as link:
+        async with over(path) as link:
             if not self._needs_pod():
                 return
-            self._link, link.on_stuck = link, self._on_stuck
+            self._link = link
             try:
-                link.greet(hello, self._tickets)
+                link.send(0, "hello", hello | tickets.connect(link.write))
                 if self._stopping:
                     link.send(0, "drain", {"timeout_ms": int((self._stop_at - time.monotonic()) * 1000)})
-                await link.serve(self._on_status)
+                await link.serve(tickets.receive, self._on_status)
             except Exception:
                 log.exception("holdfast: cannot serve the pod at %s", path)
             if not self._refused:
-                self._report(
-                    "lost the pod; reconnecting" + ("" if self._tickets else " once the running functions have stopped")
-                )
-            deadline = time.monotonic() + _LINGER_SECONDS
-            while link.worker.is_executing() and time.monotonic() < deadline:  # noqa: ASYNC110
-                await asyncio.sleep(0.05)
+                self._report("lost the pod; reconnecting")
             self._link = None
 
-    async def _stay_connected(self, hello: Object) -> None:
+    async def _stay_connected(self, hello: Object, tickets: Tickets) -> None:
         while self._needs_pod():
-            self._refused = self._stuck = False
+            self._refused = False
             path = self._socket or find_socket(in_test=self._in_test)
             delay = _NETWORK_RETRY_SECONDS if str(path).startswith(_remote.SCHEMES) else _RETRY_SECONDS
             try:
                 if path:
-                    await self._connect_once(os.fspath(path), hello)
+                    await self._connect_once(os.fspath(path), hello, tickets)
                     delay = _RETRY_SECONDS
                 elif self._in_test:
                     self._report("a test connects to a pod only if it passes a socket or sets HOLDFAST_WORKER_SOCKET")
@@ -214,16 +200,19 @@ class Worker:
             if not self._needs_pod() or (self._refused and self._foreground):
                 break
             await asyncio.sleep(_REFUSED_SECONDS if self._refused else delay)
-        if self._tickets:
-            self._tickets.worker.close()
+        tickets.worker.close()
 
     async def _serve_pipes(self, hello: Object) -> None:
         _logs.keep_levels()
-        self._link = await _link.over_pipes(self._app)
+        self._link = await _link.over_pipes()
+        self._functions = _worker.Worker(self._app, self._link.send)
         self.problem = None
         self._answered.set()
-        self._link.greet(hello)
-        await self._link.serve(self._on_status)
+        self._link.send(0, "hello", hello)
+        try:
+            await self._link.serve(self._functions.receive, self._on_status)
+        finally:
+            self._functions.close()
 
     async def _run(self) -> None:
         self._loop = asyncio.get_running_loop()
@@ -233,7 +222,9 @@ class Worker:
             self._started.set()
             _blocking.watch(self._blocking_deadline, self._interject, self._on_overdue)
             stack.enter_context(_os_signals.handled(self._stop_signals(), self._on_signal))
-            serving = asyncio.create_task((self._serve_pipes if self._piped else self._stay_connected)(hello))
+            serving = asyncio.create_task(
+                self._stay_connected(hello, self._tickets) if self._tickets else self._serve_pipes(hello)
+            )
             serving.add_done_callback(lambda _: self._over.set())
             await self._over.wait()
             if self._tickets and not self._link:  # or waiting runs would report the end of the loop as their error
@@ -302,7 +293,7 @@ def connect(app: App, socket: str | os.PathLike[str] | None) -> Worker:
     if worker._error:
         raise worker._error
     _stop_at_exit(worker)
-    worker._answered.wait(_WELCOME_SECONDS)  # from then on, the pod knows the names of the tasks
+    worker._answered.wait(_ANSWER_SECONDS)  # from then on, the pod knows the names of the tasks
     return worker
 
 

@@ -21,7 +21,6 @@ EventType = Literal["chunk", "reset", "gap", "state", "log", "end"]
 _OUTAGE_SECONDS = 60
 _RETRY_SECONDS = 0.5
 _LONG_POLL_MS = 10_000
-_NO_ROUTE = "there is no route"  # from a server before 0.3.0
 _TRANSIENT = (HTTPStatus.BAD_GATEWAY, HTTPStatus.SERVICE_UNAVAILABLE, HTTPStatus.GATEWAY_TIMEOUT)
 
 
@@ -63,7 +62,7 @@ class _Retries:
         self._answered, self._failing_since = True, None
 
     def pause_or_raise(self, error: ApiError) -> None:
-        if error.status == HTTPStatus.NOT_FOUND and not str(error).startswith(_NO_ROUTE):
+        if error.status == HTTPStatus.NOT_FOUND:
             raise TaskNotFound(str(error)) from None
         self._failing_since = self._failing_since or time.monotonic()
         transient = self._answered if error.status is None else error.status in _TRANSIENT

@@ -60,10 +60,8 @@ _UNDO, _ROLLBACK = "holdfast.undo", "holdfast.rollback"  # built-in tools
 _MAX_SENDS = 10
 _SENT_UNDO = ".undo.compensate"
 _STOP_SECONDS = 5  # the default of worker.NAME.stop_timeout_ms
-_SAFE_ATTEMPTS = 5  # the default of tool.NAME.max_attempts
 _RESPONSE_BYTES = 16 * 1024 * 1024  # the default of tool.NAME.max_response_bytes
-_RETRY_MS, _RETRY_MAX_MS = 1000, 60_000  # the defaults of handler.NAME
-_HOUR_MS = 3_600_000
+_RETRY_MS, _RETRY_MAX_MS = 1000, 3_600_000  # the defaults of handler.NAME
 _MAX_IDLE_WAKES = 100  # a periodic asyncio timer would wake a blocked run for ever
 _LOOKUP_MS, _LOOKUP_MAX_MS = 1000, 3_600_000  # between lookups of one call; the delay doubles
 _STALL_MS = 5000  # added to a task's timeout, so that a busy machine does not fail a test
@@ -118,7 +116,6 @@ class Call:
     _step: str | None = None  # of an undo: its step, if that last executed before the undo was sent
     _undone_before_retry: bool = False
     _stood_until: int = 0  # a sequence number: when it was undone
-    _follows_failure: bool = False  # it began after the failure with which its run ended
     _left: bool = False  # it holds no other name, because a changed request was sent as well
     _gone: bool | None = None  # decided by an operator, or for a child by a rollback
 
@@ -131,8 +128,7 @@ class Call:
 
     def _is_atomic_event(self) -> bool:
         """Return whether the sender's rollback and retry stay outside the event."""
-        task = self.child._task if self.child else None
-        return bool(task and task.is_entity and (task.hooks.has("exact_retry_rules") or self._registered))
+        return bool(self.child and self.child._task.is_entity)
 
     def _is_undone(self) -> bool:
         return bool(self._gone or (self._undo and self._undo.status == "succeeded"))
@@ -203,7 +199,6 @@ class Run(Generic[Out]):
         self._parent: Run[Any] | None = None
         self._hook_of: Run[Any] | None = None
         self._rolling_back = False
-        self._bare_steps: list[tuple[int, str]] = []  # a sequence number and the name of each step without an undo
         self._has_succeeded = False  # and has not been rolled back since
         self._key: tuple[str | None, int] = None, 1  # the concurrency key and its limit
         self._entity_key: tuple[str, str] | None = None  # the entity's name and the event's key
@@ -226,7 +221,6 @@ class Run(Generic[Out]):
         self.failure_hook: Run[Any] | None = None
         """The run of the `on_failure` task, once this one has failed."""
         self._diverged = False
-        self._failed_at: list[int] = []  # a sequence number for each action that has failed
         self._began = next(self._runner._sequence)
         self._streaming: set[str] = set()
         self._outcome: Any = None
@@ -420,9 +414,6 @@ class Run(Generic[Out]):
         if status == "failed":
             children = [call.child for call in self.calls.values() if call.child and call.status == "failed_final"]
             self._diverged = outcome.get("reason") == "replay_diverged" or any(child._diverged for child in children)
-            if outcome.get("reason") in ("call_failed", "child_failed", "step_failed", "signal_timeout"):
-                for call in self._effects:
-                    call._follows_failure |= len(self._failed_at) == 1 and call._created > self._failed_at[0]
         for call in self.calls.values():
             if call.status == "prepared" and not any(effect._undo is call for effect in self._effects):
                 call.status, call.approval = "cancelled", call.approval and "withdrawn"
@@ -467,18 +458,13 @@ class Run(Generic[Out]):
     def _note_steps(self, entries: list[Object]) -> None:
         for name in (entry["name"] for entry in entries if entry.get("kind") == "step"):
             undo = stored_name(f"{name}.undo")
-            if undo not in self.calls:
-                self._bare_steps.append((next(self._runner._sequence), name))
             for call in (call for call in self._effects if call.name == undo):
                 call._step = name if call._remains() else None
-        self._failed_at += [next(self._runner._sequence) for e in entries if e["type"] == "done" and "error" in e]
 
     def _family(self) -> list["Run[Any]"]:
         """Return this task and the children that a rollback covers."""
         children = dict.fromkeys(
-            call.child
-            for call in self._effects
-            if call.child and not call._detached and not (call.child._applied and call._is_atomic_event())
+            call.child for call in self._effects if call.child and not call._detached and not call.child._applied
         )
         return [self, *(run for child in children for run in child._family())]
 
@@ -539,12 +525,6 @@ class Run(Generic[Out]):
             after_failure = itertools.dropwhile(lambda other: other.status != "failed_final", self.calls.values())
             if any(other in own for other in after_failure) if registered else own and tool != call.tool:
                 raise LookupError(f"the task called {tool} itself, with another request")
-            steps = [name for run in self._root()._family() for at, name in run._bare_steps if at > call._created]
-            names = steps + [other.name for other in later if other.tool != tool]
-            if not self._task.hooks.has("exact_retry_rules") and tool in (
-                name.split(":")[0].split("#")[0] for name in names
-            ):
-                raise LookupError(f"the task went on to a step or call named {tool}, which may have done its work")
             self._request_approval(undo)
         except LookupError as error:
             undo.status, undo.result = "failed_final", {"detail": str(error)}
@@ -629,30 +609,20 @@ class Run(Generic[Out]):
         is_child = "handler" in call._intent
         task = self._runner._app.tasks.get(call._intent.get("handler", ""))
         is_call = not task or task.is_entity  # an event is both
-        children = [(self, c) for c in self._effects if c.child and c._stands() and not _reached(c, self.calls)]
+        children = [c for c in self._effects if c.child and c._stands() and not _reached(c, self.calls)]
         approved = {c._target() for c in self._effects if c._created > self._began and c.approval == "approved"}
         calls = self._unreached(self.calls) if is_call and self._earlier_calls else []
-        for run, old in (*calls, *(children if is_child and self._earlier_calls else ())):
-            holds = old._target() == call._target() or not (old._target() in approved or run._is_exempt(old))
+        for old in (*calls, *(children if is_child and self._earlier_calls else ())):
+            holds = old._target() == call._target() or old._target() not in approved
             if holds and since < old._created < self._began:
                 return True
         above = self._parent if is_call and not self._task.is_entity else None
         return above is not None and above._passes_over(call, since)
 
-    def _is_exempt(self, old: Call) -> bool:
-        older = (call for _, call in self._unreached({}) if call._created < old._created)
-        return (
-            old._follows_failure
-            and not self._task.hooks.has("exact_retry_rules")
-            and all(call._follows_failure for call in older)
-        )
-
-    def _unreached(self, calls: Mapping[str, Call]) -> list[tuple["Run[Any]", Call]]:
+    def _unreached(self, calls: Mapping[str, Call]) -> list[Call]:
         """Return the standing calls of this task and its children that a run with these `calls` has not reached."""
         standing = (c for c in self._effects if c._is_single() and (c._remains() or c.status == "unknown"))
-        found: list[tuple[Run[Any], Call]] = [
-            (self, c) for c in standing if self._is_effect(c) and not _reached(c, calls)
-        ]
+        found = [c for c in standing if self._is_effect(c) and not _reached(c, calls)]
         latest = {c.child: c for c in self._effects if c.child and (not calls or c._created < self._began)}
         for child, old in latest.items():
             new = calls.get(old.name)
@@ -663,7 +633,7 @@ class Run(Generic[Out]):
             ):
                 continue
             below = child._unreached(child.calls if new and new.child is child and new.status != "prepared" else {})
-            found += [(self, old)] if below and old._detached else below
+            found += [old] if below and old._detached else below
         return found
 
     def _control(self, call: Call) -> None:
@@ -806,12 +776,10 @@ class Run(Generic[Out]):
         elif decision["decision"] == "continue_as_new":
             self._continue(decision["input"])
         elif decision["decision"] == "fail":
-            has = self._task.hooks.has
-            longest_ms = int(self._task.options.get("retry_max_ms", _HOUR_MS if has("long_backoff") else _RETRY_MAX_MS))
+            longest_ms = int(self._task.options.get("retry_max_ms", _RETRY_MAX_MS))
             first_ms = int(self._task.options.get("retry_ms", _RETRY_MS))
             backoff_ms = min(first_ms << min(self._failures, 30), longest_ms)
-            counts = has("limit_retry_after") and self._max_attempts != NO_LIMIT
-            self._failures += counts or not (has("free_retry_after") and "retry_after_ms" in decision)
+            self._failures += self._max_attempts != NO_LIMIT or "retry_after_ms" not in decision
             self._wake_ms = self._runner._now_ms + decision.get("retry_after_ms", backoff_ms)
             if not ("retry" in decision or "retry_after_ms" in decision) or self._failures >= self._max_attempts:
                 self._end("failed", decision["failure"])
@@ -826,8 +794,6 @@ class Run(Generic[Out]):
             ]
 
     def _note_errors(self, decision: Object) -> None:
-        if not self._task.hooks.has("unlimited_attempts"):
-            return
         note = self._runner._errors.note
         for entry in decision.get("journal", ()):
             if entry["type"] == "attempt":
@@ -1135,7 +1101,7 @@ class Runner:
             raise LookupError(f'the app has no task "{name}"')
         task = self._app.tasks[name]
         _testing_options.check("task", name, task.options, self._ignored)
-        declared = task.options.get("max_attempts", NO_LIMIT if task.hooks.has("unlimited_attempts") else 3)
+        declared = task.options.get("max_attempts", NO_LIMIT)
         run = Run(self, task, input, task_id, max_attempts or declared)
         run._kafka_record = to_json(record) if record else None
         if task.is_entity:
@@ -1228,7 +1194,7 @@ class Runner:
         repeatable = capability in ("idempotency_key", "safe_to_repeat")
         call.status, in_doubt = "unknown", False
         own = tool._transactions.max_attempts if tool._transactions else tool.options.get("max_attempts")
-        most = own or (run._max_attempts if self._app.hooks.has("unlimited_tool_attempts") else _SAFE_ATTEMPTS)
+        most = own or run._max_attempts
         for attempt in range(1, _MAX_SENDS + (most if tool._transactions and most != NO_LIMIT else 1)):
             executed, verb, body = self._unknown.pop(call.name, None), "unknown", None
             if executed is not False:

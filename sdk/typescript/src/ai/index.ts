@@ -48,7 +48,7 @@ type Agent = Record<"generate" | "stream", (call: object) => Promise<unknown>>;
 
 type ToolNames<T> = T extends { tools?: infer Tools } ? keyof NonNullable<Tools> : never;
 
-const knownTools = new WeakMap<App, Set<string>>();
+const knownTools = new WeakMap<App<boolean>, Set<string>>();
 
 /**
  * Returns a durable copy of a ToolLoopAgent, or of settings for generateText() and streamText() with `model` and `tools`.
@@ -57,7 +57,7 @@ const knownTools = new WeakMap<App, Set<string>>();
  * Call it before app.serve(), and use the result in a task function. Anywhere else the agent throws Fail.
  */
 export function durable<T extends { model: unknown } | { settings: { model: unknown } }>(
-  app: App,
+  app: App<boolean>,
   name: string,
   agent: T,
   options: DurableOptions<ToolNames<T>> = {},
@@ -97,7 +97,7 @@ function unlessRecorded(agent: string, download: NonNullable<Settings["experimen
   };
 }
 
-function durableSettings(app: App, agent: string, original: Settings, options: DurableOptions<never>, isAgent: boolean): Settings {
+function durableSettings(app: App<boolean>, agent: string, original: Settings, options: DurableOptions<never>, isAgent: boolean): Settings {
   const given = original.tools ?? {};
   const settings: Record<string, ToolSettings | undefined> = options.tools ?? {};
   const misspelled = Object.keys(settings).find((name) => !Object.hasOwn(given, name));

@@ -1,11 +1,10 @@
 // Model requests as steps.
 import { APICallError, gateway, wrapLanguageModel } from "ai";
-import { defaultAttempts, ModelBusy } from "../run/attempts.js";
+import { maxAttempts, ModelBusy } from "../run/attempts.js";
 import type { Action } from "../run/action.js";
 import type { App } from "../app.js";
 import { type AddText, transcripts } from "../chat/transcript.js";
 import type { StepOptions } from "../context.js";
-import { has } from "../defaults.js";
 import { Fail, StepFailed } from "../errors.js";
 import { writeChunk } from "../run/live.js";
 import { isObject } from "../values/values.js";
@@ -28,7 +27,7 @@ interface Model extends ProviderModel {
 type Request = (model: Model, params: Params, settings: ModelSettings, attempt: Attempt, draft?: AddText) => Promise<Response>;
 
 export interface ModelSettings extends StepOptions {
-  app: App;
+  app: App<boolean>;
   agent: string;
   requireFinishReason?: boolean;
   /** Returns whether the adapter has seen a tool of this name. */
@@ -37,7 +36,7 @@ export interface ModelSettings extends StepOptions {
   removed: () => string[];
 }
 
-const RETRY = { attempts: 6, delay: "2s" };
+const RETRY = { delay: "2s" };
 const MAX_RETRY_AFTER_MS = 3_600_000;
 const ACCOUNT_STATUSES = [401, 402, 403];
 const ACCOUNT_MESSAGES = /credit balance is too low|reached your specified (workspace )?API usage limits|API_KEY_INVALID/; // sent with 400
@@ -109,7 +108,7 @@ async function recorded(task: AgentTask, settings: ModelSettings, request: Reque
   const params = withoutTools(given, settings.removed());
   const unknown = params.tools?.find(({ type, name }) => type === "function" && !settings.knows(name));
   if (unknown) return abort(task, misuse(`tool ${unknown.name} would not be durable; pass it to durable()`));
-  const retry = { ...RETRY, attempts: defaultAttempts(task.run, RETRY.attempts), ...settings.retry };
+  const retry = { ...RETRY, attempts: maxAttempts(task.run), ...settings.retry };
   const requireFinishReason = settings.requireFinishReason ?? (transcripts.has(task.run) || undefined);
   const attempt = async (abortSignal: AbortSignal) => {
     const number = (task.run.journal.attempts.get(name)?.failures ?? 0) + 1;
@@ -119,7 +118,7 @@ async function recorded(task: AgentTask, settings: ModelSettings, request: Reque
       separateCallIds(response.content);
       return toJson(response);
     } catch (error) {
-      throw classified(error, number >= retry.attempts, has(task.run.task, "wait_for_account") && !transcripts.has(task.run));
+      throw classified(error, number >= retry.attempts, !transcripts.has(task.run));
     }
   };
   const handle = task.ctx.step(`${settings.agent}:model`, attempt, { retry, timeout: settings.timeout });

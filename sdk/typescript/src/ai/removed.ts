@@ -18,7 +18,7 @@ export function removedTools(agent: string, given: object): string[] {
 }
 
 /** In a run, the result also has a stand-in for each removed tool. The model is never offered one. */
-export function withStandIns(app: App, agent: string, tools: Tools, removed: () => string[]): Tools {
+export function withStandIns(app: App<boolean>, agent: string, tools: Tools, removed: () => string[]): Tools {
   const missing = () => removed().filter((name) => !Object.hasOwn(tools, name));
   const find = (key: string | symbol) =>
     typeof key === "string" && missing().includes(key) ? standIn(app, agent, key) : undefined;
@@ -34,7 +34,7 @@ export function withStandIns(app: App, agent: string, tools: Tools, removed: () 
 }
 
 /** Returns a schema that also accepts the input of a call that an earlier build has accepted. */
-export function acceptingRecorded(app: App, agent: string, name: string, original: unknown): object {
+export function acceptingRecorded(app: App<boolean>, agent: string, name: string, original: unknown): object {
   const schema = asSchema(original);
   const validate = async (value: unknown) => {
     const result = await validateOnce(`${agent}:${name}:inputSchema`, schema, value);

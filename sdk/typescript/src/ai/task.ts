@@ -11,7 +11,7 @@ import { scope } from "../run/scope.js";
 import type { ModelCall } from "./records.js";
 
 export interface AgentTask {
-  app: App;
+  app: App<boolean>;
   run: Run;
   ctx: Context;
   /** The tool calls that have yet to be executed, the latest last. */
@@ -34,7 +34,7 @@ export function timeoutMisuse(): Fail {
 }
 
 /** Throws Fail anywhere but in a task function. */
-export function currentTask(app: App): AgentTask {
+export function currentTask(app: App<boolean>): AgentTask {
   const run = scope.getStore()?.run;
   if (!run)
     throw misuse(

@@ -225,7 +225,7 @@ function asStep({ app, agent, name, settings, isPure }: Declaration, execute: Ex
 }
 
 /** Returns a tool that only replays the recorded calls of a removed one. */
-export function standIn(app: App, agent: string, name: string): AgentTool {
+export function standIn(app: App<boolean>, agent: string, name: string): AgentTool {
   const execute: Execute = (input, { toolCallId }) => {
     const task = currentTask(app);
     const call = takeCall(task, agent, toolCallId, input);
@@ -238,7 +238,7 @@ export function standIn(app: App, agent: string, name: string): AgentTool {
 }
 
 interface Declaration {
-  app: App;
+  app: App<boolean>;
   agent: string;
   name: string;
   tool: AgentTool;

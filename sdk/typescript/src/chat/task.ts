@@ -90,7 +90,7 @@ async function takeTurn(run: Run, ctx: Context, answer: Answer<unknown>, turn: T
  * options are those of app.task(), but `onDiverged` defaults to "wait", and `maxAttempts` to 3 because a user is waiting.
  */
 export function chatTask<TurnContext = unknown>(
-  app: App,
+  app: App<boolean>,
   name: string,
   answer: Answer<TurnContext>,
   options: TaskOptions<never> = {},

@@ -14,7 +14,7 @@ type Budget = "budget" | "totalBudget" | "keyBudget" | "budgetOf" | "budgetDefau
 type Limit = "timeout" | "maxInFlightTotal" | "maxResponseBytes" | "ratePerS" | "rateBurst" | "escalateAfterMs" | "holdOnFailure";
 
 export interface TransactionalToolOptions<In> extends Pick<ToolOptions<In>, Limit | Budget | "input" | "compensate" | "approval" | "approvalTimeout"> {
-  /** From this attempt on, an error fails the call. Default 5; since the defaults "0.6" the limit of the run. */
+  /** From this attempt on, an error fails the call. Default: the limit of the run. */
   maxAttempts?: number;
   /** How long a call can be resent, and so how long its result is kept. Default "7d". */
   retention?: Duration;
@@ -137,7 +137,7 @@ export class Attempt {
   }
 
   private get maxAttempts(): number {
-    return this.shared.maxAttempts ?? this.call.max_attempts ?? 5;
+    return this.shared.maxAttempts ?? this.call.max_attempts ?? NO_LIMIT;
   }
 
   /** A commit that threw may have happened. A stored failure keeps every other attempt from applying the call. */

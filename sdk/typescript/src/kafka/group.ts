@@ -9,8 +9,7 @@ const SESSION_MS = 30_000;
 const EMBEDDED_SESSION_MS = 6000; // the embedded broker waits for nearly a session before it moves partitions
 const HEARTBEAT_MS = 1000;
 const REBALANCE_MS = 300_000; // how long the group waits for a member that is working on a record
-// The second is the name that the clients of 0.2.0 use, which may be in the group during an upgrade.
-const PROTOCOLS = ["roundrobin", "RoundRobinAssigner"].map((name) => ({ name, version: 0 }));
+const PROTOCOLS = [{ name: "roundrobin", version: 0 }];
 
 export class GroupMember {
   private consumer?: Consumer;

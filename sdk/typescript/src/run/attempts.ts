@@ -1,5 +1,4 @@
-// What the new defaults change about attempts.
-import { has } from "../defaults.js";
+// Which failures use an attempt, and how many there are.
 import { RetryAfter } from "../errors.js";
 import type { Run } from "./replay.js";
 
@@ -10,15 +9,15 @@ const REPORTED_ATTEMPT = 3;
 /** A model's error with a Retry-After header. It uses an attempt, so that a chat's turn still ends. */
 export class ModelBusy extends RetryAfter {}
 
-/** The attempts of a step for which the program has chosen none. */
-export function defaultAttempts(run: Run, otherwise: number): number {
-  return has(run.task, "inherit_attempts") ? (run.context.max_attempts ?? otherwise) : otherwise;
+/** The run's limit, which is also that of a step for which the program has chosen none. */
+export function maxAttempts(run: Run): number {
+  return run.context.max_attempts ?? NO_LIMIT;
 }
 
 /** Whether the error asks for a retry that uses no attempt. */
 export function isRequested(run: Run, error: unknown, limit: number): boolean {
-  if (limit !== NO_LIMIT && !run.shuttingDown && has(run.task, "limit_retry_after")) return false;
-  return has(run.task, "free_retry_after") && error instanceof RetryAfter && !(error instanceof ModelBusy);
+  if (limit !== NO_LIMIT && !run.shuttingDown) return false;
+  return error instanceof RetryAfter && !(error instanceof ModelBusy);
 }
 
 /** Whether this failed attempt goes to Sentry: the last one or, without a limit, the third. */

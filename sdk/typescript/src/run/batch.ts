@@ -12,7 +12,7 @@ import { isObject } from "../values/values.js";
 /** One result for each input, in order, where an Error fails its input. Nothing: all inputs succeed with null. */
  
 export type BatchResults<Out> = readonly (Out | Error)[] | void;
-export type BatchFunction<In, Out, Preserve extends boolean = false> = (
+export type BatchFunction<In, Out, Preserve extends boolean = true> = (
   ctx: Context<Preserve>,
   inputs: In[],
 ) => BatchResults<Out> | PromiseLike<BatchResults<Out>>;

@@ -1,6 +1,5 @@
 // The state of an entity, which the pod stores as the output of its last successful run.
 import { createHash } from "node:crypto";
-import { has } from "../defaults.js";
 import type { Schema, Task, TaskOptions } from "../app.js";
 import type { Context } from "../context.js";
 import { Fail } from "../errors.js";
@@ -23,7 +22,7 @@ export interface EntityOptions<Event, State> extends TaskOptions<Event> {
 }
 
 /** Returns the next state. It may modify and return its argument. */
-export type EntityFunction<Event, State, Preserve extends boolean = false> = (
+export type EntityFunction<Event, State, Preserve extends boolean = true> = (
   ctx: Context<Preserve>,
   state: State,
   event: Event,
@@ -65,28 +64,23 @@ export function readState({ name, entity }: Entity, stored: unknown, run?: Run):
 }
 
 /** Returns the path of a stored value that `kept` lacks. */
-function lostField(stored: unknown, kept: unknown, deep: boolean): string | undefined {
+function lostField(stored: unknown, kept: unknown): string | undefined {
   if (!stored || !kept || typeof stored !== "object" || typeof kept !== "object") return undefined;
   for (const [name, value] of Object.entries(stored)) {
     if (value !== null && !Array.isArray(stored) && !Object.hasOwn(kept, name)) return name;
-    const below = deep ? lostField(value, Reflect.get(kept, name), true) : undefined;
+    const below = lostField(value, Reflect.get(kept, name));
     if (below !== undefined) return `${name}.${below}`;
   }
   return undefined;
 }
 
-/**
- * A schema drops the fields that it does not know, as after a rename or in an older build. Throws TypeError then, except
- * that a run without the new defaults only warns of a nested field.
- */
+/** A schema drops the fields that it does not know, as after a rename or in an older build. Throws TypeError then. */
 export function wholeState(task: Task, stored: unknown, run?: Run): unknown {
   const state = readState(task, stored, run);
   if (!task.entity?.schema || typeof stored !== "object") return state;
   const kept = Object(encodeState(task, state));
-  const lost = lostField(stored, kept, !run || has(task, "strict_entity_state"));
+  const lost = lostField(stored, kept);
   if (lost !== undefined) throw new TypeError(`the state of ${task.name} would lose its field "${lost}"; keep it in the schema`);
-  const nested = has(task, "strict_entity_state") ? undefined : lostField(stored, kept, true);
-  if (nested !== undefined) console.warn('the state of %s loses its field "%s"; keep it in the schema', task.name, nested);
   return state;
 }
 

@@ -37,7 +37,7 @@ class DryRun extends Run {
   }
 }
 
-function refusedUndo(app: App, { undos = [] }: History): Divergence | undefined {
+function refusedUndo(app: App<boolean>, { undos = [] }: History): Divergence | undefined {
   for (const { name, tool, undo_request: request } of undos) {
     try {
       if (app.tools.has(tool)) requestOf(app.tools.get(tool)!, { request });
@@ -50,7 +50,7 @@ function refusedUndo(app: App, { undos = [] }: History): Divergence | undefined 
 }
 
 /** Resolves to undefined if the app can replay the run, otherwise to the `replay_diverged` failure. */
-export async function check(app: App, history: History): Promise<Divergence | undefined> {
+export async function check(app: App<boolean>, history: History): Promise<Divergence | undefined> {
   const failure = (detail: string): Divergence => ({ reason: "replay_diverged", step: null, detail });
   const task = app.tasks.get(history.handler);
   if (!task) return failure(`the application has no task "${history.handler}"`);

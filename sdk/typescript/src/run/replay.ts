@@ -1,8 +1,7 @@
 // Executes a task function against its journal and turns what it waits for into decisions.
 // Results reach the function one per turn of the event loop, in recorded order, so promise chains replay identically.
 import { AsyncResource } from "node:async_hooks";
-import { has } from "../defaults.js";
-import { isReported, isRequested } from "./attempts.js";
+import { isReported, isRequested, maxAttempts } from "./attempts.js";
 import { Action, compare, type Handle, type Order, type Waiter } from "./action.js";
 import type { Task } from "../app.js";
 import { callersOf, missingAwait, type Site, warnOnce } from "./awaits.js";
@@ -585,7 +584,7 @@ export class Run {
     const skipped = this.skipped();
     if (skipped) return this.diverge(skipped, `was not reached, because the task threw ${failure.detail}`, failure);
     if (error instanceof StepFailed && isTaskTimeout(error.failure)) failure.reason = "timeout";
-    const limit = this.context.max_attempts ?? 3;
+    const limit = maxAttempts(this);
     const last = isReported((this.context.failures ?? 0) + 1, limit) && !isRequested(this, error, limit);
     if ((final || last) && !(error instanceof StepFailed)) report(thrown, this.context); // a step reports its own error
     this.ending = { decision: "fail", failure };
@@ -624,7 +623,7 @@ export class Run {
       if (!misuse) continue;
       const { problem, certain } = misuse;
       warnOnce(this.context.handler, problem);
-      if (!certain || !has(this.task, "strict_await") || this.ending?.decision === "fail") continue;
+      if (!certain || this.ending?.decision === "fail") continue;
       this.journal.discard(); // it has what the function started after the mistake
       this.ending = { decision: "fail", failure: describe(new Fail(problem, { reason: "invalid_use" })) };
       this.steps.cancel();

@@ -1,7 +1,6 @@
 // Executes the steps of one run, with their timeouts and retries.
 import type { AsyncResource } from "node:async_hooks";
-import { has } from "../defaults.js";
-import { defaultAttempts, isReported, isRequested, NO_LIMIT } from "./attempts.js";
+import { isReported, isRequested, maxAttempts, NO_LIMIT } from "./attempts.js";
 import type { Action } from "./action.js";
 import { describe, Fail, RetryAfter, unwrap, warn } from "../errors.js";
 import { stringify } from "../values/json.js";
@@ -18,11 +17,11 @@ import { type Duration, encode, isObject, MAX_RETRY_MS, MAX_TIMER_MS, millisecon
 
 /** How often a step is attempted. The delay doubles after each failure, with jitter. */
 export interface Retry {
-  /** Default 3; since the defaults "0.6" the limit of the run, usually none. */
+  /** Default: the limit of the run, usually none. */
   attempts?: number;
   /** Default "1s". */
   delay?: Duration;
-  /** Default "1m"; since the defaults "0.6", "1h". */
+  /** Default "1h". */
   maxDelay?: Duration;
 }
 
@@ -42,7 +41,7 @@ export interface Step {
   leftBehind?: boolean;
 }
 
-const DEFAULT_ATTEMPTS = 3;
+const MAX_DELAY = "1h";
 const LONG_MS = 3000;
 /** Task names. */
 const warned = new Set<string>();
@@ -51,7 +50,7 @@ function backoffMs(retry: Retry, failures: number, error?: unknown): number {
   if (error instanceof RetryAfter) return error.delayMs;
   const longest = Math.min(
     milliseconds(retry.delay ?? "1s") * 2 ** Math.min(failures, 30),
-    milliseconds(retry.maxDelay ?? "1m"),
+    milliseconds(retry.maxDelay ?? MAX_DELAY),
     MAX_RETRY_MS,
   );
   return Math.round((longest * (1 + Math.random())) / 2);
@@ -110,7 +109,7 @@ export class Steps {
   }
 
   private limit(step: Step): number {
-    return step.retry.attempts ?? defaultAttempts(this.run, DEFAULT_ATTEMPTS);
+    return step.retry.attempts ?? maxAttempts(this.run);
   }
 
   /** What the journal keeps about this attempt for operators. */
@@ -247,13 +246,12 @@ export class Steps {
     const final = error instanceof Fail || (failures >= limit && !requested);
     if (final || (isReported(failures, limit) && !requested)) inCaller(() => report(error, { ...run.context, step: name }));
     if (final) return run.stepFinished(step.action, { error: stringify(failure), ...measured });
-    const maxDelay = step.retry.maxDelay ?? (has(run.task, "long_backoff") ? "1h" : undefined);
-    const until = run.nowMs() + backoffMs({ ...step.retry, maxDelay }, failures - 1, error);
+    const until = run.nowMs() + backoffMs(step.retry, failures - 1, error);
     const summary = { reason: failure.reason, detail: [...String(failure.detail)].slice(0, 1000).join("") }; // the log has the stack
     const entry: AttemptEntry = { type: "attempt", name, failures, until, ms: measured.ms, error: stringify(summary) };
     if (requested) Object.assign(entry, { failures: failures - 1, requested });
     // The default first delay of a model request is 2 s.
-    const isDefault = milliseconds(step.retry.delay ?? "1s") <= 2000 && milliseconds(maxDelay ?? "1m") === 3_600_000;
+    const isDefault = milliseconds(step.retry.delay ?? "1s") <= 2000 && milliseconds(step.retry.maxDelay ?? MAX_DELAY) === milliseconds(MAX_DELAY);
     if (isDefault && limit === NO_LIMIT && !(error instanceof RetryAfter)) entry.probe = true;
     run.journal.attempts.set(name, entry);
     run.journal.add(entry);

@@ -85,7 +85,7 @@ export class TypeChanges {
     if (!fresh.length) return;
     const setting = this.receiver.byName
       ? "preserveTypes on the App or Client keeps types for tasks and for the App's own tools"
-      : "Use new App({ preserveTypes: true })";
+      : "Remove preserveTypes: false from the App";
     const fix = this.avoidable ? setting : "Convert it to plain data yourself";
     console.warn("TypeChangeWarning: %s changes type: %s. %s", this.receiver.what, fresh.map((change) => change.join(" ")).join("; "), fix);
   }

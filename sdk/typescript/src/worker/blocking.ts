@@ -1,6 +1,6 @@
 // Speaks for a worker while task code blocks its event loop, and ends a dedicated one that stays blocked.
 import { createHook } from "node:async_hooks";
-import type { Socket } from "node:net";
+import { Socket } from "node:net";
 import { warn } from "../errors.js";
 import { scope } from "../run/scope.js";
 import { descriptorOf, startThread } from "./watchdog.js";
@@ -21,7 +21,7 @@ export const blockingData = { facts };
 
 const WATCH = `
   const { facts, descriptor } = workerData;
-  let turns, overdue = 0; // counted in ticks, because the whole process may be paused
+  let turns, exiting, overdue = 0; // counted in ticks, because the whole process may be paused
   setInterval(() => {
     const blocked = turns === (turns = facts[${TURNS}]);
     overdue = blocked && Number(process.hrtime.bigint()) / 1e6 > facts[${DEADLINE}] ? overdue + ${2 * TICK_MS} : 0;
@@ -30,10 +30,10 @@ const WATCH = `
       try { writeSync(fd, ${ALIVE_LINE}); } catch {}
       Atomics.store(descriptor, 0, fd);
     }
-    if (!facts[${EXIT_AFTER}] || overdue < facts[${EXIT_AFTER}] || shell) return;
+    if (!facts[${EXIT_AFTER}] || overdue < facts[${EXIT_AFTER}] || exiting) return;
+    exiting = true;
     startShell();
-    why = ${JSON.stringify(WHY)};
-    setTimeout(() => exit(), 1000);
+    setTimeout(exit, 1000);
   }, ${2 * TICK_MS});`;
 
 /** The message ID of each run or operation that has one. */
@@ -47,7 +47,7 @@ export function watchBlocking(): void {
   const before = () => void (facts[CURRENT] = ids.get(scope.getStore()?.origin?.subject ?? "") ?? 0);
   createHook({ before }).enable();
   scope.run({}, () => setInterval(() => facts[TURNS]!++, TICK_MS).unref());
-  startThread(WATCH, { facts, descriptor })
+  startThread(WATCH, WHY, { facts, descriptor })
     .on("error", (error) => warn("holdfast: the watchdog thread failed:", error))
     .unref();
 }
@@ -74,6 +74,19 @@ export function exitWhenBlocked(ms: number): void {
 function takeDescriptor(): void {
   for (let fd; (fd = Atomics.load(descriptor, 0)) !== TAKEN; )
     if (fd !== BORROWED) Atomics.compareExchange(descriptor, 0, fd, TAKEN);
+}
+
+/** Emits "lost" before its descriptor is closed, so that the watchdog's thread cannot write to a reused one. */
+export class UnixSocket extends Socket {
+  constructor() {
+    super();
+    this.on("end", () => this.destroy());
+  }
+
+  override _destroy(error: Error | null, callback: (error?: Error | null) => void): void {
+    this.emit("lost");
+    super._destroy(error, callback);
+  }
 }
 
 /** Returns a function that writes to the socket, and lets the watchdog's thread write between its lines. */

@@ -30,7 +30,7 @@ function sources(entry: string): string[] {
 }
 
 /** A digest of the task and tool functions, and of the source files of the package that contains the main script. */
-export function buildId(app: App): string {
+export function buildId(app: App<boolean>): string {
   const digest = (data: string | Buffer) => createHash("sha256").update(data).digest("hex");
   const parts = [...app.tasks.values(), ...app.tools.values()].map((item) => digest(String(item.run)));
   try {

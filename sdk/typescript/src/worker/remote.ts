@@ -1,17 +1,18 @@
-// A connection to a pod's TCP address. The watchdog's thread owns it, so a blocked event loop cannot hide a silent pod.
+// A connection to a pod's TCP address. A thread owns it, so a blocked event loop cannot hide a silent pod.
 import { readFileSync } from "node:fs";
 import { Duplex } from "node:stream";
-import type { Worker } from "node:worker_threads";
+import { Worker } from "node:worker_threads";
 import { ALIVE_LINE, blockingData } from "./blocking.js";
-import { exitIfStuck, startThread } from "./watchdog.js";
 
 const CONNECT_MS = 10_000;
 const REFUSED = "the pod did not accept the connection; check HOLDFAST_WORKER_TOKEN, and tcp:// or tls://";
 
+// The code of a thread is given as text, which survives bundling.
 const BRIDGE = `
-  const { host, port, secure, ca, token, resumable } = workerData;
+  const { parentPort, workerData } = require("node:worker_threads");
+  const { host, port, secure, ca, token } = workerData;
   const servername = require("node:net").isIP(host) ? undefined : host;
-  let problem, greeting = "";
+  let problem, times, greeting = "";
   const socket = require(secure ? "node:tls" : "node:net").connect({ host, port, servername, ca }, () => {
     problem = "${REFUSED}";
     socket.write("0 token " + JSON.stringify({ token, now_ms: Date.now() }) + "\\n");
@@ -20,12 +21,11 @@ const BRIDGE = `
   let silence = setTimeout(close, ${CONNECT_MS});
   socket.setNoDelay().setEncoding("utf8").on("end", close).on("error", (error) => (problem ??= error.message || error.code));
   socket.on("data", (text) => {
-    if (exitMs === undefined) {
+    if (!times) {
       const accepted = /^0 accepted (.*)\\n/.exec((greeting += text));
       if (!accepted) return greeting.length > 1000 && close();
-      const times = JSON.parse(accepted[1]);
-      exitMs = resumable ? 0 : times.exit_ms;
-      if (resumable) setInterval(() => socket.write(${ALIVE_LINE}), times.silence_ms / 2).unref();
+      times = JSON.parse(accepted[1]);
+      setInterval(() => socket.write(${ALIVE_LINE}), times.silence_ms / 2).unref();
       clearTimeout(silence);
       silence = setTimeout(close, times.silence_ms);
       parentPort.postMessage("connect");
@@ -36,26 +36,27 @@ const BRIDGE = `
   });
   socket.on("close", () => {
     clearTimeout(silence);
-    if (exitMs === undefined) throw new Error(problem ?? "no response");
-    lost();
+    if (!times) throw new Error(problem ?? "no response");
+    parentPort.postMessage("lost");
+    parentPort.close();
   });
   parentPort.on("message", (word) => (typeof word === "string" ? close() : socket.write(word.data)));`;
 
 export const isRemote = (address: string): boolean => /^(tcp|tls):\/\//.test(address);
 
-/** Like WatchedSocket. It emits "connect" once the pod has accepted the token. */
+/** Like UnixSocket. It emits "connect" once the pod has accepted the token. */
 export class RemoteSocket extends Duplex {
   private readonly thread: Worker;
-  private untilStopped?: () => Promise<void>;
 
-  constructor(address: string, resumable: boolean) {
+  constructor(address: string) {
     super({ decodeStrings: false, read: () => {} });
     const { protocol, hostname, port } = new URL(address);
     if (!hostname || !port) throw new TypeError("the address needs a host and a port");
     const { HOLDFAST_WORKER_TOKEN: token = "", HOLDFAST_WORKER_CA_FILE: caFile } = process.env;
     const host = hostname.replace(/^\[|]$/g, "");
     const ca = caFile ? readFileSync(caFile, "utf8") : undefined;
-    this.thread = startThread(BRIDGE, { ...blockingData, host, port, secure: protocol === "tls:", ca, token: token.trim(), resumable });
+    const workerData = { ...blockingData, host, port, secure: protocol === "tls:", ca, token: token.trim() };
+    this.thread = new Worker(BRIDGE, { eval: true, execArgv: [], env: {}, workerData });
     this.thread.on("error", (error) => this.destroy(error));
     this.thread.on("message", (word: "connect" | "lost" | { text: string }) => {
       if (word === "connect") this.emit(word);
@@ -72,12 +73,7 @@ export class RemoteSocket extends Duplex {
   override _destroy(error: Error | null, done: (error?: Error | null) => void): void {
     this.thread.postMessage("lost");
     this.emit("lost");
-    void Promise.resolve(this.untilStopped?.()).then(() => this.thread.postMessage("stopped"));
     done(error);
-  }
-
-  watch(exitMs: number, inTask: () => boolean, shutDown: () => void): void {
-    this.untilStopped = () => exitIfStuck(exitMs, inTask, shutDown);
   }
 
   unref(): void {

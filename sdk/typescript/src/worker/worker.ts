@@ -1,6 +1,6 @@
 // The worker's side of the protocol (sdk/worker-protocol.md).
 import { hostname } from "node:os";
-import { has } from "../defaults.js";
+import { DEFAULTS } from "../defaults.js";
 import type { App, Task, Tool } from "../app.js";
 import { allowBlocking, noteEnd, noteStart } from "./blocking.js";
 import { buildId } from "./build.js";
@@ -8,7 +8,7 @@ import { isBatch } from "../run/batch.js";
 import { Context } from "../context.js";
 import { continuable } from "../run/continuation.js";
 import { inDevelopment, watchTaskFunctions } from "../run/determinism.js";
-import { Fail, warn } from "../errors.js";
+import { Fail } from "../errors.js";
 import { parseStable } from "../values/generated.js";
 import { around, stepMiddleware } from "../hooks.js";
 import { parse } from "../values/json.js";
@@ -22,7 +22,7 @@ import type { Tickets } from "./tickets.js";
 import { answer, TOOL_VERBS } from "../tools/tools.js";
 import { revive } from "../values/type-changes.js";
 
-export const PROTOCOL = 3;
+const PROTOCOL = 3;
 /** How many signals of one name the pod shows at a time. */
 const SIGNAL_WINDOW = 100;
 /** Announcing more than a step needs saves a message for each of the next steps. */
@@ -52,59 +52,43 @@ export function runTask(task: Task, run: Run): unknown {
   );
 }
 
-function identity(app: App): object {
+function identity(app: App<boolean>): object {
   const text = process.env.HOLDFAST_WORKER_SLOTS?.trim() || undefined;
   // The pod explains what is wrong with the text.
-  const slots = app.slots ?? (Number(text) || text) ?? (has(app, "limited_slots") ? DEFAULT_SLOTS : undefined);
+  const slots = app.slots ?? (Number(text) || text) ?? DEFAULT_SLOTS;
   const service = app.service || process.env.HOLDFAST_WORKER_SERVICE?.trim() || undefined;
   const only = app.only || process.env.HOLDFAST_WORKER_ONLY?.trim() || undefined;
-  // A pod before 0.6.0 would take the name for a declaration, which all processes must share.
-  return { service, only, slots, process: has(app, "declare_defaults") ? `${hostname()}:${process.pid}` : undefined };
+  return { service, only, slots, process: `${hostname()}:${process.pid}` };
 }
 
-export function hello(app: App): object {
-  if (!app.defaults)
-    warn('holdfast: for an outage or a bug to delay runs instead of failing them, use new App({ defaults: "0.7" }); "0.5" hides this hint');
+export function hello(app: App<boolean>): object {
   const declare = (items: Map<string, Task | Tool>, common = {}) =>
-    Object.fromEntries([...items.keys()].sort().map((name) => [name, { ...common, ...items.get(name)?.options }]));
-  const defaults = has(app, "declare_defaults") ? { defaults: app.defaults } : {};
-  const tasks = declare(app.tasks, { ...defaults, signal_window: SIGNAL_WINDOW });
-  return { protocol: PROTOCOL, build: buildId(app), ...identity(app), tasks, tools: declare(app.tools, defaults) };
+    Object.fromEntries([...items.keys()].sort().map((name) => [name, { defaults: DEFAULTS, ...common, ...items.get(name)?.options }]));
+  const tasks = declare(app.tasks, { signal_window: SIGNAL_WINDOW });
+  return { protocol: PROTOCOL, build: buildId(app), ...identity(app), tasks, tools: declare(app.tools) };
 }
 
 /** The body of a message about the connection itself. */
 export interface Status {
   detail: string;
   grace_ms?: number;
-  exit_ms?: number;
   retire_ms?: number;
 }
 
-/** Routes the messages of one connection to runs and tools. */
+/** Routes the messages of a pod to runs and tools. */
 export class Router {
   private readonly development = inDevelopment();
   private readonly calls = new Map<string, { start_before_ms: number }>();
-  private readonly stopping = new Set<string>();
   private busyUntil = 0;
   private readonly active = new Map<string, Run>();
   private readonly parked = new Map<string, { run: Run; since: number }>();
 
   constructor(
-    private readonly app: App,
+    private readonly app: App<boolean>,
     readonly send: (id: string, verb: string, body: unknown) => void,
     private readonly onStatus: (verb: string, body: Status) => void,
     private readonly tickets?: Tickets,
   ) {}
-
-  /** After close(): whether any function is still running. */
-  get executing(): boolean {
-    return this.calls.size + this.stopping.size > 0;
-  }
-
-  /** After close(): whether a task or step is still running, or a tool after `must_stop`. */
-  get inTask(): boolean {
-    return this.stopping.size > 0;
-  }
 
   /** Stops every function, and enters no more tools. */
   close(): void {
@@ -114,11 +98,7 @@ export class Router {
   }
 
   private stopReport(id: string): () => void {
-    this.stopping.add(id);
-    return () => {
-      this.stopping.delete(id);
-      this.send(id, "stopped", {});
-    };
+    return () => this.send(id, "stopped", {});
   }
 
   /** Tells the pod until when a step may block the event loop without exceeding its timeout. */
@@ -154,12 +134,9 @@ export class Router {
       const answered = scope.run({ origin: originOf(body) }, answer, this.app.tools.get(body.tool)!, verb, body);
       void answered.then(([reply, report]) => {
         this.calls.delete(id);
-        this.stopping.delete(id);
         noteEnd(subject, id);
         this.send(id, reply, report);
       });
-    } else if (verb === "must_stop") {
-      if (this.calls.has(id)) this.stopping.add(id);
     } else if (verb === "check") {
       void check(this.app, body.context).then((failure) => this.send(id, "checked", { failure: failure ?? null, checks_states: true }));
     } else if (verb === "forget") {

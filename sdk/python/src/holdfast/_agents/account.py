@@ -3,7 +3,6 @@
 import re
 from http import HTTPStatus
 
-from .._run._replay import Run
 from . import transcript
 
 _STATUSES = (HTTPStatus.UNAUTHORIZED, HTTPStatus.PAYMENT_REQUIRED, HTTPStatus.FORBIDDEN)
@@ -11,9 +10,9 @@ _STATUSES = (HTTPStatus.UNAUTHORIZED, HTTPStatus.PAYMENT_REQUIRED, HTTPStatus.FO
 _MESSAGES = re.compile("credit balance is too low|reached your specified (workspace )?API usage limits|API_KEY_INVALID")
 
 
-def waits_for_account(run: Run) -> bool:
+def waits_for_account() -> bool:
     """In a chat, the user is waiting, and the next message tries again."""
-    return run.has("wait_for_account") and transcript.current.get() is None
+    return transcript.current.get() is None
 
 
 def is_account_error(status: int, body: object) -> bool:

@@ -11,7 +11,7 @@ from collections.abc import Callable, Collection
 from typing import Any
 
 from .._run import _loop
-from .._run._actions import DefaultAttempts, Retry
+from .._run._actions import Retry
 from .._run._live import write_chunk
 from .._run._replay import Run, current_run
 from .._tools._requests import operation_name
@@ -20,7 +20,7 @@ from ..app import Operation
 from ..errors import Fail
 
 log = logging.getLogger("holdfast")
-MODEL_RETRY = Retry(attempts=DefaultAttempts(6), delay="2s")
+MODEL_RETRY = Retry(delay="2s")
 MAX_CALL_ID = 900
 TOO_LARGE = "The call succeeded, but its result is too large to show. Do not repeat it."
 _MAX_NAME = 40

@@ -57,7 +57,7 @@ class Attempt:
     def __init__(self, tool: "Tool[..., Any]", shared: Transactions, call: Object) -> None:
         self.reply: Reply = "unknown", {"detail": "the transaction has not ended"}
         self._tool, self._shared, self._call = tool, shared, call
-        self._max_attempts: int = shared.max_attempts or call.get("max_attempts", 5)
+        self._max_attempts: int = shared.max_attempts or call.get("max_attempts", NO_LIMIT)
         self._max_bytes = call.get("max_response_bytes") or tool.options.get("max_response_bytes", _RESPONSE_BYTES)
 
     def start(self, function: Callable[[Any], Any]) -> Any:

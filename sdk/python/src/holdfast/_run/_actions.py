@@ -17,41 +17,22 @@ NO_LIMIT = 2**31 - 1  # the max_attempts of a run that has no limit
 _REPORTED_ATTEMPT = 3
 
 
-class DefaultAttempts(int):
-    """A number that the program has not chosen, and that the new defaults replace."""
-
-
-class _DefaultDelay(str):
-    __slots__ = ()
-
-
-_ATTEMPTS, _MAX_DELAY = DefaultAttempts(3), _DefaultDelay("1m")
-
-
 @dataclass(frozen=True)
 class Retry:
     """How often a step is attempted. The delay doubles after each failure, with jitter.
 
-    Since the defaults "0.6", `attempts` defaults to the run's limit, usually none, and `max_delay` to an hour.
+    `attempts` defaults to the run's limit, usually none.
     """
 
-    attempts: int = _ATTEMPTS
+    attempts: int | None = None
     delay: Duration = "1s"
-    max_delay: Duration = _MAX_DELAY
+    max_delay: Duration = "1h"
 
     def __post_init__(self) -> None:
-        if self.attempts < 1:
+        if self.attempts is not None and self.attempts < 1:
             raise ValueError("attempts must be at least 1")
         milliseconds(self.delay)
         milliseconds(self.max_delay)
-
-
-def with_defaults(retry: Retry, max_attempts: int, max_delay: Duration) -> Retry:
-    return Retry(
-        max_attempts if isinstance(retry.attempts, DefaultAttempts) else retry.attempts,
-        retry.delay,
-        max_delay if isinstance(retry.max_delay, _DefaultDelay) else retry.max_delay,
-    )
 
 
 def is_reported(attempt: int, limit: int) -> bool:
@@ -59,10 +40,10 @@ def is_reported(attempt: int, limit: int) -> bool:
     return attempt == _REPORTED_ATTEMPT if limit == NO_LIMIT else attempt >= limit
 
 
-def allows_probe(retry: Retry, error: BaseException) -> bool:
+def allows_probe(retry: Retry, limit: int, error: BaseException) -> bool:
     """Return whether the pod may end this backoff early. The default first delay of a model request is 2 s."""
     is_default = milliseconds(retry.delay) <= milliseconds("2s") and milliseconds(retry.max_delay) == milliseconds("1h")
-    return is_default and retry.attempts == NO_LIMIT and not isinstance(error, errors.RetryAfter)
+    return is_default and limit == NO_LIMIT and not isinstance(error, errors.RetryAfter)
 
 
 def backoff_ms(retry: Retry, failures: int, error: BaseException) -> int:

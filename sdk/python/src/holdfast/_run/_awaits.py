@@ -112,7 +112,7 @@ def check(run: "Run", caller: FrameType, method: str) -> None:
     if problem:
         problem = f"{line_of(caller)}: {problem}"
         warn_once(run.context["handler"], problem)
-        if run.has("strict_await") and not run.journal.replaying:  # an open run that has passed this point continues
+        if not run.journal.replaying:  # an open run that has passed this point continues
             raise Fail(problem, reason="invalid_use")
 
 

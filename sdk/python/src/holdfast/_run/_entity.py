@@ -1,7 +1,6 @@
 """The state of an entity, which the pod stores as the output of its last successful run."""
 
 import hashlib
-import logging
 from typing import TYPE_CHECKING, Any
 
 from .._values import _annotations, _inputs, _json
@@ -47,7 +46,7 @@ def read(task: "Task[Any, Any]", stored: Object, run: "Run | None" = None) -> An
         raise ValueError(f"the state of {task.name} does not match its type: {problems(error)}") from None
 
 
-def _lost_field(stored: object, kept: object, *, deep: bool) -> str | None:
+def _lost_field(stored: object, kept: object) -> str | None:
     """Return the path of a stored value that `kept` lacks."""
     if isinstance(stored, list) and isinstance(kept, list):
         stored, kept = dict(enumerate(stored[: len(kept)])), dict(enumerate(kept))
@@ -55,21 +54,17 @@ def _lost_field(stored: object, kept: object, *, deep: bool) -> str | None:
         for name, value in stored.items():
             if value is not None and name not in kept:
                 return str(name)
-            if deep and (below := _lost_field(value, kept.get(name), deep=True)) is not None:
+            if (below := _lost_field(value, kept.get(name))) is not None:
                 return f"{name}.{below}"
     return None
 
 
 def read_whole(task: "Task[Any, Any]", stored: Object, run: "Run | None" = None) -> Any:
-    """Like read(), but also refuses to drop a field. A run without the new defaults only warns of a nested one."""
+    """Like read(), but also refuses to drop a field."""
     state, value = read(task, stored, run), stored.get("state")
     kept = encode(task, state) if isinstance(value, dict | list) else None
-    if (lost := _lost_field(value, kept, deep=not run or task.hooks.has("strict_entity_state"))) is not None:
+    if (lost := _lost_field(value, kept)) is not None:
         raise ValueError(f'the state of {task.name} would lose its field "{lost}"; keep it in the type')
-    if not task.hooks.has("strict_entity_state") and (lost := _lost_field(value, kept, deep=True)) is not None:
-        logging.getLogger("holdfast").warning(
-            'the state of %s loses its field "%s"; keep it in the type', task.name, lost
-        )
     return state
 
 

@@ -18,14 +18,13 @@ from datetime import datetime
 from typing import Any, Generic, NoReturn, Self, TypeVar, cast
 
 from .. import errors
-from .._defaults import SETTINGS, Setting
 from .._tools import _arguments, _undo
 from .._tools._requests import Request
 from .._values import _inputs, _json
 from .._values._values import Object, convert_result, dumps, plain
 from .._worker import _jobs, _lingering, _sentry
 from . import _awaits, _loop, _memo
-from ._actions import NO_LIMIT, Action, DefaultAttempts, Retry, Step, is_reported, with_defaults
+from ._actions import NO_LIMIT, Action, Retry, Step, is_reported
 from ._determinism import Watch
 from ._event_waits import EventWaits
 from ._foreign import awaits_external
@@ -103,7 +102,6 @@ class Run:
 
     timeout_ms = 300_000  # the task's, which also applies to steps that have none
     preserve_types = False
-    defaults: str | None = None
     is_plain = False
     batch_records: tuple[Object | None, ...] = ()
     max_poll_ms = 3_600_000  # between two looks at a future that code outside the run resolves
@@ -371,21 +369,17 @@ class Run:
                 self.journal.add(journal=self._unfollowed[-1])
         return bool(self.actions[name].value)
 
-    def has(self, setting: Setting) -> bool:
-        return self.defaults in SETTINGS[setting]
+    @property
+    def max_attempts(self) -> int:
+        return int(self.context.get("max_attempts", NO_LIMIT))
 
     def attempt_limit(self, retry: Retry) -> int:
-        inherits = isinstance(retry.attempts, DefaultAttempts) and self.has("inherit_attempts")
-        return int(self.context.get("max_attempts", 3)) if inherits else retry.attempts
-
-    def policy(self, retry: Retry) -> Retry:
-        return with_defaults(retry, self.attempt_limit(retry), "1h" if self.has("long_backoff") else retry.max_delay)
+        return retry.attempts or self.max_attempts
 
     def is_requested(self, error: BaseException, limit: int) -> bool:
         """Return whether the error asks for a retry that uses no attempt."""
         return (
-            self.has("free_retry_after")
-            and (limit == NO_LIMIT or self.shutting_down or not self.has("limit_retry_after"))
+            (limit == NO_LIMIT or self.shutting_down)
             and isinstance(error, errors.RetryAfter)
             and not isinstance(error, errors.ModelBusy)
         )
@@ -559,7 +553,7 @@ class Run:
             return
         if isinstance(main, errors.StepFailed) and is_task_timeout(main.failure):
             failure["reason"] = "timeout"
-        attempt, limit = self.context.get("failures", 0) + 1, self.context.get("max_attempts", 3)
+        attempt, limit = self.context.get("failures", 0) + 1, self.max_attempts
         last = is_reported(attempt, limit) and not self.is_requested(main, limit)
         if (final or last) and not isinstance(main, errors.StepFailed):  # the step has reported its own exception
             _sentry.report(error, self.context)

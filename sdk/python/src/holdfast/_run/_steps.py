@@ -198,10 +198,10 @@ class Steps:
         step.context.copy().run(log.warning, message, run.context["task_id"], failures, name, exc_info=error)
         error = errors.unwrap(error)
         failure, measured = errors.describe(error) | more, self._measured(step)
-        retry = run.policy(step.retry)
-        requested = run.is_requested(error, retry.attempts)
-        final = isinstance(error, errors.Fail) or (failures >= retry.attempts and not requested)
-        if final or (is_reported(failures, retry.attempts) and not requested):
+        retry, limit = step.retry, run.attempt_limit(step.retry)
+        requested = run.is_requested(error, limit)
+        final = isinstance(error, errors.Fail) or (failures >= limit and not requested)
+        if final or (is_reported(failures, limit) and not requested):
             step.context.copy().run(_sentry.report, error, run.context, step=name)
         if final:
             run.step_finished(step.action, {"error": dumps(failure)} | measured)
@@ -210,7 +210,7 @@ class Steps:
         entry = run.journal.attempts[name] = {"type": "attempt", "name": name, "failures": failures, "until": until}
         if requested:
             entry.update(failures=failures - 1, requested=True)
-        elif allows_probe(retry, error):
+        elif allows_probe(retry, limit, error):
             entry["probe"] = True
         summary = {"reason": failure["reason"], "detail": failure["detail"][:1000]}  # the log has the traceback
         run.journal.add(journal=entry | {"ms": measured["ms"], "error": dumps(summary)})

@@ -1,4 +1,4 @@
-"""The tagged forms in which App(preserve_types=True) stores values of the standard library."""
+"""The tagged forms in which an App stores values of the standard library."""
 
 import base64
 from collections.abc import Callable, Mapping

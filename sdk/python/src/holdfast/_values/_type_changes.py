@@ -66,7 +66,7 @@ def warn(what: str, changes: list[Change], preserving: bool, *, by_name: bool = 
     known.update(change.field for change in new)
     found = "; ".join(f"{c.field} is {c.sent.__name__} and arrives as {c.arrived.__name__}" for c in new)
     helps = not preserving and any(c.sent in (*_standard_types.TYPES, int) for c in new)
-    message = f"{what} changes type: {found}. Annotate the type{', or use App(preserve_types=True)' * helps}"
+    message = f"{what} changes type: {found}. Annotate the type{', or remove preserve_types=False' * helps}"
     if by_name:
         message = (
             f"{what} is sent as plain JSON: {found}, unless the receiver converts it. "

@@ -9,7 +9,6 @@ import json
 import os
 import signal
 import ssl
-import subprocess
 import sys
 import threading
 import time
@@ -52,28 +51,14 @@ def _forward(loop: asyncio.AbstractEventLoop, writer: asyncio.StreamWriter) -> N
     os._exit(0)  # the parent has ended
 
 
-async def _end_parent(parent: int, number: int, seconds: float, why: str, script: str) -> None:
-    await asyncio.sleep(seconds / 4)
-    if parent != 1 and sys.platform == "linux":
-        with contextlib.suppress(OSError):
-            command = ["/bin/sh", "-c", script, "holdfast", str(parent)]
-            await asyncio.to_thread(subprocess.Popen, command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-    await asyncio.sleep(seconds * 3 / 4)
-    with contextlib.suppress(OSError):
-        await asyncio.wait_for(asyncio.to_thread(print, why, file=sys.stderr), 0.1)
-    os.kill(parent, number)
-
-
-async def _main(address: str, parent: str, number: str, why: str, script: str) -> None:
-    """The first line of output is JSON with `exit_ms` or `error`. A NUL byte marks the end of the connection."""
+async def _main(address: str) -> None:
+    """The first line of output is a JSON object, with `error` on failure. A NUL byte ends the connection."""
     try:
         reader, writer, times = await asyncio.wait_for(_connect(address), _CONNECT_SECONDS)
     except (OSError, ValueError) as error:
         _write(f"{json.dumps({'error': str(error) or 'no response'})}\n".encode())
         return
-    if number == "0":  # its work outlives the connection
-        times["exit_ms"] = 0
-    _write(f"{json.dumps(times)}\n".encode())
+    _write(b"{}\n")
     threading.Thread(target=_forward, args=(asyncio.get_running_loop(), writer), daemon=True).start()
     output = ThreadPoolExecutor(1)  # the parent may not be reading
     with contextlib.suppress(OSError):
@@ -81,12 +66,10 @@ async def _main(address: str, parent: str, number: str, why: str, script: str) -
             output.submit(_write, data)
     writer.transport.abort()
     output.submit(_write, b"\0")
-    if times["exit_ms"]:  # the parent kills this process once its task code has stopped
-        await _end_parent(int(parent), int(number), times["exit_ms"] / 1000 + 1, why, script)
     await asyncio.Event().wait()
 
 
 if __name__ == "__main__":
     for ignored in (signal.SIGINT, signal.SIGTERM):
         signal.signal(ignored, signal.SIG_IGN)
-    asyncio.run(_main(*sys.argv[1:]))
+    asyncio.run(_main(sys.argv[1]))

@@ -10,9 +10,6 @@ from typing import Any
 
 from .._values import _json
 from .._values._values import Object, dumps
-from ..app import App
-from . import _watchdog, _worker
-from ._tickets import Tickets
 
 INPUT_FD, OUTPUT_FD = 3, 4
 MAX_LINE_BYTES = 1 << 30
@@ -35,20 +32,16 @@ if hasattr(os, "fork"):
 class Link:
     """Use it on the event loop."""
 
-    def __init__(self, app: App, reader: asyncio.StreamReader, output: asyncio.WriteTransport) -> None:
+    def __init__(self, reader: asyncio.StreamReader, output: asyncio.WriteTransport) -> None:
         self._reader, self._output = reader, output
         self._loop = asyncio.get_running_loop()
         self._lines: list[str] = []
-        self.closed = False
         self._writing = threading.Lock()
-        self.on_stuck: Callable[[], None] = lambda: None
-        self.unwatched_fd: int | None = None
-        self.worker = _worker.Worker(app, self.send)
 
     def send(self, call_id: int, verb: str, body: Any) -> None:
-        self._write(f"{call_id} {verb} {dumps(body)}\n")
+        self.write(f"{call_id} {verb} {dumps(body)}\n")
 
-    def _write(self, line: str) -> None:
+    def write(self, line: str) -> None:
         if len(line) > _LARGE_BYTES:
             # Many runs may encode such values before the loop can answer a ping.
             self._lines += [f'0 pong {{"busy_ms":{_ENCODING_MS}}}\n', line]
@@ -75,50 +68,28 @@ class Link:
             elif not self._output.get_write_buffer_size():
                 os.write(file.fileno(), line)
 
-    def greet(self, hello: Object, tickets: Tickets | None = None) -> None:
-        """With tickets, their worker gets the messages, and its functions outlive the connection."""
-        self._receive = (tickets or self.worker).receive
-        self.send(0, "hello", hello | (tickets.connect(self._write) if tickets else {}))
-
-    async def serve(self, on_status: Callable[[str, Object], None]) -> None:
-        """Serve until the connection ends, and then stop its functions."""
-        try:
-            while (line := await self._reader.readline()).endswith(b"\n") and not self.closed:
+    async def serve(
+        self, receive: Callable[[int, str, Object], None], on_status: Callable[[str, Object], None]
+    ) -> None:
+        """Pass on the pod's messages until the connection ends."""
+        with contextlib.suppress(ConnectionError):
+            while (line := await self._reader.readline()).endswith(b"\n"):
                 call_id, verb, body = line.split(b" ", 2)
                 if call_id == b"0" and verb not in (b"ping", b"resume"):
-                    status = _json.parse(body.decode())
-                    self._watch(status.get("exit_ms", 0))
-                    on_status(verb.decode(), status)
+                    on_status(verb.decode(), _json.parse(body.decode()))
                 else:
-                    self._receive(int(call_id), verb.decode(), _json.parse_message(body))
-        except ConnectionError:
-            pass
-        finally:
-            self.worker.close()
-            self.closed = True
-
-    def _watch(self, exit_ms: int) -> None:
-        if not exit_ms or self.unwatched_fd is None:
-            return
-        fd, self.unwatched_fd = os.dup(self.unwatched_fd), None
-        _watchdog.watch(fd, exit_ms, self, private_fds)
-
-    def in_task(self) -> bool:
-        return self.worker.is_in_task()
-
-    def shut_down(self) -> None:
-        self.on_stuck()
+                    receive(int(call_id), verb.decode(), _json.parse_message(body))
 
 
-async def over_pipes(app: App) -> Link:
+async def over_pipes() -> Link:
     loop, reader = asyncio.get_running_loop(), asyncio.StreamReader(MAX_LINE_BYTES)
     await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(reader), os.fdopen(INPUT_FD, "rb", 0))
     output, _ = await loop.connect_write_pipe(asyncio.Protocol, os.fdopen(OUTPUT_FD, "wb", 0))
-    return Link(app, reader, output)
+    return Link(reader, output)
 
 
 @contextlib.asynccontextmanager
-async def over_socket(app: App, path: str) -> AsyncIterator[Link]:
+async def over_socket(path: str) -> AsyncIterator[Link]:
     with socket.socket(socket.AF_UNIX) as sock:
         sock.setblocking(False)
         sock.connect(path)
@@ -127,10 +98,8 @@ async def over_socket(app: App, path: str) -> AsyncIterator[Link]:
         fds = {sock.fileno(), copy}
         private_fds.update(fds)
         reader, writer = await asyncio.open_unix_connection(sock=sock, limit=MAX_LINE_BYTES)
-        link = Link(app, reader, writer.transport)
-        link.unwatched_fd = copy
         try:
-            yield link
+            yield Link(reader, writer.transport)
         except asyncio.CancelledError:
             exiting = True
             raise
@@ -138,5 +107,4 @@ async def over_socket(app: App, path: str) -> AsyncIterator[Link]:
             private_fds.difference_update(fds)
             writer.transport.abort()
             if not exiting:
-                with socket.socket(fileno=copy) as last, contextlib.suppress(OSError):
-                    last.shutdown(socket.SHUT_RD)  # wakes the watchdog, whose copy stays open while task code runs
+                os.close(copy)

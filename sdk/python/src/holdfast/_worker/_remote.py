@@ -6,30 +6,45 @@ import inspect
 import json
 import os
 import queue
+import signal
 import subprocess
+import sys
 import threading
 from collections.abc import AsyncIterator, Callable
 from typing import Any
 
-from ..app import App
-from . import _bridge, _link, _watchdog
+from . import _bridge, _link
 
 SCHEMES = ("tcp://", "tls://")
 _CHUNK_BYTES = 1 << 18
 
 
+def _python() -> list[str]:
+    """Return the command that executes its next argument."""
+    program = sys.executable or ""
+    if not os.path.basename(program).lower().startswith(("python", "pypy")):  # embedded, as in uWSGI
+        program = os.path.join(sys.base_exec_prefix, "bin", "python3")
+    return [program, "-I", "-S", "-c"]
+
+
+def _kill_group(leader: int) -> None:
+    with contextlib.suppress(OSError):  # it has ended
+        if hasattr(os, "killpg"):
+            os.killpg(leader, signal.SIGKILL)
+        else:
+            os.kill(leader, signal.SIGTERM)
+
+
 class _Bridge(asyncio.WriteTransport):
     """Uses threads, because an event loop on Windows cannot wait for these pipes."""
 
-    def __init__(self, app: App, address: str) -> None:
+    def __init__(self, address: str) -> None:
         super().__init__()
         self._loop, self._reader = asyncio.get_running_loop(), asyncio.StreamReader(_link.MAX_LINE_BYTES)
         self._output: queue.SimpleQueue[bytes | None] = queue.SimpleQueue()
-        self.link = _link.Link(app, self._reader, self)
+        self.link = _link.Link(self._reader, self)
         self.errors: asyncio.Queue[str | None] = asyncio.Queue()
-        number = 0 if app.hooks.has("survive_disconnect") else _watchdog.fatal_signal()
-        parent = [str(os.getpid()), f"{number:d}", _watchdog.WHY, _watchdog.END_SUBPROCESSES]
-        command = [*_watchdog.python(), inspect.getsource(_bridge), address, *parent]
+        command = [*_python(), inspect.getsource(_bridge), address]
         self._child: Any = subprocess.Popen(
             command, bufsize=0, stdin=subprocess.PIPE, stdout=subprocess.PIPE, start_new_session=True
         )
@@ -69,17 +84,15 @@ class _Bridge(asyncio.WriteTransport):
                 if data.endswith(b"\0"):
                     break
         self._post(self._reader.feed_eof)
-        if status.get("exit_ms"):
-            _watchdog.exit_if_stuck(self.link, status["exit_ms"])
-        _watchdog.kill_group(self._child.pid)
+        _kill_group(self._child.pid)
         self.close()
         self._child.wait()
 
 
 @contextlib.asynccontextmanager
-async def over_network(app: App, address: str) -> AsyncIterator[_link.Link]:
+async def over_network(address: str) -> AsyncIterator[_link.Link]:
     """Raises OSError unless the pod accepts the token."""
-    with contextlib.closing(_Bridge(app, address)) as bridge:
+    with contextlib.closing(_Bridge(address)) as bridge:
         if error := await bridge.errors.get():
             raise ConnectionError(error)
         yield bridge.link

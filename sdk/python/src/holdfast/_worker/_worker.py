@@ -9,7 +9,7 @@ from collections import OrderedDict
 from collections.abc import Awaitable, Callable
 from typing import Any
 
-from .. import _defaults
+from .._defaults import DEFAULTS
 from .._run import _batch, _continuation, _entity, _loop, _replay_check
 from .._run._determinism import Watch
 from .._run._replay import Run, current_run
@@ -51,7 +51,6 @@ async def run_task(task: Task[Any, Any], run: Run) -> Any:
     _sentry.isolate_task()
     _logs.enter_task(run.context, run.is_repeating)
     run.preserve_types = task.hooks.preserve_types
-    run.defaults = task.hooks.defaults
     run.is_plain = task.is_plain
     is_async = task._is_async or inspect.iscoroutinefunction(inspect.unwrap(task.function))
 
@@ -83,7 +82,7 @@ async def run_task(task: Task[Any, Any], run: Run) -> Any:
 
 def hello(app: App) -> Object:
     app.hooks.finish_registration()
-    common = {"defaults": app.hooks.defaults} if app.hooks.has("declare_defaults") else {}
+    common = {"defaults": DEFAULTS}
     tasks = {
         name: common | {"signal_window": _SIGNAL_WINDOW} | task.options for name, task in sorted(app.tasks.items())
     }
@@ -92,10 +91,8 @@ def hello(app: App) -> Object:
         for name, tool in sorted(app.tools.items())
     }
     for name, tool in app.tools.items():
-        if app.hooks.has("unlimited_tool_attempts") and tool._transactions and tool._transactions.max_attempts:
+        if tool._transactions and tool._transactions.max_attempts:
             tools[name]["max_attempts"] = tool._transactions.max_attempts
-    if app.hooks.defaults is None:
-        _defaults.hint()
     return {"protocol": PROTOCOL, "build": build_id(app), "tasks": tasks, "tools": tools}
 
 
@@ -107,7 +104,6 @@ class Worker:
         self._active: dict[int, Run] = {}
         self._parked: OrderedDict[str, tuple[Run, float]] = OrderedDict()
         self._tools: dict[int, tuple[asyncio.Task[None], Object]] = {}
-        self._stopping: set[int] = set()
 
     def receive(self, call_id: int, verb: str, body: Object) -> None:
         if verb == "start":
@@ -126,9 +122,6 @@ class Worker:
             task = asyncio.create_task(self._invoke(call_id, verb, body))
             self._tools[call_id] = task, body
             task.add_done_callback(lambda _: self._tools.pop(call_id))
-        elif verb == "must_stop" and call_id in self._tools:
-            self._stopping.add(call_id)
-            self._tools[call_id][0].add_done_callback(lambda _: self._stopping.discard(call_id))
         elif verb == "forget" and body["run_id"] in self._parked:
             self._parked.pop(body["run_id"])[0].close()
         elif verb == "ping":
@@ -151,12 +144,6 @@ class Worker:
     def owner_of(self, task: asyncio.Task[object] | None) -> int:
         """Return the ID of the invocation whose step is this task, or 0. Any thread may call it."""
         return next((call_id for call_id, run in list(self._active.items()) if task and run.has_step(task)), 0)
-
-    def is_in_task(self) -> bool:
-        return bool(self._active or self._stopping)
-
-    def is_executing(self) -> bool:
-        return bool(self._tools or self._stopping)
 
     async def _invoke(self, call_id: int, verb: str, call: Object) -> None:
         if verb == "check":
@@ -198,12 +185,7 @@ class Worker:
             self._evict()
 
     def _report_stop(self, call_id: int, run: Run) -> None:
-        def report() -> None:
-            self._stopping.discard(call_id)
-            self._send(call_id, "stopped", {})
-
-        self._stopping.add(call_id)
-        run.lingering.when_over(report)
+        run.lingering.when_over(lambda: self._send(call_id, "stopped", {}))
 
     def _evict(self) -> None:
         while self._parked:

@@ -14,17 +14,17 @@ from .._database.enqueue import Enqueued, EnqueueOptions
 from ..app import App, Task
 
 In = TypeVar("In")
-_DEFAULTS = {"APP": "holdfast.django.app", "DEFAULTS": None, "MAX_THREADS": 16, "SOCKET": None}
+_DEFAULTS = {"APP": "holdfast.django.app", "MAX_THREADS": 16, "SOCKET": None}
 
-app = App(preserve_types=True)
+app = App()
 """The App that the project's workers serve, unless HOLDFAST["APP"] names another."""
 
 
 def setting(name: str) -> Any:
     given = getattr(settings, "HOLDFAST", {})
-    if unknown := given.keys() - _DEFAULTS.keys():
+    if unknown := given.keys() - _DEFAULTS.keys() - {"DEFAULTS"}:  # deprecated; see apps.py
         raise ImproperlyConfigured(f"HOLDFAST has no key {min(unknown)}; the keys are {', '.join(_DEFAULTS)}")
-    return given.get(name, _DEFAULTS[name])
+    return given.get(name, _DEFAULTS.get(name))
 
 
 def load() -> App:

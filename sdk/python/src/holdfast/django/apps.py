@@ -5,7 +5,7 @@ from django.apps import AppConfig
 from .. import _defaults
 from .._worker import _django_connections
 from .._worker._slots import Slots
-from ._project import app, setting
+from ._project import setting
 
 
 class HoldfastConfig(AppConfig):
@@ -13,5 +13,5 @@ class HoldfastConfig(AppConfig):
     label = "holdfast"
 
     def ready(self) -> None:
-        app.hooks.defaults = _defaults.checked(setting("DEFAULTS"))
+        _defaults.check(setting("DEFAULTS"))
         _django_connections.default_slots = _django_connections.default_slots or Slots(setting("MAX_THREADS"))

@@ -129,7 +129,7 @@ class DurableModel(Model):
         raise ConnectionError(_TRUNCATED)
 
     async def get_response(self, *args: Any, **kwargs: Any) -> ModelResponse:
-        waits = waits_for_account(task_run())
+        waits = waits_for_account()
 
         async def attempt():  # type: ignore[no-untyped-def]  # an annotation would convert the result
             transcript.begin_draft(handle._action)

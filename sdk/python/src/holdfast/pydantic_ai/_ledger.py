@@ -73,7 +73,6 @@ _USUAL_FIELDS: Object = {
     "retry": 0,
 }
 _DEFAULT_TIMEOUT = "1m"
-_MAX_REPEATED_PROMPT = 400_000  # a worker of release 0.3.0 needs the copy, but accepted no larger prompt
 _PROMPT = str | list[UserContent] | None
 _STAND_IN = FunctionToolset[Any]()
 _STAND_IN.add_function(lambda: None, name="stand_in")
@@ -100,9 +99,10 @@ def _contents(messages: list[ModelMessage]) -> list[Any]:
 
 def _history(ctx: RunContext[Any]) -> str:
     """Return text, because messages may contain characters that PostgreSQL refuses."""
-    prompt = {"prompt": JSON_CODEC.dump(_PROMPT, ctx.prompt)}
-    if len(json.dumps(prompt)) > _MAX_REPEATED_PROMPT and ctx.prompt in (contents := _contents(ctx.messages)):
-        prompt = {"prompt_index": contents.index(ctx.prompt)}
+    if ctx.prompt in (contents := _contents(ctx.messages)):
+        prompt: Object = {"prompt_index": contents.index(ctx.prompt)}
+    else:
+        prompt = {"prompt": JSON_CODEC.dump(_PROMPT, ctx.prompt)}
     return json.dumps({"messages": ModelMessagesTypeAdapter.dump_python(ctx.messages, mode="json")} | prompt)
 
 

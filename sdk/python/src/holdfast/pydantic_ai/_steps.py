@@ -84,11 +84,11 @@ async def step(
 ) -> Any:
     """Record the JSON result of `body`. Only errors that may pass are retried."""
     run = task_run()
-    retry, waits = run.policy(retry), waits_for_account(run)
+    limit, waits = run.attempt_limit(retry), waits_for_account()
 
     async def attempt():  # type: ignore[no-untyped-def]  # an annotation would convert the result
         failures = run.journal.attempts.get(handle._action.name, {}).get("failures", 0)
-        _endings.attempt.set((failures + 1, retry.attempts))
+        _endings.attempt.set((failures + 1, limit))
         transcript.begin_draft(handle._action)
         try:
             with durable_unit_scope():
@@ -97,7 +97,7 @@ async def step(
             raise
         except Exception as error:
             detail = f"{type(error).__name__}: {error}"
-            if _is_final(error, waits=waits) or failures + 1 >= retry.attempts:
+            if _is_final(error, waits=waits) or failures + 1 >= limit:
                 raise Fail(detail, reason="exception", data=_stored(error)) from error
             if (seconds := model_error_retry_after(error, maximum=_MAX_RETRY_AFTER_S)) is not None:
                 raise ModelBusy(seconds, detail) from error
