@@ -25,7 +25,7 @@ from ._run._live import Request
 from ._run._progress import Save
 from ._run._replay import Handle, Run
 from ._run._steps import current_attempt
-from ._tools import _arguments, _undo
+from ._tools import _arguments, _control, _undo
 from ._tools._requests import operation_name
 from ._tools._undo import Undo
 from ._values import _annotations
@@ -38,7 +38,6 @@ from ._values._values import (
     milliseconds,
     named_receiver,
     plain_event,
-    signal_payload,
 )
 from ._worker import _jobs, _lingering
 from .errors import Fail
@@ -54,7 +53,6 @@ V = TypeVar("V")
 P = ParamSpec("P")
 Args = TypeVarTuple("Args")
 _DEFAULT_RETRY = Retry()
-_CONTROL = "holdfast.control"
 # The ID of a manual firing ends with a version 7 UUID, which begins with the time.
 _FIRING = re.compile(r"schedule:.+:(?:(\d{8}T\d{6}Z)|manual-([0-9a-f]{8})-([0-9a-f]{4})-7.*)")
 _MAX_EFFECT_VERSION = 1_000_000
@@ -261,7 +259,7 @@ class Context(_Common):
         if "effect_version" in kwargs and not _takes_version(tool, args):
             options = _with_version({"effect_version": kwargs.pop("effect_version")})
         if undo := _undo.take(kwargs):
-            options["undo"] = undo.value
+            options["undo"] = undo._request.value
         key = operation_name("a call name", name)
         request = _arguments.for_call(name, tool, args, kwargs, self._run.journal.starts.get(key))
         action = self._run.create("call", key)
@@ -290,7 +288,7 @@ class Context(_Common):
         if undo := _undo.take(options):
             if "detached" in options or not (isinstance(task, str) or task.is_entity):
                 raise TypeError(f'"{name}" cannot have an undo; only ctx.child() with an entity takes one')
-            options["undo"] = undo.value
+            options["undo"] = undo._request.value
         elif "undo" in options:
             raise TypeError("the option undo takes Undo(entity, event)")
         if (deadline := options.pop("deadline", None)) is not None:
@@ -314,12 +312,12 @@ class Context(_Common):
 
         Raises CallFailed if the task does not exist or has ended.
         """
-        payload = signal_payload(identifier("signal name", signal), payload, self._run.preserve_types)
-        return self.call(name, _CONTROL, {"type": "signal", "task_id": task_id, "name": signal, "payload": payload})
+        request = _control.signal_request(self._run, name, task_id, identifier("signal name", signal), payload)
+        return self.call(name, _control.TOOL, request)
 
     def cancel_task(self, name: str, task_id: str) -> Handle[None]:
         """Cancel another task of the tenant, without waiting for its code. Raises CallFailed if it does not exist."""
-        return self.call(name, _CONTROL, {"type": "cancel", "task_id": task_id})
+        return self.call(name, _control.TOOL, {"type": "cancel", "task_id": task_id})
 
     async def rollback(self) -> None:
         """Undo what the task has done so far, newest first, and wait until that is complete.

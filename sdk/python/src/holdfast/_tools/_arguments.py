@@ -102,6 +102,8 @@ def _request(
     recorded: Object | None,
     receiver: Receiver | None = None,
 ) -> Request:
+    if receiver and recorded and recorded.get("value"):  # the setting may have changed since the request was sent
+        receiver = receiver._replace(preserve=json.loads(recorded["value"]).get("typed", False))
     if is_plain_for(receiver, value):
         body = target | {field: copied(what, value)}
         text = _sorted_json(body)
@@ -114,8 +116,6 @@ def _request(
     if former and recorded and recorded["digest"] and not recorded.get("value"):
         if recorded["digest"] == _digest(former) or _varied_in_0_2(value):
             return Request(former, recorded["digest"])  # even if it would now be refused: it has been sent
-    if receiver and recorded and recorded.get("value"):  # the setting may have changed since the request was sent
-        receiver = receiver._replace(preserve=json.loads(recorded["value"]).get("typed", False))
     try:
         payload, explicit = encode(value, receiver)
         _json.check_storable(payload)
@@ -145,14 +145,19 @@ def _encode(
     return payload, dataclasses.replace(form, unset="omit")(value, path)
 
 
-def for_call(name: str, tool: Any, args: tuple[Any, ...], kwargs: Object, recorded: Object | None) -> Request:
-    """`tool` is a Tool or a name, and `recorded` the call's start entry, if any. Raises ValueError or TypeError."""
+def for_call(
+    name: str, tool: Any, args: tuple[Any, ...], kwargs: Object, recorded: Object | None, *, invert: bool = False
+) -> Request:
+    """`tool` is a Tool or a name, and `recorded` the call's start entry, if any. Raises ValueError or TypeError.
+
+    With `invert`, the request is the one that the opposite value of preserve_types gives.
+    """
     what = f'the request of "{name}"'
     if isinstance(tool, str):
         if len(args) + bool(kwargs) > 1:
             raise TypeError("pass the request either as one argument or as keyword arguments")
         value = args[0] if args else kwargs
-        own, preserve = _sender.has_tool(tool), _sender.preserves()
+        own, preserve = _sender.has_tool(tool), _sender.preserves() != invert
         named = named_receiver(f"the request of {tool}", own and preserve) if own or preserve else None
         return _request(
             what, {"tool": tool}, "request", value, lambda v, r: _encode(r, v, None, FOREIGN), recorded, named
@@ -167,14 +172,14 @@ def for_call(name: str, tool: Any, args: tuple[Any, ...], kwargs: Object, record
         }
         return {key: pair[0] for key, pair in pairs.items()}, {key: pair[1] for key, pair in pairs.items()}
 
-    receiver = Receiver(f"the request of {tool.name}", tool.hooks.preserve_types)
+    receiver = Receiver(f"the request of {tool.name}", tool.hooks.preserve_types != invert)
     return _request(what, {"tool": tool.name}, "request", tool.request(*args, **kwargs), encode, recorded, receiver)
 
 
-def for_child(name: str, task: Any, input: object, recorded: Object | None) -> Request:
+def for_child(name: str, task: Any, input: object, recorded: Object | None, *, invert: bool = False) -> Request:
     """`task` is a Task or a name. Otherwise like for_call()."""
     what, target = f'the input of "{name}"', {"handler": task if isinstance(task, str) else task.name}
-    value = {} if input is None else input
+    value, receiver = {} if input is None else input, input_receiver(task)
     request = _request(
         what,
         target,
@@ -182,7 +187,7 @@ def for_child(name: str, task: Any, input: object, recorded: Object | None) -> R
         value,
         lambda v, r: _encode(r, v, input_type(task), PRIVATE),
         recorded,
-        input_receiver(task),
+        receiver._replace(preserve=receiver.preserve != invert),
     )
     if not isinstance(request.body["input"], dict):
         raise TypeError(f"{what} must be a dict, dataclass or model, not {type(input).__name__}")

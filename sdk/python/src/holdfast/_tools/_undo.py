@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import json
 from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar, overload
 
@@ -37,27 +38,40 @@ class Undo:
     @overload
     def __init__(self, tool: Task[Event, Any], event: Event, /) -> None: ...
     def __init__(self, tool: Any, /, *args: Any, **kwargs: Any) -> None:
-        from ._tools import check_undo  # noqa: PLC0415 (it imports app, which imports this module)
+        self._encode = functools.partial(_encode, tool, args, kwargs)
+        self._request = self._encode(invert=False)
 
-        if hasattr(tool, "is_entity"):
-            if not tool.is_entity or len(args) != 1 or kwargs:
-                raise TypeError("an undo takes a tool and its arguments, or an entity and one event")
-            event = _arguments.for_child("undo", tool, args[0], None).body["input"]
-            body = {"tool": EVENT_PREFIX + tool.name, "request": event}
-            self._request = Request(body, body | {"request": args[0]}, exact=True)
-            return
-        body = _arguments.for_call("undo", tool, args, kwargs, None).body
-        if isinstance(tool, str):
-            source = args[0] if args else kwargs
-        else:
-            source = tool.request(*args, **kwargs)
-            check_undo(tool, body["request"])
-        self._request = Request(body, body | {"request": source}, exact=True)
+    def _is_recorded(self, entry: Object) -> bool:
+        """Return whether the entry has this request, with either value of preserve_types."""
+        if self._request.as_recorded(entry):
+            return True
+        try:
+            return self._encode(invert=True).as_recorded(entry) is not None
+        except (TypeError, ValueError):  # some values can be stored only with their types
+            return False
 
 
-def take(kwargs: Object) -> Request | None:
+def _encode(tool: Any, args: tuple[Any, ...], kwargs: Object, *, invert: bool) -> Request:
+    from ._tools import check_undo  # noqa: PLC0415 (it imports app, which imports this module)
+
+    if hasattr(tool, "is_entity"):
+        if not tool.is_entity or len(args) != 1 or kwargs:
+            raise TypeError("an undo takes a tool and its arguments, or an entity and one event")
+        event = _arguments.for_child("undo", tool, args[0], None, invert=invert).body["input"]
+        body = {"tool": EVENT_PREFIX + tool.name, "request": event}
+        return Request(body, body | {"request": args[0]}, exact=True)
+    body = _arguments.for_call("undo", tool, args, kwargs, None, invert=invert).body
+    if isinstance(tool, str):
+        source = args[0] if args else kwargs
+    else:
+        source = tool.request(*args, **kwargs)
+        check_undo(tool, body["request"])
+    return Request(body, body | {"request": source}, exact=True)
+
+
+def take(kwargs: Object) -> Undo | None:
     """Remove the option `undo` and return it. Any other value is an argument of the function."""
-    return kwargs.pop("undo")._request if isinstance(kwargs.get("undo"), Undo) else None
+    return kwargs.pop("undo") if isinstance(kwargs.get("undo"), Undo) else None
 
 
 def _begin(run: Run, work: Action) -> tuple[Action, Object | None]:
@@ -68,13 +82,14 @@ def _begin(run: Run, work: Action) -> tuple[Action, Object | None]:
     return action, run.journal.inherited_undos.get(action.name)
 
 
-def register(run: Run, step: Action, undo: Request) -> None:
+def register(run: Run, step: Action, given: Undo) -> None:
+    undo = given._request
     action, entry = _begin(run, step)
     position = {"after": run.last_effect, "nth": run.steps_since_effect}
     run.last_effect, run.steps_since_effect = action.name, 0
     run.undoable.append(step)
     finished = any(result["name"] == step.name for result in run.journal.results)
-    if entry and (finished or not entry["digest"] or run.context.get("masked") or undo.as_recorded(entry)):
+    if entry and (finished or not entry["digest"] or run.context.get("masked") or given._is_recorded(entry)):
         return
     if entry and "inherited" not in entry:  # the step would do something that the stored undo does not cover
         run.diverge_here(entry, undo.difference(entry))
