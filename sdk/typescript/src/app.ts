@@ -88,10 +88,7 @@ export interface TaskOptions<In> {
   batchWaitMs?: number;
   /** How long an invocation may take before the attempt fails. Default: 300000 ms. */
   timeoutMs?: number;
-  /**
-   * Attempts before a run fails, unless its submission sets max_attempts. With the current defaults, there is no
-   * limit by default.
-   */
+  /** Attempts before a run fails, unless its submission sets max_attempts. By default, there is no limit. */
   maxAttempts?: number;
   /** Also start on_failure after a cancellation, once the run's code has stopped. */
   hookOnCancel?: boolean;
@@ -115,12 +112,9 @@ export interface TaskOptions<In> {
   scheduleJitterMs?: number;
   /** First back-off after a failed attempt; doubles with every failure. Default: 1000 ms. */
   retryMs?: number;
-  /** Longest back-off. An hour with the current defaults. */
+  /** Longest back-off. Default: 3600000 ms. */
   retryMaxMs?: number;
-  /**
-   * kind = worker: what happens when no live build can replay a run or accept one of its calls. With the current
-   * defaults: wait.
-   */
+  /** kind = worker: what happens when no live build can replay a run or accept one of its calls. Default: wait. */
   onDiverged?: "fail" | "wait";
   /**
    * When a run is rolled back automatically: after it is cancelled, after it has failed for good, or both.
@@ -164,13 +158,10 @@ export interface ToolOptions<In> {
   capability?: "none" | "idempotency_key" | "deterministic_id" | "query" | "safe_to_repeat";
   /**
    * capability = safe_to_repeat: attempts before the operation fails. Attempts that were not executed (no
-   * connection, 401, 429) do not count. 0, the default with the current defaults: as many as its run has.
+   * connection, 401, 429) do not count. 0, the default: as many as its run has.
    */
   maxAttempts?: number;
-  /**
-   * After five calls in a row have failed, suspend the tool until a probe is answered. On with the current
-   * defaults.
-   */
+  /** After five calls in a row have failed, suspend the tool until a probe is answered. Default: true. */
   holdOnFailure?: boolean;
   /** How long the remote remembers an idempotency key, counted from the first attempt that may have been sent. */
   retentionMs?: number;

@@ -60,8 +60,7 @@ class TaskOptions(TypedDict, total=False):
     timeout_ms: int
     """How long an invocation may take before the attempt fails. Default: 300000 ms."""
     max_attempts: int
-    """Attempts before a run fails, unless its submission sets max_attempts. With the current defaults, there is no
-    limit by default."""
+    """Attempts before a run fails, unless its submission sets max_attempts. By default, there is no limit."""
     hook_on_cancel: bool
     """Also start on_failure after a cancellation, once the run's code has stopped."""
     schedule: str
@@ -85,13 +84,12 @@ class TaskOptions(TypedDict, total=False):
     retry_ms: int
     """First back-off after a failed attempt; doubles with every failure. Default: 1000 ms."""
     retry_max_ms: int
-    """Longest back-off. An hour with the current defaults."""
+    """Longest back-off. Default: 3600000 ms."""
     signals: Literal["next_decision", "until_waited"]
     """When a signal is consumed. until_waited (recommended, and the default for kinds other than exec): by the
     invocation after a wait_signal for its name. next_decision: by the first invocation that sees it."""
     on_diverged: Literal["fail", "wait"]
-    """kind = worker: what happens when no live build can replay a run or accept one of its calls. With the current
-    defaults: wait."""
+    """kind = worker: what happens when no live build can replay a run or accept one of its calls. Default: wait."""
     rollback_on: Literal["never", "cancel", "failure", "cancel_or_failure"]
     """When a run is rolled back automatically: after it is cancelled, after it has failed for good, or both.
     Default: never."""
@@ -122,10 +120,9 @@ class ToolOptions(TypedDict, total=False):
     # BEGIN scripts/sdk-tables: tool except capability
     max_attempts: int
     """capability = safe_to_repeat: attempts before the operation fails. Attempts that were not executed (no
-    connection, 401, 429) do not count. 0, the default with the current defaults: as many as its run has."""
+    connection, 401, 429) do not count. 0, the default: as many as its run has."""
     hold_on_failure: bool
-    """After five calls in a row have failed, suspend the tool until a probe is answered. On with the current
-    defaults."""
+    """After five calls in a row have failed, suspend the tool until a probe is answered. Default: true."""
     retention_ms: int
     """How long the remote remembers an idempotency key, counted from the first attempt that may have been sent."""
     scope: Literal["endpoint", "account"]
