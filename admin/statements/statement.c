@@ -59,6 +59,17 @@ bool statement_same_value(struct span a, struct span b)
     return same_ignoring_case(a, b, false);
 }
 
+struct span statement_fold_case(struct span text, struct arena *arena)
+{
+    struct text folded CLEANUP(text_free) = TEXT_EMPTY;
+    while (text.n > 0) {
+        wint_t code = next_lower(&text, false);
+        for (int shift = code < 0x80 ? 0 : 14; shift >= 0; shift -= 7)
+            text_add_char(&folded, (char)(code < 0x80 ? code : 0x80U | ((code >> shift) & 0x7FU)));
+    }
+    return arena_dup(arena, text_span(&folded));
+}
+
 struct span statement_trim(struct span text)
 {
     // Also no-break space, zero-width space and byte-order mark.

@@ -171,49 +171,6 @@ static void find_twins(const struct matcher *m, struct candidate *candidates, si
     }
 }
 
-// Looks for the identifiers among the parts of the text between `separators`.
-static void find_mentions(const struct matcher *m, const struct sorted *ids,
-                          struct candidate *candidates, const char *separators)
-{
-    struct span text = m->statement->text;
-    size_t line = 1;
-    for (size_t at = 0, end = 0; ids->n > 0 && at < text.n; at = ++end) {
-        while (end < text.n && strchr(separators, text.p[end]) == NULL)
-            end++;
-        struct span part = statement_trim((struct span){text.p + at, end - at});
-        // In a row, a short number is more likely an amount.
-        bool telling = line < m->statement->header_line || part.n >= SHORTEST_CUT ||
-                       (part.n > 2 && !isdigit((unsigned char)part.p[part.n - 1])) ||
-                       (part.n > 2 && isalpha((unsigned char)part.p[0]));
-        struct sorted found = telling ? sorted_with_key(ids, part) : (struct sorted){0};
-        for (size_t i = 0; i < found.n && candidates[found.entries[i].index].note == NULL; i++)
-            doubt(&candidates[found.entries[i].index], NULL,
-                  arena_printf(m->admin->arena,
-                               "line %zu has this identifier, but not in its column", line));
-        if (end < text.n)
-            line += text.p[end] == '\n' ||
-                    (text.p[end] == '\r' && (end + 1 == text.n || text.p[end + 1] != '\n'));
-    }
-}
-
-// Sorting can move rows above the header, and editing can shift cells or join lines.
-static void find_misplaced(const struct matcher *m, struct candidate *candidates, size_t n)
-{
-    struct arena *arena = m->admin->arena;
-    struct sorted ids = sorted_new(arena, n), placed = sorted_new(arena, m->statement->n);
-    for (size_t r = 0; r < m->statement->n; r++)
-        placed.entries[placed.n++] = (struct entry){m->row_ids[r], r};
-    sorted_finish(&placed);
-    for (size_t i = 0; i < n; i++) {
-        struct span id = identifier_of(m, &candidates[i]);
-        if (candidates[i].match == MATCH_ABSENT && sorted_with_key(&placed, id).n == 0)
-            ids.entries[ids.n++] = (struct entry){id, i};
-    }
-    sorted_finish(&ids);
-    find_mentions(m, &ids, candidates, ",;|\"\t\r\n");
-    find_mentions(m, &ids, candidates, ",;|\"\t\r\n :{}[]()<>");
-}
-
 void statement_doubt(const struct matcher *m, struct candidate *candidates, size_t n,
                      const bool *taken)
 {
@@ -222,5 +179,5 @@ void statement_doubt(const struct matcher *m, struct candidate *candidates, size
     for (struct candidate *c = candidates; c < candidates + n; c++)
         if (c->match == MATCH_ABSENT)
             find_similar_row(m, &left, c);
-    find_misplaced(m, candidates, n);
+    statement_find_mentions(m, candidates, n);
 }

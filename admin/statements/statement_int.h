@@ -58,6 +58,8 @@ bool statement_row_ends_before(const struct statement *s, const struct statement
 struct span statement_text(const struct json_value *value, struct arena *arena);
 // Compares UTF-8 without case.
 bool statement_same_value(struct span a, struct span b);
+// Bytes that are equal for texts that differ only in case. Only their ASCII is readable.
+struct span statement_fold_case(struct span text, struct arena *arena);
 
 // statement_damage.c
 enum statement_shape {

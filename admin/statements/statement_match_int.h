@@ -1,4 +1,4 @@
-// Shared by statement_match.c and statement_doubt.c. Everything lives in the admin's arena.
+// Shared by the files that match rows. Everything lives in the admin's arena.
 #ifndef HOLDFAST_ADMIN_STATEMENT_MATCH_INT_H
 #define HOLDFAST_ADMIN_STATEMENT_MATCH_INT_H
 
@@ -32,5 +32,7 @@ struct matcher {
 // Makes candidates ambiguous. `taken` marks the rows that match an operation exactly.
 void statement_doubt(const struct matcher *m, struct candidate *candidates, size_t n,
                      const bool *taken);
+// Makes an absent candidate ambiguous if the file contains its identifier, in any letter case.
+void statement_find_mentions(const struct matcher *m, struct candidate *candidates, size_t n);
 
 #endif

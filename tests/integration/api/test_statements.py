@@ -37,7 +37,7 @@ def shop(console):
 
 
 def test_a_statement_resolves_only_what_it_proves(console, tmp_path):
-    orders = {"paid": "A", "declined": "B", "pending": "C", "twice": "D", "absent": "E", "same-1": "F", "same-2": "F"}
+    orders = {"paid": "A", "declined": "B", "pending": "C", "twice": "D", "absent": "X", "same-1": "F", "same-2": "F"}
     lose(console, "outage", {task: {"order": order} for task, order in orders.items()} | {"keyless": {}})
     path = tmp_path / "statement.csv"
     rows = ["A,ch_1,Paid", "B,,declined", "C,ch_3,pending", "D,ch_4,paid", "D,ch_5,paid", "F,ch_6,paid", "Z,ch_7,paid"]
@@ -193,7 +193,7 @@ def bank(console):
     [
         ("other,paid", ""),
         ("123457000000,paid", "long exponent"),
-        ("1234567890123460000,paid", "longer exponent"),
+        ("1234567890123460000,paid", "long longer exponent"),
         ("4-Mar,paid", "date"),
         ("03/04/2026,paid", "date"),
         ("46085,paid", "date exponent"),
@@ -208,6 +208,17 @@ def test_a_damaged_identifier_is_not_absent(bank, row, tasks):
     found = preview(bank, "bank", f"order,status\nK,paid\n{row}\n", absent_failed=True, **STATUS)
     expected = dict.fromkeys(IDS, ("absent", "failed")) | dict.fromkeys(tasks.split(), ("ambiguous", None))
     assert found == expected | {"known": ("matched", "succeeded")}
+
+
+@pytest.mark.parametrize("text", ["EREF+ord-1 SVWZ+rent", "/REMI/ord-1/EREF", "Müller #ORD-1.", "ord-10"])
+def test_a_reference_inside_other_text_is_not_absent(bank, text):
+    found = preview(bank, "bank", f"order,status\nK,paid\n{text},paid\n", absent_failed=True, **STATUS)
+    assert (found["plain"], found["wide"]) == (("ambiguous", None), ("absent", "failed"))
+
+
+def test_a_reference_in_another_letter_case_is_not_absent(shop):
+    found = preview(shop, "shop", "order,sum,status\nEREF+MÜLLER-1,1,paid\n007,3,paid\n", absent_failed=True, **RULES)
+    assert found["a"] == ("ambiguous", None)
 
 
 @pytest.mark.full
