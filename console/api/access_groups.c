@@ -97,25 +97,13 @@ const char *api_group_warning(struct span entry)
 {
     if (component_end(entry, 0) == entry.n)
         return is_directory_suffix(entry) || is_one_of(attribute_at(entry, 0), "cn uid")
-                   ? "it admits every group whose directory name has this part; write the whole "
-                     "name"
+                   ? "it matches only a group with exactly this name; write a directory name "
+                     "in full"
                    : NULL;
     bool ambiguous = is_directory_suffix(entry);
     for (size_t at = 0; at < entry.n; at = component_end(entry, at) + 1)
         ambiguous |= attribute_at(entry, at).n == 0;
     return ambiguous ? "it is read as one group; put each group in double quotes" : NULL;
-}
-
-// Release 0.3.0 split every name at its commas, so an entry such as "CN=ops" worked.
-static bool has_component(struct span name, const char *entry)
-{
-    for (size_t at = 0, end; at < name.n; at = end + 1) {
-        end = component_end(name, at);
-        if (attribute_at(name, at).n > 0 &&
-            span_eq_text(trimmed((struct span){name.p + at, end - at}), entry))
-            return true;
-    }
-    return false;
 }
 
 bool api_lists_group(const char *header, const char *separators, const char *group)
@@ -129,7 +117,7 @@ bool api_lists_group(const char *header, const char *separators, const char *gro
         for (struct span part; (part = api_next_item(&rest, pass == 0 ? "" : bar)).n > 0;) {
             found |= span_eq_text(part, group);
             for (struct span name; by_comma && (name = api_next_group(&part)).n > 0;)
-                found |= span_eq_text(name, group) || has_component(name, group);
+                found |= span_eq_text(name, group);
         }
     }
     return found;
