@@ -53,6 +53,30 @@ static const char *origin_of(const struct config *cfg, const char *section, cons
     return s ? s->origin : "default";
 }
 
+/* Services put secrets into a URL's login, query or path, so only its scheme and host are shown. */
+static void add_option(struct text *t, const struct option *o, const void *base, const char *origin)
+{
+    struct text value CLEANUP(text_free) = TEXT_EMPTY;
+    config_value_text(o, base, &value);
+    const char *scheme_end = value.n > 0 ? strstr(value.p, "://") : NULL;
+    if (scheme_end == NULL || strstr(o->name, "url") == NULL) {
+        add_line(t, o->name, text_span(&value), o->flags & SECRET, origin);
+        return;
+    }
+    const char *authority = scheme_end + strlen("://");
+    const char *rest = authority + strcspn(authority, "/?#");
+    const char *login_end = memrchr(authority, '@', (size_t)(rest - authority));
+    const char *host = login_end != NULL ? login_end + 1 : authority;
+    struct text shown CLEANUP(text_free) = TEXT_EMPTY;
+    text_add(&shown, value.p, (size_t)(authority - value.p));
+    if (login_end != NULL)
+        text_addf(&shown, "%s@", secret_mark);
+    text_add(&shown, host, (size_t)(rest - host));
+    if (*rest != '\0')
+        text_addf(&shown, "/%s", strcmp(rest, "/") == 0 ? "" : secret_mark);
+    add_line(t, o->name, text_span(&shown), o->flags & SECRET, origin);
+}
+
 static void print_options(const struct config *cfg, struct text *t)
 {
     const char *section = "";
@@ -61,10 +85,7 @@ static void print_options(const struct config *cfg, struct text *t)
         if (strcmp(section, o->section) != 0)
             text_addf(t, "%s[%s]\n", i ? "\n" : "", o->section);
         section = o->section;
-        struct text value CLEANUP(text_free) = TEXT_EMPTY;
-        config_value_text(o, cfg, &value);
-        add_line(t, o->name, text_span(&value), o->flags & SECRET,
-                 origin_of(cfg, o->section, o->name));
+        add_option(t, o, cfg, origin_of(cfg, o->section, o->name));
     }
 }
 
@@ -82,10 +103,7 @@ static void print_named(const struct config *cfg, struct text *t, const char *ki
             text_addf(t, "; %s is not set\n", o->name);
             continue;
         }
-        struct text value CLEANUP(text_free) = TEXT_EMPTY;
-        config_value_text(o, base, &value);
-        add_line(t, o->name, text_span(&value), o->flags & SECRET,
-                 origin_of(cfg, section.p, o->name));
+        add_option(t, o, base, origin_of(cfg, section.p, o->name));
     }
     const struct config_origin *all = cfg->origins;
     for (size_t i = 0; i < all->n; i++) {

@@ -322,7 +322,8 @@ static void secrets_come_from_files_and_are_never_shown(void **state)
     snprintf(variable, sizeof(variable), "HOLDFAST_POSTGRES_DSN_FILE=%s", path);
     const char *const environment[] = {variable, "TOKEN=canary-2", NULL};
     struct config *cfg CLEANUP(config_drop) =
-        must_load("[tool.t]\nurl = http://x\ncredential_env = TOKEN\nheader.X-Key = "
+        must_load("[tool.hook]\nurl = https://u:canary-7@hooks:8/canary-8?key=canary-9\n"
+                  "[tool.t]\nurl = http://x\ncredential_env = TOKEN\nheader.X-Key = "
                   "canary-3\n[admin]\ntoken = canary-4\n"
                   "[kafka]\nsasl.password = canary-5\nbootstrap.servers = shown:9092\n"
                   "[redis]\nurl = redis://u:canary-6@h\n",
@@ -333,6 +334,7 @@ static void secrets_come_from_files_and_are_never_shown(void **state)
     config_print(cfg, &t);
     assert_null(strstr(t.p, "canary"));
     assert_non_null(strstr(t.p, "shown:9092"));
+    assert_non_null(strstr(t.p, "url = https://********@hooks:8/********"));
     assert_non_null(strstr(t.p, "; HOLDFAST_POSTGRES_DSN_FILE\n"));
     assert_non_null(strstr(t.p, "; --set lease.ttl_ms\n"));
     assert_non_null(strstr(t.p, "; default\n"));
