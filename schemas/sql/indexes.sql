@@ -73,3 +73,6 @@ CREATE INDEX IF NOT EXISTS child_runs_hooks_idx ON @schema@.child_runs (parent_r
 -- The fullest accounts of a budget, and the queue that an override names.
 CREATE INDEX IF NOT EXISTS budget_accounts_used_idx ON @schema@.budget_accounts (tool_name, per_key, used DESC);
 CREATE INDEX IF NOT EXISTS flow_keys_limit_idx ON @schema@.flow_keys (limit_key) WHERE limit_key IS NOT NULL;
+
+-- A run that a signal starts after a failure would otherwise read the task's whole mailbox; see close_for_submissions().
+CREATE INDEX IF NOT EXISTS signals_plain_idx ON @schema@.signals (tenant_id, task_id) WHERE consumed_by IS NULL AND start IS NULL;

@@ -65,6 +65,32 @@ def test_plain_signals_reach_only_a_run_that_was_asked_for_before_them(db):
     assert db.one("SELECT count FROM @iface@.mailbox_stats() WHERE reason = 'unconsumed'") == 2
 
 
+@pytest.mark.parametrize("how", ["decision", "cancel"])
+@pytest.mark.parametrize("successor", ["retry", "submit", "signal"])
+def test_plain_signals_of_an_ended_run_reach_only_its_retry(db, how, successor):
+    db.submit(task="t")
+    first = take(db)
+    plain(db, "left")
+    fail(db, first, how)
+    db.release(lease(first, "pod"))
+    plain(db, "late", source=KAFKA)
+    waiting = [id for id, state in states(db).items() if state == "waiting"]
+    assert "left" in waiting
+    if successor == "signal":
+        send(db, "a")
+    else:
+        getattr(db, successor)(task="t")
+    assert sorted(shown(take(db))) == {"retry": sorted(waiting), "submit": [], "signal": ["a"]}[successor]
+    assert states(db)["left"] == ("waiting" if successor == "retry" else "unconsumed")
+
+
+def test_a_submission_that_cancels_the_previous_run_gets_none_of_its_signals(db):
+    db.submit(task="t")
+    plain(db, "approval")
+    db.submit(task="t", cancel_previous=True)
+    assert (shown(take(db)), states(db)) == ([], {"approval": "unconsumed"})
+
+
 def fail(db, run, how):
     if how == "decision":
         end(db, run, status="failed")

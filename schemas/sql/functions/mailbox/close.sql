@@ -53,6 +53,27 @@ BEGIN
     END LOOP;
 END $$;
 
+-- close_for_submissions: before new submissions replace the last runs of these locked tasks, sets aside the plain
+-- signals that waited for a retry. An approval of the earlier input must not approve another.
+CREATE OR REPLACE FUNCTION @schema@.close_for_submissions(t timestamptz, p_items integer[], p_tenants text[], p_tasks text[])
+RETURNS void LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_ended record;
+BEGIN
+    FOR v_ended IN
+        SELECT run.run_id, run.tenant_id, run.task_id FROM unnest(p_items) n
+        CROSS JOIN LATERAL (SELECT task.active_run_id FROM @schema@.agent_tasks task
+                            WHERE task.tenant_id = p_tenants[n] AND task.task_id = p_tasks[n] OFFSET 0) known
+        CROSS JOIN LATERAL (SELECT * FROM @schema@.agent_runs x WHERE x.run_id = known.active_run_id OFFSET 0) run
+        WHERE run.status IN ('failed', 'cancelled')
+    LOOP
+        PERFORM @schema@.set_aside_signals(t, v_ended.run_id, ARRAY(
+            SELECT s.ctid FROM @schema@.signals s
+            WHERE s.tenant_id = v_ended.tenant_id AND s.task_id = v_ended.task_id AND s.consumed_by IS NULL
+              AND s.start IS NULL FOR NO KEY UPDATE), 'unconsumed');
+    END LOOP;
+END $$;
+
 -- holds_signals: whether r is its task's last run, has ended, and has left signals that need another run. Those that a
 -- cancellation leaves do not, unless one of them asked for a run.
 CREATE OR REPLACE FUNCTION @schema@.holds_signals(r @schema@.agent_runs) RETURNS boolean

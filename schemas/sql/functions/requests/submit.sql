@@ -202,6 +202,9 @@ BEGIN
         PERFORM @schema@.cancel_runs(t, array_agg((v_detail[n] ->> 'cancelled_run_id')::uuid),
                                      array_agg('replaced by a new submission'::text), array_agg(p_by[n])) FROM unnest(v_cancel) n;
     END IF;
+    IF cardinality(v_unusual) > 0 THEN
+        PERFORM @schema@.close_for_submissions(t, ARRAY(SELECT unnest(v_unusual) INTERSECT SELECT unnest(v_new)), p_tenant, p_task);
+    END IF;
     PERFORM @schema@.create_runs(t, p_run_id, p_tenant, p_task, p_handler, p_priority, p_max_attempts, p_deadline, p_not_before,
         NULL, NULL, NULL, p_input, p_labels, p_traceparent, p_tracestate, v_detail, v_new, v_plain, v_attempt, p_owner, t + v_ttl,
         p_kafka_record, p_reply);
