@@ -271,8 +271,7 @@ const struct command command_table[] = {
      "stands that the retry has not reached; --dry-run lists those effects. A retry is refused\n"
      "while an operation has an unknown outcome or a failed compensation: check the remote\n"
      "system, record the result with op resolve or op undone, and retry again.\n"
-     "With the current defaults, an open run that waits after an error is tried again at once "
-     "instead.",
+     "An open run that waits after an error is tried again at once instead.",
      OPTIONS(
          OPTION_TENANT, OPTION_RECORD_REASON, OPTION_BY,
          {"resume", 0, NULL, "start from the previous checkpoint, with the results so far"},
@@ -503,7 +502,8 @@ const struct command command_table[] = {
              {"input", 0, "JSON", "the input of each task (default: {})"},
              {"time-zone", 0, "ZONE", "for example Europe/Berlin (default: UTC)"},
              {"missed", 0, "POLICY", "firings missed in an outage: latest (default), all or skip"},
-             {"overlap", 0, "POLICY", "if the last run is active: allow (default), skip or queue"},
+             {"overlap", 0, "POLICY",
+              "if the last run is active: wait (a new schedule's default), allow, skip or queue"},
              {"expire-ms", 0, "N", "drop a firing that has not started after this long"},
              {"jitter-ms", 0, "N", "delay each firing by up to this long"},
              {"priority", 0, "N", "-1000 to 1000; higher runs first (default: 0)"},

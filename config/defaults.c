@@ -15,6 +15,9 @@ void config_apply_handler_defaults(struct loading *l, struct config_handler *h)
         h->max_attempts = CONFIG_NO_ATTEMPT_LIMIT;
     if (is_unset(l, section, "on_diverged") && h->kind != HANDLER_WORKER)
         h->on_diverged = ON_DIVERGED_FAIL;
+    // A firing waits for its batch to fill, so the next one must be able to join it.
+    if (is_unset(l, section, "schedule_overlap") && h->batch_size > 0)
+        h->schedule_overlap = OVERLAP_ALLOW;
 }
 
 bool config_tool_counts_attempts(const struct config_tool *tool)

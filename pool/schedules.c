@@ -9,7 +9,7 @@ static struct json_node *describe(const struct config_handler *h, const struct s
                                   struct json_builder *b, struct arena *arena)
 {
     static const char *const missed[] = {"latest", "all", "skip"};
-    static const char *const overlap[] = {"allow", "skip", "queue"};
+    static const char *const overlap[] = {"wait", "allow", "skip", "queue"};
     char *zone = arena_printf(arena, "%.100s", h->schedule_time_zone);
     text_make_utf8(zone);
     struct json_node *spec = json_new_object(b);

@@ -212,7 +212,8 @@ type TaskOpts struct {
 	ScheduleTenant string `option:"schedule_tenant"`
 	// Which of the times that an outage has missed still fire. One of latest, all, skip. Default: latest.
 	ScheduleMissed string `option:"schedule_missed"`
-	// What a firing does while the previous run is active. One of allow, skip, queue. Default: allow.
+	// What a firing does while the previous run is active. The default is wait, or allow with batch_size. One of
+	// wait, allow, skip, queue.
 	ScheduleOverlap string `option:"schedule_overlap"`
 	// A firing that has not started this long after it was due does not run. 0: no limit.
 	ScheduleExpire time.Duration `option:"schedule_expire_ms"`

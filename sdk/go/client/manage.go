@@ -69,7 +69,7 @@ func (c *Client) List(ctx context.Context, opts ...ListOpts) ([]RunInfo, error) 
 type ScheduleOpts struct {
 	TimeZone    string `json:"time_zone,omitempty"`
 	Missed      string `json:"missed,omitempty"`  // "latest", "all" or "skip"
-	Overlap     string `json:"overlap,omitempty"` // "allow", "skip" or "queue"
+	Overlap     string `json:"overlap,omitempty"` // "wait", "allow", "skip" or "queue"
 	Priority    int    `json:"priority,omitempty"`
 	MaxAttempts int    `json:"max_attempts,omitempty"`
 	// Expire drops a firing that has not started after this long. Jitter delays each by up to this long.

@@ -95,7 +95,7 @@ export interface ApprovalFilter {
 export interface ScheduleOptions {
   timeZone?: string;
   missed?: "latest" | "all" | "skip";
-  overlap?: "allow" | "skip" | "queue";
+  overlap?: "wait" | "allow" | "skip" | "queue";
   expireMs?: number;
   jitterMs?: number;
   priority?: number;

@@ -104,8 +104,8 @@ export interface TaskOptions<In> {
   scheduleTenant?: string;
   /** Which of the times that an outage has missed still fire. Default: latest. */
   scheduleMissed?: "latest" | "all" | "skip";
-  /** What a firing does while the previous run is active. Default: allow. */
-  scheduleOverlap?: "allow" | "skip" | "queue";
+  /** What a firing does while the previous run is active. The default is wait, or allow with batch_size. */
+  scheduleOverlap?: "wait" | "allow" | "skip" | "queue";
   /** A firing that has not started this long after it was due does not run. 0: no limit. */
   scheduleExpireMs?: number;
   /** Delay each firing by up to this long. Its ID and scheduled time do not change. */

@@ -44,7 +44,8 @@ def test_no_firing_is_lost_or_doubled(pods):
     for number, (version, seconds) in enumerate([("a", "*"), ("b", "0-59"), ("a", "*")]):
         roll(
             f"p{number}",
-            f'schedule = {seconds} * * * * *\nschedule_missed = all\nschedule_input = {{"v": "{version}"}}'
+            f"schedule = {seconds} * * * * *\nschedule_missed = all\nschedule_overlap = allow\n"
+            f'schedule_input = {{"v": "{version}"}}'
             "\nschedule_name = seconds",
         )
         wait_until(lambda v=version: [row.v for row in firings()[-1:]] == [v], 120, "a firing of the new version")

@@ -4,7 +4,7 @@ import pytest
 from database import intent, item
 from psycopg.types.json import Jsonb
 from retention_calls import call, start
-from workflow_calls import commit, declare
+from workflow_calls import commit, declare, define
 
 
 def changes(db, version=95):
@@ -33,6 +33,14 @@ def test_handlers_and_tools_with_earlier_defaults_are_listed(db):
         for release, names in (("0.5", ["a", "b"]), ("0.6", ["c"]))
     }
     assert changes(db, version=96) == {}
+
+
+def test_declared_schedules_that_allow_overlap_are_listed(db):
+    declare(db)
+    for name, overlap in (("declared", "allow"), ("queued", "queue"), ("stored", "allow")):
+        define(db, name=name, overlap=overlap)
+    db.sql("UPDATE @schema@.schedules SET declared_until = now() WHERE name <> 'stored'")
+    assert list(changes(db).values()) == [["declared"]]
 
 
 @pytest.mark.parametrize("work", ["none", "finished", "ready", "leased", "parked", "call"])

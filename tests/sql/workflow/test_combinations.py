@@ -141,7 +141,7 @@ def test_tenants_share_the_child_starts(db):
 
 @pytest.mark.parametrize(("missed", "dropped"), [("all", 0), ("latest", 2), ("skip", 3)])
 def test_missed_firings_are_counted(db, missed, dropped):
-    miss_three(db, missed=missed)
+    miss_three(db, missed=missed, overlap="allow")
     assert len(claim(db)) == 3 - dropped
     assert db.call("schedule_list")[0].schedule["missed_firings"] == dropped
 

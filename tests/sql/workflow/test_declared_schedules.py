@@ -18,7 +18,8 @@ def handler(db):
 
 def report(db, pod, cron=None, slots=("plan",), ttl_ms=600_000, name="plan", schedules=(), **options):
     options["handler"] = slots and slots[0]
-    spec = {"tenant": "default", "cron": cron, "time_zone": "UTC", "input": {}, "missed": "all"} | options
+    spec = {"tenant": "default", "cron": cron, "time_zone": "UTC", "input": {}, "missed": "all", "overlap": "allow"}
+    spec |= options
     schedules = {name: spec | {"digest": str(spec)}} if cron else dict(schedules)
     identity = {"pod": pod, "token": hashlib.sha256(pod.encode()).hexdigest()[:36], "version": "test", "uptime_ms": 0}
     reply = call(db, "pod_report", **identity, slots=dict.fromkeys(slots, 1), ttl_ms=ttl_ms, schedules=schedules)

@@ -246,7 +246,7 @@ def test_signals_of_a_finished_run_start_no_other_run(db, together):
 
 
 def test_firings_children_hooks_and_retries_come_back_under_their_ids(db):
-    workflow_calls.miss_three(db, missed="all")
+    workflow_calls.miss_three(db, missed="all", overlap="allow")
     workflow_calls.declare(db, on_failure="plan")
     histories = []
     for ending in "ROLLBACK", "COMMIT":

@@ -54,7 +54,7 @@ def test_only_a_firing_that_has_not_started_expires(db, first):
 
 def test_jitter_delays_a_firing_and_keeps_its_id(db):
     declare(db)
-    define(db, cron="@every 1s", missed="all")
+    define(db, cron="@every 1s", missed="all", overlap="allow")
     db.sql("UPDATE @schema@.schedules SET next_at = next_at - interval '9 s', jitter_ms = 86400000, expire_ms = 600000")
     drain(db)
     runs = db.sql("SELECT task_id, wait_until, deadline FROM @schema@.agent_runs WHERE wait_until IS NOT NULL")

@@ -85,7 +85,7 @@ def test_random_expressions_are_accepted_or_refused(db):
     ("options", "created", "started"),
     [
         ({}, 1, [2]),
-        ({"missed": "all"}, 3, [0, 1, 2]),
+        ({"missed": "all", "overlap": "allow"}, 3, [0, 1, 2]),
         ({"missed": "skip"}, 0, []),
         ({"missed": "all", "overlap": "skip"}, 1, [0]),
         ({"missed": "all", "overlap": "queue"}, 3, [0]),

@@ -13,7 +13,7 @@ BEGIN
         DELETE FROM @schema@.agent_tasks k WHERE k.tenant_id = s.tenant_id AND k.task_id = v_task;
         RETURN false;
     END IF;
-    IF s.overlap = 'skip' THEN -- an active firing goes first
+    IF s.overlap IN ('skip', 'wait') THEN -- an active firing goes first
         INSERT INTO @schema@.keyed_runs (run_id, tenant_id, key, max_running, state)
         SELECT r.run_id, s.tenant_id, 'schedule:' || s.name, 1, 'admitted' FROM @schema@.agent_runs r
         WHERE r.run_id = (SELECT @schema@.last_of_chain(@schema@.last_link(s.last_run_id))) AND r.status IN ('pending', 'running')

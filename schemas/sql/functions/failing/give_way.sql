@@ -137,7 +137,7 @@ BEGIN
 END $$;
 
 -- schedule_blocker: {run_id, task_id, detail} of the run that holds a schedule, or NULL. That is a failing run that
--- will not give way, any run for which a firing was skipped, or one that keeps others queued by its failing work or its
+-- will not give way, any run for which a firing was skipped or waits, or one that keeps others queued by its failing work or its
 -- rollback.
 CREATE OR REPLACE FUNCTION @schema@.schedule_blocker(s @schema@.schedules) RETURNS jsonb
 LANGUAGE plpgsql STABLE @plan_batch@ AS $$
@@ -150,7 +150,7 @@ DECLARE
     q         record;
     r         @schema@.agent_runs;
 BEGIN
-    IF s.overlap NOT IN ('skip', 'queue') THEN
+    IF s.overlap = 'allow' THEN
         RETURN NULL;
     END IF;
     -- After a change of its tenant or name, the former queue may still be in use.
@@ -161,7 +161,7 @@ BEGIN
     v_queued := EXISTS (SELECT FROM @schema@.keyed_runs k
                         WHERE k.tenant_id = q.tenant_id AND k.key = q.key AND k.state = 'waiting');
     SELECT * INTO r FROM @schema@.agent_runs x
-    WHERE x.run_id = coalesce(v_holder, CASE s.overlap WHEN 'skip' THEN v_last END);
+    WHERE x.run_id = coalesce(v_holder, CASE WHEN s.overlap <> 'queue' THEN v_last END);
     IF NOT FOUND THEN
         RETURN NULL;
     ELSIF r.status NOT IN ('pending', 'running') THEN

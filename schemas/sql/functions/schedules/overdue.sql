@@ -33,7 +33,7 @@ BEGIN
                 ELSE 'is waiting' END;
 END $$;
 
--- held_firing: {since, why, run} if a firing was skipped or is queued for a run that is not executing; else NULL.
+-- held_firing: {since, why, run} if a firing was skipped, waits or is queued for a run that is not executing; else NULL.
 CREATE OR REPLACE FUNCTION @schema@.held_firing(s @schema@.schedules) RETURNS jsonb
 LANGUAGE plpgsql STABLE @plan_batch@ AS $$
 DECLARE
@@ -76,7 +76,8 @@ BEGIN
         FROM @schema@.schedules s
         CROSS JOIN LATERAL (SELECT CASE
             WHEN s.error IS NOT NULL THEN jsonb_build_object('state', 'error', 'error', s.error, 'since', s.next_at)
-            WHEN s.next_at < now() - @schema@.schedule_grace() THEN jsonb_build_object(
+            WHEN s.next_at IS NOT NULL AND greatest(s.next_at, s.held_until) < now() - @schema@.schedule_grace()
+                THEN jsonb_build_object(
                 'state', CASE WHEN s.declared_until <= now() THEN 'suspended' ELSE 'late' END, 'since', s.next_at)
             WHEN s.next_at IS NOT NULL AND (s.overlap = 'queue' OR s.skipped_for = s.last_run_id)
                 THEN @schema@.held_firing(s) || '{"state": "held"}' END OFFSET 0) AS x(facts)

@@ -16,11 +16,11 @@ BEGIN
     END IF;
 END $$;
 
--- queues_firings: also true with overlap = skip while a backfill has runs in the schedule's queue. Internal.
+-- queues_firings: also true with overlap = skip or wait while a backfill has runs in the schedule's queue. Internal.
 CREATE OR REPLACE FUNCTION @schema@.queues_firings(s @schema@.schedules) RETURNS boolean
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
-    RETURN s.overlap = 'queue' OR (s.overlap = 'skip' AND EXISTS (
+    RETURN s.overlap = 'queue' OR (s.overlap IN ('skip', 'wait') AND EXISTS (
         SELECT FROM @schema@.keyed_runs k WHERE k.tenant_id = s.tenant_id AND k.key = 'schedule:' || s.name AND k.state <> 'ended'));
 END $$;
 
@@ -36,6 +36,19 @@ BEGIN
     RETURN EXISTS (SELECT FROM @schema@.agent_runs r
                    WHERE r.run_id = ANY (ARRAY(SELECT @schema@.chain_of(@schema@.last_link(p_run_id))))
                      AND (r.status IN ('pending', 'running') OR @schema@.may_send_undos(r.run_id)));
+END $$;
+
+-- hold_firing: leaves the due firing of a locked schedule for later. The older the run that blocks it, the less often it
+-- is examined, because an outage can block many schedules. Internal.
+CREATE OR REPLACE FUNCTION @schema@.hold_firing(t timestamptz, s @schema@.schedules) RETURNS void
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_age interval := (SELECT t - run.created_at FROM @schema@.agent_runs run WHERE run.run_id = s.last_run_id);
+BEGIN
+    UPDATE @schema@.schedules x
+    SET held_until = t + least(greatest(v_age / 10, '100 ms'), '10 s'), skipped_for = s.last_run_id,
+        firing_id = DEFAULT, error = NULL
+    WHERE x.firing_id = s.firing_id;
 END $$;
 
 -- fire_schedules: fires the due schedules among p_ids once each; arguments as for followups_apply(). Internal.
@@ -61,6 +74,11 @@ BEGIN
     FOR s IN SELECT * FROM @schema@.schedules x WHERE x.firing_id = ANY (p_ids) FOR UPDATE SKIP LOCKED LOOP
         n := array_position(p_ids, s.firing_id);
         CONTINUE WHEN p_inputs[n] IS NULL OR (s.next_at <= least(t, s.declared_until)) IS NOT TRUE;
+        IF s.overlap = 'wait' AND @schema@.firing_is_active(s.last_run_id) THEN
+            PERFORM @schema@.hold_firing(t, s);
+            o_done := o_done || s.firing_id;
+            CONTINUE;
+        END IF;
         v_at := CASE s.missed WHEN 'all' THEN s.next_at ELSE @schema@.cron_latest(s.cron, s.time_zone, s.next_at, least(t, s.declared_until)) END;
         v_next := @schema@.cron_next(s.cron, s.time_zone, v_at);
         v_task := @schema@.firing_task_id(s.name, v_at);
@@ -95,7 +113,7 @@ BEGIN
             WHERE k.run_id = s.last_run_id AND k.state = 'waiting';
         END IF;
         UPDATE @schema@.schedules x
-        SET next_at = v_next, firing_id = DEFAULT, error = NULL, last_at = s.last_at,
+        SET next_at = v_next, firing_id = DEFAULT, error = NULL, held_until = NULL, last_at = s.last_at,
             last_run_id = s.last_run_id, skipped = s.skipped + v_overlaps::integer,
             skipped_for = CASE WHEN v_overlaps THEN s.last_run_id END,
             missed_firings = s.missed_firings + v_late::integer
@@ -107,7 +125,7 @@ END $$;
 -- schedule_json: a schedule as the interface shows it, without its input. Times are in UTC. Internal.
 CREATE OR REPLACE FUNCTION @schema@.schedule_json(s @schema@.schedules) RETURNS jsonb
 LANGUAGE sql STABLE SET TimeZone = 'UTC' AS $$
-    SELECT to_jsonb(s) - 'input' - 'firing_id' - 'declared_until' - 'moved_at' - 'moved_to' - 'skipped_for'
+    SELECT to_jsonb(s) - 'input' - 'firing_id' - 'declared_until' - 'moved_at' - 'moved_to' - 'skipped_for' - 'held_until'
            || jsonb_build_object('paused', s.next_at IS NULL, 'blocked_by', @schema@.schedule_blocker(s),
                'declared', s.declared_until IS NOT NULL, 'suspended', coalesce(s.declared_until <= statement_timestamp(), false),
                'max_attempts', coalesce(s.max_attempts, @schema@.default_attempts(s.handler)),
@@ -115,6 +133,7 @@ LANGUAGE sql STABLE SET TimeZone = 'UTC' AS $$
 $$;
 
 -- schedule_set: creates or replaces a schedule. NULL options take their defaults.                     interface; operator
+-- Without p_overlap, an existing schedule keeps its policy. A new one waits, unless its handler takes batches.
 -- A schedule that an operator paused stays paused, and the next firing stays as it is unless the expression or zone changes.
 -- Outcomes: created, replaced, invalid (see detail).
 -- Errors: 25001. Locks: the schedule.
@@ -130,12 +149,14 @@ AS $$
 DECLARE
     v_zone text := coalesce(p_time_zone, 'UTC');
     v_next timestamptz;
+    v_overlap text := coalesce(p_overlap, (SELECT 'allow' FROM @schema@.flow_policies p
+                                           WHERE p.handler = p_handler AND p.enabled AND p.batch_size > 0), 'wait');
 BEGIN
     PERFORM @schema@.read_committed('schedule_set');
     detail := coalesce(@schema@.submission_error(p_tenant, p_handler, p_input, p_priority, p_max_attempts), CASE
         WHEN (p_name ~ '^[A-Za-z0-9_.:-]{1,128}$') IS NOT TRUE THEN 'name must be 1 to 128 characters of A-Z a-z 0-9 _ . : -'
         WHEN p_missed NOT IN ('latest', 'all', 'skip') THEN 'missed must be latest, all or skip'
-        WHEN p_overlap NOT IN ('allow', 'skip', 'queue') THEN 'overlap must be allow, skip or queue'
+        WHEN p_overlap NOT IN ('wait', 'allow', 'skip', 'queue') THEN 'overlap must be wait, allow, skip or queue'
         WHEN p_expire_ms NOT BETWEEN 0 AND 604800000 THEN 'expire_ms must be from 0 to 604800000 (7 days)'
         WHEN p_jitter_ms NOT BETWEEN 0 AND 86400000 THEN 'jitter_ms must be from 0 to 86400000 (1 day)'
         WHEN (SELECT @schema@.payload_bytes(p_input, m.n) > m.n FROM @schema@.control c, least(c.max_body_bytes, 2097152) AS m(n))
@@ -158,10 +179,11 @@ BEGIN
     INSERT INTO @schema@.schedules AS s (tenant_id, name, cron, time_zone, handler, input, priority, max_attempts, missed, overlap,
                                          next_at, changed_by, expire_ms, jitter_ms)
     VALUES (p_tenant, p_name, p_cron, v_zone, p_handler, p_input, coalesce(p_priority, 0), p_max_attempts,
-            coalesce(p_missed, 'latest'), coalesce(p_overlap, 'allow'), v_next, p_by, nullif(p_expire_ms, 0), nullif(p_jitter_ms, 0))
+            coalesce(p_missed, 'latest'), v_overlap, v_next, p_by, nullif(p_expire_ms, 0), nullif(p_jitter_ms, 0))
     ON CONFLICT (tenant_id, name) DO UPDATE
     SET cron = p_cron, time_zone = v_zone, handler = p_handler, input = p_input, priority = excluded.priority,
-        max_attempts = excluded.max_attempts, missed = excluded.missed, overlap = excluded.overlap, changed_by = p_by,
+        max_attempts = excluded.max_attempts, missed = excluded.missed, overlap = coalesce(p_overlap, s.overlap),
+        changed_by = p_by, held_until = NULL,
         expire_ms = excluded.expire_ms, jitter_ms = excluded.jitter_ms,
         firing_id = excluded.firing_id, declared_until = NULL, moved_at = NULL, moved_to = NULL,
         error = NULL,

@@ -67,10 +67,10 @@ BEGIN
         ('handler', '0.5', 'Errors are now retried without limit, and an undo is sent even after your own cleanup. '
                            'Set max_attempts where you rely on a failure, and remove cleanup code that an undo '
                            'replaces. In Python and TypeScript, values keep their types and a missing await fails '
-                           'the run. Upgrade an application''s SDK before its pods.'),
+                           'the run. Upgrade an application''s SDK after this migration, and before its pods.'),
         ('handler', '0.6', 'RetryAfter now uses a limited attempt, a failing debounced run or firing gives way to the '
                            'next, and a service keeps its names. Remove the setting defaults, and upgrade an '
-                           'application''s SDK before its pods.'),
+                           'application''s SDK after this migration, and before its pods.'),
         ('tool', '0.5', 'A failing tool is now suspended, and a repeatable one is retried without limit. '
                         'Set max_attempts where you rely on a failure.'),
         ('tool', '0.6', 'Calls now avoid a worker on which they keep failing. Remove the setting defaults.')
@@ -79,4 +79,16 @@ BEGIN
       ON used.kind = change.kind AND coalesce(used.declaration ->> 'defaults', '0.5') = change.defaults
     WHERE used.declaration ->> 'kind' IS DISTINCT FROM 'plan'
     GROUP BY change.kind, change.defaults, change.step ORDER BY 1;
+    IF to_regclass('@schema@.declared_schedules') IS NOT NULL THEN
+        -- Pods have declared `allow` whether or not the program had asked for it.
+        RETURN QUERY
+        SELECT 'schedules that may have no schedule_overlap', array_agg(schedule.name ORDER BY schedule.name),
+               'Without that option, a firing now waits for the previous run. Set schedule_overlap = allow where '
+               'runs must overlap.'
+        FROM @schema@.schedules schedule
+        JOIN @schema@.declarations_in_use() used ON used.kind = 'handler' AND used.name = schedule.handler
+        WHERE schedule.overlap = 'allow' AND schedule.declared_until IS NOT NULL
+          AND used.declaration #> '{flow,batch_size}' IS NULL
+        HAVING count(*) > 0;
+    END IF;
 END $$;

@@ -121,6 +121,7 @@ BEGIN
              UNION ALL
              (SELECT s.firing_id, 'schedule', s.tenant_id || '/' || s.name, s.input
               FROM @schema@.schedules s WHERE s.next_at <= t AND s.error IS NULL AND (s.next_at > s.declared_until) IS NOT TRUE
+                AND (s.held_until > t) IS NOT TRUE
               ORDER BY s.next_at LIMIT (v_limit + 3) / 4)
              UNION ALL
              (SELECT s.firing_id, 'schedule', s.tenant_id || '/' || s.name, s.input

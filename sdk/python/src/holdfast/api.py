@@ -86,7 +86,7 @@ class RunFilter(TypedDict, total=False):
 class ScheduleOptions(TypedDict, total=False):
     time_zone: str
     missed: Literal["latest", "all", "skip"]
-    overlap: Literal["allow", "skip", "queue"]
+    overlap: Literal["wait", "allow", "skip", "queue"]
     expire_ms: int
     jitter_ms: int
     priority: int

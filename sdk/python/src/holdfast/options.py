@@ -75,8 +75,8 @@ class TaskOptions(TypedDict, total=False):
     """The tenant of the scheduled tasks. Default: default."""
     schedule_missed: Literal["latest", "all", "skip"]
     """Which of the times that an outage has missed still fire. Default: latest."""
-    schedule_overlap: Literal["allow", "skip", "queue"]
-    """What a firing does while the previous run is active. Default: allow."""
+    schedule_overlap: Literal["wait", "allow", "skip", "queue"]
+    """What a firing does while the previous run is active. The default is wait, or allow with batch_size."""
     schedule_expire_ms: int
     """A firing that has not started this long after it was due does not run. 0: no limit."""
     schedule_jitter_ms: int

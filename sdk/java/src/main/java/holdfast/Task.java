@@ -241,7 +241,10 @@ public final class Task<I, O> extends Definition<Task<I, O>> {
         return with("schedule_missed", value);
     }
 
-    /** What a firing does while the previous run is active. One of allow, skip, queue. Default: allow. */
+    /**
+     * What a firing does while the previous run is active. The default is wait, or allow with batch_size. One of
+     * wait, allow, skip, queue.
+     */
     public Task<I, O> scheduleOverlap(String value) {
         return with("schedule_overlap", value);
     }

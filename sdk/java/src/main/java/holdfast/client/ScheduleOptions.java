@@ -20,7 +20,8 @@ public final class ScheduleOptions extends Options<ScheduleOptions> {
     public enum Overlap {
         ALLOW,
         SKIP,
-        QUEUE
+        QUEUE,
+        WAIT
     }
 
     private ScheduleOptions(Map<String, Object> values) {

@@ -1,0 +1,59 @@
+"""By default, a schedule fires nothing while its previous run is active."""
+
+import uuid
+
+import pytest
+from workflow_calls import call, claim, commit, declare, define, drain, due, miss_three
+
+
+def fire(db):
+    """Examines the schedule now, as if its pause had passed. Returns the new runs."""
+    db.sql("UPDATE @schema@.schedules SET held_until = NULL")
+    drain(db)
+    return claim(db)
+
+
+def begin_and_miss(db, **options):
+    """Starts a run on request, with three times overdue. Returns the run and their years."""
+    years = miss_three(db, **options)
+    started = call(db, "admin_run_schedule", tenant="default", name="s", input="{}", run=str(uuid.uuid4()))
+    assert started["outcome"] == "created"
+    [run] = db.claim("pod")
+    return run, years
+
+
+def year_of(run):
+    return int(run.task_id.split(":")[2][:4])
+
+
+@pytest.mark.parametrize(("missed", "fired"), [("latest", [2]), ("all", [0, 1, 2]), ("skip", [])])
+def test_the_times_during_a_run_count_as_missed(db, missed, fired):
+    run, years = begin_and_miss(db, missed=missed)
+    seen = []
+    while run:
+        assert fire(db) == []
+        commit(db, run, finish="succeeded")
+        [run] = fire(db) or [None]
+        seen += [year_of(run)] if run else []
+    assert seen == [years[n] for n in fired]
+    assert db.one("SELECT missed_firings FROM @schema@.schedules") == 3 - len(fired)
+
+
+def test_a_waiting_firing_is_not_polled_and_names_the_run_that_blocks_it(db):
+    run, _ = begin_and_miss(db)
+    commit(db, run, wait_signal="go", wait_mode="none")
+    db.sql("UPDATE @schema@.agent_runs SET created_at = now() - interval '1 hour'")
+    assert (fire(db), due(db)) == ([], [])
+    assert db.one("SELECT @schema@.overdue_schedules()") == [], "the run has only just begun to wait"
+    db.sql("UPDATE @schema@.agent_runs SET updated_at = now() - interval '1 minute'")
+    [overdue] = db.one("SELECT @schema@.overdue_schedules()")
+    assert (overdue["state"], overdue["why"], overdue["run"]["task_id"]) == ("held", "waits for signal go", run.task_id)
+    [listed] = db.call("schedule_list")
+    assert listed.schedule["blocked_by"]["task_id"] == run.task_id
+
+
+def test_a_stored_policy_is_kept_and_batches_overlap(db):
+    declare(db)
+    declare(db, "batches", flow={"batch_size": 10, "batch_wait_ms": 1000})
+    asked = [{}, {"overlap": "allow"}, {}, {"name": "b", "handler": "batches"}]
+    assert [define(db, **options).schedule["overlap"] for options in asked] == ["wait", "allow", "allow", "allow"]
