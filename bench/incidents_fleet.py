@@ -260,7 +260,7 @@ def short_rate(binary: str, stack: Any, tree: Path, options: str) -> float:
 def short_tasks(binary: str, stack: Any) -> Row:
     released = released_binary("0.5.0", "debug" if "debug" in Path(binary).parts else "release")
     sides = [
-        (binary, stack, ROOT, 'defaults="0.7"'),
+        (binary, stack, ROOT, ""),
         (released, stack, released_clients("0.5.0"), "preserve_types=True"),
     ]
     pairs = [[round(short_rate(*side)) for side in sides] for _ in range(3)]

@@ -8,12 +8,14 @@ import json
 SAVE = {"decision": "continue", "journal": [{"type": "done", "name": "work", "value": "x" * 100}]}
 
 with open(3, encoding="utf-8") as requests, open(4, "w", encoding="utf-8", buffering=1) as replies:
-    tasks = {"hold": {"max_in_flight": 100_000}, "doze": {}}
-    print("0 hello", json.dumps({"protocol": 1, "tasks": tasks, "tools": {}}), file=replies)
+    tasks = {"hold": {"defaults": "0.7", "max_in_flight": 100_000}, "doze": {"defaults": "0.7"}}
+    print("0 hello", json.dumps({"protocol": 3, "tasks": tasks, "tools": {}}), file=replies)
     for line in requests:
         call, verb, body = line.split(" ", 2)
         if verb == "ping":
             print("0 pong {}", file=replies)
+        elif verb == "stop":
+            print(call, "stopped {}", file=replies)
         elif verb == "start":
             context = json.loads(body)["context"]
             if context["handler"] == "hold":

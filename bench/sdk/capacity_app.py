@@ -4,7 +4,7 @@ import asyncio
 
 import holdfast
 
-app = holdfast.App()
+app = holdfast.App(slots=1000)  # `hold` fills the pod with leases
 
 
 @app.tool()

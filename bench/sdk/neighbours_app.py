@@ -6,7 +6,7 @@ from typing import Any
 
 import holdfast
 
-app = holdfast.App(defaults="0.6")
+app = holdfast.App()
 Given = dict[str, Any]
 KINDS: list[Given] = [{}, {"max_concurrency": 5}, {"key_by": "/k", "ordered": True}]
 WINDOW = 50

@@ -6,7 +6,7 @@ import time
 
 import holdfast
 
-app = holdfast.App()
+app = holdfast.App(slots=1000)  # all streams are written at once
 
 
 async def write(rate: int, seconds: int) -> None:

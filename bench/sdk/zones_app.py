@@ -4,7 +4,7 @@ import asyncio
 
 import holdfast
 
-app = holdfast.App(defaults="0.7", slots=1000)
+app = holdfast.App(slots=1000)
 
 
 @app.tool(max_in_flight=1000)

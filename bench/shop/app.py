@@ -10,7 +10,7 @@ from sqlalchemy.orm import Session
 import holdfast
 
 FIELD = "id"  # the bad deploy changes this
-app = holdfast.App(defaults="0.7")
+app = holdfast.App()
 engine = create_engine(os.environ["SHOP_DATABASE"])
 http = httpx.Client(base_url=os.environ["PROVIDER"], timeout=8, trust_env=False)
 keyed_tool = app.tool(capability="idempotency_key", retention="23h", replays_errors=True)

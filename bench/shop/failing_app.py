@@ -6,7 +6,7 @@ from pathlib import Path
 
 import holdfast
 
-app = holdfast.App(defaults="0.7")
+app = holdfast.App()
 FOLDER = Path(os.environ["D"])
 
 
