@@ -14,7 +14,7 @@ import yaml
 from tests.lib.stack import free_port, wait_until
 from tests.package.chart import CHART, EVERYTHING, MINIMAL, TOKEN, released_chart, with_worker
 from tests.package.installation import PATIENCE, ROOT, await_ready, cli, dsn, get, run, run_packaged, start, tool
-from tests.upgrade.release import COMMITS
+from tests.upgrade.release import COMMITS, LATEST
 
 SERIES = 'namespace="prod",service="shop-holdfast"'
 
@@ -169,9 +169,8 @@ def test_the_values_of_a_release_can_be_reused(version, objects, tmp_path):
     assert "worker-billing" in pod_templates(render(MINIMAL | with_worker(), chart))
 
 
-@pytest.mark.parametrize("version", list(COMMITS)[-2:])
-def test_a_reverted_chart_can_check_instead_of_migrating(version, tmp_path):
-    objects = render(MINIMAL | {"migration": {"args": ["--check"]}}, released_chart(version, tmp_path))
+def test_a_reverted_chart_can_check_instead_of_migrating(tmp_path):
+    objects = render(MINIMAL | {"migration": {"args": ["--check"]}}, released_chart(LATEST, tmp_path))
     job = objects["Job", "shop-holdfast-migration"]
     assert "rollback" not in job["metadata"]["annotations"]["helm.sh/hook"]
     pod = job["spec"]["template"]["spec"]

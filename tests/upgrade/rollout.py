@@ -1,4 +1,7 @@
-"""A rolling upgrade from the released binary to this tree's, recording what test_upgrade.py compares."""
+"""An upgrade from a released binary to this tree's, recording what test_upgrade.py compares.
+
+Only the latest release rolls: its pods keep running beside new ones. Those of earlier releases stop before the migration.
+"""
 
 import contextlib
 import json
@@ -12,7 +15,7 @@ from pathlib import Path
 
 import psycopg
 import pytest
-from release import COMMITS, LATEST
+from release import COMMITS, LATEST, released_binary
 from stack import ROOT, free_port
 from world import ScenePod, World
 
@@ -22,6 +25,7 @@ NEW = os.path.abspath(os.environ.get("HOLDFAST_TEST_BINARY", f"{ROOT}/build/debu
 PATIENCE = 120
 HANDLER = f"{sys.executable} {Path(__file__).with_name('handler.py')}"
 SLEEP_S = 3600
+DEAD_S = 600  # longer than a killed pod counts as live
 WAIT = {"decision": "wait_signal", "name": "go"}
 KINDS = ("plain", "encrypted")
 TABLES = (
@@ -45,12 +49,19 @@ SQL_INTERFACE = """
       FROM information_schema.columns JOIN information_schema.views USING (table_schema, table_name)
      WHERE table_schema LIKE 'holdfast%'"""
 
+HELD_UNDOS = """
+    SELECT operation_id, o.revision FROM holdfast.tool_operations o JOIN holdfast.agent_runs r USING (run_id)
+     WHERE r.task_id = %s AND o.undo_state = 'refused'"""
+SCHEMA = """
+    SELECT (SELECT count(*) FROM holdfast.schema_version), md5(string_agg(prosrc, '' ORDER BY oid))
+      FROM pg_proc WHERE pronamespace = 'holdfast'::regnamespace"""
 
-def releases_since(first, by_default=(LATEST,)):
-    """Fixture parameters. Only the full check upgrades from releases other than `by_default`."""
+
+def releases_since(first):
+    """Fixture parameters. Only the full check upgrades from releases before the latest."""
     versions = list(COMMITS)
     return [
-        pytest.param(version, marks=() if version in by_default else pytest.mark.full)
+        pytest.param(version, marks=() if version == LATEST else pytest.mark.full)
         for version in versions[versions.index(first) :]
     ]
 
@@ -66,30 +77,32 @@ def leaves(value, path=()):
 
 def fields(document):
     return {
-        (path, float if type(value) is int else type(value)) for path, value in leaves(document) if value is not None
+        (".".join(path), float if type(value) is int else type(value))
+        for path, value in leaves(document)
+        if value is not None
     }
 
 
 @contextlib.contextmanager
-def installation(services, name, folder, binary):
-    """A database and topics that `binary` created. A failure prints the pods' last warnings."""
-    world = World(services, name, str(folder), binary, 900)
+def installation(services, name, folder, version):
+    """A database and topics that a release created. A failure prints the pods' last warnings."""
+    world = World(services, f"{name} {version}", str(folder), released_binary(version), 900)
     try:
         yield world
     except Exception:
         print(f"logs: {folder}")
         for pod in world.pods.values():
-            print(
-                pod.name, *[line for line in pod.lines() if line.get("level") not in ("debug", "info")][-10:], sep="\n"
-            )
+            warnings = [str(line)[:400] for line in pod.lines() if line.get("level") not in ("debug", "info")]
+            print(pod.name, *warnings[-10:], sep="\n")
         raise
     finally:
         world.end()
 
 
 class Rollout:
-    def __init__(self, world, old, new):
-        self.world, self.old, self.new = world, old, new
+    def __init__(self, world, version):
+        self.world, self.old, self.new = world, released_binary(version), NEW
+        self.version, self.rolling = version, version == LATEST
         self.folder = Path(world.dir)
         self.connection = psycopg.connect(world.dsn, autocommit=True, prepare_threshold=None)
         self.inputs, self.ports, self.responses = {}, {}, []
@@ -135,6 +148,17 @@ class Rollout:
     def stop(self, name):
         self.world.pods[name].signal(signal.SIGTERM)
         return self.world.pods[name].process.wait(PATIENCE)
+
+    def migrate_schema(self):
+        self.cli(self.new, "migrate", "--accept-changes", dsn=self.world.dsn)
+        self.cli(self.new, "topics", "apply")
+
+    def try_to_migrate(self, *flags):
+        """Returns the output of a migration that is refused and changes nothing."""
+        before = self.sql(SCHEMA)
+        done = self.cli(self.new, "migrate", *flags, dsn=self.world.dsn, check=False)
+        assert (done.returncode, self.sql(SCHEMA)) == (1, before), done
+        return done.stdout + done.stderr
 
     def serve(self, binary):
         """Replaces the API server."""
@@ -197,6 +221,16 @@ class Rollout:
 
     def await_published(self):
         self.wait("the relay", lambda: not self.sql("SELECT FROM holdfast.outbox_events"))
+
+    def held_undo(self, task):
+        """Waits until the task's rollback leaves an undo to the operator. Returns the operation and its revision."""
+        self.wait(f"the held undo of {task}", lambda: self.sql(HELD_UNDOS, task))
+        [held] = self.sql(HELD_UNDOS, task)
+        return held
+
+    def send_held_undo(self, task):
+        operation, _ = self.held_undo(task)
+        self.cli(self.new, "op", "compensate", operation, "--reason", "not undone yet")
 
     def unknown_operations(self):
         return self.sql(
@@ -264,15 +298,24 @@ class Rollout:
         leased = """SELECT FROM holdfast.worker_leases l JOIN holdfast.agent_runs r USING (run_id)
                     WHERE l.owner IS NOT NULL AND r.task_id ~ '-(waiting|sleeping|unknown)$'"""
         self.wait("the waiting runs to be released", lambda: not self.sql(leased))
+        if not self.rolling:
+            (self.folder / "running").touch()
+            self.await_run("running")
+            self.kill_old_pod()
         self.before = self.snapshot(self.old)
-        self.cli(self.new, "migrate", dsn=self.world.dsn)
+        self.migrate_schema()
         self.cli(self.new, "migrate", "--check", dsn=self.world.dsn)
-        self.cli(self.new, "topics", "apply")
         self.after = self.snapshot(self.new)
-        self.submit("old-pod-alone")
-        self.await_run("old-pod-alone")
+
+    def kill_old_pod(self):
+        """Also lets time pass, which ends the pod's leases."""
+        self.world.pods["old"].kill()
+        (self.folder / "orphaned").touch()
+        self.world.services.clock.set(DEAD_S)
 
     def run_together(self):
+        self.submit("old-pod-alone")
+        self.await_run("old-pod-alone")
         self.start("new", self.new)
         self.cli(self.old, "migrate", "--check", dsn=self.world.dsn)  # the job of a chart that goes back
         self.cli(self.old, "topics", "apply")
@@ -280,10 +323,15 @@ class Rollout:
         for n, handler in enumerate(("on_old", "on_new", "on_restarted", "agent") * 3):
             self.submit(f"mixed-{n}", handler)
         (self.folder / "running").touch()
+        self.repair((self.old, self.new))
+        self.stop("restarted")
+        assert self.stop("new") == 0
+        self.kill_old_pod()
+
+    def repair(self, binaries):
+        """Ends the waits of each kind of run with the commands of one binary."""
         (self.folder / "fixed").touch()
-        for kind, binary, (operation, revision) in zip(
-            KINDS, (self.old, self.new), self.unknown_operations(), strict=True
-        ):
+        for kind, binary, (operation, revision) in zip(KINDS, binaries, self.unknown_operations(), strict=True):
             self.submit(f"{kind}-succeeded")  # a resend, under a request_id that the release stored
             self.cli(binary, "signal", f"{kind}-waiting", "go", "--payload", "{}")
             self.cli(binary, "retry", f"{kind}-failed")
@@ -308,11 +356,14 @@ class Rollout:
         self.wait("ingest", lambda: self.world.services.lag(self.world, "tasks") == 0)
 
     def finish(self):
-        self.stop("restarted")
-        assert self.stop("new") == 0
-        self.world.pods["old"].kill()
-        (self.folder / "orphaned").touch()
-        self.world.services.clock.set(SLEEP_S)  # ends the sleeps and the killed pod's leases
+        if self.rolling:
+            self.run_together()
+        else:
+            self.start("new", self.new)
+            self.repair((self.new, self.new))
+            self.await_run("orphaned")
+            assert self.stop("new") == 0
+        self.world.services.clock.set(DEAD_S + SLEEP_S)
         self.start("last", self.new)
         for task in ("orphaned", "plain-sleeping", "encrypted-sleeping"):
             self.await_run(task)

@@ -1,20 +1,17 @@
-"""Parks runs of all four SDKs that use the features of 0.3.0, migrates, and finishes one cohort on each mix of versions."""
+"""Parks runs of all four SDKs that use the features of 0.3.0, migrates, and finishes one cohort on each supported mix."""
 
 import json
 import os
 import shlex
-import shutil
 import subprocess
 import sys
 from pathlib import Path
 
+from applications import workers
 from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, NewTopic
-from release import cached, released_binary, released_clients
+from release import released_clients
 from rollout import PATIENCE, Rollout
-from stack import ROOT
-
-from tests.sdk.java.fixtures import QUICK, class_path, jars, javac, sdk_jar
 
 APPS = Path(__file__).with_name("apps_030")
 LANGUAGES = ("py", "ts", "go", "java")
@@ -32,38 +29,14 @@ def call(method, *arguments, **options):
     return method, arguments, options
 
 
-def compile_java(tree, target):
-    javac(target, jars("java"), tree / "sdk/java/src")
-
-
-def workers(apps, folder, tree, typescript, java):
-    """Builds the applications in `folder` with the SDKs of one source tree, and returns their commands."""
-    shutil.copytree(apps, folder)
-    (folder / "node_modules").mkdir()
-    (folder / "node_modules/holdfast-sdk").symlink_to(typescript)
-    build = ["go", "build", "-buildvcs=false", "-o", folder / "app", apps / "main.go"]
-    subprocess.run(build, cwd=tree / "sdk/go", check=True)
-    return {
-        "py": ["env", f"PYTHONPATH={tree}/sdk/python/src", sys.executable, "-m", "holdfast", folder / "app.py"],
-        "ts": ["node", folder / "app.mjs"],
-        "go": [folder / "app"],
-        "java": ["java", *QUICK, "-cp", class_path(*java, *jars("java", "jackson-*.jar")), "Orders"],
-    }
-
-
 class Rollout030(Rollout):
     apps = APPS
 
-    def __init__(self, world, version, new, typescript):
-        super().__init__(world, released_binary(version), new)
+    def __init__(self, world, version, typescript):
+        super().__init__(world, version)
         self.release, self.effects = released_clients(version), self.folder / "effects"
-        old_java = cached(version, "java", lambda _, target: compile_java(self.release, target))
-        classes, new_java = self.folder / "classes", sdk_jar()
-        javac(classes, [old_java, *jars("java")], self.apps)  # not recompiled for the new SDK
-        self.old_sdk = workers(
-            self.apps, self.folder / "old-sdk", self.release, self.release / "sdk/typescript", (classes, old_java)
-        )
-        self.new_sdk = workers(self.apps, self.folder / "new-sdk", Path(ROOT), typescript, (classes, new_java))
+        self.cohorts = COHORTS if self.rolling else ("new_sdk",)
+        self.old_sdk, self.new_sdk = workers(self.apps, self.folder, version, typescript, self.setting())
         self.replies, self.payments = {}, f"{world.prefix}payments"
         admin = AdminClient({"bootstrap.servers": world.bootstrap})
         admin.create_topics([NewTopic(self.payments, 1, 1)])[self.payments].result(PATIENCE)
@@ -71,6 +44,10 @@ class Rollout030(Rollout):
         world.set("log", "level", "info")
         world.set("encryption", "write_key", "k1")
         world.sections["source.paid"] = {"topic": self.payments, "action": "event", "event": "paid", "event_key": "key"}
+
+    def setting(self):
+        """The released application needs the defaults 0.7 if it is to serve new pods."""
+        return "0.7" if self.rolling else None
 
     def start_with(self, name, binary, sdk):
         commands = {language: shlex.join(map(str, words)) for language, words in sdk.items()}
@@ -93,8 +70,8 @@ class Rollout030(Rollout):
         )
         return json.loads(output)
 
-    @staticmethod
-    def tasks(cohorts=COHORTS, parks=PARKS):
+    def tasks(self, cohorts=None, parks=PARKS):
+        cohorts = cohorts or self.cohorts
         return [f"{cohort}-{language}-{park}" for cohort in cohorts for language in LANGUAGES for park in parks]
 
     @staticmethod
@@ -125,16 +102,16 @@ class Rollout030(Rollout):
             if park in ("signals", "backlog"):
                 calls += [self.item(task, number) for number in range(3)]
         self.client(calls)
-        self.pay(COHORTS, "early")
+        self.pay(self.cohorts, "early")
         self.await_none(lambda: self.sql(UNPARKED, self.tasks()))
         self.wait(
             "ingest", lambda: not any(self.world.services.lag(self.world, name) for name in ("tasks", "payments"))
         )
 
     def migrate(self):
-        """The old pod keeps running."""
-        self.cli(self.new, "migrate", dsn=self.world.dsn)
-        self.cli(self.new, "topics", "apply")
+        if not self.rolling:
+            assert self.stop("old") == 0
+        self.migrate_schema()
 
     def send(self, cohort):
         """Wakes the runs that wait for a Kafka record."""
@@ -152,10 +129,24 @@ class Rollout030(Rollout):
         asked = self.tasks([cohort], ["stream"])
         replies = self.client([call("request", task, "ask", task) for task in asked] + approvals)
         self.replies |= zip(asked, replies, strict=False)
+        if not self.rolling:  # the application had the behaviour of 0.5
+            for task in self.tasks([cohort], ["rollback"]) * 2:
+                self.send_held_undo(task)
         ends = ("run.succeeded", "submission.rolled_back")
         self.await_none(lambda: set(self.tasks([cohort])) - {event["task_id"] for event in self.events(*ends)})
 
     def finish(self):
+        if self.rolling:
+            self.roll()
+        else:
+            self.serve(self.new)
+            self.send("new_sdk")  # these records wait in Kafka
+            self.start_with("last", self.new, self.new_sdk)
+            self.complete("new_sdk")
+        self.await_published()
+        assert self.stop("last") == 0
+
+    def roll(self):
         self.send("old_pod")
         self.complete("old_pod")
         self.serve(self.new)
@@ -167,10 +158,8 @@ class Rollout030(Rollout):
         self.complete("new_sdk")
         assert self.stop("new") == 0
         self.send("old_sdk")  # these records wait in Kafka
-        self.start_with("new_with_old_sdk", self.new, self.old_sdk)
+        self.start_with("last", self.new, self.old_sdk)
         self.complete("old_sdk")
-        self.await_published()
-        assert self.stop("new_with_old_sdk") == 0
 
     def events(self, *types):
         events = (json.loads(record["value"]) for record in self.world.reader("results").all())

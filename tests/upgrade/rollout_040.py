@@ -3,7 +3,7 @@
 import json
 from pathlib import Path
 
-from rollout_030 import COHORTS, Rollout030, call
+from rollout_030 import Rollout030, call
 
 HELD = ("adopted", "approved")
 FAILING = (*HELD, "failed", "undoing")
@@ -15,7 +15,7 @@ ACTIVE = """
       LEFT JOIN holdfast.rollbacks b ON b.run_id = r.run_id WHERE """
 
 
-def chats(cohorts=COHORTS):
+def chats(cohorts):
     return [f"{language}_chat:{cohort}" for cohort in cohorts for language in ("py", "ts")]
 
 
@@ -40,7 +40,7 @@ class Rollout040(Rollout030):
     def await_all(self, tasks, condition):
         self.await_none(lambda: set(tasks) - {task for (task,) in self.sql(ACTIVE + condition)})
 
-    def waiting(self, cohorts=COHORTS):
+    def waiting(self, cohorts):
         return [*self.tasks(cohorts, ["continued", "waiting"]), *chats(cohorts), *(f"{c}-large" for c in cohorts)]
 
     def store_tool_result(self):
@@ -57,8 +57,8 @@ class Rollout040(Rollout030):
         self.start_with("old", self.old, self.old_sdk)
         self.serve(self.old)
         self.store_tool_result()
-        calls = [message(chat, text) for chat in chats() for text in "ab"]
-        for cohort in COHORTS:
+        calls = [message(chat, text) for chat in chats(self.cohorts) for text in "ab"]
+        for cohort in self.cohorts:
             calls += [batch_item(cohort, 1), call("submit", "large", task_id=f"{cohort}-large")]
         for task in self.tasks(parks=PARKS):
             cohort, language, park = task.split("-")
@@ -79,7 +79,7 @@ class Rollout040(Rollout030):
             "(SELECT count(*) FROM holdfast.tool_operations o WHERE o.run_id = r.run_id AND o.status = 'failed_final')"
         )
         self.await_all(self.tasks(parks=["undoing"]), f"b.ended_at IS NULL AND {refused} = 2")
-        self.await_all(self.waiting(), "to_jsonb(r)::text LIKE '%\"go\"%'")
+        self.await_all(self.waiting(self.cohorts), "to_jsonb(r)::text LIKE '%\"go\"%'")
         self.wait("ingest", lambda: not self.world.services.lag(self.world, "tasks"))
         listed = self.cli(self.old, "approval", "list", "--json").stdout.splitlines()
         self.held = {held["task_id"]: held for held in map(json.loads, listed)}
@@ -101,6 +101,9 @@ class Rollout040(Rollout030):
         undoing = self.tasks([cohort], ["undoing"])
         for task in undoing:
             self.cli(binary, "rollback", task, "--resend", "--reason", "open again")
+        if not self.rolling:  # the application had the behaviour of 0.5
+            for task in undoing:
+                self.send_held_undo(task)
         self.await_all(undoing, "b.ended_at IS NOT NULL")
         self.client([call("retry", task) for task in undoing])
         tasks = [*self.tasks([cohort], PARKS), *(f"{cohort}-{name}" for name in ("large", "batch1", "batch2"))]

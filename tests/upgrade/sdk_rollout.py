@@ -1,12 +1,12 @@
-"""Parks SDK runs with release 0.2.0, migrates, and finishes one cohort of them on each mix of pods and SDKs."""
+"""Parks SDK runs that use the features of 0.2.0, migrates, and finishes one cohort on each supported mix of versions."""
 
 import json
 import os
-import shutil
 import subprocess
 import sys
 from pathlib import Path
 
+from applications import copy_application
 from release import released_clients
 from rollout import PATIENCE, Rollout
 from stack import ROOT
@@ -43,10 +43,8 @@ CHILDREN = """SELECT p.task_id, c.task_id FROM holdfast.agent_runs p JOIN holdfa
 class Sdk:
     """A copy of the applications that imports the SDKs of one source tree."""
 
-    def __init__(self, folder, tree, package):
-        self.apps, self.python = shutil.copytree(APPS, folder), tree / "sdk/python/src"
-        (folder / "node_modules").mkdir()
-        (folder / "node_modules/holdfast-sdk").symlink_to(package)
+    def __init__(self, folder, tree, package, setting):
+        self.apps, self.python = copy_application(APPS, folder, package, setting), tree / "sdk/python/src"
 
     def workers(self):
         return (
@@ -56,11 +54,12 @@ class Sdk:
 
 
 class SdkRollout(Rollout):
-    def __init__(self, world, old, new, typescript):
-        super().__init__(world, old, new)
-        self.release = released_clients("0.2.0")
-        self.old_sdk = Sdk(self.folder / "old-sdk", self.release, self.release / "sdk/typescript")
-        self.new_sdk = Sdk(self.folder / "new-sdk", Path(ROOT), typescript)
+    def __init__(self, world, version, typescript):
+        super().__init__(world, version)
+        self.release, self.cohorts = released_clients(version), COHORTS if self.rolling else ("new_sdk",)
+        setting = "0.7" if self.rolling else None
+        self.old_sdk = Sdk(self.folder / "old-sdk", self.release, self.release / "sdk/typescript", setting)
+        self.new_sdk = Sdk(self.folder / "new-sdk", Path(ROOT), typescript, None)
         self.effects, self.changed = self.folder / "effects", ""
         self.results = {}
         del world.sections["handler.agent"], world.sections["handler.decimals"]
@@ -88,7 +87,7 @@ class SdkRollout(Rollout):
 
     def read_api(self):
         run, operation = self.sql("SELECT run_id::text, operation_id FROM holdfast.tool_operations ORDER BY 2")[0]
-        names = {"/runs/{run_id}": run, "/operations/{operation_id}": operation, "/tasks/{task_id}": "mixed-py-child"}
+        names = {"/runs/{run_id}": run, "/operations/{operation_id}": operation, "/tasks/{task_id}": "new_sdk-py-child"}
         lists = ("/status", "/activity", "/runs", "/operations", "/failed-compensations", "/schedules", "/gate")
         return {route: self.api(route, names.get(route, "")) for route in (*lists, *names)}
 
@@ -101,7 +100,7 @@ class SdkRollout(Rollout):
     def park(self, *parks):
         for language in LANGUAGES:
             submissions = []
-            for number, cohort in enumerate(COHORTS):
+            for number, cohort in enumerate(self.cohorts):
                 for park in parks:
                     task, hours = f"{cohort}-{language}-{park}", 2 if cohort == "rollback" else number + 1
                     self.inputs[task] = {
@@ -130,12 +129,15 @@ class SdkRollout(Rollout):
         self.await_published()
 
     def migrate(self):
-        self.cli(self.new, "migrate", dsn=self.world.dsn)
-        self.cli(self.new, "topics", "apply")
-        self.read_api()  # the old server keeps working
+        if not self.rolling:
+            self.stop("second")
+        self.migrate_schema()
+        if self.rolling:
+            self.read_api()  # the old server keeps working
         self.serve(self.new)
         self.new_api = self.read_api()
-        self.stop("second")
+        if self.rolling:
+            self.stop("second")
         self.changed = "1"
 
     def tasks(self, cohort, language=""):
@@ -165,7 +167,7 @@ class SdkRollout(Rollout):
     def phase(self, cohort, *pods):
         """An hour later, these pods run the cohort and the schedules' next firing."""
         earlier = len(self.scheduled())
-        self.world.services.clock.set((COHORTS.index(cohort) + 1) * HOUR)
+        self.world.services.clock.set((self.cohorts.index(cohort) + 1) * HOUR)
         for name, binary, sdk in pods:
             self.start_with(name, binary, sdk)
         self.wake(cohort)
@@ -174,6 +176,16 @@ class SdkRollout(Rollout):
             self.await_run(task)
 
     def finish(self):
+        if self.rolling:
+            self.roll_forward_and_back()
+        else:
+            self.phase("new_sdk", ("new_alone", self.new, self.new_sdk))
+        for language in LANGUAGES:
+            asked = [f"new_sdk-{language}-race"]
+            self.results |= zip(asked, self.client(language, result=asked), strict=True)
+        self.await_published()
+
+    def roll_forward_and_back(self):
         self.phase("old_sdk", ("new_with_old_sdk", self.new, self.old_sdk))
         assert self.stop("new_with_old_sdk") == 0
         self.phase("new_sdk", ("new_alone", self.new, self.new_sdk))
@@ -187,9 +199,6 @@ class SdkRollout(Rollout):
         assert self.stop("new") == 0
         for language in LANGUAGES:
             held = [task for task in self.tasks("rollback", language) if self.inputs[task]["hold"]]
-            asked = [f"new_sdk-{language}-race"]
-            outputs = self.client(language, signal=[(task, "end") for task in held], result=asked)
-            self.results |= zip(asked, outputs, strict=True)
+            self.client(language, signal=[(task, "end") for task in held])
         for task in self.tasks("rollback"):
             self.await_run(task)
-        self.await_published()

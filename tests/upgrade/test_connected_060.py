@@ -5,8 +5,7 @@ import signal
 from pathlib import Path
 
 import pytest
-from release import released_binary
-from rollout import NEW, PATIENCE, installation
+from rollout import PATIENCE, installation
 from rollout_030 import LANGUAGES, Rollout030
 from stack import free_port
 from world import always
@@ -26,9 +25,12 @@ class Rollout060(Rollout030):
     apps = Path(__file__).with_name("apps_060")
 
     def __init__(self, world, typescript):
-        super().__init__(world, "0.6.0", NEW, typescript)
+        super().__init__(world, "0.6.0", typescript)
         for language in LANGUAGES:
             world.sections[f"worker.{language}"] = {"listen": f"tcp://127.0.0.1:{free_port()}", "token": TOKEN}
+
+    def setting(self):
+        return "0.6"
 
     def connect(self, name, sdk):
         for language, words in sdk.items():
@@ -61,11 +63,10 @@ class Rollout060(Rollout030):
         self.await_each(1, "agent_runs WHERE handler ~ '_album' AND woke_reason IS NULL")
 
 
-@pytest.mark.full_cases("released")
+@pytest.mark.full
 @pytest.mark.timeout(900)
-@pytest.mark.parametrize("last_sdk", ["current", "released"])
-def test_open_work_finishes_once(services, typescript, tmp_path, last_sdk):
-    with installation(services, f"connected {last_sdk}", tmp_path, released_binary("0.6.0")) as world:
+def test_open_work_finishes_once(services, typescript, tmp_path):
+    with installation(services, "connected", tmp_path, "0.6.0") as world:
         site, outage = Rollout060(world, typescript), Path(world.dir, "effects.outage")
         outage.touch()
         site.start("old", site.old)
@@ -78,23 +79,19 @@ def test_open_work_finishes_once(services, typescript, tmp_path, last_sdk):
         site.await_each(PHOTOS, "agent_runs WHERE wait_signal = 'go'")
         site.finish_photos(0, 1)
 
+        site.disconnect("released")
         site.migrate()
-        site.finish_photos(1, 2)
-        assert site.stop("old") == 0
         site.start("new", site.new)
-        site.finish_photos(2, 3)
-        if last_sdk == "current":
-            site.disconnect("released")
-            site.connect("current", site.new_sdk)
-        site.finish_photos(3, 4)
+        site.connect("current", site.new_sdk)
+        site.finish_photos(1, 2)
         outage.unlink()
-        site.finish_photos(4, PHOTOS)
+        site.finish_photos(2, PHOTOS)
         for task in TASKS:  # unlike `holdfast retry`, this leaves alone a run that has succeeded by now
             site.sql("SELECT holdfast_v1.admin_retry_now(%s)", json.dumps({"task": task}))
         for task in TASKS:
             site.await_run(task)
         site.await_published()
-        site.disconnect(last_sdk)
+        site.disconnect("current")
 
         events = [json.loads(record["value"]) for record in world.whole("results")]
         outputs = [

@@ -4,16 +4,16 @@ import json
 import sys
 
 import pytest
-from release import released_binary, released_clients
+from release import released_clients
 from rollout import NEW, Rollout, installation
 from stack import ROOT
 
 APP = """
 import os, pathlib, holdfast
-app = holdfast.App(**{"defaults": os.environ["DEFAULTS"]} if "DEFAULTS" in os.environ else {})
+app = holdfast.App()
 
 def check():
-    if "DEFAULTS" not in os.environ:
+    if "REPAIRED" not in os.environ:
         raise holdfast.Fail("unavailable")
 
 @app.tool()
@@ -56,12 +56,11 @@ TASKS = {
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("defaults", ["0.6", "0.5"])
-def test_repairs_of_the_release_are_finished(services, tmp_path, defaults):
-    old = released_binary("0.5.0")
+def test_repairs_of_the_release_are_finished(services, tmp_path):
     (tmp_path / "app.py").write_text(APP)
-    with installation(services, f"entities {defaults}", tmp_path, old) as world:
-        site = Rollout(world, old, NEW)
+    with installation(services, "entities", tmp_path, "0.5.0") as world:
+        site = Rollout(world, "0.5.0")
+        old = site.old
 
         def start(name, binary, tree, variables=""):
             command = (
@@ -82,9 +81,9 @@ def test_repairs_of_the_release_are_finished(services, tmp_path, defaults):
         count(1, "pending_approvals WHERE NOT quiet")
         count(1, "rollbacks WHERE ended_at IS NOT NULL")
         count(2, "flow_stops")
-        site.cli(NEW, "migrate", dsn=world.dsn)
         site.stop("old")
-        start("new", NEW, ROOT, f"DEFAULTS={defaults}")
+        site.migrate_schema()
+        start("new", NEW, ROOT, "REPAIRED=1")
 
         for (task,) in site.sql("SELECT task_id FROM holdfast.flow_stops"):
             site.cli(NEW, "retry", task)

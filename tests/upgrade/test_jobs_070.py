@@ -8,7 +8,7 @@ from collections import Counter
 from pathlib import Path
 
 import pytest
-from release import released_binary, released_clients
+from release import released_clients
 from rollout import NEW, PATIENCE, Rollout, installation, releases_since
 from stack import ROOT, free_port
 from world import always
@@ -21,7 +21,7 @@ POOLS = {"shop": "!*_export", "exports": "*_export"}
 
 class Rollout070(Rollout):
     def __init__(self, world, version):
-        super().__init__(world, released_binary(version), NEW)
+        super().__init__(world, version)
         self.effects, self.address, self.workers = self.folder / "effects", f"tcp://127.0.0.1:{free_port()}", []
         self.effects.touch()
         del world.sections["handler.agent"], world.sections["handler.decimals"]
@@ -77,9 +77,9 @@ class Rollout070(Rollout):
 
 
 @pytest.mark.timeout(900)
-@pytest.mark.parametrize("version", releases_since("0.7.0", by_default=("0.7.0", "0.8.0")))
+@pytest.mark.parametrize("version", releases_since("0.7.0"))
 def test_open_jobs_and_rollbacks_finish_once(services, typescript, tmp_path, version):
-    with installation(services, f"jobs {version}", tmp_path, released_binary(version)) as world:
+    with installation(services, "jobs", tmp_path, version) as world:
         site, release = Rollout070(world, version), released_clients(version)
         site.allow(0)
         site.start("first", site.old)  # only a pod with a relay can open the gate
@@ -101,12 +101,18 @@ def test_open_jobs_and_rollbacks_finish_once(services, typescript, tmp_path, ver
         unpublished = [event for (event,) in site.sql("SELECT event_id::text FROM holdfast.outbox_events")]
         assert len(unpublished) > 2 * WIDTH
 
-        site.cli(NEW, "migrate", dsn=world.dsn)
-        site.advance(3)
-        assert site.stop("old") == 0
-        site.start("new", NEW)
-        site.advance(5)
-        site.disconnect()
+        if site.rolling:
+            site.migrate_schema()
+            site.advance(3)
+            assert site.stop("old") == 0
+            site.start("new", NEW)
+            site.advance(5)
+            site.disconnect()
+        else:
+            site.disconnect()
+            assert site.stop("old") == 0
+            site.migrate_schema()
+            site.start("new", NEW)
         site.connect("current", Path(ROOT), typescript)
         site.advance(WIDTH)
         site.wait("the end", lambda: not site.sql("SELECT FROM holdfast.rollbacks WHERE ended_at IS NULL"))

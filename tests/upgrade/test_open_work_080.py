@@ -1,14 +1,12 @@
-"""Open runs of flow.h, a partly used budget and a queue behind key_concurrency of release 0.8.0 survive an upgrade."""
+"""Open runs of flow.h, a partly used budget and a queue behind key_concurrency of 0.8.0 and later survive an upgrade."""
 
 import json
-import subprocess
 from collections import Counter
 from pathlib import Path
 
 import pytest
-from release import extract, released_binary
-from rollout import NEW, Rollout, installation
-from stack import DEPS, ROOT
+from applications import CCompiler
+from rollout import NEW, Rollout, installation, releases_since
 from world import always
 
 SOURCE = Path(__file__).with_name("apps_080") / "order.c"
@@ -17,14 +15,13 @@ QUEUED = [f"queued-{n}" for n in range(5)]
 
 
 class Rollout080(Rollout):
-    def __init__(self, world):
-        super().__init__(world, released_binary("0.8.0"), NEW)
+    def __init__(self, world, version):
+        super().__init__(world, version)
         self.steps = self.folder / "steps"
-        extract("0.8.0", self.folder, "pool/include")
-        self.compile("-c", "-Dyyjson_inline=inline", f"{DEPS}/yyjson/yyjson.c")
+        self.compiler = CCompiler(self.folder, version)
         for name in ("kept", "rebuilt"):
-            self.build(name, self.folder)
-        self.build("plugin.so", self.folder, "-shared")
+            self.compiler.build_released(SOURCE, name)
+        self.compiler.build_released(SOURCE, "plugin.so", "-shared")
         world.sections |= {
             "handler.kept": {"command": self.folder / "kept"},
             "handler.rebuilt": {"command": self.folder / "rebuilt"},
@@ -32,14 +29,6 @@ class Rollout080(Rollout):
             "handler.limited": {"command": self.folder / "kept", "key_by": "/customer", "key_concurrency": 2},
             "tool.refund": world.sections["tool.pay"] | {"budget": 1000, "budget_of": "/cents"},
         }
-
-    def compile(self, *arguments):
-        subprocess.run(["cc", "-fPIC", f"-I{DEPS}/yyjson", *arguments], cwd=self.folder, check=True)
-
-    def build(self, name, tree, *flags):
-        """Replaces the file as a deploy would, so that running copies are not disturbed."""
-        self.compile(*flags, "-Wall", "-Werror", f"-I{tree}/pool/include", SOURCE, "yyjson.o", "-o", "next")
-        (self.folder / "next").rename(self.folder / name)
 
     def order(self, task, handler):
         self.submit(task, handler, id=task, steps=str(self.steps), customer="acme")
@@ -72,9 +61,10 @@ class Rollout080(Rollout):
 
 
 @pytest.mark.timeout(900)
-def test_open_work_finishes_once_and_within_its_limits(services, tmp_path):
-    with installation(services, "limits", tmp_path, released_binary("0.8.0")) as world:
-        site = Rollout080(world)
+@pytest.mark.parametrize("version", releases_since("0.8.0"))
+def test_open_work_finishes_once_and_within_its_limits(services, tmp_path, version):
+    with installation(services, "limits", tmp_path, version) as world:
+        site = Rollout080(world, version)
         site.start("old", site.old)
         orders = [(f"{handler}-{stage}", handler) for handler in HANDLERS for stage in ("charged", "packed")]
         for task, handler in [*orders, *((task, "limited") for task in QUEUED)]:
@@ -87,11 +77,14 @@ def test_open_work_finishes_once_and_within_its_limits(services, tmp_path):
         assert site.refund("before", 600)
         site.wait("two slots", lambda: len(site.started()) == 2)
 
-        site.cli(NEW, "migrate", dsn=world.dsn)
+        if site.rolling:
+            site.migrate_schema()
         assert site.refund("old-pod", 100) and not site.refund("old-pod-beyond", 301)
         site.finish_one_queued(site.old)
         assert site.stop("old") == 0
-        site.build("rebuilt", ROOT)
+        if not site.rolling:
+            site.migrate_schema()
+        site.compiler.build_current(SOURCE, "rebuilt")
         site.start("new", NEW)
         assert not site.refund("new-pod-beyond", 301) and site.refund("new-pod", 300)
         for left in (4, 3, 2, 1):

@@ -3,9 +3,10 @@
 import pytest
 
 from tests.integration.failover.lossy import KINDS, Shop
+from tests.lib.deployment import execute
 from tests.lib.fixtures import build, kafka  # noqa: F401
 from tests.lib.replica import Copy
-from tests.lib.stack import wait_until
+from tests.lib.stack import ROOT, wait_until
 from tests.upgrade.release import released_binary, released_clients
 
 
@@ -13,7 +14,8 @@ from tests.upgrade.release import released_binary, released_clients
 @pytest.mark.parametrize("stage", ["recorded", "read again"])
 def test_a_half_finished_recovery(build, kafka, tmp_path, stage):  # noqa: F811
     """`failover audit` records the loss and leaves the gate closed. A pod then reads the lost records, but executes nothing."""
-    with Shop(released_binary("0.5.0"), kafka, tmp_path, tree=released_clients("0.5.0")) as shop:
+    release = released_clients("0.5.0")
+    with Shop(released_binary("0.5.0"), kafka, tmp_path, tree=release) as shop:
         shop.start_pod()
         shop.drain()
         backup = Copy(shop.pg)
@@ -43,7 +45,16 @@ def test_a_half_finished_recovery(build, kafka, tmp_path, stage):  # noqa: F811
         assert shop.sql("SELECT task_id FROM holdfast.lost_runs WHERE rebuild ORDER BY 1") == [("link-4",), ("saga-5",)]
 
         shop.site.binary = f"{build}/cli/holdfast-test"
-        shop.site.install({"postgres.dsn": shop.pg.dsn})
+        shop.site.overrides["worker.app.command"] = shop.site.overrides["worker.app.command"].replace(
+            str(release), str(ROOT)
+        )
+        owner = {"postgres.dsn": shop.pg.dsn, "topics.replication_factor": 1}
+        # The backup still lists the first pod as live.
+        wait_until(
+            lambda: not shop.sql("SELECT 1 FROM holdfast.pod_reports WHERE expires_at > now()"), 120, "no live pod"
+        )
+        execute(shop.site.argv("migrate", "--accept-changes", settings=owner))
+        execute(shop.site.argv("topics", "apply", settings=owner))
         shop.command("failover", "recover", "--pods-ended", "--yes")
         shop.start_pod()
         shop.send({"type": "signal", "task_id": "open", "name": "approved"})

@@ -1,23 +1,23 @@
-"""SDK runs, schedules and clients of release 0.2.0 keep working."""
+"""SDK runs, schedules and clients of release 0.2.0 and of the latest keep working."""
 
 import json
 from collections import Counter
 
 import jsonschema
 import pytest
-from release import released_binary
-from rollout import NEW, fields, installation
-from sdk_rollout import COHORTS, PARKS, SdkRollout
+from intended_breaks import BREAKS
+from release import LATEST
+from rollout import fields, installation
+from sdk_rollout import PARKS, SdkRollout
 from world import always
 
 pytestmark = pytest.mark.full
 
 
-@pytest.fixture(scope="module")
-def rollout(services, typescript, tmp_path_factory):
-    old = released_binary("0.2.0")
-    with installation(services, "sdk", tmp_path_factory.mktemp("sdk"), old) as world:
-        made = SdkRollout(world, old, NEW, typescript)
+@pytest.fixture(scope="module", params=["0.2.0", LATEST])
+def rollout(request, services, typescript, tmp_path_factory):
+    with installation(services, "sdk", tmp_path_factory.mktemp("sdk"), request.param) as world:
+        made = SdkRollout(world, request.param, typescript)
         made.populate()
         made.migrate()
         made.finish()
@@ -34,15 +34,14 @@ def ends(rollout):
     return found
 
 
-@pytest.mark.parametrize("cohort", COHORTS)
-def test_parked_runs_end_once_with_their_recorded_values(rollout, ends, cohort):
-    tasks = rollout.tasks(cohort)
-    assert len(tasks) == 2 * len(PARKS)
+def test_parked_runs_end_once_with_their_recorded_values(rollout, ends):
+    tasks = list(rollout.inputs)
+    assert len(tasks) == 2 * len(PARKS) * len(rollout.cohorts)
     assert {task: ends[task] for task in tasks} == {task: [["paid", True, PARKS[task.split("-")[2]]]] for task in tasks}
 
 
 def test_schedules_keep_firing(rollout, ends):
-    assert len(rollout.scheduled()) >= 6
+    assert len(rollout.scheduled()) >= (6 if rollout.rolling else 2)
     assert all(ends[task] == [["paid", True, None]] for task in rollout.scheduled())
 
 
@@ -72,6 +71,7 @@ def test_released_kafka_clients_read_new_results(rollout):
     assert list(rollout.results.values()) == [["paid", True, "timer"]] * 2
 
 
+@pytest.mark.only(LATEST)
 def test_api_responses_match_the_released_openapi_document(rollout):
     document = json.loads((rollout.release / "console/api/openapi.json").read_text())
     for method, route, status, answer in rollout.responses:
@@ -79,6 +79,11 @@ def test_api_responses_match_the_released_openapi_document(rollout):
         jsonschema.Draft202012Validator(schema | {"components": document["components"]}).validate(answer)
 
 
+@pytest.mark.only(LATEST)
 def test_api_fields_keep_their_names_and_types(rollout):
-    for route, answer in rollout.old_api.items():
-        assert fields(answer) - fields(rollout.new_api[route]) == set(), route
+    lost = {
+        f"{route}: {path}"
+        for route, answer in rollout.old_api.items()
+        for path, _ in fields(answer) - fields(rollout.new_api[route])
+    }
+    assert lost == BREAKS["api fields"].keys()

@@ -3,9 +3,8 @@
 import json
 
 import pytest
-from release import released_binary
-from rollout import NEW, installation, releases_since
-from rollout_030 import COHORTS, Rollout030, call
+from rollout import installation, releases_since
+from rollout_030 import Rollout030, call
 from world import always
 
 pytestmark = pytest.mark.full
@@ -27,9 +26,8 @@ EFFECTS = dict.fromkeys(ENDS, ("open", "pay", "finish", "close")) | {
 
 @pytest.fixture(scope="module", params=releases_since("0.3.0"))
 def rollout(request, services, typescript, tmp_path_factory):
-    old = released_binary(request.param)
-    with installation(services, f"sdks {request.param}", tmp_path_factory.mktemp("sdks"), old) as world:
-        made = Rollout030(world, request.param, NEW, typescript)
+    with installation(services, "sdks", tmp_path_factory.mktemp("sdks"), request.param) as world:
+        made = Rollout030(world, request.param, typescript)
         made.populate()
         made.migrate()
         made.finish()
@@ -42,18 +40,16 @@ def assert_by_task(pairs, tasks, expected):
     assert found == {task: list(expected[task.split("-")[2]]) for task in tasks}
 
 
-@pytest.mark.parametrize("cohort", COHORTS)
-def test_runs_end_once_with_every_signal_and_event_in_order(rollout, cohort):
+def test_runs_end_once_with_every_signal_and_event_in_order(rollout):
     events = [json.loads(record["value"]) for record in rollout.world.whole("results")]
     types = ("run.succeeded", "run.failed", "run.cancelled", "submission.rolled_back")
     ends = [(event["task_id"], event.get("output") or event["type"]) for event in events if event["type"] in types]
-    assert_by_task(ends, rollout.tasks([cohort]), ENDS)
+    assert_by_task(ends, rollout.tasks(), ENDS)
 
 
-@pytest.mark.parametrize("cohort", COHORTS)
-def test_each_step_effect_and_compensation_happens_once(rollout, cohort):
+def test_each_step_effect_and_compensation_happens_once(rollout):
     effects = [line.split(" ", 1) for line in rollout.effects.read_text().splitlines()]
-    assert_by_task(effects, rollout.tasks([cohort]), EFFECTS)
+    assert_by_task(effects, rollout.tasks(), EFFECTS)
 
 
 def test_streams_states_and_replies_continue(rollout):

@@ -1,4 +1,4 @@
-"""The migrator replaces functions whose signatures have changed, and released calls still resolve."""
+"""The migrator replaces functions whose signatures have changed, and calls of the latest release still resolve."""
 
 import contextlib
 import sys
@@ -8,6 +8,7 @@ import pytest
 
 from tests.lib.deployment import execute
 from tests.lib.installation import Database
+from tests.upgrade.intended_breaks import BREAKS
 from tests.upgrade.release import COMMITS, LATEST, extract
 
 FUNCTIONS = """
@@ -16,7 +17,7 @@ FUNCTIONS = """
     FROM pg_proc WHERE prokind = 'f' AND pronamespace IN ('@schema@'::regnamespace, '@iface@'::regnamespace)"""
 # Each interface function by position and by name, with and without its optional arguments.
 CALLS = """
-    SELECT DISTINCT 'SELECT FROM @iface@.' || proname || '(' || array_to_string(ARRAY(
+    SELECT DISTINCT '@iface@.' || proname AS name, 'SELECT FROM @iface@.' || proname || '(' || array_to_string(ARRAY(
         SELECT CASE WHEN named THEN proargnames[i] || ' => ' ELSE '' END || 'NULL::' || proargtypes[i - 1]::regtype
         FROM generate_series(1, n) i), ', ') || ')' AS text
     FROM pg_proc, unnest(ARRAY[pronargs - pronargdefaults, pronargs]) n, unnest(ARRAY[false, true]) named
@@ -51,13 +52,14 @@ def test_an_upgrade_leaves_the_functions_of_a_new_installation(build, postgres, 
     [installer] = tmp_path.rglob("install.py")
     with database(postgres) as db:
         db.connection.execute(execute([sys.executable, installer]).stdout)
-        calls = [call.text for call in db.sql(CALLS)]
+        calls = [call.text for call in db.sql(CALLS) if call.name not in BREAKS["sql"]]
         migrate(build, db)
         different = sorted(name for name, *_ in functions(db) ^ current)
         assert not different, f"list removed functions in common/signatures.sql: {different}"
-        assert len(calls) > 100
-        for call in calls:
-            db.sql(f"PREPARE released AS {call}; DEALLOCATE released")
+        if release == LATEST:
+            assert len(calls) > 100
+            for call in calls:
+                db.sql(f"PREPARE released AS {call}; DEALLOCATE released")
 
 
 def test_a_changed_signature_is_replaced_but_no_object_of_a_user_is_dropped(build, postgres, current):
