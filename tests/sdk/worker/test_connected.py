@@ -79,13 +79,14 @@ def test_without_a_pod_or_a_socket_a_released_entry_point_still_exits(language, 
 
 @pytest.mark.full
 def test_a_refused_process_says_why_and_exits(cluster, words):
+    cluster.pods[-1].await_events("worker.listening", PATIENCE)  # it handles SIGTERM by then
     cluster.pods[-1].signal(signal.SIGTERM)
     assert cluster.pods[-1].wait(PATIENCE) == 0
-    with running_app(cluster, words, until=None) as app:
+    with running_app(cluster, words, until=None, HOLDFAST_WORKER_SERVICE="shop") as app:
         await_output(app, "waiting for a pod")
-        cluster.start({"tool.misspelt.kind": "worker", "pod.development": "false"})
+        cluster.start({"tool.misspelt.kind": "worker", "tool.misspelt.service": "shop", "pod.development": "false"})
         assert app.wait(PATIENCE) == 2
-        assert "tool.misspelt" in app.log.read_text()
+        assert "does not declare misspelt" in app.log.read_text()
 
 
 @pytest.mark.full
