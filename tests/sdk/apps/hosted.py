@@ -26,7 +26,7 @@ def pid(ctx):
     return os.getpid()
 
 
-@app.task
+@app.task(timeout="5s")
 async def render(ctx, options):
     return block(ctx.task_id, "blocking the event loop")
 

@@ -11,6 +11,7 @@ revise_stands change the verdict on an effect whose undo has failed.
 import contextlib
 import json
 import os
+import re
 import signal
 import subprocess
 
@@ -133,7 +134,13 @@ class OnPod:
         if verb == "start":
             self.cluster.client.submit(argument, {"case": case, "body": "main"}, task_id=case)
             return {}
-        done = self.cli(*self.words(case, verb, argument), *["--reason", "test"] * (verb != "signal"))
+        words = [*self.words(case, verb, argument), *["--reason", "test"] * (verb != "signal")]
+        done = self.cli(*words)
+        # A runner's retry waits for a new signal in place of one that was consumed after the cut.
+        while done.returncode and (asked := re.search(r"--leave (signal:\w+)", done.stdout + done.stderr)):
+            assert asked[1] not in words, done.stdout + done.stderr
+            words += ["--leave", asked[1]]
+            done = self.cli(*words)
         return {"refused": done.stderr} if done.returncode else {}
 
     def replace_pod(self):

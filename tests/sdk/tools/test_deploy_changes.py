@@ -29,7 +29,7 @@ async def charges(ctx): return await ctx.call("charge", charge)
 
 async def pays(ctx): return await ctx.call("pay", "pay", {"payment": {"cents": 5, "currency": "JPY"}})
 app.task("pays", on_diverged="wait")(pays)
-app.task("pays_now")(pays)
+app.task("pays_now", on_diverged="fail")(pays)
 
 def choose() -> Method: return Method(kind="sepa")
 

@@ -73,16 +73,19 @@ def assert_closed_in_silence(peer):
 def scripted_worker(cluster, skew_ms=0):
     """Yields a function that returns the body of the pod's next message with a verb."""
 
-    def send(verb, **body):
+    def send(verb, id=0, **body):
         if verb != "hello":
             body["now_ms"] = int(time.time() * 1000) + skew_ms
-        peer.sendall(f"0 {verb} {json.dumps(body)}\n".encode())
+        peer.sendall(f"{id} {verb} {json.dumps(body)}\n".encode())
 
     def expect(wanted):
-        for _, verb, body in (line.split(" ", 2) for line in lines):
+        for id, verb, body in (line.split(" ", 2) for line in lines):
             if verb == wanted:
                 return json.loads(body)
-            send("pong")
+            if verb == "offer":
+                send("ready", id)
+            else:
+                send("resumed" if verb == "resume" else "pong")
         raise AssertionError(f"the connection ended before {wanted}")
 
     with connect(cluster) as peer, peer.makefile() as lines:

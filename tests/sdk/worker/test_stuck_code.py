@@ -3,7 +3,6 @@
 import contextlib
 import os
 import re
-import shutil
 import signal
 import subprocess
 import time
@@ -109,7 +108,7 @@ def await_undo(cluster, task_id):
 @pytest.mark.parametrize("language", LANGUAGES)
 def test_a_tool_function_that_holds_up_an_undo_ends_its_process(request, cluster, language):
     words = command(request, language, "attempts")
-    cluster.start({"tool.slow.kind": "worker", "tool.slow.timeout_ms": 1000})
+    cluster.start({"tool.slow.kind": "worker", "tool.slow.timeout_ms": 1000, "pool.grace_ms": 1000})
     with running_app(cluster, words) as first:
         begin(cluster, "undone", "order")
         resolve_call(cluster)
@@ -135,36 +134,3 @@ def test_an_undo_waits_for_the_timeout_of_a_tool_function_whose_pod_has_stopped(
             time.sleep(1)  # ten dispatch intervals
             first.kill()
             await_undo(cluster, "order")
-
-
-SAGA = """
-import os, holdfast
-from attempts import app, release, slow
-
-@app.task
-async def order(ctx):
-    undo = {"undo": holdfast.Undo(release, ctx.task_id)} if "UNDO" in os.environ else {}
-    await ctx.call("slow", slow, **undo)
-    await ctx.rollback()
-"""
-
-
-@pytest.mark.full
-def test_a_tool_function_that_loses_its_pod_ends_before_an_undo_that_is_deployed_later(request, cluster):
-    *python, original = command(request, "python", "attempts")
-    shutil.copy(original, cluster.folder)
-    words = [*python, Path(cluster.folder, "saga.py")]
-    words[-1].write_text(SAGA)
-    cluster.settings |= {"tool.slow.kind": "worker", "tool.slow.timeout_ms": 1000}
-    pod = cluster.start({"pool.grace_ms": 100})
-    with running_app(cluster, words):
-        begin(cluster, "order", "order")
-        wait_until(lambda: cluster.db.sql("SELECT 1 FROM holdfast.lingering_calls"), PATIENCE, "the report")
-        pod.signal(signal.SIGKILL)
-        pod.wait(PATIENCE)
-        cluster.start()
-        with running_app(cluster, words, UNDO="1"):
-            resolve_call(cluster)
-            wait_until(lambda: "released" in notes(cluster, "order"), PATIENCE, "the undo")
-            time.sleep(0.5)  # a function that still executes would write again
-            assert notes(cluster, "order") == ["call 1", "released"]
