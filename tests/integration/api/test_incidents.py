@@ -9,7 +9,12 @@ import pytest
 from tests.lib.api_stack import VIEWER
 from tests.lib.stack import wait_until
 
-SETTINGS = ["tool.lost.kind=exec", "tool.lost.command=exit 1", "tool.lost.hold_on_failure=false", "privacy.mask=/card,/message"]
+SETTINGS = [
+    "tool.lost.kind=exec",
+    "tool.lost.command=exit 1",
+    "tool.lost.hold_on_failure=false",
+    "privacy.mask=/card,/message",
+]
 WAIT = {"decide": {"decision": "wait_signal", "name": "approved"}}
 LOST = {"steps": [{"id": "a", "tool": "lost", "request": {}}]}
 

@@ -232,7 +232,8 @@ def test_a_value_that_was_moved_is_refused(house):
     add_key(house, "k1")
     config = sealed_config(house, "pod", ["k1"], "k1")
     house.full_pod(config)
-    house.submit("mine", "agent", secret="CANARY-INPUT")
+    record = {"task_id": "mine", "handler": "agent", "input": {"secret": "CANARY-INPUT"}, "max_attempts": 3}
+    house.produce("tasks", "mine", record)
     house.submit("other", "agent", secret="CANARY-INPUT")
     wait_until(lambda: parked(house, "mine") and parked(house, "other"), 60, "both wait")
     house.end_pods()
