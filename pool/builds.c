@@ -106,7 +106,7 @@ void builds_announce(struct pool *p, struct fence *f)
         if (g->names == NULL)
             continue;
         /* The report of a build whose processes may be moving or restarting expires by itself. */
-        bool ended = g->build->state == BUILD_SUPERSEDED || (stopping && !g->build->resumable);
+        bool ended = g->build->state == BUILD_SUPERSEDED;
         bool live = !ended && g->build->state == BUILD_LIVE && g->build->present;
         if (live)
             json_push(b, all, describe(g->build, b));

@@ -14,6 +14,7 @@ static bool is_build_id(struct span id)
     return id.n > 0 && id.n < WORKER_BUILD_SIZE;
 }
 
+/* The 0.9.0 SDK for TypeScript sends "write_probe". */
 static bool is_of_process(struct span field)
 {
     static const char *const fields[] = {"build",   "started_ms", "write_probe", "slots",
@@ -37,6 +38,32 @@ static struct span declarations_of(const struct json_value *hello, struct arena 
     return json_build(b, rest);
 }
 
+static bool have_current_defaults(const struct json_value *named)
+{
+    for (struct json_iter it = json_iter(named); json_next(&it);)
+        if (!span_eq_text(json_text(json_get(it.value, "defaults")), "0.7"))
+            return false;
+    return true;
+}
+
+/* An SDK before 0.10.0 keeps its earlier behaviour unless the application sets `defaults`. Its
+ * retries and cleanup would not match the pod's rules, and could repeat an effect. */
+static const char *outdated_sdk(const struct worker *worker, const struct json_value *hello)
+{
+    int64_t protocol = 0, connection = 0;
+    if (!json_integer(json_get(hello, "protocol"), &protocol) || protocol > WORKER_PROTOCOL)
+        return "uses an unsupported protocol version; use the SDK of this holdfast release";
+    if (protocol < WORKER_PROTOCOL)
+        return "uses a protocol version that is no longer supported; follow \"Upgrading to "
+               "0.10.0\" in the changelog, then upgrade the SDK to 0.10.0";
+    bool resumes = json_integer(json_get(hello, "connection"), &connection) && connection > 0;
+    if (have_current_defaults(json_get(hello, "tasks")) &&
+        have_current_defaults(json_get(hello, "tools")) && (resumes || !worker_listens(worker)))
+        return NULL;
+    return "uses an SDK before 0.10.0 without defaults \"0.7\"; follow \"Upgrading to 0.10.0\" in "
+           "the changelog, then upgrade the SDK to 0.10.0 or set defaults to \"0.7\"";
+}
+
 void hello_free(struct hello *hello)
 {
     text_free(&hello->declarations);
@@ -49,13 +76,19 @@ const char *worker_read_hello(struct worker *worker, struct span text, struct he
     struct json_error error;
     if (!json_parse(text, NULL, arena, &hello, &error) || !json_is(hello, JSON_OBJECT))
         hello = NULL; /* worker_apply_hellos() explains it */
+    const char *outdated = hello != NULL ? outdated_sdk(worker, hello) : NULL;
+    if (outdated != NULL) {
+        if (worker->hello.declarations.n == 0 && worker->builds == NULL)
+            worker->outdated = outdated;
+        return outdated;
+    }
     const struct json_value *reported = json_get(hello, "build"), *slots = json_get(hello, "slots");
     bool configured = worker->config->build[0] != '\0';
     struct span build = configured ? span_of(worker->config->build) : json_text(reported);
     struct span service = json_text(json_get(hello, "service")),
                 process = json_text(json_get(hello, "process"));
     if (!configured && reported == NULL)
-        build = SPAN_LIT("unknown"); /* like a pod of 0.2.0, it gives nothing back */
+        build = SPAN_LIT("unknown"); /* it gives no run back to another build */
     if (!is_build_id(build))
         return "has an invalid build ID; use 1 to 100 printable ASCII characters without spaces";
     if (json_get(hello, "service") != NULL &&
@@ -74,7 +107,6 @@ const char *worker_read_hello(struct worker *worker, struct span text, struct he
         memcpy(ret->service, service.p, service.n);
     if (is_build_id(process))
         memcpy(ret->process, process.p, process.n);
-    ret->protocol = worker_hello_protocol(text);
     if (worker_listens(worker) && worker->all->purpose == WORKERS_SERVE)
         ret->connection = worker_message_integer(text, "connection", INT64_MAX);
     return NULL;
@@ -84,7 +116,9 @@ const char *worker_accept_hello(struct worker_process *p, struct span text)
 {
     struct worker *worker = p->worker;
     struct hello hello CLEANUP(hello_free) = {0};
-    const char *problem = worker_read_hello(worker, text, &hello);
+    const char *problem = worker->outdated;
+    if (problem == NULL)
+        problem = worker_read_hello(worker, text, &hello);
     if (problem != NULL)
         return problem;
     struct text *first = &worker->hello.declarations;

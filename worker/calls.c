@@ -41,11 +41,6 @@ void worker_send(struct worker_call *call, const char *verb, struct span body)
         calls_write(call->process, call->id, verb, body);
 }
 
-int worker_protocol(const struct worker_call *call)
-{
-    return call->process->build->protocol;
-}
-
 struct place worker_place(const struct worker_call *call, char ret_name[WORKER_BUILD_SIZE])
 {
     const struct worker_process *p = call->process;

@@ -28,10 +28,7 @@ static void finish(struct worker_call *call, const char *problem)
 
 static void begin(struct worker_call *call)
 {
-    if (worker_protocol(call) < 2)
-        finish(call, "its SDK is older than 0.3.0");
-    else
-        worker_send(call, "check", ((struct check_call *)call)->check->request);
+    worker_send(call, "check", ((struct check_call *)call)->check->request);
 }
 
 static void message(struct worker_call *call, struct span verb, struct span body)

@@ -5,11 +5,9 @@
 #include "base/log.h"
 #include "worker/worker_int.h"
 
-enum { DRAIN_PROTOCOL = 3 };
-
 void drain_start(struct worker_process *p)
 {
-    if (!p->ready || p->drain_us != 0 || p->worker->hello.protocol < DRAIN_PROTOCOL)
+    if (!p->ready || p->drain_us != 0)
         return;
     p->drain_us = clock_deadline_us(p->worker->all->base->pool.grace_ms * CLOCK_MS + EXIT_GRACE_US);
     p->draining = p->os.waits_for_output = true;
@@ -33,7 +31,7 @@ bool drain_on_closed(struct worker_process *p)
 
 void drain_announce(struct worker_process *p, int64_t grace_us)
 {
-    if (!p->ready || (!worker_listens(p->worker) && p->worker->hello.protocol < DRAIN_PROTOCOL))
+    if (!p->ready)
         return;
     struct text body CLEANUP(text_free) = TEXT_EMPTY;
     text_addf(&body, "{\"grace_ms\":%lld}", (long long)(grace_us / CLOCK_MS));

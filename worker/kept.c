@@ -44,7 +44,7 @@ void worker_note_kept(struct worker_call *call, struct uuid run_id, size_t bytes
         link = &(*link)->older;
     if (*link != NULL)
         drop(link);
-    if (bytes < VALUE_LARGE_BYTES || worker_protocol(call) < 3)
+    if (bytes < VALUE_LARGE_BYTES)
         return;
     struct kept_run *run = memory_new(1, sizeof(*run));
     *run = (struct kept_run){p->kept, run_id, bytes};

@@ -97,6 +97,8 @@ static void fail(struct worker_process *p, const char *why)
         text_add_str(&detail, why);
     else
         text_addf(&detail, "ended with %s", process_how(&ended, how, sizeof(how)));
+    if (why != NULL && why == p->worker->outdated && p->worker->all->purpose == WORKERS_SERVE)
+        text_add_str(&detail, ", and restart the pod");
     if (why == NULL && ended.status == 0 && p->worker->hello.declarations.n == 0)
         text_add_str(
             &detail,
@@ -235,7 +237,7 @@ void worker_process_tick(struct worker_process *p, int64_t now_us)
     } else if (!supervised_running(&p->os)) {
         /* The isolation process starts last, so that it cannot take the others' port. */
         bool wanted = p->on_demand ? p->queued.n > 0 && atomic_load(&p->worker->running)
-                                   : !ending_has_begun();
+                                   : !ending_has_begun() && p->worker->outdated == NULL;
         if (now_us >= p->restart_us && wanted)
             spawn(p, now_us);
     } else if (ready && p->on_demand && now_us - p->used_us > IDLE_US) {

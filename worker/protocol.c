@@ -26,18 +26,6 @@ bool worker_parse_message(struct span line, struct worker_message *ret)
     return ret->verb.n > 0 && ret->body.n > 0;
 }
 
-int worker_hello_protocol(struct span hello)
-{
-    struct arena *arena CLEANUP(arena_drop) = arena_new();
-    const struct json_value *value;
-    struct json_error error;
-    int64_t protocol = 0;
-    bool stated = json_parse(hello, NULL, arena, &value, &error) &&
-                  json_integer(json_get(value, "protocol"), &protocol);
-    bool known = stated && protocol >= WORKER_PROTOCOL && protocol <= WORKER_PROTOCOL_MAX;
-    return known ? (int)protocol : WORKER_PROTOCOL;
-}
-
 int64_t worker_message_integer(struct span body, const char *field, int64_t max)
 {
     struct arena *arena CLEANUP(arena_drop) = arena_new();
@@ -85,12 +73,8 @@ static const char *add_hello(struct declarations *d, struct span text)
 {
     const struct json_value *hello;
     struct json_error error;
-    int64_t protocol = 0;
     if (!json_parse(text, NULL, d->arena, &hello, &error))
         return error.detail.p;
-    if (!json_integer(json_get(hello, "protocol"), &protocol) || protocol < WORKER_PROTOCOL ||
-        protocol > WORKER_PROTOCOL_MAX)
-        return "unsupported protocol version; use the SDK of this holdfast release";
     if (!add_sections(d, "handler", json_get(hello, "tasks")) ||
         !add_sections(d, "tool", json_get(hello, "tools")))
         return "\"tasks\" and \"tools\" must map names to objects";
@@ -107,10 +91,7 @@ struct config *worker_apply_hellos(const struct config *cfg, const struct worker
     for (size_t i = 0; i < cfg->n_workers && problem == NULL; i++) {
         d.worker = cfg->workers[i].name;
         const struct hello *hello = &workers[i].hello;
-        bool shared = worker_is_remote(&workers[i]) || hello->connection > 0 ||
-                      cfg->workers[i].stands_in || hello->partial ||
-                      (worker_listens(&workers[i]) &&
-                       (hello->service[0] != '\0' || workers[i].all->purpose != WORKERS_SERVE));
+        bool shared = worker_listens(&workers[i]) || cfg->workers[i].stands_in || hello->partial;
         if (hello->declarations.n == 0 || shared) /* another service may bring further names */
             complete = false;
         if (hello->declarations.n > 0)

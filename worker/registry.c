@@ -33,8 +33,6 @@ struct worker_build *registry_add(struct worker *w, const struct hello *hello,
     b->section = w->config;
     b->worker = w;
     b->has_slots = hello->slots > 0;
-    b->resumable = hello->connection > 0;
-    b->protocol = hello->protocol;
     b->declarations = arena_dup(arena, text_span(&hello->declarations));
     b->state = worker_listens(w) ? BUILD_ABSENT : BUILD_LIVE;
     memcpy(b->service, hello->service, sizeof(b->service));
@@ -60,7 +58,7 @@ struct worker_build *registry_find(struct worker *w, const struct hello *hello)
     struct worker_build *unused = NULL;
     for (struct worker_build *b = w->builds; b != NULL; b = b->next) {
         if (!span_eq(b->declarations, text_span(&hello->declarations)) ||
-            b->has_slots != (hello->slots > 0) || b->resumable != (hello->connection > 0))
+            b->has_slots != (hello->slots > 0))
             continue;
         if (strcmp(b->id, hello->build) == 0)
             return b;
@@ -75,7 +73,7 @@ struct worker_build *registry_find(struct worker *w, const struct hello *hello)
 static bool compete(const struct worker_build *a, const struct worker_build *b)
 {
     return strcmp(a->service, b->service) == 0 &&
-           (a->cfg.pod.development || (!a->resumable && !b->resumable));
+           (a->cfg.pod.development || a->worker->all->purpose != WORKERS_SERVE);
 }
 
 static const struct worker_build *winner(const struct worker_build *b)
@@ -255,6 +253,8 @@ bool workers_awaited(struct workers *all)
 {
     LOCK_SCOPE(&all->supervisor.lock);
     for (const struct worker *w = all->workers; w < all->workers + all->n; w++) {
+        if (!worker_listens(w) && w->outdated != NULL) /* its names are not known */
+            return true;
         /* A load balancer may never send a worker here. */
         bool expected = !worker_is_remote(w) ||
                         clock_mono_us() - all->started_us < w->config->start_timeout_ms * CLOCK_MS;

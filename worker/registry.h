@@ -25,7 +25,6 @@ struct worker_build {
     char
         token[UUID_TEXT_SIZE]; /* part of its leases' and claims' owners; "" if the pod starts it */
     bool has_slots;
-    bool resumable; /* its work outlives a connection; see worker/resume.h */
 
     _Atomic enum build_state state;
     atomic_bool present;      /* it has, or very recently had, a process */
@@ -39,7 +38,6 @@ struct worker_build {
     struct worker_build *next;
     char id[WORKER_BUILD_SIZE];
     struct span declarations;
-    int protocol;
     int64_t seen_us;
     int64_t brief; /* a decaying count of the invocations that left their slot quickly */
 };

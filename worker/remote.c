@@ -1,21 +1,20 @@
 /* The times of a worker on another machine. It has its own clock, and may never see its connection
- * end, so it stops after a silence and the pod waits for longer than that takes. */
+ * end, so it connects again after a silence. */
 #include "base/clock.h"
 #include "worker/worker_int.h"
 
 enum { ABANDON_SILENCE_MS = 30000, DEBUGGER_SILENCE_MS = 3600000, PINGS_PER_SILENCE = 5 };
+enum { LEASE_MARGIN_MS = 5000 };
 
+/* Half of the time that a lease is sure to last, which leaves the rest for reaching another pod. */
 int64_t remote_silence_ms(const struct worker *w)
 {
-    int64_t exit_ms = connection_exit_ms(w);
-    return exit_ms > 0                     ? exit_ms
-           : w->all->base->pod.development ? DEBUGGER_SILENCE_MS
-                                           : ABANDON_SILENCE_MS;
-}
-
-int64_t remote_stopped_us(const struct worker *w)
-{
-    return clock_deadline_us(REMOTE_CLOSE_US + w->all->base->lease.ttl_ms * CLOCK_MS);
+    const struct config *cfg = w->all->base;
+    if (w->config->on_stuck == ON_STUCK_ABANDON || w->all->purpose != WORKERS_SERVE)
+        return cfg->pod.development ? DEBUGGER_SILENCE_MS : ABANDON_SILENCE_MS;
+    int64_t rest_ms = cfg->lease.ttl_ms - cfg->lease.heartbeat_ms, margin_ms = rest_ms * 2 / 5;
+    rest_ms -= margin_ms < LEASE_MARGIN_MS ? margin_ms : LEASE_MARGIN_MS;
+    return (rest_ms + 1) / 2;
 }
 
 void remote_tick(struct worker_process *p, int64_t now_us)

@@ -105,7 +105,7 @@ void replace_tick(struct worker_process *p)
     if (must_go(p) && (p->on_demand || p->worker->extra == EXTRA_FAILS))
         p->draining = true; /* new calls wait until it has restarted */
     if (p->oversized && p->draining && p->active.n == 0) {
-        drain_start(p); /* gives its stop hooks their time, if its protocol allows */
+        drain_start(p); /* gives its stop hooks their time */
         if (p->drain_us != 0)
             return;
     }

@@ -28,7 +28,7 @@ void workers_note_outage(struct workers *all)
 bool worker_reachable(const struct worker_call *call)
 {
     const struct worker_process *p = call->process;
-    return !worker_is_remote(p->worker) || !worker_is_resumable(p) || !p->heartbeat.silent ||
+    return !worker_is_remote(p->worker) || !p->heartbeat.silent ||
            clock_mono_us() - p->peer.alive_us < remote_silence_ms(p->worker) * CLOCK_MS / 2;
 }
 
@@ -37,14 +37,9 @@ bool worker_pod_leaves(const struct worker_call *call)
     return call->process->worker->all->leaving;
 }
 
-bool worker_resumable(const struct worker_call *call)
-{
-    return worker_is_resumable(call->process);
-}
-
 bool worker_detached(const struct worker_call *call)
 {
-    return call->process->peer.evicted && worker_resumable(call);
+    return call->process->peer.evicted;
 }
 
 static struct worker_receipt new_receipt(struct worker_process *p, uint64_t id)
@@ -203,7 +198,7 @@ void resume_note_exit(struct worker_process *p, int64_t now_us)
 void resume_tick(struct worker_process *p, int64_t now_us)
 {
     const struct worker *w = p->worker;
-    bool may_be_debugged = w->all->base->pod.development && connection_exit_ms(w) == 0;
+    bool may_be_debugged = w->all->base->pod.development && w->config->on_stuck == ON_STUCK_ABANDON;
     bool drains = p->peer.leave_us != 0 && p->peer.resume == RESUME_OVER;
     bool unhealthy =
         now_us - w->all->healthy_us > UNHEALTHY_US && now_us - p->peer.connected_us > UNHEALTHY_US;

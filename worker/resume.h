@@ -27,7 +27,7 @@ typedef bool worker_resumer(void *argument, const struct worker_resumption *r);
 /* NULL removes the callback. These two wait for running callbacks. */
 void workers_on_resume(struct workers *all, enum resume_kind kind, worker_resumer *fn,
                        void *argument);
-/* Closes the network addresses, and has their resumable workers connect to another pod. */
+/* Closes the network addresses, and has their workers connect to another pod. */
 void workers_send_away(struct workers *all);
 /* The pod can commit. Without this for some seconds, it sends those workers away. Thread: any. */
 void workers_note_healthy(struct workers *all);
@@ -38,7 +38,6 @@ void worker_acknowledge(struct worker_receipt *receipt);
 
 /* Only callbacks may use the rest, on unfinished calls. */
 
-bool worker_resumable(const struct worker_call *call);
 /* Whether its connection has ended, and the worker may be continuing it on another. */
 bool worker_detached(const struct worker_call *call);
 /* Whether its process is known to be connected. A network can hide the end of a connection. */

@@ -236,7 +236,7 @@ static bool apply_hellos(struct workers *all, struct text *errors)
 {
     all->extended = workers_keep_config(all, worker_apply_hellos(all->base, all->workers, errors));
     for (struct worker *w = all->workers; all->extended != NULL && w < all->workers + all->n; w++) {
-        if (worker_listens(w) || w->builds != NULL)
+        if (worker_listens(w) || w->builds != NULL || w->outdated != NULL)
             continue;
         (void)registry_add(w, &w->hello, all->extended);
         for (size_t i = 0; i < w->process_n; i++)
@@ -258,9 +258,12 @@ static bool await_declarations(struct workers *all, struct text *errors)
             (void)condition_wait_until(&all->supervisor.served, &all->supervisor.lock,
                                        clock_deadline_us(TICK_US));
         }
+        /* An upgrade must not stop the pod's other work. `holdfast up` reports a failed start. */
+        if (w->outdated != NULL && all->purpose == WORKERS_SERVE && !all->base->pod.development)
+            continue;
         if (w->hello.declarations.n == 0) {
             text_addf(errors, "%s (command: %s)\n", w->failure.p, w->config->command);
-            if (all->purpose != WORKERS_SERVE)
+            if (all->purpose != WORKERS_SERVE && w->outdated == NULL)
                 text_add_str(errors, "if its port is in use, open none when the environment "
                                      "variable HOLDFAST_WORKER_ROLE is \"replay\"\n");
             return false;
@@ -311,6 +314,9 @@ static bool await_connections(struct workers *all, struct text *errors)
             struct worker_build *pending = workers_pending(all);
             if (pending != NULL) {
                 workers_admit(all, pending, NULL);
+            } else if (w->outdated != NULL && all->purpose == WORKERS_REPLAY) {
+                text_addf(errors, "worker %s %s\n", w->config->name, w->outdated);
+                return false;
             } else if (clock_mono_us() - started_us <= connect_timeout_ms(w) * CLOCK_MS) {
                 usleep(TICK_US);
             } else if (all->purpose == WORKERS_REPLAY_APP) {
@@ -419,7 +425,6 @@ void workers_stop(struct workers *all, int64_t grace_us)
         text_free(&all->processes[i].start_output);
         text_free(&all->processes[i].heartbeat.steps);
         kept_clear(&all->processes[i]);
-        connection_clear(&all->processes[i]);
     }
     for (size_t i = 0; i < all->n; i++) {
         free((void *)all->workers[i].serving);

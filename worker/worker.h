@@ -135,8 +135,6 @@ void worker_send(struct worker_call *call, const char *verb, struct span body);
 void worker_note_kept(struct worker_call *call, struct uuid run_id, size_t bytes);
 /* Whether every slot of the call's process is in use. */
 bool worker_is_full(const struct worker_call *call);
-/* The protocol version of the call's process. Valid from begin() until worker_finish(). */
-int worker_protocol(const struct worker_call *call);
 /* worker.NAME.stop_timeout_ms of a call that has begun. */
 int64_t worker_stop_timeout_us(const struct worker_call *call);
 /* Whether the call's process is being replaced, and waits for its calls to finish. */
@@ -148,7 +146,8 @@ bool worker_silent(const struct worker_call *call);
 /* Whether a ping is overdue, even if no step allows that. The process then responds or is killed.
  */
 bool worker_unresponsive(const struct worker_call *call, int64_t now_us);
-/* Whether the call's process has connected by itself, so that the pod cannot kill it. */
+/* Whether the call's process has connected by itself, so that the pod cannot kill it. Its calls
+ * outlive the connection; see worker/resume.h. */
 bool worker_is_connected(const struct worker_call *call);
 /* The pod's Unix time `wall_us` by the clock of the call's process, in ms and never too late. */
 int64_t worker_clock_ms(const struct worker_call *call, int64_t wall_us);

@@ -8,7 +8,7 @@
 #include "worker/placement.h"
 #include "worker/resume.h"
 
-enum { WORKER_PROTOCOL = 1, WORKER_PROTOCOL_MAX = 3, CALL_BUCKETS = 1024 };
+enum { WORKER_PROTOCOL = 3, CALL_BUCKETS = 1024 };
 
 /* Limits the extra processes that replacements need, per worker. */
 enum { SPARE_PROCESSES = 4 };
@@ -30,9 +30,8 @@ struct hello {
     bool partial;             /* other pools have the rest of the application */
     struct text declarations; /* with the service's name */
     char build[WORKER_BUILD_SIZE], process[WORKER_BUILD_SIZE], service[WORKER_SERVICE_SIZE];
-    int protocol;
     int64_t slots;      /* 0: no limit */
-    int64_t connection; /* 0: not resumable */
+    int64_t connection; /* 0 for a process that the pod has started, and in a replay */
 };
 
 struct workers {
@@ -78,6 +77,9 @@ struct worker {
     struct hello hello; /* of the process that the pod started last; all must declare the same */
     struct worker_build *builds, *admitted; /* newest first; the latest to be admitted */
     struct text failure;                    /* why a process ended before the first hello */
+    /* Why its SDK was refused before any hello was accepted, or NULL. A static string. The pod
+     * reads the declarations of a `command` only when it starts, so it does not try that again. */
+    const char *_Atomic outdated;
     struct text last_error;         /* JSON; empty unless the last process failed to start */
     atomic_bool running, available; /* a process is ready; one accepts calls */
     /* Whether an extra process can run beside the others. It cannot if they hold a port. */
@@ -105,10 +107,8 @@ struct worker_peer {
     int64_t started_ms; /* Unix time */
     int64_t grace_ms;   /* its default timeout for `drain`, which covers its calls */
     int64_t leave_us;   /* after `drain`: when its invocations are stopped */
-    bool write_probe;   /* it detects the end of the connection by writing, not by reading */
-    bool evicted;       /* the pod has ended the connection, and waits for it to do the same */
-    int evicted_fd;     /* the socket, while `evicted`; -1 for a remote process */
-    int64_t stopped_us; /* when the code of an evicted remote process has stopped */
+    bool evicted;       /* the connection has ended, but the process may resume its calls */
+    int64_t stopped_us; /* while `evicted`: when it loses them */
     int64_t keepalive_us, clock_offset_ms;
     int64_t retire_ms; /* how long its code may be stuck before it is asked to exit; 0: never */
     bool retiring;
@@ -171,6 +171,7 @@ static inline bool worker_accepts_calls(const struct worker_process *p)
     return p->ready && !p->draining && !p->heartbeat.silent;
 }
 
+/* Every connected process is, except in a replay. */
 static inline bool worker_is_resumable(const struct worker_process *p)
 {
     return p->peer.connection > 0;
@@ -206,17 +207,12 @@ void gateway_close(struct gateway *g);
 
 /* remote.c. A worker that receives nothing for remote_silence_ms() takes the pod for lost. */
 int64_t remote_silence_ms(const struct worker *w);
-/* The time by which a process has stopped its code, if the pod closes its connection now. */
-int64_t remote_stopped_us(const struct worker *w);
 void remote_tick(struct worker_process *p, int64_t now_us);
 void remote_note_clock(struct worker_process *p, struct span body);
 
-/* connection.c. How long task code may outlive the connection; 0: no limit. Thread: any. */
-int64_t connection_exit_ms(const struct worker *w);
+/* connection.c */
 void connection_greet(struct worker_process *p, struct span hello);
 void connection_drain(struct worker_process *p, struct span body);
-/* Frees `p->peer`. */
-void connection_clear(struct worker_process *p);
 void connection_tick(struct worker_process *p, int64_t now_us);
 void connection_tell(struct worker_process *p, const char *verb, const char *detail);
 void connection_disconnect(struct worker_process *p, bool alive, const char *detail);
@@ -306,9 +302,6 @@ MUST_CHECK bool worker_parse_message(struct span line, struct worker_message *re
 /* Returns `cfg` extended by the hello of each of its workers, or NULL with lines in `errors`. */
 MUST_CHECK struct config *worker_apply_hellos(const struct config *cfg,
                                               const struct worker *workers, struct text *errors);
-
-/* The protocol that a hello asks for. worker_apply_hellos() refuses unsupported ones. */
-int worker_hello_protocol(struct span hello);
 
 /* An integer field, limited to between 0 and `max`; 0 if there is none. */
 int64_t worker_message_integer(struct span body, const char *field, int64_t max);

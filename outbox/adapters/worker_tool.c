@@ -32,7 +32,6 @@ struct invocation {
     char worker[WORKER_BUILD_SIZE]; /* the process that was given the function */
     struct place place;             /* likewise */
     bool blameless;                 /* its failure says nothing about that process */
-    bool must_stop; /* its connected process ends if the function outlives the connection */
 };
 
 static struct suspects suspects;
@@ -157,30 +156,13 @@ static void expire(struct invocation *in)
     finish(in);
 }
 
-/* Any call with an effect counts, because a deploy can add its undo after this pod has gone. */
-static bool may_be_part_of_undo(const struct dispatch *d, struct arena *scratch)
-{
-    const struct json_value *declaration;
-    struct json_error error;
-    return !span_eq_text(d->claim.capability, "safe_to_repeat") || d->claim.is_undo ||
-           d->declared->compensate_tool[0] != '\0' ||
-           (json_parse(d->claim.declaration.text, NULL, scratch, &declaration, &error) &&
-            json_bool(json_get(declaration, "is_undo")));
-}
-
-static void require_stop(struct invocation *in)
-{
-    in->must_stop = true;
-    worker_send(&in->call, "must_stop", SPAN_LIT("{}"));
-}
-
 /* If the request were lost with the connection, nobody would know that the function was never
  * entered. A worker that already has the ticket reports that. Calls that can be resent do without
  * this round trip. */
 static bool offer(struct invocation *in)
 {
     struct dispatch *d = in->d;
-    if (in->offered || !worker_resumable(&in->call) ||
+    if (in->offered || !worker_is_connected(&in->call) ||
         (!span_eq_text(d->claim.capability, "none") && !span_eq_text(d->claim.capability, "query")))
         return false;
     struct json_builder *b = json_builder_new(d->arena);
@@ -234,14 +216,12 @@ static void on_begin(struct worker_call *call)
                                                    : CONFIG_NO_ATTEMPT_LIMIT);
     json_put_bool(b, o, "can_defer", true);
     json_put_integer(b, o, "start_before_ms", worker_clock_ms(call, wall_us + left_us));
-    if (worker_resumable(call))
+    if (worker_is_connected(call))
         json_put_node(b, o, "ticket", ticket_write(d, b));
     in->begun = true;
     in->place = worker_place(call, in->worker);
     call->due_us = in->deadline_us;
     worker_send(call, "invoke", json_build(b, o));
-    if (worker_is_connected(call) && !worker_abandons(call) && may_be_part_of_undo(d, scratch))
-        require_stop(in);
 }
 
 static void judge_report(struct invocation *in, struct span verb, struct span body,
@@ -321,8 +301,6 @@ static bool await_overdue(struct invocation *in)
             LOG_TEXT("detail", "undos wait for its function, so the worker process must end"));
         call->stuck = STUCK_REPLACE;
         call->stuck_task = in->d->claim.task_id;
-        if (worker_is_connected(call) && !in->must_stop) /* a deploy has added the undo */
-            require_stop(in);
     }
     return true;
 }
@@ -330,10 +308,11 @@ static bool await_overdue(struct invocation *in)
 static void linger(struct invocation *in)
 {
     if (in->lingering == NULL)
-        in->lingering = lingering_add(in->d, worker_resumable(&in->call));
+        in->lingering = lingering_add(in->d, worker_is_connected(&in->call));
 }
 
-/* Whether the claim could expire before the connected process has ended, if the pod died now. */
+/* Whether the claim could expire before the connected process has resumed it, if the pod died now.
+ */
 static bool may_outlive_claim(const struct dispatch *d, int64_t now_us)
 {
     const struct config *cfg = d->outbox->config;
@@ -373,7 +352,7 @@ static void on_tick(struct worker_call *call, int64_t now_us)
             expire(in);
         return;
     }
-    if ((in->must_stop || worker_resumable(call)) && may_outlive_claim(in->d, now_us))
+    if (worker_is_connected(call) && may_outlive_claim(in->d, now_us))
         linger(in);
     /* The ledger will trust "not found" and send the call again, so this attempt must be over. */
     bool must_end = in->d->declared->absent_is_final_after_ms > 0;
@@ -417,10 +396,10 @@ static void on_lost(struct worker_call *call, const struct worker_loss *loss)
     if (loss->delivered && in->begun && loss->alive) {
         in->remaining_ms = LINGERING_TTL_MS;
         /* A connected process outlives its pod, so its function goes on for a while. */
-        int64_t left_us = in->must_stop ? in->d->outbox->config->lease.ttl_ms * CLOCK_MS
-                                        : in->deadline_us - clock_mono_us();
-        if (worker_is_connected(call) && atomic_load(&in->d->outbox->draining) && left_us > 0)
-            in->remaining_ms += left_us / CLOCK_MS;
+        int64_t left_ms = (in->deadline_us - clock_mono_us()) / CLOCK_MS;
+        int64_t least_ms = worker_abandons(call) ? 0 : in->d->outbox->config->lease.ttl_ms;
+        if (worker_is_connected(call) && atomic_load(&in->d->outbox->draining))
+            in->remaining_ms += left_ms > least_ms ? left_ms : least_ms;
         linger(in);
     }
     finish(in);

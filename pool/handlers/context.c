@@ -59,11 +59,11 @@ void context_write(const struct session *s, struct text *t)
     json_put_integer(b, c, "failures", s->failures);
     json_put_integer(b, c, "max_attempts", s->max_attempts);
     json_put_bool(b, c, "takeover", s->takeover);
-    if ((!s->live.changes_only || s->live.echo) && !s->live.has_input)
+    if (!s->live.changes_only && !s->live.has_input)
         put_json(b, c, "input", s->input, "{}");
-    if ((!s->live.changes_only || s->live.echo) && !span_is_null(s->kafka_record))
+    if (!s->live.changes_only && !span_is_null(s->kafka_record))
         json_put_raw(b, c, "record", s->kafka_record);
-    if ((!s->live.changes_only || s->live.echo) && !span_is_null(s->entity_state))
+    if (!s->live.changes_only && !span_is_null(s->entity_state))
         json_put_raw(b, c, "entity", entity_context(s->entity_state, arena));
     if (s->config == NULL || s->config->kind != HANDLER_WORKER)
         put_json(b, c, "labels", s->labels, "{}");

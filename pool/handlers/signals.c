@@ -80,8 +80,8 @@ static struct json_node *tally_node(const struct tally *tally, struct json_build
 }
 
 /* The name of the signal that a journal entry received, or the null span. An action's name has a
- * number after '#' if it is repeated; an event's key may contain '#' too, so `shown` decides. */
-static struct span received_by(const struct json_value *entry, const struct json_value *shown)
+ * number after '#' if it is repeated. */
+static struct span received_by(const struct json_value *entry)
 {
     const struct span prefix = SPAN_LIT("$signal:");
     struct span name = json_text(json_get(entry, "name"));
@@ -92,27 +92,9 @@ static struct span received_by(const struct json_value *entry, const struct json
         return SPAN_NULL;
     name = (struct span){name.p + prefix.n, name.n - prefix.n};
     const char *mark = memrchr(name.p, '#', name.n);
-    if (mark != NULL && (memchr(name.p, '@', name.n) == NULL || !has_signal(shown, "name", name)))
+    if (mark != NULL)
         name.n = (size_t)(mark - name.p);
     return name;
-}
-
-/* SDKs before 0.4.0 omit "consume" from their last decision. */
-static void count_received(const struct json_value *shown, struct arena *arena, struct decision *d)
-{
-    const struct json_value *entries = parse(d->journal.text, arena);
-    struct tally received = tally_new(json_count(entries), arena);
-    for (struct json_iter it = json_iter(entries); json_next(&it);) {
-        struct span name = received_by(it.value, shown);
-        if (!span_is_null(name))
-            tally_add(&received, name);
-    }
-    if (received.n == 0)
-        return;
-    struct json_builder *b = json_builder_new(arena);
-    struct json_node *mailbox = json_new_object(b);
-    json_put_node(b, mailbox, "received", tally_node(&received, b, arena));
-    d->mailbox.text = json_build(b, mailbox);
 }
 
 bool signals_rewind(const struct session *s, struct arena *arena, struct decision *ret)
@@ -124,14 +106,14 @@ bool signals_rewind(const struct session *s, struct arena *arena, struct decisio
     size_t received = 0, n = 0;
     for (struct json_iter row = json_iter(rows); json_next(&row);)
         for (struct json_iter it = json_iter(json_get(row.value, "entries")); json_next(&it);)
-            received += !span_is_null(received_by(it.value, NULL));
+            received += !span_is_null(received_by(it.value));
     const struct journal_entry *entries = journal_sdk_entries(rows, arena, &n);
     struct tally kept = tally_new(received, arena);
     struct span rollback = SPAN_NULL;
     for (size_t i = 0; i < n; i++) {
         if (journal_keeps_rollback(&entries[i]))
             rollback = entries[i].name;
-        struct span name = entries[i].kept ? received_by(entries[i].value, NULL) : SPAN_NULL;
+        struct span name = entries[i].kept ? received_by(entries[i].value) : SPAN_NULL;
         if (span_is_null(name))
             continue;
         tally_add(&kept, name);
@@ -193,14 +175,10 @@ bool signals_consume(const struct session *s, const struct json_value *list, str
 {
     if (list != NULL)
         return consume_listed(s, list, arena, d, ret_why);
+    if (is_worker(s) || journal_has_mark(s->journal)) /* these list every signal that they take */
+        return true;
     const struct json_value *shown = parse(s->signals, arena);
     bool fails = span_eq_text(d->finish, "failed") || !d->retry_ms.is_null;
-    if (is_worker(s)) {
-        count_received(shown, arena, d);
-        return true;
-    }
-    if (journal_has_mark(s->journal)) /* only a signal in the journal counts as consumed */
-        return true;
     /* A failure keeps the mailbox, except for the signal that the invocation was woken for. The
      * database consumes that one only if this was the last attempt. */
     d->consume = arena_array(arena, json_count(shown) + 1, sizeof(*d->consume));

@@ -74,8 +74,7 @@ static void hand_back(struct step *step)
 }
 
 /* Ends the invocation. The lease is kept until its code has stopped, which holds back the next
- * attempt and the next holder of a concurrency key. Workers before protocol 3 do not report that.
- */
+ * attempt and the next holder of a concurrency key. */
 static void finish(struct step *step, enum session_phase phase)
 {
     if (!step->finished) {
@@ -86,7 +85,7 @@ static void finish(struct step *step, enum session_phase phase)
         step->call.executing_us = 0;
         step->finished_us = clock_mono_us();
         step->abandoned = step->save == SAVE_COMMITTING;
-        step->stopping = step->started && worker_protocol(&step->call) >= 3;
+        step->stopping = step->started;
     }
     step->phase = phase;
     if (!step->stopping)
@@ -104,11 +103,8 @@ static void report_stuck(struct step *step)
                      "ended once its other work has finished"
         : worker_abandons(&step->call)
             ? "its code cannot be interrupted; after stop_timeout_ms, the run continues beside it"
-        : worker_resumable(&step->call)
-            ? "its code cannot be interrupted; the run waits until it returns or the process is "
-              "restarted"
-            : "its code cannot be interrupted; after stop_timeout_ms, the process finishes its "
-              "other work and exits";
+            : "its code cannot be interrupted; the run waits until it returns or the process is "
+              "restarted";
     step->reported = true;
     step->call.stuck_task = s->task;
     log_event(LOG_WARN, "attempt.stuck", LOG_UUID("run_id", s->run_id),
@@ -120,7 +116,7 @@ static void report_stuck(struct step *step)
         worker_warn(&step->call, warning.p);
 }
 
-/* A connected process outlives its pod, and has until the lease expires to stop its code. */
+/* A connected process outlives its pod, and has until the lease expires to resume the run. */
 static void let_lease_expire(struct step *step)
 {
     const struct session *s = step->session;
@@ -204,7 +200,7 @@ static void save_refused(struct step *step, const struct commit_request *r)
 
 static void send_with_ticket(struct step *step, const char *verb, struct text *body)
 {
-    if (worker_resumable(&step->call))
+    if (worker_is_connected(&step->call))
         moves_add_ticket(step->session, body);
     worker_send(&step->call, verb, text_span(body));
 }
@@ -213,9 +209,9 @@ static void send_with_ticket(struct step *step, const char *verb, struct text *b
 static void announce_shutdown(struct step *step)
 {
     struct session *s = step->session;
-    if (s->knows_of_shutdown || !step->started || worker_protocol(&step->call) < 3)
+    if (s->knows_of_shutdown || !step->started)
         return;
-    bool moves = s->config->worker_is_remote && worker_resumable(&step->call);
+    bool moves = s->config->worker_is_remote;
     s->knows_of_shutdown =
         worker_leaving(&step->call) || (atomic_load(&step->pool->stopping) && !moves);
     if (s->knows_of_shutdown)
@@ -296,15 +292,14 @@ static void write_context(struct step *step, struct text *line)
 {
     struct session *s = step->session;
     struct arena *arena CLEANUP(arena_drop) = arena_new();
-    bool kept = session_since_epoch(s) != 0 && worker_protocol(&step->call) >= 3;
+    bool kept = session_since_epoch(s) != 0;
     if (!kept)
         sent_signals_free(&s->live.sent);
     else if (!s->live.changes_only)
         sent_signals_move(&s->live.sent, &s->history->sent);
     s->live.has_input = kept && s->input.n >= VALUE_LARGE_BYTES;
     struct span whole = s->signals;
-    if (worker_protocol(&step->call) >= 3)
-        s->signals = sent_signals_for_context(&s->live.sent, whole, arena);
+    s->signals = sent_signals_for_context(&s->live.sent, whole, arena);
     context_write(s, line);
     s->signals = whole;
 }
@@ -337,8 +332,7 @@ static void deliver(void *argument)
         struct json_node *news = json_new_object(b);
         json_put_raw(b, news, "operations", d->operations.n > 0 ? d->operations : SPAN_LIT("[]"));
         struct span signals = d->signals.n > 0 ? d->signals : SPAN_LIT("[]");
-        if (worker_protocol(&step->call) >= 3)
-            signals = sent_signals_for_delivery(&step->session->live.sent, signals, d->arena);
+        signals = sent_signals_for_delivery(&step->session->live.sent, signals, d->arena);
         json_put_raw(b, news, "signals", signals);
         json_put_text(b, news, "as_of", span_of(as_of));
         worker_send(&step->call, "deliver", json_build(b, news));
@@ -388,9 +382,7 @@ static void on_begin(struct worker_call *call)
         finish(step, SESSION_START);
         return;
     }
-    step->session->live.echo = worker_protocol(call) < 2;
-    if (!step->session->live.echo)
-        live_listen(step->pool->live, step->session, on_update, step);
+    live_listen(step->pool->live, step->session, on_update, step);
     run_stream_begin(step->session);
     wide_wait_note_context(step->session);
     write_context(step, &line);
@@ -428,7 +420,7 @@ static bool reports_timeout(struct span decision)
 static void on_message(struct worker_call *call, struct span verb, struct span body)
 {
     struct step *step = (struct step *)call;
-    if (span_eq_text(verb, "lingering") && worker_protocol(call) >= 3) {
+    if (span_eq_text(verb, "lingering")) {
         step->lingering = true;
         return;
     }
@@ -438,12 +430,12 @@ static void on_message(struct worker_call *call, struct span verb, struct span b
             hand_back(step);
         return;
     }
-    if (span_eq_text(verb, "stopped") && worker_resumable(call)) { /* by its previous pod */
+    if (span_eq_text(verb, "stopped") && worker_is_connected(call)) { /* by its previous pod */
         step->started = false;
         finish(step, SESSION_REPEAT);
         return;
     }
-    if (span_eq_text(verb, "timer") && worker_protocol(call) >= 2) {
+    if (span_eq_text(verb, "timer")) {
         set_timer(step, body);
         return;
     }

@@ -40,8 +40,6 @@ struct live_state {
     bool warned;         /* the database knows that the run's history is large */
     bool resumed;        /* a context other than the acquisition's was given out */
     bool changes_only;   /* the current context continues the previous one */
-    bool echo;           /* the handler compares the next context's journal with what it wrote */
-    struct text written; /* for echo: the journal rows since the last context, comma-separated */
     struct text earlier; /* arrays of operations from earlier contexts, comma-separated */
     size_t bytes;        /* written and received under this lease */
     size_t transit;      /* see transit_set() */

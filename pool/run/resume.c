@@ -1,7 +1,5 @@
 #include "pool/run/resume_int.h"
 
-#include <inttypes.h>
-
 #include "base/metric.h"
 #include "base/stop_point.h"
 #include "base/transit.h"
@@ -44,18 +42,8 @@ void resume_keep_history(struct pool *p, struct session *s)
 
 void resume_note_write(struct session *s, const struct commit_request *r)
 {
-    struct span entries = r->decision.journal.text;
     session_advance(s, r->new_revision, r->decision.checkpoint.text);
-    s->live.bytes += entries.n;
-    if (!s->live.echo || span_is_null(entries))
-        return;
-    char run_id[UUID_TEXT_SIZE];
-    struct text *rows = &s->live.written;
-    text_addf(rows,
-              "%s{\"run_id\":\"%s\",\"revision\":%" PRId64 ",\"entries\":", rows->n > 0 ? "," : "",
-              uuid_format(s->run_id, run_id), s->revision);
-    text_add_span(rows, entries);
-    text_add_char(rows, '}');
+    s->live.bytes += r->decision.journal.text.n;
 }
 
 void resume_park(struct pool *p, struct session *s)
@@ -82,21 +70,15 @@ static bool accepts_changes(const struct session *s)
 static void replace_context(struct session *s, const struct fence_acquired *row, bool loaded)
 {
     struct live_state *live = &s->live;
-    struct text journal CLEANUP(text_free) = TEXT_EMPTY;
     live->changes_only = row->history_deferred && !loaded;
-    if (live->changes_only) {
+    if (live->changes_only)
         session_note_operations(s, s->operations);
-        text_addf(&journal, "[%.*s]", SPAN_ARG(text_span(&live->written)));
-    }
     session_replace(s, &s->operations, row->operations.text);
     session_replace(s, &s->signals, row->signals.text);
     session_replace(s, &s->woke_reason, row->woke_reason);
-    session_replace(s, &s->journal,
-                    live->written.n > 0 && live->changes_only ? text_span(&journal)
-                                                              : row->journal.text);
+    session_replace(s, &s->journal, row->journal.text);
     if (loaded)
         session_replace(s, &s->earlier, row->earlier.text);
-    text_reset(&live->written);
     live->bytes += row->operations.text.n;
     s->as_of_us = row->as_of.us;
 }

@@ -148,7 +148,6 @@ void session_free(struct session *s)
     for (size_t i = 0; i < COUNT_OF(s->replaced); i++)
         free(s->replaced[i].own);
     sent_signals_free(&s->live.sent);
-    text_free(&s->live.written);
     text_free(&s->live.earlier);
     free(s);
 }

@@ -44,8 +44,7 @@ void wide_wait_note_context(struct session *s)
 void wide_wait_apply(struct session *s, struct decision *d)
 {
     if (d->wait_n < WIDE_WAIT_OPERATIONS || !span_eq_text(d->wait_mode, "any") ||
-        s->config == NULL || s->config->kind != HANDLER_WORKER || s->live.echo ||
-        s->live.seen.number < 0)
+        s->config == NULL || s->config->kind != HANDLER_WORKER || s->live.seen.number < 0)
         return;
     struct json_builder *b = json_builder_new(s->step);
     struct json_node *notes = json_new_object(b);

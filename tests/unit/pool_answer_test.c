@@ -254,19 +254,6 @@ static void a_failure_consumes_only_the_awaited_signal(void **state)
 
 #define DONE(name) "{\"type\":\"done\",\"kind\":\"signal\",\"name\":\"$signal:" name "\"}"
 
-static void a_released_sdk_consumes_the_signals_of_its_last_entries(void **state)
-{
-    (void)state;
-    static const struct config_handler worker = {.kind = HANDLER_WORKER};
-    session.config = &worker;
-    session.signals = SPAN_LIT("[{\"signal_id\":\"s1\",\"name\":\"paid@a#1\"}]");
-    struct decision d =
-        read("{\"decision\":\"succeed\",\"journal\":[" DONE("go") "," DONE("paid@a#1") ","
-             DONE("go#2") ",{\"type\":\"done\",\"name\":\"$signal:go#3\",\"error\":\"{}\"}]}");
-    assert_int_equal(d.consume_n, 0);
-    same(d.mailbox.text, "{\"received\":{\"go\":2,\"paid@a#1\":1}}");
-}
-
 static void a_retry_reports_the_signals_that_it_keeps_if_it_forgets_any(void **state)
 {
     (void)state;
@@ -378,7 +365,6 @@ int main(void)
         CASE(undos_become_operations_that_nothing_waits_for),
         CASE(signals_that_were_shown_are_consumed),
         CASE(a_failure_consumes_only_the_awaited_signal),
-        CASE(a_released_sdk_consumes_the_signals_of_its_last_entries),
         CASE(a_retry_reports_the_signals_that_it_keeps_if_it_forgets_any),
         CASE(a_consume_list_must_name_signals_of_the_context),
         CASE(a_step_that_consumes_the_awaited_signal_sees_no_timeout),

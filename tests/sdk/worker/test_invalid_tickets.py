@@ -11,7 +11,12 @@ from tests.sdk.connecting import with_socket
 
 pytestmark = [pytest.mark.full, pytest.mark.timeout(600)]
 VALUES = [None, -1, 0, 2**31, 2**53 - 1, 1.5, "", "x", "\0", "é" * 3000, "[]", "{", '{"timeout_ms":-1}', [], {}]
-HELLO = {"protocol": 3, "build": "b", "tasks": {"task": {}}, "tools": {"tool": {"timeout_ms": 100_000}}}
+HELLO = {
+    "protocol": 3,
+    "build": "b",
+    "tasks": {"task": {"defaults": "0.7"}},
+    "tools": {"tool": {"defaults": "0.7", "timeout_ms": 100_000}},
+}
 
 
 @contextlib.contextmanager

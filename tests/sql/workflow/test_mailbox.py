@@ -379,12 +379,6 @@ def test_a_follow_up_starts_the_next_run_if_the_task_was_locked(db):
     assert take(db).input == {"id": "b"}
 
 
-def test_the_last_decision_of_a_released_sdk_consumes_what_its_journal_has(db):
-    send(db, "a", "b", "c")
-    end(db, take(db), mailbox={"received": {"item": 2}})
-    assert shown(take(db)) == ["c"]
-
-
 @pytest.mark.parametrize(("waited", "expected"), [([], "unconsumed"), (["a"], "waiting")])
 def test_signals_that_a_handler_may_have_read_are_not_repeated(db, waited, expected):
     send(db, "a", "b")

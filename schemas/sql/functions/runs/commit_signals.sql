@@ -32,18 +32,3 @@ BEGIN
       -- A failed attempt consumes nothing unless it ends the run.
       AND (p_retry_ms[u.item] IS NULL OR p_end[u.item] IS NOT NULL);
 END $$;
-
--- received_signals: the signals that "received" in p_mailbox stands for. SDKs before 0.4.0 name none in their last decision, so
--- the pod counts them in its journal entries. A run takes the signals of one name in order.
-CREATE OR REPLACE FUNCTION @schema@.received_signals(p_run_ids uuid[], p_mailbox jsonb[]) RETURNS TABLE (item integer, signal_id text)
-LANGUAGE plpgsql STABLE AS $$
-BEGIN
-    RETURN QUERY
-    SELECT u.n::integer, s.signal_id FROM unnest(p_run_ids, p_mailbox) WITH ORDINALITY AS u(run_id, mailbox, n)
-    CROSS JOIN LATERAL jsonb_each_text(u.mailbox -> 'received') AS e(name, count)
-    CROSS JOIN LATERAL (SELECT x.tenant_id, x.task_id FROM @schema@.agent_runs x WHERE x.run_id = u.run_id OFFSET 0) r
-    CROSS JOIN LATERAL (SELECT x.signal_id FROM @schema@.signals x
-                        WHERE x.tenant_id = r.tenant_id AND x.task_id = r.task_id AND x.consumed_by IS NULL AND x.name = e.name
-                          AND coalesce(x.run_id, u.run_id) = u.run_id
-                        ORDER BY x.seq, x.created_at, x.signal_id LIMIT e.count::integer) s;
-END $$;

@@ -14,8 +14,7 @@
 --   p_listen                  every keyed event that the run waits for from now on, separated by spaces; a failed attempt
 --                             changes nothing
 --   p_open_waits              the sleeps and signal waits that an SDK's journal entries start and end; see track_waits()
---   p_mailbox                 {"received": {name: n}} consumes the n oldest signals of each name; for "kept" and "offered", see
---                             rewind_signals() and close_mailboxes().
+--   p_mailbox                 {"kept": ...} or {"offered": ...}; see rewind_signals() and close_mailboxes()
 --   p_notes                   see apply_notes()
 --   p_withdraw                the step IDs of calls to cancel if they still wait for approval, separated by spaces
 --   p_cancel                  the step IDs of children to cancel, separated by spaces
@@ -213,10 +212,6 @@ BEGIN
     END IF;
     IF num_nonnulls(VARIADIC p_finish) + num_nonnulls(VARIADIC p_retry_ms) + cardinality(p_d_item) > 0 OR 1 < ANY (p_i_version) THEN
         v_has_open := @schema@.lock_open_operations(p_run_ids, p_finish, p_retry_ms, p_i_item, p_i_version, p_d_item);
-    END IF;
-    IF num_nonnulls(VARIADIC p_mailbox) > 0 THEN
-        SELECT p_s_item || array_agg(x.item), p_s_signal_id || array_agg(x.signal_id) INTO p_s_item, p_s_signal_id
-        FROM @schema@.received_signals(p_run_ids, p_mailbox) x;
     END IF;
     IF cardinality(p_s_item) > 0 THEN
         PERFORM @schema@.lock_signals(p_run_ids, p_s_item, p_s_signal_id);

@@ -22,36 +22,6 @@ LANGUAGE sql STABLE AS $$
     WHERE c.depth > 0 OR j.revision <= p_until
 $$;
 
--- last_journal_revision: the revision at which a run last wrote to its journal, or 0. Rewinds come after its end. Internal.
-CREATE OR REPLACE FUNCTION @schema@.last_journal_revision(p_run_id uuid) RETURNS bigint
-LANGUAGE plpgsql STABLE AS $$
-BEGIN
-    RETURN (SELECT coalesce(max(j.revision), 0) FROM @schema@.run_journal j
-            WHERE j.run_id = p_run_id AND j.revision <= (SELECT r.revision FROM @schema@.agent_runs r WHERE r.run_id = p_run_id));
-END $$;
-
--- added_undo_marker: a journal row for an SDK retry if one of these operations is an undo that its journal lacks. Internal.
--- An adoption registers an undo before its entry. A 0.3.0 worker would continue there, and its cleanup code would repeat the undo.
--- That SDK diverges at the marker. Later ones ignore it, and check the operations themselves.
-CREATE OR REPLACE FUNCTION @schema@.added_undo_marker(p_run_id uuid, p_operation_ids text[], p_until bigint)
-RETURNS TABLE (depth integer, run_id uuid, revision bigint, entries jsonb)
-LANGUAGE plpgsql STABLE AS $$
-DECLARE
-    r        @schema@.agent_runs := (SELECT x FROM @schema@.agent_runs x WHERE x.run_id = p_run_id);
-    v_own    bigint := @schema@.last_journal_revision(p_run_id);
-    v_before bigint := @schema@.last_journal_revision(r.prev_run_id);
-BEGIN
-    RETURN QUERY
-    SELECT 0, p_run_id, u.run_revision, jsonb_build_array(jsonb_build_object(
-               'type', 'start', 'kind', 'undo', 'name', '$added:' || u.step_id, 'value', u.declaration -> 'call', 'digest', NULL, 'inherited', true))
-    FROM (SELECT * FROM @schema@.tool_operations o WHERE o.operation_id = ANY (p_operation_ids) OFFSET 0) u
-    WHERE u.tool_name = 'holdfast.undo' AND u.run_revision BETWEEN v_own + 1 AND p_until
-      AND NOT EXISTS (SELECT FROM (SELECT e.run_revision FROM @schema@.tool_operations e WHERE e.run_id = r.prev_run_id AND e.step_id = u.step_id OFFSET 0) e
-                      WHERE e.run_revision <= v_before)
-      AND (SELECT g.declaration ->> 'kind' FROM @schema@.registry g WHERE g.kind = 'handler' AND g.name = r.handler) = 'worker'
-    ORDER BY u.run_revision DESC, u.step_id LIMIT 1;
-END $$;
-
 -- defers_history: whether a run's operations, journal and earlier runs are left to step_history(). Internal.
 CREATE OR REPLACE FUNCTION @schema@.defers_history(p_revision bigint, p_first_run_id uuid, p_prev_run_id uuid) RETURNS boolean
 LANGUAGE sql STABLE AS $$
@@ -123,9 +93,7 @@ BEGIN
         SELECT n, 'ok', jsonb_agg(@schema@.operation_context(o) ORDER BY o.created_at, o.step_id, o.effect_version),
                (SELECT jsonb_agg(jsonb_build_object('run_id', j.run_id, 'revision', j.revision, 'entries', j.entries)
                                  ORDER BY j.depth DESC, j.revision)
-                FROM (SELECT * FROM @schema@.journal_of(r.run_id, p_since[n], p_revisions[n])
-                      UNION ALL
-                      SELECT * FROM @schema@.added_undo_marker(r.run_id, v_ids, p_revisions[n]) WHERE r.prev_run_id IS NOT NULL) j),
+                FROM @schema@.journal_of(r.run_id, p_since[n], p_revisions[n]) j),
                CASE WHEN r.with_earlier THEN @schema@.earlier_runs(r.run_id, r.first_run_id) END,
                array_agg(o.operation_id) FILTER (WHERE o.status IN ('prepared', 'dispatching', 'unknown')), bytes
         FROM @schema@.tool_operations o WHERE o.operation_id = ANY (v_ids) AND coalesce(o.run_revision, 0) <= p_revisions[n];
