@@ -1,1 +1,1 @@
-holdfast_room(net DEPENDS base config LIBS crypto curl microhttpd)
+holdfast_room(net DEPENDS base config LIBS crypto ssl curl microhttpd)

@@ -2,8 +2,9 @@
  *
  * Their compiled-in locations exist on no system. The program therefore exports its own versions of
  * the functions that read those locations, which also serve libpq, librdkafka and plugins.
- * Environment variables would reach applications, and CURLOPT_CAPATH would make libcurl parse all
- * authorities again for each connection. */
+ * Environment variables would reach applications. */
+#include "net/authorities_int.h"
+
 #include <curl/curl.h>
 #include <openssl/err.h>
 #include <openssl/x509_vfy.h>
@@ -67,5 +68,18 @@ EXPORTED int X509_STORE_load_file(X509_STORE *store, const char *file)
     add(store, getenv("SSL_CERT_FILE"), getenv("SSL_CERT_DIR"), NULL, NULL);
     add(store, system_bundle(), "/etc/ssl/certs", NULL, NULL);
     return 1;
+}
+
+void authorities_system_paths(const char *ret[AUTHORITIES_SYSTEM_PATHS])
+{
+    ret[0] = system_bundle();
+    ret[1] = getenv("SSL_CERT_FILE");
+}
+#else
+void authorities_system_paths(const char *ret[AUTHORITIES_SYSTEM_PATHS])
+{
+    const curl_version_info_data *libcurl = curl_version_info(CURLVERSION_NOW);
+    ret[0] = libcurl->cainfo;
+    ret[1] = libcurl->capath;
 }
 #endif

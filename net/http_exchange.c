@@ -4,6 +4,7 @@
 
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <openssl/ssl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -111,6 +112,15 @@ static int on_socket_option(void *opaque, curl_socket_t fd, curlsocktype purpose
         return CURL_SOCKOPT_ERROR;
     }
     return CURL_SOCKOPT_OK;
+}
+
+// These stores take precedence over the one that libcurl fills, before or after this hook.
+static CURLcode on_tls_context(CURL *easy, void *context, void *store)
+{
+    (void)easy;
+    bool set = SSL_CTX_set1_verify_cert_store(context, store) == 1 &&
+               SSL_CTX_set1_chain_cert_store(context, store) == 1;
+    return set ? CURLE_OK : CURLE_SSL_CACERT_BADFILE;
 }
 
 // Appends n bytes; the buffer at least doubles, up to what max needs.
@@ -278,6 +288,48 @@ static bool is_given(const char *s)
     return s != NULL && s[0] != '\0';
 }
 
+static bool is_https(const char *url)
+{
+    return is_given(url) && strncasecmp(url, "https:", 6) == 0;
+}
+
+static bool use_loaded_authorities(struct http_exchange *x, struct authorities loaded)
+{
+    x->authorities = loaded.store;
+    SET(CURLOPT_SSL_CTX_FUNCTION, on_tls_context);
+    SET(CURLOPT_SSL_CTX_DATA, loaded.store);
+    // libcurl reuses a connection or TLS session only for the same path. This one holds nothing. It
+    // keeps a server that one store has verified from being trusted under another.
+    char path[64];
+    (void)snprintf(path, sizeof path, "/dev/null/%llu", (unsigned long long)loaded.serial);
+    SET(CURLOPT_CAINFO, (const char *)NULL);
+    SET(CURLOPT_CAPATH, path);
+    SET(CURLOPT_PROXY_CAINFO, (const char *)NULL);
+    SET(CURLOPT_PROXY_CAPATH, path);
+    return true;
+}
+
+static bool set_authorities(struct http_exchange *x, const struct http_request *request)
+{
+    const char *ca_file = is_given(request->ca_file) ? request->ca_file : "";
+    // A proxy is verified with the system's authorities, and the hook cannot tell it from the server.
+    bool needs_two_stores = is_https(request->proxy) && is_given(ca_file);
+    if (is_https(request->url) && !needs_two_stores) {
+        struct authorities loaded = authorities_get(ca_file);
+        if (loaded.store != NULL) { // otherwise libcurl reports what is wrong with the file
+            return use_loaded_authorities(x, loaded);
+        }
+    }
+    if (is_given(ca_file)) {
+        SET(CURLOPT_CAINFO, ca_file);
+        SET(CURLOPT_CAPATH, (const char *)NULL); // else the system's are trusted as well
+#if LIBCURL_VERSION_NUM >= 0x075700
+        SET(CURLOPT_CA_CACHE_TIMEOUT, 0L); // the file may be replaced
+#endif
+    }
+    return true;
+}
+
 static bool set_route(struct http_exchange *x, const struct http_request *request)
 {
     if (is_given(request->cert_file)) {
@@ -303,20 +355,13 @@ static bool set_request(struct http_exchange *x, const struct http_request *requ
     SET(CURLOPT_HTTPHEADER, x->headers);
     SET(CURLOPT_CONNECTTIMEOUT_MS, (long)MIN(request->connect_timeout_ms, request->timeout_ms));
     SET(CURLOPT_BUFFERSIZE, (long)RECEIVE_BUFFER);
-    if (request->ca_file != NULL && request->ca_file[0] != '\0') {
-        SET(CURLOPT_CAINFO, request->ca_file);
-        SET(CURLOPT_CAPATH, (const char *)NULL); // else the system's are trusted as well
-#if LIBCURL_VERSION_NUM >= 0x075700
-        SET(CURLOPT_CA_CACHE_TIMEOUT, 0L); // the file may be replaced
-#endif
-    }
     if (request->own_connection) {
         SET(CURLOPT_FRESH_CONNECT, 1L);
         SET(CURLOPT_FORBID_REUSE, 1L);
     }
     // Either value turns decoding on. Servers tend to buffer a stream that they compress.
     SET(CURLOPT_ACCEPT_ENCODING, request->enough != NULL ? "identity" : "gzip");
-    return set_route(x, request) && set_method(x, request);
+    return set_authorities(x, request) && set_route(x, request) && set_method(x, request);
 }
 
 struct http_exchange *http_exchange_new(struct http_client *client, CURL *easy,
@@ -344,6 +389,7 @@ struct http_exchange *http_exchange_new(struct http_client *client, CURL *easy,
 
 void http_exchange_free(struct http_exchange *x)
 {
+    X509_STORE_free(x->authorities);
     curl_slist_free_all(x->headers);
     free(x->head);
     spool_free(&x->body);

@@ -5,6 +5,7 @@
 
 #include <curl/curl.h>
 
+#include "net/authorities_int.h"
 #include "net/http_client.h"
 #include "net/spool.h"
 
@@ -16,6 +17,7 @@ struct http_exchange {
     http_done_fn *done;
     void *opaque;
 
+    X509_STORE *authorities; // NULL: libcurl loads them
     bool allow_private;
     int64_t timeout_ms;
     int64_t send_before_us;
