@@ -106,9 +106,10 @@ MUST_CHECK bool admin_is_run(struct admin *a, struct span tenant, const char *id
 struct admin_reply admin_dlq_list(struct admin *a, const struct json_value *filter, size_t limit);
 
 // Items: unknown operations (note: the pending compensation), then failed compensations.
+// With `running`, only the running calls.
 // The reply has "more" if either list has more than `limit` items.
 struct admin_reply admin_op_list(struct admin *a, struct span tool, struct span tenant,
-                                 int64_t limit);
+                                 bool running, int64_t limit);
 // Note: the idempotency key as the remote saw it; null if the tool's key_secret is not configured.
 struct admin_reply admin_op_show(struct admin *a, struct span operation);
 // `call` is op_resolve, op_cancel or op_close_undo; `seen` is the operator's evidence.

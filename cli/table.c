@@ -604,8 +604,9 @@ const struct command command_table[] = {
 
     {"op list", "", 0, 0, command_op_list, "list operations with an unknown outcome",
      "Lists the oldest first, followed by failed compensations. Operations that were never sent\n"
-     "are omitted.",
-     OPTIONS({"tool", 't', "NAME", "only this tool"},
+     "are omitted, and so are running calls, which their service has accepted.",
+     OPTIONS({"running", 0, NULL, "list the running calls instead"},
+             {"tool", 't', "NAME", "only this tool"},
              {"tenant", 0, "NAME", "only this tenant (default: all tenants)"},
              {"limit", 'n', "N", "at most N (default: 50)"}),
      EXAMPLES_AND_JSON({"holdfast op list", "find operations that need a decision"}),

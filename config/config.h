@@ -137,6 +137,9 @@ static inline bool config_tool_undeclared(const struct config_tool *t)
     return t->kind == TOOL_WORKER && t->worker[0] == '\0';
 }
 
+// Whether the tool says that an operation has succeeded once a status query finds it.
+bool config_tool_succeeds_when_found(const struct config_tool *tool);
+
 static inline bool config_tool_has_budget(const struct config_tool *t)
 {
     return t->budget > 0 || t->total_budget > 0 || t->key_budget > 0;

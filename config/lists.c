@@ -39,6 +39,7 @@ static const struct list {
     {"tool", "final_errors", WORDS},
     {"tool", "mask", POINTERS},
     {"tool", "oauth_scope", WORDS},
+    {"tool", "result_headers", WORDS},
     {"tool", "state_failed", WORDS},
     {"tool", "state_succeeded", WORDS},
     {"topics", "settings", WORDS},

@@ -16,6 +16,8 @@ NAMED(tool, encoding, CHOICE, "auto", 0, 0, "auto|json|form|query", 0,
       "kind = http: how the request is sent. auto: query for GET, form if header.Content-Type names a form, otherwise json")
 NAMED(tool, response, CHOICE, "auto", 0, 0, "auto|json|text|base64|ignore", 0,
       "kind = http or exec: how a successful response becomes the result. auto: JSON, or a string for text/plain and program output")
+NAMED(tool, result_headers, TEXT, "", 0, 0, "", DECLARED,
+      "kind = http: up to 16 [response headers](tools.md#headers-and-other-statuses) for the task, such as Link. The result is then {status, headers, body}")
 NAMED(tool, command, TEXT, "", 0, 0, "", 0,
       "Shell command. kind = exec: run for each attempt. kind = mcp: starts the stdio server")
 NAMED(tool, env, TEXT, "", 0, 0, "", 0,
@@ -65,10 +67,16 @@ NAMED(tool, replayed_header, TEXT, "", 0, 0, "", DECLARED,
 NAMED(tool, conflict_statuses, STATUSES, "422", 100, 599, "", DECLARED,
       "Statuses for a key reused with different parameters. On a repeated key they raise an alert and settle nothing")
 NAMED(tool, in_progress_statuses, STATUSES, "202,409", 100, 599, "", DECLARED,
-      "Statuses for a request that is accepted but unfinished; the operation stays unknown. Omit 202 to treat it as success")
+      "Statuses for a request that is accepted but unfinished; after a 2xx, the call is [running](tools.md#running-calls). Omit 202 to treat it as success")
 
 NAMED(tool, query_url, TEXT, "", 0, 0, "", SDK,
       "URL of the status query (GET). {operation_id} is the key that was sent; {remote_id} is the service's ID")
+NAMED(tool, poll_header, TEXT, "", 0, 0, "", DECLARED,
+      "kind = http: the response header, such as Location, with the URL of a running call's status query. That URL must have the scheme, host and port of url")
+NAMED(tool, poll_max_ms, INT, "30000", 100, 86400000, "ms", DECLARED | SDK,
+      "Longest wait between polls of a running call, unless the service asks for another")
+NAMED(tool, job_timeout_ms, INT, "3600000", 1000, 31536000000, "ms", DECLARED | SDK,
+      "How long a call that the service has accepted counts as running. It is then reported as unknown, and still polled")
 NAMED(tool, lookup, BOOL, "false", 0, 0, "", SDK | UNTYPED, "kind = worker: the status query is the tool's lookup function. The SDK sets it")
 NAMED(tool, query, BOOL, "false", 0, 0, "", DECLARED | SDK, "capability = idempotency_key: query the status before repeating a key")
 NAMED(tool, query_found_statuses, STATUSES, "200-299", 100, 599, "", DECLARED, "Statuses of a query response that may contain the operation")
@@ -77,13 +85,13 @@ NAMED(tool, query_found, TEXT, "", 0, 0, "", DECLARED | SDK,
       "JSON pointer to the resource in a query response, which becomes the result. null, false or [] means not found")
 NAMED(tool, query_absent, TEXT, "", 0, 0, "", DECLARED | SDK,
       "JSON pointer into a query response. Any value there except null, false or [] means not found")
-NAMED(tool, state, TEXT, "", 0, 0, "", DECLARED | SDK, "JSON pointer to the resource's state. Empty: being found means success")
-NAMED(tool, state_succeeded, TEXT, "succeeded,completed", 0, 0, "", DECLARED | SDK, "States that mean success")
-NAMED(tool, state_failed, TEXT, "failed,rejected", 0, 0, "", DECLARED | SDK, "States that are a definite failure. Other states are queried again")
+NAMED(tool, state, TEXT, "", 0, 0, "", DECLARED | SDK, "JSON pointer to the [state](tools.md#the-state-in-a-response) in the response to a status query, and in a 2xx response of kind http")
+NAMED(tool, state_succeeded, TEXT, "succeeded,completed", 0, 0, "", DECLARED | SDK, "States that mean success. A status query without state needs the value found, by which being found means success")
+NAMED(tool, state_failed, TEXT, "failed,rejected", 0, 0, "", DECLARED | SDK, "States that are a definite failure. Any other state means that the call is running")
 NAMED(tool, absent_is_final_after_ms, INT, "0", 0, 31536000000, "ms", DECLARED | SDK,
       "Time after an attempt could last arrive from which not found is trusted and the operation may be sent again. 0: never")
 NAMED(tool, escalate_after_ms, INT, "0", 0, 31536000000, "ms", DECLARED | SDK,
-      "How long an operation may be unknown before it raises an alert. 0: never")
+      "How long an operation may be unknown before it raises an alert. A running call raises none. 0: never")
 NAMED(tool, tag, TEXT, "", 0, 0, "", DECLARED | SDK,
       "deterministic_id: JSON pointer to the key in the resource")
 NAMED(tool, owner, TEXT, "", 0, 0, "", DECLARED | SDK, "deterministic_id: JSON pointer to the resource's owner")
@@ -96,6 +104,8 @@ NAMED(tool, timeout_ms, INT, "10000", 10, 600000, "ms", DECLARED | SHOWN | SDK,
       "Request timeout, after which the outcome is unknown")
 NAMED(tool, connect_timeout_ms, INT, "3000", 10, 600000, "ms", 0, "Connection timeout, after which the request counts as not sent")
 NAMED(tool, max_response_bytes, INT, "16777216", 1, 16777216, "bytes", SDK, "Maximum response size after decompression")
+NAMED(tool, success_statuses, STATUSES, "", 200, 499, "", DECLARED,
+      "kind = http: statuses that mean success besides 2xx, such as 303 or 409. They override the defaults of the other lists")
 NAMED(tool, final_statuses, STATUSES, "400,402-407,410-417,422", 100, 599, "", DECLARED,
       "Statuses that are a definite refusal: the operation failed")
 NAMED(tool, not_acted_statuses, STATUSES, "429", 100, 599, "", DECLARED,

@@ -266,6 +266,7 @@ struct config_tool {
     enum config_method method;
     enum config_request encoding; /* never auto for kind = http */
     enum config_response response;
+    const char *result_headers;
     const char *command;
     const char *env;                     /* names of variables */
     const struct config_header *headers; /* header.X = … */
@@ -301,6 +302,8 @@ struct config_tool {
     struct config_statuses in_progress_statuses;
 
     const char *query_url;
+    const char *poll_header;
+    int64_t poll_max_ms, job_timeout_ms;
     bool lookup;
     bool query;
     struct config_statuses query_found_statuses;
@@ -321,6 +324,7 @@ struct config_tool {
     int64_t timeout_ms;
     int64_t connect_timeout_ms;
     int64_t max_response_bytes;
+    struct config_statuses success_statuses;
     struct config_statuses final_statuses;
     struct config_statuses not_acted_statuses;
     const char *not_acted_header;

@@ -39,6 +39,11 @@ const char *config_tool_credential(const struct config_tool *tool, struct arena 
     return now != NULL && now[0] != '\0' ? now : tool->credential;
 }
 
+bool config_tool_succeeds_when_found(const struct config_tool *tool)
+{
+    return tool->state[0] == '\0' && span_eq_text(span_of(tool->state_succeeded), "found");
+}
+
 int64_t config_tool_claim_ms(const struct config *cfg, const struct config_tool *tool)
 {
     int64_t ms = cfg->dispatch.claim_ttl_ms;

@@ -230,10 +230,12 @@ static void check_query(const struct tool_check *c)
     bool asks = t->capability == CAPABILITY_QUERY || t->capability == CAPABILITY_DETERMINISTIC_ID;
     const char *word = t->capability == CAPABILITY_QUERY ? "query" : "deterministic_id";
     bool has_url = t->query_url[0] != '\0';
+    bool polls = t->poll_header[0] != '\0';
     /* An MCP server may make tasks, and be asked about them by their identity. */
     if (t->lookup && (t->kind != TOOL_WORKER || has_url))
         wrong(c, "lookup", "lookup is for kind = worker, and replaces query_url");
-    if (asks && !has_url && !t->lookup && !(t->kind == TOOL_MCP && t->capability == CAPABILITY_QUERY))
+    if (asks && !has_url && !t->lookup &&
+        !((t->kind == TOOL_MCP || polls) && t->capability == CAPABILITY_QUERY))
         wrong(c, "capability",
               "capability = %s needs a query_url, which returns the status of an operation",
               word);
@@ -244,12 +246,20 @@ static void check_query(const struct tool_check *c)
         wrong(c, "query_url",
               "query_url must contain {operation_id} or {remote_id}");
     if (t->query &&
-        (t->capability != CAPABILITY_IDEMPOTENCY_KEY || (!has_url && !t->lookup && t->kind != TOOL_MCP)))
+        (t->capability != CAPABILITY_IDEMPOTENCY_KEY ||
+         (!has_url && !polls && !t->lookup && t->kind != TOOL_MCP)))
         wrong(c, "query", "query = true requires capability = idempotency_key and a query_url");
-    if (has_url && !asks && !t->query)
-        wrong(c, "query_url",
-              "query_url is unused: set capability = query, or add query = true to capability = "
-              "idempotency_key");
+    const char *source = has_url ? "query_url" : "poll_header";
+    if ((has_url || polls) && !asks && !t->query)
+        wrong(c, source,
+              "%s is unused: set capability = query, or add query = true to capability = "
+              "idempotency_key",
+              source);
+    else if ((has_url || polls) && t->state[0] == '\0' && !config_tool_succeeds_when_found(t))
+        wrong(c, source,
+              "%s needs state, a JSON pointer to the status field such as /status. If an operation "
+              "has succeeded whenever the query finds it, set state_succeeded = found instead",
+              source);
     if (!asks && !t->query && t->absent_is_final_after_ms != 0)
         wrong(c, "absent_is_final_after_ms",
               "absent_is_final_after_ms requires a status query");
@@ -401,6 +411,51 @@ static void check_statuses(const struct tool_check *c)
         wrong(c, "final_exits", "final_exits and not_acted_exits must not overlap");
 }
 
+// How many header names the list has. -1: one of them is invalid.
+static int count_header_names(const char *list)
+{
+    enum { NAME_MAX_BYTES = 100 };
+    static const char token[] =
+        "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789!#$%&'*+-.^_`|~";
+    int count = 0;
+    for (list += strspn(list, ", "); *list != '\0'; list += strspn(list, ", "), count++) {
+        size_t n = strcspn(list, ", ");
+        if (n != strspn(list, token) || n > NAME_MAX_BYTES)
+            return -1;
+        list += n;
+    }
+    return count;
+}
+
+static void check_response(const struct tool_check *c)
+{
+    enum { RESULT_HEADERS_MAX = 16 };
+    const struct config_tool *t = c->t;
+    const char *used = t->result_headers[0]                      ? "result_headers"
+                       : t->poll_header[0]                       ? "poll_header"
+                       : has_any(&t->success_statuses, 200, 499) ? "success_statuses"
+                                                                 : NULL;
+    if (used != NULL && t->kind != TOOL_HTTP)
+        wrong(c, used, "%s is for kind = http", used);
+    int names = count_header_names(t->result_headers);
+    if (names < 0 || names > RESULT_HEADERS_MAX)
+        wrong(c, "result_headers", "result_headers must be up to 16 header names, like Link, ETag");
+    if (t->poll_header[0] &&
+        (count_header_names(t->poll_header) != 1 || strpbrk(t->poll_header, ", ") != NULL))
+        wrong(c, "poll_header", "poll_header must be one header name, like Location");
+    const struct {
+        const char *option;
+        const struct config_statuses *statuses;
+    } others[] = {{"final_statuses", &t->final_statuses},
+                  {"not_acted_statuses", &t->not_acted_statuses},
+                  {"in_progress_statuses", &t->in_progress_statuses},
+                  {"conflict_statuses", &t->conflict_statuses}};
+    for (size_t i = 0; i < COUNT_OF(others); i++)
+        if (is_set(c, others[i].option) && overlap(&t->success_statuses, others[i].statuses))
+            wrong(c, "success_statuses", "success_statuses and %s must not overlap",
+                  others[i].option);
+}
+
 void config_check_tools(struct loading *l)
 {
     for (size_t i = 0; i < l->cfg->n_tools; i++) {
@@ -419,5 +474,6 @@ void config_check_tools(struct loading *l)
         check_times(&c);
         check_budget(&c);
         check_statuses(&c);
+        check_response(&c);
     }
 }

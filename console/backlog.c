@@ -126,6 +126,7 @@ static const enum metric_id gauges[] = {
     METRIC_MAILBOXES_STALLED,
     METRIC_SIGNALS_SET_ASIDE,
     METRIC_OPERATIONS_UNKNOWN,
+    METRIC_OPERATIONS_RUNNING,
     METRIC_TOOL_OPERATION_UNKNOWN_OLDEST_AGE,
     METRIC_OPERATIONS_CONTRADICTED,
     METRIC_TOOL_OLDEST_QUEUED,
@@ -170,6 +171,7 @@ static void set_tools(struct span tools, struct arena *arena)
             continue;
         struct metric_labels labels = LABELS(arena_dup_text(arena, name));
         metric_set(METRIC_OPERATIONS_UNKNOWN, labels, json_number(json_get(it.value, "unknown")));
+        metric_set(METRIC_OPERATIONS_RUNNING, labels, json_number(json_get(it.value, "running")));
         metric_set(METRIC_TOOL_OPERATION_UNKNOWN_OLDEST_AGE, labels,
                    json_number(json_get(it.value, "unknown_oldest_seconds")));
         metric_set(METRIC_OPERATIONS_CONTRADICTED, labels,

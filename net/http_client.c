@@ -410,17 +410,6 @@ void http_client_wake(struct http_client *client)
     (void)!write(client->wake_fd, &one, sizeof one);
 }
 
-bool http_parse_date(struct span value, long long *ret_seconds)
-{
-    char text[64];
-    if (value.n == 0 || value.n >= sizeof text) {
-        return false;
-    }
-    (void)snprintf(text, sizeof text, "%.*s", SPAN_ARG(value));
-    *ret_seconds = curl_getdate(text, NULL);
-    return *ret_seconds != -1;
-}
-
 static size_t append_body(char *data, size_t size, size_t n, void *text)
 {
     text_add(text, data, size * n);

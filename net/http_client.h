@@ -20,6 +20,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "base/arena.h"
 #include "base/check.h"
 #include "base/outcome.h"
 #include "base/span.h"
@@ -98,6 +99,21 @@ typedef void http_done_fn(void *opaque, const struct http_answer *answer);
 // Value of a header of the answer (name without case; the first one counts). Null span: absent.
 struct span http_answer_header(const struct http_answer *answer, const char *name);
 
+// The values of all headers of that name, joined by ", ", as UTF-8. Null span: absent.
+struct span http_answer_header_text(const struct http_answer *answer, const char *name,
+                                    struct arena *arena);
+
+// The wait that Retry-After asks for, rounded up to a second and at most a day. 0: absent or invalid.
+int64_t http_retry_after_ms(const struct http_answer *answer);
+
+// The body, converted to UTF-8 from the charset in Content-Type. Null span: no other charset is
+// declared, it is not supported, or the body is not valid in it.
+struct span http_answer_decode(const struct http_answer *answer, struct arena *arena);
+
+// Resolves a URL from a response against that of its request. NULL: it is invalid, has a user name,
+// or has another scheme, host or port. Thread: any.
+const char *http_url_on_origin(const char *base, const char *reference, struct arena *arena);
+
 // Makes a client. max_connections: how many idle connections are kept. OUTCOME_OK or
 // OUTCOME_INVALID (out of descriptors). Thread: the one that will call the other functions,
 // http_client_wake excepted.
@@ -142,9 +158,6 @@ size_t http_client_in_flight(const struct http_client *client);
 
 // Cancels what is left (calling `done`), closes everything. NULL is fine.
 void http_client_close(struct http_client *client);
-
-// Parses an HTTP date into Unix seconds. False: absent or not a date. Thread: any.
-MUST_CHECK bool http_parse_date(struct span value, long long *ret_seconds);
 
 // Blocking GET from a loopback port; appends the body to ret. False: no complete response in time.
 MUST_CHECK bool http_get_local(uint16_t port, const char *path, long timeout_ms, struct text *ret);

@@ -460,27 +460,3 @@ void http_exchange_answer(struct http_exchange *x, CURLcode code, struct http_an
         ret->detail = "the server requires a client certificate; set cert_file and key_file";
     }
 }
-
-struct span http_answer_header(const struct http_answer *answer, const char *name)
-{
-    const struct http_exchange *x = answer->exchange;
-    size_t name_n = strlen(name);
-    for (size_t at = 0; at < x->head_n;) {
-        const char *line = x->head + at;
-        const char *end = memchr(line, '\n', x->head_n - at);
-        size_t n = end == NULL ? x->head_n - at : (size_t)(end - line);
-        at += n + 1;
-        if (n <= name_n || line[name_n] != ':' || strncasecmp(line, name, name_n) != 0) {
-            continue;
-        }
-        struct span value = {.p = line + name_n + 1, .n = n - name_n - 1};
-        while (value.n > 0 && (value.p[0] == ' ' || value.p[0] == '\t')) {
-            value.p++, value.n--;
-        }
-        while (value.n > 0 && strchr("\r \t", value.p[value.n - 1]) != NULL) {
-            value.n--;
-        }
-        return value;
-    }
-    return (struct span){0};
-}

@@ -229,7 +229,7 @@ static void check_served(struct findings *all)
         const char *name = text_of(it.value, "name");
         int64_t queued = value_integer(it.value, "prepared");
         if (json_bool(json_get(it.value, "no_worker")) &&
-            queued + value_integer(it.value, "unknown") > 0)
+            queued + value_integer(it.value, "running") + value_integer(it.value, "unknown") > 0)
             add_unserved(all,
                          (struct finding){.message = arena_printf(
                                               all->arena, "No worker can run tool %s; %s queued.",

@@ -145,25 +145,27 @@ static void list_json(const struct op_list_row *r, struct admin *a)
 }
 
 struct admin_reply admin_op_list(struct admin *a, struct span tool, struct span tenant,
-                                 int64_t limit)
+                                 bool running, int64_t limit)
 {
-    const struct op_list_in in = {.tool_name = tool, .tenant_id = tenant, .row_limit = limit + 1};
+    const struct op_list_in in = {
+        .tool_name = tool, .tenant_id = tenant, .running = running, .row_limit = limit + 1};
     struct op_list_row *rows;
-    struct op_undo_row *undos;
-    size_t n, undos_n;
+    struct op_undo_row *undos = NULL;
+    size_t n, undos_n = 0;
     if (!admin_call(a, &op_list, &in, NULL, a->arena, &rows, &n))
         return a->failure;
     bool more = n > (size_t)limit;
     n -= more;
     for (size_t i = 0; i < n; i++)
         list_json(&rows[i], a);
-    if (!admin_call(a, &op_undos, &in, NULL, a->arena, &undos, &undos_n))
+    if (!running && !admin_call(a, &op_undos, &in, NULL, a->arena, &undos, &undos_n))
         return a->failure;
     if (undos_n > (size_t)limit) {
         more = true;
         undos_n--;
     }
-    for (const struct op_undo_row *r = undos; r < undos + undos_n; r++) {
+    for (size_t i = 0; i < undos_n; i++) {
+        const struct op_undo_row *r = &undos[i];
         struct json_builder *b = json_builder_new(a->arena);
         struct json_node *o = json_new_object(b);
         json_put_text(b, o, "operation_id", r->operation_id);

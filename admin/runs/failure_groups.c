@@ -98,7 +98,7 @@ static void count_item(struct groups *groups, const struct json_value *item)
     const char *at = time_of(item).p;
     groups->items++;
     // A run can recover while its page is read.
-    if (wanted.id == NULL || at == NULL || span_eq_text(value_text(item, "state"), "accepted"))
+    if (wanted.id == NULL || at == NULL)
         return;
     struct group **found = (struct group **)tfind(&wanted, &groups->by_id, compare_ids);
     struct group *g = found != NULL ? *found : arena_alloc(groups->arena, sizeof *g);

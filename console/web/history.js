@@ -57,7 +57,11 @@ export const describeCause = (epoch) => CAUSES[epoch.cause ?? ""] ?? "Resumed";
 
 /** @param {Evidence} evidence */
 export const describeEvidence = ({ kind, detail }) =>
-  detail?.verb === "correct" ? "Operator correction" : (EVIDENCE[kind] ?? capitalize(words(kind)));
+  detail?.verb === "correct"
+    ? "Operator correction"
+    : kind === "unknown" && detail?.evidence?.reading === "in_progress"
+      ? "In progress at the service"
+      : (EVIDENCE[kind] ?? capitalize(words(kind)));
 
 /** @param {Run["refusals"][number]} refusal */
 export const describeRefusal = ({ verb, reason, count }) =>

@@ -49,9 +49,10 @@ function stepRow({ name, at, status, duration_ms }) {
 
 /** @param {Task} task @param {Operation} operation @param {string} name @returns {Row} */
 function operationRow(task, operation, name) {
-  const { status, evidence, tool_name, remote_id } = operation;
+  const { evidence, tool_name, remote_id } = operation;
+  const status = operation.running ? "running" : operation.status;
   const created = Date.parse(operation.created_at);
-  const end = Date.parse(["prepared", "dispatching", "unknown"].includes(status) ? task.now : (operation.settled_at ?? operation.updated_at));
+  const end = Date.parse(["prepared", "dispatching", "running", "unknown"].includes(status) ? task.now : (operation.settled_at ?? operation.updated_at));
   const claims = evidence.filter(({ kind }) => kind === "claimed").map(({ at }) => Date.parse(at));
   const approval = evidence.find(({ kind }) => kind === "approved");
   const queued = approval ? Date.parse(approval.at) : operation.approval ? (claims[0] ?? end) : created;

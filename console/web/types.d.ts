@@ -82,6 +82,7 @@ interface Status {
     needs_approval: boolean;
     budget?: { kind: string; limit: number; used: number; waiting: number };
     pending_approvals: number;
+    running: number;
     unknown: number;
     held_until: string | null;
     hold_reason: string | null;
@@ -263,7 +264,7 @@ interface Evidence {
   kind: string;
   attempt: number | null;
   dispatch_owner: string | null;
-  detail: { who?: string; why?: string; verb?: string; verdict?: string; evidence?: { status?: number; detail?: string } } | null;
+  detail: { who?: string; why?: string; verb?: string; verdict?: string; evidence?: { status?: number; detail?: string; reading?: string } } | null;
 }
 
 interface Operation extends Record<
@@ -273,6 +274,7 @@ interface Operation extends Record<
   revision: number;
   attempts: number;
   may_have_been_sent: boolean;
+  running?: boolean;
   approval?: string | null;
   settled_at?: string | null;
   remote_id: string | null;

@@ -39,7 +39,10 @@ static const struct db_column list_columns[] = {
     LISTED(operation_id), LISTED(task_id),   LISTED(run_status), LISTED(tool_name),
     LISTED(capability),   LISTED(attempts),  LISTED(queries),    LISTED(first_sent_at),
     LISTED(escalated_at), LISTED(on_cancel), LISTED(undo),       LISTED(revision)};
-const struct db_call op_list = DB_VIEW("unknown_operations", list_params, list_columns);
+static const struct db_param sent_params[] = {
+    DB_SCALAR(struct op_list_in, tool_name), DB_SCALAR(struct op_list_in, tenant_id),
+    DB_SCALAR(struct op_list_in, running), DB_SCALAR(struct op_list_in, row_limit)};
+const struct db_call op_list = DB_VIEW("sent_operations", sent_params, list_columns);
 
 #define UNDO(member) DB_COLUMN(struct op_undo_row, member)
 static const struct db_column undos_columns[] = {UNDO(operation_id), UNDO(task_id), UNDO(tool_name),

@@ -31,6 +31,7 @@ struct op_answer {
 
 struct op_list_in {
     struct span tool_name, tenant_id; // NULL: all
+    bool running;                     // op_list only
     int64_t row_limit;
 };
 struct op_list_row {

@@ -126,6 +126,7 @@ static const struct db_param unknown_params[] = {
     RECORD("evidence", evidence),
     RECORD("remote_ids", remote_id),
     RECORD("taken", taken),
+    RECORD("poll_urls", poll_url),
 };
 #define RECORDED(member) DB_COLUMN(struct ledger_recorded, member)
 static const struct db_column recorded_columns[] = {

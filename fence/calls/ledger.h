@@ -79,6 +79,7 @@ struct ledger_record {
     struct span declaration; // result: of the call, for its budget_of_result
     int64_t retry_ms;        // not_sent, unknown: not again before
     bool taken;              // unknown: the remote said that it has the request
+    struct span poll_url;    // unknown: where the remote wants to be asked about it
     struct json_span evidence;
 };
 
@@ -127,7 +128,7 @@ struct ledger_question {
     struct uuid run_id;
     struct span tenant_id, task_id, tool_name, request_digest;
     struct json_span request_body;
-    struct span external_key, remote_id, capability;
+    struct span external_key, remote_id, poll_url, capability;
     struct json_span declaration;
     int32_t attempt, attempts_not_sent, queries;
     int64_t epoch;
@@ -148,6 +149,7 @@ struct ledger_unanswered {
     struct db_int retry_ms; // is_null: the ledger's back-off
     struct json_span evidence;
     bool at_work; // it said so: its key is not sent again before it was asked again
+    struct span remote_id; // kept if the operation has none
 };
 MUST_CHECK enum outcome ledger_unanswered(struct fence *lane, const struct ledger_unanswered *items,
                                           size_t n, struct arena *arena);

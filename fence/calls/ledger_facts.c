@@ -37,6 +37,7 @@ static const struct db_column questions_columns[] = {
     ASKED(ttl_ms),
     ASKED(traceparent),
     ASKED(tracestate),
+    ASKED(poll_url),
 };
 static const struct db_call claim_queries =
     DB_CALL("claim_queries", questions_params, questions_columns, 0);
@@ -68,6 +69,7 @@ static const struct db_param unanswered_params[] = {
     UNANSWERED("retry_ms", retry_ms),
     UNANSWERED("evidence", evidence),
     UNANSWERED("at_work", at_work),
+    UNANSWERED("remote_ids", remote_id),
 };
 struct unanswered_out {
     int32_t item;

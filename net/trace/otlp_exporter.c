@@ -38,15 +38,13 @@ static bool out_of_time(struct otlp_exporter *e)
 
 static void on_response(void *opaque, const struct http_answer *answer)
 {
-    struct arena *arena CLEANUP(arena_drop) = arena_new();
-    const char *after = arena_dup_text(arena, http_answer_header(answer, "retry-after"));
-    unsigned long seconds = after != NULL ? strtoul(after, NULL, 10) : 0;
+    int64_t after_ms = http_retry_after_ms(answer);
     int status = answer->status;
     *(struct response *)opaque = (struct response){
         .status = status,
         .fault = status == 0 ? http_fault_word(answer->fault) : NULL,
         .retry = status == 0 || status == 429 || (status >= 502 && status <= 504),
-        .retry_after_ms = seconds < RETRY_MAX_MS / 1000 ? (int64_t)seconds * 1000 : RETRY_MAX_MS,
+        .retry_after_ms = after_ms < RETRY_MAX_MS ? after_ms : RETRY_MAX_MS,
         .rejected = status / 100 == 2 ? otlp_rejected_spans(answer->body) : 0,
     };
 }

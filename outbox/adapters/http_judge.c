@@ -8,49 +8,19 @@
 
 #include "base/clock.h"
 #include "base/text.h"
-#include "schemas/codec/json.h"
+#include "base/transit.h"
+#include "outbox/adapters/http_response_int.h"
 
-enum { RETRY_AFTER_MAX_S = 24 * 3600, REPLAYED_AGAIN_MS = 24 * 3600 * 1000 };
+enum { REPLAYED_AGAIN_MS = 24 * 3600 * 1000, POLL_URL_MAX_BYTES = 16 * 1024 };
 
-// Seconds, or an HTTP date, which is the remote's clock: reckoned from the answer's own Date. 0:
-// absent or nonsense.
-int64_t http_retry_after_ms(const struct http_answer *answer)
+static void judge_refusal(struct dispatch *d, const struct http_answer *answer,
+                          const struct json_value *body)
 {
-    struct span value = http_answer_header(answer, "retry-after");
-    char text[64];
-    if (span_is_null(value) || value.n == 0 || value.n >= sizeof text) {
-        return 0;
-    }
-    memcpy(text, value.p, value.n);
-    text[value.n] = '\0';
-    char *end = NULL;
-    long long seconds = strtoll(text, &end, 10);
-    if (*end != '\0') {
-        long long now;
-        if (!http_parse_date(value, &seconds) ||
-            !http_parse_date(http_answer_header(answer, "date"), &now)) {
-            return 0;
-        }
-        seconds -= now;
-    }
-    if (seconds <= 0) {
-        return 0;
-    }
-    return (seconds < RETRY_AFTER_MAX_S ? seconds : RETRY_AFTER_MAX_S) * 1000;
-}
-
-// The remote's answer as one JSON value: its JSON, or its text where it is none.
-static struct span refusal(const struct http_answer *answer, const struct json_value *body,
-                           struct arena *arena)
-{
-    struct text t CLEANUP(text_free) = TEXT_EMPTY;
-    text_addf(&t, "{\"status\":%d", answer->status);
-    if (body != NULL) {
-        text_add_str(&t, ",\"body\":");
-        text_add_span(&t, json_write(body, arena));
-    }
-    text_add_char(&t, '}');
-    return arena_dup(arena, text_span(&t));
+    struct json_error error;
+    bool storable = body != NULL && json_check(body, NULL, d->arena, &error);
+    d->verdict = VERDICT_FAILED_FINAL;
+    d->result = http_result(d->declared, answer, storable ? json_write(body, d->arena) : SPAN_NULL,
+                            d->arena);
 }
 
 // Other media types may be a captive page or a broken gateway, so they need the option `response`.
@@ -62,9 +32,8 @@ static bool is_plain_text(const struct http_answer *answer)
            !span_starts_with(answer->body, SPAN_LIT("{"));
 }
 
-// Taken, and not done yet: 202, or 409 to a key that it still works on. The end is learned by
-// asking, by a completion, or under the same key.
-static void judge_in_progress(struct dispatch *d, const struct http_answer *answer)
+// 409 to a key that the service still works on. It has the request, but has not accepted it.
+static void judge_key_in_use(struct dispatch *d, const struct http_answer *answer)
 {
     d->evidence = evidence_with(d->evidence, "reading", SPAN_LIT("in_progress"), d->arena);
     d->taken = true;
@@ -112,9 +81,8 @@ static void judge_replayed(struct dispatch *d, const struct http_answer *answer,
 {
     d->evidence = evidence_with(d->evidence, "reading", SPAN_LIT("replayed"), d->arena);
     if (is_refusal(answer, tool)) {
-        d->verdict = VERDICT_FAILED_FINAL;
+        judge_refusal(d, answer, body);
         d->for_key = true;
-        d->result = refusal(answer, body, d->arena);
     } else {
         judge_unknown(d,
                       tool->query ? d->outbox->config->dispatch.retry_max_ms : REPLAYED_AGAIN_MS);
@@ -139,7 +107,7 @@ static bool judge_key(struct dispatch *d, const struct http_answer *answer,
         return false; // nobody has seen this key: it is about the request
     }
     if (config_status_in(&tool->in_progress_statuses, status)) {
-        judge_in_progress(d, answer);
+        judge_key_in_use(d, answer);
         return true;
     }
     if (config_status_in(&tool->conflict_statuses, status)) {
@@ -162,6 +130,12 @@ static bool has_final_error(const struct config_tool *tool, int status,
                            json_is(code, JSON_NUMBER) ? json_write(code, arena) : json_text(code));
 }
 
+static bool is_in_progress(const struct config_tool *tool, int status)
+{
+    return config_status_in(&tool->in_progress_statuses, status) &&
+           !config_status_in(&tool->success_statuses, status);
+}
+
 // As with a complete body, a page that is not of the expected format may come from a gateway.
 static void judge_oversized_body(struct dispatch *d, const struct http_answer *answer)
 {
@@ -177,45 +151,98 @@ static void judge_oversized_body(struct dispatch *d, const struct http_answer *a
     }
 }
 
-void http_judge(struct dispatch *d, const struct http_answer *answer)
+static void add_result_headers(struct dispatch *d, const struct http_answer *answer)
 {
-    d->evidence = evidence_of_answer(answer, d->arena);
-    if (!answer->may_have_been_sent) {
-        judge_not_sent(d, 0);
+    if (d->verdict != VERDICT_SUCCEEDED || !http_has_result_headers(d->declared)) {
         return;
     }
-    if (answer->fault == HTTP_FAULT_TOO_LARGE && answer->body.n > 0 && answer->status / 100 == 2 &&
-        !config_status_in(&d->declared->in_progress_statuses, answer->status)) {
-        judge_oversized_body(d, answer);
+    d->result = http_result(d->declared, answer, d->result, d->arena);
+    d->result_is_body = false;
+    if (d->result.n > VALUE_MAX_BYTES) {
+        judge_oversized(d);
+    }
+}
+
+// The query carries the tool's credential, so a service must not direct it to another origin.
+static void keep_poll_url(struct dispatch *d, const struct http_answer *answer)
+{
+    const char *header = d->declared->poll_header;
+    if (span_of(header).n == 0) {
         return;
     }
-    if (answer->fault != HTTP_FAULT_NONE) {
-        judge_unknown(d, 0);
+    struct span value = http_answer_header(answer, header);
+    struct text escaped CLEANUP(text_free) = TEXT_EMPTY;
+    for (size_t i = 0; i < value.n; i++) {
+        unsigned char c = (unsigned char)value.p[i];
+        if (c > ' ' && c < 0x7f) {
+            text_add_char(&escaped, (char)c);
+        } else {
+            text_addf(&escaped, "%%%02X", c);
+        }
+    }
+    struct span url = value.n > 0 ? span_of(http_url_on_origin(d->url, escaped.p, d->arena)) : SPAN_NULL;
+    if (url.n > 0 && url.n <= POLL_URL_MAX_BYTES) {
+        d->poll_url = url;
         return;
     }
+    const char *problem = value.n == 0 ? "is missing"
+                          : url.n == 0 ? "is not a URL with the scheme, host and port of the tool's url"
+                                       : "is longer than 16 KiB";
+    const char *detail = arena_printf(d->arena, "%s (poll_header) %s", header, problem);
+    d->evidence = evidence_with(d->evidence, "detail", span_of(detail), d->arena);
+}
+
+// A service may wrap the resource as it does for a status query.
+static enum resource_state state_in(const struct config_tool *tool, const struct json_value *body,
+                                    struct arena *arena)
+{
+    enum resource_state state =
+        resource_state_of(tool, json_pointer(body, span_of(tool->query_found), NULL), arena);
+    return state != STATE_MISSING ? state : resource_state_of(tool, body, arena);
+}
+
+static void judge_2xx(struct dispatch *d, const struct http_answer *answer, struct span bytes)
+{
     const struct config_tool *tool = d->declared;
-    int status = answer->status;
-    if (status / 100 == 2 && !config_status_in(&tool->in_progress_statuses, status)) {
-        judge_output(d, tool, answer->body, is_plain_text(answer));
+    bool in_progress = is_in_progress(tool, answer->status);
+    const struct json_value *body =
+        in_progress || span_of(tool->state).n > 0 ? http_body_json(answer, d->arena) : NULL;
+    enum resource_state state = body != NULL ? state_in(tool, body, d->arena) : STATE_MISSING;
+    if (state == STATE_SUCCEEDED || (state == STATE_MISSING && !in_progress)) {
+        judge_output(d, tool, bytes, is_plain_text(answer));
         return;
     }
-    struct json_error error;
-    const struct json_value *body = NULL;
-    if (!json_parse(answer->body, NULL, d->arena, &body, &error)) {
-        body = NULL;
+    d->remote_id = judge_remote_id(body, d->claim.declaration.text, &d->evidence, d->arena);
+    if (state == STATE_FAILED) {
+        judge_refusal(d, answer, body);
+        d->for_key = is_replayed(answer, tool);
+    } else {
+        keep_poll_url(d, answer);
+        judge_accepted(d, http_retry_after_ms(answer));
     }
-    bool final_error = has_final_error(tool, status, body, d->arena);
+}
+
+// The body of a redirect or an error is often a page, which says nothing against the status.
+static void judge_named_success(struct dispatch *d, const struct http_answer *answer,
+                                struct span bytes)
+{
+    enum config_response format = d->declared->response;
+    bool is_page = (format == RESPONSE_AUTO || format == RESPONSE_JSON) &&
+                   http_body_json(answer, d->arena) == NULL;
+    judge_output(d, d->declared, is_page ? SPAN_NULL : bytes, false);
+}
+
+static void judge_error(struct dispatch *d, const struct http_answer *answer)
+{
+    const struct config_tool *tool = d->declared;
+    const struct json_value *body = http_body_json(answer, d->arena);
     bool repeatable = tool->capability == CAPABILITY_IDEMPOTENCY_KEY ||
                       tool->capability == CAPABILITY_SAFE_TO_REPEAT;
-    if (status / 100 == 2) {
-        d->remote_id = judge_remote_id(body, d->claim.declaration.text, &d->evidence, d->arena);
-        judge_in_progress(d, answer);
-    } else if (final_error) {
-        d->verdict = VERDICT_FAILED_FINAL;
+    if (has_final_error(tool, answer->status, body, d->arena)) {
+        judge_refusal(d, answer, body);
         d->for_key = is_replayed(answer, tool);
-        d->result = refusal(answer, body, d->arena);
     } else if (did_not_act(answer, tool) ||
-               (judge_is_turned_away(tool, status, http_retry_after_ms(answer)) &&
+               (judge_is_turned_away(tool, answer->status, http_retry_after_ms(answer)) &&
                 !is_replayed(answer, tool))) {
         judge_not_sent(d, http_retry_after_ms(answer));
     } else if (judge_key(d, answer, tool, body)) {
@@ -223,11 +250,44 @@ void http_judge(struct dispatch *d, const struct http_answer *answer)
     } else if (repeatable && advises(answer, tool, "true")) {
         judge_unknown(d, http_retry_after_ms(answer));
     } else if (is_refusal(answer, tool)) {
-        d->verdict = VERDICT_FAILED_FINAL;
-        d->result = refusal(answer, body, d->arena);
+        judge_refusal(d, answer, body);
     } else {
         // Its first error is what the remote will answer to this key again: no use in hurrying.
         judge_unknown(d, tool->replays_errors ? d->outbox->config->dispatch.retry_max_ms
                                               : http_retry_after_ms(answer));
     }
+}
+
+static void judge_complete(struct dispatch *d, const struct http_answer *received)
+{
+    const struct config_tool *tool = d->declared;
+    const struct http_answer answer = http_in_utf8(received, d->arena);
+    struct span bytes = tool->response == RESPONSE_BASE64 ? received->body : answer.body;
+    if (answer.status / 100 == 2) {
+        judge_2xx(d, &answer, bytes);
+    } else if (config_status_in(&tool->success_statuses, answer.status)) {
+        judge_named_success(d, &answer, bytes);
+    } else {
+        judge_error(d, &answer);
+    }
+}
+
+void http_judge(struct dispatch *d, const struct http_answer *answer)
+{
+    const struct config_tool *tool = d->declared;
+    d->evidence = evidence_of_answer(answer, d->arena);
+    // The part of a body that was not read may hold a failed state.
+    bool oversized_success = answer->fault == HTTP_FAULT_TOO_LARGE && answer->body.n > 0 &&
+                             answer->status / 100 == 2 && !is_in_progress(tool, answer->status) &&
+                             span_of(tool->state).n == 0;
+    if (!answer->may_have_been_sent) {
+        judge_not_sent(d, 0);
+    } else if (oversized_success) {
+        judge_oversized_body(d, answer);
+    } else if (answer->fault != HTTP_FAULT_NONE) {
+        judge_unknown(d, 0);
+    } else {
+        judge_complete(d, answer);
+    }
+    add_result_headers(d, answer);
 }

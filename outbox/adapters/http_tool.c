@@ -23,9 +23,7 @@ static void on_answer(void *opaque, const struct http_answer *answer)
     struct arena *own = judge_begin(d);
     http_judge(d, answer);
     judge_end(d, own);
-    if (answer->status == 401) {
-        oauth_rejected(d->outbox->oauth, d->declared, answer->took_us);
-    }
+    oauth_note_response(d->outbox->oauth, d->declared, answer->status, answer->took_us);
     if (answer->may_have_been_sent) {
         metric_add(METRIC_OPERATIONS_SENT, LABELS(tool), 1);
         metric_observe(METRIC_TOOL_SECONDS, LABELS(tool), (double)answer->took_us / 1e6);
@@ -45,6 +43,7 @@ static void http_tool_send(struct dispatch *d)
         dispatch_refuse(d, "request_refused", problem);
         return;
     }
+    d->url = encoded.url;
     const struct ledger_claimed *c = &d->claim;
     const struct http_identities who = {.key = c->external_key,
                                         .operation_id = d->shown_id,

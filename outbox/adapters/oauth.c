@@ -229,9 +229,12 @@ const char *oauth_credential(struct oauth *oauth, const struct config_tool *tool
     return NULL;
 }
 
-void oauth_rejected(struct oauth *oauth, const struct config_tool *tool, int64_t age_us)
+void oauth_note_response(struct oauth *oauth, const struct config_tool *tool, int status,
+                         int64_t age_us)
 {
-    struct token *t = find(oauth, tool);
+    bool rejected =
+        status == 401 || (status == 403 && config_status_in(&tool->not_acted_statuses, status));
+    struct token *t = rejected ? find(oauth, tool) : NULL;
     if (t == NULL)
         return;
     LOCK_SCOPE(&oauth->lock);

@@ -23,7 +23,9 @@ bool oauth_pending(struct oauth *oauth, const struct config_tool *tool);
 const char *oauth_credential(struct oauth *oauth, const struct config_tool *tool,
                              struct arena *arena, const char **ret_why);
 
-// Reports a 401 to a request that started age_us ago. Replaces the token unless it is newer.
-void oauth_rejected(struct oauth *oauth, const struct config_tool *tool, int64_t age_us);
+// Reports the status of a request that started age_us ago. After a 401, or a 403 that is in the
+// tool's not_acted_statuses, the token is replaced unless it is newer than the request.
+void oauth_note_response(struct oauth *oauth, const struct config_tool *tool, int status,
+                         int64_t age_us);
 
 #endif

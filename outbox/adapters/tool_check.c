@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "base/clock.h"
+#include "base/uuid.h"
 #include "outbox/adapters/mcp/mcp_int.h"
 
 enum { CHILD_GRACE_MS = 2000 };
@@ -110,4 +111,71 @@ void tool_check_http(const struct config_tool *tool, const char *method, const c
         http_client_poll(http, CLOCK_SECOND);
     }
     http_client_close(http);
+}
+
+struct query_probe {
+    struct question question;
+    struct text *said;
+    bool good;
+};
+
+// A service may refuse a remote_id that is not in its format, which shows nothing about the tool.
+static const char *describe_undecided(struct query_probe *probe, int status)
+{
+    const struct config_tool *tool = probe->question.declared;
+    bool declared = config_status_in(&tool->query_found_statuses, status);
+    probe->good = declared || strstr(tool->query_url, "{remote_id}") != NULL;
+    return probe->good ? "which leaves an operation unknown"
+                       : "which is in neither query_found_statuses nor query_absent_statuses";
+}
+
+static void on_query_answer(void *opaque, const struct http_answer *answer)
+{
+    struct query_probe *probe = opaque;
+    if (answer->fault != HTTP_FAULT_NONE) {
+        text_addf(probe->said, "%s: %s", http_fault_word(answer->fault), answer->detail);
+        return;
+    }
+    query_judge(&probe->question, answer);
+    text_addf(probe->said, "status %d, ", answer->status);
+    const char *wrong = NULL;
+    switch (probe->question.finding) {
+    case FOUND_ABSENT:
+        probe->good = true;
+        text_add_str(probe->said, "as declared");
+        return;
+    case FOUND_NOTHING:
+        text_add_str(probe->said, describe_undecided(probe, answer->status));
+        return;
+    case FOUND_SUCCEEDED:
+        wrong = "succeed";
+        break;
+    case FOUND_FAILED:
+        wrong = "fail";
+        break;
+    case FOUND_PENDING:
+        wrong = "count as running";
+        break;
+    case FOUND_FOREIGN:
+        wrong = "count as another owner's";
+        break;
+    }
+    text_addf(probe->said,
+              "by which the operation would %s; describe \"not found\" with query_found, "
+              "query_absent or query_absent_statuses",
+              wrong);
+}
+
+bool tool_check_query(const struct config_tool *tool, struct text *ret_said)
+{
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
+    char random[UUID_TEXT_SIZE];
+    struct span name =
+        span_of(arena_printf(arena, "holdfast-check-%s", uuid_format(uuid_v4(), random)));
+    struct query_probe probe = {.question = {.arena = arena, .declared = tool}, .said = ret_said};
+    struct ledger_question *row = &probe.question.row;
+    row->external_key = row->remote_id = name;
+    row->request_body.text = row->declaration.text = SPAN_LIT("{}");
+    tool_check_http(tool, "GET", query_url(tool, row, arena), on_query_answer, &probe);
+    return probe.good;
 }

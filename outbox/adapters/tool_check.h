@@ -29,4 +29,8 @@ void tool_check_mcp(const struct config *config, const struct config_tool *tool,
 void tool_check_http(const struct config_tool *tool, const char *method, const char *url,
                      http_done_fn *done, void *opaque);
 
+// Sends the status query for an operation that cannot exist, and judges the response as a pod would.
+// Returns whether that judgement is safe, and appends it to ret_said. Thread: any.
+bool tool_check_query(const struct config_tool *tool, struct text *ret_said);
+
 #endif

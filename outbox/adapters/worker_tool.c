@@ -250,11 +250,9 @@ static void judge_report(struct invocation *in, struct span verb, struct span bo
     } else if (not_sent) {
         judge_not_sent(d, worker_reply_delay_ms(value));
     } else if (span_eq_text(verb, "accepted")) {
-        d->evidence = evidence_with(d->evidence, "reading", SPAN_LIT("in_progress"), d->arena);
         d->remote_id =
             judge_bounded_id(json_text(json_get(value, "remote_id")), &d->evidence, d->arena);
-        d->taken = true;
-        judge_unknown(d, worker_reply_delay_ms(value));
+        judge_accepted(d, worker_reply_delay_ms(value));
     } else {
         struct span exception = json_text(json_get(value, "detail"));
         if (!mask_is_on(d->outbox->config, d->tool->config)) /* free text cannot be masked */

@@ -77,11 +77,14 @@ struct dispatch {
     bool key_is_shared;   // an earlier run of its submission may have been sent under its key
     struct span shown_id; // what the remote is told as the operation's name
     struct span body;     // canonical bytes of the request
+    const char *url;      // of the request, for kind = http
 
     enum verdict verdict;
     bool for_key; // failed_final: said of every attempt under its key
     bool taken;   // unknown: the remote has the request, so "not found" is no word about it
+    bool accepted; // taken, and running
     struct span remote_id;
+    struct span poll_url; // accepted: from the tool's poll_header
     struct span result;    // JSON text
     struct span evidence;  // JSON text
     struct span incompatible; // not sent: the failure of a build that refused the arguments
@@ -133,11 +136,11 @@ MUST_CHECK bool declared_body(struct dispatch *d, const struct config_tool *tool
 // http_judge.c: verdict, remote_id, result, evidence and retry_ms out of an answer. Pure but for
 // the arena.
 void http_judge(struct dispatch *d, const struct http_answer *answer);
-// Of a Retry-After header: seconds, or an HTTP date. 0: absent or nonsense.
-int64_t http_retry_after_ms(const struct http_answer *answer);
 // judge.c: the pieces that every adapter's judge is made of.
 void judge_not_sent(struct dispatch *d, int64_t at_least_ms);
 void judge_unknown(struct dispatch *d, int64_t at_least_ms);
+// The service has accepted the call. asked_ms: when it wants to be polled; 0: it does not say.
+void judge_accepted(struct dispatch *d, int64_t asked_ms);
 // Whether a comma-separated list contains the word.
 bool judge_is_listed(const char *list, struct span word);
 // Whether a status is a rejected credential or an exceeded quota: the call was not executed.

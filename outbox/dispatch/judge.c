@@ -1,6 +1,8 @@
 // outbox/dispatch/judge.c: the pieces that the judges of all adapters are made of.
 #include "outbox/dispatch/dispatch_int.h"
 
+#include <sys/param.h>
+
 #include "base/log.h"
 #include "base/metric.h"
 #include "schemas/messages/selector.h"
@@ -50,6 +52,18 @@ void judge_unknown(struct dispatch *d, int64_t at_least_ms)
                                        d->claim.attempt - d->claim.attempts_not_sent);
     if (d->retry_ms < at_least_ms) {
         d->retry_ms = at_least_ms;
+    }
+}
+
+void judge_accepted(struct dispatch *d, int64_t asked_ms)
+{
+    d->evidence = evidence_with(d->evidence, "reading", SPAN_LIT("in_progress"), d->arena);
+    d->taken = d->accepted = true;
+    judge_unknown(d, 0);
+    if (asked_ms > 0) {
+        d->retry_ms = MAX(asked_ms, d->outbox->config->dispatch.retry_ms);
+    } else {
+        d->retry_ms = MIN(d->retry_ms, d->declared->poll_max_ms);
     }
 }
 

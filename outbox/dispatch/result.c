@@ -78,6 +78,7 @@ struct arena *judge_begin(struct dispatch *d)
 void judge_end(struct dispatch *d, struct arena *own)
 {
     d->remote_id = arena_dup(own, d->remote_id);
+    d->poll_url = arena_dup(own, d->poll_url);
     d->evidence = arena_dup(own, d->evidence);
     d->result = spool_keep(&d->spool, d->result, own);
     arena_free(d->arena);

@@ -66,6 +66,7 @@ static struct ledger_record record_of(const struct dispatch *d)
         .result = {d->result},
         .retry_ms = d->retry_ms,
         .taken = d->taken,
+        .poll_url = d->poll_url,
         .evidence = {d->result_is_body
                          ? evidence_with(d->evidence, "body_is_result", SPAN_LIT("yes"), d->arena)
                          : d->evidence},
@@ -88,7 +89,9 @@ static void count_recorded(const struct dispatch *d)
         metric_add(METRIC_OPERATIONS_NOT_SENT, LABELS(tool), 1);
         break;
     case VERDICT_UNKNOWN:
-        metric_add(METRIC_TOOL_OPERATION_UNKNOWN, LABELS(tool), 1);
+        if (!d->accepted) {
+            metric_add(METRIC_TOOL_OPERATION_UNKNOWN, LABELS(tool), 1);
+        }
         break;
     }
 }
@@ -130,9 +133,10 @@ static void note_recorded(const struct dispatch *d, const struct ledger_recorded
     if (d->verdict == VERDICT_SUCCEEDED) {
         undo_note_settled(d);
     }
-    log_event(d->verdict == VERDICT_UNKNOWN || d->verdict == VERDICT_NOT_SENT ? LOG_WARN
-                                                                              : LOG_DEBUG,
-              "dispatch.recorded", LOG_SPAN("operation_id", d->claim.operation_id),
+    bool troubled =
+        (d->verdict == VERDICT_UNKNOWN && !d->accepted) || d->verdict == VERDICT_NOT_SENT;
+    log_event(troubled ? LOG_WARN : LOG_DEBUG, "dispatch.recorded",
+              LOG_SPAN("operation_id", d->claim.operation_id),
               LOG_UUID("run_id", d->claim.run_id), LOG_INT("attempt", d->claim.attempt),
               LOG_TEXT("verdict", verdict_word(d->verdict)),
               LOG_SPAN("evidence", d->verdict == VERDICT_SUCCEEDED
@@ -257,7 +261,7 @@ static bool give_way(struct settler *s, struct dispatch *d)
     }
     d->verdict = VERDICT_UNKNOWN;
     d->is_late = false;
-    d->remote_id = SPAN_NULL;
+    d->remote_id = d->poll_url = SPAN_NULL;
     d->evidence = SPAN_LIT("{\"fault\":\"not_storable\",\"may_have_been_sent\":true}");
     d->retry_ms = dispatch_back_off_ms(&s->outbox->config->dispatch, d->claim.attempt);
     return true;

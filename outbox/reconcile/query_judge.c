@@ -5,6 +5,7 @@
 
 #include "base/text.h"
 #include "base/url.h"
+#include "outbox/adapters/http_response_int.h"
 #include "schemas/codec/canon.h"
 #include "schemas/messages/omitted.h"
 
@@ -24,6 +25,15 @@ const char *query_url(const struct config_tool *tool, const struct ledger_questi
                       struct arena *arena)
 {
     static const char operation[] = "{operation_id}", remote[] = "{remote_id}";
+    if (!span_is_null(row->poll_url)) { // checked again, because url may have changed since
+        const char *url = http_url_on_origin(tool->url, arena_dup_text(arena, row->poll_url), arena);
+        if (url != NULL) {
+            return url;
+        }
+    }
+    if (tool->query_url[0] == '\0') {
+        return NULL;
+    }
     struct text t CLEANUP(text_free) = TEXT_EMPTY;
     for (const char *at = tool->query_url; *at != '\0';) {
         if (strncmp(at, operation, sizeof operation - 1) == 0) {
@@ -100,17 +110,11 @@ static const char *compare(const struct question *q, const struct json_value *fo
 
 static void read_state(struct question *q, const struct json_value *found)
 {
-    const struct config_tool *tool = q->declared;
-    struct span state = json_text(json_pointer(found, span_of(tool->state), NULL));
-    if (span_is_null(state)) {
-        q->finding = FOUND_NOTHING;
-    } else if (judge_is_listed(tool->state_succeeded, state)) {
-        q->finding = FOUND_SUCCEEDED;
-    } else if (judge_is_listed(tool->state_failed, state)) {
-        q->finding = FOUND_FAILED;
-    } else {
-        q->finding = FOUND_PENDING;
-    }
+    static const enum finding findings[] = {[STATE_MISSING] = FOUND_NOTHING,
+                                            [STATE_SUCCEEDED] = FOUND_SUCCEEDED,
+                                            [STATE_FAILED] = FOUND_FAILED,
+                                            [STATE_RUNNING] = FOUND_PENDING};
+    q->finding = findings[resource_state_of(q->declared, found, q->arena)];
 }
 
 static void note(struct question *q, const char *name, const char *text)
@@ -161,6 +165,34 @@ static void look_for_it(struct question *q, const struct json_value *body)
         query_judge_found(q, found);
 }
 
+// A finished job may have no document: its status URL redirects to the resource, or is empty. With
+// deterministic_id, only a document shows whose resource it is.
+static bool is_done_without_document(const struct config_tool *tool,
+                                     const struct http_answer *answer)
+{
+    bool empty = answer->body.n == 0 && config_tool_succeeds_when_found(tool) &&
+                 tool->query_found[0] == '\0' && tool->query_absent[0] == '\0';
+    return (answer->status == 303 || empty) && tool->capability != CAPABILITY_DETERMINISTIC_ID;
+}
+
+static void judge_found_status(struct question *q, const struct http_answer *received)
+{
+    const struct http_answer answer = http_in_utf8(received, q->arena);
+    const struct json_value *body = http_body_json(&answer, q->arena);
+    if (body != NULL) {
+        look_for_it(q, body);
+    } else if (is_done_without_document(q->declared, &answer)) {
+        q->finding = FOUND_SUCCEEDED;
+        q->result = SPAN_LIT("null");
+    } else {
+        note(q, "reading", "not_as_declared");
+    }
+    if ((q->finding == FOUND_SUCCEEDED || q->finding == FOUND_FAILED) &&
+        http_has_result_headers(q->declared)) {
+        q->result = http_result(q->declared, &answer, q->result, q->arena);
+    }
+}
+
 void query_judge(struct question *q, const struct http_answer *answer)
 {
     q->evidence = evidence_of_answer(answer, q->arena);
@@ -172,26 +204,14 @@ void query_judge(struct question *q, const struct http_answer *answer)
     if (answer->fault != HTTP_FAULT_NONE) {
         return;
     }
-    const struct json_limits any_number = {.any_number = true};
-    const struct json_value *body = NULL;
-    struct json_error error;
-    bool is_json = json_parse(answer->body, &any_number, q->arena, &body, &error);
-    bool in_progress = config_status_in(&q->declared->in_progress_statuses, answer->status);
+    int64_t wait_ms = http_retry_after_ms(answer);
+    q->retry_ms = (struct db_int){.v = wait_ms, .is_null = wait_ms == 0};
     if (config_status_in(&q->declared->query_absent_statuses, answer->status)) {
         q->finding = FOUND_ABSENT;
-    } else if (!in_progress &&
-               config_status_in(&q->declared->query_found_statuses, answer->status)) {
-        if (is_json) {
-            look_for_it(q, body);
-        } else {
-            note(q, "reading", "not_as_declared");
-        }
-    } else {
-        q->finding = in_progress ? FOUND_PENDING : FOUND_NOTHING;
-        int64_t wait_ms = http_retry_after_ms(answer);
-        if (wait_ms > 0) {
-            q->retry_ms = (struct db_int){.v = wait_ms};
-        }
+    } else if (config_status_in(&q->declared->in_progress_statuses, answer->status)) {
+        q->finding = FOUND_PENDING;
+    } else if (config_status_in(&q->declared->query_found_statuses, answer->status)) {
+        judge_found_status(q, answer);
     }
 }
 

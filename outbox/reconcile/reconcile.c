@@ -65,9 +65,7 @@ static void on_answer(void *opaque, const struct http_answer *answer)
         arena_free(q->arena);                    // asked again
         return;
     }
-    if (answer->status == 401) {
-        oauth_rejected(q->outbox->oauth, q->declared, answer->took_us);
-    }
+    oauth_note_response(q->outbox->oauth, q->declared, answer->status, answer->took_us);
     struct arena *own = query_begin(q);
     query_judge(q, answer);
     query_end(q, own);
@@ -116,8 +114,9 @@ static void ask(struct reconciler *r, struct question *q)
         return;
     }
     const char *url = query_url(tool, &q->row, q->arena);
-    if (tool->query_url[0] == '\0' || url == NULL) {
-        not_asked(q, url == NULL                         ? "its remote_id is not known"
+    if (url == NULL) {
+        not_asked(q, tool->query_url[0] != '\0'          ? "its remote_id is not known"
+                     : tool->poll_header[0] != '\0'      ? "no usable URL came in poll_header"
                      : q->tool->config->kind == TOOL_MCP ? "the server returned no task ID"
                                                          : "this pod has no query_url");
         return;
@@ -166,7 +165,7 @@ static struct question *question_new(struct reconciler *r, const struct ledger_q
         &c->operation_id, &c->tool_name,  &c->request_digest,    &c->external_key,
         &c->remote_id,    &c->capability, &c->request_body.text, &c->declaration.text,
         &c->traceparent,  &c->tracestate, &c->sealed_why,
-        &c->tenant_id,    &c->task_id,
+        &c->tenant_id,    &c->task_id,    &c->poll_url,
     };
     for (size_t i = 0; i < COUNT_OF(texts); i++) {
         *texts[i] = arena_dup(arena, *texts[i]);
@@ -307,6 +306,7 @@ static enum outcome record_unanswered(struct reconciler *r, struct question *con
             .evidence = {evidence_with(q->evidence, "finding", span_of(finding_word(q->finding)),
                                        q->arena)},
             .at_work = q->finding == FOUND_PENDING,
+            .remote_id = q->finding == FOUND_PENDING ? q->remote_id : SPAN_NULL,
         };
     }
     return ledger_unanswered(r->lane, told, n, r->arena);

@@ -46,8 +46,8 @@ void question_free(struct question *q);
 void query_judge(struct question *q, const struct http_answer *answer);
 // The same from a value that was found, even an empty one, by other means. evidence is set already.
 void query_judge_found(struct question *q, const struct json_value *found);
-// The address with the operation's identities in it. NULL: it asks for a remote_id, and none is
-// known.
+// The operation's poll_url, or else query_url with its identities. NULL: there is neither, or
+// query_url asks for a remote_id and none is known.
 const char *query_url(const struct config_tool *tool, const struct ledger_question *row,
                       struct arena *arena);
 

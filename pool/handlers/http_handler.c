@@ -18,7 +18,7 @@
 #define PAUSE_US CLOCK_SECOND
 #define PROBE_US (3 * CLOCK_SECOND)
 #define SPOOLED_POLL_US (5 * CLOCK_MS)
-enum { CONNECT_TIMEOUT_MS = 10000, RETRY_AFTER_MAX_S = 86400 };
+enum { CONNECT_TIMEOUT_MS = 10000 };
 
 struct http_handler {
     struct pool *pool;
@@ -48,14 +48,6 @@ static size_t http_slots(const struct pool *p, const struct config_handler *conf
     return elapsed_us < PAUSE_US ? 0 : 1;
 }
 
-/* 0 if the header is absent or not a number of seconds. */
-static long retry_after_s(const struct http_answer *answer, struct arena *arena)
-{
-    const char *text = arena_dup_text(arena, http_answer_header(answer, "Retry-After"));
-    long seconds = text != NULL ? strtol(text, NULL, 10) : 0;
-    return seconds < RETRY_AFTER_MAX_S ? seconds : RETRY_AFTER_MAX_S;
-}
-
 static void read_response(struct call *call, const struct http_answer *answer, struct arena *arena)
 {
     struct session *s = call->session;
@@ -67,7 +59,7 @@ static void read_response(struct call *call, const struct http_answer *answer, s
     };
     const struct json_value *body = NULL;
     struct json_error error;
-    long wait_s = 0;
+    int64_t wait_ms = 0;
     if (answer->fault == HTTP_FAULT_TOO_LARGE) {
         failure.detail = SPAN_LIT("the response exceeds 20 MiB, or its headers are too large");
     } else if (answer->fault != HTTP_FAULT_NONE) {
@@ -78,7 +70,7 @@ static void read_response(struct call *call, const struct http_answer *answer, s
     } else if (answer->status / 100 != 2) {
         failure.reason = "http_status";
         failure.detail = span_of(arena_printf(arena, "the service returned %d", answer->status));
-        wait_s = retry_after_s(answer, arena);
+        wait_ms = http_retry_after_ms(answer);
     } else if (answer->body.n > 0 && !json_parse(answer->body, NULL, arena, &body, &error)) {
         failure.detail = error.detail;
     } else if (json_get(body, "decision") == NULL) {
@@ -91,10 +83,10 @@ static void read_response(struct call *call, const struct http_answer *answer, s
         return;
     }
     failure_set(s, &failure);
-    if (wait_s > 0) {
+    if (wait_ms > 0) {
         const char *retry =
-            arena_printf(arena, "{\"decision\":\"fail\",\"retry_after_ms\":%ld,\"failure\":%.*s}",
-                         wait_s * 1000, SPAN_ARG(s->answer));
+            arena_printf(arena, "{\"decision\":\"fail\",\"retry_after_ms\":%lld,\"failure\":%.*s}",
+                         (long long)wait_ms, SPAN_ARG(s->answer));
         runner_set_decision(s, span_of(retry));
     }
 }

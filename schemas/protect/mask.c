@@ -79,6 +79,12 @@ static const struct json_value *hide_tools(const struct config *cfg, const struc
     for (size_t i = 0; i < cfg->n_tools; i++)
         if (selects(tool, &cfg->tools[i]))
             v = hide_all(&cfg->tools[i].masks, below, v, arena);
+    for (size_t i = 0; i < cfg->n_tools; i++)
+        if (selects(tool, &cfg->tools[i]) && span_of(cfg->tools[i].result_headers).n > 0) {
+            const char *body = arena_printf(arena, "%s/body", below); // the response is one deeper
+            v = hide_all(&cfg->privacy.masks, body, v, arena);
+            v = hide_all(&cfg->tools[i].masks, body, v, arena);
+        }
     return v;
 }
 

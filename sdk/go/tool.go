@@ -97,6 +97,11 @@ type ToolOpts struct {
 	ReplaysErrors bool `option:"replays_errors"`
 	// URL of the status query (GET). {operation_id} is the key that was sent; {remote_id} is the service's ID.
 	QueryURL string `option:"query_url"`
+	// Longest wait between polls of a running call, unless the service asks for another. Default: 30000 ms.
+	PollMax time.Duration `option:"poll_max_ms"`
+	// How long a call that the service has accepted counts as running. It is then reported as unknown, and still
+	// polled. Default: 3600000 ms.
+	JobTimeout time.Duration `option:"job_timeout_ms"`
 	// capability = idempotency_key: query the status before repeating a key.
 	Query bool `option:"query"`
 	// JSON pointer to the resource in a query response, which becomes the result. null, false or [] means not
@@ -104,16 +109,18 @@ type ToolOpts struct {
 	QueryFound string `option:"query_found"`
 	// JSON pointer into a query response. Any value there except null, false or [] means not found.
 	QueryAbsent string `option:"query_absent"`
-	// JSON pointer to the resource's state. Empty: being found means success.
+	// JSON pointer to the state in the response to a status query, and in a 2xx response of kind http.
 	State string `option:"state"`
-	// States that mean success. Default: succeeded,completed.
+	// States that mean success. A status query without state needs the value found, by which being found means
+	// success. Default: succeeded,completed.
 	StateSucceeded string `option:"state_succeeded"`
-	// States that are a definite failure. Other states are queried again. Default: failed,rejected.
+	// States that are a definite failure. Any other state means that the call is running. Default:
+	// failed,rejected.
 	StateFailed string `option:"state_failed"`
 	// Time after an attempt could last arrive from which not found is trusted and the operation may be sent again.
 	// 0: never.
 	AbsentIsFinalAfter time.Duration `option:"absent_is_final_after_ms"`
-	// How long an operation may be unknown before it raises an alert. 0: never.
+	// How long an operation may be unknown before it raises an alert. A running call raises none. 0: never.
 	EscalateAfter time.Duration `option:"escalate_after_ms"`
 	// deterministic_id: JSON pointer to the key in the resource.
 	Tag string `option:"tag"`

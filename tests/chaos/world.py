@@ -231,7 +231,7 @@ class World:
             "tool.paused": {**tool, **KEY, "url": f"{remote_at}/paused"},
             "tool.asked": {**tool, "url": f"http://127.0.0.1:{port['http']}/asked?fault=close_before", "capability": "query",
                            "query_url": f"http://127.0.0.1:{port['http']}/effects/{{operation_id}}",
-                           "absent_is_final_after_ms": "200"},
+                           "state_succeeded": "found", "absent_is_final_after_ms": "200"},
             "tool.denied": {**tool, "url": f"http://127.0.0.1:{port['http']}/denied?fault=close_before", "capability": "none"},
             "tool.late_no": {**tool, "url": f"http://127.0.0.1:{port['http']}/no?fault=refuse&delay_ms=2000", "capability": "none"},
             "tool.told": {**tool, **KEY, "url": f"{remote_at}/told?delay_ms=1000"},

@@ -31,14 +31,14 @@ CLAIM_TTL_MS = 25000
 TIMEOUT_MS = 4000  # long enough for a remote on a slow machine to be asked: only what hangs is to run into it
 UNDO_TIMEOUT_MS = 20000  # its run is cancelled while the remote is at work
 LIMIT_S = 150
-QUERY = {"query_url": "{remote}/effects/{{operation_id}}", "absent_is_final_after_ms": 300}
+QUERY = {"query_url": "{remote}/effects/{{operation_id}}", "state_succeeded": "found", "absent_is_final_after_ms": 300}
 CAPABILITIES = {
     "none": ("/plain", {}),
     "idempotency_key": ("/idem", {"capability": "idempotency_key", "retention_ms": 3600000}),
     "deterministic_id": ("/named", {
         "capability": "deterministic_id", "key_field": "/metadata/name", "idempotency_header": "",
         "query_url": "{remote}/named/{{operation_id}}", "tag": "/tag", "owner": "/owner", "owner_is": "holdfast",
-        "spec": "/spec", "absent_is_final_after_ms": 300}),
+        "spec": "/spec", "state_succeeded": "found", "absent_is_final_after_ms": 300}),
     "query": ("/plain", {"capability": "query"} | QUERY),
     "key_and_query": ("/idem", {"capability": "idempotency_key", "retention_ms": 3600000, "query": "true"} | QUERY),
     "safe_to_repeat": ("/plain", {"capability": "safe_to_repeat"}),

@@ -10,6 +10,7 @@ from tests.lib.stack import wait_until
 
 STATUSES = ("200", "202", "400", "401", "403", "404", "409", "429", "500", "503")
 BODIES = ("empty", "text", "error", "error_without_id", "tool_error", "version_code", "version_text")
+BODIES += ("header_new", "header_same")
 SESSIONS = ("none", "named", "newest")
 PINGS = ("answered", "missing200", "missing400", "refused", "then400", "then404", "then500")
 TOOLS_PER_POD = 60
@@ -54,18 +55,21 @@ def play_some(site, cells):
         sections = "".join(section(cell, server.server_port, ledger) for cell in cells)
         site.start_pod(sections + "[dispatch]\ninterval_ms = 100\nretry_ms = 50\nretry_max_ms = 300\n")
         for name in names:
-            site.submit(name, "plan", steps=[{"id": "pay", "tool": name, "request": {}}])
+            site.submit(name, "plan", steps=[{"id": "pay", "tool": name, "request": {"region": "eu"}}])
         wait_until(ended, 240, "every call has an outcome", every=0.3)
         site.end_pods()
         counts = executions()
     rows = {row.tool_name: row for row in site.db.sql(SETTLED, names)}
     for cell in cells:
         row = rows.get(cell.name)
-        if counts[cell.name] != 1 or row is None or (row.status == "succeeded") != cell.is_refusal:
+        if cell.is_final_refusal:
+            if counts[cell.name] != 0 or row is None or (row.status, row.attempts) != ("failed_final", 1):
+                yield cell.name, counts[cell.name], row
+        elif counts[cell.name] != 1 or row is None or (row.status == "succeeded") != cell.is_refusal:
             yield cell.name, counts[cell.name], row
 
 
 def play(site, cells):
-    """Returns (name, executions, operation) of each cell that was not executed once, or not resent after a refusal."""
+    """Returns (name, executions, operation) of each cell that was not executed, or resent, as the manual says."""
     groups = [cells[first : first + TOOLS_PER_POD] for first in range(0, len(cells), TOOLS_PER_POD)]
     return [wrong for group in groups for wrong in play_some(site, group)]

@@ -26,15 +26,22 @@ class Cell(NamedTuple):
     @property
     def is_refusal(self):
         """Whether the manual says that this response means "not executed". Only then does the server not act."""
-        error_for_call = self.body in ("error", "version_code")
+        error_for_call = self.body in ("error", "version_code", "header_new", "header_same")
         if self.status == "stdio" or self.body == "tool_error":
             return False
+        if self.status == "400" and self.body.startswith("header"):
+            return self.session == "newest"
         if self.status == "400":
             ping_ended = self.session != "none" and self.ping in ("then400", "then404")
             return self.body in ("version_code", "version_text") or (ping_ended and not error_for_call)
         if self.status == "404":
             return self.session == "named" and not error_for_call
         return self.status in ("401", "429")
+
+    @property
+    def is_final_refusal(self):
+        """The headers were refused, and the list of tools asks for no others, so the call must not be resent."""
+        return self.is_refusal and (self.status, self.body) == ("400", "header_same")
 
 
 def message(request, **members):
@@ -54,6 +61,8 @@ def failure(cell, request):
         "tool_error": message(request, result={"content": [], "isError": True}),
         "version_code": error(request, -32022, "no"),
         "version_text": "Bad Request: Unsupported protocol version",
+        "header_new": error(request, -32020, "Mcp-Param-Region is missing"),
+        "header_same": error(request, -32020, "Mcp-Param-Region is missing"),
     }[cell.body]
 
 
@@ -93,7 +102,9 @@ class Peer:
         if method == "tools/call":
             return self.call(request)
         if method == "tools/list":
-            return "200", message(request, result={"tools": [{"name": "pay"}]})
+            region = {"x-mcp-header": "Region"} if self.cell.body == "header_new" and self.calls > 0 else {}
+            tool = {"name": "pay", "inputSchema": {"properties": {"region": region}}}
+            return "200", message(request, result={"tools": [tool]})
         if method == "initialize":
             self.session_failed = False
             return "200", message(request, result={"protocolVersion": "2025-06-18"})

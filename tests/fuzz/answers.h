@@ -5,6 +5,8 @@
  * evidence and its result are JSON that the ledger can hold, and only what was declared is a fact.
  * tests/unit/outbox_fuzz_test.c replays the corpus. */
 
+#include <strings.h>
+
 #include "net/http_exchange_int.h"
 #include "outbox/reconcile/reconcile_int.h"
 #include "schemas/messages/completion.h"
@@ -50,12 +52,15 @@ static inline void fuzz_http(struct span bytes, struct arena *arena)
         "{\"capability\":\"idempotency_key\",\"retention_ms\":3600000,\"replays_errors\":true,"
         "\"replayed_header\":\"X-Replayed\",\"remote_id\":\"/id\",\"in_progress_statuses\":\"409\","
         "\"conflict_statuses\":\"422\",\"final_statuses\":\"400-410,422\",\"not_acted_statuses\":"
-        "\"429,503\",\"not_acted_header\":\"Retry-After\"}"};
+        "\"429,503\",\"not_acted_header\":\"Retry-After\"}",
+        "{\"declared\":true,\"state\":\"/status\",\"result_headers\":\"Link,Date\",\"poll_header\":"
+        "\"Location\"}"};
     struct http_exchange x;
     const struct http_answer answer = fuzz_answer(bytes, &x, arena);
     struct dispatch d = {.arena = arena, .outbox = &fuzz_outbox, .tool = &fuzz_tool};
     fuzz_declared.response = (enum config_response)(bytes.n % 5);
-    d.claim.declaration.text = span_of(declarations[bytes.n % 2]);
+    d.claim.declaration.text = span_of(declarations[bytes.n % 4 == 2 ? 2 : bytes.n % 2]);
+    d.url = "https://bank.example/payments";
     d.declared = tool_declared(&fuzz_declared, d.claim.declaration.text, arena);
     d.claim.capability = bytes.n % 2 ? SPAN_LIT("idempotency_key") : SPAN_LIT("none");
     d.claim.attempt = 1 + (int32_t)(bytes.n % 3);
@@ -63,6 +68,8 @@ static inline void fuzz_http(struct span bytes, struct arena *arena)
     CHECK(
         d.verdict != VERDICT_SUCCEEDED ||
         (answer.may_have_been_sent && answer.fault == HTTP_FAULT_NONE && answer.status / 100 == 2));
+    CHECK(span_is_null(d.poll_url) ||
+          strncasecmp(d.poll_url.p, "https://bank.example", strlen("https://bank.example")) == 0);
     CHECK(answer.may_have_been_sent || d.verdict == VERDICT_NOT_SENT);
     CHECK(d.retry_ms >= 0 && http_retry_after_ms(&answer) >= 0);
     fuzz_is_storable(d.evidence, arena);

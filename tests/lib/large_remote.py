@@ -69,7 +69,7 @@ class LargeRemote(ThreadingHTTPServer):
         remote = {
             "tool.http": "",
             "tool.stalled": "",
-            "tool.query": f"capability = query\nquery_url = {url}/status/{{operation_id}}",
+            "tool.query": f"capability = query\nstate_succeeded = found\nquery_url = {url}/status/{{operation_id}}",
             "tool.json": "kind = mcp",
             "tool.events": "kind = mcp",
             "handler.handler": "kind = http\nsecret_env = SECRET",

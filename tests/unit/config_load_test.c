@@ -418,13 +418,32 @@ static void misdeclared_tools_are_refused(void **state)
         {"url = http://x\ncapability = query",
          "3: tool.t: capability = query needs a query_url, which returns the status "
          "of an operation"},
-        {"url = http://x\ncapability = query\nquery_url = http://x/all",
+        {"url = http://x\ncapability = query\nquery_url = http://x/all\nstate = /s",
          "4: tool.t: query_url must contain {operation_id} or {remote_id}"},
-        {"url = http://x\ncapability = deterministic_id\nquery_url = http://x/{operation_id}",
+        {"url = http://x\ncapability = deterministic_id\nquery_url = http://x/{operation_id}\n"
+         "state = /s",
          "3: tool.t: capability = deterministic_id needs tag, to distinguish resources that "
          "other operations created"},
-        {"url = http://x\ncapability = query\nquery_url = http://x/{operation_id}\nquery_found = a",
+        {"url = http://x\ncapability = query\nquery_url = http://x/{operation_id}\nquery_found = a\n"
+         "state_succeeded = found",
          "5: tool.t: query_found \"a\" must be a JSON pointer, which begins with /"},
+        {"url = http://x\ncapability = query\nquery_url = http://x/{operation_id}",
+         "4: tool.t: query_url needs state, a JSON pointer to the status field such as /status. If an "
+         "operation has succeeded whenever the query finds it, set state_succeeded = found instead"},
+        {"url = http://x\ncapability = query\npoll_header = Location\nstate_succeeded = done",
+         "4: tool.t: poll_header needs state, a JSON pointer to the status field such as /status. If an "
+         "operation has succeeded whenever the query finds it, set state_succeeded = found instead"},
+        {"url = http://x\npoll_header = Location",
+         "3: tool.t: poll_header is unused: set capability = query, or add query = true to "
+         "capability = idempotency_key"},
+        {"url = http://x\ncapability = query\npoll_header = A, B\nstate = /s",
+         "4: tool.t: poll_header must be one header name, like Location"},
+        {"url = http://x\nresult_headers = Link: next",
+         "3: tool.t: result_headers must be up to 16 header names, like Link, ETag"},
+        {"url = http://x\nkind = mcp\nresult_headers = Link",
+         "4: tool.t: result_headers is for kind = http"},
+        {"url = http://x\nsuccess_statuses = 404\nfinal_statuses = 400-404",
+         "3: tool.t: success_statuses and final_statuses must not overlap"},
         {"url = http://x\nspec = /o", "3: tool.t: tag, owner and spec require capability = "
                                       "deterministic_id"},
         {"url = http://x\nrate_burst = 5", "3: tool.t: rate_burst requires rate_per_s"},
@@ -581,7 +600,7 @@ static const char *another_value(const struct option *o, struct arena *arena)
     case KIND_CHOICE:
         return strrchr(o->unit, '|') + 1;
     case KIND_STATUSES:
-        return "111";
+        return "211";
     case KIND_TEXT:
         break;
     }

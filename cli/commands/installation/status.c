@@ -51,10 +51,10 @@ static void print_tools(const struct json_value *tools)
 {
     for (struct json_iter t = json_iter(tools); json_next(&t);) {
         if (t.index == 0)
-            printf("\n%-24s %8s %8s %8s\n", "TOOL", "QUEUED", "SENDING", "UNKNOWN");
-        printf("%-24s %8lld %8lld %8lld", field_text(t.value, "name"),
+            printf("\n%-24s %8s %8s %8s %8s\n", "TOOL", "QUEUED", "SENDING", "RUNNING", "UNKNOWN");
+        printf("%-24s %8lld %8lld %8lld %8lld", field_text(t.value, "name"),
                field_integer(t.value, "prepared"), field_integer(t.value, "dispatching"),
-               field_integer(t.value, "unknown"));
+               field_integer(t.value, "running"), field_integer(t.value, "unknown"));
         if (json_bool(json_get(t.value, "no_worker")))
             fputs("  no worker serves it", stdout);
         if (json_bool(json_get(t.value, "needs_approval")))

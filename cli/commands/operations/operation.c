@@ -40,6 +40,7 @@ static void print_story(const struct admin_reply *r)
         const char *member, *label;
     } lines[] = {
         {"status", "status"},
+        {"running_until", "running, at most until"},
         {"approval", "approval"},
         {"approval_expires_at", "approval times out"},
         {"earlier_effects", "held for"},
@@ -127,12 +128,14 @@ int command_op_list(struct invocation *inv)
     if (!session_begin(inv, CONFIG_NEEDS_POSTGRES, &a))
         return EXIT_CANNOT_RUN;
     a.on_item = invocation_flag(inv, "json") ? session_print_item : print_listed;
-    struct admin_reply reply = admin_op_list(&a, span_of(invocation_value(inv, "tool")),
-                                             span_of(invocation_value(inv, "tenant")), limit);
+    bool running = invocation_flag(inv, "running");
+    struct admin_reply reply =
+        admin_op_list(&a, span_of(invocation_value(inv, "tool")),
+                      span_of(invocation_value(inv, "tenant")), running, limit);
     if (reply.error != NULL)
         return session_finish(inv, reply, NULL);
     if (field_integer(reply.value, "total") == 0 && !invocation_flag(inv, "json"))
-        puts("no operation has an unknown outcome");
+        puts(running ? "no call is running" : "no operation has an unknown outcome");
     fflush(stdout);
     if (json_bool(json_get(reply.value, "more")))
         fprintf(stderr, "showing the oldest %ld; raise --limit for more\n", limit);

@@ -10,7 +10,6 @@
 #include "base/child.h"
 #include "base/clock.h"
 #include "base/text.h"
-#include "base/uuid.h"
 #include "net/http_client.h"
 #include "outbox/adapters/tool_check.h"
 
@@ -61,26 +60,11 @@ static void on_answer(void *opaque, const struct http_answer *answer)
 }
 
 // An operation that cannot exist: the remote must say so in the way that is declared.
-static void probe_query(const struct config_tool *tool, struct arena *arena, struct probe *p)
+static void probe_query(const struct config_tool *tool, struct probe *p)
 {
     p->what = "status query for a nonexistent operation";
-    if (strstr(tool->query_url, "{remote_id}") != NULL)
-        return; // it has none
-    char nobody[UUID_TEXT_SIZE];
-    uuid_format(uuid_v4(), nobody);
-    const char *at = strstr(tool->query_url, "{operation_id}");
-    const char *url = arena_printf(arena, "%.*sholdfast-check-%s%s", (int)(at - tool->query_url),
-                                   tool->query_url, nobody, at + strlen("{operation_id}"));
-    tool_check_http(tool, "GET", url, on_answer, p);
-    int status = 0;
-    if (!p->good || sscanf(p->said.p, "status %d", &status) != 1)
-        return;
-    bool declared = config_status_in(&tool->query_absent_statuses, status) ||
-                    config_status_in(&tool->query_found_statuses, status);
-    p->good = declared;
-    text_add_str(&p->said, declared ? ", as declared"
-                                    : ", which is in neither query_found_statuses nor "
-                                      "query_absent_statuses");
+    p->tried = tool->query_url[0] != '\0';
+    p->good = p->tried && tool_check_query(tool, &p->said);
 }
 
 // What the server says of the tool. Its hints may take a promise away; they never make one.
@@ -133,7 +117,7 @@ static void print_probe(const struct probe *p)
 {
     if (p->what != NULL)
         printf("  %-46s %s%s%s\n", p->what,
-               !p->tried ? "not tried: it needs a remote_id"
+               !p->tried ? "not tried: its URL comes with a call's response"
                : p->good ? "ok: "
                          : "NOT AS DECLARED: ",
                p->tried && p->said.n > 0 ? p->said.p : "", "");
@@ -174,8 +158,8 @@ int command_tool_check(struct invocation *inv)
         lowered = probe_mcp(cfg, tool, &reach);
     else
         probe_reach(tool, arena, &reach);
-    if (tool->query_url[0] != '\0')
-        probe_query(tool, arena, &query);
+    if (tool->query_url[0] != '\0' || tool->poll_header[0] != '\0')
+        probe_query(tool, &query);
     bool good = reach.good && (query.what == NULL || !query.tried || query.good);
     struct text declared CLEANUP(text_free) = TEXT_EMPTY;
     config_tool_declare(tool, &declared);

@@ -30,9 +30,10 @@ static void print_budget(const struct json_value *budget, struct arena *arena)
 static void print_tool(const struct json_value *tool, struct arena *arena)
 {
     const struct json_value *budget = json_get(tool, "budget");
-    printf("%-24s %-9s %7lld %7lld %7lld %10lld  ", field_line(tool, "name", arena), state_of(tool),
-           field_integer(tool, "prepared"), field_integer(tool, "dispatching"),
-           field_integer(tool, "unknown"), field_integer(tool, "pending_approvals"));
+    printf("%-24s %-9s %7lld %7lld %7lld %7lld %10lld  ", field_line(tool, "name", arena),
+           state_of(tool), field_integer(tool, "prepared"), field_integer(tool, "dispatching"),
+           field_integer(tool, "running"), field_integer(tool, "unknown"),
+           field_integer(tool, "pending_approvals"));
     if (!json_is(budget, JSON_OBJECT)) {
         puts("-");
         return;
@@ -61,8 +62,8 @@ int command_tool_list(struct invocation *inv)
     if (json_count(reply.value) == 0)
         (void)fputs("no pod has declared a tool\n", stderr);
     else if (!as_json)
-        printf("%-24s %-9s %7s %7s %7s %10s  BUDGET USED\n", "TOOL", "STATE", "QUEUED", "SENDING",
-               "UNKNOWN", "TO APPROVE");
+        printf("%-24s %-9s %7s %7s %7s %7s %10s  BUDGET USED\n", "TOOL", "STATE", "QUEUED",
+               "SENDING", "RUNNING", "UNKNOWN", "TO APPROVE");
     for (struct json_iter it = json_iter(reply.value); json_next(&it);) {
         if (as_json)
             session_print_item(NULL, it.value, SPAN_NULL);

@@ -195,9 +195,10 @@ static const char *state_of(const char *status, bool of_child)
 static void add_operation(struct text *t, const struct json_value *o, struct arena *arena)
 {
     long long sent = number_of(o, "attempts") - number_of(o, "attempts_not_sent");
+    bool running = json_bool(json_get(o, "running"));
     text_addf(t, "    %.*s (version %lld), tool %.*s: %s", SPAN_ARG(text_of(o, "step_id")),
               number_of(o, "effect_version"), SPAN_ARG(text_of(o, "tool_name")),
-              state_of(text_of(o, "status").p, is_child(o)));
+              running ? "running" : state_of(text_of(o, "status").p, is_child(o)));
     if (has(o, "approval"))
         text_addf(t, ", approval %s", text_of(o, "approval").p);
     if (has(o, "adopted_from"))
@@ -208,7 +209,9 @@ static void add_operation(struct text *t, const struct json_value *o, struct are
         text_add_str(t, ", never sent");
     else
         text_addf(t, ", %ssent %lld time%s",
-                  sent == 1 && span_eq_text(text_of(o, "status"), "succeeded") ? "" : "may have been ",
+                  sent == 1 && (running || span_eq_text(text_of(o, "status"), "succeeded"))
+                      ? ""
+                      : "may have been ",
                   sent, sent == 1 ? "" : "s");
     if (has(o, "remote_id")) {
         text_add_str(t, ", remote id ");
@@ -216,7 +219,7 @@ static void add_operation(struct text *t, const struct json_value *o, struct are
     }
     text_addf(t, "\n      id %.*s, capability %.*s\n", SPAN_ARG(text_of(o, "operation_id")),
               SPAN_ARG(text_of(o, "capability")));
-    if (span_eq_text(text_of(o, "status"), "unknown"))
+    if (span_eq_text(text_of(o, "status"), "unknown") && !running)
         add_cause(t, o);
     if (is_child(o) && span_eq_text(text_of(o, "status"), "failed_final") && has(o, "result")) {
         text_add_str(t, "      cause: ");
@@ -227,8 +230,8 @@ static void add_operation(struct text *t, const struct json_value *o, struct are
     add_evidence(t, o, arena);
 }
 
-static const char *const statuses_by_urgency[] = {"unknown",  "failed_final", "dispatching",
-                                                  "prepared", "cancelled",    "succeeded"};
+static const char *const statuses_by_urgency[] = {
+    "unknown", "failed_final", "running", "dispatching", "prepared", "cancelled", "succeeded"};
 
 // If the children or the calls are shortened, counts them and returns true.
 static bool add_counts(struct text *t, const struct json_value *run, bool children)

@@ -75,7 +75,29 @@ const compensationDialog = (operation) => ({
 });
 
 /** @param {Route} route @returns {Promise<View>} */
+async function runningCallsPage(route) {
+  /** @type {Page<UnknownOperation>} */
+  const page = await get("/operations", listQuery(route));
+  const calls = table(page.items, {
+    Call: (operation) => link(operationUrl(operation), operation.step_id),
+    Tool: (operation) => operation.tool_name,
+    Task: (operation) => [taskLink(operation), operation.tenant_id !== "default" && small(operation.tenant_id)],
+    "First sent": (operation) => time(operation.first_sent_at),
+  });
+  const fields = textFilter(route, "Tool", "tool", { maxlength: 200, placeholder: "Any tool" });
+  return {
+    title: "Running calls",
+    subtitle: "Calls that their service has accepted and is working on, oldest first. They need no decision.",
+    body: [
+      h("div.card", {}, filterForm(route, fields), calls ?? empty("No call is running", "A call appears here once its service accepts it.")),
+      pager(route, page),
+    ],
+  };
+}
+
+/** @param {Route} route @returns {Promise<View>} */
 export async function operationsPage(route) {
+  if (route.query.get("running") === "true") return runningCallsPage(route);
   const tool = route.query.get("tool");
   /** @type {[Page<UnknownOperation>, Page<OperationSummary>]} */
   const [page, compensations] = await Promise.all([
@@ -137,7 +159,8 @@ function evidenceItem(evidence) {
 }
 
 /** @param {OperationDetail} operation */
-function unknownNotice({ may_have_been_sent, capability, escalated_at, tool_name }) {
+function unknownNotice({ may_have_been_sent, running, capability, escalated_at, tool_name }) {
+  if (running) return notice("info", `${tool_name} has accepted this call.`, "It is running, and needs no decision.");
   if (!may_have_been_sent) return notice("info", "This call was not sent.", "It will be tried again.");
   const manual = capability === "none" || escalated_at;
   const advice = manual
@@ -171,7 +194,7 @@ export async function operationPage(route) {
     actions: decided
       ? [action("Correct", () => resolveDialog(operation, "Correct")), compensateAction(operation)]
       : status === "unknown" && operation.may_have_been_sent
-        ? action("Resolve", () => resolveDialog(operation), { class: "primary" })
+        ? action("Resolve", () => resolveDialog(operation), operation.running ? {} : { class: "primary" })
         : [operation.approval === "pending" && approvalActions(operation), compensateAction(operation)],
     body: [
       facts({

@@ -99,6 +99,10 @@ function handlersAndTools(status) {
     }),
     "In flight": ({ dispatching }) => count(dispatching),
     Queued: ({ prepared }) => count(prepared),
+    ...(tools.some(({ running }) => running) && {
+      Running: (/** @type {Status["tools"][number]} */ { name, running }) =>
+        running && link(withQuery("#/operations", { tool: name, running: "true" }), count(running)),
+    }),
     Unknown: ({ name, unknown }) => unknown && link(withQuery("#/operations", { tool: name }), count(unknown)),
     Actions: (tool) => pauseAction("tool", tool.name, tool.paused || held(tool)),
   });

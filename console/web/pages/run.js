@@ -55,7 +55,7 @@ function failureView(failure) {
 
 /** @param {Task} task @param {Run} run */
 function notices(task, run) {
-  const unknown = run.operations.find(({ status }) => status === "unknown");
+  const unknown = run.operations.find(({ status, running }) => status === "unknown" && !running);
   const { waiting } = run;
   const inbox = withQuery("#/approvals", { tenant: task.tenant_id, task: task.task_id });
   const advice = waiting?.reason === "approval" ? link(inbox, "Review the request") : waiting && adviceOf(waiting, advisedRunActions(task, run));

@@ -32,17 +32,87 @@ static void give_to_settle(struct dispatch *d)
     CHECK(queue_force_push(d->outbox->to_settle, d));
 }
 
+// A call whose headers the server has refused, while the tools are listed again.
+struct refused_call {
+    struct mcp_job job;
+    struct dispatch *d;
+    struct span headers; // see mcp_http_mirrored()
+    int64_t refused_us;
+};
+
+static struct span mirrored_now(struct dispatch *d, const struct mcp_server *server)
+{
+    const struct json_value *arguments = NULL;
+    struct json_error error;
+    bool mirrors =
+        server->facts.mirrored_n > 0 && json_parse(d->body, NULL, d->arena, &arguments, &error);
+    return mcp_http_mirrored(server, mirrors ? arguments : NULL, d->arena);
+}
+
+static void end_refused(struct dispatch *d, const char *detail)
+{
+    d->evidence = evidence_with(d->evidence, "detail", span_of(detail), d->arena);
+    give_to_settle(d);
+}
+
+static void compare_headers(struct mcp_job *job, struct mcp_server *server)
+{
+    struct refused_call *call = job->opaque;
+    struct dispatch *d = call->d;
+    if (!span_eq(call->headers, mirrored_now(d, server))) {
+        judge_not_sent(d, 0);
+        end_refused(d, "the server's tool now has other headers, with which the call is resent");
+    } else if (server->listed_us < call->refused_us) {
+        server->facts_until_us = 0;
+        mcp_server_take(server, job);
+    } else {
+        d->verdict = VERDICT_FAILED_FINAL;
+        d->result = SPAN_LIT("{\"status\":400,\"error\":{\"code\":-32020,\"message\":\"the server "
+                             "refused the headers that its list of tools asks for\"}}");
+        end_refused(d, "the server refused the headers that its list of tools asks for");
+    }
+}
+
+static void on_not_listed(struct mcp_job *job, const char *fault, const char *why, const char *said)
+{
+    struct dispatch *d = ((struct refused_call *)job->opaque)->d;
+    (void)fault, (void)said;
+    judge_not_sent(d, 0);
+    end_refused(d, why);
+}
+
+static void list_again(struct mcp_exchange *x, const struct mcp_reply *reply)
+{
+    struct dispatch *d = x->opaque;
+    struct refused_call *call = arena_alloc(d->arena, sizeof *call);
+    *call = (struct refused_call){.job = {.outbox = d->outbox,
+                                          .tool = d->tool->config,
+                                          .until_us = dispatch_send_before_us(d),
+                                          .ready = compare_headers,
+                                          .refused = on_not_listed,
+                                          .opaque = call},
+                                  .d = d,
+                                  .headers = x->mirrored,
+                                  .refused_us = clock_mono_us()};
+    d->evidence = reply->evidence;
+    mcp_server_take(x->server, &call->job);
+}
+
 static void on_called(struct mcp_exchange *x, const struct mcp_reply *reply)
 {
     struct dispatch *d = x->opaque;
     const char *name = d->tool->config->name;
-    struct arena *own = judge_begin(d);
-    mcp_judge(d, d->declared, reply);
-    judge_end(d, own);
     if (reply->may_have_been_sent) {
         metric_add(METRIC_OPERATIONS_SENT, LABELS(name), 1);
         metric_observe(METRIC_TOOL_SECONDS, LABELS(name), (double)reply->took_us / 1e6);
     }
+    if (reply->wrong_headers) {
+        list_again(x, reply);
+        return;
+    }
+    struct arena *own = judge_begin(d);
+    mcp_judge(d, d->declared, reply);
+    judge_end(d, own);
     if (reply->no_session) {
         mcp_server_lost(x->server, x->session);
     }
@@ -142,6 +212,7 @@ static void on_ready(struct mcp_job *job, struct mcp_server *server)
     if (server->facts.mirrored_n > 0 && json_parse(d->body, NULL, d->arena, &arguments, &error)) {
         x->arguments = arguments;
     }
+    x->mirrored = mcp_http_mirrored(server, x->arguments, d->arena);
     x->text = call_text(d, tool, server, x->id);
     mcp_send(x);
 }

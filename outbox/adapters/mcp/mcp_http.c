@@ -26,6 +26,30 @@ static void add(struct http_header_list *list, const char *name, const char *val
     }
 }
 
+static void add_mirrored(struct http_header_list *list, const struct mcp_facts *facts,
+                         const struct json_value *arguments, struct arena *arena)
+{
+    for (size_t i = 0; arguments != NULL && i < facts->mirrored_n; i++) {
+        const struct json_value *v =
+            json_pointer(arguments, span_of(facts->mirrored[i].pointer), NULL);
+        add(list, facts->mirrored[i].header, header_text(v, arena));
+    }
+}
+
+struct span mcp_http_mirrored(const struct mcp_server *server, const struct json_value *arguments,
+                              struct arena *arena)
+{
+    struct http_header headers[MCP_MIRRORED_MAX];
+    struct http_header_list list = {.headers = headers};
+    add_mirrored(&list, &server->facts, arguments, arena);
+    struct text all CLEANUP(text_free) = TEXT_EMPTY;
+    text_add_str(&all, mcp_revision_word(server->revision));
+    for (size_t i = 0; i < list.n; i++) {
+        text_addf(&all, "\n%s: %s", headers[i].name, headers[i].value);
+    }
+    return arena_dup(arena, text_span(&all));
+}
+
 static struct http_header_list headers_of(const struct mcp_exchange *x)
 {
     const struct mcp_server *server = x->server;
@@ -41,11 +65,7 @@ static struct http_header_list headers_of(const struct mcp_exchange *x)
         add(&list, "Mcp-Method", x->method);
         add(&list, "Mcp-Name",
             x->name == NULL ? NULL : mcp_header_value(span_of(x->name), x->arena));
-        for (size_t i = 0; x->arguments != NULL && i < server->facts.mirrored_n; i++) {
-            const struct json_value *v =
-                json_pointer(x->arguments, span_of(server->facts.mirrored[i].pointer), NULL);
-            add(&list, server->facts.mirrored[i].header, header_text(v, x->arena));
-        }
+        add_mirrored(&list, &server->facts, x->arguments, x->arena);
     }
     return list;
 }
@@ -136,6 +156,23 @@ static bool refuses_revision(const struct mcp_reply *reply, struct span body, st
            strcasestr(arena_dup_text(arena, body), "unsupported protocol version") != NULL;
 }
 
+// A server may check the headers before it reads the request's ID. Before revision 2026-07-28, the
+// code was free for a server's own errors.
+static bool refuses_headers(const struct mcp_exchange *x, const struct mcp_reply *reply,
+                            struct span body)
+{
+    enum { HEADER_MISMATCH = -32020 };
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
+    const struct json_value *message = reply->message;
+    struct json_error error;
+    int64_t code = 0;
+    return x->revision == MCP_2026_07_28 &&
+           (message != NULL || json_parse(body, NULL, arena, &message, &error)) &&
+           json_get(message, "result") == NULL &&
+           json_integer(json_get(json_get(message, "error"), "code"), &code) &&
+           code == HEADER_MISMATCH;
+}
+
 static void judge_session(struct mcp_exchange *x, struct mcp_reply *reply, struct span body)
 {
     bool is_call_or_query = x->name != NULL;
@@ -147,7 +184,8 @@ static void judge_session(struct mcp_exchange *x, struct mcp_reply *reply, struc
         }
     } else if (reply->whole && reply->status == 400 && is_call_or_query) {
         reply->no_session = refuses_revision(reply, body, x->arena);
-        if (!reply->no_session) {
+        reply->wrong_headers = refuses_headers(x, reply, body);
+        if (!reply->no_session && !reply->wrong_headers) {
             probe_session(x, reply);
             return;
         }
@@ -159,9 +197,7 @@ static void on_answer(void *opaque, const struct http_answer *answer)
 {
     struct mcp_exchange *x = opaque;
     x->server->unauthorized = answer->status == 401;
-    if (answer->status == 401) {
-        oauth_rejected(x->server->engine->oauth, x->server->tool, answer->took_us);
-    }
+    oauth_note_response(x->server->engine->oauth, x->server->tool, answer->status, answer->took_us);
     bool whole = answer->fault == HTTP_FAULT_NONE;
     struct mcp_reply reply = {
         .may_have_been_sent = answer->may_have_been_sent,

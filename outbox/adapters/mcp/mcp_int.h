@@ -24,6 +24,7 @@ struct mcp_reply {
     const struct json_value *message; // the response with our id; NULL: none
     int status;                       // streamable HTTP: 0: none
     bool no_session; // proven: the server refused the session or revision, and executed nothing
+    bool wrong_headers; // the server refused the request's headers, and executed nothing
     int64_t retry_after_ms;
     int64_t took_us;
     size_t bytes;           // of the answer's body
@@ -46,6 +47,7 @@ struct mcp_exchange {
     struct span text;                   // the message
     struct http_identities who;         // of a call
     const struct json_value *arguments; // mirrored into headers, where the server wants it
+    struct span mirrored;               // mcp_http_mirrored() of them, when the call was sent
     int64_t started_us, deadline_us, send_before_us, late_after_us;
     size_t max_bytes;
     bool own_connection;
@@ -62,6 +64,9 @@ struct mcp_exchange {
 // Starts it. The server is open, or opening and this is a step of it.
 void mcp_send(struct mcp_exchange *x);
 void mcp_http_send(struct mcp_exchange *x);
+// The headers that mirror these arguments, which may be NULL, as one text for comparison.
+struct span mcp_http_mirrored(const struct mcp_server *server, const struct json_value *arguments,
+                              struct arena *arena);
 // Builds a request without any effect, whose response shows whether a session is alive. The caller
 // sets `done` and sends it.
 struct mcp_exchange *mcp_http_probe(struct mcp_server *server, enum mcp_revision revision,
@@ -134,6 +139,9 @@ struct mcp_server {
     const char *session_id; // NULL: none
     bool probe_succeeded;   // ping or server/discover has had a result in this session
     struct mcp_facts facts;
+    int64_t listed_us;      // when the listing of these facts began
+    int64_t facts_until_us; // a later job lists the tools again
+    bool relisting;         // opening only repeats tools/list
     int64_t last_id;
     int64_t opening_until_us, again_us;
     char why[300];      // it could not be opened

@@ -124,7 +124,7 @@ static void judge_result(struct dispatch *d, const struct config_tool *tool,
                                         &d->evidence, d->arena);
         d->remote_id = arena_dup(d->arena, d->remote_id);
         d->verdict = VERDICT_UNKNOWN;
-        d->taken = true;
+        d->taken = d->accepted = true;
         d->retry_ms = poll_ms(task_of(result));
         return;
     case MEANS_INPUT:
@@ -140,7 +140,7 @@ static void judge_result(struct dispatch *d, const struct config_tool *tool,
 
 // Errors by which a server refuses before it executes, if it is honest.
 enum { PARSE = -32700, INVALID_REQUEST = -32600, NO_METHOD = -32601, BAD_PARAMETERS = -32602 };
-enum { NO_VERSION = -32022, NO_CAPABILITY = -32021, BAD_HEADER = -32020 };
+enum { NO_VERSION = -32022, NO_CAPABILITY = -32021 };
 
 static void judge_error(struct dispatch *d, const struct config_tool *tool,
                         const struct json_value *error)
@@ -152,7 +152,7 @@ static void judge_error(struct dispatch *d, const struct config_tool *tool,
         d->verdict = VERDICT_FAILED_FINAL;
         d->result = failure("error", error, d->arena);
     } else if (known && (code == PARSE || code == INVALID_REQUEST || code == NO_METHOD ||
-                         code == NO_VERSION || code == NO_CAPABILITY || code == BAD_HEADER)) {
+                         code == NO_VERSION || code == NO_CAPABILITY)) {
         judge_not_sent(d, 0);
     } else {
         judge_unknown(d, 0);

@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/clock.h"
 #include "base/log.h"
@@ -18,6 +19,8 @@ enum {
     PAGES_BYTES = 4 * LIST_BYTES, // of all of them
     CURSOR_MAX = 4096,
     SESSION_ID_MAX = 512,
+    TTL_MIN_MS = 1000, // many servers send ttlMs 0, which would double the requests of a busy tool
+    TTL_MAX_MS = 86400000,
     DISCOVER_DIVISOR = 4, // server/discover gets this fraction of start_timeout_ms
 };
 
@@ -187,7 +190,10 @@ static void opened(struct mcp_server *server)
     server->state = MCP_OPEN;
     server->why[0] = server->said[0] = '\0';
     bool lowered = mcp_facts_lower(&server->facts, server->tool);
-    log_event(lowered ? LOG_WARN : LOG_INFO, "mcp.open", LOG_TEXT("tool", server->tool->name),
+    log_event(server->relisting ? LOG_DEBUG
+              : lowered         ? LOG_WARN
+                                : LOG_INFO,
+              "mcp.open", LOG_TEXT("tool", server->tool->name),
               LOG_TEXT("revision", mcp_revision_word(server->revision)),
               LOG_TEXT("transport", mcp_is_http(server) ? "http" : "stdio"),
               LOG_TEXT("lowered", lowered ? "idempotentHint is false: no key is repeated" : ""));
@@ -218,9 +224,21 @@ static void open_after_ping(struct mcp_server *server)
 
 static void list(struct mcp_server *server, struct span cursor);
 
+// Only HTTP has headers that a changed tool could need.
+static int64_t facts_until_us(const struct mcp_server *server, const struct json_value *page)
+{
+    const struct json_value *ttl = json_get(page, "ttlMs");
+    if (!mcp_is_http(server) || server->revision != MCP_2026_07_28 || !json_is(ttl, JSON_NUMBER)) {
+        return CLOCK_FOREVER;
+    }
+    double ms = MAX(TTL_MIN_MS, MIN(json_number(ttl), TTL_MAX_MS));
+    return clock_deadline_us((int64_t)ms * CLOCK_MS);
+}
+
 static void read_page(struct mcp_server *server, const struct json_value *result)
 {
     struct span cursor = SPAN_NULL;
+    server->facts_until_us = facts_until_us(server, result);
     if (!mcp_facts_read(result, server->tool, server->arena, &server->facts, &cursor)) {
         fail(server, "tools/list: the response is not a list of tools");
     } else if (!server->facts.found && !span_is_null(cursor)) {
@@ -433,20 +451,26 @@ static void discover(struct mcp_server *server)
                  mcp_request_text(&draft, x->id, "server/discover", server->arena));
 }
 
-static void begin(struct mcp_server *server)
+static void forget_facts(struct mcp_server *server)
 {
-    enum mcp_revision wanted;
-    bool pinned = is_pinned(server, &wanted);
     arena_reset(server->arena);
     server->listed_pages = 0;
     server->listed_bytes = 0;
     server->session++;
     server->state = MCP_OPENING;
-    server->probe_succeeded = false;
+    server->listed_us = clock_mono_us();
     server->said[0] = '\0';
     server->facts = (struct mcp_facts){0};
     int64_t ms = mcp_is_http(server) ? server->tool->timeout_ms : server->tool->start_timeout_ms;
     server->opening_until_us = clock_deadline_us(ms * CLOCK_MS);
+}
+
+static void begin(struct mcp_server *server)
+{
+    enum mcp_revision wanted;
+    bool pinned = is_pinned(server, &wanted);
+    forget_facts(server);
+    server->probe_succeeded = server->relisting = false;
     if (!mcp_is_http(server) && !mcp_stdio_start(server)) {
         fail(server, "the server's command could not be started");
     } else if (pinned ? wanted == MCP_2026_07_28 : !server->skip_discover) {
@@ -469,6 +493,13 @@ void mcp_server_take(struct mcp_server *server, struct mcp_job *job)
 {
     if (server->state == MCP_OPEN && server->stdio.suspect_us != 0) {
         job->refused(job, "no_session", "the server does not respond", "");
+        return;
+    }
+    if (server->state == MCP_OPEN && clock_mono_us() >= server->facts_until_us) {
+        wait_for(server, job);
+        forget_facts(server); // the revision is 2026-07-28, which has no session to keep
+        server->relisting = true;
+        list(server, SPAN_NULL);
         return;
     }
     if (server->state == MCP_OPEN) {

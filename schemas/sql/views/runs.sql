@@ -89,16 +89,21 @@ SELECT y.handler, count(*) AS ready, min(y.since) AS oldest_since, clock_timesta
        max(y.priority) AS highest_priority
 FROM @schema@.ready y GROUP BY y.handler;
 
--- Operations that may have been sent and whose outcome nobody knows, oldest first; what a person must look at.
-CREATE OR REPLACE VIEW @schema@.unknown_operations AS
+-- Operations that may have been sent and have no outcome yet, oldest first. `running` is as in call_is_running().
+CREATE OR REPLACE VIEW @schema@.sent_operations AS
 SELECT o.operation_id, r.tenant_id, r.task_id, o.run_id, r.status AS run_status, o.step_id, o.tool_name, o.capability,
        o.attempts, o.attempts_not_sent, o.first_sent_at, clock_timestamp() - o.first_sent_at AS age, o.not_before,
        o.dispatch_owner, o.dispatch_until, o.remote_id, o.external_key, o.revision, o.updated_at,
        o.escalated_at, o.queries, o.query_owner, o.query_until, coalesce(o.declaration ->> 'on_cancel', 'finish') AS on_cancel,
-       CASE WHEN o.undo_state IN ('due', 'refused') THEN o.undo END AS undo
+       CASE WHEN o.undo_state IN ('due', 'refused') THEN o.undo END AS undo,
+       (o.running_until > now() AND o.failed_polls < 5) IS TRUE AS running
 FROM @schema@.tool_operations o JOIN @schema@.agent_runs r ON r.run_id = o.run_id
 WHERE o.status = 'unknown' AND o.attempts <> o.attempts_not_sent
 ORDER BY o.first_sent_at;
+
+-- Those of sent_operations whose outcome is in doubt, oldest first.
+CREATE OR REPLACE VIEW @schema@.unknown_operations AS
+SELECT * FROM @schema@.sent_operations o WHERE NOT o.running ORDER BY o.first_sent_at;
 
 -- Effects that were to be undone and are not, as far as anybody knows: nothing does it any more but a person (close_undo), and
 -- retry waits for that. refused: the undoing could not even be registered; failed_final: it was, and the remote refused it;

@@ -120,7 +120,7 @@ AS $$
                    SELECT jsonb_agg(jsonb_build_object(
                               'operation_id', o.operation_id, 'step_id', o.step_id, 'effect_version', o.effect_version,
                               'tool_name', o.tool_name, 'capability', o.capability, 'status', o.status,
-                              'may_have_been_sent', o.attempts <> o.attempts_not_sent,
+                              'may_have_been_sent', o.attempts <> o.attempts_not_sent, 'running', @schema@.call_is_running(o),
                               'attempts', o.attempts, 'attempts_not_sent', o.attempts_not_sent,
                               'revision', o.revision, 'request_digest', o.request_digest,
                               'external_key', o.external_key, 'dispatch_owner', @schema@.pod_of(o.dispatch_owner),

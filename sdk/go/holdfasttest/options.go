@@ -32,12 +32,12 @@ var accepted = map[string][]string{
 	`),
 	"tool": strings.Fields(`
 		capability max_attempts hold_on_failure retention_ms fixed_retention scope key_scope key_length
-		key_secret_env key_secret_file notice replays_errors query_url lookup query query_found query_absent
-		state state_succeeded state_failed absent_is_final_after_ms escalate_after_ms tag owner owner_is spec
-		spec_is timeout_ms max_response_bytes max_in_flight max_in_flight_total rate_per_s rate_burst key_by
-		key_rate_limit key_rate_period_ms key_rate_burst approval approval_timeout_ms budget_of budget_default
-		budget_of_result budget_period_ms on_cancel compensate_tool compensate_request remote_id
-		remote_cancel_tool remote_cancel_request result_schema allow_private mask
+		key_secret_env key_secret_file notice replays_errors query_url poll_max_ms job_timeout_ms lookup query
+		query_found query_absent state state_succeeded state_failed absent_is_final_after_ms escalate_after_ms
+		tag owner owner_is spec spec_is timeout_ms max_response_bytes max_in_flight max_in_flight_total
+		rate_per_s rate_burst key_by key_rate_limit key_rate_period_ms key_rate_burst approval
+		approval_timeout_ms budget_of budget_default budget_of_result budget_period_ms on_cancel compensate_tool
+		compensate_request remote_id remote_cancel_tool remote_cancel_request result_schema allow_private mask
 	`),
 	// END scripts/sdk-tables
 }

@@ -196,6 +196,13 @@ export interface ToolOptions<In> {
   replaysErrors?: boolean;
   /** URL of the status query (GET). {operation_id} is the key that was sent; {remote_id} is the service's ID. */
   queryUrl?: string;
+  /** Longest wait between polls of a running call, unless the service asks for another. Default: 30000 ms. */
+  pollMaxMs?: number;
+  /**
+   * How long a call that the service has accepted counts as running. It is then reported as unknown, and still
+   * polled. Default: 3600000 ms.
+   */
+  jobTimeoutMs?: number;
   /** capability = idempotency_key: query the status before repeating a key. */
   query?: boolean;
   /**
@@ -205,13 +212,19 @@ export interface ToolOptions<In> {
   queryFound?: string;
   /** JSON pointer into a query response. Any value there except null, false or [] means not found. */
   queryAbsent?: string;
-  /** JSON pointer to the resource's state. Empty: being found means success. */
+  /** JSON pointer to the state in the response to a status query, and in a 2xx response of kind http. */
   state?: string;
-  /** States that mean success. Default: succeeded,completed. */
+  /**
+   * States that mean success. A status query without state needs the value found, by which being found means
+   * success. Default: succeeded,completed.
+   */
   stateSucceeded?: string;
-  /** States that are a definite failure. Other states are queried again. Default: failed,rejected. */
+  /**
+   * States that are a definite failure. Any other state means that the call is running. Default:
+   * failed,rejected.
+   */
   stateFailed?: string;
-  /** How long an operation may be unknown before it raises an alert. 0: never. */
+  /** How long an operation may be unknown before it raises an alert. A running call raises none. 0: never. */
   escalateAfterMs?: number;
   /** deterministic_id: JSON pointer to the key in the resource. */
   tag?: string;

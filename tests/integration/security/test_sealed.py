@@ -260,6 +260,7 @@ capability = deterministic_id
 key_field = /metadata/name
 idempotency_header =
 query_url = {remote.url}/named/{{operation_id}}
+state_succeeded = found
 tag = /tag
 owner = /owner
 owner_is = holdfast

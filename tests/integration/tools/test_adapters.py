@@ -105,7 +105,7 @@ def test_a_remote_with_a_short_limit_gets_a_keyed_hash(house, monkeypatch):
     [operation] = house.register(house.run_of("t1"), ["a"], **short("s3cret", query=True))
     pod = house.pod(ONLY_DISPATCH, BY_SWEEP, http(remote, "/idem", query_url=remote.url + "/effects/{operation_id}",
                                                   capability="idempotency_key", retention_ms=3600000, query="true",
-                                                  key_length=24, key_secret_env="KEY_SECRET"))
+                                                  key_length=24, key_secret_env="KEY_SECRET", state_succeeded="found"))
     row = house.await_status(operation, "succeeded")
     key = hashed("s3cret", operation, 24)
     assert remote.ledger()["by_key"] == {key: 1} and row.result["key"] == key

@@ -271,6 +271,8 @@ def tools_with_every_option(url, secret_file):
                   "compensate_request": '{"a": 1}', "remote_id": "/other", "remote_cancel_tool": "refund",
                   "remote_cancel_request": '{"b": 2}'} | asks,
         "read": {"capability": "safe_to_repeat", "max_attempts": 7, "notice": "true"},
+        "job": {"capability": "query", "poll_header": "Location", "poll_max_ms": 5000, "job_timeout_ms": 60000, "state": "/s",
+                "result_headers": "Link", "success_statuses": "303"},
         "held": {"approval": "required", "approval_timeout_ms": 600000},
         "limited": {"key_by": "/account", "key_rate_limit": 5, "key_rate_period_ms": 2000, "key_rate_burst": 3},
         "budgeted": {"budget": 500, "budget_of": "/cents", "budget_period_ms": 3600000},

@@ -14,6 +14,8 @@ BY_SWEEP = "[dispatch]\ninterval_ms = 50\nretry_ms = 50\nretry_max_ms = 200"
 
 def tool(remote, path="/pay", **members):
     members = {"kind": "http", "url": remote.url + path, "allow_private": "true", "timeout_ms": 20000} | members
+    if "query_url" in members:
+        members["state_succeeded"] = "found"
     return "[tool.pay]\n" + "\n".join(f"{name} = {value}" for name, value in members.items())
 
 

@@ -8,7 +8,7 @@ from tests.lib.stack import wait_until
 from tests.lib.tool_config import ONLY_DISPATCH, section
 
 BY_SWEEP = "[dispatch]\ninterval_ms = 50\nretry_ms = 50\nretry_max_ms = 200"
-QUERY = {"capability": "query", "absent_is_final_after_ms": 300}
+QUERY = {"capability": "query", "state_succeeded": "found", "absent_is_final_after_ms": 300}
 
 
 @pytest.fixture

@@ -12,7 +12,8 @@ FACT_ITEM = {"operation_id": ("p_operation_ids", "text"), "attempt": ("p_attempt
              "digest": ("p_digests", "text"), "verdict": ("p_verdicts", "text"), "remote_id": ("p_remote_ids", "text"),
              "result": ("p_results", "jsonb"), "evidence": ("p_evidence", "jsonb"), "by": ("p_by", "text"), "kept": ("p_kept", "jsonb")}
 QUERY_ITEM = {"operation_id": ("p_operation_ids", "text"), "owner": ("p_owners", "text"), "query": ("p_queries", "integer"),
-              "retry_ms": ("p_retry_ms", "bigint"), "evidence": ("p_evidence", "jsonb"), "at_work": ("p_at_work", "boolean")}
+              "retry_ms": ("p_retry_ms", "bigint"), "evidence": ("p_evidence", "jsonb"), "at_work": ("p_at_work", "boolean"),
+              "remote_id": ("p_remote_ids", "text")}
 ACT_ITEM = {"operation_id": ("p_operation_ids", "text"), "revision": ("p_revisions", "bigint"), "who": ("p_who", "text"),
             "why": ("p_why", "text")}
 CANCEL_OPERATION_ITEM = ACT_ITEM | {"evidence": ("p_evidence", "jsonb")}

@@ -66,8 +66,8 @@ DECLARE
 BEGIN
     SELECT x.* INTO o FROM @schema@.tool_operations x
      WHERE x.operation_id = ANY (p_ids) AND x.status IN ('prepared', 'dispatching', 'unknown')
-     ORDER BY x.status = 'unknown' AND x.attempts > x.attempts_not_sent DESC, x.approval IS DISTINCT FROM 'pending',
-              x.status = 'dispatching', x.operation_id LIMIT 1;
+     ORDER BY @schema@.call_is_running(x), x.status = 'unknown' AND x.attempts > x.attempts_not_sent DESC,
+              x.approval IS DISTINCT FROM 'pending', x.status = 'dispatching', x.operation_id LIMIT 1;
     IF NOT FOUND THEN
         RETURN NULL;
     ELSIF o.attempts = o.attempts_not_sent AND @schema@.is_throttled(o) THEN
@@ -89,6 +89,8 @@ BEGIN
             'In async failover mode, the call is sent only after Kafka has recorded it. See holdfast status.');
     ELSIF o.status = 'dispatching' THEN
         RETURN @schema@.wait_reason('operation', format('Step %s is waiting for the response of tool %s.', o.step_id, o.tool_name));
+    ELSIF @schema@.call_is_running(o) THEN
+        RETURN @schema@.wait_reason('operation', format('Step %s is running: tool %s has accepted it.', o.step_id, o.tool_name));
     ELSIF o.attempts > o.attempts_not_sent THEN
         IF @schema@.keeps_crashing(o) THEN
             RETURN @schema@.wait_reason('crashing', format('Call %s keeps crashing its worker, and is not sent again by itself.', o.step_id),

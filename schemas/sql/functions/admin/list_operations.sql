@@ -8,6 +8,7 @@ RETURN p_at >= coalesce((p_query ->> 'since')::timestamptz, '-infinity') AND p_a
 -- One page of unknown operations, oldest first, or of failed compensations if "compensations" is true. Filters: tool,
 -- tenant, task, since and until (when first sent). "details" adds the request as JSON text and the key, for operators.
 -- "errors" adds call_error(). "unsent" includes calls whose attempts were not sent. "below" keeps those of a run and its descendants.
+-- Running calls are listed instead of the others if "running" is true.
 -- Errors: 22023, 25001, 42501. Locks: none.
 CREATE OR REPLACE FUNCTION @iface@.admin_operations(p_query jsonb)
 RETURNS TABLE (document jsonb)
@@ -49,6 +50,7 @@ BEGIN
                    o.attempts, o.revision, o.first_sent_at, o.escalated_at, s.at
               FROM @schema@.tool_operations o JOIN @schema@.agent_runs r ON r.run_id = o.run_id, coalesce(o.first_sent_at, 'epoch') s (at)
              WHERE o.status = 'unknown' AND (o.attempts <> o.attempts_not_sent OR p_query ? 'unsent')
+               AND @schema@.call_is_running(o) = (p_query @> '{"running": true}')
                AND (v_runs IS NULL OR o.run_id = ANY (v_runs)) AND r.handler = coalesce(p_query ->> 'handler', r.handler)
                AND (s.at, o.operation_id) > (v_page.at, v_page.id) AND o.tool_name = coalesce(p_query ->> 'tool', o.tool_name)
                AND r.tenant_id = coalesce(p_query ->> 'tenant', r.tenant_id) AND r.task_id = coalesce(p_query ->> 'task', r.task_id)

@@ -56,7 +56,9 @@ BEGIN
             VALUES (t, o.operation_id, NULL, 'manual', jsonb_build_object('verb', 'not_sent', 'who', p_who[n], 'why', p_why[n],
                         'login', session_user, 'expected_revision', o.revision, 'remote_id', o.remote_id, 'evidence', p_evidence[n])),
                    (t, o.operation_id, o.attempts, 'absent', '{"verb": "not_sent"}');
-            UPDATE @schema@.tool_operations x SET taken = false, remote_id = NULL, escalated_at = NULL WHERE x.operation_id = o.operation_id;
+            UPDATE @schema@.tool_operations x SET taken = false, remote_id = NULL, escalated_at = NULL,
+                   running_until = NULL, failed_polls = NULL, poll_url = NULL
+             WHERE x.operation_id = o.operation_id;
             PERFORM @schema@.was_not_executed(t, ARRAY[o.operation_id]);
         END IF;
         detail := CASE WHEN outcome = 'resolved' THEN 'warning: ' || @schema@.not_sent_warning(o.operation_id)

@@ -76,8 +76,7 @@ BEGIN
     UPDATE @schema@.tool_operations o
        SET capability = i.capability, declaration = coalesce(i.declaration, '{}'),
            retention_ms = trunc(@schema@.declared(i.declaration, 'retention_ms'))::bigint,
-           escalate_at = CASE WHEN o.escalated_at IS NULL THEN
-               o.first_sent_at + @schema@.declared(i.declaration, 'escalate_after_ms')::float8 * interval '1 millisecond' END,
+           escalate_at = @schema@.escalation_time(o, i.declaration),
            not_before = CASE WHEN o.status = 'unknown' AND o.attempts > o.attempts_not_sent AND o.query_owner IS NULL
                THEN @schema@.due_again(i.capability, coalesce(i.declaration, '{}'), o.first_sent_at,
                                        trunc(@schema@.declared(i.declaration, 'retention_ms'))::bigint, t, 0)

@@ -2,7 +2,7 @@
 
 -- shown_operations: the IDs of up to p_limit children and p_limit calls, or NULL without a limit. The statuses take
 -- turns, so that thousands of one status hide no other, and operations that succeeded come last. The counts are
--- {children, calls}, each by status.
+-- {children, calls}, each by status, with running calls under "running".
 CREATE OR REPLACE FUNCTION @schema@.shown_operations(p_run uuid, p_limit integer, OUT ids text[], OUT counts jsonb)
 LANGUAGE plpgsql STABLE @plan_once@ AS $$
 BEGIN
@@ -10,7 +10,8 @@ BEGIN
         RETURN;
     END IF;
     WITH groups AS MATERIALIZED (
-        SELECT CASE WHEN o.tool_name = 'holdfast.task' THEN 'children' ELSE 'calls' END AS list, o.status,
+        SELECT CASE WHEN o.tool_name = 'holdfast.task' THEN 'children' ELSE 'calls' END AS list,
+               CASE WHEN @schema@.call_is_running(o) THEN 'running' ELSE o.status END AS status,
                count(*) AS n, (array_agg(o.operation_id ORDER BY o.created_at DESC))[:p_limit] AS newest
           FROM @schema@.tool_operations o WHERE o.run_id = p_run GROUP BY 1, 2)
     SELECT ARRAY(SELECT x.id

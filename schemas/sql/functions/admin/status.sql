@@ -63,13 +63,14 @@ BEGIN
                           FROM slots s WHERE s.handler = b.handler) u),
     tools AS (
         SELECT p.tool_name AS name, coalesce(o.prepared + o.unsent, 0) AS prepared, coalesce(o.dispatching, 0) AS dispatching,
-               coalesce(o.unknown, 0) AS unknown, p.paused, p.paused_by, p.pause_reason, p.held_until, p.hold_reason,
+               coalesce(o.running, 0) AS running, coalesce(o.unknown, 0) AS unknown,
+               p.paused, p.paused_by, p.pause_reason, p.held_until, p.hold_reason,
                coalesce(o.approvals_pending, 0) AS pending_approvals, @schema@.lacks_worker(p.tool_name) AS no_worker,
                EXISTS (SELECT FROM @schema@.approval_rules a WHERE a.tool_name = p.tool_name AND a.required)
                    AS needs_approval, o.budget
           FROM @iface@.tool_pauses() p
           LEFT JOIN jsonb_to_recordset(v_operations.tools) o (tool text, prepared int, unsent int, dispatching int, unknown int,
-                                                              approvals_pending int, budget jsonb)
+                                                              running int, approvals_pending int, budget jsonb)
             ON o.tool = p.tool_name)
     SELECT jsonb_build_object(
                'outdated_pods', @schema@.outdated_pods(),

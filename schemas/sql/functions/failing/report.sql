@@ -1,13 +1,13 @@
 -- What operators and the gauges see of failing work. Internal.
 
--- call_state: of an unknown operation, needs_decision if only an operator can settle it or it is overdue; accepted if its service
--- is working on it; otherwise resending, which includes status queries.
+-- call_state: of an unknown operation, needs_decision if only an operator can settle it or it is overdue; accepted if it is
+-- running; otherwise resending, which includes status queries.
 CREATE OR REPLACE FUNCTION @schema@.call_state(o @schema@.tool_operations) RETURNS text
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN CASE WHEN o.attempts = o.attempts_not_sent THEN 'resending'
+                WHEN @schema@.call_is_running(o) THEN 'accepted'
                 WHEN o.escalated_at IS NOT NULL OR @schema@.keeps_crashing(o) THEN 'needs_decision'
-                WHEN o.taken THEN 'accepted'
                 WHEN @schema@.has_query(o.capability, o.declaration) THEN 'resending'
                 WHEN o.not_before IS NOT NULL AND @schema@.may_repeat_key(o, greatest(o.not_before, now())) THEN 'resending'
                 ELSE 'needs_decision' END;

@@ -131,7 +131,7 @@ BEGIN
                        @schema@.budget_state(a) || jsonb_build_object('waiting', coalesce(w.calls, 0))) AS entry
             FROM @schema@.approval_rules a LEFT JOIN waiting w ON w.tool = a.tool_name
             WHERE a.budget IS NOT NULL)
-        SELECT jsonb_agg(coalesce(e.entry, '{"prepared": 0, "dispatching": 0, "unsent": 0, "unknown": 0,
+        SELECT jsonb_agg(coalesce(e.entry, '{"prepared": 0, "dispatching": 0, "unsent": 0, "running": 0, "unknown": 0,
                              "unknown_oldest_seconds": 0, "contradicted": 0, "queued_oldest_seconds": 0,
                              "approvals_pending": 0, "approval_oldest_seconds": 0}') || coalesce(g.entry, '{}')
                          ORDER BY coalesce(g.tool_name, e.entry ->> 'tool'))

@@ -25,7 +25,7 @@ RETURNS TABLE (
     effect_version integer, tool_name text, request_digest text, request_body jsonb, external_key text, remote_id text,
     capability text, declaration jsonb, revision bigint, attempt integer, attempts_not_sent integer, queries integer,
     epoch bigint, first_sent_at timestamptz, absent_final_at timestamptz, absent_counts boolean, query_until timestamptz,
-    ttl_ms bigint, traceparent text, tracestate text)
+    ttl_ms bigint, traceparent text, tracestate text, poll_url text)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
 SET lock_timeout = '2s'
@@ -92,7 +92,8 @@ BEGIN
     SELECT i.ord::integer, i.outcome, i.id, o.run_id, r.tenant_id, r.task_id, o.step_id, o.effect_version, o.tool_name,
            o.request_digest, o.request_body, o.external_key, o.remote_id, o.capability, o.declaration, o.revision, o.attempts,
            o.attempts_not_sent, o.queries, l.epoch, o.first_sent_at, a.final_at, coalesce(o.query_since >= a.final_at, false),
-           o.query_until, greatest(0, floor(extract(epoch FROM o.query_until - t) * 1000))::bigint, d.traceparent, d.tracestate
+           o.query_until, greatest(0, floor(extract(epoch FROM o.query_until - t) * 1000))::bigint, d.traceparent, d.tracestate,
+           o.poll_url
       FROM unnest(v_ids, v_outcomes) WITH ORDINALITY AS i(id, outcome, ord)
       LEFT JOIN LATERAL (SELECT * FROM @schema@.tool_operations x WHERE i.outcome = 'claimed' AND x.operation_id = i.id OFFSET 0) o ON true
       LEFT JOIN LATERAL (SELECT * FROM @schema@.agent_runs x WHERE x.run_id = o.run_id OFFSET 0) r ON true

@@ -165,7 +165,7 @@ BEGIN
                        AS i(operation_id, verdict, remote_id, result, outcome, ord)
                  WHERE i.outcome = 'apply');
     PERFORM @schema@.was_not_executed(t, v_unsent);
-    PERFORM @schema@.query_over(t, v_asked, NULL, NULL);
+    PERFORM @schema@.query_over(t, v_asked, NULL, NULL, array_fill('failed'::text, ARRAY[coalesce(cardinality(v_asked), 0)]));
     PERFORM @schema@.refuse_operations(t, 'converge', p_operation_ids, p_owners, v_outcomes);
 
     RETURN QUERY

@@ -6,7 +6,7 @@
 -- Tables: control, agent_runs, worker_leases, tool_operations, operation_evidence, outbox_events, refusals.
 CREATE OR REPLACE FUNCTION @schema@.record_open(
     p_verb text, p_operation_ids text[], p_owners text[], p_revisions bigint[], p_attempts integer[],
-    p_retry_ms bigint[], p_evidence jsonb[], p_remote_ids text[], p_taken boolean[])
+    p_retry_ms bigint[], p_evidence jsonb[], p_remote_ids text[], p_taken boolean[], p_poll_urls text[] DEFAULT NULL)
 RETURNS TABLE (item integer, outcome text, run_id uuid, woke boolean, epoch bigint, status text)
 LANGUAGE plpgsql VOLATILE AS $$
 #variable_conflict use_column
@@ -21,10 +21,14 @@ DECLARE
     v_whys     jsonb[];
 BEGIN
     PERFORM @schema@.check_texts(p_verb, 'remote_id', p_remote_ids);
+    IF EXISTS (SELECT FROM unnest(p_poll_urls) u (url) WHERE octet_length(u.url) > 16384) THEN
+        RAISE EXCEPTION '%: a poll URL is longer than 16 KiB', p_verb USING ERRCODE = '54000';
+    END IF;
     PERFORM @schema@.record_lock(p_verb, p_operation_ids,
         ARRAY[cardinality(p_operation_ids), cardinality(p_owners), cardinality(p_revisions), cardinality(p_attempts),
               cardinality(p_retry_ms), cardinality(p_evidence), cardinality(coalesce(p_remote_ids, p_operation_ids)),
-              coalesce(cardinality(p_taken), cardinality(p_operation_ids))],
+              coalesce(cardinality(p_taken), cardinality(p_operation_ids)),
+              coalesce(cardinality(p_poll_urls), cardinality(p_operation_ids))],
         p_evidence);
 
     t := clock_timestamp();
@@ -109,6 +113,15 @@ BEGIN
     END IF;
     PERFORM @schema@.was_taken(array_agg(i.operation_id)) FROM unnest(p_operation_ids, p_taken, v_outcomes)
            i (operation_id, taken, outcome) WHERE i.taken AND i.outcome <> 'missing';
+    PERFORM @schema@.note_polls(t, array_agg(i.operation_id), array_agg(@schema@.poll_report(i.taken, i.evidence)))
+       FROM unnest(p_operation_ids, p_evidence, p_taken, v_outcomes) i (operation_id, evidence, taken, outcome)
+      WHERE i.outcome = 'apply' OR (i.outcome = 'late' AND i.taken);
+    IF num_nonnulls(VARIADIC p_poll_urls) > 0 THEN
+        UPDATE @schema@.tool_operations o SET poll_url = i.poll_url
+          FROM unnest(p_operation_ids, p_poll_urls, v_outcomes) i (operation_id, poll_url, outcome)
+         WHERE o.operation_id = ANY (ARRAY[i.operation_id]) AND i.poll_url IS NOT NULL
+           AND (i.outcome = 'apply' OR (i.outcome = 'late' AND o.status || '' = 'unknown' AND o.poll_url IS NULL));
+    END IF;
     PERFORM @schema@.note_open_attempts(t, array_agg(i.operation_id), array_agg(i.evidence), array_agg(i.taken))
        FROM unnest(p_operation_ids, p_evidence, p_taken, v_outcomes) i (operation_id, evidence, taken, outcome) WHERE i.outcome = 'apply';
     IF NOT v_not_sent THEN

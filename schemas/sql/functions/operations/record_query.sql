@@ -1,18 +1,18 @@
--- record_query(p_operation_ids[], p_owners[], p_queries[], p_retry_ms[], p_evidence[], p_at_work[]) → item, outcome, run_id,
---              status                                                                                 interface; worker
+-- record_query(p_operation_ids[], p_owners[], p_queries[], p_retry_ms[], p_evidence[], p_at_work[], p_remote_ids[])
+--              → item, outcome, run_id, status                                                        interface; worker
 -- The holder of a query (claim_queries) says that it told nothing which settles the operation: no answer, or one that is no
 -- fact. Kept as evidence; the operation is free again and due after p_retry_ms (NULL: a back-off by the number of
 -- queries), for its own key, now that the remote was asked, or for another query: where there is no key, or where the
 -- remote said that it is at work on it (p_at_work; NULL: nowhere), and so has taken it (record_unknown). What does settle
--- goes through converge.
+-- goes through converge. p_remote_ids (NULL: none) are kept for operations that have none, so that a job can be cancelled.
 --
 -- Outcomes: recorded (also when it ran out and nobody came after it; asked again: the same), late (another query or claim
 --           came, or it is settled: evidence only), missing (no such operation or query).
--- Errors: 22023, 25001.
--- Locks: operations in key order. Tables: control, tool_operations, worker_leases, operation_evidence.
+-- Errors: 22023, 25001, 54000 (too long).
+-- Locks: operations in key order, then those of index_remote_ids(). Tables: control, tool_operations, worker_leases, operation_evidence.
 CREATE OR REPLACE FUNCTION @iface@.record_query(
     p_operation_ids text[], p_owners text[], p_queries integer[], p_retry_ms bigint[], p_evidence jsonb[],
-    p_at_work boolean[] DEFAULT NULL)
+    p_at_work boolean[] DEFAULT NULL, p_remote_ids text[] DEFAULT NULL)
 RETURNS TABLE (item integer, outcome text, run_id uuid, status text)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
@@ -22,11 +22,14 @@ AS $$
 #variable_conflict use_column
 DECLARE
     v_outcomes text[];
+    v_named    text[];
     t          timestamptz;
 BEGIN
+    PERFORM @schema@.check_texts('record_query', 'remote_id', p_remote_ids);
     PERFORM @schema@.record_check('record_query', p_operation_ids, ARRAY[cardinality(p_operation_ids), cardinality(p_owners),
         cardinality(p_queries), cardinality(p_retry_ms), cardinality(p_evidence),
-        coalesce(cardinality(p_at_work), cardinality(p_operation_ids))], p_evidence);
+        coalesce(cardinality(p_at_work), cardinality(p_operation_ids)),
+        coalesce(cardinality(p_remote_ids), cardinality(p_operation_ids))], p_evidence);
     PERFORM FROM @schema@.tool_operations o WHERE o.operation_id = ANY (p_operation_ids)
       ORDER BY o.operation_id FOR NO KEY UPDATE;
 
@@ -51,9 +54,20 @@ BEGIN
       JOIN @schema@.tool_operations o ON o.operation_id = i.operation_id
       LEFT JOIN @schema@.worker_leases l ON l.run_id = o.run_id
      WHERE i.outcome IN ('apply', 'late') ORDER BY i.ord;
-    PERFORM @schema@.query_over(t, array_agg(i.operation_id), array_agg(i.retry_ms), array_agg(i.at_work))
-       FROM unnest(p_operation_ids, p_retry_ms, p_at_work, v_outcomes) AS i(operation_id, retry_ms, at_work, outcome)
+    PERFORM @schema@.query_over(t, array_agg(i.operation_id), array_agg(i.retry_ms), array_agg(i.at_work),
+                                array_agg(@schema@.poll_report(i.at_work, i.evidence)))
+       FROM unnest(p_operation_ids, p_retry_ms, p_at_work, p_evidence, v_outcomes)
+            AS i(operation_id, retry_ms, at_work, evidence, outcome)
       WHERE i.outcome = 'apply';
+    WITH named AS (
+        UPDATE @schema@.tool_operations o SET remote_id = i.remote_id
+          FROM unnest(p_operation_ids, p_remote_ids, v_outcomes) AS i(operation_id, remote_id, outcome)
+         WHERE o.operation_id = i.operation_id AND i.outcome = 'apply' AND i.remote_id IS NOT NULL AND o.remote_id IS NULL
+        RETURNING o.operation_id)
+    SELECT array_agg(n.operation_id) INTO v_named FROM named n;
+    IF v_named IS NOT NULL THEN
+        PERFORM @schema@.index_remote_ids(v_named);
+    END IF;
     PERFORM @schema@.was_taken(array_agg(i.operation_id)) FROM unnest(p_operation_ids, p_at_work, v_outcomes)
             AS i(operation_id, at_work, outcome) WHERE i.at_work AND i.outcome <> 'missing';
 
@@ -65,18 +79,19 @@ BEGIN
 END
 $$;
 
--- query_over(t, p_operation_ids[], p_retry_ms[], p_at_work[]): these queries were answered and settled nothing. The caller holds the
--- operations' locks.
-CREATE OR REPLACE FUNCTION @schema@.query_over(t timestamptz, p_operation_ids text[], p_retry_ms bigint[], p_at_work boolean[])
-RETURNS void
+-- query_over(t, p_operation_ids[], p_retry_ms[], p_at_work[], p_reports[]): these queries were answered and settled nothing.
+-- p_reports are for note_polls(). The caller holds the operations' locks.
+CREATE OR REPLACE FUNCTION @schema@.query_over(t timestamptz, p_operation_ids text[], p_retry_ms bigint[], p_at_work boolean[],
+                                               p_reports text[]) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
+    PERFORM @schema@.note_polls(t, p_operation_ids, p_reports);
     UPDATE @schema@.tool_operations o
        SET query_owner = NULL, query_since = NULL, query_until = NULL,
            queried_attempt = CASE WHEN i.at_work THEN 0 ELSE o.attempts END,
            not_before = CASE WHEN o.status = 'unknown' AND o.attempts > o.attempts_not_sent THEN
                 @schema@.due_again(o.capability, o.declaration, o.first_sent_at, o.retention_ms, t,
-                    least(greatest(coalesce(i.retry_ms, @schema@.back_off_ms(o.queries)), 0), 86400000))
+                    least(greatest(coalesce(i.retry_ms, @schema@.poll_delay_ms(o)), 0), 86400000))
                 ELSE o.not_before END
       FROM unnest(p_operation_ids, p_retry_ms, p_at_work) AS i(operation_id, retry_ms, at_work)
      WHERE o.operation_id = i.operation_id;

@@ -46,7 +46,8 @@ BEGIN
     UPDATE @schema@.lost_runs l SET result = NULL, facts = l.facts - 'label' WHERE l.run_id = ANY (p_runs);
     UPDATE @schema@.lost_calls c SET result = NULL WHERE c.run_id = ANY (p_runs);
     WITH erased AS (
-        UPDATE @schema@.tool_operations o SET request_body = v_mark, result = CASE WHEN o.result IS NOT NULL THEN v_mark END
+        UPDATE @schema@.tool_operations o SET request_body = v_mark, result = CASE WHEN o.result IS NOT NULL THEN v_mark END,
+               poll_url = NULL
          WHERE o.run_id = ANY (p_runs) RETURNING o.operation_id)
     UPDATE @schema@.operation_evidence e
        SET detail = (SELECT coalesce(jsonb_object_agg(f.name, e.detail -> f.name), '{}')

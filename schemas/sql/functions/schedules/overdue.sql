@@ -22,7 +22,7 @@ BEGIN
                FROM @schema@.worker_leases l, @schema@.agent_runs x WHERE l.run_id = u.id AND x.run_id = u.id)
            OR EXISTS (SELECT FROM @schema@.tool_operations o
                       WHERE o.run_id = u.id AND NOT starts_with(o.tool_name, 'holdfast.')
-                        AND ((o.status = 'dispatching' AND o.attempts = 1) OR (o.status = 'unknown' AND o.taken)
+                        AND ((o.status = 'dispatching' AND o.attempts = 1) OR @schema@.call_is_running(o)
                              OR o.settled_at > v_after) OFFSET 0)) THEN
         RETURN NULL;
     END IF;

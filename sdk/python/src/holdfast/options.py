@@ -149,6 +149,11 @@ class ToolOptions(TypedDict, total=False):
     maximum back-off."""
     query_url: str
     """URL of the status query (GET). {operation_id} is the key that was sent; {remote_id} is the service's ID."""
+    poll_max_ms: int
+    """Longest wait between polls of a running call, unless the service asks for another. Default: 30000 ms."""
+    job_timeout_ms: int
+    """How long a call that the service has accepted counts as running. It is then reported as unknown, and still
+    polled. Default: 3600000 ms."""
     query: bool
     """capability = idempotency_key: query the status before repeating a key."""
     query_found: str
@@ -157,16 +162,18 @@ class ToolOptions(TypedDict, total=False):
     query_absent: str
     """JSON pointer into a query response. Any value there except null, false or [] means not found."""
     state: str
-    """JSON pointer to the resource's state. Empty: being found means success."""
+    """JSON pointer to the state in the response to a status query, and in a 2xx response of kind http."""
     state_succeeded: str
-    """States that mean success. Default: succeeded,completed."""
+    """States that mean success. A status query without state needs the value found, by which being found means
+    success. Default: succeeded,completed."""
     state_failed: str
-    """States that are a definite failure. Other states are queried again. Default: failed,rejected."""
+    """States that are a definite failure. Any other state means that the call is running. Default:
+    failed,rejected."""
     absent_is_final_after_ms: int
     """Time after an attempt could last arrive from which not found is trusted and the operation may be sent again.
     0: never."""
     escalate_after_ms: int
-    """How long an operation may be unknown before it raises an alert. 0: never."""
+    """How long an operation may be unknown before it raises an alert. A running call raises none. 0: never."""
     tag: str
     """deterministic_id: JSON pointer to the key in the resource."""
     owner: str

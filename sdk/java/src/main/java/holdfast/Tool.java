@@ -180,6 +180,19 @@ public final class Tool<I, O> extends Definition<Tool<I, O>> {
         return with("query_url", value);
     }
 
+    /** Longest wait between polls of a running call, unless the service asks for another. Default: 30000 ms. */
+    public Tool<I, O> pollMax(Duration time) {
+        return with("poll_max_ms", Names.millis(time));
+    }
+
+    /**
+     * How long a call that the service has accepted counts as running. It is then reported as unknown, and still
+     * polled. Default: 3600000 ms.
+     */
+    public Tool<I, O> jobTimeout(Duration time) {
+        return with("job_timeout_ms", Names.millis(time));
+    }
+
     /**
      * JSON pointer to the resource in a query response, which becomes the result. null, false or [] means not
      * found.
@@ -193,17 +206,23 @@ public final class Tool<I, O> extends Definition<Tool<I, O>> {
         return with("query_absent", value);
     }
 
-    /** JSON pointer to the resource's state. Empty: being found means success. */
+    /** JSON pointer to the state in the response to a status query, and in a 2xx response of kind http. */
     public Tool<I, O> state(String value) {
         return with("state", value);
     }
 
-    /** States that mean success. Default: succeeded,completed. */
+    /**
+     * States that mean success. A status query without state needs the value found, by which being found means
+     * success. Default: succeeded,completed.
+     */
     public Tool<I, O> stateSucceeded(String value) {
         return with("state_succeeded", value);
     }
 
-    /** States that are a definite failure. Other states are queried again. Default: failed,rejected. */
+    /**
+     * States that are a definite failure. Any other state means that the call is running. Default:
+     * failed,rejected.
+     */
     public Tool<I, O> stateFailed(String value) {
         return with("state_failed", value);
     }
@@ -216,7 +235,7 @@ public final class Tool<I, O> extends Definition<Tool<I, O>> {
         return with("absent_is_final_after_ms", Names.millis(time));
     }
 
-    /** How long an operation may be unknown before it raises an alert. 0: never. */
+    /** How long an operation may be unknown before it raises an alert. A running call raises none. 0: never. */
     public Tool<I, O> escalateAfter(Duration time) {
         return with("escalate_after_ms", Names.millis(time));
     }

@@ -1,0 +1,70 @@
+#include "outbox/adapters/http_response_int.h"
+
+#include <ctype.h>
+
+#include "outbox/dispatch/dispatch_int.h"
+
+const struct json_value *http_body_json(const struct http_answer *answer, struct arena *arena)
+{
+    const struct json_limits any_number = {.any_number = true};
+    const struct json_value *body = NULL;
+    struct json_error error;
+    return json_parse(answer->body, &any_number, arena, &body, &error) ? body : NULL;
+}
+
+// Many servers label UTF-8 JSON with their platform's default charset.
+struct http_answer http_in_utf8(const struct http_answer *answer, struct arena *arena)
+{
+    struct http_answer decoded = *answer;
+    struct span text = http_answer_decode(answer, arena);
+    if (!span_is_null(text) && !span_eq(text, answer->body) &&
+        http_body_json(answer, arena) == NULL)
+        decoded.body = text;
+    return decoded;
+}
+
+enum resource_state resource_state_of(const struct config_tool *tool,
+                                      const struct json_value *resource, struct arena *arena)
+{
+    struct span pointer = span_of(tool->state);
+    const struct json_value *value = pointer.n > 0 ? json_pointer(resource, pointer, NULL) : NULL;
+    if (value == NULL)
+        return STATE_MISSING;
+    struct span state = json_is(value, JSON_STRING) ? json_text(value) : json_write(value, arena);
+    return judge_is_listed(tool->state_succeeded, state) ? STATE_SUCCEEDED
+           : judge_is_listed(tool->state_failed, state)  ? STATE_FAILED
+                                                         : STATE_RUNNING;
+}
+
+bool http_has_result_headers(const struct config_tool *tool)
+{
+    return span_of(tool->result_headers).n > 0;
+}
+
+static struct json_node *headers_of(struct json_builder *b, const char *list,
+                                    const struct http_answer *answer, struct arena *arena)
+{
+    struct json_node *headers = json_new_object(b);
+    for (list += strspn(list, ", "); *list != '\0'; list += strspn(list, ", ")) {
+        char *name = arena_dup_text(arena, (struct span){list, strcspn(list, ", ")});
+        for (char *c = name; *c != '\0'; c++, list++)
+            *c = (char)tolower((unsigned char)*c);
+        struct span value = http_answer_header_text(answer, name, arena);
+        json_set(b, headers, span_of(name),
+                 span_is_null(value) ? json_new_null(b) : json_new_text(b, value));
+    }
+    return headers;
+}
+
+struct span http_result(const struct config_tool *tool, const struct http_answer *answer,
+                        struct span body, struct arena *arena)
+{
+    struct json_builder *b = json_builder_new(arena);
+    struct json_node *result = json_new_object(b);
+    json_put_integer(b, result, "status", answer->status);
+    if (http_has_result_headers(tool))
+        json_put_node(b, result, "headers", headers_of(b, tool->result_headers, answer, arena));
+    if (!span_is_null(body))
+        json_put_raw(b, result, "body", body);
+    return json_build(b, result);
+}

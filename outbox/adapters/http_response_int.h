@@ -1,0 +1,26 @@
+// Reading the response to a call or a status query. Pure but for the arena. Private to outbox.
+#ifndef HOLDFAST_OUTBOX_ADAPTERS_HTTP_RESPONSE_INT_H
+#define HOLDFAST_OUTBOX_ADAPTERS_HTTP_RESPONSE_INT_H
+
+#include "config/config.h"
+#include "net/http_client.h"
+#include "schemas/codec/json.h"
+
+// The response with its body in UTF-8, if it declares another charset and is not UTF-8 JSON.
+struct http_answer http_in_utf8(const struct http_answer *answer, struct arena *arena);
+
+// NULL if the body is not JSON. Its numbers may exceed what can be stored.
+const struct json_value *http_body_json(const struct http_answer *answer, struct arena *arena);
+
+enum resource_state { STATE_MISSING, STATE_SUCCEEDED, STATE_FAILED, STATE_RUNNING };
+// What the tool's `state` says of a resource, which may be NULL.
+enum resource_state resource_state_of(const struct config_tool *tool,
+                                      const struct json_value *resource, struct arena *arena);
+
+bool http_has_result_headers(const struct config_tool *tool);
+// {"status", "headers", "body"} as JSON text. "headers" needs result_headers, and "body" a body
+// that is not the null span.
+struct span http_result(const struct config_tool *tool, const struct http_answer *answer,
+                        struct span body, struct arena *arena);
+
+#endif

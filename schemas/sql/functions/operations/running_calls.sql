@@ -1,0 +1,57 @@
+-- Calls that a service has accepted and finishes later. Internal.
+--
+-- Such a call has the status unknown, so retries, rollbacks and keys treat it as unsettled. Only what operators see and the
+-- pace of its polls depend on whether it is running.
+
+-- call_is_running: the service has accepted the call within job_timeout_ms, and fewer than five polls in a row have failed.
+-- The view sent_operations repeats this, because its readers may not execute functions.
+CREATE OR REPLACE FUNCTION @schema@.call_is_running(o @schema@.tool_operations) RETURNS boolean
+LANGUAGE sql STABLE
+RETURN (o.status = 'unknown' AND o.attempts > o.attempts_not_sent AND o.running_until > now() AND o.failed_polls < 5) IS TRUE;
+
+-- poll_report: what an attempt or a status query that settled nothing says about the call. NULL for a 409, which shows neither
+-- that the service has accepted the call nor that it has lost it.
+CREATE OR REPLACE FUNCTION @schema@.poll_report(p_taken boolean, p_evidence jsonb) RETURNS text
+LANGUAGE sql IMMUTABLE
+RETURN CASE WHEN p_taken IS NOT TRUE THEN 'failed' WHEN coalesce(p_evidence ->> 'status', '2') LIKE '2%' THEN 'accepted' END;
+
+-- escalation_time: when escalate_after_ms ends, but not while the call is running.
+CREATE OR REPLACE FUNCTION @schema@.escalation_time(o @schema@.tool_operations, p_declaration jsonb) RETURNS timestamptz
+LANGUAGE sql STABLE
+RETURN CASE WHEN o.escalated_at IS NULL AND @schema@.declared(p_declaration, 'escalate_after_ms') IS NOT NULL THEN greatest(
+    o.first_sent_at + @schema@.declared(p_declaration, 'escalate_after_ms')::float8 * interval '1 millisecond',
+    CASE WHEN @schema@.call_is_running(o) THEN o.running_until END) END;
+
+-- note_polls: each report is that of poll_report(), or 'refused', which ends the running at once. The caller holds the
+-- operations' locks.
+CREATE OR REPLACE FUNCTION @schema@.note_polls(t timestamptz, p_operation_ids text[], p_reports text[]) RETURNS void
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_escalating text[];
+BEGIN
+    WITH noted AS (
+        UPDATE @schema@.tool_operations o
+           SET running_until = coalesce(o.running_until,
+                   t + coalesce(@schema@.declared(o.declaration, 'job_timeout_ms'), 3600000)::float8 * interval '1 millisecond'),
+               failed_polls = CASE i.report WHEN 'accepted' THEN 0 WHEN 'failed' THEN least(o.failed_polls + 1, 5) ELSE 5 END
+          FROM unnest(p_operation_ids, p_reports) AS i(operation_id, report)
+         WHERE o.operation_id = ANY (ARRAY[i.operation_id])
+           AND CASE WHEN i.report = 'accepted' THEN o.failed_polls IS DISTINCT FROM 0
+                    ELSE i.report IS NOT NULL AND o.failed_polls < 5 END
+        RETURNING o.operation_id, o.escalate_at)
+    SELECT array_agg(n.operation_id) INTO v_escalating FROM noted n WHERE n.escalate_at IS NOT NULL;
+    IF v_escalating IS NOT NULL THEN
+        UPDATE @schema@.tool_operations o SET escalate_at = @schema@.escalation_time(o, o.declaration)
+         WHERE o.operation_id = ANY (v_escalating);
+    END IF;
+END $$;
+
+-- poll_delay_ms: the wait before the next status query, if the service asks for none.
+CREATE OR REPLACE FUNCTION @schema@.poll_delay_ms(o @schema@.tool_operations) RETURNS bigint
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    IF NOT @schema@.call_is_running(o) THEN
+        RETURN @schema@.back_off_ms(o.queries);
+    END IF;
+    RETURN least(1000 * 2 ^ least(o.queries, 20), coalesce(@schema@.declared(o.declaration, 'poll_max_ms'), 30000))::bigint;
+END $$;
