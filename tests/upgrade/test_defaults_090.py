@@ -180,7 +180,7 @@ def test_without_the_settings_the_operator_confirms_the_change_and_each_undo(ser
             site.held_undo(task)
         assert site.stop("old") == 0
 
-        site.go("open")
+        refuse_the_released_sdks(site)
         site.retry_the_failed()
         site.deploy("new", site.new)
         site.go("unshipped", "after")
@@ -206,3 +206,18 @@ def test_without_the_settings_the_operator_confirms_the_change_and_each_undo(ser
         site.expect("draw pay pack refund pay pack ship", "refunded", in_c="draw pay pack refund draw pay pack ship")
         site.expect("draw pay pack ship", "kept")
         site.expect("draw pay pack ship", "erring", in_c="draw pay draw pack ship")
+
+
+def refuse_the_released_sdks(site):
+    """The pod names the fix and goes on with its other work. The runs of the refused workers wait."""
+    site.world.set("pod", "development", "false")  # a developer's pod does not start with such a worker
+    site.start_with("refusing", site.new, site.old_sdk)
+    site.go("open")
+    site.await_run("c-open")  # on the binary that the release has built
+    log = site.world.pods["refusing"].lines()
+    for language in SDKS:
+        assert any(line.get("worker") == language and "Upgrading to 0.10.0" in json.dumps(line) for line in log), log
+    site.wait("the signals", lambda: not site.world.services.lag(site.world, "tasks"))
+    assert site.stop("refusing") == 0
+    waiting = "SELECT status, failures FROM holdfast.agent_runs WHERE task_id = ANY(%s)"
+    assert site.sql(waiting, [f"{language}-open" for language in SDKS]) == [("running", 0)] * len(SDKS)
