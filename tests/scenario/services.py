@@ -53,7 +53,8 @@ class Services:
             name = f"template_{len(self.templates)}"
             execute(Deployment(binary, self.stack.pg.create_database(name), self.stack.kafka.bootstrap).argv("migrate"))
             with open(os.path.join(HERE, "acts.sql"), encoding="utf-8") as acts:
-                self.stack.pg.psql(LOGINS + acts.read(), database=name)
+                # The upgrade tests install releases that lack some of the functions that acts.sql calls.
+                self.stack.pg.psql(LOGINS + "set check_function_bodies = off;\n" + acts.read(), database=name)
             self.templates[binary] = name
         return self.templates[binary]
 
