@@ -59,7 +59,9 @@ def test_a_job_is_polled_without_an_alarm_and_undone_by_its_id(site):
     assert call.operation_id not in site.cli("op", "list", dsn=site.boss_dsn)
     shown = site.cli("show", "polled")
     assert "create_machine: running" in shown and "cause:" not in shown
-    wait_until(lambda: 'holdfast_operations_running{tool="create_machine"} 1' in admin(site, "/metrics"), 60, "the gauge")
+    wait_until(
+        lambda: 'holdfast_operations_running{tool="create_machine"} 1' in admin(site, "/metrics"), 60, "the gauge"
+    )
     assert not re.search(r"(?m)^\w*unknown\w*\{tool=\"create_machine\"\} (?!0$)", admin(site, "/metrics"))
     site.jobs[call.remote_id].done_at = 0
     site.await_run("polled", "succeeded")
