@@ -158,11 +158,24 @@ class Neighbours:
 
 class ToolCalls:
     """Operations that are registered already, through claim, HTTP and record by one pod, against the same number of bare
-    libcurl calls; the server answers after 0.4 s. Fails below 3,000 a second, or above 3 statements for 100 calls, too."""
+    libcurl calls; the server answers after 0.4 s. Fails below 3,000 a second, or above 3 statements for 100 calls, too.
+    The workload https compares the CPU time of a call that trusts the system's authorities with one that trusts a single one."""
 
     kinds, unit, bar = ("pg", "kafka"), "calls/s", 0.4
     calls, at_once, delay_ms = 30000, 4000, 400
     floor, most_statements = 3000, 0.03
+
+    @staticmethod
+    def measure_with(options):
+        import https_calls
+        workloads = (options.workloads or "https,http").split(",")
+        if set(workloads) - {"http", "https"}:
+            raise ValueError("the workloads of tool-calls are http and https")
+        missed = 0
+        if "https" in workloads:
+            with servers.Stack("pg", "kafka") as stack:
+                missed = https_calls.measure(HOLDFAST, stack, fresh_database, options.repetitions)
+        return max(missed, measure("tool-calls", options.repetitions, options.seconds)) if "http" in workloads else missed
 
     def keeps(self, rates, facts):
         return statistics.median(rates) >= self.floor and all(f["statements"] <= self.most_statements * f["work"] for f in facts)
@@ -416,7 +429,7 @@ def main():
     parser.add_argument("--binary", metavar="PATH", default=HOLDFAST, help="the holdfast program (default: that of the bench build)")
     group = parser.add_argument_group("peers, scale, capacity, effects, cost and latency")
     group.add_argument("--workloads", metavar="A,B", help="peers: noop, checkpoints, latency, idle; "
-                       "capacity: history; scale: leases, sleeping, once, history; effects: sequence, latency, throughput; "
+                       "tool-calls: http, https; capacity: history; scale: leases, sleeping, once, history; effects: sequence, latency, throughput; "
                        "neighbours: ready, leases, all, rebalance and others; "
                        "latency: noop20, call20, noop100, call100, call300, sequence, backlog; "
                        "incidents: 503, slow, bug and others; cost: counts, instructions, backlog, calls, once, load, fleet (default: all)")

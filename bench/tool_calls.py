@@ -32,7 +32,7 @@ class Server:
         return json.loads(out.splitlines()[-1])
 
 
-def register(dsn, calls):
+def register(dsn, calls, declaration=DECLARATION):
     """Parked runs that wait for their calls."""
     db = Database(dsn)
     try:
@@ -40,11 +40,11 @@ def register(dsn, calls):
             [made] = db.submit(task=f"bench-{first}")
             [got] = db.acquire("bench/1", made.run_id)
             intents = []
-            for number in range(first, first + PER_RUN):
+            for number in range(first, min(first + PER_RUN, calls)):
                 body = {"amount": "12.50", "step": f"s{number:06}"}
                 text = json.dumps(body, separators=(",", ":"), sort_keys=True)
-                intents.append(intent(got, f"s{number:06}", tool="pay", body=body, capability="idempotency_key",
-                                      declaration=DECLARATION, digest="sha256:" + hashlib.sha256(text.encode()).hexdigest()))
+                intents.append(intent(got, f"s{number:06}", tool="pay", body=body, capability=declaration["capability"],
+                                      declaration=declaration, digest="sha256:" + hashlib.sha256(text.encode()).hexdigest()))
             ids = [one["operation_id"] for one in intents]
             [done] = db.commit(item(got, "bench/1", intents=intents, wait_mode="all", waits=ids, release=True))
             if done.outcome != "ok":
