@@ -4,6 +4,7 @@ import pytest
 from database import intent
 from retention_calls import start
 from rollback_calls import child, effect, end, rollback, try_to_compensate, undo_all
+from verbs import answered, compensate, undo_due
 from workflow_calls import commit, declare
 
 HELD = "may have cleaned up by itself"
@@ -30,7 +31,20 @@ def test_an_undo_of_an_earlier_chain_waits(db):
     assert HELD in try_to_compensate(db)
 
 
-def test_so_does_that_of_a_child_which_began_later(db):
+def test_an_operator_who_has_sent_the_undo_is_not_asked_again_at_a_resend(db):
+    declare(db, kind="worker", defaults=None)
+    run = start(db)
+    pay_with_undo(db, run)
+    end(db, run)
+    [due] = undo_due(db)
+    assert HELD in try_to_compensate(db)
+    [sent] = compensate(db, {"operation_id": due.operation_id, "tool": "refund", "by": "ann"})
+    answered(db, db.dispatch("d1", sent.operation_id)[0], "failed_final")
+    assert rollback(db, resend=True)["outcome"] == "ok"
+    assert undo_all(db) == ["pay.undo"]
+
+
+def test_an_undo_of_its_later_child_waits_too(db):
     declare(db, kind="worker", defaults="0.5")
     run = start(db)
     upgrade(db)

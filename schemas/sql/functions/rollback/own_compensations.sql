@@ -89,7 +89,10 @@ LANGUAGE plpgsql STABLE AS $$
 DECLARE
     v_own @schema@.tool_operations;
 BEGIN
-    IF @schema@.choosing_rollback(o) IS NOT NULL AND @schema@.may_have_own_cleanup(o.run_id) THEN
+    IF @schema@.choosing_rollback(o) IS NOT NULL AND @schema@.may_have_own_cleanup(o.run_id)
+       -- Only an operator resends a compensation, so that question has been answered.
+       AND NOT EXISTS (SELECT FROM @schema@.tool_operations sent WHERE sent.compensates = o.operation_id
+                         AND starts_with(sent.step_id, o.step_id || '.compensate')) THEN
         RETURN 'its task began before the upgrade to 0.10.0, and may have cleaned up by itself; '
                'check whether the effect remains';
     ELSIF @schema@.has_untracked_attempt(o) THEN
