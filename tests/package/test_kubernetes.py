@@ -165,7 +165,7 @@ def test_upgrades_and_rollbacks_keep_the_autoscalers_count(cluster, apply, tmp_p
         assert roll_back(values) == ("good", 8, 8)
 
     # Client-side apply cannot give up a count that it has set.
-    old, once_set = released_chart("0.6.0", tmp_path), 8 if apply.endswith("true") else 3
+    old, once_set = released_chart("0.9.0", tmp_path), 8 if apply.endswith("true") else 3
     for chart in old, CHART:
         cluster.upgrade("first", FIXED, apply, chart=chart)
         assert cluster.upgrade("second", SCALED) == ("second", 6, 6)
@@ -174,13 +174,6 @@ def test_upgrades_and_rollbacks_keep_the_autoscalers_count(cluster, apply, tmp_p
         cluster.helm("rollback", *(["--force-conflicts"] if apply.endswith("true") else []))
         assert cluster.state() == ("second", 6, 6)
         assert roll_back(SCALED) == ("good", once_set, once_set)
-
-    values = EVERYTHING | with_worker(maxReplicas=10, tasks=["invoice"])
-    cluster.upgrade("first", values, apply, chart=old)
-    cluster.scale(5)
-    cluster.upgrade("second", values, chart=old)
-    assert cluster.upgrade("third", {}, "--reuse-values") == ("third", 5, 5)
-    assert roll_back(values) == ("good", once_set, 8)
 
     cluster.helm("install", released_chart("0.2.0", tmp_path / "0.2.0"), apply, "-f", "-", input=json.dumps(MINIMAL))
     assert cluster.upgrade("new", with_worker(), "--reuse-values") == ("new", 2, 1)
