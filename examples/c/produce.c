@@ -51,6 +51,8 @@ static void check_delivery(rd_kafka_t *kafka, const rd_kafka_message_t *message,
     (void)opaque;
     if (message->err)
         die(rd_kafka_err2str(message->err));
+    if (message->offset < 0)
+        die("Kafka reported no offset for a task; send the tasks again");
 }
 
 int main(int argc, char **argv)
@@ -60,6 +62,7 @@ int main(int argc, char **argv)
     long count = number_argument(argv[2]), work_ms = number_argument(argv[3]);
     rd_kafka_conf_t *conf = rd_kafka_conf_new();
     configure(conf, "enable.idempotence", "true");
+    configure(conf, "max.in.flight", "1"); /* or a refused record can be reported as delivered */
     configure(conf, "partitioner", "murmur2_random"); /* that of holdfast's own clients */
     rd_kafka_conf_set_dr_msg_cb(conf, check_delivery);
     rd_kafka_t *kafka = open_client(RD_KAFKA_PRODUCER, conf);

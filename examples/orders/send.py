@@ -8,7 +8,7 @@ import uuid
 from collections.abc import Iterable
 from decimal import Decimal
 
-from confluent_kafka import Producer
+from confluent_kafka import KafkaError, KafkaException, Message, Producer
 from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
 from confluent_kafka.schema_registry import SchemaRegistryClient
@@ -42,15 +42,22 @@ def create_topics(broker: str) -> None:
             admin.create_topics([NewTopic(topic, 3)])[topic].result(30)
 
 
+def check_delivery(error: KafkaError | None, message: Message) -> None:
+    if error or message.offset() is None:
+        raise KafkaException(error or "Kafka reported no offset for an event")
+
+
 def send(broker: str, registry_url: str, events: Iterable[Event]) -> None:
     registry = SchemaRegistryClient({"url": registry_url})
-    producer = Producer({"bootstrap.servers": broker, "partitioner": "murmur2_random"})
+    safe = {"enable.idempotence": True, "max.in.flight": 1}  # a retry neither reorders nor loses an event
+    producer = Producer({"bootstrap.servers": broker, "partitioner": "murmur2_random", **safe})
     serializers = {}
     for topic, fields in FIELDS.items():
         members = [{"name": name, "type": kind} for name, kind in fields.items()]
         serializers[topic] = AvroSerializer(registry, json.dumps({"type": "record", "name": topic, "fields": members}))
     for topic, key, value in events:
-        producer.produce(topic, serializers[topic](value, SerializationContext(topic, MessageField.VALUE)), key)
+        encoded = serializers[topic](value, SerializationContext(topic, MessageField.VALUE))
+        producer.produce(topic, encoded, key, on_delivery=check_delivery)
     if producer.flush(30):
         sys.exit("Kafka did not acknowledge every event")
 

@@ -72,6 +72,9 @@ func (c *Client) send(ctx context.Context, r record) error {
 			if err != nil {
 				return fmt.Errorf("cannot write to topic %s: %w", message.Topic, err)
 			}
+			if message.Offset < 0 {
+				return fmt.Errorf("cannot write to topic %s: Kafka reported no offset for the record", message.Topic)
+			}
 			return nil
 		case <-ctx.Done():
 			return ctx.Err()

@@ -17,7 +17,7 @@ from typing import Any, Generic, Literal, Self, TypedDict, TypeVar, Unpack, cast
 from confluent_kafka import OFFSET_BEGINNING, KafkaError, KafkaException, TopicPartition
 
 from . import events, streams
-from ._client._connection import Connection
+from ._client._connection import Connection, delivery_error
 from ._client._ids import new_id
 from ._client._poller import Poll, Poller
 from ._client._reader import REFRESH_SECONDS, Offsets, Wait, decode, is_group_denied
@@ -238,7 +238,7 @@ class Client:
         value = self._value({"tenant_id": self.tenant_id, **record})
         producer = self._connection().producer()
         topic = self._control if "type" in record else self._tasks
-        producer.produce(topic, value, key, headers=headers, on_delivery=lambda e, _: reports.append(e))
+        producer.produce(topic, value, key, headers=headers, on_delivery=lambda *r: reports.append(delivery_error(*r)))
         while not reports:
             producer.poll(_POLL_SECONDS)
         if reports[0]:

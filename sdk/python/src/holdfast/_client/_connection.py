@@ -9,7 +9,7 @@ import time
 import weakref
 from typing import TypeVar
 
-from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
+from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
 
 from .._values._values import Object
 from ._consumer import WatchedConsumer
@@ -30,6 +30,14 @@ def _report(error: KafkaError) -> None:
     if time.monotonic() - _reported.get(error.code(), -math.inf) > _QUIET_SECONDS:
         _reported[error.code()] = time.monotonic()
         logging.getLogger("holdfast").warning("Kafka: %s", error.str())
+
+
+def delivery_error(error: KafkaError | None, message: Message) -> KafkaError | None:
+    """Return the error of a delivery report. A success without an offset is only librdkafka's inference."""
+    offset = message.offset()
+    if error is None and (offset is None or offset < 0):
+        return KafkaError(KafkaError._NO_OFFSET, "Kafka reported no offset for the record, and may not have stored it")
+    return error
 
 
 def _abandon_inherited() -> None:
@@ -112,7 +120,12 @@ class Connection:
                     "linger.ms": 0,
                     "allow.auto.create.topics": False,
                 }
-                fixed = {"enable.idempotence": True, "partitioner": "murmur2_random"}
+                fixed = {
+                    "enable.idempotence": True,
+                    # Otherwise librdkafka can report a refused record as delivered, if the next request succeeds.
+                    "max.in.flight.requests.per.connection": 1,
+                    "partitioner": "murmur2_random",
+                }
                 self._producer = Producer(defaults | self._kafka | fixed)
                 self._answered = time.monotonic()
             return self._producer

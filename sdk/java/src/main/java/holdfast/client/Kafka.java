@@ -54,7 +54,9 @@ final class Kafka {
 
     void send(ProducerRecord<byte[], byte[]> record) {
         try {
-            producer().send(record).get();
+            if (!producer().send(record).get().hasOffset()) {
+                throw new KafkaException("Kafka reported no offset for the record, and may not have stored it");
+            }
         } catch (InterruptedException e) {
             throw new InterruptException(e);
         } catch (ExecutionException e) {
@@ -73,6 +75,8 @@ final class Kafka {
             }
             properties.putAll(settings);
             properties.put("enable.idempotence", true);
+            // A broker takes any first sequence number, so a second request could overtake a refused one.
+            properties.put("max.in.flight.requests.per.connection", 1);
             producer = new KafkaProducer<>(properties, new ByteArraySerializer(), new ByteArraySerializer());
         }
         return producer;
