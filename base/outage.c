@@ -9,7 +9,6 @@
 
 #define CONFIRM_US (4 * CLOCK_SECOND)
 #define FORGET_US (60 * CLOCK_SECOND)
-enum { DETAIL_SIZE = 200 };
 
 static const struct {
     const char *name, *label;
@@ -18,6 +17,7 @@ static const struct {
     [OUTAGE_KAFKA_REPLICAS] = {"Kafka replication", "kafka_replication"},
     [OUTAGE_KAFKA_WRITES] = {"Kafka topic access", "kafka_topic_access"},
     [OUTAGE_KAFKA_TRANSACTIONS] = {"Kafka transaction access", "kafka_transaction_access"},
+    [OUTAGE_KAFKA_BATCH] = {"Kafka decompression", "kafka_decompression"},
     [OUTAGE_DISK] = {"Database disk", "database_disk"},
     [OUTAGE_REDIS] = {"Redis", "redis"},
     [OUTAGE_REGISTRY] = {"Schema Registry", "schema_registry"},
@@ -30,7 +30,7 @@ static struct lock lock = LOCK_INIT;
 static struct outage {
     int64_t since_us, until_us;
     bool confirmed;
-    char detail[DETAIL_SIZE];
+    char detail[OUTAGE_DETAIL_SIZE];
 } outages[OUTAGE_KINDS];
 
 void outage_note(enum outage_kind kind, const char *detail)

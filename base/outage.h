@@ -11,6 +11,7 @@ enum outage_kind {
     OUTAGE_KAFKA_REPLICAS,
     OUTAGE_KAFKA_WRITES,
     OUTAGE_KAFKA_TRANSACTIONS,
+    OUTAGE_KAFKA_BATCH,
     OUTAGE_DISK,
     OUTAGE_REDIS,
     OUTAGE_REGISTRY,
@@ -20,6 +21,8 @@ enum outage_kind {
     OUTAGE_PRODUCE_QUOTA,
     OUTAGE_KINDS
 };
+
+enum { OUTAGE_DETAIL_SIZE = 1024 }; // longer details are cut
 
 // Records a failure. Failures that span 4 s are an outage, which lasts until outage_end() or until
 // a minute has passed without one. `detail` is copied, and must have no secrets. NULL keeps the

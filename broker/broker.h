@@ -144,6 +144,9 @@ struct broker_record {
     struct span key, value;
     const struct broker_header *headers;
     size_t header_count;
+    /* Not NULL: the record is too large, and has no value here. Its bytes and digest, or "unknown"
+     * if it could not be decompressed. Only from a monitored consumer. */
+    const char *omitted;
     uint64_t generation; /* of the partition's assignment to this consumer */
 };
 /* Thread: any. NULL is fine. Freeing a consumed record that is not done holds its partition's
@@ -233,6 +236,15 @@ bool broker_consumer_failed(struct broker_consumer *consumer);
 typedef void broker_delivered(void *opaque, enum broker_result result, int32_t partition,
                               int64_t offset, const char *text);
 
+/* Causes of a failed write that the result does not tell apart. */
+enum broker_cause {
+    BROKER_CAUSE_OTHER,
+    BROKER_CAUSE_TIMESTAMP, /* outside the topic's limits */
+    BROKER_CAUSE_CORRUPT,   /* damaged in transit; some brokers also say so of an invalid message */
+};
+/* `text` is that of a delivery or of a transaction's error. */
+enum broker_cause broker_cause_of(const char *text);
+
 /* A client that has failed for good (it lost its place in a partition, or the right to write) is
  * replaced by the next call, at most once a second; until then produce answers RETRY. What it still
  * held is told to its callbacks. */
@@ -240,6 +252,13 @@ struct broker_producer;
 MUST_CHECK enum broker_result broker_producer_open(struct broker *broker,
                                                    struct broker_producer **ret,
                                                    struct broker_error *ret_error);
+/* The same, but messages wait for broker_flush(), so that those of a partition share a request. */
+MUST_CHECK enum broker_result broker_producer_open_lingering(struct broker *broker,
+                                                             struct broker_producer **ret,
+                                                             struct broker_error *ret_error);
+/* How many of the first messages are certain to fit one request. The first always counts. */
+size_t broker_count_fitting(const struct broker *broker, const struct broker_message *messages,
+                            size_t n);
 /* Waits up to 5 s for what is queued. */
 void broker_producer_close(struct broker_producer *producer);
 /* Queues. BROKER_RETRY: the queue is full, poll first; or there is no such topic, or no right to
@@ -287,15 +306,26 @@ MUST_CHECK enum broker_result broker_txn_flush(struct broker_txn *txn, int timeo
  * the handle. */
 MUST_CHECK enum broker_result broker_txn_commit(struct broker_txn *txn, int timeout_ms,
                                                 struct broker_error *ret_error);
-/* OK: aborted. UNKNOWN, FENCED: close the handle; opening a new one settles it. */
+/* Aborts by taking a new epoch, so that no late request of this transaction can join a later one.
+ * Like an open, that fences any other producer of the id. OK: aborted. UNKNOWN, FENCED: close the
+ * handle; opening a new one settles it. */
 MUST_CHECK enum broker_result broker_txn_abort(struct broker_txn *txn, int timeout_ms,
                                                struct broker_error *ret_error);
 /* After a commit that answered RETRY: did Kafka itself refuse a message for what it is (size), and
  * which? It refuses whole batches: any message of that batch may be named; sent alone it is plain.
- * After a refusal the next commit may answer RETRY once more (the client mends its sequence). */
+ */
 bool broker_txn_refused(const struct broker_txn *txn, uint64_t *ret_tag);
 /* Whether that message was too large to share a batch, so that it caused the refusal itself. */
 bool broker_txn_refused_alone(const struct broker_txn *txn);
+
+/* After a commit: where one message of the transaction is in `topic`. False if it had none there. */
+bool broker_txn_sample(const struct broker_txn *txn, const char *topic, uint64_t *ret_tag,
+                       int32_t *ret_partition, int64_t *ret_offset);
+/* The last stable offset of each partition, for the caller to free. Waits up to timeout_ms for each
+ * of two responses. */
+MUST_CHECK enum broker_result broker_txn_topic_ends(struct broker_txn *txn, const char *topic,
+                                                    int timeout_ms, int64_t **ret, int32_t *ret_n,
+                                                    struct broker_error *ret_error);
 
 /* Kafka (4.4 in KRaft mode) ends a transaction without its markers in partitions that have no
  * leader at that instant, as all have when their only broker stops; it answers that it is committed
@@ -339,6 +369,11 @@ MUST_CHECK enum broker_result broker_last_written(struct broker *broker, const c
                                                   int32_t partition, int timeout_ms,
                                                   struct broker_record **ret,
                                                   struct broker_error *ret_error);
+/* The record at an offset, committed or not. *ret is NULL with BROKER_OK if there is none. */
+MUST_CHECK enum broker_result broker_record_at(struct broker *broker, const char *topic,
+                                               int32_t partition, int64_t offset, int timeout_ms,
+                                               struct broker_record **ret,
+                                               struct broker_error *ret_error);
 /* Borrowed record; false stops the scan. */
 typedef bool broker_scan_fn(void *opaque, const struct broker_record *record);
 /* Every committed record of all partitions from `since_ms` (unix time; 0: all) to the high
@@ -361,16 +396,25 @@ struct broker_ends {
     int64_t *high; /* by partition */
     int64_t *next; /* the same: first offset that was not read yet */
     int32_t partitions;
+    bool removed; /* Kafka may have removed records of the range; certain if it had offsets */
 };
 void broker_ends_clear(struct broker_ends *ends);
+/* What a read covers. */
+struct broker_range {
+    int64_t since_ms;       /* Unix time; 0: from the beginning */
+    const int64_t *offsets; /* by partition, 0 for any further one: nothing earlier is needed */
+    int32_t partitions;
+    bool by_offsets;  /* begin at `offsets`, not at `since_ms` */
+    bool uncommitted; /* also aborted and open transactions; nothing is `hidden` then */
+};
 /* The same for a caller that has something else to do meanwhile: RETRY with `hidden` comes after a
  * tenth of a second. Tries with the same *ends all read up to the watermarks of the first, so that
  * transactions begun since do not put off the end, and each goes on where the one before ended,
  * whatever ended it. */
-MUST_CHECK enum broker_result broker_try_read_since(struct broker *broker, const char *topic,
-                                                    int64_t since_ms, int timeout_ms,
-                                                    struct broker_ends *ends, broker_scan_fn *each,
-                                                    void *opaque, struct broker_error *ret_error);
+MUST_CHECK enum broker_result broker_try_read(struct broker *broker, const char *topic,
+                                              const struct broker_range *range, int timeout_ms,
+                                              struct broker_ends *ends, broker_scan_fn *each,
+                                              void *opaque, struct broker_error *ret_error);
 /* OK: in every partition the last stable offset reached the high watermark as it was at the first
  * call with these *ends: no transaction that had begun before it is open. RETRY with `hidden`: in
  * one it did not within `timeout_ms`. */
@@ -434,7 +478,7 @@ struct broker_topic_state {
     bool reports_cleanup, reports_retention; /* cleanup.policy, retention.ms */
     int32_t in_sync;           /* replicas of its worst partition; 0 if that has no leader */
     int32_t max_message_bytes; /* 0: not known */
-    bool unclean_election;
+    bool unclean_election, compacted;
     bool log_append_time; /* message.timestamp.type; else records bear their writer's time */
     int64_t retention_ms; /* how long a record is kept; -1: for ever */
     char detail[256];     /* what is wrong, and what to do about it; may be empty when ok */

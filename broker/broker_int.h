@@ -109,8 +109,9 @@ void broker_address_map_use(const struct broker *broker, rd_kafka_conf_t *conf);
 /* Makes the client start again from its bootstrap servers if it loses every broker. */
 void broker_rebootstrap_use(rd_kafka_conf_t *conf);
 
-/* What a broker's error for one message means for that message. */
-enum broker_result broker_message_result(rd_kafka_resp_err_t err, rd_kafka_msg_status_t status);
+/* What a delivery report means for its message. */
+enum broker_result broker_message_result(rd_kafka_resp_err_t err, rd_kafka_msg_status_t status,
+                                         int64_t offset);
 /* A right or a topic is missing: the same message is taken once a person has mended that. */
 bool broker_is_for_a_person(rd_kafka_resp_err_t err);
 /* Reports a write's error as an outage if an ACL is missing. */
@@ -129,6 +130,13 @@ rd_kafka_resp_err_t broker_enqueue(rd_kafka_t *client, const struct broker_messa
 rd_kafka_resp_err_t broker_ask_places(rd_kafka_t *client, rd_kafka_topic_partition_list_t *places,
                                       int64_t place, int timeout_ms);
 
+/* The same for every partition of a topic. `place` may also be a Unix time in milliseconds. */
+rd_kafka_resp_err_t broker_ask_topic(rd_kafka_t *client, const char *topic, int32_t partitions,
+                                     int64_t place, int timeout_ms, int64_t *ret);
+/* Without an error, *ret is at least 1. */
+rd_kafka_resp_err_t broker_count_partitions(rd_kafka_t *client, const char *topic, int timeout_ms,
+                                            int32_t *ret);
+
 /* A copy of the message, in one allocation; offsets and generation are the consumer's to fill. */
 struct broker_offsets;
 struct broker_part;
@@ -138,6 +146,15 @@ struct broker_owned_record {
     struct broker_part *part;
 };
 struct broker_owned_record *broker_record_of(const rd_kafka_message_t *message);
+/* The same without the value. `metadata`: with its key and headers. */
+struct broker_owned_record *broker_record_without_value(const rd_kafka_message_t *message,
+                                                        bool metadata, const char *omitted);
+size_t broker_metadata_bytes(const rd_kafka_message_t *message);
+/* The offset behind a batch that begins at `first` and cannot be decompressed. */
+MUST_CHECK enum broker_result broker_unreadable_end(struct broker *broker, const char *topic,
+                                                    int32_t partition, int64_t first,
+                                                    int timeout_ms, int64_t *ret,
+                                                    struct broker_error *ret_error);
 
 /* The error of a commit that changes nothing: it tells which READ privilege is missing, if any. */
 rd_kafka_resp_err_t broker_probe_read(struct broker *broker, const char *group, const char *topic,

@@ -12,6 +12,7 @@
 #include "broker/members.h"
 #include "broker/monitor_int.h"
 #include "broker/offsets_int.h"
+#include "broker/oversize_int.h"
 #include "broker/throttle_int.h"
 #include "broker/topic_queues_int.h"
 
@@ -46,6 +47,7 @@ struct broker_consumer {
     rd_kafka_queue_t *left_queue; /* of a close that was given up; stays with the client */
     struct lock pause_lock;       /* a pause flag and what the client was told change together */
     size_t waiting;               /* partitions that wait for one of their records */
+    struct stuck_batches stuck;
 };
 
 static struct broker_consumer *consumer_of(void *opaque)
@@ -516,6 +518,7 @@ void broker_consumer_close(struct broker_consumer *consumer)
     broker_monitor_free(consumer->monitor);
     set_denied(consumer, false);
     free(consumer->group);
+    free(consumer->stuck.items);
     lock_destroy(&consumer->commit_lock);
     lock_destroy(&consumer->pause_lock);
     if (destroyed)
@@ -538,12 +541,23 @@ static struct broker_record *hand_out(struct broker_consumer *c, const rd_kafka_
         broker_offsets_end(c->offsets, part, message->offset);
         return NULL;
     }
-    struct broker_owned_record *owned = broker_record_of(message);
+    struct broker_owned_record *owned =
+        message->err ? broker_record_without_value(message, false, "unknown")
+        : c->monitor ? oversize_record_of(message)
+                     : broker_record_of(message);
     owned->record.generation = broker_offsets_hand_out(c->offsets, part, message->offset);
     owned->offsets = broker_offsets_ref(c->offsets);
     owned->part = part;
     broker_add(c->client.broker, COUNT_CONSUMED);
     return &owned->record;
+}
+
+static bool skips_record(struct broker_consumer *c, const rd_kafka_message_t *error)
+{
+    if (!c->monitor || error->err != RD_KAFKA_RESP_ERR__BAD_COMPRESSION)
+        return false;
+    broker_monitor_responded(c->monitor, error); /* reopening would not help */
+    return oversize_skip(&c->stuck, c->client.broker, c->group, error);
 }
 
 static void report(struct broker_consumer *c, const rd_kafka_message_t *message)
@@ -585,7 +599,8 @@ struct broker_record *broker_poll(struct broker_consumer *consumer, int timeout_
                                              : rd_kafka_consumer_poll(consumer->rk, wait_ms);
         struct broker_record *record = NULL;
         if (message) {
-            if (!message->err || message->err == RD_KAFKA_RESP_ERR__PARTITION_EOF)
+            if (!message->err || message->err == RD_KAFKA_RESP_ERR__PARTITION_EOF ||
+                skips_record(consumer, message))
                 record = hand_out(consumer, message);
             else
                 report(consumer, message);

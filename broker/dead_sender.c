@@ -3,7 +3,7 @@
 #include "base/log.h"
 #include "base/metric.h"
 
-enum { REFERENCE_ONLY_BYTES = 1 };
+enum { REFERENCE_ONLY_BYTES = 1, CORRUPT_TRIES = 3 };
 
 struct letter {
     struct dead_sender *sender;
@@ -32,6 +32,7 @@ struct raw_record record_raw(const struct broker_record *raw, struct span cluste
         .value = raw->value,
         .headers = headers,
         .n_headers = raw->header_count,
+        .omitted = raw->omitted,
     };
 }
 
@@ -51,8 +52,10 @@ static void on_delivery(void *opaque, enum broker_result result, UNUSED int32_t 
         return;
     }
     /* The first refusal may be due to size, so the next try omits the value. */
-    bool can_shrink = result == BROKER_REFUSED && !l->refused;
-    l->refused = result == BROKER_REFUSED;
+    bool refused = result == BROKER_REFUSED &&
+                   (broker_cause_of(text) != BROKER_CAUSE_CORRUPT || l->tried >= CORRUPT_TRIES);
+    bool can_shrink = refused && !l->refused;
+    l->refused = refused;
     if (!l->stalled) {
         log_event(LOG_WARN, "dead_letter.not_taken", LOG_TEXT("result", broker_result_word(result)),
                   LOG_TEXT("detail", text), LOG_SPAN("topic", l->record.topic),

@@ -228,6 +228,12 @@ void broker_monitor_resumed(struct broker_monitor *m, const rd_kafka_topic_parti
         partition_of(m, list->elems[i].topic, list->elems[i].partition)->resumed = true;
 }
 
+void broker_monitor_responded(struct broker_monitor *m, const rd_kafka_message_t *error)
+{
+    LOCK_SCOPE(&m->lock);
+    partition_of(m, rd_kafka_topic_name(error->rkt), error->partition)->silent_checks = 0;
+}
+
 void broker_monitor_drained(struct broker_monitor *m)
 {
     atomic_store(&m->drained, true);

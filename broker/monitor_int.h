@@ -30,6 +30,8 @@ void broker_monitor_assigned(struct broker_monitor *m, const rd_kafka_topic_part
 void broker_monitor_received(struct broker_monitor *m, const rd_kafka_message_t *message);
 /* Notes that these partitions were paused until now. */
 void broker_monitor_resumed(struct broker_monitor *m, const rd_kafka_topic_partition_list_t *list);
+/* Notes an error which shows that the client is fetching its partition. */
+void broker_monitor_responded(struct broker_monitor *m, const rd_kafka_message_t *error);
 /* Notes a poll that returned nothing. */
 void broker_monitor_drained(struct broker_monitor *m);
 /* Notes the response to a successful commit. */

@@ -23,6 +23,7 @@ struct live {
 
 struct broker_producer {
     struct broker *broker;
+    bool lingers;
     struct lock lock; /* over the two below */
     struct live *live;
     int64_t again_us; /* when a failed client may be replaced */
@@ -56,10 +57,23 @@ bool broker_is_for_a_person(rd_kafka_resp_err_t err)
            err == RD_KAFKA_RESP_ERR__UNKNOWN_TOPIC || err == RD_KAFKA_RESP_ERR__UNKNOWN_PARTITION;
 }
 
-enum broker_result broker_message_result(rd_kafka_resp_err_t err, rd_kafka_msg_status_t status)
+enum broker_cause broker_cause_of(const char *text)
 {
+    if (strstr(text, rd_kafka_err2str(RD_KAFKA_RESP_ERR_INVALID_TIMESTAMP)))
+        return BROKER_CAUSE_TIMESTAMP;
+    /* The text of INVALID_MSG is the beginning of this one. */
+    if (strstr(text, rd_kafka_err2str(RD_KAFKA_RESP_ERR_INVALID_MSG_SIZE)))
+        return BROKER_CAUSE_OTHER;
+    return strstr(text, rd_kafka_err2str(RD_KAFKA_RESP_ERR_INVALID_MSG)) ? BROKER_CAUSE_CORRUPT
+                                                                         : BROKER_CAUSE_OTHER;
+}
+
+enum broker_result broker_message_result(rd_kafka_resp_err_t err, rd_kafka_msg_status_t status,
+                                         int64_t offset)
+{
+    /* Without an offset, the client has only inferred the success from that of a later request. */
     if (!err || status == RD_KAFKA_MSG_STATUS_PERSISTED)
-        return BROKER_OK;
+        return offset >= 0 ? BROKER_OK : BROKER_UNKNOWN;
     if (status == RD_KAFKA_MSG_STATUS_POSSIBLY_PERSISTED)
         return BROKER_UNKNOWN;
     return is_about_the_message(err) ? BROKER_REFUSED : BROKER_RETRY;
@@ -110,15 +124,17 @@ static void on_delivered(rd_kafka_t *rk, const rd_kafka_message_t *message, void
     struct broker_client *client = opaque;
     struct delivery *delivery = message->_private;
     enum broker_result result =
-        broker_message_result(message->err, rd_kafka_message_status(message));
+        broker_message_result(message->err, rd_kafka_message_status(message), message->offset);
 
     broker_add(client->broker, result == BROKER_OK        ? COUNT_DELIVERED
                                : result == BROKER_REFUSED ? COUNT_REFUSED
                                                           : COUNT_FAILED);
     if (!delivery)
         return;
-    delivery->delivered(delivery->opaque, result, message->partition, message->offset,
-                        message->err ? rd_kafka_err2str(message->err) : "");
+    const char *text = result == BROKER_OK ? ""
+                       : message->err      ? rd_kafka_err2str(message->err)
+                                           : "Kafka reported no offset for the record";
+    delivery->delivered(delivery->opaque, result, message->partition, message->offset, text);
     free(delivery);
 }
 
@@ -128,12 +144,12 @@ static void set_delivery(rd_kafka_conf_t *conf)
     broker_throttle_use(conf);
 }
 
-static enum broker_result live_open(struct broker *broker, struct live **ret,
+static enum broker_result live_open(struct broker *broker, bool lingers, struct live **ret,
                                     struct broker_error *ret_error)
 {
-    const struct broker_setting none[] = {{NULL, NULL}};
+    const struct broker_setting fixed[] = {{lingers ? "linger.ms" : NULL, "250"}, {NULL, NULL}};
     struct live *live = memory_new(1, sizeof *live);
-    enum broker_result result = broker_client_new(broker, RD_KAFKA_PRODUCER, none, set_delivery,
+    enum broker_result result = broker_client_new(broker, RD_KAFKA_PRODUCER, fixed, set_delivery,
                                                   &live->client, &live->rk, ret_error);
 
     if (result != BROKER_OK) {
@@ -183,7 +199,7 @@ static struct live *reopened(struct broker_producer *p)
     if (!atomic_load(&failed->client.failed) || clock_mono_us() < p->again_us)
         return NULL;
     p->again_us = clock_deadline_us(AGAIN_US);
-    if (live_open(p->broker, &p->live, NULL) != BROKER_OK)
+    if (live_open(p->broker, p->lingers, &p->live, NULL) != BROKER_OK)
         return NULL;
     set_watcher(failed, NULL, NULL);
     set_watcher(p->live, p->watcher, p->watcher_opaque);
@@ -206,20 +222,63 @@ static struct live *hold(struct broker_producer *p)
     return live;
 }
 
-enum broker_result broker_producer_open(struct broker *broker, struct broker_producer **ret,
+static enum broker_result producer_open(struct broker *broker, bool lingers,
+                                        struct broker_producer **ret,
                                         struct broker_error *ret_error)
 {
     struct broker_producer *p = memory_new(1, sizeof *p);
-    enum broker_result result = live_open(broker, &p->live, ret_error);
+    enum broker_result result = live_open(broker, lingers, &p->live, ret_error);
 
     if (result != BROKER_OK) {
         free(p);
         return result;
     }
     p->broker = broker;
+    p->lingers = lingers;
     lock_init(&p->lock);
     *ret = p;
     return BROKER_OK;
+}
+
+enum broker_result broker_producer_open(struct broker *broker, struct broker_producer **ret,
+                                        struct broker_error *ret_error)
+{
+    return producer_open(broker, false, ret, ret_error);
+}
+
+enum broker_result broker_producer_open_lingering(struct broker *broker,
+                                                  struct broker_producer **ret,
+                                                  struct broker_error *ret_error)
+{
+    return producer_open(broker, true, ret, ret_error);
+}
+
+static size_t producer_limit(const struct broker *broker, const char *name)
+{
+    char text[24];
+    CHECK(rd_kafka_conf_get(broker->producer_conf, name, text, &(size_t){sizeof text}) ==
+          RD_KAFKA_CONF_OK);
+    return strtoul(text, NULL, 10);
+}
+
+size_t broker_count_fitting(const struct broker *broker, const struct broker_message *messages,
+                            size_t n)
+{
+    enum { REQUEST_BYTES = 1024, RECORD_BYTES = 40, HEADER_BYTES = 10 }; /* framing, at most */
+    size_t most = producer_limit(broker, "batch.num.messages");
+    size_t batch = producer_limit(broker, "batch.size");
+    size_t request = producer_limit(broker, "message.max.bytes");
+    size_t bytes = REQUEST_BYTES, count = 0;
+
+    for (; count < n && count < most; count++) {
+        const struct broker_message *m = &messages[count];
+        bytes += RECORD_BYTES + m->key.n + m->value.n;
+        for (size_t i = 0; i < m->header_count; i++)
+            bytes += HEADER_BYTES + m->headers[i].name.n + m->headers[i].value.n;
+        if (count > 0 && (bytes > batch || bytes > request))
+            break;
+    }
+    return count;
 }
 
 void broker_producer_close(struct broker_producer *producer)

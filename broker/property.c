@@ -95,6 +95,9 @@ static const struct broker_setting consumer_fixed[] = {
 static const struct broker_setting producer_fixed[] = {
     {"enable.idempotence", "true"},
     {"acks", "all"},
+    /* A broker takes any first sequence number from a new producer. If it refuses one request and
+     * takes the next, librdkafka reports both as delivered. */
+    {"max.in.flight.requests.per.connection", "1"},
     {"partitioner", "murmur2_random"},
     {NULL, NULL},
 };

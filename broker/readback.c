@@ -41,9 +41,13 @@ static void reader_close(struct reader *r)
 static enum broker_result reader_open(struct reader *r, struct broker *broker, const char *topic,
                                       int timeout_ms, int stable_ms, struct broker_error *ret_error)
 {
-    const struct broker_setting committed[] = {{NULL, NULL}};
-    const struct broker_setting uncommitted[] = {{"isolation.level", "read_uncommitted"},
-                                                 {NULL, NULL}};
+    const struct broker_setting uncommitted[] = {
+        {"isolation.level", "read_uncommitted"},
+        {"client.rack", ""},         /* the leader has the watermarks; a follower may lag */
+        {"fetch.wait.max.ms", "10"}, /* the end of a partition is seen only after an empty fetch */
+        {NULL, NULL},
+    };
+    const struct broker_setting *committed = uncommitted + 1;
 
     r->name = topic;
     /* What is asked now is answered after the end. */
@@ -91,6 +95,38 @@ rd_kafka_resp_err_t broker_ask_places(rd_kafka_t *client, rd_kafka_topic_partiti
     rd_kafka_resp_err_t err = rd_kafka_offsets_for_times(client, places, timeout_ms);
     for (int i = 0; i < places->cnt && !err; i++)
         err = places->elems[i].err;
+    return err;
+}
+
+rd_kafka_resp_err_t broker_count_partitions(rd_kafka_t *client, const char *topic, int timeout_ms,
+                                            int32_t *ret)
+{
+    const struct rd_kafka_metadata *metadata;
+    rd_kafka_topic_t *handle = rd_kafka_topic_new(client, topic, NULL);
+
+    if (!handle)
+        return RD_KAFKA_RESP_ERR__INVALID_ARG;
+    rd_kafka_resp_err_t err = rd_kafka_metadata(client, 0, handle, &metadata, timeout_ms);
+    rd_kafka_topic_destroy(handle);
+    if (err)
+        return err;
+    err = metadata->topic_cnt ? metadata->topics[0].err : RD_KAFKA_RESP_ERR__UNKNOWN_TOPIC;
+    *ret = metadata->topic_cnt ? metadata->topics[0].partition_cnt : 0;
+    rd_kafka_metadata_destroy(metadata);
+    return err || *ret > 0 ? err : RD_KAFKA_RESP_ERR_LEADER_NOT_AVAILABLE;
+}
+
+rd_kafka_resp_err_t broker_ask_topic(rd_kafka_t *client, const char *topic, int32_t partitions,
+                                     int64_t place, int timeout_ms, int64_t *ret)
+{
+    rd_kafka_topic_partition_list_t *places = rd_kafka_topic_partition_list_new(partitions);
+
+    for (int32_t p = 0; p < partitions; p++)
+        rd_kafka_topic_partition_list_add(places, topic, p);
+    rd_kafka_resp_err_t err = broker_ask_places(client, places, place, timeout_ms);
+    for (int i = 0; i < places->cnt && !err; i++)
+        ret[places->elems[i].partition] = places->elems[i].offset;
+    rd_kafka_topic_partition_list_destroy(places);
     return err;
 }
 
@@ -159,13 +195,20 @@ static enum broker_result stable_range(struct reader *r, int32_t partition, int6
     return result == BROKER_OK ? await_stable(r, partition, *ret_high, ret_error) : result;
 }
 
+/* Whether nothing before `high` can follow this record or end-of-partition event. The latter tells
+ * only where the answering replica ends. */
+static bool reaches(const rd_kafka_message_t *m, int64_t high)
+{
+    return m->offset >= (m->err == RD_KAFKA_RESP_ERR__PARTITION_EOF ? high : high - 1);
+}
+
 /* ---- The last record of a partition ---- */
 
-/* The last record in [from, high), or NULL. One without a value says nothing: the aborted ones by
- * which a forgotten transaction was ended (broker_txn_end_forgotten) are none, and still there for
- * who reads what is not committed. */
+/* The last record in [from, high), or NULL. The aborted records by which a forgotten transaction
+ * was ended (broker_txn_end_forgotten) are tombstones, and are there for an uncommitted read. */
 static enum broker_result last_between(struct reader *r, int32_t partition, int64_t from,
-                                       int64_t high, struct broker_owned_record **ret,
+                                       int64_t high, bool tombstones,
+                                       struct broker_owned_record **ret,
                                        struct broker_error *ret_error)
 {
     struct broker_owned_record *last = NULL;
@@ -178,12 +221,12 @@ static enum broker_result last_between(struct reader *r, int32_t partition, int6
         if (!m) {
             result = failed(r, RD_KAFKA_RESP_ERR__TIMED_OUT, "read", ret_error);
         } else if (m->err == RD_KAFKA_RESP_ERR__PARTITION_EOF) {
-            end = true;
+            end = reaches(m, high);
         } else if (m->err) {
             result = failed(r, m->err, "read", ret_error);
         } else {
-            end = m->offset >= high - 1;
-            if (m->offset < high && m->payload) {
+            end = reaches(m, high);
+            if (m->offset < high && (m->payload || tombstones)) {
                 broker_record_free(last ? &last->record : NULL);
                 last = broker_record_of(m);
             }
@@ -210,7 +253,7 @@ static enum broker_result last_before(struct reader *r, int32_t partition, int64
 
     for (int64_t step = FIRST_STEP_BACK; result == BROKER_OK && !found && from > low; step *= 8) {
         from = high - step > low ? high - step : low;
-        result = last_between(r, partition, from, high, &found, ret_error);
+        result = last_between(r, partition, from, high, false, &found, ret_error);
     }
     if (result == BROKER_OK)
         *ret = found ? &found->record : NULL;
@@ -248,6 +291,76 @@ enum broker_result broker_last_written(struct broker *broker, const char *topic,
     return result == BROKER_OK ? last_before(&r, partition, low, high, ret, ret_error) : result;
 }
 
+enum broker_result broker_record_at(struct broker *broker, const char *topic, int32_t partition,
+                                    int64_t offset, int timeout_ms, struct broker_record **ret,
+                                    struct broker_error *ret_error)
+{
+    struct reader r CLEANUP(reader_close) = {0};
+    struct broker_owned_record *found = NULL;
+    int32_t count = 0;
+    int64_t low = 0, high = 0;
+    enum broker_result result = reader_open(&r, broker, topic, timeout_ms, 0, ret_error);
+
+    if (result != BROKER_OK)
+        return result;
+    read_uncommitted(&r);
+    rd_kafka_resp_err_t err =
+        broker_count_partitions(r.uncommitted, topic, clock_poll_ms(r.deadline), &count);
+    if (err)
+        return failed(&r, err, "metadata", ret_error);
+    if (partition < count)
+        result = watermarks(&r, partition, &low, &high, ret_error);
+    if (result == BROKER_OK && offset >= low && offset < high)
+        result = last_between(&r, partition, offset, offset + 1, true, &found, ret_error);
+    if (result == BROKER_OK)
+        *ret = found ? &found->record : NULL;
+    return result;
+}
+
+/* ---- The end of a batch that cannot be decompressed ---- */
+
+/* A read from any offset of the batch fails with the offset of its first record. */
+static enum broker_result is_in_batch(struct reader *r, int32_t partition, int64_t first,
+                                      int64_t offset, bool *ret, struct broker_error *ret_error)
+{
+    if (rd_kafka_consume_start(r->topic, partition, offset) == -1)
+        return failed(r, rd_kafka_last_error(), "read", ret_error);
+    rd_kafka_message_t *m = rd_kafka_consume(r->topic, partition, clock_poll_ms(r->deadline));
+    rd_kafka_resp_err_t err = m ? m->err : RD_KAFKA_RESP_ERR__TIMED_OUT;
+    *ret = err == RD_KAFKA_RESP_ERR__BAD_COMPRESSION && m->offset == first;
+    if (m)
+        rd_kafka_message_destroy(m);
+    (void)rd_kafka_consume_stop(r->topic, partition);
+    bool answered = !err || err == RD_KAFKA_RESP_ERR__PARTITION_EOF ||
+                    err == RD_KAFKA_RESP_ERR__BAD_COMPRESSION;
+    return answered ? BROKER_OK : failed(r, err, "read", ret_error);
+}
+
+enum broker_result broker_unreadable_end(struct broker *broker, const char *topic,
+                                         int32_t partition, int64_t first, int timeout_ms,
+                                         int64_t *ret, struct broker_error *ret_error)
+{
+    struct reader r CLEANUP(reader_close) = {0};
+    int64_t low = 0, inside = first, outside = 0;
+    enum broker_result result = reader_open(&r, broker, topic, timeout_ms, 0, ret_error);
+
+    if (result != BROKER_OK)
+        return result;
+    read_uncommitted(&r);
+    result = watermarks(&r, partition, &low, &outside, ret_error);
+    /* Most batches are short: the steps grow until one leaves it, and then bisect. */
+    for (int64_t step = 1; result == BROKER_OK && outside - inside > 1;) {
+        int64_t half = (outside - inside) / 2, offset = inside + (step < half ? step : half);
+        bool in_batch = false;
+        result = is_in_batch(&r, partition, first, offset, &in_batch, ret_error);
+        *(in_batch ? &inside : &outside) = offset;
+        step = step < half ? step * 8 : step;
+    }
+    if (result == BROKER_OK)
+        *ret = inside + 1;
+    return result;
+}
+
 /* ---- Everything since a time ---- */
 
 struct scan {
@@ -274,55 +387,20 @@ static void scan_close(struct scan *s)
 
 static enum broker_result count_partitions(struct scan *s, struct broker_error *ret_error)
 {
-    const struct rd_kafka_metadata *metadata;
     rd_kafka_resp_err_t err =
-        rd_kafka_metadata(s->r.committed, 0, s->r.topic, &metadata, clock_poll_ms(s->r.deadline));
+        broker_count_partitions(s->r.committed, s->r.name, clock_poll_ms(s->r.deadline), &s->count);
 
-    if (err)
-        return failed(&s->r, err, "metadata", ret_error);
-    err = metadata->topic_cnt ? metadata->topics[0].err : RD_KAFKA_RESP_ERR__UNKNOWN_TOPIC;
-    s->count = metadata->topic_cnt ? metadata->topics[0].partition_cnt : 0;
-    rd_kafka_metadata_destroy(metadata);
     s->high = memory_new((size_t)s->count + 1, sizeof *s->high);
     return err ? failed(&s->r, err, "metadata", ret_error) : BROKER_OK;
 }
 
-/* Where a partition's records of that time begin; `high` when there are none. */
-static enum broker_result begin_of(struct scan *s, int32_t partition, int64_t since_ms, int64_t low,
-                                   int64_t high, int64_t *ret, struct broker_error *ret_error)
+/* The offsets of all partitions at a time, or at RD_KAFKA_OFFSET_BEGINNING or _END. */
+static enum broker_result offsets_at(struct scan *s, rd_kafka_t *client, int64_t place,
+                                     int64_t *ret, struct broker_error *ret_error)
 {
-    *ret = low;
-    if (since_ms <= 0)
-        return BROKER_OK;
-    rd_kafka_topic_partition_list_t *list = rd_kafka_topic_partition_list_new(1);
-    rd_kafka_topic_partition_t *ask = rd_kafka_topic_partition_list_add(list, s->r.name, partition);
-    ask->offset = since_ms;
-    rd_kafka_resp_err_t err =
-        rd_kafka_offsets_for_times(s->r.committed, list, clock_poll_ms(s->r.deadline));
-    if (!err)
-        err = ask->err;
-    int64_t offset = ask->offset;
-    rd_kafka_topic_partition_list_destroy(list);
-    if (err)
-        return failed(&s->r, err, "offset of a time", ret_error);
-    *ret = offset < 0 ? high : offset; /* negative: nothing as young as that */
-    return BROKER_OK;
-}
-
-/* The ends of all partitions for this client, in one request. */
-static enum broker_result ends_for(struct scan *s, rd_kafka_t *client, int64_t *ret,
-                                   struct broker_error *ret_error)
-{
-    rd_kafka_topic_partition_list_t *places = rd_kafka_topic_partition_list_new(s->count);
-
-    for (int32_t p = 0; p < s->count; p++)
-        rd_kafka_topic_partition_list_add(places, s->r.name, p);
-    rd_kafka_resp_err_t err =
-        broker_ask_places(client, places, RD_KAFKA_OFFSET_END, clock_poll_ms(s->r.deadline));
-    for (int32_t p = 0; p < s->count && !err; p++)
-        ret[p] = rd_kafka_topic_partition_list_find(places, s->r.name, p)->offset;
-    rd_kafka_topic_partition_list_destroy(places);
-    return err ? failed(&s->r, err, "ends", ret_error) : BROKER_OK;
+    rd_kafka_resp_err_t err = broker_ask_topic(client, s->r.name, s->count, place,
+                                               clock_poll_ms(ending_cap(s->r.deadline)), ret);
+    return err ? failed(&s->r, err, "offsets", ret_error) : BROKER_OK;
 }
 
 /* The watermarks of all partitions before any of them is waited for. */
@@ -334,7 +412,8 @@ static enum broker_result find_ends(struct scan *s, struct broker_ends *ends,
     broker_ends_clear(ends);
     ends->high = memory_new((size_t)s->count + 1, sizeof *ends->high);
     ends->next = memory_new((size_t)s->count + 1, sizeof *ends->next);
-    enum broker_result result = ends_for(s, s->r.uncommitted, ends->high, ret_error);
+    enum broker_result result =
+        offsets_at(s, s->r.uncommitted, RD_KAFKA_OFFSET_END, ends->high, ret_error);
     if (result == BROKER_OK)
         ends->partitions = s->count;
     else
@@ -342,35 +421,57 @@ static enum broker_result find_ends(struct scan *s, struct broker_ends *ends,
     return result;
 }
 
-/* A topic that was cut off since ends where it ends now. */
-static enum broker_result range_of(struct scan *s, int32_t partition,
-                                   const struct broker_ends *ends, int64_t *ret_low,
-                                   int64_t *ret_high, struct broker_error *ret_error)
+static enum broker_result await_all_stable(struct scan *s, const int64_t *high,
+                                           struct broker_error *ret_error)
 {
-    enum broker_result result = watermarks(&s->r, partition, ret_low, ret_high, ret_error);
-    if (result == BROKER_OK && ends->high[partition] < *ret_high)
-        *ret_high = ends->high[partition];
-    return result == BROKER_OK ? await_stable(&s->r, partition, *ret_high, ret_error) : result;
+    int64_t *stable CLEANUP(memory_drop) = memory_new((size_t)s->count + 1, sizeof *stable);
+
+    for (;;) {
+        enum broker_result result =
+            offsets_at(s, s->r.committed, RD_KAFKA_OFFSET_END, stable, ret_error);
+        int32_t p = 0;
+        while (result == BROKER_OK && p < s->count && stable[p] >= high[p])
+            p++;
+        if (result != BROKER_OK || p == s->count)
+            return result;
+        if (clock_mono_us() >= ending_cap(s->r.stable_deadline))
+            return hidden(&s->r, p, stable[p], ret_error);
+        (void)rd_kafka_poll(s->r.committed, LOOK_AGAIN_MS);
+    }
 }
 
-static enum broker_result scan_start(struct scan *s, int64_t since_ms, struct broker_ends *ends,
+/* Sets s->high to the ends of the first try. A topic that was cut off since ends where it ends now.
+ */
+static enum broker_result find_highs(struct scan *s, struct broker_ends *ends,
                                      struct broker_error *ret_error)
 {
-    enum broker_result result = count_partitions(s, ret_error);
+    enum broker_result result = find_ends(s, ends, ret_error);
 
     if (result == BROKER_OK)
-        result = find_ends(s, ends, ret_error);
-    int64_t *starts CLEANUP(memory_drop) = memory_new((size_t)s->count + 1, sizeof *starts);
-    s->queue = rd_kafka_queue_new(s->r.committed);
+        result = offsets_at(s, s->r.uncommitted, RD_KAFKA_OFFSET_END, s->high, ret_error);
+    for (int32_t p = 0; p < s->count && result == BROKER_OK; p++)
+        s->high[p] = ends->high[p] < s->high[p] ? ends->high[p] : s->high[p];
+    return result;
+}
+
+static enum broker_result find_starts(struct scan *s, const struct broker_range *range,
+                                      struct broker_ends *ends, int64_t *starts,
+                                      struct broker_error *ret_error)
+{
+    int64_t *low CLEANUP(memory_drop) = memory_new((size_t)s->count + 1, sizeof *low);
+    enum broker_result result =
+        offsets_at(s, s->r.uncommitted, RD_KAFKA_OFFSET_BEGINNING, low, ret_error);
+
+    if (result == BROKER_OK && !range->by_offsets && range->since_ms > 0)
+        result = offsets_at(s, s->r.uncommitted, range->since_ms, starts, ret_error);
     for (int32_t p = 0; p < s->count && result == BROKER_OK; p++) {
-        int64_t low, high, from;
-        result = range_of(s, p, ends, &low, &high, ret_error);
-        if (result == BROKER_OK)
-            result = begin_of(s, p, since_ms, low, high, &from, ret_error);
-        if (result != BROKER_OK)
-            break;
-        if (from < ends->next[p])
-            from = ends->next[p];
+        int64_t stored = p < range->partitions ? range->offsets[p] : 0, high = s->high[p];
+        int64_t from = starts[p] < 0 ? high : starts[p]; /* negative: nothing as young as that */
+        if (range->by_offsets) /* beyond the end if the log was cut off */
+            from = stored <= high ? stored : 0;
+        ends->removed |= from <= low[p] && stored < low[p];
+        from = from > low[p] ? from : low[p];
+        from = from > ends->next[p] ? from : ends->next[p];
         if (s->last > 0 && from < high - s->last) {
             from = high - s->last;
             s->skipped = true;
@@ -378,6 +479,24 @@ static enum broker_result scan_start(struct scan *s, int64_t since_ms, struct br
         starts[p] = from;
         s->high[p] = from < high ? high : 0;
     }
+    return result;
+}
+
+static enum broker_result scan_start(struct scan *s, const struct broker_range *range,
+                                     struct broker_ends *ends, struct broker_error *ret_error)
+{
+    enum broker_result result = count_partitions(s, ret_error);
+    int64_t *starts CLEANUP(memory_drop) = memory_new((size_t)s->count + 1, sizeof *starts);
+
+    if (result == BROKER_OK)
+        result = find_highs(s, ends, ret_error);
+    if (result == BROKER_OK && !range->uncommitted)
+        result = await_all_stable(s, s->high, ret_error);
+    if (result == BROKER_OK)
+        result = find_starts(s, range, ends, starts, ret_error);
+    if (range->uncommitted)
+        read_uncommitted(&s->r);
+    s->queue = rd_kafka_queue_new(range->uncommitted ? s->r.uncommitted : s->r.committed);
     /* Only now: an offset query would wait behind the long poll of a partition being read. */
     for (int32_t p = 0; p < s->count && result == BROKER_OK; p++) {
         if (s->high[p] == 0)
@@ -404,8 +523,7 @@ static bool scan_message(struct scan *s, const rd_kafka_message_t *m, bool *clos
         next[m->partition] = m->offset + 1;
     }
     /* At its end the partition has no more: the last stable offset was beyond `high` already. */
-    if (!closed[m->partition] &&
-        (m->err == RD_KAFKA_RESP_ERR__PARTITION_EOF || m->offset >= high - 1)) {
+    if (!closed[m->partition] && reaches(m, high)) {
         closed[m->partition] = true;
         next[m->partition] = high;
         s->open--;
@@ -413,11 +531,11 @@ static bool scan_message(struct scan *s, const rd_kafka_message_t *m, bool *clos
     return more;
 }
 
-static enum broker_result scan_records(struct scan *s, int64_t since_ms, struct broker_ends *ends,
-                                       broker_scan_fn *each, void *opaque,
+static enum broker_result scan_records(struct scan *s, const struct broker_range *range,
+                                       struct broker_ends *ends, broker_scan_fn *each, void *opaque,
                                        struct broker_error *ret_error)
 {
-    enum broker_result result = scan_start(s, since_ms, ends, ret_error);
+    enum broker_result result = scan_start(s, range, ends, ret_error);
     bool *closed CLEANUP(memory_drop) = memory_new((size_t)s->count + 1, sizeof *closed);
     bool more = true;
     while (result == BROKER_OK && more && s->open > 0) {
@@ -438,15 +556,16 @@ static enum broker_result scan_records(struct scan *s, int64_t since_ms, struct 
     return result;
 }
 
-static enum broker_result read_since(struct broker *broker, const char *topic, int64_t since_ms,
-                                     int timeout_ms, int stable_ms, struct broker_ends *ends,
+static enum broker_result read_range(struct broker *broker, const char *topic,
+                                     const struct broker_range *range, int timeout_ms,
+                                     int stable_ms, struct broker_ends *ends,
                                      broker_scan_fn *each, void *opaque,
                                      struct broker_error *ret_error)
 {
     struct scan s CLEANUP(scan_close) = {0};
     enum broker_result result = reader_open(&s.r, broker, topic, timeout_ms, stable_ms, ret_error);
 
-    return result == BROKER_OK ? scan_records(&s, since_ms, ends, each, opaque, ret_error) : result;
+    return result == BROKER_OK ? scan_records(&s, range, ends, each, opaque, ret_error) : result;
 }
 
 enum broker_result broker_read_last(struct broker *broker, const char *topic, int64_t offsets,
@@ -459,7 +578,7 @@ enum broker_result broker_read_last(struct broker *broker, const char *topic, in
         reader_open(&s.r, broker, topic, timeout_ms, TRY_STABLE_MS, ret_error);
 
     if (result == BROKER_OK)
-        result = scan_records(&s, 0, &ends, each, opaque, ret_error);
+        result = scan_records(&s, &(struct broker_range){0}, &ends, each, opaque, ret_error);
     *ret_more = s.skipped;
     return result;
 }
@@ -476,16 +595,17 @@ enum broker_result broker_read_since(struct broker *broker, const char *topic, i
                                      struct broker_error *ret_error)
 {
     struct broker_ends ends CLEANUP(broker_ends_clear) = {0};
-    return read_since(broker, topic, since_ms, timeout_ms, SHARED_STABLE_MS, &ends, each, opaque,
+    const struct broker_range range = {.since_ms = since_ms};
+    return read_range(broker, topic, &range, timeout_ms, SHARED_STABLE_MS, &ends, each, opaque,
                       ret_error);
 }
 
-enum broker_result broker_try_read_since(struct broker *broker, const char *topic, int64_t since_ms,
-                                         int timeout_ms, struct broker_ends *ends,
-                                         broker_scan_fn *each, void *opaque,
-                                         struct broker_error *ret_error)
+enum broker_result broker_try_read(struct broker *broker, const char *topic,
+                                   const struct broker_range *range, int timeout_ms,
+                                   struct broker_ends *ends, broker_scan_fn *each, void *opaque,
+                                   struct broker_error *ret_error)
 {
-    return read_since(broker, topic, since_ms, timeout_ms, TRY_STABLE_MS, ends, each, opaque,
+    return read_range(broker, topic, range, timeout_ms, TRY_STABLE_MS, ends, each, opaque,
                       ret_error);
 }
 
@@ -502,19 +622,7 @@ enum broker_result broker_all_readable(struct broker *broker, const char *topic,
         result = count_partitions(&s, ret_error);
     if (result == BROKER_OK)
         result = find_ends(&s, ends, ret_error);
-    int64_t *stable CLEANUP(memory_drop) = memory_new((size_t)s.count + 1, sizeof *stable);
-    while (result == BROKER_OK) {
-        result = ends_for(&s, s.r.committed, stable, ret_error);
-        int32_t p = 0;
-        while (result == BROKER_OK && p < s.count && stable[p] >= ends->high[p])
-            p++;
-        if (result != BROKER_OK || p == s.count)
-            break;
-        if (clock_mono_us() >= ending_cap(s.r.stable_deadline))
-            return hidden(&s.r, p, stable[p], ret_error);
-        (void)rd_kafka_poll(s.r.committed, LOOK_AGAIN_MS);
-    }
-    return result;
+    return result == BROKER_OK ? await_all_stable(&s, ends->high, ret_error) : result;
 }
 
 /* ---- Lag ---- */

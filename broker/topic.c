@@ -330,7 +330,7 @@ static enum broker_result grow(struct admin *a, const struct broker_topic *topic
 
 /* A setting that the broker does not report is not judged. */
 struct policy {
-    bool compact, remove;
+    bool remove;
     bool writer_time; /* message.timestamp.type is reported, and is not LogAppendTime */
 };
 
@@ -355,7 +355,7 @@ static void read_entry(const rd_kafka_ConfigEntry_t *entry, struct broker_topic_
         policy->writer_time = !state->log_append_time;
     } else if (strcmp(name, "cleanup.policy") == 0) {
         state->reports_cleanup = true;
-        policy->compact = strstr(value, "compact") != NULL;
+        state->compacted = strstr(value, "compact") != NULL;
         policy->remove = strstr(value, "delete") != NULL;
     }
 }
@@ -376,11 +376,11 @@ static void judge(const struct broker_topic *topic, struct broker_topic_state *s
                            ? "; adding partitions would break per-key ordering: recreate the "
                              "topic, or configure its current partition count"
                            : ": run `holdfast topics apply`");
-    else if (topic->compact_only && state->reports_cleanup && (!policy->compact || policy->remove))
+    else if (topic->compact_only && state->reports_cleanup && (!state->compacted || policy->remove))
         (void)snprintf(
             detail, size,
             "must have cleanup.policy=compact only, or Kafka deletes the relay's recovery state");
-    else if (!topic->compact_only && policy->compact)
+    else if (!topic->compact_only && state->compacted)
         (void)snprintf(detail, size, "must not be compacted: records with one key would be lost");
     else if (topic->log_append_time && policy->writer_time)
         (void)snprintf(

@@ -23,11 +23,13 @@ struct begin {
     char *topic;
     int32_t partition;
     int64_t first;
+    uint64_t tag; /* of the record there */
 };
 
 struct broker_txn {
     struct broker_client client;
     rd_kafka_t *rk;
+    char *id;
     int transaction_timeout_ms;
     size_t batch_bytes; /* before compression; a larger message is sent in a batch of its own */
     atomic_bool end_unanswered; /* set by the client's threads; see confirm_end() */
@@ -50,11 +52,13 @@ static void forget_begins(struct broker_txn *t)
 static void note_begin(struct broker_txn *t, const rd_kafka_message_t *message)
 {
     const char *topic = rd_kafka_topic_name(message->rkt);
+    uint64_t tag = (uint64_t)(uintptr_t)message->_private;
 
     for (size_t i = 0; i < t->begins_n; i++) {
         struct begin *b = &t->begins[i];
         if (b->partition == message->partition && strcmp(b->topic, topic) == 0) {
-            b->first = message->offset < b->first ? message->offset : b->first;
+            if (message->offset < b->first)
+                *b = (struct begin){b->topic, b->partition, message->offset, tag};
             return;
         }
     }
@@ -63,7 +67,7 @@ static void note_begin(struct broker_txn *t, const rd_kafka_message_t *message)
         t->begins = memory_resize(t->begins, t->begins_room, sizeof *t->begins);
     }
     t->begins[t->begins_n++] =
-        (struct begin){memory_copy_text(topic), message->partition, message->offset};
+        (struct begin){memory_copy_text(topic), message->partition, message->offset, tag};
 }
 
 static void on_delivered(rd_kafka_t *rk, const rd_kafka_message_t *message, void *opaque)
@@ -71,20 +75,15 @@ static void on_delivered(rd_kafka_t *rk, const rd_kafka_message_t *message, void
     broker_note_denial(rk, message->err);
     struct broker_txn *t = opaque;
     enum broker_result result =
-        broker_message_result(message->err, rd_kafka_message_status(message));
-    rd_kafka_resp_err_t err = message->err;
+        broker_message_result(message->err, rd_kafka_message_status(message), message->offset);
 
-    if (result == BROKER_OK && message->offset >= 0) {
+    if (result == BROKER_OK) {
         note_begin(t, message);
         return;
     }
-    /* A copy of what is there already: nobody says where, so nobody could look. */
-    if (result == BROKER_OK) {
-        result = BROKER_RETRY;
-        err = RD_KAFKA_RESP_ERR_DUPLICATE_SEQUENCE_NUMBER;
-    }
-    if (t->undelivered++ == 0)
-        t->failure = err;
+    t->undelivered++;
+    if (!t->failure || t->failure == RD_KAFKA_RESP_ERR__PURGE_QUEUE) /* an effect, not the cause */
+        t->failure = message->err ? message->err : RD_KAFKA_RESP_ERR__NO_OFFSET;
     if (result == BROKER_REFUSED && !t->refused) {
         t->refused = true;
         t->refused_alone = message->key_len + message->len > t->batch_bytes;
@@ -124,7 +123,7 @@ static void set_delivery(rd_kafka_conf_t *conf)
     broker_throttle_use(conf);
 }
 
-/* init_transactions, commit and abort are asked once, with all the time there is. Asked again after
+/* init_transactions and commit are asked once, with all the time there is. Asked again after
  * a time-out in its first phase, the client (2.0.2) takes the late answer of that phase for one of
  * a later phase: _STATE, an assertion, or success without a commit. A time-out is unknown instead;
  * the next open settles it. */
@@ -140,7 +139,7 @@ static enum broker_result judge(struct broker_txn *t, rd_kafka_error_t *error,
     char text[256];
 
     (void)snprintf(text, sizeof text, "%s", rd_kafka_error_string(error));
-    if (rd_kafka_error_is_fatal(error)) {
+    if (rd_kafka_error_is_fatal(error) || code == RD_KAFKA_RESP_ERR__FATAL) {
         atomic_store(&t->client.failed, true);
         result = BROKER_UNKNOWN;
         rd_kafka_resp_err_t first = rd_kafka_fatal_error(t->rk, text, sizeof text);
@@ -172,6 +171,35 @@ bool broker_exceeds_limit(const struct broker *broker, const struct broker_messa
     return strcmp(codec, "none") == 0;
 }
 
+static enum broker_result new_client(struct broker_txn *t, struct broker *broker, rd_kafka_t **ret,
+                                     struct broker_error *ret_error)
+{
+    char batch_text[24], timeout_text[16];
+    (void)snprintf(batch_text, sizeof batch_text, "%zu", t->batch_bytes);
+    (void)snprintf(timeout_text, sizeof timeout_text, "%d", t->transaction_timeout_ms);
+    const struct broker_setting fixed[] = {
+        {"transactional.id", t->id},
+        {"batch.size", batch_text},
+        {"allow.auto.create.topics", "false"}, /* asking for its ends must not recreate a topic */
+        {"transaction.timeout.ms", timeout_text},
+        /* A message that outlives its transaction is of no use; the client asks for this order,
+           too. */
+        {"message.timeout.ms", timeout_text},
+        {NULL, NULL},
+    };
+    return broker_client_new(broker, RD_KAFKA_PRODUCER, fixed, set_delivery, &t->client, ret,
+                             ret_error);
+}
+
+/* What is under way is not waited for: the next epoch aborts it, at the latest the coordinator
+ * does. */
+static void drop_client(rd_kafka_t *rk)
+{
+    (void)rd_kafka_purge(rk, RD_KAFKA_PURGE_F_QUEUE | RD_KAFKA_PURGE_F_INFLIGHT);
+    (void)rd_kafka_poll(rk, 0);
+    rd_kafka_destroy(rk);
+}
+
 enum broker_result broker_txn_open(struct broker *broker, const char *transactional_id,
                                    int transaction_timeout_ms, int timeout_ms,
                                    int32_t max_bytes,
@@ -180,29 +208,19 @@ enum broker_result broker_txn_open(struct broker *broker, const char *transactio
     char batch_text[16] = "";
     (void)rd_kafka_conf_get(broker->producer_conf, "batch.size", batch_text,
                             &(size_t){sizeof batch_text});
-    if (max_bytes > 0 && max_bytes < strtol(batch_text, NULL, 10))
-        (void)snprintf(batch_text, sizeof batch_text, "%d", (int)max_bytes);
-    char timeout_text[16];
-    (void)snprintf(timeout_text, sizeof timeout_text, "%d", transaction_timeout_ms);
-    const struct broker_setting fixed[] = {
-        {"transactional.id", transactional_id},
-        {"batch.size", batch_text},
-        {"transaction.timeout.ms", timeout_text},
-        /* A message that outlives its transaction is of no use; the client asks for this order,
-           too. */
-        {"message.timeout.ms", timeout_text},
-        {NULL, NULL},
-    };
     struct broker_txn *t = memory_new(1, sizeof *t);
+    t->id = memory_copy_text(transactional_id);
+    t->transaction_timeout_ms = transaction_timeout_ms;
     t->batch_bytes = strtoul(batch_text, NULL, 10);
-    enum broker_result result = broker_client_new(broker, RD_KAFKA_PRODUCER, fixed, set_delivery,
-                                                  &t->client, &t->rk, ret_error);
+    if (max_bytes > 0 && (size_t)max_bytes < t->batch_bytes)
+        t->batch_bytes = (size_t)max_bytes;
+    enum broker_result result = new_client(t, broker, &t->rk, ret_error);
 
     if (result != BROKER_OK) {
+        free(t->id);
         free(t);
         return result;
     }
-    t->transaction_timeout_ms = transaction_timeout_ms;
     rd_kafka_error_t *error = rd_kafka_init_transactions(t->rk, broker_wait_ms(timeout_ms));
     if (error) {
         result = judge(t, error, BROKER_RETRY, "taking over the transactional id", ret_error);
@@ -218,13 +236,10 @@ void broker_txn_close(struct broker_txn *txn)
 {
     if (!txn)
         return;
-    /* What is under way is not waited for: the next open of this id settles it, at the latest the
-     * coordinator does. */
-    (void)rd_kafka_purge(txn->rk, RD_KAFKA_PURGE_F_QUEUE | RD_KAFKA_PURGE_F_INFLIGHT);
-    (void)rd_kafka_poll(txn->rk, 0);
-    rd_kafka_destroy(txn->rk);
+    drop_client(txn->rk);
     forget_begins(txn);
     free(txn->begins);
+    free(txn->id);
     free(txn);
 }
 
@@ -280,27 +295,35 @@ static enum broker_result count(struct broker_txn *t, enum broker_result result)
     return result;
 }
 
-/* The client repeats a commit or abort that got no response, but the first request may still
- * arrive. It names only the producer's epoch, so it would end the next transaction halfway. The
- * caller must therefore open a new handle, which has a new epoch. */
-static enum broker_result confirm_end(struct broker_txn *t, const char *what,
-                                      struct broker_error *ret_error)
+/* The client repeats a commit that got no response, but the first request may still arrive. It
+ * names only the producer's epoch, so it would end the next transaction halfway. The caller must
+ * therefore open a new handle, which has a new epoch. */
+static enum broker_result confirm_end(struct broker_txn *t, struct broker_error *ret_error)
 {
     if (!atomic_load(&t->end_unanswered))
         return BROKER_OK;
     return broker_fail(ret_error, BROKER_UNKNOWN,
-                       "%s: a request got no response and may still arrive", what);
+                       "commit: a request got no response and may still arrive");
 }
 
+/* The client's own abort writes its markers in the old epoch. A late Produce request could then
+ * join the next transaction, and a late marker could abort half of it. Kafka refuses both once a
+ * new client has taken the id, which aborts in a higher epoch. */
 static enum broker_result abort_it(struct broker_txn *t, int timeout_ms,
                                    struct broker_error *ret_error)
 {
-    rd_kafka_error_t *error = rd_kafka_abort_transaction(t->rk, broker_wait_ms(timeout_ms));
+    rd_kafka_t *fresh = NULL;
 
-    /* The reports of what the abort purged belong to this transaction, not to the next. */
-    (void)rd_kafka_flush(t->rk, broker_wait_ms(timeout_ms));
-    return error ? judge(t, error, BROKER_UNKNOWN, "abort", ret_error)
-                 : confirm_end(t, "abort", ret_error);
+    /* A fenced producer must not fence its successor in turn. */
+    if (rd_kafka_fatal_error(t->rk, NULL, 0))
+        return judge(t, rd_kafka_error_new(RD_KAFKA_RESP_ERR__FATAL, "the producer has failed"),
+                     BROKER_UNKNOWN, "abort", ret_error);
+    if (new_client(t, t->client.broker, &fresh, ret_error) != BROKER_OK)
+        return BROKER_UNKNOWN;
+    drop_client(t->rk);
+    t->rk = fresh;
+    rd_kafka_error_t *error = rd_kafka_init_transactions(t->rk, broker_wait_ms(timeout_ms));
+    return error ? judge(t, error, BROKER_UNKNOWN, "abort", ret_error) : BROKER_OK;
 }
 
 /* Why something was not delivered. Where the coordinator would not take a partition, the client has
@@ -325,8 +348,7 @@ static enum broker_result give_up(struct broker_txn *t, struct broker_error *ret
     bool for_a_person = broker_is_for_a_person(why);
     if (aborted != BROKER_OK && !for_a_person)
         return aborted;
-    /* Of a transaction that it never took the coordinator does not know how to end it: the reason
-     * is still the first one. */
+    /* A missing privilege can make the abort fail too: the reason is still the first one. */
     (void)broker_fail(ret_error, BROKER_RETRY, "aborted: %s", rd_kafka_err2str(why));
     if (ret_error)
         ret_error->for_a_person = for_a_person;
@@ -364,16 +386,15 @@ enum broker_result broker_txn_commit(struct broker_txn *txn, int timeout_ms,
     STOP_POINT("broker.before_commit");
     rd_kafka_error_t *error = rd_kafka_commit_transaction(txn->rk, clock_poll_ms(deadline));
     if (!error)
-        return count(txn, confirm_end(txn, "commit", ret_error));
+        return count(txn, confirm_end(txn, ret_error));
     return count(txn, judge(txn, error, BROKER_UNKNOWN, "commit", ret_error));
 }
 
 enum broker_result broker_txn_abort(struct broker_txn *txn, int timeout_ms,
                                     struct broker_error *ret_error)
 {
-    /* First out with what is queued: a transaction whose partitions the coordinator has not heard
-     * of yet cannot be ended there (INVALID_TXN_STATE, seen with 2.0.2), although nothing of it
-     * would be visible. */
+    /* The delivery reports tell what Kafka refuses, and broker_txn_end_forgotten() needs its
+     * partitions in the transaction. */
     (void)rd_kafka_flush(txn->rk, broker_wait_ms(timeout_ms));
     enum broker_result result = abort_it(txn, timeout_ms, ret_error);
     (void)count(txn, result == BROKER_OK ? BROKER_RETRY : result);
@@ -390,6 +411,42 @@ bool broker_txn_refused(const struct broker_txn *txn, uint64_t *ret_tag)
 bool broker_txn_refused_alone(const struct broker_txn *txn)
 {
     return txn->refused && txn->refused_alone;
+}
+
+bool broker_txn_sample(const struct broker_txn *txn, const char *topic, uint64_t *ret_tag,
+                       int32_t *ret_partition, int64_t *ret_offset)
+{
+    for (size_t i = 0; i < txn->begins_n; i++) {
+        const struct begin *b = &txn->begins[i];
+        if (strcmp(b->topic, topic) == 0) {
+            *ret_tag = b->tag;
+            *ret_partition = b->partition;
+            *ret_offset = b->first;
+            return true;
+        }
+    }
+    return false;
+}
+
+enum broker_result broker_txn_topic_ends(struct broker_txn *txn, const char *topic, int timeout_ms,
+                                         int64_t **ret, int32_t *ret_n,
+                                         struct broker_error *ret_error)
+{
+    int32_t n = 0;
+    rd_kafka_resp_err_t err =
+        broker_count_partitions(txn->rk, topic, broker_wait_ms(timeout_ms), &n);
+    int64_t *ends = memory_new((size_t)n + 1, sizeof *ends);
+
+    if (!err)
+        err = broker_ask_topic(txn->rk, topic, n, RD_KAFKA_OFFSET_END, broker_wait_ms(timeout_ms),
+                               ends);
+    if (err) {
+        free(ends);
+        return broker_fail(ret_error, BROKER_RETRY, "%s: %s", topic, rd_kafka_err2str(err));
+    }
+    *ret = ends;
+    *ret_n = n;
+    return BROKER_OK;
 }
 
 /* ---- What Kafka has forgotten to end ---- */
@@ -468,20 +525,12 @@ static enum broker_result touch(struct broker_txn *t, const char *topic, int32_t
 static enum broker_result touch_all(struct broker_txn *t, const char *topic, int timeout_ms,
                                     struct broker_error *ret_error)
 {
-    const struct rd_kafka_metadata *metadata;
-    rd_kafka_topic_t *handle = rd_kafka_topic_new(t->rk, topic, NULL);
+    int32_t partitions = 0;
     rd_kafka_resp_err_t err =
-        handle ? rd_kafka_metadata(t->rk, 0, handle, &metadata, broker_wait_ms(timeout_ms))
-               : rd_kafka_last_error();
+        broker_count_partitions(t->rk, topic, broker_wait_ms(timeout_ms), &partitions);
 
-    if (handle)
-        rd_kafka_topic_destroy(handle);
     if (err)
         return broker_fail(ret_error, BROKER_RETRY, "%s: %s", topic, rd_kafka_err2str(err));
-    int32_t partitions = metadata->topic_cnt ? metadata->topics[0].partition_cnt : 0;
-    rd_kafka_metadata_destroy(metadata);
-    if (partitions == 0)
-        return broker_fail(ret_error, BROKER_RETRY, "%s: partition metadata is not available", topic);
     enum broker_result result = BROKER_OK;
     for (int32_t p = 0; p < partitions && result == BROKER_OK; p++)
         result = touch(t, topic, p, ret_error);

@@ -94,6 +94,12 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "A partition has too few in-sync replicas to accept writes: holdfast status"
+      - alert: HoldfastBatchUnreadable
+        expr: max by (dependency) (holdfast_outage{dependency="kafka_decompression"}) > 0
+        for: 2m
+        labels: {severity: page}
+        annotations:
+          summary: "A partition waits at records that cannot be decompressed: holdfast status"
       - alert: HoldfastWriteDenied
         expr: max by (dependency) (holdfast_outage{dependency=~"kafka_topic_access|kafka_transaction_access"}) > 0
         for: 2m

@@ -15,6 +15,7 @@
 
 #include <poll.h>
 #include <stdarg.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -722,6 +723,20 @@ static bool check_group(struct doctor *d, struct broker *broker, const char *gro
     return !denied;
 }
 
+// The pods commit no leader epochs, so they cannot notice that a partition was cut back.
+static void check_source_election(struct doctor *d, struct broker *broker, const char *name)
+{
+    struct broker_topic topic = {.partitions = 1};
+    struct broker_topic_state state;
+    (void)snprintf(topic.name, sizeof topic.name, "%s", name);
+    if (config_first_source(d->cfg, span_of(name)) != NULL &&
+        broker_topics_check(broker, &topic, 1, KAFKA_MS, &state, NULL) == BROKER_OK &&
+        state.unclean_election)
+        found(d, VERDICT_WARN, arena_printf(d->arena, "election %s", name),
+              "set unclean.leader.election.enable=false for the topic",
+              "may elect an unclean leader, after which pods can skip events unnoticed");
+}
+
 static void check_positions(struct doctor *d, struct broker *broker, const char *completions)
 {
     const char *topics[INGEST_TOPICS_MAX];
@@ -734,6 +749,8 @@ static void check_positions(struct doctor *d, struct broker *broker, const char 
                   "Kafka denies this login the topic, so a pod cannot read it");
         else
             check_position(d, broker, d->cfg->ingest.group, topics[i]);
+    for (size_t i = 0; i < n; i++)
+        check_source_election(d, broker, topics[i]);
     const char *group = arena_printf(d->arena, "%s-completions", d->cfg->dispatch.group);
     if (d->cfg->dispatch.completions && check_group(d, broker, group, completions))
         check_position(d, broker, group, completions);

@@ -54,6 +54,7 @@ const struct db_call accept_cluster = DB_CALL("accept_cluster", params, columns,
 const struct db_call query_failover = DB_CALL("failover_status", params, columns, DB_READ);
 const struct db_call record_lost = DB_CALL("failover_record", params, columns, DB_LONG);
 const struct db_call compare_lost = DB_CALL("failover_compare", params, columns, 0);
+const struct db_call relay_bookmark = DB_CALL("relay_bookmark", params, columns, 0);
 const struct db_call record_topics = DB_CALL("failover_topics", params, columns, 0);
 const struct db_call set_failover_mode = DB_CALL("failover_set_mode", params, columns, DB_LONG);
 const struct db_call query_losses = DB_CALL("failover_losses", params, columns, DB_READ);

@@ -52,7 +52,7 @@ static void enter(struct relay_lane *lane, struct shard *s, enum shard_state sta
         metric_set(METRIC_SHARDS_HELD, NO_LABELS, (double)atomic_load(&relay->shards_held));
     }
     s->checked = false;
-    s->again_us = 0;
+    s->again_us = s->gate_wait_ms = 0;
     s->delete_due_us = 0;
     s->published_n = 0; // what was not deleted the start procedure finds
     s->mark = (struct relay_mark){0};
@@ -178,6 +178,7 @@ static void give_back(struct relay_lane *lane, struct shard *s)
         release(lane, s);
     }
     free(s->hiding.by_partition);
+    free(s->bookmark.offsets);
     free(s->omitted);
     free(s->published_seqs);
     free(s->published_ids);

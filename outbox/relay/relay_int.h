@@ -62,6 +62,21 @@ struct relay_hidings {
     size_t n;
 };
 
+// Where the shard's next start may begin to read its topic.
+struct relay_bookmark {
+    int64_t *offsets; // by partition, as last stored or loaded
+    int32_t partitions;
+    // A record that the shard has published. Only in the same topic is it at the same offset.
+    struct {
+        bool known;
+        int32_t partition;
+        int64_t offset;
+        struct uuid event_id;
+    } witness;
+    int64_t due_us;   // when to store it next
+    int64_t quiet_us; // not before, however much is published
+};
+
 struct shard {
     int32_t number;
     struct relay_destination *to;
@@ -87,7 +102,9 @@ struct shard {
     struct relay_settling settling;
     struct relay_foreign foreign;
     int64_t failing_us;          // since when Kafka takes nothing of it; 0: it does
-    struct relay_search *search; // a recovery under way
+    struct relay_search *search; // the scan of a start
+    int64_t gate_wait_ms;        // how long a start last waited for the gate
+    struct relay_bookmark bookmark;
 
     // The last batch, in Kafka and not deleted yet. Until delete_due_us further transactions may
     // extend it, each with an identity that names all of its rows. Then it is deleted first.
@@ -104,8 +121,11 @@ struct shard {
 
     int32_t limit; // rows a read; grows while batches stay small in bytes
     struct relay_mark mark;
-    int64_t *omitted; // sequences whose body the broker refused
+    int64_t *omitted; // sequences that the broker refused, once for each refusal
     size_t omitted_n;
+    int64_t corrupt_seq; // the last row that the broker called corrupt, and how often
+    int corrupt_n;
+    bool restamps; // a route refused a timestamp: until it has caught up, it uses the current time
 };
 
 struct relay_lane {
@@ -133,6 +153,7 @@ struct relay_lane {
     bool behind;           // the last read did not get all that waits
     enum outcome read;     // how it ended, as logged
     int64_t failing_us;    // since when Kafka takes nothing of any shard; 0: it does
+    int64_t bookmarks_us;  // no bookmark is stored before, because Kafka did not answer
     int64_t idle_us;       // how long the next wait is
 };
 
@@ -226,23 +247,51 @@ void relay_wake_route_lanes(struct relay *relay);
 enum turn shard_regain(struct relay_lane *lane, struct shard *s);
 struct ledger_shard shard_holder(const struct relay_lane *lane, const struct shard *s);
 
-// relay_start.c: the ordinary and the recovery start.
+// relay_start.c: fences the predecessor, compares Kafka with the database, and scans the topic.
 enum turn shard_start(struct relay_lane *lane, struct shard *s);
 enum turn shard_start_later(struct shard *s, const char *step, const char *detail);
 enum turn shard_start_failed(struct relay_lane *lane, struct shard *s, const char *step,
                              const struct broker_error *error);
-// What the other pods must know, too, and the next start: the last identity alone does not tell
-// what was published. TURN_WORKED when it is in the database.
+// Records that the last identity may be wrong, for the next start in any pod. TURN_WORKED when it
+// is in the database.
 enum turn shard_tell_doubt(struct relay_lane *lane, struct shard *s, bool doubted);
 // Of shards_delete(), for one.
 enum turn shard_delete(struct relay_lane *lane, struct shard *s, struct db_int batch,
                        const int64_t *seqs, const struct uuid *event_ids, size_t n);
 
-// relay_recover.c: every row of a shard that is found in the result topic is deleted. What was read
-// is kept until it has come to its end or the shard is another pod's.
-enum turn shard_recover(struct relay_lane *lane, struct shard *s,
-                        const struct ledger_position *position);
+// relay_recover.c: deletes every row of a shard whose event is found in its topic. Progress is kept
+// until the shard changes its state.
+struct relay_scan {
+    const struct ledger_position *position;
+    bool ordinary;                     // Kafka's last identity fits the database's history
+    const struct relay_identity *hint; // an ordinary start's undeleted batch, or NULL
+    struct db_int batch;               // the number to record with the delete
+};
+enum turn shard_scan(struct relay_lane *lane, struct shard *s, const struct relay_scan *scan);
 void shard_forget_search(struct shard *s);
+// Sets *ret_n to 0 or more rows behind `after`, also held-back ones, if it returns TURN_WORKED.
+enum turn shard_read_stored(struct relay_lane *lane, struct shard *s, int64_t after, bool bodies,
+                            struct arena *arena, struct ledger_event **ret, size_t *ret_n);
+// The event ID in a record's headers. False: holdfast did not publish the record.
+bool relay_event_id(const struct broker_record *record, struct uuid *ret);
+
+// relay_bookmark.c
+// Reads the stored bookmark into s->bookmark, which is empty if there is none.
+enum turn shard_load_bookmark(struct relay_lane *lane, struct shard *s);
+// Sets *ret to whether the bookmark's offsets are certain to be those of the present topic.
+enum broker_result shard_verify_bookmark(struct relay_lane *lane, const struct shard *s, bool *ret,
+                                         struct broker_error *ret_error);
+// After a commit: takes a new witness, and makes the bookmark due.
+void batch_moves_bookmark(const struct relay_batch *b);
+// At the end of a round: stores at most one bookmark that is due.
+void batches_store_bookmark(struct relay_lane *lane, const struct relay_batch *batches, size_t n);
+
+// relay_compacted.c: on a compacted topic, marks the rows of `hint` that a later record of their
+// key has replaced. `range` is that of the scan that did not find them.
+struct relay_seen;
+enum turn shard_mark_replaced(struct relay_lane *lane, struct shard *s,
+                              const struct relay_identity *hint, const struct broker_range *range,
+                              struct relay_seen *rows);
 
 // relay_message.c: what is published.
 struct broker_message relay_message_of(struct relay_lane *lane, const struct shard *s,
@@ -251,6 +300,11 @@ struct broker_message relay_identity_of(struct relay_lane *lane, const struct re
 // Events whose body the broker refused, until their batch is out.
 bool shard_omits(const struct shard *s, int64_t seq);
 void shard_omit(struct shard *s, int64_t seq);
+// After a refusal. A route's message becomes a dead letter, which then loses its value, and at last
+// its key and headers. False: nothing is left to omit.
+bool shard_omit_more(const struct relay_lane *lane, struct shard *s, int64_t seq);
+// Counts a refusal of a row that was sent alone. False while it may be due to damage in transit.
+bool shard_refusal_lasts(struct shard *s, int64_t seq, enum broker_cause cause);
 void shard_forget_omitted(struct shard *s);
 
 // relay_ends.c: has Kafka ended the transactions that it says to have ended?
@@ -268,10 +322,12 @@ void shard_forget_settling(struct shard *s);
 // relay_batch.c: the batches of a round, each with rows to publish; sets what did not come to
 // TURN_WORKED.
 void batches_publish(struct relay_lane *lane, struct relay_batch *batches, size_t n);
-void batches_publish_plainly(struct relay_lane *lane, struct relay_batch *batches, size_t n);
 // Nobody knows what Kafka has of the last transaction: the start procedure finds out.
 enum turn shard_unclear(struct relay_lane *lane, struct shard *s, const char *step,
                         enum broker_result result, const struct broker_error *error);
+
+// relay_plain.c: the same for relay.mode = at_least_once. Leaves the delivered rows in each batch.
+void batches_publish_plainly(struct relay_lane *lane, struct relay_batch *batches, size_t n);
 
 // Deletes the published rows that wait for delete_due_us, as the lane ends.
 void lane_delete_published(struct relay_lane *lane);
@@ -294,11 +350,13 @@ struct relay_gone {
 void shards_delete(struct relay_lane *lane, struct relay_gone *gone, size_t n);
 
 // relay_seen.c: the rows of a shard, to be found again in the result topic.
-struct relay_seen;
 struct relay_seen *relay_seen_new(void);
 void relay_seen_free(struct relay_seen *seen);
 void relay_seen_add(struct relay_seen *seen, int64_t seq, struct uuid event_id);
 void relay_seen_mark(struct relay_seen *seen, struct uuid event_id); // it is in Kafka
+// The row's sequence; 0 if there is no such row.
+int64_t relay_seen_seq(const struct relay_seen *seen, struct uuid event_id);
+bool relay_seen_lacks(const struct relay_seen *seen, struct uuid event_id); // a row, not marked
 size_t relay_seen_count(const struct relay_seen *seen);
 // The next up to max marked rows from *at on; advances *at. 0: no more.
 size_t relay_seen_marked(const struct relay_seen *seen, size_t *at, size_t max, int64_t *ret_seqs,

@@ -11,24 +11,51 @@
 #include "schemas/messages/publication.h"
 #include "schemas/messages/result.h"
 
-enum { VALUE_BYTES_MAX = RESULT_MAX_BYTES };
+enum { VALUE_BYTES_MAX = RESULT_MAX_BYTES, CORRUPT_TRIES = 3 };
+enum { OMIT_BODY = 1, OMIT_LETTER_VALUE, OMIT_LETTER_HEADERS };
+
+static int omissions(const struct shard *s, int64_t seq)
+{
+    int n = 0;
+    for (size_t i = 0; i < s->omitted_n; i++) {
+        n += s->omitted[i] == seq;
+    }
+    return n;
+}
+
+static bool omit_up_to(struct shard *s, int64_t seq, int most)
+{
+    if (omissions(s, seq) >= most) {
+        return false;
+    }
+    s->omitted = memory_resize(s->omitted, s->omitted_n + 1, sizeof *s->omitted);
+    s->omitted[s->omitted_n++] = seq;
+    return true;
+}
 
 bool shard_omits(const struct shard *s, int64_t seq)
 {
-    for (size_t i = 0; i < s->omitted_n; i++) {
-        if (s->omitted[i] == seq) {
-            return true;
-        }
-    }
-    return false;
+    return omissions(s, seq) > 0;
 }
 
 void shard_omit(struct shard *s, int64_t seq)
 {
-    if (!shard_omits(s, seq)) {
-        s->omitted = memory_resize(s->omitted, s->omitted_n + 1, sizeof *s->omitted);
-        s->omitted[s->omitted_n++] = seq;
+    (void)omit_up_to(s, seq, OMIT_BODY);
+}
+
+bool shard_omit_more(const struct relay_lane *lane, struct shard *s, int64_t seq)
+{
+    return omit_up_to(s, seq, lane->routes ? OMIT_LETTER_HEADERS : OMIT_BODY);
+}
+
+bool shard_refusal_lasts(struct shard *s, int64_t seq, enum broker_cause cause)
+{
+    if (cause != BROKER_CAUSE_CORRUPT) {
+        return true;
     }
+    s->corrupt_n = s->corrupt_seq == seq ? s->corrupt_n + 1 : 1;
+    s->corrupt_seq = seq;
+    return s->corrupt_n >= CORRUPT_TRIES;
 }
 
 void shard_forget_omitted(struct shard *s)
@@ -36,6 +63,7 @@ void shard_forget_omitted(struct shard *s)
     free(s->omitted);
     s->omitted = NULL;
     s->omitted_n = 0;
+    s->corrupt_n = 0;
 }
 
 static const struct broker_header *headers_of(const struct raw_header *raw, size_t n,
@@ -54,20 +82,22 @@ static struct broker_message dead_letter_of(struct relay_lane *lane, const struc
                                             const struct ledger_event *row,
                                             const struct publication *p, const char *why)
 {
+    int omitted = omissions(s, row->seq);
+    bool bare = omitted >= OMIT_LETTER_HEADERS;
     const struct raw_record record = {.topic = span_of(s->to->topic),
                                       .offset = row->seq,
                                       .timestamp_ms = row->at.us / 1000,
-                                      .key = p->key,
+                                      .key = bare ? SPAN_NULL : p->key,
                                       .value = p->value,
                                       .headers = p->headers,
-                                      .n_headers = p->n_headers};
+                                      .n_headers = bare ? 0 : p->n_headers};
     const char *detail = arena_printf(lane->arena, "task %.*s of tenant %.*s: %s",
                                       SPAN_ARG(row->task_id), SPAN_ARG(row->tenant_id), why);
     log_event(LOG_ERROR, "relay.not_published", LOG_TEXT("topic", s->to->topic),
               LOG_TEXT("detail", detail));
     struct dead_letter letter;
-    dead_letter_encode(&record, DEAD_NOT_PUBLISHED, span_of(detail), 1, VALUE_BYTES_MAX,
-                       lane->arena, &letter);
+    dead_letter_encode(&record, DEAD_NOT_PUBLISHED, span_of(detail), 1,
+                       omitted >= OMIT_LETTER_VALUE ? 1 : VALUE_BYTES_MAX, lane->arena, &letter);
     return (struct broker_message){
         .topic = lane->relay->outbox->dead_letters_topic,
         .partition = BROKER_BY_KEY,
@@ -76,6 +106,12 @@ static struct broker_message dead_letter_of(struct relay_lane *lane, const struc
         .headers = headers_of(letter.headers, letter.n_headers, lane->arena),
         .header_count = letter.n_headers,
     };
+}
+
+// The database's time, by which a recovery can search; 0 stands for the current time.
+static int64_t route_time_ms(const struct shard *s, const struct ledger_event *row)
+{
+    return s->restamps ? 0 : row->at.us / 1000;
 }
 
 // A trace context that the task set itself is kept.
@@ -118,7 +154,7 @@ static struct broker_message publication_of(struct relay_lane *lane, const struc
         .value = p.value,
         .headers = headers_of(p.headers, p.n_headers, lane->arena),
         .header_count = p.n_headers,
-        .timestamp_ms = row->at.us / 1000,
+        .timestamp_ms = route_time_ms(s, row),
     };
 }
 
@@ -176,7 +212,7 @@ struct broker_message relay_message_of(struct relay_lane *lane, const struct sha
         .value = result.value,
         .headers = headers_of(result.headers, result.n_headers, lane->arena),
         .header_count = result.n_headers,
-        .timestamp_ms = lane->routes ? row->at.us / 1000 : 0,
+        .timestamp_ms = lane->routes ? route_time_ms(s, row) : 0,
     };
 }
 

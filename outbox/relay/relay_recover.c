@@ -1,6 +1,9 @@
 // outbox/relay/relay_recover.c: the result topic as the relay's memory. The rows that wait are
 // named once, the topic is read once, and what was found there is deleted. It may take long, and be
 // interrupted by anything: the next try goes on where this one was.
+//
+// The last identity never deletes a row by itself. It is a hint where the topic shows that its
+// events cannot be read: they lie behind a hanging transaction, or Kafka has removed them.
 #include "outbox/relay/relay_int.h"
 
 #include <stdio.h>
@@ -17,9 +20,10 @@ enum {
     CHECK_MS = 15000,
     SCAN_MS = 30000,
     LATER_MS = 500,
-    BLOCKED_MS = 2000, // by the gate, which failover.auto_open may open at any moment
+    GATE_FIRST_MS = 100,
+    GATE_LONGEST_MS = 2000, // failover.auto_open may open it at any moment
     ROWS_A_READ = 5000,
-    DELETE_CHUNK = 5000,
+    DELETE_CHUNK = LEDGER_ROWS_MAX, // a batch and its number go in one transaction
     HEADERS_MAX = 64,
     TELL_US = 15 * 1000 * 1000,
 };
@@ -34,6 +38,10 @@ struct relay_search {
     int64_t server_start_us;
     struct broker_ends
         ends;          // of the result topic, as of the first try: what is looked for is before
+    struct broker_range range; // its offsets are the bookmark's
+    bool placed;               // `range` is set
+    bool done;                 // `rows` has all its marks
+    size_t records;            // read so far
     int64_t tell_us;   // when it is told next that nobody can read that
     size_t deleted_to; // of `rows`: what was found before is deleted
     size_t deleted;
@@ -49,46 +57,63 @@ void shard_forget_search(struct shard *s)
     }
 }
 
-static enum turn name_rows(struct relay_lane *lane, struct shard *s, struct relay_seen *seen)
+enum turn shard_read_stored(struct relay_lane *lane, struct shard *s, int64_t after, bool bodies,
+                            struct arena *arena, struct ledger_event **ret, size_t *ret_n)
 {
-    struct arena *arena = arena_new();
-    struct arena *mine CLEANUP(arena_drop) = arena;
-    (void)mine;
-    for (int64_t after = 0;;) {
-        arena_reset(arena);
-        lane_alive(lane);
+    struct span owner = lane->relay->outbox->session;
+    for (;;) {
         const struct ledger_read read = {
             .shard = s->number, .epoch = s->epoch, .after = after, .limit = ROWS_A_READ};
-        struct ledger_event *rows = NULL;
-        size_t n = 0;
-        if (ledger_events_name(lane->lane, lane->relay->outbox->session, &read, arena, &rows, &n) !=
-            OUTCOME_OK) {
+        lane_alive(lane);
+        enum outcome outcome =
+            bodies ? ledger_events_read(lane->lane, owner, &read, 1, DB_INT_NULL, false, arena, ret,
+                                        ret_n)
+                   : ledger_events_name(lane->lane, owner, &read, arena, ret, ret_n);
+        if (outcome != OUTCOME_OK) {
             return shard_start_later(s, "recovery_read", fence_error(lane->lane));
         }
-        if (n > 0 && rows[0].outcome == OUTCOME_NOT_HOLDER) {
-            enum turn regained = shard_regain(lane, s);
-            if (regained != TURN_WORKED) {
-                return regained;
-            }
-            continue;
+        if (*ret_n == 0 || (*ret)->outcome == OUTCOME_OK) {
+            return TURN_WORKED;
         }
-        if (n > 0 && rows[0].outcome != OUTCOME_OK) {
-            shard_later(s, BLOCKED_MS); // the gate: nothing is published before it opens either
-            return TURN_LATER;
+        if ((*ret)->outcome != OUTCOME_NOT_HOLDER) {
+            break;
         }
-        for (size_t i = 0; i < n; i++) {
+        enum turn regained = shard_regain(lane, s);
+        if (regained != TURN_WORKED) {
+            return regained;
+        }
+    }
+    // Nothing is published before the gate opens either. After a restart of the server, it is
+    // closed only until the other shards have compared.
+    outbox_note_gate(lane->relay->outbox, true);
+    s->gate_wait_ms = s->gate_wait_ms == 0 ? GATE_FIRST_MS : 2 * s->gate_wait_ms;
+    s->gate_wait_ms = s->gate_wait_ms < GATE_LONGEST_MS ? s->gate_wait_ms : GATE_LONGEST_MS;
+    shard_later(s, s->gate_wait_ms);
+    return TURN_LATER;
+}
+
+static enum turn name_rows(struct relay_lane *lane, struct shard *s, struct relay_seen *seen)
+{
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
+    for (int64_t after = 0;;) {
+        arena_reset(arena);
+        struct ledger_event *rows = NULL;
+        size_t n = 0;
+        enum turn turn = shard_read_stored(lane, s, after, false, arena, &rows, &n);
+        for (size_t i = 0; i < n && turn == TURN_WORKED; i++) {
             relay_seen_add(seen, rows[i].seq, rows[i].event_id);
             after = rows[i].seq;
         }
-        if (n < ROWS_A_READ) {
-            return TURN_WORKED;
+        if (turn != TURN_WORKED || n < ROWS_A_READ) {
+            return turn;
         }
     }
 }
 
-struct scan {
+struct reading {
     struct relay_lane *lane;
     struct shard *shard;
+    struct relay_seen *rows;
 };
 
 static bool publication_id(const struct raw_header *headers, size_t n, struct uuid *ret)
@@ -97,33 +122,45 @@ static bool publication_id(const struct raw_header *headers, size_t n, struct uu
            uuid_parse(headers[n - 1].value, ret);
 }
 
-static bool on_published(void *opaque, const struct broker_record *record)
+bool relay_event_id(const struct broker_record *record, struct uuid *ret)
 {
-    struct scan *scan = opaque;
     struct raw_header headers[HEADERS_MAX];
     size_t n = record->header_count < HEADERS_MAX ? record->header_count : HEADERS_MAX;
     for (size_t i = 0; i < n; i++) {
         headers[i] =
             (struct raw_header){.name = record->headers[i].name, .value = record->headers[i].value};
     }
+    return publication_id(headers, n, ret) || result_event_id(headers, n, ret);
+}
+
+static bool on_published(void *opaque, const struct broker_record *record)
+{
+    struct reading *reading = opaque;
     struct uuid event_id;
-    if (publication_id(headers, n, &event_id) || result_event_id(headers, n, &event_id)) {
-        relay_seen_mark(scan->shard->search->rows, event_id);
+    if (relay_event_id(record, &event_id)) {
+        relay_seen_mark(reading->rows, event_id);
     }
-    lane_alive(scan->lane);
-    shard_works(scan->lane, scan->shard);
-    return !atomic_load(&scan->lane->relay->stop);
+    reading->shard->search->records++;
+    lane_alive(reading->lane);
+    shard_works(reading->lane, reading->shard);
+    return !atomic_load(&reading->lane->relay->stop);
 }
 
 // What somebody has locked comes again: the next try begins with it.
-static enum turn delete_seen(struct relay_lane *lane, struct shard *s)
+static enum turn delete_seen(struct relay_lane *lane, struct shard *s, struct db_int batch)
 {
     struct relay_search *search = s->search;
     int64_t *seqs = arena_array(lane->arena, DELETE_CHUNK, sizeof *seqs);
     struct uuid *event_ids = arena_array(lane->arena, DELETE_CHUNK, sizeof *event_ids);
-    size_t at = search->deleted_to;
-    for (size_t n; (n = relay_seen_marked(search->rows, &at, DELETE_CHUNK, seqs, event_ids)) > 0;) {
-        enum turn turn = shard_delete(lane, s, DB_INT_NULL, seqs, event_ids, n);
+    for (bool last = false; !last;) {
+        size_t at = search->deleted_to;
+        size_t n = relay_seen_marked(search->rows, &at, DELETE_CHUNK, seqs, event_ids);
+        size_t beyond = at;
+        last = relay_seen_marked(search->rows, &beyond, 1, &(int64_t){0}, &(struct uuid){0}) == 0;
+        if (n == 0 && batch.is_null) {
+            break;
+        }
+        enum turn turn = shard_delete(lane, s, last ? batch : DB_INT_NULL, seqs, event_ids, n);
         if (turn != TURN_WORKED) {
             return turn;
         }
@@ -133,23 +170,35 @@ static enum turn delete_seen(struct relay_lane *lane, struct shard *s)
     return TURN_WORKED;
 }
 
-// From when on the result topic is read. Only the brokers' times can be searched by: the clock of a
-// pod that published may have been wrong by any amount, and where records bear that, all are read.
-static enum broker_result scan_since(const struct relay_lane *lane, const struct shard *s,
-                                     const struct ledger_position *position, int64_t *ret_ms,
-                                     struct broker_error *ret_error)
+static enum broker_result check_topic(const struct relay_lane *lane, const struct shard *s,
+                                      struct broker_topic_state *ret,
+                                      struct broker_error *ret_error)
 {
     struct broker_topic topic = {.partitions = 1};
     (void)snprintf(topic.name, sizeof topic.name, "%s", s->to->topic);
-    struct broker_topic_state state = {0};
+    return broker_topics_check(lane->relay->outbox->broker, &topic, 1, CHECK_MS, ret, ret_error);
+}
+
+// Without a bookmark, the topic is read from a time on. Only the brokers' times can be searched by:
+// the clock of a pod that published may have been wrong by any amount, and where records bear that,
+// all are read.
+static enum broker_result find_range(struct relay_lane *lane, const struct shard *s,
+                                     const struct relay_scan *scan, struct broker_range *ret,
+                                     struct broker_error *ret_error)
+{
+    *ret = (struct broker_range){.offsets = s->bookmark.offsets,
+                                 .partitions = s->bookmark.partitions};
     enum broker_result result =
-        broker_topics_check(lane->relay->outbox->broker, &topic, 1, CHECK_MS, &state, ret_error);
-    int64_t since_ms = 0;
-    // The records of a route bear the database's time, unless the broker replaces it.
-    if ((state.log_append_time || lane->routes) && !position->oldest_at.is_null) {
-        since_ms = position->oldest_at.us / 1000 - margin_ms;
+        scan->ordinary ? shard_verify_bookmark(lane, s, &ret->by_offsets, ret_error) : BROKER_OK;
+    if (result != BROKER_OK || ret->by_offsets) {
+        return result;
     }
-    *ret_ms = since_ms > 0 ? since_ms : 0;
+    struct broker_topic_state state = {0};
+    result = check_topic(lane, s, &state, ret_error);
+    // The records of a route bear the database's time, unless the broker replaces it.
+    if (state.log_append_time || lane->routes) {
+        ret->since_ms = scan->position->oldest_at.us / 1000 - margin_ms;
+    }
     return result;
 }
 
@@ -175,25 +224,97 @@ static enum turn results_hidden(struct relay_lane *lane, struct shard *s,
     return TURN_LATER;
 }
 
-static enum turn search(struct relay_lane *lane, struct shard *s,
-                        const struct ledger_position *position)
+// Nobody can read past another producer's hanging transaction. An event behind it counts as
+// published if it was written, and the identity that names it was committed.
+static enum broker_result read_behind_hanging(struct relay_lane *lane, struct shard *s,
+                                              const struct relay_identity *hint,
+                                              struct broker_error *ret_error)
 {
-    struct scan scan = {.lane = lane, .shard = s};
+    struct relay_search *search = s->search;
+    struct reading reading = {.lane = lane, .shard = s, .rows = relay_seen_new()};
+    for (size_t i = 0; i < hint->n_pairs; i++) {
+        relay_seen_add(reading.rows, hint->pairs[i].seq, hint->pairs[i].event_id);
+    }
+    struct broker_ends ends CLEANUP(broker_ends_clear) = {0};
+    struct broker_range range = search->range;
+    range.uncommitted = true;
+    enum broker_result result = broker_try_read(lane->relay->outbox->broker, s->to->topic, &range,
+                                                SCAN_MS, &ends, on_published, &reading, ret_error);
+    for (size_t i = 0; i < hint->n_pairs; i++) {
+        if (!relay_seen_lacks(reading.rows, hint->pairs[i].event_id)) {
+            relay_seen_mark(search->rows, hint->pairs[i].event_id);
+        }
+    }
+    relay_seen_free(reading.rows);
+    search->ends.removed |= ends.removed;
+    return result;
+}
+
+// Retention or compaction may have removed events of the last batch since it was committed.
+static enum turn mark_removed(struct relay_lane *lane, struct shard *s,
+                              const struct relay_identity *hint, const struct broker_range *range)
+{
+    struct relay_search *search = s->search;
+    size_t missing = 0;
+    for (size_t i = 0; i < hint->n_pairs; i++) {
+        missing += relay_seen_lacks(search->rows, hint->pairs[i].event_id);
+    }
+    if (missing == 0) {
+        return TURN_WORKED;
+    }
+    if (search->ends.removed) {
+        log_event(LOG_WARN, "relay.last_batch_expired", LOG_INT("shard", s->number),
+                  LOG_TEXT("topic", s->to->topic), LOG_INT("events", missing),
+                  LOG_TEXT("detail", "Kafka has removed the offsets of the last committed batch; "
+                                     "its events are not published again"));
+        for (size_t i = 0; i < hint->n_pairs; i++) {
+            relay_seen_mark(search->rows, hint->pairs[i].event_id);
+        }
+        return TURN_WORKED;
+    }
+    struct broker_topic_state state = {0};
     struct broker_error error = {.text = ""};
-    int64_t since_ms = 0;
-    enum broker_result result = scan_since(lane, s, position, &since_ms, &error);
+    if (check_topic(lane, s, &state, &error) != BROKER_OK) {
+        return shard_start_failed(lane, s, "recovery_scan", &error);
+    }
+    return state.compacted ? shard_mark_replaced(lane, s, hint, range, search->rows) : TURN_WORKED;
+}
+
+static enum turn search_topic(struct relay_lane *lane, struct shard *s,
+                              const struct relay_scan *scan)
+{
+    struct relay_search *search = s->search;
+    struct reading reading = {.lane = lane, .shard = s, .rows = search->rows};
+    struct broker_error error = {.text = ""};
+    enum broker_result result =
+        search->placed ? BROKER_OK : find_range(lane, s, scan, &search->range, &error);
+    search->placed = result == BROKER_OK;
+    struct broker_range range = search->range;
     if (result == BROKER_OK) {
-        result =
-            broker_try_read_since(lane->relay->outbox->broker, s->to->topic, since_ms,
-                                  SCAN_MS, &s->search->ends, on_published, &scan, &error);
+        result = broker_try_read(lane->relay->outbox->broker, s->to->topic, &range, SCAN_MS,
+                                 &search->ends, on_published, &reading, &error);
     }
     if (result != BROKER_OK && error.hidden) {
-        return results_hidden(lane, s, &error);
+        if (!scan->ordinary ||
+            !lane_outlasted(lane, s, error.hidden_partition, error.hidden_from)) {
+            return results_hidden(lane, s, &error);
+        }
+        range.uncommitted = true;
+        result = scan->hint != NULL ? read_behind_hanging(lane, s, scan->hint, &error) : BROKER_OK;
     }
     if (result != BROKER_OK) {
         return shard_start_failed(lane, s, "recovery_scan", &error);
     }
-    return atomic_load(&lane->relay->stop) ? TURN_LATER : TURN_WORKED;
+    if (atomic_load(&lane->relay->stop)) {
+        return TURN_LATER;
+    }
+    if (!scan->ordinary && search->ends.removed && range.partitions > 0) {
+        log_event(LOG_ERROR, "relay.scan_incomplete", LOG_INT("shard", s->number),
+                  LOG_TEXT("topic", s->to->topic),
+                  LOG_TEXT("detail", "Kafka has removed records that this recovery needed, so "
+                                     "events may be published again; raise retention.bytes"));
+    }
+    return scan->hint != NULL ? mark_removed(lane, s, scan->hint, &range) : TURN_WORKED;
 }
 
 // Rows that come later were never published. Another server may have others again.
@@ -206,33 +327,48 @@ static enum turn begin_search(struct relay_lane *lane, struct shard *s,
     }
     shard_forget_search(s);
     struct relay_seen *rows = relay_seen_new();
-    enum turn turn = name_rows(lane, s, rows);
+    enum turn turn = position->oldest_at.is_null ? TURN_WORKED : name_rows(lane, s, rows);
+    if (turn == TURN_WORKED) {
+        turn = shard_load_bookmark(lane, s);
+    }
     if (turn != TURN_WORKED) {
         relay_seen_free(rows);
         return turn;
     }
     s->search = memory_new(1, sizeof *s->search);
-    *s->search = (struct relay_search){
-        .rows = rows, .timeline = position->timeline, .server_start_us = position->server_start.us};
+    *s->search = (struct relay_search){.rows = rows,
+                                       .timeline = position->timeline,
+                                       .server_start_us = position->server_start.us,
+                                       .done = relay_seen_count(rows) == 0};
     return TURN_WORKED;
 }
 
-enum turn shard_recover(struct relay_lane *lane, struct shard *s,
-                        const struct ledger_position *position)
+static void log_scan(const struct shard *s, const struct relay_scan *scan)
 {
-    enum turn turn = begin_search(lane, s, position);
-    if (turn != TURN_WORKED || relay_seen_count(s->search->rows) == 0) {
-        return turn;
+    const struct relay_search *search = s->search;
+    log_event(LOG_INFO, scan->ordinary ? "relay.scanned" : "relay.recovered",
+              LOG_INT("shard", s->number), LOG_INT("rows", relay_seen_count(search->rows)),
+              LOG_INT("found_in_kafka", search->deleted), LOG_INT("records", search->records),
+              LOG_BOOL("from_bookmark", search->range.by_offsets));
+    if (scan->hint != NULL) {
+        log_event(LOG_INFO, "relay.deletes_last_batch", LOG_INT("shard", s->number),
+                  LOG_INT("batch", scan->hint->batch), LOG_INT("events", search->deleted));
     }
-    STOP_POINT("relay.recovery_before_scan");
-    turn = search(lane, s, position);
-    if (turn == TURN_WORKED) {
-        turn = delete_seen(lane, s);
+}
+
+enum turn shard_scan(struct relay_lane *lane, struct shard *s, const struct relay_scan *scan)
+{
+    enum turn turn = begin_search(lane, s, scan->position);
+    if (turn == TURN_WORKED && !s->search->done) {
+        STOP_POINT("relay.recovery_before_scan");
+        turn = search_topic(lane, s, scan);
+        s->search->done = turn == TURN_WORKED;
     }
     if (turn == TURN_WORKED) {
-        log_event(LOG_INFO, "relay.recovered", LOG_INT("shard", s->number),
-                  LOG_INT("rows", relay_seen_count(s->search->rows)),
-                  LOG_INT("found_in_kafka", s->search->deleted));
+        turn = delete_seen(lane, s, scan->batch);
+    }
+    if (turn == TURN_WORKED && relay_seen_count(s->search->rows) > 0) {
+        log_scan(s, scan);
     }
     return turn;
 }

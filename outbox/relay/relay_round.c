@@ -461,6 +461,8 @@ static void after_publishing(struct relay_lane *lane, const struct relay_batch *
         STOP_POINT("relay.after_extension");
     }
     keep_published(lane, b);
+    batch_moves_bookmark(b);
+    b->shard->restamps &= !b->drained;
     shard_works(lane, b->shard);
     fit_limit(b->shard, b->rows, b->n, lane->relay->outbox->config->relay.batch);
     metric_add(METRIC_RELAY_BATCHES, LABELS("committed"), 1);
@@ -544,12 +546,12 @@ void lane_publish(struct relay_lane *lane, struct relay_batch *batches, size_t n
     if (ready < n) {
         delete_published(lane, batches + ready, n - ready);
     }
-    if (ready == 0) {
-        return;
+    if (ready > 0) {
+        read_rows(lane, batches, ready);
     }
-    read_rows(lane, batches, ready);
     size_t live = live_first(batches, ready);
     if (live > 0) {
         publish_rows(lane, batches, live);
     }
+    batches_store_bookmark(lane, batches, n);
 }

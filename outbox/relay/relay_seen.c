@@ -74,19 +74,39 @@ void relay_seen_add(struct relay_seen *seen, int64_t seq, struct uuid event_id)
     place(seen, seen->n++);
 }
 
-void relay_seen_mark(struct relay_seen *seen, struct uuid event_id)
+static struct row *find(const struct relay_seen *seen, struct uuid event_id)
 {
     if (seen->n == 0) {
-        return;
+        return NULL;
     }
     for (size_t at = first_slot(seen, event_id); seen->slots[at] != 0;
          at = (at + 1) & (seen->slots_n - 1)) {
         struct row *row = &seen->rows[seen->slots[at] - 1];
         if (uuid_eq(row->event_id, event_id)) {
-            row->marked = true;
-            return;
+            return row;
         }
     }
+    return NULL;
+}
+
+void relay_seen_mark(struct relay_seen *seen, struct uuid event_id)
+{
+    struct row *row = find(seen, event_id);
+    if (row != NULL) {
+        row->marked = true;
+    }
+}
+
+int64_t relay_seen_seq(const struct relay_seen *seen, struct uuid event_id)
+{
+    const struct row *row = find(seen, event_id);
+    return row != NULL ? row->seq : 0;
+}
+
+bool relay_seen_lacks(const struct relay_seen *seen, struct uuid event_id)
+{
+    const struct row *row = find(seen, event_id);
+    return row != NULL && !row->marked;
 }
 
 size_t relay_seen_marked(const struct relay_seen *seen, size_t *at, size_t max, int64_t *ret_seqs,

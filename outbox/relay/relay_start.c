@@ -1,10 +1,10 @@
 // outbox/relay/relay_start.c: what happens before a shard is published: finding out what was
 // published before.
 //
-// Ordinary start: the last identity in the shard's own partition names the one batch that may not
-// have been deleted. Recovery start: that identity is missing, or does not belong to this
-// database's history, or a transaction that does not end hides what may follow it; then the result
-// topic is the memory, and every row whose event is found there is deleted.
+// Only the events in the topic prove that (relay_recover.c): a late marker can commit a batch's
+// identity without them. The last identity is compared with the database to detect lost writes. If
+// it fits, the start is ordinary, and scans from the shard's bookmark. Otherwise it is a recovery,
+// and scans from the time of the oldest row.
 #include "outbox/relay/relay_int.h"
 
 #include <stdio.h>
@@ -253,7 +253,7 @@ static enum turn close_gate(struct relay_lane *lane, struct shard *s, const stru
     return TURN_LATER;
 }
 
-// ---- ordinary start ----
+// ---- the scan ----
 
 enum turn shard_delete(struct relay_lane *lane, struct shard *s, struct db_int batch,
                        const int64_t *seqs, const struct uuid *event_ids, size_t n)
@@ -268,59 +268,44 @@ enum turn shard_delete(struct relay_lane *lane, struct shard *s, struct db_int b
     return gone.turn;
 }
 
-static enum turn delete_last_batch(struct relay_lane *lane, struct shard *s, const struct memory *m)
-{
-    const struct relay_identity *identity = &m->identity;
-    if (identity->batch <= m->position.last_batch) {
-        return TURN_WORKED; // its delete is durable
-    }
-    int64_t *seqs = arena_array(lane->arena, identity->n_pairs, sizeof *seqs);
-    struct uuid *event_ids = arena_array(lane->arena, identity->n_pairs, sizeof *event_ids);
-    for (size_t i = 0; i < identity->n_pairs; i++) {
-        seqs[i] = identity->pairs[i].seq;
-        event_ids[i] = identity->pairs[i].event_id;
-    }
-    log_event(LOG_INFO, "relay.deletes_last_batch", LOG_INT("shard", s->number),
-              LOG_INT("batch", identity->batch), LOG_INT("events", identity->n_pairs));
-    return shard_delete(lane, s, DB_INT(identity->batch), seqs, event_ids, identity->n_pairs);
-}
-
-// ---- recovery start ----
-
 // Whether the identity that can be read is of a batch whose delete is not known to be durable.
 static bool is_undeleted(const struct memory *m)
 {
     return m->found && m->identity.batch > m->position.last_batch;
 }
 
-// A recovery of the batch after the last one that is known to be deleted has deleted what is in
-// Kafka of it; the rest comes again in others. Its identity stays the last one that can be read,
-// and must say no more that all of it was published.
-static enum turn close_batch(struct relay_lane *lane, struct shard *s, struct memory *m)
+// The number of an undeleted batch is recorded even if none of its events is found. They are then
+// published in another batch, and a pod of release 0.9.0 must not delete them by this identity.
+static struct db_int batch_to_close(const struct memory *m)
 {
     const struct relay_identity *i = &m->identity;
-    if (m->hidden || !m->found || i->batch != m->position.last_batch + 1 ||
-        i->timeline != m->position.timeline ||
-        !span_eq(i->system_identifier, m->position.system_identifier)) {
-        return TURN_WORKED;
-    }
-    enum turn turn = shard_delete(lane, s, DB_INT(i->batch), NULL, NULL, 0);
-    if (turn == TURN_WORKED) {
-        m->position.last_batch = i->batch;
-    }
-    return turn;
+    bool open = !m->hidden && m->found && i->batch == m->position.last_batch + 1 &&
+                i->timeline == m->position.timeline &&
+                span_eq(i->system_identifier, m->position.system_identifier);
+    return open ? DB_INT(i->batch) : DB_INT_NULL;
 }
 
-static enum turn recover(struct relay_lane *lane, struct shard *s, struct memory *m)
+static enum turn scan(struct relay_lane *lane, struct shard *s, struct memory *m, bool ordinary)
 {
     bool fresh = !m->found && m->position.last_batch == 0; // nothing was ever published of it
-    log_event(fresh ? LOG_INFO : LOG_WARN, "relay.recovery_start", LOG_INT("shard", s->number),
-              LOG_BOOL("identity_found", m->found),
-              LOG_BOOL("doubted", m->hidden || m->position.doubted),
-              LOG_INT("identity_batch", m->found ? m->identity.batch : 0),
-              LOG_INT("last_batch", m->position.last_batch));
-    enum turn turn = shard_recover(lane, s, &m->position);
-    return turn == TURN_WORKED ? close_batch(lane, s, m) : turn;
+    bool recovers = !ordinary && !(fresh && m->position.oldest_at.is_null);
+    if (recovers) {
+        log_event(fresh ? LOG_INFO : LOG_WARN, "relay.recovery_start", LOG_INT("shard", s->number),
+                  LOG_BOOL("identity_found", m->found),
+                  LOG_BOOL("doubted", m->hidden || m->position.doubted),
+                  LOG_INT("identity_batch", m->found ? m->identity.batch : 0),
+                  LOG_INT("last_batch", m->position.last_batch));
+    }
+    const struct relay_scan wanted = {.position = &m->position,
+                                      .ordinary = ordinary,
+                                      .hint = ordinary && is_undeleted(m) ? &m->identity : NULL,
+                                      .batch = batch_to_close(m)};
+    enum turn turn = shard_scan(lane, s, &wanted);
+    if (turn == TURN_WORKED) {
+        metric_add(METRIC_RELAY_RECOVERIES, LABELS(recovers ? "recovery" : "ordinary"), 1);
+        m->position.last_batch = wanted.batch.is_null ? m->position.last_batch : wanted.batch.v;
+    }
+    return turn;
 }
 
 // ---- the start ----
@@ -340,7 +325,6 @@ static void adopt(struct shard *s, const struct memory *m)
 
 static enum turn start_by_history(struct relay_lane *lane, struct shard *s, struct memory *m)
 {
-    bool fresh = !m->found && m->position.last_batch == 0 && m->position.oldest_at.is_null;
     enum history history = compare(m, lane->arena);
     bool recovered = !m->position.gate_closed_for.is_null && m->position.gate_closed_for.v < 0;
     bool closes =
@@ -357,18 +341,14 @@ static enum turn start_by_history(struct relay_lane *lane, struct shard *s, stru
     }
     switch (history) {
     case HISTORY_SAME:
-        metric_add(METRIC_RELAY_RECOVERIES, LABELS("ordinary"), 1);
-        return delete_last_batch(lane, s, m);
     case HISTORY_OTHER:
-        metric_add(METRIC_RELAY_RECOVERIES, LABELS(fresh ? "ordinary" : "recovery"), 1);
-        return fresh ? TURN_WORKED : recover(lane, s, m);
+        return scan(lane, s, m, history == HISTORY_SAME);
     case HISTORY_AHEAD:
         if (closes) {
             return close_gate(lane, s, m,
                               "Kafka remembers a later position in the WAL than this server has");
         }
-        metric_add(METRIC_RELAY_RECOVERIES, LABELS("recovery"), 1);
-        return recover(lane, s, m);
+        return scan(lane, s, m, false);
     case HISTORY_BEYOND:
         if (closes) {
             return close_gate(lane, s, m, "Kafka remembers a later timeline than this server's");

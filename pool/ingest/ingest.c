@@ -182,6 +182,14 @@ static bool take(void *opaque, struct broker_record *raw)
     struct pool *p = in->pool;
     struct task_record *r = record_new(raw);
     r->origin = record_raw(raw, span_of(in->cluster), r->arena);
+    if (raw->omitted != NULL) {
+        const struct reject oversize = {
+            .reason = REJECT_TOO_LARGE,
+            .detail = SPAN_LIT("the record exceeds 16 MiB, or cannot be decompressed")};
+        metric_add(METRIC_RECORDS, LABELS(raw->topic), 1);
+        pass_on(in, r, &oversize);
+        return true;
+    }
     if (config_first_source(p->cfg, r->origin.topic) != NULL)
         return take_event(in, r);
     struct message_limits limits = {.tenant = tenant_of(p->cfg, r->origin.topic),

@@ -74,10 +74,11 @@ void dead_letter_encode(const struct raw_record *record, enum dead_reason reason
     add(headers, &n, DEAD_LETTER_DETAIL, detail);
     add_number(headers, &n, DEAD_LETTER_TRIED, tried, arena);
     *ret = (struct dead_letter){record->key, record->value, headers, n};
-    if (max_bytes == 0 || record->value.n <= max_bytes)
+    if (record->omitted == NULL && (max_bytes == 0 || record->value.n <= max_bytes))
         return;
-    struct digest digest = digest_bytes(record->value);
-    char *omitted = arena_printf(arena, "%zu %s", record->value.n, digest.text);
+    const char *omitted = record->omitted;
+    if (omitted == NULL)
+        omitted = arena_printf(arena, "%zu %s", record->value.n, digest_bytes(record->value).text);
     add(headers, &n, DEAD_LETTER_OMITTED, span_of(omitted));
     ret->n_headers = n;
     ret->value = SPAN_NULL;

@@ -34,6 +34,7 @@ struct raw_record {
     struct span value; /* null span: none */
     const struct raw_header *headers;
     size_t n_headers;
+    const char *omitted; /* describes a value that was too large to keep; else NULL */
     /* Set by format_convert(): */
     bool converted; /* the value is now JSON, whatever the headers say */
     const struct reject *undecodable;

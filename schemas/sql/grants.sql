@@ -61,7 +61,7 @@ DECLARE
         "service_acquire": "w", "service_renew": "w", "service_release": "w",
         "presence_join": "w", "presence_leave": "w", "presence_check": "w",
         "events_read": "w", "events_delete": "w", "relay_position": "wov", "relay_checked": "w",
-        "relay_doubt": "w", "legacy_digests": "wo",
+        "relay_doubt": "w", "relay_bookmark": "w", "legacy_digests": "wo",
         "relay_share": "w", "relay_routes": "w", "events_waiting": "w", "work_waiting": "w", "barrier": "w",
 
         "gate_status": "wov", "gate_close": "wo", "gate_open": "o",

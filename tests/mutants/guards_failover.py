@@ -101,6 +101,8 @@ RELAY = (
            without("relay_checked", "IF p_server_start IS DISTINCT FROM pg_postmaster_start_time() THEN", "IF false THEN"), ledger("relay")),
     Mutant("checked_all", "recovery start", "one shard that was compared stands for all",
            without("relay_checked", "c.shards = (SELECT count(*) FROM", "0 < (SELECT count(*) FROM"), ledger("relay")),
+    Mutant("bookmark_server", "relay scan", "a bookmark passes rows that a crash of the server has brought back",
+           without("relay_bookmark", "::numeric = extract(", "::numeric <= extract("), ledger("relay")),
     Mutant("doubt_holder", "relay identity", "who does not hold a shard lifts the doubt about its last batch",
            without("relay_doubt", "IF NOT @schema@.service_holds('shard:' || p_shard, p_owner, p_epoch) THEN", "IF false THEN"), ledger("relay")),
     Mutant("barrier", "durability barrier", "what is published is not yet on the standby",

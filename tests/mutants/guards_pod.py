@@ -2,6 +2,8 @@
 from mutant import Mutant, integration, unit
 
 DISPATCHER, RELAY = "tools/test_dispatcher.py::test_", "relay/test_relay.py::test_"
+REQUESTS = "relay/test_relay_requests.py::test_"
+SCAN = "relay/test_relay_scan.py::test_"
 ENDS = "relay/test_relay_ends.py::test_events_that_are_"
 
 POD = (
@@ -18,8 +20,36 @@ POD = (
            (("net/http_exchange.c", "    } else if (http_client_sending_stopped(x->client)) {\n", "    } else if (now < 0) {\n"),),
            unit("net_client_test")),
     Mutant("refused_here", "refused events", "one event that the pod's own client refuses blocks its shard",
-           (("outbox/relay/relay_batch.c", "if (result == BROKER_REFUSED && !shard_omits(s, seq)) {", "if (result == BROKER_OK && seq < 0) {"),),
+           (("outbox/relay/relay_batch.c", "while (result == BROKER_REFUSED && shard_omit_more(lane, s, seq)) {", "if (result == BROKER_OK && seq < 0) {"),),
            integration(RELAY + "an_event_that_is_refused_goes_without_its_body[client]")),
+    Mutant("one_in_flight", "one request in flight", "a record overtakes one that the broker has refused",
+           (("broker/property.c", '{"max.in.flight.requests.per.connection", "1"}', '{"max.in.flight.requests.per.connection", "5"}'),),
+           integration(REQUESTS + "a_refused_first_request_is_not_overtaken[exactly_once]")),
+    Mutant("one_request", "one request in flight", "at least once, an event overtakes one that is sent again without its body",
+           (("outbox/relay/relay_plain.c", "count = broker_count_fitting(lane->relay->outbox->broker, messages + at, n - at);", "count = n;"),),
+           integration(REQUESTS + "an_event_that_is_too_large_is_not_overtaken")),
+    Mutant("abort_epoch", "new epoch after an abort", "a late request of an aborted transaction is committed with the next one",
+           (("broker/txn.c", "    drop_client(t->rk);\n    t->rk = fresh;\n    rd_kafka_error_t *error = rd_kafka_init_transactions(",
+             "    drop_client(fresh);\n    rd_kafka_error_t *error = rd_kafka_abort_transaction("),),
+           integration(REQUESTS + "a_late_request_of_an_aborted_transaction_is_refused")),
+    Mutant("restamp", "refused events", "one message that is too old for its topic blocks the route",
+           (("outbox/relay/relay_message.c", "return s->restamps ? 0 :", "return s->number < 0 ? 0 :"),),
+           integration(REQUESTS + "messages_that_are_too_old_for_their_topic_get_the_current_time[exactly_once]")),
+    Mutant("corrupt_once", "refused events", "one damaged request publishes a result without its output",
+           (("outbox/relay/relay_message.c", "CORRUPT_TRIES = 3", "CORRUPT_TRIES = 1"),),
+           integration(REQUESTS + "a_body_is_omitted_only_if_the_damage_lasts[exactly_once-2]")),
+    Mutant("identity_no_proof", "relay scan", "events are lost if a late marker has committed their identity alone",
+           (("outbox/relay/relay_recover.c", "    if (search->ends.removed) {\n", "    if (missing > 0) {\n"),),
+           integration(SCAN + "an_identity_without_its_events_deletes_nothing")),
+    Mutant("bookmark_witness", "relay scan", "a scan of a recreated topic begins behind the last batch, which is then repeated",
+           (("outbox/relay/relay_bookmark.c", "    broker_record_free(record);\n", "    broker_record_free(record);\n    *ret = true;\n"),),
+           integration(SCAN + "the_bookmark_is_void_for_a_recreated_topic")),
+    Mutant("bookmark_after_delete", "relay scan", "the bookmark passes a batch that is not deleted, which is then repeated",
+           (("outbox/relay/relay_bookmark.c", "settled && s->published_n == 0 &&", "(settled || s->published_n > 0) &&"),),
+           integration(SCAN + "the_bookmark_waits_for_the_delete")),
+    Mutant("compaction_replaced", "relay scan", "a value that compaction has removed is published again, behind its successor",
+           (("outbox/relay/relay_recover.c", "return state.compacted ?", "return state.compacted && missing == 0 ?"),),
+           integration(SCAN + "a_message_that_compaction_has_removed_is_not_repeated[own]")),
     Mutant("held_back", "held back", "an event is published that Kafka may have had and forgotten",
            (("outbox/relay/relay_age.c", "    return ms > 0 ? DB_INT(ms) : DB_INT_NULL;\n", "    return ms < 0 ? DB_INT(ms) : DB_INT_NULL;\n"),),
            integration(RELAY + "rows_older_than_the_topics_memory_are_held_back")),

@@ -509,7 +509,8 @@ static void a_read_that_was_interrupted_goes_on_where_it_was(void **state)
     parts.stop_after = 7;
     for (int i = 0; i < 2; i++)
         assert_int_equal(
-            broker_try_read_since(w->broker, TOPIC, 0, WAIT_MS, &ends, read_one, &parts, NULL),
+            broker_try_read(w->broker, TOPIC, &(struct broker_range){0}, WAIT_MS, &ends, read_one,
+                            &parts, NULL),
             BROKER_OK);
     assert_int_equal(parts.n, whole.n);
     assert_memory_equal(parts.seen, whole.seen, sizeof whole.seen);

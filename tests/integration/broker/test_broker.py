@@ -496,12 +496,13 @@ def test_a_message_that_kafka_refuses_is_named_and_the_rest_can_go(probe, topic)
 @pytest.mark.full
 def test_a_time_that_kafka_refuses_is_not_the_messages_fault(probe, topic):
     """As from a machine whose clock is wrong: the relay leaves out nothing of the event, and gives its shard to others."""
-    p = probe()
+    p = probe("linger.ms=20000")  # the message ages in the client; a limit of 0 would refuse the abort's marker too
     for times, result in (("CreateTime", "retry"), ("LogAppendTime", "ok")):
-        name = topic(message_timestamp_type=times, message_timestamp_before_max_ms=0)
+        name = topic(message_timestamp_type=times, message_timestamp_before_max_ms=2000)
         p.ok("txn", "id-" + name, 30000, 30000)
         p.ok("begin")
         p.ok("send", name, 0, "k", "v", 7)
+        time.sleep(2.1)
         answer = p.ask("commit", 30000)
         assert answer["result"] == result and "refused" not in answer, answer
         p.ok("closetxn")

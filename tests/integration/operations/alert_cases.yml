@@ -55,6 +55,9 @@ HoldfastKafkaUnreachable:
 HoldfastKafkaReplicas:
   fires: {'holdfast_outage{dependency="kafka_replication"}': 0x20 1x19}
   quiet: {'holdfast_outage{dependency="kafka_replication"}': 0x39 1, 'holdfast_outage{dependency="schema_registry"}': 1x40}
+HoldfastBatchUnreadable:
+  fires: {'holdfast_outage{dependency="kafka_decompression"}': 0x20 1x19}
+  quiet: {'holdfast_outage{dependency="kafka_decompression"}': 0x39 1, 'holdfast_outage{dependency="schema_registry"}': 1x40}
 HoldfastWriteDenied:
   fires: {'holdfast_outage{dependency="kafka_transaction_access"}': 0x20 1x19}
   quiet: {'holdfast_outage{dependency="kafka_transaction_access"}': 0x39 1, 'holdfast_outage{dependency="schema_registry"}': 1x40}

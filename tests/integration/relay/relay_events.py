@@ -1,8 +1,11 @@
 """Events for the relay, and what a read_committed consumer must see of them."""
+import base64
 import collections
 import itertools
 import json
 import uuid
+
+from confluent_kafka.admin import NewTopic
 
 from tests.lib.installation import SHARDS, item
 from tests.lib.stack import wait_until
@@ -99,11 +102,39 @@ def bring_back(house):
     house.db.sql("INSERT INTO @schema@.outbox_events SELECT * FROM kept")
 
 
-def identity(house, shard, **members):
+def create(house, name, **config):
+    """A route's topic and state topic."""
+    topics = [
+        NewTopic(house.topic(name), 2, 1, config=config),
+        NewTopic(house.topic("relay." + house.topic(name)), 1, 1, config={"cleanup.policy": "compact"}),
+    ]
+    for made in house.admin.create_topics(topics).values():
+        made.result(60)
+
+
+def publish(house, name, values, key=b"k"):
+    def text(data):
+        return None if data is None else base64.b64encode(data).decode()
+
+    run = house.run_of(f"{name}-{house.db.one('SELECT count(*) FROM @schema@.agent_runs')}")
+    events = [(f"publish/{house.topic(name)}", {"key": text(key), "value": text(v), "headers": []}) for v in values]
+    assert house.db.commit(item(run, "test/1", events=events, finish="succeeded", output={}))[0].outcome == "ok"
+
+
+def values(house, name, count):
+    return [record.value() for record in house.read(name, count, settle=True)]
+
+
+def only_routes(house):
+    house.db.sql("DELETE FROM @schema@.outbox_events WHERE shard < 1000")
+
+
+def identity(house, shard, topic="relay", **members):
+    partition = shard if topic == "relay" else 0
     [facts] = house.db.call("relay_position", p_shard=(shard, "integer"))
-    value = {"shard": shard, "batch": facts.last_batch, "system_identifier": facts.system_identifier,
+    value = {"shard": partition, "batch": facts.last_batch, "system_identifier": facts.system_identifier,
              "timeline": facts.timeline, "lsn": facts.lsn, "events": []} | members
-    sample = json.loads(house.read("relay", 1)[0].value())
+    sample = json.loads(house.read(topic, 1)[0].value())
     assert set(sample) == set(value), (sorted(sample), sorted(value))
-    house.produce("relay", str(shard), value, partition=shard)
+    house.produce(topic, str(partition), value, partition=partition)
 SHORT = QUICK + "\ntransaction_timeout_ms = 4000"

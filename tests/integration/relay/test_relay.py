@@ -274,18 +274,6 @@ def test_a_later_timeline_in_kafka_publishes_nothing(house):
 
 # ---- a transaction that its coordinator does not know ----
 
-@pytest.fixture
-def careless(house):
-    """The broker appends to a transaction without asking its coordinator, as versions before KIP-890 do, and as it does
-    when the answer was given before."""
-    house.set_broker("transaction.partition.verification.enable", "false")
-    # The broker takes it over some time after it has answered.
-    wait_until(lambda: HangingTransaction(house.kafka.bootstrap, house.topic("intents"), 0, "trial").abort() or True, 60,
-               "it no longer asks")
-    yield house
-    house.set_broker("transaction.partition.verification.enable", "true")
-
-
 def hang(house, shard, producer=None):
     """By default under the shard's own transactional id: the next transaction of that id ends it as well."""
     return HangingTransaction(house.kafka.bootstrap, house.topic("relay"), shard, producer or f"{house.topic('relay')}-{shard}")

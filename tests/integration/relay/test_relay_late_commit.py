@@ -8,11 +8,11 @@ from tests.lib.proxy import HOST, Wire
 
 class LateCommit:
     """Withholds one shard's first commit, which the client then repeats. The withheld request reaches the broker
-    when the shard's next transaction has written its identity, and none of its events."""
+    when the shard's next transaction has made its first write."""
 
     def __init__(self, broker_port, transactional_id):
         self.broker_port, self.transactional_id = broker_port, transactional_id.encode()
-        self.request, self.held, self.delivered = None, [], False
+        self.request, self.delivered = None, False
 
     def watch(self, message):
         if self.delivered or self.transactional_id not in message.tail:
@@ -22,22 +22,13 @@ class LateCommit:
                 return None
             self.request = message.tail
             return "before"
-        if not message.kind.startswith("Produce"):
-            return None
-        # The transactional ID contains the name of the relay topic, so the kind does not tell the topics apart.
-        if b"results" not in message.tail:
-            return self.deliver
-        self.held.append((message.link, message.tail))
-        message.tail = b""
-        return None
+        return self.deliver if message.kind.startswith("Produce") else None
 
     def deliver(self, _link):
         with socket.create_connection((HOST, self.broker_port), timeout=30) as connection:
             connection.sendall(self.request)
             assert connection.recv(4), "the broker has answered"
         self.delivered = True
-        for link, request in self.held:
-            link.server.write(request)
 
 
 def test_a_late_commit_does_not_split_the_next_batch(house):

@@ -37,7 +37,7 @@ def test_an_identity_of_another_history_is_no_memory(house, other):  # noqa: F81
 
 @pytest.mark.full
 def test_a_recovery_goes_on_where_a_locked_row_stopped_it(house):  # noqa: F811
-    found_in_kafka(house, 5100, 1)  # more than are deleted at a time
+    found_in_kafka(house, 10100, 1)  # more than are deleted at a time
     somebody = house.db.another()
     somebody.begin()
     somebody.sql("SELECT FROM @schema@.outbox_events ORDER BY seq DESC LIMIT 1 FOR UPDATE")
@@ -49,7 +49,7 @@ def test_a_recovery_goes_on_where_a_locked_row_stopped_it(house):  # noqa: F811
     somebody.end()
     somebody.close()
     drained(house)
-    wait_until(lambda: [e["found_in_kafka"] for e in pod.events("relay.recovered") if e["shard"] == 0] == [5100], 60,
+    wait_until(lambda: [e["found_in_kafka"] for e in pod.events("relay.recovered") if e["shard"] == 0] == [10100], 60,
                "it has deleted each once")
     pod.stop()
 

@@ -1,6 +1,5 @@
 """The relay's guarantee on the user's topics and on routed results topics."""
 
-import base64
 import contextlib
 import json
 import signal
@@ -11,41 +10,13 @@ from confluent_kafka.admin import (
     AclBinding,
     AclOperation,
     AclPermissionType,
-    NewTopic,
     ResourcePatternType,
     ResourceType,
 )
 
-from tests.integration.relay.relay_events import ONLY_RELAY, QUICK, drained, runs
-from tests.lib.installation import Installation, item
+from tests.integration.relay.relay_events import ONLY_RELAY, QUICK, create, drained, only_routes, publish, runs, values
+from tests.lib.installation import Installation
 from tests.lib.stack import Kafka, wait_until
-
-
-def create(house, name, **config):
-    topics = [
-        NewTopic(house.topic(name), 2, 1, config=config),
-        NewTopic(house.topic("relay." + house.topic(name)), 1, 1, config={"cleanup.policy": "compact"}),
-    ]
-    for made in house.admin.create_topics(topics).values():
-        made.result(60)
-
-
-def publish(house, name, values, key=b"k"):
-    def text(data):
-        return None if data is None else base64.b64encode(data).decode()
-
-    run = house.run_of(f"{name}-{house.db.one('SELECT count(*) FROM @schema@.agent_runs')}")
-    events = [(f"publish/{house.topic(name)}", {"key": text(key), "value": text(v), "headers": []}) for v in values]
-    assert house.db.commit(item(run, "test/1", events=events, finish="succeeded", output={}))[0].outcome == "ok"
-
-
-def values(house, name, count):
-    return [record.value() for record in house.read(name, count, settle=True)]
-
-
-def only_routes(house):
-    house.db.sql("DELETE FROM @schema@.outbox_events WHERE shard < 1000")
-
 
 NUMBERS = [b"%d" % n for n in range(40)]
 

@@ -146,3 +146,29 @@ BEGIN
     PERFORM probe.fails('22023', 'SELECT * FROM holdfast_v1.relay_doubt(8, ''a'', 1, true)');
     PERFORM probe.fails('22023', 'SELECT * FROM holdfast_v1.relay_doubt(6, ''a'', 1, NULL)');
 END $$;
+
+-- A bookmark is stored by the holder, on the server that it started with. It is void for another cluster, or far behind.
+DO $$
+DECLARE
+    v_mark  jsonb := '{"offsets": [3, 4]}';
+    v_query jsonb := jsonb_build_object('shard', 6, 'owner', 'a', 'epoch', 1, 'bookmark', v_mark,
+                                        'server_start_us', (extract(epoch FROM pg_postmaster_start_time()) * 1000000)::bigint);
+    v_other jsonb;
+BEGIN
+    UPDATE holdfast.service_leases SET expires_at = clock_timestamp() + interval '1 minute' WHERE name = 'shard:6';
+    FOREACH v_other IN ARRAY ARRAY['{"owner": "b"}', '{"epoch": 2}', '{"server_start_us": 1}', '{"server_start_us": null}'] LOOP
+        PERFORM probe.same(holdfast_v1.relay_bookmark(v_query || v_other), '{"stored": false}');
+    END LOOP;
+    PERFORM probe.same(holdfast_v1.relay_bookmark('{"shard": 6}'), '{}');
+    PERFORM probe.same(holdfast_v1.relay_bookmark(v_query), '{"stored": true}');
+    PERFORM probe.same(holdfast_v1.relay_bookmark('{"shard": 6}'), v_mark);
+    PERFORM probe.same(holdfast_v1.relay_bookmark('{"shard": 7}'), '{}');
+    UPDATE holdfast.recovery SET cluster = 'another';
+    PERFORM probe.same(holdfast_v1.relay_bookmark('{"shard": 6}'), '{}');
+    PERFORM holdfast_v1.relay_bookmark(v_query);
+    PERFORM probe.same(holdfast_v1.relay_bookmark('{"shard": 6}'), v_mark);
+    UPDATE holdfast.relay_positions SET updated_at = bookmarked_at + interval '6 minutes' WHERE shard = 6;
+    PERFORM probe.same(holdfast_v1.relay_bookmark('{"shard": 6}'), '{}');
+    PERFORM probe.fails('22023', format('SELECT holdfast_v1.relay_bookmark(%L)', v_query || '{"bookmark": {}}'));
+    PERFORM probe.fails('22023', format('SELECT holdfast_v1.relay_bookmark(%L)', v_query || '{"shard": 8}'));
+END $$;

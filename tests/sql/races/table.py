@@ -133,6 +133,7 @@ ELSEWHERE = {
     "admit_build": "calls build_report",
     "renew_claims": "changes no state; effects/test_renew_claims.py",
     "presence_join": "no run's rows", "presence_leave": "no run's rows", "presence_check": "runs/test_presence.py",
+    "relay_bookmark": "ledger/relay.sql: no run's rows",
     "relay_doubt": "ledger/relay.sql: no run's rows", "letters_sent": "runs/test_requests.py: no run's rows",
     "direct_writers": "reads", "admin_endings": "reads", "admin_note_replay": "no run's rows",
     "refused_statistics": "reads",

@@ -15,6 +15,7 @@ BEGIN
                                                          'their brokers return.'
                            WHEN 'Kafka topic access' THEN 'Results, dead letters or calls wait until the pods may WRITE the topic.'
                            WHEN 'Kafka transaction access' THEN 'Results wait until the pods may WRITE the transactional ID.'
+                           WHEN 'Kafka decompression' THEN 'A partition waits at a batch of records that is too large or damaged.'
                            WHEN 'Database disk' THEN 'The disk is full. Tasks, steps and results wait until space is added.'
                            WHEN 'Redis' THEN 'Streams get no chunks or log lines. Runs continue unless redis.on_failure stops them.'
                            WHEN 'Schema Registry' THEN 'Partitions wait at the first event whose schema is not cached.'
