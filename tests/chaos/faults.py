@@ -45,6 +45,8 @@ class Nemesis:
         "pg_disk_full": "pg answers", "pg_revoked": "pg answers", "pg_cut": "pg front", "pg_blackhole": "pg front", "pg_slow": "pg front",
         "kafka_restart": "kafka", "kafka_kill": "kafka", "kafka_pause": "kafka",
         "kafka_cut": "kafka front", "kafka_blackhole": "kafka front",
+        "kafka_late": "kafka front", "kafka_repeat": "kafka front", "kafka_reject": "kafka front",
+        "marker_late": "kafka markers", "marker_repeat": "kafka markers",
         "pg_loss": "pg front", "kafka_loss": "kafka front", "redis_loss": "redis", "remote_loss": "remote",
         "redis_down": "redis", "redis_pause": "redis", "redis_oom": "redis", "redis_flush": "redis", "redis_lie": "redis",
         "remote_slow": "remote", "remote_error_after_effect": "remote", "remote_reset_after_effect": "remote",
@@ -282,6 +284,21 @@ class Nemesis:
 
     async def fault_kafka_blackhole(self, seconds):
         await self.front("kafka", seconds, "blackhole")
+
+    async def fault_kafka_late(self, seconds):
+        await self.front("kafka", seconds, "late")
+
+    async def fault_kafka_repeat(self, seconds):
+        await self.front("kafka", seconds, "repeat")
+
+    async def fault_kafka_reject(self, seconds):
+        await self.front("kafka", seconds, "reject")
+
+    async def fault_marker_late(self, seconds):
+        await self.front("kafka_inner", seconds, "late")
+
+    async def fault_marker_repeat(self, seconds):
+        await self.front("kafka_inner", seconds, "repeat")
 
     # ---- Redis ----
 

@@ -189,6 +189,8 @@ class Judge:
     async def results(self):
         events = [json.loads(value) for _, value, _ in await self.world.read_all("results")]
         self.world.events_read = len(events)
+        if self.world.options.at_least_once:
+            events = list({e["event_id"]: e for e in events}.values())   # each stays where its first copy was
         published = [dict(e) for e in events]
         replaced = {str(run) for run, in await self.world.sql("select run_id from holdfast.agent_runs where ended_by is not null")}
         for e in events:   # the history has such a run as succeeded, or as failed if a repair replaced it

@@ -41,13 +41,13 @@ class Network:
 
     def __init__(self, binary):
         self.binary, self.process, self.lock = binary, None, asyncio.Lock()
-        self.ports = {name: stack.free_port() for name in ("pg", "kafka", "http")}
+        self.ports = {name: stack.free_port() for name in ("pg", "kafka", "kafka_inner", "http")}
 
     async def start(self, targets):
         self.process, _ = await program(self.binary, *(f"{name}={self.ports[name]}:{targets[name]}" for name in targets))
 
     async def tell(self, name, *words):
-        """pass; refuse, blackhole or slow MS until the next word; cut."""
+        """pass; refuse, blackhole, slow MS or a fault of Kafka's requests until the next word; cut."""
         async with self.lock:
             self.process.stdin.write(f"{name} {' '.join(map(str, words))}\n".encode())
             answer = (await self.process.stdout.readline()).decode().strip()

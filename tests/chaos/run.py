@@ -258,6 +258,7 @@ def main():
     parser.add_argument("--rate", type=float, help="submissions a second")
     parser.add_argument("--check", action="store_true", help="the volume of scripts/check --full, its seed taken from the commit")
     parser.add_argument("--mutant", help="without this guard of tests/mutants/mutants.py, which must be found")
+    parser.add_argument("--at-least-once", action="store_true", help="with that relay.mode; only an event's first copy is judged")
     parser.add_argument("--keep", action="store_true", help="leave the logs")
     options = parser.parse_args()
     options.commit = commit()

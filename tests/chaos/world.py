@@ -115,12 +115,14 @@ class World:
                                  pg={"settings": {"max_connections": 400}}, kafka={"heap": "768m"})
         self.shut = Shut()
         self.network, self.remote = Network(os.path.abspath(f"{options.programs}/front")), None
-        # Kafka tells whoever comes through the network to come back that way.
-        self.kafka_behind = stack.free_port()
-        for setting, more in (("listeners", f"FRONT://{stack.HOST}:{self.kafka_behind}"),
-                              ("advertised.listeners", f"FRONT://{stack.HOST}:{self.network.ports['kafka']}"),
-                              ("listener.security.protocol.map", "FRONT:PLAINTEXT")):
-            self.stack.kafka.settings[setting] += "," + more
+        # Kafka tells whoever comes through the network to come back that way. It sends itself markers through the network too.
+        self.kafka_behind = {name: stack.free_port() for name in ("kafka", "kafka_inner")}
+        for name, port in self.kafka_behind.items():
+            for setting, more in (("listeners", f"://{stack.HOST}:{port}"),
+                                  ("advertised.listeners", f"://{stack.HOST}:{self.network.ports[name]}"),
+                                  ("listener.security.protocol.map", ":PLAINTEXT")):
+                self.stack.kafka.settings[setting] += f",{name.upper()}{more}"
+        self.stack.kafka.settings["inter.broker.listener.name"] = "KAFKA_INNER"
         self.threads = concurrent.futures.ThreadPoolExecutor(16)
         self.logs, self.trouble = [], []
         self.pods, self.extras, self.load, self.reader, self.others = [], 0, None, None, Others(self)
@@ -197,7 +199,8 @@ class World:
             "sweep": {"interval_ms": "300", "ttl_ms": "1500"},
             "dispatch": {"claim_ttl_ms": "2500", "interval_ms": "300", "retry_ms": "200", "retry_max_ms": "2000",
                          "completions": "true"},
-            "relay": {"shard_ttl_ms": "1500", "interval_ms": "50", "transaction_timeout_ms": "15000"},
+            "relay": {"shard_ttl_ms": "1500", "interval_ms": "50", "transaction_timeout_ms": "15000",
+                      "mode": "at_least_once" if self.options.at_least_once else "exactly_once"},
             "admin": {"listen": "127.0.0.1:0"},
             "log": {"level": "debug"},
             "handler.steps": {"kind": "exec", "processes": "8",
@@ -266,7 +269,7 @@ class World:
 
     async def set_up(self):
         self.remote = Remote(preexec_fn=before_others)
-        await self.network.start({"pg": self.stack.pg.port, "kafka": self.kafka_behind, "http": self.remote.port})
+        await self.network.start({"pg": self.stack.pg.port, **self.kafka_behind, "http": self.remote.port})
         try:
             await self.in_thread(self.deployment(False).install, {"postgres.dsn": self.stack.pg.dsn}, 8)
         except AssertionError as error:
@@ -297,13 +300,14 @@ class World:
         return (await self.sql("select count(*) from holdfast.run_history"
                                " where kind in ('succeeded', 'failed', 'cancelled')"))[0][0]
 
-    async def relays(self, since="checked_start is not null"):
-        """Each shard has been started."""
+    async def relays(self, since=None):
+        """Each shard has been started. Only the exactly-once relay records that."""
+        since = since or ("true" if self.options.at_least_once else "checked_start is not null")
         return (await self.sql(f"select (select count(*) from holdfast.relay_positions where {since}) = shards"
                                " from holdfast.control"))[0][0]
 
     async def has_published(self):
-        """Each shard, and so runs have ended. From then on a start reads no more than the last batch."""
+        """Each shard, and so runs have ended. From then on a start is an ordinary one."""
         return await self.relays("last_batch > 0")
 
     async def watch_ends(self):

@@ -5,6 +5,7 @@
 //
 // On standard input, a line each, answered by `ok`: NAME pass, NAME refuse (new connections are reset), NAME blackhole (nothing
 // passes, not even an end), NAME slow MS (in each direction), NAME cut (what is there is reset). It ends when its input ends.
+// A NAME that begins with kafka also takes late, repeat and reject; see kafka.go.
 package main
 
 import (
@@ -20,6 +21,7 @@ import (
 
 type front struct {
 	target string
+	kafka  bool
 
 	lock  sync.Mutex
 	mode  string
@@ -88,7 +90,11 @@ func (f *front) serve(client net.Conn) {
 	l.server = server
 	f.lock.Unlock()
 	ended := make(chan struct{}, 2)
-	go f.pipe(client, server, ended)
+	if f.kafka {
+		go f.pipeRequests(client, server, ended)
+	} else {
+		go f.pipe(client, server, ended)
+	}
 	go f.pipe(server, client, ended)
 	<-ended
 	client.Close()
@@ -123,6 +129,8 @@ func (f *front) obey(words []string) error {
 		f.cut()
 	case len(words) == 1 && (words[0] == "pass" || words[0] == "refuse" || words[0] == "blackhole"):
 		f.set(words[0], 0)
+	case len(words) == 1 && f.kafka && (words[0] == "late" || words[0] == "repeat" || words[0] == "reject"):
+		f.set(words[0], 0)
 	case len(words) == 2 && words[0] == "slow":
 		ms, err := strconv.ParseFloat(words[1], 64)
 		if err != nil {
@@ -135,14 +143,14 @@ func (f *front) obey(words []string) error {
 	return nil
 }
 
-func listen(address, target string) (*front, error) {
+func listen(address, target string, kafka bool) (*front, error) {
 	listener, err := net.Listen("tcp", address)
 	if err != nil {
 		return nil, err
 	}
 	light := make(chan struct{})
 	close(light)
-	f := &front{target: target, mode: "pass", light: light, links: map[*link]struct{}{}}
+	f := &front{target: target, kafka: kafka, mode: "pass", light: light, links: map[*link]struct{}{}}
 	go func() {
 		for {
 			client, err := listener.Accept()
@@ -162,7 +170,7 @@ func main() {
 	for _, argument := range os.Args[1:] {
 		name, place, _ := strings.Cut(argument, "=")
 		port, target, found := strings.Cut(place, ":")
-		f, err := listen("127.0.0.1:"+port, "127.0.0.1:"+target)
+		f, err := listen("127.0.0.1:"+port, "127.0.0.1:"+target, strings.HasPrefix(name, "kafka"))
 		if err != nil || !found {
 			fmt.Fprintln(os.Stderr, "front:", argument, err)
 			os.Exit(2)
