@@ -303,6 +303,19 @@ static void check_holds(struct findings *all)
                                            .command = "holdfast approval list"});
 }
 
+static void check_undos(struct findings *all)
+{
+    int64_t waiting = value_integer(all->facts, "waiting_undos");
+    if (waiting > 0)
+        findings_add(all, (struct finding){
+                              SEVERITY_ERROR, "undos_waiting",
+                              arena_printf(all->arena, "An operator must decide about %s.",
+                                           findings_count(all, waiting, "unsent undo")),
+                              .advice = "holdfast op show gives the reason for each. Then use op "
+                                        "compensate or op undone.",
+                              .command = "holdfast op list"});
+}
+
 const struct json_value *status_with_findings(struct admin *a, const struct json_value *status)
 {
     struct findings all = {
@@ -316,6 +329,7 @@ const struct json_value *status_with_findings(struct admin *a, const struct json
     check_holds(&all);
     findings_of_work(&all);
     findings_of_queues(&all);
+    check_undos(&all);
     check_dead_letters(&all);
     a->failure = (struct admin_reply){0};
 

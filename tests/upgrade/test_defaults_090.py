@@ -187,6 +187,7 @@ def test_without_the_settings_the_operator_confirms_the_change_and_each_undo(ser
         site.await_orders(SUCCEEDED, "open", *FAILED)
         held = {task: site.held_undo(task) for task in site.orders("unshipped", *CLEANING)}
         site.expect("draw pay pack", "unshipped")
+        assert "unsent undos" in site.cli(site.new, "status").stdout
         for task in site.orders("unshipped"):
             site.send_held_undo(task)
         for task in site.orders(*CLEANING):

@@ -5,7 +5,7 @@ from database import intent
 from retention_calls import start
 from rollback_calls import child, effect, end, rollback, try_to_compensate, undo_all
 from verbs import answered, compensate, undo_due
-from workflow_calls import commit, declare
+from workflow_calls import call, commit, declare
 
 HELD = "may have cleaned up by itself"
 
@@ -29,6 +29,7 @@ def test_an_undo_of_an_earlier_chain_waits(db):
     upgrade(db)
     end(db, run)
     assert HELD in try_to_compensate(db)
+    assert call(db, "admin_status", findings=True)["facts"]["waiting_undos"] == 1
 
 
 def test_an_operator_who_has_sent_the_undo_is_not_asked_again_at_a_resend(db):

@@ -72,6 +72,8 @@ BEGIN
     RETURN jsonb_build_object(
         'failing', p_failing, 'deploys', @schema@.latest_deploys(), 'callers', @schema@.tool_callers(),
         'lost_handlers', @schema@.last_served('handler'), 'lost_tools', @schema@.last_served('tool'),
+        'waiting_undos', (SELECT count(*) FROM @schema@.tool_operations o
+                          WHERE o.undo_state = 'refused' AND o.status NOT IN ('failed_final', 'cancelled')),
         'last_pod_at', @schema@.last_pod_seen(), 'queues', @schema@.old_queues(),
         'schedules', @schema@.overdue_schedules(), 'trends', @schema@.recent_trends(),
         'oldest_event_at', (SELECT min(e.at) FROM @schema@.outbox_events e),

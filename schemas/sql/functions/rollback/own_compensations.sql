@@ -93,7 +93,7 @@ BEGIN
        -- Only an operator resends a compensation, so that question has been answered.
        AND NOT EXISTS (SELECT FROM @schema@.tool_operations sent WHERE sent.compensates = o.operation_id
                          AND starts_with(sent.step_id, o.step_id || '.compensate')) THEN
-        RETURN 'its task began before the upgrade to 0.10.0, and may have cleaned up by itself; '
+        RETURN 'its task began before or during the upgrade to 0.10.0, and may have cleaned up by itself; '
                'check whether the effect remains';
     ELSIF @schema@.has_untracked_attempt(o) THEN
         RETURN 'an attempt from before this undo was deployed may still be executing; restart its worker, then use '

@@ -64,9 +64,10 @@ BEGIN
     SELECT format('%ss with the behaviour of %s', change.kind, change.defaults),
            array_agg(used.name ORDER BY used.name), change.step
     FROM (VALUES
-        ('handler', '0.5', 'Errors are now retried without limit, and an undo is sent even after your own cleanup. '
-                           'Set max_attempts where you rely on a failure, and remove cleanup code that an undo '
-                           'replaces. In Python and TypeScript, values keep their types and a missing await fails '
+        ('handler', '0.5', 'An undo is now sent even after your own cleanup, so both could refund: first remove cleanup '
+                           'code that an undo replaces. The undos of existing runs will wait for an operator. '
+                           'Errors are retried without limit: set max_attempts where you rely on a failure. '
+                           'In Python and TypeScript, values keep their types and a missing await fails '
                            'the run. Upgrade an application''s SDK after this migration, and before its pods.'),
         ('handler', '0.6', 'RetryAfter now uses a limited attempt, a failing debounced run or firing gives way to the '
                            'next, and a service keeps its names. Remove the setting defaults, and upgrade an '
