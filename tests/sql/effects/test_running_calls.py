@@ -2,7 +2,7 @@
 
 import pytest
 from psycopg.types.json import Jsonb
-from verbs import answered, claim, claim_queries, due, planned, record_query, said
+from verbs import answered, claim, claim_queries, converge, due, planned, record_query, said
 
 KEY = {"capability": "idempotency_key", "declaration": {"retention_ms": 86400000}}
 
@@ -109,6 +109,23 @@ def test_a_refused_resend_raises_a_doubt(db):
     respond(db, claim(db, one, verb="claim_unknown")[0], 409)
     assert shown_as(db, one) == "running"
     answered(db, claim(db, one, verb="claim_unknown")[0], verdict="failed_final")
+    assert shown_as(db, one) == "in doubt"
+
+
+def test_a_job_that_has_failed_after_a_resend_stays_in_doubt(db):
+    _, [one] = planned(db, "job", capability="idempotency_key", declaration=KEY["declaration"] | {"query": True})
+    said(db, "record_unknown", claim(db, one)[0])
+    poll(db, one, 404, False)
+    due(db, one)
+    respond(db, claim(db, one, verb="claim_unknown")[0], 201)
+    assert shown_as(db, one) == "running"
+    due(db, one)
+    assert claim_queries(db)
+    failure = {"operation_id": one, "owner": "q1", "verdict": "failed_final"}
+    assert converge(db, failure)[0].outcome == "evidence_only"
+    assert shown_as(db, one) == "in doubt"
+    due(db, one)
+    respond(db, claim(db, one, verb="claim_unknown")[0], 201)  # the service repeats its first response
     assert shown_as(db, one) == "in doubt"
 
 

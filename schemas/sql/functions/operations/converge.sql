@@ -50,6 +50,7 @@ DECLARE
     v_outcomes text[];
     v_unsent   text[];
     v_asked    text[];
+    v_reports  text[]; -- of those queries, for note_polls()
     v_unmade   text[];
     v_woken    uuid[];
     t          timestamptz;
@@ -82,8 +83,10 @@ BEGIN
     -- Inside, 'apply' and 'unsent' are written now; 'settled' is what an earlier call wrote.
     SELECT array_agg(d.outcome ORDER BY d.ord),
            array_agg(d.operation_id) FILTER (WHERE d.outcome = 'unsent'),
-           array_agg(d.operation_id) FILTER (WHERE d.asked AND d.outcome NOT IN ('apply', 'unsent'))
-      INTO v_outcomes, v_unsent, v_asked
+           array_agg(d.operation_id) FILTER (WHERE d.asked AND d.outcome NOT IN ('apply', 'unsent')),
+           array_agg(CASE p_verdicts[d.ord] WHEN 'failed_final' THEN 'refused' ELSE 'failed' END)
+               FILTER (WHERE d.asked AND d.outcome NOT IN ('apply', 'unsent'))
+      INTO v_outcomes, v_unsent, v_asked, v_reports
       FROM (SELECT i.ord, o.operation_id, q.asked, CASE
                    WHEN o.operation_id IS NULL THEN 'missing'
                    WHEN i.digest IS DISTINCT FROM o.request_digest THEN 'digest_mismatch'
@@ -165,7 +168,7 @@ BEGIN
                        AS i(operation_id, verdict, remote_id, result, outcome, ord)
                  WHERE i.outcome = 'apply');
     PERFORM @schema@.was_not_executed(t, v_unsent);
-    PERFORM @schema@.query_over(t, v_asked, NULL, NULL, array_fill('failed'::text, ARRAY[coalesce(cardinality(v_asked), 0)]));
+    PERFORM @schema@.query_over(t, v_asked, NULL, NULL, v_reports);
     PERFORM @schema@.refuse_operations(t, 'converge', p_operation_ids, p_owners, v_outcomes);
 
     RETURN QUERY

@@ -22,8 +22,8 @@ RETURN CASE WHEN o.escalated_at IS NULL AND @schema@.declared(p_declaration, 'es
     o.first_sent_at + @schema@.declared(p_declaration, 'escalate_after_ms')::float8 * interval '1 millisecond',
     CASE WHEN @schema@.call_is_running(o) THEN o.running_until END) END;
 
--- note_polls: each report is that of poll_report(), or 'refused', which ends the running at once. The caller holds the
--- operations' locks.
+-- note_polls: each report is that of poll_report(), or 'refused', which ends the running for good, because a
+-- resend may get the service's stored acceptance again. The caller holds the operations' locks.
 CREATE OR REPLACE FUNCTION @schema@.note_polls(t timestamptz, p_operation_ids text[], p_reports text[]) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
@@ -31,12 +31,13 @@ DECLARE
 BEGIN
     WITH noted AS (
         UPDATE @schema@.tool_operations o
-           SET running_until = coalesce(o.running_until,
+           SET running_until = coalesce(CASE WHEN i.report = 'refused' THEN now() ELSE o.running_until END,
                    t + coalesce(@schema@.declared(o.declaration, 'job_timeout_ms'), 3600000)::float8 * interval '1 millisecond'),
                failed_polls = CASE i.report WHEN 'accepted' THEN 0 WHEN 'failed' THEN least(o.failed_polls + 1, 5) ELSE 5 END
           FROM unnest(p_operation_ids, p_reports) AS i(operation_id, report)
          WHERE o.operation_id = ANY (ARRAY[i.operation_id])
            AND CASE WHEN i.report = 'accepted' THEN o.failed_polls IS DISTINCT FROM 0
+                    WHEN i.report = 'refused' THEN (o.running_until <= now()) IS NOT TRUE
                     ELSE i.report IS NOT NULL AND o.failed_polls < 5 END
         RETURNING o.operation_id, o.escalate_at)
     SELECT array_agg(n.operation_id) INTO v_escalating FROM noted n WHERE n.escalate_at IS NOT NULL;
