@@ -208,7 +208,9 @@ static void judge_2xx(struct dispatch *d, const struct http_answer *answer, stru
     const struct json_value *body =
         in_progress || span_of(tool->state).n > 0 ? http_body_json(answer, d->arena) : NULL;
     enum resource_state state = body != NULL ? state_in(tool, body, d->arena) : STATE_MISSING;
-    if (state == STATE_SUCCEEDED || (state == STATE_MISSING && !in_progress)) {
+    bool names_job = span_of(tool->poll_header).n > 0 &&
+                     http_answer_header(answer, tool->poll_header).n > 0;
+    if (state == STATE_SUCCEEDED || (state == STATE_MISSING && !in_progress && !names_job)) {
         judge_output(d, tool, bytes, is_plain_text(answer));
         return;
     }

@@ -271,6 +271,9 @@ static void only_the_tools_origin_is_polled(void **state)
             fail_msg("%s became %.*s", cases[i].location, SPAN_ARG(d.poll_url));
     }
     assert_true(span_is_null(CALL(.status = 202, .head = "Location: /j").poll_url));
+    const char *polls = "\"poll_header\":\"Location\"";
+    assert_true(CALL(.options = polls, .status = 201, .head = "Location: /j").accepted);
+    assert_int_equal(CALL(.options = polls, .status = 201).verdict, VERDICT_SUCCEEDED);
     const struct ledger_question row = {.poll_url = SPAN_LIT("https://cloud.example/j")};
     assert_string_equal(query_url(&section, &row, arena), "https://cloud.example/j");
     section.url = "https://moved.example/";
