@@ -66,11 +66,11 @@ def test_a_changed_signature_is_replaced_but_no_object_of_a_user_is_dropped(buil
     with database(postgres) as db:
         migrate(build, db)
         db.sql("""
-            DROP FUNCTION @iface@.stats, @iface@.known, @schema@.handler_has, @schema@.run_has;
+            DROP FUNCTION @iface@.stats, @iface@.known, @schema@.default_attempts, @schema@.may_have_own_cleanup;
             CREATE FUNCTION @iface@.stats() RETURNS integer RETURN 1;
             CREATE FUNCTION @iface@.known() RETURNS integer RETURN @iface@.stats();
-            CREATE FUNCTION @schema@.handler_has(p_other text, p_versions text[]) RETURNS boolean RETURN true;
-            CREATE FUNCTION @schema@.run_has(p_run_id uuid, p_versions text[] DEFAULT NULL) RETURNS boolean RETURN true;
+            CREATE FUNCTION @schema@.default_attempts(p_other text) RETURNS integer RETURN 1;
+            CREATE FUNCTION @schema@.may_have_own_cleanup(p_run_id uuid DEFAULT NULL) RETURNS boolean RETURN true;
             GRANT EXECUTE ON FUNCTION @iface@.known TO pg_monitor;
             CREATE FUNCTION @schema@.mine() RETURNS integer RETURN 1;
             CREATE VIEW public.unaffected AS SELECT * FROM @iface@.gate_status();
