@@ -90,7 +90,8 @@ BEGIN
     ELSIF o.status = 'dispatching' THEN
         RETURN @schema@.wait_reason('operation', format('Step %s is waiting for the response of tool %s.', o.step_id, o.tool_name));
     ELSIF @schema@.call_is_running(o) THEN
-        RETURN @schema@.wait_reason('operation', format('Step %s is running: tool %s has accepted it.', o.step_id, o.tool_name));
+        RETURN @schema@.wait_reason('operation',
+            format('Step %s is running: tool %s has accepted it.', o.step_id, o.tool_name));
     ELSIF o.attempts > o.attempts_not_sent THEN
         IF @schema@.keeps_crashing(o) THEN
             RETURN @schema@.wait_reason('crashing', format('Call %s keeps crashing its worker, and is not sent again by itself.', o.step_id),

@@ -34,7 +34,8 @@ BEGIN
                'approval_expires_at', (SELECT p.expires_at FROM @schema@.pending_approvals p WHERE p.operation_id = o.operation_id),
                'earlier_effects', @schema@.held_for(o.operation_id),
                'not_before', o.not_before, 'queries', o.queries, 'query_owner', @schema@.pod_of(o.query_owner), 'query_until', o.query_until,
-               'running', @schema@.call_is_running(o), 'running_until', CASE WHEN @schema@.call_is_running(o) THEN o.running_until END,
+               'running', @schema@.call_is_running(o),
+               'running_until', CASE WHEN @schema@.call_is_running(o) THEN o.running_until END,
                'escalate_at', o.escalate_at, 'escalated_at', o.escalated_at,
                'key_remembered_until', CASE WHEN o.capability = 'idempotency_key'
                    THEN o.first_sent_at + o.retention_ms * interval '1 millisecond' END,

@@ -44,7 +44,8 @@ BEGIN
     t := clock_timestamp();
     IF s.overlap IN ('skip', 'wait') AND @schema@.firing_is_active(s.last_run_id) THEN
         RETURN QUERY SELECT jsonb_build_object('outcome', 'task_active', 'run_id', s.last_run_id,
-                                               'detail', 'the last run is still active, and the schedule has overlap = ' || s.overlap);
+                                               'detail', 'the last run is still active, and the schedule has overlap = '
+                                                   || s.overlap);
         RETURN;
     END IF;
     v_task := 'schedule:' || s.name || ':manual-' || v_run;

@@ -5,7 +5,8 @@
 --   prepared, dispatching, unsent, unknown      operations; unknown: may have been sent, unsettled, not running
 --   unknown_oldest_seconds                      since the oldest of those may first have been sent; 0: none
 --   outbox, outbox_oldest_seconds               events not published yet
---   tools   [{"tool", "prepared", "dispatching", "unsent", "running", "unknown", "unknown_oldest_seconds", "contradicted"}, …]
+--   tools   [{"tool", "prepared", "dispatching", "unsent", "running", "unknown",
+--             "unknown_oldest_seconds", "contradicted"}, …]
 --           contradicted: settled operations that a fact denied within the last hour, whoever brought it
 --           queued_oldest_seconds: age of the oldest prepared or unsent call that waits for no other call; 0: none
 --           approvals_pending, approval_oldest_seconds: calls that wait for approval; prepared and unsent leave them out
@@ -204,10 +205,12 @@ BEGIN
       FROM (SELECT x.tool_name, count(*) FILTER (WHERE x.status = 'prepared' AND x.approval IS DISTINCT FROM 'pending') AS prepared,
                    count(*) FILTER (WHERE x.status = 'dispatching') AS dispatching,
                    count(*) FILTER (WHERE x.status = 'unknown' AND x.attempts = x.attempts_not_sent AND x.approval IS DISTINCT FROM 'pending') AS unsent,
-                   count(*) FILTER (WHERE x.status = 'unknown' AND x.attempts > x.attempts_not_sent AND NOT x.running) AS unknown,
+                   count(*) FILTER (WHERE x.status = 'unknown'
+                       AND x.attempts > x.attempts_not_sent AND NOT x.running) AS unknown,
                    count(*) FILTER (WHERE x.running) AS running,
                    max(extract(epoch FROM t - x.first_sent_at))
-                       FILTER (WHERE x.status = 'unknown' AND x.attempts > x.attempts_not_sent AND NOT x.running)::double precision
+                       FILTER (WHERE x.status = 'unknown'
+                           AND x.attempts > x.attempts_not_sent AND NOT x.running)::double precision
                        AS oldest,
                    extract(epoch FROM t - min(coalesce(x.approved_at, x.created_at))
                        FILTER (WHERE x.priority IS NOT NULL AND ((x.status = 'prepared' AND x.after_operation IS NULL)
@@ -217,7 +220,8 @@ BEGIN
                        FILTER (WHERE x.approval = 'pending' AND x.status IN ('prepared', 'unknown'))::double precision AS unapproved,
                    count(*) FILTER (WHERE x.status IN ('succeeded', 'failed_final', 'cancelled')) AS contradicted
               FROM (SELECT a.*, false AS running FROM @schema@.tool_operations a WHERE a.status = 'prepared'
-                    UNION ALL SELECT a.*, false FROM @schema@.tool_operations a WHERE a.status = 'dispatching' AND NOT v_old
+                    UNION ALL SELECT a.*, false FROM @schema@.tool_operations a
+                     WHERE a.status = 'dispatching' AND NOT v_old
                     UNION ALL SELECT a.*, false FROM @schema@.dispatching_by_page() a WHERE v_old
                     UNION ALL SELECT a.*, @schema@.call_is_running(a) FROM @schema@.tool_operations a WHERE a.status = 'unknown'
                     UNION ALL SELECT a.*, false FROM @schema@.tool_operations a -- denied, and so settled
