@@ -96,8 +96,7 @@ OPTION(ingest, max_due, INT, "100000", 1, 1000000000, "", 0,
        "Number of ready runs of a source's handlers, or of a tenant with its own topic, above which that topic's records stay in Kafka. "
        "So that cancels still arrive, pods then read control_topic or, if it is not set, 100 records a second of that topic")
 OPTION(ingest, max_ready, INT, "0", 0, 1000000000, "", 0,
-       "Number of all ready runs above which every topic is throttled in that way. 0: ten million, but max_due for the tasks topic "
-       "if max_due is set or the database was installed before release 0.7.0")
+       "Number of all ready runs above which every topic is throttled in that way. 0: ten million, or max_due if that is higher")
 OPTION(ingest, batch, INT, "500", 1, 1000, "", 0, "Maximum number of records stored by one statement")
 OPTION(ingest, max_bytes, INT, "67108864", 1, 1000000000000, "bytes", 0,
        "Memory limit for records that are read but not yet stored or dead-lettered. A record takes a few times its size in Kafka. Partitions pause at the limit, and a larger record is processed alone. The default shrinks under a [memory limit](limits.md#pod-memory) below 4 GiB")

@@ -335,20 +335,6 @@ static void check_toast(struct doctor *d, const struct json_value *use)
             SPAN_ARG(value_text(use, "table")), percent);
 }
 
-static void check_backlog_limit(struct doctor *d)
-{
-    if (d->cfg->ingest.max_ready > 0)
-        return;
-    struct admin_reply backlog = admin_query(d->admin, &query_backlog, NULL);
-    if (config_is_set(d->cfg, "ingest", "max_due") ||
-        json_bool(json_get(backlog.value, "shares_max_due")))
-        found(d, VERDICT_WARN, "ingest.backlog",
-              "set ingest.max_ready to the ready runs that the disk can hold, such as 10000000",
-              "above %lld ready runs of any handlers, every record of the tasks topic waits in "
-              "Kafka; at 100 a second, an urgent task behind a million others waits over two hours",
-              (long long)d->cfg->ingest.max_due);
-}
-
 static void check_statistics(struct doctor *d)
 {
     const struct json_value *reply = admin_query(d->admin, &query_refused_statistics, NULL).value;
@@ -374,7 +360,6 @@ static void check_health(struct doctor *d)
               "fencing, act as an operator and edit the audit log, and no login is read-only");
     check_keys(d, json_get(health.value, "keys"));
     check_toast(d, json_get(health.value, "toast"));
-    check_backlog_limit(d);
     const struct json_value *vacuum = json_get(health.value, "vacuum");
     must(d, !json_bool(json_get(vacuum, "held_back")), VERDICT_WARN, "postgres.vacuum",
          "not held back",

@@ -55,7 +55,6 @@ struct throttle *throttle_new(const struct config *cfg)
     }
     json_put_node(b, query, "topics", scopes);
     json_put_integer(b, query, "max_due", cfg->ingest.max_due);
-    json_put_bool(b, query, "max_due_set", config_is_set(cfg, "ingest", "max_due"));
     json_put_integer(b, query, "max_ready", cfg->ingest.max_ready);
     throttle->query = json_build(b, query);
     return throttle;

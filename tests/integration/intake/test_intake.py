@@ -152,7 +152,7 @@ def test_records_removed_while_no_pod_ran_are_reported(intake, removed):
 def test_a_pod_with_a_full_backlog_reports_lag_and_loss(intake):
     create(intake, "control")
     send(intake, "read", 3)  # before the start: a running pod could pause after the second record
-    start(intake, f"[pool]\nenabled = false\n[ingest]\nmax_due = 2\ncontrol_topic = {intake.topic('control')}\n")
+    start(intake, f"[pool]\nenabled = false\n[ingest]\nmax_ready = 2\ncontrol_topic = {intake.topic('control')}\n")
     await_offset(intake, 3)
     wait_until(lambda: events(intake, "ingest.slowed"), 60, "the tasks topic is paused")
     send(intake, "unread", 20)

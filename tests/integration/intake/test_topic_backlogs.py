@@ -25,7 +25,7 @@ def test_a_tenants_full_backlog_slows_only_its_topic(new_site, tmp_path):
     with new_site(tmp_path, log_level="info") as site:
         site.create_topics("big")
         limit = f"[pool]\nenabled = false\n[ingest]\nmax_due = 5\ntenants = {site.topic('big')}=big\n"
-        site.start_pod(limit + "max_ready = 1000000\n")
+        site.start_pod(limit)
         send(site, "big", "first", 6)
         wait_until(lambda: "ingest.slowed" in site.logs(), 120, "the tenant's topic is throttled")
         send(site, "big", "campaign", BACKLOG)
@@ -36,6 +36,3 @@ def test_a_tenants_full_backlog_slows_only_its_topic(new_site, tmp_path):
         assert full["topic"] == site.topic("big")
         site.assert_clean_exit()
         assert site.db.one(f"SELECT {stored('campaign')}") < BACKLOG / 4
-
-        checks = site.doctor_checks(config=site.write_config(limit))
-        assert "ingest.max_ready" in next(check["fix"] for check in checks if check["check"] == "ingest.backlog")

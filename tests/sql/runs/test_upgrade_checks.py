@@ -35,6 +35,12 @@ def test_handlers_and_tools_with_earlier_defaults_are_listed(db):
     assert changes(db, version=96) == {}
 
 
+def test_the_former_limit_of_the_tasks_topic_is_listed(db):
+    declare(db, kind="worker", defaults="0.7")
+    assert changes(db) == {}
+    assert list(changes(db, version=82).values()) == [["tasks"]]
+
+
 def test_declared_schedules_that_allow_overlap_are_listed(db):
     declare(db)
     for name, overlap in (("declared", "allow"), ("queued", "queue"), ("stored", "allow")):

@@ -21,16 +21,14 @@ def throttled(db, **options):
 
 def test_a_backlog_throttles_only_its_own_topics(db):
     db.submit(*({"task": f"o{n}", "tenant": "small", "handler": "order"} for n in range(3)))
-    assert throttled(db, max_due_set=True) == set()
+    assert throttled(db) == set()
     db.submit(*({"task": f"m{n}", "tenant": "big", "handler": "mail", "priority": n - 1} for n in range(3)))
     assert throttled(db) == set()
     db.submit(task="letter", tenant="big", handler="letter")
     assert throttled(db) == {"mails", "big"}
     assert throttled(db, max_ready=6) == throttled(db, max_ready=6, max_due=100) == set(TOPICS)
-    assert throttled(db, max_due_set=True) == {"mails", "big", "tasks"}
-    db.sql("UPDATE @schema@.control SET shares_max_due = true")
-    assert throttled(db) == {"mails", "big", "tasks"}
-    assert throttled(db, max_ready=7, max_due_set=True) == {"mails", "big"}
+    assert throttled(db, max_ready=7) == {"mails", "big"}
+    assert throttled(db, max_due_set=True) == {"mails", "big"}  # as pods of 0.9.0 ask
     db.sql("UPDATE @schema@.ready SET priority = NULL WHERE tenant_id = 'big'")  # as a pause of the tenant does
     assert throttled(db) == set()
 

@@ -80,6 +80,13 @@ BEGIN
       ON used.kind = change.kind AND coalesce(used.declaration ->> 'defaults', '0.5') = change.defaults
     WHERE used.declaration ->> 'kind' IS DISTINCT FROM 'plan'
     GROUP BY change.kind, change.defaults, change.step ORDER BY 1;
+    RETURN QUERY
+    SELECT 'topics that ingest.max_due no longer throttles', ARRAY['tasks'],
+           'Its backlog may now grow to ten million ready runs. If the disk cannot hold them, set ingest.max_ready.'
+    FROM @schema@.control settings
+    WHERE coalesce((to_jsonb(settings) ->> 'shares_max_due')::boolean, p_version < 83) -- installed before 0.7.0
+      AND EXISTS (SELECT FROM @schema@.declarations_in_use() used
+                  WHERE used.kind = 'handler' AND used.declaration ->> 'kind' IS DISTINCT FROM 'plan');
     IF to_regclass('@schema@.declared_schedules') IS NOT NULL THEN
         -- Pods have declared `allow` whether or not the program had asked for it.
         RETURN QUERY
