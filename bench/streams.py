@@ -22,6 +22,7 @@ import stack as servers
 import systems
 
 ROOT = Path(__file__).resolve().parents[1]
+TOKEN = "token-of-the-benchmark"
 WORKER = f"PYTHONPATH={ROOT}/sdk/python/src exec {sys.executable} -m holdfast {ROOT}/bench/sdk/streams_app.py"
 BAR_MS = 50.0
 RUNS, RATE, SECONDS = 200, 50, 10
@@ -59,6 +60,7 @@ def one_round(stack: Any, secrets: dict[str, str]) -> dict[str, float]:
             "kafka.bootstrap.servers": stack.kafka.bootstrap,
             "topics.prefix": system.prefix,
             "api.listen": f"{servers.HOST}:{port}",
+            "api.operator_tokens": f"bench:{TOKEN}",
         }
         flags = [f"--set={name}={value}" for name, value in settings.items()]
 
@@ -73,7 +75,8 @@ def one_round(stack: Any, secrets: dict[str, str]) -> dict[str, float]:
         servers.wait_until(lambda: system.number(waiting) == RUNS, 120, "the runs wait")
         connections = [held.enter_context(socket.create_connection((servers.HOST, port))) for _ in range(RUNS)]
         for n, connection in enumerate(connections):
-            connection.sendall(f"GET /api/v1/tasks/t{n}/stream HTTP/1.0\r\nHost: localhost\r\n\r\n".encode())
+            headers = f"Host: localhost\r\nAuthorization: Bearer {TOKEN}\r\n"
+            connection.sendall(f"GET /api/v1/tasks/t{n}/stream HTTP/1.0\r\n{headers}\r\n".encode())
             if b" 200 " not in connection.recv(64):
                 raise RuntimeError("the API refused a stream")
         with system.measured() as used:

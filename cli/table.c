@@ -114,7 +114,8 @@ const struct command command_table[] = {
               {"HOLDFAST_POSTGRES_DSN_FILE=/run/secrets/dsn holdfast run -c holdfast.conf",
                "read a secret from a file"})},
     {"serve", "", 0, 0, command_serve, "serve the HTTP API and the web console",
-     "Listens on api.listen and executes no tasks. Actions need an operator login in "
+     "Listens on api.listen and executes no tasks. Needs a token or a proxy in [api].\n"
+     "Actions need an operator login in "
      "postgres.dsn.\n"
      "See docs/reference/http-api.md for tokens and remote access.",
      NULL, EXAMPLES({"holdfast serve -c holdfast.conf", "serve on http://127.0.0.1:7420"})},

@@ -151,7 +151,7 @@ OPTION(admin, listen, TEXT, "127.0.0.1:0", 0, 0, "", 0,
 OPTION(admin, token, TEXT, "", 0, 0, "", SECRET, "Bearer token for /metrics and HTTP completions. Required unless the address is loopback")
 
 OPTION(api, listen, TEXT, "127.0.0.1:7420", 0, 0, "", 0,
-       "IP address and port of `holdfast serve`; port 0 picks a free one. An address other than loopback needs tokens")
+       "IP address and port of `holdfast serve`; port 0 picks a free one")
 OPTION(api, hosts, TEXT, "", 0, 0, "", 0,
        "Host names that clients may use, separated by commas. localhost and IP addresses are always accepted")
 OPTION(api, operator_tokens, TEXT, "", 0, 0, "", SECRET,

@@ -208,7 +208,7 @@ static bool start_api(struct up *up)
         up->api_cfg = session_config_with(up->inv, 0, up->sets, up->set_n);
         if (up->api_cfg == NULL)
             return false;
-        up->api = api_start(up->api_cfg, up->advertised_host, &error);
+        up->api = api_start(up->api_cfg, API_LOCAL_USERS, up->advertised_host, &error);
     }
     up->set_n = before;
     if (up->api == NULL)

@@ -106,12 +106,13 @@ static void serve(void *opaque, const struct http_server_request *request,
         api_log_refusal(&call, &api->refusals, api->operators);
 }
 
-const char *api_reload(struct api *api, const struct config *cfg)
+const char api_no_credentials[] = "the API has no token and no api.proxy_secret";
+
+static const char *load_access(struct api *api, const struct config *cfg, bool required)
 {
     struct arena *arena = arena_new();
     struct api_access *access CLEANUP(access_drop) = arena_alloc(arena, sizeof *access);
-    *access = (struct api_access){
-        .arena = arena, .users = 1, .required = api->access != NULL && api->access->required};
+    *access = (struct api_access){.arena = arena, .users = 1, .required = required};
     const char *error = api_access_read(&cfg->api, api->options, access);
     if (error != NULL)
         return error;
@@ -125,7 +126,18 @@ const char *api_reload(struct api *api, const struct config *cfg)
     return NULL;
 }
 
-struct api *api_start(const struct config *cfg, const char *own_host, const char **ret_error)
+const char *api_reload(struct api *api, const struct config *cfg)
+{
+    return load_access(api, cfg, api->access->required);
+}
+
+static bool admits_nobody(const struct api_access *access)
+{
+    return access->required && access->n_entries == 0 && *access->proxy_secret == '\0';
+}
+
+struct api *api_start(const struct config *cfg, enum api_default_access default_access,
+                      const char *own_host, const char **ret_error)
 {
     struct arena *arena = arena_new();
     struct api *api = arena_alloc(arena, sizeof *api);
@@ -144,7 +156,9 @@ struct api *api_start(const struct config *cfg, const char *own_host, const char
                                      arena, &api->spec, &problem));
     CHECK(api_check_spec(api->spec, arena) == NULL); // console_spec_test prints the cause
     const char *listen = cfg->api.listen;
-    *ret_error = api_reload(api, cfg);
+    *ret_error = load_access(api, cfg, default_access == API_NOBODY);
+    if (*ret_error == NULL && admits_nobody(api->access))
+        *ret_error = api_no_credentials;
     if (*ret_error != NULL ||
         http_server_open_threaded(listen, (unsigned)cfg->api.max_readers, serve, api, &api->server,
                                   ret_error) != OUTCOME_OK) {

@@ -12,6 +12,8 @@ from tests.lib.stack import wait_until
 ROOT = Path(__file__).parents[2]
 APPS = Path(__file__).with_name("apps")
 PIP_OFFLINE = ("--quiet", "--no-index", "--no-deps", "--no-build-isolation", "--disable-pip-version-check")
+API_TOKEN = "token-of-the-sdk-tests"
+API_ACCESS = {"api.operator_tokens": f"tests:{API_TOKEN}"}
 PATIENCE = 120
 # The tests that the guarantees cite use the shipped settings instead.
 TEST_SETTINGS = {

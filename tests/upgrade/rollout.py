@@ -22,6 +22,7 @@ from world import ScenePod, World
 from tests.lib.pod import Pod
 
 NEW = os.path.abspath(os.environ.get("HOLDFAST_TEST_BINARY", f"{ROOT}/build/debug/cli/holdfast-test"))
+API_TOKEN = "token-of-the-upgrade-tests"
 PATIENCE = 120
 HANDLER = f"{sys.executable} {Path(__file__).with_name('handler.py')}"
 SLEEP_S = 3600
@@ -166,6 +167,7 @@ class Rollout:
             self.stop("api")
         self.api_port, dsn = free_port(), self.world.services.dsn_of(self.world, "operator")
         options = (f"--set=api.listen=127.0.0.1:{self.api_port}", f"--set=postgres.dsn={dsn}")
+        options += (f"--set=api.operator_tokens=tests:{API_TOKEN}",)
         command = [binary, "serve", "--config", self.world.write_config(self.world.dir), *options]
         self.world.pods["api"] = Pod("api", self.folder / "api.log").launch(command)
 
@@ -185,7 +187,7 @@ class Rollout:
         request = urllib.request.Request(
             f"http://127.0.0.1:{self.api_port}/api/v1{path}",
             data=body and json.dumps(body).encode(),
-            headers={"Content-Type": "application/json"},
+            headers={"Content-Type": "application/json", "Authorization": f"Bearer {API_TOKEN}"},
         )
         with urllib.request.urlopen(request, timeout=PATIENCE) as response:
             answer = json.load(response)

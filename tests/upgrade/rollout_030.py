@@ -11,7 +11,7 @@ from applications import workers
 from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 from release import released_clients
-from rollout import PATIENCE, Rollout
+from rollout import API_TOKEN, PATIENCE, Rollout
 
 APPS = Path(__file__).with_name("apps_030")
 LANGUAGES = ("py", "ts", "go", "java")
@@ -60,6 +60,7 @@ class Rollout030(Rollout):
             "HOLDFAST_KAFKA_BOOTSTRAP_SERVERS": self.world.bootstrap,
             "HOLDFAST_TOPICS_PREFIX": self.world.prefix,
             "HOLDFAST_CLIENT_API": f"http://127.0.0.1:{self.api_port}",
+            "HOLDFAST_CLIENT_TOKEN": API_TOKEN,
             "PYTHONPATH": str(self.release / "sdk/python/src"),
         }
         output = subprocess.check_output(

@@ -83,7 +83,15 @@ int command_serve(struct invocation *inv)
     pthread_sigmask(SIG_BLOCK, &signals, NULL); // before the server's threads inherit the mask
     signal(SIGPIPE, SIG_IGN);
     const char *error;
-    struct api *api = api_start(cfg, NULL, &error);
+    struct api *api = api_start(cfg, API_NOBODY, NULL, &error);
+    if (api == NULL && error == api_no_credentials) {
+        say_error("create a token with these commands, and start the server again:\n"
+                  "  (umask 077; echo \"$(id -un):$(openssl rand -hex 24)\" >> operators)\n"
+                  "  export HOLDFAST_API_OPERATOR_TOKENS_FILE=\"$PWD/operators\"\n"
+                  "Clients send the part after the colon; see docs/reference/http-api.md",
+                  "%s", error);
+        return EXIT_CANNOT_RUN;
+    }
     if (api == NULL) {
         say_error("correct the [api] options; see docs/reference/http-api.md",
                   "cannot serve on %s: %s", cfg->api.listen, error);

@@ -377,10 +377,20 @@ def test_access_checks(stack):
         ({"Host": "console.example", "Origin": "https://console.example"}, 200),
     ]:
         assert stack.send("GET", "/api/v1/session", **headers).status == status, headers
-    for settings in ([*NO_TOKENS, "api.listen=192.0.2.1:0"], NO_TOKENS[:2], ["api.operator_tokens=a:short"], []):
+    for settings in (["api.operator_tokens=a:short"], []):
         assert "api.viewer_tokens" in stack.cli("serve", *(f"--set={s}" for s in settings), code=2).stderr
-    with stack.serve(*NO_TOKENS) as url:
-        assert json.loads(send(url, "GET", "/api/v1/session").text)["role"] == "operator"
+
+
+def test_the_server_needs_a_token_and_prints_commands_that_create_one(stack, tmp_path):
+    refusal = stack.cli("serve", *(f"--set={s}" for s in NO_TOKENS), code=2).stderr
+    commands = [line for line in refusal.splitlines() if "operators" in line]
+    script = "\n".join([*commands, 'cat "$HOLDFAST_API_OPERATOR_TOKENS_FILE"'])
+    entry = subprocess.check_output(["sh", "-ec", script], cwd=tmp_path, text=True).strip()
+    assert (tmp_path / "operators").stat().st_mode & 0o077 == 0
+    with stack.serve(*NO_TOKENS[1:], f"api.operator_tokens={entry}") as url:
+        assert send(url, "GET", "/api/v1/session").status == 401
+        session = send(url, "GET", "/api/v1/session", headers={"Authorization": f"Bearer {entry.partition(':')[2]}"})
+        assert json.loads(session.text)["role"] == "operator"
 
 
 def test_bad_requests_name_the_problem(stack):

@@ -8,7 +8,7 @@ import sys
 
 import pytest
 
-from tests.sdk.cluster import APPS, PATIENCE, python_worker, with_worker
+from tests.sdk.cluster import API_ACCESS, API_TOKEN, APPS, PATIENCE, python_worker, with_worker
 from tests.sdk.languages import PYTHON_BY_DEFAULT, command
 
 pytestmark = pytest.mark.timeout(600)
@@ -30,9 +30,12 @@ def test_a_retry_before_the_failure_is_published(language, request, new_site, py
         site.await_run("t", "failed", PATIENCE)
         pod.signal(signal.SIGTERM)
         assert pod.wait(PATIENCE) == 0
-        api = start(site.command("serve", settings={"postgres.dsn": site.db.dsn, "api.listen": "127.0.0.1:0"}))
+        api = start(
+            site.command("serve", settings=API_ACCESS | {"postgres.dsn": site.db.dsn, "api.listen": "127.0.0.1:0"})
+        )
         environment = os.environ | {
             "HOLDFAST_CLIENT_API": api.stdout.readline().split()[-1],
+            "HOLDFAST_CLIENT_TOKEN": API_TOKEN,
             "HOLDFAST_KAFKA_BOOTSTRAP_SERVERS": site.kafka.bootstrap,
             "HOLDFAST_TOPICS_PREFIX": site.prefix,
             "PYTHONPATH": str(python_site),

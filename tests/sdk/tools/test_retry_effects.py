@@ -11,7 +11,7 @@ import pytest
 
 import holdfast
 from tests.lib.stack import wait_until
-from tests.sdk.cluster import PATIENCE, ROOT, python_worker, replace_worker, with_worker
+from tests.sdk.cluster import API_ACCESS, API_TOKEN, PATIENCE, ROOT, python_worker, replace_worker, with_worker
 
 APP = """
 import os, pathlib, holdfast
@@ -117,9 +117,10 @@ def effects(site, task):
 
 def post(site, held, verb, **fields):
     url = f"{site.api}/api/v1/operations/{held['operation_id'].replace('/', '%2F')}/{verb}"
+    headers = {"Content-Type": "application/json", "Authorization": f"Bearer {API_TOKEN}"}
     body = json.dumps({"reason": "checked", "request_digest": held["request_digest"]} | fields).encode()
     try:
-        with urllib.request.urlopen(urllib.request.Request(url, body, {"Content-Type": "application/json"})) as got:
+        with urllib.request.urlopen(urllib.request.Request(url, body, headers)) as got:
             return got.status
     except urllib.error.HTTPError as error:
         with error:
@@ -134,12 +135,12 @@ def site(new_site, kafka, tmp_path_factory):
     made = new_site(folder, with_worker, python_worker(ROOT / "sdk/python/src", folder / "app.py"))
     made.settings |= {"key.k1.file": folder / "key", "encryption.write_key": "k1"}
     made.pod = made.start()
-    serve = made.command("serve", settings={"postgres.dsn": made.db.dsn, "api.listen": "127.0.0.1:0"})
+    serve = made.command("serve", settings=API_ACCESS | {"postgres.dsn": made.db.dsn, "api.listen": "127.0.0.1:0"})
     with subprocess.Popen(serve, stdout=subprocess.PIPE, text=True) as server:
         try:
             made.api = server.stdout.readline().split()[-1].rstrip("/")
             made.client.close()
-            made.client = holdfast.Client(kafka.bootstrap, topic_prefix=made.prefix, api=made.api)
+            made.client = holdfast.Client(kafka.bootstrap, topic_prefix=made.prefix, api=made.api, token=API_TOKEN)
             yield made
         finally:
             server.terminate()

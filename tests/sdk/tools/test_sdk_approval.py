@@ -10,7 +10,7 @@ import pytest
 import holdfast
 from holdfast.testing import Blocked, Runner, each_crash
 from tests.lib.stack import wait_until
-from tests.sdk.cluster import APPS, PATIENCE, node_tests, python_worker, with_worker
+from tests.sdk.cluster import API_ACCESS, API_TOKEN, APPS, PATIENCE, node_tests, python_worker, with_worker
 from tests.sdk.services import CONNECTED, with_services
 
 app = runpy.run_path(str(APPS / "approval.py"))["app"]
@@ -77,10 +77,14 @@ def site(new_site, request, kafka, tmp_path_factory):
         setup = with_worker, f"exec node {request.getfixturevalue('node_project')}/approval.mjs"
     made = new_site(tmp_path_factory.mktemp("approval"), *setup)
     made.start()
-    serve = made.command("serve", settings={"postgres.dsn": made.db.dsn, "api.listen": "127.0.0.1:0"})
+    serve = made.command("serve", settings=API_ACCESS | {"postgres.dsn": made.db.dsn, "api.listen": "127.0.0.1:0"})
     with subprocess.Popen(serve, stdout=subprocess.PIPE, text=True) as server:
         try:
-            made.options = {"topic_prefix": made.prefix, "api": server.stdout.readline().split()[-1]}
+            made.options = {
+                "topic_prefix": made.prefix,
+                "api": server.stdout.readline().split()[-1],
+                "token": API_TOKEN,
+            }
             made.client.close()
             made.client = holdfast.Client(kafka.bootstrap, **made.options)
             yield made
@@ -134,7 +138,8 @@ def test_the_python_client(site):
 @pytest.mark.full
 def test_the_typescript_client(site, node_project):
     env = {"HOLDFAST_KAFKA_BOOTSTRAP_SERVERS": site.kafka.bootstrap, "HOLDFAST_TOPICS_PREFIX": site.prefix}
-    node_tests(node_project, "client:", env | {"HOLDFAST_CLIENT_API": site.options["api"]}, file="approval.test.mjs")
+    env |= {"HOLDFAST_CLIENT_API": site.options["api"], "HOLDFAST_CLIENT_TOKEN": API_TOKEN}
+    node_tests(node_project, "client:", env, file="approval.test.mjs")
 
 
 @pytest.mark.full

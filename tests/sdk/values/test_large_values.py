@@ -14,7 +14,7 @@ import pytest
 
 import holdfast
 from tests.lib.stack import free_port, wait_until
-from tests.sdk.cluster import PATIENCE, replace_worker, run, with_worker
+from tests.sdk.cluster import API_ACCESS, API_TOKEN, PATIENCE, replace_worker, run, with_worker
 from tests.sdk.languages import LANGUAGES, command, worker
 
 pytestmark = pytest.mark.timeout(900)
@@ -44,10 +44,10 @@ def started(request, start_worker, settings=None):
     site.settings |= {"encryption.write_key": "k1", "privacy.mask": "/secret"}
     address = f"127.0.0.1:{free_port()}"
     site.url = f"http://{address}"
-    serve = site.command("serve", settings={"postgres.dsn": site.boss_dsn, "api.listen": address})
+    serve = site.command("serve", settings=API_ACCESS | {"postgres.dsn": site.boss_dsn, "api.listen": address})
     with (
         subprocess.Popen(serve, stdout=subprocess.PIPE) as server,
-        holdfast.Client(site.kafka.bootstrap, topic_prefix=site.prefix, api=site.url) as site.web,
+        holdfast.Client(site.kafka.bootstrap, topic_prefix=site.prefix, api=site.url, token=API_TOKEN) as site.web,
     ):
         try:
             assert b"listening" in server.stdout.readline()
@@ -83,6 +83,7 @@ def test_every_kind_of_value(request, language, size):
             "KAFKA_BOOTSTRAP_SERVERS": site.kafka.bootstrap,
             "TOPICS_PREFIX": site.prefix,
             "CLIENT_API": site.url,
+            "CLIENT_TOKEN": API_TOKEN,
         }
         run(
             *script,
