@@ -307,6 +307,7 @@ void broker_close(struct broker *broker)
     rd_kafka_conf_destroy(broker->producer_conf);
     lock_destroy(&broker->lock);
     free(broker->address_map);
+    free(broker->losses);
     free(broker);
 }
 

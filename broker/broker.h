@@ -455,6 +455,7 @@ struct broker_topic {
     bool compact_only;         /* the relay's memory: cleanup.policy=compact, small segments */
     bool partitions_are_order; /* adding some would break the order per key: apply never does */
     bool log_append_time;      /* its records bear the broker's time: the relay searches by it */
+    bool only_copy;            /* PostgreSQL cannot replace its unread records, so they are kept longer */
 };
 
 enum broker_topic_role {

@@ -40,7 +40,9 @@ struct broker {
     _Atomic int denied_topics; /* monitored consumers that may not read one of their topics */
     _Atomic int stalls;        /* consumers that failed because a partition had stalled */
     atomic_bool write_refused; /* by a topic's ACLs, since health.c last looked */
-    struct lock lock;       /* cluster_id, receipt */
+    struct lock lock;       /* cluster_id, receipt, losses */
+    struct broker_loss *losses;
+    size_t loss_count;
     char receipt[BROKER_RECEIPT_MAX];
     size_t receipt_size;
     char cluster_id[128];

@@ -9,6 +9,7 @@
 #include "base/memory.h"
 #include "base/metric.h"
 #include "base/outage.h"
+#include "broker/losses.h"
 #include "broker/offsets_int.h"
 #include "broker/sampler_int.h"
 #include "broker/throttle_int.h"
@@ -118,7 +119,8 @@ void broker_monitor_committed(struct broker_monitor *m, const rd_kafka_topic_par
 
 /* ---- Lost records ---- */
 
-static void report_gap(const char *topic, int32_t partition, int64_t expected, int64_t log_start)
+static void report_gap(const struct broker_monitor *m, const char *topic, int32_t partition,
+                       int64_t expected, int64_t log_start)
 {
     if (log_start <= expected)
         return;
@@ -128,6 +130,7 @@ static void report_gap(const char *topic, int32_t partition, int64_t expected, i
               LOG_TEXT("detail", "Kafka removed records before they were read; send them again and "
                                  "raise the topic's retention"));
     metric_add(METRIC_KAFKA_RECORDS_LOST, LABELS(topic), (uint64_t)(log_start - expected));
+    broker_note_loss(m->client->broker, topic, partition, expected, log_start - expected);
 }
 
 void broker_monitor_received(struct broker_monitor *m, const rd_kafka_message_t *message)
@@ -143,7 +146,7 @@ void broker_monitor_received(struct broker_monitor *m, const rd_kafka_message_t 
         if (low > message->offset)
             low = message->offset;
         if (p->next >= 0) {
-            report_gap(topic, message->partition, p->next, low);
+            report_gap(m, topic, message->partition, p->next, low);
         } else {
             p->log_start = low;
             m->next_commit_us = 0;
@@ -166,7 +169,7 @@ static int64_t verify_partition(struct broker_monitor *m, const rd_kafka_topic_p
         return OFFSET_NONE;
     p->verified = true;
     if (stored->offset >= 0) {
-        report_gap(stored->topic, stored->partition, stored->offset, p->log_start);
+        report_gap(m, stored->topic, stored->partition, stored->offset, p->log_start);
         p->log_start = OFFSET_NONE;
         p->committed = stored->offset;
         return wanted;

@@ -9,6 +9,7 @@
 
 #define SEGMENT_BYTES "1048576" /* compaction never looks at the active segment: keep it small */
 #define DIRTY_RATIO "0.1"
+#define RETENTION_MS "2592000000" /* 30 days, the default of request_keep_ms */
 #define UNCLEAN_ELECTION "unclean.leader.election.enable"
 #define ENOUGH_REPLICAS 3
 #define LOOK_AGAIN_MS 50
@@ -18,15 +19,15 @@ void broker_topics_of(const char *prefix, int32_t partitions, int32_t shards,
 {
     static const struct {
         const char *name;
-        bool compact_only, order, log_append_time;
+        bool compact_only, order, log_append_time, only_copy;
     } roles[BROKER_TOPIC_ROLES] = {
-        [BROKER_TASKS] = {"tasks", false, true, false},
-        [BROKER_INTENTS] = {"intents", false, false, false},
-        [BROKER_WAKEUPS] = {"wakeups", false, false, false},
-        [BROKER_RESULTS] = {"results", false, true, true},
-        [BROKER_DEAD_LETTERS] = {"dead-letters", false, false, false},
-        [BROKER_RELAY] = {"relay", true, true, false},
-        [BROKER_COMPLETIONS] = {"completions", false, false, false},
+        [BROKER_TASKS] = {"tasks", false, true, false, true},
+        [BROKER_INTENTS] = {"intents", false, false, false, false},
+        [BROKER_WAKEUPS] = {"wakeups", false, false, false, false},
+        [BROKER_RESULTS] = {"results", false, true, true, false},
+        [BROKER_DEAD_LETTERS] = {"dead-letters", false, false, false, true},
+        [BROKER_RELAY] = {"relay", true, true, false, false},
+        [BROKER_COMPLETIONS] = {"completions", false, false, false, true},
     };
 
     for (size_t i = 0; i < BROKER_TOPIC_ROLES; i++) {
@@ -34,7 +35,8 @@ void broker_topics_of(const char *prefix, int32_t partitions, int32_t shards,
                                        .role = roles[i].name,
                                        .compact_only = roles[i].compact_only,
                                        .partitions_are_order = roles[i].order,
-                                       .log_append_time = roles[i].log_append_time};
+                                       .log_append_time = roles[i].log_append_time,
+                                       .only_copy = roles[i].only_copy};
         (void)snprintf(ret[i].name, sizeof ret[i].name, "%s%s", prefix, roles[i].name);
     }
 }
@@ -208,7 +210,12 @@ static const char *put_configured(struct settings *s, const char *role, char *it
 
 /* Settings that a topic can do without, and that managed services restrict. The more important
  * ones have the higher bits. */
-enum { WITH_COMPACTION_TUNING = 1, WITH_CLEAN_ELECTION = 2, WITH_MIN_INSYNC = 4 };
+enum {
+    WITH_COMPACTION_TUNING = 1,
+    WITH_RETENTION = 2,
+    WITH_CLEAN_ELECTION = 4,
+    WITH_MIN_INSYNC = 8,
+};
 
 /* `list` is a copy of topics.settings, and the result points into it. False: `text` says why. */
 static bool settings_of(const struct broker_topic *topic, unsigned extras, char *list,
@@ -220,6 +227,8 @@ static bool settings_of(const struct broker_topic *topic, unsigned extras, char 
         put(s, "segment.bytes", SEGMENT_BYTES);
         put(s, "min.cleanable.dirty.ratio", DIRTY_RATIO);
     }
+    if (extras & WITH_RETENTION)
+        put(s, "retention.ms", RETENTION_MS);
     /* else Kafka refuses all from a pod whose clock is an hour ahead */
     put(s, "message.timestamp.type", "LogAppendTime");
     if (extras & WITH_CLEAN_ELECTION)
@@ -556,7 +565,7 @@ enum broker_result broker_topics_apply(struct broker *broker, const struct broke
     if (result == BROKER_OK)
         result = look(&a, topics, n, states, ret_error);
     for (size_t i = 0; i < n && result == BROKER_OK; i++) {
-        unsigned extras = WITH_CLEAN_ELECTION |
+        unsigned extras = WITH_CLEAN_ELECTION | (topics[i].only_copy ? WITH_RETENTION : 0) |
                           (topics[i].compact_only ? WITH_COMPACTION_TUNING : 0) |
                           (replication >= ENOUGH_REPLICAS ? WITH_MIN_INSYNC : 0);
         if (!states[i].exists)

@@ -803,8 +803,9 @@ const struct command command_table[] = {
                        {"holdfast replay app.py --failed --ended-since 2h", "before a bulk retry"},
                        {"holdfast replay app.py --export histories", "save fixtures for tests"})},
     {"topics apply", "", 0, 0, command_topics_apply, "create missing Kafka topics",
-     "Turns off unclean leader election, also in existing topics. Never changes the partition\n"
-     "count of an existing topic, because that would break ordering.",
+     "New topics of tasks, completions and dead letters keep records for 30 days. Turns off\n"
+     "unclean leader election, also in existing topics. Never changes the partition count of an\n"
+     "existing topic, because that would break ordering.",
      OPTIONS({"shards", 0, "N", "number of relay shards (default: read from PostgreSQL)"}),
      EXAMPLES_AND_JSON(
          {"holdfast topics apply -c holdfast.conf", "create the topics, then check them"})},

@@ -35,7 +35,7 @@
 #include "schemas/messages/intent.h"
 
 enum { KAFKA_MS = 10000, ADMIN_MS = 30000, READABLE_MARGIN_MS = 5000, MIN_VERSION = 140000 };
-enum { CLOCK_WARN_MS = 500 };
+enum { CLOCK_WARN_MS = 500, MIN_RETENTION_MS = 7 * 86400000 };
 
 enum verdict { VERDICT_OK, VERDICT_WARN, VERDICT_FAIL };
 static const char *const verdict_words[] = {"ok", "warn", "fail"};
@@ -889,6 +889,12 @@ static void check_settings(struct doctor *d, const struct broker_topic *topic,
         found(d, VERDICT_WARN, arena_printf(d->arena, "compaction %s", topic->name),
               "check in the service's console that the topic is compacted and never expires",
               "the broker does not report cleanup.policy");
+    if (topic->only_copy && s->reports_retention && s->retention_ms >= 0 &&
+        s->retention_ms < MIN_RETENTION_MS)
+        found(d, VERDICT_WARN, arena_printf(d->arena, "retention %s", topic->name),
+              "set the topic's retention.ms to 2592000000 (30 days)",
+              "Kafka removes its records after %.1f hours, even if they are unread",
+              (double)s->retention_ms / 3600000);
 }
 
 static void check_topics(struct doctor *d, struct broker *broker)

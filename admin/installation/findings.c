@@ -324,6 +324,7 @@ const struct json_value *status_with_findings(struct admin *a, const struct json
     check_failover(&all);
     check_servers(&all);
     check_pods(&all);
+    findings_of_intake(&all);
     check_workers(&all);
     check_served(&all);
     check_holds(&all);

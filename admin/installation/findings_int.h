@@ -70,6 +70,8 @@ const struct json_value *findings_action(const struct findings *all, const char 
 // The handlers that have recently called the tool, or NULL.
 const struct json_value *findings_callers(const struct findings *all, const char *tool);
 
+// Adds the records that the pods do not read from Kafka.
+void findings_of_intake(struct findings *all);
 // Adds the runs and calls that fail or are in a long step.
 void findings_of_work(struct findings *all);
 // Adds the handlers and tools whose work waits or has become slower, and the overdue schedules.

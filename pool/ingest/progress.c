@@ -8,6 +8,7 @@
 #include "base/log.h"
 #include "base/memory.h"
 #include "base/metric.h"
+#include "broker/losses.h"
 #include "broker/sampler.h"
 #include "fence/calls/documents.h"
 #include "pool/ingest/ingest.h"
@@ -154,6 +155,21 @@ static struct json_node *describe_positions(const struct progress *progress,
     return positions;
 }
 
+static struct json_node *describe_losses(const struct broker_loss *losses, size_t n,
+                                         struct json_builder *b)
+{
+    struct json_node *list = json_new_array(b);
+    for (size_t i = 0; i < n; i++) {
+        struct json_node *item = json_new_object(b);
+        json_put_text(b, item, "topic", span_of(losses[i].topic));
+        json_put_integer(b, item, "partition", losses[i].partition);
+        json_put_integer(b, item, "offset", losses[i].offset);
+        json_put_integer(b, item, "count", losses[i].count);
+        json_push(b, list, item);
+    }
+    return list;
+}
+
 static void log_forced(const struct json_value *document, struct arena *arena)
 {
     for (struct json_iter it = json_iter(json_get(document, "forced")); json_next(&it);) {
@@ -198,14 +214,20 @@ void progress_report(struct progress *progress, struct fence *fence)
     }
     json_put_integer(b, report, "uptime_ms", (now_us - progress->started_us) / CLOCK_MS);
     json_put_integer(b, report, "max_delay_ms", p->cfg->ingest.max_timeout_delay_ms);
+    const struct broker_loss *losses = NULL;
+    size_t loss_count = broker_losses(p->broker, arena, &losses);
+    if (loss_count > 0)
+        json_put_node(b, report, "lost", describe_losses(losses, loss_count, b));
     const struct json_value *reply = NULL;
     enum outcome o = fence_document(fence, &record_intake, json_build(b, report), arena, &reply);
     replay_update(p->replay, json_get(reply, "state"), now_us);
-    if (o == OUTCOME_OK)
+    if (o == OUTCOME_OK) {
+        broker_forget_losses(p->broker, loss_count);
         log_forced(reply, arena);
-    else if (!progress->failing && fence_is_connected(fence))
+    } else if (!progress->failing && fence_is_connected(fence)) {
         log_event(LOG_WARN, "ingest.report_failed", LOG_OUTCOME(o),
                   LOG_TEXT("detail", fence_error(fence)));
+    }
     progress->failing = o != OUTCOME_OK;
 }
 

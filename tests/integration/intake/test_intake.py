@@ -6,6 +6,7 @@ from contextlib import closing
 
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
+from confluent_kafka.admin import ConfigResource
 
 from tests.lib.stack import freeze, wait_until
 
@@ -146,6 +147,25 @@ def test_records_removed_while_no_pod_ran_are_reported(intake, removed):
     assert [(e["level"], e["offset"], e["count"]) for e in events(intake, "kafka.records_lost")] == [
         ("error", 5, removed)
     ]
+    message = f"Kafka removed {removed} records of topic {intake.topic('tasks')}"
+    wait_until(lambda: message in intake.cli("status"), 60, "the finding")
+
+
+def test_unread_records_are_kept_for_thirty_days(new_site, tmp_path):
+    def short_topics():
+        return [check["check"].split()[1] for check in site.doctor_checks() if check["check"].startswith("retention ")]
+
+    with new_site(tmp_path, installed=False) as site:
+        site.pod_dsn = site.postgres.url(site.database)
+        site.install()
+        site.config = site.write_config()
+        resources = [ConfigResource("topic", site.topic(name)) for name in ("tasks", "completions", "dead-letters")]
+        described = site.admin.describe_configs(resources).values()
+        assert [settings.result(60)["retention.ms"].value for settings in described] == ["2592000000"] * 3
+        site.set_topic("tasks", "retention.ms", "604800000")
+        site.set_topic("dead-letters", "retention.ms", "604799999")
+        site.set_topic("wakeups", "retention.ms", "60000")
+        assert short_topics() == [site.topic("dead-letters")]
 
 
 @pytest.mark.full

@@ -119,10 +119,11 @@ END $$;
 --   at_ms         database time, in Unix milliseconds, before the ends and counts were requested
 --   uptime_ms, max_delay_ms   of the pod, and its ingest.max_timeout_delay_ms
 --   cluster, history, positions   what the pod reads, and [{topic, partition, end, position}] of all its topics
+--   lost          [{topic, partition, offset, count}]: records that Kafka removed before they were read
 -- A topic that a newer pod lacks, and that no pod has declared for 30 s of its uptime, belongs to a removed source.
 -- Returns {forced: [{run_id, topic}]}: up to 1,000 timeouts that fired while their topic was behind, each once.
 -- With `history`, it also has {state}: that of intake_state().
--- Errors: 25001, 55P03. Locks: reports (advisory), intake_topics, forced_timeouts (SKIP LOCKED).
+-- Errors: 25001, 55P03. Locks: reports (advisory), expired_records, intake_topics, forced_timeouts (SKIP LOCKED).
 CREATE OR REPLACE FUNCTION @iface@.intake_report(p_query jsonb)
 RETURNS TABLE (document jsonb)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -144,6 +145,9 @@ BEGIN
     IF p_query ? 'history' THEN
         v_state := (SELECT s.document FROM @iface@.intake_state('{}') s);
         v_current := @schema@.report_positions(t, p_query, v_state);
+    END IF;
+    IF p_query ? 'lost' THEN
+        PERFORM @schema@.note_expired_records(t, p_query -> 'lost');
     END IF;
     -- Not earlier, or the gate would look closed in strict mode.
     PERFORM set_config('synchronous_commit', 'off', true); -- a lost report only holds timeouts until the next one
