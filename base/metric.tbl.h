@@ -27,7 +27,7 @@ METRIC(COUNTER, SPANS, "holdfast_spans_total", "outcome", "Trace spans: exported
 METRIC(COUNTER, RECORDS, "holdfast_records_total", "topic", "Kafka records read.")
 METRIC(COUNTER, SOURCE_SKIPPED, "holdfast_source_skipped_total", "topic", "Tombstones and events that no source selected.")
 METRIC(COUNTER, SCHEMA_FETCHES, "holdfast_schema_fetches_total", "outcome", "Attempts to fetch a schema from the Schema Registry: ok, missing or failed.")
-METRIC(GAUGE, SCHEMA_WAITING, "holdfast_schema_waiting_partitions", "topic", "Partitions that are paused until the Schema Registry returns a schema.")
+METRIC(GAUGE, SCHEMA_WAITING, "holdfast_schema_waiting_partitions", "topic", "Partitions that are paused until the Schema Registry returns a schema, or their source has `connect_types`.")
 METRIC(COUNTER, SUBMIT, "holdfast_submit_total", "outcome", "Submissions by outcome.")
 METRIC(COUNTER, DUPLICATES_DIFFERING, "holdfast_duplicates_differing_total", "topic", "Records dropped because their task ID had already run with different content.")
 METRIC(COUNTER, CONTROL, "holdfast_control_total", "verb,outcome", "Cancel, retry, signal, signal_or_start and event requests by outcome.")

@@ -98,7 +98,7 @@ enum config_source_action {
 };
 enum config_source_outcome { COMPLETES_SUCCEEDED, COMPLETES_FAILED };
 enum config_tombstones { TOMBSTONES_SKIP, TOMBSTONES_INCLUDE, TOMBSTONES_ONLY };
-enum config_connect_types { CONNECT_WARN, CONNECT_ALL, CONNECT_NONE };
+enum config_connect_types { CONNECT_WARN, CONNECT_ALL, CONNECT_NONE, CONNECT_ASK };
 struct config_topic_source {
     const char *name;
     enum config_source_action action;

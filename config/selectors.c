@@ -78,7 +78,8 @@ bool config_source_selects_fields(const struct config_topic_source *source)
 bool config_source_is_basic(const struct config_topic_source *source)
 {
     return !source->fan_out && !*source->filter_values && source->tombstones == TOMBSTONES_SKIP &&
-           source->connect_types == CONNECT_WARN && !has_selector(source, is_extended);
+           (source->connect_types == CONNECT_WARN || source->connect_types == CONNECT_ASK) &&
+           !has_selector(source, is_extended);
 }
 
 bool config_next_filter_value(const char **list, struct text *ret)

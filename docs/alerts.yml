@@ -235,7 +235,7 @@ groups:
         for: 2m
         labels: {severity: page}
         annotations:
-          summary: "Partitions of {{ $labels.topic }} are waiting for the Schema Registry: see schema_registry.failed in the log"
+          summary: "Partitions of {{ $labels.topic }} are paused: see schema_registry.failed or source.paused in the log"
       - alert: HoldfastTimeoutsForced
         expr: sum by (topic) (increase(holdfast_timeouts_forced_total[15m])) > 0
         labels: {severity: ticket}

@@ -12,8 +12,22 @@ static void check_expired(struct findings *all, const struct json_value *loss)
                                     "have logged their offsets as kafka.records_lost."});
 }
 
+static void check_paused(struct findings *all, const struct json_value *paused)
+{
+    const char *message =
+        arena_printf(all->arena, "Source %s needs %s, so the events of topic %s wait in Kafka.",
+                     text_of(paused, "source"), text_of(paused, "needs"), text_of(paused, "topic"));
+    const char *advice =
+        "Set connect_types = all to get such values as text, such as 12.30, or connect_types = "
+        "none if the task decodes them. Task IDs that contain one differ between the two.";
+    findings_add(all, (struct finding){SEVERITY_ERROR, "source_paused", message,
+                                       .cause = text_of(paused, "cause"), .advice = advice});
+}
+
 void findings_of_intake(struct findings *all)
 {
+    for (struct json_iter it = json_iter(json_get(all->facts, "paused_sources")); json_next(&it);)
+        check_paused(all, it.value);
     for (struct json_iter it = json_iter(json_get(all->facts, "expired_records")); json_next(&it);)
         check_expired(all, it.value);
 }

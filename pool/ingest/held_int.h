@@ -1,5 +1,5 @@
-/* Records that wait for a schema. Their partition is paused, and other partitions continue.
- * Thread: ingest. */
+/* Records that wait for a schema or for connect_types. Their partition is paused, and other
+ * partitions continue. Thread: ingest. */
 #ifndef HOLDFAST_POOL_INGEST_HELD_INT_H
 #define HOLDFAST_POOL_INGEST_HELD_INT_H
 

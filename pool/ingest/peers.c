@@ -10,10 +10,15 @@
 #include "pool/ingest/settings_int.h"
 #include "schemas/codec/canon.h"
 
+/* A waiting event is offered many times a second, until its partition goes to another pod. */
+#define PAUSE_ENDS_US (10 * CLOCK_SECOND)
+#define PAUSE_CAUSE "an event has a decimal, date or time of Kafka Connect"
+
 /* What one of this pod's sources has seen since the pod started, for `holdfast doctor`. */
 struct source_counts {
     int64_t read, selected, unconverted, unordered;
     int64_t pending_since_us, pending_us; /* when it began to wait for schemas, and last did */
+    int64_t paused_us; /* when an event last waited for connect_types */
 };
 
 struct peers {
@@ -89,6 +94,11 @@ static struct json_node *encode_sources(const struct config *cfg, bool for_diges
     for (size_t i = 0; i < cfg->n_sources; i++) {
         struct config_topic_source source = cfg->sources[i];
         struct json_node *item = json_new_object(b);
+        if (source.connect_types == CONNECT_ASK) { /* which pods of release 0.9.0 do not know */
+            source.connect_types = CONNECT_WARN;
+            if (!for_digest)
+                json_put_bool(b, item, "asks_connect_types", true);
+        }
         /* Pods of release 0.9.0 read and digest these options only in this form. */
         if (!config_source_is_basic(&source)) {
             json_put_text(b, item, "extended_topic", span_of(source.topic));
@@ -162,8 +172,11 @@ static bool decode_source(const struct json_value *item, struct arena *arena,
     ret->max_attempts = 0;
     ret->action = (enum config_source_action)action;
     ret->outcome = outcome == COMPLETES_FAILED ? COMPLETES_FAILED : COMPLETES_SUCCEEDED;
-    return decode_extended(item, arena, ret) &&
-           json_integer(json_get(item, "keep_ms"), &ret->keep_ms) &&
+    if (!decode_extended(item, arena, ret))
+        return false;
+    if (json_bool(json_get(item, "asks_connect_types")))
+        ret->connect_types = CONNECT_ASK;
+    return json_integer(json_get(item, "keep_ms"), &ret->keep_ms) &&
            json_integer(json_get(item, "start_ms"), &ret->start_ms) &&
            (json_get(item, "handler_attempts") != NULL ||
             json_integer(json_get(item, "max_attempts"), &ret->max_attempts));
@@ -216,6 +229,34 @@ static struct json_node *encode_counts(struct peers *peers, struct json_builder 
     return list;
 }
 
+static bool is_paused(const struct source_counts *c)
+{
+    return c->paused_us != 0 && clock_mono_us() - c->paused_us < PAUSE_ENDS_US;
+}
+
+static void add_paused(struct json_builder *b, struct json_node *list, const char *source,
+                       const char *topic, const char *needs, const char *cause)
+{
+    struct json_node *item = json_new_object(b);
+    json_put_text(b, item, "source", span_of(source));
+    json_put_text(b, item, "topic", span_of(topic));
+    json_put_text(b, item, "needs", span_of(needs));
+    json_put_text(b, item, "cause", span_of(cause));
+    json_push(b, list, item);
+}
+
+static struct json_node *encode_paused(struct peers *peers, struct json_builder *b)
+{
+    const struct config *cfg = peers->cfg;
+    struct json_node *list = json_new_array(b);
+    LOCK_SCOPE(&peers->lock);
+    for (size_t i = 0; i < cfg->n_sources; i++)
+        if (is_paused(&peers->counts[i]))
+            add_paused(b, list, cfg->sources[i].name, cfg->sources[i].topic, "connect_types",
+                       PAUSE_CAUSE);
+    return list;
+}
+
 struct json_node *peers_describe(struct peers *peers, struct json_builder *b, struct arena *arena)
 {
     const struct config *cfg = peers->cfg;
@@ -224,6 +265,7 @@ struct json_node *peers_describe(struct peers *peers, struct json_builder *b, st
         json_put_text(b, settings, "sources", span_of(peers->digest.text));
     json_put_node(b, config, "settings", settings);
     json_put_bool(b, config, "publishes_claims", cfg->failover.mode != FAILOVER_STRICT);
+    json_put_node(b, config, "paused_sources", encode_paused(peers, b));
     if (!reads_sources(cfg))
         return config;
     struct json_node *applies = json_new_array(b);
@@ -349,6 +391,26 @@ static void count_event(struct source_counts *c, const struct config_topic_sourc
                      "decimals arrive as base64, or times as numbers; set connect_types = all"));
 }
 
+/* Whether a request must wait for connect_types. Needs: lock. */
+static bool note_pauses(struct peers *peers, const struct source_requests *requests)
+{
+    for (size_t i = 0; i < peers->cfg->n_sources; i++) {
+        const char *name = peers->cfg->sources[i].name;
+        const struct source_request *request = source_request_of(requests, name);
+        if (request == NULL || !request->needs_connect_types)
+            continue;
+        if (!is_paused(&peers->counts[i]))
+            log_event(LOG_ERROR, "source.paused", LOG_TEXT("source", name),
+                      LOG_TEXT("detail", PAUSE_CAUSE),
+                      LOG_TEXT("fix", "set connect_types = all, or none if the task decodes them"));
+        peers->counts[i].paused_us = clock_mono_us();
+    }
+    for (const struct source_request *r = requests->first; r != NULL; r = r->next)
+        if (r->needs_connect_types)
+            return true;
+    return false;
+}
+
 void peers_count_spread(struct peers *peers, struct span source)
 {
     LOCK_SCOPE(&peers->lock);
@@ -363,6 +425,8 @@ bool peers_decode(struct peers *peers, const struct schema_lookup *schemas,
     bool decoded = decode(peers->cfg, schemas, record, arena, ret);
     LOCK_SCOPE(&peers->lock);
     decoded = decoded && decode(&peers->adopted, schemas, record, arena, ret);
+    if (decoded && note_pauses(peers, ret))
+        return false;
     for (size_t i = 0; i < peers->cfg->n_sources; i++) {
         const struct config_topic_source *source = &peers->cfg->sources[i];
         if (!span_eq_text(record->topic, source->topic))

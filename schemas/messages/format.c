@@ -182,6 +182,7 @@ static bool decode_key(struct conversion *c, const struct config *cfg, struct ra
     struct span key = ret->key;
     if (decode_part(&of_key, "key", &key)) {
         ret->decoded_key = key.p != ret->key.p ? key : SPAN_NULL;
+        c->types.unconverted |= c->types.convert == CONNECT_ASK && of_key.types.unconverted;
         return true;
     }
     c->pending = of_key.pending;

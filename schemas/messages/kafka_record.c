@@ -22,7 +22,7 @@ static struct span as_text(struct span bytes)
 }
 
 /* Kafka Connect and Schema Registry serializers write keys as JSON too. */
-static struct json_node *key_node(const struct raw_record *record, struct logical_types types,
+static struct json_node *key_node(const struct raw_record *record, struct logical_types *of_value,
                                   struct json_builder *b, struct arena *arena)
 {
     bool decoded = !span_is_null(record->decoded_key);
@@ -35,10 +35,12 @@ static struct json_node *key_node(const struct raw_record *record, struct logica
     struct envelope parsed;
     struct reject reject;
     struct json_error error;
-    if (is_json &&
-        envelope_open_event(&key, types.convert == CONNECT_ALL ? &types : NULL, arena, &parsed,
-                            &reject) &&
-        parsed.value != NULL && json_check(parsed.value, &limits, arena, &error))
+    struct logical_types types = {.convert = of_value->convert};
+    bool reads_types = types.convert == CONNECT_ALL || types.convert == CONNECT_ASK;
+    bool opened =
+        is_json && envelope_open_event(&key, reads_types ? &types : NULL, arena, &parsed, &reject);
+    of_value->unconverted |= types.unconverted; /* the choice can change a task ID */
+    if (opened && parsed.value != NULL && json_check(parsed.value, &limits, arena, &error))
         return json_new_copy(b, parsed.value);
     return json_new_text(b, as_text(key.value));
 }
@@ -99,7 +101,7 @@ static void put_types(struct json_builder *b, struct json_node *o,
 {
     if (types->unconverted)
         json_put_bool(b, o, "unconverted", true);
-    struct span action = span_of(types->convert == CONNECT_ALL ? "refuse" : "warn");
+    struct span action = span_of(types->convert == CONNECT_WARN ? "warn" : "refuse");
     if (types->base64_bytes && types->convert != CONNECT_NONE)
         json_put_text(b, o, "base64_bytes", action);
     if (types->nanoseconds && types->convert != CONNECT_NONE)
@@ -133,7 +135,7 @@ const struct json_value *kafka_record_describe(const struct raw_record *record,
     json_put_integer(b, o, "offset", record->offset);
     json_put_integer(b, o, "timestamp_ms", record->timestamp_ms);
     if (!span_is_null(record->key)) {
-        json_put_node(b, o, "key", key_node(record, types, b, arena));
+        json_put_node(b, o, "key", key_node(record, &types, b, arena));
         json_put_text(b, o, "key_base64", to_base64(record->key, arena));
     }
     if (record->n_headers > 0)

@@ -206,6 +206,8 @@ static struct source_request *make_request(const struct config_topic_source *sou
             span_of(arena_printf(e.arena, "source.%s: %s", source->name, r->reject.detail.p));
     else if (e.types.changed)
         digest_unconverted(source, &e, &r->message);
+    r->needs_connect_types = source->connect_types == CONNECT_ASK && e.readable &&
+                             json_bool(json_get(e.metadata, "unconverted"));
     if (r->accepted && r->fan_out && !r->message.own_key)
         r->message.request_key =
             span_of(arena_printf(e.arena, "%s#%s", r->message.request_key.p, r->source));

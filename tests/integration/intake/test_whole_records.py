@@ -33,8 +33,8 @@ SOURCES = {
     "debit": ENTITY | {"task_id": "/from", "signal": "debit"},
     "credit": ENTITY | {"task_id": "/to", "signal": "credit"},
     "all": {"topic": "all", "task_id": "key", "connect_types": "all"},
-    "default": {"topic": "default", "task_id": "key"},
-    "amounts": {"topic": "amounts", "task_id": "/id"},
+    "warn": {"topic": "warn", "task_id": "key", "connect_types": "warn"},
+    "amounts": {"topic": "amounts", "task_id": "/id", "connect_types": "warn"},
     "eu": {
         "topic": "eu",
         "task_id": "key",
@@ -167,11 +167,11 @@ def test_connect_types(pods):
         "l": (named("MicroDuration"), 1, 1),
     }
     fields, sent, converted = ({name: case[i] for name, case in (decimals | others).items()} for i in range(3))
-    for topic in "all", "default":
+    for topic in "all", "warn":
         send(pods, topic, connect(fields, dict(sorted(sent.items()))), key="row")
     assert input_of(pods, "all-row") == converted
-    assert input_of(pods, "default-row") == sent
-    assert records(pods, "default-row")[0]["numeric_times"] == list("bcdefghijkl")
+    assert input_of(pods, "warn-row") == sent
+    assert records(pods, "warn-row")[0]["numeric_times"] == list("bcdefghijkl")
     assert "source.unconverted" in pods.logs()
     assert '"total"' in rejection(pods, "all", connect(fields, {"total": "?"}), key="bad")["detail"]
 

@@ -80,7 +80,9 @@ def shop(new_site, request, kafka, tmp_path_factory):
                 made.settings[f"key.{key}.file"] = folder / key
             for name in "book", "describe", "typed", "every", "raw":
                 options = {"topic": made.topic(name), "format": "avro", "task_id": "key", "task_id_prefix": f"{name}-"}
-                options |= {"handler": "typed"} if name == "raw" else {"handler": name, "connect_types": "all"}
+                options |= {"handler": name, "connect_types": "all"}
+                if name == "raw":
+                    options |= {"handler": "typed", "connect_types": "warn"}
                 made.settings |= {f"source.{name}.{option}": value for option, value in options.items()}
             made.create_topics("entries")
             for name, own in SIGNAL_SOURCES.items():

@@ -7,7 +7,7 @@ CREATE OR REPLACE FUNCTION @schema@.other_sources(p_pod text) RETURNS jsonb
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN to_jsonb(ARRAY(
-        SELECT DISTINCT p.config - 'settings' - 'group' - 'source_counts'
+        SELECT DISTINCT p.config - 'settings' - 'group' - 'source_counts' - 'paused_sources'
                || CASE WHEN p.expires_at > now() THEN '{}' ELSE jsonb_build_object('applies', ARRAY[me.config -> 'digest']) END
           FROM @schema@.pod_reports me
           JOIN @schema@.pod_reports p ON p.config -> 'group' = me.config -> 'group' AND p.config -> 'digest' <> me.config -> 'digest'
@@ -43,4 +43,16 @@ BEGIN
           FROM @schema@.pod_reports p, jsonb_to_recordset(p.config -> 'source_counts')
                AS c(name text, read bigint, selected bigint, unconverted bigint, unordered bigint, waits_for_schema boolean)
          WHERE p.expires_at > now() GROUP BY c.name ORDER BY c.name));
+END $$;
+
+-- paused_sources() → [{source, topic, needs, cause}]
+--
+-- The sources that a live pod does not read until they have the option `needs`. Locks: none.
+CREATE OR REPLACE FUNCTION @schema@.paused_sources() RETURNS jsonb
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN to_jsonb(ARRAY(
+        SELECT DISTINCT ON (paused ->> 'source', paused ->> 'needs') paused
+          FROM @schema@.pod_reports p, jsonb_array_elements(p.config -> 'paused_sources') paused
+         WHERE p.expires_at > now() ORDER BY paused ->> 'source', paused ->> 'needs', p.pod));
 END $$;

@@ -58,7 +58,7 @@ def _warn_once(problem: str) -> None:
 def _report(action: object, path: tuple[object, ...], problem: str) -> None:
     if action != "warn":
         raise ValueError(f"{'.'.join(map(str, path))}: {problem}")
-    # An application of release 0.3.0 may rely on the conversion. Deeper names may be data.
+    # The source has connect_types = warn, or had no choice when it stored the event. Deeper names may be data.
     _warn_once(f"{path[0] if path else 'payload'}: {problem}")
 
 
