@@ -34,6 +34,7 @@
 #include "fence/streams/writer.h"
 #include "net/trace/trace.h"
 #include "outbox/outbox.h"
+#include "pool/ingest/new_sources.h"
 #include "pool/ingest/overlap.h"
 #include "pool/pool.h"
 #include "schemas/protect/seal_log.h"
@@ -61,6 +62,9 @@ struct pod {
     struct broker *broker; // the pool's; outlives it
     struct broker_health *health;
     int64_t drain_ms; // config_drain_ms() of the configuration and of every build
+    struct arena *arena;
+    const struct config *pool_cfg; // without the sources that wait
+    bool started_by_up;
     bool embedded_broker;
     bool asked_to_end; // before it ran
 };
@@ -256,6 +260,22 @@ static bool wait_for_other_installation(struct pod *pod, const sigset_t *signals
     return !pod->asked_to_end;
 }
 
+static bool admit_sources(struct pod *pod, const sigset_t *signals)
+{
+    int64_t told_us = 0;
+    struct text why CLEANUP(text_free) = TEXT_EMPTY;
+    pod->pool_cfg = pod->started_by_up ? pod->cfg : NULL;
+    while (pod->pool_cfg == NULL && !pod->asked_to_end) {
+        pod->pool_cfg = new_sources_admit(pod->cfg, pod->broker, pod->arena, &why);
+        if (pod->pool_cfg != NULL)
+            break;
+        set_waiting(pod, "PostgreSQL cannot be used yet: see the log, or run holdfast doctor");
+        tell_progress("the database to accept its sources", why.p, &told_us);
+        pod->asked_to_end = asked_to_end(pod, signals, TRY_US);
+    }
+    return !pod->asked_to_end;
+}
+
 static bool wait_for_kafka(struct pod *pod, const sigset_t *signals)
 {
     const struct broker_hooks hooks = {.log = on_kafka_log, .error = on_kafka_error};
@@ -277,7 +297,7 @@ static bool wait_for_kafka(struct pod *pod, const sigset_t *signals)
     if (!pod->embedded_broker)
         pod->health = broker_health_start(pod->broker, pod->cfg);
     return (pod->embedded_broker || wait_for_other_installation(pod, signals)) &&
-           wait_for_topics(pod, signals, cluster);
+           wait_for_topics(pod, signals, cluster) && admit_sources(pod, signals);
 }
 
 static void tell_durability(const struct durability *durable)
@@ -398,7 +418,7 @@ static bool start_rooms(struct pod *pod)
     // The pool also reports the builds of a pod that only dispatches.
     if (pod->cfg->pool.enabled || pod->cfg->ingest.enabled || pod->cfg->sweep.enabled ||
         (pod->cfg->dispatch.enabled && pod->cfg->n_workers > 0))
-        outcome = pool_start(pod->cfg, pod->broker, pod->workers,
+        outcome = pool_start(pod->pool_cfg, pod->broker, pod->workers,
                              outbox != NULL
                                  ? &(struct pool_told){outbox, events_committed, starts_committed,
                                                        intents_committed, outbox_dispatcher(outbox),
@@ -554,7 +574,7 @@ static void watch_memory(const struct config *cfg)
                   LOG_BOOL("kills_largest_child", guarded));
 }
 
-int pod_run(const struct config *cfg)
+int pod_run(const struct config *cfg, bool started_by_up)
 {
     log_set_level((enum log_level)cfg->log.level);
     log_set_pod(cfg->pod.name);
@@ -577,6 +597,8 @@ int pod_run(const struct config *cfg)
     }
 
     struct pod pod = {.cfg = cfg, .drain_ms = config_drain_ms(cfg), .waiting = "starting"};
+    pod.arena = arena_new();
+    pod.started_by_up = started_by_up;
     lock_init(&pod.lock);
     trace_start(cfg->pod.name);
     watch_memory(cfg);
@@ -603,6 +625,7 @@ int pod_run(const struct config *cfg)
     oom_guard_stop();
     stream_writer_stop();
     lock_destroy(&pod.lock);
+    arena_free(pod.arena);
     log_event(LOG_INFO, "pod.ended", LOG_INT("code", code));
     return code;
 }

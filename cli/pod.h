@@ -9,6 +9,6 @@
 
 // Runs until SIGTERM or SIGINT (which are blocked and taken by this function). 0 after a graceful
 // end, 2 when it cannot run as configured. A second signal ends the process at once.
-int pod_run(const struct config *cfg);
+int pod_run(const struct config *cfg, bool started_by_up);
 
 #endif

@@ -109,7 +109,8 @@ const struct command command_table[] = {
      "Waits for services that are down at start-up. On SIGTERM or SIGINT the pod stops taking\n"
      "work, finishes or releases its runs within pool.grace_ms, commits its offsets and exits\n"
      "with 0. A second signal exits at once, and the leases are left to expire.",
-     OPTIONS({"name", 'n', "POD", "the same as --set pod.name=POD"}),
+     OPTIONS({"name", 'n', "POD", "the same as --set pod.name=POD"},
+             {"by-up", 0, NULL, "holdfast up passes this to its pods; do not use it yourself"}),
      EXAMPLES({"holdfast run --config /etc/holdfast/holdfast.conf", "start a pod"},
               {"HOLDFAST_POSTGRES_DSN_FILE=/run/secrets/dsn holdfast run -c holdfast.conf",
                "read a secret from a file"})},

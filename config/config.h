@@ -28,6 +28,12 @@ struct config_kafka {
     enum config_kafka_scope scope;
 };
 
+/* A source that needs a start_time. A pod leaves out all sources of its topic. */
+struct config_waiting_source {
+    const struct config_waiting_source *next;
+    const char *name, *topic, *cause;
+};
+
 struct config {
     struct config_postgres postgres;
     struct config_redis redis;
@@ -57,6 +63,7 @@ struct config {
     size_t n_tools;
     const struct config_topic_source *sources; /* in the order of the file */
     size_t n_sources;
+    const struct config_waiting_source *waiting_sources; /* see pool/ingest/new_sources.h */
     const struct config_handler *handlers; /* "plan" is always among them */
     size_t n_handlers;
     const struct config_worker *workers;

@@ -272,7 +272,7 @@ NAMED(source, filter_values, TEXT, "", 0, 0, "", 0, "Instead of filter_value: se
 NAMED(source, fan_out, BOOL, "false", 0, 0, "", 0, "Act on every event that this source selects, whether or not other sources do. Otherwise only the first source gets an event")
 NAMED(source, tombstones, CHOICE, "skip", 0, 0, "skip|include|only", 0, "Whether the source acts on records without a value")
 NAMED(source, connect_types, CHOICE, "ask", 0, 0, "warn|all|none|ask", 0, "Whether the logical types of Kafka Connect and Debezium become strings (all) or arrive as written (none). ask pauses at the first one; see [Kafka Connect types](sources.md#kafka-connect-types)")
-NAMED(source, start_time, TEXT, "", 0, 0, "", 0, "Skip events with a Kafka timestamp before this time, such as 2026-12-01T09:30:00Z. Empty: start at the oldest event")
+NAMED(source, start_time, TEXT, "", 0, 0, "", 0, "Skip events with a Kafka timestamp before this time, such as 2026-12-01T09:30:00Z. A new source that starts runs needs it if its topic has earlier events")
 NAMED(source, tenant, TEXT, "default", 0, 0, "", 0, "The tenant of the tasks")
 NAMED(source, tenant_from, TEXT, "", 0, 0, "", 0, "Instead of tenant: where to find it, written like task_id. An event without one becomes a dead letter")
 NAMED(source, allowed_tenants, TEXT, "", 0, 0, "", 0, "The tenants that tenant_from may find, separated by commas. Empty: any")

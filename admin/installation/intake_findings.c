@@ -18,8 +18,12 @@ static void check_paused(struct findings *all, const struct json_value *paused)
         arena_printf(all->arena, "Source %s needs %s, so the events of topic %s wait in Kafka.",
                      text_of(paused, "source"), text_of(paused, "needs"), text_of(paused, "topic"));
     const char *advice =
-        "Set connect_types = all to get such values as text, such as 12.30, or connect_types = "
-        "none if the task decodes them. Task IDs that contain one differ between the two.";
+        span_eq_text(value_text(paused, "needs"), "start_time")
+            ? "Set start_time to the time of the first event that should start a run, or to "
+              "1970-01-01T00:00:00Z for all events."
+            : "Set connect_types = all to get such values as text, such as 12.30, or "
+              "connect_types = none if the task decodes them. Task IDs that contain one differ "
+              "between the two.";
     findings_add(all, (struct finding){SEVERITY_ERROR, "source_paused", message,
                                        .cause = text_of(paused, "cause"), .advice = advice});
 }

@@ -272,6 +272,7 @@ static bool start_pod(struct up *up, struct pod_process *pod, int number)
     size_t n = 0;
     argv[n++] = "/proc/self/exe";
     argv[n++] = "run";
+    argv[n++] = "--by-up";
     if (invocation_value(up->inv, "config") != NULL) {
         argv[n++] = "--config";
         argv[n++] = invocation_value(up->inv, "config");

@@ -249,6 +249,8 @@ static struct json_node *encode_paused(struct peers *peers, struct json_builder 
 {
     const struct config *cfg = peers->cfg;
     struct json_node *list = json_new_array(b);
+    for (const struct config_waiting_source *w = cfg->waiting_sources; w != NULL; w = w->next)
+        add_paused(b, list, w->name, w->topic, "start_time", w->cause);
     LOCK_SCOPE(&peers->lock);
     for (size_t i = 0; i < cfg->n_sources; i++)
         if (is_paused(&peers->counts[i]))

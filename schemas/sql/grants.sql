@@ -68,7 +68,7 @@ DECLARE
         "failover_poll": "w", "failover_finish": "w",
         "failover_status": "wov", "failover_record": "wo", "failover_apply": "wo",
         "failover_compare": "w", "failover_topics": "w", "failover_set_mode": "o", "failover_losses": "wov", "failover_dismiss": "o",
-        "intake_state": "w", "accept_cluster": "o", "moved_records": "w",
+        "intake_state": "w", "accept_cluster": "o", "moved_records": "w", "declare_sources": "w",
         "record_members": "w", "foreign_members": "wov", "admin_endings": "wo", "admin_note_replay": "o",
         "refused_statistics": "wov",
         "audit_runs": "wov", "audit_operations": "wov", "audit_pods": "ov", "audit_adopt": "o",

@@ -13,6 +13,8 @@ from typing import Any
 
 Settings = Mapping[str, object]
 Sections = Mapping[str, Settings]
+# Most tests send their events while the first pod is still starting. Its sources must not take them for history.
+SOURCES_READ_EVERYTHING = "ALTER TABLE IF EXISTS holdfast.source_topics ALTER declared_at SET DEFAULT 'epoch';"
 NAMED_SECTIONS = ("handler", "key", "source", "tool", "worker")
 
 

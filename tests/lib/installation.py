@@ -21,7 +21,7 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import (AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, ConfigSource, NewTopic,
                                    ResourceType)
 
-from tests.lib.deployment import Deployment, execute
+from tests.lib.deployment import SOURCES_READ_EVERYTHING, Deployment, execute
 from tests.lib.pod import Pod
 from tests.lib.remote_client import Remote
 from tests.lib.stack import HOST, ROOT, free_port, wait_until
@@ -90,6 +90,7 @@ def template(postgres):
         postgres.psql(script, name, extra=("--single-transaction",))
         postgres.psql("CREATE ROLE pod LOGIN IN ROLE holdfast_worker; "
                       "CREATE ROLE boss LOGIN IN ROLE holdfast_operator, holdfast_worker", name)
+        postgres.psql(SOURCES_READ_EVERYTHING, name)
         postgres.has_template = True
     return name
 

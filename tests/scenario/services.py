@@ -7,7 +7,7 @@ import tempfile
 import stack
 from clock import Clock
 from language import SceneError
-from tests.lib.deployment import Deployment, execute
+from tests.lib.deployment import SOURCES_READ_EVERYTHING, Deployment, execute
 from tests.lib.proxy import Wire
 from tests.lib.remote_client import Remote
 
@@ -54,7 +54,7 @@ class Services:
             execute(Deployment(binary, self.stack.pg.create_database(name), self.stack.kafka.bootstrap).argv("migrate"))
             with open(os.path.join(HERE, "acts.sql"), encoding="utf-8") as acts:
                 # The upgrade tests install releases that lack some of the functions that acts.sql calls.
-                self.stack.pg.psql(LOGINS + "set check_function_bodies = off;\n" + acts.read(), database=name)
+                self.stack.pg.psql(LOGINS + SOURCES_READ_EVERYTHING + "set check_function_bodies = off;\n" + acts.read(), database=name)
             self.templates[binary] = name
         return self.templates[binary]
 

@@ -10,5 +10,5 @@ int command_run(struct invocation *inv)
     service_raise_file_limit();
     struct config *cfg CLEANUP(config_drop) =
         session_config(inv, CONFIG_NEEDS_POSTGRES | CONFIG_NEEDS_KAFKA);
-    return cfg != NULL ? pod_run(cfg) : EXIT_CANNOT_RUN;
+    return cfg != NULL ? pod_run(cfg, invocation_flag(inv, "by-up")) : EXIT_CANNOT_RUN;
 }

@@ -10,3 +10,10 @@ CREATE TABLE @schema@.expired_records (
     found_at     timestamptz NOT NULL,
     PRIMARY KEY (topic, partition, first_offset)
 );
+
+-- The topics of sources; see declare_sources().
+CREATE TABLE @schema@.source_topics (
+    topic       text PRIMARY KEY,
+    declared_at timestamptz NOT NULL DEFAULT now(), -- when a pod first had a source of it
+    was_read    boolean NOT NULL DEFAULT false      -- on an earlier cluster, whose intake_positions are gone
+);

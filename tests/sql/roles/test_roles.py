@@ -94,7 +94,8 @@ OPERATOR |= {"older_pods", "upload_store"}
 WORKER |= {"record_members", "foreign_members", "refused_statistics", "admin_endings"}
 OPERATOR |= {"foreign_members", "refused_statistics", "admin_endings", "admin_note_replay"}
 VIEWER |= {"foreign_members", "refused_statistics"}
-TABLES += ["group_members", "expired_records"]
+TABLES += ["group_members", "expired_records", "source_topics"]
+WORKER |= {"declare_sources"}
 ALLOWED = {"worker": WORKER, "operator": OPERATOR, "viewer": VIEWER}
 
 for functions in ALLOWED.values():

@@ -41,6 +41,9 @@ BEGIN
         GET DIAGNOSTICS v_records = ROW_COUNT;
     END IF;
     IF v_outcome = 'ok' AND (v_previous IS DISTINCT FROM v_cluster OR v_renamed) THEN
+        INSERT INTO @schema@.source_topics (topic, was_read)
+        SELECT DISTINCT p.topic, true FROM @schema@.intake_positions p
+        ON CONFLICT (topic) DO UPDATE SET was_read = true;
         DELETE FROM @schema@.intake_positions;
         DELETE FROM @schema@.intake_partitions;
         UPDATE @schema@.recovery SET cluster = v_cluster, accepted_at = clock_timestamp();
