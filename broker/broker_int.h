@@ -40,7 +40,8 @@ struct broker {
     _Atomic int denied_topics; /* monitored consumers that may not read one of their topics */
     _Atomic int stalls;        /* consumers that failed because a partition had stalled */
     atomic_bool write_refused; /* by a topic's ACLs, since health.c last looked */
-    struct lock lock;       /* cluster_id, receipt, losses */
+    struct lock lock;       /* cluster_id, owner, receipt, losses */
+    char owner[BROKER_OWNER_SIZE];
     struct broker_loss *losses;
     size_t loss_count;
     char receipt[BROKER_RECEIPT_MAX];
@@ -49,7 +50,13 @@ struct broker {
     atomic_bool has_abandoned_client; /* it points here, so the broker is never freed */
 };
 
+/* Each sets the metadata of an offset that is about to be committed. A receipt includes the owner. */
 void broker_attach_receipt(struct broker *broker, rd_kafka_topic_partition_t *offset);
+void broker_attach_owner(struct broker *broker, rd_kafka_topic_partition_t *offset);
+/* The owner that a committed offset names, which points into it; empty if there is none. */
+struct span broker_owner_of(const rd_kafka_topic_partition_t *offset);
+/* Whether this process has an owner, and the offset names another. */
+bool broker_has_other_owner(struct broker *broker, const rd_kafka_topic_partition_t *offset);
 
 enum { TROUBLE_SIZE = 512 };
 

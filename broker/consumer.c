@@ -9,7 +9,6 @@
 #include "base/memory.h"
 #include "base/metric.h"
 #include "broker/broker_int.h"
-#include "broker/members.h"
 #include "broker/monitor_int.h"
 #include "broker/offsets_int.h"
 #include "broker/oversize_int.h"
@@ -97,8 +96,11 @@ static rd_kafka_topic_partition_list_t *dirty_list(struct broker_consumer *c)
 {
     rd_kafka_topic_partition_list_t *list = rd_kafka_topic_partition_list_new(8);
 
-    if (broker_offsets_dirty(c->offsets, add_offset, list))
+    if (broker_offsets_dirty(c->offsets, add_offset, list)) {
+        for (int i = 0; i < list->cnt && !c->monitored; i++) /* a monitor attaches receipts */
+            broker_attach_owner(c->client.broker, &list->elems[i]);
         return list;
+    }
     rd_kafka_topic_partition_list_destroy(list);
     return NULL;
 }
@@ -411,14 +413,6 @@ enum broker_result broker_consumer_open(struct broker *broker,
     }
     *ret = c;
     return BROKER_OK;
-}
-
-char *broker_member_id(struct broker_consumer *c)
-{
-    char *id = rd_kafka_memberid(c->rk);
-    char *copy = id != NULL && id[0] != '\0' ? memory_copy_text(id) : NULL;
-    rd_kafka_mem_free(c->rk, id);
-    return copy;
 }
 
 /* librdkafka 2.0 aborts (an assertion on the sticky assignor's state) when a client is destroyed

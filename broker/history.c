@@ -120,3 +120,35 @@ enum broker_result broker_has_unread_before(struct broker_history *h, const char
     }
     return result_of(err, topic, ret_error);
 }
+
+enum broker_result broker_was_written(struct broker_history *h, const char *topic, bool *ret,
+                                      struct broker_error *ret_error)
+{
+    rd_kafka_topic_partition_list_t *partitions CLEANUP(list_drop) = NULL;
+    rd_kafka_topic_partition_list_t *ends CLEANUP(list_drop) = NULL;
+    rd_kafka_resp_err_t err = list_partitions(h, topic, &partitions);
+    if (!err)
+        err = ask_offsets(h, partitions, RD_KAFKA_OFFSET_END, &ends);
+    *ret = false;
+    for (int i = 0; !err && i < ends->cnt; i++)
+        *ret |= ends->elems[i].offset > 0;
+    return result_of(err, topic, ret_error);
+}
+
+enum broker_result broker_list_commits(struct broker_history *h, const char *topic,
+                                       struct arena *arena, struct broker_commit **ret,
+                                       struct broker_error *ret_error)
+{
+    rd_kafka_topic_partition_list_t *committed CLEANUP(list_drop) = NULL;
+    rd_kafka_resp_err_t err = list_committed(h, topic, &committed);
+    *ret = NULL;
+    for (int i = 0; !err && i < committed->cnt; i++) {
+        if (committed->elems[i].offset < 0)
+            continue;
+        struct broker_commit *commit = arena_alloc(arena, sizeof *commit);
+        commit->owner = arena_dup_text(arena, broker_owner_of(&committed->elems[i]));
+        commit->next = *ret;
+        *ret = commit;
+    }
+    return result_of(err, topic, ret_error);
+}

@@ -19,4 +19,19 @@ MUST_CHECK enum broker_result broker_has_unread_before(struct broker_history *hi
                                                        const char *topic, int64_t unix_ms,
                                                        bool *ret, struct broker_error *ret_error);
 
+// Whether the topic has ever had a record, even if that has expired.
+MUST_CHECK enum broker_result broker_was_written(struct broker_history *history, const char *topic,
+                                                 bool *ret, struct broker_error *ret_error);
+
+// An offset of the group.
+struct broker_commit {
+    struct broker_commit *next;
+    const char *owner; // see broker_set_owner(); empty if it names none
+};
+// Sets *ret to a list in the arena, with one item for each partition in which the group has an
+// offset.
+MUST_CHECK enum broker_result broker_list_commits(struct broker_history *history, const char *topic,
+                                                  struct arena *arena, struct broker_commit **ret,
+                                                  struct broker_error *ret_error);
+
 #endif

@@ -42,7 +42,7 @@ struct broker_monitor {
     char *group;
     struct broker_sampler *sampler; /* may be NULL */
     struct broker_offsets *offsets;
-    bool topic_denied;
+    bool topic_denied, logged_overlap;
     atomic_bool drained; /* since the last check for stalls */
     pthread_t thread;
     struct lock lock; /* guards the fields below; never held during a request */
@@ -159,6 +159,19 @@ void broker_monitor_received(struct broker_monitor *m, const rd_kafka_message_t 
 
 /* ---- Verifying commits ---- */
 
+/* Needs: lock. */
+static void check_owner(struct broker_monitor *m, const rd_kafka_topic_partition_t *stored)
+{
+    if (m->logged_overlap || !broker_has_other_owner(m->client->broker, stored))
+        return;
+    m->logged_overlap = true;
+    log_event(LOG_ERROR, "pod.overlap", LOG_TEXT("topic", stored->topic),
+              LOG_TEXT("group", m->group), LOG_SPAN("installation", broker_owner_of(stored)),
+              LOG_TEXT("detail", "another installation last read this topic in this group"),
+              LOG_TEXT("fix", "unless this one has just taken over, give one of them its own "
+                              "topics.prefix, ingest.group and dispatch.group"));
+}
+
 /* Returns the offset to commit, negative for none. Needs: lock. */
 static int64_t verify_partition(struct broker_monitor *m, const rd_kafka_topic_partition_t *stored,
                                 int64_t wanted)
@@ -169,6 +182,7 @@ static int64_t verify_partition(struct broker_monitor *m, const rd_kafka_topic_p
         return OFFSET_NONE;
     p->verified = true;
     if (stored->offset >= 0) {
+        check_owner(m, stored);
         report_gap(m, stored->topic, stored->partition, stored->offset, p->log_start);
         p->log_start = OFFSET_NONE;
         p->committed = stored->offset;

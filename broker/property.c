@@ -5,7 +5,6 @@
 #include <string.h>
 
 #include "broker/broker_int.h"
-#include "broker/members.h"
 
 struct guard {
     const char *name;
@@ -72,7 +71,7 @@ static const struct broker_setting consumer_preferences[] = {
 /* With the consumer protocol of Kafka 4, the broker has these settings. */
 static const struct broker_setting classic_preferences[] = {
     /* how long a killed pod's partitions stand still; default 45 s */
-    {"session.timeout.ms", BROKER_CLASSIC_SESSION_MS},
+    {"session.timeout.ms", "10000"},
     {"heartbeat.interval.ms", "400"}, /* a member learns of a rebalance only from its heartbeat */
     {"partition.assignment.strategy", "cooperative-sticky"},
     {NULL, NULL},

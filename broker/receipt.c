@@ -1,9 +1,13 @@
 // Writes and reads the metadata of committed offsets.
 #include "broker/receipt.h"
 
+#include <stdio.h>
 #include <string.h>
 
+#include "base/text.h"
 #include "broker/broker_int.h"
+
+#define OWNER_FIELD "{\"installation\":\""
 
 void broker_set_receipt(struct broker *broker, struct span receipt)
 {
@@ -14,14 +18,73 @@ void broker_set_receipt(struct broker *broker, struct span receipt)
     }
 }
 
+void broker_set_owner(struct broker *broker, const char *owner)
+{
+    LOCK_SCOPE(&broker->lock);
+    (void)snprintf(broker->owner, sizeof broker->owner, "%s", owner);
+}
+
+static struct span id_of(struct span owner)
+{
+    const struct span up = SPAN_LIT(BROKER_UP_OWNER);
+    return span_starts_with(owner, up) ? (struct span){owner.p + up.n, owner.n - up.n} : owner;
+}
+
+bool broker_owners_agree(struct span a, struct span b)
+{
+    const struct span up = SPAN_LIT(BROKER_UP_OWNER);
+    return (span_starts_with(a, up) && span_starts_with(b, up)) || span_eq(id_of(a), id_of(b));
+}
+
+// The owner becomes the receipt's first field. Needs: lock.
+static void attach(const struct broker *broker, struct span receipt,
+                   rd_kafka_topic_partition_t *offset)
+{
+    struct text metadata CLEANUP(text_free) = TEXT_EMPTY;
+    if (broker->owner[0] == '\0')
+        text_add_span(&metadata, receipt);
+    else if (receipt.n == 0)
+        text_addf(&metadata, OWNER_FIELD "%s\"}", broker->owner);
+    else
+        text_addf(&metadata, OWNER_FIELD "%s\",%.*s", broker->owner, (int)receipt.n - 1,
+                  receipt.p + 1);
+    if (metadata.n == 0)
+        return;
+    offset->metadata = rd_kafka_mem_malloc(NULL, metadata.n); // the list frees it
+    offset->metadata_size = metadata.n;
+    memcpy(offset->metadata, metadata.p, metadata.n);
+}
+
 void broker_attach_receipt(struct broker *broker, rd_kafka_topic_partition_t *offset)
 {
     LOCK_SCOPE(&broker->lock);
-    if (broker->receipt_size == 0)
-        return;
-    offset->metadata = rd_kafka_mem_malloc(NULL, broker->receipt_size); // the list frees it
-    offset->metadata_size = broker->receipt_size;
-    memcpy(offset->metadata, broker->receipt, broker->receipt_size);
+    attach(broker, (struct span){broker->receipt, broker->receipt_size}, offset);
+}
+
+void broker_attach_owner(struct broker *broker, rd_kafka_topic_partition_t *offset)
+{
+    LOCK_SCOPE(&broker->lock);
+    attach(broker, SPAN_LIT(""), offset);
+}
+
+struct span broker_owner_of(const rd_kafka_topic_partition_t *offset)
+{
+    const struct span metadata = {offset->metadata, offset->metadata_size};
+    const struct span field = SPAN_LIT(OWNER_FIELD);
+    if (!span_starts_with(metadata, field))
+        return SPAN_LIT("");
+    const char *start = metadata.p + field.n;
+    const char *end = memchr(start, '"', metadata.n - field.n);
+    bool fits = end != NULL && end - start < BROKER_OWNER_SIZE;
+    return fits ? (struct span){start, (size_t)(end - start)} : SPAN_LIT("");
+}
+
+bool broker_has_other_owner(struct broker *broker, const rd_kafka_topic_partition_t *offset)
+{
+    struct span owner = broker_owner_of(offset);
+    LOCK_SCOPE(&broker->lock);
+    return owner.n > 0 && broker->owner[0] != '\0' &&
+           !broker_owners_agree(owner, span_of(broker->owner));
 }
 
 enum broker_result broker_read_receipts(struct broker *broker, const char *group,

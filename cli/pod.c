@@ -22,6 +22,7 @@
 #include "base/startup.h"
 #include "base/stop_point.h"
 #include "broker/health.h"
+#include "broker/receipt.h"
 #include "cli/command.h"
 #include "cli/session.h"
 #include "console/console.h"
@@ -35,7 +36,7 @@
 #include "net/trace/trace.h"
 #include "outbox/outbox.h"
 #include "pool/ingest/new_sources.h"
-#include "pool/ingest/overlap.h"
+#include "pool/ingest/ownership.h"
 #include "pool/pool.h"
 #include "schemas/protect/seal_log.h"
 #include "worker/resume.h"
@@ -43,7 +44,7 @@
 enum {
     TRY_US = 500 * 1000,           // one look at a service that is not up yet
     PROGRESS_US = 5 * 1000 * 1000, // between two lines about the same wait
-    OVERLAP_POLL_US = 1000 * 1000,
+    OVERLAP_POLL_US = 2 * 1000 * 1000,
     ADMIT_POLL_US = 100 * 1000,
     REGISTER_POLL_US = 5 * 1000,
     SERVICE_TIMEOUT_MS = 2000,
@@ -235,11 +236,15 @@ static bool wait_for_topics(struct pod *pod, const sigset_t *signals, const char
 {
     int64_t told_us = 0;
     struct text why CLEANUP(text_free) = TEXT_EMPTY;
-    while (!pod->asked_to_end && !topics_are_own(pod->cfg, cluster, &why)) {
+    struct text installation CLEANUP(text_free) = TEXT_EMPTY;
+    while (!pod->asked_to_end && !topics_are_own(pod->cfg, cluster, &installation, &why)) {
         set_waiting(pod, "the database has not accepted these topics: see the log");
         tell_progress("the database to accept its topics", why.p, &told_us);
         pod->asked_to_end = asked_to_end(pod, signals, TRY_US);
     }
+    if (!pod->asked_to_end)
+        broker_set_owner(pod->broker,
+                         ownership_name(text_span(&installation), pod->started_by_up, pod->arena));
     return !pod->asked_to_end;
 }
 
@@ -247,16 +252,13 @@ static bool wait_for_topics(struct pod *pod, const sigset_t *signals, const char
 static bool wait_for_other_installation(struct pod *pod, const sigset_t *signals)
 {
     int64_t told_us = 0;
-    struct overlap_wait wait = {0};
     struct text why CLEANUP(text_free) = TEXT_EMPTY;
-    struct broker_groups *groups = broker_groups_new(pod->broker);
-    while (!pod->asked_to_end && !overlap_allows_start(groups, pod->cfg, &wait, &why)) {
+    while (!pod->asked_to_end &&
+           !ownership_allows_start(pod->broker, pod->cfg, pod->started_by_up, &why)) {
         set_waiting(pod, "another installation may use these topics or groups: see the log");
         tell_progress("topics and groups of its own", why.p, &told_us);
         pod->asked_to_end = asked_to_end(pod, signals, OVERLAP_POLL_US);
     }
-    broker_groups_free(groups);
-    text_free(&wait.alive);
     return !pod->asked_to_end;
 }
 

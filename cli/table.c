@@ -974,11 +974,10 @@ const struct command command_table[] = {
          {"holdfast failover mode storage --reason 'RDS Multi-AZ'", "on a managed service"})},
     {"failover kafka", "", 0, 0, command_failover_kafka,
      "accept another Kafka cluster or topic prefix (operator)",
-     "Makes the configured cluster and topics the database's own, after a move or for a copy of "
-     "the\n"
-     "database. Its open runs then continue, and send their calls. Pods skip mirrored records "
-     "that\n"
-     "were already stored. Stop this database's pods on the previous topics first.",
+     "Makes the configured cluster and topics the database's own: after a move, for a copy of the\n"
+     "database, or for a new database that replaces another installation. Its open runs then\n"
+     "continue, and send their calls. Pods skip mirrored records that were already stored. First\n"
+     "stop this database's pods on the previous topics, or the installation that it replaces.",
      OPTIONS(OPTION_RECORD_REASON, OPTION_BY,
              {"not-mirrored", 0, NULL, "the pods will read no copies of stored records"}),
      EXAMPLES_AND_JSON({"holdfast failover kafka --reason 'moved to eu-2'", "after the move"})},

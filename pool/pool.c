@@ -12,7 +12,6 @@
 #include "broker/routes.h"
 #include "fence/prefilter.h"
 #include "pool/handlers/handler_int.h"
-#include "pool/ingest/overlap_watch_int.h"
 #include "pool/ingest/peers_int.h"
 #include "pool/ingest/progress_int.h"
 #include "pool/ingest/record_int.h"
@@ -96,7 +95,6 @@ static void make_shared(struct pool *p)
     const struct config *cfg = p->cfg;
     lock_init(&p->sleep_lock);
     p->peers = peers_new(p->cfg);
-    p->overlap = overlap_watch_new();
     p->replay = replay_new();
     p->progress = progress_new(p);
     p->throttle = throttle_new(p->cfg);
@@ -176,8 +174,7 @@ static bool start_threads(struct pool *p)
     }
     p->heart_runs = thread_start(&p->heart, "heart", heart_run, p);
     p->sweep_runs = thread_start(&p->sweep, "sweep", sweep_run, p);
-    p->overlap_runs = thread_start(&p->overlap_thread, "overlap", overlap_watch_run, p);
-    bool fine = p->heart_runs && p->sweep_runs && p->overlap_runs;
+    bool fine = p->heart_runs && p->sweep_runs;
     if (cfg->pool.enabled) {
         p->acquire_runs = thread_start(&p->acquire, "acquire", acquire_run, p);
         p->wakeups_run = thread_start(&p->wakeups, "wakeups", wakeups_run, p);
@@ -294,7 +291,6 @@ static void free_shared(struct pool *p)
     queue_free(p->steps);
     condition_destroy(&p->wake_sleepers);
     peers_free(p->peers);
-    overlap_watch_free(p->overlap);
     progress_free(p->progress);
     throttle_free(p->throttle);
     replay_free(p->replay);
@@ -326,7 +322,6 @@ void pool_stop(struct pool *p, int64_t grace_ms)
     join(p->wakeups, &p->wakeups_run);
     join(p->ingest, &p->ingest_runs);
     join(p->sweep, &p->sweep_runs);
-    join(p->overlap_thread, &p->overlap_runs);
     queue_close(p->steps);
     for (size_t i = 0; i < p->worker_n; i++)
         thread_join(p->workers[i]);

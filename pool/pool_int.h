@@ -58,7 +58,6 @@ struct pool {
     struct plugin *plugins;
     struct dead_letters *dead;
     struct peers *peers;
-    struct overlap_watch *overlap;
     struct progress *progress;
     struct throttle *throttle;
     _Atomic size_t record_bytes; /* memory of records between Kafka and their durable end */
@@ -88,8 +87,7 @@ struct pool {
     atomic_bool hurry;    /* do not wait for services that are away */
     atomic_bool submit_over;
 
-    pthread_t ingest, wakeups, submit, acquire, heart, sweep, overlap_thread;
-    bool overlap_runs;
+    pthread_t ingest, wakeups, submit, acquire, heart, sweep;
     bool ingest_runs, wakeups_run, submit_runs, acquire_runs, heart_runs, sweep_runs;
     pthread_t *workers;
     size_t worker_n;

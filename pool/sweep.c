@@ -11,7 +11,6 @@
 #include "fence/poll_filter.h"
 #include "pool/builds_int.h"
 #include "pool/event_expiry_int.h"
-#include "pool/ingest/overlap_watch_int.h"
 #include "pool/ingest/progress_int.h"
 #include "pool/ingest/record_int.h"
 #include "pool/ingest/throttle_int.h"
@@ -301,7 +300,6 @@ void *sweep_run(void *pool)
         int64_t recheck_us = CLOCK_FOREVER;
         if (fence_connect(s.fence, CLOCK_SECOND) == OUTCOME_OK) {
             report_pod(p, &s.report, s.arena);
-            overlap_report(p, s.arena);
             statistics_access_check(&statistics, s.fence, s.arena);
             look(&s);
             progress_report(p->progress, s.fence);

@@ -48,7 +48,9 @@ struct admin_reply admin_failover_kafka(struct admin *a, bool not_mirrored)
         return a->failure;
     if (broker_cluster_id(a->broker, KAFKA_MS, cluster, sizeof cluster, &error) != BROKER_OK)
         return kafka_failed(a, &error);
-    bool moves = !span_eq_text(value_text(status, "cluster"), cluster);
+    // A new database that takes over has stored no record, so none can have been mirrored.
+    bool moves = !span_eq_text(value_text(status, "cluster"), cluster) &&
+                 !json_bool(json_get(admin_query(a, &query_installation, NULL).value, "is_new"));
     const struct json_value *query = value_with_text(a->arena, NULL, "cluster", span_of(cluster));
     query = value_with_text(a->arena, query, "prefix", span_of(a->cfg->topics.prefix));
     if ((moves && !not_mirrored && !check_timestamps(a)) ||
@@ -61,7 +63,8 @@ struct admin_reply admin_failover_kafka(struct admin *a, bool not_mirrored)
     return admin_audit_end(a, reply);
 }
 
-bool topics_are_own(const struct config *cfg, const char *cluster, struct text *why)
+bool topics_are_own(const struct config *cfg, const char *cluster, struct text *ret_installation,
+                    struct text *why)
 {
     struct admin a CLEANUP(admin_close) = {.cfg = cfg, .arena = arena_new()};
     const struct json_value *query = value_with_text(a.arena, NULL, "pod", span_of(cfg->pod.name));
@@ -84,5 +87,7 @@ bool topics_are_own(const struct config *cfg, const char *cluster, struct text *
                   "copy and its gate is closed; holdfast failover kafka accepts the configured "
                   "topics and lets the open runs continue",
                   cfg->topics.prefix);
+    else
+        text_add_span(ret_installation, value_text(own, "installation"));
     return why->n == 0;
 }

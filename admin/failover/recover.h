@@ -20,8 +20,10 @@ struct admin_reply admin_failover_recover(struct admin *a, const struct recovery
 struct admin_reply admin_failover_kafka(struct admin *a, bool not_mirrored);
 
 // For a starting pod on this Kafka cluster. Closes the gate if the database has other topics.
+// True: the installation's ID is added to `ret_installation`.
 // False: the pod has to wait, and `why` is replaced with the reason.
-MUST_CHECK bool topics_are_own(const struct config *cfg, const char *cluster, struct text *why);
+MUST_CHECK bool topics_are_own(const struct config *cfg, const char *cluster,
+                               struct text *ret_installation, struct text *why);
 
 // ---- The steps, which use a->lane if it is open ----
 

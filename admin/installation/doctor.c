@@ -30,7 +30,7 @@
 #include "fence/streams/trial.h"
 #include "pool/handlers/library.h"
 #include "pool/ingest/ingest.h"
-#include "pool/ingest/overlap.h"
+#include "pool/ingest/ownership.h"
 #include "pool/ingest/registry.h"
 #include "schemas/messages/intent.h"
 
@@ -943,58 +943,35 @@ static void check_registry(struct doctor *d)
          "start the registry, or correct [schema_registry]");
 }
 
-// NULL if Kafka or PostgreSQL does not answer, which other checks report.
-static const struct json_value *foreign_members(struct doctor *d, const struct json_value *members)
-{
-    return members != NULL ? admin_query(d->admin, &query_foreign_members, members).value : NULL;
-}
-
-// A new cluster has no group coordinator for a moment after the first request for one.
-static enum broker_result await_members(struct doctor *d, struct broker *broker,
-                                        const struct json_value **ret,
-                                        struct broker_error *ret_error)
+static void check_overlap(struct doctor *d, struct broker *broker)
 {
     enum { AGAIN_MS = 250 };
+    const struct json_value *installation =
+        d->shards > 0 ? admin_query(d->admin, &query_installation, NULL).value : NULL;
+    if (installation == NULL)
+        return; // the other checks report what is wrong with the database
+    // A new cluster has no group coordinator for a moment after the first request for one.
     int64_t deadline = clock_deadline_us(KAFKA_MS * CLOCK_MS);
-    struct broker_groups *groups = broker_groups_new(broker);
+    struct broker_error error = {.text = ""};
+    struct overlap overlap;
     enum broker_result result;
     for (;;) {
-        result = overlap_members(groups, d->cfg, KAFKA_MS, d->arena, ret, ret_error);
+        result = ownership_check(broker, d->cfg, installation, false, d->arena, &overlap, &error);
         if (result != BROKER_RETRY || clock_mono_us() >= deadline)
             break;
         (void)poll(NULL, 0, AGAIN_MS);
     }
-    broker_groups_free(groups);
-    return result;
-}
-
-static void check_overlap(struct doctor *d, struct broker *broker)
-{
-    enum { STORE_ID_MS = 3000 }; // a pod that has just joined needs this long to store its ID
-    const struct json_value *members = NULL;
-    if (d->shards == 0)
-        return;
-    struct broker_error error = {.text = ""};
-    enum broker_result result = await_members(d, broker, &members, &error);
     if (result != BROKER_OK)
         found(d, VERDICT_WARN, "kafka.overlap_unknown",
               result == BROKER_RETRY ? "check Kafka; the pods of a new database wait for its answer"
-                                     : OVERLAP_REFUSED_FIX,
+                                     : OWNERSHIP_REFUSED_FIX,
               "cannot look for another installation: %s", error.text);
-    if (result == BROKER_RETRY)
-        return;
-    const struct json_value *reply = foreign_members(d, members);
-    if (overlap_explain(d->cfg, reply, d->arena).problem != NULL) {
-        (void)poll(NULL, 0, STORE_ID_MS);
-        reply = foreign_members(d, members);
-    }
-    struct overlap overlap = overlap_explain(d->cfg, reply, d->arena);
-    bool is_new = json_bool(json_get(reply, "is_new"));
+    bool is_new = json_bool(json_get(installation, "is_new"));
     if (overlap.problem != NULL)
-        found(d, is_new ? VERDICT_FAIL : VERDICT_WARN, "kafka.overlap", overlap.fix, "%s%s",
+        found(d, is_new ? VERDICT_FAIL : VERDICT_WARN, "kafka.overlap", overlap.fix, "%s; %s",
               overlap.problem,
-              is_new ? "; this database is new, so its pods wait"
-                     : "; or it is a pod that was killed as it started");
+              is_new ? "this database is new, so its pods wait"
+                     : "after a takeover, this ends when the pods have started");
 }
 
 static void check_kafka(struct doctor *d)

@@ -44,9 +44,8 @@ const struct db_call record_intake = DB_CALL("intake_report", params, columns, 0
 const struct db_call record_pod = DB_CALL("pod_report", params, columns, 0);
 const struct db_call query_intake = DB_CALL("intake_state", params, columns, DB_READ);
 const struct db_call query_backlog = DB_CALL("intake_backlog", params, columns, DB_READ);
-const struct db_call record_members = DB_CALL("record_members", params, columns, 0);
 const struct db_call declare_sources = DB_CALL("declare_sources", params, columns, 0);
-const struct db_call query_foreign_members = DB_CALL("foreign_members", params, columns, DB_READ);
+const struct db_call query_installation = DB_CALL("installation", params, columns, DB_READ);
 const struct db_call query_refused_statistics =
     DB_CALL("refused_statistics", params, columns, DB_READ);
 const struct db_call record_replay = DB_CALL("admin_note_replay", params, columns, 0);

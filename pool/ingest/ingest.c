@@ -10,7 +10,6 @@
 #include "base/stop_point.h"
 #include "pool/ingest/held_int.h"
 #include "pool/ingest/ingest.h"
-#include "pool/ingest/overlap_watch_int.h"
 #include "pool/ingest/peers_int.h"
 #include "pool/ingest/progress_int.h"
 #include "pool/ingest/record_int.h"
@@ -369,7 +368,6 @@ static void look_around(struct ingest *in)
         in->letters_us = now_us + CLOCK_SECOND;
     }
     dead_hold_back(p->dead, in->consumer);
-    overlap_note_consumer(p->overlap, OVERLAP_INGEST, in->consumer);
     metric_set(METRIC_QUEUE_LENGTH, LABELS("records"), (double)queue_len(p->records));
     metric_set(METRIC_QUEUE_LENGTH, LABELS("dead-letters"), (double)dead_waiting(p->dead));
     metric_set(METRIC_INGEST_BYTES, NO_LABELS, (double)atomic_load(&p->record_bytes));

@@ -18,7 +18,7 @@
 struct source_counts {
     int64_t read, selected, unconverted, unordered;
     int64_t pending_since_us, pending_us; /* when it began to wait for schemas, and last did */
-    int64_t paused_us; /* when an event last waited for connect_types */
+    int64_t paused_us;                    /* when an event last waited for connect_types */
 };
 
 struct peers {

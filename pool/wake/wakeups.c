@@ -5,7 +5,6 @@
 #include "base/log.h"
 #include "base/metric.h"
 #include "base/startup.h"
-#include "pool/ingest/overlap_watch_int.h"
 #include "pool/pool_int.h"
 #include "schemas/messages/intent.h"
 
@@ -107,7 +106,6 @@ void *wakeups_run(void *pool)
             struct broker_record *record = broker_poll(consumer, POLL_IDLE_MS);
             if (record != NULL)
                 hear(p, arena, record);
-            overlap_note_consumer(p->overlap, OVERLAP_WAKEUPS, consumer);
         }
         broker_consumer_close(consumer);
     }

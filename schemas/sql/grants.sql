@@ -70,7 +70,7 @@ DECLARE
         "failover_compare": "w", "failover_topics": "w", "failover_set_mode": "o", "failover_losses": "wov", "failover_dismiss": "o",
         "intake_state": "w", "accept_cluster": "o", "moved_records": "w", "declare_sources": "w",
         "record_members": "w", "foreign_members": "wov", "admin_endings": "wo", "admin_note_replay": "o",
-        "refused_statistics": "wov",
+        "refused_statistics": "wov", "installation": "wov",
         "audit_runs": "wov", "audit_operations": "wov", "audit_pods": "ov", "audit_adopt": "o",
         "register": "w", "known": "wov", "server_facts": "wov", "stats": "wov", "story": "wov",
         "handler_backlog": "wov", "intake_backlog": "wov", "direct_writers": "wov", "admin_health": "wov",

@@ -17,3 +17,7 @@ CREATE TABLE @schema@.source_topics (
     declared_at timestamptz NOT NULL DEFAULT now(), -- when a pod first had a source of it
     was_read    boolean NOT NULL DEFAULT false      -- on an earlier cluster, whose intake_positions are gone
 );
+
+-- The offsets that pods commit to Kafka carry this ID. The first pod sets it, so that the copies of an unused
+-- database get different ones.
+ALTER TABLE @schema@.recovery ADD COLUMN installation_id uuid;

@@ -3,10 +3,11 @@
 import contextlib
 import json
 import re
+import signal
 from pathlib import Path
 
 import pytest
-from confluent_kafka import Producer
+from confluent_kafka import Consumer, Producer, TopicPartition
 
 from tests.lib.stack import ROOT, wait_until
 
@@ -36,49 +37,78 @@ def overlap_of(site):
     return [(c["result"], c["fix"]) for c in site.doctor_checks() if c["check"] == "kafka.overlap"]
 
 
-def test_a_new_database_waits_beside_another_installation(sites):
+def await_marks(site):
+    """Waits until both groups have offsets, and none of them names another installation."""
+    for group, topic in (site.topic("pods"), "tasks"), (site.prefix[:-1] + "-wakeups", "wakeups"):
+        with contextlib.closing(Consumer({"bootstrap.servers": site.bootstrap, "group.id": group})) as consumer:
+            partitions = [TopicPartition(site.topic(topic), n) for n in range(2)]
+            wait_until(lambda c=consumer, p=partitions: all(x.offset >= 0 for x in c.committed(p, 60)), 60, group)
+    wait_until(lambda: overlap_of(site) == [], 60, "the offsets are its own")
+
+
+def test_a_new_database_waits_for_a_stopped_installation_until_it_takes_over(sites):
     first, second = sites
     first.start_pod()
     run_task(first, "before")
-    # With other groups it would take no task from the first, but the relays would fence each other.
-    second.overrides = {"ingest.group": second.topic("pods"), "dispatch.group": second.topic("dispatch")}
+    await_marks(first)
+    first.until("NOT EXISTS (SELECT FROM @schema@.outbox_events)")
+    first.end_pods()
+    first.submit("meanwhile", "plan", steps=[])
     second.prefix = first.prefix
-    # No overlap in this test outlasts that timeout, so the first counts as a predecessor.
-    second.start_pod(second.admin_section() + "[kafka]\nconsumer.session.timeout.ms = 240000\n")
-    await_log(second, "also uses topics.prefix")
+    second.start_pod(second.admin_section())
+    await_log(second, "has used topics.prefix")
     assert "another installation" in second.get("/readyz?verbose")
     [(result, fix)] = overlap_of(second)
-    assert result == "fail" and "topics.prefix" in fix
-    run_task(first, "meanwhile")
-    first.until("NOT EXISTS (SELECT FROM @schema@.outbox_events)")
-    assert second.db.one("SELECT count(*) FROM @schema@.agent_runs") == 0
+    assert result == "fail" and "topics.prefix" in fix and "holdfast failover kafka" in fix
     assert second.db.one("SELECT topics_prefix FROM @schema@.recovery") is None  # it can still be changed freely
 
-    first.end_pods()
-    await_log(second, "pod.running")
+    second.cli("failover", "kafka", "--reason", "replaces the first", dsn=second.boss_dsn)
+    second.await_run("meanwhile", "succeeded")
+    second.until("NOT EXISTS (SELECT FROM @schema@.outbox_events)")
+    assert second.db.one("SELECT count(*) FROM @schema@.agent_runs") == 1
+    await_marks(second)
+    second.end_pods()
+
+    assert [result for result, _ in overlap_of(first)] == ["warn"]
+    first.full_pod(first.config)  # an established database never waits
+    await_log(first, '"pod.overlap"')
+
+
+@pytest.mark.parametrize("trace", ["offset of release 0.9.0", "result"])
+def test_a_trace_without_a_name_is_another_installation(sites, trace):
+    site = sites[0]
+    site.config = site.write_config()
+    assert overlap_of(site) == []
+    if trace == "result":  # Kafka has forgotten the offsets
+        site.produce("results", "k", {})
+    else:
+        settings = {"bootstrap.servers": site.bootstrap, "group.id": site.topic("pods")}
+        with contextlib.closing(Consumer(settings)) as consumer:
+            consumer.commit(offsets=[TopicPartition(site.topic("tasks"), 1, 0)], asynchronous=False)
+    assert [result for result, _ in overlap_of(site)] == ["fail"]
+    site.db.sql("UPDATE @schema@.recovery SET topics_prefix = %s", site.prefix)  # as after an upgrade
+    assert overlap_of(site) == []
 
 
 @pytest.mark.full
-def test_a_new_database_goes_on_waiting_while_a_live_installation_restarts(sites):
+def test_up_takes_over_only_from_up(new_site, sites, tmp_path):
     first, second = sites
-    first.start_pod()
-    run_task(first, "before")
-    second.prefix = first.prefix
-    second.start_pod()
-    await_log(second, "The other installation is running")
-
-    first.end_pods()
-    first.submit("meanwhile", "plan", steps=[])
-    await_log(second, "Restart this pod if it is gone for good")
-    assert "its own topics.prefix" in second.logs().rpartition("may return")[2]
-    successor = first.full_pod(first.config)
-    first.await_run("meanwhile", "succeeded")
-    assert "pod.running" not in second.logs()
-
-    second.end_pods()
-    successor.kill()  # it stays in the groups, and the restarted pod only waits for it to expire
-    second.full_pod(second.config)
-    await_log(second, "pod.running")
+    with new_site(tmp_path / "c") as third, new_site(tmp_path / "d") as fourth:
+        second.prefix = third.prefix = fourth.prefix = first.prefix
+        for site in first, second:
+            site.config = site.write_config()
+            pod = site.start(flags=["--by-up"])
+            run_task(site, site.database)
+            await_marks(site)
+            pod.signal(signal.SIGTERM)
+            assert pod.wait(60) == 0
+        third.start_pod()
+        await_log(third, "another installation (up:")
+        third.cli("failover", "kafka", "--reason", "test", dsn=third.boss_dsn)
+        await_marks(third)
+        third.end_pods()
+        pod = fourth.start(flags=["--by-up"])
+        assert "has used topics.prefix" in str(pod.await_events("pod.waiting", 60))
 
 
 def test_a_source_can_be_shared_only_in_separate_groups(sites):
@@ -88,6 +118,7 @@ def test_a_source_can_be_shared_only_in_separate_groups(sites):
     first.start_pod(source)
     first.produce("orders", "k", {})
     first.until("count(*) = 1 FROM @schema@.agent_runs")
+    first.end_pods()
     second.overrides = {"ingest.group": first.topic("pods")}
     second.start_pod(source)
     await_log(second, "its own ingest.group")
@@ -96,27 +127,6 @@ def test_a_source_can_be_shared_only_in_separate_groups(sites):
     second.start_pod()  # the same group for other topics has always worked
     run_task(second, "apart")
     assert overlap_of(second) == []
-
-
-@pytest.mark.full
-def test_an_overlap_of_established_installations_is_only_reported(sites):
-    first, second = sites
-    second.prefix = first.prefix
-    second.start_pod(SHORT_SESSIONS)
-    run_task(second, "second")
-    second.end_pods()
-    first.start_pod(SHORT_SESSIONS)
-    run_task(first, "first")
-    first.until("count(*) = 2 FROM @schema@.group_members")
-    first.processes[0].kill()  # it stays in the groups, and must not be taken for a stranger
-    first.full_pod(first.config)
-    assert overlap_of(first) == []
-
-    second.start_pod(SHORT_SESSIONS)
-    for site in sites:
-        await_log(site, '"pod.overlap"')
-        assert [result for result, _ in overlap_of(site)] == ["warn"]
-    assert second.logs().count("pod.running") == 2
 
 
 def recipe(site, name, topic, charges):

@@ -25,6 +25,7 @@ url = {url}
 [source.snapshot]
 topic = {prefix}public.orders
 format = avro
+connect_types = none
 handler = echo
 task_id = key:/id
 task_id_prefix = row-
@@ -33,10 +34,12 @@ filter_value = r
 [source.changes]
 topic = {prefix}public.orders
 format = avro
+connect_types = none
 handler = echo
 [source.bills]
 topic = {prefix}bills
 format = avro
+connect_types = none
 handler = echo
 task_id = /id
 """

@@ -137,6 +137,7 @@ ELSEWHERE = {
     "relay_doubt": "ledger/relay.sql: no run's rows", "letters_sent": "runs/test_requests.py: no run's rows",
     "direct_writers": "reads", "admin_endings": "reads", "admin_note_replay": "no run's rows",
     "refused_statistics": "reads",
+    "installation": "reads",
     "foreign_members": "reads", "record_members": "no run's rows", "declare_sources": "no run's rows",
     "older_pods": "reads", "upload_read": "reads", "upload_store": "no run's rows", "upload_finish": "no run's rows",
     "sealed_keys": "reads", "sealed_values": "reads", "sealed_replace": "effects/test_sealed.py: rows of one table",

@@ -95,7 +95,9 @@ WORKER |= {"record_members", "foreign_members", "refused_statistics", "admin_end
 OPERATOR |= {"foreign_members", "refused_statistics", "admin_endings", "admin_note_replay"}
 VIEWER |= {"foreign_members", "refused_statistics"}
 TABLES += ["group_members", "expired_records", "source_topics"]
-WORKER |= {"declare_sources"}
+WORKER |= {"declare_sources", "installation"}
+OPERATOR |= {"installation"}
+VIEWER |= {"installation"}
 ALLOWED = {"worker": WORKER, "operator": OPERATOR, "viewer": VIEWER}
 
 for functions in ALLOWED.values():

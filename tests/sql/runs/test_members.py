@@ -2,6 +2,7 @@
 
 import pytest
 from psycopg.types.json import Jsonb
+from retention_calls import call
 
 pytestmark = pytest.mark.cost  # needs a database that has never had an event
 
@@ -31,3 +32,18 @@ def test_members_and_new_databases(db):
     assert ask(db) == (True, [])
     db.acquire("test/1", run.run_id)
     assert ask(db) == (False, [])
+
+
+@pytest.mark.parametrize("use", ["pod", "operator", "earlier release"])
+def test_a_database_is_new_until_it_is_used(db, use):
+    [run] = db.submit(task="enqueued", source="sql")
+    assert call(db, "installation") == {"id": None, "is_new": True}
+    if use == "pod":
+        call(db, "failover_topics", pod="p", prefix="shop.")
+    elif use == "operator":
+        call(db, "accept_cluster", cluster="c", prefix="shop.")
+    else:
+        db.acquire("test/1", run.run_id)
+    assert not call(db, "installation")["is_new"]
+    ids = {call(db, "failover_topics", pod=pod, prefix="shop.")["installation"] for pod in "pq"}
+    assert ids == {call(db, "installation")["id"]} != {None}

@@ -70,8 +70,8 @@ def test_deleting_a_lost_batch_does_not_hide_it(db, facts):
 def test_a_copy_waits_until_an_operator_accepts_its_topics(db, other):
     own = {"prefix": "holdfast.", "cluster": "first"}
     ask(db, "intake_report", history="", cluster="first", positions=[])
-    assert ask(db, "failover_topics", **own) == {"prefix": "holdfast."} and closed(db) is None
-    assert ask(db, "failover_topics", **own | other) == {"prefix": "holdfast."} and closed(db) == "other_topics"
+    assert ask(db, "failover_topics", **own)["prefix"] == "holdfast." and closed(db) is None
+    assert ask(db, "failover_topics", **own | other)["prefix"] == "holdfast." and closed(db) == "other_topics"
     assert db.one("SELECT outcome FROM @iface@.gate_open('ann', 'hurry')") == "not_allowed"
     ask(db, "accept_cluster", **own | other)
     ask(db, "failover_topics", **own | other)

@@ -81,7 +81,7 @@ END $$;
 -- failover_topics(p_query) → document                                                                  interface; worker
 --
 -- A starting pod names its {prefix} and, unless that is a mock, its {cluster}. The first prefix is recorded. Other topics close
--- the gate until accept_cluster(). Returns the database's own {prefix}.
+-- the gate until accept_cluster(). Returns the database's own {prefix} and the ID of the {installation}.
 -- Errors: 22023, 25001. Locks: recovery; gate (exclusive) if the topics differ.
 CREATE OR REPLACE FUNCTION @iface@.failover_topics(p_query jsonb)
 RETURNS TABLE (document jsonb)
@@ -100,6 +100,7 @@ BEGIN
     UPDATE @schema@.recovery x SET topics_prefix = p_query ->> 'prefix'
     WHERE x.topics_prefix IS NULL -- release 0.5.0 recorded only the topics that it read
       AND (SELECT bool_or(i.topic = (p_query ->> 'prefix') || 'tasks') FROM @schema@.intake_positions i WHERE i.topic LIKE '%tasks') IS NOT FALSE;
+    UPDATE @schema@.recovery x SET installation_id = gen_random_uuid() WHERE x.installation_id IS NULL;
     SELECT * INTO v FROM @schema@.recovery;
     IF v.topics_prefix IS DISTINCT FROM p_query ->> 'prefix' OR v.cluster <> p_query ->> 'cluster' THEN
         PERFORM pg_advisory_xact_lock(@schema@.gate_key());
@@ -107,6 +108,6 @@ BEGIN
         UPDATE @schema@.control c SET other_topics = true, gate_changed_by = left(p_query ->> 'pod', 200), gate_changed_at = clock_timestamp()
         WHERE NOT c.other_topics AND (v.topics_prefix IS DISTINCT FROM p_query ->> 'prefix' OR v.cluster <> p_query ->> 'cluster');
     END IF;
-    document := jsonb_build_object('prefix', v.topics_prefix);
+    document := jsonb_build_object('prefix', v.topics_prefix, 'installation', v.installation_id);
     RETURN NEXT;
 END $$;

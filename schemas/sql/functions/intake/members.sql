@@ -1,4 +1,5 @@
--- Tells this installation's members of Kafka consumer groups from those of others.
+-- Tells this installation's members of Kafka consumer groups from those of others. Only the pods and
+-- commands of release 0.9.0 call these functions.
 
 -- record_members(p_query) → document                                    interface; worker
 --
