@@ -54,10 +54,17 @@ struct admin_reply admin_pause(struct admin *a, struct admin_actor who, enum pau
 struct admin_reply admin_move_signals(struct admin *a, struct admin_actor who, bool replay,
                                       const struct json_value *request);
 
-// Sends a dead letter, or `corrected` if not NULL, to its original topic, and waits five seconds
-// for the outcome. Repeating a replay that succeeded gives OUTCOME_DUPLICATE.
+// What an operator changes in a replay. A request_conflict needs one of these.
+struct replay_changes {
+    const struct json_value *record; // replaces the record; NULL: none
+    struct span task_id;             // replaces the task ID of a submission; the null span: none
+    bool run_again;                  // a submission runs although its task ID has been used
+};
+
+// Sends a dead letter to its original topic, and waits five seconds for the outcome. Repeating a
+// replay that succeeded gives OUTCOME_DUPLICATE.
 struct admin_reply admin_replay(struct admin *a, struct span id,
-                                const struct json_value *corrected);
+                                const struct replay_changes *changes);
 
 // Records that a dead letter needs no attention. It stays in its topic. `exists`: the caller has
 // just listed it, so the topic is not read again.

@@ -29,7 +29,6 @@ METRIC(COUNTER, SOURCE_SKIPPED, "holdfast_source_skipped_total", "topic", "Tombs
 METRIC(COUNTER, SCHEMA_FETCHES, "holdfast_schema_fetches_total", "outcome", "Attempts to fetch a schema from the Schema Registry: ok, missing or failed.")
 METRIC(GAUGE, SCHEMA_WAITING, "holdfast_schema_waiting_partitions", "topic", "Partitions that are paused until the Schema Registry returns a schema, or their source has `connect_types`.")
 METRIC(COUNTER, SUBMIT, "holdfast_submit_total", "outcome", "Submissions by outcome.")
-METRIC(COUNTER, DUPLICATES_DIFFERING, "holdfast_duplicates_differing_total", "topic", "Records dropped because their task ID had already run with different content.")
 METRIC(COUNTER, CONTROL, "holdfast_control_total", "verb,outcome", "Cancel, retry, signal, signal_or_start and event requests by outcome.")
 METRIC(COUNTER, EVENTS_UNCLAIMED, "holdfast_events_unclaimed_total", "name", "Keyed events and completions that expired without reaching a run or operation.")
 METRIC(COUNTER, TIMEOUTS_FORCED, "holdfast_timeouts_forced_total", "topic", "Timeouts that fired although a topic that can satisfy their wait was not known to be read.")

@@ -11,7 +11,7 @@ OUTCOME(GATE_CLOSED, "gate_closed", RETRY, "the failover gate is closed; see hol
 OUTCOME(WAITING, "waiting", DONE, "the task does not exist yet; the request is kept until it arrives or control_grace_ms passes")
 OUTCOME(RUN_MISMATCH, "run_mismatch", REFUSED, "the named run is not the task's run")
 OUTCOME(DUPLICATE, "duplicate", DONE, "the request was already processed; the first result applies")
-OUTCOME(REQUEST_CONFLICT, "request_conflict", REFUSED, "this request or signal ID was already used with different content; use a new ID")
+OUTCOME(REQUEST_CONFLICT, "request_conflict", REFUSED, "this task, request or signal ID was already used with different content; use a new ID")
 OUTCOME(TOO_OLD, "too_old", REFUSED, "the record is older than request_keep_ms and cannot be deduplicated")
 
 /* submit, retry */

@@ -122,7 +122,7 @@ void help_overview(FILE *out, bool all)
         out,
         "Examples:\n"
         "  holdfast up                            start a local stack\n"
-        "  holdfast submit --task t1 --dedup task_id --input '{\"steps\":[]}' --wait\n"
+        "  holdfast submit --task t1 --input '{\"steps\":[]}' --wait\n"
         "  holdfast help --all                    describe the advanced commands too\n"
         "  holdfast help options                  describe the common configuration options\n"
         "  holdfast COMMAND --help                show a command's options and examples\n\n%s",

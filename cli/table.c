@@ -134,7 +134,7 @@ const struct command command_table[] = {
          OPTION_TENANT,
          {"request-id", 0, "ID", "idempotency key: the same key never submits twice"},
          {"dedup", 0, "MODE",
-          "task_id: skip a task that already has a run (also for FILE); none: do not"},
+          "none: run a task ID again (also for FILE); task_id: do not, even with a request ID"},
          {"priority", 0, "N", "-1000 to 1000; higher runs first (default: 0)"},
          {"label", 'l', "KEY=VALUE", "a label of the run; may be repeated"},
          {"not-before", 0, "TIME", "earliest start: RFC 3339, Unix time, or a delay such as 15m"},
@@ -150,12 +150,12 @@ const struct command command_table[] = {
          {"wait", 'w', NULL, "wait for the run and print its output, like holdfast wait"},
          OPTION_TIMEOUT, OPTION_RECORD_REASON, OPTION_BY),
      EXAMPLES_AND_JSON(
-         {"holdfast submit --task invoice-2041 --dedup task_id --input "
+         {"holdfast submit --task invoice-2041 --input "
           "'{\"steps\":[{\"id\":\"pay\",\"tool\":\"payments\","
           "\"request\":{\"amount\":12}}]}'",
           "submit a task with one tool call"},
-         {"holdfast submit --dedup task_id tasks.jsonl", "submit a file"},
-         {"jq -c '.[]' tasks.json | holdfast submit --dedup task_id -", "from a pipe"}),
+         {"holdfast submit tasks.jsonl", "submit a file"},
+         {"jq -c '.[]' tasks.json | holdfast submit -", "from a pipe"}),
      .section = "Submit and inspect"},
     {"wait", "TASK|RUN", 1, 1, command_wait, "wait for a run to end and print its output",
      "Waits for the task's latest run, or for the task to appear. Exits with 1 if the run fails or "
@@ -749,8 +749,11 @@ const struct command command_table[] = {
      "Fix the cause first, or pass a corrected record. Needs --reason. The record gets a new "
      "request ID\n"
      "derived from the original, so repeating a successful replay does nothing. Warns if an\n"
-     "ordered or debounced task now follows a later event of its key.",
+     "ordered or debounced task now follows a later event of its key. A request_conflict needs\n"
+     "--task, --run-again or --record.",
      OPTIONS(
+         {"task", 0, "ID", "send it with this task ID instead"},
+         {"run-again", 0, NULL, "let it take effect although its ID has been used"},
          {"record", 0, "FILE", "send this JSON record instead (\"-\": standard input)"},
          {"search", 0, "TEXT", "instead of IDs: those whose key, topic, reason or detail has TEXT"},
          {"since", 0, "TIME",

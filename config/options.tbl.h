@@ -109,7 +109,7 @@ OPTION(ingest, tenants, TEXT, "", 0, 0, "", 0,
        "Additional task topics and the tenant that owns each, as topic=tenant pairs separated by commas")
 OPTION(ingest, dedup_topics, TEXT, "", 0, 0, "", 0,
        "Full names of topics, separated by commas, on which a submission is a duplicate if its task_id already has a run. "
-       "A record's dedup field overrides this")
+       "That is the default except for records with a request_id or on_active. A record's dedup field overrides this")
 OPTION(ingest, ignore_unknown_fields, BOOL, "false", 0, 0, "", 0,
        "Ignore unknown top-level fields of a task record instead of rejecting it. Misspelled fields are then ignored too")
 OPTION(ingest, group, TEXT, "holdfast-pods", 0, 0, "", 0, "Consumer group of the pods")
@@ -124,7 +124,7 @@ OPTION(sweep, batch, INT, "1000", 1, 1000, "", 0, "Maximum number of rows that e
 OPTION(dispatch, enabled, BOOL, "true", 0, 0, "", 0, "Send tool calls from this pod")
 OPTION(dispatch, max_in_flight, INT, "1000", 1, 100000, "", 0, "Maximum number of concurrent tool calls on this pod, across all tools")
 OPTION(dispatch, grace_ms, INT, "601000", 0, 3600000, "ms", 0,
-       "After SIGTERM, calls that are within their timeout extend pool.grace_ms up to this time. If only pool.grace_ms is set, they do not")
+       "After SIGTERM, calls that are within their timeout extend pool.grace_ms up to this time")
 OPTION(dispatch, claim_ttl_ms, INT, "30000", 500, 600000, "ms", 0,
        "How long a claimed operation may be sent. A tool whose timeout_ms is at least this long gets the sum of both, up to 10 minutes")
 OPTION(dispatch, batch, INT, "256", 1, 1000, "", 0, "Maximum number of operations claimed or settled by one statement")

@@ -232,6 +232,8 @@ static void check_options(const struct source_check *c, struct config_topic_sour
     require(c, !*s->dedup_key || config_is_selector(s->dedup_key), "dedup_key", selector);
     require(c, !*s->dedup_key || s->action != ACTION_START || !same(s->task_id, "position"),
             "dedup_key", "needs task_id, because a resent event has a new position");
+    require(c, !s->first_only || (s->action == ACTION_START && !*s->dedup_key), "first_only",
+            "needs action = start, and no dedup_key");
     require(c, !*s->filter || config_is_selector(s->filter), "filter", selector);
     check_filter_values(c, s);
     check_selected_fields(c, s);

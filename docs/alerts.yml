@@ -225,11 +225,6 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "Records were dead-lettered as {{ $labels.reason }}: holdfast dlq list"
-      - alert: HoldfastDuplicatesDiffer
-        expr: sum by (topic) (increase(holdfast_duplicates_differing_total[1h]) > 0 or (holdfast_duplicates_differing_total unless holdfast_duplicates_differing_total offset 1h)) > 0
-        labels: {severity: ticket}
-        annotations:
-          summary: "Records of {{ $labels.topic }} were dropped as duplicates although their content differs: see record.duplicate_differs in the log"
       - alert: HoldfastWaitingForSchema
         expr: sum by (topic) (holdfast_schema_waiting_partitions) > 0
         for: 2m

@@ -138,6 +138,8 @@ struct fence_submit_item {
     struct db_int32 max_attempts; /* null: the handler's */
     bool cancel_previous, join, allow_unsettled;
     bool dedup; /* a task that already has a run gets no new one */
+    bool default_dedup;       /* the same, unless the record is from before the upgrade to 0.10.0 */
+    struct span input_digest; /* NULL: any input is a duplicate */
     struct json_span labels;
     struct json_span kafka_record;
     struct json_span reply; /* see reply_describe(); NULL: none */

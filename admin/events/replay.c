@@ -181,9 +181,31 @@ static struct admin_reply send_request(struct admin *a, const struct stored_lett
     return reply;
 }
 
-static struct admin_reply replay_request(struct admin *a, const struct stored_letter *letter,
-                                         const struct json_value *record, const char *hash)
+static bool is_conflict(const struct stored_letter *letter)
 {
+    return span_eq_text(letter->facts.reason, dead_reason_word(DEAD_REQUEST_CONFLICT));
+}
+
+// The replay's request ID would turn off the deduplication that the record had by default, so the
+// record states it. `m` is the record, decoded with that ID.
+static const char *dedup_of(const struct stored_letter *letter, const struct json_value *record,
+                            const struct message *m, const struct replay_changes *changes)
+{
+    if (changes->run_again)
+        return "none";
+    if (!span_is_null(m->dedup) || m->has_on_active)
+        return NULL;
+    const struct json_value *own = json_get(record, "request_id");
+    bool had_id = json_text(own).n > 0 || json_is(own, JSON_NUMBER);
+    return !had_id || is_conflict(letter) ? "task_id" : NULL;
+}
+
+static struct admin_reply replay_request(struct admin *a, const struct stored_letter *letter,
+                                         const struct json_value *record, const char *hash,
+                                         const struct replay_changes *changes)
+{
+    if (!span_is_null(changes->task_id))
+        record = value_with_text(a->arena, record, "task_id", changes->task_id);
     const struct message_limits limits = {.tenant = tenant_of(a->cfg, letter->facts.topic),
                                           .ignore_unknown_fields =
                                               a->cfg->ingest.ignore_unknown_fields};
@@ -203,6 +225,9 @@ static struct admin_reply replay_request(struct admin *a, const struct stored_le
                               reject.detail.p);
         if (!span_eq_text(message.request_key, arena_printf(a->arena, "r:%s", id)))
             return admin_fail(a, OUTCOME_INVALID, pass_record, "the record has too many envelopes");
+        const char *dedup = dedup_of(letter, record, &message, changes);
+        if (message.type == MESSAGE_SUBMIT && dedup != NULL)
+            message.dedup = span_of(dedup);
         const struct json_value *query =
             value_with_text(a->arena, NULL, "tenant", message.tenant_id);
         query = value_with_text(a->arena, query, "key", message.request_key);
@@ -273,15 +298,16 @@ static const char *fan_out_source_of(struct admin *a, const struct json_value *r
 
 // Other systems read a source's topic too, so the event goes to holdfast's own as a request.
 static struct admin_reply replay_event(struct admin *a, struct stored_letter letter,
-                                       struct span corrected)
+                                       struct span corrected, const struct replay_changes *changes)
 {
     // A cancel or signal that waited in vain is stored as the request, not as the event.
     if (span_eq_text(letter.facts.reason, "missing")) {
         const char *hash = original_hash(&letter, fan_out_source_of(a, letter.parsed), a->arena);
         letter.facts.topic = own_topic(a, true, value_text(letter.parsed, "tenant_id"));
-        return replay_request(
-            a, &letter,
-            span_is_null(corrected) ? letter.parsed : envelope_object(corrected, a->arena), hash);
+        return replay_request(a, &letter,
+                              span_is_null(corrected) ? letter.parsed
+                                                      : envelope_object(corrected, a->arena),
+                              hash, changes);
     }
     struct raw_record event = letter.record;
     event.topic = letter.facts.topic;
@@ -320,15 +346,21 @@ static struct admin_reply replay_event(struct admin *a, struct stored_letter let
     letter.record.n_headers = event.n_headers + 1;
     letter.facts.topic = own_topic(a, message.type != MESSAGE_SUBMIT, message.tenant_id);
     return replay_request(a, &letter, envelope_object(message_record(&message, a->arena), a->arena),
-                          hash);
+                          hash, changes);
 }
 
 static struct admin_reply replay_letter(struct admin *a, struct span id,
-                                        const struct json_value *corrected)
+                                        const struct replay_changes *changes)
 {
+    const struct json_value *corrected = changes->record;
     struct stored_letter letter;
     if (!admin_read_letter(a, id, &letter))
         return a->failure;
+    if (is_conflict(&letter) && corrected == NULL && span_is_null(changes->task_id) &&
+        !changes->run_again)
+        return admin_fail(a, OUTCOME_NOT_ALLOWED,
+                          "give it a new task ID (--task), or have it run again (--run-again)",
+                          "its ID was already used, so a replay could do the same work twice");
     if (span_eq_text(letter.facts.reason, dead_reason_word(DEAD_NOT_PUBLISHED)))
         return replay_publication(a, id, &letter, corrected != NULL);
     if (letter.facts.offset < 0) { // a request of the API or a command; its letter identifies it
@@ -341,7 +373,7 @@ static struct admin_reply replay_letter(struct admin *a, struct span id,
     bool is_event = corrected == NULL && !letter.facts.omitted &&
                     config_first_source(a->cfg, letter.facts.topic) != NULL;
     if (is_event)
-        return replay_event(a, letter, SPAN_NULL);
+        return replay_event(a, letter, SPAN_NULL, changes);
     if (!json_is(record, JSON_OBJECT))
         return admin_fail(a, OUTCOME_INVALID, pass_record, "the record is %s",
                           letter.facts.omitted ? "too large to be in the dead letter"
@@ -352,14 +384,14 @@ static struct admin_reply replay_letter(struct admin *a, struct span id,
                           "the corrected record contains \"[masked]\"");
 
     if (config_first_source(a->cfg, letter.facts.topic) != NULL)
-        return replay_event(a, letter, json);
+        return replay_event(a, letter, json, changes);
 
     // The topic comes from a header, so accept only this installation's own.
     const char *topics[INGEST_TOPICS_MAX];
     for (size_t n = ingest_topics(a->cfg, topics, a->arena); n-- > 0;)
         if (span_eq_text(letter.facts.topic, topics[n]))
             return replay_request(a, &letter, envelope_object(json, a->arena),
-                                  original_hash(&letter, "", a->arena));
+                                  original_hash(&letter, "", a->arena), changes);
     if (!span_eq_text(letter.facts.topic,
                       arena_printf(a->arena, "%scompletions", a->cfg->topics.prefix)))
         return admin_fail(a, OUTCOME_NOT_ALLOWED, NULL,
@@ -370,10 +402,15 @@ static struct admin_reply replay_letter(struct admin *a, struct span id,
     return admin_request_reply(a, value_with_text(a->arena, NULL, "outcome", SPAN_LIT("ok")));
 }
 
-struct admin_reply admin_replay(struct admin *a, struct span id, const struct json_value *corrected)
+struct admin_reply admin_replay(struct admin *a, struct span id,
+                                const struct replay_changes *changes)
 {
     const struct json_value *target = value_with_text(a->arena, NULL, "id", id);
+    if (!span_is_null(changes->task_id))
+        target = value_with_text(a->arena, target, "new_task_id", changes->task_id);
+    if (changes->run_again)
+        target = value_with_text(a->arena, target, "dedup", SPAN_LIT("none"));
     if (!admin_audit_begin(a, a->actor, "replayDeadLetter", target))
         return a->failure;
-    return admin_audit_end(a, replay_letter(a, id, corrected));
+    return admin_audit_end(a, replay_letter(a, id, changes));
 }

@@ -103,7 +103,7 @@ static void print_next_steps(const struct language *language, bool has_config, s
         print_installation(language, arena);
     printf("\nTest and start the application:\n  %s\n  holdfast up %s%s\n\n"
            "In another terminal, in this folder:\n"
-           "  holdfast submit --task e1 --dedup task_id --handler expense "
+           "  holdfast submit --task e1 --handler expense "
            "--input '{\"cents\": 9900}'\n"
            "  holdfast signal e1 approved\n"
            "  holdfast wait e1\n",

@@ -468,13 +468,13 @@ static void print_welcome(const struct up *up, const char *conf)
                up->app->path, up->bootstrap);
         if (invocation_value(up->inv, "dir") != NULL)
             printf("  export HOLDFAST_CONFIG=%s\n", conf);
-        printf("  holdfast submit --task t1 --dedup task_id --handler TASK_NAME --input '{}' --wait\n"
+        printf("  holdfast submit --task t1 --handler TASK_NAME --input '{}' --wait\n"
                "  holdfast show t1\n\nCtrl-C stops everything.\n");
         fflush(stdout);
         return;
     }
     printf("\nIn another terminal:\n"
-           "  echo 't1:{\"task_id\":\"t1\",\"dedup\":\"task_id\","
+           "  echo 't1:{\"task_id\":\"t1\","
            "\"handler\":\"plan\",\"input\":{\"steps\":[]}}' | kcat "
            "-P -b %s -t %stasks -K :\n"
            "  kcat -C -b %s -t %sresults -o beginning -X isolation.level=read_committed\n"

@@ -309,7 +309,10 @@ static struct admin_reply get_dead_letter(struct api_call *c)
 
 static struct admin_reply replay(struct api_call *c)
 {
-    return admin_replay(c->admin, value_text(c->params, "id"), json_get(c->body, "record"));
+    const struct replay_changes changes = {.record = json_get(c->body, "record"),
+                                           .task_id = value_text(c->body, "task_id"),
+                                           .run_again = json_bool(json_get(c->body, "run_again"))};
+    return admin_replay(c->admin, value_text(c->params, "id"), &changes);
 }
 
 static struct admin_reply dismiss_letter(struct api_call *c)

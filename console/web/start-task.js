@@ -14,7 +14,7 @@ const OUTCOMES = {
 /** @type {import("./actions.js").Dialog["run"]} */
 async function submit(values) {
   // Deduplication by task ID makes a second try safe, also after the input was corrected.
-  const { outcome } = await post("/tasks", { input: {}, ...values, dedup: "task_id" });
+  const { outcome } = await post("/tasks", { input: {}, ...values });
   if (outcome !== "waiting") location.hash = taskUrl({ task_id: String(values.task_id), tenant_id: String(values.tenant_id ?? "default") });
   return OUTCOMES[outcome] ?? outcome;
 }

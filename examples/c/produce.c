@@ -17,9 +17,8 @@ static void pack_field(msgpack_packer *packer, const char *name, const char *tex
 
 static void pack_task(msgpack_packer *packer, const char *task_id, long work_ms)
 {
-    msgpack_pack_map(packer, 5);
+    msgpack_pack_map(packer, 4);
     pack_field(packer, "task_id", task_id);
-    pack_field(packer, "dedup", "task_id");    /* makes the record safe to resend */
     pack_field(packer, "request_id", task_id); /* tells its rejection from that of a signal */
     pack_field(packer, "handler", "invoice");
     pack_text(packer, "input");

@@ -17,7 +17,7 @@ export HOLDFAST_CONFIG="$dir/stack/holdfast.conf"
 # start TASK TOOL_THAT_REFUSES WAIT_MS [TOOL_THAT_STALLS]
 start() {
     order="{\"id\": \"$1\", \"refuse\": \"$2\", \"stall\": \"${4:-nothing}\"}"
-    holdfast submit --task "$1" --dedup task_id --handler order \
+    holdfast submit --task "$1" --handler order \
         --input "{\"order\": $order, \"wait_ms\": $3, \"items\": [$order]}" >/dev/null
 }
 

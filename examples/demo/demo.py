@@ -207,12 +207,10 @@ claim_ttl_ms = 4000
 [handler.report]
 kind = exec
 command = python3 {here}/report.py
-signals = until_waited
 processes = {processes}
 [handler.account]
 kind = exec
 command = python3 {here}/account.py
-signals = until_waited
 signal_window = 10
 processes = 2
 """
@@ -276,7 +274,7 @@ class Demo:
 
     def submit(self, batch) -> None:
         records = "".join(json.dumps(task) + "\n" for task in batch)
-        done = self.stack.command("submit", "--dedup", "task_id", "-", text=records)
+        done = self.stack.command("submit", "-", text=records)
         if done.returncode:
             raise CannotRun(done.stderr.strip())
         say(done.stdout.strip())

@@ -270,6 +270,7 @@ static const struct db_column events_read_columns[] = {
     EVENT(next_xid),
     EVENT(handler),
     EVENT(recovery),
+    EVENT(submission),
     EVENT(details),
     EVENT(answer),
 };

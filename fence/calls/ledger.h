@@ -270,6 +270,7 @@ struct ledger_event {
     struct span type;
     struct span handler; // of the run, for the events run.*
     struct span recovery; // JSON, or null; see recovery_facts.sql
+    struct span submission; // of the end of a run, or null; see events_read.sql
     int64_t epoch, revision, timeline;
     struct db_time at;
     struct json_span body;

@@ -28,6 +28,8 @@ static const struct db_param submit_params[] = {
     SUBMIT(tracestate),
     SUBMIT(reason),
     SUBMIT(dedup),
+    SUBMIT(default_dedup),
+    SUBMIT(input_digest),
     SUBMIT(concurrency_key),
     SUBMIT(concurrency_limit),
     DB_SCALAR(struct fence_session, owner),

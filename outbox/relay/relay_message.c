@@ -185,6 +185,7 @@ struct broker_message relay_message_of(struct relay_lane *lane, const struct sha
         .run_id = row->run_id.v,
         .type = row->type,
         .handler = row->handler,
+        .submission = row->submission,
         .recovery = row->recovery,
         .epoch = row->epoch,
         .revision = row->revision,

@@ -121,6 +121,8 @@ static struct json_node *encode_sources(const struct config *cfg, bool for_diges
             json_put_bool(b, item, "handler_attempts", true);
         if (source.format != SOURCE_FORMAT_JSON) /* keeps the digest of release 0.9.0 */
             json_put_integer(b, item, "format", source.format);
+        if (source.first_only)
+            json_put_bool(b, item, "first_only", true);
         json_put_integer(b, item, "action", source.action);
         json_put_integer(b, item, "outcome", source.outcome);
         json_put_integer(b, item, "keep_ms", source.keep_ms);
@@ -170,6 +172,7 @@ static bool decode_source(const struct json_value *item, struct arena *arena,
         action > ACTION_COMPLETE || !json_integer(json_get(item, "outcome"), &outcome))
         return false;
     ret->max_attempts = 0;
+    ret->first_only = json_bool(json_get(item, "first_only"));
     ret->action = (enum config_source_action)action;
     ret->outcome = outcome == COMPLETES_FAILED ? COMPLETES_FAILED : COMPLETES_SUCCEEDED;
     if (!decode_extended(item, arena, ret))

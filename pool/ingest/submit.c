@@ -299,7 +299,8 @@ static bool check(struct submit *s, struct task_record *r)
  * Invalid, too old, under a key that was used for something else, or it speaks of a run that is not
  * there: somebody should know. What the letter says is the first answer, whatever delivery it is.
  */
-static bool is_dead(enum outcome o, struct span first_outcome, enum dead_reason *ret)
+static bool is_dead(const struct task_record *r, enum outcome o, struct span first_outcome,
+                    enum dead_reason *ret)
 {
     static const struct {
         enum outcome outcome;
@@ -308,8 +309,12 @@ static bool is_dead(enum outcome o, struct span first_outcome, enum dead_reason 
                 {OUTCOME_TOO_OLD, DEAD_TOO_OLD},
                 {OUTCOME_MISSING, DEAD_MISSING},
                 {OUTCOME_RUN_MISMATCH, DEAD_RUN_MISMATCH},
-                {OUTCOME_REQUEST_CONFLICT, DEAD_REQUEST_CONFLICT}};
+                {OUTCOME_REQUEST_CONFLICT, DEAD_REQUEST_CONFLICT},
+                {OUTCOME_TASK_ACTIVE, DEAD_TASK_ACTIVE}};
     for (size_t i = 0; i < COUNT_OF(dead); i++) {
+        /* Only a source's producer reads no events that would tell it. */
+        if (dead[i].reason == DEAD_TASK_ACTIVE && span_is_null(r->source.name))
+            continue;
         if (o == dead[i].outcome || (o == OUTCOME_DUPLICATE &&
                                      span_eq_text(first_outcome, outcome_word(dead[i].outcome)))) {
             *ret = dead[i].reason;
@@ -348,7 +353,7 @@ static void finish_record(struct submit *s, struct task_record *r, enum outcome 
                           struct span first_outcome)
 {
     enum dead_reason reason;
-    bool dead = is_dead(o, first_outcome, &reason);
+    bool dead = is_dead(r, o, first_outcome, &reason);
     release_upload(s, r, dead || o == OUTCOME_WAITING || span_eq_text(first_outcome, "waiting"));
     if (o == OUTCOME_CREATED || o == OUTCOME_DELIVERED || o == OUTCOME_CANCELLED)
         leave_receipt(s, r);
@@ -356,6 +361,8 @@ static void finish_record(struct submit *s, struct task_record *r, enum outcome 
         record_done(r);
     else if (!span_is_null(r->reject))
         dead_send(s->pool->dead, r, r->dead_reason, r->dead_detail);
+    else if (!span_is_null(r->dead_detail))
+        dead_send(s->pool->dead, r, reason, r->dead_detail);
     else if (reason == DEAD_INVALID && !span_is_null(r->message.payload)) /* the rest was checked */
         dead_send(s->pool->dead, r, reason,
                   SPAN_LIT("the payload exceeds max_body_bytes, or the input max_output_bytes"));
@@ -372,29 +379,16 @@ static void log_answer(const struct task_record *r, enum outcome o, struct uuid 
                   LOG_OUTCOME(o));
 }
 
-/* Deduplication by task ID drops these by design, but so it does when the IDs are not unique. */
-static void note_differing_duplicate(const struct task_record *r,
-                                     const struct fence_submit_result *row)
+/* Gives the dead letter the database's reason, which names the existing run or its handler. */
+static void note_refusal(struct task_record *r, const struct fence_submit_result *row)
 {
-    if (row->outcome != OUTCOME_DUPLICATE ||
-        !span_starts_with(row->detail.text, SPAN_LIT("{\"content_differs\"")))
+    if (row->outcome == OUTCOME_CREATED || !span_is_null(r->reject))
         return;
-    metric_add(METRIC_DUPLICATES_DIFFERING, LABELS(r->raw->topic), 1);
-    log_event(LOG_WARN, "record.duplicate_differs", LOG_SPAN("tenant_id", r->message.tenant_id),
-              LOG_SPAN("task_id", r->message.task_id), LOG_TEXT("topic", r->raw->topic),
-              LOG_INT("partition", r->raw->partition), LOG_INT("offset", r->raw->offset));
-}
-
-/* Gives the dead letter the database's reason, which names both handlers. */
-static void note_handler_mismatch(struct task_record *r, const struct fence_submit_result *row)
-{
     struct span failure = row->detail.text;
-    if (span_is_null(failure) || !span_is_null(r->reject) ||
-        !span_eq_text(decision_failure_field(failure, "reason", r->arena), "handler_mismatch"))
-        return;
-    r->reject = arena_dup(r->arena, failure);
-    r->dead_reason = DEAD_INVALID;
-    r->dead_detail = decision_failure_field(failure, "detail", r->arena);
+    struct span reason =
+        span_is_null(failure) ? SPAN_NULL : decision_failure_field(failure, "reason", r->arena);
+    if (span_eq_text(reason, "handler_mismatch") || span_eq_text(reason, "request_conflict"))
+        r->dead_detail = decision_failure_field(failure, "detail", r->arena);
 }
 
 static enum outcome offer_submits(struct submit *s, struct task_record **records, size_t n)
@@ -417,8 +411,7 @@ static enum outcome offer_submits(struct submit *s, struct task_record **records
         trace_submission(records[i], rows[i].outcome);
         metric_add(METRIC_SUBMIT, LABELS(outcome_word(rows[i].outcome)), 1);
         log_answer(records[i], rows[i].outcome, rows[i].run_id);
-        note_differing_duplicate(records[i], &rows[i]);
-        note_handler_mismatch(records[i], &rows[i]);
+        note_refusal(records[i], &rows[i]);
         if (rows[i].due)
             hint_run(s->pool, rows[i].run_id, rows[i].epoch + 1, items[i].handler);
         else if (!span_is_null(items[i].concurrency_key) ||

@@ -236,6 +236,8 @@ struct fence_submit_item submit_item(const struct task_record *r)
     item.join = m->on_active == ON_ACTIVE_JOIN;
     item.allow_unsettled = m->allow_unsettled;
     item.dedup = span_eq_text(m->dedup, "task_id");
+    item.default_dedup = message_dedups_by_default(m);
+    item.input_digest = m->input_digest;
     item.kafka_record.text = m->kafka_record;
     item.labels.text = m->labels;
     item.concurrency_key = m->concurrency_key;

@@ -7,7 +7,10 @@ DEAD_LETTER(MISSING, "missing", "tasks, intents, completions",
             "control_grace for its task")
 DEAD_LETTER(RUN_MISMATCH, "run_mismatch", "tasks", "the named run is not the task's run")
 DEAD_LETTER(REQUEST_CONFLICT, "request_conflict", "tasks",
-            "its request_id (or signal_id) was already used with different content")
+            "its request_id or signal_id was already used with different content, or its task_id "
+            "with another input")
+DEAD_LETTER(TASK_ACTIVE, "task_active", "sources",
+            "the event would start a task whose previous run has not ended")
 DEAD_LETTER(TOO_OLD, "too_old", "tasks", "the record is older than the retention period of request keys")
 DEAD_LETTER(DIGEST_MISMATCH, "digest_mismatch", "intents, completions",
             "its request differs from the one in the ledger")

@@ -90,8 +90,10 @@ static struct span duplicate_body(const struct json_value *submission,
 static void add_outcome(const struct json_value *first, struct arena *arena,
                         struct result_event *event)
 {
+    if (!json_is(first, JSON_OBJECT))
+        return;
     const struct json_value *submission = json_get(parse(event->body, arena), "submission");
-    if (!json_is(first, JSON_OBJECT) || !json_is(submission, JSON_OBJECT))
+    if (!json_is(submission, JSON_OBJECT))
         return;
     const struct json_value *result = json_get(first, "output");
     if (result == NULL)
@@ -110,10 +112,12 @@ void event_add_details(const struct config *cfg, struct span details, struct spa
     static const char *const copied[] = {"handler", "parent", "request_id", "submitted_at",
                                          "record_type"};
     event->extensions = config_includes_details(cfg);
+    const struct json_value *answered = parse(answer, arena);
+    const struct json_value *first = json_get(answered, "first");
+    add_outcome(first, arena, event);
     if (!event->extensions || (span_is_null(details) && span_is_null(answer)))
         return;
     const struct json_value *facts = parse(details, arena);
-    const struct json_value *answered = parse(answer, arena);
     struct json_builder *b = json_builder_new(arena);
     struct json_node *o = json_new_object(b);
     for (size_t i = 0; i < COUNT_OF(copied); i++)
@@ -123,8 +127,6 @@ void event_add_details(const struct config *cfg, struct span details, struct spa
     if (has_failure(event->type))
         json_put_text(b, o, "reason", reason_of(json_get(parse(event->body, arena), "failure")));
     event->details = json_build(b, o);
-    const struct json_value *first = json_get(answered, "first");
-    add_outcome(first, arena, event);
 
     /* A requester takes the first event with its headers, and the end of an open run has them. */
     struct span headers = json_text(json_get(answered, "reply_headers"));

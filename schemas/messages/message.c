@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "schemas/codec/canon.h"
+#include "schemas/codec/input_digest.h"
 #include "schemas/codec/rfc3339.h"
 #include "schemas/messages/envelope_int.h"
 #include "schemas/messages/kafka_record.h"
@@ -321,6 +322,8 @@ void message_complete(const struct raw_record *record, const struct json_value *
     }
     if (IN_STARTS & (1u << m->type) && m->labels.p == NULL)
         m->labels = SPAN_LIT("{}");
+    if (m->type == MESSAGE_SUBMIT)
+        m->input_digest = input_digest(m->input_value, arena);
     make_request_key(record, arena, m);
     read_trace(record, cloud_event, arena, m);
     if (!(IN_STARTS & (1u << m->type)) && m->type != MESSAGE_EVENT)
@@ -418,4 +421,9 @@ bool message_identify(const struct raw_record *record, const struct message_limi
 bool message_is_answered(enum message_type type)
 {
     return type == MESSAGE_SUBMIT || type == MESSAGE_RETRY || type == MESSAGE_SIGNAL_OR_START;
+}
+
+bool message_dedups_by_default(const struct message *m)
+{
+    return m->type == MESSAGE_SUBMIT && span_is_null(m->dedup) && !m->own_key && !m->has_on_active;
 }

@@ -111,7 +111,9 @@ struct message {
     int64_t not_before_us, deadline_us; /* Unix time */
     int32_t max_attempts; /* 0: the handler's */
     enum message_on_active on_active;
-    struct span dedup;    /* "task_id" or "none"; the null span: the topic's default */
+    bool has_on_active;
+    struct span dedup;    /* "task_id" or "none"; the null span: see message_dedups_by_default() */
+    struct span input_digest; /* see input_digest.h; the null span: any input is a duplicate */
     struct span labels;   /* canonical JSON object of texts */
     struct span concurrency_key;
     int32_t concurrency_limit; /* 0: not given */
@@ -178,6 +180,9 @@ MUST_CHECK bool message_decode(const struct raw_record *record, const struct mes
 MUST_CHECK bool message_identify(const struct raw_record *record,
                                  const struct message_limits *limits, struct arena *arena,
                                  struct message *m, struct reject *reject);
+
+/* Whether it is a submission that has none of dedup, request_id and on_active. */
+bool message_dedups_by_default(const struct message *m);
 
 /* Whether the sender of such a record may wait for an event with its headers. */
 bool message_is_answered(enum message_type type);

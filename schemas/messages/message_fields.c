@@ -34,7 +34,7 @@ const struct field message_fields[] = {
     {"name", FIELD_IDENTIFIER, IN_SIGNALS, IN_SIGNALS, false, AT(name), 0, 1,
      MESSAGE_MAX_SIGNAL_NAME},
     {"not_before", FIELD_TIME, IN_STARTS, 0, false, AT(not_before_us), AT(has_not_before), 0, 0},
-    {"on_active", FIELD_ON_ACTIVE, IN_SUBMIT, 0, false, AT(on_active), 0, 0, 0},
+    {"on_active", FIELD_ON_ACTIVE, IN_SUBMIT, 0, false, AT(on_active), AT(has_on_active), 0, 0},
     {"payload", FIELD_JSON, IN_SIGNALS, 0, false, AT(payload), 0, 0, 0},
     {"priority", FIELD_INTEGER, IN_STARTS, 0, false, AT(priority), 0, MESSAGE_MIN_PRIORITY,
      MESSAGE_MAX_PRIORITY},
@@ -336,6 +336,7 @@ bool message_read_field(const struct field *field, const struct json_value *v, s
     case FIELD_TIME:
         return read_time(&r, v, at, (bool *)((char *)m + field->has));
     case FIELD_ON_ACTIVE:
+        m->has_on_active = true;
         return read_on_active(&r, v, at);
     case FIELD_OBJECT:
         return read_object(&r, v, m);
@@ -366,13 +367,13 @@ static bool field_present(const struct field *field, const struct message *m)
         return ((const struct span *)(const void *)at)->p != NULL;
     case FIELD_UUID:
     case FIELD_TIME:
+    case FIELD_ON_ACTIVE:
         return *(const bool *)((const char *)m + field->has);
     case FIELD_FLAG:
         return *(const bool *)at;
     case FIELD_TYPE:
     case FIELD_INTEGER:
     case FIELD_BOOL:
-    case FIELD_ON_ACTIVE:
         return true;
     case FIELD_COUNT:
         return *(const int32_t *)(const void *)at != 0;
@@ -423,10 +424,11 @@ static void write_field(struct canon_out *out, const struct field *field, const 
 struct span message_canonical(const struct message *m, bool for_digest, struct arena *arena)
 {
     struct canon_out out = {.arena = arena};
-    /* Stored digests have the former default in place of an absent max_attempts. */
+    /* Stored digests have the former defaults in place of an absent max_attempts and on_active. */
     struct message digested = *m;
-    if (for_digest && m->max_attempts == 0) {
-        digested.max_attempts = MESSAGE_DEFAULT_ATTEMPTS;
+    if (for_digest) {
+        digested.max_attempts = m->max_attempts != 0 ? m->max_attempts : MESSAGE_DEFAULT_ATTEMPTS;
+        digested.has_on_active = true;
         m = &digested;
     }
     canon_bytes(&out, "{", 1);

@@ -192,6 +192,8 @@ void result_encode(const struct result_event *event, const struct result_options
     }
     if (event->handler.n > 0)
         add(&r, "handler", arena_dup(arena, event->handler));
+    if (event->submission.n > 0)
+        add(&r, "holdfast-submission", arena_dup(arena, event->submission));
     if (event->recovery.n > 0)
         add(&r, RESULT_RECOVERY_HEADER, arena_dup(arena, event->recovery));
     if (event->traceparent.n > 0) {

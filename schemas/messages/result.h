@@ -29,6 +29,7 @@ struct result_event {
         body; /* JSON object: the type's own member; of a step's own event: what the step gave */
     struct span handler; /* only a header; may be absent */
     struct span recovery; /* the same; RESULT_RECOVERY_HEADER */
+    struct span submission; /* the same; the request_id that started the run, or "-" */
     struct span traceparent;
     struct span tracestate;
 
@@ -54,7 +55,7 @@ struct result_options {
 #define RESULT_MAX_BYTES 960000
 #define RESULT_RECOVERY_HEADER "holdfast-recovery"
 #define RESULT_MAX_REPLY_HEADERS 16
-#define RESULT_MAX_HEADERS (17 + RESULT_MAX_REPLY_HEADERS)
+#define RESULT_MAX_HEADERS (18 + RESULT_MAX_REPLY_HEADERS)
 #define RESULT_SCHEMA_URN "urn:holdfast:schema:result:" /* ce_dataschema: this, the type, ":1" */
 
 /* In the arena; values end in NUL. */

@@ -187,6 +187,7 @@ static void digest_unconverted(const struct config_topic_source *source, const s
         return;
     m->digest = arena_dup(e->arena, plain.digest);
     m->legacy_digest = arena_dup(e->arena, plain.legacy_digest);
+    m->input_digest = arena_dup(e->arena, plain.input_digest);
 }
 
 static struct source_request *make_request(const struct config_topic_source *source, struct event e)
@@ -208,6 +209,8 @@ static struct source_request *make_request(const struct config_topic_source *sou
         digest_unconverted(source, &e, &r->message);
     r->needs_connect_types = source->connect_types == CONNECT_ASK && e.readable &&
                              json_bool(json_get(e.metadata, "unconverted"));
+    if (source->first_only)
+        r->message.input_digest = SPAN_NULL;
     if (r->accepted && r->fan_out && !r->message.own_key)
         r->message.request_key =
             span_of(arena_printf(e.arena, "%s#%s", r->message.request_key.p, r->source));

@@ -38,7 +38,8 @@ SUBMIT_ITEM = {
     "max_attempts": ("p_max_attempts", "integer"), "cancel_previous": ("p_cancel_previous", "boolean"),
     "allow_unsettled": ("p_allow_unsettled", "boolean"), "labels": ("p_labels", "jsonb"),
     "traceparent": ("p_traceparent", "text"), "tracestate": ("p_tracestate", "text"),
-    "reason": ("p_reason", "text"), "dedup": ("p_dedup", "boolean")}
+    "reason": ("p_reason", "text"), "dedup": ("p_dedup", "boolean"),
+    "default_dedup": ("p_default_dedup", "boolean"), "input_digest": ("p_input_digest", "text")}
 CANCEL_ITEM = {name: SUBMIT_ITEM[name] for name in ("tenant", "task", "key", "own_key", "digest", "source", "by", "run_id", "reason")} | {
     "record": ("p_record", "jsonb")}
 RETRY_ITEM = {name: SUBMIT_ITEM[name] for name in ("tenant", "task", "key", "own_key", "digest", "source", "by", "run_id",

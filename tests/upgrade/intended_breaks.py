@@ -14,6 +14,7 @@ BREAKS: dict[str, dict[str, str]] = {
         "agent_runs.skips_work": "served the guards of the defaults 0.5",
         "agent_runs.step_failed_at": "served the guards of the defaults 0.5",
         "agent_runs.tool_steps": "served the guards of the defaults 0.5",
+        "stateful_handlers.handler": "served a guess about which handlers keep state between signals",
     },
     # "COMMAND: PATH" in the output of --json, such as "show: [].runs.[].status"
     "json fields": {},
@@ -25,7 +26,7 @@ BREAKS: dict[str, dict[str, str]] = {
         "holdfast_v1.commit": "only pods before 0.3.0 called it",
         "holdfast_v1.retention_sweep": "only pods before 0.7.0 used its cursors",
     },
-    "metrics": {},
+    "metrics": {"holdfast_duplicates_differing_total": "such records are dead letters"},
     # "COMMAND --FLAG"
     "flags": {},
     # "SECTION.OPTION" that is gone, or refuses the value that the release printed as its default

@@ -158,20 +158,21 @@ int command_dlq_replay(struct invocation *inv)
     int worst = EXIT_HOLDS;
     if (!has_selection(inv, &worst))
         return worst;
-    if (path != NULL && invocation_count(inv) != 1)
-        return say_usage(inv, "--record applies to one dead letter only");
+    struct replay_changes changes = {.task_id = span_of(invocation_value(inv, "task")),
+                                     .run_again = invocation_flag(inv, "run-again")};
+    if ((path != NULL || !span_is_null(changes.task_id)) && invocation_count(inv) != 1)
+        return say_usage(inv, "--%s applies to one dead letter only", path ? "record" : "task");
     struct admin a CLEANUP(admin_close) = {0};
-    const struct json_value *corrected = NULL;
     if (!session_has_reason(inv) ||
         !session_begin(inv, CONFIG_NEEDS_POSTGRES | CONFIG_NEEDS_KAFKA, &a) ||
-        (path != NULL && !read_record(path, a.arena, &corrected)))
+        (path != NULL && !read_record(path, a.arena, &changes.record)))
         return EXIT_CANNOT_RUN;
     const struct json_value *ids = selected_ids(inv, &a, "replaying");
     if (ids == NULL)
         return EXIT_CANNOT_RUN;
     for (struct json_iter it = json_iter(ids); json_next(&it);) {
         struct span id = json_text(it.value);
-        struct admin_reply reply = admin_replay(&a, id, corrected);
+        struct admin_reply reply = admin_replay(&a, id, &changes);
         if (reply.error == NULL && reply.note.n > 0)
             say_error(NULL, "warning: %s: %s", id.p, reply.note.p);
         if (reply.error != NULL)

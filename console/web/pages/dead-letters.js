@@ -1,4 +1,4 @@
-import { action, jsonField } from "../actions.js";
+import { action, checkbox, field, jsonField } from "../actions.js";
 import { get, getExact, path, post } from "../api.js";
 import { bulkLettersAction } from "../bulk-letters.js";
 import { badge, block, code, empty, facts, json, link, notice, pager, payload, table, time } from "../components.js";
@@ -62,11 +62,13 @@ export async function deadLetterPage(route) {
     text: `It is sent to ${letter.original_topic ?? "its topic"} again. Fix the cause first, or supply a corrected record.`,
     confirm: "Replay",
     // Not prefilled: the record on the page is masked, and the masks would be sent as its values.
-    fields: jsonField(
-      "Corrected record",
-      "record",
-      "Leave empty to send the original. If you copy it from this page, restore any masked values.",
-    ),
+    fields: [
+      letter.reason === "request_conflict" && [
+        field("New task ID", "task_id", { maxlength: 200 }, "If this is other work than the earlier record's."),
+        checkbox("Run again", "run_again", "It takes effect under the used ID, and makes all of its calls anew."),
+      ],
+      jsonField("Corrected record", "record", "Leave empty to send the original. If you copy it from this page, restore any masked values."),
+    ],
     run: (values) => post(`${url}/replay`, values).then(({ outcome }) => `Replayed the record: ${words(outcome)}.`),
   });
   /** @returns {import("../actions.js").Dialog} */

@@ -35,6 +35,8 @@ type wait struct {
 
 	tenantID   string
 	runID      string // that holdfast named when it reported the request as a duplicate
+	endedOwn   bool   // a run that this request started has ended
+	endedOther bool   // so has one that another request started
 	began      time.Time
 	seen       map[any]*Event // the last event by partition, or by run if the request replaces one
 	partitions []partition
@@ -73,11 +75,12 @@ type remembered struct {
 	key       string
 	value     []byte
 	handler   string // the header of that name, which the events of a run have
+	origin    string // the request ID that started the run, which the event of its end has
 }
 
-func handlerOf(record *kgo.Record) string {
+func headerOf(record *kgo.Record, name string) string {
 	for _, header := range record.Headers {
-		if header.Key == "handler" {
+		if header.Key == name {
 			return string(header.Value)
 		}
 	}
@@ -255,7 +258,8 @@ func (rs *readers) take(r *reader, fetches kgo.Fetches) bool {
 			r.cursor[p] = record.Offset + 1
 			r.behind[p] = r.cursor[p] < fetched.LastStableOffset
 			if !record.Attrs.IsControl() {
-				r.remember(remembered{p, record.Offset, string(record.Key), slices.Clone(record.Value), handlerOf(record)})
+				r.remember(remembered{p, record.Offset, string(record.Key), slices.Clone(record.Value),
+					headerOf(record, "handler"), headerOf(record, "holdfast-submission")})
 			}
 		}
 		if r.cursor[p] >= r.ends[p] {
@@ -326,6 +330,10 @@ func (w *wait) see(record remembered) {
 	case w.handler != "" && record.handler != "" && record.handler != w.handler:
 	case w.retried != "" && event.RunID == w.retried:
 	case event.ofRun():
+		if record.origin != "" {
+			w.endedOwn = w.endedOwn || record.origin == w.requestID
+			w.endedOther = w.endedOther || record.origin != w.requestID
+		}
 		if !slices.Contains(w.partitions, record.partition) {
 			w.partitions = append(w.partitions, record.partition)
 		}
@@ -344,6 +352,9 @@ func (w *wait) latest() (latest *Event) {
 			latest = w.seen[latest.ContinuedAs]
 		}
 		return latest
+	}
+	if w.handler != "" && w.runID == "" && w.endedOther && !w.endedOwn {
+		return nil // the submission may yet be refused for its input
 	}
 	for _, event := range w.seen {
 		if latest == nil || event.Time.After(latest.Time) {

@@ -29,7 +29,7 @@ def with_producer(site):
 def start_sources(site, sources, *topics):
     script = Path(site.folder, "handler.py")
     script.write_text(HANDLER)
-    echo = f"[handler.echo]\ncommand = {sys.executable} {script}\nprocesses = 1\n"
+    echo = f"[handler.echo]\nkind = exec\ncommand = {sys.executable} {script}\nprocesses = 1\n"
     site.create_topics(*topics)
     site.config = site.write_config(site.admin_section() + echo + sources + STALL_TOLERANT, "holdfast")
     site.full_pod(site.config)

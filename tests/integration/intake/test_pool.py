@@ -12,6 +12,7 @@ enabled = false
 [ingest]
 max_bytes = {max_bytes}
 [handler.any]
+kind = exec
 command = cat
 """
 

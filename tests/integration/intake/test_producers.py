@@ -54,10 +54,11 @@ kind = exec
 command = sh -c cat
 timeout_ms = 25000
 [handler.echo]
+kind = exec
 command = {handler}
-signals = until_waited
 processes = 1
 [handler.fulfil]
+kind = exec
 command = {handler}
 processes = 1
 [source.paid]

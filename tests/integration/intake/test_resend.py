@@ -36,12 +36,14 @@ kind = exec
 command = sh -c 'tee -a {folder}/payments'
 timeout_ms = 25000
 [handler.keeping]
+kind = exec
 command = {python} {folder}/handler.py
 processes = 1
-signals = until_waited
 [handler.default]
+kind = exec
 command = {python} {folder}/handler.py
 processes = 1
+signals = next_decision
 """
 
 
@@ -119,13 +121,12 @@ def test_a_resent_task_pays_once(shop, per_topic):
     start(shop, more=f"[ingest]\ndedup_topics = {shop.topic('tasks')}\n" if per_topic else "")
     records = Path(shop.folder, "tasks.jsonl")
     records.write_text('{"task_id": "order", "handler": "default"}\n')
-    on, off = ([], ["--dedup", "none"]) if per_topic else (["--dedup", "task_id"], [])
-    cli(shop, "submit", records, *on)
+    cli(shop, "submit", records)
     run_id = ended(shop, "order", "succeeded")["run_id"]
-    cli(shop, "submit", records, *on)
+    cli(shop, "submit", records)
     wait_until(lambda: "submission.duplicate" in events_of(shop, run_id), 60, "the duplicate is reported")
     assert payments(shop, "order") == 1
-    cli(shop, "submit", records, *off)
+    cli(shop, "submit", records, "--dedup", "none")
     ended(shop, "order", "succeeded", 2)
     assert payments(shop, "order") == 2
 

@@ -116,9 +116,6 @@ HoldfastClockJumped:
 HoldfastDeadLetters:
   fires: {'holdfast_dead_letters_total{reason="not_json"}': _x30 1x10}
   quiet: {'holdfast_dead_letters_total{reason="not_json"}': 0x40}
-HoldfastDuplicatesDiffer:
-  fires: {'holdfast_duplicates_differing_total{topic="orders"}': _x30 49x10}
-  quiet: {'holdfast_submit_total{outcome="duplicate"}': 0+1x40}
 HoldfastWaitingForSchema:
   fires: {'holdfast_schema_waiting_partitions{topic="orders"}': 0x30 1x10}
   quiet: {'holdfast_schema_waiting_partitions{topic="orders"}': 0x38 1x1}

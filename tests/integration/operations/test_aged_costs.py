@@ -72,6 +72,7 @@ POD = """
     key_budget = 5
     key_by = /customer
     [handler.sleeper]
+    kind = exec
     command = sh {folder}/sleeper
 """.replace("    ", "")
 SLEEPER = """

@@ -149,7 +149,7 @@ def test_doctor_finds_commands_that_do_not_exist(site):
     configure(
         site,
         "[worker.app]\ncommand = A=1 exec no-such-python app.py\n[tool.t]\nkind = exec\ncommand = /no/such/tool\n"
-        "[handler.builtin]\ncommand = cd /tmp && ./run\n[handler.found]\ncommand = cat\n[handler.expanded]\ncommand = $HOME/run\n",
+        "[handler.builtin]\nkind = exec\ncommand = cd /tmp && ./run\n[handler.found]\nkind = exec\ncommand = cat\n[handler.expanded]\nkind = exec\ncommand = $HOME/run\n",
     )
     findings = {name: check for name, check in doctor(site).items() if name.endswith(".command")}
     assert {name: (check["result"], check["says"].split()[0]) for name, check in findings.items()} == {
@@ -171,23 +171,6 @@ def test_doctor_names_the_pooler_option(site, postgres, monkeypatch):
             assert "postgres.pooler = true" in findings[name]["fix"]
         assert [check for check in findings.values() if "migrate" in check["fix"]] == []
         assert not {"postgres.pooler", "postgres.functions"} & set(doctor(site, *dsn, "--set", "postgres.pooler=true"))
-
-
-@pytest.mark.full
-def test_duplicates_with_other_content_are_counted_and_logged(site):
-    """Like a Debezium snapshot, whose rows share one CloudEvent ID."""
-    topic = site.topic("rows")
-    site.admin.create_topics([admin.NewTopic(topic, 1, 1)])[topic].result(60)
-    for row in 1, 1, 2, 3:
-        site.produce(
-            "rows", "k", {"specversion": "1.0", "id": "lsn:7", "source": "/db", "type": "r", "data": {"id": row}}
-        )
-    source = f"[source.rows]\ntopic = {topic}\nhandler = row\ntask_id = header:ce_id\n"
-    site.full_pod(configure(site, source + "[handler.row]\nkind = command\ncommand = echo {}\n"))
-    await_metric(site, 'holdfast_submit_total{outcome="duplicate"} 3')
-    await_metric(site, f'holdfast_duplicates_differing_total{{topic="{topic}"}} 2')
-    logged = [json.loads(line) for line in site.logs().splitlines() if "record.duplicate_differs" in line]
-    assert [(line["task_id"], line["offset"]) for line in logged] == [("lsn:7", 2), ("lsn:7", 3)]
 
 
 @pytest.mark.full
@@ -335,7 +318,7 @@ def test_an_open_enqueue_defers_only_its_own_record(site):
 @pytest.mark.full
 def test_retrying_a_child_alone_warns(site):
     intents = '{"decision": "plan", "intents": [{"id": "c", "handler": "child", "input": {}}]}'
-    handlers = f"[handler.parent]\ncommand = read -r line; echo '{intents}'; sleep 60\n"
+    handlers = f"[handler.parent]\nkind = exec\ncommand = read -r line; echo '{intents}'; sleep 60\n"
     site.full_pod(configure(site, handlers + "[handler.child]\nkind = command\ncommand = exit 1\n"))
     site.submit("parent", "parent")
     query = "SELECT task_id FROM @schema@.agent_runs WHERE handler = 'child'"

@@ -29,6 +29,7 @@ for line in sys.stdin:
 """
 CONFIG = """\
 [handler.job]
+kind = exec
 command = {python} {folder}/job.py
 processes = 2
 mask = /secret
@@ -58,6 +59,7 @@ class Client:
     def __init__(self, site):
         self.site, self.events = site, []
         Path(site.folder, "job.py").write_text(HANDLER)
+        self.first_inputs = {}
         self.producer = Producer({"bootstrap.servers": site.bootstrap})
         settings = {"bootstrap.servers": site.bootstrap, "group.id": site.topic("reader"), "fetch.wait.max.ms": 50}
         self.consumer = Consumer(settings)
@@ -77,7 +79,9 @@ class Client:
         assert self.producer.flush(60) == 0
 
     def submit(self, task, do=None, headers=(), input=None, **fields):
-        self.send(task, headers, handler="job", input=(input or {}) | ({"do": do} if do else {}), **fields)
+        input = (input or {}) | ({"do": do} if do else {})
+        self.first_inputs.setdefault(task, input)
+        self.send(task, headers, handler="job", input=input, **fields)
 
     def of(self, task, *types):
         return [e for e in self.events if e["task_id"] == task and (not types or e["type"] in types)]

@@ -78,7 +78,7 @@ def test_every_event_and_header_is_in_the_schemas(client):
     assert_valid(client.workload)
 
 
-def test_without_the_option_nothing_is_added_or_stored(new_site, tmp_path):
+def test_without_the_option_only_a_duplicate_has_more(new_site, tmp_path):
     with new_site(tmp_path, with_canaries) as site:
         client = Client(site)
         site.full_pod(client.configure(""))
@@ -87,12 +87,9 @@ def test_without_the_option_nothing_is_added_or_stored(new_site, tmp_path):
         for event in client.events:
             assert not ADDED & set(event)
             assert not {ID, "ce_tenant", "ce_handler"} & set(event.headers)
-        assert set(client.wait("failed", "submission.duplicate")["submission"]) == {
-            "first_outcome",
-            "request_id",
-            "source",
-        }
-        assert site.db.one("SELECT count(reply) FROM @schema@.run_data") == 0
+        duplicate = client.wait("failed", "submission.duplicate")["submission"]
+        assert (duplicate["status"], duplicate["output"]) == ("succeeded", "second")
+        assert site.db.one("SELECT count(*) FROM @schema@.run_data WHERE reply - 'submission' <> '{}'") == 0
 
         # The details of runs that were stored without the option are known too.
         client.configure("details")
@@ -245,7 +242,7 @@ def test_a_duplicate_has_the_latest_outcome(client):
     assert (retried["status"], retried["output"]) == ("succeeded", "second")
     assert retried["latest_run_id"] == client.wait("failed", "run.succeeded")["run_id"]
     for task in ("cancelled", "continued"):
-        client.submit(task, dedup="task_id")
+        client.submit(task, input=client.first_inputs[task])
     cancelled = client.wait("cancelled", "submission.duplicate")["submission"]
     assert cancelled["failure"] == client.wait("cancelled", "run.cancelled")["failure"]
     assert (cancelled["reason"], cancelled["failure"]["detail"]) == ("cancelled", "withdrawn")
@@ -313,7 +310,7 @@ def test_erasure_covers_headers_labels_and_the_duplicate(client):
     await_published(client.site)
     client.site.cli("erase", "erased", "--reason", "test")
     assert "headers" not in client.site.db.one("SELECT reply FROM @schema@.run_data WHERE run_id = %s", run)
-    client.submit("erased", dedup="task_id")
+    client.submit("erased", succeed("personal"))
     assert client.wait("erased", "submission.duplicate")["submission"]["output"] == {"$erased": True}
     exported = json.loads(client.site.cli("export", "--task", "erased"))
     assert exported["output"] == {"$erased": True} and "labels" not in exported

@@ -67,6 +67,7 @@ kind = exec
 command = {python} {folder}/tool.py 3
 timeout_ms = 25000
 [handler.said]
+kind = exec
 command = {python} {folder}/said.py
 processes = 2
 retry_ms = 10

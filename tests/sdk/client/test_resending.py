@@ -1,4 +1,4 @@
-"""A client waits for the run that its retry created, and warns about a duplicate submission."""
+"""A client waits for the run that its retry created, warns about a duplicate, and takes no other input's result."""
 
 import contextlib
 import os
@@ -28,6 +28,8 @@ def test_a_retry_before_the_failure_is_published(language, request, new_site, py
         pod = site.start({"relay.enabled": "false"})
         site.client.submit("second_time", task_id="t")
         site.await_run("t", "failed", PATIENCE)
+        site.client.submit("second_time", {"n": 1}, task_id="u")
+        site.await_run("u", "succeeded", PATIENCE)
         pod.signal(signal.SIGTERM)
         assert pod.wait(PATIENCE) == 0
         api = start(
@@ -43,9 +45,10 @@ def test_a_retry_before_the_failure_is_published(language, request, new_site, py
         client = start(program, env=environment, stderr=subprocess.PIPE)
         assert client.stdout.readline() == "sent\n", client.stderr.read()
         site.start({"ingest.enabled": "false", "pool.enabled": "false"})
-        with contextlib.closing(site.client.events(task_id="t")) as events:
-            next(event for event in events if event.type == "run.failed")
+        for task, end in ("t", "run.failed"), ("u", "run.succeeded"):
+            with contextlib.closing(site.client.events(task_id=task)) as events:
+                next(event for event in events if event.type == end)
         site.start()
         output, errors = client.communicate(timeout=PATIENCE)
-        assert output == "done\ndone\n", errors
+        assert output == "rejected\ndone\ndone\n", errors
         assert [part.count("the submission is a duplicate") for part in errors.split("resending\n")] == [0, 1]

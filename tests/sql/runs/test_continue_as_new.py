@@ -193,10 +193,10 @@ def test_a_retry_repeats_only_the_last_link(db):
 
 
 def test_a_duplicate_submission_is_compared_with_the_first_link(db):
-    second = go_on(db, start(db, digest="a"))
-    same, other = (db.submit(task="t", digest=digest, dedup=True)[0] for digest in "ab")
+    second = go_on(db, start(db, input_digest="sha256:0a"))
+    same, other = (db.submit(task="t", input_digest=f"sha256:0{digest}", dedup=True)[0] for digest in "ab")
     assert (same.outcome, same.run_id, same.detail) == ("duplicate", second.run_id, None)
-    assert other.detail == {"content_differs": True}
+    assert (other.outcome, other.run_id) == ("request_conflict", second.run_id)
 
 
 def test_the_concurrency_slot_passes_to_the_next_run(db):

@@ -1,5 +1,6 @@
 """Deduplication of submissions by task_id."""
 
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -70,3 +71,48 @@ def test_a_duplicate_for_another_handler_is_refused_by_name(db, state):
     with pytest.raises(InvalidParameterValue, match="already exists with handler"):
         db.sql("SELECT @iface@.enqueue('other', task_id => 't1')")
     assert db.submit(task="t1", dedup=True)[0].outcome == "duplicate"
+
+
+def digest(db, text):
+    return db.one("SELECT @schema@.input_digest(%s::jsonb)", text)
+
+
+@pytest.mark.parametrize("state", ["active", "ended", "purged"])
+def test_another_input_is_a_conflict_that_names_the_run(db, state):
+    run = start(db, "t1", input_digest=digest(db, '{"cents": 500}'))
+    if state != "active":
+        finish(db, run)
+    if state == "purged":
+        publish(db)
+        assert purge(db) == 1
+    other = {"task": "t1", "default_dedup": True, "key": "k", "input_digest": digest(db, '{"cents": 900}')}
+    first, redelivered = db.submit(other) + db.submit(other)
+    assert (first.outcome, first.run_id) == ("request_conflict", run.run_id)
+    assert (redelivered.first_outcome, redelivered.detail) == ("request_conflict", first.detail)
+    failure = db.one("SELECT body FROM @schema@.outbox_events WHERE type = 'submission.rejected'")["failure"]
+    assert (failure["reason"], failure["run_id"]) == ("request_conflict", str(run.run_id))
+
+    declare(db, "plan")
+    with pytest.raises(InvalidParameterValue, match=f"already has run {run.run_id} with another input"):
+        db.sql("""SELECT @iface@.enqueue('plan', '{"cents": 900}', 't1')""")
+    assert db.one("""SELECT @iface@.enqueue('plan', '{"cents": 500.0}', 't1')""") == run.run_id
+    assert db.submit(task="t1", dedup=True)[0].outcome == "duplicate"  # it has no digest to compare
+
+
+def test_the_input_is_that_of_the_submission_whose_result_a_duplicate_gets(db):
+    first, second = digest(db, '{"n": 1}'), digest(db, '{"n": 2}')
+    finish(db, start(db, "t1", input_digest=first))
+    finish(db, start(db, "t1", input_digest=second))
+    outcomes = [db.submit(task="t1", dedup=True, input_digest=sent)[0].outcome for sent in (first, second)]
+    assert outcomes == ["request_conflict", "duplicate"]
+    assert db.submit(task="t1", input_digest=None)[0].outcome == "created"
+    assert db.submit(task="t1", dedup=True, input_digest=first)[0].outcome == "duplicate"
+
+
+def test_only_records_from_before_the_migration_run_an_id_again(db):
+    finish(db, start(db, "t1"))
+    now_ms = int(time.time() * 1000)
+    db.sql("UPDATE @schema@.control SET dedup_since = to_timestamp(%s / 1000.0)", now_ms - 5000)
+    record = {"task": "t1", "default_dedup": True, "input_digest": digest(db, "{}")}
+    assert db.submit(record | {"source": f"tasks/0/2/{now_ms}"})[0].outcome == "duplicate"
+    assert db.submit(record | {"source": f"tasks/0/1/{now_ms - 9000}"})[0].outcome == "created"

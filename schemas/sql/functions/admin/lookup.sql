@@ -60,6 +60,7 @@ BEGIN
     -- A duplicate of a rejected submission is a rejection too. It carries the detail of the original.
     IF q.verb = 'submit' AND q.outcome = 'duplicate' THEN
         q.outcome := CASE WHEN q.run_id IS NULL THEN 'invalid' WHEN q.detail ? 'operations' THEN 'unsettled_operations'
+                          WHEN q.detail ->> 'reason' = 'request_conflict' THEN 'request_conflict'
                           WHEN q.detail ? 'run_id' THEN 'task_active' ELSE q.outcome END;
     END IF;
     RETURN QUERY

@@ -42,7 +42,7 @@ END $$;
 -- fitting_events: how many of a shard's next p_limit events to read, up to the one with which their bodies reach 16 MiB.
 -- p_details: a duplicate also has its run's result.
 CREATE OR REPLACE FUNCTION @schema@.fitting_events(p_shard integer, p_after bigint, p_oldest timestamptz,
-    p_limit integer, p_details boolean DEFAULT false, p_skip bigint[] DEFAULT '{}') RETURNS integer
+    p_limit integer, p_skip bigint[] DEFAULT '{}') RETURNS integer
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
     v_bytes bigint := 0;
@@ -53,10 +53,10 @@ BEGIN
                    FROM @schema@.outbox_events e
                    WHERE e.shard = p_shard AND e.seq > coalesce(p_after, 0) AND e.at >= p_oldest
                      AND e.seq <> ALL (p_skip) ORDER BY e.seq LIMIT p_limit) q
-             WHERE pg_column_size(q.body) >= 4096 OR (p_details AND q.type = 'submission.duplicate')
+             WHERE pg_column_size(q.body) >= 4096 OR q.type = 'submission.duplicate'
     LOOP
         v_bytes := v_bytes + @schema@.body_bytes(x.body);
-        IF p_details AND x.type = 'submission.duplicate' THEN
+        IF x.type = 'submission.duplicate' THEN
             v_bytes := v_bytes + pg_column_size(@schema@.task_outcome(x.run_id));
         END IF;
         IF v_bytes >= @schema@.max_value_bytes() THEN

@@ -66,7 +66,8 @@ END $$;
 CREATE OR REPLACE FUNCTION @schema@.event_refusal(p_run_id uuid, p_replays boolean) RETURNS text
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
-    RETURN (SELECT CASE WHEN bool_or(r.status = 'succeeded') THEN 'the entity has already applied this event; to apply it twice, submit it again'
+    RETURN (SELECT CASE WHEN bool_or(r.status = 'succeeded')
+                        THEN 'the entity has already applied this event; to apply it twice, use a new task ID'
                         WHEN p_replays AND @schema@.has_journal(r.first_run_id) AND @schema@.chain_effects(p_run_id) IS NOT NULL
                              AND @schema@.why_superseded(p_run_id, false, NULL) IS NOT NULL
                             THEN 'its recorded steps saw an older state of the entity; retry with --from its first step' END

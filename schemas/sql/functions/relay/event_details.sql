@@ -1,7 +1,8 @@
 -- What results.include adds to events. It is read when they are published, so no write depends on it. Internal.
 --
--- Only a record's *reply* has to be stored: {record_type, request_id, headers}. The headers are one string, encrypted
--- like a reason. A run has it in run_data.reply, and passes it to its retries and continuations. The event of a record
+-- Only a record's *reply* has to be stored: {record_type, request_id, headers}, to which submit() adds {submission}.
+-- The headers are one string, encrypted like a reason.
+-- A run has it in run_data.reply, and passes it to its retries and continuations. The event of a record
 -- that created no run has it in the field $reply of its body, which events_read() removes.
 
 -- parent_of: {task_id, run_id} of the run that started this one as its child, or NULL.

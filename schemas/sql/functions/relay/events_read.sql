@@ -9,12 +9,12 @@
 -- p_names_only: without bodies, for who only wants to know which events there are: of them there may be gigabytes.
 -- Otherwise a shard's rows end once their bodies reach 16 MiB.
 -- p_skip: the sequences of rows that the caller has published, and will delete later.
--- p_details: also the columns details and answer; see event_details.sql.
+-- p_details: also the columns details and answer, which a duplicate always has; see event_details.sql.
 --
 -- Answer per shard, in the order asked: rows with outcome ok; none: nothing to publish; or a single row gate_closed or
 -- not_holder. item is the shard's ordinal in the call. Who is not the holder hears that, also while the gate is closed: it
 -- may be closed until the shards that he could take instead were compared with Kafka.
--- handler: of the run, for the events run.*.
+-- handler: of the run, for the events run.*. submission: for its end, the request_id that started it, or '-'.
 -- lsn: what this server had flushed when the row was read: at or beyond its commit, and never lost by a crash.
 -- system_identifier, server_timeline, server_start: of the server that the row was read from.
 -- open_xid: every transaction before it that has written events had ended when the rows were read. next_xid: the one after the
@@ -28,7 +28,8 @@ CREATE OR REPLACE FUNCTION @iface@.events_read(p_shards integer[], p_owner text,
 RETURNS TABLE (item integer, outcome text, seq bigint, event_id uuid, tenant_id text, task_id text, run_id uuid,
                type text, epoch bigint, revision bigint, timeline bigint, at timestamptz, body jsonb, traceparent text,
                tracestate text, lsn text, system_identifier text, server_timeline bigint, server_start timestamptz,
-               open_xid bigint, next_xid bigint, handler text, recovery text, details jsonb, answer jsonb)
+               open_xid bigint, next_xid bigint, handler text, recovery text, details jsonb, answer jsonb,
+               submission text)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
 SET lock_timeout = '2s'
@@ -78,22 +79,27 @@ BEGIN
            (SELECT coalesce(@schema@.flushed_lsn(c.failover_mode)::text, '0/0')), v_system,
            (SELECT @schema@.timeline_of(c.failover_mode, c.timeline)), v_start,
            v_writer, (SELECT pg_snapshot_xmax(pg_current_snapshot())::text::bigint),
-           CASE WHEN q.type LIKE 'run.%' THEN (SELECT r.handler FROM @schema@.agent_runs r WHERE r.run_id = q.run_id) END,
+           r.handler,
            CASE WHEN p_names_only THEN NULL
                 WHEN q.type IN ('run.succeeded', 'run.failed', 'run.cancelled')
-                THEN (SELECT @schema@.recovery_facts(r.run_id) FROM @schema@.agent_runs r
-                      WHERE r.run_id = q.run_id AND (r.plain AND r.status = 'succeeded') IS NOT TRUE)
+                     AND r.run_id IS NOT NULL AND (r.plain AND r.status = 'succeeded') IS NOT TRUE
+                THEN @schema@.recovery_facts(r.run_id)
                 WHEN q.type IN ('operation.succeeded', 'operation.failed') AND q.body #>> '{operation,tool_name}' = 'holdfast.task'
                 THEN @schema@.child_facts(q.body #>> '{operation,operation_id}') END::text,
            CASE WHEN p_details THEN @schema@.event_details(q.type, q.run_id, q.body) END,
-           CASE WHEN p_details THEN @schema@.event_answer(q.type, q.tenant_id, q.run_id, q.body) END
+           CASE WHEN p_details OR (q.type = 'submission.duplicate' AND NOT p_names_only)
+                THEN @schema@.event_answer(q.type, q.tenant_id, q.run_id, q.body) END,
+           CASE WHEN q.type IN ('run.succeeded', 'run.failed', 'run.cancelled') AND NOT p_names_only
+                THEN (SELECT d.reply ->> 'submission' FROM @schema@.run_data d WHERE d.run_id = q.run_id) END
       FROM unnest(p_shards, p_afters, p_limits) WITH ORDINALITY i (shard, after, most, n),
            LATERAL (SELECT * FROM @schema@.outbox_events e
                      WHERE e.shard = i.shard AND e.seq > coalesce(i.after, 0) AND e.at >= v_oldest
                        AND e.seq <> ALL (p_skip)
                      ORDER BY e.seq
                      LIMIT CASE WHEN p_names_only THEN i.most
-                           ELSE @schema@.fitting_events(i.shard, i.after, v_oldest, i.most, p_details, p_skip) END) q
+                           ELSE @schema@.fitting_events(i.shard, i.after, v_oldest, i.most, p_skip) END) q
+      LEFT JOIN LATERAL (SELECT x.run_id, x.handler, x.plain, x.status FROM @schema@.agent_runs x
+                          WHERE q.type LIKE 'run.%' AND x.run_id = q.run_id OFFSET 0) r ON true
      WHERE v_open AND i.n = ANY (v_held);
 END
 $$;

@@ -1,16 +1,17 @@
--- duplicate_detail: {"content_differs": true} if a record that is dropped for its task ID differs from the submission that
--- started the run's chain. NULL if it is the same, or if that request is no longer kept. Internal.
-CREATE OR REPLACE FUNCTION @schema@.duplicate_detail(p_run_id uuid, p_digest text) RETURNS jsonb
+-- input_conflict: the failure of a submission whose task ID was submitted with another input. p_run_id is the task's
+-- last run, present or purged. NULL if the input is the same, or if either digest is unknown. Internal.
+CREATE OR REPLACE FUNCTION @schema@.input_conflict(s @schema@.submission, p_run_id uuid) RETURNS jsonb
 LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_first bytea := coalesce(
+        (SELECT purged.input_digest FROM @schema@.purged_runs purged WHERE purged.run_id = p_run_id),
+        (SELECT task.input_digest FROM @schema@.agent_tasks task
+         WHERE task.tenant_id = s.tenant_id AND task.task_id = s.task_id AND task.active_run_id = p_run_id));
 BEGIN
-    RETURN (SELECT '{"content_differs": true}'::jsonb
-              FROM @schema@.agent_runs r
-             CROSS JOIN LATERAL (SELECT coalesce(k.origin_run_id, x.run_id) AS run_id, coalesce(k.origin_at, x.created_at) AS created_at
-                                   FROM @schema@.agent_runs x LEFT JOIN @schema@.run_links k ON k.run_id = x.run_id
-                                  WHERE x.run_id = r.first_run_id OFFSET 0) f
-             CROSS JOIN LATERAL (SELECT a.digest FROM @schema@.requests a
-                                  WHERE a.created_at = f.created_at AND a.run_id = f.run_id AND a.outcome = 'created' OFFSET 0) q
-             WHERE r.run_id = p_run_id AND q.digest <> p_digest LIMIT 1);
+    RETURN CASE WHEN v_first <> s.input_digest THEN jsonb_build_object(
+        'reason', 'request_conflict', 'run_id', p_run_id,
+        'detail', format('task "%s" already has run %s with another input; use another task ID', s.task_id, p_run_id))
+    END;
 END $$;
 
 -- handler_mismatch: the failure of a submission whose task ID belongs to a run, present or purged, of another handler. As a

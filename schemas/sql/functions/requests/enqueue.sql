@@ -49,7 +49,8 @@ END $$;
 -- enqueue: submits a task in the caller's transaction and returns its run ID.                         interface; operator
 -- Applications call it through the submitter role (grants.sql).
 -- A task_id that already has a run gets no new one; its last run is returned, with a notice. Without task_id, one is generated.
--- Errors: 22023 for an invalid field; 25001; 55P03 if another open transaction holds the same task_id for 5 s.
+-- Errors: 22023 for an invalid field, or a task_id that was submitted with another input or handler;
+--         25001; 55P03 if another open transaction holds the same task_id for 5 s.
 -- Locks: the task, until the caller's transaction ends.
 CREATE OR REPLACE FUNCTION @iface@.enqueue(handler text, input jsonb DEFAULT '{}', task_id text DEFAULT NULL,
     tenant_id text DEFAULT 'default', priority integer DEFAULT 0, not_before timestamptz DEFAULT NULL,
@@ -80,7 +81,8 @@ BEGIN
             p_deadline => ARRAY[deadline], p_max_attempts => ARRAY[max_attempts], p_cancel_previous => ARRAY[false],
             p_allow_unsettled => ARRAY[false], p_labels => ARRAY[labels], p_traceparent => ARRAY[traceparent],
             p_tracestate => ARRAY[NULL::text], p_dedup => ARRAY[true], p_concurrency_key => ARRAY[concurrency_key],
-            p_concurrency_limit => ARRAY[concurrency_limit]) s;
+            p_concurrency_limit => ARRAY[concurrency_limit],
+            p_input_digest => ARRAY[@schema@.input_digest(input)]) s;
         -- The database has no keys, so a pod encrypts the input, unless all pods are known not to encrypt.
         IF r.outcome = 'created' AND (SELECT bool_and(coalesce(p.config #>> '{settings,encryption.write_key}' = '', false))
                                       FROM @schema@.pod_reports p) IS NOT TRUE THEN

@@ -204,7 +204,7 @@ BEGIN
     -- An event needs a task ID, so an unknown run's ID stands in for it.
     PERFORM @schema@.answer_retry(t,
         ROW(p_tenant[g.n], coalesce(v_tasks[g.n], p_run_id[g.n]::text), v_keys[g.n], p_own_key[g.n], p_digest[g.n],
-            p_source[g.n], p_by[g.n], NULL, NULL, NULL, NULL, NULL, NULL, NULL),
+            p_source[g.n], p_by[g.n], NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL),
         v_outcome[g.n], v_first[g.n], v_run[g.n], v_detail[g.n], p_reply[g.n])
     FROM generate_series(1, v_n) AS g(n) WHERE p_reply[g.n] ? 'headers' AND v_outcome[g.n] <> 'created';
 

@@ -7,10 +7,13 @@
 --   p_cancel_previous  cancels the task's active run, unless an operation of it may have been sent and is not settled
 --                      (p_allow_unsettled: all the same; kept with p_by and p_reason, which a pod of
 --                      before has none of)
---   p_dedup            if the task already has a run, in any status, the record is a duplicate whatever its key and content:
+--   p_dedup            if the task already has a run, in any status, the record is a duplicate whatever its key:
 --                      run_id is the task's last run, and submission.duplicate is emitted once. If that run has another
 --                      handler, the record is invalid, with the reason handler_mismatch
---   p_join             like p_dedup, but only while the task has an active run; detail then has "joined"
+--   p_default_dedup    the record has no field that decides this. It counts as p_dedup, unless it is older than
+--                      control.dedup_since
+--   p_input_digest     see input_digest(). Such a duplicate is a request_conflict if it differs from the task's
+--   p_join             like p_dedup, but for any input and only while the task has an active run; detail has "joined"
 --   p_concurrency_key, p_concurrency_limit   the run waits until fewer than that many (default 1) with its key are active
 --   p_owner, p_ttl_ms, p_attempt   workers only: lease a new task's run as it is created, in epoch 1 and revision 1. p_attempt is
 --                      1 for a free slot, 0 to prefetch, NULL for no lease. A run that has to wait, or would overtake a
@@ -21,7 +24,8 @@
 --
 -- attempt, input: set if p_owner holds the run. A repeated call reports the leases that are still valid and extends none.
 -- Outcomes: created; duplicate (first_outcome, run_id and detail are the first delivery's); request_conflict (the key was
---           used with another content); task_active, unsettled_operations, invalid (detail says what);
+--           used with another content, or the task ID with another input);
+--           task_active, unsettled_operations, invalid (detail says what);
 --           too_old (older than request keys are kept: not applied; an event only with a returned header).
 --           A redelivery (same source) emits nothing; another record with a producer's key emits submission.duplicate,
 --           once. Refusals emit submission.rejected, once.
@@ -40,7 +44,7 @@ CREATE OR REPLACE FUNCTION @iface@.submit(
     p_dedup boolean[] DEFAULT NULL, p_concurrency_key text[] DEFAULT NULL, p_concurrency_limit integer[] DEFAULT NULL,
     p_owner text DEFAULT NULL, p_ttl_ms bigint DEFAULT NULL, p_attempt integer[] DEFAULT NULL,
     p_task_wait_ms bigint DEFAULT NULL, p_kafka_record jsonb[] DEFAULT NULL, p_join boolean[] DEFAULT NULL,
-    p_reply jsonb[] DEFAULT NULL)
+    p_reply jsonb[] DEFAULT NULL, p_default_dedup boolean[] DEFAULT NULL, p_input_digest text[] DEFAULT NULL)
 RETURNS TABLE (item integer, outcome text, first_outcome text, run_id uuid, due boolean, epoch bigint, detail jsonb,
     attempt integer, input jsonb)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -75,8 +79,19 @@ DECLARE
     v_unusual   integer[];
     v_cancel    integer[];
 BEGIN
-    -- The usual batch is one small record without conditions, for which the pod has a slot; see submit_plain().
     v_keys := @schema@.request_keys(p_key, p_own_key);
+    FOR n IN 1 .. coalesce(cardinality(p_input_digest), 0) LOOP
+        IF p_default_dedup[n] AND NOT @schema@.record_too_old(p_source[n], c.dedup_since) THEN
+            p_dedup[n] := true;
+        END IF;
+        -- The run may end before a conflicting submission is refused, whose sender must not take that for its result.
+        IF p_input_digest[n] IS NOT NULL THEN
+            p_reply[n] := coalesce(p_reply[n], '{}')
+                || jsonb_build_object('submission', CASE WHEN p_own_key[n] THEN substr(v_keys[n], 3) ELSE '-' END);
+        END IF;
+    END LOOP;
+
+    -- The usual batch is one small record without conditions, for which the pod has a slot; see submit_plain().
     IF cardinality(p_tenant) = 1 AND v_leases THEN
         IF 1 = ALL (ARRAY[cardinality(p_task), cardinality(p_key), cardinality(p_own_key), cardinality(p_digest),
                 cardinality(p_source), cardinality(p_by), cardinality(p_reject), cardinality(p_handler),
@@ -99,7 +114,7 @@ BEGIN
             IF @schema@.submit_plain(c, p_tenant[1], p_task[1], v_keys[1], p_digest[1], p_source[1], p_by[1],
                    p_dedup[1], p_handler[1], p_run_id[1], p_priority[1], p_max_attempts[1], input, p_labels[1],
                    p_traceparent[1], p_tracestate[1], p_kafka_record[1], p_reply[1], p_owner, p_ttl_ms,
-                   p_task_wait_ms) THEN
+                   p_task_wait_ms, p_input_digest[1]) THEN
                 RETURN QUERY SELECT 1, 'created', NULL, p_run_id[1], false, 1::bigint, NULL::jsonb, 1, submit.input;
                 RETURN;
             END IF;
@@ -142,7 +157,8 @@ BEGIN
                  WHEN pg_column_size(p_input[n]) > c.max_output_bytes THEN format('the input is larger than %s bytes', c.max_output_bytes) END);
     END LOOP;
 
-    tasks := @schema@.lock_submitted_tasks(p_tenant, p_task, p_run_id, v_bad, p_cancel_previous, p_task_wait_ms);
+    tasks := @schema@.lock_submitted_tasks(p_tenant, p_task, p_run_id, v_bad, p_cancel_previous, p_task_wait_ms,
+                                           p_input_digest);
 
     -- Decide. A recent record for a new task under a new key is created without further questions.
     v_oldest := clock_timestamp() - c.request_keep_ms * interval '1 millisecond';
@@ -161,7 +177,8 @@ BEGIN
     FOREACH i IN ARRAY v_unusual LOOP
         s := ROW(p_tenant[i], p_task[i], v_keys[i], p_own_key[i], p_digest[i], p_source[i], p_by[i], p_reason[i], p_handler[i],
                  p_run_id[i], p_dedup[i], p_cancel_previous[i], p_allow_unsettled[i],
-                 CASE WHEN v_bad[i] IS NOT NULL THEN coalesce(p_reject[i], jsonb_build_object('reason', 'invalid', 'detail', v_bad[i])) END);
+                 CASE WHEN v_bad[i] IS NOT NULL THEN coalesce(p_reject[i], jsonb_build_object('reason', 'invalid', 'detail', v_bad[i])) END,
+                 @schema@.stored_digest(p_input_digest[i]));
         d := @schema@.decide_submission(s, v_oldest, p_join[i]);
         IF d.o_outcome = 'too_old' AND p_reply[i] ? 'headers' THEN
             d.o_key := @schema@.position_key(s.tenant_id, s.source);
@@ -180,6 +197,9 @@ BEGIN
         END IF;
         IF d.o_outcome = 'created' THEN
             v_cancel := CASE WHEN d.o_detail ? 'cancelled_run_id' THEN v_cancel || i ELSE v_cancel END;
+            UPDATE @schema@.agent_tasks k SET input_digest = s.input_digest
+            WHERE k.tenant_id = s.tenant_id AND k.task_id = s.task_id
+              AND k.input_digest IS DISTINCT FROM s.input_digest;
             CONTINUE;
         END IF;
         v_new := array_remove(v_new, i);

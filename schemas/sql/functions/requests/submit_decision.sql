@@ -55,10 +55,10 @@ BEGIN
     IF o_detail IS NOT NULL THEN
         o_outcome := 'invalid';
     ELSIF v_last IS NOT NULL THEN
-        o_outcome := 'duplicate';
+        o_detail := CASE WHEN p_join THEN '{"joined": true}' ELSE @schema@.input_conflict(s, v_last) END;
+        o_outcome := coalesce(o_detail ->> 'reason', 'duplicate');
         o_first := 'created';
         o_run_id := v_last;
-        o_detail := CASE WHEN p_join THEN '{"joined": true}' ELSE @schema@.duplicate_detail(v_last, s.digest) END;
     ELSIF v_active IS NOT NULL AND s.cancel_previous IS NOT TRUE THEN
         o_outcome := 'task_active';
         o_run_id := v_active;

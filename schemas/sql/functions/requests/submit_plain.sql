@@ -5,7 +5,7 @@
 CREATE OR REPLACE FUNCTION @schema@.submit_plain(c @schema@.control, p_tenant text, p_task text, p_key text,
     p_digest text, p_source text, p_by text, p_dedup boolean, p_handler text, p_run_id uuid, p_priority integer,
     p_max_attempts integer, p_input jsonb, p_labels jsonb, p_traceparent text, p_tracestate text, p_kafka_record jsonb,
-    p_reply jsonb, p_owner text, p_ttl_ms bigint, p_task_wait_ms bigint) RETURNS boolean
+    p_reply jsonb, p_owner text, p_ttl_ms bigint, p_task_wait_ms bigint, p_input_digest text) RETURNS boolean
 LANGUAGE plpgsql VOLATILE
 SET enable_bitmapscan = off -- only a plain index scan marks the queue's dead entries
 AS $$
@@ -13,7 +13,8 @@ DECLARE
     v_timeout text := @schema@.shorten_lock_wait(p_task_wait_ms);
     t         timestamptz;
 BEGIN
-    INSERT INTO @schema@.agent_tasks (tenant_id, task_id, active_run_id) SELECT p_tenant, p_task, p_run_id
+    INSERT INTO @schema@.agent_tasks (tenant_id, task_id, active_run_id, input_digest)
+    SELECT p_tenant, p_task, p_run_id, @schema@.stored_digest(p_input_digest)
     WHERE NOT EXISTS (SELECT FROM @schema@.handler_limits m WHERE m.handler = p_handler AND @schema@.is_limited(m))
       AND NOT EXISTS (SELECT FROM @schema@.flow_policies p WHERE p.handler = p_handler AND p.enabled)
       AND NOT EXISTS (SELECT FROM @schema@.tenant_pauses z WHERE z.tenant_id = p_tenant AND z.paused)

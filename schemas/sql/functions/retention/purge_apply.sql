@@ -70,9 +70,10 @@ BEGIN
     WITH gone AS (DELETE FROM @schema@.agent_runs x WHERE x.run_id = ANY (v_runs) RETURNING x.run_id, x.handler)
     SELECT jsonb_object_agg(x.run_id, x.handler) INTO v_handlers FROM gone x;
     WITH gone AS (DELETE FROM @schema@.agent_tasks k WHERE k.ctid = ANY (v_tasks)
-                  RETURNING k.active_run_id, @schema@.task_key(k.tenant_id, k.task_id) AS task)
-    INSERT INTO @schema@.purged_runs (run_id, task, handler)
-    SELECT u.run_id, max(u.task), v_handlers ->> u.run_id::text FROM (SELECT * FROM gone UNION ALL SELECT unnest(v_runs), NULL) AS u(run_id, task)
+                  RETURNING k.active_run_id, @schema@.task_key(k.tenant_id, k.task_id) AS task, k.input_digest)
+    INSERT INTO @schema@.purged_runs (run_id, task, handler, input_digest)
+    SELECT u.run_id, max(u.task), v_handlers ->> u.run_id::text, (array_agg(u.input_digest ORDER BY u.task))[1]
+      FROM (SELECT * FROM gone UNION ALL SELECT unnest(v_runs), NULL, NULL) AS u(run_id, task, input_digest)
      GROUP BY 1 ORDER BY 1 ON CONFLICT DO NOTHING;
     RETURN cardinality(v_runs);
 END $$;

@@ -254,7 +254,8 @@ class Client:
     ) -> Submission[Any]:
         """Submit a task, by default under a new UUID.
 
-        A second submission with the same `task_id` joins the first, unless it has `on_active`.
+        A second submission with the same `task_id` and input joins the first, and one with another input is rejected.
+        With `on_active`, the task ID can run again.
         """
         replaces = bool(options.get("on_active"))
         request_id = new_id()

@@ -32,6 +32,8 @@ export class Wait {
   runId?: string;
   /** The partitions on which the task has events. */
   readonly partitions = new Set<number>();
+  /** Whether a run that has ended came from this request. Undefined until an event has said so. */
+  private startedRun?: boolean;
   private settlers!: { resolve(event: ResultEvent): void; reject(error: unknown): void };
   private timer?: NodeJS.Timeout;
   private readonly deadline: number;
@@ -127,6 +129,7 @@ export class Wait {
     } else if (event.type.startsWith("run.")) {
       if (request?.handler && message.handler && message.handler !== request.handler) return;
       if (request?.retried && event.run_id === request.retried) return;
+      if (message.submission) this.startedRun ||= message.submission === request?.id;
       this.partitions.add(partition);
       this.events.set(request?.replaces ? event.run_id : partition, event);
     }
@@ -140,6 +143,8 @@ export class Wait {
 
   /** Called when every event so far has been seen. Returns true if the request has joined a task from before `start`. */
   decide(): boolean {
+    // The submission may yet be refused for its input.
+    if (this.request?.handler && this.startedRun === false && !this.runId) return false;
     const latest = this.request?.replaces
       ? this.lastLink()
       : [...this.events.values()].sort((a, b) => Date.parse(a.time) - Date.parse(b.time)).at(-1);

@@ -25,6 +25,8 @@ export interface Message {
   value: Buffer;
   /** The header of that name, which the events of a run have. */
   handler?: string;
+  /** The request ID that started the run, which the event of its end has. */
+  submission?: string;
 }
 
 export interface Read {
@@ -41,8 +43,10 @@ function take(partition: number, data: fetchV17.FetchResponsePartition, cursor: 
   for (const batch of data.records ?? []) {
     for (const { offsetDelta, key, value, headers } of batch.attributes & CONTROL_BATCH ? [] : batch.records) {
       const offset = batch.firstOffset + BigInt(offsetDelta);
-      const handler = headers.find(([name]) => String(name) === "handler")?.[1]?.toString();
-      if (offset >= start && value) messages.push({ partition, offset, key: String(key), value, handler });
+      const header = (wanted: string) => headers.find(([name]) => String(name) === wanted)?.[1]?.toString();
+      if (offset < start || !value) continue;
+      const [handler, submission] = [header("handler"), header("holdfast-submission")];
+      messages.push({ partition, offset, key: String(key), value, handler, submission });
     }
     next = batch.firstOffset + BigInt(batch.lastOffsetDelta + 1);
   }

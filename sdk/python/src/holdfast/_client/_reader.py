@@ -73,6 +73,8 @@ class Wait:
     """The caller or the API will end the wait."""
     run_id: str | None = None
     """The run that holdfast named when it reported the request as a duplicate."""
+    started_run: bool | None = None
+    """Whether a run that has ended came from this request. None until an event has said so."""
     began: float = field(default_factory=time.monotonic)
     partitions: set[Partition] = field(default_factory=set)
     seen: dict[Partition | str | None, Event] = field(default_factory=dict)
@@ -95,6 +97,8 @@ class Wait:
         elif self._is_refusal(event):
             settle(self.future, event)
         elif event.type.startswith("run.") and event.run_id != self.retried and not self._is_foreign(message):
+            if not self.started_run and (origin := dict(message.headers() or ()).get("holdfast-submission")):
+                self.started_run = origin == (self.request_id or "").encode()
             self.partitions.add(partition)
             self.seen[event.run_id if self.replaces else partition] = event
 
@@ -113,6 +117,8 @@ class Wait:
             while isinstance(event, events.RunContinued) and event.continued_as in self.seen:
                 event = self.seen[event.continued_as]
             return event
+        if self.handler and self.started_run is False and not self.joined:
+            return None  # the submission may yet be refused for its input
         return max(self.seen.values(), key=lambda event: event.time, default=None)
 
     @property

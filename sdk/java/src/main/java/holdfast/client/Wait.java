@@ -42,6 +42,9 @@ final class Wait {
     private final Map<Object, Event> seen = new HashMap<>();
 
     private final Instant began = Instant.now();
+    /** Whether a run that has ended came from this request. Null until an event has said so. */
+    private Boolean startedRun;
+
     private volatile String requestId;
     /** The run that holdfast named when it reported the request as a duplicate. */
     private volatile String runId;
@@ -88,6 +91,10 @@ final class Wait {
         } else if (event.type().equals("submission.rejected") && ours) {
             future.complete(event);
         } else if (event.type().startsWith("run.") && !event.runId().equals(retried) && !isForeign(record)) {
+            var origin = record.headers().lastHeader("holdfast-submission");
+            if (origin != null && !Boolean.TRUE.equals(startedRun)) {
+                startedRun = new String(origin.value(), UTF_8).equals(requestId);
+            }
             partitions.add(partition);
             seen.put(replaces ? event.runId() : partition, event);
         }
@@ -112,6 +119,9 @@ final class Wait {
 
     /** Call at the end of its partitions. Returns whether it must search them again from their beginning. */
     boolean decide() {
+        if (handler != null && Boolean.FALSE.equals(startedRun) && runId == null) {
+            return false; // the submission may yet be refused for its input
+        }
         Event latest = replaces
                 ? lastLink()
                 : seen.values().stream().max(Comparator.comparing(Event::time)).orElse(null);
