@@ -432,7 +432,7 @@ static void add_mailbox(struct text *t, const struct json_value *mailbox)
               number_of(mailbox, "set_aside"));
     if (has(mailbox, "stalled_since"))
         text_add_str(t, "  No run is receiving the waiting signals. holdfast retry continues with them, and\n"
-                        "  holdfast mailbox replay starts the next run for signal_or_start signals.\n");
+                        "  holdfast skip, or else mailbox replay, starts the next run for signal_or_start signals.\n");
 }
 
 static void add_signals(struct text *t, const struct json_value *story, struct arena *arena)

@@ -13,3 +13,9 @@ ALTER TYPE @schema@.submission ADD ATTRIBUTE input_digest bytea;
 -- Producers of earlier records may have reused task IDs on purpose. A new installation has no such records.
 ALTER TABLE @schema@.control ADD COLUMN dedup_since timestamptz;
 UPDATE @schema@.control SET dedup_since = clock_timestamp() WHERE EXISTS (SELECT FROM @schema@.registry);
+
+-- Events wait behind any failed run that has consumed a signal, whether or not its handler has ever continued.
+DROP TABLE @schema@.stateful_handlers;
+ALTER TABLE @schema@.stalled_tasks
+    ADD COLUMN stopped_by uuid, -- the failed run, if signal_or_start events wait for its retry
+    ADD COLUMN skipped boolean; -- an operator has let them start the next run instead

@@ -15,6 +15,12 @@ from workflow_calls import apply, declare, drain, due
 KAFKA = "t/0/7/-1"
 
 
+def skip(db):
+    """Lets the events behind a failed run start the next one."""
+    assert call(db, "admin_skip", task="t")["outcome"] == "ok"
+    drain(db)
+
+
 def plain(db, id, **fields):
     return signal(db, task="t", signal_id=id, **{"name": "go", "source": "cli"} | fields)[0].outcome
 
@@ -115,6 +121,10 @@ def test_a_failure_keeps_the_mailbox(db, how, successor):
     db.release(lease(first, "pod"))  # the next run waits for cancelled code
     if successor == "retry":
         db.retry(task="t")
+    elif how != "cancel":
+        answer = send(db, "d")[0].outcome if successor == "signal" else move(db, "waiting")["run_id"]
+        assert (answer, db.claim("pod")) == ("delivered" if successor == "signal" else None, [])
+        skip(db)
     elif successor == "signal":
         assert send(db, "d")[0].outcome == "created"
     else:
@@ -136,6 +146,7 @@ def test_the_events_of_a_failed_run_are_listed_until_they_are_processed(db, succ
         db.retry(task="t")
     else:
         send(db, "c")
+        skip(db)
         end(db, take(db), "c")
         assert [(signal["signal_id"], signal["run_failed"]) for signal in listed(db)] == unprocessed
         assert move(db, "waiting", run=str(first.run_id))["moved"] == 2
@@ -182,8 +193,28 @@ def test_the_events_of_a_cancelled_run_are_listed_and_any_of_its_retries_names_t
     db.cancel(task="t")
     assert len(listed(db)) == 2
     db.retry(task="t")
-    end(db, retry := take(db), status="failed")
+    retry = take(db)
+    db.cancel(task="t")
     assert len(listed(db, run=str(retry.run_id))) == move(db, "waiting", run=str(retry.run_id))["moved"] == 2
+
+
+@pytest.mark.parametrize("remedy", ["retry", "skip"])
+def test_events_behind_a_failed_loop_are_reported_as_a_stopped_key(db, remedy):
+    def stopped():
+        runs = [run["run_id"] for run in call(db, "admin_runs", stopped=True)["items"]]
+        return db.one("SELECT coalesce(sum(stopped_keys), 0) FROM @schema@.key_backlog()"), runs
+
+    send(db, "lamp", "desk")
+    cart = take(db)
+    end(db, cart, "lamp", "desk", status="failed")
+    assert stopped() == (0, [])  # nothing waits yet
+    send(db, "checkout")
+    assert (stopped(), db.claim("pod")) == ((1, [str(cart.run_id)]), [])
+    if remedy == "retry":
+        db.retry(task="t")
+    else:
+        skip(db)
+    assert (stopped(), shown(take(db))[-1]) == ((0, []), "checkout")
 
 
 def test_a_replay_repeats_a_call_only_if_it_is_settled_and_the_signal_is_named(db):
@@ -241,6 +272,7 @@ def test_what_a_failed_run_consumed_can_be_replayed_after_a_newer_run_has_starte
     first = take(db)
     end(db, first, "a", "b", status="failed")
     send(db, "d")
+    skip(db)
     second = take(db)
     step(db, second, signals=["c"], wait_signal="other")
     assert move(db, "waiting", "c")["outcome"] == "not_allowed"

@@ -88,6 +88,10 @@ BEGIN
     SELECT coalesce(b.key, s.handler), coalesce((b.value ->> 'waiting')::bigint, 0),
            greatest(extract(epoch FROM clock_timestamp() - (b.value ->> 'since')::timestamptz), 0)::double precision, coalesce(s.keys, 0)
     FROM jsonb_each(@schema@.count_key_backlog()) b
-    FULL JOIN (SELECT x.handler, count(DISTINCT x.key) AS keys FROM @schema@.flow_stops x WHERE x.state = 'stopped' GROUP BY 1) s
+    FULL JOIN (SELECT x.handler, count(DISTINCT x.key) AS keys
+               FROM (SELECT f.handler, f.key FROM @schema@.flow_stops f WHERE f.state = 'stopped'
+                     UNION ALL
+                     SELECT (SELECT r.handler FROM @schema@.agent_runs r WHERE r.run_id = l.run_id), l.run_id
+                     FROM @schema@.stopped_loops() l) x GROUP BY 1) s
            ON s.handler = b.key;
 END $$;

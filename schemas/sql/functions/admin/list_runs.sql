@@ -41,6 +41,7 @@ BEGIN
         v_ids := coalesce(@schema@.open_descendants((p_query ->> 'below')::uuid), @schema@.failing_candidates());
     ELSIF p_query @> '{"stopped": true}' OR p_query ?| '{key,parent}' OR p_query @> '{"executing": true}' THEN
         v_ids := CASE WHEN p_query @> '{"stopped": true}' THEN ARRAY(SELECT s.run_id FROM @schema@.flow_stops s WHERE s.state = 'stopped')
+                           || ARRAY(SELECT l.run_id FROM @schema@.stopped_loops() l)
                       WHEN p_query ? 'key' THEN @schema@.runs_of_key(p_query)
                       WHEN p_query ? 'parent' THEN ARRAY(SELECT DISTINCT c.run_id FROM @schema@.child_runs c
                                                           WHERE c.parent_run_id = (p_query ->> 'parent')::uuid)

@@ -7,11 +7,34 @@ BEGIN
     RETURN (SELECT count(*) FROM (SELECT FROM @schema@.flow_runs f WHERE f.key = p_key AND f.state = 'waiting' LIMIT 100000) w);
 END $$;
 
+-- stopped_loops: the failed runs behind which signal_or_start events wait. They count as stopped keys. Internal.
+CREATE OR REPLACE FUNCTION @schema@.stopped_loops() RETURNS TABLE (run_id uuid, tenant_id text, task_id text)
+LANGUAGE sql STABLE AS $$
+    SELECT task.stopped_by, task.tenant_id, task.task_id FROM @schema@.stalled_tasks task
+    WHERE task.stopped_by IS NOT NULL AND task.skipped IS NULL
+$$;
+
+-- skip_loop: lets the events behind such a run start the next one. Returns the run, or NULL if it stops nothing.
+-- The caller holds the task's lock. Internal.
+CREATE OR REPLACE FUNCTION @schema@.skip_loop(p_tenant text, p_task text, p_run_id uuid) RETURNS uuid
+LANGUAGE plpgsql VOLATILE AS $$
+BEGIN
+    UPDATE @schema@.stalled_tasks task SET skipped = true
+    WHERE task.tenant_id = p_tenant AND task.task_id = p_task AND task.stopped_by = p_run_id AND task.skipped IS NULL;
+    IF NOT FOUND THEN
+        RETURN NULL;
+    END IF;
+    INSERT INTO @schema@.followups (kind, subject, tenant_id) VALUES ('next_run', p_run_id || ' 0', p_tenant);
+    RETURN p_run_id;
+END $$;
+
 -- stop_state: 'stopped' while a run stops its key, 'skipped' once an operator has skipped it, otherwise NULL. Internal.
 CREATE OR REPLACE FUNCTION @schema@.stop_state(p_run_id uuid) RETURNS text
 LANGUAGE plpgsql STABLE @plan_once@ AS $$
 BEGIN
     RETURN CASE WHEN (SELECT s.state FROM @schema@.flow_stops s WHERE s.run_id = p_run_id) = 'stopped' THEN 'stopped'
+                WHEN EXISTS (SELECT FROM @schema@.agent_runs r JOIN @schema@.stopped_loops() l
+                                 USING (tenant_id, task_id, run_id) WHERE r.run_id = p_run_id) THEN 'stopped'
                 WHEN (SELECT f.skipped FROM @schema@.flow_runs f WHERE f.run_id = p_run_id)
                      OR (SELECT r.ended_by = 'skip' FROM @schema@.agent_runs r WHERE r.run_id = p_run_id) THEN 'skipped' END;
 END $$;
@@ -62,7 +85,7 @@ BEGIN
     SELECT coalesce(v_named, k.active_run_id) INTO v_run FROM @schema@.agent_tasks k
     WHERE k.tenant_id = v_tenant AND k.task_id = v_task FOR NO KEY UPDATE;
     IF v_named IS NULL OR @schema@.stop_state(v_named) = 'stopped' THEN
-        v_skipped := @schema@.skip_task(v_tenant, v_task);
+        v_skipped := coalesce(@schema@.skip_task(v_tenant, v_task), @schema@.skip_loop(v_tenant, v_task, v_run));
     END IF;
     SELECT * INTO v_open FROM @schema@.agent_runs r WHERE r.run_id = v_run AND r.status IN ('pending', 'running') AND v_skipped IS NULL
     FOR NO KEY UPDATE;

@@ -81,11 +81,6 @@ BEGIN
         IF v_parts IS NOT NULL THEN
             UPDATE @schema@.run_data x SET input_parts = v_parts WHERE x.run_id = v_next;
         END IF;
-        -- The advisory lock keeps two commits from waiting for each other's row.
-        INSERT INTO @schema@.stateful_handlers SELECT r.handler
-        WHERE CASE WHEN NOT EXISTS (SELECT FROM @schema@.stateful_handlers h WHERE h.handler = r.handler)
-                        AND EXISTS (SELECT FROM @schema@.signals s WHERE s.consumed_by = r.run_id)
-                   THEN pg_try_advisory_xact_lock(hashtextextended('@schema@.stateful_handlers', 0)) END ON CONFLICT DO NOTHING;
         IF p_next[n] ? 'drop_earlier' THEN
             PERFORM @schema@.drop_earlier_input(r.first_run_id);
         END IF;

@@ -90,7 +90,12 @@ CREATE OR REPLACE FUNCTION @schema@.note_stalled(t timestamptz, r @schema@.agent
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
     IF r.status <> 'succeeded' AND @schema@.holds_signals(r) THEN
-        INSERT INTO @schema@.stalled_tasks (tenant_id, task_id, since) VALUES (r.tenant_id, r.task_id, t) ON CONFLICT DO NOTHING;
+        INSERT INTO @schema@.stalled_tasks AS task (tenant_id, task_id, since, stopped_by)
+        VALUES (r.tenant_id, r.task_id, t,
+                CASE WHEN @schema@.stops_key(r.run_id) OR NOT @schema@.awaits_retry(r) THEN NULL
+                     WHEN (@schema@.next_starter(r)).seq IS NOT NULL THEN r.run_id END)
+        ON CONFLICT (tenant_id, task_id) DO UPDATE SET stopped_by = excluded.stopped_by
+        WHERE task.skipped IS NOT TRUE AND task.stopped_by IS DISTINCT FROM excluded.stopped_by;
     ELSE
         DELETE FROM @schema@.stalled_tasks x WHERE x.tenant_id = r.tenant_id AND x.task_id = r.task_id;
     END IF;

@@ -1,17 +1,19 @@
 -- Starts a task's next run for the signal_or_start signals that its last run has left. Internal.
 
 -- awaits_retry: r has failed, and stops its key or has state that a run started by a signal would lack. Signals then wait for the
--- operator. It has state if continue_as_new gave it its input, or if its handler is known to continue and it has received a signal.
+-- operator. It has state if continue_as_new gave it its input, or if it has received a signal in a wait.
 CREATE OR REPLACE FUNCTION @schema@.awaits_retry(r @schema@.agent_runs) RETURNS boolean
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
     IF r.status IS DISTINCT FROM 'failed' THEN
         RETURN false;
+    ELSIF EXISTS (SELECT FROM @schema@.stalled_tasks task WHERE task.tenant_id = r.tenant_id
+                    AND task.task_id = r.task_id AND task.stopped_by = r.run_id AND task.skipped) THEN
+        RETURN false;
     END IF;
     RETURN NOT @schema@.is_erased(r.run_id) AND (@schema@.stops_key(r.run_id) OR @schema@.is_later_link(r.first_run_id)
-        OR (EXISTS (SELECT FROM @schema@.stateful_handlers h WHERE h.handler = r.handler)
-            AND EXISTS (SELECT FROM @schema@.signals s WHERE s.consumed_by = ANY (@schema@.retries_of(r.run_id))
-                           AND s.set_aside IS NULL AND s.consumed_decision <> 'input')));
+        OR EXISTS (SELECT FROM @schema@.signals s WHERE s.consumed_by = ANY (@schema@.retries_of(r.run_id))
+                      AND s.set_aside IS NULL AND s.consumed_decision <> 'input'));
 END $$;
 
 -- next_starter: the oldest waiting signal that can start a run after r, or NULL. One that has already started a run qualifies
