@@ -69,6 +69,7 @@ def trial(holdfast: str, stack: servers.Stack, folder: pathlib.Path, case: Case)
     settings = {
         "redis.url": stack.redis.url,
         "topics.partitions": str(case.partitions),
+        "handler.job.kind": "exec",
         # -S skips the test environment's site-packages, which the handler does not use.
         "handler.job.command": f"sh {script} {case.seconds}" if case.shell else f"{sys.executable} -S {script}",
     }

@@ -232,7 +232,6 @@ static const char example_named[] = "\n; [tool.payments]\n"
                                     "\n; [handler.agent]\n"
                                     "; kind = exec\n"
                                     "; command = python3 agent.py\n"
-                                    "; signals = until_waited\n"
                                     "; processes = 4\n"
                                     "\n; [key.k1]\n"
                                     "; file = /run/secrets/holdfast-k1\n";

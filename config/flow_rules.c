@@ -45,6 +45,9 @@ void config_check_flow(struct loading *l, const char *section, const struct conf
         {h->key_rate_limit == 0 && h->key_rate_burst > 0, "key_rate_burst", "needs key_rate_limit"},
         {h->key_rate_limit == 0 && h->key_rate_period_ms != 1000, "key_rate_period_ms",
          "needs key_rate_limit"},
+        {h->debounce_ms > 0 && !keyed && !h->ordered, "debounce_ms",
+         "would merge all tasks of a tenant; set key_by to the field that they share, or set "
+         "ordered = true if all of them share one key"},
         {h->debounce_ms == 0 && h->debounce_max_ms > 0, "debounce_max_ms", "needs debounce_ms"},
         {h->debounce_max_ms > 0 && h->debounce_max_ms < h->debounce_ms, "debounce_max_ms",
          "must not be less than debounce_ms"},

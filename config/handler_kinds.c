@@ -56,7 +56,10 @@ void config_apply_handler_kind(struct loading *l, struct config_handler *h)
     if (h->max_per_worker > 0 && h->kind != HANDLER_WORKER)
         config_error(l, section, "max_per_worker needs kind = worker");
     config_check_flow(l, section, h);
-    h->kind_is_default = config_setting(l->cfg, section, "kind") == NULL;
+    if (h->command[0] != '\0' && config_setting(l->cfg, section, "kind") == NULL)
+        config_error(l, section,
+                     "command needs a kind: add \"kind = command\" for an ordinary program, or "
+                     "\"kind = exec\" for one that reads contexts and writes decisions");
     if (is_command || is_http || is_plugin)
         h->prefetch_ms = 0; /* they have no queue from which a run could be released in time */
     if (is_http)

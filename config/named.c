@@ -176,12 +176,6 @@ static void apply_handlers(struct loading *l, const char **names)
         handlers[n].kind = HANDLER_PLAN;
         config_apply_handler_defaults(l, &handlers[n++]);
     }
-    /* Only exec handlers can have been written for next_decision. */
-    for (size_t i = 0; i < n; i++) {
-        const char *section = arena_printf(l->arena, "handler.%s", handlers[i].name);
-        if (handlers[i].kind != HANDLER_EXEC && config_setting(l->cfg, section, "signals") == NULL)
-            handlers[i].signals = SIGNALS_UNTIL_WAITED;
-    }
     l->cfg->handlers = handlers;
     l->cfg->n_handlers = n;
     config_check_schedule_names(l, l->cfg->handlers, n);

@@ -181,7 +181,7 @@ NAMED(tool, mcp_revision, CHOICE, "auto", 0, 0, "auto|2025-03-26|2025-06-18|2025
       "kind = mcp: the protocol revision. auto: the newest that the server supports. 2024-11-05 is for stdio only")
 NAMED(tool, start_timeout_ms, INT, "120000", 100, 3600000, "ms", 0, "kind = mcp: how long a stdio server may take to start and list its tools")
 
-NAMED(handler, kind, CHOICE, "exec", 0, 0, "plan|exec|http|plugin|command|worker", 0, "What executes the handler; see [Handlers](../guides/handlers.md)")
+NAMED(handler, kind, CHOICE, "exec", 0, 0, "plan|exec|http|plugin|command|worker", 0, "What executes the handler. Required with command; see [Handlers](../guides/handlers.md)")
 NAMED(handler, command, TEXT, "", 0, 0, "", 0, "Command line of the child processes, for /bin/sh")
 NAMED(handler, env, TEXT, "", 0, 0, "", 0,
       "Environment variables that a child process inherits besides PATH, HOME, USER, TMPDIR, LANG, LC_* and TZ: names, separated by commas")
@@ -217,7 +217,7 @@ NAMED(handler, key_concurrency, INT, "0", 0, 1000, "", SDK | UNMODELLED, "Runs o
 NAMED(handler, key_rate_limit, INT, "0", 0, 1000000, "", SDK, "Runs of one key that may start per key_rate_period_ms across all pods. 0: no limit")
 NAMED(handler, key_rate_period_ms, INT, "1000", 1000, 86400000, "ms", SDK, "Period of key_rate_limit")
 NAMED(handler, key_rate_burst, INT, "0", 0, 1000000, "", SDK, "Runs of one key that may start at once after an idle time. 0: one second's worth, at least 1")
-NAMED(handler, debounce_ms, INT, "0", 0, 604800000, "ms", SDK | UNMODELLED, "Execute only the latest input of a key, once none has arrived for this long. 0: off")
+NAMED(handler, debounce_ms, INT, "0", 0, 604800000, "ms", SDK | UNMODELLED, "Execute only the latest input of a key, once none has arrived for this long. Needs key_by, or ordered if all tasks share one key. 0: off")
 NAMED(handler, debounce_max_ms, INT, "0", 0, 604800000, "ms", SDK, "Longest wait for such a quiet period. 0: ten times debounce_ms")
 NAMED(handler, batch_size, INT, "0", 0, 1000, "", SDK | UNTYPED, "Execute up to this many inputs of a key in one run. 0: off")
 NAMED(handler, batch_wait_ms, INT, "1000", 0, 86400000, "ms", SDK, "Longest wait for a batch to fill")
@@ -239,8 +239,8 @@ NAMED(handler, schedule_jitter_ms, INT, "0", 0, 86400000, "ms", SDK, "Delay each
 NAMED(handler, retry_ms, INT, "1000", 10, 86400000, "ms", SDK,
       "First back-off after a failed attempt; doubles with every failure")
 NAMED(handler, retry_max_ms, INT, "3600000", 10, 86400000, "ms", SDK, "Longest back-off")
-NAMED(handler, signals, CHOICE, "next_decision", 0, 0, "next_decision|until_waited", SDK,
-      "When a signal is consumed. until_waited (recommended, and the default for kinds other than exec): by the invocation after a wait_signal for its name. next_decision: by the first invocation that sees it")
+NAMED(handler, signals, CHOICE, "until_waited", 0, 0, "next_decision|until_waited", SDK,
+      "When a signal is consumed. until_waited: by the invocation after a wait_signal for its name. next_decision: by the first invocation that sees it")
 NAMED(handler, signal_window, INT, "100000", 1, 100000, "", 0,
       "How many waiting signals of each name a context shows. A small number keeps a long [mailbox](handlers.md#consuming-signals) cheap. The SDKs set it themselves")
 NAMED(handler, on_diverged, CHOICE, "wait", 0, 0, "fail|wait", SDK,

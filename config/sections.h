@@ -436,7 +436,6 @@ struct config_handler {
     const char *env; /* names of variables */
     int64_t processes;
     enum config_large_output large_output;
-    bool kind_is_default; /* the configuration names no kind */
     const char *url;
     const char *secret_env;
     const char *secret_file;

@@ -54,8 +54,6 @@ int64_t config_tool_claim_ms(const struct config *cfg, const struct config_tool 
 
 int64_t config_drain_ms(const struct config *cfg)
 {
-    if (config_is_set(cfg, "pool", "grace_ms") && !config_is_set(cfg, "dispatch", "grace_ms"))
-        return cfg->pool.grace_ms;
     int64_t ms = 0;
     for (size_t i = 0; i < cfg->n_tools; i++)
         if (cfg->tools[i].timeout_ms + SEND_MARGIN_MS > ms)

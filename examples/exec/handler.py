@@ -4,7 +4,6 @@
     [handler.double]
     kind = exec
     command = python3 /path/to/handler.py
-    signals = until_waited
 """
 import json
 import sys

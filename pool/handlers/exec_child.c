@@ -103,31 +103,17 @@ static void check_receipt(struct exec_child *c)
 }
 
 /* The process ended during a step. The attempt counts only if the step reached it. A new process
- * that exits with status 0 may have done its work without reading, so that counts too, and
- * unless the configuration says kind = exec, it was an ordinary script that succeeded. */
+ * that exits with status 0 may have done its work without reading, so that counts too. */
 static void process_ended(struct exec_child *c, int status, const char *how)
 {
     bool like_script = status == 0 && !c->spoke && !c->told;
-    if (like_script && c->unread_bytes > 0 && c->handler->kind_is_default) {
-        struct session *s = take_session(c);
-        log_event(LOG_WARN, "handler.ran_as_command", LOG_TEXT("handler", c->handler->name),
-                  LOG_UUID("run_id", s->run_id),
-                  LOG_TEXT("detail", "exit status 0 without reading the step counts as success; "
-                                     "set kind = command, or kind = exec to make it a failure"));
-        command_set_success(s, &c->stray);
-        step_push(c->pool, s);
-    } else if (like_script) {
+    if (like_script) {
         const char *hint = "and no decision; for an ordinary program, set kind = command";
         fail(c, "process_ended", span_of(arena_printf(c->line, "%s %s", how, hint)));
     } else if (c->unread_bytes == 0 || c->told) {
         fail(c, "process_ended", span_of(how));
     } else if (c->steps > 0) {
         step_push(c->pool, take_session(c));
-    } else if (c->handler->kind_is_default) {
-        /* It may be a script that did its work and failed: max_attempts must bound its runs. */
-        const char *hint = "without reading the step; set kind = command for an ordinary program, "
-                           "or kind = exec to keep runs queued while the handler cannot start";
-        fail(c, "process_ended", span_of(arena_printf(c->line, "%s %s", how, hint)));
     } else {
         c->failed_to_start = true;
         const char *why = arena_printf(c->line,

@@ -190,7 +190,8 @@ type TaskOpts struct {
 	KeyRatePeriod time.Duration `option:"key_rate_period_ms"`
 	// Runs of one key that may start at once after an idle time. 0: one second's worth, at least 1.
 	KeyRateBurst int `option:"key_rate_burst"`
-	// Execute only the latest input of a key, once none has arrived for this long. 0: off.
+	// Execute only the latest input of a key, once none has arrived for this long. Needs key_by, or ordered if all
+	// tasks share one key. 0: off.
 	Debounce time.Duration `option:"debounce_ms"`
 	// Longest wait for such a quiet period. 0: ten times debounce_ms.
 	DebounceMax time.Duration `option:"debounce_max_ms"`
@@ -219,9 +220,8 @@ type TaskOpts struct {
 	ScheduleExpire time.Duration `option:"schedule_expire_ms"`
 	// Delay each firing by up to this long. Its ID and scheduled time do not change.
 	ScheduleJitter time.Duration `option:"schedule_jitter_ms"`
-	// When a signal is consumed. until_waited (recommended, and the default for kinds other than exec): by the
-	// invocation after a wait_signal for its name. next_decision: by the first invocation that sees it. One of
-	// next_decision, until_waited.
+	// When a signal is consumed. until_waited: by the invocation after a wait_signal for its name. next_decision:
+	// by the first invocation that sees it. One of next_decision, until_waited. Default: until_waited.
 	Signals string `option:"signals"`
 	// kind = worker: what happens when no live build can replay a run or accept one of its calls. One of fail,
 	// wait. Default: wait.

@@ -46,7 +46,6 @@ interval_ms = 250
 [handler.orders]
 kind = exec
 command = ${join(ROOT, ".venv/bin/python")} ${join(ROOT, "tests/browser/handler.py")}
-signals = until_waited
 processes = 2
 ${["stock", "payments"].map((name) => tool(name, port)).join("\n")}
 ${tool("mailer", port)}

@@ -30,6 +30,7 @@ kind = exec
 command = {python} {folder}/tool.py doubt
 timeout_ms = 25000
 [handler.agent]
+kind = exec
 command = {python} {folder}/agent.py
 processes = 2
 """

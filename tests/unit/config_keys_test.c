@@ -75,7 +75,7 @@ static void no_program_inherits_a_key(void **state)
     (void)state;
     struct arena *arena CLEANUP(arena_drop) = arena_new();
     struct text errors CLEANUP(text_free) = TEXT_EMPTY;
-    static const char conf[] = "[key.k2]\nenv = K_OTHER\n[handler.h]\ncommand = true\nenv = %s\n";
+    static const char conf[] = "[key.k2]\nenv = K_OTHER\n[handler.h]\nkind = exec\ncommand = true\nenv = %s\n";
     struct config *cfg CLEANUP(config_drop) =
         load(arena, arena_printf(arena, conf, "K_OTHERS, A_1"), &errors);
     assert_non_null(cfg);
@@ -157,7 +157,7 @@ static void masks_are_lists_of_pointers(void **state)
     struct config *cfg CLEANUP(config_drop) =
         load(arena,
              "[privacy]\nmask = /a/b ,/c~1d,,/*\n[tool.t]\nurl = http://h/\nmask = "
-             "/x\n[handler.h]\ncommand = c\nmask = /y\n",
+             "/x\n[handler.h]\nkind = exec\ncommand = c\nmask = /y\n",
              &errors);
     if (cfg == NULL)
         fail_msg("%s", errors.p);
@@ -179,7 +179,7 @@ static void a_bad_pointer_is_refused_by_its_line(void **state)
          ":2: privacy.mask: \"card\": a JSON pointer must begin with /"},
         {"[tool.t]\nurl = http://h/\nmask = /a~2\n",
          ":3: tool.t.mask: \"/a~2\": write ~ as ~0"},
-        {"[handler.h]\ncommand = c\nmask = /a~\n", ":3: handler.h.mask: \"/a~\""},
+        {"[handler.h]\nkind = exec\ncommand = c\nmask = /a~\n", ":4: handler.h.mask: \"/a~\""},
     };
     for (size_t i = 0; i < COUNT_OF(cases); i++) {
         struct arena *arena CLEANUP(arena_drop) = arena_new();

@@ -233,10 +233,10 @@ static void each_handler_kind_needs_its_options(void **state)
             "handler.h: kind = http needs secret_env or secret_file with at least 24 bytes in "
             "base64; create a secret with: openssl rand -base64 32\n");
     refused("[handler.h]\nkind = plugin\n", "handler.h: kind = plugin needs a library\n");
-    refused("[handler.h]\ncommand = x\nfinal_exits = 64\n",
+    refused("[handler.h]\nkind = exec\ncommand = x\nfinal_exits = 64\n",
             "handler.h: final_exits needs kind = command\n");
     refused("[handler.h]\nkind = command\n", "handler.h: kind = command needs a command\n");
-    refused("[handler.h]\ncommand = x\nurl = y\n", "handler.h: url needs kind = http\n");
+    refused("[handler.h]\nkind = exec\ncommand = x\nurl = y\n", "handler.h: url needs kind = http\n");
     refused("[handler.h]\nkind = plugin\nlibrary = x\ncommand = y\n",
             "handler.h: kind = plugin runs no command\n");
 }
@@ -346,7 +346,7 @@ static void what_is_printed_can_be_read_again(void **state)
 {
     (void)state;
     struct config *cfg CLEANUP(config_drop) =
-        must_load("[tool.t]\nurl = http://x\nmethod = PUT\n[handler.e]\ncommand = python3 agent.py "
+        must_load("[tool.t]\nurl = http://x\nmethod = PUT\n[handler.e]\nkind = exec\ncommand = python3 agent.py "
                   "--fast\n[pod]\nname = p\n"
                   "[log]\nlevel = debug\n[kafka]\nbootstrap.servers = a:1,b:2\n",
                   NOTHING, NULL);

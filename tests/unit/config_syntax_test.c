@@ -63,6 +63,8 @@ static void values_and_warnings(void **state)
         struct text errors CLEANUP(text_free) = TEXT_EMPTY;
         text_addf(&file, "\xEF\xBB\xBF[%s]\r\n%s = %s\r\n", cases[i].section, cases[i].name,
                   cases[i].written);
+        if (strcmp(cases[i].section, "handler.h") == 0)
+            text_add_str(&file, "kind = command\r\n");
         struct config *cfg CLEANUP(config_drop) = load(text_span(&file), &errors);
         assert_string_equal(text_span(&errors).p, "");
         assert_string_equal(config_setting(cfg, cases[i].section, cases[i].name)->value,

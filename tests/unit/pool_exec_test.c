@@ -92,6 +92,9 @@ static struct config *load(const char *command)
     (void)snprintf(stuck, sizeof(stuck), "handler.stuck.command=exec %s stuck %s", self, dir);
     const char *sets[] = {
         command,
+        "handler.sh.kind=exec",
+        "handler.slow.kind=exec",
+        "handler.stuck.kind=exec",
         "handler.sh.processes=2",
         "handler.sh.timeout_ms=60000",
         "handler.gone.command=exec /nonexistent/handler",

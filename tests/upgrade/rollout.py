@@ -115,8 +115,12 @@ class Rollout:
         world.sections |= {
             "lease": {"ttl_ms": 120000, "heartbeat_timeout_ms": 50000},
             "key.k1": {"file": self.folder / "key"},
-            "handler.agent": {"command": HANDLER, "processes": 4, "timeout_ms": 900000},
-            "handler.decimals": {"command": f"sh {Path(__file__).with_name('decimals.sh')} {HANDLER}", "processes": 1},
+            "handler.agent": {"kind": "exec", "command": HANDLER, "processes": 4, "timeout_ms": 900000},
+            "handler.decimals": {
+                "kind": "exec",
+                "command": f"sh {Path(__file__).with_name('decimals.sh')} {HANDLER}",
+                "processes": 1,
+            },
             "tool.pay": {"url": f"{self.bank.url}/pay", "allow_private": "true", "timeout_ms": 60000},
             "tool.silent": {
                 "url": f"{self.bank.url}/pay?fault=close_after",
@@ -139,7 +143,8 @@ class Rollout:
     def start(self, name, binary, *settings):
         self.world.binary, self.ports[name] = binary, free_port()
         pod = self.world.pods[name] = ScenePod(self.world, name)
-        pod.start([f"admin.listen=127.0.0.1:{self.ports[name]}", f"handler.on_{name}.command={HANDLER}", *settings])
+        own = [f"handler.on_{name}.kind=exec", f"handler.on_{name}.command={HANDLER}"]
+        pod.start([f"admin.listen=127.0.0.1:{self.ports[name]}", *own, *settings])
         self.wait(
             f"pod {name}",
             lambda: pod.process.poll() is not None or any(line.get("event") == "pod.running" for line in pod.lines()),

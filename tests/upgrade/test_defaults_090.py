@@ -46,7 +46,7 @@ class Rollout090(Rollout030):
         for section in ("tool.pay", "tool.silent", "source.paid"):
             del world.sections[section]
         command = f"EFFECTS={self.effects} exec {self.folder}/order"
-        sections = {"handler.c_order": {"command": command, "signals": "until_waited"}}
+        sections = {"handler.c_order": {"kind": "exec", "command": command, "signals": "until_waited"}}
         for tool in ("pay", "ship", "refund"):
             command = f"sh {self.apps}/c/tool.sh {self.effects} {tool}"
             sections[f"tool.c_{tool}"] = {"kind": "exec", "command": command, "timeout_ms": 60000}
@@ -57,9 +57,8 @@ class Rollout090(Rollout030):
         return "0.7" if self.has_setting else None
 
     def start(self, name, binary, *settings):
-        """The handler that every pod has must give `migrate` nothing to ask about."""
-        current = (f"handler.on_{name}.{option}" for option in ("defaults=0.7", "signals=until_waited"))
-        super().start(name, binary, *settings, *current)
+        """The handler that every pod has must not be listed for its defaults."""
+        super().start(name, binary, *settings, f"handler.on_{name}.defaults=0.7")
 
     @staticmethod
     def orders(*kinds):
@@ -146,7 +145,9 @@ def test_with_the_settings_nothing_changes(services, typescript, tmp_path):
     with installation(services, "settings", tmp_path, "0.9.0") as world:
         site = Rollout090(world, typescript, has_setting=True)
         site.store()
-        site.cli(site.new, "migrate", dsn=world.dsn)
+        listed = site.try_to_migrate()
+        assert "c_order" in listed and "behaviour of" not in listed  # its pod does not declare the option signals
+        site.cli(site.new, "migrate", "--accept-changes", dsn=world.dsn)
         assert site.stop("old") == 0
         site.retry_the_failed()
         site.deploy("new", site.new)
@@ -172,7 +173,7 @@ def test_without_the_settings_the_operator_confirms_the_change_and_each_undo(ser
         listed = site.try_to_migrate()
         for name in (f"{language}_{kind}" for language in LANGUAGES for kind in ("order", "pay")):
             assert name in listed
-        assert "--accept-changes" in listed and "on_old" not in listed
+        assert "--accept-changes" in listed and "on_old" not in listed.partition("exec handlers")[0]
         site.migrate_schema()
         site.place("begun")
         site.go("during")

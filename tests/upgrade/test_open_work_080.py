@@ -23,10 +23,15 @@ class Rollout080(Rollout):
             self.compiler.build_released(SOURCE, name)
         self.compiler.build_released(SOURCE, "plugin.so", "-shared")
         world.sections |= {
-            "handler.kept": {"command": self.folder / "kept"},
-            "handler.rebuilt": {"command": self.folder / "rebuilt"},
+            "handler.kept": {"kind": "exec", "command": self.folder / "kept"},
+            "handler.rebuilt": {"kind": "exec", "command": self.folder / "rebuilt"},
             "handler.plugin": {"kind": "plugin", "library": self.folder / "plugin.so"},
-            "handler.limited": {"command": self.folder / "kept", "key_by": "/customer", "key_concurrency": 2},
+            "handler.limited": {
+                "kind": "exec",
+                "command": self.folder / "kept",
+                "key_by": "/customer",
+                "key_concurrency": 2,
+            },
             "tool.refund": world.sections["tool.pay"] | {"budget": 1000, "budget_of": "/cents"},
         }
 

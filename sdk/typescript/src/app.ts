@@ -80,7 +80,10 @@ export interface TaskOptions<In> {
   keyRatePeriodMs?: number;
   /** Runs of one key that may start at once after an idle time. 0: one second's worth, at least 1. */
   keyRateBurst?: number;
-  /** Execute only the latest input of a key, once none has arrived for this long. 0: off. */
+  /**
+   * Execute only the latest input of a key, once none has arrived for this long. Needs key_by, or ordered if all
+   * tasks share one key. 0: off.
+   */
   debounceMs?: number;
   /** Longest wait for such a quiet period. 0: ten times debounce_ms. */
   debounceMaxMs?: number;

@@ -12,7 +12,7 @@ def start(site, options="", before="", argument=""):
     command = f"{before} exec {sys.executable} -S {HANDLER} $D {argument}"
     return site.start_pod(
         "[lease]\nttl_ms = 2m\nheartbeat_timeout_ms = 30s\n"
-        f"[handler.other]\nenv = D\ncommand = {command}\n[handler.work]\nenv = D\ncommand = {command}\n{options}\n",
+        f"[handler.other]\nkind = exec\nenv = D\ncommand = {command}\n[handler.work]\nkind = exec\nenv = D\ncommand = {command}\n{options}\n",
         D=site.folder,
     )
 

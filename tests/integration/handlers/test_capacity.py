@@ -121,18 +121,10 @@ def test_a_handler_that_exits_after_each_step_fails_no_run(cluster):
 @pytest.mark.full
 def test_a_handler_that_cannot_start_leaves_its_runs_to_other_pods(cluster):
     enqueue(cluster, "t", 4, max_attempts=1)
-    start(cluster, "kind = exec", before="false &&")
+    start(cluster, before="false &&")
     wait_until(lambda: "before reading its first step" in cluster.logs(), 60, "the log names the cause")
     start(cluster)
     await_count(cluster, "status = 'succeeded'", 4)
-
-
-@pytest.mark.full
-def test_a_failing_script_without_a_kind_runs_at_most_max_attempts_times(cluster):
-    enqueue(cluster, "t", 1, max_attempts=1)
-    start(cluster, before="echo acted >> $D/received && false &&")
-    cluster.await_run("t0", "failed")
-    assert received(cluster) == [["acted"]]
 
 
 @pytest.mark.full

@@ -36,7 +36,10 @@ def start_pods(site):
         f"timeout_ms = 25000\n{STALL_TOLERANT}"
         f"[source.changes]\ntopic = {site.topic('changes')}\nhandler = keyed\ntask_id = position\n"
         f"[source.imports]\ntopic = {site.topic('imports')}\nhandler = limited\ntask_id = /id\n"
-        + "".join(f"[handler.{name}]\ncommand = {command}\nprocesses = 1\n{more}\n" for name, more in HANDLERS.items())
+        + "".join(
+            f"[handler.{name}]\nkind = exec\ncommand = {command}\nprocesses = 1\n{more}\n"
+            for name, more in HANDLERS.items()
+        )
     )
     cli(site, "config", "check")
     for _ in range(2):
@@ -375,6 +378,7 @@ def test_a_member_that_is_cancelled_too_late_is_not_executed_again(site):
     [
         ("key_by = /k", "key_by has no effect without"),
         ("key_by = customer\nordered = true", "handler.x.key_by"),
+        ("debounce_ms = 5", "ordered = true if all of them share one key"),
         ("debounce_ms = 5\nbatch_size = 2", "cannot be combined"),
         ("debounce_ms = 5\ndebounce_max_ms = 2", "must not be less"),
         ("batch_wait_ms = 5", "needs batch_size"),
@@ -383,6 +387,6 @@ def test_a_member_that_is_cancelled_too_late_is_not_executed_again(site):
     ],
 )
 def test_options_that_make_no_sense_are_refused(site, options, message):
-    config = site.write_config(f"[handler.x]\ncommand = cat\n{options}\n", "bad")
+    config = site.write_config(f"[handler.x]\nkind = exec\ncommand = cat\n{options}\n", "bad")
     done = site.holdfast("config", "check", config=config, code=None)
     assert done.returncode != 0 and message in done.stderr

@@ -133,17 +133,15 @@ def site(new_site, build, tmp_path_factory):
         add_key(made, "k")
         file(made, "secret").write_text(SECRET + "\n")
         made.shell = f"kind = command\ncommand = cd {folder} && sh ./$HOLDFAST_TASK_ID"
-        python = f"command = {sys.executable} -S {HERE}/kinds_handler.py\nprocesses = 1"
+        python = f"kind = exec\ncommand = {sys.executable} -S {HERE}/kinds_handler.py\nprocesses = 1"
         http = f"kind = http\nsecret_file = {folder}/secret\nurl = http://127.0.0.1:"
         plugin = f"kind = plugin\nlibrary = {folder}/faulty.so\nargument = "
         handlers = {
             "shell": made.shell,
             "shell_keep": made.shell + "\nlarge_output = keep",
             "shell_short": made.shell + "\ntimeout_ms = 200",
-            "python": python + "\nsignals = until_waited",
+            "python": python,
             "python_short": python + "\ntimeout_ms = 500",
-            "script": f"command = echo once >> {folder}/script && echo saved",
-            "quiet": f"command = exec >> {folder}/quiet && sleep 0.1 && echo once",
             "strict": "kind = exec\ncommand = true",
             "web": f"{http}{made.service.port}\nmax_in_flight = {CROWD}",
             "web_short": f"{http}{made.service.port}\ntimeout_ms = 500",
@@ -289,11 +287,10 @@ def test_200_handlers_share_threads_and_a_slow_one_blocks_only_itself(site):
     assert pod.wait(60) == 0
 
 
-@pytest.mark.full
-@pytest.mark.parametrize(("handler", "output"), [("script", "saved"), ("quiet", {})])
-def test_script_without_a_kind_runs_once(site, handler, output):
-    assert output_of(site, handler, attempts=3) == output
-    assert file(site, handler).read_text() == "once\n"
+def test_a_command_without_a_kind_is_refused(site):
+    config = site.write_config("[handler.mail]\ncommand = sh mail.sh\n", "kindless")
+    done = site.holdfast("config", "check", config=config, code=None)
+    assert done.returncode != 0 and 'add "kind = command"' in done.stderr
 
 
 def test_explicit_exec_needs_a_decision(site):

@@ -8,9 +8,11 @@ CONFIG = """
 [ingest]
 enabled = false
 [handler.job]
+kind = exec
 command = false
 on_failure = alert
 [handler.alert]
+kind = exec
 command = true
 """
 

@@ -68,7 +68,7 @@ def test_no_firing_is_lost_or_doubled(pods):
         ("schedule = @daily\nordered = true\nkey_by = /id", "a field of schedule_input"),
         ("schedule = @daily\nschedule_name = a/b", "schedule_name must be"),
         (
-            "schedule = @daily\nschedule_name = b\n[handler.b]\ncommand = cat\nschedule = @daily\nschedule_name = b",
+            "schedule = @daily\nschedule_name = b\n[handler.b]\nkind = exec\ncommand = cat\nschedule = @daily\nschedule_name = b",
             "also declares",
         ),
         ("schedule = @daily\nschedule_name = a\nschedule_renamed_from = tick", "former name"),

@@ -39,6 +39,7 @@ event_key = /key
 kind = command
 command = echo MARK-stdout; echo MARK-stderr >&2; exit 1
 [handler.gives_up]
+kind = exec
 command = while read -r line; do echo '{{"decision": "fail", "failure": {{"reason": "MARK-failure-reason"}}}}'; done
 [tool.accepts]
 url = {api}/accepts/{{path}}

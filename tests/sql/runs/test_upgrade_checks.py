@@ -4,6 +4,7 @@ import pytest
 from database import intent, item
 from psycopg.types.json import Jsonb
 from retention_calls import call, start
+from verbs import signal
 from workflow_calls import commit, declare, define
 
 
@@ -39,6 +40,14 @@ def test_the_former_limit_of_the_tasks_topic_is_listed(db):
     declare(db, kind="worker", defaults="0.7")
     assert changes(db) == {}
     assert list(changes(db, version=82).values()) == [["tasks"]]
+
+
+def test_exec_handlers_are_listed_if_signals_are_in_use(db):
+    declare(db, kind="exec", defaults="0.7")
+    start(db, "t")
+    assert changes(db) == {}
+    signal(db, task="t", signal_id="s", name="go")
+    assert list(changes(db).values()) == [["plan"]]
 
 
 def test_declared_schedules_that_allow_overlap_are_listed(db):

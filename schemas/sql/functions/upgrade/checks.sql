@@ -87,6 +87,14 @@ BEGIN
     WHERE coalesce((to_jsonb(settings) ->> 'shares_max_due')::boolean, p_version < 83) -- installed before 0.7.0
       AND EXISTS (SELECT FROM @schema@.declarations_in_use() used
                   WHERE used.kind = 'handler' AND used.declaration ->> 'kind' IS DISTINCT FROM 'plan');
+    RETURN QUERY
+    SELECT 'exec handlers that may have no option signals', array_agg(used.name ORDER BY used.name),
+           'Without it, a signal now stays in every context until the handler waits for it. Set '
+           'signals = next_decision for a handler that acts on signals without waiting for them.'
+    FROM @schema@.declarations_in_use() used
+    WHERE used.kind = 'handler' AND used.declaration ->> 'kind' = 'exec'
+      AND EXISTS (SELECT FROM @schema@.signals)
+    HAVING count(*) > 0;
     IF to_regclass('@schema@.declared_schedules') IS NOT NULL THEN
         -- Pods have declared `allow` whether or not the program had asked for it.
         RETURN QUERY

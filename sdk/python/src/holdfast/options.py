@@ -52,7 +52,8 @@ class TaskOptions(TypedDict, total=False):
     key_rate_burst: int
     """Runs of one key that may start at once after an idle time. 0: one second's worth, at least 1."""
     debounce_ms: int
-    """Execute only the latest input of a key, once none has arrived for this long. 0: off."""
+    """Execute only the latest input of a key, once none has arrived for this long. Needs key_by, or ordered if all
+    tasks share one key. 0: off."""
     debounce_max_ms: int
     """Longest wait for such a quiet period. 0: ten times debounce_ms."""
     batch_wait_ms: int
@@ -86,8 +87,8 @@ class TaskOptions(TypedDict, total=False):
     retry_max_ms: int
     """Longest back-off. Default: 3600000 ms."""
     signals: Literal["next_decision", "until_waited"]
-    """When a signal is consumed. until_waited (recommended, and the default for kinds other than exec): by the
-    invocation after a wait_signal for its name. next_decision: by the first invocation that sees it."""
+    """When a signal is consumed. until_waited: by the invocation after a wait_signal for its name. next_decision:
+    by the first invocation that sees it. Default: until_waited."""
     on_diverged: Literal["fail", "wait"]
     """kind = worker: what happens when no live build can replay a run or accept one of its calls. Default: wait."""
     rollback_on: Literal["never", "cancel", "failure", "cancel_or_failure"]

@@ -196,7 +196,10 @@ public final class Task<I, O> extends Definition<Task<I, O>> {
         return with("key_rate_burst", value);
     }
 
-    /** Execute only the latest input of a key, once none has arrived for this long. 0: off. */
+    /**
+     * Execute only the latest input of a key, once none has arrived for this long. Needs key_by, or ordered if all
+     * tasks share one key. 0: off.
+     */
     public Task<I, O> debounce(Duration time) {
         return with("debounce_ms", Names.millis(time));
     }
@@ -270,9 +273,8 @@ public final class Task<I, O> extends Definition<Task<I, O>> {
     }
 
     /**
-     * When a signal is consumed. until_waited (recommended, and the default for kinds other than exec): by the
-     * invocation after a wait_signal for its name. next_decision: by the first invocation that sees it. One of
-     * next_decision, until_waited.
+     * When a signal is consumed. until_waited: by the invocation after a wait_signal for its name. next_decision:
+     * by the first invocation that sees it. One of next_decision, until_waited. Default: until_waited.
      */
     public Task<I, O> signals(String value) {
         return with("signals", value);
