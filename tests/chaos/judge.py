@@ -13,6 +13,7 @@ import entities
 import flows
 import limits
 import repairs
+import resends
 import waiting_runs
 import wide_sagas
 import workflows
@@ -125,6 +126,7 @@ class Judge:
         await flows.judge(self.world, events, self.wrong)
         await limits.judge(self.world, self.wrong)
         await repairs.judge(self.world, events, self.wrong)
+        await resends.judge(self.world, self.wrong)
         await waiting_runs.judge(self.world, events, self.wrong)
         await wide_sagas.judge(self.world, self.wrong)
         await self.leases()
@@ -142,6 +144,7 @@ class Judge:
         load = self.world.load
         answers = {key: (verb, outcome, str(run)) for key, verb, outcome, run in await self.world.sql(
             "select substr(request_key, 3), verb, outcome, run_id from holdfast.requests where request_key like 'r:%'"
+            f" and not task_id ^@ '{resends.PREFIX}'"
             f" and coalesce(requested_by, '') not in ('{bulk.OPERATOR}', '{waiting_runs.OPERATOR}', '{entities.OPERATOR}')")}
         accepted = {(verb, request) for verb, request, _ in load.accepted}
         first = [request for verb, request in accepted if verb == "submit"]

@@ -36,6 +36,7 @@ import judge    # noqa: E402
 import limits   # noqa: E402
 import meter    # noqa: E402
 import provoke  # noqa: E402
+import resends  # noqa: E402
 import repairs  # noqa: E402
 import steps    # noqa: E402
 import waiting_runs  # noqa: E402
@@ -110,7 +111,7 @@ async def coverage(options, world, nemesis, decrypted):
               "operations": (int(operations), options.operations)}
     workloads = {f"fault {kind}": nemesis.injected.get(kind, 0) for kind in nemesis.kinds}
     races = await steps.reached(world) | {"a pod measured while the database answered errors": len(world.costs)}
-    for module in c_handlers, entities, flows, limits, judge, acts, workflows, bulk, repairs, waiting_runs, wide_sagas:
+    for module in c_handlers, entities, flows, limits, judge, acts, workflows, bulk, repairs, resends, waiting_runs, wide_sagas:
         seen = {name: (await world.sql(sql))[0][0] for name, sql in module.SEEN.items()
                 if decrypted or "run_data" not in sql}   # its values are encrypted until the run is judged
         workloads[f"workload {module.__name__}"] = sum(times - world.before_faults.get(name, 0) for name, times in seen.items())
@@ -167,6 +168,7 @@ async def play(options, world):
     world.operator.start()
     world.repairer.start()
     world.entity_operator.start()
+    world.resender.start()
     if ("invalid",) in await world.sql(workflows.START_SCHEDULE):
         raise CannotRun("a schedule of workflows.py is invalid")
 
@@ -185,6 +187,7 @@ async def play(options, world):
     await nemesis.heal()
     await nemesis.roll("new")
     await world.in_thread(world.operator.stop)
+    await world.in_thread(world.resender.stop)
     await world.sql(workflows.STOP_SCHEDULE)
     if unsent := await world.in_thread(world.load.flush, 120):
         world.trouble.append(f"the load's producer did not deliver {unsent} records, so runs may lack a signal or cancellation")

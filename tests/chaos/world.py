@@ -17,6 +17,7 @@ import c_handlers
 import encryption
 import entities
 import limits
+import resends
 import stack
 import waiting_runs
 from bulk import Operator
@@ -128,7 +129,7 @@ class World:
         self.pods, self.extras, self.load, self.reader, self.others = [], 0, None, None, Others(self)
         self.operator, self.repairer = Operator(self), waiting_runs.Operator(self)
         self.entity_operator = entities.Operator(self)
-        self.workers = RemoteWorkers(self)
+        self.workers, self.resender = RemoteWorkers(self), resends.Sender(self)
         with open(os.path.join(directory, "key"), "w", encoding="utf-8") as out:
             out.write(encryption.KEY)
         self.effects = collections.Counter()   # how often the remote executed what, by its key
@@ -243,7 +244,7 @@ class World:
         for name in ("lost", "closed", "shut", "gated_later", "asked", "denied", "late_no"):
             sections[f"tool.{name}"]["hold_on_failure"] = "false"
         sections |= limits.sections(tool | KEY, remote_at, sections["handler.brief"])
-        sections |= self.c_handlers
+        sections |= self.c_handlers | resends.SOURCE
         dsn = f"postgresql://chaos_pod@127.0.0.1:{port['pg']}/{self.stack.pg.database}?sslmode=disable&gssencmode=disable"
         return Deployment(self.binary, dsn, f"127.0.0.1:{port['kafka']}", flatten(sections), PREFIX)
 
@@ -274,6 +275,7 @@ class World:
             await self.in_thread(self.deployment(False).install, {"postgres.dsn": self.stack.pg.dsn}, 8)
         except AssertionError as error:
             raise CannotRun(error) from None
+        await self.in_thread(resends.create_topic, self.stack.kafka.bootstrap)
         await self.sql("create role chaos_pod login in role holdfast_worker")
         if self.options.mutant:
             await self.take_out(self.options.mutant)
@@ -334,7 +336,8 @@ class World:
             self.reader = Consumer({"bootstrap.servers": self.stack.kafka.bootstrap, "group.id": PREFIX + "pods",
                                     "enable.auto.commit": False, "log_level": 0})
         total = 0
-        for place in self.reader.committed([TopicPartition(PREFIX + "tasks", n) for n in range(8)], timeout=15):
+        places = [TopicPartition(PREFIX + "tasks", n) for n in range(8)] + [TopicPartition(resends.TOPIC, 0)]
+        for place in self.reader.committed(places, timeout=15):
             _, high = self.reader.get_watermark_offsets(place, timeout=15)
             total += high - max(place.offset, 0)
         return total
@@ -394,5 +397,6 @@ class World:
 
     async def close(self):
         self.workers.close()
+        self.resender.close()
         for pod in self.pods:
             pod.kill()
