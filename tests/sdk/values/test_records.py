@@ -91,6 +91,7 @@ def shop(new_site, request, kafka, tmp_path_factory):
                     "format": "avro",
                     "filter": "type",
                     "filter_value": name,
+                    "connect_types": "none",
                 } | own
                 made.settings |= {f"source.{name}.{option}": value for option, value in options.items()}
             if made.language == "python":
