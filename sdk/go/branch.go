@@ -77,6 +77,11 @@ func (n *node) unwantedCall(leaving bool) bool {
 	return n.intent != nil && (n.owner != nil && n.owner.suspended || leaving && n.suspended) && !n.awaited() && !n.detached
 }
 
+// unusedStep reports whether this is an unfinished step that was neither awaited, raced, cancelled nor detached.
+func (n *node) unusedStep() bool {
+	return n.kind == "step" && !n.done && len(n.waiters) == 0 && !n.suspended && !n.cancelled && !n.detached
+}
+
 type branch struct {
 	node
 	fn      func() error

@@ -39,6 +39,8 @@ func (r *run) advance() bool {
 	switch {
 	case r.checking != nil:
 		r.decide(&wire.Decision{Decision: "continue"})
+	case r.collectUnusedSteps():
+		r.work()
 	case r.ending != nil:
 		r.end()
 	case r.completeOne():
@@ -85,7 +87,11 @@ func (r *run) work() {
 	case idle && len(due) == 0 && len(r.calls) == 0 && len(signals) == 0 && wakeMS == 0:
 		r.fail(classify(invalidUse(errors.New("the branches of the task wait for each other")), nil))
 	case idle && len(due) == 0 && len(r.unregistered) == 0:
-		r.park(r.listedCalls(), signals, wakeMS)
+		var calls []*node
+		if r.ending == nil {
+			calls = r.listedCalls()
+		}
+		r.park(calls, signals, wakeMS)
 	case idle && r.draining:
 		r.commit(&wire.Decision{Decision: "continue", Keep: true})
 	case len(r.journal.unsaved) > 0:
@@ -266,8 +272,11 @@ func (r *run) succeed() {
 	if r.nextInput != nil {
 		r.ending = &wire.Decision{Decision: "continue_as_new", Input: r.nextInput}
 	}
+	r.keepUnusedSteps()
 	for a := range r.steps.running {
-		r.leaveBehind(a)
+		if !r.steps.unused[a.action] {
+			r.leaveBehind(a)
+		}
 	}
 }
 

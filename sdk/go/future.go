@@ -63,7 +63,7 @@ func (f *Future[T]) Wait() (T, error) {
 }
 
 // Detach lets the run succeed while this call is in flight or its outcome is unknown, and returns f.
-// For other futures it only suppresses the warning about work that was not awaited.
+// It lets the run succeed without a step. For other futures it only suppresses the warning about work that was not awaited.
 func (f *Future[T]) Detach() *Future[T] {
 	if _, err := f.run.enter(); err == nil {
 		f.node.detached = true

@@ -95,7 +95,7 @@ func SaveProgress(ctx context.Context, value any) error {
 	r, saved := from.run, make(chan error, 1)
 	r.update(func() {
 		switch {
-		case r.closed || r.ending != nil || from.attempt != nil && !r.restartTimeout(from.attempt):
+		case r.closed || from.attempt == nil && r.ending != nil || from.attempt != nil && !r.restartTimeout(from.attempt):
 			saved <- context.Canceled
 		case r.journal.replaying(): // the function has passed this point before
 			saved <- nil

@@ -186,10 +186,14 @@ func (r *run) completeOne() bool {
 	case first.action.kind == "signal":
 		first.entry.Error = `{"detail":"no signal arrived in time"}`
 	}
-	entry := &first.entry
-	entry.Type, entry.Name, entry.Kind, entry.At = "done", first.action.name, first.action.kind, first.order.at
+	r.complete(first, along)
+	return true
+}
+
+func (r *run) complete(finished result, along work) {
+	entry := &finished.entry
+	entry.Type, entry.Name, entry.Kind, entry.At = "done", finished.action.name, finished.action.kind, finished.order.at
 	along.entry = entry
 	r.journal.add(along)
-	r.give(first.action, entry)
-	return true
+	r.give(finished.action, entry)
 }

@@ -209,6 +209,19 @@ app.task("crowd", (ctx) =>
   ),
 );
 
+app.task("forgetful", async (ctx) => {
+  const attempt = (name) => {
+    if (!flag(ctx, name)) throw new Error(note(ctx, `${name} failed`));
+    note(ctx, name);
+  };
+  const shaky = (name) => ctx.step(name, () => attempt(name), { retry: { attempts: 1000, delay: "100ms", maxDelay: "100ms" } });
+  await Promise.race([shaky("raced"), ctx.sleep(0)]);
+  shaky("detached").detach();
+  ctx.step("first", () => note(ctx, "first"));
+  shaky("second");
+  return "returned";
+});
+
 app.task("basket", async (ctx, { how, length, numbers = [] }) => {
   if (!numbers.length) await ctx.signal("go");
   const end = how === "sleep" ? ctx.sleep(0) : ctx.signal("checkout");

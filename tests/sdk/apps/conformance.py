@@ -265,6 +265,23 @@ async def basket(ctx, input):
 
 
 @app.task
+async def forgetful(ctx):
+    """Returns without using the handles of two steps."""
+
+    def shaky(name):
+        if not flag(ctx, name):
+            raise OSError(note(ctx, name + " failed"))
+        note(ctx, name)
+
+    retry = Retry(attempts=1000, delay="100ms", max_delay="100ms")
+    await ctx.race(step=ctx.step("raced", shaky, "raced", retry=retry), timer=ctx.sleep(0))
+    ctx.step("detached", shaky, "detached", retry=retry).detach()
+    ctx.step("first", note, ctx, "first")
+    ctx.step("second", shaky, "second", retry=retry)
+    return "returned"
+
+
+@app.task
 async def poison(ctx):
     os._exit(3)
 

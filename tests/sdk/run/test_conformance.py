@@ -82,6 +82,15 @@ def test_a_task_that_continues_as_new_keeps_its_signals_and_has_one_result(clust
     assert (first.continued_as, second.continued_as) == (second.run_id, case.events("run.succeeded")[0].run_id)
 
 
+def test_a_run_finishes_its_unused_steps_but_not_raced_or_detached_ones(cluster):
+    case = Case(cluster, "forgetful")
+    wait_until(lambda: "first" in case.notes() and case.notes().count("second failed") > 3, PATIENCE, "retries")
+    replace_worker(cluster.pods[-1])
+    case.file("second").touch()
+    assert case.result() == "returned"
+    assert [note for note in case.notes() if note not in ("second failed", "raced failed")] == ["first", "second"]
+
+
 def test_more_signals_than_the_pod_shows_at_once_keep_their_order(cluster):
     """Neither a later signal nor an expired sleep may overtake the items that the function has not been shown."""
     cases = [fill(Case(cluster, "basket", how=how, length=1000), 250) for how in ("checkout", "sleep")]

@@ -87,12 +87,36 @@ def test_a_wrapped_failure_keeps_its_class_code_and_cause():
     assert "in failure" in raised.value.failure["traceback"]
 
 
-def test_unawaited_work_is_reported(caplog):
+def test_the_failure_of_an_unawaited_step_is_reported(caplog):
     async def task(ctx):
-        ctx.step("check", int)
+        ctx.step("check", int, "x", retry=holdfast.Retry(attempts=2))
 
     start(task).result()
-    assert 'step "check" was not awaited' in caplog.text
+    assert 'step "check" was not awaited and failed' in caplog.text
+
+
+def test_no_branch_continues_while_the_run_finishes_an_unused_step():
+    seen = []
+
+    async def task(ctx):
+        async def loser():
+            await ctx.step("slow", int, "x")
+
+        async def late():
+            await ctx.sleep("1ms")
+            seen.append("late")
+
+        def record():
+            seen.append("record")
+            if len(seen) < 3:
+                raise OSError
+
+        branches = [asyncio.ensure_future(work) for work in (loser(), late(), ctx.sleep(0))]
+        await asyncio.wait(branches, return_when=asyncio.FIRST_COMPLETED)
+        ctx.step("record", record)
+
+    start(task).result()
+    assert seen == ["record"] * 3
 
 
 def test_a_guard_can_be_removed_but_older_code_diverges():

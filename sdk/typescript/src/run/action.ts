@@ -7,7 +7,7 @@ import { type Defeat, type Strand, Strands } from "./strands.js";
 
 /** Work that has been started. Await it for the result, any number of times. */
 export interface Handle<T> extends Promise<T> {
-  /** Lets the run succeed while this call is in flight or its outcome is unknown. */
+  /** Lets the run succeed while this call is in flight or its outcome is unknown, or without this step. */
   detach(): this;
 }
 
@@ -49,6 +49,8 @@ export class Action<T = unknown> implements Handle<T> {
   abandoned = false;
   /** Set if it is a signal wait that lost a race. A handler alone then does not consume a signal. */
   defeat?: Defeat;
+  /** The function has awaited or raced it. */
+  used = false;
   /** The function has received the result. */
   observed = false;
   done = false;

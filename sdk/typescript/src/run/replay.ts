@@ -97,6 +97,8 @@ export class Run {
   shuttingDown = false;
   /** Warnings that apply once the function starts durable work, because only then is it replayed. */
   readonly unrecorded: string[] = [];
+  /** Steps that the run has yet to finish after the function has returned. */
+  readonly unused = new Set<Action>();
   /** New handles that nothing has awaited yet. */
   private readonly unawaited = new Map<Action, [site: Site, method: string]>();
   /** Steps with an undo. */
@@ -333,7 +335,8 @@ export class Run {
   }
 
   async saveProgress(key: string, text: string): Promise<void> {
-    const ended = this.closed || this.ending !== undefined || scope.getStore()?.attempt?.restartTimeout() === false;
+    const attempt = scope.getStore()?.attempt;
+    const ended = this.closed || (attempt ? !attempt.restartTimeout() : this.ending !== undefined);
     if (!ended && this.journal.replaying) return; // the function has passed this point before
     this.touch();
     if (ended || !(await this.progress.add(key, text))) throw new DOMException("this attempt has ended", "AbortError");
@@ -450,6 +453,7 @@ export class Run {
 
   wait(action: Action, waiter: Waiter): void {
     this.unawaited.delete(action);
+    action.used = true;
     if (action.done) {
       action.observed = true;
       return waiter.wake();
@@ -548,12 +552,35 @@ export class Run {
     } catch (error) {
       if (!this.closed && !this.ending) this.fail(error);
     }
+    if (this.ending && !this.ending.failure) this.keepUnusedSteps();
     this.steps.cancel(this.ending?.decision === "succeed" || this.ending?.decision === "continue_as_new");
     this.touch();
   }
 
+  private keepUnusedSteps(): void {
+    for (const action of this.actions.values())
+      if (action.kind === "step" && !(action.done || action.used || action.cancelled || action.detached) && this.isWanted(action))
+        this.unused.add(action);
+    if (!this.unused.size) return;
+    for (const [name, { action }] of this.steps.queued) if (!this.unused.has(action)) this.steps.queued.delete(name);
+    this.waits.clear();
+  }
+
+  /** Returns whether any is unfinished. Other results are not given, so that no branch continues. */
+  private collectUnusedSteps(): boolean {
+    if (!this.unused.size) return false;
+    for (const entry of this.journal.results.splice(0)) {
+      const action = this.actions.get(entry.name);
+      if (entry.type === "done" && action && this.unused.has(action)) this.give(action, entry);
+    }
+    for (const { action, order, result } of this.finished.splice(0))
+      if (this.unused.has(action)) this.complete(action, order, result);
+    return this.unused.size > 0;
+  }
+
   /** Ends the run as if the function had thrown, for an adapter whose framework would swallow the error. */
   abort(error: unknown): void {
+    if (this.unused.size) return; // the function has returned
     if (!this.closed && !this.ending) this.fail(error);
     this.steps.cancel();
     this.touch();
@@ -626,6 +653,7 @@ export class Run {
       if (!certain || this.ending?.decision === "fail") continue;
       this.journal.discard(); // it has what the function started after the mistake
       this.ending = { decision: "fail", failure: describe(new Fail(problem, { reason: "invalid_use" })) };
+      this.unused.clear();
       this.steps.cancel();
     }
     this.unawaited.clear();
@@ -680,7 +708,7 @@ export class Run {
     this.heldSince = undefined;
     this.skippedTimers = this.graceTurns = 0;
     this.released = false;
-    for (const unfinished of [this.calls, this.unregistered, this.waits]) unfinished.delete(action);
+    for (const unfinished of [this.calls, this.unregistered, this.waits, this.unused]) unfinished.delete(action);
     this.steps.queued.delete(action.name);
     this.unanswered ||= Boolean(result.error);
     if (result.error)
@@ -840,6 +868,7 @@ export class Run {
     this.caughtUp ||= !this.journal.replaying;
     if (!this.send || this.saving) return;
     if (this.unawaited.size) this.checkAwaits();
+    if (this.collectUnusedSteps()) return this.work(true);
     if (this.ending) return this.end(this.ending);
     if (this.foreign.timers().some(({ firing }) => firing)) return;
     if (this.withheld)
@@ -935,13 +964,13 @@ export class Run {
     const times = [...retries, ...waits.flatMap((action) => action.until ?? [])];
     const idle = awaiting && !steps.running.size;
     let hold = false;
-    if (awaiting && (this.foreign.pending() || this.awaitsExternal())) {
+    if (awaiting && !this.ending && (this.foreign.pending() || this.awaitsExternal())) {
       if (this.fireRecordedTimer(times)) return;
       hold = idle && !due.length && this.holdForForeign(times);
     }
     if (idle && !due.length && !hold && !this.unregistered.size) {
       const signals = waits.flatMap((action) => action.signal ?? []);
-      this.park(this.calls, signals, times);
+      this.park(this.ending ? new Set() : this.calls, signals, times);
     } else if (idle && this.draining) {
       this.commit({ decision: "continue", keep: true });
     } else if (this.journal.unsaved.length) {

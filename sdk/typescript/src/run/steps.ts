@@ -178,6 +178,7 @@ export class Steps {
   /** A success waits only for steps with an undo, which a later rollback must not overtake. */
   cancel(succeeded = false): void {
     for (const step of this.running.keys()) {
+      if (succeeded && this.run.unused.has(step.action)) continue;
       step.leftBehind = succeeded && !this.run.undoable.includes(step.action);
       this.abort(step, !step.leftBehind);
     }

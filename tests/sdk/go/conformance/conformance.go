@@ -344,6 +344,22 @@ func crowd(ctx *hf.Context, _ input) (any, error) {
 	})
 }
 
+func forgetful(ctx *hf.Context, _ input) (any, error) {
+	shaky := func(name string) *hf.Future[string] {
+		return hf.StartStep(ctx, name, func(ctx context.Context) (string, error) {
+			if !flag(ctx, name) {
+				return "", errors.New(note(ctx, name+" failed"))
+			}
+			return note(ctx, name), nil
+		}, hf.StepOpts{Attempts: 1000, Delay: 100 * time.Millisecond, MaxDelay: 100 * time.Millisecond})
+	}
+	must(hf.Race(ctx, shaky("raced"), ctx.StartSleep(0)))
+	shaky("detached").Detach()
+	hf.StartStep(ctx, "first", func(ctx context.Context) (string, error) { return note(ctx, "first"), nil })
+	shaky("second")
+	return "returned", nil
+}
+
 func basket(ctx *hf.Context, in input) (any, error) {
 	if len(in.Numbers) == 0 {
 		must(hf.Signal[any](ctx, "go"))
@@ -370,7 +386,7 @@ func main() {
 		"call": call, "replay": replay, "flaky": flaky, "broken": broken, "saga": saga, "branches": branches,
 		"signals": signals, "interleaved": interleaved, "overlap": overlap, "beside": beside, "interrupted": interrupted,
 		"epochs": epochs, "escalate": escalate, "parent": parent, "changing": changing, "chain": chain, "bulk": bulk,
-		"held": held, "poison": poison, "crowd": crowd, "basket": basket,
+		"held": held, "poison": poison, "crowd": crowd, "basket": basket, "forgetful": forgetful,
 	} {
 		hf.NewTask(app, name, task)
 	}

@@ -83,6 +83,17 @@ public final class Conformance {
         }
     }
 
+    private static Handle<String> shaky(Context ctx, String name) {
+        Duration delay = Duration.ofMillis(100);
+        StepOptions options = StepOptions.DEFAULT.attempts(1000).delay(delay).maxDelay(delay);
+        return ctx.start().step(name, String.class, options, () -> {
+            if (!flag(ctx.taskId(), name)) {
+                throw new IOException(note(ctx.taskId(), name + " failed"));
+            }
+            return note(ctx.taskId(), name);
+        });
+    }
+
     private static Acted act(Operation op, Act act) throws Exception {
         String what = note(op.taskId(), act.what());
         if (what.equals("reject") && !flag(op.taskId(), "fixed")) {
@@ -356,6 +367,13 @@ public final class Conformance {
             ctx.start().call("unawaited", EFFECT, new Act("link", null));
             return ctx.continueAsNew(
                     input.<ObjectNode>deepCopy().set("numbers", new ObjectMapper().valueToTree(numbers)));
+        });
+        task("forgetful", (ctx, input) -> {
+            ctx.race(shaky(ctx, "raced"), ctx.start().sleep(Duration.ZERO));
+            shaky(ctx, "detached").detach();
+            ctx.start().step("first", String.class, () -> note(ctx.taskId(), "first"));
+            shaky(ctx, "second");
+            return "returned";
         });
         task("crowd", (ctx, input) -> {
             ctx.step("meet", () -> {

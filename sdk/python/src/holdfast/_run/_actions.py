@@ -96,6 +96,11 @@ class Action:
         """False for the work of a losing branch, unless something awaits it again."""
         return bool(self.waiters) or not (self.abandoned or (self.branch and self.branch.lost))
 
+    @property
+    def is_unused_step(self) -> bool:
+        """True for an unfinished step that was neither awaited, raced, cancelled nor detached."""
+        return self.kind == "step" and self.wanted and not (self.done or self.waiters or self.cancelled or self.detached)
+
 
 @dataclass(eq=False)
 class Step:

@@ -92,7 +92,7 @@ class Handle(Generic[T_co]):
             self._run.tested[self._action] = _awaits.line_of(sys._getframe(2))
 
     def detach(self) -> Self:
-        """Let the run succeed while this call is in flight or its outcome is unknown."""
+        """Let the run succeed while this call is in flight or its outcome is unknown, or without this step."""
         self._action.detached = True
         return self
 
@@ -122,6 +122,7 @@ class Run:
         self.shutting_down = False
         self.memos = _memo.Calls()
         self.undoable: list[Action] = []  # steps with an undo
+        self.unused: set[Action] = set()  # steps that the run has yet to finish after the function has returned
         self.last_effect = ""  # the name of the latest call, child or undo of a step
         self.steps_since_effect = 0
         self.rollbacks: list[Action] = []
@@ -345,7 +346,7 @@ class Run:
         return attempt.step if attempt else PLAIN_JOB
 
     def save_progress(self, attempt: Attempt | None, key: str, text: str, save: Save) -> None:
-        if self.closed or self._ending or (attempt and not attempt.restart_timeout()):
+        if self.closed or (not attempt.restart_timeout() if attempt else self._ending):
             save.future.set_result(False)
         elif self.journal.replaying:  # the function has passed this point before
             save.future.set_result(True)
@@ -520,8 +521,29 @@ class Run:
                 failure = {"failure": self.link_failure} if self.link_failure else {}
                 self._ending = self._ending or {"decision": "continue_as_new", "input": self.next_input, **failure}
             self._ending = self._ending or {"decision": "succeed", "output": output}
-        self._steps.cancel(succeeded=(self._ending or {}).get("decision") in ("succeed", "continue_as_new"))
+        ending = self._ending or {}
+        if ending and "failure" not in ending:
+            self._keep_unused_steps()
+        self._steps.cancel(succeeded=ending.get("decision") in ("succeed", "continue_as_new"))
         self.activity.touch()
+
+    def _keep_unused_steps(self) -> None:
+        self.unused = {action for action in self.actions.values() if action.is_unused_step}
+        if self.unused:
+            self._steps.queued = {name: step for name, step in self._steps.queued.items() if step.action in self.unused}
+            self._waits.clear()
+
+    def _collect_unused_steps(self) -> bool:
+        """Return whether any is unfinished. Other results are not given, so that no branch continues."""
+        while self.unused and self.journal.results:
+            entry = self.journal.results.popleft()
+            if entry["type"] == "done" and (action := self.actions.get(entry["name"])) in self.unused:
+                self._give(action, entry)
+        while self.unused and self._finished:
+            order, action, result = heapq.heappop(self._finished)
+            if action in self.unused:
+                self._record(action, order, result)
+        return bool(self.unused)
 
     def _skipped(self) -> Object | None:
         """Return a recorded action that the function has not reached."""
@@ -648,6 +670,7 @@ class Run:
         self._held_since, self._skipped_timers, self._grace_turns = None, 0, 0
         for unfinished in (self._calls, self._unregistered, self._waits, self._steps.queued):
             unfinished.pop(action.name, None)
+        self.unused.discard(action)
         if "error" in entry:
             self._unanswered = True
             action.error = _ERRORS[action.kind](action.name, json.loads(entry["error"]))
@@ -766,10 +789,13 @@ class Run:
                 payload = _inputs.completed_payload(action, self.journal.ordered(signal["payload"]))
                 result, along = {"value": _json.exact_text(payload, dumps)}, {"consume": signal["signal_id"]}
                 result |= _inputs.signal_fields(action, signal)
+        self._record(action, order, result, **along)
+        return True
+
+    def _record(self, action: Action, order: Order, result: Object, **along: object) -> None:
         entry = {"type": "done", "name": action.name, "kind": action.kind, "at": order[0], **result}
         self.journal.add(None if result else 0, journal=entry, **along)
         self._give(action, entry)
-        return True
 
     # Decisions.
 
@@ -787,7 +813,9 @@ class Run:
         foreign.fired, self._changes_seen, self._overlapped = None, self._changes, bool(self._awaited)
         if self._send is None or self._saving:
             return
-        if self._ending:
+        if self._collect_unused_steps():
+            self._work()
+        elif self._ending:
             self._end(self._ending)
         elif self.journal.replaying:
             if self._awaited:
@@ -818,18 +846,18 @@ class Run:
         due = [step for step in queued if steps.due_ms(step) <= now]
         times = [steps.due_ms(step) for step in queued if steps.due_ms(step) > now]
         times += [action.until for action in waits if action.until is not None]
-        idle, hold = bool(self._awaited) and not steps.running, False
-        if self._awaited and (self.activity.foreign.pending() or (idle and not due)):
+        idle, hold = bool(self._awaited or self.unused) and not steps.running, False
+        if self._awaited and not self._ending and (self.activity.foreign.pending() or (idle and not due)):
             if self._fire_recorded_timer(times):
                 return
             if idle and not due:
                 hold = self._hold_for_foreign(times)
         if idle and not due and not hold and not self._unregistered:
-            self._park(self._calls.values(), [a.signal for a in waits if a.signal], times)
+            self._park(() if self._ending else self._calls.values(), [a.signal for a in waits if a.signal], times)
         elif idle and self._draining:
             self._commit({"decision": "continue", "keep": True})
         elif self.journal.unsaved:
-            if self._awaited or due or not self._unfollowed:
+            if self._awaited or self.unused or due or not self._unfollowed:
                 self._commit(None)  # earlier results are durable before another step starts
         elif idle and (due or self._unregistered) and self.lingering:
             self._commit({"decision": "continue", "keep": True})  # the pod resumes it once that attempt has stopped

@@ -103,6 +103,8 @@ class Steps:
     def cancel(self, *, succeeded: bool = False) -> None:
         """A success waits only for steps with an undo, which a later rollback must not overtake."""
         for step in list(self.running):
+            if succeeded and step.action in self._run.unused:
+                continue
             linger = not succeeded or step.action in self._run.undoable
             self._cancel(step, linger=linger)
             if not linger and step.threads and (handler := self._run.context["handler"]) not in _warned:

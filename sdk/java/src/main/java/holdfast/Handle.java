@@ -9,6 +9,6 @@ public interface Handle<T> {
      */
     T get();
 
-    /** Lets the run succeed while this call is in flight or its outcome is unknown. */
+    /** Lets the run succeed while this call is in flight or its outcome is unknown, or without this step. */
     Handle<T> detach();
 }

@@ -42,7 +42,12 @@ final class Action<T> extends Pending<T> {
 
     /** False for the work of a losing branch, unless something waits for it again. */
     boolean isWanted() {
-        return !waiters.isEmpty() || !(abandoned || owner.isLost());
+        return !waiters.isEmpty() || !(abandoned || owner.isLost()) || run.replay.unused.contains(this);
+    }
+
+    /** True for an unfinished step that was neither awaited, raced, cancelled nor detached. */
+    boolean isUnusedStep() {
+        return kind.equals("step") && !done && waiters.isEmpty() && isWanted() && !cancelled && !detached;
     }
 
     /**

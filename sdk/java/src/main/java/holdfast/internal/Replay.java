@@ -35,6 +35,7 @@ final class Replay {
     final List<ObjectNode> unfollowedPatches = new ArrayList<>(); // unsaved entries that lack `next`
     final Undos undos;
     final boolean masked;
+    final Set<Action<?>> unused = new HashSet<>(); // steps that the run has yet to finish after the function's return
     ObjectNode ending; // the decision, once the function has ended
     ObjectNode divergence;
     volatile boolean continuing; // the function has called continueAsNew
@@ -451,6 +452,11 @@ final class Replay {
         } else if (first == null) {
             return false;
         }
+        complete(first);
+        return true;
+    }
+
+    private void complete(Result first) {
         ObjectNode entry = Json.object(
                 "type", "done", "name", first.action.name, "kind", first.action.kind, "at", first.order.micros());
         entry.setAll(first.fields);
@@ -469,7 +475,6 @@ final class Replay {
         }
         journal.add("journal", entry, "consume", signalId);
         give(first.action, entry);
-        return true;
     }
 
     private void give(Action<?> action, JsonNode entry) {
@@ -521,12 +526,39 @@ final class Replay {
         } else {
             if (run.mode != Run.Mode.CHECK) {
                 run.branches.reportUnawaited();
+                keepUnusedSteps();
             }
             end(
                     nextInput == null
                             ? Json.object("decision", "succeed", "output", output)
                             : Json.object("decision", "continue_as_new", "input", nextInput));
         }
+    }
+
+    private void keepUnusedSteps() {
+        run.actions.values().stream().filter(Action::isUnusedStep).forEach(unused::add);
+        if (!unused.isEmpty()) {
+            run.steps.queued.values().removeIf(step -> !unused.contains(step.action()));
+            waits.clear();
+        }
+    }
+
+    /** Takes their results, and returns whether any is unfinished. */
+    boolean collectUnusedSteps() {
+        while (!unused.isEmpty() && !journal.results.isEmpty()) {
+            ObjectNode entry = journal.results.remove();
+            Action<?> action = run.actions.get(Journal.name(entry));
+            if (unused.remove(action)) {
+                give(action, entry);
+            }
+        }
+        while (!unused.isEmpty() && !finished.isEmpty()) {
+            Result result = finished.remove();
+            if (unused.remove(result.action)) {
+                complete(result);
+            }
+        }
+        return !unused.isEmpty();
     }
 
     private static boolean isFinal(Throwable error) {
@@ -580,6 +612,7 @@ final class Replay {
         run.steps.cancel();
         unawaitedSteps = run.actions.values().stream()
                 .filter(action -> action.kind.equals("step") && !action.done && action.isWanted())
+                .filter(action -> !action.detached && !unused.contains(action))
                 .toList();
         run.branches.stopAll();
     }

@@ -179,7 +179,7 @@ public final class Run {
         var durable = new CompletableFuture<Boolean>();
         update(() -> {
             String key = steps.progressKey();
-            if (closed || replay.ending != null || !steps.restartTimeout()) {
+            if (closed || replay.ending != null && replay.unused.isEmpty() || !steps.restartTimeout()) {
                 durable.complete(false);
             } else if (journal.isReplaying()) { // the function has passed this point before
                 durable.complete(true);
@@ -401,7 +401,10 @@ public final class Run {
     /** Lets the function proceed, and applies the rules of replay each time it is idle. */
     void dispatch() {
         while (pod != null && !saving) {
-            if (replay.ending != null) {
+            if (replay.collectUnusedSteps()) {
+                work();
+                break;
+            } else if (replay.ending != null) {
                 end(replay.ending);
             } else if (actions.isEmpty() && progress.hasUnsent()) { // a plain job is never idle
                 commit(null);
@@ -449,7 +452,7 @@ public final class Run {
             }
         }
         if (!steps.anyRunning() && due.isEmpty() && !replay.hasUnsentCalls()) {
-            park(replay.calls.values(), signals, wakeMs);
+            park(replay.ending == null ? replay.calls.values() : List.of(), signals, wakeMs);
         } else if (!steps.anyRunning() && draining) {
             commit(Json.object("decision", "continue", "keep", true));
         } else if (!journal.unsaved.isEmpty()) {

@@ -155,6 +155,9 @@ final class Steps {
 
     void cancel() {
         for (Attempt attempt : List.copyOf(running)) {
+            if (!run.isClosed() && run.replay.unused.contains(attempt.step.action)) {
+                continue;
+            }
             stop(attempt);
             // A success waits only for steps with an undo, which a later rollback must not overtake.
             attempt.leftBehind = run.succeeded() && attempt.step.options.undo() == null;
