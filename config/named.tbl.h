@@ -175,8 +175,8 @@ NAMED(tool, honest_errors, BOOL, "false", 0, 0, "", DECLARED,
       "kind = mcp: trust protocol errors. Invalid parameters fail the operation; errors such as method not found mean not executed. Otherwise all errors are unknown")
 NAMED(tool, tool_errors, CHOICE, "unknown", 0, 0, "unknown|final|not_acted", DECLARED,
       "kind = mcp: whether a result with isError is an unknown outcome, a definite refusal, or not executed")
-NAMED(tool, structured_content, CHOICE, "object", 0, 0, "object|any", 0,
-      "kind = mcp: which structuredContent becomes the result. object: any other value is replaced by {content}. any: also an array, string, number or boolean")
+NAMED(tool, structured_content, CHOICE, "any", 0, 0, "any|object", 0,
+      "kind = mcp: which structuredContent becomes the result. any: every value but null. object: any other value is replaced by {content}")
 NAMED(tool, mcp_revision, CHOICE, "auto", 0, 0, "auto|2025-03-26|2025-06-18|2025-11-25|2026-07-28|2024-11-05", 0,
       "kind = mcp: the protocol revision. auto: the newest that the server supports. 2024-11-05 is for stdio only")
 NAMED(tool, start_timeout_ms, INT, "120000", 100, 3600000, "ms", 0, "kind = mcp: how long a stdio server may take to start and list its tools")
@@ -185,8 +185,8 @@ NAMED(handler, kind, CHOICE, "exec", 0, 0, "plan|exec|http|plugin|command|worker
 NAMED(handler, command, TEXT, "", 0, 0, "", 0, "Command line of the child processes, for /bin/sh")
 NAMED(handler, env, TEXT, "", 0, 0, "", 0,
       "Environment variables that a child process inherits besides PATH, HOME, USER, TMPDIR, LANG, LC_* and TZ: names, separated by commas")
-NAMED(handler, large_output, CHOICE, "truncate", 0, 0, "truncate|keep", 0,
-      "kind = command: truncate replaces an output above 512 KiB with its end; keep stores up to 16 MiB and fails the run above that")
+NAMED(handler, large_output, CHOICE, "keep", 0, 0, "keep|truncate", 0,
+      "kind = command: keep stores an output whole, and fails the run if it exceeds 16 MiB or is not UTF-8 text. truncate replaces an output above 512 KiB with its end, and invalid bytes with U+FFFD")
 NAMED(handler, final_exits, STATUSES, "", 1, 255, "", 0, "kind = command: exit codes that fail the run without another attempt")
 NAMED(handler, build, TEXT, "", 0, 0, "", 0,
       "Without an SDK: the version of the code, up to 100 characters. A new one [resumes failing runs](handlers.md#deploying-a-fix). Empty: for a plugin, the digest of its library")

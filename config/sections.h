@@ -245,7 +245,7 @@ struct config_statuses {
 };
 enum config_scope { SCOPE_ENDPOINT, SCOPE_ACCOUNT };
 enum config_tool_errors { TOOL_ERRORS_UNKNOWN, TOOL_ERRORS_FINAL, TOOL_ERRORS_NOT_ACTED };
-enum config_structured_content { STRUCTURED_OBJECT, STRUCTURED_ANY };
+enum config_structured_content { STRUCTURED_ANY, STRUCTURED_OBJECT };
 enum config_mcp_revision {
     REVISION_AUTO,
     REVISION_2025_03_26,
@@ -411,7 +411,7 @@ enum config_rollback_on {
     ROLLBACK_ON_FAILURE,
     ROLLBACK_ON_CANCEL_OR_FAILURE
 };
-enum config_large_output { LARGE_OUTPUT_TRUNCATE, LARGE_OUTPUT_KEEP };
+enum config_large_output { LARGE_OUTPUT_KEEP, LARGE_OUTPUT_TRUNCATE };
 enum config_on_diverged { ON_DIVERGED_FAIL, ON_DIVERGED_WAIT };
 enum config_schedule_missed { MISSED_LATEST, MISSED_ALL, MISSED_SKIP };
 enum config_schedule_overlap { OVERLAP_WAIT, OVERLAP_ALLOW, OVERLAP_SKIP, OVERLAP_QUEUE };

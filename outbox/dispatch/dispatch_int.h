@@ -155,10 +155,9 @@ struct arena *judge_begin(struct dispatch *d);
 void judge_end(struct dispatch *d, struct arena *own);
 // The call succeeded, but its result is too large. policy_apply() decides what is recorded.
 void judge_oversized(struct dispatch *d);
-// What to record for a success whose result the database has refused.
-struct span judge_unstorable(struct span operation_id, struct span result);
-// The value's text, in `arena`. "null", with a warning, if it exceeds the limits of JSON values.
-struct span judge_storable(const struct json_value *value, struct arena *arena);
+// The value's text, in `arena`. `otherwise`, with a warning, if it exceeds the limits of JSON values.
+struct span judge_storable(const struct json_value *value, struct span otherwise,
+                           struct arena *arena);
 // How many bytes to read of a response that shows its outcome only when it is complete.
 size_t judge_envelope_bytes(const struct config_tool *tool);
 // Asks for a person's eyes: counted and logged under that word.

@@ -3,7 +3,6 @@
 
 #include "base/log.h"
 #include "base/transit.h"
-#include "schemas/messages/omitted.h"
 #include "schemas/protect/seal.h"
 
 static bool is_text(struct span s)
@@ -93,19 +92,8 @@ void judge_oversized(struct dispatch *d)
     judge_unknown(d, 0);
 }
 
-// Release 0.3.0 recorded null for the results that it could read, and a task may rely on that.
-struct span judge_unstorable(struct span operation_id, struct span result)
-{
-    enum { MAX_RESULT_030_BYTES = 900000 };
-    if (result.n > MAX_RESULT_030_BYTES)
-        return SPAN_LIT(OMITTED_RESULT);
-    log_event(LOG_WARN, "dispatch.result_dropped", LOG_SPAN("operation_id", operation_id),
-              LOG_TEXT("detail", "the task receives null; raise control.max_body_bytes, or set the "
-                                 "tool's max_response_bytes below it to fail such a run"));
-    return SPAN_LIT("null");
-}
-
-struct span judge_storable(const struct json_value *value, struct arena *arena)
+struct span judge_storable(const struct json_value *value, struct span otherwise,
+                           struct arena *arena)
 {
     struct json_error error;
     if (value == NULL)
@@ -113,8 +101,8 @@ struct span judge_storable(const struct json_value *value, struct arena *arena)
     if (json_check(value, NULL, arena, &error))
         return json_write(value, arena);
     log_event(LOG_WARN, "dispatch.result_dropped", LOG_TEXT("reason", error.reason),
-              LOG_TEXT("detail", "the task receives null; the call's evidence has the response"));
-    return SPAN_LIT("null");
+              LOG_TEXT("detail", "it cannot be stored; the call's evidence has the response"));
+    return otherwise;
 }
 
 // An MCP server usually sends a result twice, once as an escaped string.

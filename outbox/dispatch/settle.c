@@ -11,6 +11,7 @@
 #include "base/stop_point.h"
 #include "outbox/reconcile/undo_int.h"
 #include "outbox/spans_int.h"
+#include "schemas/messages/omitted.h"
 #include "schemas/protect/mask.h"
 
 enum {
@@ -253,9 +254,7 @@ static bool give_way(struct settler *s, struct dispatch *d)
     d->result_is_body = false;
     if (d->verdict != VERDICT_UNKNOWN && d->record_tries == 1) {
         d->evidence = evidence_not_storable(d->evidence, "result", d->result, d->arena);
-        d->result = d->verdict == VERDICT_SUCCEEDED
-                        ? judge_unstorable(d->claim.operation_id, d->result)
-                        : SPAN_LIT("null");
+        d->result = span_of(d->verdict == VERDICT_SUCCEEDED ? OMITTED_RESULT : "null");
         d->kept = SPAN_NULL;
         return true;
     }

@@ -136,7 +136,7 @@ void query_judge_found(struct question *q, const struct json_value *found)
         read_state(q, found);
     }
     q->remote_id = judge_remote_id(found, q->row.declaration.text, &q->evidence, q->arena);
-    q->result = judge_storable(found, q->arena);
+    q->result = judge_storable(found, SPAN_LIT(OMITTED_RESULT), q->arena);
 }
 
 // An answer that has no place for what was asked is not what the tool promised, and no word about

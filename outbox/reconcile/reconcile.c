@@ -18,6 +18,7 @@
 #include "outbox/adapters/adapter.h"
 #include "outbox/adapters/mcp/mcp_int.h"
 #include "outbox/reconcile/undo_int.h"
+#include "schemas/messages/omitted.h"
 #include "schemas/protect/mask.h"
 #include "schemas/protect/tool_key.h"
 
@@ -330,8 +331,7 @@ static bool give_way(struct question *q)
     q->bare = true;
     q->remote_id = judge_bounded_id(q->remote_id, &q->evidence, q->arena);
     q->evidence = evidence_not_storable(q->evidence, "result", q->result, q->arena);
-    q->result = q->finding == FOUND_SUCCEEDED ? judge_unstorable(q->row.operation_id, q->result)
-                                              : SPAN_LIT("null");
+    q->result = span_of(q->finding == FOUND_SUCCEEDED ? OMITTED_RESULT : "null");
     return true;
 }
 

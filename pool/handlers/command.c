@@ -64,15 +64,29 @@ static struct json_node *output_value(const struct command_output *output, struc
     return json_new_text(b, storable_text(text, arena));
 }
 
+/* NULL, or why the output cannot be stored whole. `value` is its JSON text. */
+static const char *output_problem(const struct command_output *output, struct span value,
+                                  struct arena *arena)
+{
+    struct span text = text_span(&output->text);
+    if (is_cut(output) || value.n > VALUE_MAX_BYTES)
+        return "the command succeeded, but its output exceeds 16 MiB as JSON; store it elsewhere "
+               "and print a reference, or set large_output = truncate";
+    if (text.n > 0 && !span_eq(text, storable_text(text, arena)))
+        return "the command succeeded, but its output is not UTF-8 text or contains U+0000; "
+               "encode it, or set large_output = truncate to replace such bytes";
+    return NULL;
+}
+
 void command_set_success(struct session *s, const struct command_output *output)
 {
     struct arena *arena CLEANUP(arena_drop) = arena_new();
     struct json_builder *b = json_builder_new(arena);
     struct json_node *decision = json_new_object(b);
     struct span value = json_build(b, output_value(output, b, arena));
-    if (output->keep && (is_cut(output) || value.n > VALUE_MAX_BYTES)) {
-        struct span detail = SPAN_LIT("the command succeeded, but its output exceeds 16 MiB as "
-                                      "JSON; store it elsewhere and print a reference");
+    const char *problem = output->keep ? output_problem(output, value, arena) : NULL;
+    if (problem != NULL) {
+        struct span detail = span_of(problem);
         json_put_text(b, decision, "decision", SPAN_LIT("fail"));
         json_put_raw(b, decision, "failure", decision_failure(arena, "invalid_result", detail));
     } else {

@@ -368,8 +368,9 @@ static bool fail_for_omitted_result(struct pool *p, struct session *s)
         return false;
     const char *detail = arena_printf(
         s->step,
-        "call %.*s succeeded, but its result exceeds the tool's max_response_bytes and was not "
-        "stored; supply a smaller one with holdfast op correct, then retry the task",
+        "call %.*s succeeded, but its result was not stored: it exceeds the tool's "
+        "max_response_bytes or control.max_body_bytes, is nested too deeply, or has too long a "
+        "number; supply a smaller one with holdfast op correct, then retry the task",
         SPAN_ARG(call));
     struct decision d =
         decision_fail(decision_failure(s->step, "result_too_large", span_of(detail)));

@@ -314,11 +314,10 @@ func bind[Req, Res any](name string, fn ToolFunc[Req, Res]) binder {
 			if text == nil {
 				text = jsonvalue.Salvage(result)
 			}
-			if err != nil && text != nil { // the effect has happened, so an imperfect result is better than none
-				warn(ctx, "", "a result was stored although it is not exact: %v", err)
-				err = nil
+			if err != nil { // the effect has happened, so the call must not fail
+				warn(ctx, "", "a result will not arrive as it was returned: %v", err)
 			}
-			return text, err
+			return text, nil
 		}, err
 	}
 }

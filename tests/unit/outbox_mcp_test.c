@@ -116,7 +116,7 @@ static void only_a_complete_result_is_a_success(void **state)
     arena_free(arena);
 }
 
-static void other_structured_content_is_kept_on_request(void **state)
+static void other_structured_content_is_kept(void **state)
 {
     (void)state;
     struct arena *arena = arena_new();
@@ -124,11 +124,11 @@ static void other_structured_content_is_kept_on_request(void **state)
                                RESULT("\"content\":[],\"structuredContent\":[1]")};
     const struct given null = {true, true, 200, false,
                                RESULT("\"content\":[],\"structuredContent\":null")};
-    assert_true(span_eq_text(judge(arena, &list).result, "{\"content\":[]}"));
-    tool.structured_content = STRUCTURED_ANY;
     assert_true(span_eq_text(judge(arena, &list).result, "[1]"));
     assert_true(span_eq_text(judge(arena, &null).result, "{\"content\":[]}"));
     tool.structured_content = STRUCTURED_OBJECT;
+    assert_true(span_eq_text(judge(arena, &list).result, "{\"content\":[]}"));
+    tool.structured_content = STRUCTURED_ANY;
     arena_free(arena);
 }
 
@@ -314,7 +314,7 @@ int main(void)
     tool.mcp_tool = "";
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(only_a_complete_result_is_a_success),
-        cmocka_unit_test(other_structured_content_is_kept_on_request),
+        cmocka_unit_test(other_structured_content_is_kept),
         cmocka_unit_test(errors_count_as_declared),
         cmocka_unit_test(what_a_task_says),
         cmocka_unit_test(hints_lower_and_never_raise),

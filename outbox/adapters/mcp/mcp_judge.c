@@ -64,7 +64,8 @@ static const struct json_value *kept_of(const struct config_tool *tool,
 
 static struct span failure(const char *name, const struct json_value *v, struct arena *arena)
 {
-    return span_of(arena_printf(arena, "{\"%s\":%.*s}", name, SPAN_ARG(judge_storable(v, arena))));
+    struct span text = judge_storable(v, SPAN_LIT("null"), arena);
+    return span_of(arena_printf(arena, "{\"%s\":%.*s}", name, SPAN_ARG(text)));
 }
 
 static int64_t poll_ms(const struct json_value *task)
@@ -107,7 +108,7 @@ static void judge_result(struct dispatch *d, const struct config_tool *tool,
         const struct json_value *kept = kept_of(tool, result, d->arena);
         d->verdict = VERDICT_SUCCEEDED;
         d->remote_id = judge_remote_id(kept, d->claim.declaration.text, &d->evidence, d->arena);
-        struct span text = judge_storable(kept, d->arena);
+        struct span text = judge_storable(kept, SPAN_LIT(OMITTED_RESULT), d->arena);
         if (text.n > (size_t)tool->max_response_bytes) {
             judge_oversized(d);
         } else {
@@ -210,7 +211,7 @@ static void task_done(struct question *q, const struct json_value *result)
     switch (meaning_of(q->declared, result)) {
     case MEANS_DONE:
         found(q, FOUND_SUCCEEDED, "completed");
-        q->result = judge_storable(kept_of(q->declared, result, q->arena), q->arena);
+        q->result = judge_storable(kept_of(q->declared, result, q->arena), SPAN_LIT(OMITTED_RESULT), q->arena);
         return;
     case MEANS_ERROR:
         found(q, q->declared->tool_errors == TOOL_ERRORS_FINAL ? FOUND_FAILED : FOUND_NOTHING,

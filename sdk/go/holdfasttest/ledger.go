@@ -185,7 +185,7 @@ func (t *task) advance(call *Call) {
 		call.Status, call.Result = "failed_final", call.child.outcome
 	}
 	if string(call.Result) == jsonvalue.Omitted {
-		detail := "call " + call.Name + " succeeded, but its result exceeds the tool's max_response_bytes"
+		detail := "call " + call.Name + " succeeded, but its result is too large or too deeply nested"
 		t.end("failed", jsonvalue.Must(map[string]string{"reason": "result_too_large", "detail": detail}))
 	}
 }

@@ -970,7 +970,7 @@ export class TestRun<Out = unknown> {
         refuse(call, "expired", "approval_timeout", "the call was not approved in time");
       if (call.status === "prepared" && call.approval !== "pending" && !call.child) await this.runner.dispatch(this, call);
       if (isDeepStrictEqual(call.result, OMITTED)) {
-        const detail = `call ${call.name} succeeded, but its result exceeds the tool's max_response_bytes`;
+        const detail = `call ${call.name} succeeded, but its result is too large or too deeply nested`;
         this.end("failed", { reason: "result_too_large", detail });
       }
       if (call.status === "unknown" && (await this.runner.lookUp(this, call)) && this.status === "cancelled")

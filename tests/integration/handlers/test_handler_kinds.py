@@ -138,7 +138,7 @@ def site(new_site, build, tmp_path_factory):
         plugin = f"kind = plugin\nlibrary = {folder}/faulty.so\nargument = "
         handlers = {
             "shell": made.shell,
-            "shell_keep": made.shell + "\nlarge_output = keep",
+            "shell_truncate": made.shell + "\nlarge_output = truncate",
             "shell_short": made.shell + "\ntimeout_ms = 200",
             "python": python,
             "python_short": python + "\ntimeout_ms = 500",
@@ -164,21 +164,31 @@ def site(new_site, build, tmp_path_factory):
         ("cat", {"text": "$(false) " * 30000}),  # larger than both pipes
         ("echo two; echo lines", "two\nlines"),
         ("true", {}),
-        (r"printf 'a\0b\377'", "a\ufffdb\ufffd"),
         ("sleep 600 & echo $HOLDFAST_TENANT_ID$PRIVATE", "default"),
-        ("yes | head -c 3000000", {"truncated": True, "bytes": 3000000, "tail": "y\n" * 2048}),
+        ("printf %600000s", " " * 600_000),
     ],
-    ids=["json", "text", "empty", "binary", "background", "flood"],
+    ids=["json", "text", "empty", "background", "large"],
 )
 def test_command_output(site, script, output):
     assert output_of(site, "shell", script, text="$(false) " * 30000) == output
 
 
+@pytest.mark.parametrize(
+    ("name", "script", "why"),
+    [("flood", "yes | head -c 17000000", "16 MiB"), ("latin", r"printf 'M\374ller'", "UTF-8")],
+    ids=["flood", "latin"],
+)
+def test_an_output_that_cannot_be_stored_whole_fails_the_run_at_once(site, name, script, why):
+    failure = failure_of(site, "shell", f"echo ran >> {name}; {script}", attempts=2)
+    assert (failure["reason"], file(site, name).read_text()) == ("invalid_result", "ran\n")
+    assert why in failure["detail"]
+
+
 @pytest.mark.full
-def test_a_command_can_keep_a_large_output(site):
-    assert output_of(site, "shell_keep", "printf %600000s") == " " * 600_000
-    failure = failure_of(site, "shell_keep", "echo ran >> flooded; head -c 17000000 /dev/zero", attempts=2)
-    assert (failure["reason"], file(site, "flooded").read_text()) == ("invalid_result", "ran\n")
+def test_an_output_is_cut_on_request(site):
+    cut = {"truncated": True, "bytes": 3000000, "tail": "y\n" * 2048}
+    assert output_of(site, "shell_truncate", "yes | head -c 3000000") == cut
+    assert output_of(site, "shell_truncate", r"printf 'a\0b\377'") == "a\ufffdb\ufffd"
 
 
 @pytest.mark.full

@@ -253,7 +253,7 @@ def test_an_answer_that_the_ledger_cannot_hold_keeps_its_verdict(house, remote, 
     [operation] = house.register(house.run_of("t1"), ["a"])
     pod = house.pod(ONLY_DISPATCH, BY_SWEEP, tool(remote))
     row = house.await_status(operation, verdict)
-    assert (row.result, row.remote_id) == (None, "p-1" if verdict == "succeeded" else None)
+    assert (row.result, row.remote_id) == (({"$result_too_large": True}, "p-1") if verdict == "succeeded" else (None, None))
     seen = house.evidence(operation)[-1].detail["evidence"]
     assert "sha256:" in seen["result_not_storable"] and seen["body"].startswith('{"id":"p-1"'), seen
     assert remote.executions(operation) == 1 or verdict == "failed_final"
@@ -294,7 +294,7 @@ def test_what_a_query_finds_settles_though_the_ledger_cannot_hold_it(house, remo
     [operation] = house.register(house.run_of("t1"), ["a"], capability="query", declaration={"capability": "query"})
     pod = house.pod(ONLY_DISPATCH, BY_SWEEP, tool(remote, capability="query", query_url=remote.url + "/asked?of={operation_id}"))
     row = house.await_status(operation, "succeeded")
-    assert (row.result, row.remote_id) == (None, "p-1")
+    assert (row.result, row.remote_id) == ({"$result_too_large": True}, "p-1")
     assert "sha256:" in house.evidence(operation)[-1].detail["evidence"]["result_not_storable"]
     pod.stop()
 

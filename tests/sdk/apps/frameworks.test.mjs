@@ -76,6 +76,19 @@ test("a provider's object does not make a call unknown", async () => {
   assert.deepEqual(await result(app, task), { id: "ch_1", fees: { 1: null }, raw, self: null });
 });
 
+test("a provider's object arrives whole, or the run fails", async () => {
+  const nested = (depth, leaf) => (depth ? { inner: nested(depth - 1, leaf) } : leaf);
+  const through = (value) => {
+    const app = new App();
+    const tool = app.tool("pay", () => value);
+    return result(app, app.task("task", (ctx) => ctx.call("pay", tool)));
+  };
+  const rows = Array.from({ length: 5000 }, (_, n) => ({ id: `transfer-${n}`, status: "paid".repeat(10) }));
+  assert.deepEqual(await through(nested(20, { rows, fee: NaN })), nested(20, { rows, fee: null }));
+  for (const value of [nested(61, 1), nested(200, NaN), [NaN, ...Array(17).fill("x".repeat(2 ** 20))]])
+    await assert.rejects(through(value), (error) => error.failure.reason === "result_too_large");
+});
+
 test("the runner works under fake timers", async (t) => {
   t.mock.timers.enable({ now: 5000 });
   const app = new App();

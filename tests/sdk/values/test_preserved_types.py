@@ -128,6 +128,33 @@ def test_a_providers_object_does_not_make_a_call_unknown(caplog):
     assert "the result of charge will not arrive as it was returned" in caplog.text
 
 
+def nested(depth, leaf):
+    return SimpleNamespace(inner=nested(depth - 1, leaf)) if depth else leaf
+
+
+def run_with_result(result):
+    app, calls = holdfast.App(), []
+    tool = app.tool("pay")(lambda op: calls.append(op) or result)
+    run = Runner(app).start(app.task("task")(lambda ctx: ctx.call("pay", tool)))
+    return run, calls
+
+
+def test_a_providers_object_is_not_cut():
+    rows = [SimpleNamespace(id=f"transfer-{n}", status="paid" * 10, token="t") for n in range(5000)]
+    value = run_with_result(nested(20, rows))[0].result()
+    for _ in range(20):
+        value = value["inner"]
+    assert value == [{"id": row.id, "status": row.status} for row in rows]
+
+
+@pytest.mark.parametrize("result", [nested(61, 1), nested(1, [nested(1, "x" * 2**20)] * 17)], ids=["deep", "large"])
+def test_a_providers_object_that_cannot_be_stored_whole_fails_the_run(result):
+    run, calls = run_with_result(result)
+    with pytest.raises(holdfast.TaskFailed) as failed:
+        run.result()
+    assert (failed.value.failure["reason"], len(calls)) == ("result_too_large", 1)
+
+
 @pytest.mark.full
 def test_types_survive_a_pod(new_site, tmp_path):
     with new_site(tmp_path, with_worker, python_worker(ROOT / "sdk/python/src", APPS / "preserved.py")) as cluster:

@@ -20,8 +20,9 @@ DECLARE
     v_later  text := (SELECT min(x.operation_id) FROM @schema@.operations_of_chain(p_chain, o.step_id) x
                       WHERE x.created_at > o.created_at AND x.adopted_from IS NULL AND x.status NOT IN ('cancelled', 'failed_final'));
 BEGIN
-    IF o.status = 'succeeded' AND p_verdict = 'succeeded' AND EXISTS (
-        SELECT FROM @schema@.operation_evidence e WHERE e.operation_id = o.operation_id AND e.detail -> 'evidence' ? 'result_omitted') THEN
+    IF o.status = 'succeeded' AND p_verdict = 'succeeded' AND (@schema@.is_omitted(o.result) OR EXISTS (
+        SELECT FROM @schema@.operation_evidence e
+        WHERE e.operation_id = o.operation_id AND e.detail -> 'evidence' ? 'result_omitted')) THEN
         v_before := coalesce(v_before, 'succeeded');
     END IF;
     RETURN CASE

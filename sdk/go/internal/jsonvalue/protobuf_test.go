@@ -161,7 +161,10 @@ func TestSalvageKeepsTheRestOfAProvidersObject(t *testing.T) {
 	if text := string(Salvage(response)); !strings.Contains(text, `"StatusCode":201`) || strings.Contains(text, "secret") {
 		t.Error(text)
 	}
-	if Salvage(strings.Repeat("x", MaxBytes)) != nil {
+	if string(Salvage(strings.Repeat("x", MaxBytes))) != Omitted {
 		t.Error("a large value was accepted")
+	}
+	if text := Salvage([]any{make([]int, 500_000), math.NaN()}); len(text) < 1_000_000 {
+		t.Errorf("many values became %s", text)
 	}
 }

@@ -8,15 +8,13 @@ import (
 	"reflect"
 )
 
-const maxSalvaged = 400_000 // values
-
 // Salvage writes null for functions, channels and back references, and a string for NaN and the infinities, which
-// therefore never arrive as another number. It returns nil if even that cannot be stored.
+// therefore never arrive as another number. It returns Omitted if even that cannot be stored.
 func Salvage(value any) json.RawMessage {
-	s := salvager{outer: map[reference]bool{}, budget: maxSalvaged}
+	s := salvager{outer: map[reference]bool{}, budget: MaxBytes}
 	text, err := Marshal(s.convert(reflect.ValueOf(value), 0))
 	if err != nil || s.budget < 0 || len(text) > MaxBytes || scan(text).storable(true) != nil {
-		return nil
+		return json.RawMessage(Omitted)
 	}
 	return text
 }
@@ -28,7 +26,7 @@ type reference struct {
 
 type salvager struct {
 	outer  map[reference]bool
-	budget int // of values to visit; negative after giving up
+	budget int // of bytes, of which it counts a lower bound; negative after giving up
 }
 
 func (s *salvager) convert(v reflect.Value, depth int) any {
@@ -49,6 +47,7 @@ func (s *salvager) convert(v reflect.Value, depth int) any {
 	}
 	switch {
 	case kind == reflect.Pointer || kind == reflect.Interface:
+		s.budget++ // it adds no text
 		return s.convert(v.Elem(), depth)
 	case marshals(reflect.PointerTo(t)) || kind == reflect.Slice && t.Elem().Kind() == reflect.Uint8:
 	case t.PkgPath() == "net/http" && t.Name() == "Request": // its headers hold credentials
@@ -61,6 +60,7 @@ func (s *salvager) convert(v reflect.Value, depth int) any {
 	case kind == reflect.Struct || kind == reflect.Map:
 		object := map[string]any{}
 		for name, member := range members(v) {
+			s.budget -= len(name) + len(`"":,`)
 			object[name] = s.convert(member, depth+1)
 		}
 		return object

@@ -944,7 +944,7 @@ class Run(Generic[Out]):
             elif call.status == "prepared" and call.tool != _ROLLBACK:
                 await self._runner._dispatch(self, call)
             if call.result == _tools.OMITTED:
-                detail = f"call {call.name} succeeded, but its result exceeds the tool's max_response_bytes"
+                detail = f"call {call.name} succeeded, but its result is too large or too deeply nested"
                 self._end("failed", {"reason": "result_too_large", "detail": detail})
             elif call.status == "unknown" and call._lookup_ms <= self._runner._now_ms:
                 if await self._runner._look_up(self, call) and self.status == "cancelled":

@@ -1,9 +1,8 @@
 // Keeps what JSON can hold of a tool's result, such as the object that a provider's library returns.
 import { types } from "node:util";
-import { stringify } from "../values/json.js";
+import { MAX_DEPTH } from "../values/json.js";
+import { MAX_PAYLOAD_BYTES } from "../values/values.js";
 
-const MAX_BYTES = 200_000; // below the default of max_response_bytes
-const MAX_VISITS = 50_000;
 /** Such objects often refer to their client or request, and through it to a credential. */
 const PRIVATE =
   /^_|^(client|config|connection|session|req|request|socket|headers|cookies|auth|authorization|gateway)$|secret|password|credential|token$|(api|private|access)_?key/i;
@@ -16,30 +15,43 @@ function entries(value: object): [string, unknown][] {
   return [...names].filter((name) => !PRIVATE.test(name)).map((name) => [name, fields[name]]);
 }
 
-/** Returns a storable value in which null stands for each part that has no form. Never throws. */
+/** Throws a RangeError if this JSON value is nested too deeply to store. */
+export function checkDepth(value: unknown, depth = 0): void {
+  if (typeof value !== "object" || value === null) return;
+  if (depth >= MAX_DEPTH) throw new RangeError(`the result is nested more than ${MAX_DEPTH} deep`);
+  for (const item of Object.values(value)) checkDepth(item, depth + 1);
+}
+
+type Content = { json: unknown } | { items: unknown[] } | { fields: [string, unknown][] };
+
+function contentOf(value: object): Content {
+  try {
+    if ("toJSON" in value && typeof value.toJSON === "function") return { json: value.toJSON() };
+    return Array.isArray(value) || types.isSet(value) ? { items: [...value] } : { fields: entries(value) };
+  } catch {
+    return { json: null };
+  }
+}
+
+/** Returns a value in which null stands for each part that has no form. Throws a RangeError if it is too large or deep. */
 export function salvage(root: unknown): unknown {
-  let visits = 0;
-  const copy = (value: unknown, outer: unknown[], depth: number): unknown => {
-    if (++visits > MAX_VISITS || outer.length > depth || outer.includes(value)) return null;
+  let size = 0; // a lower bound, which ends the walk of a huge graph
+  const copy = (value: unknown, outer: unknown[], key = ""): unknown => {
+    if (value === undefined || typeof value === "function") return undefined;
+    size += key.length + (typeof value === "string" ? value.length : 0) + 2;
+    if (size > MAX_PAYLOAD_BYTES) throw new RangeError(`the result exceeds ${MAX_PAYLOAD_BYTES} bytes`);
+    if (outer.includes(value)) return null;
     if (typeof value === "number") return Number.isFinite(value) ? value : null;
     if (typeof value === "bigint") return String(value).length > 400 ? null : value;
-    if (typeof value === "function") return undefined;
     if (typeof value !== "object" || value === null) return value;
     if (types.isDate(value)) return Number.isNaN(value.getTime()) ? null : value;
     if (types.isUint8Array(value)) return Buffer.from(value);
-    const inner = (item: unknown) => copy(item, [...outer, value], depth);
-    try {
-      if ("toJSON" in value && typeof value.toJSON === "function") return inner(value.toJSON());
-      if (Array.isArray(value) || types.isSet(value)) return [...value].map(inner);
-      return Object.fromEntries(entries(value).map(([key, item]) => [key, inner(item)]));
-    } catch {
-      return null;
-    }
+    // Each toJSON() adds an entry but no level.
+    if (outer.length > 2 * MAX_DEPTH) throw new RangeError(`the result is nested more than ${MAX_DEPTH} deep`);
+    const [content, inner] = [contentOf(value), [...outer, value]];
+    if ("json" in content) return copy(content.json, inner);
+    if ("items" in content) return content.items.map((item) => copy(item, inner));
+    return Object.fromEntries(content.fields.map(([name, item]) => [name, copy(item, inner, name)]));
   };
-  for (const depth of [12, 3, 1]) {
-    visits = 0;
-    const result = copy(root, [], depth) ?? null;
-    if (visits <= MAX_VISITS && Buffer.byteLength(stringify(result)) <= MAX_BYTES) return result;
-  }
-  return null;
+  return copy(root, []) ?? null;
 }

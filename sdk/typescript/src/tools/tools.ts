@@ -8,7 +8,7 @@ import { unescape } from "../values/json.js";
 import { unmarked } from "../values/key-order.js";
 import { inTool } from "../run/live.js";
 import type { Invocation } from "../worker/protocol.js";
-import { salvage } from "./salvage.js";
+import { checkDepth, salvage } from "./salvage.js";
 import { isolated, report } from "../worker/sentry.js";
 import { revive } from "../values/type-changes.js";
 import { type Duration, isObject, plain, toolDelayMs } from "../values/values.js";
@@ -83,17 +83,20 @@ async function execute(tool: Tool, kind: "tool" | "lookup", op: Operation, enter
   return result;
 }
 
-/** The effect has happened, so only a result that is too large is refused. */
+/** The effect has happened, so only a result that is too large or deep is refused. */
 export function plainResult(result: unknown, tool?: Tool): unknown {
   const what = tool ? `the result of ${tool.name}` : "a tool's result";
   const receiver = tool && { what, preserve: tool.preserveTypes };
+  let copy: unknown;
   try {
-    return plain(what, result, true, receiver);
+    copy = plain(what, result, true, receiver);
   } catch (error) {
     if (error instanceof RangeError) throw error;
     console.warn("%s; only its plain fields are kept", (error as Error).message);
-    return plain(what, salvage(result), true, receiver);
+    copy = plain(what, salvage(result), true, receiver);
   }
+  checkDepth(copy);
+  return copy;
 }
 
 /** Reports a success without its result. */

@@ -41,7 +41,7 @@ const MARKED = new RegExp(`"${MARK}([-.\\d]+)"`, "g");
 /** Matches every integer from 2^53, but not the microsecond timestamps that most messages have. */
 const LONG_DIGITS = /(?:^|[[:,\s-])(?:9\d{15}|\d{17})/;
 const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
-const MAX_DEPTH = 60; // the pod accepts 64 levels, and its messages use some
+export const MAX_DEPTH = 60; // the pod accepts 64 levels, and its messages use some
 
 /** JSON.parse, except that an integer beyond 2^53 becomes a bigint. */
 export function parse(text: string): ReturnType<typeof JSON.parse> {

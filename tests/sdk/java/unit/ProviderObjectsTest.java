@@ -1,10 +1,15 @@
 package unit;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
 
+import holdfast.TaskFailedException;
 import holdfast.Tool;
 import holdfast.testing.Runner;
+import java.util.Collections;
+import java.util.List;
 import java.util.Map;
+import java.util.stream.Stream;
 import org.junit.jupiter.api.Test;
 
 class ProviderObjectsTest {
@@ -40,5 +45,18 @@ class ProviderObjectsTest {
         assertEquals(Map.of("charge", Map.of("id", "c1")), call(Object.class, Map.of("charge", charge), all -> all));
         var opaque = new Object();
         assertEquals(opaque.toString(), call(Object.class, opaque, all -> all));
+    }
+
+    @Test
+    void aLargeObjectArrivesWhole() {
+        var rows = Map.of("rows", Collections.nCopies(500_000, 1), "charge", new Charge());
+        assertEquals(500_000, call(Map.class, rows, all -> ((List<?>) all.get("rows")).size()));
+    }
+
+    @Test
+    void anObjectThatIsTooDeepFailsTheRun() {
+        Object deep = Stream.<Object>iterate(1, List::of).skip(70).findFirst().orElseThrow();
+        var failed = assertThrows(TaskFailedException.class, () -> call(Object.class, deep, all -> all));
+        assertEquals("result_too_large", failed.failure().path("reason").asText());
     }
 }

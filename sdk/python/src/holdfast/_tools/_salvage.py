@@ -9,8 +9,6 @@ from typing import Any
 
 from .._values import _forms, _json
 
-_MAX_BYTES = 200_000  # below the default of max_response_bytes
-_MAX_VISITS = 50_000
 # Such objects often refer to their client or request, and through it to a credential.
 _PRIVATE = re.compile(
     r"^_|^(client|config|connection|session|request|headers|cookies|auth|authorization|gateway)$"
@@ -35,30 +33,39 @@ def _content(value: Any) -> Any:
     return {name: item for name, item in fields.items() if not callable(item)} or None
 
 
-def salvage(root: object, form: _forms.Form) -> Any:
-    """Return a JSON value in which None stands for each part that has no form. Never raises."""
-    visits = 0
+def _items(content: Any) -> dict[str, Any] | list[Any]:
+    return {str(key): item for key, item in content.items()} if isinstance(content, Mapping) else list(content)
 
-    def copy(value: Any, outer: tuple[int, ...], depth: int) -> Any:
-        nonlocal visits
-        visits += 1
-        if id(value) in outer or len(outer) > depth or visits > _MAX_VISITS:
-            return None
-        with contextlib.suppress(Exception):
-            _json.check_storable(encoded := form(value), outer, any_text=True)
+
+def salvage(root: object, form: _forms.Form, max_bytes: int) -> Any:
+    """Return a JSON value in which None stands for each part that has no form. Raises only OverflowError."""
+    size = 0  # a lower bound, which ends the walk of a huge graph
+
+    def count(text: str) -> str:
+        nonlocal size
+        size += len(text) + 1
+        if size > max_bytes:
+            raise OverflowError(f"exceeds {max_bytes} bytes")
+        return text
+
+    def copy(value: Any, outer: tuple[int, ...]) -> Any:
+        encoded = content = None
+        if id(value) not in outer:
+            try:
+                _json.check_storable(whole := form(value), outer, any_text=True)
+                encoded = whole
+            except Exception:
+                with contextlib.suppress(Exception):
+                    content = _items(_content(value))
+        if content is None:
+            count(json.dumps(encoded, ensure_ascii=False, separators=(",", ":")))
             return encoded
-        with contextlib.suppress(Exception):
-            content, inner = _content(value), (*outer, id(value))
-            if isinstance(content, Mapping):
-                return {str(key): copy(item, inner, depth) for key, item in content.items()}
-            return [copy(item, inner, depth) for item in content]
-        return None
+        if len(outer) >= _json.MAX_DEPTH:
+            raise OverflowError(f"is nested more than {_json.MAX_DEPTH} deep")
+        count("")
+        inner = (*outer, id(value))
+        if isinstance(content, dict):
+            return {count(key): copy(item, inner) for key, item in content.items()}
+        return [copy(item, inner) for item in content]
 
-    for depth in (12, 3, 1):
-        visits = 0
-        result = copy(root, (), depth)
-        if visits <= _MAX_VISITS and len(json.dumps(result)) <= _MAX_BYTES:
-            return result
-    if isinstance(result, dict):  # IDs and statuses are short
-        return {key[:100]: item for key, item in list(result.items())[:100] if len(json.dumps(item)) <= 500}
-    return None
+    return copy(root, ())

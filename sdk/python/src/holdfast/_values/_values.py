@@ -312,7 +312,7 @@ def plain_reply(
     preserve: bool = False,
     salvage: bool = True,
 ) -> Any:
-    """Return a tool's result. The effect has happened, so with `salvage` only a value that is too large is refused."""
+    """Return a tool's result. The effect has happened, so with `salvage` only a too large or deep value is refused."""
     receiver = Receiver(what, preserve)
     if not is_plain_for(receiver, value):
         try:
@@ -325,7 +325,10 @@ def plain_reply(
             except Exception:
                 if not salvage:
                     raise
-                encoded = _salvage.salvage(value, Form(secrets="mask", typed=preserve))
+                try:
+                    encoded = _salvage.salvage(value, Form(secrets="mask", typed=preserve), MAX_PAYLOAD_BYTES)
+                except OverflowError as excess:
+                    raise TooLarge(f"{what} {excess}; return only the fields that you need") from None
             log.warning("%s will not arrive as it was returned: %s", what, error)
         return json.loads(limited(what, encoded))
     return copied(what, value)

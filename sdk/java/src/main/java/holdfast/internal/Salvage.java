@@ -20,11 +20,9 @@ import java.util.Set;
  * provider's object may keep its credentials.
  */
 final class Salvage {
-    private static final int MAX_DEPTH = 50;
-
     private final ObjectMapper mapper;
     private final Set<Object> outer = Collections.newSetFromMap(new IdentityHashMap<>());
-    private int budget = 400_000; // of values to visit; negative after giving up
+    private int budget = Values.MAX_BYTES; // counts a lower bound of the size; negative after giving up
 
     private Salvage(ObjectMapper mapper) {
         this.mapper = mapper;
@@ -38,7 +36,7 @@ final class Salvage {
     }
 
     private JsonNode part(Object value) {
-        budget = outer.size() > MAX_DEPTH ? -1 : budget - 1;
+        budget = outer.size() > 2 * Values.MAX_DEPTH ? -1 : budget - 1;
         if (value == null || budget < 0 || !outer.add(value)) {
             return null;
         }
@@ -54,7 +52,7 @@ final class Salvage {
     private JsonNode convert(Object value) throws IOException {
         ObjectNode object = Json.object();
         if (value instanceof Map<?, ?> map) {
-            map.forEach((key, item) -> object.set(String.valueOf(key), part(item)));
+            map.forEach((key, item) -> put(object, String.valueOf(key), part(item)));
             return object;
         } else if (value instanceof Collection<?> items) {
             return Json.node(items.stream().map(this::part).toList());
@@ -72,10 +70,15 @@ final class Salvage {
         serializer.properties().forEachRemaining(property -> {
             JsonNode item = property instanceof BeanPropertyWriter writer ? part(read(writer, value)) : null;
             if (item != null) {
-                object.set(property.getName(), item);
+                put(object, property.getName(), item);
             }
         });
         return object;
+    }
+
+    private void put(ObjectNode object, String name, JsonNode item) {
+        budget -= name.length() + "\"\":,".length();
+        object.set(name, item);
     }
 
     private static Object read(BeanPropertyWriter property, Object bean) {

@@ -34,7 +34,7 @@ public final class Values {
 
     private static final int MAX_EVENT_BYTES = 800_000; // Kafka carries an event
     private static final int MAX_LIVE_BYTES = 250_000;
-    private static final int MAX_DEPTH = 60; // the pod accepts 64 levels, and its messages use some
+    static final int MAX_DEPTH = 60; // the pod accepts 64 levels, and its messages use some
     private static final int MAX_DIGITS = 400;
     private static final JavaType ANY = type(Object.class);
     private static volatile ObjectMapper mapper = Jackson3.install(StrictJackson.mapper());
@@ -133,7 +133,7 @@ public final class Values {
         return tree;
     }
 
-    /** Encodes a tool's result. The effect has happened, so only a value that is too large is omitted. */
+    /** Encodes a tool's result. The effect has happened, so only a value that is too large or deep is omitted. */
     static JsonNode reply(String what, Object value, JavaType type) {
         String text;
         String problem;
@@ -146,9 +146,13 @@ public final class Values {
             }
             JsonNode rest = Salvage.of(mapper, value);
             if (rest == null) {
-                throw e;
+                return OMITTED;
             }
-            text = new String(write(what, rest, ANY, false), UTF_8);
+            try {
+                text = new String(write(what, rest, ANY, false), UTF_8);
+            } catch (IllegalArgumentException tooLargeOrDeep) {
+                return OMITTED;
+            }
             problem = e.getMessage();
         }
         if (problem != null) {

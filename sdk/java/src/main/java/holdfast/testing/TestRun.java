@@ -811,7 +811,7 @@ public final class TestRun<O> {
             }
             if (Values.OMITTED.equals(call.result)) {
                 String detail =
-                        "call " + call.name + " succeeded, but its result exceeds the tool's max_response_bytes";
+                        "call " + call.name + " succeeded, but its result is too large or too deeply nested";
                 changed |= isRunning();
                 end("failed", Json.object("reason", "result_too_large", "detail", detail));
             }
