@@ -146,6 +146,10 @@ NAMED(tool, budget_default, TEXT, "", 0, 0, "", OVERALL | SDK,
       "The amount of a call whose request has nothing at budget_of, such as 19.99. The SDKs derive it from the default of that parameter")
 NAMED(tool, budget_of_result, TEXT, "", 0, 0, "", OVERALL | SDK,
       "JSON pointer to the actual amount in a result, which replaces the amount of the request")
+NAMED(tool, budget_aliases, TEXT, "", 0, 0, "", OVERALL,
+      "JSON pointers, separated by commas, at which the tool also reads its amount or key. A request that has one waits for approval. The SDKs derive it")
+NAMED(tool, budget_key_type, CHOICE, "any", 0, 0, "any|number|uuid", OVERALL,
+      "What the tool converts its key to. A request with [another spelling](tools.md#ambiguous-requests) of such a key waits for approval. The SDKs derive it")
 NAMED(tool, budget_period_ms, INT, "86400000", 1000, 31622400000, "ms", OVERALL | SDK, "How long a call counts against the budget after it is settled")
 NAMED(tool, on_cancel, CHOICE, "finish", 0, 0, "finish|remote_cancel|compensate", DECLARED | SHOWN | SDK,
       "What happens to an operation in flight when its run is cancelled")

@@ -245,6 +245,7 @@ struct config_statuses {
 };
 enum config_scope { SCOPE_ENDPOINT, SCOPE_ACCOUNT };
 enum config_tool_errors { TOOL_ERRORS_UNKNOWN, TOOL_ERRORS_FINAL, TOOL_ERRORS_NOT_ACTED };
+enum config_key_type { KEY_TYPE_ANY, KEY_TYPE_NUMBER, KEY_TYPE_UUID };
 enum config_structured_content { STRUCTURED_ANY, STRUCTURED_OBJECT };
 enum config_mcp_revision {
     REVISION_AUTO,
@@ -344,7 +345,8 @@ struct config_tool {
     enum config_approval approval;
     int64_t approval_timeout_ms;
     int64_t budget, total_budget, key_budget, budget_period_ms;
-    const char *budget_of, *budget_default, *budget_of_result;
+    const char *budget_of, *budget_default, *budget_of_result, *budget_aliases;
+    enum config_key_type budget_key_type;
     enum config_on_cancel on_cancel;
     const char *compensate_tool;
     const char *compensate_request;

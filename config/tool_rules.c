@@ -355,6 +355,9 @@ static void check_budget(const struct tool_check *c)
     if (!is_pointer(t->budget_of_result) || strlen(t->budget_of_result) > 500)
         wrong(c, "budget_of_result",
               "budget_of_result must be a JSON pointer of at most 500 bytes, like /cost");
+    if (!is_pointer(t->budget_aliases) || strlen(t->budget_aliases) > 2000)
+        wrong(c, "budget_aliases",
+              "budget_aliases must be JSON pointers of at most 2000 bytes, like /amount,/sum");
     if (t->budget_default[0] != '\0' && !config_is_amount(span_of(t->budget_default)))
         wrong(c, "budget_default", "budget_default must be a number such as 500 or 19.99");
     if (!has_budget && (t->budget_of[0] != '\0' || t->budget_period_ms != 86400000))

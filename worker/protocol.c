@@ -51,7 +51,17 @@ static void add(struct declarations *d, const char *section, struct span name, s
         d->worker, section, arena_dup_text(d->arena, name), arena_dup_text(d->arena, value)};
 }
 
-static bool add_sections(struct declarations *d, const char *kind, const struct json_value *named)
+static void add_options(struct declarations *d, const char *section,
+                        const struct json_value *options)
+{
+    for (struct json_iter it = json_iter(options); json_next(&it);)
+        add(d, section, it.key,
+            json_is(it.value, JSON_STRING) ? json_text(it.value) : json_write(it.value, d->arena));
+}
+
+/* `more` has further options by name, or is NULL. */
+static bool add_sections(struct declarations *d, const char *kind, const struct json_value *named,
+                         const struct json_value *more)
 {
     if (!json_is(named, JSON_OBJECT))
         return false;
@@ -60,10 +70,10 @@ static bool add_sections(struct declarations *d, const char *kind, const struct 
             return false;
         const char *section = arena_printf(d->arena, "%s.%.*s", kind, SPAN_ARG(it.key));
         add(d, section, SPAN_LIT("kind"), SPAN_LIT("worker"));
-        for (struct json_iter option = json_iter(it.value); json_next(&option);)
-            add(d, section, option.key,
-                json_is(option.value, JSON_STRING) ? json_text(option.value)
-                                                   : json_write(option.value, d->arena));
+        add_options(d, section, it.value);
+        const struct json_value *further = json_get(more, arena_dup_text(d->arena, it.key));
+        if (json_is(further, JSON_OBJECT))
+            add_options(d, section, further);
     }
     return true;
 }
@@ -75,8 +85,8 @@ static const char *add_hello(struct declarations *d, struct span text)
     struct json_error error;
     if (!json_parse(text, NULL, d->arena, &hello, &error))
         return error.detail.p;
-    if (!add_sections(d, "handler", json_get(hello, "tasks")) ||
-        !add_sections(d, "tool", json_get(hello, "tools")))
+    if (!add_sections(d, "handler", json_get(hello, "tasks"), NULL) ||
+        !add_sections(d, "tool", json_get(hello, "tools"), json_get(hello, "readings")))
         return "\"tasks\" and \"tools\" must map names to objects";
     return NULL;
 }

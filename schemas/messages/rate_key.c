@@ -5,6 +5,7 @@
 
 #include "config/config.h"
 #include "schemas/codec/canon.h"
+#include "schemas/messages/ambiguous.h"
 
 struct span rate_key_select(const struct json_value *request, struct span key_by,
                             struct arena *arena)
@@ -44,13 +45,16 @@ struct span rate_key_declare(struct span declaration, struct span request, struc
     if (amount == NULL && budget_of.n > 0)
         amount = json_get(declared, "budget_default");
     amount = amount_select(amount);
-    if (span_is_null(key) && amount == NULL)
+    bool ambiguous = request_is_ambiguous(declared, body, arena);
+    if (span_is_null(key) && amount == NULL && !ambiguous)
         return declaration;
     struct json_builder *b = json_builder_new(arena);
     struct json_node *keyed = json_new_copy(b, declared);
     if (!span_is_null(key))
         json_set(b, keyed, SPAN_LIT("rate_key"), json_new_text(b, digest_span(key, arena)));
-    if (amount != NULL)
+    if (ambiguous)
+        json_put_bool(b, keyed, "budget_ambiguous", true);
+    else if (amount != NULL)
         json_set(b, keyed, SPAN_LIT("budget_amount"), json_new_copy(b, amount));
     return json_build(b, keyed);
 }

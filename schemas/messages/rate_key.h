@@ -9,7 +9,8 @@ struct span rate_key_select(const struct json_value *request, struct span key_by
                             struct arena *arena);
 // The tool's declaration with "rate_key", a digest of the key that its "key_by" selects from the
 // unencrypted request, and "budget_amount", the amount at its "budget_of" or else its
-// "budget_default". Each only if it exists.
+// "budget_default". Each only if it exists. "budget_ambiguous" replaces the amount if the tool
+// could read the request otherwise.
 struct span rate_key_declare(struct span declaration, struct span request, struct arena *arena);
 // The declaration's "budget_of_result", or the null span.
 struct span budget_result_pointer(struct span declaration, struct arena *arena);

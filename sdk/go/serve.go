@@ -180,8 +180,15 @@ func (a *App) hello(build string) (json.RawMessage, error) {
 		tools[name] = wire.Options{"defaults": declaredDefaults}
 		maps.Copy(tools[name], tool.options)
 	}
+	readings := map[string]any{}
+	for name, tool := range a.tools {
+		if tool.keyType != "" {
+			readings[name] = map[string]string{"budget_key_type": tool.keyType}
+		}
+	}
 	return jsonvalue.Marshal(a.identify(map[string]any{
 		"protocol": protocol, "build": build, "started_ms": time.Now().UnixMilli(), "tasks": tasks, "tools": tools,
+		"readings": readings,
 	}))
 }
 

@@ -247,7 +247,10 @@ func NewTool[Req, Res any](app *App, name string, fn ToolFunc[Req, Res], opts ..
 		options["on_cancel"], options["compensate_tool"] = "compensate", undo.Name()
 		options["compensate_request"] = `{"request":{"$ref":"/request"},"result":{"$ref":"/result"}}`
 	}
-	handler := &toolHandler{options: options, invoke: bind(name, fn), unknownField: jsonvalue.UnknownField[Req]}
+	handler := &toolHandler{options: options, invoke: bind(name, options, fn), unknownField: jsonvalue.UnknownField[Req]}
+	if keyBy, _ := options["key_by"].(string); options["key_budget"] != nil || options["budget"] != nil {
+		handler.keyType = jsonvalue.KeyType(reflect.TypeFor[Req](), keyBy)
+	}
 	register(app.tools, name, handler)
 	return &Tool[Req, Res]{name, handler}
 }
@@ -285,7 +288,7 @@ func (t *Tool[Req, Res]) WithLookup(fn ToolFunc[Req, Res]) *Tool[Req, Res] {
 	default:
 		panic(fmt.Sprintf("holdfast: tool %s would never be looked up; set Capability to holdfast.Query", t.name))
 	}
-	t.handler.options["lookup"], t.handler.lookup = true, bind(t.name, fn)
+	t.handler.options["lookup"], t.handler.lookup = true, bind(t.name, t.handler.options, fn)
 	return t
 }
 
@@ -293,13 +296,15 @@ type toolHandler struct {
 	options        wire.Options
 	invoke, lookup binder
 	transactional  bool
+	keyType        string // the option budget_key_type
 	unknownField   func(request json.RawMessage) string
 }
 
 // binder decodes a request, and returns the function that serves it.
 type binder func(request json.RawMessage) (func(context.Context, *Operation) (json.RawMessage, error), error)
 
-func bind[Req, Res any](name string, fn ToolFunc[Req, Res]) binder {
+func bind[Req, Res any](name string, options map[string]any, fn ToolFunc[Req, Res]) binder {
+	costAt, _ := options["budget_of_result"].(string)
 	return func(text json.RawMessage) (func(context.Context, *Operation) (json.RawMessage, error), error) {
 		request, err := jsonvalue.Accept[Req](jsonvalue.Restored(text))
 		return func(ctx context.Context, op *Operation) (json.RawMessage, error) {
@@ -317,7 +322,7 @@ func bind[Req, Res any](name string, fn ToolFunc[Req, Res]) binder {
 			if err != nil { // the effect has happened, so the call must not fail
 				warn(ctx, "", "a result will not arrive as it was returned: %v", err)
 			}
-			return text, nil
+			return jsonvalue.WithZero[Res](text, costAt), nil
 		}, err
 	}
 }

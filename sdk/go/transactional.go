@@ -61,7 +61,7 @@ func NewTransactionalTool[Tx, Req, Res any](app *App, name string, db Database[T
 	if tool.handler.options["max_in_flight"] == nil {
 		tool.handler.options["max_in_flight"] = 8 // leaves the application some of its pool
 	}
-	tool.handler.invoke = bind(name, func(ctx context.Context, op *Operation, request Req) (struct{}, error) {
+	tool.handler.invoke = bind(name, nil, func(ctx context.Context, op *Operation, request Req) (struct{}, error) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		return struct{}{}, t.attempt(ctx, op, func(tx Tx) (json.RawMessage, error) {

@@ -11,7 +11,7 @@ import type { Known, Receiving } from "./values/json.js";
 import { connect, type ConnectOptions, serve, type Worker } from "./serving.js";
 import { preserving } from "./values/type-changes.js";
 import { type Duration, optionalMs, plainInput, snakeCase } from "./values/values.js";
-import { checkPointers, inputSchemaOf } from "./tools/pointers.js";
+import { checkPointers, inputSchemaOf, isNumberAt, numericKeys } from "./tools/pointers.js";
 
 /** The first argument of a tool function. */
 export interface Operation {
@@ -501,6 +501,8 @@ export class App<Setting extends boolean | "0.7" = true, Preserve extends boolea
       compensateTool: compensate.name,
       compensateRequest: JSON.stringify({ request: { $ref: "/request" }, result: { $ref: "/result" } }),
     };
+    if (input && options.keyBy && (options.budget || options.keyBudget) && isNumberAt(inputSchemaOf(input), options.keyBy))
+      numericKeys.set(this, [...(numericKeys.get(this) ?? []), name]);
     if (this.preserveTypes) preserving.tools.add(name);
     return add(this.tools, {
       name,

@@ -2,6 +2,8 @@
 
 import os
 
+from pydantic import AliasChoices, BaseModel, Field
+
 import holdfast
 
 app = holdfast.App()
@@ -16,6 +18,20 @@ def pay(op, cents):
 @app.tool(budget=5000, budget_of="/cents", key_by="/customer")
 def buy(op, customer, cents):
     return cents
+
+
+class Refund(BaseModel):
+    cents: int = Field(0, validation_alias=AliasChoices("cents", "amount"))
+
+
+@app.tool(total_budget=100, budget_of="/refund/cents")
+def refund(op, refund: Refund):
+    return refund.cents
+
+
+@app.task
+async def misspell(ctx, input):
+    return await ctx.call("refund", "refund", {"refund": {"amount": input["cents"]}})
 
 
 @app.task

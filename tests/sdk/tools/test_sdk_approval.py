@@ -108,6 +108,14 @@ def test_a_budget_that_the_code_declares(site):
     assert submission.result(PATIENCE) == [3000] * 3
 
 
+@pytest.mark.parametrize("site", ["python"], indirect=True)
+def test_an_amount_under_an_alias_waits_and_is_paid_once_approved(site):
+    submission, call = pending(site, "misspell", 4000)
+    assert call.budget_reason == "budget_amount_invalid"
+    site.client.approve(call.operation_id, call.request_digest)
+    assert submission.result(PATIENCE) == 4000
+
+
 def test_the_python_client(site):
     (approved, first), (denied, second) = pending(site, "parent", 1), pending(site, "order", 2)
     assert (first.request, first.tool_name, first.expires_at - first.requested_at) == (

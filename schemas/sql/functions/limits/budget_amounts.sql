@@ -30,6 +30,7 @@ CREATE OR REPLACE FUNCTION @schema@.budget_amount(o @schema@.tool_operations, a 
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN @schema@.as_amount(CASE
+        WHEN o.declaration ? 'budget_ambiguous' THEN NULL
         WHEN a.budget_of IS NULL THEN coalesce(to_jsonb(a.budget_default), '1')
         WHEN a.budget_of = o.declaration ->> 'budget_of' AND o.declaration ? 'budget_amount'
             THEN o.declaration -> 'budget_amount'

@@ -6,7 +6,8 @@ LANGUAGE sql IMMUTABLE
 RETURN CASE p_reason
     WHEN 'budget_exceeded' THEN 'it exceeded the budget of its tool when it was made'
     WHEN 'budget_amount_invalid'
-        THEN 'budget_of finds no amount from 0 to 2^53 - 1, or a pod without that setting has encrypted the request'
+        THEN 'budget_of finds no amount from 0 to 2^53 - 1, the tool could read another amount or key, '
+             'or a pod without that setting has encrypted the request'
     WHEN 'budget_key_missing'
         THEN 'key_by finds no key for the budget, or a pod without that setting has encrypted the request' END;
 

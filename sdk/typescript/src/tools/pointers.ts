@@ -10,6 +10,7 @@ interface Limits {
   keyBy?: string;
 }
 
+const pathOf = (pointer: string) => pointer.split("/").slice(1).map((name) => name.replaceAll("~1", "/").replaceAll("~0", "~"));
 const at = (value: unknown, path: string[]) => path.reduce((outer, name) => (isObject(outer) ? outer[name] : undefined), value);
 
 /** Returns the default, or undefined, for each way in which a value of this JSON Schema can have something at the path. */
@@ -46,12 +47,22 @@ export function checkPointers(tool: string, limits: Limits, schemaOfRequests: ()
   for (const option of ["budgetOf", "keyBy"] as const) {
     const pointer = limits[option];
     if (typeof pointer !== "string" || !pointer.startsWith("/")) continue;
-    const path = pointer.split("/").map((name) => name.replaceAll("~1", "/").replaceAll("~0", "~"));
     const schema = schemaOfRequests();
-    const found = matches(schema, path.slice(1));
+    const found = matches(schema, pathOf(pointer));
     const fields = Object.keys(Object(at(schema, ["properties"]))).map((name) => `/${name}`);
     if (!found.length) warn(`tool ${tool}: ${option} = ${pointer} matches nothing in its requests, whose fields are: ${fields.join(", ")}`);
     if (option === "budgetOf") amounts = found.map(String).filter((text) => AMOUNT.test(text));
   }
   return amounts.sort((a, b) => Number(b) - Number(a))[0];
+}
+
+/** The names of each application's tools whose budget has a number as its key. */
+export const numericKeys = new WeakMap<object, string[]>();
+
+/** Returns whether the schema has only numbers at the pointer. It may then coerce several strings to one of them. */
+export function isNumberAt(schema: unknown, pointer: string): boolean {
+  const field = pathOf(pointer).reduce((outer, name) => at(outer, ["properties", name]), schema);
+  const choices = at(field, ["anyOf"]);
+  const types = (Array.isArray(choices) ? choices : [field]).map((one) => at(one, ["type"])).filter((type) => type !== "null");
+  return types.length > 0 && types.every((type) => type === "number" || type === "integer");
 }

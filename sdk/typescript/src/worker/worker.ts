@@ -16,6 +16,7 @@ import { originOf } from "./logs.js";
 import type { StepContext } from "./protocol.js";
 import { Run } from "../run/replay.js";
 import { check } from "../run/replay-check.js";
+import { numericKeys } from "../tools/pointers.js";
 import { noteDefaults } from "../tools/requests.js";
 import { scope } from "../run/scope.js";
 import type { Tickets } from "./tickets.js";
@@ -65,7 +66,8 @@ export function hello(app: App<boolean>): object {
   const declare = (items: Map<string, Task | Tool>, common = {}) =>
     Object.fromEntries([...items.keys()].sort().map((name) => [name, { defaults: DEFAULTS, ...common, ...items.get(name)?.options }]));
   const tasks = declare(app.tasks, { signal_window: SIGNAL_WINDOW });
-  return { protocol: PROTOCOL, build: buildId(app), ...identity(app), tasks, tools: declare(app.tools) };
+  const readings = Object.fromEntries(numericKeys.get(app)?.sort().map((name) => [name, { budget_key_type: "number" }]) ?? []);
+  return { protocol: PROTOCOL, build: buildId(app), ...identity(app), tasks, tools: declare(app.tools), readings };
 }
 
 /** The body of a message about the connection itself. */

@@ -70,6 +70,13 @@ def _request_schema(tool: Any) -> Object:
     }
 
 
+def path_of(pointer: object) -> list[str]:
+    """Return no names for anything but a JSON pointer."""
+    if not isinstance(pointer, str) or not pointer.startswith("/"):
+        return []
+    return [name.replace("~1", "/").replace("~0", "~") for name in pointer.split("/")[1:]]
+
+
 def derived_options(tool: Any) -> Object:
     """Warn of a pointer that no request can match. Return budget_default if the amount has a default.
 
@@ -78,9 +85,8 @@ def derived_options(tool: Any) -> Object:
     options: Object = {}
     for option in ("budget_of", "key_by"):
         pointer = tool.options.get(option)
-        if not isinstance(pointer, str) or not pointer.startswith("/"):
+        if not (path := path_of(pointer)):
             continue
-        path = [name.replace("~1", "/").replace("~0", "~") for name in pointer.split("/")[1:]]
         schema = _request_schema(tool)
         found = list(_matches(schema, path, {}))
         if not found:

@@ -13,7 +13,7 @@ from .._defaults import DEFAULTS
 from .._run import _batch, _continuation, _entity, _loop, _replay_check
 from .._run._determinism import Watch
 from .._run._replay import Run, current_run
-from .._tools import _pointers, _result_schema, _tools
+from .._tools import _pointers, _readings, _result_schema, _tools
 from .._values import _inputs
 from .._values._values import Object, Receiver, plain_output
 from ..app import App, Task
@@ -93,7 +93,8 @@ def hello(app: App) -> Object:
     for name, tool in app.tools.items():
         if tool._transactions and tool._transactions.max_attempts:
             tools[name]["max_attempts"] = tool._transactions.max_attempts
-    return {"protocol": PROTOCOL, "build": build_id(app), "tasks": tasks, "tools": tools}
+    readings = {name: found for name, tool in sorted(app.tools.items()) if (found := _readings.readings(tool))}
+    return {"protocol": PROTOCOL, "build": build_id(app), "tasks": tasks, "tools": tools, "readings": readings}
 
 
 class Worker:

@@ -150,6 +150,8 @@ public final class Registry {
                 Json.object("defaults", DECLARED_DEFAULTS, "result_schema", ResultSchema.of(entry.tool.outputType()))
                         .setAll((ObjectNode) Json.node(entry.options))));
         tools.forEach((name, entry) -> checkPointers(name, entry.tool.inputType(), entry.options));
+        ObjectNode readings = hello.putObject("readings");
+        tools.forEach((name, entry) -> readings.set(name, Readings.of(entry.tool.inputType(), entry.options)));
         return hello;
     }
 

@@ -95,7 +95,7 @@ public final class ToolCalls {
             });
             return proven.get() != null
                     ? proven.get()
-                    : new Message("succeeded", Values.reply("the result of " + tool, result, tool.outputType()));
+                    : new Message("succeeded", reported(tool, result));
         } catch (Throwable error) {
             // Not unwrapped: a refusal inside a joined future says nothing about the effects of the others.
             if (proven.get() != null) {
@@ -127,7 +127,7 @@ public final class ToolCalls {
                     registry.around(invocation(Invocation.Kind.LOOKUP, tool, op), () -> entry.lookup.call(op, request));
             return found.isEmpty()
                     ? new Message("absent", Json.object())
-                    : new Message("found", Values.reply("the result of " + tool, found.get(), tool.outputType()));
+                    : new Message("found", reported(tool, found.get()));
         } catch (Throwable error) {
             if (error instanceof AcceptedException accepted) {
                 return accepted(accepted);
@@ -163,5 +163,10 @@ public final class ToolCalls {
 
     static ObjectNode detail(Throwable error) {
         return Json.object("detail", Failures.describe(error).get("detail"));
+    }
+
+    private static JsonNode reported(Tool<?, ?> tool, Object result) {
+        JsonNode json = Values.reply("the result of " + tool, result, tool.outputType());
+        return Readings.withZero(json, tool.outputType(), tool.options().get("budget_of_result"));
     }
 }

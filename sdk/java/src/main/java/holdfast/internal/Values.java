@@ -5,6 +5,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import com.fasterxml.jackson.core.JsonGenerator;
 import com.fasterxml.jackson.core.JsonParser;
 import com.fasterxml.jackson.core.JsonProcessingException;
+import com.fasterxml.jackson.databind.DeserializationConfig;
 import com.fasterxml.jackson.databind.DeserializationFeature;
 import com.fasterxml.jackson.databind.JavaType;
 import com.fasterxml.jackson.databind.JsonMappingException;
@@ -158,7 +159,20 @@ public final class Values {
         if (problem != null) {
             Logs.warn(what + " will not arrive as it was returned: " + problem, null);
         }
-        return Json.parse(text);
+        JsonNode tree = Json.parse(text);
+        return isDeeperThan(MAX_DEPTH, tree) ? OMITTED : tree;
+    }
+
+    private static boolean isDeeperThan(int levels, JsonNode value) {
+        boolean deeper = levels == 0 && value.isContainerNode();
+        for (var items = value.elements(); !deeper && items.hasNext(); ) {
+            deeper = isDeeperThan(levels - 1, items.next());
+        }
+        return deeper;
+    }
+
+    static DeserializationConfig deserializationConfig() {
+        return mapper.getDeserializationConfig();
     }
 
     public static <T> T decode(JsonNode value, JavaType type) {
