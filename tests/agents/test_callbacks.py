@@ -30,7 +30,7 @@ from pydantic_ai.providers.openai import OpenAIProvider
 from holdfast._agents import snapshot
 from holdfast.chat import chat_task
 from holdfast.pydantic_ai import respond
-from holdfast.testing import Runner, replay
+from holdfast.testing import Blocked, Runner, replay
 from tests.agents.shop import Shop, say
 
 pytestmark = pytest.mark.timeout(600)
@@ -107,20 +107,27 @@ UNRECORDED = [
 
 
 @pytest.mark.parametrize(("names", "options"), UNRECORDED)
-def test_a_chat_refuses_what_it_cannot_record_and_another_task_warns(llm, model, caplog, names, options):
+def test_a_chat_refuses_what_it_cannot_record_and_another_task_waits(llm, model, names, options):
     for pure, expected in (([], ("failed", [])), (names.split(), ("done", [0]))):
         asked = model.script("one", {"text": "ok"})
         run = Runner(Shop(llm, {"pure": pure}, **options).app).start("chat")
         say(run, "one")
         assert (run.state["status"], asked) == expected
-    caplog.clear()
+    asked = model.script("go", {"text": "ok"})
+    with pytest.raises(Blocked, match=f"calls {', '.join(names.split())} again on every replay"):
+        Runner(Shop(llm, **options).app).start("ask").result()
+    assert asked == []
+
+
+def test_an_open_run_passes_a_function_that_is_now_refused(llm, model):
     model.script("go", {"text": "ok"})
-    Runner(Shop(llm, **options).app).start("ask").result()
-    assert caplog.text.count(f"calls {', '.join(names.split())} again on every replay") == 1
+    history = Runner(Shop(llm).app).start("ask").history()
+    replay(Shop(llm, capabilities=[Audit()]).app, history)
 
 
-def test_overrides_listeners_and_validators_of_partial_outputs_are_named(llm, model, caplog):
-    shop = Shop(llm)
+@pytest.mark.parametrize(("pure", "named"), [([], "shorten"), (["shorten"], "listen, note")])
+def test_overrides_listeners_and_validators_of_partial_outputs_are_named(llm, model, pure, named):
+    shop = Shop(llm, {"pure": pure})
     shop.agent.output_validator(shorten)
 
     @shop.agent.on_event
@@ -134,8 +141,8 @@ def test_overrides_listeners_and_validators_of_partial_outputs_are_named(llm, mo
                 return await result.get_output()
 
     model.script("go", {"text": "ok"})
-    assert Runner(shop.app).start(streamed).result() == "ok"
-    assert "calls shorten again" in caplog.text and "calls listen, note again" in caplog.text
+    with pytest.raises(Blocked, match=f"calls {named} again"):
+        Runner(shop.app).start(streamed).result()
 
 
 def test_a_chat_accepts_the_functions_that_are_recorded(llm, model):
@@ -323,7 +330,7 @@ def test_a_chat_refuses_a_change_after_a_timeout(llm, model, caplog, changes):
 
 
 def test_a_replay_calls_no_prompt_function_or_validator_again(llm, model):
-    shop, calls = Shop(llm), []
+    shop, calls = Shop(llm, {"pure": ["remember"]}), []
     shop.agent.instructions(lambda: calls.append("instructions") or "Be kind. " * 50)
 
     @shop.agent.system_prompt

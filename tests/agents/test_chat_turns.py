@@ -287,14 +287,17 @@ ENDINGS = json.loads((Path(__file__).parent / "apps/endings.json").read_text())
 
 
 @pytest.mark.parametrize("name", ENDINGS)
-def test_streams_without_a_finish_reason(model, name, caplog):
+def test_streams_without_a_finish_reason(model, name):
     llm, text = OpenAIChatModel(name, provider=OpenAIProvider(base_url=model.url, api_key="none")), "a b c d e f"
     for turn in ENDINGS[name]:
-        shop = Shop(llm, {"stream": True, "require_finish_reason": turn.get("required")})
+        shop = Shop(llm, {"stream": True, "require_finish_reason": turn.get("required", True)})
         asked = model.script("go", turn | {"text": text})
-        Runner(shop.app).start("ask").result()
+        run = (runner := Runner(shop.app)).start("ask")
+        if "waitsAfter" in turn:
+            runner.advance("30d")
+            assert len(asked) == turn["waitsAfter"] and "require_finish_reason=False" in json.dumps(run.history())
+        run.result()
         assert (set(shop.outputs), len(asked)) == ({text}, turn["requests"])
-    assert caplog.text.count("set require_finish_reason=True") == ("without" in name)
 
 
 @pytest.mark.parametrize(

@@ -98,7 +98,7 @@ def test_a_hook_is_refused_for_its_own_change_of_the_context_only(bot, model):
 
     model.script("go", {"calls": [*PAY["calls"], ["c2", "pay", {"cents": 1}]]})
     assert sorted(Runner(make(bot, hooks=Slow())).start("ask").result()[1]) == [1, 5]
-    with pytest.raises(holdfast.TaskFailed, match="call on_agent_start again, because it changes"):
+    with pytest.raises(Blocked, match="call on_agent_start again, because it changes"):
         Runner(make(bot, hooks=Changing())).start("ask").result()
 
 

@@ -819,7 +819,8 @@ class Custom(AbstractToolset):
 
 
 def test_tools_that_would_not_be_durable_are_refused(app, make, model):
-    plain, custom = make(), make(name="custom", toolsets=[WrapperToolset(Custom())])
+    pure = {"pure": ["Custom.call_tool", "Custom.get_tools"]}
+    plain, custom = make(), make(name="custom", toolsets=[WrapperToolset(Custom())], durability=pure)
     wrapped = make(name="wrapped", toolsets=[DynamicToolset(lambda ctx: Custom(), id="custom")])
 
     @app.task

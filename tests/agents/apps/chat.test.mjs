@@ -264,15 +264,20 @@ for (const method of ["generate", "stream"])
 
 for (const [name, turns] of Object.entries(JSON.parse(readFileSync(new URL("endings.json", import.meta.url)))))
   test(`finish reasons: ${name}`, async (t) => {
-    const warn = t.mock.method(console, "warn", () => {});
+    t.mock.method(console, "warn", () => {});
     const text = "a b c d e f";
     for (const turn of turns) {
       const { app, agent } = make({ model: createOpenAI(local).chat(name) }, { requireFinishReason: turn.required });
       await script("go", { ...turn, text });
-      const run = await replayed(app, async () => (await agent.stream({ prompt: "go" })).text);
+      const runner = new Runner(app);
+      const run = await runner.start(app.task("ask", async () => (await agent.stream({ prompt: "go" })).text));
+      if (turn.waitsAfter) {
+        await runner.advance("30d");
+        assert.equal((await asked("go")).length, turn.waitsAfter);
+        assert.match(JSON.stringify(run.history()), /requireFinishReason: false/);
+      }
       assert.deepEqual([await run.result(), (await asked("go")).length], [text, turn.requests]);
     }
-    assert.equal(warn.mock.calls.filter((call) => /requireFinishReason to true/.test(call.arguments)).length, Number(name.includes("without")));
   });
 
 for (const [method, other] of [["generate", "stream"], ["stream", "generate"]]) {
@@ -315,10 +320,21 @@ test("a slow callback does not swap the answers of parallel runs", async () => {
   assert.deepEqual(await run.result(), prompts);
 });
 
-test("a callback that uses ctx is part of the task function", async () => {
+test("outside a chat, a function that a replay would call again makes the run wait", async () => {
+  let current;
+  for (const [settings, name] of [[{ onFinish: () => current.step("bill", () => 1) }, "onFinish"], [{ prepareStep() {} }, "prepareStep"]]) {
+    const { app, agent } = make(settings);
+    await script("go", { text: "hello" });
+    const task = app.task("ask", { maxAttempts: 1 }, async (ctx) => ((current = ctx), (await agent.generate({ prompt: "go" })).text));
+    const run = await new Runner(app).start(task);
+    await assert.rejects(run.result(), (error) => error.name === "Blocked" && error.message.includes(`pure: ["${name}"]`));
+  }
+});
+
+test("a pure callback that uses ctx is part of the task function", async () => {
   let current;
   let bills = 0;
-  const { app, agent } = make({ onFinish: () => current.step("bill", () => ++bills) });
+  const { app, agent } = make({ onFinish: () => current.step("bill", () => ++bills) }, { pure: ["onFinish"] });
   await script("go", { text: "hello" });
   const run = await replayed(app, async (ctx) => ((current = ctx), (await agent.generate({ prompt: "go" })).text));
   assert.deepEqual([await run.result(), bills], ["hello", 1]);
@@ -430,7 +446,7 @@ test("a replay repeats neither a download nor the request of another model", asy
   const settings = durable(app, "bot", { model, experimental_download: download });
   const content = [{ type: "text", text: "go" }, { type: "file", mediaType: "image/png", data: new URL(MODEL_URL) }];
   await script("go", { text: "hello" });
-  const run = await replayed(app, async () => (await generateText({ ...settings, model, messages: [{ role: "user", content }] })).text);
+  const run = await replayed(app, async () => (await generate({ ...settings, model, messages: [{ role: "user", content }] })).text);
   assert.deepEqual([await run.result(), await asked("go"), downloads], ["hello", [0], 1]);
 });
 

@@ -7,9 +7,9 @@ import { test } from "node:test";
 import { createMCPClient } from "@ai-sdk/mcp";
 import { Experimental_StdioMCPTransport as StdioTransport } from "@ai-sdk/mcp/mcp-stdio";
 import { createOpenAICompatible } from "@ai-sdk/openai-compatible";
-import { APICallError, generateText, Output, stepCountIs, streamText, tool, ToolLoopAgent } from "ai";
+import { APICallError, Output, stepCountIs, tool, ToolLoopAgent } from "ai";
 import { App, Rejected, writeChunk } from "holdfast-sdk";
-import { currentOperation, durable } from "holdfast-sdk/ai";
+import { currentOperation, durable, generateText, streamText } from "holdfast-sdk/ai";
 import { eachCrash, replay, Runner } from "holdfast-sdk/testing";
 import { z } from "zod";
 
@@ -132,13 +132,14 @@ test("input, context and messages arrive as without holdfast", async () => {
   const db = new Map([["a", 1]]);
   const toolsContext = { transfer: { user: "ada", db } };
   const context = { store: (given) => given?.user, restore: (user) => ({ user, db }) };
+  const pure = ["contextSchema"];
   const first = ["c1", "transfer", { due: "2027-03-01", euros: 2 }];
   await script("go", { calls: [first, ...["note", "history", "progress"].map((name) => [name, name, {}])] });
-  const run = await make({ tools, toolsContext }, { context }).start();
+  const run = await make({ tools, toolsContext }, { context, pure }).start();
   assert.deepEqual(await seen(run), ['[2,200,"ada",1,"c1"]', "36", "go", "finished"]);
   assert.equal(calls(run, "request").filter(({ $agent_context }) => $agent_context.history).length, 1);
   assert.equal(run.calls.get("c1").request.deps, "ada");
-  await assert.rejects((await make({ tools, toolsContext }).start()).result(), /context of tool transfer cannot be stored/);
+  await assert.rejects((await make({ tools, toolsContext }, { pure }).start()).result(), /context of tool transfer cannot be stored/);
 });
 
 test("results keep dates and bytes, and only a step's chunks are streamed", async () => {
@@ -146,7 +147,7 @@ test("results keep dates and bytes, and only a step's chunks are streamed", asyn
   const toModelOutput = ({ output }) => ({ type: "text", value: `${output.at.getUTCFullYear()} ${output.data}` });
   const tools = { call: simple(execute, { toModelOutput }), read: simple(execute, { toModelOutput }) };
   await script("go", { calls: Object.keys(tools).map((name) => [name, name, {}]) });
-  const run = await make({ tools }, { tools: { read: { readOnly: true } } }).start();
+  const run = await make({ tools }, { tools: { read: { readOnly: true } }, pure: ["toModelOutput"] }).start();
   assert.deepEqual(await seen(run), ["1970 hi", "1970 hi"]);
   assert.deepEqual(run.chunks, [{ step: "bot:read", data: "progress" }]);
 });
@@ -276,10 +277,10 @@ test("a final provider error keeps its type", async () => {
 
 test("hooks cannot escape the adapter", async () => {
   await script("go", PAY);
-  const run = await make({ prepareStep: () => ({ model: provider("other") }) }).start();
+  const run = await make({ prepareStep: () => ({ model: provider("other") }) }, { pure: ["prepareStep"] }).start();
   assert.deepEqual([await seen(run), await asked()], [["paid 5"], [0, 1]]);
   const prepareCall = (call) => ({ ...call, tools: { pay: simple(() => "not durable") } });
-  await assert.rejects((await make({ prepareCall }).start()).result(), /tool pay would not be durable/);
+  await assert.rejects((await make({ prepareCall }, { pure: ["prepareCall"] }).start()).result(), /tool pay would not be durable/);
   const app = new App();
   const settings = durable(app, "bot", { model });
   app.task("ask", () => streamText({ ...settings, prompt: "go", tools: { pay: simple(() => "not durable") } }).text);
@@ -375,7 +376,7 @@ for (const how of ["generate", "stream", "settings"])
     for (const [settings, options, again] of [
       [{ model: spy("scripted") }, {}, /does not exist/],
       [{ tools: { other: simple(() => 1) }, activeTools: ["other"] }, {}, /does not exist/],
-      [{ model: spy("scripted"), tools: tools(z.number()), prepareCall: (call) => (call.prompt === "go" ? call : { ...call, tools: {} }) }, {}, how === "settings" ? /write 3/ : /unavailable/],
+      [{ model: spy("scripted"), tools: tools(z.number()), prepareCall: (call) => (call.prompt === "go" ? call : { ...call, tools: {} }) }, { pure: ["prepareCall"] }, how === "settings" ? /write 3/ : /unavailable/],
       [{ tools: tools(z.number()) }, { tools: { write: { readOnly: true } } }, /write 3/],
       [{ tools: tools(z.boolean()) }, { tools: { read: { readOnly: true } } }, /Invalid input/],
     ]) {

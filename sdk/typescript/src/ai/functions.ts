@@ -89,11 +89,15 @@ export function checkPure(agent: string, found: string[], pure: readonly string[
   );
 }
 
-/** Throws in a chat. Elsewhere it warns once, because release 0.3.0 accepted such functions. */
+/** Fails a chat's turn, and makes any other run wait. An open run that has passed this point continues. */
 export function refuse(detail: string): void {
   const run = scope.getStore()?.run;
   if (!run) return;
   if (transcripts.has(run)) throw misuse(detail);
+  if (!run.journal.replaying) {
+    run.awaitOtherCode(detail);
+    throw misuse(detail);
+  }
   if (!warned.has(detail)) warn(detail);
   warned.add(detail);
 }

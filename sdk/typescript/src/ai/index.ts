@@ -21,7 +21,7 @@ export interface DurableOptions<ToolName extends PropertyKey = string> extends S
   context?: ContextConverter;
   /** Names the functions that cannot be recorded and may be called again on replay, such as "prepareStep". */
   pure?: string[];
-  /** Whether a stream without one is requested again. By default it is in a chat, and elsewhere if it appears to be cut short. */
+  /** Whether a stream without one is requested again. The default is true. */
   requireFinishReason?: boolean;
 }
 

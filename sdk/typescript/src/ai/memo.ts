@@ -87,7 +87,7 @@ function save(run: Run, step: string, key: string, fields: object | undefined): 
 
 /**
  * `subject` tells apart the calls of parallel tools and agents, whose order may differ on replay. A replay must repeat a
- * call that starts durable work or changes `shared`, so a chat refuses such a callback unless it is pure.
+ * call that starts durable work or changes `shared`, so such a callback is refused unless it is pure.
  */
 export async function memoized<T>(name: string, subject: string, work: () => T | Promise<T>, codec: Codec<T>, callback?: Callback): Promise<T> {
   const store = scope.getStore();
@@ -104,12 +104,13 @@ export async function memoized<T>(name: string, subject: string, work: () => T |
   if (found) return found.result;
 
   let reason = "";
-  const isStrict = inChat && callback?.isPure === false;
+  const isStrict = (inChat || !run.journal.replaying) && callback?.isPure === false;
   const advice = `; move any side effect to a step or tool${callback?.option ? `, and declare pure: ["${callback.option}"]` : " outside it"}`;
   const problem = () => `a replay would call ${name} again, because ${reason}${advice}`;
   for (const outer of store.memos ?? []) (outer as Call).leave();
   const call = new Call(run, () => {
     reason = "it uses ctx or the turn";
+    if (isStrict && !inChat) run.awaitOtherCode(problem());
     if (isStrict) throw misuse(problem());
   });
   const hasChanged = watch(callback?.shared);
@@ -121,7 +122,8 @@ export async function memoized<T>(name: string, subject: string, work: () => T |
   } catch {
     reason = `its ${threw ? "error" : "result"} cannot be stored`;
   }
-  if (reason && isStrict) save(run, step, key, { refused: problem() });
+  if (reason && isStrict && !inChat) run.awaitOtherCode(problem());
+  else if (reason && isStrict) save(run, step, key, { refused: problem() });
   else if (reason && threw && inChat && !stored) save(run, step, key, { threw: true }); // only the function can make that error
   await call.finish();
   if (reason && isStrict) return abort({ run }, Object.assign(misuse(problem()), threw && { cause: outcome.reason }));

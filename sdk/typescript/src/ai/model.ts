@@ -1,6 +1,6 @@
 // Model requests as steps.
 import { APICallError, gateway, wrapLanguageModel } from "ai";
-import { maxAttempts, ModelBusy } from "../run/attempts.js";
+import { CutOff, maxAttempts, ModelBusy } from "../run/attempts.js";
 import type { Action } from "../run/action.js";
 import type { App } from "../app.js";
 import { type AddText, transcripts } from "../chat/transcript.js";
@@ -8,7 +8,6 @@ import type { StepOptions } from "../context.js";
 import { Fail, StepFailed } from "../errors.js";
 import { writeChunk } from "../run/live.js";
 import { isObject } from "../values/values.js";
-import { type Attempt, type ProviderModel, Watch } from "./endings.js";
 import { entryName } from "./records.js";
 import { append, asGenerated, asStreamed, expanded, fromJson, type Part, type Response, separateCallIds, toJson } from "./response.js";
 import { abort, type AgentTask, awaitAction, currentTask, misuse, timeoutMisuse } from "./task.js";
@@ -19,12 +18,12 @@ interface Params {
   toolChoice?: unknown;
 }
 
-interface Model extends ProviderModel {
+interface Model {
   doGenerate(params: Params): PromiseLike<Response>;
   doStream(params: Params): PromiseLike<{ stream: ReadableStream<Part>; response?: object }>;
 }
 
-type Request = (model: Model, params: Params, settings: ModelSettings, attempt: Attempt, draft?: AddText) => Promise<Response>;
+type Request = (model: Model, params: Params, settings: ModelSettings, draft?: AddText) => Promise<Response>;
 
 export interface ModelSettings extends StepOptions {
   app: App<boolean>;
@@ -37,6 +36,9 @@ export interface ModelSettings extends StepOptions {
 }
 
 const RETRY = { delay: "2s" };
+const NO_FINISH_REASON =
+  "the model's stream ended without a finish reason; the third time, the run waits for holdfast retry;" +
+  " if this provider never sends one, set requireFinishReason: false";
 const MAX_RETRY_AFTER_MS = 3_600_000;
 const ACCOUNT_STATUSES = [401, 402, 403];
 const ACCOUNT_MESSAGES = /credit balance is too low|reached your specified (workspace )?API usage limits|API_KEY_INVALID/; // sent with 400
@@ -51,9 +53,14 @@ const generate: Request = async (model, params) => {
   return { ...result, request: undefined, response: { ...result.response, body: undefined } };
 };
 
-const stream: Request = async (model, params, { agent, requireFinishReason }, attempt, draft) => {
-  const watch = new Watch(model);
-  const { stream, response } = await watch.model.doStream(params);
+/** A provider ends every stream with a finish part. If the server sent no reason, that has a placeholder. */
+function hasReason({ finishReason }: Part): boolean {
+  const { unified, raw } = Object(finishReason);
+  return raw != null || ["stop", "length", "content-filter", "tool-calls"].includes(unified);
+}
+
+const stream: Request = async (model, params, { agent, requireFinishReason = true }, draft) => {
+  const { stream, response } = await model.doStream(params);
   const content: Part[] = [];
   for await (const part of stream) {
     if (part.type === "error") throw part.error;
@@ -62,8 +69,8 @@ const stream: Request = async (model, params, { agent, requireFinishReason }, at
     if (type && part.delta) draft?.(type, part.delta);
     append(content, part);
   }
-  if (!watch.isWhole(content, requireFinishReason, attempt))
-    throw new Error("the model's stream ended without a finish reason; if this provider never sends one, set requireFinishReason: false");
+  const finish = content.find(({ type }) => type === "finish");
+  if (!finish || (requireFinishReason && !hasReason(finish))) throw new CutOff(NO_FINISH_REASON);
   return { content, response };
 };
 
@@ -109,12 +116,11 @@ async function recorded(task: AgentTask, settings: ModelSettings, request: Reque
   const unknown = params.tools?.find(({ type, name }) => type === "function" && !settings.knows(name));
   if (unknown) return abort(task, misuse(`tool ${unknown.name} would not be durable; pass it to durable()`));
   const retry = { ...RETRY, attempts: maxAttempts(task.run), ...settings.retry };
-  const requireFinishReason = settings.requireFinishReason ?? (transcripts.has(task.run) || undefined);
   const attempt = async (abortSignal: AbortSignal) => {
     const number = (task.run.journal.attempts.get(name)?.failures ?? 0) + 1;
     try {
       const draft = transcripts.get(task.run)?.beginDraft(step, settings.agent);
-      const response = await request(model, { ...params, abortSignal }, { ...settings, requireFinishReason }, { number, last: retry.attempts }, draft);
+      const response = await request(model, { ...params, abortSignal }, settings, draft);
       separateCallIds(response.content);
       return toJson(response);
     } catch (error) {

@@ -24,3 +24,7 @@ export function isRequested(run: Run, error: unknown, limit: number): boolean {
 export function isReported(attempt: number, limit: number): boolean {
   return limit === NO_LIMIT ? attempt === REPORTED_ATTEMPT : attempt >= limit;
 }
+
+/** A model's response without a finish reason. Each is billed, so after MAX_CUT_OFF its step waits for an operator. */
+export class CutOff extends Error {}
+export const MAX_CUT_OFF = 3;

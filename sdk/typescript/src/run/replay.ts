@@ -644,6 +644,15 @@ export class Run {
     this.touch();
   }
 
+  /** Refuses this build without failing the run, which waits for a deploy as after a divergence. */
+  awaitOtherCode(detail: string): void {
+    if (this.ending) return;
+    this.journal.discard();
+    this.divergence = { reason: "replay_diverged", step: "$agent", detail };
+    this.ending = divergenceDecision(this.divergence);
+    this.touch();
+  }
+
   private checkAwaits(): void {
     for (const [action, [site, method]] of this.unawaited) {
       const misuse = action.detached ? undefined : missingAwait(site, method);

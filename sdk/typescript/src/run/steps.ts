@@ -1,6 +1,6 @@
 // Executes the steps of one run, with their timeouts and retries.
 import type { AsyncResource } from "node:async_hooks";
-import { isReported, isRequested, maxAttempts, NO_LIMIT } from "./attempts.js";
+import { CutOff, MAX_CUT_OFF, isReported, isRequested, maxAttempts, NO_LIMIT } from "./attempts.js";
 import type { Action } from "./action.js";
 import { describe, Fail, RetryAfter, unwrap, warn } from "../errors.js";
 import { stringify } from "../values/json.js";
@@ -254,6 +254,9 @@ export class Steps {
     // The default first delay of a model request is 2 s.
     const isDefault = milliseconds(step.retry.delay ?? "1s") <= 2000 && milliseconds(step.retry.maxDelay ?? MAX_DELAY) === milliseconds(MAX_DELAY);
     if (isDefault && limit === NO_LIMIT && !(error instanceof RetryAfter)) entry.probe = true;
+    const cutOff = (run.journal.attempts.get(name)?.cut_off ?? 0) + Number(error instanceof CutOff);
+    if (cutOff) entry.cut_off = cutOff;
+    if (error instanceof CutOff && cutOff >= MAX_CUT_OFF) Object.assign(entry, { until: run.nowMs() + MAX_RETRY_MS, probe: undefined });
     run.journal.attempts.set(name, entry);
     run.journal.add(entry);
     this.queued.set(name, step);

@@ -41,6 +41,7 @@ export interface AttemptEntry {
   until: number;
   requested?: true;
   probe?: true;
+  cut_off?: number;
   ms?: number;
   error?: string;
 }

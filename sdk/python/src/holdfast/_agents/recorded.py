@@ -1,7 +1,7 @@
 """Calls a function of the application once, and gives a replay a copy of its result or exception."""
 
 import contextlib
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Collection
 from dataclasses import dataclass
 from typing import Any
 
@@ -40,7 +40,10 @@ class Result:
 
 @dataclass(frozen=True)
 class Function:
-    """A call that cannot be recorded is refused if `is_strict`, and otherwise logged, unless the function `is_pure`."""
+    """A call that cannot be recorded is refused if `is_strict`, and otherwise logged, unless the function `is_pure`.
+
+    A refusal fails a chat's turn, and makes any other run wait.
+    """
 
     name: str
     is_pure: bool
@@ -53,9 +56,16 @@ class Function:
             f"a replay would call {self.name} again, because {reason}; move any side effect to a step or tool, and"
             f' then declare pure=["{self.name}"]'
         )
-        if self.is_strict:
+        if self.is_strict and transcript.current.get():
             raise Fail(detail, reason="invalid_use")
+        if self.is_strict:
+            task_run().await_other_code(detail)
         log.warning(detail)
+
+
+def described(name: str, pure: Collection[str]) -> Function:
+    """Outside a chat, an open run that has passed the call continues."""
+    return Function(name, name in pure, transcript.current.get() is not None or not task_run().journal.replaying)
 
 
 async def recorded(function: Function, result: Result, work: Callable[[], Awaitable[Any]], shared: object) -> Any:

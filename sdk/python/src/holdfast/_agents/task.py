@@ -11,7 +11,7 @@ from collections.abc import Callable, Collection
 from typing import Any
 
 from .._run import _loop
-from .._run._actions import Retry
+from .._run._actions import CUT_OFF, Retry
 from .._run._live import write_chunk
 from .._run._replay import Run, current_run
 from .._tools._requests import operation_name
@@ -23,6 +23,10 @@ log = logging.getLogger("holdfast")
 MODEL_RETRY = Retry(delay="2s")
 MAX_CALL_ID = 900
 TOO_LARGE = "The call succeeded, but its result is too large to show. Do not repeat it."
+NO_FINISH_REASON = (
+    "the model's stream ended without a finish reason; the third time, the run waits for holdfast retry;"
+    " if this provider never sends one, set require_finish_reason=False"
+)
 _MAX_NAME = 40
 _CHUNK_CHARACTERS = 20_000  # fits the limit of a chunk even if every character is escaped
 operation: contextvars.ContextVar[Operation] = contextvars.ContextVar("holdfast_operation")
@@ -47,6 +51,12 @@ def task_run() -> Run:
             reason="invalid_use",
         )
     return run
+
+
+def cut_off(error: Exception) -> Exception:
+    """Mark the error of a response that was billed but refused. Its step is not repeated without limit."""
+    vars(error)[CUT_OFF] = True
+    return error
 
 
 def ledger_name(agent: str, key: str) -> str:

@@ -14,6 +14,8 @@ from .._worker._lingering import Jobs
 from ._loop import Branch
 
 NO_LIMIT = 2**31 - 1  # the max_attempts of a run that has no limit
+CUT_OFF = "_holdfast_cut_off"  # an attribute of the error for a model's response without a finish reason
+MAX_CUT_OFF = 3  # after so many, a step waits for an operator
 _REPORTED_ATTEMPT = 3
 
 

@@ -607,6 +607,15 @@ class Run:
             self._ending = _divergence(self.divergence)
         self.activity.touch()
 
+    def await_other_code(self, detail: str) -> NoReturn:
+        """Refuse this build without failing the run, which waits for a deploy as after a divergence."""
+        if not self._ending:
+            self.journal.discard()
+            self.divergence = {"reason": "replay_diverged", "step": "$agent", "detail": detail}
+            self._ending = _divergence(self.divergence)
+        self.activity.touch()
+        raise asyncio.CancelledError
+
     def diverge_here(self, entry: Object, problem: str) -> NoReturn:
         self._diverge(entry, problem)
         raise asyncio.CancelledError

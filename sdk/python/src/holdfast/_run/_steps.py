@@ -10,11 +10,11 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from .. import errors
-from .._values._values import Object, Receiver, dumps, encode_result
+from .._values._values import MAX_RETRY_MS, Object, Receiver, dumps, encode_result
 from .._worker import _jobs, _lingering, _logs, _offloaded, _sentry, _service_loop
 from ..hooks import executing
 from . import _live, _loop
-from ._actions import Action, Step, allows_probe, backoff_ms, is_reported
+from ._actions import CUT_OFF, MAX_CUT_OFF, Action, Step, allows_probe, backoff_ms, is_reported
 
 if TYPE_CHECKING:
     from ._replay import Run
@@ -209,9 +209,15 @@ class Steps:
             run.step_finished(step.action, {"error": dumps(failure)} | measured)
             return
         until = run.now_ms() + backoff_ms(retry, failures - 1, error)
+        is_cut_off = getattr(error, CUT_OFF, False)
+        cut_off = run.journal.attempts.get(name, {}).get("cut_off", 0) + is_cut_off
         entry = run.journal.attempts[name] = {"type": "attempt", "name": name, "failures": failures, "until": until}
+        if cut_off:
+            entry["cut_off"] = cut_off
         if requested:
             entry.update(failures=failures - 1, requested=True)
+        elif is_cut_off and cut_off >= MAX_CUT_OFF:
+            entry["until"] = run.now_ms() + MAX_RETRY_MS
         elif allows_probe(retry, limit, error):
             entry["probe"] = True
         summary = {"reason": failure["reason"], "detail": failure["detail"][:1000]}  # the log has the traceback

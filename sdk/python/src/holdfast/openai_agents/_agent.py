@@ -38,6 +38,7 @@ class DurableAgent:
     Model requests and read-only tools become steps, and other function tools become ledger calls. `tools` has settings
     by tool name. `context_type` is the type of a run's context, which is stored with each call. `retry` and `timeout`
     apply to each model request. `pure` names the options whose functions may be called again on replay.
+    `require_finish_reason` decides whether a stream without one is requested again.
     Raises ValueError for anything that would not be durable.
     """
 
@@ -52,11 +53,13 @@ class DurableAgent:
         retry: Retry = MODEL_RETRY,
         timeout: Duration | None = None,
         pure: Collection[str] = (),
+        require_finish_reason: bool = True,
     ) -> None:
         if current_run.get():
             raise Fail("create a durable agent when the application is imported, not in a task", reason="invalid_use")
         self._app, self._name, self._settings, self._pure = app, agent.name, dict(tools or {}), set(pure)
-        self._deps, self._requests = Deps(agent.name, context_type, "context_type"), (stream, retry, timeout)
+        self._deps = Deps(agent.name, context_type, "context_type")
+        self._requests = stream, retry, timeout, require_finish_reason
         self._copies: dict[int, Agent[Any]] = {}
         self._agent = self._copy(agent)
         known = {tool.name for one in self._copies.values() for tool in one.tools if isinstance(tool, FunctionTool)}

@@ -7,7 +7,7 @@ from typing import Any
 
 from agents import AgentHooks, AgentOutputSchema, AgentOutputSchemaBase, RunContextWrapper, RunHooks
 
-from .._agents.recorded import Function, Result, recorded
+from .._agents.recorded import Result, described, recorded
 from ._model import progress
 
 
@@ -24,9 +24,8 @@ def recording(name: str, function: Any) -> Any:
 
         ctx, run = first if isinstance(first, RunContextWrapper) else first.context, progress.get()
         key = f"{name}:{run.id}:{run.last_step}:{getattr(ctx, 'tool_call_id', '')!a:.100}"
-        own_name = name.rpartition(":")[2]
-        described = Function(own_name, own_name in run.pure, is_strict=True)
-        return await recorded(described, Result(key, run.last_step), call, ctx.context)
+        own = described(name.rpartition(":")[2], run.pure)
+        return await recorded(own, Result(key, run.last_step), call, ctx.context)
 
     return wrapper
 

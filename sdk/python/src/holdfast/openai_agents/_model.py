@@ -22,7 +22,7 @@ from openai.types.responses import Response
 
 from .._agents import transcript
 from .._agents.account import is_account_error, waits_for_account
-from .._agents.task import task_run, warn_of_retries, write_text
+from .._agents.task import NO_FINISH_REASON, cut_off, task_run, warn_of_retries, write_text
 from .._run._actions import Retry
 from .._values._values import Duration, Object
 from ..context import Context
@@ -31,7 +31,6 @@ from ..errors import Fail, ModelBusy
 _TRANSIENT = (HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.CONFLICT, HTTPStatus.TOO_MANY_REQUESTS)
 _MAX_RETRY_AFTER_S = 3600
 _DELTAS = {"response.output_text.delta": "text", "response.reasoning_summary_text.delta": "reasoning"}
-_TRUNCATED = "the model's stream ended without a finish reason"
 
 
 @dataclass
@@ -58,7 +57,7 @@ def _requiring_finish_reason(model: OpenAIChatCompletionsModel) -> Model:
                 finished |= any(choice.finish_reason for choice in chunk.choices)
                 yield chunk
         if not finished:
-            raise ConnectionError(_TRUNCATED)
+            raise cut_off(ConnectionError(NO_FINISH_REASON))
 
     async def fetch(*args: Any, **kwargs: Any) -> Any:
         response, stream = await model._fetch_response(*args, **kwargs)
@@ -107,8 +106,15 @@ def _text(record: Object, kind: str, field: str) -> str:
 
 class DurableModel(Model):
     def __init__(
-        self, agent: str, model: Model | str | None, stream: bool, retry: Retry, timeout: Duration | None
+        self,
+        agent: str,
+        model: Model | str | None,
+        stream: bool,
+        retry: Retry,
+        timeout: Duration | None,
+        require_finish_reason: bool,
     ) -> None:
+        self._require_finish_reason = require_finish_reason
         self._agent, self._model, self._stream, self._retry, self._timeout = agent, model, stream, retry, timeout
 
     async def _request(self, *args: Any, **kwargs: Any) -> Object:
@@ -119,14 +125,16 @@ class DurableModel(Model):
         if not self._stream or not isinstance(model, OpenAIResponsesModel | OpenAIChatCompletionsModel):
             whole = await model.get_response(*args, **kwargs)
             return _record(whole.response_id, whole.output, whole.usage)
-        streaming: Any = _requiring_finish_reason(model) if isinstance(model, OpenAIChatCompletionsModel) else model
+        streaming: Any = model
+        if self._require_finish_reason and isinstance(model, OpenAIChatCompletionsModel):
+            streaming = _requiring_finish_reason(model)
         async with contextlib.aclosing(streaming.stream_response(*args, **kwargs)) as events:
             async for event in events:
                 if event.type in _DELTAS:
                     write_text(self._agent, _DELTAS[event.type], event.delta)
                 elif event.type == "response.completed":
                     return _record(event.response.id, event.response.output, event.response.usage)
-        raise ConnectionError(_TRUNCATED)
+        raise cut_off(ConnectionError(NO_FINISH_REASON))
 
     async def get_response(self, *args: Any, **kwargs: Any) -> ModelResponse:
         waits = waits_for_account()

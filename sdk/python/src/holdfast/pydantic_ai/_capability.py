@@ -30,7 +30,7 @@ from pydantic_ai.models import Model
 from pydantic_ai.tools import AgentDepsT
 
 from .._agents import transcript
-from .._agents.recorded import Function
+from .._agents.recorded import Function, described
 from .._agents.task import MODEL_RETRY, task_run, unrecorded, write_text
 from .._run import _foreign
 from .._run._actions import Retry
@@ -222,8 +222,8 @@ class HoldfastDurability(durable.BaseDurabilityCapability[AgentDepsT]):
 
     `tools` has settings by tool name, by toolset ID, or by "TOOLSET.TOOL". `stream` makes agent.run() stream its model
     requests too. `retry` and `timeout` apply to each model request. `pure` names the hooks that may be called again on
-    replay. `require_finish_reason` decides whether a stream without one is requested again; by default it is in a chat,
-    and elsewhere if it appears to be cut short. The others are Pydantic AI's.
+    replay. `require_finish_reason` decides whether a stream without one is requested again.
+    The others are Pydantic AI's.
     """
 
     engine_spec = durable.DurabilityEngineSpec(
@@ -244,7 +244,7 @@ class HoldfastDurability(durable.BaseDurabilityCapability[AgentDepsT]):
         retry: Retry = MODEL_RETRY,
         timeout: Duration | None = None,
         pure: Collection[str] = (),
-        require_finish_reason: bool | None = None,
+        require_finish_reason: bool = True,
         name: str | None = None,
         models: Mapping[str, Model] | None = None,
         event_stream_handler: EventStreamHandler[AgentDepsT] | None = None,
@@ -255,7 +255,7 @@ class HoldfastDurability(durable.BaseDurabilityCapability[AgentDepsT]):
         super().__init__(models=models, event_stream_handler=handler, name=name)
         self._app, self._settings, self._retry, self._timeout = app, dict(tools or {}), retry, timeout
         self._stream, self._has_handler = stream, event_stream_handler is not None
-        self._pure, self._require_finish_reason = set(pure), require_finish_reason
+        self._pure, self._require_finish_reason = set(pure), require_finish_reason is not False
         self._warned: set[str] = set()
 
     # Registration.
@@ -343,15 +343,14 @@ class HoldfastDurability(durable.BaseDurabilityCapability[AgentDepsT]):
         names = found - self._pure
         if names and transcript.current.get():
             raise Fail(unrecorded(self.name, names), reason="invalid_use")
-        if names - self._warned:  # release 0.3.0 accepted them
+        if names and not (run := task_run()).journal.replaying:
+            run.await_other_code(unrecorded(self.name, names))
+        if names - self._warned:  # an open run that has passed this point continues
             self._warned |= names
             log.warning(unrecorded(self.name, names))
 
     def get_wrapper_model(self, model: Model) -> Model | None:
-        required = self._require_finish_reason
-        if required is None and transcript.current.get():
-            required = True
-        return Attempt(model, required) if self.in_durable_unit else None
+        return Attempt(model, self._require_finish_reason) if self.in_durable_unit else None
 
     async def wrap_output_validate(self, ctx: RunContext[AgentDepsT], *, output: Any, handler: Any, **_: Any) -> Any:
         function = Function("output", "output" in self._pure, is_strict=False)  # partial outputs repeat a schema anyway
@@ -359,7 +358,7 @@ class HoldfastDurability(durable.BaseDurabilityCapability[AgentDepsT]):
 
     async def wrap_output_process(self, ctx: RunContext[AgentDepsT], *, output: Any, handler: Any, **more: Any) -> Any:
         has_function = more["output_context"].has_function or getattr(ctx.agent, "_output_validators", True)
-        function = _functions.described("output", self._pure if has_function else {"output"})
+        function = described("output", self._pure if has_function else {"output"})
         return await _functions.output(function, "process", ctx, output, handler)
 
     async def before_node_run(self, ctx: RunContext[AgentDepsT], *, node: Any) -> Any:

@@ -16,8 +16,7 @@ from pydantic_ai import ModelRetry, RunContext, ToolsetTool
 from pydantic_ai.tool_manager import ToolManager
 from pydantic_core import PydanticCustomError, SchemaValidator
 
-from .._agents import transcript
-from .._agents.recorded import Function, Result, recorded
+from .._agents.recorded import Function, Result, described, recorded
 from .._agents.task import task_run
 from . import _records
 from ._unrecorded import is_own, name_of
@@ -47,11 +46,6 @@ class Rejection:
             for e in json.loads(self.errors)
         ]
         return ValidationError.from_exception_data(self.message, lines)
-
-
-def described(name: str, pure: set[str]) -> Function:
-    """Only a chat is strict, because release 0.3.0 accepted any function."""
-    return Function(name, name in pure, transcript.current.get() is not None)
 
 
 async def output(

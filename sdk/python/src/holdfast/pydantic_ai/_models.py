@@ -12,8 +12,8 @@ from pydantic_ai.models import Model, StreamedResponse
 from pydantic_ai.models.fallback import FallbackModel
 from pydantic_ai.models.wrapper import WrapperModel
 
-from .._agents.task import warn_of_retries
-from ._endings import Watch
+from .._agents.task import NO_FINISH_REASON, cut_off, warn_of_retries
+from ._endings import has_finish_reason
 
 _is_requesting = contextvars.ContextVar("holdfast_model_request", default=False)
 
@@ -59,7 +59,7 @@ def without_retries(model: Model) -> Model:
 
 
 class Attempt(WrapperModel):
-    def __init__(self, model: Model, require_finish_reason: bool | None) -> None:
+    def __init__(self, model: Model, require_finish_reason: bool) -> None:
         super().__init__(without_retries(model))
         self._require_finish_reason = require_finish_reason
 
@@ -77,8 +77,6 @@ class Attempt(WrapperModel):
     async def request_stream(self, *args: Any, **kwargs: Any) -> AsyncIterator[StreamedResponse]:
         with _requesting():
             async with super().request_stream(*args, **kwargs) as stream:
-                watch = Watch(stream)
                 yield stream
-        if self._require_finish_reason is not False and not watch.is_whole(strict=bool(self._require_finish_reason)):
-            advice = "if this provider never sends one, set require_finish_reason=False"
-            raise ModelAPIError(self.model_name, f"the model's stream ended without a finish reason; {advice}")
+        if self._require_finish_reason and not has_finish_reason(stream):
+            raise cut_off(ModelAPIError(self.model_name, NO_FINISH_REASON))

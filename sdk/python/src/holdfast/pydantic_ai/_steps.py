@@ -25,7 +25,6 @@ from .._run._actions import Retry
 from .._values._values import MAX_PAYLOAD_BYTES, Duration, Object
 from ..context import Context
 from ..errors import Fail, ModelBusy, RetryAfter, StepFailed
-from . import _endings
 
 _MAX_RETRY_AFTER_S = 3600
 _MAX_ERROR_CHARACTERS = 20_000
@@ -88,7 +87,6 @@ async def step(
 
     async def attempt():  # type: ignore[no-untyped-def]  # an annotation would convert the result
         failures = run.journal.attempts.get(handle._action.name, {}).get("failures", 0)
-        _endings.attempt.set((failures + 1, limit))
         transcript.begin_draft(handle._action)
         try:
             with durable_unit_scope():
