@@ -101,3 +101,25 @@ def test_a_retry_sends_nothing_again_after_the_switch(recorded):
 
 def test_typescript(node_project):
     node_tests(node_project, "", file="recorded_types.test.mjs")
+
+
+@pytest.mark.parametrize("wrap", [lambda kg: {"kg": kg, "rate": 2.0}, Price], ids=["plain", "record"])
+def test_a_result_may_widen_from_int_to_float(wrap):
+    def version(kind, factor=1):
+        app = holdfast.App()
+
+        def weigh() -> kind:
+            return 12
+
+        @app.task
+        async def ship(ctx):
+            await ctx.call("label", label, wrap(factor * await ctx.step("weigh", weigh)))
+            await ctx.signal("collected")
+
+        label = app.tool("label")(lambda op, parcel: None)
+        return app
+
+    history = Runner(version(int)).start("ship").history()
+    replay(version(float), history)
+    with pytest.raises(Diverged):
+        replay(version(float, 2), history)

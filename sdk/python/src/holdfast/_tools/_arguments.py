@@ -128,7 +128,11 @@ def _request(
     limited(what, payload)
     if receiver and receiver.preserve:
         note["typed"] = True
-    if recorded and recorded.get("value") and (first := json.loads(recorded["value"]))["digest"] == note["digest"]:
+    first = json.loads(recorded["value"]) if recorded and recorded.get("value") else None
+    if first and first["digest"] != note["digest"]:
+        narrower = map(_digest, _requests.with_integers(target | {field: _explicit(value)}))
+        note["digest"] = first["digest"] if first["digest"] in narrower else note["digest"]
+    if recorded and first and first["digest"] == note["digest"]:
         body = target | {field: _json.merged(explicit, first["defaults"])}
         regenerated = _has_changed(first["defaults"], note["defaults"])
         return Request(body, recorded["digest"] or _digest(former or body), recorded["value"], regenerated)

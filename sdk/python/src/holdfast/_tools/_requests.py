@@ -8,7 +8,7 @@ import itertools
 import json
 import re
 import zlib
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from typing import Any, NamedTuple
 
 import pydantic
@@ -133,6 +133,26 @@ def _edited(request: Object, remove: list[Path], add: list[Any]) -> Object:
     return result
 
 
+def with_integers(request: Object) -> Iterator[Object]:
+    """Yield the request as it may have been before the type of some of its numbers was widened from int to float."""
+    fields: dict[Path, None] = {}
+
+    def narrowed(value: Any, field: Path, chosen: Collection[Path]) -> Any:
+        if isinstance(value, dict):
+            return {key: narrowed(item, (*field, key), chosen) for key, item in value.items()}
+        if isinstance(value, list):
+            return [narrowed(item, field, chosen) for item in value]
+        if isinstance(value, float) and value.is_integer():
+            fields[field] = None
+            return int(value) if field in chosen else value
+        return value
+
+    narrowed(request, (), ())
+    some = (chosen for count in range(1, len(fields)) for chosen in itertools.combinations(fields, count))
+    for chosen in itertools.islice(itertools.chain([tuple(fields)], some), _MAX_GUESSES if fields else 0):
+        yield narrowed(request, (), set(chosen))
+
+
 class Request:
     """`value` is {"tool", "request"} or {"handler", "input"} as JSON; `source` has the objects that it was made from."""
 
@@ -156,7 +176,8 @@ class Request:
         """Return the recorded request, or None if this one differs from it in more than defaults."""
         if entry["digest"] == self.digest:
             return self.value
-        for candidate in itertools.islice(self._candidates(entry), _MAX_GUESSES):
+        guesses = itertools.islice(self._candidates(entry), _MAX_GUESSES)
+        for candidate in itertools.chain(guesses, with_integers(self.value)):
             if digest_of(_canonical(candidate)) == entry["digest"]:
                 return candidate
         return None
