@@ -21,8 +21,10 @@ static const struct json_value *parse(struct admin *a, struct span json, const c
     return NULL;
 }
 
-bool admin_result_fits(struct admin *a, struct span operation_id, struct span result)
+bool admin_result_fits(struct admin *a, struct span operation_id, struct span result,
+                       const char **ret_warning)
 {
+    *ret_warning = NULL;
     struct admin_reply found = look_up(a, operation_id);
     struct span declared = value_text(found.value, "result_schema");
     if (found.error != NULL || declared.n == 0)
@@ -33,12 +35,31 @@ bool admin_result_fits(struct admin *a, struct span operation_id, struct span re
                        : NULL;
     if (value == NULL)
         return false;
-    const char *problem = json_schema_problem(schema, value, "result", a->arena);
+    struct span unchecked;
+    const char *problem = json_schema_problem(schema, value, "result", a->arena, &unchecked);
+    if (unchecked.n > 0)
+        *ret_warning = arena_printf(
+            a->arena, "these keywords of the tool's result_schema were not checked: %.*s",
+            SPAN_ARG(unchecked));
     if (problem != NULL)
         admin_fail(a, OUTCOME_INVALID,
                    arena_printf(a->arena, "give a result that matches %.1000s", declared.p),
                    "the result does not fit the type that the tool declares: %s", problem);
     return problem == NULL;
+}
+
+struct admin_reply admin_with_warning(struct admin *a, struct admin_reply reply,
+                                      const char *warning)
+{
+    if (warning == NULL || reply.error != NULL || outcome_class(reply.outcome) != CLASS_DONE)
+        return reply;
+    struct span detail = value_text(reply.value, "detail");
+    if (detail.n > 0)
+        warning = arena_printf(a->arena, "%.*s; %s", SPAN_ARG(detail), warning);
+    struct json_builder *b = json_builder_new(a->arena);
+    struct json_node *copy = json_new_copy(b, reply.value);
+    json_set(b, copy, SPAN_LIT("detail"), json_new_text(b, span_of(warning)));
+    return admin_reply(reply.outcome, b, copy, reply.note);
 }
 
 // Adds `json`, encrypted for one place of the operation `target`. False: see a->failure.
@@ -96,12 +117,14 @@ static struct admin_reply correct(struct admin *a, const struct op_act *item, co
     if (checked.outcome != OUTCOME_OK)
         return checked;
     struct span target = value_text(checked.value, "operation_id");
-    if (succeeded && (!admin_result_fits(a, item->operation_id, item->result.text) ||
+    const char *warning = NULL;
+    if (succeeded && (!admin_result_fits(a, item->operation_id, item->result.text, &warning) ||
                       !put_sealed(a, &query, "result", item->result.text, target)))
         return a->failure;
     if (!span_eq(target, item->operation_id) && !put_request(a, &query, item->operation_id, target))
         return a->failure;
-    return admin_act(a, &request_correction, value_with_text(a->arena, query, "target", target));
+    query = value_with_text(a->arena, query, "target", target);
+    return admin_with_warning(a, admin_act(a, &request_correction, query), warning);
 }
 
 struct admin_reply admin_op_correct(struct admin *a, struct op_act item, const char *seen)

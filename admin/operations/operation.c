@@ -240,11 +240,13 @@ static void put_evidence(struct admin *a, const char *seen, struct op_act *item)
 struct admin_reply admin_op_decide(struct admin *a, const struct db_call *call, struct op_act item,
                                    const char *seen)
 {
+    const char *warning = NULL;
     if (call == &op_resolve && span_eq_text(item.verdict, "succeeded") &&
-        !admin_result_fits(a, item.operation_id, item.result.text))
+        !admin_result_fits(a, item.operation_id, item.result.text, &warning))
         return a->failure;
     put_evidence(a, seen, &item);
-    return act(a, span_eq_text(item.verdict, "not_sent") ? &op_not_sent : call, &item);
+    call = span_eq_text(item.verdict, "not_sent") ? &op_not_sent : call;
+    return admin_with_warning(a, act(a, call, &item), warning);
 }
 
 // The tool as the pods last registered it. The configuration lacks the tools of SDK applications.

@@ -256,8 +256,12 @@ static bool build_result(struct resolution *r, struct candidate *c)
     if (c->verdict == NULL) // a cell is damaged
         return true;
     c->result = arena_dup(arena, canon_write(json_seal(source.b, result), r->scratch));
-    if (admin_result_fits(r->admin, id, c->result))
+    const char *warning;
+    if (admin_result_fits(r->admin, id, c->result, &warning)) {
+        if (warning != NULL && json_get(c->summary, "warning") == NULL)
+            c->summary = value_with_text(arena, c->summary, "warning", span_of(warning));
         return true;
+    }
     struct admin_reply failure = r->admin->failure;
     admin_fail(r->admin, failure.outcome, failure.fix, "%s: %s; nothing was done", id.p,
                failure.error);

@@ -1,16 +1,20 @@
 #include "schemas/codec/json_schema.h"
 
+#include <stdlib.h>
+#include <string.h>
+
 #include "base/text.h"
 #include "base/uuid.h"
 #include "schemas/codec/canon.h"
 
-enum { MAX_DEPTH = 4 * JSON_MAX_DEPTH, MAX_CHECKS = 1000000 };
+enum { MAX_DEPTH = 4 * JSON_MAX_DEPTH, MAX_CHECKS = 1000000, MAX_UNCHECKED_BYTES = 200 };
 
 struct checker {
     const struct json_value *root;
     const struct json_value *request; /* the whole value, if it is part of an API request */
     struct arena *arena;
     int depth, checks;
+    const char *unchecked; /* keywords between spaces; NULL if they are not wanted */
 };
 
 static const char *check(struct checker *c, const struct json_value *schema,
@@ -68,7 +72,8 @@ static const char *check_bounds(const struct checker *c, const struct json_value
     static const char *const keywords[JSON_OBJECT + 1][3] = {
         [JSON_NUMBER] = {"minimum", "maximum", ""},
         [JSON_STRING] = {"minLength", "maxLength", "the length of "},
-        [JSON_ARRAY] = {"minItems", "maxItems", "the number of items in "}};
+        [JSON_ARRAY] = {"minItems", "maxItems", "the number of items in "},
+        [JSON_OBJECT] = {"minProperties", "maxProperties", "the number of fields in "}};
     const char *const *bounds = keywords[json_kind(value)];
     double size = json_number(value) + (double)json_count(value);
     struct span text = json_text(value);
@@ -82,6 +87,86 @@ static const char *check_bounds(const struct checker *c, const struct json_value
                                 i == 0 ? "least" : "most", json_write(bound, c->arena).p);
     }
     return NULL;
+}
+
+/* Allows for the rounding of decimals such as 0.01. Above 2^53, a double is always whole. */
+static bool is_multiple(const struct json_value *value, const struct json_value *unit)
+{
+    int64_t n, m;
+    if (json_integer(value, &n) && json_integer(unit, &m))
+        return n % m == 0;
+    double quotient = json_number(value) / json_number(unit);
+    quotient = quotient < 0 ? -quotient : quotient;
+    if (quotient > (double)JSON_SAFE_INTEGER)
+        return true;
+    double error = quotient - (double)(int64_t)(quotient + 0.5);
+    return (error < 0 ? -error : error) <= quotient * 1e-14;
+}
+
+static const char *check_number(const struct checker *c, const struct json_value *schema,
+                                const struct json_value *value, const char *path)
+{
+    const struct json_value *low = json_get(schema, "exclusiveMinimum");
+    const struct json_value *high = json_get(schema, "exclusiveMaximum");
+    const struct json_value *unit = json_get(schema, "multipleOf");
+    if (json_is(low, JSON_NUMBER) && json_number(value) <= json_number(low))
+        return arena_printf(c->arena, "%s must be above %s", path, json_write(low, c->arena).p);
+    if (json_is(high, JSON_NUMBER) && json_number(value) >= json_number(high))
+        return arena_printf(c->arena, "%s must be below %s", path, json_write(high, c->arena).p);
+    if (json_number(unit) > 0 && !is_multiple(value, unit))
+        return arena_printf(c->arena, "%s must be a multiple of %s", path,
+                            json_write(unit, c->arena).p);
+    return NULL;
+}
+
+static int compare_texts(const void *a, const void *b)
+{
+    return strcmp(*(const char *const *)a, *(const char *const *)b);
+}
+
+static const char *check_unique(const struct checker *c, const struct json_value *array,
+                                const char *path)
+{
+    size_t n = json_count(array);
+    const char **texts = arena_array(c->arena, n + 1, sizeof *texts);
+    for (struct json_iter it = json_iter(array); json_next(&it);)
+        texts[it.index] = arena_dup_text(c->arena, canon_write(it.value, c->arena));
+    qsort((void *)texts, n, sizeof *texts, compare_texts);
+    for (size_t i = 1; i < n; i++)
+        if (strcmp(texts[i - 1], texts[i]) == 0)
+            return arena_printf(c->arena, "%s must not repeat an item", path);
+    return NULL;
+}
+
+static const char *check_names(struct checker *c, const struct json_value *names,
+                               const struct json_value *object, const char *path)
+{
+    const char *problem = NULL, *what = arena_printf(c->arena, "a field's name in %.200s", path);
+    for (struct json_iter it = json_iter(object); problem == NULL && json_next(&it);) {
+        struct json_builder *b = json_builder_new(c->arena);
+        problem = check(c, names, json_seal(b, json_new_text(b, it.key)), what);
+    }
+    return problem;
+}
+
+static void note_unchecked(struct checker *c, const struct json_value *schema)
+{
+    static const char known[] =
+        " type enum const required properties additionalProperties propertyNames items prefixItems"
+        " uniqueItems anyOf oneOf allOf not $ref minimum maximum exclusiveMinimum exclusiveMaximum"
+        " multipleOf minLength maxLength minItems maxItems minProperties maxProperties"
+        /* These assert nothing. */
+        " $schema $id id $defs definitions $comment title description default examples deprecated"
+        " readOnly writeOnly discriminator ";
+    for (struct json_iter it = json_iter(schema); json_is(schema, JSON_OBJECT) && json_next(&it);) {
+        char *word = arena_printf(c->arena, " %.40s ", it.key.p);
+        bool is_remote = span_eq_text(it.key, "$ref") &&
+                         !span_starts_with(json_text(it.value), SPAN_LIT("#"));
+        text_make_utf8(word);
+        if ((is_remote || strstr(known, word) == NULL) && strstr(c->unchecked, word) == NULL &&
+            strlen(c->unchecked) < MAX_UNCHECKED_BYTES)
+            c->unchecked = arena_printf(c->arena, "%s%s", c->unchecked, word + 1);
+    }
 }
 
 static const struct json_value *schema_of_part(const struct json_value *schema,
@@ -148,6 +233,18 @@ static const char *check_others(struct checker *c, const struct json_value *sche
         problem = check_any(c, json_get(schema, "oneOf"), value, path);
     for (struct json_iter it = json_iter(json_get(schema, "allOf")); !problem && json_next(&it);)
         problem = check(c, it.value, value, path);
+    const struct json_value *forbidden = json_get(schema, "not");
+    if (problem == NULL && forbidden != NULL) {
+        /* An unchecked keyword in it could be the one that admits the value. */
+        struct checker inner = *c;
+        inner.unchecked = " ";
+        if (check(&inner, forbidden, value, path) == NULL && strcmp(inner.unchecked, " ") == 0)
+            problem = arena_printf(c->arena, "%s is not allowed", path);
+        else if (c->unchecked != NULL && inner.unchecked[1] != '\0' &&
+                 strstr(c->unchecked, " not ") == NULL)
+            c->unchecked = arena_printf(c->arena, "%snot ", c->unchecked);
+        c->checks = inner.checks;
+    }
     if (problem == NULL && span_starts_with(ref, SPAN_LIT("#")))
         problem = check(c, json_pointer(c->root, span_of(ref.p + 1), NULL), value, path);
     return problem;
@@ -165,19 +262,30 @@ static const char *check(struct checker *c, const struct json_value *schema,
     const char *problem = check_kind(c, schema, value, path);
     if (problem == NULL)
         problem = check_bounds(c, schema, value, path);
+    if (problem == NULL && json_is(value, JSON_NUMBER))
+        problem = check_number(c, schema, value, path);
+    if (problem == NULL && json_is(value, JSON_ARRAY) && json_bool(json_get(schema, "uniqueItems")))
+        problem = check_unique(c, value, path);
+    if (problem == NULL && json_is(value, JSON_OBJECT) && json_get(schema, "propertyNames") != NULL)
+        problem = check_names(c, json_get(schema, "propertyNames"), value, path);
     if (problem == NULL)
         problem = check_parts(c, schema, value, path);
     if (problem == NULL)
         problem = check_others(c, schema, value, path);
+    if (problem == NULL && c->unchecked != NULL)
+        note_unchecked(c, schema);
     c->depth--;
     return problem;
 }
 
 const char *json_schema_problem(const struct json_value *schema, const struct json_value *value,
-                                const char *name, struct arena *arena)
+                                const char *name, struct arena *arena, struct span *ret_unchecked)
 {
-    struct checker c = {.root = schema, .arena = arena};
-    return check(&c, schema, value, name);
+    struct checker c = {.root = schema, .arena = arena, .unchecked = " "};
+    const char *problem = check(&c, schema, value, name);
+    size_t n = strlen(c.unchecked);
+    *ret_unchecked = (struct span){c.unchecked + 1, n > 1 ? n - 2 : 0};
+    return problem;
 }
 
 const char *json_schema_request_problem(const struct json_value *document,

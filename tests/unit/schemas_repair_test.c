@@ -40,16 +40,43 @@ static void each_keyword_accepts_and_refuses(void **state)
          "the number of"},
         {"{'allOf':[{'$ref':'#/$defs/n'}],'$defs':{'n':{'type':'array','items':{'$ref':'#'}}}}",
          "[[[]]]", "[[1]]", "r[0][0] must be of type"},
+        {"{'exclusiveMinimum':0}", "0.5", "0", "r must be above 0"},
+        {"{'exclusiveMaximum':0}", "'a'", "0", "r must be below 0"},
+        {"{'multipleOf':0.01}", "19.99", "19.995", "r must be a multiple of 0.01"},
+        {"{'multipleOf':5}", "-15", "9007199254740991", "r must be a multiple of 5"},
+        {"{'uniqueItems':true}", "[1,'1']", "[{'a':1,'b':2},0,{'b':2,'a':1}]", "r must not repeat"},
+        {"{'minProperties':1}", "{'a':1}", "{}", "the number of fields in r must be at least 1"},
+        {"{'propertyNames':{'enum':['a']}}", "{'a':1}", "{'b':1}", "a field's name in r must be"},
+        {"{'not':{'type':'null'}}", "1", "null", "r is not allowed"},
         {"{'items':{'$ref':'#/items'},'format':7}", "[]", "[1]", "the schema is circular"},
         {"{'anyOf':[{'type':'null'},{'$ref':'#'},{'$ref':'#'}]}", "null", "1", "r must be"},
     };
     struct arena *arena CLEANUP(arena_drop) = arena_new();
     for (size_t i = 0; i < COUNT_OF(cases); i++) {
         const struct json_value *schema = parse(cases[i][0], arena);
-        assert_null(json_schema_problem(schema, parse(cases[i][1], arena), "r", arena));
-        const char *problem = json_schema_problem(schema, parse(cases[i][2], arena), "r", arena);
+        struct span unchecked;
+        assert_null(json_schema_problem(schema, parse(cases[i][1], arena), "r", arena, &unchecked));
+        const char *problem =
+            json_schema_problem(schema, parse(cases[i][2], arena), "r", arena, &unchecked);
         assert_non_null(problem);
         assert_memory_equal(problem, cases[i][3], strlen(cases[i][3]));
+    }
+}
+
+static void unchecked_keywords_are_named_once(void **state)
+{
+    (void)state;
+    static const char *const cases[][2] = {
+        {"{'title':'t','items':{'minLength':1}}", ""},
+        {"{'items':{'format':'email','pattern':'@'}}", "format pattern"},
+        {"{'$ref':'other.json','not':{'contains':false}}", "not $ref"},
+    };
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
+    for (size_t i = 0; i < COUNT_OF(cases); i++) {
+        struct span unchecked;
+        assert_null(json_schema_problem(parse(cases[i][0], arena), parse("['a','b']", arena), "r",
+                                        arena, &unchecked));
+        assert_string_equal(arena_dup_text(arena, unchecked), cases[i][1]);
     }
 }
 
@@ -214,6 +241,7 @@ int main(void)
         cmocka_unit_test(each_keyword_accepts_and_refuses),
         cmocka_unit_test(a_rollback_stands_with_the_work_that_follows_it),
         cmocka_unit_test(a_retry_forgets_only_what_a_patch_guarded),
+        cmocka_unit_test(unchecked_keywords_are_named_once),
         cmocka_unit_test(a_request_needs_exact_integers_and_uuids),
         cmocka_unit_test(a_rewind_forgets_the_step_and_what_began_later),
         cmocka_unit_test(an_interrupted_run_forgets_the_failures_that_it_did_not_respond_to),

@@ -13,6 +13,8 @@ from tests.lib.stack import ROOT, wait_until
 
 APP = """\
 import os, pathlib, holdfast
+from typing import Annotated
+from pydantic import Field
 here = pathlib.Path(__file__).parent
 assert not (here / "broken").exists(), "the settings are wrong"
 app = holdfast.App()
@@ -23,7 +25,7 @@ def refund(op: holdfast.Operation, request: dict, result: int) -> int:
 def charge(op: holdfast.Operation) -> int:
     return 1
 @app.tool()
-def lose(op: holdfast.Operation) -> int:
+def lose(op: holdfast.Operation) -> Annotated[int, Field(gt=0, json_schema_extra={"format": "cents"})]:
     raise ConnectionResetError
 @app.task
 async def lost(ctx, _):
@@ -82,4 +84,6 @@ def test_a_dry_run_checks_the_result_against_the_declared_type(shop):
     stack.await_run("lost", "unknown_operation")
     command = ["bulk", "resolve", "--tool", "lose", "--succeeded", "--dry-run", "--result"]
     assert "does not fit the type" in stack.cli(*command, "null", code=2).stderr
-    assert "1 would be resolved" in stack.cli(*command, "1").stderr
+    assert "must be above 0" in stack.cli(*command, "0", code=2).stderr
+    printed = stack.cli(*command, "1").stderr
+    assert "1 would be resolved" in printed and "not checked: format" in printed
