@@ -7,6 +7,8 @@
 #include <string.h>
 #include <strings.h>
 
+#include "base/redact.h"
+
 #define DIGITS "0123456789"
 
 enum { RETRY_AFTER_MAX_S = 24 * 3600, CHARSET_MAX = 40, UTF8_MAX = 4 };
@@ -36,6 +38,12 @@ struct span http_answer_header(const struct http_answer *answer, const char *nam
 {
     size_t at = 0;
     return next_header(answer->exchange, name, &at);
+}
+
+struct span http_answer_redact(const struct http_answer *answer, struct span text,
+                               struct arena *arena)
+{
+    return redact(text, answer->exchange->secret, arena);
 }
 
 // The null span if the charset is not supported, or the bytes are not valid in it.

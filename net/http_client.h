@@ -75,6 +75,7 @@ struct http_request {
     const char *key_file;      // its key; NULL or "": in cert_file
     const char *proxy;         // tunnel through it; it, not allow_private, then limits addresses
     bool allow_private;        // loopback, private and link-local addresses may be called
+    const char *secret;        // masked in the answer's headers and body; may be NULL
     http_enough_fn *enough;    // NULL: the answer ends where its body does
 };
 
@@ -98,6 +99,10 @@ typedef void http_done_fn(void *opaque, const struct http_answer *answer);
 
 // Value of a header of the answer (name without case; the first one counts). Null span: absent.
 struct span http_answer_header(const struct http_answer *answer, const char *name);
+
+// Masks the request's secret in text that `enough` has collected.
+struct span http_answer_redact(const struct http_answer *answer, struct span text,
+                               struct arena *arena);
 
 // The values of all headers of that name, joined by ", ", as UTF-8. Null span: absent.
 struct span http_answer_header_text(const struct http_answer *answer, const char *name,

@@ -15,6 +15,7 @@
 
 #include "base/clock.h"
 #include "base/memory.h"
+#include "base/redact.h"
 #include "base/transit.h"
 #include "net/http_address_int.h"
 
@@ -377,6 +378,10 @@ struct http_exchange *http_exchange_new(struct http_client *client, CURL *easy,
     x->request_body_bytes = (curl_off_t)request->body.n;
     x->body_max = request->max_response_bytes;
     x->enough = request->enough;
+    if (request->secret != NULL) {
+        x->masking = arena_new();
+        x->secret = arena_dup_text(x->masking, span_of(request->secret));
+    }
     x->started_us = clock_mono_us();
     x->busy_before_us = http_client_busy_us(client);
     if (!add_headers(x, request) || !set_protocols(x) || !set_what_is_off(x) || !set_hooks(x) ||
@@ -393,6 +398,7 @@ void http_exchange_free(struct http_exchange *x)
     curl_slist_free_all(x->headers);
     free(x->head);
     spool_free(&x->body);
+    arena_drop(&x->masking);
     free(x);
 }
 
@@ -439,12 +445,17 @@ void http_exchange_answer(struct http_exchange *x, CURLcode code, struct http_an
     (void)curl_easy_getinfo(x->easy, CURLINFO_RESPONSE_CODE, &status);
     (void)curl_easy_getinfo(x->easy, CURLINFO_REQUEST_SIZE, &head_bytes);
     (void)curl_easy_getinfo(x->easy, CURLINFO_SIZE_UPLOAD_T, &body_bytes);
+    struct span head = redact((struct span){x->head, x->head_n}, x->secret, x->masking);
+    if (head.p != x->head) {
+        memcpy(x->head, head.p, head.n);
+        x->head_n = head.n;
+    }
     *ret = (struct http_answer){
         .may_have_been_sent = x->passages > 0,
         .sent_late = x->written_us > x->late_after_us,
         .fault = fault_of(x, code),
         .status = (int)status,
-        .body = x->body.n > 0 ? spool_load(&x->body) : SPAN_NULL,
+        .body = x->body.n > 0 ? redact(spool_load(&x->body), x->secret, x->masking) : SPAN_NULL,
         .bytes_sent = x->passages > 0 ? (int64_t)head_bytes + (int64_t)body_bytes : 0,
         .hook_us = x->hook_us,
         .written_us = x->written_us,

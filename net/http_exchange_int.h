@@ -37,6 +37,8 @@ struct http_exchange {
     size_t head_total; // of all responses, interim ones included
     struct spool body;
     size_t body_max;
+    struct arena *masking; // has `secret` and the masked body; NULL without a secret
+    const char *secret;
     bool deferred; // complete, and waiting for a pause in reading; see reap()
     int64_t deferred_us;
     http_enough_fn *enough;

@@ -13,6 +13,7 @@
 #include "base/memory.h"
 #include "base/metric.h"
 #include "base/shell.h"
+#include "base/redact.h"
 #include "base/supervisor.h"
 #include "base/transit.h"
 #include "outbox/adapters/adapter.h"
@@ -108,6 +109,7 @@ static void on_expired(struct supervised *process)
 
 static void judge_ended(struct program *p)
 {
+    struct arena *masking CLEANUP(arena_drop) = arena_new();
     const struct supervised *process = &p->process;
     struct program_end end = {
         .spawned = true,
@@ -115,7 +117,7 @@ static void judge_ended(struct program *p)
         .too_large = p->too_large,
         .exit_code = WIFEXITED(process->status) ? WEXITSTATUS(process->status) : -1,
         .took_us = p->ended_us - p->started_us,
-        .output = spool_load(&p->output),
+        .output = redact(spool_load(&p->output), config_tool_credential(p->tool, masking), masking),
         .detail = p->late ? "the program was still running at its deadline" : "",
     };
     finish(p, &end);

@@ -3,6 +3,9 @@
 
 #include <ctype.h>
 #include <string.h>
+#include <strings.h>
+
+#include "base/redact.h"
 
 enum { HEADERS_OF_OURS = 12 };
 
@@ -83,6 +86,21 @@ struct http_header_list http_tool_headers(struct oauth *oauth, const struct conf
     return list;
 }
 
+// The credential that the request has. A short one is recognized only with its prefix.
+static const char *secret_of(const struct config_tool *tool, const struct http_request *request)
+{
+    for (size_t i = 0; i < request->headers_n; i++) {
+        if (strcasecmp(request->headers[i].name, tool->credential_header) != 0)
+            continue;
+        const char *whole = request->headers[i].value, *own = whole;
+        if (strncmp(whole, tool->credential_prefix, strlen(tool->credential_prefix)) == 0)
+            own += strlen(tool->credential_prefix);
+        own += strspn(own, " ");
+        return strlen(own) >= REDACT_MIN_BYTES ? own : whole;
+    }
+    return NULL;
+}
+
 enum outcome http_tool_start(struct http_client *client, const struct config_tool *tool,
                              const struct http_request *request, http_done_fn *done, void *opaque)
 {
@@ -90,6 +108,7 @@ enum outcome http_tool_start(struct http_client *client, const struct config_too
     routed.ca_file = tool->ca_file;
     routed.cert_file = tool->cert_file;
     routed.key_file = tool->key_file;
+    routed.secret = secret_of(tool, request);
     routed.proxy = tool->proxy;
     routed.allow_private = tool->allow_private;
     return http_client_start(client, &routed, done, opaque);

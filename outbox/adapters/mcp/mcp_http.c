@@ -214,7 +214,8 @@ static void on_answer(void *opaque, const struct http_answer *answer)
     struct arena *scratch CLEANUP(arena_drop) = arena_new();
     struct arena *parsed = x->copies_reply ? scratch : x->arena;
     if (whole && x->stream.found) {
-        reply.message = mcp_response_in(spool_load(&x->stream.data), x->id, parsed);
+        struct span data = http_answer_redact(answer, spool_load(&x->stream.data), parsed);
+        reply.message = mcp_response_in(data, x->id, parsed);
     } else if (whole && !x->stream.is_events && x->id != 0) {
         reply.message = mcp_response_in(answer->body, x->id, parsed);
     }

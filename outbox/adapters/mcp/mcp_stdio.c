@@ -11,6 +11,7 @@
 #include "base/transit.h"
 #include "outbox/adapters/exec_int.h"
 #include "outbox/adapters/mcp/mcp_int.h"
+#include "base/redact.h"
 #include "outbox/adapters/tool_stderr_int.h"
 
 enum {
@@ -244,7 +245,8 @@ static void on_line(struct supervised *process, struct span line)
     s->heard_us = clock_mono_us();
     s->suspect_us = 0;
     int64_t began_us = s->heard_us;
-    take_line(s, line);
+    struct arena *masking CLEANUP(arena_drop) = arena_new();
+    take_line(s, redact(line, config_tool_credential(server->tool, masking), masking));
     if (line.n >= VALUE_LARGE_BYTES) {
         http_client_add_busy(server->engine->http, clock_mono_us() - began_us);
     }

@@ -25,6 +25,7 @@ TOOLS = {
     "by_id": "capability = query\nquery_url = @api/lookup/{remote_id}\nstate_succeeded = found",
     "expiring": OAUTH + "token\nnot_acted_statuses = 403,429\nfinal_statuses = 400,404",
     "forbidden": OAUTH + "other-token",
+    "echo": "credential_env = LONG_SECRET\nresult_headers = X-Seen",
     "mcp": "kind = mcp",
     "trusting": KEY + "url = @tls/secure\nca_file = @certs/ca.pem",
     "rotating": KEY + "url = @tls/secure\nca_file = @folder/rotating.pem",
@@ -38,7 +39,7 @@ def site(new_site, tmp_path_factory, certificates):
     shutil.copy(certificates / "other.pem", folder / "rotating.pem")
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(certificates / "good.both")
-    environment = {"SECRET": "s3cret", "SLACK_BOT_TOKEN": "token"}
+    environment = {"SECRET": "s3cret", "LONG_SECRET": "sk-live-CANARY", "SLACK_BOT_TOKEN": "token"}
     with WebApi() as api, WebApi(context) as tls, new_site(folder, environment=environment) as made:
         made.api, made.tls = api, tls
         api.scripts["token"] = [reply({"access_token": "old"}), reply({"access_token": "new"})]
@@ -72,6 +73,14 @@ def evidence(site, operation, kind, count=1):
         return len(rows) >= count and rows
 
     return wait_until(found, 60, f"evidence of the kind {kind}")
+
+
+@pytest.mark.parametrize(("code", "status"), [(200, "succeeded"), (422, "failed_final"), (500, "unknown")])
+def test_an_echoed_credential_is_not_stored(site, code, status):
+    site.api.scripts["echo"] = [reply({"got": "Bearer sk-live-CANARY"}, code, X_Seen="sk-live-CANARY")]
+    row = call(site, "echo", status)
+    stored = str([row.result, site.evidence(row.operation_id)])
+    assert "Bearer [masked]" in stored and "CANARY" not in stored
 
 
 def test_a_declined_payment_ships_nothing(site):
