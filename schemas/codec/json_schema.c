@@ -160,8 +160,8 @@ static void note_unchecked(struct checker *c, const struct json_value *schema)
         " readOnly writeOnly discriminator ";
     for (struct json_iter it = json_iter(schema); json_is(schema, JSON_OBJECT) && json_next(&it);) {
         char *word = arena_printf(c->arena, " %.40s ", it.key.p);
-        bool is_remote = span_eq_text(it.key, "$ref") &&
-                         !span_starts_with(json_text(it.value), SPAN_LIT("#"));
+        bool is_remote =
+            span_eq_text(it.key, "$ref") && !span_starts_with(json_text(it.value), SPAN_LIT("#"));
         text_make_utf8(word);
         if ((is_remote || strstr(known, word) == NULL) && strstr(c->unchecked, word) == NULL &&
             strlen(c->unchecked) < MAX_UNCHECKED_BYTES)

@@ -1,4 +1,5 @@
-// Finds the spellings that decoders accept for a budget's amount or key, but a JSON pointer does not.
+// Finds the spellings that decoders accept for a budget's amount or key, but a JSON pointer does
+// not.
 #include "schemas/messages/ambiguous.h"
 
 #include <string.h>
@@ -55,7 +56,8 @@ static bool path_is_ambiguous(const struct json_value *value, struct span pointe
         if (next == NULL && (!json_is(value, JSON_OBJECT) || json_get(value, "$holdfast") != NULL))
             return true;
         for (struct json_iter it = json_iter(value); json_is(value, JSON_OBJECT) && json_next(&it);)
-            if (it.value != next && fold_alike(json_pointer_append(SPAN_LIT(""), it.key, arena), step))
+            if (it.value != next &&
+                fold_alike(json_pointer_append(SPAN_LIT(""), it.key, arena), step))
                 return true;
         value = next;
     }

@@ -106,7 +106,7 @@ type attempt struct {
 type steps struct {
 	queued    []*step
 	running   map[*attempt]bool
-	unused map[*node]bool // the run has yet to finish these after the function has returned
+	unused    map[*node]bool    // the run has yet to finish these after the function has returned
 	lingering map[*attempt]bool // abandoned, but still executing
 }
 

@@ -14,8 +14,9 @@ import org.junit.jupiter.api.Test;
 class BudgetsTest {
     record Refund(@JsonAlias("amount") long cents, UUID account, long customer) {}
 
-    @JsonInclude(JsonInclude.Include.NON_DEFAULT)
-    record Refunded(long cents, Long fee) {}
+    record Refunded(
+            @JsonInclude(JsonInclude.Include.NON_DEFAULT) long cents,
+            @JsonInclude(JsonInclude.Include.NON_NULL) Long fee) {}
 
     private static final Tool<Refund, Refunded> REFUND = Tool.of("refund", Refund.class, Refunded.class);
 
@@ -31,7 +32,7 @@ class BudgetsTest {
 
     @Test
     void anOmittedCostOfZeroIsWritten() {
-        assertEquals(Json.object("cents", 0), Readings.withZero(Json.object(), REFUND.outputType(), "/cents"));
+        assertEquals("{\"cents\":0}", Json.text(Readings.withZero(Json.object(), REFUND.outputType(), "/cents")));
         assertEquals(Json.object(), Readings.withZero(Json.object(), REFUND.outputType(), "/fee"));
     }
 }

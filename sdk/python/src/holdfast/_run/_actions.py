@@ -101,7 +101,9 @@ class Action:
     @property
     def is_unused_step(self) -> bool:
         """True for an unfinished step that was neither awaited, raced, cancelled nor detached."""
-        return self.kind == "step" and self.wanted and not (self.done or self.waiters or self.cancelled or self.detached)
+        return (
+            self.kind == "step" and self.wanted and not (self.done or self.waiters or self.cancelled or self.detached)
+        )
 
 
 @dataclass(eq=False)

@@ -93,9 +93,7 @@ public final class ToolCalls {
                 }
                 return function.call();
             });
-            return proven.get() != null
-                    ? proven.get()
-                    : new Message("succeeded", reported(tool, result));
+            return proven.get() != null ? proven.get() : new Message("succeeded", reported(tool, result));
         } catch (Throwable error) {
             // Not unwrapped: a refusal inside a joined future says nothing about the effects of the others.
             if (proven.get() != null) {

@@ -810,8 +810,7 @@ public final class TestRun<O> {
                 call.settle(call.child.status.equals("succeeded"), call.child.outcome);
             }
             if (Values.OMITTED.equals(call.result)) {
-                String detail =
-                        "call " + call.name + " succeeded, but its result is too large or too deeply nested";
+                String detail = "call " + call.name + " succeeded, but its result is too large or too deeply nested";
                 changed |= isRunning();
                 end("failed", Json.object("reason", "result_too_large", "detail", detail));
             }
