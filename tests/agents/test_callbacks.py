@@ -115,7 +115,7 @@ def test_a_chat_refuses_what_it_cannot_record_and_another_task_waits(llm, model,
         assert (run.state["status"], asked) == expected
     asked = model.script("go", {"text": "ok"})
     with pytest.raises(Blocked, match=f"calls {', '.join(names.split())} again on every replay"):
-        Runner(Shop(llm, **options).app).start("ask").result()
+        Runner(Shop(llm, **options).app).start("ask", max_attempts=1).result()
     assert asked == []
 
 

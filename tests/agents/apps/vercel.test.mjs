@@ -7,7 +7,7 @@ import { test } from "node:test";
 import { createMCPClient } from "@ai-sdk/mcp";
 import { Experimental_StdioMCPTransport as StdioTransport } from "@ai-sdk/mcp/mcp-stdio";
 import { createOpenAICompatible } from "@ai-sdk/openai-compatible";
-import { APICallError, Output, stepCountIs, tool, ToolLoopAgent } from "ai";
+import { APICallError, generateText as plainText, Output, stepCountIs, tool, ToolLoopAgent } from "ai";
 import { App, Rejected, writeChunk } from "holdfast-sdk";
 import { currentOperation, durable, generateText, streamText } from "holdfast-sdk/ai";
 import { eachCrash, replay, Runner } from "holdfast-sdk/testing";
@@ -173,7 +173,7 @@ test("sub-agents", async () => {
   const app = new App();
   const cashier = durable(app, "cashier", new ToolLoopAgent({ model, tools: { pay: simple(() => "paid") } }));
   const checkout = simple(async () => (await cashier.generate({ prompt: "sub" })).text);
-  const research = simple(async () => (await generateText({ model, prompt: "plain" })).text);
+  const research = simple(async () => (await plainText({ model, prompt: "plain" })).text);
   const { start } = make({ tools: { checkout, research } }, { tools: { checkout: { delegates: true } } }, app);
   await script("go", { calls: [["c1", "checkout", {}]] }, { calls: [["c2", "research", {}]] });
   await script("sub", { calls: [["c1", "pay", {}]] });

@@ -63,6 +63,8 @@ const MAX_WAITED_SIGNALS = 100;
 const MAX_WAIT_MS = 365 * 86_400_000;
 /** For conditions that a decision cannot wait for. */
 const POLL_MS = 5000;
+const REFUSAL = "$agent";
+const MAX_PAUSE_MS = 3_600_000;
 const KEEPALIVE_MS = 30_000;
 /** A run keeps its lease for a foreign timer up to this long. */
 const SHORT_TIMER_MS = 1000;
@@ -97,6 +99,8 @@ export class Run {
   shuttingDown = false;
   /** Warnings that apply once the function starts durable work, because only then is it replayed. */
   readonly unrecorded: string[] = [];
+  /** Until the next look at code that awaitOtherCode() has refused. */
+  private pauseMs = 0;
   /** Steps that the run has yet to finish after the function has returned. */
   readonly unused = new Set<Action>();
   /** New handles that nothing has awaited yet. */
@@ -644,11 +648,14 @@ export class Run {
     this.touch();
   }
 
-  /** Refuses this build without failing the run, which waits for a deploy as after a divergence. */
+  /** Refuses this code. It is recorded like a step's failed attempt, so the run is reported but never fails. */
   awaitOtherCode(detail: string): void {
     if (this.ending) return;
-    this.journal.discard();
-    this.divergence = { reason: "replay_diverged", step: "$agent", detail };
+    const failures = (this.journal.attempts.get(REFUSAL)?.failures ?? 0) + 1;
+    this.pauseMs = Math.min(1000 * 2 ** failures, MAX_PAUSE_MS);
+    const error = stringify({ reason: "invalid_use", detail: [...detail].slice(0, 1000).join("") });
+    this.journal.add({ type: "attempt", name: REFUSAL, failures, until: this.nowMs() + this.pauseMs, ms: 0, probe: true, error });
+    this.divergence = { reason: "replay_diverged", step: REFUSAL, detail }; // for holdfast replay
     this.ending = divergenceDecision(this.divergence);
     this.touch();
   }
@@ -1089,6 +1096,7 @@ export class Run {
   }
 
   protected end(ending: Decision): void {
+    if (this.pauseMs) return this.commit({ decision: "plan", wait: "any", operations: [], ms: this.pauseMs });
     if (this.divergence) return this.decide(ending);
     if (ending.decision === "fail") {
       // A failed attempt takes neither consumed signals nor intents, so those are committed first.

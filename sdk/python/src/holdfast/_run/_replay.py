@@ -54,6 +54,8 @@ _POLL_MS = 5000  # for conditions that a decision cannot wait for
 _SHORT_TIMER_MS = 1000  # a run keeps its lease for a foreign timer up to this long
 _MAX_SKIPPED_TIMERS = 1000
 _KEEPALIVE_MS = 30_000
+_REFUSAL = "$agent"
+_MAX_PAUSE_MS = 3_600_000
 _GRACE_TURNS = 20  # of the event loop, in which a step that has finished unnoticed can still beat a timer
 
 
@@ -161,6 +163,7 @@ class Run:
         self._skipped_timers = self._grace_turns = 0
         self._saved_at = 0.0  # when the pod last restarted the task's timeout
         self._ending: Object | None = None
+        self._pause_ms = 0  # until the next look at code that await_other_code() has refused
         self._send: Send | None = None  # set while the pod holds the lease
         self._saving = False
         self._draining = False
@@ -608,10 +611,14 @@ class Run:
         self.activity.touch()
 
     def await_other_code(self, detail: str) -> NoReturn:
-        """Refuse this build without failing the run, which waits for a deploy as after a divergence."""
+        """Refuse this code. It is recorded like a step's failed attempt, so the run is reported but never fails."""
         if not self._ending:
-            self.journal.discard()
-            self.divergence = {"reason": "replay_diverged", "step": "$agent", "detail": detail}
+            failures = self.journal.attempts.get(_REFUSAL, {}).get("failures", 0) + 1
+            self._pause_ms = min(1000 << min(failures, 12), _MAX_PAUSE_MS)
+            entry = {"type": "attempt", "name": _REFUSAL, "failures": failures, "until": self.now_ms() + self._pause_ms}
+            error = dumps({"reason": "invalid_use", "detail": detail[:1000]})
+            self.journal.add(journal=entry | {"ms": 0, "probe": True, "error": error})
+            self.divergence = {"reason": "replay_diverged", "step": _REFUSAL, "detail": detail}  # for holdfast replay
             self._ending = _divergence(self.divergence)
         self.activity.touch()
         raise asyncio.CancelledError
@@ -974,6 +981,9 @@ class Run:
         self._commit(decision)
 
     def _end(self, ending: Object) -> None:
+        if self._pause_ms:
+            self._commit({"decision": "plan", "wait": "any", "operations": [], "ms": self._pause_ms})
+            return
         if self.divergence:
             self.journal.discard()
             self._decide(ending)
