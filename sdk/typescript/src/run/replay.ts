@@ -653,7 +653,7 @@ export class Run {
     if (this.ending) return;
     const failures = (this.journal.attempts.get(REFUSAL)?.failures ?? 0) + 1;
     this.pauseMs = Math.min(1000 * 2 ** failures, MAX_PAUSE_MS);
-    const error = stringify({ reason: "invalid_use", detail: [...detail].slice(0, 1000).join("") });
+    const error = stringify({ reason: "exception", detail: [...detail].slice(0, 1000).join("") }); // which the pod reports as failing
     this.journal.add({ type: "attempt", name: REFUSAL, failures, until: this.nowMs() + this.pauseMs, ms: 0, probe: true, error });
     this.divergence = { reason: "replay_diverged", step: REFUSAL, detail }; // for holdfast replay
     this.ending = divergenceDecision(this.divergence);

@@ -616,7 +616,7 @@ class Run:
             failures = self.journal.attempts.get(_REFUSAL, {}).get("failures", 0) + 1
             self._pause_ms = min(1000 << min(failures, 12), _MAX_PAUSE_MS)
             entry = {"type": "attempt", "name": _REFUSAL, "failures": failures, "until": self.now_ms() + self._pause_ms}
-            error = dumps({"reason": "invalid_use", "detail": detail[:1000]})
+            error = dumps({"reason": "exception", "detail": detail[:1000]})  # which the pod reports as failing
             self.journal.add(journal=entry | {"ms": 0, "probe": True, "error": error})
             self.divergence = {"reason": "replay_diverged", "step": _REFUSAL, "detail": detail}  # for holdfast replay
             self._ending = _divergence(self.divergence)
