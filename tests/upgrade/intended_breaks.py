@@ -26,7 +26,7 @@ BREAKS: dict[str, dict[str, str]] = {
         "holdfast_v1.commit": "only pods before 0.3.0 called it",
         "holdfast_v1.retention_sweep": "only pods before 0.7.0 used its cursors",
     },
-    "metrics": {"holdfast_duplicates_differing_total": "such records are dead letters"},
+    "metrics": {"holdfast_duplicates_differing": "such records are dead letters"},
     # "COMMAND --FLAG"
     "flags": {},
     # "SECTION.OPTION" that is gone, or refuses the value that the release printed as its default

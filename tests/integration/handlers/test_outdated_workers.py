@@ -74,7 +74,7 @@ def test_replay_and_a_development_pod_fail_with_the_fix(site):
 def test_a_pod_refuses_them_and_serves_other_work(site):
     site.db.submit({"task": "waits", "handler": "job"}, {"task": "other", "handler": "other"})
     site.overrides["pod.development"] = "false"
-    site.start_pod(site.started + site.connecting + "[handler.other]\nkind = exec\ncommand = true\n")
+    site.start_pod(site.started + site.connecting + "[handler.other]\nkind = command\ncommand = true\n")
     for hello, fix in REFUSALS:
         with connect(site, hello) as (_, messages):
             [(verb, body)] = messages

@@ -8,11 +8,11 @@ CONFIG = """
 [ingest]
 enabled = false
 [handler.job]
-kind = exec
+kind = command
 command = false
 on_failure = alert
 [handler.alert]
-kind = exec
+kind = command
 command = true
 """
 

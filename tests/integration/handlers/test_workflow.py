@@ -9,7 +9,7 @@ import pytest
 from tests.lib.installation import STALL_TOLERANT
 from tests.lib.stack import wait_until
 
-HANDLER = f"command = exec {sys.executable} -S {pathlib.Path(__file__).with_name('workflow_handler.py')}"
+HANDLER = f"kind = exec\ncommand = exec {sys.executable} -S {pathlib.Path(__file__).with_name('workflow_handler.py')}"
 KEYS = {"KEY1": "11" * 32, "KEY2": "22" * 32}
 
 

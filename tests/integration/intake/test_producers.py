@@ -276,10 +276,10 @@ def test_commands_find_any_task_id(shop, name):
 def test_the_documented_source(shop):
     event = {"type": "order.created", "order_id": 2**63, "total": 12}
     send(shop, event | {"order_id": "old"}, "orders", timestamp=1_600_000_000_000)
-    for value in (None, {"type": "order.viewed", "order_id": "viewed"}, event, event | {"total": 13}):
+    for value in (None, {"type": "order.viewed", "order_id": "viewed"}, event, event, event | {"total": 13}):
         send(shop, value, "orders")
     assert output_of(shop, f"order-{2**63}") == event
-    assert outcomes(shop, f"order-{2**63}", 2) == ["created", "duplicate"]
+    assert outcomes(shop, f"order-{2**63}", 3) == ["created", "duplicate", "request_conflict"]
     assert outcomes(shop, "order-viewed", 0) == []
     assert "source.orders: task_id = /order_id" in rejection(shop, {"type": "order.created"}, "orders")
     assert "not valid JSON" in rejection(shop, "{", "orders")
