@@ -374,6 +374,12 @@ MUST_CHECK enum broker_result broker_record_at(struct broker *broker, const char
                                                int32_t partition, int64_t offset, int timeout_ms,
                                                struct broker_record **ret,
                                                struct broker_error *ret_error);
+/* Whether exactly one marker follows the last committed record, which is at `offset`. Consumers
+ * never see markers, but each takes an offset. */
+MUST_CHECK enum broker_result broker_has_one_marker(struct broker *broker, const char *topic,
+                                                    int32_t partition, int64_t offset,
+                                                    int timeout_ms, bool *ret,
+                                                    struct broker_error *ret_error);
 /* Borrowed record; false stops the scan. */
 typedef bool broker_scan_fn(void *opaque, const struct broker_record *record);
 /* Every committed record of all partitions from `since_ms` (unix time; 0: all) to the high

@@ -317,6 +317,26 @@ enum broker_result broker_record_at(struct broker *broker, const char *topic, in
     return result;
 }
 
+enum broker_result broker_has_one_marker(struct broker *broker, const char *topic,
+                                         int32_t partition, int64_t offset, int timeout_ms,
+                                         bool *ret, struct broker_error *ret_error)
+{
+    struct reader r CLEANUP(reader_close) = {0};
+    struct broker_owned_record *next = NULL;
+    int64_t low = 0, high = 0, behind = offset + 2;
+    enum broker_result result = reader_open(&r, broker, topic, timeout_ms, 0, ret_error);
+
+    if (result != BROKER_OK)
+        return result;
+    read_uncommitted(&r);
+    result = watermarks(&r, partition, &low, &high, ret_error);
+    if (result == BROKER_OK && behind < high)
+        result = last_between(&r, partition, behind, behind + 1, false, &next, ret_error);
+    *ret = result == BROKER_OK && (behind == high || next != NULL);
+    broker_record_free(next ? &next->record : NULL);
+    return result;
+}
+
 /* ---- The end of a batch that cannot be decompressed ---- */
 
 /* A read from any offset of the batch fails with the offset of its first record. */

@@ -103,6 +103,9 @@ static void encode(struct relay_lane *lane, struct relay_batch *b)
             shard_omit(b->shard, b->rows[i].seq);
             b->messages[i] = relay_message_of(lane, b->shard, &b->rows[i]);
         }
+        if (b->messages[i].topic != b->shard->to->topic) { // the identity notes each dead letter
+            shard_omit(b->shard, b->rows[i].seq);
+        }
         lane_alive(lane);
     }
 }

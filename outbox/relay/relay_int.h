@@ -265,6 +265,8 @@ struct relay_scan {
     const struct ledger_position *position;
     bool ordinary;                     // Kafka's last identity fits the database's history
     const struct relay_identity *hint; // an ordinary start's undeleted batch, or NULL
+    int64_t hint_offset;               // in the state topic
+    bool hint_has_letters;             // some of its messages became dead letters
     struct db_int batch;               // the number to record with the delete
 };
 enum turn shard_scan(struct relay_lane *lane, struct shard *s, const struct relay_scan *scan);
@@ -297,6 +299,7 @@ enum turn shard_mark_replaced(struct relay_lane *lane, struct shard *s,
 struct broker_message relay_message_of(struct relay_lane *lane, const struct shard *s,
                                        const struct ledger_event *row);
 struct broker_message relay_identity_of(struct relay_lane *lane, const struct relay_batch *b);
+bool relay_identity_has_letters(const struct broker_record *identity);
 // Events whose body the broker refused, until their batch is out.
 bool shard_omits(const struct shard *s, int64_t seq);
 void shard_omit(struct shard *s, int64_t seq);

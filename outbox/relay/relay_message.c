@@ -14,6 +14,9 @@
 enum { VALUE_BYTES_MAX = RESULT_MAX_BYTES, CORRUPT_TRIES = 3 };
 enum { OMIT_BODY = 1, OMIT_LETTER_VALUE, OMIT_LETTER_HEADERS };
 
+// On the identity of a batch with dead letters, which a scan of the route's topic cannot find.
+#define LETTERS_HEADER "holdfast-dead-letters"
+
 static int omissions(const struct shard *s, int64_t seq)
 {
     int n = 0;
@@ -228,6 +231,10 @@ struct broker_message relay_identity_of(struct relay_lane *lane, const struct re
     for (size_t i = 0; i < b->n; i++) {
         pairs[n++] = (struct relay_pair){.seq = b->rows[i].seq, .event_id = b->rows[i].event_id};
     }
+    bool has_letters = false;
+    for (size_t i = 0; i < n && lane->routes; i++) {
+        has_letters |= shard_omits(s, pairs[i].seq);
+    }
     const struct relay_identity identity = {
         .shard = b->shard->partition,
         .batch = b->shard->batch + 1,
@@ -237,10 +244,18 @@ struct broker_message relay_identity_of(struct relay_lane *lane, const struct re
         .pairs = pairs,
         .n_pairs = n,
     };
+    const struct raw_header letters = {SPAN_LIT(LETTERS_HEADER), SPAN_LIT("true")};
     return (struct broker_message){
         .topic = b->shard->to->state_topic,
         .partition = b->shard->partition,
         .key = span_of(arena_printf(lane->arena, "%d", (int)b->shard->partition)),
         .value = relay_identity_encode(&identity, lane->arena),
+        .headers = headers_of(&letters, 1, lane->arena),
+        .header_count = has_letters,
     };
+}
+
+bool relay_identity_has_letters(const struct broker_record *identity)
+{
+    return identity->header_count > 0 && span_eq_text(identity->headers[0].name, LETTERS_HEADER);
 }

@@ -3,7 +3,8 @@
 // interrupted by anything: the next try goes on where this one was.
 //
 // The last identity never deletes a row by itself. It is a hint where the topic shows that its
-// events cannot be read: they lie behind a hanging transaction, or Kafka has removed them.
+// events cannot be read: they lie behind a hanging transaction, Kafka has removed them, or they
+// became dead letters.
 #include "outbox/relay/relay_int.h"
 
 #include <stdio.h>
@@ -250,10 +251,19 @@ static enum broker_result read_behind_hanging(struct relay_lane *lane, struct sh
     return result;
 }
 
-// Retention or compaction may have removed events of the last batch since it was committed.
-static enum turn mark_removed(struct relay_lane *lane, struct shard *s,
-                              const struct relay_identity *hint, const struct broker_range *range)
+static void mark_all(struct relay_seen *rows, const struct relay_identity *hint)
 {
+    for (size_t i = 0; i < hint->n_pairs; i++) {
+        relay_seen_mark(rows, hint->pairs[i].event_id);
+    }
+}
+
+// Events of the last batch can be missing although they were committed: Kafka has removed them or
+// their topic, or they became dead letters.
+static enum turn mark_removed(struct relay_lane *lane, struct shard *s,
+                              const struct relay_scan *scan, const struct broker_range *range)
+{
+    const struct relay_identity *hint = scan->hint;
     struct relay_search *search = s->search;
     size_t missing = 0;
     for (size_t i = 0; i < hint->n_pairs; i++) {
@@ -267,15 +277,25 @@ static enum turn mark_removed(struct relay_lane *lane, struct shard *s,
                   LOG_TEXT("topic", s->to->topic), LOG_INT("events", missing),
                   LOG_TEXT("detail", "Kafka has removed the offsets of the last committed batch; "
                                      "its events are not published again"));
-        for (size_t i = 0; i < hint->n_pairs; i++) {
-            relay_seen_mark(search->rows, hint->pairs[i].event_id);
-        }
+        mark_all(search->rows, hint);
         return TURN_WORKED;
     }
     struct broker_topic_state state = {0};
     struct broker_error error = {.text = ""};
-    if (check_topic(lane, s, &state, &error) != BROKER_OK) {
+    enum broker_result result = check_topic(lane, s, &state, &error);
+    bool recreated = s->bookmark.witness.known && !range->by_offsets;
+    // A late marker comes in addition to the transaction's own, so a single one is its commit.
+    bool committed = false;
+    if (result == BROKER_OK && (recreated || state.compacted || scan->hint_has_letters)) {
+        result = broker_has_one_marker(lane->relay->outbox->broker, s->to->state_topic,
+                                       s->partition, scan->hint_offset, CHECK_MS, &committed, &error);
+    }
+    if (result != BROKER_OK) {
         return shard_start_failed(lane, s, "recovery_scan", &error);
+    }
+    if (committed) {
+        mark_all(search->rows, hint);
+        return TURN_WORKED;
     }
     return state.compacted ? shard_mark_replaced(lane, s, hint, range, search->rows) : TURN_WORKED;
 }
@@ -314,7 +334,7 @@ static enum turn search_topic(struct relay_lane *lane, struct shard *s,
                   LOG_TEXT("detail", "Kafka has removed records that this recovery needed, so "
                                      "events may be published again; raise retention.bytes"));
     }
-    return scan->hint != NULL ? mark_removed(lane, s, scan->hint, &range) : TURN_WORKED;
+    return scan->hint != NULL ? mark_removed(lane, s, scan, &range) : TURN_WORKED;
 }
 
 // Rows that come later were never published. Another server may have others again.

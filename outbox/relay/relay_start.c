@@ -52,7 +52,8 @@ struct memory {
     bool hidden; // the end of the partition; then the identity may be of an aborted batch
     bool found;
     struct relay_identity identity;
-    int64_t identity_ms;
+    int64_t identity_ms, identity_offset;
+    bool has_letters;
     struct ledger_position position;
 };
 
@@ -159,6 +160,8 @@ static enum turn remember(struct relay_lane *lane, struct shard *s, struct memor
         struct json_error json_error;
         struct span value = arena_dup(lane->arena, record->value);
         ret->identity_ms = record->timestamp_ms;
+        ret->identity_offset = record->offset;
+        ret->has_letters = relay_identity_has_letters(record);
         broker_record_free(record);
         ret->found = relay_identity_decode(value, lane->arena, &ret->identity, &json_error) &&
                      ret->identity.shard == s->partition;
@@ -299,6 +302,8 @@ static enum turn scan(struct relay_lane *lane, struct shard *s, struct memory *m
     const struct relay_scan wanted = {.position = &m->position,
                                       .ordinary = ordinary,
                                       .hint = ordinary && is_undeleted(m) ? &m->identity : NULL,
+                                      .hint_offset = m->identity_offset,
+                                      .hint_has_letters = m->has_letters,
                                       .batch = batch_to_close(m)};
     enum turn turn = shard_scan(lane, s, &wanted);
     if (turn == TURN_WORKED) {

@@ -158,7 +158,8 @@ class LateMarker:
 
 
 @pytest.mark.full
-def test_a_late_commit_marker_loses_and_repeats_nothing(build, postgres, tmp_path):
+@pytest.mark.parametrize("policy", ["delete", "compact"])  # only for a compacted topic are the markers counted
+def test_a_late_commit_marker_loses_and_repeats_nothing(build, postgres, tmp_path, policy):
     kafka, fault = Kafka(heap="300m"), LateMarker(free_port())
     with Wire(fault.port, "kafka", fault.between_brokers) as back, Wire(kafka.port, "kafka", fault.from_pod) as front:
         kafka.settings["listeners"] += f",INNER://{HOST}:{fault.port}"
@@ -166,6 +167,7 @@ def test_a_late_commit_marker_loses_and_repeats_nothing(build, postgres, tmp_pat
         kafka.settings["listener.security.protocol.map"] += ",INNER:PLAINTEXT"
         kafka.settings["inter.broker.listener.name"] = "INNER"
         with kafka, Installation(build, postgres, kafka, tmp_path) as house:
+            house.set_topic("results", "cleanup.policy", policy)
             settings = "[relay]\ntransaction_timeout_ms = 3000"
             house.pod(ONLY_RELAY, settings, HOLDFAST_KAFKA_BOOTSTRAP_SERVERS=f"{HOST}:{front.port}")
             expected = set()
@@ -182,14 +184,29 @@ def test_a_late_commit_marker_loses_and_repeats_nothing(build, postgres, tmp_pat
             published(house, expected)
 
 
-@pytest.mark.full
-def test_the_bookmark_is_void_for_a_recreated_topic(house):
-    finish(house)
-    settle(house)
+def recreate_results(house):
     topic = house.topic("results")
     house.admin.delete_topics([topic])[topic].result(60)
     wait_until(lambda: topic not in house.admin.list_topics(timeout=10).topics, 60, "the topic is gone")
     house.admin.create_topics([NewTopic(topic, 2, 1)])[topic].result(60)
+
+
+@pytest.mark.full
+def test_a_last_batch_is_not_repeated_in_a_recreated_topic(house):
+    finish(house)
+    settle(house)
+    finish(house)
+    die_after_commit(house)
+    recreate_results(house)
+    take_over(house)
+    assert house.written("results") == [0, 0]
+
+
+@pytest.mark.full
+def test_the_bookmark_is_void_for_a_recreated_topic(house):
+    finish(house)
+    settle(house)
+    recreate_results(house)
     stored = house.db.one("SELECT bookmark::text FROM @schema@.relay_positions WHERE shard = 0")
     for _ in range(3):  # on both sides of the old offset
         finish(house)
@@ -278,6 +295,41 @@ def test_a_message_that_compaction_has_removed_is_not_repeated(house, successor)
     wait_until(compacted, 90, "compaction has run", every=1)
     take_over(house, ROUTE)
     assert keyed_values(house) == [b"new"]
+
+
+@pytest.mark.full
+def test_a_message_whose_tombstone_has_expired_is_not_repeated(house):
+    create(house, "orders", **COMPACTED, **{"delete.retention.ms": "100"})
+    publish(house, "orders", [b"first"])
+    only_routes(house)
+    settle(house, ROUTE, "orders")
+    publish(house, "orders", [b"old", None])
+    only_routes(house)
+    die_after_commit(house)
+    [partition] = [number for number, end in enumerate(house.written("orders")) if end]
+
+    def expired():
+        house.produce("orders", "other", "rolls the segment", partition)
+        return keyed_values(house) == []
+
+    wait_until(expired, 120, "the tombstone is gone", every=1)
+    ends = house.written("orders")
+    take_over(house, ROUTE)
+    assert house.written("orders") == ends
+
+
+@pytest.mark.full
+def test_a_dead_letter_is_not_repeated(house):
+    create(house, "orders", **{"max.message.bytes": "2000"})
+    publish(house, "orders", [b"first"])
+    only_routes(house)
+    settle(house, ROUTE, "orders")
+    publish(house, "orders", [b"x" * 5000, b"last"])
+    only_routes(house)
+    die_after_commit(house)
+    take_over(house, ROUTE)
+    assert len(house.read("dead-letters", 1, settle=True)) == 1
+    assert values(house, "orders", 2) == [b"first", b"last"]
 
 
 @pytest.mark.full
