@@ -357,6 +357,10 @@ MUST_CHECK enum broker_result broker_txn_end_forgotten(struct broker_txn *txn, c
 
 /* ---- Read-backs (read_committed, no group) ---- */
 
+/* Opening and closing its two clients takes far longer than a short read-back. While `share` is set,
+ * this thread's read-backs reuse them. Clear it before the thread or the broker ends. */
+void broker_share_readers(bool share);
+
 /* The last committed record of a partition, by stepping back from the high watermark once the last
  * stable offset has reached it; RETRY with `hidden` when it has not within a second. *ret is NULL
  * with BROKER_OK when there is none. */

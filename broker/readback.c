@@ -18,9 +18,17 @@
 #define SHARED_STABLE_MS 15000 /* others' transactions are under way all the time */
 #define TRY_STABLE_MS 100      /* for a caller that comes again */
 #define ANSWER_MS 3000         /* beside the time that is waited for something */
+#define SHARED_CLIENTS_MS 30000 /* they are not polled between reads */
+
+struct clients {
+    struct broker_client committed_client, uncommitted_client;
+    rd_kafka_t *committed, *uncommitted;
+    int64_t until_us;
+    bool failed; /* their metadata or connections may be the cause */
+};
 
 struct reader {
-    struct broker_client committed_client, uncommitted_client;
+    struct clients *clients;
     rd_kafka_t *committed, *uncommitted;
     rd_kafka_topic_t *topic;
     const char *name;
@@ -28,18 +36,30 @@ struct reader {
     int64_t stable_deadline; /* for last stable offsets */
 };
 
-static void reader_close(struct reader *r)
+static _Thread_local bool sharing;
+static _Thread_local struct clients *spare;
+
+static void clients_close(struct clients *c)
 {
-    if (r->topic)
-        rd_kafka_topic_destroy(r->topic);
-    if (r->committed)
-        rd_kafka_destroy(r->committed);
-    if (r->uncommitted)
-        rd_kafka_destroy(r->uncommitted);
+    if (c && c->committed)
+        rd_kafka_destroy(c->committed);
+    if (c && c->uncommitted)
+        rd_kafka_destroy(c->uncommitted);
+    free(c);
 }
 
-static enum broker_result reader_open(struct reader *r, struct broker *broker, const char *topic,
-                                      int timeout_ms, int stable_ms, struct broker_error *ret_error)
+void broker_share_readers(bool share)
+{
+    sharing = share;
+    if (!share) {
+        clients_close(spare);
+        spare = NULL;
+    }
+}
+
+/* Sets *ret also after a failure. */
+static enum broker_result clients_open(struct broker *broker, struct clients **ret,
+                                       struct broker_error *ret_error)
 {
     const struct broker_setting uncommitted[] = {
         {"isolation.level", "read_uncommitted"},
@@ -48,7 +68,38 @@ static enum broker_result reader_open(struct reader *r, struct broker *broker, c
         {NULL, NULL},
     };
     const struct broker_setting *committed = uncommitted + 1;
+    struct clients *c = spare;
 
+    spare = NULL;
+    if (c && c->committed_client.broker == broker && clock_mono_us() < c->until_us) {
+        *ret = c;
+        return BROKER_OK;
+    }
+    clients_close(c);
+    *ret = c = memory_new(1, sizeof *c);
+    c->until_us = clock_deadline_us(SHARED_CLIENTS_MS * CLOCK_MS);
+    enum broker_result result = broker_client_new(broker, RD_KAFKA_CONSUMER, committed, NULL,
+                                                  &c->committed_client, &c->committed, ret_error);
+    if (result == BROKER_OK)
+        result = broker_client_new(broker, RD_KAFKA_CONSUMER, uncommitted, NULL,
+                                   &c->uncommitted_client, &c->uncommitted, ret_error);
+    c->failed = result != BROKER_OK;
+    return result;
+}
+
+static void reader_close(struct reader *r)
+{
+    if (r->topic)
+        rd_kafka_topic_destroy(r->topic);
+    if (sharing && !spare && r->clients && !r->clients->failed)
+        spare = r->clients;
+    else
+        clients_close(r->clients);
+}
+
+static enum broker_result reader_open(struct reader *r, struct broker *broker, const char *topic,
+                                      int timeout_ms, int stable_ms, struct broker_error *ret_error)
+{
     r->name = topic;
     /* What is asked now is answered after the end. */
     if (ending_cap(CLOCK_FOREVER) <= clock_mono_us())
@@ -56,13 +107,11 @@ static enum broker_result reader_open(struct reader *r, struct broker *broker, c
     r->deadline = ending_cap(clock_deadline_us(timeout_ms * CLOCK_MS));
     r->stable_deadline =
         clock_deadline_us((stable_ms < timeout_ms ? stable_ms : timeout_ms) * CLOCK_MS);
-    enum broker_result result = broker_client_new(broker, RD_KAFKA_CONSUMER, committed, NULL,
-                                                  &r->committed_client, &r->committed, ret_error);
-    if (result == BROKER_OK)
-        result = broker_client_new(broker, RD_KAFKA_CONSUMER, uncommitted, NULL,
-                                   &r->uncommitted_client, &r->uncommitted, ret_error);
+    enum broker_result result = clients_open(broker, &r->clients, ret_error);
     if (result != BROKER_OK)
         return result;
+    r->committed = r->clients->committed;
+    r->uncommitted = r->clients->uncommitted;
     r->topic = rd_kafka_topic_new(r->committed, topic, NULL);
     return r->topic ? BROKER_OK
                     : broker_fail(ret_error, BROKER_REFUSED, "%s: not a topic name", topic);
@@ -81,6 +130,7 @@ static enum broker_result failed(const struct reader *r, rd_kafka_resp_err_t err
 {
     enum broker_result result = broker_is_for_a_person(err) ? BROKER_REFUSED : BROKER_RETRY;
 
+    r->clients->failed = true;
     (void)broker_fail(ret_error, result, "%s: %s: %s", r->name, what, rd_kafka_err2str(err));
     if (ret_error)
         ret_error->for_a_person = result == BROKER_REFUSED;

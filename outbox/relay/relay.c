@@ -21,6 +21,7 @@ enum {
     SILENCE_US = 2 * 1000 * 1000,
     SILENT_FACTOR = 8,
     ALONE_US = 500 * 1000,
+    CATCH_UP_US = 1000 * 1000,
     FIRST_LIMIT = 16, // events may be large; it doubles while they are not
 };
 
@@ -362,16 +363,26 @@ static size_t together(const struct relay_lane *lane, const struct relay_batch *
     return k;
 }
 
-static void round_of(struct relay_lane *lane)
+// The turns of the shards that do not publish now. True: come again at once.
+static bool take_turns(struct relay_lane *lane)
+{
+    bool worked = false;
+    broker_share_readers(true);
+    for (size_t i = 0; i < lane->shards_n && !atomic_load(&lane->relay->stop); i++) {
+        if (!publishes_now(lane, &lane->shards[i])) {
+            worked = turn(lane, &lane->shards[i]) || worked;
+        }
+    }
+    return worked;
+}
+
+static bool publish_running(struct relay_lane *lane)
 {
     bool worked = false;
     size_t n = 0;
-    int64_t round_us = clock_mono_us();
-    for (size_t i = 0; i < lane->shards_n && !atomic_load(&lane->relay->stop); i++) {
+    for (size_t i = 0; i < lane->shards_n; i++) {
         if (publishes_now(lane, &lane->shards[i])) {
             lane->batches[n++] = (struct relay_batch){.shard = &lane->shards[i]};
-        } else {
-            worked = turn(lane, &lane->shards[i]) || worked;
         }
     }
     if (lane->routes) {
@@ -381,6 +392,32 @@ static void round_of(struct relay_lane *lane)
         k = together(lane, lane->batches + at, n - at);
         worked = publish_together(lane, lane->batches + at, k) || worked;
     }
+    return worked;
+}
+
+static bool has_starting_shard(const struct relay_lane *lane)
+{
+    for (size_t i = 0; i < lane->shards_n; i++) {
+        if (lane->shards[i].state == SHARD_STARTING) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void round_of(struct relay_lane *lane)
+{
+    int64_t round_us = clock_mono_us();
+    bool worked = take_turns(lane);
+    // Starts can wait and repeat for long. Shards with a backlog get as much time, not one batch.
+    int64_t spent_us = clock_mono_us() - round_us;
+    int64_t until_us = clock_deadline_us(spent_us < CATCH_UP_US ? spent_us : CATCH_UP_US);
+    for (bool again = true; again;) {
+        again = publish_running(lane);
+        worked = worked || again;
+        again = again && lane->behind && clock_mono_us() < until_us;
+    }
+    broker_share_readers(has_starting_shard(lane));
     lane->defer_until_us = 0;
     if (worked) {
         lane->idle_us = IDLE_FIRST_US;
@@ -482,6 +519,7 @@ static void *lane_thread(void *argument)
     while (lane->shards_n > 0 && !atomic_load(&lane->relay->stop)) {
         round_of(lane);
     }
+    broker_share_readers(false);
     lane_delete_published(lane);
     for (size_t i = 0; i < lane->shards_n; i++) {
         give_back(lane, &lane->shards[i]);

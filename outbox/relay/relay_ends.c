@@ -21,7 +21,7 @@ enum {
     AGAIN_MS = 20,
     NO_ANSWER_MS = 500,
     OWN_MS = 3000, // it takes milliseconds where Kafka has not forgotten it
-    LOOK_MS = 200, // at a start, which opens clients for it
+    LOOK_MS = 200, // at a start
     ABORT_MS = 3000,
     ABORT_LONGEST_WAIT_MS = 60000,
     REAPER_MS = 15000, // after its time-out: Kafka looks for such ones every 10 s
