@@ -293,6 +293,7 @@ def test_a_message_that_compaction_has_removed_is_not_repeated(house, successor)
         return keyed_values(house) == [b"new"]
 
     wait_until(compacted, 90, "compaction has run", every=1)
+    forge_identity(house, ROUTE, topic="relay." + house.topic("orders"))  # no marker vouches for it
     take_over(house, ROUTE)
     assert keyed_values(house) == [b"new"]
 
