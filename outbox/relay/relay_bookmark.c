@@ -16,7 +16,7 @@
 #include "fence/calls/documents.h"
 
 enum {
-    BUSY_MS = 1000,  // between two bookmarks of a shard that publishes
+    BUSY_MS = 200,   // between two bookmarks of a shard that publishes; each costs three requests
     IDLE_MS = 10000, // of one that does not, while others write to its topic
     FAILED_MS = 30000,
     ASK_MS = 250, // the lane's events wait meanwhile
