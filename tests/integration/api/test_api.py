@@ -33,10 +33,11 @@ def dead_letter(stack, key):
 
 def test_wait_prints_the_output_of_its_own_submission(stack):
     for n in (1, 2):
-        assert json.loads(submit_and_wait(stack, "reused", {"n": n}).stdout) == {"n": n}
-    assert json.loads(submit_and_wait(stack, "reused", {"n": 3}, "--dedup", "task_id").stdout) == {"n": 2}
+        assert json.loads(submit_and_wait(stack, "reused", {"n": n}, "--dedup", "none").stdout) == {"n": n}
+    assert json.loads(submit_and_wait(stack, "reused", {"n": 2}).stdout) == {"n": 2}
+    assert "with another input" in submit_and_wait(stack, "reused", {"n": 3}, code=1).stderr
     assert json.loads(stack.cli("wait", "reused", "--json").stdout)["output"] == {"n": 2}
-    failed = submit_and_wait(stack, "reused", FAIL, code=1)
+    failed = submit_and_wait(stack, "reused", FAIL, "--dedup", "none", code=1)
     assert failed.stdout == "" and "out_of_stock" in failed.stderr
     assert "out_of_stock" not in json.dumps(stack.call("getTask", "reused", token=VIEWER))
     assert "does not exist" in stack.cli("wait", "nothing", "--timeout", "1", code=2).stderr
