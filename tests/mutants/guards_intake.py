@@ -36,4 +36,10 @@ INTAKE = (
     Mutant("handler_mismatch", "deduplication", "a caller gets the output of another handler's task",
            without("duplicates", "v_handler <> p_handler", "false"),
            sql("runs/test_dedup.py::test_a_duplicate_for_another_handler_is_refused_by_name")),
+    Mutant("input_conflict", "deduplication", "a caller gets the output of another input",
+           without("duplicates", "v_first <> s.input_digest", "false"),
+           sql("runs/test_dedup.py::test_another_input_is_a_conflict_that_names_the_run")),
+    Mutant("default_dedup", "deduplication", "a record that is sent twice runs twice",
+           without("submit", "IF p_default_dedup[n] AND", "IF false AND"),
+           sql("runs/test_dedup.py::test_only_records_from_before_the_migration_run_an_id_again")),
 )  # fmt: skip
