@@ -1,7 +1,6 @@
 """A failure stops its key, and the order survives any way of retrying and skipping."""
 
 import random
-import uuid
 
 import mailbox_calls
 import pytest
@@ -145,17 +144,12 @@ def test_signals_wait_behind_a_stop(db, decision):
     assert [run.input for run in claim(db)] == [{"id": "e1"}]
 
 
-@pytest.mark.parametrize("known", [False, True])
-def test_the_first_run_of_a_loop_is_protected_once_its_handler_has_continued(db, known):
+def test_the_first_run_of_a_loop_is_protected(db):
     workflow_calls.declare(db)
-    if known:
-        mailbox_calls.send(db, "x", task="other")
-        mailbox_calls.end(db, mailbox_calls.take(db), "x", next={"run_id": str(uuid.uuid4()), "input": {}})
-        mailbox_calls.take(db)
     mailbox_calls.send(db, "e0", "e1")
     mailbox_calls.end(db, mailbox_calls.take(db), "e0", "e1", status="failed")
     mailbox_calls.send(db, "e2")
-    assert tasks(db.claim("pod")) == ([] if known else ["t"])
+    assert tasks(db.claim("pod")) == []
 
 
 @pytest.mark.parametrize("later", ["z", "x"])
