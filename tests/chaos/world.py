@@ -204,10 +204,10 @@ class World:
                       "mode": "at_least_once" if self.options.at_least_once else "exactly_once"},
             "admin": {"listen": "127.0.0.1:0"},
             "log": {"level": "debug"},
-            "handler.steps": {"kind": "exec", "processes": "8",
+            "handler.steps": {"kind": "exec", "signals": "next_decision", "processes": "8",
                               "command": f"{sys.executable} {os.path.join(HERE, 'handler.py')}"},
             # Short steps that must not queue behind those of "steps", which a slow machine saturates.
-            "handler.brief": {"kind": "exec", "processes": "2",
+            "handler.brief": {"kind": "exec", "signals": "next_decision", "processes": "2",
                               "command": f"{sys.executable} {os.path.join(HERE, 'handler.py')}"},
             "worker.app": {"command": f"REMOTE=http://127.0.0.1:{port['http']}/idem/function PYTHONPATH={HERE}/../../sdk/python/src "
                                       f"exec {sys.executable} -m holdfast {HERE}/sdk_app.py", "env": "CODE"},

@@ -52,7 +52,8 @@ def test_configuration_that_is_shown_can_be_read(page, tmp_path):
         (tmp_path / f"{n}.conf").write_text(re.sub(r"/run/secrets/[\w-]+", str(tmp_path / "secret"), block))
         # Some show a part of a section.
         parts = {name: text for name, text in re.findall(r"^\[([\w.]+)\]\n(.*?)(?=^\[|\Z)", block, re.S | re.M)}
-        rest = [f"--set={name}.{need}" for kind, need in (("tool", "url=http://x"), ("handler", "command=x"))
+        rest = [f"--set={name}.{need}" for kind, need in (("tool", "url=http://x"), ("handler", "command=x"),
+                                                          ("handler", "kind=exec"))
                 for name, text in parts.items() if name.startswith(kind + ".") and not re.search("^(url|command|library|kind) =", text, re.M)]
         secrets = dict.fromkeys(re.findall(r"_env = (\w+)", block), "QUFBQUFBQUFBQUFBQUFBQUFBQUFBQUFBQUFBQUFBQUE=")
         done = subprocess.run([holdfast, "config", "print", "-c", tmp_path / f"{n}.conf", *rest], capture_output=True, text=True,
