@@ -26,12 +26,13 @@ const struct json_value *filter_values(const struct invocation *inv, const char 
     return json_seal(values.b, values.list);
 }
 
-// In a command without a required argument, the options select. Those of submit create instead,
-// and status has its own warning.
+// In a command without a required argument, the options select. Those of submit and dlq replay
+// create instead, and status has its own warning.
 static bool has_filters(const struct command *command)
 {
     return command->min_arguments == 0
-               ? strcmp(command->name, "submit") != 0 && strcmp(command->name, "status") != 0
+               ? strcmp(command->name, "submit") != 0 && strcmp(command->name, "status") != 0 &&
+                     strcmp(command->name, "dlq replay") != 0
                : strcmp(command->name, "op find") == 0 || strcmp(command->name, "entity list") == 0;
 }
 

@@ -11,7 +11,8 @@
 #include "pool/ingest/ingest.h"
 
 #define TAKE_OVER                                                                                  \
-    ". If the other one is gone for good, take over with holdfast failover kafka --reason TEXT"
+    ". If the other one is gone for good, take over with holdfast failover kafka --reason TEXT; "  \
+    "this database does not know its task IDs, so a task that is sent again then runs again"
 
 enum { REQUEST_MS = 5000 };
 

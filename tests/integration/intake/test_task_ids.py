@@ -137,7 +137,7 @@ def test_replaying_a_conflict_takes_a_decision(site):
         assert refused.returncode != 0 and "--run-again" in refused.stderr
     assert runs(site, "shared") == 1
     for _ in range(2):
-        site.cli("dlq", "replay", second, "--task", "own", "-r", "test")
+        assert not site.holdfast("dlq", "replay", second, "--task", "own", "-r", "test", config=site.config).stderr
         site.cli("dlq", "replay", third, "--run-again", "-r", "test")
     assert (runs(site, "own"), runs(site, "shared")) == (1, 2)
 
