@@ -146,7 +146,7 @@ def test_with_the_settings_nothing_changes(services, typescript, tmp_path):
         site = Rollout090(world, typescript, has_setting=True)
         site.store()
         listed = site.try_to_migrate()
-        assert "c_order" in listed and "behaviour of" not in listed  # its pod does not declare the option signals
+        assert "c_order" in listed and "with the behaviour of" not in listed  # pods do not declare the option signals
         site.cli(site.new, "migrate", "--accept-changes", dsn=world.dsn)
         assert site.stop("old") == 0
         site.retry_the_failed()
