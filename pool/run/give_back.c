@@ -1,6 +1,7 @@
 #include "pool/run/give_back_int.h"
 
 #include "base/log.h"
+#include "schemas/messages/intent.h"
 #include "schemas/messages/journal.h"
 
 /* Thread: commit. */
@@ -36,12 +37,58 @@ static struct decision ignored_journal(void)
     return d;
 }
 
+/* Whether the run has a call with the intent's name, but none with its version and request. */
+static bool changes_call(const struct fence_intent *intent, const struct json_value *operations)
+{
+    bool named = false;
+    for (struct json_iter it = json_iter(operations); json_next(&it);) {
+        if (!span_eq(json_text(json_get(it.value, "step_id")), intent->step))
+            continue;
+        if (span_eq(json_text(json_get(it.value, "operation_id")), intent->operation_id))
+            return !span_eq(json_text(json_get(it.value, "request_digest")), intent->digest);
+        named = true;
+    }
+    return named;
+}
+
+/* flow.h adds undos to earlier calls by repeating their intents, in a decision without journal
+ * entries. Returns the first of these calls that has changed, whose undo would not fit its effect. */
+static struct span changed_call(const struct session *s, const struct decision *d)
+{
+    const struct json_value *operations = NULL;
+    struct json_error error;
+    bool has_undos =
+        d->intent_n > 0 && span_eq_text(d->intents[d->intent_n - 1].tool, INTENT_UNDO_TOOL);
+    if (!has_undos || !span_is_null(d->journal.text) || span_is_null(s->operations) ||
+        !json_parse(s->operations, NULL, s->step, &operations, &error))
+        return SPAN_NULL;
+    for (size_t i = 0; i < d->intent_n; i++)
+        if (changes_call(&d->intents[i], operations))
+            return d->intents[i].step;
+    return SPAN_NULL;
+}
+
+/* Stands in for the decision that adds an undo to such a call, whose name is an identifier. */
+static struct decision unfit_undo(struct span call, struct arena *arena)
+{
+    const char *failure = arena_printf(
+        arena,
+        "{\"reason\":\"replay_diverged\",\"step\":\"%.*s\",\"detail\":\"the code adds an undo "
+        "to this call, but no longer has the request that was sent\"}",
+        SPAN_ARG(call));
+    struct decision d = decision_retry(span_of(failure), 0);
+    d.replays = true;
+    return d;
+}
+
 bool give_back_diverged(struct pool *p, struct session *s, const struct decision *d)
 {
     struct arena *arena = s->step;
     bool has_sdk = s->config->kind == HANDLER_WORKER;
-    const struct decision refusal = ignored_journal();
-    if (!has_sdk && !d->replays && journal_has_mark(s->journal))
+    struct span changed = !has_sdk && d->replays ? changed_call(s, d) : SPAN_NULL;
+    const struct decision refusal =
+        span_is_null(changed) ? ignored_journal() : unfit_undo(changed, arena);
+    if (!span_is_null(changed) || (!has_sdk && !d->replays && journal_has_mark(s->journal)))
         d = &refusal;
     if (!(has_sdk || d->replays) || s->no_build)
         return false;

@@ -51,6 +51,7 @@ static int counted_strcmp(const char *a, const char *b)
 #define OPERATION(name, tool, status, result)                                                      \
     "{'operation_id':'r/" name "','step_id':'" name "','tool_name':'" tool "','status':'" status   \
     "','result':" result "}"
+#define UNDO_OF(name) OPERATION(name ".undo", "holdfast.undo", "succeeded", "null")
 #define SETTLED(name, status, at)                                                                  \
     "{'operation_id':'r/" name "','step_id':'" name "','tool_name':'tool','status':'" status       \
     "','result':1,'settled_at':'" at "'}"

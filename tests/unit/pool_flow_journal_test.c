@@ -35,6 +35,14 @@ static void commit(void)
     items = yyjson_arr_iter_with(yyjson_doc_ptr_get(decision, "/intents"));
     for (yyjson_val *item; (item = yyjson_arr_iter_next(&items)) != NULL;) {
         const char *id = hfi_string_field(item, "id");
+        char operation[100];
+        (void)snprintf(operation, sizeof operation, "'r/%s'", id);
+        if (yyjson_is_obj(yyjson_obj_get(item, "undo"))) {
+            APPEND(pod.sent, "%s.undo ", id);
+            APPEND(pod.operations, "%s" UNDO_OF("%s"), *pod.operations ? "," : "", id, id);
+        }
+        if (strstr(pod.operations, operation) != NULL)
+            continue;
         APPEND(pod.sent, "%s ", id);
         APPEND(pod.operations, "%s" SETTLED("%s", "%s", NOON), *pod.operations ? "," : "", id, id,
                strcmp(id, pod.refused) == 0 ? "failed_final" : "succeeded");
@@ -115,6 +123,86 @@ static void changes_to_the_past_diverge_and_guarded_ones_apply_later(void **stat
     pod.release = ORIGINAL;
     run(subscription, DUE, "");
     expect_divergence("'fee:3'");
+}
+
+enum { NO_UNDO, UNDO, UNDO_BY_FIELDS, OTHER_UNDO, GUARDED_REMOVAL };
+static int renders;
+
+static yyjson_val *render(struct hf *f, void *unused)
+{
+    (void)unused;
+    renders++;
+    return f->input;
+}
+
+static void checkout(struct hf *f)
+{
+    const char *undo = pod.release == UNDO ? "refund" : pod.release == OTHER_UNDO ? "void" : NULL;
+    if (pod.release == GUARDED_REMOVAL && !hf_patched(f, "no-refund"))
+        undo = "refund";
+    struct hf_action *card = hf_call(f, "card", "tool", f->input, undo);
+    if (pod.release == UNDO_BY_FIELDS)
+        hf_with(f, card, hf_json(f, "{'undo': {'tool': 'refund', 'request': 1}}"));
+    if (hf_failed(f, card) == NULL && !hf_need(f, card))
+        return;
+    if (hf_need(f, hf_signal(f, "due", "due", HF_FOREVER)) &&
+        hf_need(f, hf_step(f, "render", render, NULL)) && hf_need(f, call(f, "ship")))
+        hf_succeed(f, f->input);
+}
+
+static void an_added_undo_is_registered_before_anything_else(void **state)
+{
+    for (int release = UNDO; release <= UNDO_BY_FIELDS; release++) {
+        new_task(state);
+        renders = 0;
+        run(checkout, "", "card ");
+        pod.release = release;
+        step(checkout, DUE);
+        expect("/intents/0/undo/tool", "'refund'");
+        expect("/intents/1", "");
+        expect("/wait", "'none'");
+        expect("/journal", "");
+        expect("/consume", "[]");
+        assert_int_equal(renders, 0);
+        run(checkout, DUE, "ship ");
+        expect("/decision", "'succeed'");
+    }
+}
+
+static void an_undo_is_added_to_a_run_of_version_1(void **state)
+{
+    (void)state;
+    APPEND(pod.operations, SETTLED("card", "succeeded", NOON));
+    pod.release = UNDO;
+    renders = 0;
+    run(checkout, "'checkpoint':{'$flow':{'due':{'value':1}}}", "card.undo ");
+    assert_int_equal(renders, 0);
+}
+
+static void a_failed_call_gets_no_undo(void **state)
+{
+    (void)state;
+    pod.refused = "card";
+    run(checkout, "", "card ");
+    pod.release = UNDO;
+    run(checkout, DUE, "ship ");
+}
+
+static void a_removed_undo_diverges_and_a_changed_one_is_kept(void **state)
+{
+    (void)state;
+    renders = 0;
+    pod.release = UNDO;
+    run(checkout, "", "card.undo card ");
+    pod.release = NO_UNDO;
+    run(checkout, DUE, "");
+    expect_divergence("'card'");
+    assert_int_equal(renders, 0);
+    pod.release = OTHER_UNDO;
+    run(checkout, "", "");
+    expect("/signals", "['due']");
+    pod.release = GUARDED_REMOVAL;
+    run(checkout, DUE, "ship ");
 }
 
 static void a_guard_can_be_removed_once_old_runs_have_ended(void **state)
@@ -336,6 +424,10 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup(changes_to_the_past_diverge_and_guarded_ones_apply_later, new_task),
+        cmocka_unit_test_setup(an_added_undo_is_registered_before_anything_else, new_task),
+        cmocka_unit_test_setup(an_undo_is_added_to_a_run_of_version_1, new_task),
+        cmocka_unit_test_setup(a_failed_call_gets_no_undo, new_task),
+        cmocka_unit_test_setup(a_removed_undo_diverges_and_a_changed_one_is_kept, new_task),
         cmocka_unit_test_setup(a_guard_can_be_removed_once_old_runs_have_ended, new_task),
         cmocka_unit_test_setup(a_retry_adopts_its_calls_and_is_verified_too, new_task),
         cmocka_unit_test_setup(a_run_of_version_1_continues, new_task),

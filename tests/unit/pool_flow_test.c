@@ -21,7 +21,7 @@ static void open_actions_run_in_parallel_and_values_order_them(void **state)
            "[{'id':'a','tool':'pay','request':{},'undo':{'tool':'refund','request':{}}},"
            "{'id':'b','handler':'label','input':{},'priority':5}]");
     expect("/checkpoint", "");
-#define A_DONE OPERATION("a", "pay", "succeeded", "7") ","
+#define A_DONE OPERATION("a", "pay", "succeeded", "7") "," UNDO_OF("a") ","
 #define C_DONE OPERATION("c", "ship", "succeeded", "8") ","
     invoke(parallel,
            "'operations':[" A_DONE OPERATION("b", "holdfast.task", "unknown", "null") "]");
@@ -99,7 +99,7 @@ static void other_operations_hold_no_call(void **state)
     (void)state;
     static const char *const contexts[] = {
         APPROVED "'operations':[" OPERATION("fee", "bank", "prepared", "1") "]", /* reached later */
-        APPROVED FEE_AND(OPERATION("fee.undo", "holdfast.undo", "succeeded", "1")),
+        APPROVED FEE_AND(UNDO_OF("other")),
         APPROVED FEE_AND(OPERATION("fee.compensate", "bank", "succeeded", "1")),
         APPROVED "'earlier':[{" CHARGED("succeeded") "}]", /* the ledger decides about these */
     };
@@ -597,8 +597,8 @@ static void values_cost_about_their_size(void **state)
     static char fields[sizeof context - 200];
     char *at = fields + sprintf(fields, "'operations':[");
     for (int i = 0; i < TURNS; i++)
-        at += sprintf(at, "%s" OPERATION("%d", "model", "succeeded", "'%*s'"), i > 0 ? "," : "", i,
-                      i, TURN_BYTES, "");
+        at += sprintf(at, "%s" OPERATION("%d", "model", "succeeded", "'%*s'") "," UNDO_OF("%d"),
+                      i > 0 ? "," : "", i, i, TURN_BYTES, "", i, i);
     (void)sprintf(at, "]");
     invoke(agent, fields);
     expect("/decision", "'succeed'");

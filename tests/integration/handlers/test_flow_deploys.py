@@ -80,6 +80,23 @@ def test_a_divergent_run_waits_without_an_attempt_until_its_code_is_back(flow):
     flow.await_effects("restored", "act pay", "act ship")
 
 
+def test_an_added_undo_covers_a_finished_call_unless_its_request_has_changed(flow):
+    flow.deploy()
+    flow.submit("order", PAY | {"undo": False}, WAIT, {"op": "signal", "id": "again"}, SHIP | {"outcome": "fails"})
+    flow.await_waiting("order", "signal")
+    flow.deploy("repriced")
+    flow.site.cli("signal", "order", "go")
+    assert "at step pay: the code adds an undo" in flow.await_waiting("order", "diverged")["message"]
+    flow.deploy("undos")
+    flow.await_waiting("order", "signal")
+    flow.deploy()
+    flow.site.cli("signal", "order", "again")
+    assert "removed the undo" in flow.await_waiting("order", "diverged")["message"]
+    flow.deploy("undos")
+    flow.site.await_run("order", "failed")
+    flow.await_effects("order", "act pay", "undo pay")
+
+
 def test_the_pod_refuses_a_program_that_ignores_the_journal(flow):
     """A binary of release 0.8.0 is such a program."""
     flow.deploy()

@@ -21,8 +21,10 @@ HFI_PRIVATE bool hfi_read_operation(struct hfi_pass *pass, struct hfi_action *ac
 {
     yyjson_val *operation = action->record->operation;
     const char *reason = action->kind == HFI_CHILD ? "child_failed" : "call_failed";
-    if (!action->given || (pass->mark != NULL && !action->state.ended))
+    if (!action->given)
         return false;
+    if (pass->mark != NULL && !action->state.ended)
+        return action->record->repeats;
     if (operation != NULL &&
         !hfi_equals(hfi_string_field(operation, "tool_name"), hfi_tool_of(action))) {
         hfi_diverge(pass, action->shown.name, "the run has used this name for another tool");
@@ -40,18 +42,19 @@ HFI_PRIVATE bool hfi_read_operation(struct hfi_pass *pass, struct hfi_action *ac
         /* A retry sends the intent again, and the database answers with the effect that stands. */
         action->adopts = action->state.ended;
         pass->adopting |= action->adopts;
-        return operation == NULL;
+        return operation == NULL || action->record->repeats;
     }
-    return false;
+    return action->record->repeats;
 }
 
 /* The beginning of an intent, or NULL if it has to wait for the next decision. */
 HFI_PRIVATE yyjson_mut_val *hfi_new_intent(struct hfi_pass *pass, struct hfi_action *action,
                                            const char *target_field)
 {
-    if (pass->intent_count == HFI_MAX_OPERATIONS && !action->adopts && !action->state.lost)
+    bool is_new = !action->adopts && !action->state.lost && !action->record->repeats;
+    if (is_new && pass->intent_count == HFI_MAX_OPERATIONS)
         return NULL;
-    if (!action->adopts && !action->state.lost)
+    if (is_new)
         pass->intent_count++;
     action->request = yyjson_mut_obj(pass->out);
     yyjson_mut_obj_add_str(pass->out, action->request, "id", action->shown.name);
@@ -74,6 +77,7 @@ HFI_API struct hf_action *hf_call(struct hf *f, const char *name, const char *to
     struct hfi_pass *pass = hfi_pass_of(f);
     struct hfi_action *action =
         hfi_begin(pass, name, HFI_CALL, tool, tool != NULL && request != NULL);
+    action->has_undo = undo != NULL;
     if (!hfi_read_operation(pass, action) || hfi_new_intent(pass, action, "tool") == NULL)
         return &action->shown;
     hfi_put_value(pass, action->request, "request", request);
@@ -156,7 +160,14 @@ HFI_API struct hf_action *hf_children(struct hf *f, const char *name, const char
 HFI_PRIVATE void hfi_extend_intent(struct hfi_pass *pass, struct hfi_action *action,
                                    yyjson_val *fields)
 {
-    if (!hfi_is_operation(action) || action->request == NULL)
+    if (!hfi_is_operation(action))
+        return;
+    yyjson_val *undo = yyjson_obj_get(fields, "undo");
+    if (pass->unreadable.text[0] != '\0')
+        action->has_undo = action->record->has_undo; /* the fields are not known yet */
+    else if (undo != NULL)
+        action->has_undo = !yyjson_is_null(undo);
+    if (action->request == NULL)
         return;
     if (pass->unreadable.text[0] != '\0') {
         /* The fields may come from an open action, so the call must not start without them. */

@@ -39,11 +39,28 @@ HFI_PRIVATE void hfi_load_checkpoint(struct hfi_invocation *invocation)
     }
 }
 
+/* The undo of a call is named CALL.undo. */
+HFI_PRIVATE void hfi_load_undo(struct hfi_invocation *invocation, const char *name)
+{
+    char call[HFI_MAX_NAME + 1];
+    size_t length = strcspn(name, ".");
+    if (length > HFI_MAX_NAME || !hfi_equals(name + length, ".undo"))
+        return;
+    memcpy(call, name, length);
+    call[length] = '\0';
+    struct hfi_record *record = hfi_record_of(invocation, call);
+    if (record != NULL)
+        record->has_undo = true;
+}
+
 HFI_PRIVATE void hfi_load_operations_of(struct hfi_invocation *invocation, yyjson_val *run)
 {
     yyjson_arr_iter operations = yyjson_arr_iter_with(yyjson_obj_get(run, "operations"));
     for (yyjson_val *operation; (operation = yyjson_arr_iter_next(&operations)) != NULL;) {
         const char *name = hfi_string_field(operation, "step_id");
+        if (run == invocation->context &&
+            hfi_equals(hfi_string_field(operation, "tool_name"), "holdfast.undo"))
+            hfi_load_undo(invocation, name);
         /* Only the names of undos have a dot. */
         struct hfi_record *record =
             strchr(name, '.') == NULL ? hfi_record_of(invocation, name) : NULL;

@@ -274,6 +274,8 @@ HFI_PRIVATE const char *hfi_decide(struct hfi_pass *pass)
     } else if (pass->adopting) {
         struct hfi_plan plan = hfi_make_plan(pass);
         hfi_put_plan(pass, &plan, decision);
+    } else if (pass->adds_undos) {
+        hfi_put_added_undos(pass, decision);
     } else if (pass->ending == HFI_RETRY) {
         hfi_put_failed_attempt(pass, pass->failure, pass->retry_ms, decision);
     } else {

@@ -26,6 +26,7 @@
 #include "format.h"     /* hf_format() and hf_json() */
 #include "actions.h"    /* what all actions have in common */
 #include "calls.h"      /* calls and children */
+#include "undos.h"      /* undos that a deploy adds or removes */
 #include "waits.h"      /* signals, sleeps and the clock */
 #include "steps.h"      /* steps and messages */
 #include "outcomes.h"   /* hf_need(), hf_failed() and races */

@@ -68,7 +68,7 @@ HFI_PRIVATE bool hfi_verify(struct hfi_pass *pass, struct hfi_invocation *invoca
         pass->ending == HFI_RETRY)
         return false;
     hfi_compare_with_mark(pass);
-    if (pass->diverged_at != NULL)
+    if (!hfi_compare_undos(pass))
         return false;
     hfi_memory_close(&pass->memory);
     return true;
@@ -81,6 +81,9 @@ HFI_PRIVATE void hfi_advance(struct hfi_pass *pass, struct hfi_invocation *invoc
     hfi_call_handler(pass);
     if (pass->ending != HFI_RETRY && !pass->adopting)
         hfi_compare_with_unverified(pass);
+    /* A step has compared them before it executed, and its result must not be discarded. */
+    if (pass->step == NULL && !pass->adopting)
+        (void)hfi_compare_undos(pass);
 }
 
 /* Executes the passes, and leaves the one that has the decision open in `pass`. */
@@ -140,6 +143,11 @@ HFI_PRIVATE bool hfi_answer(struct hfi_invocation *invocation, FILE *out)
     struct hfi_pass pass;
     char error_decision[sizeof invocation->error.text + 160];
     hfi_execute_passes(&pass, invocation);
+    if (pass.adds_undos && pass.diverged_at == NULL) {
+        hfi_request_repeats(&pass);
+        hfi_memory_close(&pass.memory);
+        hfi_execute_passes(&pass, invocation);
+    }
     const char *decision = hfi_has_error(invocation) ? NULL : hfi_decide(&pass);
     if (decision == NULL) {
         hfi_write_error(invocation, error_decision, sizeof error_decision);

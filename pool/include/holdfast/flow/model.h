@@ -40,6 +40,8 @@ struct hfi_record {
     struct hfi_action *action; /* of the current pass, or NULL */
     struct hfi_state state;
     yyjson_val *operation; /* of this run */
+    bool has_undo;         /* that operation has one */
+    bool repeats;          /* its intent is sent again, to add an undo */
     bool had_effect;       /* an earlier run's operation of this name has succeeded */
     yyjson_val *saved;     /* its entry in the checkpoint */
 
@@ -97,6 +99,7 @@ struct hfi_action {
 
     const char *target;          /* as in the record */
     yyjson_mut_val *request;     /* the intent or message that is to be sent */
+    bool has_undo;               /* in the code */
     bool adopts;                 /* the call has a result in an earlier run, but not yet in this */
     struct hfi_action *group;    /* of a child: the action of hf_children() */
     struct hfi_action **members; /* the children of a group, or the actions of a race */
@@ -146,6 +149,7 @@ struct hfi_pass {
     bool suspended;   /* it was closed by a step or an unavailable value */
     bool again;       /* some work can go on at once */
     bool adopting;    /* an action adopts, so nothing else may happen */
+    bool adds_undos;  /* to earlier calls, so nothing else may happen */
     bool must_commit; /* a step must not act on this pass's results before they are stored */
     size_t intent_count;
     size_t message_count;

@@ -37,7 +37,7 @@ HFI_API struct hf_action *hf_step(struct hf *f, const char *name,
     pass->again = true;
     /* New calls start first, to run beside the step. */
     if (hfi_may_advance(pass, action) && pass->intent_count == 0 && !pass->must_commit &&
-        !pass->adopting)
+        !pass->adopting && hfi_compare_undos(pass))
         hfi_execute(pass, action, work, argument);
     /* No later failure may discard the result, and nothing may be built on its absence. */
     hfi_suspend(pass);

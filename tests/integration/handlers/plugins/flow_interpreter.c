@@ -1,6 +1,7 @@
 /* Executes the program in its input; see flow_programs.py. It is built for both versions of flow.h.
  * FLOW_RELEASE stands for the deployed code: "patched" has guarded calls, and "bad" changes the
- * past of every run. Steps append to the file FLOW_STEPS. */
+ * past of every run. "undos" gives every call an undo, and "repriced" also changes its request.
+ * Steps append to the file FLOW_STEPS. */
 #include <holdfast/flow.h>
 
 #include <fcntl.h>
@@ -92,6 +93,9 @@ static struct hf_action *call(struct run *run, const char *name, const char *out
     struct hf *f = run->f;
     if (is_release("bad") && has_operation(f, name))
         name = hf_format(f, "bad-%s", name);
+    if (is_release("repriced"))
+        outcome = "repriced";
+    undo |= is_release("undos") || is_release("repriced");
     yyjson_val *request =
         hf_json(f, "{'task': %s, 'name': %s, 'outcome': %s}", run->task, name, outcome);
     return hf_call(f, name, "act", request, undo ? "undo" : NULL);
