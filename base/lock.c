@@ -2,9 +2,12 @@
 
 #include <errno.h>
 #include <signal.h>
+#include <stdlib.h>
 #include <time.h>
 
+#include "base/c_locale.h"
 #include "base/clock.h"
+#include "base/memory.h"
 
 void lock_init(struct lock *lock)
 {
@@ -80,15 +83,32 @@ bool condition_wait_until(struct condition *c, struct lock *lock, int64_t deadli
     return rc == 0;
 }
 
+struct thread_entry {
+    void *(*fn)(void *);
+    void *arg;
+};
+
+static void *enter_thread(void *opaque)
+{
+    struct thread_entry entry = *(struct thread_entry *)opaque;
+    free(opaque);
+    (void)c_locale_enter();
+    return entry.fn(entry.arg);
+}
+
 bool thread_start(pthread_t *ret_thread, const char *name, void *(*fn)(void *), void *arg)
 {
+    struct thread_entry *entry = memory_new(1, sizeof(*entry));
+    *entry = (struct thread_entry){fn, arg};
     sigset_t all, before;
     sigfillset(&all);
     CHECK(pthread_sigmask(SIG_BLOCK, &all, &before) == 0);
-    int rc = pthread_create(ret_thread, NULL, fn, arg);
+    int rc = pthread_create(ret_thread, NULL, enter_thread, entry);
     CHECK(pthread_sigmask(SIG_SETMASK, &before, NULL) == 0);
-    if (rc != 0)
+    if (rc != 0) {
+        free(entry);
         return false;
+    }
     pthread_setname_np(*ret_thread, name);
     return true;
 }

@@ -9,6 +9,7 @@
 #include <sys/prctl.h>
 #include <time.h>
 
+#include "base/c_locale.h"
 #include "base/clock.h"
 #include "base/ending.h"
 #include "base/memory.h"
@@ -93,6 +94,7 @@ static rd_kafka_resp_err_t on_thread_start(rd_kafka_t *rk, rd_kafka_thread_type_
                                            const char *name, void *opaque)
 {
     (void)rk, (void)name, (void)opaque;
+    (void)c_locale_enter(); /* our callbacks execute on these threads too */
     /* Other threads are started by the main one, and would inherit its slack. */
     bool spins = type == RD_KAFKA_THREAD_MAIN && rd_kafka_version() < 0x02040000;
     unsigned long slack_ns = spins ? 1000000 : 50000;

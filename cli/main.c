@@ -1,4 +1,5 @@
 // The program. Everything it can do is a row in table.c.
+#include "base/c_locale.h"
 #include "base/cgroup.h"
 #include "base/memory.h"
 #include "cli/command.h"
@@ -6,6 +7,7 @@
 
 int main(int argc, char **argv)
 {
+    (void)c_locale_enter();
     memory_tune();
     cgroup_init();
     installation_configure_libraries();

@@ -14,6 +14,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "base/c_locale.h"
 #include "base/clock.h"
 #include "base/lock.h"
 #include "base/memory.h"
@@ -311,6 +312,7 @@ static enum MHD_Result on_request(void *opaque, struct MHD_Connection *connectio
                                   const char *method, const char *version, const char *upload,
                                   size_t *upload_size, void **state)
 {
+    (void)c_locale_enter(); /* the library has started this thread */
     struct http_server_request *request = *state;
     if (request == NULL) {
         request = memory_new(1, sizeof *request);

@@ -18,6 +18,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "base/c_locale.h"
 #include "base/text.h"
 #include "pool/include/holdfast/plugin.h"
 
@@ -43,7 +44,9 @@ static size_t count_threads(void)
 const char *library_load(const char *path, struct library *ret)
 {
     size_t threads = count_threads();
+    c_locale_leave();
     *ret = (struct library){.handle = dlopen(path, RTLD_NOW | RTLD_LOCAL)};
+    (void)c_locale_enter();
     if (ret->handle == NULL)
         return dlerror();
     ret->started_threads = count_threads() > threads;

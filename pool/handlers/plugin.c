@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <sys/queue.h>
 
+#include "base/c_locale.h"
 #include "base/log.h"
 #include "base/memory.h"
 #include "base/metric.h"
@@ -40,13 +41,18 @@ struct call {
 static const char *get(struct holdfast_step *step, const char *pointer)
 {
     struct call *call = (struct call *)step;
+    locale_t of_plugin = c_locale_enter();
     const struct json_value *value = json_pointer(call->context, span_of(pointer), NULL);
-    return value != NULL ? json_write(value, call->arena).p : NULL;
+    const char *json = value != NULL ? json_write(value, call->arena).p : NULL;
+    (void)uselocale(of_plugin);
+    return json;
 }
 
 static void fail_with(struct session *s, const char *reason, const char *detail)
 {
+    locale_t of_caller = c_locale_enter();
     failure_set(s, &(struct failure){.reason = reason, .detail = span_of(detail)});
+    (void)uselocale(of_caller);
 }
 
 static void fail(struct holdfast_step *step, const char *message)
@@ -76,7 +82,9 @@ static void invoke(struct plugin *plugin, struct call *call)
     lock_take(&plugin->lock);
     LIST_INSERT_HEAD(&plugin->calls, call, link);
     lock_drop(&plugin->lock);
+    c_locale_leave();
     plugin->exports->step(plugin->state, &call->step);
+    (void)c_locale_enter();
     LOCK_SCOPE(&plugin->lock);
     LIST_REMOVE(call, link);
     if (call->overdue) {
@@ -131,7 +139,9 @@ static const char *load(struct plugin *all, size_t index, const struct config_ha
             LOG_TEXT("detail", shared),
             LOG_TEXT("advice", "replace the file with mv or install; cp would crash the pod"));
     plugin->library.digest = all[first].library.digest;
+    c_locale_leave();
     error = exports->open ? exports->open(config->argument, &plugin->state) : NULL;
+    (void)c_locale_enter();
     if (error == NULL)
         plugin->exports = exports;
     return error;
@@ -232,8 +242,10 @@ static void plugin_close(struct pool *p)
         if (plugin->exports == NULL)
             continue;
         lock_destroy(&plugin->lock);
+        c_locale_leave();
         if (plugin->exports->close != NULL)
             plugin->exports->close(plugin->state);
+        (void)c_locale_enter();
     }
     free(p->plugins);
 }

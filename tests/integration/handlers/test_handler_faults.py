@@ -1,6 +1,7 @@
 """Handlers without an SDK that hang, loop, are overwritten or get bad input."""
 
 import json
+import re
 import shutil
 import subprocess
 import sys
@@ -34,6 +35,21 @@ __attribute__((constructor)) static void start(void) { pthread_t t; pthread_crea
 #endif
 const struct holdfast_plugin holdfast_plugin = {.abi = HOLDFAST_PLUGIN_ABI, .step = step};
 """
+LOCALIZED = r"""
+#include <holdfast/plugin.h>
+#include <locale.h>
+#include <stdio.h>
+static const char *start(const char *argument, void **state) {
+    return setlocale(LC_NUMERIC, "comma") ? NULL : "no such locale";
+}
+static void step(void *state, struct holdfast_step *s) {
+    char json[99];
+    snprintf(json, sizeof json, "{\"decision\":\"succeed\",\"output\":[\"%.1f\",%s]}", 0.5, s->get(s, "/input/price"));
+    s->decide(s, json);
+}
+const struct holdfast_plugin holdfast_plugin = {.abi = HOLDFAST_PLUGIN_ABI, .open = start, .step = step};
+"""
+COMMA_LOCALE = 'LC_NUMERIC\ndecimal_point "<U002C>"\nthousands_sep ""\ngrouping -1\nEND LC_NUMERIC\n'
 LOOPING = """import json, sys
 for line in sys.stdin:
     if context := json.loads(line).get("context"):
@@ -122,6 +138,24 @@ def test_only_a_final_exit_code_ends_a_run_at_once(site, code, failures):
         "bad\n",
         failures,
     )
+
+
+def test_a_plugin_that_selects_a_locale_changes_only_its_own_numbers(new_site, tmp_path):
+    (tmp_path / "map").write_text("<code_set_name> ASCII\nCHARMAP\n<U002C> \\x2c\nEND CHARMAP\n")
+    (tmp_path / "source").write_text(COMMA_LOCALE)
+    # It exits with 1 because the other categories are missing.
+    subprocess.run(
+        ["localedef", "-c", "--quiet", "-i", "./source", "-f", "./map", "./comma"], cwd=tmp_path, check=False
+    )
+    compile_plugin(tmp_path, "localized.so", LOCALIZED)
+    with new_site(tmp_path) as site:
+        text = f"[handler.localized]\nkind = plugin\nlibrary = {tmp_path}/localized.so\n[ingest]\nenabled = false\n"
+        site.start_pod(text + site.admin_section(), LOCPATH=str(tmp_path))
+        submit(site, "price", "localized", price=2.5)
+        assert ending(site, "price") == ["0,5", 2.5]
+        page = site.get("/metrics")
+        assert re.search(r'le="0\.\d', page)
+        assert not re.findall(r'le="\d+,.*|.* \d+,\d+$', page, re.MULTILINE)
 
 
 def test_a_repeated_plan_is_backed_off_and_listed_without_using_attempts(site):
