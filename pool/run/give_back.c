@@ -52,7 +52,8 @@ static bool changes_call(const struct fence_intent *intent, const struct json_va
 }
 
 /* flow.h adds undos to earlier calls by repeating their intents, in a decision without journal
- * entries. Returns the first of these calls that has changed, whose undo would not fit its effect. */
+ * entries. Returns the first of these calls that has changed, whose undo would not fit its effect.
+ */
 static struct span changed_call(const struct session *s, const struct decision *d)
 {
     const struct json_value *operations = NULL;
@@ -114,6 +115,10 @@ bool give_back_diverged(struct pool *p, struct session *s, const struct decision
     if (p->cfg->n_keys == 0) { /* these are stored in plaintext */
         json_put_text(b, query, "step", decision_failure_field(d->output.text, "step", arena));
         json_put_text(b, query, "detail", decision_failure_field(d->output.text, "detail", arena));
+    } else {
+        struct span sealed = seal_value(fence_seal(p->sweep_fence), d->output.text,
+                                        seal_run_place(s->run_id, "output", arena), arena);
+        json_put_text(b, query, "failure", sealed);
     }
     atomic_store(&s->leaving, true);
     s->commit = (struct commit_request){

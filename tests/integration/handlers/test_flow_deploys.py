@@ -1,6 +1,7 @@
 """What an operator sees of a flow.h run: its divergence, its withdrawn calls and its retry."""
 
 import json
+import os
 from pathlib import Path
 
 import pytest
@@ -20,7 +21,7 @@ SHIP = {"op": "call", "id": "ship"}
 
 class Flow:
     def __init__(self, site):
-        self.site, self.pod = site, None
+        self.site, self.pod, self.keys = site, None, ""
         Path(site.folder, "tool.sh").write_text(TOOL)
 
     def deploy(self, release="first", tool_options="", command=None):
@@ -35,7 +36,7 @@ class Flow:
         for tool in "act", "undo":
             text += f"[tool.{tool}]\nkind = exec\ncommand = cd {site.folder} && sh tool.sh {tool}\n"
             text += f"capability = idempotency_key\nretention_ms = 24h\n{tool_options if tool == 'act' else ''}\n"
-        self.pod = site.start_pod(text, FLOW_RELEASE=release, FLOW_TOPIC="unused")
+        self.pod = site.start_pod(text + self.keys, FLOW_RELEASE=release, FLOW_TOPIC="unused")
 
     def submit(self, task, *items):
         value = {"task": task, "program": {"op": "seq", "items": items}}
@@ -95,6 +96,21 @@ def test_an_added_undo_covers_a_finished_call_unless_its_request_has_changed(flo
     flow.deploy("undos")
     flow.site.await_run("order", "failed")
     flow.await_effects("order", "act pay", "undo pay")
+
+
+def test_with_encryption_only_a_holder_of_the_key_sees_the_action_that_diverged(flow):
+    site, key = flow.site, Path(flow.site.folder, "key")
+    key.write_text(os.urandom(32).hex())
+    flow.keys = f"[key.k1]\nfile = {key}\n[encryption]\nwrite_key = k1\n"
+    flow.deploy()
+    flow.submit("order", PAY, WAIT)
+    flow.await_waiting("order", "signal")
+    flow.deploy("bad")
+    site.cli("signal", "order", "go")
+    flow.await_waiting("order", "diverged")
+    assert "the code names this action" in site.cli("show", "order")
+    site.config = site.write_config("")
+    assert "the code names this action" not in site.cli("show", "order")
 
 
 def test_the_pod_refuses_a_program_that_ignores_the_journal(flow):

@@ -28,12 +28,14 @@ END $$;
 -- The holder {run, owner, epoch} reports that its build cannot replay the run, with {step, detail}. With {input: true}
 -- it rejected the input, which may be invalid for any build, so the run never waits. {action} is the step's name even
 -- with encryption, and {task_input: true} says that the input was not a signal's, so a build has accepted it if the run has a
--- journal. With {recheck: true}, the handler has no SDK, and the run always waits. Returns {outcome}:
+-- journal. With {recheck: true}, the handler has no SDK, and the run always waits. With encryption, {failure} replaces
+-- step and detail: the encrypted error as JSON text, which becomes the last error of a run that waits.
+-- Returns {outcome}:
 --   released    ready for another live build, and the attempt does not count; also if the lease was given back before
 --   waiting     parked until a new build appears or the run's deadline passes
 --   no_build    no live build can take it; the caller keeps the lease and fails the attempt
 --   not_holder  also if the run has ended, whose lease is then released
--- Errors: 25001, 55P03. Locks: lease, run.
+-- Errors: 25001, 55P03. Locks: lease, run, its data.
 CREATE OR REPLACE FUNCTION @iface@.give_back_run(p_query jsonb)
 RETURNS TABLE (document jsonb)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -94,6 +96,8 @@ BEGIN
            SET wait_mode = 'none', has_waited = true, wait_operations = NULL, wait_signal = NULL, wait_until = NULL, woke_reason = NULL,
                awaited_signal = coalesce(x.wait_signal, x.awaited_signal)
          WHERE x.run_id = v_run;
+        UPDATE @schema@.run_data d SET failure = (p_query ->> 'failure')::jsonb
+         WHERE d.run_id = v_run AND p_query ? 'failure';
         INSERT INTO @schema@.timers (run_id, at) SELECT v_run, r.deadline WHERE r.deadline IS NOT NULL
             ON CONFLICT (run_id) DO UPDATE SET at = excluded.at;
         INSERT INTO @schema@.build_waits (subject, kind, name, run_id, step, detail, builds, parked_at, recheck_at)
