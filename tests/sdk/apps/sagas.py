@@ -2,6 +2,7 @@
 
 import os
 import time
+from datetime import timedelta
 from pathlib import Path
 
 import holdfast
@@ -19,9 +20,13 @@ def note(id, what):
         file.write(what + "\n")
 
 
+def has_noted(id, what):
+    return what in Path(os.environ["D"], f"{id}.effects").read_text().split()
+
+
 def tool(name, **options):
     def send(op, id: str):
-        if fault(id, f"refuse-{name}"):
+        if fault(id, f"refuse-{name}") or (fault(id, f"refuse-second-{name}") and has_noted(id, name)):
             raise holdfast.Rejected("refused")
         note(id, name)
 
@@ -195,3 +200,23 @@ async def drifting(ctx):
 async def shipped(ctx):
     await order.function(ctx)
     await ctx.signal("delivered")
+
+
+provision, destroy = tool("provision"), tool("destroy")
+MONTH = timedelta(milliseconds=1)
+
+
+@app.task
+async def rental(ctx: holdfast.Context) -> None:
+    id = ctx.task_id
+    await ctx.call("provision", provision, id, undo=Undo(destroy, id))
+    await ctx.child("billing", billing, {"id": id, "month": 1})
+    await ctx.call("destroy", destroy, id)
+
+
+@app.task
+async def billing(ctx: holdfast.Context, plan: dict) -> None:
+    await ctx.call("charge", charge, plan["id"])
+    await ctx.sleep(MONTH)
+    if plan["month"] < 12:
+        ctx.continue_as_new(plan | {"month": plan["month"] + 1})

@@ -64,6 +64,16 @@ def test_a_caught_refusal_after_the_point_of_no_return_undoes_nothing(shop):
     assert effects_of(shop, "receipt") == DONE
 
 
+@pytest.mark.only("python")
+def test_the_undo_of_a_parent_outlives_the_links_of_its_child(shop):
+    begin(shop, "unpaid", "rental", "refuse-second-charge")
+    begin(shop, "paid", "rental")
+    assert rolled_back(shop, "unpaid").status == "failed"
+    assert effects_of(shop, "unpaid") == ["provision", "charge", "destroy"]
+    await_task(shop, "paid", "r.status = 'succeeded'")
+    assert effects_of(shop, "paid") == ["provision", *["charge"] * 12, "destroy"]
+
+
 def test_the_function_waits_for_the_rollback_that_it_requests(shop):
     begin(shop, "polite", "polite", "refuse-ship")
     begin(shop, "parallel", "parallel")
@@ -276,4 +286,4 @@ def test_the_guide_shows_these_applications():
     sources = ["apps/sagas.py", "apps/sagas.mjs", "go/sagas/main.go", "java/apps/Sagas.java"]
     text = " ".join(" ".join((ROOT / "tests/sdk" / name).read_text().split()) for name in sources)
     examples = re.findall(r"```\w+\n(.*?)```", (ROOT / "docs/guides/sagas.md").read_text(), re.DOTALL)
-    assert len(examples) == 6 and all(" ".join(example.split()) in text for example in examples)
+    assert len(examples) == 7 and all(" ".join(example.split()) in text for example in examples)
