@@ -124,6 +124,7 @@ def check_options(root, table):
                    if path.suffix == ".c" and relative.parts[0] in table.rooms and str(relative) != "config/rules.c")
     sql = "".join(path.read_text(encoding="utf-8") for path in (root / "schemas/sql/functions").rglob("*.sql"))
     declared = re.findall(r"""declaration(?: @> '\{"|, ')(\w+)""", sql)
+    declared += re.findall(r'json_get\(declared, "(\w+)"', code)
     for name in ("options.tbl.h", "named.tbl.h"):
         path = root / "config" / name
         rows = re.findall(r"^(?:OPTION|NAMED)\((\w+), (\w+)", path.read_text(), re.M) if path.exists() else []

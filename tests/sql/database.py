@@ -38,8 +38,9 @@ SUBMIT_ITEM = {
     "max_attempts": ("p_max_attempts", "integer"), "cancel_previous": ("p_cancel_previous", "boolean"),
     "allow_unsettled": ("p_allow_unsettled", "boolean"), "labels": ("p_labels", "jsonb"),
     "traceparent": ("p_traceparent", "text"), "tracestate": ("p_tracestate", "text"),
-    "reason": ("p_reason", "text"), "dedup": ("p_dedup", "boolean"),
-    "default_dedup": ("p_default_dedup", "boolean"), "input_digest": ("p_input_digest", "text")}
+    "reason": ("p_reason", "text"), "dedup": ("p_dedup", "boolean")}
+# Passed only when they are used, because some tests submit to the schema of an earlier release.
+TASK_ID_ITEM = {"default_dedup": ("p_default_dedup", "boolean"), "input_digest": ("p_input_digest", "text")}
 CANCEL_ITEM = {name: SUBMIT_ITEM[name] for name in ("tenant", "task", "key", "own_key", "digest", "source", "by", "run_id", "reason")} | {
     "record": ("p_record", "jsonb")}
 RETRY_ITEM = {name: SUBMIT_ITEM[name] for name in ("tenant", "task", "key", "own_key", "digest", "source", "by", "run_id",
@@ -121,12 +122,17 @@ class Database:
         return full
 
     def submit(self, *items, **item):
-        return self.call("submit", **arrays(SUBMIT_ITEM, [self.record(SUBMIT_ITEM, i) for i in items or [item]]))
+        return self._submit(SUBMIT_ITEM, items or [item])
+
+    def _submit(self, members, items, **parameters):
+        if any(TASK_ID_ITEM.keys() & item for item in items):
+            members = members | TASK_ID_ITEM
+        return self.call("submit", **arrays(members, [self.record(members, i) for i in items]), **parameters)
 
     def submit_leased(self, owner, *items, ttl_ms=60000):
         members = SUBMIT_ITEM | {"attempt": ("p_attempt", "integer")}
-        return self.call("submit", **arrays(members, [self.record(members, {"attempt": 1} | i) for i in items]),
-                         p_owner=(owner, "text"), p_ttl_ms=(ttl_ms, "bigint"))
+        return self._submit(members, [{"attempt": 1} | i for i in items],
+                            p_owner=(owner, "text"), p_ttl_ms=(ttl_ms, "bigint"))
 
     def cancel(self, *items, **item):
         return self.call("cancel", **arrays(CANCEL_ITEM, [self.record(CANCEL_ITEM, i) for i in items or [item]]))

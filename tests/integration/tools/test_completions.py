@@ -276,7 +276,8 @@ def tools_with_every_option(url, secret_file):
         "held": {"approval": "required", "approval_timeout_ms": 600000},
         "limited": {"key_by": "/account", "key_rate_limit": 5, "key_rate_period_ms": 2000, "key_rate_burst": 3},
         "budgeted": {"budget": 500, "budget_of": "/cents", "budget_period_ms": 3600000},
-        "metered": {"total_budget": 500, "key_budget": 50, "key_by": "/account", "budget_default": "5", "budget_of_result": "/cents"},
+        "metered": {"total_budget": 500, "key_budget": 50, "key_by": "/account", "budget_default": "5", "budget_of_result": "/cents",
+                    "budget_aliases": "/sum", "budget_key_type": "number"},
         "named": {"capability": "deterministic_id", "tag": "/tag", "owner": "/owner", "owner_is": "us", "spec": "/spec",
                   "spec_is": "/n", "key_field": "/name"} | asks,
     }

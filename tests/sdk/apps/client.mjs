@@ -6,7 +6,8 @@ const client = new Client({ tenantId: "js" });
 const result = async (submission) => (await submission).result({ timeout: "120s" });
 
 assert.equal(await result(client.submit("square", { n: 3 }, { taskId: "once" })), 9);
-assert.equal(await result(client.submit("square", { n: 4 }, { taskId: "once" })), 9);
+assert.equal(await result(client.submit("square", { n: 3 }, { taskId: "once" })), 9);
+await assert.rejects(result(client.submit("square", { n: 4 }, { taskId: "once" })), /with another input/);
 await assert.rejects(result(client.submit("replay", {}, { taskId: "once" })), /already exists with handler/);
 assert.equal(await result(client.task("once")), 9);
 await assert.rejects(result(client.submit("square", {}, { priority: 5000 })), { status: "rejected" });

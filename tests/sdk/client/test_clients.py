@@ -33,7 +33,7 @@ def test_a_resent_submission_returns_the_first_result(cluster):
     assert cluster.client.submit("square", {"n": 5}, task_id="once").result(PATIENCE) == 25
     with holdfast.Client(cluster.kafka.bootstrap, topic_prefix=cluster.prefix) as client:
         assert client.submit("square", {"n": 5}, task_id="once").result(PATIENCE) == 25
-        with pytest.raises(holdfast.TaskFailed, match="request_conflict"):
+        with pytest.raises(holdfast.TaskFailed, match="with another input"):
             client.submit("square", {"n": 6}, task_id="once").result(PATIENCE)
         assert client.task("once").result(PATIENCE) == 25
         for expected in ([events.RunStarted, events.RunSucceeded], [events.RunSucceeded, events.SubmissionDuplicate]):

@@ -88,7 +88,8 @@ func TestASecondSubmissionJoinsTheFirst(t *testing.T) {
 	equal(t, must(first.Result(ctx)).N, int64(1))
 	other := must(client.New(client.Config{}))
 	defer other.Close()
-	equal(t, must(must(client.Submit(ctx, other, echo, value{N: 2}, opts)).Result(ctx)).N, int64(1))
+	equal(t, must(must(client.Submit(ctx, other, echo, value{N: 1}, opts)).Result(ctx)).N, int64(1))
+	equal(t, failure(must(client.Submit(ctx, other, echo, value{N: 2}, opts)).Result(ctx)).Failure.Reason, "request_conflict")
 	equal(t, must(client.Result[value](ctx, other, opts.TaskID)).N, int64(1))
 	opts.OnActive = "reject"
 	equal(t, must(must(client.Submit(ctx, c, echo, value{N: 3}, opts)).Result(ctx)).N, int64(3))

@@ -86,7 +86,7 @@ class ClientTest {
         try (Client other = Client.create()) {
             assertEquals(
                     "first yes",
-                    other.submit(Shop.ASK, new Shop.Key("second"), SubmitOptions.DEFAULT.taskId("joined"))
+                    other.submit(Shop.ASK, new Shop.Key("first"), SubmitOptions.DEFAULT.taskId("joined"))
                             .result(PATIENCE));
             assertEquals("first yes", other.task(Shop.ASK, "joined").result(PATIENCE));
         }
