@@ -77,6 +77,9 @@ def test_a_failure_keeps_the_queue_and_its_event_can_be_replayed(bank):
     assert "2 waiting, 3 consumed" in cli(bank, "show", "b")
     wait_until(lambda: "holdfast_mailboxes_stalled 1" in bank.get("/metrics"), PATIENCE, "the gauge")
     send(bank, "b", 5)
+    until(bank, "b", consumed=3, waiting=3)
+    assert failed in cli(bank, "list", "--stopped", "--json")
+    cli(bank, "skip", "b", "--reason", "test")
     assert booked(bank, "b", 5) == [1, 2, 3, 4, 5]
     ended = "SELECT count(*) = 1 FROM @schema@.agent_runs WHERE task_id = 'b' AND status = 'succeeded'"
     wait_until(lambda: bank.db.one(ended), PATIENCE, "the end of the second run")
