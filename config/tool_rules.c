@@ -65,7 +65,6 @@ static void check_no_mcp(const struct tool_check *c)
                         : t->operation_argument[0] ? "operation_argument"
                         : t->honest_errors         ? "honest_errors"
                         : t->tool_errors           ? "tool_errors"
-                        : t->structured_content    ? "structured_content"
                         : t->mcp_revision          ? "mcp_revision"
                                                    : NULL;
     if (first != NULL)
