@@ -16,7 +16,8 @@ import bulk
 import psycopg
 from confluent_kafka import KafkaException
 from confluent_kafka.admin import AdminClient, NewTopic
-from stack import ROOT, free_port
+
+from tests.lib.stack import ROOT, free_port
 
 sys.path.append(os.path.join(ROOT, "sdk", "python", "src"))
 import holdfast
