@@ -84,7 +84,8 @@ AS $$
                'output', CASE WHEN p_values AND p_recent THEN d.output
                               WHEN p_values THEN @schema@.abridged(d.output, 'holdfast show ' || r.run_id) END,
                'last_failure', CASE WHEN p_values AND r.status = 'running'
-                                         AND (r.failures > 0 OR @schema@.failing_state(r.run_id) ->> 'state' = 'retrying'
+                                         AND (r.failures > 0
+                                              OR @schema@.failing_state(r.run_id) ->> 'state' = 'retrying'
                                               -- With encryption, only the last error describes a divergence.
                                               OR (SELECT w.detail IS NULL FROM @schema@.build_waits w
                                                    WHERE w.subject = r.run_id::text))

@@ -177,7 +177,8 @@ BEGIN
     FOREACH i IN ARRAY v_unusual LOOP
         s := ROW(p_tenant[i], p_task[i], v_keys[i], p_own_key[i], p_digest[i], p_source[i], p_by[i], p_reason[i], p_handler[i],
                  p_run_id[i], p_dedup[i], p_cancel_previous[i], p_allow_unsettled[i],
-                 CASE WHEN v_bad[i] IS NOT NULL THEN coalesce(p_reject[i], jsonb_build_object('reason', 'invalid', 'detail', v_bad[i])) END,
+                 CASE WHEN v_bad[i] IS NOT NULL
+                      THEN coalesce(p_reject[i], jsonb_build_object('reason', 'invalid', 'detail', v_bad[i])) END,
                  @schema@.stored_digest(p_input_digest[i]));
         d := @schema@.decide_submission(s, v_oldest, p_join[i]);
         IF d.o_outcome = 'too_old' AND p_reply[i] ? 'headers' THEN
