@@ -1,4 +1,4 @@
-cmake_minimum_required(VERSION 3.22)
+cmake_minimum_required(VERSION 4.4)
 project(holdfast VERSION 0.10.0 LANGUAGES C)
 
 # Build type and tests are chosen by the presets (CMakePresets.json); a plain configure builds a release.
