@@ -16,10 +16,10 @@ jobs:
       CCACHE_DIR: /var/cache/ccache
       CCACHE_MAXSIZE: 500M
     container:
-      image: debian:12
+      image: gcc:16
       options: --init --privileged --shm-size=1g # tests create namespaces, and the sanitizers trace processes
     steps:
-      - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates ccache git zstd
+      - run: apt-get update && apt-get install -y --no-install-recommends bzip2 ca-certificates ccache git zstd
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0 # the lint and upgrade stages read the history
@@ -32,7 +32,19 @@ jobs:
           cache: false
       - uses: actions/setup-node@v4
         with:
-          node-version: 20
+          node-version: 26
+      - uses: actions/setup-java@v4
+        with:
+          distribution: temurin
+          java-version: 25
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - name: Install the other toolchains
+        run: |
+          micromamba create -qy -p /opt/tools --override-channels -c conda-forge cmake=4.4 "python=$(cat .python-version)"
+          curl -fsS https://repo.maven.apache.org/maven2/org/apache/maven/apache-maven/3.10.3/apache-maven-3.10.3-bin.tar.gz | tar -xz -C /opt
+          printf '%s\n' /opt/tools/bin /opt/apache-maven-3.10.3/bin >>"$GITHUB_PATH"
       # scripts/deps replaces whatever no longer matches its lock file, so any earlier cache will do.
       - uses: actions/cache@v4
         with:

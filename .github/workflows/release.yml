@@ -17,7 +17,7 @@ jobs:
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 90
     container:
-      image: debian:12
+      image: gcc:16
       options: --init --privileged --shm-size=1g --volume /tmp # clean roots are overlays, which cannot be stored on one
     steps:
       - run: apt-get update && apt-get install -y --no-install-recommends bzip2 ca-certificates debootstrap git
@@ -32,10 +32,19 @@ jobs:
           cache: false
       - uses: actions/setup-node@v4
         with:
-          node-version: 20
+          node-version: 26
+      - uses: actions/setup-java@v4
+        with:
+          distribution: temurin
+          java-version: 25
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
+      - name: Install the other toolchains
+        run: |
+          micromamba create -qy -p /opt/tools --override-channels -c conda-forge cmake=4.4 "python=$(cat .python-version)"
+          curl -fsS https://repo.maven.apache.org/maven2/org/apache/maven/apache-maven/3.10.3/apache-maven-3.10.3-bin.tar.gz | tar -xz -C /opt
+          printf '%s\n' /opt/tools/bin /opt/apache-maven-3.10.3/bin >>"$GITHUB_PATH"
       - run: scripts/deps --tests
       - run: scripts/release
       - name: Test these files in clean roots

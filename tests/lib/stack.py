@@ -456,7 +456,7 @@ class Kafka(Server):
             raise StackError("Kafka's jars are missing: run scripts/deps --tests")
         java = shutil.which("java")
         if not java:
-            raise StackError("java is missing: run scripts/deps --tests")
+            raise StackError("java is missing: install Java 25")
         return [java, "-Xms64m", f"-Xmx{heap}", "-XX:+UseSerialGC", f"-XX:TieredStopAtLevel={4 if self.optimize else 1}", self.class_archive,
                 "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-Dorg.slf4j.simpleLogger.showDateTime=true",
                 "-Dorg.slf4j.simpleLogger.dateTimeFormat=yyyy-MM-dd HH:mm:ss.SSS",

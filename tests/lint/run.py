@@ -64,7 +64,7 @@ def includes(unit, text, header):
 
 
 def c_commands(files, everything, analyzer):
-    yield ["clang-format", "--dry-run", "--Werror", *files]
+    yield ["clang-format-22", "--dry-run", "--Werror", *files]
     subprocess.run(["cmake", "--preset", "lint"], capture_output=True, text=True, check=True)
     # A header is checked through a source file that includes it; the filter hides findings in exempt files.
     texts = {path: Path(path).read_text() for path in [*files, *sorted(everything)] if path.endswith(".c")}
@@ -74,7 +74,7 @@ def c_commands(files, everything, analyzer):
     units = sorted(unit for unit in units if not unit.endswith(".tbl.h"))
     size = 1 if analyzer else 10  # saves process starts, but the analyzer carries state from one file to the next
     for start in range(0, len(units), size):
-        yield ["clang-tidy", "--quiet", "-p", BUILD, f"--line-filter={only}", *checks, *units[start : start + size]]
+        yield ["clang-tidy-22", "--quiet", "-p", BUILD, f"--line-filter={only}", *checks, *units[start : start + size]]
 
 
 def python_commands(files, exempt):
@@ -140,7 +140,7 @@ def go_commands(files, analyzer):
 
 def fix(files):
     for kind, command in (
-        ("c", ["clang-format", "-i"]),
+        ("c", ["clang-format-22", "-i"]),
         ("go", ["gofmt", "-w"]),
         ("python", [*RUFF, "check", "--fix-only"]),
         ("python", [*RUFF, "format"]),

@@ -151,7 +151,7 @@ static void a_million_numbers(void **state)
             fail_msg("seed %s, bits %s: %s, but JavaScript says %s", seed, line, text, wanted);
         compared++;
     }
-    assert_int_equal(pclose(out), 0); /* not 0: no node; scripts/deps --tests installs it */
+    assert_int_equal(pclose(out), 0); /* not 0: no node */
     assert_int_equal(compared, strtol(count, NULL, 10));
 }
 

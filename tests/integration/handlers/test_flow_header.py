@@ -229,18 +229,21 @@ def test_another_pod_finishes_the_orders(site, fault):
         order.end("succeeded", SHIPPED)
 
 
-def compile_command(build, compiler):
-    language = ["-x", "c++", "-std=c++17"] if "++" in compiler else ["-x", "c", "-std=c11"]
+def compile_command(build, compiler, standard=23):
+    language = ["-x", "c++", f"-std=c++{standard}"] if "++" in compiler else ["-x", "c", f"-std=c{standard}"]
     warnings = ["-Wall", "-Wextra", "-Wpedantic", "-Wshadow", "-Wconversion", "-Wformat=2", "-Werror"]
     includes = ["-I", Path(ROOT, "pool/include"), "-isystem", Path(build, "share/holdfast/yyjson")]
     return [compiler, *language, *warnings, *includes, "-Dyyjson_inline=inline"]
 
 
-@pytest.mark.full_cases("gcc", "clang", "clang++")
-@pytest.mark.parametrize("compiler", ["gcc", "g++", "clang", "clang++"])
-def test_the_header_compiles_without_warnings(build, compiler):
+@pytest.mark.full_cases("gcc", "clang-22", "clang++-22")
+@pytest.mark.parametrize(
+    ("compiler", "standard"), [("gcc", 11), ("g++", 17), ("g++", 23), ("clang-22", 23), ("clang++-22", 23)]
+)
+def test_the_header_compiles_without_warnings(build, compiler, standard):
+    """Users compile it as part of their own programs, which may be written in an older standard."""
     source = Path(__file__).parent / "plugins/flow_cases.c"
-    subprocess.run([*compile_command(build, compiler), "-O1", "-c", source, "-o", "/dev/null"], check=True)
+    subprocess.run([*compile_command(build, compiler, standard), "-O1", "-c", source, "-o", "/dev/null"], check=True)
     assert len(Path(ROOT, "examples/c/order.c").read_text().splitlines()) <= 30
 
 
@@ -255,8 +258,8 @@ def examples_of_the_reference():
     return first
 
 
-@pytest.mark.full_cases("clang++")
-@pytest.mark.parametrize("compiler", ["gcc", "clang++"])
+@pytest.mark.full_cases("clang++-22")
+@pytest.mark.parametrize("compiler", ["gcc", "clang++-22"])
 def test_the_reference_has_an_example_of_each_function_that_compiles(build, compiler):
     source = examples_of_the_reference()
     functions = re.findall(r"HFI_API [^(]*\b(hf_\w+)\(", Path(ROOT, "pool/include/holdfast/flow.h").read_text())
