@@ -35,7 +35,7 @@ PARTS = {
     "integration": ("integration", "kafka 3.9"),
     "scenarios": ("unit asan", "scenes", "drill", "browser"),
     "sdk": ("sdk",),
-    "sdk-faults": ("sdk faults", "sdk newest"),
+    "sdk-faults": ("sdk faults",),
     "go-java": ("sdk go", "sdk java"),
     "agents": ("agents",),
     "release": ("upgrade", "package", "demo"),

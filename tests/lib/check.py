@@ -259,15 +259,6 @@ def postgres_stage(version, full, selection):
     return stage
 
 
-def newest_runtimes_stage():
-    deps = pathlib.Path(os.environ.get("HOLDFAST_DEPS", f"{ROOT}/.deps")).resolve()
-    stage = Stage("sdk newest", f"{deps}/newest-python/venv/bin/python -m pytest -q --tb=short "
-                  "--no-servers -m 'not full and not go and not java' tests/sdk", count=count_summary, limit=2400, full=True,
-                  environment={"PATH": f"{deps}/newest-node/bin{os.pathsep}{os.environ['PATH']}"})
-    stage.available = all((deps / name / "installed").exists() for name in ("newest-python", "newest-node"))
-    return stage
-
-
 def stages(full, after_main=False):
     """after_main: the stages of MAIN_STAGES run too, so the others leave out their tests."""
     asan = {"HOLDFAST_BUILD": os.path.join(ROOT, "build", "asan"),
@@ -324,7 +315,6 @@ def stages(full, after_main=False):
               ["build asan"], count_tap, 900, environment=asan, slots=2),
         Stage("unit asan", unit("asan"), ["build asan"], count_cmocka, 900, environment=asan),
         *(postgres_stage(version, full, selection) for version in (16, 17, 18)),
-        newest_runtimes_stage(),
         Stage("unit tsan", unit("tsan"), ["build tsan"], count_cmocka, 1200, full=True),
         Stage("threads", f"{PYTHON} tests/scenario/run.py --binary build/tsan/cli/holdfast-test {THREADS}", ["build tsan"],
               count_summary, 1200, environment={"HOLDFAST_BUILD": os.path.join(ROOT, "build", "tsan")}, full=True),

@@ -107,7 +107,7 @@ def test_the_typescript_client(secured, node_project):
 
 @pytest.mark.parametrize(
     "client",
-    ["python", "oldest", pytest.param("go", marks=pytest.mark.go), pytest.param("java", marks=pytest.mark.java)],
+    ["python", pytest.param("go", marks=pytest.mark.go), pytest.param("java", marks=pytest.mark.java)],
 )
 def test_a_token_login(secured, request, client):
     """test_the_typescript_client has the fourth SDK's."""
@@ -115,8 +115,7 @@ def test_a_token_login(secured, request, client):
     if client in ("go", "java"):
         command = request.getfixturevalue(f"{client}_app")("login")
     else:
-        libraries = [f"{stack.DEPS}/oldest-python"] if client == "oldest" else []
-        env["PYTHONPATH"] = os.pathsep.join([*libraries, str(ROOT), str(ROOT / "sdk/python/src")])
+        env["PYTHONPATH"] = os.pathsep.join([str(ROOT), str(ROOT / "sdk/python/src")])
         command = [sys.executable, APPS / "login.py"]
     assert run(*command, env=env | {"TOKEN": unsigned_token("client", 600)}).split()[-1] == "7"
 

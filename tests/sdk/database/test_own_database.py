@@ -5,20 +5,19 @@ import os
 import re
 import runpy
 import sys
+import tomllib
 import uuid
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime
 
 import psycopg
 import pytest
-import tomllib
 
 import holdfast
 from tests.lib.proxy import Wire
 from tests.lib.stack import wait_until
 from tests.sdk.cluster import (
     APPS,
-    NODE_MODULES,
     PATIENCE,
     ROOT,
     node_tests,
@@ -31,7 +30,6 @@ from tests.sdk.frameworks.commits import application_url, held_commit
 
 pytestmark = pytest.mark.timeout(900)
 CHECKS = ["tests/sdk/frameworks/check_databases.py", "tests/sdk/frameworks/check_sentry.py"]
-OLDEST = {"PYTHONPATH": str(NODE_MODULES.parents[1] / "oldest-python")}
 PYTEST = [sys.executable, "-m", "pytest", "-q", "--tb=short", "--show-capture=no", "--noconftest"]
 
 
@@ -55,10 +53,8 @@ def lossy(postgres):
     assert lost
 
 
-@pytest.mark.full_cases("oldest")
-@pytest.mark.parametrize("versions", ["current", "oldest"])
-def test_django_sqlalchemy_and_sentry(lossy, versions):
-    run(*PYTEST, *CHECKS, cwd=ROOT, env=os.environ | lossy | (OLDEST if versions == "oldest" else {}))
+def test_django_sqlalchemy_and_sentry(lossy):
+    run(*PYTEST, *CHECKS, cwd=ROOT, env=os.environ | lossy)
 
 
 def test_node_postgres(lossy, node_project):
@@ -101,17 +97,11 @@ def test_a_second_creator_of_the_table_waits_for_no_tool(postgres, source):
 
 def test_the_lowest_declared_versions_are_the_tested_ones():
     project = tomllib.loads((ROOT / "sdk/python/pyproject.toml").read_text())["project"]
-    extras = project["optional-dependencies"]
-    pinned = (ROOT / "tests/sdk/requirements-oldest.txt").read_text()
-    for requirement in project["dependencies"] + extras["django"] + extras["sqlalchemy"]:
-        assert re.search(rf"^{requirement.partition(',')[0].replace('>=', '==')}(\.0)?$", pinned, re.M), requirement
-
-
-@pytest.mark.full
-@pytest.mark.parametrize("file", ["test_preserved_types.py", "test_values.py"])
-@pytest.mark.skipif(sys.version_info >= (3, 13), reason="the lowest versions have no wheels for this Python")
-def test_values_with_the_lowest_versions(file):
-    run(*PYTEST[:-1], "--no-servers", f"tests/sdk/values/{file}", cwd=ROOT, env=os.environ | OLDEST)
+    pins = "".join((ROOT / f"tests/{name}.txt").read_text() for name in ("requirements-core", "requirements"))
+    tested = dict(re.findall(r"^([\w-]+)(?:\[.*])?==(.+)$", pins, re.M))
+    for group in project["dependencies"], *project["optional-dependencies"].values():
+        lowest = dict(requirement.partition(",")[0].split(">=") for requirement in group)
+        assert lowest == {name: tested[name] for name in lowest}
 
 
 @pytest.mark.parametrize("language", ["python", "typescript"])
@@ -120,8 +110,8 @@ def test_an_order_is_enqueued_and_written_once(new_site, kafka, tmp_path, reques
     request.addfinalizer(cluster.finish)
     url = application_url(cluster)
     monkeypatch.setenv("DATABASE_URL", url)
-    if language == "python":  # with the lowest versions
-        command = python_worker(f"{OLDEST['PYTHONPATH']}:{ROOT}/sdk/python/src", APPS / "stock.py")
+    if language == "python":
+        command = python_worker(f"{ROOT}/sdk/python/src", APPS / "stock.py")
         stock = runpy.run_path(APPS / "stock.py")
     else:
         project = request.getfixturevalue("node_project")
@@ -149,7 +139,7 @@ def test_an_order_is_enqueued_and_written_once(new_site, kafka, tmp_path, reques
         asyncio.run(enqueue_and_roll_back(url, stock["engine"]))
         client = "import holdfast, sys; c = holdfast.Client(sys.argv[1], topic_prefix=sys.argv[2]); "
         client += "print(c.submit('fulfil', {'sku': 'tea', 'units': 1}).result(120)); c.close()"
-        env = os.environ | {"PYTHONPATH": f"{OLDEST['PYTHONPATH']}:{ROOT}/sdk/python/src"}
+        env = os.environ | {"PYTHONPATH": f"{ROOT}/sdk/python/src"}
         assert run(sys.executable, "-c", client, kafka.bootstrap, cluster.prefix, env=env) == "6\n"
     else:
         node_tests(project, "enqueue:", file="database.test.mjs")
