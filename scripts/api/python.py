@@ -28,6 +28,8 @@ def name_of(node: ast.AST) -> str:
             return name
         case ast.Assign(targets=[ast.Name(id=name)]) | ast.AnnAssign(target=ast.Name(id=name)):
             return name
+        case ast.TypeAlias(name=ast.Name(id=name)):
+            return name
     return ""
 
 

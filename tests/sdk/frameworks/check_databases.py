@@ -14,6 +14,7 @@ import uuid
 from decimal import Decimal
 
 import django
+import django.tasks
 import psycopg
 import pytest
 import sqlalchemy
@@ -30,7 +31,6 @@ from holdfast._tools import _tools
 from holdfast.testing import Runner, each_crash
 
 URL = os.environ["DATABASE_URL"]
-TASKS = "django.tasks" if django.VERSION >= (6,) else "django_tasks"
 options = psycopg.conninfo.conninfo_to_dict(URL, application_name="django")
 default = {"ENGINE": "django.db.backends.postgresql", "NAME": options.pop("dbname"), "OPTIONS": options}
 settings.configure(
@@ -362,7 +362,7 @@ def test_enqueued_tasks_run_in_the_test_transaction():
     assert count() == 0
 
 
-@importlib.import_module(TASKS).task(takes_context=True)
+@django.tasks.task(takes_context=True)
 def divide(context, a, b):
     query(WRITE)
     if b:

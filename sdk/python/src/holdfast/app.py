@@ -7,7 +7,7 @@ import re
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Concatenate, Generic, Literal, ParamSpec, Protocol, TypeVar, Unpack, overload
+from typing import Any, Concatenate, Generic, Literal, ParamSpec, Protocol, TypeVar, Unpack, overload
 
 from . import _defaults
 from ._database.tool import Transactions
@@ -19,17 +19,12 @@ from ._worker._slots import Slots
 from .context import Context, SyncContext
 from .hooks import Hooks, Middleware, ThreadMiddleware
 from .options import TaskOptions, ToolOptions, TransactionalToolOptions
+lazy from .serving import Worker
 
-if TYPE_CHECKING:
-    from .serving import Worker
-
+# As type parameters, these would be inferred to be covariant, and a task would accept any input.
 In = TypeVar("In")
 Out = TypeVar("Out")
 P = ParamSpec("P")
-Hook = TypeVar("Hook", bound=Callable[[], object])
-Wrapper = TypeVar("Wrapper", bound=Middleware)
-ThreadWrapper = TypeVar("ThreadWrapper", bound=ThreadMiddleware)
-Lookup = TypeVar("Lookup", bound=Callable[..., object])
 Capability = Literal["none", "idempotency_key", "safe_to_repeat", "query", "deterministic_id"]
 
 
@@ -64,7 +59,7 @@ class _Registered:
         self.hooks = Hooks()
         if not re.fullmatch(r"[A-Za-z0-9_-]{1,40}", self.name):
             raise ValueError(f"name {self.name!r} must be 1 to 40 letters, digits, - and _")
-        parameters = list(inspect.signature(function).parameters.values())
+        parameters = list(_annotations.signature(function).parameters.values())
         if not parameters:
             raise TypeError(f"{self.name} needs a first parameter: ctx for a task, op for a tool")
         self.signature = inspect.Signature(parameters[1:])
@@ -81,7 +76,7 @@ class _Registered:
                 self._accepted.add(shape)
 
 
-class Task(_Registered, Generic[In, Out]):
+class Task(_Registered, Generic[In, Out]):  # noqa: UP046
     """A registered task. Pass it to Client.submit(), ctx.child() or Runner.start()."""
 
     exclude_unset = False
@@ -91,13 +86,13 @@ class Task(_Registered, Generic[In, Out]):
     _initial: Any = None  # of an entity, as JSON
 
 
-class Tool(_Registered, Generic[P, Out]):
+class Tool(_Registered, Generic[P, Out]):  # noqa: UP046
     """A registered side effect. Pass it to ctx.call()."""
 
     lookup_function: Callable[..., Any] | None = None
     _transactions: Transactions | None = None
 
-    def lookup(self, function: Lookup) -> Lookup:
+    def lookup[Lookup: Callable[..., object]](self, function: Lookup) -> Lookup:
         """Register the function that finds out what became of a call whose outcome is unknown.
 
         It takes `op` and any of the tool's parameters. It returns the call's result, or None if the remote system does
@@ -125,47 +120,51 @@ class Tool(_Registered, Generic[P, Out]):
 
 class _TaskDecorator(Protocol):
     @overload
-    def __call__(self, function: Callable[[Context, In], Awaitable[Out]], /) -> Task[In, Out]: ...
+    def __call__[In, Out](self, function: Callable[[Context, In], Awaitable[Out]], /) -> Task[In, Out]: ...
     @overload
-    def __call__(self, function: Callable[[Context], Awaitable[Out]], /) -> Task[None, Out]: ...
+    def __call__[Out](self, function: Callable[[Context], Awaitable[Out]], /) -> Task[None, Out]: ...
     @overload
-    def __call__(self, function: Callable[[SyncContext, In], Out], /) -> Task[In, Out]: ...
+    def __call__[In, Out](self, function: Callable[[SyncContext, In], Out], /) -> Task[In, Out]: ...
     @overload
-    def __call__(self, function: Callable[[SyncContext], Out], /) -> Task[None, Out]: ...
+    def __call__[Out](self, function: Callable[[SyncContext], Out], /) -> Task[None, Out]: ...
 
 
 class _BatchDecorator(Protocol):
     @overload
-    def __call__(self, function: Callable[[Context, list[In]], Awaitable[None]], /) -> Task[In, None]: ...
+    def __call__[In](self, function: Callable[[Context, list[In]], Awaitable[None]], /) -> Task[In, None]: ...
     @overload
-    def __call__(
+    def __call__[In, Out](
         self, function: Callable[[Context, list[In]], Awaitable[Sequence[Out | Exception]]], /
     ) -> Task[In, Out]: ...
     @overload
-    def __call__(self, function: Callable[[SyncContext, list[In]], None], /) -> Task[In, None]: ...
+    def __call__[In](self, function: Callable[[SyncContext, list[In]], None], /) -> Task[In, None]: ...
     @overload
-    def __call__(self, function: Callable[[SyncContext, list[In]], Sequence[Out | Exception]], /) -> Task[In, Out]: ...
+    def __call__[In, Out](
+        self, function: Callable[[SyncContext, list[In]], Sequence[Out | Exception]], /
+    ) -> Task[In, Out]: ...
 
 
 class _EntityDecorator(Protocol):
     @overload
-    def __call__(self, function: Callable[[Context, Out, In], Awaitable[Out]], /) -> Task[In, Out]: ...
+    def __call__[Out, In](self, function: Callable[[Context, Out, In], Awaitable[Out]], /) -> Task[In, Out]: ...
     @overload
-    def __call__(self, function: Callable[[SyncContext, Out, In], Out], /) -> Task[In, Out]: ...
+    def __call__[Out, In](self, function: Callable[[SyncContext, Out, In], Out], /) -> Task[In, Out]: ...
 
 
 class _ToolDecorator(Protocol):
     @overload
-    def __call__(self, function: Callable[Concatenate[Operation, P], Awaitable[Out]], /) -> Tool[P, Out]: ...
+    def __call__[**P, Out](self, function: Callable[Concatenate[Operation, P], Awaitable[Out]], /) -> Tool[P, Out]: ...
     @overload
-    def __call__(self, function: Callable[Concatenate[Operation, P], Out], /) -> Tool[P, Out]: ...
+    def __call__[**P, Out](self, function: Callable[Concatenate[Operation, P], Out], /) -> Tool[P, Out]: ...
 
 
 class _TransactionalDecorator(Protocol):
     @overload
-    def __call__(self, function: Callable[Concatenate[Operation, Any, P], Awaitable[Out]], /) -> Tool[P, Out]: ...
+    def __call__[**P, Out](
+        self, function: Callable[Concatenate[Operation, Any, P], Awaitable[Out]], /
+    ) -> Tool[P, Out]: ...
     @overload
-    def __call__(self, function: Callable[Concatenate[Operation, Any, P], Out], /) -> Tool[P, Out]: ...
+    def __call__[**P, Out](self, function: Callable[Concatenate[Operation, Any, P], Out], /) -> Tool[P, Out]: ...
 
 
 def _optional_ms(duration: Duration | None) -> int | None:
@@ -222,7 +221,7 @@ class App:
 
         serving.serve(self, socket)
 
-    def connect(self, socket: str | os.PathLike[str] | None = None) -> "Worker":
+    def connect(self, socket: str | os.PathLike[str] | None = None) -> Worker:
         """Like serve(), but on a background thread with its own event loop, and without handling signals.
 
         Call it after registering everything, and after a web server has forked. It runs the start hooks and raises
@@ -238,7 +237,7 @@ class App:
             )
         return serving.connect(self, socket)
 
-    def connect_async(self, socket: str | os.PathLike[str] | None = None) -> AbstractAsyncContextManager["Worker"]:
+    def connect_async(self, socket: str | os.PathLike[str] | None = None) -> AbstractAsyncContextManager[Worker]:
         """Like connect(), for `async with` in a service's lifespan. Leaving the block waits for running work.
 
         Async steps and tools, their middleware and the hooks run on the caller's event loop, so they can use the
@@ -249,7 +248,7 @@ class App:
 
         return serving.connect_async(self, socket)
 
-    def on_start(self, function: Hook) -> Hook:
+    def on_start[Hook: Callable[[], object]](self, function: Hook) -> Hook:
         """Run `function()` in each worker process before it accepts work, for example to open a connection pool.
 
         Hooks run in order, on the thread and event loop of async steps. An exception ends the process.
@@ -257,12 +256,12 @@ class App:
         self.hooks.start.append(function)
         return function
 
-    def on_stop(self, function: Hook) -> Hook:
+    def on_stop[Hook: Callable[[], object]](self, function: Hook) -> Hook:
         """Run `function()` when the worker stops. Hooks run in reverse order, in the rest of the grace period."""
         self.hooks.stop.append(function)
         return function
 
-    def middleware(self, function: Wrapper) -> Wrapper:
+    def middleware[Wrapper: Middleware](self, function: Wrapper) -> Wrapper:
         """Wrap every task, step, tool and lookup in `async def function(invocation, proceed)`.
 
         It must return `await proceed()`. The first middleware is the outermost. Around a task it runs on every replay
@@ -271,7 +270,7 @@ class App:
         self.hooks.middleware.append(function)
         return function
 
-    def thread_middleware(self, function: ThreadWrapper) -> ThreadWrapper:
+    def thread_middleware[ThreadWrapper: ThreadMiddleware](self, function: ThreadWrapper) -> ThreadWrapper:
         """Wrap every `def` task, step, tool and lookup in `def function(invocation, proceed)`, on that function's thread.
 
         It must return `proceed()`. Use it for thread-local state, such as a scoped session. It runs inside middleware().
@@ -315,7 +314,7 @@ class App:
         )
 
         def register(function: Callable[..., Any]) -> Any:
-            parameters = list(inspect.signature(function).parameters.values())
+            parameters = list(_annotations.signature(function).parameters.values())
             if len(parameters) < 2:
                 raise TypeError(f"tool {function.__name__} must take (op, transaction, ...)")
             if inspect.iscoroutinefunction(function) != transactions.database.is_async:
@@ -329,13 +328,13 @@ class App:
         return register
 
     @overload
-    def task(self, function: Callable[[Context, In], Awaitable[Out]], /) -> Task[In, Out]: ...
+    def task[In, Out](self, function: Callable[[Context, In], Awaitable[Out]], /) -> Task[In, Out]: ...
     @overload
-    def task(self, function: Callable[[Context], Awaitable[Out]], /) -> Task[None, Out]: ...
+    def task[Out](self, function: Callable[[Context], Awaitable[Out]], /) -> Task[None, Out]: ...
     @overload
-    def task(self, function: Callable[[SyncContext, In], Out], /) -> Task[In, Out]: ...
+    def task[In, Out](self, function: Callable[[SyncContext, In], Out], /) -> Task[In, Out]: ...
     @overload
-    def task(self, function: Callable[[SyncContext], Out], /) -> Task[None, Out]: ...
+    def task[Out](self, function: Callable[[SyncContext], Out], /) -> Task[None, Out]: ...
     @overload
     def task(
         self, /, name: str | None = None, *, timeout: Duration | None = None, **options: Unpack[TaskOptions]
@@ -433,9 +432,9 @@ class App:
         return register
 
     @overload
-    def tool(self, function: Callable[Concatenate[Operation, P], Awaitable[Out]], /) -> Tool[P, Out]: ...
+    def tool[**P, Out](self, function: Callable[Concatenate[Operation, P], Awaitable[Out]], /) -> Tool[P, Out]: ...
     @overload
-    def tool(self, function: Callable[Concatenate[Operation, P], Out], /) -> Tool[P, Out]: ...
+    def tool[**P, Out](self, function: Callable[Concatenate[Operation, P], Out], /) -> Tool[P, Out]: ...
     @overload
     def tool(
         self,

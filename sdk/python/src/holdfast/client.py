@@ -12,7 +12,7 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass, field
 from datetime import datetime
 from pathlib import Path
-from typing import Any, Generic, Literal, Self, TypedDict, TypeVar, Unpack, cast, overload
+from typing import Any, Literal, Self, TypedDict, Unpack, cast, overload
 
 from confluent_kafka import OFFSET_BEGINNING, KafkaError, KafkaException, TopicPartition
 
@@ -42,15 +42,12 @@ from .errors import HoldfastError, TaskFailed
 from .events import Event
 from .streams import StreamEvent
 
-In = TypeVar("In")
-Out = TypeVar("Out")
 _POLL_SECONDS = 0.01
 _POSITION_SECONDS = 10
 _STATUS_GRACE_SECONDS = 2
 _ASYNC_THREADS = 8
 _MAX_RECORD_BYTES = 900_000
 _ORDERING_OPTIONS = ("ordered", "debounce_ms", "stop_on_failure", "entity")
-T = TypeVar("T")
 
 
 class SubmitOptions(TypedDict, total=False):
@@ -100,11 +97,11 @@ class ClientOptions(TypedDict, total=False):
 
 
 @dataclass(frozen=True)
-class Submission(Generic[Out]):
+class Submission[Out]:
     """A task that Kafka has accepted. Call result(), or await it."""
 
     task_id: str
-    _client: "Client" = field(repr=False)
+    _client: Client = field(repr=False)
     _start: Offsets = field(repr=False, hash=False)  # the events that this request causes come later
     _request_id: str | None = field(default=None, repr=False)
     _function: Callable[..., Any] | None = field(default=None, repr=False)
@@ -246,7 +243,9 @@ class Client:
             raise KafkaException(reports[0])
 
     @overload
-    def submit(self, task: Task[In, Out], input: In = ..., **options: Unpack[SubmitOptions]) -> Submission[Out]: ...
+    def submit[In, Out](
+        self, task: Task[In, Out], input: In = ..., **options: Unpack[SubmitOptions]
+    ) -> Submission[Out]: ...
     @overload
     def submit(self, task: str, input: object = ..., **options: Unpack[SubmitOptions]) -> Submission[Any]: ...
     def submit(
@@ -371,7 +370,7 @@ class Client:
 
     def _request(
         self, task_id: str, name: str, payload: object, timeout: Duration | None, signal_id: str | None
-    ) -> Generator[builtins.list[Any], None, None]:
+    ) -> Generator[builtins.list[Any]]:
         signal = {
             "name": identifier("signal name", name),
             "payload": signal_payload(name, payload, self._preserve_types),
@@ -380,7 +379,7 @@ class Client:
         return streams.request(self._need_api(), task_id, signal, None if timeout is None else milliseconds(timeout))
 
     @overload
-    def entity_state(self, entity: Task[Any, Out], key: object) -> Out: ...
+    def entity_state[Out](self, entity: Task[Any, Out], key: object) -> Out: ...
     @overload
     def entity_state(self, entity: str, key: object) -> Any: ...
     def entity_state(self, entity: Task[Any, Any] | str, key: object) -> Any:
@@ -417,9 +416,7 @@ class Client:
         self.status(task_id)  # waits for a submission that is still in Kafka
         return self._need_api().request("tasks", task_id, "state")
 
-    def stream(
-        self, task_id: str, *, after: str | None = None, logs: bool = False
-    ) -> Generator[StreamEvent, None, None]:
+    def stream(self, task_id: str, *, after: str | None = None, logs: bool = False) -> Generator[StreamEvent]:
         """Iterate over the stream of the task's latest run, from its start or `after` a position, to its "end" event.
 
         It reconnects for up to a minute. Raises TaskNotFound if the task is not stored within five seconds, or ApiError.
@@ -427,7 +424,7 @@ class Client:
         with contextlib.closing(streams.follow(self._need_api(), task_id, after, logs)) as batches:
             yield from itertools.chain.from_iterable(batches)
 
-    def signal_or_start(
+    def signal_or_start[In](
         self,
         task_id: str,
         name: str,
@@ -481,9 +478,7 @@ class Client:
         with contextlib.closing(self._poll_events(task_id, group, 0.5)) as polled:
             yield from filter(None, polled)
 
-    def _poll_events(
-        self, task_id: str | None, group: str | None, seconds: float
-    ) -> Generator[Event | None, None, None]:
+    def _poll_events(self, task_id: str | None, group: str | None, seconds: float) -> Generator[Event | None]:
         properties = {"group.id": group, "enable.auto.commit": True, "enable.auto.offset.store": False} if group else {}
         connection = self._connection()
         with contextlib.ExitStack() as cleanup:
@@ -531,7 +526,7 @@ class AsyncClient:
         self._client = Client(brokers, **options)
         self._pools: dict[int, ThreadPoolExecutor] = {}
 
-    async def _call(self, function: Callable[[], T]) -> T:
+    async def _call[T](self, function: Callable[[], T]) -> T:
         # The loop's default pool has up to 32 threads, and belongs to the application.
         if (pid := os.getpid()) not in self._pools:
             self._pools[pid] = ThreadPoolExecutor(_ASYNC_THREADS, "holdfast-client")
@@ -549,7 +544,7 @@ class AsyncClient:
             pool.shutdown(wait=False)
 
     @overload
-    async def submit(
+    async def submit[In, Out](
         self, task: Task[In, Out], input: In = ..., **options: Unpack[SubmitOptions]
     ) -> Submission[Out]: ...
     @overload
@@ -613,7 +608,7 @@ class AsyncClient:
             return await anext(replies)
 
     @overload
-    async def entity_state(self, entity: Task[Any, Out], key: object) -> Out: ...
+    async def entity_state[Out](self, entity: Task[Any, Out], key: object) -> Out: ...
     @overload
     async def entity_state(self, entity: str, key: object) -> Any: ...
     async def entity_state(self, entity: Task[Any, Any] | str, key: object) -> Any:
@@ -628,12 +623,10 @@ class AsyncClient:
     async def state(self, task_id: str) -> Any:
         return await self._call(lambda: self._client.state(task_id))
 
-    def stream(
-        self, task_id: str, *, after: str | None = None, logs: bool = False
-    ) -> AsyncGenerator[StreamEvent, None]:
+    def stream(self, task_id: str, *, after: str | None = None, logs: bool = False) -> AsyncGenerator[StreamEvent]:
         return streams.in_thread(streams.follow(self._client._need_api(), task_id, after, logs))
 
-    async def signal_or_start(
+    async def signal_or_start[In](
         self,
         task_id: str,
         name: str,

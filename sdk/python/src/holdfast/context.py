@@ -1,7 +1,5 @@
 """The first argument of a task function."""
 
-from __future__ import annotations
-
 import asyncio
 import concurrent.futures
 import contextlib
@@ -15,7 +13,7 @@ import threading
 import uuid
 from collections.abc import Awaitable, Callable
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, Any, NoReturn, ParamSpec, TypedDict, TypeVar, TypeVarTuple, Unpack, cast, overload
+from typing import Any, NoReturn, TypedDict, Unpack, cast, overload
 
 from ._run import _awaits, _live, _loop, _publish, _race
 from ._run._actions import Action, Retry
@@ -43,15 +41,8 @@ from ._worker import _jobs, _lingering
 from .errors import Fail
 from .hooks import around_step
 from .records import KafkaRecord, from_json
+lazy from .app import Task, Tool
 
-if TYPE_CHECKING:
-    from .app import Task, Tool
-
-T = TypeVar("T")
-U = TypeVar("U")
-V = TypeVar("V")
-P = ParamSpec("P")
-Args = TypeVarTuple("Args")
 _DEFAULT_RETRY = Retry()
 # The ID of a manual firing ends with a version 7 UUID, which begins with the time.
 _FIRING = re.compile(r"schedule:.+:(?:(\d{8}T\d{6}Z)|manual-([0-9a-f]{8})-([0-9a-f]{4})-7.*)")
@@ -175,7 +166,7 @@ class Context(_Common):
     """Durable operations for `async def` tasks. Each starts when it is called, not when it is awaited."""
 
     @overload
-    def step(
+    def step[*Args, T](
         self,
         name: str,
         function: Callable[[*Args], Awaitable[T]],
@@ -185,7 +176,7 @@ class Context(_Common):
         undo: Undo = ...,
     ) -> Handle[T]: ...
     @overload
-    def step(
+    def step[*Args, T](
         self,
         name: str,
         function: Callable[[*Args], T],
@@ -195,7 +186,7 @@ class Context(_Common):
         undo: Undo = ...,
     ) -> Handle[T]: ...
     @overload
-    def step(
+    def step[T](
         self,
         name: str,
         function: Callable[..., Awaitable[T]],
@@ -206,7 +197,7 @@ class Context(_Common):
         **kwargs: Any,
     ) -> Handle[T]: ...
     @overload
-    def step(
+    def step[T](
         self,
         name: str,
         function: Callable[..., T],
@@ -240,11 +231,13 @@ class Context(_Common):
         return self._run.add_step(action, lambda: around_step(name, execute), retry, timeout_ms)
 
     @overload
-    def call(self, name: str, tool: Tool[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Handle[T]: ...
+    def call[**P, T](self, name: str, tool: Tool[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Handle[T]: ...
     @overload
-    def call(self, name: str, tool: Tool[..., T], /, *args: Any, effect_version: int, **kwargs: Any) -> Handle[T]: ...
+    def call[T](
+        self, name: str, tool: Tool[..., T], /, *args: Any, effect_version: int, **kwargs: Any
+    ) -> Handle[T]: ...
     @overload
-    def call(self, name: str, tool: Tool[..., T], /, *args: Any, undo: Undo, **kwargs: Any) -> Handle[T]: ...
+    def call[T](self, name: str, tool: Tool[..., T], /, *args: Any, undo: Undo, **kwargs: Any) -> Handle[T]: ...
     @overload
     def call(self, name: str, tool: str, request: object = ..., /, **fields: object) -> Handle[Any]: ...
     def call(self, name: str, tool: Tool[..., Any] | str, /, *args: Any, **kwargs: Any) -> Handle[Any]:
@@ -268,7 +261,9 @@ class Context(_Common):
         return self._run.add_call(action, request, {"request": source}, **options)
 
     @overload
-    def child(self, name: str, task: Task[U, T], input: U = ..., **options: Unpack[ChildOptions]) -> Handle[T]: ...
+    def child[U, T](
+        self, name: str, task: Task[U, T], input: U = ..., **options: Unpack[ChildOptions]
+    ) -> Handle[T]: ...
     @overload
     def child(self, name: str, task: str, input: object = ..., **options: Unpack[ChildOptions]) -> Handle[Any]: ...
     def child(
@@ -278,7 +273,7 @@ class Context(_Common):
         _awaits.check(self._run, sys._getframe(1), "child")
         return self._child(name, task, input, **options)
 
-    def spawn(
+    def spawn[U](
         self, name: str, task: Task[U, Any] | str, input: U | None = None, **options: Unpack[ChildOptions]
     ) -> Handle[None]:
         """Start a task that outlives this run. The handle completes once the task exists."""
@@ -334,7 +329,7 @@ class Context(_Common):
         return self._run.add_wait(self._run.create("sleep", "$sleep"), until)
 
     @overload
-    def signal(self, name: str, *, type: type[T], timeout: Duration | None = ...) -> Handle[T]: ...
+    def signal[T](self, name: str, *, type: type[T], timeout: Duration | None = ...) -> Handle[T]: ...
     @overload
     def signal(self, name: str, *, type: object = ..., timeout: Duration | None = ...) -> Handle[Any]: ...
     def signal(self, name: str, *, type: object = Any, timeout: Duration | None = None) -> Handle[Any]:
@@ -346,7 +341,7 @@ class Context(_Common):
         return self._signal(identifier("signal name", name), type, timeout)
 
     @overload
-    def event(self, name: str, key: EventKey, *, type: type[T], timeout: Duration | None = ...) -> Handle[T]: ...
+    def event[T](self, name: str, key: EventKey, *, type: type[T], timeout: Duration | None = ...) -> Handle[T]: ...
     @overload
     def event(self, name: str, key: EventKey, *, type: object = ..., timeout: Duration | None = ...) -> Handle[Any]: ...
     def event(self, name: str, key: EventKey, *, type: object = Any, timeout: Duration | None = None) -> Handle[Any]:
@@ -358,7 +353,7 @@ class Context(_Common):
         return self._signal(signal_name(name, key), type, timeout)
 
     @overload
-    def request(
+    def request[T](
         self, name: str, *, key: EventKey | None = ..., type: type[T], timeout: Duration | None = ...
     ) -> Handle[Request[T]]: ...
     @overload
@@ -376,7 +371,7 @@ class Context(_Common):
         signal = identifier("signal name", name) if key is None else signal_name(name, key)
         return self._signal(signal, type, timeout, self._as_request)
 
-    def _as_request(self, payload: T, entry: Object) -> Request[T]:
+    def _as_request[T](self, payload: T, entry: Object) -> Request[T]:
         return Request(
             payload, functools.partial(self._reply, entry.get("signal_id", "")), from_json(entry.get("record"))
         )
@@ -441,11 +436,11 @@ class Context(_Common):
         return self._run.patched(change)
 
     @overload
-    async def all(self, a: Awaitable[T], b: Awaitable[U], /) -> tuple[T, U]: ...
+    async def all[T, U](self, a: Awaitable[T], b: Awaitable[U], /) -> tuple[T, U]: ...
     @overload
-    async def all(self, a: Awaitable[T], b: Awaitable[U], c: Awaitable[V], /) -> tuple[T, U, V]: ...
+    async def all[T, U, V](self, a: Awaitable[T], b: Awaitable[U], c: Awaitable[V], /) -> tuple[T, U, V]: ...
     @overload
-    async def all(self, *work: Awaitable[T]) -> tuple[T, ...]: ...
+    async def all[T](self, *work: Awaitable[T]) -> tuple[T, ...]: ...
     async def all(self, *work: Awaitable[Any]) -> tuple[Any, ...]:
         """Wait until every handle or coroutine has finished, then return the results or raise the first failure."""
         failures: list[BaseException] = []
@@ -538,7 +533,7 @@ class SyncContext(_Common):
         return result
 
     @overload
-    def step(
+    def step[*Args, T](
         self,
         name: str,
         function: Callable[[*Args], T],
@@ -548,7 +543,7 @@ class SyncContext(_Common):
         undo: Undo = ...,
     ) -> T: ...
     @overload
-    def step(
+    def step[T](
         self,
         name: str,
         function: Callable[..., T],
@@ -562,24 +557,24 @@ class SyncContext(_Common):
         return self._on_loop(lambda ctx: ctx.step(*args, **kwargs))
 
     @overload
-    def call(self, name: str, tool: Tool[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T: ...
+    def call[**P, T](self, name: str, tool: Tool[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T: ...
     @overload
-    def call(self, name: str, tool: Tool[..., T], /, *args: Any, effect_version: int, **kwargs: Any) -> T: ...
+    def call[T](self, name: str, tool: Tool[..., T], /, *args: Any, effect_version: int, **kwargs: Any) -> T: ...
     @overload
-    def call(self, name: str, tool: Tool[..., T], /, *args: Any, undo: Undo, **kwargs: Any) -> T: ...
+    def call[T](self, name: str, tool: Tool[..., T], /, *args: Any, undo: Undo, **kwargs: Any) -> T: ...
     @overload
     def call(self, name: str, tool: str, request: object = ..., /, **fields: object) -> Any: ...
     def call(self, name: str, tool: Any, /, *args: Any, **kwargs: Any) -> Any:
         return self._on_loop(lambda ctx: ctx.call(name, tool, *args, **kwargs))
 
     @overload
-    def child(self, name: str, task: Task[U, T], input: U = ..., **options: Unpack[ChildOptions]) -> T: ...
+    def child[U, T](self, name: str, task: Task[U, T], input: U = ..., **options: Unpack[ChildOptions]) -> T: ...
     @overload
     def child(self, name: str, task: str, input: object = ..., **options: Unpack[ChildOptions]) -> Any: ...
     def child(self, name: str, task: Any, input: object = None, **options: Unpack[ChildOptions]) -> Any:
         return self._on_loop(lambda ctx: ctx.child(name, task, input, **options))
 
-    def spawn(
+    def spawn[U](
         self, name: str, task: Task[U, Any] | str, input: U | None = None, **options: Unpack[ChildOptions]
     ) -> None:
         self._on_loop(lambda ctx: ctx.spawn(name, task, input, **options))
@@ -600,21 +595,21 @@ class SyncContext(_Common):
         self._on_loop(lambda ctx: ctx.sleep(time))
 
     @overload
-    def signal(self, name: str, *, type: type[T], timeout: Duration | None = ...) -> T: ...
+    def signal[T](self, name: str, *, type: type[T], timeout: Duration | None = ...) -> T: ...
     @overload
     def signal(self, name: str, *, type: object = ..., timeout: Duration | None = ...) -> Any: ...
     def signal(self, name: str, *, type: object = Any, timeout: Duration | None = None) -> Any:
         return self._on_loop(lambda ctx: ctx.signal(name, type=type, timeout=timeout))
 
     @overload
-    def event(self, name: str, key: EventKey, *, type: type[T], timeout: Duration | None = ...) -> T: ...
+    def event[T](self, name: str, key: EventKey, *, type: type[T], timeout: Duration | None = ...) -> T: ...
     @overload
     def event(self, name: str, key: EventKey, *, type: object = ..., timeout: Duration | None = ...) -> Any: ...
     def event(self, name: str, key: EventKey, *, type: object = Any, timeout: Duration | None = None) -> Any:
         return self._on_loop(lambda ctx: ctx.event(name, key, type=type, timeout=timeout))
 
     @overload
-    def request(
+    def request[T](
         self, name: str, *, key: EventKey | None = ..., type: type[T], timeout: Duration | None = ...
     ) -> Request[T]: ...
     @overload
@@ -646,11 +641,11 @@ class SyncContext(_Common):
     def patched(self, change: str) -> bool:
         return self.start.patched(change)
 
-    def wait(self, handle: Handle[T]) -> T:
+    def wait[T](self, handle: Handle[T]) -> T:
         """Return the result of work that was started through `start`."""
         return cast(T, self._on_loop(lambda _: handle))
 
-    def all(self, *work: Handle[T]) -> tuple[T, ...]:
+    def all[T](self, *work: Handle[T]) -> tuple[T, ...]:
         return tuple(self._on_loop(lambda ctx: ctx.all(*work)))
 
     def race(self, **work: Handle[Any]) -> tuple[str, Any]:

@@ -8,13 +8,11 @@ import inspect
 import logging
 from collections.abc import AsyncIterator, Awaitable, Callable, Container
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, Literal
+from typing import Any, Literal
 
 from ._worker import _service_loop
-
-if TYPE_CHECKING:
-    from ._worker._slots import Slots
-    from .app import Operation
+lazy from ._worker._slots import Slots
+lazy from .app import Operation
 
 log = logging.getLogger("holdfast")
 
@@ -29,7 +27,7 @@ class Invocation:
     task_id: str
     run_id: str
     traceparent: str | None = None
-    operation: "Operation | None" = None
+    operation: Operation | None = None
     """Set for a tool or lookup."""
 
 
@@ -54,7 +52,7 @@ class Hooks:
     late: list[Callable[[], object]] = field(default_factory=list)
     """Registrations that must wait until the application is loaded, such as the tools of an agent."""
     thread_middleware: list[ThreadMiddleware] = field(default_factory=list)
-    slots: "Slots | None" = None
+    slots: Slots | None = None
     preserve_types: bool = False
     tool_names: Container[str] = ()
     embedded: bool = False

@@ -1,9 +1,8 @@
 """Options of @app.task and @app.tool; see [handler.NAME] and [tool.NAME] in docs/reference/configuration.md."""
 
-from typing import TYPE_CHECKING, Any, Literal, TypedDict
+from typing import Any, Literal, TypedDict
 
-if TYPE_CHECKING:
-    from .app import Task
+lazy from .app import Task
 
 
 class FailedRun(TypedDict):
@@ -17,7 +16,7 @@ class FailedRun(TypedDict):
 
 
 class TaskOptions(TypedDict, total=False):
-    on_failure: "Task[Any, Any] | str"
+    on_failure: Task[Any, Any] | str
     """A task that starts with a FailedRun when a run of this one has failed for good."""
     schedule_input: Any
     plain: bool

@@ -30,7 +30,7 @@ _NETWORK_RETRY_SECONDS = 2  # each attempt starts a process
 _RETIRE_MARGIN_SECONDS = 10  # a stop hook may wait for the stuck code
 _MAX_GRACE_MS = 3_600_000  # a pod enforces its grace period on a process that it started
 _SIGNALS = (signal.SIGTERM, signal.SIGINT)
-_first: "Worker | None" = None  # only it may use the pipes
+_first: Worker | None = None  # only it may use the pipes
 
 
 @functools.cache

@@ -9,14 +9,13 @@ from collections.abc import AsyncGenerator, Generator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from http import HTTPStatus
-from typing import Any, Literal, TypeVar, get_args
+from typing import Any, Literal, get_args
 
 from ._values._forms import revive
 from ._values._values import Object, without_none
 from .api import Api, ApiError, TaskNotFound
 from .errors import HoldfastError
 
-T = TypeVar("T")
 EventType = Literal["chunk", "reset", "gap", "state", "log", "end"]
 _OUTAGE_SECONDS = 60
 _RETRY_SECONDS = 0.5
@@ -71,9 +70,7 @@ class _Retries:
         time.sleep(_RETRY_SECONDS)
 
 
-def follow(
-    api: Api, task_id: str, after: str | None, logs: bool, of: str = "tasks"
-) -> Generator[list[StreamEvent], None, None]:
+def follow(api: Api, task_id: str, after: str | None, logs: bool, of: str = "tasks") -> Generator[list[StreamEvent]]:
     """Yield the events in batches, and an empty one every few seconds while there are none. `of` may be "runs"."""
     retries = _Retries()
     while True:
@@ -96,7 +93,7 @@ def follow(
             yield []
 
 
-def request(api: Api, task_id: str, signal: Object, timeout_ms: int | None) -> Generator[list[Any], None, None]:
+def request(api: Api, task_id: str, signal: Object, timeout_ms: int | None) -> Generator[list[Any]]:
     """Yield an empty list after each wait without a reply, and then one with the reply."""
     retries, started = _Retries(), time.monotonic()
     while True:
@@ -120,7 +117,7 @@ def request(api: Api, task_id: str, signal: Object, timeout_ms: int | None) -> G
         yield []
 
 
-async def in_thread(batches: Generator[list[T], None, None]) -> AsyncGenerator[T, None]:
+async def in_thread[T](batches: Generator[list[T]]) -> AsyncGenerator[T]:
     """Iterate in a thread of its own, because a shared pool would run out of threads."""
     thread = ThreadPoolExecutor(1, "holdfast-stream")
     try:

@@ -18,7 +18,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import Any, Generic, TypeVar, cast, overload
+from typing import Any, cast, overload
 
 from ._run import _entity, _live, _loop, _publish, _replay, _replay_check
 from ._run._actions import NO_LIMIT
@@ -53,8 +53,6 @@ from .errors import HoldfastError, TaskFailed
 from .records import KafkaRecord, to_json
 from .streams import NoReply
 
-In = TypeVar("In")
-Out = TypeVar("Out")
 _OPEN = ("prepared", "dispatching", "unknown")
 _UNDO, _ROLLBACK = "holdfast.undo", "holdfast.rollback"  # built-in tools
 _MAX_SENDS = 10
@@ -93,7 +91,7 @@ class Call:
     status: str = "prepared"
     result: Any = None
     executions: int = 0
-    child: "Run[Any] | None" = None
+    child: Run[Any] | None = None
     lookups: int = 0
     """How often the tool's lookup function was called."""
     remote_id: str | None = None
@@ -111,7 +109,7 @@ class Call:
     _intent: Object = field(default_factory=dict)
     _held: bool = False  # because it may repeat an earlier effect
     _registered: Object | None = None  # the tool and request of an undo that the task has registered
-    _undo: "Call | None" = None  # its compensation
+    _undo: Call | None = None  # its compensation
     _nth: int = 0  # orders the undos that new code has added after one effect
     _step: str | None = None  # of an undo: its step, if that last executed before the undo was sent
     _undone_before_retry: bool = False
@@ -136,7 +134,7 @@ class Call:
     def _remains(self) -> bool:
         return self.status == "succeeded" and not self._is_undone()
 
-    def _below(self) -> list["Call"]:
+    def _below(self) -> list[Call]:
         """Return the calls that its child and the tasks below that have made."""
         family = self.child._family() if self.child and not self.child._applied else []
         return [effect for run in family for effect in run._effects if effect._is_single()]
@@ -177,10 +175,10 @@ def _timestamp(ms: int) -> str:
     return datetime.fromtimestamp(ms / 1000, UTC).isoformat()
 
 
-class Run(Generic[Out]):
+class Run[Out]:
     """A task under test. `status` is "running", "succeeded", "failed" or "cancelled"."""
 
-    def __init__(self, runner: "Runner", task: Task[Any, Out], input: object, task_id: str, max_attempts: int) -> None:
+    def __init__(self, runner: Runner, task: Task[Any, Out], input: object, task_id: str, max_attempts: int) -> None:
         self.task_id = task_id
         self.events: list[tuple[str, Object]] = []
         self.published: list[_publish.Message] = []
@@ -438,7 +436,7 @@ class Run(Generic[Out]):
             self.failure_hook = self._runner._create(hook, failed, f"failure:{self._run_id}", None)
             self.failure_hook._hook_of = self
 
-    def _root(self) -> "Run[Any]":
+    def _root(self) -> Run[Any]:
         return self._parent._root() if self._parent else self
 
     def _undone_by(self, tool: str) -> list[Call]:
@@ -461,7 +459,7 @@ class Run(Generic[Out]):
             for call in (call for call in self._effects if call.name == undo):
                 call._step = name if call._remains() else None
 
-    def _family(self) -> list["Run[Any]"]:
+    def _family(self) -> list[Run[Any]]:
         """Return this task and the children that a rollback covers."""
         children = dict.fromkeys(
             call.child for call in self._effects if call.child and not call._detached and not call.child._applied
@@ -672,7 +670,7 @@ class Run(Generic[Out]):
             call.status = "succeeded" if call._detached else "dispatching"
 
     @staticmethod
-    def _rejoin(call: Call, child: "Run[Any]") -> None:
+    def _rejoin(call: Call, child: Run[Any]) -> None:
         """Take the child of an earlier run, or retry it, so that its effects are not repeated."""
         changed = (child._input if child._link == 1 else child._first_input) != call.request
         if changed or child.status in ("failed", "cancelled") or child.rolled_back:
@@ -713,10 +711,10 @@ class Run(Generic[Out]):
         else:
             self._entity_key = name, key
 
-    def _same_key(self) -> list["Run[Any]"]:
+    def _same_key(self) -> list[Run[Any]]:
         return [run for run in self._runner._runs if run._entity_key == self._entity_key] if self._entity_key else []
 
-    def _ahead(self) -> "Run[Any] | None":
+    def _ahead(self) -> Run[Any] | None:
         """Return the earlier event that holds or stops the entity's key."""
         earlier = itertools.takewhile(lambda run: run is not self, self._same_key())
         return next((run for run in earlier if not run._has_result()), None)
@@ -1021,7 +1019,7 @@ class Runner:
         return datetime.fromtimestamp(self._now_ms / 1000, UTC)
 
     @overload
-    def start(
+    def start[In, Out](
         self,
         task: Task[In, Out],
         input: In = ...,
@@ -1055,11 +1053,11 @@ class Runner:
         self._settle()
         return run
 
-    def entity_state(self, entity: Task[Any, Out], key: object) -> Out:
+    def entity_state[Out](self, entity: Task[Any, Out], key: object) -> Out:
         """Return the state of a key, or the initial state if it has none."""
         return cast(Out, _entity.read(entity, self._entities.get((entity.name, _entity.key_text(key)), {})))
 
-    def set_entity_state(self, entity: Task[Any, Out], key: object, state: Out) -> None:
+    def set_entity_state[Out](self, entity: Task[Any, Out], key: object, state: Out) -> None:
         """Set the state that the key's next event receives."""
         self._entities[entity.name, _entity.key_text(key)] = {"state": _entity.encode(entity, state)}
 

@@ -7,7 +7,6 @@ import os
 import threading
 import time
 import weakref
-from typing import TypeVar
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
 
@@ -20,9 +19,8 @@ from ._topics import Partition, ResultTopics
 _REQUEST_SECONDS = 30
 _QUIET_SECONDS = 60
 _ELECTION = (KafkaError.NOT_LEADER_FOR_PARTITION, KafkaError.LEADER_NOT_AVAILABLE, KafkaError.OFFSET_NOT_AVAILABLE)
-_Consumer = TypeVar("_Consumer", bound=Consumer)
 _reported: dict[int, float] = {}
-_connections: weakref.WeakSet["Connection"] = weakref.WeakSet()
+_connections: weakref.WeakSet[Connection] = weakref.WeakSet()
 
 
 def _report(error: KafkaError) -> None:
@@ -55,7 +53,7 @@ def _refresh_token(handle: Consumer | Producer) -> None:
     handle.poll(0)
 
 
-def _consumer(kind: type[_Consumer], kafka: Object, properties: Object) -> _Consumer:
+def _consumer[C: Consumer](kind: type[C], kafka: Object, properties: Object) -> C:
     defaults = {
         "group.id": "holdfast-client",
         "auto.offset.reset": "earliest",

@@ -8,7 +8,7 @@ import sys
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any, TypedDict, TypeVar, Unpack
+from typing import Any, TypedDict, Unpack
 
 from .._client._ids import new_id
 from .._run import _loop
@@ -17,7 +17,6 @@ from ..app import Task
 from ..errors import Fail, HoldfastError
 from .base import library, on_cursor, sqlstate
 
-In = TypeVar("In")
 _TYPES = (
     dict.fromkeys(("handler", "task_id", "tenant_id", "concurrency_key", "traceparent"), "text")
     | dict.fromkeys(("priority", "max_attempts", "concurrency_limit"), "integer")
@@ -104,7 +103,7 @@ def _in_django_test() -> bool:
     return hasattr(getattr(sys.modules.get("django.test.utils"), "_TestState", None), "saved_data")
 
 
-def enqueue(
+def enqueue[In](
     connection: Any, task: Task[In, Any] | str, input: In | None = None, **options: Unpack[EnqueueOptions]
 ) -> Enqueued:
     """Submit a task in the connection's transaction, so that it exists only if that commits. Never commits.
@@ -139,7 +138,7 @@ def enqueue(
         return _enqueued(values, execute(sql, values))
 
 
-async def enqueue_async(
+async def enqueue_async[In](
     connection: Any, task: Task[In, Any] | str, input: In | None = None, **options: Unpack[EnqueueOptions]
 ) -> Enqueued:
     """Like enqueue(), for an AsyncSession or AsyncConnection of SQLAlchemy, or an AsyncConnection of psycopg."""

@@ -4,7 +4,7 @@ import inspect
 import logging
 import time
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from .. import errors
 from .._run._actions import NO_LIMIT, is_reported
@@ -13,9 +13,7 @@ from .._values._values import Object, dumps, plain_reply
 from .._worker import _sentry
 from .base import Database, Execute, library, sqlstate
 from .results import Reply, Results, Table
-
-if TYPE_CHECKING:
-    from ..app import Tool
+lazy from ..app import Tool
 
 log = logging.getLogger("holdfast")
 _MARGIN_MS = 86_400_000  # a row outlives the time in which the ledger resends its key
@@ -54,7 +52,7 @@ class Transactions:
 class Attempt:
     """`reply` is what the database proves. Middleware sees the function's result or exception, but cannot change it."""
 
-    def __init__(self, tool: "Tool[..., Any]", shared: Transactions, call: Object) -> None:
+    def __init__(self, tool: Tool[..., Any], shared: Transactions, call: Object) -> None:
         self.reply: Reply = "unknown", {"detail": "the transaction has not ended"}
         self._tool, self._shared, self._call = tool, shared, call
         self._max_attempts: int = shared.max_attempts or call.get("max_attempts", NO_LIMIT)

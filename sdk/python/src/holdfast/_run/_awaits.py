@@ -11,12 +11,9 @@ import itertools
 import linecache
 import logging
 from types import CodeType, FrameType
-from typing import TYPE_CHECKING
 
 from ..errors import Fail
-
-if TYPE_CHECKING:
-    from ._replay import Run
+lazy from ._replay import Run
 
 _OWN_PACKAGES = ("holdfast", "holdfast._run", "holdfast._tools", "holdfast._worker")
 TESTED = "a condition tests this handle instead of its result; add `await`"
@@ -84,7 +81,7 @@ def _misuses(file: str) -> dict[Position, str | None]:
     """Describe every call with the name of a method of ctx. Only those that execute are known to be such a method."""
     try:
         tree = ast.parse("".join(linecache.getlines(file)))
-    except (SyntaxError, ValueError, RecursionError):  # the file has changed since it was imported
+    except SyntaxError, ValueError, RecursionError:  # the file has changed since it was imported
         return {}
     parents = {child: node for node in ast.walk(tree) for child in ast.iter_child_nodes(node)}
     return {
@@ -100,7 +97,7 @@ def _misuse_at(file: str, code: CodeType, offset: int, method: str) -> str | Non
     return _misuses(file).get((line, column, method))
 
 
-def check(run: "Run", caller: FrameType, method: str) -> None:
+def check(run: Run, caller: FrameType, method: str) -> None:
     """Report if `caller` misuses the handle that it is about to get from this method of ctx."""
     code, at = caller.f_code.co_code, caller.f_lasti + 2
     while at < len(code) and code[at] == _CACHE:
@@ -116,7 +113,7 @@ def check(run: "Run", caller: FrameType, method: str) -> None:
             raise Fail(problem, reason="invalid_use")
 
 
-def warn_if_only_tested(run: "Run") -> None:
+def warn_if_only_tested(run: Run) -> None:
     """Call it when the task returns. It cannot fail the run, because `if optional_handle:` is correct."""
     for action, line in run.tested.items():
         if not (action.observed or action.waiters or action.abandoned or action.detached):

@@ -3,28 +3,26 @@
 import contextlib
 import json
 from collections.abc import Awaitable, Callable
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from .. import errors
 from .._values import _json, _source_types
 from .._values._values import Object, decode, dumps, generated_defaults, input_type, problems
-
-if TYPE_CHECKING:
-    from ..app import Task
-    from ._replay import Run
+lazy from ..app import Task
+lazy from ._replay import Run
 
 _FIELD = "$batch"
 _DEFAULTS = "$defaults"
 
 
-def refuse(run: "Run") -> None:
+def refuse(run: Run) -> None:
     """Keep a batch from an ordinary task, as when a deployment changes its kind."""
     if run.context["task_id"].startswith("batch:") and _FIELD in run.context["input"]:
         run.input_rejected = True
         raise errors.Fail("the input is a batch; register the task with @app.batch", reason="invalid_input")
 
 
-def _decoded(task: "Task[Any, Any]", run: "Run", entries: list[Object]) -> list[Any]:
+def _decoded(task: Task[Any, Any], run: Run, entries: list[Object]) -> list[Any]:
     """Return each input, or the Fail that rejects it."""
     declared, values = input_type(task), [entry["input"] for entry in entries]
     defaults: Object = {}
@@ -61,7 +59,7 @@ def _result(outcome: Any, encode: Callable[[Any], Any]) -> Object:
 
 
 async def execute(
-    task: "Task[Any, Any]", run: "Run", call: Callable[[Any], Awaitable[Any]], encode: Callable[[Any], Any]
+    task: Task[Any, Any], run: Run, call: Callable[[Any], Awaitable[Any]], encode: Callable[[Any], Any]
 ) -> Any:
     """Return the run's output. A run that is no batch, as in the test runner, is treated as a batch of one."""
     given = run.journal.ordered(run.context["input"])

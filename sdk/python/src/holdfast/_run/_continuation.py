@@ -1,14 +1,12 @@
 """ctx.continue_as_new(): unwinds the task function, and ends the run like a return."""
 
 from collections.abc import Awaitable, Callable
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from .._values._values import plain_input
 from ..errors import Fail, unwrap
 from ._replay import Run
-
-if TYPE_CHECKING:
-    from ..app import Task
+lazy from ..app import Task
 
 
 class ContinueAsNew(BaseException):
@@ -19,7 +17,7 @@ class ContinueAsNew(BaseException):
         self.input = input
 
 
-async def call(task: "Task[Any, Any]", run: Run, function: Callable[[], Awaitable[Any]]) -> Any:
+async def call(task: Task[Any, Any], run: Run, function: Callable[[], Awaitable[Any]]) -> Any:
     """Return the function's result. If it continues as new, set `run.next_input` and return None."""
     try:
         output = await function()

@@ -1,15 +1,13 @@
 """The state of an entity, which the pod stores as the output of its last successful run."""
 
 import hashlib
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from .._values import _annotations, _inputs, _json
 from .._values._values import Object, Receiver, decode, dumps, plain, plain_output, problems
 from ..errors import Fail
-
-if TYPE_CHECKING:
-    from ..app import Task
-    from ._replay import Run
+lazy from ..app import Task
+lazy from ._replay import Run
 
 
 def key_text(key: object) -> str:
@@ -27,7 +25,7 @@ def key_query(key: object) -> Object:
     return {"key": text} if len(text) <= 1000 else {"key_sha256": hashlib.sha256(text.encode()).hexdigest()}
 
 
-def encode(task: "Task[Any, Any]", state: object) -> Any:
+def encode(task: Task[Any, Any], state: object) -> Any:
     """Return the JSON of a state. Raises ValueError if the next event could not read it."""
     if state is None:
         raise ValueError(f"the state of {task.name} cannot be None; return the next state")
@@ -37,7 +35,7 @@ def encode(task: "Task[Any, Any]", state: object) -> Any:
     return value
 
 
-def read(task: "Task[Any, Any]", stored: Object, run: "Run | None" = None) -> Any:
+def read(task: Task[Any, Any], stored: Object, run: Run | None = None) -> Any:
     """Return a new copy of stored["state"], or else of the initial state. Raises ValueError."""
     declared, value = _annotations.of(task.function, "return"), _json.stored(stored.get("state", task._initial))
     try:
@@ -59,7 +57,7 @@ def _lost_field(stored: object, kept: object) -> str | None:
     return None
 
 
-def read_whole(task: "Task[Any, Any]", stored: Object, run: "Run | None" = None) -> Any:
+def read_whole(task: Task[Any, Any], stored: Object, run: Run | None = None) -> Any:
     """Like read(), but also refuses to drop a field."""
     state, value = read(task, stored, run), stored.get("state")
     kept = encode(task, state) if isinstance(value, dict | list) else None
@@ -68,7 +66,7 @@ def read_whole(task: "Task[Any, Any]", stored: Object, run: "Run | None" = None)
     return state
 
 
-def current(task: "Task[Any, Any]", run: "Run") -> Any:
+def current(task: Task[Any, Any], run: Run) -> Any:
     """Return the state to which the run's event applies. Raises Fail."""
     try:
         if "entity" not in run.context:  # the initial state could overwrite a stored one

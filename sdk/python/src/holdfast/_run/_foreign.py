@@ -19,7 +19,6 @@ _WAITERS = {
     ("asyncio.tasks", "_wait"): "fs",
     ("asyncio.tasks", "wait_for"): "fut",
     ("asyncio.tasks", "sleep"): "",
-    ("asyncio.taskgroups", "__aexit__"): "",
     ("asyncio.taskgroups", "_aexit"): "",
     ("holdfast._run._loop", "invoke"): "",
 }
@@ -80,8 +79,8 @@ def _awaited_by(task: Any) -> list[Any]:
 def _parts(future: Any) -> list[Any]:
     """Return the futures that complete the result of gather() or shield()."""
     for callback, _ in future._callbacks or ():
-        if getattr(callback, "__qualname__", "").startswith("shield."):
-            return list(inspect.getclosurevars(callback).nonlocals.values())
+        if getattr(callback, "__qualname__", "") == "shield.<locals>._outer_done_callback":
+            return [inspect.getclosurevars(callback).nonlocals["inner"]]
     return getattr(future, "_children", [])
 
 

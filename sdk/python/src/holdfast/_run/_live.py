@@ -7,14 +7,13 @@ import logging
 import threading
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from .._values import _forms, _json
 from .._values._values import Receiver, TooLarge, choose_for, dumps, encode, is_plain_for
 from ..errors import Fail
 from ..records import KafkaRecord
 
-T_co = TypeVar("T_co", covariant=True)
 log = logging.getLogger("holdfast")
 REPLY = "$reply:"
 _MAX_BYTES = 250_000
@@ -118,10 +117,10 @@ def write_chunk(value: object) -> None:
 
 
 @dataclass(frozen=True)
-class Request(Generic[T_co]):
+class Request[T]:
     """A signal whose sender may be waiting for a reply."""
 
-    payload: T_co
+    payload: T
     _reply: Callable[[object], Any] = field(repr=False, compare=False)
     record: KafkaRecord | None = None
     """The Kafka record whose value is the payload, if a source sent the signal."""

@@ -19,13 +19,13 @@ from .._worker._threads import Threads
 from ._determinism import Watch
 from ._foreign import Foreign, note_creator, self_contained
 
-current: contextvars.ContextVar["Activity | None"] = contextvars.ContextVar("holdfast_activity", default=None)
+current: contextvars.ContextVar[Activity | None] = contextvars.ContextVar("holdfast_activity", default=None)
 
 
 class Branch:
     """One asyncio task of a run, with every task that it creates. ctx.race() cuts those that lose."""
 
-    def __init__(self, parent: "Branch | None") -> None:
+    def __init__(self, parent: Branch | None) -> None:
         self.cut = False
         self._parent = parent
 
@@ -159,15 +159,15 @@ class Loop(asyncio.SelectorEventLoop):
 
     # Transports and sock_*() register through these two, not through the public methods.
 
-    def _add_reader(self, *args: Any) -> Any:
-        return _watch(super()._add_reader(*args))  # type: ignore[misc]
+    def _add_reader(self, *args: Any, **options: Any) -> Any:
+        return _watch(super()._add_reader(*args, **options))  # type: ignore[misc]
 
-    def _add_writer(self, *args: Any) -> Any:
-        return _watch(super()._add_writer(*args))  # type: ignore[misc]
+    def _add_writer(self, *args: Any, **options: Any) -> Any:
+        return _watch(super()._add_writer(*args, **options))  # type: ignore[misc]
 
 
-def _watch(handle: asyncio.Handle | None) -> asyncio.Handle | None:
-    if handle and (activity := current.get()):
+def _watch(handle: asyncio.Handle) -> asyncio.Handle:
+    if activity := handle.get_context().get(current):
         activity.foreign.add_socket(handle)
     return handle
 

@@ -11,12 +11,10 @@ import json
 from collections import Counter, deque
 from collections.abc import AsyncIterator, Callable, Iterator
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from .._values._values import MAX_PAYLOAD_BYTES, Object
-
-if TYPE_CHECKING:
-    from ._replay import Run
+lazy from ._replay import Run
 
 _FIELD = "$agent"  # which masks hide as a whole
 _MAX_DEPTH = 8
@@ -54,7 +52,7 @@ class Watch:
 class _Call:
     """Calls return in the order in which they began, as they do on replay. Parallel steps are numbered by that order."""
 
-    def __init__(self, queue: list["_Call"], on_action: Callable[[], None]) -> None:
+    def __init__(self, queue: list[_Call], on_action: Callable[[], None]) -> None:
         self.on_action, self.may_return, self._queue = on_action, asyncio.Event(), queue
         queue.append(self)
         queue[0].may_return.set()
@@ -104,7 +102,7 @@ def note_action() -> None:
 class Memo:
     """One call of the function `name`. A retry that repeats the action `step` forgets it."""
 
-    def __init__(self, run: "Run", name: str, step: str) -> None:
+    def __init__(self, run: Run, name: str, step: str) -> None:
         run.memos.counts[name] += 1
         self._run, self._key, self._step = run, f"{name}#{run.memos.counts[name]}", step
 

@@ -18,7 +18,7 @@ class Save:
         self.future: concurrent.futures.Future[bool] = concurrent.futures.Future()
         self.future.set_running_or_notify_cancel()  # a cancelled waiter does not withdraw it
 
-    def __await__(self) -> Generator[Any, None, None]:
+    def __await__(self) -> Generator[Any]:
         if not (yield from asyncio.wrap_future(self.future).__await__()):
             raise asyncio.CancelledError
 

@@ -15,7 +15,7 @@ import weakref
 from collections import Counter
 from collections.abc import Awaitable, Callable, Collection, Generator
 from datetime import datetime
-from typing import Any, Generic, NoReturn, Self, TypeVar, cast
+from typing import Any, NoReturn, Self, cast
 
 from .. import errors
 from .._tools import _arguments, _undo
@@ -33,12 +33,11 @@ from ._loop import Branch, branch
 from ._progress import PLAIN_JOB, Progress, Save
 from ._steps import Attempt, Steps, is_task_timeout
 
-T_co = TypeVar("T_co", covariant=True)
 Send = Callable[[str, Any], None]
 Order = tuple[int, bool, int]
 
 log = logging.getLogger("holdfast")
-current_run: contextvars.ContextVar["Run | None"] = contextvars.ContextVar("holdfast_run", default=None)
+current_run: contextvars.ContextVar[Run | None] = contextvars.ContextVar("holdfast_run", default=None)
 """Set in a task function and its steps, for adapters that are not given the context."""
 _ERRORS = {
     "step": errors.StepFailed,
@@ -68,15 +67,15 @@ def _divergence(failure: Object) -> Object:
     return {"decision": "fail", "failure": failure, "retry": True, "consume": []}
 
 
-class Handle(Generic[T_co]):
+class Handle[T]:
     """Work that has been started. Await it for the result, any number of times."""
 
-    def __init__(self, run: "Run", action: Action) -> None:
+    def __init__(self, run: Run, action: Action) -> None:
         self._run = run
         self._action = action
 
-    def __await__(self) -> Generator[Any, None, T_co]:
-        return cast("Generator[Any, None, T_co]", self._run.wait(self._action).__await__())
+    def __await__(self) -> Generator[Any, None, T]:
+        return cast("Generator[Any, None, T]", self._run.wait(self._action).__await__())
 
     def __bool__(self) -> bool:
         self._note_test()
@@ -109,7 +108,7 @@ class Run:
     max_poll_ms = 3_600_000  # between two looks at a future that code outside the run resolves
     patience_ms = 10_000  # how long foreign timers and sockets can delay a decision
 
-    def __init__(self, context: Object, body: Callable[["Run"], Awaitable[Any]], watch: Watch | None = None) -> None:
+    def __init__(self, context: Object, body: Callable[[Run], Awaitable[Any]], watch: Watch | None = None) -> None:
         self.context = context
         self.tested: dict[Action, str] = {}  # handles that were used as a condition, with the line
         self.journal = Journal(context)
@@ -506,7 +505,7 @@ class Run:
 
     # The end of the function.
 
-    async def _execute(self, body: Callable[["Run"], Awaitable[Any]]) -> None:
+    async def _execute(self, body: Callable[[Run], Awaitable[Any]]) -> None:
         _lingering.threads.set(self._threads)
         run = weakref.proxy(self)  # the task's context must not keep the run alive
         _jobs.while_queued.set((lambda: run._restart_timeout(), self.timeout_ms / 3000))  # noqa: PLW0108

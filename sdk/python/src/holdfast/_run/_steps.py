@@ -7,7 +7,7 @@ import time
 import weakref
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from .. import errors
 from .._values._values import MAX_RETRY_MS, Object, Receiver, dumps, encode_result
@@ -15,9 +15,7 @@ from .._worker import _jobs, _lingering, _logs, _offloaded, _sentry, _service_lo
 from ..hooks import executing
 from . import _live, _loop
 from ._actions import CUT_OFF, MAX_CUT_OFF, Action, Step, allows_probe, backoff_ms, is_reported
-
-if TYPE_CHECKING:
-    from ._replay import Run
+lazy from ._replay import Run
 
 log = logging.getLogger("holdfast")
 _OUTLIVED = (
@@ -48,7 +46,7 @@ def is_task_timeout(failure: Any) -> bool:
 
 
 class Steps:
-    def __init__(self, run: "Run") -> None:
+    def __init__(self, run: Run) -> None:
         self._run: Run = weakref.proxy(run)  # the run owns this object
         self.queued: dict[str, Step] = {}
         self.running: set[Step] = set()

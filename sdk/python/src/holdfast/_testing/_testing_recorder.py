@@ -6,18 +6,15 @@ import uuid
 from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, Self, TypeVar
+from typing import Any, Self
 
 from .._database.enqueue import recorders
 from .._database.tool import Transactions
 from .._run import _loop
 from .._values._values import Object, decode, input_type
 from ..app import App
+lazy from ..testing import Run, Runner
 
-if TYPE_CHECKING:
-    from ..testing import Run, Runner
-
-T = TypeVar("T")
 _KEEP_MS = 86_400_000
 
 
@@ -36,7 +33,7 @@ def describe(app: App, values: Object) -> EnqueuedTask:
     return EnqueuedTask(values["handler"], values["task_id"], given)
 
 
-def start(runner: "Runner", values: Object) -> "Run[Any]":
+def start(runner: Runner, values: Object) -> Run[Any]:
     if "not_before" in values:
         runner.advance(datetime.fromisoformat(values["not_before"]) - runner.now)
     given, attempts = json.loads(values["input"]), int(values.get("max_attempts", 0)) or None
@@ -63,7 +60,7 @@ class _Markers:
 
         return self._call(read)
 
-    def _call(self, function: Callable[[], T]) -> T:
+    def _call[T](self, function: Callable[[], T]) -> T:
         if not self._shared.database.is_async:
             return function()
         from sqlalchemy.util import greenlet_spawn
@@ -78,7 +75,7 @@ class Recorder:
     Without it, every task counts and no statement is sent.
     """
 
-    def __init__(self, runner: "Runner", database: object = None) -> None:
+    def __init__(self, runner: Runner, database: object = None) -> None:
         self._runner, self._markers = runner, None if database is None else _Markers(database)
         self._recorded: list[tuple[str, Object]] = []
         self._run_ids: dict[tuple[str, str], str] = {}
@@ -96,7 +93,7 @@ class Recorder:
         """Return the waiting tasks, oldest first."""
         return [describe(self._runner._app, values) for values in self._waiting()]
 
-    def run_enqueued(self) -> "list[Run[Any]]":
+    def run_enqueued(self) -> list[Run[Any]]:
         """Start the waiting tasks, oldest first, and return their runs. Time skips to each `not_before`.
 
         Tasks that they enqueue in turn wait for the next call. Call result() on a run to finish it and see its failure.

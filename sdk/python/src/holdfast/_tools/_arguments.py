@@ -111,7 +111,7 @@ def _request(
     value = _forms.without_iterators(value)
     try:
         former = target | {field: json.loads(_pydantic_json(value))}
-    except (TypeError, ValueError, RecursionError):
+    except TypeError, ValueError, RecursionError:
         former = None
     if former and recorded and recorded["digest"] and not recorded.get("value"):
         if recorded["digest"] == _digest(former) or _varied_in_0_2(value):

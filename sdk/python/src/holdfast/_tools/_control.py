@@ -1,19 +1,16 @@
 """Requests of the built-in tool that signals and cancels other tasks."""
 
 import contextlib
-from typing import TYPE_CHECKING
 
 from .._values import _forms
 from .._values._values import Object, signal_payload
 from ._requests import Request, operation_name
-
-if TYPE_CHECKING:
-    from .._run._replay import Run
+lazy from .._run._replay import Run
 
 TOOL = "holdfast.control"
 
 
-def signal_request(run: "Run", name: str, task_id: str, signal: str, payload: object) -> Object:
+def signal_request(run: Run, name: str, task_id: str, signal: str, payload: object) -> Object:
     """Return the request of the call `name`. A recorded one keeps its form, even if preserve_types has changed."""
     payload = _forms.without_iterators(payload)
 

@@ -6,7 +6,7 @@ from typing import Any
 
 import pydantic
 
-from .._values._forms import TAG, UNSET, computed_fields
+from .._values._forms import TAG, UNSET
 
 _MAX_DEFERRED = 10_000
 _deferred: OrderedDict[str, None] = OrderedDict()
@@ -21,7 +21,7 @@ def _fields(decoded: Any) -> dict[str, Any] | None:
     if not isinstance(decoded, pydantic.BaseModel) or isinstance(decoded, pydantic.RootModel):
         return None
     model = type(decoded)
-    known = dict.fromkeys(computed_fields(model)) | (decoded.model_extra or {})
+    known = dict.fromkeys(model.model_computed_fields) | (decoded.model_extra or {})
     for name, field in model.model_fields.items():
         for key in name, field.alias, field.validation_alias, field.serialization_alias:
             if isinstance(key, str):

@@ -198,7 +198,7 @@ async def run_lookup(tool: Tool[..., Any], call: Object) -> tuple[str, Any]:
     op, function = _operation(call), tool.lookup_function
     if function is None:
         return "unknown", {"detail": "the tool has no lookup function"}
-    signature = inspect.Signature(list(inspect.signature(function).parameters.values())[1:])
+    signature = inspect.Signature(list(_annotations.signature(function).parameters.values())[1:])
     takes_all = any(p.kind is p.VAR_KEYWORD for p in signature.parameters.values())
 
     def enter() -> Any:

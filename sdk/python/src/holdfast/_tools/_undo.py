@@ -1,24 +1,18 @@
 """Undos of steps and calls, and the rollback that a task function requests."""
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import json
-from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar, overload
+from typing import Any, overload
 
 from .. import errors
 from .._run._actions import Action
 from .._values._values import Object, dumps
 from . import _arguments
 from ._requests import Request, operation_name
+lazy from .._run._replay import Run
+lazy from ..app import Task, Tool
 
-if TYPE_CHECKING:
-    from .._run._replay import Run
-    from ..app import Task, Tool
-
-P = ParamSpec("P")
-Event = TypeVar("Event")
 EVENT_PREFIX = "holdfast.task/"
 ROLLBACK_TOOL = "holdfast.rollback"
 
@@ -32,11 +26,11 @@ class Undo:
     """
 
     @overload
-    def __init__(self, tool: Tool[P, Any], /, *args: P.args, **kwargs: P.kwargs) -> None: ...
+    def __init__[**P](self, tool: Tool[P, Any], /, *args: P.args, **kwargs: P.kwargs) -> None: ...
     @overload
     def __init__(self, tool: str, request: object = ..., /, **fields: object) -> None: ...
     @overload
-    def __init__(self, tool: Task[Event, Any], event: Event, /) -> None: ...
+    def __init__[Event](self, tool: Task[Event, Any], event: Event, /) -> None: ...
     def __init__(self, tool: Any, /, *args: Any, **kwargs: Any) -> None:
         self._encode = functools.partial(_encode, tool, args, kwargs)
         self._request = self._encode(invert=False)
@@ -47,7 +41,7 @@ class Undo:
             return True
         try:
             return self._encode(invert=True).as_recorded(entry) is not None
-        except (TypeError, ValueError):  # some values can be stored only with their types
+        except TypeError, ValueError:  # some values can be stored only with their types
             return False
 
 

@@ -1,5 +1,6 @@
 """The types that annotations declare, and decoding JSON values to them."""
 
+import annotationlib
 import collections.abc
 import contextlib
 import datetime
@@ -89,12 +90,9 @@ def _resolve(function: Any, annotation: Any) -> Any:
     return typing.get_args(hint)[-1] if typing.get_origin(hint) in _AWAITABLES else hint
 
 
-def _annotations(function: Any) -> dict[str, Any]:
-    if sys.version_info >= (3, 14):  # where reading __annotations__ evaluates all of them
-        import annotationlib
-
-        return annotationlib.get_annotations(function, format=annotationlib.Format.FORWARDREF)
-    return getattr(function, "__annotations__", {})
+def signature(function: Callable[..., Any]) -> inspect.Signature:
+    """Like inspect.signature(), but an annotation may name something that is not defined, or not yet."""
+    return inspect.signature(function, annotation_format=annotationlib.Format.FORWARDREF)
 
 
 _resolved: dict[tuple[object, str], tuple[Any, Declared | None]] = {}
@@ -116,7 +114,7 @@ def mark_batch(function: Callable[..., Any]) -> None:
 
 def _alternatives(hint: Any) -> tuple[Any, ...]:
     hint = getattr(hint, "__value__", hint)  # an alias made by the type statement
-    return typing.get_args(hint) if typing.get_origin(hint) in (typing.Union, types.UnionType) else (hint,)
+    return typing.get_args(hint) if typing.get_origin(hint) is typing.Union else (hint,)
 
 
 def _element(hint: Any) -> Any:
@@ -143,7 +141,7 @@ def _annotated(function: Callable[..., Any] | None, parameter: str) -> Declared 
     if function is None or isinstance(function, type):
         return None
     target: Any = function if inspect.isroutine(function) or hasattr(function, "__wrapped__") else function.__call__  # type: ignore[operator]
-    annotations = _annotations(target)
+    annotations = annotationlib.get_annotations(target, format=annotationlib.Format.FORWARDREF)
     if parameter not in annotations:
         return None
     target, annotation = inspect.unwrap(target), annotations[parameter]

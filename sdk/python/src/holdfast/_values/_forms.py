@@ -8,7 +8,7 @@ import json
 import math
 from collections import deque
 from collections.abc import Callable, Iterator, Mapping
-from typing import Any, Literal, NamedTuple, TypeVar, get_origin
+from typing import Any, Literal, NamedTuple, get_origin
 
 import pydantic
 import pydantic_core
@@ -17,7 +17,6 @@ from pydantic.fields import FieldInfo
 from . import _standard_types
 from ._json import Path, Unstorable
 
-T = TypeVar("T")
 TAG = "$holdfast"
 UNSET = "$holdfast_unset"  # lists the fields of a model that hold their defaults because nobody set them
 PURE_FACTORIES = (list, dict, set, frozenset, tuple, str, int, float, bool, bytes, deque)
@@ -36,7 +35,7 @@ converters: dict[type, _Converter] = {}
 _decoders: dict[str, Callable[[Any], Any]] = {"bytes": base64.b64decode, **_standard_types.DECODERS}
 
 
-def register_converter(
+def register_converter[T](
     cls: type[T], encode: Callable[[T], Any], decode: Callable[[Any], T], *, name: str | None = None
 ) -> None:
     """Let instances of `cls` and its subclasses be inputs, requests and results, alone or inside other values.
@@ -117,13 +116,6 @@ def _is_default(field: FieldInfo, value: object) -> bool:
     return type(default) is type(value) and (default == value) is True
 
 
-def computed_fields(cls: type[pydantic.BaseModel]) -> dict[str, Any]:
-    """In Pydantic 2.5, only an instance has model_computed_fields."""
-    if isinstance(fields := cls.model_computed_fields, dict):
-        return fields
-    return {name: decorator.info for name, decorator in cls.__pydantic_decorators__.computed_fields.items()}
-
-
 @functools.lru_cache(maxsize=1024)
 def _serialized_fields(cls: type[pydantic.BaseModel]) -> frozenset[str]:
     """Return the fields for which the model defines its own JSON form."""
@@ -188,7 +180,7 @@ class Form:
             return self._bytes(value, path)
         try:
             return json.loads(json.dumps(pydantic_core.to_jsonable_python(value), allow_nan=False))
-        except (TypeError, ValueError):
+        except TypeError, ValueError:
             problem = f"is a {type(value).__name__}, which has no JSON form; see holdfast.register_converter"
             raise Unstorable(path, problem) from None
 
@@ -283,7 +275,7 @@ class Form:
         names = {name for name in fields if name in own or not self._is_walked(model, getattr(model, name))}
         if isinstance(model, pydantic.RootModel):
             return self(self._dump(model, path, None) if names else model.root, path)
-        computed = computed_fields(cls) if self.aliases == "serialization" and "omit" not in self.unset else {}
+        computed = cls.model_computed_fields if self.aliases == "serialization" and "omit" not in self.unset else {}
         dumped = self._dump(model, path, names | set(computed)) if names or computed else {}
         result: dict[str, Any] = {}
         for name, field in fields.items():

@@ -1,22 +1,20 @@
 """Decoding of task inputs and signal payloads, whose senders may have left out generated defaults."""
 
 import json
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from .. import errors
 from . import _json, _source_types
 from ._values import Object, decode, dumps, generated_defaults, input_type, problems
-
-if TYPE_CHECKING:
-    from .._run._actions import Action
-    from .._run._replay import Run
-    from ..app import Task
-    from ._annotations import Declared
+lazy from .._run._actions import Action
+lazy from .._run._replay import Run
+lazy from ..app import Task
+lazy from ._annotations import Declared
 
 _DEFAULTS = "$defaults"
 
 
-def with_defaults(run: "Run", name: str, declared: "Declared | None", value: Any) -> Any:
+def with_defaults(run: Run, name: str, declared: Declared | None, value: Any) -> Any:
     """Add the generated defaults, which the journal keeps under `name`. Raises ValueError."""
     if name in run.journal.starts:
         return _json.merged(value, json.loads(run.start(run.create("value", name))))
@@ -26,7 +24,7 @@ def with_defaults(run: "Run", name: str, declared: "Declared | None", value: Any
     return value
 
 
-def arguments(task: "Task[Any, Any]", run: "Run") -> list[Any]:
+def arguments(task: Task[Any, Any], run: Run) -> list[Any]:
     """Return the arguments of the task function after ctx. Raises Fail."""
     if not task.signature.parameters:
         return []
@@ -41,7 +39,7 @@ def arguments(task: "Task[Any, Any]", run: "Run") -> list[Any]:
         raise errors.Fail(problems(error), reason="invalid_input") from None
 
 
-def completed_payload(action: "Action", payload: Any) -> Any:
+def completed_payload(action: Action, payload: Any) -> Any:
     """Add the generated defaults of a signal's type, so that the journal records them."""
     try:
         defaults = generated_defaults(action.payload, payload)
@@ -50,7 +48,7 @@ def completed_payload(action: "Action", payload: Any) -> Any:
     return _json.merged(payload, defaults) if defaults else payload
 
 
-def signal_fields(action: "Action", signal: Object) -> Object:
+def signal_fields(action: Action, signal: Object) -> Object:
     """Return what the journal must keep of a signal besides its payload."""
     record = signal.get("kafka_record")
     fields = {"source_types": _source_types.hints(record)} if action.payload else {}
@@ -59,7 +57,7 @@ def signal_fields(action: "Action", signal: Object) -> Object:
     return {name: value for name, value in fields.items() if value}
 
 
-def receive(action: "Action", payload: Any, source_types: Object | None) -> None:
+def receive(action: Action, payload: Any, source_types: Object | None) -> None:
     """Set the value or error of a signal wait that has a type."""
     try:
         action.value = decode(action.payload, payload)

@@ -7,7 +7,7 @@ import logging
 import re
 from collections.abc import Callable
 from datetime import datetime, timedelta
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
 import pydantic
 import pydantic_core
@@ -19,9 +19,9 @@ from ._forms import Form
 from ._json import MAX_PAYLOAD_BYTES as MAX_PAYLOAD_BYTES
 from ._json import Unstorable
 
-Duration: TypeAlias = str | float | timedelta
+type Duration = str | float | timedelta
 """Seconds, a timedelta, or text such as "250ms", "1h30m" or "14d"."""
-Object: TypeAlias = dict[str, Any]
+type Object = dict[str, Any]
 
 log = logging.getLogger("holdfast")
 _UNIT_MS = {"ms": 1, "s": 1000, "m": 60_000, "h": 3_600_000, "d": 86_400_000}

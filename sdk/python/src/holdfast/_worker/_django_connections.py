@@ -28,7 +28,9 @@ default_slots: Slots | None = None
 
 def _handler() -> Any:
     settings = getattr(sys.modules.get("django.conf"), "settings", None)
-    return getattr(sys.modules.get("django.db"), "connections", None) if settings and settings.configured else None
+    if settings is None or not settings.configured:  # until then, even bool(settings) raises
+        return None
+    return getattr(sys.modules.get("django.db"), "connections", None)
 
 
 def _connections() -> list[Any]:

@@ -40,7 +40,7 @@ def _wrap_anyio() -> None:
     try:
         backend = importlib.import_module("anyio._backends._asyncio").AsyncIOBackend
         original = backend.run_sync_in_worker_thread
-    except (ImportError, AttributeError):  # not AnyIO 4
+    except ImportError, AttributeError:  # not AnyIO 4
         return
 
     async def tracked(jobs: _lingering.Jobs, func: Callable[..., Any], *args: Any, **options: Any) -> Any:

@@ -24,7 +24,7 @@ def in_development() -> bool:
 def fact(name: str) -> str | None:
     try:
         value = json.loads(FILE.read_text()).get(name)
-    except (OSError, ValueError, AttributeError):
+    except OSError, ValueError, AttributeError:
         return None
     return value if isinstance(value, str) else None
 

@@ -47,10 +47,10 @@ class ChatError(HoldfastError):
 class ChatStream:
     """The body of a response, as server-sent events. Iterate over it once, with `for` or `async for`."""
 
-    def __init__(self, batches: Generator[list[Object], None, None]) -> None:
+    def __init__(self, batches: Generator[list[Object]]) -> None:
         self._batches = batches
 
-    def _encoded(self) -> Generator[list[bytes], None, None]:
+    def _encoded(self) -> Generator[list[bytes]]:
         with contextlib.closing(self._batches):
             for batch in self._batches:
                 yield ["".join(f"data: {json.dumps(chunk)}\n\n" for chunk in batch).encode() or b":\n\n"]
@@ -207,7 +207,7 @@ class Chats:
                     with _unless_conflict():  # the stream reports the decision that came first
                         (self._client.approve if approved else self._client.deny)(id, pending.pop(id), reason=reason)
 
-    def _follow(self, task: str, turn: Stored, shown: int = 0) -> Generator[list[Object], None, None]:
+    def _follow(self, task: str, turn: Stored, shown: int = 0) -> Generator[list[Object]]:
         view = Renderer(turn.message["id"], shown)
         yield [view.start()]
         begun = turn if turn.run_id else (yield from self._wait(task, turn.key, view))

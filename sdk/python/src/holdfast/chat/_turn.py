@@ -68,7 +68,7 @@ class Turn:
     """The user's UIMessage."""
     context: Any = None
     """What the server passed to Chats.send(). Only the current turn has it."""
-    history: list["Turn"] = field(default_factory=list, repr=False)
+    history: list[Turn] = field(default_factory=list, repr=False)
     """The earlier turns, oldest first. A turn that is deleted from this list also leaves the page; see `window`."""
     items: list[Any] = field(default_factory=list, repr=False)
     """The answer as JSON, in the framework's own format, for the model requests of later turns."""
@@ -79,24 +79,24 @@ class Turn:
     events: list[Object] = field(default_factory=list, repr=False)
     _is_suspect: bool = field(default=False, init=False, repr=False)
     _is_left_out: bool = field(default=False, init=False, repr=False)
-    _window: list["Turn"] | None = field(default=None, init=False, repr=False)
+    _window: list[Turn] | None = field(default=None, init=False, repr=False)
     _retry: str | None = field(default=None, init=False, repr=False)
     _sent: bool = field(default=True, init=False, repr=False)
 
     @property
-    def window(self) -> list["Turn"]:
+    def window(self) -> list[Turn]:
         """The earlier turns that respond() gives the model, by default all. A change applies only to this turn."""
         if self._window is None:
             self._window = list(self.history)
         return self._window
 
     @window.setter
-    def window(self, turns: list["Turn"]) -> None:
+    def window(self, turns: list[Turn]) -> None:
         if not isinstance(turns, list) or not all(isinstance(turn, Turn) for turn in turns):
             raise TypeError("the window is a list of turns, as in turn.window = turn.history[-50:]")
         self._window = list(turns)
 
-    def _for_model(self) -> list["Turn"]:
+    def _for_model(self) -> list[Turn]:
         return self.history if self._window is None else self._window
 
     @property

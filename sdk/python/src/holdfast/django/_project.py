@@ -1,6 +1,6 @@
 """The project's App, and the setting HOLDFAST."""
 
-from typing import Any, TypeVar, Unpack
+from typing import Any, Unpack
 
 from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
@@ -13,7 +13,6 @@ from .. import serving
 from .._database.enqueue import Enqueued, EnqueueOptions
 from ..app import App, Task
 
-In = TypeVar("In")
 _DEFAULTS = {"APP": "holdfast.django.app", "MAX_THREADS": 16, "SOCKET": None}
 
 app = App()
@@ -44,12 +43,12 @@ def load() -> App:
     return served
 
 
-def connect() -> "holdfast.Worker":
+def connect() -> holdfast.Worker:
     """Serve tasks in the background of this process. Call it at the end of wsgi.py or asgi.py, and not before a fork."""
     return serving.connect(load(), setting("SOCKET"))
 
 
-def enqueue(
+def enqueue[In](
     task: Task[In, Any] | str,
     input: In | None = None,
     *,

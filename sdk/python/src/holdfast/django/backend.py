@@ -1,13 +1,15 @@
-"""A backend for django.tasks of Django 6, and for its backport django-tasks."""
+"""A backend for django.tasks."""
 
 import os
 import socket
 import traceback
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-import django
 from django.db import DEFAULT_DB_ALIAS
+from django.tasks import base, signals
+from django.tasks.backends.base import BaseTaskBackend
 from django.utils import timezone
+from django.utils.json import normalize_json
 from django.utils.module_loading import import_string
 
 from .._run import _loop
@@ -15,15 +17,6 @@ from ..app import App
 from ..context import SyncContext
 from ..errors import Fail, RetryAfter
 from ._project import enqueue
-
-if TYPE_CHECKING or django.VERSION < (6,):
-    from django_tasks import base, signals
-    from django_tasks.backends.base import BaseTaskBackend
-    from django_tasks.utils import normalize_json
-else:
-    from django.tasks import base, signals
-    from django.tasks.backends.base import BaseTaskBackend
-    from django.utils.json import normalize_json
 
 
 def _update(result: object, **fields: object) -> None:
@@ -78,7 +71,7 @@ class HoldfastBackend(BaseTaskBackend):
         _update(result, status=base.TaskResultStatus.RUNNING, started_at=now, last_attempted_at=now, worker_ids=workers)
         signals.task_started.send(type(self), task_result=result)
         try:
-            context = [base.TaskContext(task_result=result)] if task.takes_context else []
+            context: list[Any] = [base.TaskContext(task_result=result)] if task.takes_context else []
             # It has no ctx and so is never replayed, which lets it enqueue other tasks.
             value = normalize_json(_loop.context_for(None).run(task.call, *context, *call["args"], **call["kwargs"]))
         except Exception as error:

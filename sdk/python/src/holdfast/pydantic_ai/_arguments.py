@@ -61,7 +61,7 @@ def _covers(approved: Any, actual: Any) -> bool:
     if isinstance(approved, dict) and isinstance(actual, dict):
         return all(key in actual and _covers(item, actual[key]) for key, item in approved.items())
     if isinstance(approved, list) and isinstance(actual, list):
-        return len(approved) == len(actual) and all(map(_covers, approved, actual))
+        return len(approved) == len(actual) and all(map(_covers, approved, actual, strict=True))
     if type(approved) is int and isinstance(actual, float):  # PostgreSQL writes 1e100 with all its zeros
         return float(approved) == actual
     return isinstance(approved, bool) == isinstance(actual, bool) and bool(approved == actual)
@@ -76,7 +76,7 @@ def _with_defaults(sent: Any, approved: Any, actual: Any) -> Any:
             for key in differing
         }
     if all(isinstance(value, list) and len(value) == len(sent) for value in (sent, approved, actual)):
-        return list(map(_with_defaults, sent, approved, actual))
+        return list(map(_with_defaults, sent, approved, actual, strict=True))
     return sent
 
 

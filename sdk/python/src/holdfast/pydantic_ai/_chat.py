@@ -1,7 +1,7 @@
 """Answers a turn of a chat with an agent."""
 
 from collections.abc import Iterator
-from typing import Any, TypeVar
+from typing import Any
 
 from pydantic_ai import (
     AgentRunResult,
@@ -22,8 +22,6 @@ from ..chat import Turn
 from ..errors import Fail
 from ._capability import HoldfastDurability
 
-Output = TypeVar("Output")
-
 
 def _prompt(turn: Turn) -> str | list[UserContent]:
     files = [BinaryContent(file.data, media_type=file.media_type) for file in turn.attachments]
@@ -37,7 +35,7 @@ def _messages(turn: Turn) -> Iterator[ModelMessage]:
         yield ModelResponse([TextPart(turn.note)])
 
 
-async def respond(agent: AbstractAgent[Any, Output], turn: Turn, **options: Any) -> AgentRunResult[Output]:
+async def respond[Output](agent: AbstractAgent[Any, Output], turn: Turn, **options: Any) -> AgentRunResult[Output]:
     """Run a durable agent on the turn's message and window, and keep its answer for later turns.
 
     `options`, such as `deps`, are those of agent.run(). An output that is not text is shown as the part `data-output`.

@@ -18,6 +18,7 @@ from pydantic_core import PydanticCustomError, SchemaValidator
 
 from .._agents.recorded import Function, Result, described, recorded
 from .._agents.task import task_run
+from .._values import _annotations
 from . import _records
 from ._unrecorded import is_own, name_of
 
@@ -33,7 +34,7 @@ class Rejection:
     errors: str | None = None
 
     @classmethod
-    def of(cls, error: ModelRetry | ValidationError) -> "Rejection":
+    def of(cls, error: ModelRetry | ValidationError) -> Rejection:
         if isinstance(error, ModelRetry):
             return cls(error.message)
         return cls(error.title, error.json(include_url=False, include_context=False))
@@ -73,7 +74,7 @@ async def output(
 
 
 def _recorded_prompt(agent: str, function: Any, pure: set[str]) -> Any:
-    takes_ctx = bool(inspect.signature(function).parameters)
+    takes_ctx = bool(_annotations.signature(function).parameters)
 
     async def call(*args: Any) -> Any:
         result = function(*args) if inspect.iscoroutinefunction(function) else await asyncio.to_thread(function, *args)

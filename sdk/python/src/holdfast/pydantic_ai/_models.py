@@ -63,7 +63,7 @@ class Attempt(WrapperModel):
         super().__init__(without_retries(model))
         self._require_finish_reason = require_finish_reason
 
-    async def __aenter__(self) -> "Attempt":
+    async def __aenter__(self) -> Attempt:
         return self  # the model's owner opens and closes it
 
     async def __aexit__(self, *_: object) -> None:

@@ -15,6 +15,7 @@ from pydantic_ai.toolsets import DynamicToolset
 from .. import app
 from .._agents.task import ledger_name
 from .._tools._pointers import BUDGETS
+from .._values import _annotations
 from .._values._values import Duration
 from ..options import ToolOptions
 
@@ -107,7 +108,7 @@ class Route:
 
 def reads_messages(function: Callable[..., Any]) -> bool:
     with contextlib.suppress(OSError, TypeError, StopIteration):
-        ctx = next(iter(inspect.signature(function).parameters))
+        ctx = next(iter(_annotations.signature(function).parameters))
         return bool(re.search(rf"\b{ctx}\.(messages|prompt)\b", inspect.getsource(function)))
     return False
 

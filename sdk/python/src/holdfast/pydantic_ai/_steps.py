@@ -91,7 +91,7 @@ async def step(
         try:
             with durable_unit_scope():
                 return await body()
-        except (Fail, RetryAfter):
+        except Fail, RetryAfter:
             raise
         except Exception as error:
             detail = f"{type(error).__name__}: {error}"
