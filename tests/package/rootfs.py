@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.lib.stack import DEPS
+from tests.lib.stack import DEPS, ROOT
 
 CACHE = Path(DEPS).resolve() / "debian"
 SUITE = "trixie"
@@ -102,6 +102,19 @@ def system(suite, *packages):
         (layer / "complete").touch()
     env = {"PATH": "/usr/local/bin:/usr/bin:/bin", "HOME": "/home/newcomer"}
     return Image((layer / "files", *base.layers), env, "1000:1000", env["HOME"])
+
+
+def python():
+    """Returns the mount that gives a system the SDK's Python, which Debian does not have."""
+    require("micromamba")
+    version = Path(ROOT, ".python-version").read_text().strip()
+    prefix = CACHE / f"python-{version}"
+    if not (prefix / "complete").exists():
+        shutil.rmtree(prefix, ignore_errors=True)
+        create = ["micromamba", "create", "-qy", "-p", prefix, "--override-channels", "-c", "conda-forge"]
+        subprocess.run([*create, f"python={version}"], check=True, umask=0o022)
+        (prefix / "complete").touch()
+    return {"/usr/local": prefix}
 
 
 class Builder:

@@ -67,7 +67,7 @@ def system():
 @on_each_debian
 def test_the_wheel_runs_the_python_project(tmp_path, release, system, suite):
     script = f"{manual('pip install')}\nholdfast init | tee init.log\n{FOLLOW_INIT}"
-    output = as_newcomer(tmp_path, release, system(suite, "python3-venv"), script)
+    output = as_newcomer(tmp_path, release, system(suite), script, rootfs.python())
     assert "Install the SDK" not in output and output.endswith(PAID)
 
 
@@ -95,7 +95,7 @@ def test_the_archive_needs_nothing_else(tmp_path, release, system, suite, user):
 @pytest.mark.parametrize("language", ["python", "typescript"])
 def test_the_archive_has_the_sdk(tmp_path, release, system, language):
     script = f"{WITH_NODE}\n{manual('tar ')}\nmkdir app; cd app; holdfast init {language} >init.log\n{FOLLOW_INIT}"
-    assert as_newcomer(tmp_path, release, system("trixie", "python3-venv"), script, host_node()).endswith(PAID)
+    assert as_newcomer(tmp_path, release, system("trixie"), script, host_node() | rootfs.python()).endswith(PAID)
 
 
 @pytest.fixture(scope="module")
@@ -130,7 +130,7 @@ def test_the_server_packages_and_the_sdk_packages_install_together(tmp_path, rel
         tar -xf /downloads/holdfast-server-*.tar.gz
         env/bin/python -c 'from holdfast import App'; node -e 'require("holdfast-sdk")'
         for folder in env/bin node_modules/.bin holdfast-server-*/bin; do $folder/holdfast --version; done"""
-    output = as_newcomer(tmp_path, release, system("bookworm", "python3-venv"), script, host_node())
+    output = as_newcomer(tmp_path, release, system("bookworm"), script, host_node() | rootfs.python())
     assert output.count(f"holdfast {VERSION}") == 3
 
 

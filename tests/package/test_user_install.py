@@ -49,7 +49,7 @@ def test_install_follow_the_next_step_and_uninstall(tmp_path):
 def test_uninstall_names_what_it_removes_and_the_caches_that_it_leaves(tmp_path):
     prefix, home = tmp_path / "my tools", tmp_path / "home"
     data = prefix / "share/holdfast"
-    for folder in data / "venv/lib/python3.11/site-packages/requests-2.34.2.dist-info", prefix / "bin", home / ".npm":
+    for folder in data / "venv/lib/python3.15/site-packages/requests-2.34.2.dist-info", prefix / "bin", home / ".npm":
         folder.mkdir(parents=True)
     (prefix / "bin/holdfast").touch()
     (data / "installed-files").write_text("bin/holdfast\n")
