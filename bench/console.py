@@ -44,13 +44,13 @@ PAGES = {
 
 @dataclass
 class Installation:
-    db: "psycopg.Connection[Any]"
+    db: psycopg.Connection[Any]
     api: str
     metrics: str
     group: str = ""
 
 
-def execute_runs(holdfast: str, config: str, db: "psycopg.Connection[Any]") -> None:
+def execute_runs(holdfast: str, config: str, db: psycopg.Connection[Any]) -> None:
     """Ends 1,000 runs of 10 handlers and 100 customers. One of them fails."""
     records: list[dict[str, object]] = [
         {"task_id": f"task-{n}", "handler": f"h{n % 10}", "input": {"steps": []}, "labels": {"customer": n % 100}}

@@ -72,7 +72,7 @@ class Fleet(contextlib.ExitStack):
         self.workers: list[subprocess.Popen[bytes]] = []
         self.started = 0
 
-    def start(self, command: Sequence[Any], until: str = "", **environment: str) -> "subprocess.Popen[bytes]":
+    def start(self, command: Sequence[Any], until: str = "", **environment: str) -> subprocess.Popen[bytes]:
         self.started += 1
         log = self.folder / f"{self.started}.log"
         with log.open("wb") as out:
@@ -82,7 +82,7 @@ class Fleet(contextlib.ExitStack):
         servers.wait_until(lambda: until in log.read_text(), 120, f"{until} from {command[0]}")
         return process
 
-    def pod(self, port: int, until: str = "pod.running") -> "subprocess.Popen[bytes]":
+    def pod(self, port: int, until: str = "pod.running") -> subprocess.Popen[bytes]:
         settings = {"worker.app.listen": f"tcp://127.0.0.1:{port}", "pod.development": "false"}
         settings["pool.grace_ms"] = str((max(DURATIONS) + 10) * 1000)
         return self.start(self.site.argv("run", settings=settings), until, HOLDFAST_WORKER_TOKEN=TOKEN)
@@ -95,7 +95,7 @@ class Fleet(contextlib.ExitStack):
         self.pods = [self.pod(port, until) for port in self.ports]
         self.balance()
 
-    def worker(self, command: Sequence[Any], until: str = "is serving", **more: str) -> "subprocess.Popen[bytes]":
+    def worker(self, command: Sequence[Any], until: str = "is serving", **more: str) -> subprocess.Popen[bytes]:
         environment = {"HOLDFAST_WORKER_SOCKET": f"tcp://127.0.0.1:{self.port}", "HOLDFAST_WORKER_TOKEN": TOKEN}
         environment |= {"D": str(self.folder), "PYTHONPATH": str(ROOT / "sdk/python/src"), "PREFIX": "py"}
         self.workers.append(self.start(command, until, **environment | more))

@@ -46,7 +46,7 @@ def copy_table(dsn: str, table: str, columns: dict[str, str], copies: int) -> No
             db.execute(sql.SQL("VACUUM ANALYZE {}").format(name))
 
 
-def multiply(db: "psycopg.Connection[Any]", dsn: str, total: int) -> int:
+def multiply(db: psycopg.Connection[Any], dsn: str, total: int) -> int:
     """Copies all runs, which must have ended, until there are at least `total`. Returns their number. Needs a superuser."""
     count = "SELECT count(*), count(*) FILTER (WHERE status IN ('pending', 'running')) FROM holdfast.agent_runs"
     [(runs, unfinished)] = db.execute(count)

@@ -60,13 +60,13 @@ class Load:
         self.consumer.close()
 
 
-def resident_mib(pod: "subprocess.Popen[bytes]") -> float:
+def resident_mib(pod: subprocess.Popen[bytes]) -> float:
     if pod.poll() is not None:
         raise RuntimeError(f"the pod exited with status {pod.returncode}; see {LOG}")
     return int(pathlib.Path(f"/proc/{pod.pid}/status").read_text().split("VmRSS:")[1].split()[0]) / 1024
 
 
-def observe(db: psycopg.Connection[Any], pod: "subprocess.Popen[bytes]", load: Load, interval: int) -> list[Sample]:
+def observe(db: psycopg.Connection[Any], pod: subprocess.Popen[bytes], load: Load, interval: int) -> list[Sample]:
     samples: list[Sample] = []
     finished = purged = 0
     for number in range(1, INTERVALS + 1):

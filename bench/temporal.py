@@ -35,7 +35,7 @@ def install() -> None:
     (INSTALLED / "installed").touch()
 
 
-def start() -> contextlib.AbstractContextManager["subprocess.Popen[str]"]:
+def start() -> contextlib.AbstractContextManager[subprocess.Popen[str]]:
     """Yields the driver. Needs micromamba."""
     install()
     return systems.isolated(__file__)

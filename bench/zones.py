@@ -34,7 +34,7 @@ def one_round(stack: Any, dsn_port: int, options: argparse.Namespace) -> dict[st
 
 
 @contextlib.contextmanager
-def proxy(*routes: str) -> Iterator["subprocess.Popen[str]"]:
+def proxy(*routes: str) -> Iterator[subprocess.Popen[str]]:
     """A route is NAME=PORT:TARGET_PORT."""
     program = effects.ROOT / "build/front"
     subprocess.run(
@@ -45,7 +45,7 @@ def proxy(*routes: str) -> Iterator["subprocess.Popen[str]"]:
         yield front
 
 
-def delay(front: "subprocess.Popen[str]", route: str, ms: int) -> None:
+def delay(front: subprocess.Popen[str], route: str, ms: int) -> None:
     """Delays each direction of a route."""
     print(route, "slow", ms, file=front.stdin, flush=True)
     assert front.stdout and front.stdout.readline() == "ok\n"

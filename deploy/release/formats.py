@@ -8,11 +8,10 @@ import io
 import json
 import tarfile
 import time
+import tomllib
 import zipfile
 from collections.abc import Mapping
 from pathlib import Path
-
-import tomllib
 
 from .sdks import NPM_PACKAGE
 from .server import BUILD

@@ -265,7 +265,7 @@ def main():
         with Stack("kafka") as stack:
             play(options, stack.kafka, folder, report)
         shutil.rmtree(folder)
-    except (AssertionError, StackError):
+    except AssertionError, StackError:
         traceback.print_exc()
         report |= {"violations": 1, "logs": str(folder)}
     print(json.dumps(report))

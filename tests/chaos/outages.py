@@ -89,7 +89,7 @@ def main():
             site.settings |= {"postgres.call_timeout_ms": 10000, "postgres.connect_timeout_ms": 5000}
             play(site, random.Random(options.seed), options.outages, report)
         shutil.rmtree(folder)
-    except (AssertionError, StackError):
+    except AssertionError, StackError:
         traceback.print_exc()
         report |= {"violations": 1, "logs": folder}
     print(json.dumps(report))

@@ -18,7 +18,7 @@ SOURCES_READ_EVERYTHING = "ALTER TABLE IF EXISTS holdfast.source_topics ALTER de
 NAMED_SECTIONS = ("handler", "key", "source", "tool", "worker")
 
 
-def execute(command: Sequence[Any], code: int | None = 0, **options: Any) -> "subprocess.CompletedProcess[str]":
+def execute(command: Sequence[Any], code: int | None = 0, **options: Any) -> subprocess.CompletedProcess[str]:
     """Runs a command and captures its output. Any exit status is accepted if `code` is None."""
     done = subprocess.run(command, capture_output=True, text=True, check=False, **{"timeout": 300, **options})
     if code not in (None, done.returncode):
@@ -101,7 +101,7 @@ class Deployment:
             execute(self.argv(*words, settings={"topics.replication_factor": 1, **(settings or {})}))
 
     @contextlib.contextmanager
-    def running(self, log: Path, settings: Settings | None = None) -> Iterator["subprocess.Popen[bytes]"]:
+    def running(self, log: Path, settings: Settings | None = None) -> Iterator[subprocess.Popen[bytes]]:
         """Starts a pod without waiting for readiness, and kills it when the block ends."""
         command = self.argv("run", settings=settings)
         with log.open("wb") as out, subprocess.Popen(command, stdout=out, stderr=out) as process:

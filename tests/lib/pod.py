@@ -52,7 +52,7 @@ class Pod:
         process, end = self.process, time.monotonic() + timeout
         while process.poll() is None:
             if time.monotonic() > end:
-                raise asyncio.TimeoutError(f"{self.name} did not exit within {timeout} s")
+                raise TimeoutError(f"{self.name} did not exit within {timeout} s")
             await asyncio.sleep(0.02)
         return process.returncode
 

@@ -19,7 +19,7 @@ def unwritable(db):
             try:
                 with db.connection.transaction():
                     db.connection.execute(statement)
-            except (psycopg.errors.ObjectNotInPrerequisiteState, psycopg.errors.InvalidColumnReference):
+            except psycopg.errors.ObjectNotInPrerequisiteState, psycopg.errors.InvalidColumnReference:
                 refused.add(name)
     return refused
 

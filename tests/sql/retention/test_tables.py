@@ -1,9 +1,9 @@
 """Every table is either purged or bounded."""
 
 import json
+import tomllib
 
 import install
-import tomllib
 from retention_calls import call, dump, eventful_task, export, plan, purge, sweep
 
 PURGED = {

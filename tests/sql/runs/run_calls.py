@@ -4,7 +4,7 @@ import datetime
 
 from database import intent, item
 
-UTC = datetime.timezone.utc
+UTC = datetime.UTC
 
 
 def later(seconds):

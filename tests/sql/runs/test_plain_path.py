@@ -335,7 +335,7 @@ def takes_short_path(db, verb, call, names):
         try:
             for name in names:
                 TWISTS[verb][name](db, call)
-        except (psycopg.Error, TypeError):
+        except psycopg.Error, TypeError:
             assert len(names) > 1, "only a pair of twists can contradict each other"
             return False
         began = db.one("SELECT clock_timestamp()")

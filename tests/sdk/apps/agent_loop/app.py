@@ -41,7 +41,7 @@ async def use_tool(ctx: holdfast.Context, number: str, function: dict[str, str])
         return {"error": "no such tool"}
     try:
         title = str(json.loads(function["arguments"])["title"])
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         return {"error": "the arguments must be a JSON object with a title"}
     # Each request has its own signal, so a late or repeated approval cannot approve a different ticket.
     ctx.emit("approval.requested", {"signal": f"approve:{number}", "title": title})
