@@ -1,6 +1,6 @@
 // Bundles the client's libraries into dist/kafka/library.js, and the parser into dist/run/misuses.js, after tsc has run.
-// @platformatic/kafka is an ES module for Node.js 22 that reads a WebAssembly file from its folder. Bundled, it also
-// loads in Node.js 20, in Jest and in an application's own bundle.
+// Both are ES modules, and @platformatic/kafka reads a WebAssembly file from its folder. Bundled, they also load in Jest and in an
+// application's own bundle.
 import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { resolve } from "node:path";
 import { build } from "esbuild";
@@ -10,8 +10,12 @@ const adapt = {
   name: "adapt",
   setup(plugin) {
     plugin.onLoad({ filter: /confluent-schema-registry\.js$/ }, () => ({ contents: "export {}" }));
+    // esbuild follows only the global require(). The library's other uses of createRequire() may fail, and have fallbacks.
+    plugin.onLoad({ filter: /kafka.dist.(ajv|protocol.murmur2)\.js$/ }, ({ path }) => ({
+      contents: readFileSync(path, "utf8").replace(/^let require;$|^.*= createRequire\(.*$/gm, ""),
+    }));
     plugin.onResolve({ filter: /^node:tls$/ }, ({ importer }) =>
-      /network.connection\.js$/.test(importer) ? { path: resolve("src/kafka/shims.ts") } : undefined,
+      /network.connection\.js$/.test(importer) ? { path: resolve("src/kafka/tls.ts") } : undefined,
     );
   },
 };
@@ -21,15 +25,14 @@ const { metafile } = await build({
   outfile: "dist/kafka/library.js",
   bundle: true,
   platform: "node",
-  target: "node20",
+  target: "node26",
   alias: { "@platformatic/wasm-utils": "@platformatic/wasm-utils/bundled" },
-  inject: ["src/kafka/shims.ts"],
-  define: { "import.meta.url": "undefined", "Promise.withResolvers": "withResolvers" },
+  define: { "import.meta.url": '""' },
   plugins: [adapt],
   metafile: true,
   logLevel: "warning",
 });
-rmSync("dist/kafka/shims.js");
+rmSync("dist/kafka/tls.js");
 
 const parser = await build({
   entryPoints: ["src/run/misuses.ts"],
@@ -37,7 +40,7 @@ const parser = await build({
   bundle: true,
   minify: true,
   platform: "node",
-  target: "node20",
+  target: "node26",
   metafile: true,
   logLevel: "warning",
 });

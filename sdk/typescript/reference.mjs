@@ -1,42 +1,44 @@
 // Prints the SDK's public declarations as Markdown, for scripts/sdk-reference.
+import { execFileSync } from "node:child_process";
+import { globSync, mkdtempDisposableSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
-import ts from "typescript";
+import { isIdentifier, isVariableDeclaration } from "typescript/ast/is";
+import { API, SymbolFlags } from "typescript/sync";
+
+/** @import { Node } from "typescript/ast" */
+/** @import { Symbol } from "typescript/sync" */
 
 const root = import.meta.dirname;
 const entries = { "": "index", "/testing": "testing", "/ai": "ai/index", "/chat": "chat/index" };
-const { config } = ts.readConfigFile(join(root, "tsconfig.json"), ts.sys.readFile);
-const { options, fileNames } = ts.parseJsonConfigFileContent(config, ts.sys, root);
 
-/** The declaration files, which have inferred types and nothing internal. @type {Map<string, string>} */
-const files = new Map();
-ts.createProgram(fileNames, { ...options, emitDeclarationOnly: true, noCheck: true }).emit(undefined, (name, text) => files.set(name, text));
-const host = ts.createCompilerHost(options, true);
-host.readFile = (name) => files.get(name);
-host.fileExists = (name) => files.has(name);
-host.directoryExists = () => true;
-const program = ts.createProgram([...files.keys()], options, host);
-const checker = program.getTypeChecker();
+// The declaration files have inferred types and nothing internal.
+using dist = mkdtempDisposableSync(join(tmpdir(), "holdfast-reference-"));
+execFileSync(join(root, "node_modules/.bin/tsc"), ["--project", root, "--emitDeclarationOnly", "--noCheck", "--outDir", dist.path]);
+using api = new API();
+const program = api.createProgram(globSync(join(dist.path, "**/*.d.ts")), { noLib: true, types: [] });
+const { checker } = program.getProject();
 
-/** @type {Set<ts.Symbol>} */
+/** @type {Set<Symbol>} */
 const printed = new Set();
-/** @type {Set<ts.Symbol>} */
+/** @type {Set<Symbol>} */
 const named = new Set();
 
-/** @param {ts.Symbol} symbol */
-const original = (symbol) => (symbol.flags & ts.SymbolFlags.Alias ? checker.getAliasedSymbol(symbol) : symbol);
+/** @param {Symbol} symbol */
+const original = (symbol) => (symbol.flags & SymbolFlags.Alias ? checker.getAliasedSymbol(symbol) : symbol);
 
-/** Collects the interfaces and type aliases that a declaration names. @param {ts.Node} node */
+/** Collects the interfaces and type aliases that a declaration names. @param {Node} node */
 function collect(node) {
-  const symbol = ts.isIdentifier(node) && checker.getSymbolAtLocation(node);
-  if (symbol && original(symbol).flags & (ts.SymbolFlags.Interface | ts.SymbolFlags.TypeAlias)) named.add(original(symbol));
-  ts.forEachChild(node, collect);
+  const symbol = isIdentifier(node) && checker.getSymbolAtLocation(node);
+  if (symbol && original(symbol).flags & (SymbolFlags.Interface | SymbolFlags.TypeAlias)) named.add(original(symbol));
+  node.forEachChild(collect);
 }
 
-/** @param {ts.Symbol} symbol */
+/** @param {Symbol} symbol */
 function print(symbol) {
-  if (printed.has(symbol) || !symbol.declarations) return;
+  if (printed.has(symbol) || !symbol.declarations.length) return;
   printed.add(symbol);
-  const nodes = symbol.declarations.map((node) => (ts.isVariableDeclaration(node) ? node.parent.parent : node));
+  const nodes = symbol.declarations.flatMap((handle) => handle.resolve() ?? []).map((node) => (isVariableDeclaration(node) ? node.parent.parent : node));
   nodes.forEach(collect);
   const code = nodes.map((node) => node.getFullText().trim()).join("\n");
   const visible = code.replace(/^(export )?(declare )?/gm, "").replace(/^( +\/\*\*((?!\*\/)[^])*\*\/\n)? +#?private\b.*\n/gm, "");
@@ -44,7 +46,7 @@ function print(symbol) {
 }
 
 for (const [path, name] of Object.entries(entries)) {
-  const file = program.getSourceFile(join(root, "dist", `${name}.d.ts`));
+  const file = program.getSourceFile(join(dist.path, `${name}.d.ts`));
   const module = file && checker.getSymbolAtLocation(file);
   if (!module) throw new Error(`src/${name}.ts has no declarations`);
   console.log(`\n## holdfast-sdk${path}`);

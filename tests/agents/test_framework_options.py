@@ -4,12 +4,12 @@ import ast
 import inspect
 import json
 import subprocess
+import tomllib
 from pathlib import Path
 
 import agents
 import pydantic_ai
 import pytest
-import tomllib
 from pydantic_ai import capabilities, toolsets
 
 from tests.sdk.cluster import NODE_MODULES, ROOT

@@ -31,6 +31,6 @@ def test_chats_and_replays_under_the_test_runner(ai_project, model, names):
 @pytest.mark.full
 def test_the_package(node_project):
     add_ai_sdk(node_project)
-    options = ["--noEmit", "--strict", "--skipLibCheck", "--module", "nodenext", "--target", "es2022"]
+    options = ["--noEmit", "--strict", "--skipLibCheck", "--module", "nodenext", "--target", "es2025"]
     run("node", "node_modules/typescript/bin/tsc", *options, "ai-types.ts", cwd=node_project)
     run("node", "conversation.mjs", cwd=node_project)

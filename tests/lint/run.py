@@ -16,6 +16,7 @@ from tests.lint import cache
 from tests.lint.exempt import exempt_files, git, project_files, untracked
 
 NODE_MODULES = Path(DEPS, "lint/node_modules")
+TSC = Path(DEPS, "typescript/node_modules/typescript/bin/tsc")  # the SDK's; typescript-eslint needs TypeScript 6
 BUILD = "build/lint"
 PASSED = Path(DEPS, "lint-passed")
 RUFF = (sys.executable, "-m", "ruff")
@@ -98,7 +99,7 @@ def java_commands(files):
     yield [*JAVA_FORMAT, "--dry-run", "--set-exit-if-changed", *files]
     yield [*JAVA, "com.puppycrawl.tools.checkstyle.Main", "-c", "tests/lint/checkstyle.xml", *files]
     if sdk := [path for path in files if path.startswith("sdk/java/")]:
-        checks = ["--release", "17", "-Werror", "-Xlint:all,-path,-classfile", "-Xdoclint:all,-missing", "-proc:none"]
+        checks = ["--release", "25", "-Werror", "-Xlint:all,-path,-classfile", "-Xdoclint:all,-missing", "-proc:none"]
         libraries = f"{DEPS}/boot-3/libs/*:{DEPS}/boot-4/libs/*"  # the oldest versions, and the classes of Boot 4
         roots = "sdk/java/src/main/java:sdk/java/spring-boot-starter/src/main/java"
         places = ["-d", f"{BUILD}/java", "-cp", libraries, "-sourcepath", roots]
@@ -113,7 +114,7 @@ def js_commands(files):
     # One process checks all projects, so that it parses the libraries' declarations once.
     strict = {"noEmit": True, "strict": True, "skipLibCheck": True, "typeRoots": [str(NODE_MODULES / "@types")]}
     strict["tsBuildInfoFile"] = "tsbuildinfo"
-    standalone = {"allowJs": True, "checkJs": True, "target": "es2022", "module": "nodenext", "types": ["node"]}
+    standalone = {"allowJs": True, "checkJs": True, "target": "esnext", "module": "nodenext", "types": ["node"]}
     projects = []
     for folder, group in grouped(sources(files), project).items():
         if folder:
@@ -124,7 +125,7 @@ def js_commands(files):
         projects[-1].parent.mkdir(parents=True, exist_ok=True)
         projects[-1].write_text(json.dumps(config))
     if projects:
-        yield [NODE_MODULES / ".bin/tsc", "--build", "--force", *projects]
+        yield [TSC, "--build", "--force", *projects]
 
 
 def go_commands(files, analyzer):

@@ -68,7 +68,7 @@ def node_tests(project, pattern, env=None, cwd=None, file="client.test.mjs"):
     """Runs the tests whose names start with `pattern`. The process must also exit by itself."""
     options = {"cwd": cwd or project, "env": os.environ | (env or {}), "timeout": 540}
     # Node.js also matches the name of a test's parent, so a negative pattern would select every test.
-    printed = run("node", f"--test-name-pattern=^(?!<root>){pattern}", project / file, **options)
+    printed = run("node", "--test-reporter=tap", f"--test-name-pattern=^(?!<root>){pattern}", project / file, **options)
     assert "# pass 0" not in printed, printed
 
 

@@ -399,7 +399,7 @@ export class App<Setting extends boolean | "0.7" = true, Preserve extends boolea
   task<In, Out>(name: string, run: TaskFunction<In, Out, Preserve>): Task<In, Out, Preserve>;
   task<In, Out>(name: string, options: TaskOptions<In>, run: TaskFunction<In, Out, Preserve>): Task<In, Out, Preserve>;
   task(name: string, ...args: [Task["run"]] | [TaskOptions<unknown>, Task["run"]]): Task {
-    const [{ input, timeout, ...options }, run] = args.length === 2 ? args : [{}, args[0]];
+    const [{ input, timeout, ...options }, run]: [TaskOptions<unknown>, Task["run"]] = args.length === 2 ? args : [{}, args[0]];
     if (typeof options.onFailure === "object") options.onFailure = options.onFailure.name;
     const declared = snakeCase({ timeoutMs: optionalMs(timeout), ...options });
     if (declared.batch_size) throw new TypeError(`task ${name} has a batchSize; register it with app.batch()`);

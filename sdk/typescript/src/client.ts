@@ -152,6 +152,11 @@ export class Client {
     await this.connection.close();
   }
 
+  /** Calls close() at the end of the block of `await using client = new Client()`. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
   /** Submits a task. A second submission with the same `taskId` joins the first, unless it has `onActive`. */
   submit<In, Out, Preserve extends boolean = boolean>(
     task: Task<In, Out, Preserve> & Known<Out>,

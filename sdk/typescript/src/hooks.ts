@@ -35,7 +35,7 @@ export const stepMiddleware = new WeakMap<object, readonly Middleware[]>();
 
 /** Runs the hooks in reverse order. A failure does not prevent the others. */
 export async function runStopHooks(hooks: readonly (() => unknown)[]): Promise<void> {
-  for (const hook of [...hooks].reverse()) {
+  for (const hook of hooks.toReversed()) {
     try {
       await hook();
     } catch (error) {

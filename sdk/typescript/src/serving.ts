@@ -109,9 +109,8 @@ class Connection implements Worker {
   problem: string | undefined = "not connected yet";
   refused = false;
   retired = false;
-  readonly answered: Promise<void>;
+  readonly answer = Promise.withResolvers<void>();
   readonly ended: Promise<void>;
-  private answer!: () => void;
   private graceMs = 10_000;
   private socket?: Socket | RemoteSocket;
   private stopped?: Promise<void>;
@@ -129,7 +128,6 @@ class Connection implements Worker {
     tolerateRejections(foreground);
     const send: Router["send"] = (id, verb, body) => this.tickets.send(id, verb, frame(id, verb, body));
     this.router = new Router(app, send, (verb, body) => this.onStatus(verb, body), this.tickets);
-    this.answered = new Promise((resolve) => (this.answer = resolve));
     this.ended = this.stayConnected({ ...hello(app), started_ms: Date.now() }, options);
   }
 
@@ -153,7 +151,7 @@ class Connection implements Worker {
   }
 
   private report(problem: string | undefined, line = problem): void {
-    this.answer();
+    this.answer.resolve();
     if (problem === this.problem || this.stopped) return;
     this.problem = problem;
     if (line) warn(`holdfast: ${line}`);
@@ -289,6 +287,6 @@ export async function connect(app: App<boolean>, options: ConnectOptions): Promi
   piped?.router.send("0", "hello", hello(app));
   const worker = piped ?? new Connection(app, options, false);
   if (options.stopOnSignal ?? inNext()) stopBeforeHandlers(() => worker.stop());
-  if (worker instanceof Connection) await within(ANSWER_MS, worker.answered); // then the pod knows the names of the tasks
+  if (worker instanceof Connection) await within(ANSWER_MS, worker.answer.promise); // then the pod knows the names of the tasks
   return worker;
 }

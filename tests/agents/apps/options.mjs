@@ -2,7 +2,7 @@
 import { writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 
-const ts = createRequire(import.meta.url)(process.argv[2]);
+const { API } = createRequire(`${process.argv[2]}/`)("typescript/sync");
 writeFileSync(
   "options.mts",
   `import type * as ai from "ai";
@@ -11,7 +11,8 @@ writeFileSync(
   type tool = Keys<ai.Tool>;
   type output = Keys<ai.Output.Output>;`,
 );
-const program = ts.createProgram(["options.mts"], { module: ts.ModuleKind.NodeNext, strict: true, types: [], lib: ["lib.es2022.d.ts"] });
-const names = (alias) => program.getTypeChecker().getTypeAtLocation(alias).types.flatMap(({ value }) => value ?? []);
+using api = new API();
+const program = api.createProgram(["options.mts"], { module: "nodenext", strict: true, types: [] });
+const names = (alias) => program.getProject().checker.getTypeAtLocation(alias).getTypes().flatMap(({ value }) => value ?? []);
 const aliases = program.getSourceFile("options.mts").statements.slice(2);
 console.log(JSON.stringify(Object.fromEntries(aliases.map((alias) => [`ai.${alias.name.text}`, names(alias)]))));

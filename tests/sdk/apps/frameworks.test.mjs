@@ -4,7 +4,7 @@ import { spawnSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, writeFileSync } from "node:fs";
 import { test } from "node:test";
 import { format } from "node:util";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { App } from "holdfast-sdk";
 import { replay, Runner } from "holdfast-sdk/testing";
 

@@ -102,6 +102,7 @@ test("unrecorded values are reported once", async (t) => {
     await ctx.sleep("1s");
     randomUUID(); // unrecorded
     Date.now(); // unrecorded
+    Temporal.Now.instant(); // unrecorded
     await fetch("data:,text"); // unrecorded
   };
   assert.deepEqual(await payAfter(t, draw), { paid: true, failed: false, reported: marked("unrecorded") });

@@ -1,7 +1,7 @@
 // A value arrives equal to what was passed, or is refused with the name of its field.
 import assert from "node:assert/strict";
 import test from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { App, Client } from "holdfast-sdk";
 import { Runner } from "holdfast-sdk/testing";
 import { app, paths } from "./values.mjs";

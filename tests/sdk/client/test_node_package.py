@@ -29,7 +29,7 @@ def test_a_bundle_needs_no_node_modules(node_project, tmp_path):
 @pytest.mark.full
 def test_a_commonjs_project_compiles_and_runs_without_requiring_modules(node_project):
     (node_project / "legacy.cts").write_text(PROGRAM)
-    flags = ["--module", "commonjs", "--target", "es2022", "--skipLibCheck", "--strict", "--types", "node"]
+    flags = ["--module", "commonjs", "--target", "es2025", "--skipLibCheck", "--strict", "--types", "node"]
     run("node", "node_modules/typescript/bin/tsc", *flags, "legacy.cts", cwd=node_project)
     assert run("node", "--no-experimental-require-module", "legacy.cjs", cwd=node_project) == "1\n"
 

@@ -169,7 +169,7 @@ def test_the_first_example_is_short_and_is_the_one_in_the_manual():
 
 
 def test_typescript_runner_and_types(node_project):
-    options = "--strict --skipLibCheck --target es2022 --module nodenext --types node".split()
+    options = "--strict --skipLibCheck --target es2025 --module nodenext --types node".split()
     run("node", "node_modules/typescript/bin/tsc", *options, "runner.test.ts", "types.ts", cwd=node_project)
     assert "# pass 4" in run("node", "--test-reporter=tap", "runner.test.js", cwd=node_project)
 

@@ -155,7 +155,7 @@ function bareNote(events: ChatEvent[]): string {
 export function load(stored: StoredTurn[]): Turn[] {
   const turns = stored.map(loadTurn);
   let [isSuspect, isRefused] = [false, false];
-  for (const turn of [...turns].reverse()) {
+  for (const turn of turns.toReversed()) {
     if (turn.status === "done") isSuspect = isRefused = false;
     else if (isRefused) turn.note = bareNote(turn.events);
     if (turn.status === "failed") {

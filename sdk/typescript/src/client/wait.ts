@@ -25,7 +25,8 @@ export interface SentRequest {
 
 /** Settles with the event that ends the task's most recent run, or that rejects the request. */
 export class Wait {
-  readonly ending: Promise<ResultEvent>;
+  private readonly outcome = Promise.withResolvers<ResultEvent>();
+  readonly ending = this.outcome.promise;
   done = false;
   start: Offsets;
   /** The run that holdfast named when it reported the request as a duplicate. */
@@ -34,7 +35,6 @@ export class Wait {
   readonly partitions = new Set<number>();
   /** Whether a run that has ended came from this request. Undefined until an event has said so. */
   private startedRun?: boolean;
-  private settlers!: { resolve(event: ResultEvent): void; reject(error: unknown): void };
   private timer?: NodeJS.Timeout;
   private readonly deadline: number;
   private limit?: { at: number; error: () => Error };
@@ -47,7 +47,6 @@ export class Wait {
     timeoutMs: number | undefined,
     public request?: SentRequest,
   ) {
-    this.ending = new Promise((resolve, reject) => (this.settlers = { resolve, reject }));
     this.start = new Map(request?.start);
     this.deadline = performance.now() + (timeoutMs ?? Infinity);
     if (timeoutMs !== undefined) this.arm();
@@ -65,12 +64,12 @@ export class Wait {
 
   resolve(event: ResultEvent): void {
     this.finish();
-    this.settlers.resolve(event);
+    this.outcome.resolve(event);
   }
 
   reject(error: unknown): void {
     this.finish();
-    this.settlers.reject(error);
+    this.outcome.reject(error);
   }
 
   private finish(): void {

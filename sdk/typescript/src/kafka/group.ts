@@ -62,8 +62,8 @@ export class GroupMember {
       const reads = await this.reader.read(cursor, partitions);
       for (const message of reads.flatMap((read) => read.messages)) {
         if (!current()) return;
-        let done!: () => void;
-        this.handling = new Promise((resolve) => (done = resolve));
+        const { promise, resolve: done } = Promise.withResolvers<void>();
+        this.handling = promise;
         try {
           yield message;
           for (const offsets of [this.handled, this.uncommitted]) offsets.set(message.partition, message.offset + 1n);

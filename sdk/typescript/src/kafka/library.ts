@@ -1,12 +1,9 @@
 // The only file that imports other packages at run time. bundle.mjs puts them into it.
 import { decode } from "@msgpack/msgpack";
 import * as kafka from "@platformatic/kafka";
-import { decompress } from "fzstd";
+import { apiVersionsV1, heartbeatV3, type metadataV12 } from "@platformatic/kafka/apis";
 
 export { allowedSASLMechanisms, compatibilityPartitioner, findErrorBy } from "@platformatic/kafka";
-
-if (!kafka.compressionsAlgorithms.zstd.available)
-  Object.assign(kafka.compressionsAlgorithms.zstd, { decompressSync: (data: Buffer) => Buffer.from(decompress(data)) });
 
 /** The embedded broker announces later versions of these requests, but garbles its answers to them. */
 const MAX_VERSIONS: Record<string, number> = {
@@ -19,13 +16,13 @@ const MAX_VERSIONS: Record<string, number> = {
   OffsetCommit: 7,
   OffsetFetch: 5,
 };
-type Versions = kafka.Callback<kafka.apiVersionsV1.ApiVersionsResponseApi[]>;
+type Versions = kafka.Callback<apiVersionsV1.ApiVersionsResponseApi[]>;
 
 /** Every broker answers version 1 of ApiVersions. The library would ask with version 3. */
 function listApis(client: kafka.Base, callback: Versions): void {
   client[kafka.kGetBootstrapConnection]((error, connection) => {
     if (error) return callback(error);
-    kafka.apiVersionsV1.api(connection!, "", "", (error, response) => {
+    apiVersionsV1.api(connection!, "", "", (error, response) => {
       for (const api of response?.apiKeys ?? [])
         api.maxVersion = Math.max(api.minVersion, Math.min(api.maxVersion, MAX_VERSIONS[api.name] ?? Infinity));
       callback(error, response?.apiKeys);
@@ -51,9 +48,9 @@ export class Consumer extends kafka.Consumer {
     return new Promise((resolve, reject) =>
       this[kafka.kGetBootstrapConnection]((error, connection) => {
         if (error) return reject(error);
-        this[kafka.kGetApi]<unknown[], kafka.metadataV12.MetadataResponse>("Metadata", (error, api) => {
+        this[kafka.kGetApi]<unknown[], metadataV12.MetadataResponse>("Metadata", (error, api) => {
           if (error) return reject(error);
-          api!(connection!, null, false, false, (error: Error | null, answer?: kafka.metadataV12.MetadataResponse) => {
+          api!(connection!, null, false, false, (error: Error | null, answer?: metadataV12.MetadataResponse) => {
             const response = answer ?? ((error as kafka.ResponseError | null)?.response as typeof answer);
             if (response) resolve(response.topics.flatMap((topic) => topic.name ?? []));
             else reject(error);
@@ -67,7 +64,7 @@ export class Consumer extends kafka.Consumer {
   keepSession(): void {
     const coordinator = this.currentMetadata?.brokers.get(this.coordinatorId ?? -1);
     this[kafka.kGetConnection](coordinator!, (error, connection) => {
-      if (!error) kafka.heartbeatV3.api(connection!, this.groupId, this.generationId, this.memberId!, null, () => {});
+      if (!error) heartbeatV3.api(connection!, this.groupId, this.generationId, this.memberId!, null, () => {});
     });
   }
 

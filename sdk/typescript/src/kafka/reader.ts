@@ -1,7 +1,8 @@
 // Reads the committed records of a tenant's results topics from offsets that the caller keeps.
 // The partitions of all these topics are numbered together; see TopicReader.number().
 import { setTimeout as delay } from "node:timers/promises";
-import type { ClusterTopicMetadata, fetchV17, ResponseError } from "@platformatic/kafka";
+import type { ClusterTopicMetadata, ResponseError } from "@platformatic/kafka";
+import type { fetchV17 } from "@platformatic/kafka/apis";
 import { causes, type Connection, KafkaError } from "./connection.js";
 import type { Consumer } from "./library.js";
 

@@ -1,7 +1,7 @@
 // Translates KafkaOptions into the options of @platformatic/kafka.
 import type { BaseOptions, SASLCustomAuthenticator, SASLOptions } from "@platformatic/kafka";
 import { type KafkaOptions, type Sasl, type SaslExchange, type SaslProvider, warn } from "./options.js";
-import type { SocketOptions } from "./shims.js";
+import type { SocketOptions } from "./tls.js";
 
 function withLength(bytes: Buffer): Buffer {
   const length = Buffer.alloc(4);

@@ -57,6 +57,8 @@ export function watchTaskFunctions(): void {
   observe(globalThis.crypto, "randomUUID", "a random value");
   for (const name of ["randomUUID", "randomInt", "randomBytes"]) observe(crypto, name, "a random value");
   observe(Date, "now", "the clock");
+  for (const name of ["instant", "zonedDateTimeISO", "plainDateTimeISO", "plainDateISO", "plainTimeISO"])
+    observe(globalThis.Temporal?.Now, name, "the clock");
   observe(globalThis, "fetch", "an HTTP request");
   syncBuiltinESMExports();
 }

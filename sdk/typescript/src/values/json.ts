@@ -1,5 +1,4 @@
 // JSON that keeps large integers, and the values that JSON or PostgreSQL would change.
-import { randomUUID } from "node:crypto";
 import type { TypeChanges } from "./type-changes.js";
 
 type Data = string | number | boolean | null | readonly Data[] | { readonly [key: string]: Data };
@@ -36,21 +35,15 @@ export type Receiving<In, Registered, Preserve = false> = [Json<In & {}, Preserv
 const ESCAPED = "\ufdd0"; // starts a string that the pod has escaped; see sdk/worker-protocol.md
 const UNSTORABLE = /[\0\p{Surrogate}]|^\ufdd0/u;
 const UNSET = "$holdfast_unset"; // in the result of a Python tool
-const MARK = `number:${randomUUID()}:`;
-const MARKED = new RegExp(`"${MARK}([-.\\d]+)"`, "g");
 /** Matches every integer from 2^53, but not the microsecond timestamps that most messages have. */
 const LONG_DIGITS = /(?:^|[[:,\s-])(?:9\d{15}|\d{17})/;
-const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 export const MAX_DEPTH = 60; // the pod accepts 64 levels, and its messages use some
 
 /** JSON.parse, except that an integer beyond 2^53 becomes a bigint. */
 export function parse(text: string): ReturnType<typeof JSON.parse> {
   if (!LONG_DIGITS.test(text)) return JSON.parse(text);
-  const marked = text.replace(TOKEN, (token) =>
-    /^-?\d{16,}$/.test(token) && !Number.isSafeInteger(Number(token)) ? `"${MARK}${token}"` : token,
-  );
-  return JSON.parse(marked, (_key, value) =>
-    typeof value === "string" && value.startsWith(MARK) ? BigInt(value.slice(MARK.length)) : value,
+  return JSON.parse(text, (_key, value, { source = "" }: { source?: string } = {}) =>
+    !Number.isSafeInteger(value) && /^-?\d+$/.test(source) ? BigInt(source) : value,
   );
 }
 
@@ -59,14 +52,14 @@ function isLarge(value: unknown): value is number {
   return typeof value === "number" && Math.abs(value) > Number.MAX_SAFE_INTEGER && Math.abs(value) < 1e21;
 }
 
-function marked(value: unknown): unknown {
-  if (typeof value === "bigint") return MARK + value;
-  return isLarge(value) ? `${MARK}${value}.0` : value;
+function exactly(value: unknown): unknown {
+  if (typeof value === "bigint") return JSON.rawJSON(String(value));
+  return isLarge(value) ? JSON.rawJSON(`${value}.0`) : value;
 }
 
 /** JSON.stringify for checked values. parse() restores each bigint and number beyond 2^53 with its type. */
 export function stringify(value: unknown): string {
-  const exact = () => JSON.stringify(value, (_key, item) => marked(item)).replace(MARKED, "$1");
+  const exact = () => JSON.stringify(value, (_key, item) => exactly(item));
   try {
     const text = JSON.stringify(value);
     return LONG_DIGITS.test(text) ? exact() : text;
@@ -123,9 +116,9 @@ export function checked(root: unknown, anyText: boolean, changes?: TypeChanges):
     if (typeof value === "object") open.push({ value, key });
     if (typeof value !== "bigint" && !isLarge(value)) return value;
     exact = true;
-    return marked(value);
+    return exactly(value);
   });
-  return exact ? ` ${text.replace(MARKED, "$1")}` : (text ?? "null");
+  return exact ? ` ${text}` : (text ?? "null");
 }
 
 /** Reads a result of checked(). Without the space, large integers were numbers, as in every journal of 0.2.0. */

@@ -57,7 +57,7 @@ export class RemoteSocket extends Duplex {
     const ca = caFile ? readFileSync(caFile, "utf8") : undefined;
     const workerData = { ...blockingData, host, port, secure: protocol === "tls:", ca, token: token.trim() };
     this.thread = new Worker(BRIDGE, { eval: true, execArgv: [], env: {}, workerData });
-    this.thread.on("error", (error) => this.destroy(error));
+    this.thread.on("error", (error: Error) => this.destroy(error));
     this.thread.on("message", (word: "connect" | "lost" | { text: string }) => {
       if (word === "connect") this.emit(word);
       else if (word === "lost") this.destroy();

@@ -1,13 +1,6 @@
-// bundle.mjs gives these to the Kafka library in place of Promise.withResolvers and node:tls. No global is changed.
+// bundle.mjs gives this to the Kafka library in place of node:tls.
 import type { Socket } from "node:net";
 import tls from "node:tls";
-
-/** Node.js 20 lacks Promise.withResolvers. */
-export function withResolvers(): object {
-  let functions = {};
-  const promise = new Promise((resolve, reject) => (functions = { resolve, reject }));
-  return { promise, ...functions };
-}
 
 /** `open` carries the option socketFactory, which the library lacks. */
 export type SocketOptions = tls.ConnectionOptions & { open?(host: string, port: number, ready: () => void): Socket };
