@@ -310,8 +310,7 @@ func canBeObject(t reflect.Type) bool {
 	if t.Kind() == reflect.Pointer {
 		t = t.Elem()
 	}
-	return t.Kind() == reflect.Struct || t.Kind() == reflect.Map || t.Kind() == reflect.Interface ||
-		reflect.PointerTo(t).Implements(reflect.TypeFor[json.Unmarshaler]())
+	return t.Kind() == reflect.Struct || t.Kind() == reflect.Map || t.Kind() == reflect.Interface || jsonvalue.Unmarshals(t)
 }
 
 var handlerName = regexp.MustCompile(`^[A-Za-z0-9_-]{1,40}$`)

@@ -246,7 +246,7 @@ func (r *run) exited(b *branch, err error) {
 
 // spawn executes a new branch until it first waits, so that its actions start in the order of the code.
 func (r *run) spawn(parent *branch, source any, fn func() error) *node {
-	b := &branch{node: node{kind: "branch"}, fn: fn, source: source}
+	b := &branch{kind: "branch", fn: fn, source: source}
 	b.branch = b
 	r.own(parent, &b.node)
 	r.spawned = append(r.spawned, b)

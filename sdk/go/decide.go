@@ -343,7 +343,7 @@ func (r *run) diverge(entry *wire.Entry, problem string, cause *Failure) {
 	}
 	r.journal.discard()
 	r.divergence = jsonvalue.Must(failure)
-	r.ending = &wire.Decision{Decision: "fail", Failure: r.divergence, Retry: true, Batch: wire.Batch{Consume: []string{}}}
+	r.ending = &wire.Decision{Decision: "fail", Failure: r.divergence, Retry: true, Consume: []string{}}
 	r.cancelSteps()
 }
 

@@ -13,7 +13,7 @@ import (
 )
 
 func TestAnOptionThatIsOnByDefaultCanBeTurnedOff(t *testing.T) {
-	got := declare(ToolOpts{HoldOnFailure: Bool(false), Retention: time.Second}, nil)
+	got := declare(ToolOpts{HoldOnFailure: new(false), Retention: time.Second}, nil)
 	if want := (wire.Options{"hold_on_failure": false, "retention_ms": int64(1000)}); !maps.Equal(got, want) {
 		t.Fatalf("got %v, want %v", got, want)
 	}

@@ -190,7 +190,9 @@ type ToolOpts struct {
 }
 
 // Bool returns a pointer for an option whose default may be true, such as [ToolOpts.HoldOnFailure].
-func Bool(on bool) *bool { return &on }
+//
+//go:fix inline
+func Bool(on bool) *bool { return new(on) }
 
 // Compensation is the request of a tool that undoes a call of another.
 type Compensation[Req, Res any] struct {

@@ -45,8 +45,7 @@ type resultTopics struct {
 }
 
 func transient(err error) bool {
-	var session *kgo.ErrGroupSession
-	if errors.As(err, &session) {
+	if session, ok := errors.AsType[*kgo.ErrGroupSession](err); ok {
 		err = session.Err
 	}
 	return kerr.IsRetriable(err) || errors.As(err, new(*net.OpError)) || kgo.IsRetryableBrokerErr(err) ||

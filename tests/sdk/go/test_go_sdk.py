@@ -58,7 +58,7 @@ def client_tests(request, tmp_path_factory):
 @pytest.mark.full
 def test_go_get_upgrades_a_module_that_had_no_other_dependency(tmp_path):
     sdk = "holdfast.local/holdfast"
-    (tmp_path / "go.mod").write_text(f"module hello\ngo 1.26.0\nrequire {sdk} v0.0.0\nreplace {sdk} => {ROOT}/sdk/go\n")
+    (tmp_path / "go.mod").write_text(f"module hello\ngo 1.27.0\nrequire {sdk} v0.0.0\nreplace {sdk} => {ROOT}/sdk/go\n")
     (tmp_path / "main.go").write_text(f'package main\nimport "{sdk}"\nfunc main() {{ holdfast.NewApp().Serve() }}\n')
     offline = os.environ | {
         "GOPROXY": f"file://{run('go', 'env', 'GOMODCACHE').strip()}/cache/download",

@@ -1,9 +1,9 @@
 module orders
 
-go 1.26.0
+go 1.27.0
 
 require holdfast.local/holdfast v0.4.0
 
-require google.golang.org/protobuf v1.36.5 // indirect
+require google.golang.org/protobuf v1.36.12 // indirect
 
 replace holdfast.local/holdfast => ../../../sdk/go

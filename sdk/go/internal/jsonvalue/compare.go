@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding"
 	"encoding/json"
+	jsonv2 "encoding/json/v2"
 	"fmt"
 	"math"
 	"reflect"
@@ -35,13 +36,21 @@ func changedIf(changed bool) *problem {
 	return nil
 }
 
-var (
-	timeType      = reflect.TypeFor[time.Time]()
-	jsonMarshaler = reflect.TypeFor[json.Marshaler]()
-	textMarshaler = reflect.TypeFor[encoding.TextMarshaler]()
-)
+var timeType = reflect.TypeFor[time.Time]()
 
-func marshals(t reflect.Type) bool { return t.Implements(jsonMarshaler) || t.Implements(textMarshaler) }
+// marshals reports whether a method gives t its JSON. json.Number has one, but is known well enough to be checked.
+func marshals(t reflect.Type) bool {
+	return indirect(t) != reflect.TypeFor[json.Number]() && (implements[json.Marshaler](t) || implements[jsonv2.MarshalerTo](t) ||
+		implements[encoding.TextMarshaler](t) || implements[encoding.TextAppender](t))
+}
+
+// Unmarshals reports whether a method of *t reads JSON of any kind.
+func Unmarshals(t reflect.Type) bool {
+	pointer := reflect.PointerTo(t)
+	return t != reflect.TypeFor[json.Number]() && (implements[json.Unmarshaler](pointer) || implements[jsonv2.UnmarshalerFrom](pointer))
+}
+
+func implements[I any](t reflect.Type) bool { return t.Implements(reflect.TypeFor[I]()) }
 
 type comparison struct{ anyText bool }
 

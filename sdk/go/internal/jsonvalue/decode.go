@@ -22,7 +22,8 @@ func unmarshal(text []byte, into any) error {
 	err := decoder.Decode(into)
 	if mismatch := (*json.UnmarshalTypeError)(nil); errors.As(err, &mismatch) {
 		kind, number, _ := strings.Cut(mismatch.Value, " ") // the value may be private
-		if integer := reflect.Zero(mismatch.Type); strings.ContainsAny(number, ".eE") && (integer.CanInt() || integer.CanUint()) {
+		fraction := json.Valid([]byte(number)) && strings.ContainsAny(number, ".eE")
+		if integer := reflect.Zero(mismatch.Type); fraction && (integer.CanInt() || integer.CanUint()) {
 			kind += " has a decimal point or exponent, so it"
 		}
 		return fmt.Errorf("%s: the JSON %s does not fit %s", cmp.Or(mismatch.Field, "value"), kind, mismatch.Type)
@@ -31,7 +32,7 @@ func unmarshal(text []byte, into any) error {
 }
 
 // Decode converts JSON to a T. A number in an interface is a json.Number. It refuses to round an integer,
-// to shorten an array or to replace half a surrogate pair.
+// to shorten an array, to replace half a surrogate pair or to read NaN or an infinity.
 func Decode[T any](text json.RawMessage) (T, error) {
 	var value, zero T
 	if raw, ok := any(&value).(*json.RawMessage); ok {
@@ -46,7 +47,15 @@ func Decode[T any](text json.RawMessage) (T, error) {
 	if found.loneSurrogate && reflect.TypeFor[T]().Size() > 0 {
 		return zero, errors.New("a string contains half a surrogate pair; decode it as json.RawMessage")
 	}
-	if found.longInteger || hasArray(reflect.TypeFor[T]()) {
+	risks := risksOf(reflect.TypeFor[T]())
+	if risks.quotedFloat {
+		if _, err := Marshal(&value); err != nil {
+			if p := (comparison{anyText: true}).same(reflect.ValueOf(&value).Elem(), reflect.Value{}, 0); p != nil {
+				return zero, p
+			}
+		}
+	}
+	if found.longInteger || risks.array {
 		if again, err := Marshal(&value); err == nil {
 			if p := lost(Parse(text), Parse(again)); p != nil {
 				return zero, p
@@ -65,7 +74,7 @@ func Accept[T any](text json.RawMessage) (T, error) {
 		return zero, err
 	}
 	if t := reflect.TypeFor[T](); string(text) == "null" {
-		if _, custom := any(&value).(json.Unmarshaler); !custom && !nullable(t) && t.Size() > 0 {
+		if !Unmarshals(t) && !nullable(t) && t.Size() > 0 {
 			return zero, fmt.Errorf("value: the JSON null does not fit %s", t)
 		}
 		return value, nil
@@ -111,8 +120,7 @@ func Decodable(t reflect.Type) error {
 }
 
 func undecodable(t reflect.Type, seen map[reflect.Type]bool) *problem {
-	if pointer := reflect.PointerTo(t); seen[t] || isMessage(t) || pointer.Implements(reflect.TypeFor[json.Unmarshaler]()) ||
-		pointer.Implements(reflect.TypeFor[encoding.TextUnmarshaler]()) {
+	if seen[t] || isMessage(t) || Unmarshals(t) || implements[encoding.TextUnmarshaler](reflect.PointerTo(t)) {
 		return nil
 	}
 	seen[t] = true
@@ -120,8 +128,7 @@ func undecodable(t reflect.Type, seen map[reflect.Type]bool) *problem {
 	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
 		return undecodable(t.Elem(), seen)
 	case reflect.Struct:
-		for i := range t.NumField() {
-			field := t.Field(i)
+		for field := range t.Fields() {
 			if field.Tag.Get("json") != "-" && (field.IsExported() || field.Anonymous && indirect(field.Type).Kind() == reflect.Struct) {
 				if p := undecodable(field.Type, seen); p != nil {
 					return p.under(".%s", field.Name)
@@ -187,33 +194,38 @@ func memberKey(object map[string]any, key string) string {
 	return key
 }
 
-var arrayTypes sync.Map
+// risks are the parts of a type into which encoding/json reads too much or too little without an error.
+type risks struct {
+	array       bool // of fixed length, which drops items
+	quotedFloat bool // a map key or a field with the option string, which accepts "NaN" and "Inf"
+}
 
-// hasArray reports whether t contains an array of fixed length.
-func hasArray(t reflect.Type) bool {
-	if known, ok := arrayTypes.Load(t); ok {
-		return known.(bool)
+var knownRisks sync.Map
+
+func risksOf(t reflect.Type) (found risks) {
+	if known, ok := knownRisks.Load(t); ok {
+		return known.(risks)
 	}
-	seen := map[reflect.Type]bool{}
-	var search func(reflect.Type) bool
-	search = func(t reflect.Type) bool {
-		if seen[t] || marshals(reflect.PointerTo(t)) {
-			return false
-		}
-		seen[t] = true
-		switch t.Kind() {
-		case reflect.Pointer, reflect.Slice, reflect.Map:
-			return search(t.Elem())
-		case reflect.Struct:
-			for i := range t.NumField() {
-				if search(t.Field(i).Type) {
-					return true
-				}
-			}
-		}
-		return t.Kind() == reflect.Array
-	}
-	found := search(t)
-	arrayTypes.Store(t, found)
+	found.search(t, map[reflect.Type]bool{})
+	knownRisks.Store(t, found)
 	return found
+}
+
+func (r *risks) search(t reflect.Type, seen map[reflect.Type]bool) {
+	if seen[t] || marshals(reflect.PointerTo(t)) {
+		return
+	}
+	seen[t] = true
+	switch t.Kind() {
+	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
+		r.array = r.array || t.Kind() == reflect.Array
+		r.quotedFloat = r.quotedFloat || t.Kind() == reflect.Map && reflect.Zero(t.Key()).CanFloat()
+		r.search(t.Elem(), seen)
+	case reflect.Struct:
+		for field := range t.Fields() {
+			quoted := strings.Contains(field.Tag.Get("json"), ",string")
+			r.quotedFloat = r.quotedFloat || quoted && reflect.Zero(indirect(field.Type)).CanFloat()
+			r.search(field.Type, seen)
+		}
+	}
 }

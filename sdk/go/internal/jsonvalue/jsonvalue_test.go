@@ -2,6 +2,8 @@ package jsonvalue
 
 import (
 	"encoding/json"
+	"encoding/json/jsontext"
+	jsonv2 "encoding/json/v2"
 	"errors"
 	"math"
 	"math/big"
@@ -110,6 +112,11 @@ func (p positive) Validate() error {
 	return nil
 }
 
+type quoted struct {
+	F float64 `json:",string"`
+	N int     `json:",string"`
+}
+
 func refusal[T any](text string) error {
 	_, err := Accept[T]([]byte(text))
 	return err
@@ -124,6 +131,10 @@ func TestDecodingRefusesToChangeAValue(t *testing.T) {
 		"N: the JSON number has a decimal point":   refusal[positive](`{"N":3.0}`),
 		"value: the JSON number does not fit int8": refusal[int8](`128`),
 		"value: the JSON null does not fit bool":   refusal[bool](`null`),
+		"F is NaN":                                 refusal[quoted](`{"F":"NaN"}`),
+		"[0].F is +Inf":                            refusal[[]quoted](`[{"F":"Infinity"}]`),
+		"has a key that is NaN":                    refusal[map[float64]int](`{"NaN":1}`),
+		"N: the JSON number does not fit int":      refusal[quoted](`{"N":"seven"}`),
 		"N must be positive":                       refusal[*positive](`{"N":0}`),
 	} {
 		if err == nil || !strings.Contains(err.Error(), want) {
@@ -131,8 +142,44 @@ func TestDecodingRefusesToChangeAValue(t *testing.T) {
 		}
 	}
 	if err := errors.Join(refusal[struct{}](`null`), refusal[*positive](`null`), refusal[float64](`9007199254740992`),
-		refusal[string](`"\ud83d\ude00 \\ud800"`)); err != nil {
+		refusal[quoted](`{"F":"1.5"}`), refusal[string](`"\ud83d\ude00 \\ud800"`)); err != nil {
 		t.Error(err)
+	}
+}
+
+// streamed has only the methods of encoding/json/v2, which encoding/json calls too.
+type streamed struct{ cents int64 }
+
+func (s streamed) MarshalJSONTo(out *jsontext.Encoder) error {
+	return out.WriteToken(jsontext.Int(s.cents))
+}
+
+func (s *streamed) UnmarshalJSONFrom(in *jsontext.Decoder) error {
+	return jsonv2.UnmarshalDecode(in, &s.cents)
+}
+
+func TestTheMethodsOfVersion2AreACustomEncoding(t *testing.T) {
+	text, err := Encode("it", streamed{5})
+	if got, _ := Decode[streamed](text); err != nil || string(text) != "5" || got.cents != 5 {
+		t.Errorf("got %s, %v, %v", text, got, err)
+	}
+	if got := Schema(reflect.TypeFor[streamed]()); got != "" {
+		t.Errorf("got the schema %s", got)
+	}
+}
+
+// Open runs hold digests of this text, which the encoding/json of Go 1.26 wrote.
+func TestTheDigestedFormIsStable(t *testing.T) {
+	text, err := Encode("it", map[string]any{
+		"text":    "<&>/\u2028\x7f\b\f\x01é\U0001f600",
+		"numbers": []any{1e21, 1e20, 1e-6, 1e-7, float32(0.1), math.Copysign(0, -1), json.Number("1.50")},
+		"keys":    map[int][]byte{10: {255}, 9: nil},
+		"times":   []any{time.Unix(1, 5000).In(time.FixedZone("", 3600)), time.Second},
+	})
+	want := `{"keys":{"9":null,"10":"/w=="},"text":"<&>/\u2028` + "\x7f" + `\b\f\u0001é😀",` +
+		`"times":["1970-01-01T01:00:01.000005+01:00",1000000000],"numbers":[1e+21,100000000000000000000,0.000001,1e-7,0.1,-0,1.50]}`
+	if got := Ordered(text); err != nil || string(got) != want {
+		t.Errorf("got %s, %v", got, err)
 	}
 }
 

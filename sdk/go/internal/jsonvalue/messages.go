@@ -165,7 +165,7 @@ func holds(t reflect.Type) (found contents) {
 }
 
 func (c *contents) search(t reflect.Type, seen map[reflect.Type]bool) {
-	if pointer := reflect.PointerTo(t); seen[t] || marshals(pointer) || pointer.Implements(reflect.TypeFor[json.Unmarshaler]()) {
+	if seen[t] || marshals(reflect.PointerTo(t)) || Unmarshals(t) {
 		return
 	}
 	seen[t] = true

@@ -32,8 +32,7 @@ func schemaOf(t reflect.Type, outer []reflect.Type, budget *int) schema {
 		return schema{"type": "string"}
 	}
 	if *budget < 0 || len(outer) > 12 || slices.Contains(outer, t) || t == reflect.TypeFor[json.Number]() ||
-		isMessage(t) || marshals(pointer) || pointer.Implements(reflect.TypeFor[json.Unmarshaler]()) ||
-		pointer.Implements(reflect.TypeFor[encoding.TextUnmarshaler]()) {
+		isMessage(t) || marshals(pointer) || Unmarshals(t) || implements[encoding.TextUnmarshaler](pointer) {
 		return schema{}
 	}
 	inner := func(part reflect.Type) schema { return schemaOf(part, append(slices.Clip(outer), t), budget) }
@@ -64,8 +63,7 @@ func schemaOf(t reflect.Type, outer []reflect.Type, budget *int) schema {
 		return schema{"type": []string{"object", "null"}, "additionalProperties": inner(t.Elem())}
 	case reflect.Struct:
 		properties := schema{}
-		for i := range t.NumField() {
-			field := t.Field(i)
+		for field := range t.Fields() {
 			name, options, _ := strings.Cut(field.Tag.Get("json"), ",")
 			if field.IsExported() && !field.Anonymous && name != "-" && !strings.Contains(options, "string") {
 				properties[cmp.Or(name, field.Name)] = inner(field.Type)

@@ -2,14 +2,12 @@
 package names
 
 import (
-	"crypto/rand"
 	"crypto/sha256"
-	"encoding/binary"
 	"fmt"
 	"regexp"
 	"strings"
-	"time"
 	"unicode/utf8"
+	"uuid"
 )
 
 const maxAction = 1000
@@ -63,20 +61,12 @@ func Keyed(name, key string) (string, error) {
 }
 
 // UUID returns a new version 7 UUID. These are ordered by time, so PostgreSQL adds them to index pages that are in its cache.
-func UUID() string {
-	var b [16]byte
-	binary.BigEndian.PutUint64(b[:], uint64(time.Now().UnixMilli())<<16)
-	rand.Read(b[6:])
-	return formatUUID(7, b)
-}
+func UUID() string { return uuid.NewV7().String() }
 
-// HashedUUID returns the same UUID for the same text.
+// HashedUUID returns the same UUID for the same text. It has the form of version 4.
 func HashedUUID(text string) string {
 	sum := sha256.Sum256([]byte(text))
-	return formatUUID(4, [16]byte(sum[:16]))
-}
-
-func formatUUID(version byte, b [16]byte) string {
-	b[6], b[8] = b[6]&0x0f|version<<4, b[8]&0x3f|0x80
-	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
+	id := uuid.UUID(sum[:16])
+	id[6], id[8] = id[6]&0x0f|0x40, id[8]&0x3f|0x80
+	return id.String()
 }
