@@ -16,7 +16,7 @@
     <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-clients</artifactId></dependency>
     <dependency><groupId>com.fasterxml.jackson.datatype</groupId><artifactId>jackson-datatype-jdk8</artifactId></dependency>
     <dependency><groupId>com.fasterxml.jackson.datatype</groupId><artifactId>jackson-datatype-jsr310</artifactId></dependency>
-    <dependency><groupId>org.msgpack</groupId><artifactId>msgpack-core</artifactId><version>0.9.12</version></dependency>
+    <dependency><groupId>org.msgpack</groupId><artifactId>msgpack-core</artifactId><version>0.9.15</version></dependency>
     <dependency><groupId>io.sentry</groupId><artifactId>sentry</artifactId><version>7.22.5</version></dependency>
   </dependencies>
 </project>

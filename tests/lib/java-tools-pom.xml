@@ -7,14 +7,13 @@
   <packaging>pom</packaging>
   <dependencies>
     <dependency>
-      <groupId>com.palantir.javaformat</groupId><artifactId>palantir-java-format</artifactId><version>2.80.0</version>
-    </dependency>
-    <!-- The last series that runs on Java 17. -->
-    <dependency>
-      <groupId>com.puppycrawl.tools</groupId><artifactId>checkstyle</artifactId><version>12.3.1</version>
+      <groupId>com.palantir.javaformat</groupId><artifactId>palantir-java-format</artifactId><version>2.103.0</version>
     </dependency>
     <dependency>
-      <groupId>org.junit.platform</groupId><artifactId>junit-platform-console-standalone</artifactId><version>6.0.3</version>
+      <groupId>com.puppycrawl.tools</groupId><artifactId>checkstyle</artifactId><version>14.6.0</version>
+    </dependency>
+    <dependency>
+      <groupId>org.junit.platform</groupId><artifactId>junit-platform-console-standalone</artifactId><version>6.1.3</version>
       <exclusions><exclusion><groupId>*</groupId><artifactId>*</artifactId></exclusion></exclusions>
     </dependency>
   </dependencies>

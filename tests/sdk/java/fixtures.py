@@ -26,7 +26,7 @@ def class_path(*places):
 
 def javac(output, libraries, *folders):
     sources = [source for folder in folders for source in Path(folder).rglob("*.java")]
-    options = ["-proc:none", "-parameters", "-encoding", "UTF-8", "-d", output, "-cp", class_path(*libraries)]
+    options = ["-proc:none", "-parameters", "-d", output, "-cp", class_path(*libraries)]
     run("javac", *(f"-J{flag}" for flag in QUICK), *options, *sources)
 
 
@@ -67,12 +67,12 @@ class Java:
 
         self.classes = built_once("java-apps", [*sources, "sdk/java/src", "*pom.xml"], build)
 
-    def __call__(self, app, program="java"):
+    def __call__(self, app, *options):
         """Returns the words that start an application."""
         main = MAIN_CLASSES.get(app, f"apps.{app.title()}")
-        return [program, *QUICK, "-cp", class_path(*self.libraries, self.classes), main]
+        return ["java", *QUICK, *options, "-cp", class_path(*self.libraries, self.classes), main]
 
-    def test(self, *selection, package="unit", program="java", environment=None):
+    def test(self, *selection, package="unit", options=(), environment=None):
         """Runs JUnit tests of one package."""
         places = class_path(*self.libraries, self.classes, *self.junit)
         launcher = (
@@ -81,7 +81,8 @@ class Java:
             "--fail-if-no-tests",
             "--disable-ansi-colors",
         )
-        run(program, *QUICK, "-cp", places, *launcher, "-p", package, *selection, env=os.environ | (environment or {}))
+        command = "java", *QUICK, *options, "-cp", places, *launcher, "-p", package, *selection
+        run(*command, env=os.environ | (environment or {}))
 
 
 @pytest.fixture(scope="session")

@@ -2,7 +2,6 @@
 
 import json
 import os
-import re
 import shlex
 import subprocess
 import zipfile
@@ -175,17 +174,15 @@ def test_the_client_with_the_http_api(cluster, java_app):
     java_app.test("--include-tag=api", environment=kafka | api)
 
 
-def newer_java():
-    """Returns a `java` that has virtual threads."""
-    for release in sorted(Path("/usr/lib/jvm").glob("*/release")):
-        if int(re.search(r'JAVA_VERSION="(\d+)', release.read_text())[1]) >= 21:
-            return str(release.parent / "bin/java")
-    return pytest.skip("no Java 21 or later in /usr/lib/jvm")
+@pytest.mark.full
+def test_threads_are_virtual(cluster):
+    assert cluster.client.submit("threads").result(PATIENCE).startswith("VirtualThread")
 
 
 @pytest.mark.full
-def test_virtual_threads_are_used_where_they_exist(new_site, java_app, tmp_path):
-    java_app.test("--exclude-tag=pod", program=newer_java())
-    with new_site(tmp_path, with_worker, "exec " + shlex.join(java_app("shop", newer_java()))) as cluster:
+def test_platform_threads_can_be_chosen(new_site, java_app, tmp_path):
+    option = "-Dholdfast.virtualThreads=false"
+    java_app.test("--exclude-tag=pod", options=[option])
+    with new_site(tmp_path, with_worker, "exec " + shlex.join(java_app("shop", option))) as cluster:
         cluster.start().await_events("pod.running", PATIENCE)
-        assert cluster.client.submit("threads").result(PATIENCE).startswith("VirtualThread")
+        assert cluster.client.submit("threads").result(PATIENCE).startswith("Thread")

@@ -50,9 +50,11 @@ public final class Flow {
         });
 
         var offsets = Task.of("offsets", Product.class, Long.class).batch(3, Duration.ofMinutes(10));
-        app.batch(offsets, (ctx, products) -> ctx.records().stream()
-                .map(r -> BatchResult.of(r.offset()))
-                .toList());
+        app.batch(
+                offsets,
+                (ctx, products) -> ctx.records().stream()
+                        .map(r -> BatchResult.of(r.offset()))
+                        .toList());
 
         app.serve();
     }

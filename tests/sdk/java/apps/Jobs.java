@@ -158,9 +158,10 @@ public final class Jobs {
             ctx.cancel(child);
             return "done";
         });
-        app.task(task("report"), (ctx, none) -> ctx.scheduledAt()
-                .map(at -> "" + at.getEpochSecond())
-                .orElse("unscheduled"));
+        app.task(
+                task("report"),
+                (ctx, none) ->
+                        ctx.scheduledAt().map(at -> "" + at.getEpochSecond()).orElse("unscheduled"));
         app.task(task("worker"), (ctx, none) -> {
             ctx.signalTask("hello", "boss", "hired", ctx.taskId());
             return ctx.signal("never", String.class);

@@ -39,8 +39,9 @@ public final class Large {
             same(value.text(), ctx.signal("photo", String.class));
             return ctx.continueAsNew(new Value(value.text(), true));
         });
-        app.task(Task.of("fetch", Size.class, Integer.class), (ctx, input) -> ctx.call("inflate", inflate, input)
-                .length());
+        app.task(
+                Task.of("fetch", Size.class, Integer.class),
+                (ctx, input) -> ctx.call("inflate", inflate, input).length());
         if (args.length == 0) {
             app.serve();
             return;

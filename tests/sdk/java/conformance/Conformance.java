@@ -224,9 +224,11 @@ public final class Conformance {
             signal(ctx, "go").get();
             return total;
         });
-        task("epochs", (ctx, input) -> IntStream.range(0, 5)
-                .mapToObj(n -> ctx.call("call:" + n, EPOCH, null))
-                .toList());
+        task(
+                "epochs",
+                (ctx, input) -> IntStream.range(0, 5)
+                        .mapToObj(n -> ctx.call("call:" + n, EPOCH, null))
+                        .toList());
     }
 
     private static void failures() {
@@ -270,12 +272,13 @@ public final class Conformance {
                 throw e;
             }
         });
-        task("branches", (ctx, input) -> ctx.all(
-                        effect(ctx, "a", "reject"), ctx.start().branch(() -> {
+        task(
+                "branches",
+                (ctx, input) -> ctx.all(effect(ctx, "a", "reject"), ctx.start().branch(() -> {
                             signal(ctx, "go").get();
                             return effect(ctx, "b", "b").get();
                         }))
-                .size());
+                        .size());
         App.TaskFunction<JsonNode, Object> held = (ctx, input) -> {
             holding(ctx).get();
             return ctx.step("after", String.class, () -> note(ctx.taskId(), "after"));
@@ -304,17 +307,17 @@ public final class Conformance {
             got.add(race(ctx, "other", signal(ctx, "other"), "item", signal(ctx, "item")));
             return got;
         });
-        task("overlap", (ctx, input) -> ctx.all(holding(ctx), effect(ctx, "pay", "pay"))
-                .get(0));
+        task(
+                "overlap",
+                (ctx, input) -> ctx.all(holding(ctx), effect(ctx, "pay", "pay")).get(0));
         task("beside", (ctx, input) -> {
             Handle<Void> step = holding(ctx);
-            Handle<?> first =
-                    switch (input.get("what").asText()) {
-                        case "call" -> effect(ctx, "pay", "pay");
-                        case "child" -> ctx.start().child("child", SQUARE, new Number(2));
-                        case "signal" -> signal(ctx, "go");
-                        default -> ctx.start().sleep(Duration.ofMillis(100));
-                    };
+            Handle<?> first = switch (input.get("what").asText()) {
+                case "call" -> effect(ctx, "pay", "pay");
+                case "child" -> ctx.start().child("child", SQUARE, new Number(2));
+                case "signal" -> signal(ctx, "go");
+                default -> ctx.start().sleep(Duration.ofMillis(100));
+            };
             Object winner = race(ctx, "first", first, "timer", ctx.start().sleep(MINUTE))
                     .get(0);
             ctx.step("mark", () -> note(ctx.taskId(), winner.toString()));
@@ -322,9 +325,10 @@ public final class Conformance {
             return winner;
         });
         task("interrupted", (ctx, input) -> race(ctx, "step", holding(ctx), "signal", signal(ctx, "go")));
-        task("escalate", (ctx, input) -> race(
-                        ctx, "paid", effect(ctx, "it", "raise").detach(), "gave_up", signal(ctx, "go"))
-                .get(0));
+        task(
+                "escalate",
+                (ctx, input) -> race(ctx, "paid", effect(ctx, "it", "raise").detach(), "gave_up", signal(ctx, "go"))
+                        .get(0));
     }
 
     private static void loads() {

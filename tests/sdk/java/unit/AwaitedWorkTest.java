@@ -80,8 +80,10 @@ class AwaitedWorkTest {
 
     @Test
     void aCompletableFuture() {
-        assertEquals(true, finishedBeforeNextAttempt(() -> CompletableFuture.supplyAsync(this::job)
-                .get()));
+        assertEquals(
+                true,
+                finishedBeforeNextAttempt(
+                        () -> CompletableFuture.supplyAsync(this::job).get()));
     }
 
     @Test

@@ -251,9 +251,11 @@ class ClientTest {
         assertEquals(0, CLIENT.stream(id, end.position(), false).stream().count());
         assertEquals(
                 400,
-                assertThrows(ApiException.class, () -> CLIENT.stream(id, "nonsense", false)
-                                .iterator()
-                                .next())
+                assertThrows(
+                                ApiException.class,
+                                () -> CLIENT.stream(id, "nonsense", false)
+                                        .iterator()
+                                        .next())
                         .status());
     }
 

@@ -114,8 +114,8 @@ class EntityTest {
     void theStateKeepsItsTypesUnderTheKeyOfARecord() {
         var state = new Rich(new BigDecimal("0.10"), Map.of(1, Set.of(LocalDate.EPOCH)));
         var task = Task.of("rich", Void.class, Rich.class).keyBy("key:/id").entity(state);
-        var runner = new Runner(
-                new App().entity(task, (ctx, old, event) -> new Rich(old.total().add(old.total()), old.days())));
+        var runner = new Runner(new App()
+                .entity(task, (ctx, old, event) -> new Rich(old.total().add(old.total()), old.days())));
         for (int i = 0; i < 2; i++) {
             runner.start(task, null, KafkaRecord.of("{\"id\":1}", null));
         }

@@ -271,8 +271,10 @@ class RunnerTest {
     @Test
     void aRejectionInsideAFutureLeavesTheOutcomeUnknown() {
         var runner = new Runner(app(ctx -> ctx.call("pay", ECHO, "x")));
-        runner.tool(ECHO, (op, text) -> CompletableFuture.<String>failedFuture(new RejectedException("one part"))
-                .join());
+        runner.tool(
+                ECHO,
+                (op, text) -> CompletableFuture.<String>failedFuture(new RejectedException("one part"))
+                        .join());
         assertEquals("unknown", runner.start(TASK, null).calls().get("pay").status());
     }
 

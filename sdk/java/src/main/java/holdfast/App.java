@@ -209,7 +209,7 @@ public final class App {
 
     /** Runs {@code hook} when the worker stops. Hooks run in reverse order, in the rest of the grace period. */
     public App onStop(Work hook) {
-        registry.stopHooks.add(0, hook);
+        registry.stopHooks.addFirst(hook);
         return this;
     }
 

@@ -86,14 +86,13 @@ public record Enqueuer(String tenantId, String schema) {
     }
 
     private static SQLException explained(SQLException error) {
-        String advice =
-                switch (String.valueOf(error.getSQLState())) {
-                    case "3F000", "42883" ->
-                        "holdfast is not installed in this database; enqueue needs your tables and"
-                                + " holdfast's schema in one database, otherwise use Client.submit";
-                    case "42501" -> "this login may not enqueue the task; it needs GRANT holdfast_submitter";
-                    default -> null;
-                };
+        String advice = switch (String.valueOf(error.getSQLState())) {
+            case "3F000", "42883" ->
+                "holdfast is not installed in this database; enqueue needs your tables and"
+                        + " holdfast's schema in one database, otherwise use Client.submit";
+            case "42501" -> "this login may not enqueue the task; it needs GRANT holdfast_submitter";
+            default -> null;
+        };
         return advice == null
                 ? error
                 : new SQLException(advice + ": " + error.getMessage(), error.getSQLState(), error);

@@ -21,11 +21,8 @@ final class ResultPoller {
     private final Api api;
     private final ResultReader reader;
     private final Set<Wait> waits = ConcurrentHashMap.newKeySet();
-    private final ScheduledThreadPoolExecutor timer = new ScheduledThreadPoolExecutor(THREADS, job -> {
-        var thread = new Thread(job, "holdfast-api");
-        thread.setDaemon(true);
-        return thread;
-    });
+    private final ScheduledThreadPoolExecutor timer = new ScheduledThreadPoolExecutor(
+            THREADS, Thread.ofPlatform().name("holdfast-api").daemon().factory());
 
     ResultPoller(Api api, ResultReader reader) {
         this.api = api;
@@ -86,7 +83,7 @@ final class ResultPoller {
                 wait.future.completeExceptionally(e);
             }
             if (!wait.future.isDone()) {
-                schedule(Math.min(Math.max(100, age.toMillis() / 4), MAX_PAUSE_MS));
+                schedule(Math.clamp(age.toMillis() / 4, 100, MAX_PAUSE_MS));
             }
         }
 

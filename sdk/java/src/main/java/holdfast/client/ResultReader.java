@@ -41,9 +41,7 @@ final class ResultReader {
         added.add(wait);
         if (session == null) {
             session = new Session();
-            var thread = new Thread(session::run, "holdfast-results");
-            thread.setDaemon(true);
-            thread.start();
+            Thread.ofPlatform().name("holdfast-results").daemon().start(session::run);
         }
     }
 

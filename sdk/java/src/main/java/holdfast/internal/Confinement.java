@@ -91,8 +91,8 @@ public final class Confinement {
 
     public static DataSource guard(DataSource source) {
         Class<?>[] types = {Guarded.class};
-        return (DataSource)
-                Proxy.newProxyInstance(Confinement.class.getClassLoader(), types, (proxy, method, arguments) -> {
+        return (DataSource) Proxy.newProxyInstance(
+                Confinement.class.getClassLoader(), types, (proxy, method, arguments) -> {
                     if (method.getName().equals("equals")) {
                         return proxy == arguments[0];
                     } else if (method.getName().equals("getConnection")) {

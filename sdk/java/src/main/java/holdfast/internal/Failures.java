@@ -33,7 +33,7 @@ public final class Failures {
     static FailException refused(String reason, IllegalArgumentException refusal) {
         var failure = new FailException(refusal.getMessage(), reason, null);
         List<Throwable> causes = causes(refusal);
-        failure.setStackTrace(causes.get(causes.size() - 1).getStackTrace());
+        failure.setStackTrace(causes.getLast().getStackTrace());
         return failure;
     }
 

@@ -77,7 +77,7 @@ final class Journal {
     private static void inherit(List<ObjectNode> entries) {
         Set<String> reset = new HashSet<>();
         if (!entries.isEmpty()) {
-            entries.get(entries.size() - 1).path("names").forEach(name -> reset.add(name.asText()));
+            entries.getLast().path("names").forEach(name -> reset.add(name.asText()));
         }
         entries.removeIf(entry -> !INHERITED.contains(entry.path("type").asText()) || reset.contains(name(entry)));
         Set<String> done = entries.stream()

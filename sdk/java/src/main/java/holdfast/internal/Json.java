@@ -69,24 +69,23 @@ public final class Json {
     /** Converts the SDK's own values. Those of the application go through {@link Values}. */
     public static JsonNode node(Object value) {
         JsonNodeFactory nodes = JsonNodeFactory.instance;
-        if (value == null) {
-            return nodes.nullNode();
-        } else if (value instanceof JsonNode node) {
-            return node;
-        } else if (value instanceof String text) {
-            return nodes.textNode(text);
-        } else if (value instanceof Boolean flag) {
-            return nodes.booleanNode(flag);
-        } else if (value instanceof Map<?, ?> map) {
-            ObjectNode object = nodes.objectNode();
-            map.forEach((key, item) -> object.set((String) key, node(item)));
-            return object;
-        } else if (value instanceof Collection<?> items) {
-            ArrayNode array = nodes.arrayNode();
-            items.forEach(item -> array.add(node(item)));
-            return array;
-        }
-        return nodes.numberNode(((Number) value).longValue());
+        return switch (value) {
+            case null -> nodes.nullNode();
+            case JsonNode node -> node;
+            case String text -> nodes.textNode(text);
+            case Boolean flag -> nodes.booleanNode(flag);
+            case Map<?, ?> map -> {
+                ObjectNode object = nodes.objectNode();
+                map.forEach((key, item) -> object.set((String) key, node(item)));
+                yield object;
+            }
+            case Collection<?> items -> {
+                ArrayNode array = nodes.arrayNode();
+                items.forEach(item -> array.add(node(item)));
+                yield array;
+            }
+            default -> nodes.numberNode(((Number) value).longValue());
+        };
     }
 
     /** Like {@link #forEachField}, this stands in for a method that Jackson 2.18 lacks. */

@@ -507,7 +507,7 @@ public final class Run {
         }
         boolean partial = wideWait == 0 && calls.size() > MAX_WAITED_OPERATIONS || signals.size() > MAX_WAITED_SIGNALS;
         if (partial || wakeMs != Long.MAX_VALUE) {
-            decision.put("ms", Math.min(Math.max(0, wakeMs - nowMs()), partial ? POLL_MS : MAX_WAIT_MS));
+            decision.put("ms", Math.clamp(wakeMs - nowMs(), 0, partial ? POLL_MS : MAX_WAIT_MS));
         }
         commit(decision);
     }

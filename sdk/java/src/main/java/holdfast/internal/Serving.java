@@ -86,9 +86,7 @@ public final class Serving implements holdfast.Worker {
             throw new IllegalStateException("a start hook failed", e);
         }
         Runnable job = PodPipes.offered() ? serving::servePipesAndExit : () -> serving.stayConnected(false);
-        var thread = new Thread(job, "holdfast-worker");
-        thread.setDaemon(true);
-        thread.start();
+        Thread.ofPlatform().name("holdfast-worker").daemon().start(job);
         await(serving.answered, ANSWER_MS); // from then on, the pod knows the names of the tasks
         return serving;
     }

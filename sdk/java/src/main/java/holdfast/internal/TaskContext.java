@@ -235,7 +235,7 @@ final class TaskContext implements Context {
         } else if (!run.journal.starts.containsKey(name)) {
             Pending<?> first = earliest(items);
             boolean overtaken = items.stream().anyMatch(item -> run.replay.endsBefore(item, first.order));
-            if (run.journal.isReplaying() || !overtaken && first == items.get(late.get(0))) {
+            if (run.journal.isReplaying() || !overtaken && first == items.get(late.getFirst())) {
                 return items;
             } else if (!overtaken) {
                 late.removeIf(i -> items.get(i) == first);

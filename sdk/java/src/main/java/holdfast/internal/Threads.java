@@ -4,13 +4,14 @@ import java.util.concurrent.Future;
 import java.util.concurrent.ScheduledThreadPoolExecutor;
 import java.util.concurrent.ThreadFactory;
 import java.util.concurrent.TimeUnit;
-import java.util.concurrent.atomic.AtomicInteger;
 
 /** The threads that execute application code, and the one that executes timers. */
 final class Threads {
     static final ScheduledThreadPoolExecutor TIMERS = new ScheduledThreadPoolExecutor(1, daemons("holdfast-timer"));
     private static final ClassLoader LOADER = Thread.currentThread().getContextClassLoader();
-    private static final ThreadFactory FACTORY = areVirtual() ? virtualThreads() : daemons("holdfast");
+    private static final ThreadFactory FACTORY = areVirtual()
+            ? Thread.ofVirtual().inheritInheritableThreadLocals(false).factory()
+            : daemons("holdfast");
 
     static {
         TIMERS.setRemoveOnCancelPolicy(true);
@@ -18,8 +19,9 @@ final class Threads {
 
     private Threads() {}
 
+    /** Virtual threads are not preempted, so steps that compute for long need platform threads. */
     static boolean areVirtual() {
-        return Runtime.version().feature() >= 21 && !"false".equals(System.getProperty("holdfast.virtualThreads"));
+        return !"false".equals(System.getProperty("holdfast.virtualThreads"));
     }
 
     /** Runs the job on a new thread. A pool would pass thread-local values from one tenant's run to another's. */
@@ -48,23 +50,11 @@ final class Threads {
         };
     }
 
-    private static ThreadFactory virtualThreads() {
-        try {
-            Class<?> type = Class.forName("java.lang.Thread$Builder");
-            Object builder = Thread.class.getMethod("ofVirtual").invoke(null);
-            type.getMethod("inheritInheritableThreadLocals", boolean.class).invoke(builder, false);
-            return (ThreadFactory) type.getMethod("factory").invoke(builder);
-        } catch (ReflectiveOperationException e) {
-            throw new IllegalStateException(e);
-        }
-    }
-
     private static ThreadFactory daemons(String name) {
-        var count = new AtomicInteger();
-        return job -> {
-            var thread = new Thread(null, job, name + "-" + count.incrementAndGet(), 0, false);
-            thread.setDaemon(true);
-            return thread;
-        };
+        return Thread.ofPlatform()
+                .name(name + "-", 1)
+                .daemon()
+                .inheritInheritableThreadLocals(false)
+                .factory();
     }
 }

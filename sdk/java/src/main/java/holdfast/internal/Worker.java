@@ -8,6 +8,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Queue;
+import java.util.SequencedMap;
 import java.util.concurrent.ConcurrentHashMap;
 
 /** Routes the pod's messages to runs and tools. One thread calls {@link #receive}; it never executes application code. */
@@ -28,7 +29,7 @@ final class Worker {
     private final Sender pod;
     private final ToolCalls tools;
     private final Map<Long, Run> active = new ConcurrentHashMap<>();
-    private final Map<String, Parked> parked = new LinkedHashMap<>(); // oldest first; guarded by itself
+    private final SequencedMap<String, Parked> parked = new LinkedHashMap<>(); // oldest first; guarded by itself
     private final Queue<Run> replaced = new java.util.concurrent.ConcurrentLinkedQueue<>();
     private int parkedThreads;
 
@@ -158,7 +159,7 @@ final class Worker {
     private void evict() {
         synchronized (parked) {
             while (!parked.isEmpty()) {
-                var oldest = parked.entrySet().iterator().next();
+                var oldest = parked.firstEntry();
                 boolean fits = parked.size() <= KEPT_RUNS && parkedThreads <= KEPT_PLATFORM_THREADS;
                 if (fits && !tools.disconnected && Threads.monotonicMs() - oldest.getValue().since < KEPT_MS) {
                     break;

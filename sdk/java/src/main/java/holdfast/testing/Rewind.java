@@ -153,7 +153,7 @@ final class Rewind {
                     || !text(journal.get(i + 1), "run_id").equals(text(journal.get(i), "run_id"));
             if (runEnds && !kept.isEmpty()) {
                 Set<String> reset = new HashSet<>();
-                kept.get(kept.size() - 1).path("names").forEach(name -> reset.add(name.asText()));
+                kept.getLast().path("names").forEach(name -> reset.add(name.asText()));
                 String mark = i + 1 == journal.size() ? "response" : "";
                 kept.removeIf(entry -> reset.contains(text(entry, "name"))
                         || !INHERITABLE.contains(text(entry, "type"))
