@@ -2,7 +2,7 @@
 import { writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 
-const { API } = createRequire(`${process.argv[2]}/`)("typescript/sync");
+const { API, ModuleKind } = createRequire(`${process.argv[2]}/`)("typescript/sync");
 writeFileSync(
   "options.mts",
   `import type * as ai from "ai";
@@ -12,7 +12,7 @@ writeFileSync(
   type output = Keys<ai.Output.Output>;`,
 );
 using api = new API();
-const program = api.createProgram(["options.mts"], { module: "nodenext", strict: true, types: [] });
+const program = api.createProgram(["options.mts"], { module: ModuleKind.NodeNext, strict: true, types: [] });
 const names = (alias) => program.getProject().checker.getTypeAtLocation(alias).getTypes().flatMap(({ value }) => value ?? []);
 const aliases = program.getSourceFile("options.mts").statements.slice(2);
 console.log(JSON.stringify(Object.fromEntries(aliases.map((alias) => [`ai.${alias.name.text}`, names(alias)]))));
