@@ -71,7 +71,7 @@ def restate_system(stack: Any) -> Iterator[systems.System]:
 def started(name: str, stack: Any, options: argparse.Namespace) -> Iterator[systems.System]:
     sdk = effects.ROOT / "sdk/typescript/dist/index.js"
     settings = {
-        "worker.app.command": f"exec {restate.NODE} {effects.ROOT}/bench/sdk/effects_app.mjs {sdk}",
+        "worker.app.command": f"exec node {effects.ROOT}/bench/sdk/effects_app.mjs {sdk}",
         "topics.partitions": str(PARTITIONS),
         "relay.mode": "at_least_once" if name == "at-least-once" else "exactly_once",
     }

@@ -7,6 +7,7 @@ loopback interface, where this file is the main program.
 import contextlib
 import json
 import os
+import platform
 import subprocess
 import sys
 import urllib.request
@@ -18,9 +19,8 @@ import systems
 
 VERSION = "1.7.12"
 INSTALLED = Path(servers.DEPS, f"restate-{VERSION}").resolve()
-SERVER = "@restatedev/" + systems.NODE.replace("node", "restate-server")
-PACKAGES = [f"{systems.NODE}@22.23.5", "@restatedev/restate-sdk@1.17.2", f"{SERVER}@{VERSION}", "kafkajs@2.2.4"]
-NODE = INSTALLED / "node_modules" / systems.NODE / "bin/node"
+SERVER = "@restatedev/restate-server-linux-" + ("arm64" if platform.machine() == "aarch64" else "x64")
+PACKAGES = ["@restatedev/restate-sdk@1.17.2", f"{SERVER}@{VERSION}", "kafkajs@2.2.4"]
 SCRIPT = systems.DRIVERS / "restate.mjs"
 NODE_PORT, ADMIN_PORT, INGRESS_PORT, SERVICE_PORT = range(7001, 7005)
 CONFIG = """\
@@ -63,7 +63,7 @@ def accepted(port: int, path: str, body: object) -> bool:
         return False
 
 
-def start() -> contextlib.AbstractContextManager["subprocess.Popen[str]"]:
+def start() -> contextlib.AbstractContextManager[subprocess.Popen[str]]:
     """Yields the driver."""
     install()
     return systems.isolated(__file__)
@@ -82,7 +82,7 @@ def serving(folder: str, bootstrap: str = "", results: str = "") -> Iterator[lis
     environment = os.environ | {"RESTATE_LOGGING": "ERROR", "NODE_ENV": "production"}
     commands: list[list[str | Path]] = [
         [server, "--no-logo", "--config-file", config],
-        [NODE, SCRIPT, "serve", str(SERVICE_PORT), bootstrap, results],
+        ["node", SCRIPT, "serve", str(SERVICE_PORT), bootstrap, results],
     ]
     with contextlib.ExitStack() as running:
         pids = []
@@ -115,7 +115,7 @@ def subscribe(topic: str) -> None:
 
 def main(folder: str) -> None:
     with serving(folder):
-        subprocess.run([NODE, SCRIPT, "drive", str(INGRESS_PORT)], check=True, preexec_fn=servers.die_with_parent)
+        subprocess.run(["node", SCRIPT, "drive", str(INGRESS_PORT)], check=True, preexec_fn=servers.die_with_parent)
 
 
 if __name__ == "__main__":

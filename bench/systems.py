@@ -9,7 +9,6 @@ there is a rate, each job's latencies in `start_ms` and `result_ms`. A peer's dr
 import contextlib
 import json
 import os
-import platform
 import re
 import select
 import shlex
@@ -33,8 +32,7 @@ from deployment import Deployment
 DRIVERS = Path(__file__).resolve().with_name("drivers")
 PROGRAMS = Path(harness.PROGRAMS, "bench").resolve()
 INSTALLED = Path(servers.DEPS, "bench-peers").resolve()
-NODE = "node-linux-" + ("arm64" if platform.machine() == "aarch64" else "x64")  # graphile-worker needs Node.js 22
-PACKAGES = [f"{NODE}@22.23.5", "graphile-worker@0.18.0", "@dbos-inc/dbos-sdk@5.3.0", "pg@8.23.1"]
+PACKAGES = ["graphile-worker@0.18.0", "@dbos-inc/dbos-sdk@5.3.0", "pg@8.23.1"]
 ROUND_TIMEOUT_S = 180
 KAFKA_WARM_UP_S = 240
 
@@ -59,8 +57,8 @@ class Round:
 class System:
     """A running system. `groups` has the process IDs whose CPU time is reported; `prefix` is that of holdfast's topics."""
 
-    db: "psycopg.Connection[Any]"
-    driver: "subprocess.Popen[str]"
+    db: psycopg.Connection[Any]
+    driver: subprocess.Popen[str]
     groups: dict[str, list[int]]
     prefix: str = ""
     admin_addresses: list[str] = field(default_factory=list)
@@ -100,7 +98,7 @@ class System:
         return used
 
 
-def request(driver: "subprocess.Popen[str]", kind: str, count: int, rate: int, *words: str) -> Any:
+def request(driver: subprocess.Popen[str], kind: str, count: int, rate: int, *words: str) -> Any:
     assert driver.stdout
     print(kind, count, rate, *words, file=driver.stdin, flush=True)
     if not select.select([driver.stdout], [], [], ROUND_TIMEOUT_S)[0]:
@@ -111,7 +109,7 @@ def request(driver: "subprocess.Popen[str]", kind: str, count: int, rate: int, *
 
 
 @contextlib.contextmanager
-def process(*command: str | Path, cwd: Path | None = None) -> Iterator["subprocess.Popen[str]"]:
+def process(*command: str | Path, cwd: Path | None = None) -> Iterator[subprocess.Popen[str]]:
     pipe = subprocess.PIPE
     with subprocess.Popen(
         command, cwd=cwd, stdin=pipe, stdout=pipe, text=True, preexec_fn=servers.die_with_parent
@@ -123,7 +121,7 @@ def process(*command: str | Path, cwd: Path | None = None) -> Iterator["subproce
 
 
 @contextlib.contextmanager
-def isolated(script: str) -> Iterator["subprocess.Popen[str]"]:
+def isolated(script: str) -> Iterator[subprocess.Popen[str]]:
     """Runs `script FOLDER` with only a loopback interface. Needs unshare, ip and user namespaces."""
     inside = ("sh", "-c", 'ip link set lo up && PYTHONPATH="$0" exec "$@"', os.pathsep.join(sys.path))
     with (
@@ -148,7 +146,7 @@ def warm_up_kafka(load: Callable[[], object], size: float) -> None:
 
 
 @contextlib.contextmanager
-def database(stack: Any) -> Iterator["psycopg.Connection[Any]"]:
+def database(stack: Any) -> Iterator[psycopg.Connection[Any]]:
     """A new database. It is dropped afterwards, so that its autovacuum does not slow the next system."""
     name = f"bench_{uuid.uuid4().hex[:8]}"
     with psycopg.connect(stack.pg.create_database(name), autocommit=True) as db:
@@ -188,7 +186,7 @@ def holdfast(
             yield System(db, driver, groups, prefix, addresses)
 
 
-def install(name: str) -> list[Path]:
+def install(name: str) -> list[str | Path]:
     """Installs a peer if necessary. Returns its driver's command."""
     INSTALLED.mkdir(parents=True, exist_ok=True)
     if name == "river":
@@ -199,7 +197,7 @@ def install(name: str) -> list[Path]:
         npm = ["npm", "install", "--prefix", os.fspath(INSTALLED), "--no-audit", "--ignore-scripts", "--loglevel=error"]
         subprocess.run([*npm, *PACKAGES], check=True, stdout=sys.stderr)
         stamp.write_text("\n".join(PACKAGES))
-    return [INSTALLED / "node_modules" / NODE / "bin/node", DRIVERS / f"{name}.mjs"]
+    return ["node", DRIVERS / f"{name}.mjs"]
 
 
 @contextlib.contextmanager

@@ -1,8 +1,7 @@
-// pg-boss, of the package that PGBOSS names: setup | load | work
+// pg-boss: setup | load | work
+import { PgBoss } from 'pg-boss'
 import { dsn, untilTerm, work } from './driver.mjs'
 
-const module = await import(process.env.PGBOSS ?? 'pg-boss')
-const PgBoss = module.PgBoss ?? module.default
 const verb = process.argv[2]
 const second = { superviseIntervalSeconds: 1, monitorIntervalSeconds: 1, maintenanceIntervalSeconds: 1 }
 const boss = new PgBoss({ connectionString: dsn, schedule: false, supervise: verb === 'work', ...second })
@@ -14,7 +13,7 @@ if (verb === 'setup') {
   await boss.send('job', {}, { expireInSeconds: 15, retryLimit: 5 })
 } else {
   await boss.work('job', { pollingIntervalSeconds: 0.5, includeMetadata: true }, ([job]) =>
-    work({ attempt: job.retryCount }, boss.touch ? { renew: () => boss.touch('job', { id: job.id, retryCount: job.retryCount }) } : {}))
+    work({ attempt: job.retryCount }, { renew: () => boss.touch('job', { id: job.id, retryCount: job.retryCount }) }))
   await untilTerm()
 }
 await boss.stop({ graceful: false }).catch(() => {})
