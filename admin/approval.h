@@ -24,12 +24,12 @@ struct approval_selection {
     struct selected_call {
         struct span operation, digest;
         bool anyway;
-    } * calls;
+    } *calls;
     struct approval_total { // of one tool that has a budget
         struct span tool;
         long double amount;
         size_t calls, without_amount;
-    } * totals;
+    } *totals;
     size_t limit, n, n_totals;
     size_t held; // calls whose approval will be refused
 };

@@ -10,7 +10,7 @@ struct stuck_batches {
         char topic[256];
         int32_t partition;
         int64_t first, end; /* offsets; `end` is the next batch's */
-    } * items;
+    } *items;
     size_t n;
 };
 

@@ -54,10 +54,10 @@ static struct {
     size_t turn, waiting; // the lane to send next, and the records in all lanes
 } writer;
 
-static const char *const op_words[] = {
-    [STREAM_CHUNK] = "chunk",   [STREAM_DONE] = "done",         [STREAM_RESET] = "reset",
-    [STREAM_RESUME] = "resume", [STREAM_TAKEOVER] = "takeover", [STREAM_COMMIT] = "commit",
-    [STREAM_LOG] = "log",       [STREAM_CLOSE] = "close"};
+static const char *const op_words[] = {[STREAM_CHUNK] = "chunk",       [STREAM_DONE] = "done",
+                                       [STREAM_RESET] = "reset",       [STREAM_RESUME] = "resume",
+                                       [STREAM_TAKEOVER] = "takeover", [STREAM_COMMIT] = "commit",
+                                       [STREAM_LOG] = "log",           [STREAM_CLOSE] = "close"};
 
 static void count(enum stream_op op, const char *outcome)
 {

@@ -23,9 +23,9 @@ static const char *check(struct checker *c, const struct json_value *schema,
 static bool has_type(const struct checker *c, const struct json_value *value,
                      const struct json_value *type)
 {
-    static const char *const names[] = {
-        [JSON_NULL] = "null",     [JSON_BOOL] = "boolean", [JSON_NUMBER] = "number",
-        [JSON_STRING] = "string", [JSON_ARRAY] = "array",  [JSON_OBJECT] = "object"};
+    static const char *const names[] = {[JSON_NULL] = "null",     [JSON_BOOL] = "boolean",
+                                        [JSON_NUMBER] = "number", [JSON_STRING] = "string",
+                                        [JSON_ARRAY] = "array",   [JSON_OBJECT] = "object"};
     const double safe = (double)JSON_SAFE_INTEGER;
     int64_t n;
     if (span_eq_text(json_text(type), "integer"))

@@ -15,7 +15,7 @@ static void print_queue(const struct invocation *inv, const struct json_value *q
                "TENANT", "KEY", "SINCE (UTC)");
     const char *key = span_eq_text(value_text(q, "waits_for"), "capacity")  ? "-"
                       : span_eq_text(value_text(q, "waits_for"), "mailbox") ? "(signals)"
-                      : span_is_null(value_text(q, "key"))                  ? "(hidden)"
+                      : span_is_null(value_text(q, "key")) ? "(hidden)"
                                                            : field_line(q, "key", arena);
     printf("%8lld  %-7s  %-20s  %-16s  %-20s  %-19.19s  %s%s%s\n", field_integer(q, "waiting"),
            field_text(q, "kind"), field_line(q, "name", arena), field_text(q, "tenant_id"), key,
