@@ -28,9 +28,11 @@ static size_t skip_byte(struct span text, size_t at, char c)
 
 static size_t skip_secret(struct span text, size_t at, const char *secret)
 {
-    for (; *secret != '\0'; secret++)
-        if ((at = skip_byte(text, at, *secret)) == 0)
+    for (; *secret != '\0'; secret++) {
+        at = skip_byte(text, at, *secret);
+        if (at == 0)
             return 0;
+    }
     return at;
 }
 

@@ -53,9 +53,11 @@ static bool parse_start(struct config_topic_source *s)
         rest = strptime(s->start_time, formats[i], &t);
     }
     int64_t fraction_ms = 0;
-    if (rest != NULL && *rest == '.')
-        for (int64_t unit = 100; *++rest >= '0' && *rest <= '9'; unit /= 10)
+    if (rest != NULL && *rest == '.') {
+        rest++;
+        for (int64_t unit = 100; *rest >= '0' && *rest <= '9'; unit /= 10, rest++)
             fraction_ms += (*rest - '0') * unit;
+    }
     if (rest != NULL)
         rest = strptime(rest, " %z", &t);
     if (rest == NULL || *rest != '\0' || t.tm_year < 70)

@@ -8,8 +8,8 @@
 #include "base/memory.h"
 #include "drill/drill_int.h"
 
+static constexpr double FAILED_S = 3;
 enum {
-    FAILED_S = 3,
     POLL_US = 50 * 1000,
     ASK_US = 15 * 1000 * 1000,
     SEEN = 512,

@@ -4,10 +4,9 @@
 #include "base/clock.h"
 #include "schemas/codec/rfc3339.h"
 
-enum {
-    LISTED_EFFECTS = 10,
-    TREND_ONSET_SECONDS = 120, // a trend begins within two intervals of its `since`
-};
+enum { LISTED_EFFECTS = 10 };
+// A trend begins within two intervals of its `since`.
+static constexpr double TREND_ONSET_SECONDS = 120;
 
 struct listed_finding {
     struct finding f;

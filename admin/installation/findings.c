@@ -3,7 +3,7 @@
 
 #include "base/clock.h"
 
-enum { DELAYED_RESULT_SECONDS = 60, BRIEF_SILENCE_MS = 10000 };
+static constexpr double DELAYED_RESULT_SECONDS = 60, BRIEF_SILENCE_MS = 10000;
 
 static struct json_iter each(const struct findings *all, const char *list)
 {

@@ -354,7 +354,9 @@ struct admin_reply admin_retry_preview(struct admin *a, const struct json_value 
         return admin_fail(a, OUTCOME_INVALID, NULL,
                           "only an SDK task can be retried from a step, or one whose journal "
                           "flow.h has recorded; a plain retry runs every step of this run again");
-    if (replays && (rows = retry_journal(a, facts)) == NULL)
+    if (replays)
+        rows = retry_journal(a, facts);
+    if (replays && rows == NULL)
         return a->failure;
     struct actions actions = list_actions(rows, json_get(facts, "calls"), from, a->arena);
     struct retry_stop stop = journal_retry_stop(rows, a->arena);

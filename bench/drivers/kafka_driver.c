@@ -154,8 +154,10 @@ int main(int argc, char **argv)
 
     struct round round = {.topic = argv[2]};
     char line[128];
-    while (fgets(line, sizeof line, stdin) &&
-           sscanf(line, "%63s %d %d", round.kind, &round.count, &round.rate) == 3) {
+    while (fgets(line, sizeof line, stdin) && sscanf(line, "%63s", round.kind) == 1) {
+        char *rest = line + strlen(round.kind);
+        round.count = (int)strtol(rest, &rest, 10);
+        round.rate = (int)strtol(rest, NULL, 10);
         round.random = strstr(line, " random") != NULL;
         require(round.count > 0, "the count must be positive");
         snprintf(round.prefix, sizeof round.prefix, "job-%llx-", (unsigned long long)now_ms());

@@ -36,7 +36,8 @@ static bool parse_entry(char *text, bool is_token, struct api_entry *ret)
     ret->name = text;
     if (!is_token && *text == '"') {
         ret->name = ++text;
-        if ((end = strchr(text, '"')) == NULL || end == text)
+        end = strchr(text, '"');
+        if (end == NULL || end == text)
             return false;
         *end++ = '\0';
     }
@@ -45,7 +46,8 @@ static bool parse_entry(char *text, bool is_token, struct api_entry *ret)
     if (*end == '[') {
         *end++ = '\0';
         ret->tenants = end;
-        if ((end = strchr(end, ']')) == NULL)
+        end = strchr(end, ']');
+        if (end == NULL)
             return false;
         *end++ = '\0';
         if (!tenants_are_valid(ret->tenants))

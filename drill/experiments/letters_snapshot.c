@@ -115,7 +115,7 @@ static bool claim(struct renewing *r, struct phase *p)
         return letter_unreached(r->l, "a claim returned \"%s\"", sql_session_value(r->s, 0, 0));
     double ms = (double)(clock_mono_us() - began) / 1e3;
     p->claims++;
-    p->claim_ms += ms / CLAIMS;
+    p->claim_ms += ms / (double)CLAIMS;
     p->slowest_ms = ms > p->slowest_ms ? ms : p->slowest_ms;
     return true;
 }

@@ -5,7 +5,8 @@
 
 #include "base/text.h"
 
-enum { DELAY_MAX_MS = 86400000, ESCAPE_LENGTH = 6 };
+enum { ESCAPE_LENGTH = 6 };
+static constexpr int32_t DELAY_MAX_MS = 86400000;
 static const char mark[] = "\xef\xb7\x90"; /* U+FDD0, a noncharacter */
 
 static bool has_at(struct span s, size_t at, const char *prefix)

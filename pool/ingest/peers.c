@@ -58,7 +58,7 @@ static const struct field select_fields[] = {
 
 static const char **field_of(struct config_topic_source *source, const struct field *field)
 {
-    return (const char **)(void *)((char *)source + field->offset);
+    return (const char **)((char *)source + field->offset);
 }
 
 /* The placeholder in dedup_key is part of the digest that pods of release 0.9.0 compute. */

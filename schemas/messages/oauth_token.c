@@ -6,7 +6,7 @@
 #include "schemas/codec/json.h"
 #include "schemas/protect/seal.h"
 
-enum { DEFAULT_LIFETIME_S = 3600, MAX_LIFETIME_S = 86400 };
+static constexpr int32_t DEFAULT_LIFETIME_S = 3600, MAX_LIFETIME_S = 86400;
 
 static void add_field(struct text *form, const char *name, const char *value)
 {

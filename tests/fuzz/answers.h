@@ -53,8 +53,8 @@ static inline void fuzz_http(struct span bytes, struct arena *arena)
         "\"replayed_header\":\"X-Replayed\",\"remote_id\":\"/id\",\"in_progress_statuses\":\"409\","
         "\"conflict_statuses\":\"422\",\"final_statuses\":\"400-410,422\",\"not_acted_statuses\":"
         "\"429,503\",\"not_acted_header\":\"Retry-After\"}",
-        "{\"declared\":true,\"state\":\"/status\",\"result_headers\":\"Link,Date\",\"poll_header\":"
-        "\"Location\"}"};
+        ("{\"declared\":true,\"state\":\"/status\",\"result_headers\":\"Link,Date\","
+         "\"poll_header\":\"Location\"}")};
     struct http_exchange x;
     const struct http_answer answer = fuzz_answer(bytes, &x, arena);
     struct dispatch d = {.arena = arena, .outbox = &fuzz_outbox, .tool = &fuzz_tool};

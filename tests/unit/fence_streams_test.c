@@ -10,6 +10,7 @@
 
 #include "base/child.h"
 #include "base/clock.h"
+#include "base/process.h"
 #include "fence/prefilter.h"
 #include "fence/streams/erase.h"
 #include "fence/streams/reader.h"
@@ -57,9 +58,7 @@ static int stop_server(void **state)
     child_end(&server, LIMIT_US);
     config_free(cfg);
     text_free(&seen);
-    char command[128];
-    (void)snprintf(command, sizeof command, "rm -rf '%s'", dir);
-    return system(command);
+    return process_run((const char *const[]){"rm", "-rf", dir, NULL}, NULL, "/dev/null") ? 0 : 1;
 }
 
 static int begin(void **state)

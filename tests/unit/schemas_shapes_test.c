@@ -207,7 +207,7 @@ static void results_are_read_back_from_both_encodings(void **state)
         assert_true(span_eq(back.type, event.type) && span_eq(back.task_id, event.task_id));
         assert_true(back.epoch == 3 && back.revision == 7 && back.timeline == 1 &&
                     back.at_us == event.at_us);
-        const struct json_value *a, *b;
+        const struct json_value *a = NULL, *b = NULL;
         assert_true(json_parse(event.body, NULL, arena, &a, &error) &&
                     json_parse(back.body, NULL, arena, &b, &error));
         assert_true(span_eq(canon_write(a, arena), canon_write(b, arena)));

@@ -19,10 +19,10 @@ enum {
     PAGES_BYTES = 4 * LIST_BYTES, // of all of them
     CURSOR_MAX = 4096,
     SESSION_ID_MAX = 512,
-    TTL_MIN_MS = 1000, // many servers send ttlMs 0, which would double the requests of a busy tool
-    TTL_MAX_MS = 86400000,
     DISCOVER_DIVISOR = 4, // server/discover gets this fraction of start_timeout_ms
 };
+// Many servers send ttlMs 0, which would double the requests of a busy tool.
+static constexpr double TTL_MIN_MS = 1000, TTL_MAX_MS = 86400000;
 
 bool mcp_is_http(const struct mcp_server *server)
 {
