@@ -3,7 +3,6 @@
 import contextlib
 import gzip
 import http.server
-import importlib.metadata
 import json
 import re
 import shutil
@@ -116,7 +115,7 @@ def sink():
 @pytest.fixture(scope="class")
 def collector(sink):
     port = free_port()
-    command = [importlib.metadata.distribution("rotel").locate_file("rotel/rotel-agent"), "start"]
+    command = [Path(DEPS, "rotel/rotel/rotel-agent"), "start"]
     command += [f"--otlp-http-endpoint={HOST}:{port}", f"--otlp-grpc-endpoint={HOST}:{free_port()}"]
     command += [
         f"--otlp-exporter-endpoint={sink.url}",
