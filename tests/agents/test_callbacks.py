@@ -73,6 +73,20 @@ class Brief(AbstractCapability):
         return note
 
 
+class Stateful(AbstractCapability):
+    async def on_activate(self, ctx):
+        pass
+
+    async def on_deactivate(self, ctx):
+        pass
+
+    def get_state(self, ctx):
+        return None
+
+    async def resolve_model_settings(self, ctx, *, model):
+        return None
+
+
 class Logged(WrapperToolset):
     async def call_tool(self, *args):
         return await super().call_tool(*args)
@@ -87,6 +101,10 @@ UNRECORDED = [
     ("Audit.before_run", {"capabilities": [Audit()]}),
     ("Audit.before_run", {"capabilities": [Audit().prefix_tools("x")]}),
     ("Brief.get_instructions note", {"capabilities": [Brief()]}),
+    (
+        "Stateful.get_state Stateful.on_activate Stateful.on_deactivate Stateful.resolve_model_settings",
+        {"capabilities": [Stateful()]},
+    ),
     ("bill", {"capabilities": [Hooks(after_run=bill)]}),
     ("shorten", {"capabilities": [ProcessHistory(shorten)]}),
     ("note", {"capabilities": [capabilities.Capability(instructions=note, id="c")]}),
@@ -143,6 +161,14 @@ def test_overrides_listeners_and_validators_of_partial_outputs_are_named(llm, mo
     model.script("go", {"text": "ok"})
     with pytest.raises(Blocked, match=f"calls {named} again"):
         Runner(shop.app).start(streamed).result()
+
+
+def test_a_function_that_generates_state_is_named(llm, model):
+    shop = Shop(llm)
+    shop.agent.state(authority="user")(note)
+    model.script("go", {"text": "ok"})
+    with pytest.raises(Blocked, match="calls note again"):
+        Runner(shop.app).start("ask").result()
 
 
 def test_a_chat_accepts_the_functions_that_are_recorded(llm, model):

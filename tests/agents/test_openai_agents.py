@@ -236,7 +236,8 @@ def test_what_would_not_be_durable_is_refused(bot):
     }.items():
         with pytest.raises(ValueError, match=problem):
             make(bot.clone(**changes))
-    for option, value in {"model": bot.model, "call_model_input_filter": print}.items():
+    options = {"model": bot.model, "call_model_input_filter": print, "input_queue": agents.RunInputQueue()}
+    for option, value in options.items():
         with pytest.raises(holdfast.TaskFailed, match=option):
             Runner(make(bot, run_config=RunConfig(**{option: value}))).start("ask").result()
 

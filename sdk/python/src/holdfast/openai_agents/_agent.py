@@ -123,7 +123,7 @@ class DurableAgent:
         return dataclasses.replace(handoff, on_invoke_handoff=invoke, is_enabled=is_enabled)
 
     def _config(self, given: RunConfig) -> RunConfig:
-        for option in ("model", "sandbox"):
+        for option in ("model", "sandbox", "input_queue"):
             if getattr(given, option) is not None:
                 raise ValueError(f"RunConfig.{option} would not be durable; configure the agent instead")
         self._check_pure(given)
