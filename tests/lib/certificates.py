@@ -25,6 +25,8 @@ def certificates(tmp_path_factory):
             folder / f"{name}.pem",
             "-subj",
             f"/CN={name}",
+            "-addext",
+            "keyUsage=critical,keyCertSign",  # Python refuses an authority without it
             "-days",
             "2",
         )

@@ -6,7 +6,7 @@ import os
 import socket
 import sys
 import time
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
 from pathlib import Path
 
 from attempts import app, block, note
@@ -47,6 +47,16 @@ def forks(ctx):
         return child.exitcode
 
     return [terminate_after(0), terminate_after(0.2)]
+
+
+def square(number):
+    return number * number
+
+
+@app.task
+def squares(ctx):
+    with ProcessPoolExecutor(1) as pool:  # its processes import this module again
+        return list(pool.map(square, [2, 3]))
 
 
 @app.tool(timeout="3s")

@@ -1,6 +1,7 @@
 """Tasks that use much memory."""
 
 import os
+import tempfile
 import time
 from pathlib import Path
 
@@ -20,7 +21,8 @@ def export(ctx, input):
     """Outgrows the pod, and then reports a full container for as long as this process lives."""
     pod_pages = int(Path(f"/proc/{os.getppid()}/statm").read_text().split()[1])
     kept.append(b"x" * (pod_pages * os.sysconf("SC_PAGE_SIZE") + 30_000_000))
-    usage = os.memfd_create("usage")
+    usage, name = tempfile.mkstemp()
+    os.unlink(name)
     os.write(usage, f"active_anon {input['bytes']}\n".encode())
     stat = Path(os.environ["D"], "sys/fs/cgroup/memory.stat")
     stat.unlink(missing_ok=True)

@@ -107,7 +107,8 @@ def test_a_run_that_always_shuts_its_application_down_fails(request, cluster, la
 
 
 @pytest.mark.full
-def test_a_task_can_terminate_its_forked_children(request, cluster):
+def test_a_task_can_terminate_its_forked_children_and_use_a_process_pool(request, cluster):
     with running_app(cluster, command(request, "python", "hosted")) as app:
         assert cluster.client.submit("forks").result(PATIENCE) == [-signal.SIGTERM] * 2
+        assert cluster.client.submit("squares").result(PATIENCE) == [4, 9]
         assert cluster.client.submit("pid").result(PATIENCE) == app.pid
