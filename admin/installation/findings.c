@@ -3,7 +3,8 @@
 
 #include "base/clock.h"
 
-static constexpr double DELAYED_RESULT_SECONDS = 60, BRIEF_SILENCE_MS = 10000;
+static constexpr double DELAYED_RESULT_SECONDS = 60;
+static constexpr double BRIEF_SILENCE_MS = 10000;
 
 static struct json_iter each(const struct findings *all, const char *list)
 {

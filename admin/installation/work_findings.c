@@ -5,7 +5,8 @@ enum { GROUPED = 1000, LISTED = 5 }; // the items read, and the findings shown, 
 
 // When retried work stops being a note; see retry_severity().
 enum { LASTING_ATTEMPTS = 3, MANY_ATTEMPTS = 5 };
-static constexpr double LASTING_SECONDS = 60, LONG_SECONDS = 600;
+static constexpr double LASTING_SECONDS = 60;
+static constexpr double LONG_SECONDS = 600;
 
 // The states of failing_counts() that need attention.
 static const struct failing_state {

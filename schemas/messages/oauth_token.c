@@ -6,7 +6,8 @@
 #include "schemas/codec/json.h"
 #include "schemas/protect/seal.h"
 
-static constexpr int32_t DEFAULT_LIFETIME_S = 3600, MAX_LIFETIME_S = 86400;
+static constexpr int32_t DEFAULT_LIFETIME_S = 3600;
+static constexpr int32_t MAX_LIFETIME_S = 86400;
 
 static void add_field(struct text *form, const char *name, const char *value)
 {

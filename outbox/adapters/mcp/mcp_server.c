@@ -22,7 +22,8 @@ enum {
     DISCOVER_DIVISOR = 4, // server/discover gets this fraction of start_timeout_ms
 };
 // Many servers send ttlMs 0, which would double the requests of a busy tool.
-static constexpr double TTL_MIN_MS = 1000, TTL_MAX_MS = 86400000;
+static constexpr double TTL_MIN_MS = 1000;
+static constexpr double TTL_MAX_MS = 86400000;
 
 bool mcp_is_http(const struct mcp_server *server)
 {
