@@ -578,6 +578,10 @@ static void check_postgres(struct doctor *d)
               SPAN_ARG(json_text(it.value)));
     for (struct json_iter it = json_iter(json_get(status, "sources")); json_next(&it);)
         check_source(d, it.value);
+    for (struct json_iter it = json_iter(json_get(status, "paused_sources")); json_next(&it);)
+        found(d, VERDICT_WARN, "sources.paused", "holdfast status explains the choice",
+              "source %s needs %s, so its events wait in Kafka",
+              json_text(json_get(it.value, "source")).p, json_text(json_get(it.value, "needs")).p);
     check_workflows(d, db);
     check_retention(d);
     check_slots(d);

@@ -30,7 +30,7 @@ static void check_paused(struct findings *all, const struct json_value *paused)
 
 void findings_of_intake(struct findings *all)
 {
-    for (struct json_iter it = json_iter(json_get(all->facts, "paused_sources")); json_next(&it);)
+    for (struct json_iter it = json_iter(json_get(all->status, "paused_sources")); json_next(&it);)
         check_paused(all, it.value);
     for (struct json_iter it = json_iter(json_get(all->facts, "expired_records")); json_next(&it);)
         check_expired(all, it.value);

@@ -64,6 +64,7 @@ def test_a_new_source_waits_for_a_start_time_if_its_topic_has_earlier_events(sit
     signals = f"[source.pings]\ntopic = {site.topic('orders')}\naction = signal\nsignal = ping\nfan_out = true\n"
     start(site, signals + "task_id = /id\n")
     await_finding(site, "Source orders needs start_time")
+    assert "source orders needs start_time" in site.holdfast("doctor", code=None).stdout
     now = datetime.now(UTC).isoformat(timespec="milliseconds")
     site.produce("orders", "k", {"id": "new"}, partition=1)
     site.submit("other", "plan", steps=[])

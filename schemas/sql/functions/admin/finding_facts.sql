@@ -76,7 +76,7 @@ BEGIN
                           WHERE o.undo_state = 'refused' AND o.status NOT IN ('failed_final', 'cancelled')),
         'last_pod_at', @schema@.last_pod_seen(), 'queues', @schema@.old_queues(),
         'schedules', @schema@.overdue_schedules(), 'trends', @schema@.recent_trends(),
-        'expired_records', @schema@.recently_expired_records(), 'paused_sources', @schema@.paused_sources(),
+        'expired_records', @schema@.recently_expired_records(),
         'oldest_event_at', (SELECT min(e.at) FROM @schema@.outbox_events e),
         'builds', (
             SELECT jsonb_object_agg(coalesce(b.service, b.worker) || ' ' || b.build,

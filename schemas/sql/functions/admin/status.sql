@@ -91,6 +91,7 @@ BEGIN
                'pods', ARRAY(SELECT to_jsonb(x) FROM pods x ORDER BY x.name),
                'handlers', ARRAY(SELECT to_jsonb(x) FROM handlers x ORDER BY x.name),
                'config_differences', @schema@.config_differences(), 'sources', @schema@.source_counts(),
+               'paused_sources', @schema@.paused_sources(),
                'outages', @schema@.outages(), 'vacuum', @schema@.vacuum_horizon(),
                'throttled', @schema@.kafka_throttling(),
                'paused_tenants', ARRAY(SELECT jsonb_build_object('name', z.tenant_id, 'paused', true, 'paused_by', z.paused_by,
