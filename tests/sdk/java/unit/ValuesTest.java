@@ -139,9 +139,8 @@ class ValuesTest {
                 throughStep(new TypeReference<Box<byte[]>>() {}, new Box<>(new byte[] {0, -1}))
                         .value());
         assertEquals(-0.0, throughStep(new TypeReference<Double>() {}, -0.0));
-        assertEquals(
-                Map.of("\ud83d", "\0"),
-                throughStep(new TypeReference<Map<String, String>>() {}, Map.of("\ud83d", "\0")));
+        var texts = Map.of("\ud83d", "\0", "\udc00\ud83d\ude00", "\\ud83d\\\ud83d");
+        assertEquals(texts, throughStep(new TypeReference<Map<String, String>>() {}, texts));
         assertEquals(List.of(new Circle(1)), throughStep(new TypeReference<List<Shape>>() {}, List.of(new Circle(1))));
         assertEquals(
                 Set.of(new Circle(1), new Circle(2)),

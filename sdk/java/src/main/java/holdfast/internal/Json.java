@@ -27,6 +27,7 @@ import java.util.HexFormat;
 import java.util.List;
 import java.util.Map;
 import java.util.function.BiConsumer;
+import java.util.regex.Pattern;
 import java.util.stream.Stream;
 import java.util.stream.StreamSupport;
 
@@ -42,6 +43,7 @@ public final class Json {
     private static final Comparator<String> AS_JSONB = Comparator.comparing(
             key -> key.getBytes(UTF_8),
             Comparator.<byte[]>comparingInt(bytes -> bytes.length).thenComparing(Arrays::compareUnsigned));
+    private static final Pattern SURROGATE = Pattern.compile("\\\\u[dD][89a-fA-F]\\p{XDigit}{2}");
 
     private Json() {}
 
@@ -99,10 +101,24 @@ public final class Json {
 
     public static JsonNode parse(String text) {
         try {
-            return TREES.readTree(text);
+            return TREES.readTree(unescapeSurrogates(text));
         } catch (JsonProcessingException e) {
             throw new IllegalArgumentException("invalid JSON: " + e.getOriginalMessage(), e);
         }
+    }
+
+    /** Jackson 2.23 refuses the escape of a lone surrogate in a key, but reads the character itself. */
+    static String unescapeSurrogates(String text) {
+        var result = new StringBuilder();
+        var escape = SURROGATE.matcher(text);
+        int copied = 0;
+        for (int i = text.indexOf('\\'); i >= 0 && i + 6 <= text.length(); i = text.indexOf('\\', i + 2)) {
+            if (escape.region(i, i + 6).matches()) {
+                result.append(text, copied, i).append((char) HexFormat.fromHexDigits(text, i + 2, i + 6));
+                copied = i + 6;
+            }
+        }
+        return copied == 0 ? text : result.append(text, copied, text.length()).toString();
     }
 
     /** Surrogates are written as escapes, so a lone one survives. */

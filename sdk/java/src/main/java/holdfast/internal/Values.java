@@ -236,7 +236,8 @@ public final class Values {
         if (isVoid(type)) {
             return null;
         }
-        try (JsonParser parser = StrictJackson.exactNumbers(mapper.createParser(Tags.remove(text)))) {
+        String plain = Json.unescapeSurrogates(Tags.remove(text));
+        try (JsonParser parser = StrictJackson.exactNumbers(mapper.createParser(plain))) {
             return reader.readValue(parser);
         }
     }
