@@ -231,7 +231,8 @@ test("up: status, lists and earlier results", async (t) => {
   const client = open(t, { tenantId: "node" });
   const taskId = "../a b?";
   assert.equal(await result(client.submit("count_words", { text: "a b" }, { taskId, labels: { k: "v" } })), 2);
-  assert.equal(await result(client.submit("count_words", { text: "" }, { taskId })), 2);
+  assert.equal(await result(client.submit("count_words", { text: "a b" }, { taskId })), 2);
+  await assert.rejects(result(client.submit("count_words", { text: "" }, { taskId })), /with another input/);
   const run = await client.status(taskId);
   assert.deepEqual([run.status, run.labels, run.endedAt >= run.createdAt], ["succeeded", { k: "v" }, true]);
   assert.deepEqual(await client.list({ status: "succeeded", label: ["k=v"] }), [run]);
