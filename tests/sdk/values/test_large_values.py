@@ -98,7 +98,7 @@ def test_every_kind_of_value(request, language, size):
         site.web.signal_or_start("kept", "photo", small["text"], task="tour", input=small)
         site.await_run("kept", "succeeded", PATIENCE)
         assert b'"kept":true' in Path(site.folder, "sent").read_bytes()
-        with pytest.raises(holdfast.TaskFailed, match="succeeded, but its result exceeds"):
+        with pytest.raises(holdfast.TaskFailed, match="succeeded, but its result was not stored"):
             site.web.submit("fetch", {"size": LIMIT}).result(PATIENCE)
 
 
@@ -177,7 +177,7 @@ def test_an_output_may_contain_the_text_of_a_mask(site):
 
 @pytest.mark.full
 def test_a_lookup_settles_a_call_without_its_oversized_result(site):
-    with pytest.raises(holdfast.TaskFailed, match="succeeded, but its result exceeds"):
+    with pytest.raises(holdfast.TaskFailed, match="succeeded, but its result was not stored"):
         site.web.submit("find", {"size": LIMIT}).result(PATIENCE)
 
 
