@@ -57,7 +57,7 @@ test("runner: an oversized output fails at once", async () => {
 test("pod: values round-trip", async (t) => {
   const client = new Client();
   t.after(() => client.close());
-  const values = fc.sample(value, { seed: 3, numRuns: 300 });
+  const values = await fc.sample(value, { seed: 3, numRuns: 300 });
   const inputs = [0, 100, 200].map((start) => values.slice(start, start + 100)).concat([Array(78_000).fill(1)]);
   for (const it of inputs) {
     const task = await client.submit(paths, { it });

@@ -107,7 +107,7 @@ def test_express_is_tested_without_holdfast_and_drizzle_kit_sees_no_change(postg
 
 @pytest.mark.full
 def test_a_tool_receives_the_types_of_prisma(node_example):
-    flags = "--noEmit --strict --skipLibCheck --allowJs --checkJs --module nodenext --types node"
+    flags = "--noEmit --strict --ignoreConfig --skipLibCheck --allowJs --checkJs --module nodenext --types node"
     assert run(NODE_MODULES / ".bin/tsc", *flags.split(), "next/app/orders/route.js", cwd=node_example) == ""
 
 
