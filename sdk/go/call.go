@@ -92,11 +92,11 @@ func childIntent[In any](name, handler string, input In, opts ChildOpts) (*wire.
 		err = fmt.Errorf("the deadline of %.80q must be from 0 to 366 days", name)
 	}
 	return &wire.Intent{
-			Labels: maps.Clone(*cmp.Or(opts.Labels, &Labels{})), DeadlineMS: milliseconds(opts.Deadline),
-			Handler: handler, Input: text, Priority: opts.Priority, MaxAttempts: opts.MaxAttempts,
-			ConcurrencyKey: opts.ConcurrencyKey, ConcurrencyLimit: opts.ConcurrencyLimit, EffectVersion: opts.EffectVersion,
-		}, cmp.Or(err, names.Identifier("task", handler), within("Priority", opts.Priority, -1000, 1000),
-			within("MaxAttempts", opts.MaxAttempts, 0, 1000), within("ConcurrencyLimit", opts.ConcurrencyLimit, 0, 1_000_000))
+		Labels: maps.Clone(*cmp.Or(opts.Labels, &Labels{})), DeadlineMS: milliseconds(opts.Deadline),
+		Handler: handler, Input: text, Priority: opts.Priority, MaxAttempts: opts.MaxAttempts,
+		ConcurrencyKey: opts.ConcurrencyKey, ConcurrencyLimit: opts.ConcurrencyLimit, EffectVersion: opts.EffectVersion,
+	}, cmp.Or(err, names.Identifier("task", handler), within("Priority", opts.Priority, -1000, 1000),
+		within("MaxAttempts", opts.MaxAttempts, 0, 1000), within("ConcurrencyLimit", opts.ConcurrencyLimit, 0, 1_000_000))
 }
 
 func within(option string, value, least, most int) error {
