@@ -38,7 +38,8 @@ def supervise(site, service, app, environment):
 def with_services(site, app, environment=None):
     """A setup function for new_site, in place of with_worker. site.start() returns once both services have connected."""
     with_balancer(site)
-    site.settings |= {"pool.grace_ms": 2000, "lease.ttl_ms": 15000, "lease.heartbeat_timeout_ms": 6900}
+    site.settings |= {"pool.grace_ms": 2000, "dispatch.grace_ms": 2000}
+    site.settings |= {"lease.ttl_ms": 15000, "lease.heartbeat_timeout_ms": 6900}
     site.settings |= {"tool.other_send.kind": "worker", "tool.other_send.approval": "required"}
     site.settings |= {"handler.other_nap.kind": "worker", "worker.app.listen": site.socket}
     site.service = supervise(site, "main", app, environment or {})

@@ -140,7 +140,7 @@ def hello(**fields):
         (hello(tools={"pay": {"absent_is_final_after_ms": 1}}), {}, "requires a status query"),
         (hello(tasks={"a": {"mask": "/x"}}), {}, "set mask in the configuration file"),
         (hello(tasks={"a": {}}), {"worker.b.command": hello(tasks={"a": {}})}, "workers app and b both declare"),
-        (hello(tasks={"a": {}}), {"handler.a.command": "true"}, "takes no command"),
+        (hello(tasks={"a": {}}), {"handler.a.kind": "worker", "handler.a.command": "true"}, "takes no command"),
         (hello(), {"handler.a.kind": "worker"}, "no [worker.NAME] declares it"),
         (hello(), {"tool.a.kind": "worker"}, "read-only tools are steps"),
     ],

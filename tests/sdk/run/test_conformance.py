@@ -58,7 +58,7 @@ class Case:
 
 @pytest.fixture(scope="module", params=LANGUAGES)
 def cluster(new_site, request, tmp_path_factory):
-    command = worker(request, request.param, "conformance")
+    command = "HOLDFAST_WORKER_SLOTS=1000 " + worker(request, request.param, "conformance")
     with new_site(tmp_path_factory.mktemp("cluster"), with_worker, command) as made:
         made.settings |= {"handler.flaky.kind": "worker", "handler.flaky.mask": "/secret", "pool.grace_ms": 60000}
         for name in ("changing", "poison"):

@@ -36,6 +36,8 @@ def shop(new_site, request, tmp_path_factory):
             "encryption.write_key": "k1",
             "encryption.program_output": "false",
         }
+        for name in ("cleanup", "drifting"):
+            made.settings |= {f"handler.{name}.kind": "worker", f"handler.{name}.on_diverged": "fail"}
         made.start().await_events("worker.started", PATIENCE)
         yield made
 
@@ -144,7 +146,8 @@ def test_replay_reports_a_removed_undo_tool_and_retry_a_forgotten_signal(shop, t
     run(*shop.command("signal", "signed", "go"))
     rolled_back(shop, "signed")
     task_file(shop, "signed", "refuse-ship").unlink()
-    assert "waits again for the signal go" in run(*shop.command("retry", "signed"))
+    assert "--leave signal:go" in execute(shop.command("retry", "signed"), 1).stderr
+    run(*shop.command("retry", "signed", "--leave", "signal:go"))
     await_task(shop, "signed", "r.wait_signal IS NOT NULL")
     run(*shop.command("signal", "signed", "go"))
     await_task(shop, "signed", "r.status = 'succeeded'")

@@ -37,7 +37,7 @@ def site(new_site, tmp_path_factory):
     with new_site(tmp_path_factory.mktemp("services"), with_balancer) as made:
         for section, options in SECTIONS.items():
             made.settings |= {f"{section}.{name}": value for name, value in ({"kind": "worker"} | options).items()}
-        made.settings |= {"worker.app.stop_timeout_ms": 500, "pool.grace_ms": 1000}
+        made.settings |= {"worker.app.stop_timeout_ms": 500, "pool.grace_ms": 1000, "dispatch.grace_ms": 1000}
         add_pod(made)
         yield made
 
@@ -136,7 +136,8 @@ def test_a_worker_in_the_background_is_not_ended(site, words):
 @pytest.mark.parametrize("language", LANGUAGES)
 def test_a_worker_with_stuck_code_finishes_its_other_work_and_exits(request, new_site, tmp_path, language):
     with new_site(tmp_path, with_socket) as site:
-        pod = site.start({"worker.app.on_stuck": "exit", "worker.app.stop_timeout_ms": 100, "pool.grace_ms": 10000})
+        site.settings |= {"pool.grace_ms": 10000, "dispatch.grace_ms": 10000}
+        pod = site.start({"worker.app.on_stuck": "exit", "worker.app.stop_timeout_ms": 100})
         with running_app(site, command(request, language, "fleet"), PREFIX="a") as app:
             begin(site, "a_step", "stuck", {})
             begin(site, "a_call", "neighbour", {})

@@ -24,6 +24,7 @@ STUCK_STATUS = 75
 def cluster(new_site, tmp_path):
     with new_site(tmp_path, with_socket) as made:
         made.settings |= {"worker.app.on_stuck": "exit", "lease.ttl_ms": 15000, "lease.heartbeat_timeout_ms": 6900}
+        made.settings |= {"dispatch.grace_ms": 0}  # a worker that exits waits for pool.grace_ms alone
         yield made
 
 

@@ -32,10 +32,13 @@ const THREAD = `
   const { why, script } = workerData;
   const exit = () => {
     try { writeSync(2, why); } catch {}
-    // Only WASI lets a thread call exit(), whatever the main thread is doing.
-    const wasi = new (require("node:wasi").WASI)({ version: "preview1", returnOnExit: false });
-    wasi.initialize({ exports: { memory: new WebAssembly.Memory({ initial: 1 }) } });
-    wasi.wasiImport.proc_exit(${STUCK_STATUS});
+    // process.exit() would end only this thread, and C's exit() frees memory that the main thread is using.
+    try {
+      const { functions } = require("node:ffi").dlopen(null, { _exit: { arguments: ["i32"], return: "void" } });
+      functions._exit(${STUCK_STATUS});
+    } finally {
+      process.kill(process.pid, "SIGKILL"); // Node.js may run without FFI
+    }
   };
   const startShell = () => {
     try {
