@@ -12,11 +12,11 @@ enum { HISTORY_BATCH = 100 };
 typedef bool history_visitor(void *opaque, const struct json_value *const *contexts, size_t n,
                              struct arena *arena);
 
-// Visits the open runs that the workers of a->cfg must be able to continue, and adds the number of
-// other open runs to *others. With {"failed": true} and optionally "ended_since" in `filter`, it
-// visits the retries of failed runs instead, as contexts with "retry_of".
-// False: the visitor stopped, or a->failure is set.
-MUST_CHECK bool admin_histories(struct admin *a, const struct json_value *filter,
+// Visits the open runs that the workers of a->cfg and, with `programs`, its plugins and exec
+// programs must be able to continue, and adds the number of other open runs to *others. With
+// {"failed": true} and optionally "ended_since" in `filter`, it visits the retries of failed runs
+// instead, as contexts with "retry_of". False: the visitor stopped, or a->failure is set.
+MUST_CHECK bool admin_histories(struct admin *a, const struct json_value *filter, bool programs,
                                 history_visitor *visit, void *opaque, int64_t *others);
 
 // The context that a retry gets after it has diverged at each of `actions` in turn; see "unguard"

@@ -1,10 +1,12 @@
 """The cost of a ledger call to a function tool that does nothing, in each SDK and beside Restate and Temporal.
 
+C has no function tools, so it is compared with the SDKs on calls of an HTTP tool that answers at once.
 Each round starts one system afresh and stops it before the other starts. The order alternates, and medians are reported.
 """
 
 import argparse
 import contextlib
+import json
 import shutil
 import statistics
 import string
@@ -30,6 +32,8 @@ ROWS = {
     "wal_kb": "WAL per call, kB",
     "step_ms": "Each further step in a sequence, ms",
     "noop_per_s": "Runs of an empty function per second",
+    "http_per_s": "Runs of three HTTP calls per second",
+    "http_cpu_ms": "PostgreSQL's CPU time for each, ms",
 }
 NOTE = (
     "Restate records an effect only afterwards, so recording an intent first takes a second ctx.run. It has no Kafka on either "
@@ -66,6 +70,7 @@ TITLES = {
     "holdfast": "holdfast, Python",
     "go": "holdfast, Go",
     "java": "holdfast, Java",
+    "c": "holdfast, a C plugin",
     "restate": f"Restate {restate.VERSION}, one `ctx.run`",
     "restate-intent": f"Restate {restate.VERSION}, two `ctx.run`",
     "temporal": f"Temporal CLI {temporal.VERSION}",
@@ -75,8 +80,11 @@ TITLES = {
 class Side:
     """The measurements on one running system. `run` takes a task name, a count and a rate."""
 
-    def __init__(self, run: Callable[[str, int, int], systems.Round], size: float, ledger: bool) -> None:
-        self.run, self.size, self.ledger = run, size, ledger
+    def __init__(
+        self, run: Callable[[str, int, int], systems.Round], size: float, ledger: bool, functions: bool = True
+    ) -> None:
+        self.run, self.size, self.ledger, self.functions = run, size, ledger, functions
+        self.kinds = ["call"] * functions + ["step"] * ledger
 
     def scaled(self, count: int) -> int:
         return max(1, round(count * self.size))
@@ -89,26 +97,53 @@ class Side:
         return (long - short) / (SEQUENCE - 1)
 
     def sequence(self) -> Figures:
-        return {"call_ms": self.further_ms("calls")} | ({"step_ms": self.further_ms("steps")} if self.ledger else {})
+        return {f"{kind}_ms": self.further_ms(f"{kind}s") for kind in self.kinds}
 
     def throughput(self) -> Figures:
+        if not self.functions:
+            return {"noop_per_s": self.run("steps0", self.scaled(5000), 0).rate}
         calls, noop = self.run("calls3", self.scaled(2500), 0), self.run("steps0", self.scaled(5000), 0)
         wal = (calls.wal_bytes / calls.count - noop.wal_bytes / noop.count) / 3
         return {"calls_per_s": calls.rate, "noop_per_s": noop.rate} | ({"wal_kb": wal / 1000} if self.ledger else {})
 
     def latency(self) -> Figures:
-        kinds = ("call", "step") if self.ledger else ("call",)
-        return {f"{k}_p50_ms": statistics.median(self.run(f"{k}s1", self.scaled(400), 100).result_ms) for k in kinds}
+        return {
+            f"{kind}_p50_ms": statistics.median(self.run(f"{kind}s1", self.scaled(400), 100).result_ms)
+            for kind in self.kinds
+        }
+
+    def http(self) -> Figures:
+        if not self.ledger:
+            return {}
+        self.run("posts3", self.scaled(500), 0)  # warm-up
+        used = self.run("posts3", self.scaled(2500), 0)
+        return {"http_per_s": used.rate, "http_cpu_ms": 1000 * used.cpu["PostgreSQL"] / used.count}
 
 
-WORKLOADS = {"sequence": Side.sequence, "latency": Side.latency, "throughput": Side.throughput}
+WORKLOADS = {"sequence": Side.sequence, "latency": Side.latency, "throughput": Side.throughput, "http": Side.http}
+
+
+def plugin_settings() -> dict[str, str]:
+    options = {"kind": "plugin", "library": str(systems.PROGRAMS / "libeffects_plugin.so")}
+    names = "posts3", "steps0", "steps1", f"steps{SEQUENCE}"
+    return {f"handler.{name}.{option}": value for name in names for option, value in options.items()}
+
+
+@contextlib.contextmanager
+def http_tool() -> Iterator[dict[str, str]]:
+    """Yields the settings of the tool `post`."""
+    with systems.process(systems.PROGRAMS / "tool_server", "0") as server:
+        assert server.stdout
+        port = json.loads(server.stdout.readline())["port"]
+        yield {"tool.post.url": f"http://{servers.HOST}:{port}/", "tool.post.allow_private": "true"}
 
 
 @contextlib.contextmanager
 def started(name: str, stack: Any, options: argparse.Namespace) -> Iterator[Side]:
-    if name in WORKERS:
-        with systems.holdfast(stack, {"worker.app.command": WORKERS[name]()} | dict(options.set)) as system:
-            yield Side(system.run, options.size, ledger=True)
+    if name in WORKERS or name == "c":
+        handlers = plugin_settings() if name == "c" else {"worker.app.command": WORKERS[name]()}
+        with http_tool() as tool, systems.holdfast(stack, handlers | tool | dict(options.set)) as system:
+            yield Side(system.run, options.size, ledger=True, functions=name != "c")
         return
     with temporal.start() if name == "temporal" else restate.start() as driver:
 
@@ -127,6 +162,13 @@ def against_python(medians: dict[str, Figures]) -> dict[str, float]:
     return {name: medians[name]["calls_per_s"] / python for name in others} if python else {}
 
 
+def against_sdks(medians: dict[str, Figures]) -> float | None:
+    """C's runs of three HTTP calls per second, as a multiple of the fastest SDK's."""
+    rates = {name: figures["http_per_s"] for name, figures in medians.items() if "http_per_s" in figures}
+    in_c = rates.pop("c", None)
+    return in_c / max(rates.values()) if in_c and rates else None
+
+
 def measure(options: argparse.Namespace) -> int:
     if options.write:
         raise ValueError("effects does not support --write")
@@ -141,7 +183,8 @@ def measure(options: argparse.Namespace) -> int:
             for name in names[:: -1 if repetition % 2 else 1]:
                 loads = [load for load in workloads if name != "temporal" or load == "sequence"]
                 with started(name, stack, options) as side:
-                    side.run("calls3", side.scaled(50 if name == "temporal" else 500), 0)  # warm-up
+                    warm_up = "calls3" if side.functions else "posts3"
+                    side.run(warm_up, side.scaled(50 if name == "temporal" else 500), 0)
                     figures = {key: value for load in loads for key, value in WORKLOADS[load](side).items()}
                 rounds[name].append(figures)
                 shown = ", ".join(f"{key} {report.number(value)}" for key, value in figures.items())
@@ -153,6 +196,9 @@ def measure(options: argparse.Namespace) -> int:
     ratios = against_python(medians)
     for name, ratio in ratios.items():
         print(f"\n{TITLES[name]}, runs of three calls: {report.verdict('at least as fast as Python', ratio)}")
+    if margin := against_sdks(medians):
+        ratios["c"] = margin
+        print(f"\n{TITLES['c']}, runs of three HTTP calls: {report.verdict('faster than every SDK', margin)}")
     if "restate" in names:
         print(f"\n{NOTE}")
     if "temporal" in names:

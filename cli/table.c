@@ -795,12 +795,13 @@ const struct command command_table[] = {
          {"holdfast migrate --check", "for a deployment script"}),
      .section = "Set up and maintain"},
     {"replay", "[APP]", 0, 1, command_replay, "check new code against the open runs",
-     "Replays the open runs of APP's tasks, or of the configured workers, and lists divergent\n"
-     "runs by step. Executes no step or tool and writes nothing. Needs a replayer, worker or\n"
-     "operator login, and accepts a standby. Progress goes to standard error. Exits with 1 if\n"
-     "a run diverges. See docs/guides/deploying.md.",
+     "Replays the open runs of APP's tasks, or of the configured workers and flow.h handlers,\n"
+     "and lists divergent runs by step. Executes no step or tool and writes nothing. Needs a\n"
+     "replayer, worker or operator login, and accepts a standby. Progress goes to standard\n"
+     "error. Exits with 1 if a run diverges. See docs/guides/deploying.md.",
      OPTIONS({"worker", 0, "NAME", "the configured worker that APP replaces (default: app)"},
              {"export", 0, "DIR", "also write each history, masked, to DIR/RUN_ID.json"},
+             {"from", 0, "DIR", "check the histories in DIR instead, without a database"},
              {"failed", 0, NULL, "check what a retry of each failed run would replay instead"},
              {"ended-since", 0, "TIME", "with --failed, only runs that ended at or after TIME"}),
      EXAMPLES_AND_JSON({"holdfast replay app.py -c holdfast.conf", "before a deploy"},

@@ -55,13 +55,19 @@ void config_apply_handler_kind(struct loading *l, struct config_handler *h)
     check_on_failure(l, section, h);
     if (h->max_per_worker > 0 && h->kind != HANDLER_WORKER)
         config_error(l, section, "max_per_worker needs kind = worker");
+    if (h->time_skipping && !l->cfg->pod.development)
+        config_error(l, section, "time_skipping needs pod.development, as under holdfast up");
+    if (h->time_skipping && !is_plugin && h->kind != HANDLER_EXEC)
+        config_error(l, section, "time_skipping needs kind = plugin or kind = exec");
     config_check_flow(l, section, h);
     if (h->command[0] != '\0' && config_setting(l->cfg, section, "kind") == NULL)
         config_error(l, section,
                      "command needs a kind: add \"kind = command\" for an ordinary program, or "
                      "\"kind = exec\" for one that reads contexts and writes decisions");
+    /* The first two have no queue from which a run could be released in time. A prefetched run
+     * that crashes a plugin's pod would use no attempt. */
     if (is_command || is_http || is_plugin)
-        h->prefetch_ms = 0; /* they have no queue from which a run could be released in time */
+        h->prefetch_ms = 0;
     if (is_http)
         apply_http(l, section, h);
     else if (h->url[0] != '\0')

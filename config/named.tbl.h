@@ -194,6 +194,8 @@ NAMED(handler, large_output, CHOICE, "keep", 0, 0, "keep|truncate", 0,
 NAMED(handler, final_exits, STATUSES, "", 1, 255, "", 0, "kind = command: exit codes that fail the run without another attempt")
 NAMED(handler, build, TEXT, "", 0, 0, "", 0,
       "Without an SDK: the version of the code, up to 100 characters. A new one [resumes failing runs](handlers.md#deploying-a-fix). Empty: for a plugin, the digest of its library")
+NAMED(handler, time_skipping, BOOL, "false", 0, 0, "", 0,
+      "For tests of a `flow.h` handler: a signal [skips a wait](flow.md#skipping-time). Needs pod.development")
 NAMED(handler, processes, INT, "4", 1, 1000, "", 0, "Child processes; each works on one invocation at a time")
 NAMED(handler, url, TEXT, "", 0, 0, "", 0, "kind = http: where the context is posted")
 NAMED(handler, secret_env, TEXT, "", 0, 0, "", 0, "kind = http: environment variable that holds the signing secret, at least 24 bytes in base64")

@@ -447,6 +447,7 @@ struct config_handler {
     int64_t max_in_flight;
     struct config_statuses final_exits;
     const char *build;
+    bool time_skipping;
     const char *library;
     const char *argument;
     int64_t threads;

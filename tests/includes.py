@@ -86,7 +86,7 @@ def check_c(table, relative, text):
     code = without_comments(text).splitlines()
     for number, line in enumerate(code, 1):
         found = INCLUDE.match(line)
-        if found and room in table.rooms and relative.parts[1] != "include":  # users compile the public headers
+        if found and room in table.rooms:
             complaint = table.complaint(room, found.group(2), found.group(1) == '"')
             if complaint:
                 yield number, complaint

@@ -101,29 +101,30 @@ static bool visit_batch(const struct reader *r, struct json_iter *ids, size_t *l
 }
 
 static struct span page_query(const struct config *cfg, const struct json_value *filter,
-                              struct span after, struct arena *arena)
+                              bool programs, struct span after, struct arena *arena)
 {
     struct json_builder *b = json_builder_new(arena);
     struct json_node *query = filter != NULL ? json_new_copy(b, filter) : json_new_object(b);
     struct json_node *handlers = json_new_array(b);
-    for (size_t i = 0; i < cfg->n_handlers; i++)
-        if (cfg->handlers[i].kind == HANDLER_WORKER &&
-            !config_handler_undeclared(&cfg->handlers[i]))
-            json_push(b, handlers, json_new_text(b, span_of(cfg->handlers[i].name)));
+    for (const struct config_handler *h = cfg->handlers; h < cfg->handlers + cfg->n_handlers; h++)
+        if (h->kind == HANDLER_WORKER
+                ? !config_handler_undeclared(h)
+                : programs && (h->kind == HANDLER_PLUGIN || h->kind == HANDLER_EXEC))
+            json_push(b, handlers, json_new_text(b, span_of(h->name)));
     json_put_node(b, query, "handlers", handlers);
     json_put_text(b, query, "after", after);
     return json_build(b, query);
 }
 
-bool admin_histories(struct admin *a, const struct json_value *filter, history_visitor *visit,
-                     void *opaque, int64_t *others)
+bool admin_histories(struct admin *a, const struct json_value *filter, bool programs,
+                     history_visitor *visit, void *opaque, int64_t *others)
 {
     struct seal *seal CLEANUP(seal_drop) = seal_new(a->cfg);
     const struct reader r = {a, seal, visit, opaque, json_bool(json_get(filter, "failed"))};
     struct span after = SPAN_NULL;
     do {
         struct arena *arena CLEANUP(arena_drop) = arena_new();
-        const struct document_in in = {{page_query(a->cfg, filter, after, arena)}};
+        const struct document_in in = {{page_query(a->cfg, filter, programs, after, arena)}};
         struct document_row *row;
         if (!admin_call(a, &read_open_runs, &in, NULL, arena, (void *)&row, NULL))
             return false;

@@ -85,7 +85,8 @@ static struct json_node *copy_field(const struct masker *m, const struct json_it
     if (span_eq_text(key, "digest") || span_eq_text(key, "request_digest"))
         return json_new_text(m->b, SPAN_LIT(""));
     if (span_eq_text(key, "fields") || span_eq_text(key, "defaults") ||
-        span_eq_text(key, "output") || span_eq_text(key, "failure") || span_eq_text(key, "undos"))
+        span_eq_text(key, "output") || span_eq_text(key, "failure") || span_eq_text(key, "undos") ||
+        span_eq_text(key, "checkpoint"))
         return NULL;
     return copy(m, field->value);
 }

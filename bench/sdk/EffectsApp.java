@@ -1,6 +1,7 @@
 import holdfast.App;
 import holdfast.Task;
 import holdfast.Tool;
+import java.util.Map;
 
 /** The tasks of {@code bench/run effects}, as in effects_app.py. */
 public final class EffectsApp {
@@ -24,6 +25,13 @@ public final class EffectsApp {
                 return null;
             });
         }
+        var post = Tool.of("post", Object.class, Object.class);
+        app.task(Task.of("posts3", Void.class, Void.class), (ctx, none) -> {
+            for (int n = 0; n < 3; n++) {
+                ctx.call("c" + n, post, Map.of());
+            }
+            return null;
+        });
         app.serve();
     }
 }

@@ -26,3 +26,9 @@ def register(kind: str, count: int) -> None:
 for length in (0, 1, 3, 51):
     register("calls", length)
     register("steps", length)
+
+
+@app.task
+async def posts3(ctx: holdfast.Context) -> None:
+    for n in range(3):
+        await ctx.call(f"c{n}", "post", {})

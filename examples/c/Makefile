@@ -10,10 +10,10 @@ JSON_OBJECT = yyjson.o
 JSON = -I"$(HOLDFAST)/share/holdfast/yyjson" yyjson.o
 endif
 
-all: order.so handler.so produce consume
+all: order.so subscription.so handler.so produce consume
 
 .PHONY: all test
-test: order.so
+test: order.so subscription.so
 	sh test.sh
 
 %.so: %.c $(JSON_OBJECT)

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Runs the saga on a real pod with the tools of tool.sh, and compares their effects with the expected ones.
+# Runs the handlers on a real pod with the tools of tool.sh, and compares their effects with the expected ones.
 set -eu
 dir=$(mktemp -d)
 chmod 755 "$dir"
@@ -66,3 +66,16 @@ expect cancelled 1 "reserve charge refund release"
 expect unlabelled 1 "reserve charge refund release"
 expect interrupted 1 "reserve charge label refund release"
 expect unshipped 1 "reserve charge label refund release"
+
+# subscribe TASK TOOL_THAT_REFUSES WAITS_TO_SKIP
+subscribe() {
+    holdfast submit --task "$1" --handler subscription --input "{\"id\": \"$1\", \"refuse\": \"$2\"}" >/dev/null
+    for _ in $(seq "$3"); do
+        holdfast signal "$1" holdfast.skip >/dev/null
+    done
+}
+
+subscribe renewed nothing 12
+subscribe lapsed charge 1
+expect renewed 0 "$(yes charge | head -n 12 | paste -s -d ' ' -)"
+expect lapsed 1 "remind"

@@ -67,6 +67,8 @@ void context_write(const struct session *s, struct text *t)
         json_put_raw(b, c, "entity", entity_context(s->entity_state, arena));
     if (s->config == NULL || s->config->kind != HANDLER_WORKER)
         put_json(b, c, "labels", s->labels, "{}");
+    if (s->config != NULL && s->config->time_skipping)
+        json_put_bool(b, c, "time_skipping", true);
     put_json(b, c, "checkpoint", s->checkpoint, "{}");
     const struct json_value *progress = saved_progress_read(s, arena);
     if (progress != NULL)

@@ -20,7 +20,7 @@
 
 #include "base/c_locale.h"
 #include "base/text.h"
-#include "pool/include/holdfast/plugin.h"
+#include "sdk/c/include/holdfast/plugin.h"
 
 /* librdkafka's threads are left out, because it starts them at any time. */
 static size_t count_threads(void)

@@ -1,5 +1,5 @@
 /* The handler kind `plugin`: a function in a shared object. */
-#include "pool/include/holdfast/plugin.h"
+#include "sdk/c/include/holdfast/plugin.h"
 
 #include <stdlib.h>
 #include <sys/queue.h>
@@ -227,6 +227,13 @@ void plugins_report_overdue(struct pool *p, struct json_builder *b, struct json_
     }
     if (handlers != NULL)
         json_put_node(b, report, "overdue", handlers);
+}
+
+void plugins_release_delayed(struct pool *p)
+{
+    for (size_t i = 0; p->plugins != NULL && i < p->cfg->n_handlers; i++)
+        if (p->plugins[i].exports != NULL)
+            runner_release_delayed(&p->plugins[i].runner);
 }
 
 static void plugin_start(struct pool *p, struct session *s)

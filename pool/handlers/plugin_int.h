@@ -1,4 +1,4 @@
-/* What a pod reports about its plugins. Thread: sweep. */
+/* How a pod looks after its plugins. Thread: sweep, unless noted. */
 #ifndef HOLDFAST_POOL_HANDLERS_PLUGIN_INT_H
 #define HOLDFAST_POOL_HANDLERS_PLUGIN_INT_H
 
@@ -12,5 +12,7 @@ bool plugins_find_overdue(struct pool *p);
 
 /* Adds {"overdue": {handler: [run ID]}} to a pod's report, if there are such invocations. */
 void plugins_report_overdue(struct pool *p, struct json_builder *b, struct json_node *report);
+/* See runner_release_delayed(). Thread: any. */
+void plugins_release_delayed(struct pool *p);
 
 #endif

@@ -5,6 +5,8 @@
 #include "base/log.h"
 #include "base/memory.h"
 
+#define MAX_DELAY_US (250 * CLOCK_MS)
+
 bool runner_may_start(const struct session *s)
 {
     const struct pool *p = s->pool;
@@ -38,10 +40,28 @@ void runner_refuse(struct session *s)
     step_push(s->pool, s);
 }
 
+/* Needs the lock. */
+static struct session *take_first(struct runner *r)
+{
+    struct session *s = r->first;
+    r->first = s->queued;
+    s->queued = NULL;
+    return s;
+}
+
+/* NULL once the runner is closed and empty. */
+static struct session *await_session(struct runner *r)
+{
+    LOCK_SCOPE(&r->lock);
+    while (r->first == NULL && !r->closed)
+        (void)condition_wait_until(&r->changed, &r->lock, CLOCK_FOREVER);
+    return r->first != NULL ? take_first(r) : NULL;
+}
+
 static void *serve(void *argument)
 {
     struct runner *r = argument;
-    for (struct session *s; (s = queue_pop(r->sessions, CLOCK_FOREVER)) != NULL;) {
+    for (struct session *s; (s = await_session(r)) != NULL;) {
         if (runner_may_start(s))
             r->run(r->opaque, s);
         lock_take(&r->lock);
@@ -54,8 +74,8 @@ static void *serve(void *argument)
 
 void runner_open(struct runner *r, size_t max_threads)
 {
-    r->sessions = queue_new(max_threads);
     lock_init(&r->lock);
+    condition_init(&r->changed);
     r->threads = memory_new(max_threads, sizeof(*r->threads));
     r->max_threads = max_threads;
 }
@@ -69,7 +89,10 @@ static bool enqueue(struct runner *r, struct session *s)
     if (r->thread_n == 0)
         return false;
     r->steps++;
-    CHECK(queue_force_push(r->sessions, s));
+    s->queued = NULL;
+    *(r->first != NULL ? &r->last->queued : &r->first) = s;
+    r->last = s;
+    condition_signal(&r->changed);
     return true;
 }
 
@@ -79,14 +102,35 @@ void runner_push(struct runner *r, struct session *s)
         runner_refuse(s);
 }
 
+static struct session *take_delayed(struct runner *r)
+{
+    LOCK_SCOPE(&r->lock);
+    if (r->first == NULL || r->steps <= r->thread_n ||
+        clock_mono_us() - r->first->step_started_us < MAX_DELAY_US)
+        return NULL;
+    r->steps--;
+    return take_first(r);
+}
+
+void runner_release_delayed(struct runner *r)
+{
+    for (struct session *s; (s = take_delayed(r)) != NULL;) {
+        s->phase = SESSION_REPEAT;
+        step_push(s->pool, s);
+    }
+}
+
 void runner_close(struct runner *r)
 {
-    if (r->sessions == NULL)
+    if (r->threads == NULL)
         return;
-    queue_close(r->sessions);
+    lock_take(&r->lock);
+    r->closed = true;
+    condition_broadcast(&r->changed);
+    lock_drop(&r->lock);
     for (size_t i = 0; i < r->thread_n; i++)
         thread_join(r->threads[i]);
-    queue_free(r->sessions);
+    condition_destroy(&r->changed);
     lock_destroy(&r->lock);
     free(r->threads);
 }

@@ -27,8 +27,10 @@ struct runner {
     /* Sets the session's phase; leaving it unchanged means that the step was interrupted. */
     void (*run)(void *opaque, struct session *s);
     void *opaque;
-    struct queue *sessions;
     struct lock lock; /* for the rest */
+    struct condition changed;
+    struct session *first, *last; /* waiting for a thread, oldest first; linked by `queued` */
+    bool closed;
     pthread_t *threads;
     size_t thread_n, max_threads;
     size_t steps; /* queued or running */
@@ -38,6 +40,9 @@ struct runner {
 void runner_open(struct runner *r, size_t max_threads);
 /* Takes the session and later passes it to step_push(). Thread: any. */
 void runner_push(struct runner *r, struct session *s);
+/* Releases the runs that have waited too long for a thread, so that other pods can take them. Only
+ * live runs queue up, because a run is otherwise leased for a free thread. Thread: any. */
+void runner_release_delayed(struct runner *r);
 /* Joins the threads. Accepts a zeroed runner. */
 void runner_close(struct runner *r);
 

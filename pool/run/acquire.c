@@ -16,6 +16,7 @@
 #include "pool/ingest/replay_int.h"
 #include "pool/builds_int.h"
 #include "pool/handlers/handler_int.h"
+#include "pool/handlers/plugin_int.h"
 #include "pool/pool_int.h"
 #include "pool/run/errors_int.h"
 #include "pool/run/followups_int.h"
@@ -505,6 +506,7 @@ static void look(struct acquire *a, struct hint *hints)
         room > 0 && claim_us < a->followups.next_us ? claim_us : a->followups.next_us;
     int64_t notices_us = notices_poll(&a->notices, p, a->arena);
     call_lines_serve(p->call_lines); /* the notices bring this thread here while runs are held */
+    plugins_release_delayed(p);
     int64_t live_us = live_serve(p->live, a->arena);
     until_us = notices_us < until_us ? notices_us : until_us;
     int64_t wait_us = (live_us < until_us ? live_us : until_us) - clock_mono_us();

@@ -69,15 +69,19 @@ static struct span changed_call(const struct session *s, const struct decision *
     return SPAN_NULL;
 }
 
-/* Stands in for the decision that adds an undo to such a call, whose name is an identifier. */
-static struct decision unfit_undo(struct span call, struct arena *arena)
+struct span give_back_unfit_undo(struct span call, struct arena *arena)
 {
-    const char *failure = arena_printf(
+    return span_of(arena_printf(
         arena,
         "{\"reason\":\"replay_diverged\",\"step\":\"%.*s\",\"detail\":\"the code adds an undo "
         "to this call, but no longer has the request that was sent\"}",
-        SPAN_ARG(call));
-    struct decision d = decision_retry(span_of(failure), 0);
+        SPAN_ARG(call)));
+}
+
+/* Stands in for the decision that adds an undo to such a call. */
+static struct decision unfit_undo(struct span call, struct arena *arena)
+{
+    struct decision d = decision_retry(give_back_unfit_undo(call, arena), 0);
     d.replays = true;
     return d;
 }

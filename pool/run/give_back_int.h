@@ -9,4 +9,8 @@
  * with `no_build` set and offers its answer again. Thread: the one that holds the session. */
 bool give_back_diverged(struct pool *p, struct session *s, const struct decision *d);
 
+/* The failure, as JSON, of code that adds an undo to a call whose request it has changed. `call` is
+ * an identifier. */
+struct span give_back_unfit_undo(struct span call, struct arena *arena);
+
 #endif

@@ -8,7 +8,9 @@
 #include "base/lock.h"
 #include "base/log.h"
 #include "base/memory.h"
+#include "base/transit.h"
 #include "fence/calls/history.h"
+#include "pool/run/whole_history_int.h"
 
 #define IDLE_US (600 * CLOCK_SECOND)
 enum {
@@ -109,14 +111,52 @@ void history_keep(struct history_cache *cache, struct history *h)
     evict(cache);
 }
 
+void history_keep_whole(struct history_cache *cache, const struct fence_acquired *context)
+{
+    size_t bytes = context->operations.text.n + context->journal.text.n + context->earlier.text.n;
+    if (context->revision < MIN_REVISION && bytes < VALUE_LARGE_BYTES)
+        return;
+    struct history *h = history_new(context->run_id);
+    h->epoch = context->epoch;
+    h->revision = context->revision;
+    h->bytes = (int64_t)bytes;
+    h->large = bytes >= VALUE_LARGE_BYTES;
+    h->is_whole = true;
+    h->operations = arena_dup(h->arena, context->operations.text);
+    h->journal = arena_dup(h->arena, context->journal.text);
+    h->earlier = arena_dup(h->arena, context->earlier.text);
+    if (whole_history_unsettled(h->operations, h->arena, &h->open))
+        history_keep(cache, h);
+    else
+        history_free(h);
+}
+
 static struct history *history_of(struct history_cache *cache, const struct fence_acquired *row)
 {
     struct history *h = take(cache, row->run_id, row->revision < MIN_REVISION);
-    if (h != NULL && h->revision <= row->revision && h->epoch < row->epoch &&
+    /* Only a handler's own copy is identified by its epoch, which must then be an earlier one. */
+    if (h != NULL && h->revision <= row->revision &&
+        (h->epoch < row->epoch || (h->epoch == row->epoch && h->is_whole)) &&
         row->epoch - h->epoch < FAILOVER_EPOCHS)
         return h;
     history_free(h);
     return history_new(row->run_id);
+}
+
+/* Turns the changes in `row` into the whole history. */
+static enum outcome complete(const struct history *h, struct fence_acquired *row,
+                             struct arena *arena)
+{
+    struct merged_operations merged;
+    if (row->sealed != SEAL_OPENED)
+        return OUTCOME_OK; /* the run will not be invoked */
+    if (!whole_history_merge(h->operations, row->operations.text, arena, &merged))
+        return OUTCOME_BUSY;
+    row->operations.text = merged.text;
+    row->journal.text =
+        whole_history_append(arena_dup(arena, h->journal), row->journal.text, arena);
+    row->earlier.text = arena_dup(arena, h->earlier);
+    return OUTCOME_OK;
 }
 
 static void advance(struct history *h, const struct fence_history *loaded)
@@ -126,7 +166,8 @@ static void advance(struct history *h, const struct fence_history *loaded)
     for (size_t i = 0; i < loaded->open.n; i++)
         open[i] = arena_dup(h->arena, loaded->open.v[i]);
     h->open = (struct db_texts){open, loaded->open.n, false};
-    h->since_epoch = h->epoch;
+    h->since_epoch = h->is_whole ? 0 : h->epoch;
+    h->is_whole = false;
     h->epoch = loaded->row->epoch;
     h->revision = loaded->row->revision;
     h->bytes += loaded->bytes;
@@ -155,6 +196,8 @@ struct history **history_load(struct history_cache *cache, struct fence *f,
     for (size_t i = 0; i < item_n; i++) {
         struct history *h = all[items[i].row - rows];
         h->outcome = o == OUTCOME_OK ? items[i].outcome : o;
+        if (h->outcome == OUTCOME_OK && h->is_whole)
+            h->outcome = complete(h, items[i].row, arena);
         if (h->outcome == OUTCOME_OK)
             advance(h, &items[i]);
     }

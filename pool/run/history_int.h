@@ -1,5 +1,5 @@
-/* Remembers how much of a long run's history its handler still has, so that the next step loads
- * only the changes. Losing an entry costs one full load. Threads: any. */
+/* Remembers how much of a long run's history its handler or the pod still has, so that the next
+ * step loads only the changes. Losing an entry costs one full load. Threads: any. */
 #ifndef HOLDFAST_POOL_RUN_HISTORY_INT_H
 #define HOLDFAST_POOL_RUN_HISTORY_INT_H
 
@@ -24,6 +24,9 @@ struct history {
     bool has_undos;          /* a later load leaves out their operations */
     struct db_texts open;    /* unsettled operations, in `arena` */
     struct results_seen seen;
+    /* The handler keeps nothing, so the next load adds its changes to these texts in `arena`. */
+    bool is_whole;
+    struct span operations, journal, earlier;
     struct arena *arena;
     struct sent_signals sent;
     struct plan_memo plan;
@@ -42,5 +45,7 @@ MUST_CHECK struct history **history_load(struct history_cache *cache, struct fen
                                          struct arena *arena);
 /* Takes ownership of `h`, which may be NULL. */
 void history_keep(struct history_cache *cache, struct history *h);
+/* Keeps a copy of the history in `context`, which is complete up to its revision. */
+void history_keep_whole(struct history_cache *cache, const struct fence_acquired *context);
 
 #endif

@@ -151,6 +151,35 @@ bool live_wanted(struct live *l, struct session *s, const struct decision *d)
     return true;
 }
 
+bool live_is_current(struct live *l, struct session *s)
+{
+    LOCK_SCOPE(&l->lock);
+    return !s->live.stale;
+}
+
+/* Whether the pod can derive the next context from the decision alone. */
+static bool only_records(const struct decision *d)
+{
+    return d->release && span_is_null(d->wait_mode) &&
+           d->intent_n + d->consume_n + d->detach_n == 0 && span_is_null(d->withdraw) &&
+           span_is_null(d->cancel);
+}
+
+bool live_may_continue(struct live *l, struct session *s, const struct decision *d)
+{
+    struct pool *p = l->pool;
+    if (!s->live.replays || !only_records(d) || s->live.bytes > MAX_LEASE_BYTES)
+        return false;
+    /* A release resets the failures. An acquisition counts an attempt, and applies the handler's
+     * limits and the deadline. */
+    if (s->failures > 0 || s->max_attempts == 1 || capacity_is_limited(s->config) ||
+        (!s->deadline.is_null && s->deadline.us <= pool_database_now_us(p)))
+        return false;
+    /* A long sequence of steps lets the queued runs have their turn. */
+    return clock_mono_us() - s->first_asked_us < p->cfg->pool.live_ms * CLOCK_MS &&
+           live_is_current(l, s);
+}
+
 static bool has_queued_call(const struct decision *d)
 {
     for (size_t i = 0; i < d->intent_n; i++)

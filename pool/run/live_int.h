@@ -19,6 +19,11 @@ void live_free(struct live *l);
 
 /* Whether to ask the database to keep the lease through this decision's wait. */
 bool live_wanted(struct live *l, struct session *s, const struct decision *d);
+/* Whether the next invocation may follow this decision under the same lease, without reading the
+ * run again. Call resume_note_decision() first. */
+bool live_may_continue(struct live *l, struct session *s, const struct decision *d);
+/* False once the pod has heard of a result or signal that the session's context may lack. */
+bool live_is_current(struct live *l, struct session *s);
 /* Takes ownership of a session whose commit kept the lease. */
 void live_wait(struct live *l, struct session *s, const struct commit_request *r);
 /* Until live_leave(), passes updates to `listener` on the acquire thread. */

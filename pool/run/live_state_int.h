@@ -46,6 +46,12 @@ struct live_state {
     bool has_input;      /* the worker has kept the input of an earlier lease */
     struct sent_signals sent;
     struct results_seen seen;
+
+    /* Also the owner's, for a handler that replays the whole history in each invocation. */
+    bool replays;             /* the last decision said so, and the run goes on after it */
+    int64_t context_revision; /* up to which the session has that history */
+    struct text new_row;      /* of the journal, committed after that revision */
+    size_t new_intents;       /* likewise */
 };
 
 #endif

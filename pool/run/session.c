@@ -125,6 +125,7 @@ struct session *session_new(const struct fence_acquired *row, struct span owner,
     s->prev_run_id = row->prev_run_id;
     s->epoch = row->epoch;
     s->revision = row->revision;
+    s->live.context_revision = row->revision;
     s->as_of_us = row->as_of.us;
     s->deadline = row->deadline;
     s->attempt = row->attempt > 0 ? row->attempt : 1;
@@ -149,6 +150,7 @@ void session_free(struct session *s)
         free(s->replaced[i].own);
     sent_signals_free(&s->live.sent);
     text_free(&s->live.earlier);
+    text_free(&s->live.new_row);
     free(s);
 }
 

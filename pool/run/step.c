@@ -228,6 +228,7 @@ static void fail_attempt(struct pool *p, struct session *s, struct span failure)
             last_ms = s->config ? s->config->retry_max_ms : 60000;
     struct decision d = decision_retry(failure, clock_backoff_ms(s->failures, first_ms, last_ms));
     d.word = "attempt_failed";
+    s->live.replays = false;
     d.by_pool = true;
     struct span why;
     CHECK(signals_consume(s, NULL, s->step, &d, &why));
@@ -282,6 +283,12 @@ static void applied(struct pool *p, struct session *s, struct commit_request *r)
                   LOG_SPAN("task_id", s->task),
                   LOG_TEXT("detail", "the event does not match its type; to apply it, deploy code that "
                                      "accepts it and use holdfast retry --allow-superseded"));
+    }
+    if (!decision_ends_lease(&r->decision)) {
+        if (r->decision.event_n > 0)
+            step_hints(p, s, r);
+        resume_after_step(p, s, r);
+        return;
     }
     if (!r->live) {
         resume_keep_history(p, s);
@@ -351,9 +358,10 @@ void step_decide(struct pool *p, struct session *s, const struct decision *d)
     struct decision write = *d;
     wide_wait_apply(s, &write);
     write.stay = !write.replanned && live_wanted(p->live, s, &write);
-    s->live.keep = d->keep && span_is_null(d->finish);
+    resume_note_decision(s, d);
+    write.release = write.release && !live_may_continue(p->live, s, &write);
     continuation_note_size(s, &write); /* before the history leaves the session */
-    if (!write.stay)
+    if (!write.stay && decision_ends_lease(&write))
         resume_keep_history(p, s);
     step_commit(p, s, &write, answered);
 }

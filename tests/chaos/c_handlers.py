@@ -33,7 +33,7 @@ def build(directory):
     """Compiles the plugin, and returns its section."""
     library, yyjson = Path(directory, "c_handler.so"), Path(DEPS, "yyjson")
     sources = Path(__file__).with_name("c_handler.c"), yyjson / "yyjson.c"
-    flags = f"-I{ROOT}/pool/include", f"-I{yyjson}", "-Dyyjson_inline=inline", "-shared", "-fPIC"
+    flags = f"-I{ROOT}/sdk/c/include", f"-I{yyjson}", "-Dyyjson_inline=inline", "-shared", "-fPIC"
     subprocess.run(["cc", *flags, "-o", library, *sources], check=True)
     return {"handler.c_order": {"kind": "plugin", "library": str(library)}}
 

@@ -59,7 +59,7 @@ def grouped(files, key):
 
 def includes(unit, text, header):
     """Examples are built outside the repository, so they name a header relative to their own folder."""
-    if header.startswith("pool/include/holdfast/flow"):
+    if header.startswith("sdk/c/include/holdfast/flow"):
         return "#include <holdfast/flow.h>" in text
     return any(f'#include "{name}"' in text for name in (header, os.path.relpath(header, Path(unit).parent)))
 

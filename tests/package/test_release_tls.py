@@ -124,7 +124,7 @@ def test_a_tools_own_authority_replaces_the_others(holdfast, web):
 
 
 def test_a_plugin_that_uses_libcurl(holdfast, web, server, keys, secure_postgres, secure_kafka):
-    run("cc", "-shared", "-fPIC", f"-I{ROOT}/pool/include", "-xc", "-", "-lcurl", "-o", server / "p.so", input=PLUGIN)
+    run("cc", "-shared", "-fPIC", f"-I{ROOT}/sdk/c/include", "-xc", "-", "-lcurl", "-o", server / "p.so", input=PLUGIN)
     settings = secure_kafka | {"kafka.security.protocol": "SSL", "kafka.ssl.ca.location": "/opt/holdfast/ca.pem"}
     settings |= {"postgres.dsn": secure_postgres.partition("?")[0]}
     shutil.copy(keys / "ca.pem", server)

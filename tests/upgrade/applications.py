@@ -76,13 +76,13 @@ class CCompiler:
     def cc(self, *arguments):
         subprocess.run(["cc", "-fPIC", f"-I{DEPS}/yyjson", "-Dyyjson_inline=inline", *arguments], check=True)
 
-    def build(self, tree, source, name, flags):
+    def build(self, headers, source, name, flags):
         """Replaces the file as a deploy would, so that running copies are not disturbed."""
-        self.cc(*flags, "-Wall", "-Werror", f"-I{tree}/pool/include", source, self.yyjson, "-o", self.folder / "next")
+        self.cc(*flags, "-Wall", "-Werror", f"-I{headers}", source, self.yyjson, "-o", self.folder / "next")
         (self.folder / "next").rename(self.folder / name)
 
     def build_released(self, source, name, *flags):
-        self.build(self.folder, source, name, flags)
+        self.build(self.folder / "pool/include", source, name, flags)
 
     def build_current(self, source, name, *flags):
-        self.build(ROOT, source, name, flags)
+        self.build(Path(ROOT, "sdk/c/include"), source, name, flags)

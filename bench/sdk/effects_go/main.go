@@ -27,5 +27,12 @@ func main() {
 			return nil, err
 		})
 	}
+	post := holdfast.ToolNamed[none, any]("post")
+	holdfast.NewTask(app, "posts3", func(ctx *holdfast.Context, _ none) (_ any, err error) {
+		for n := 0; n < 3 && err == nil; n++ {
+			_, err = holdfast.Call(ctx, fmt.Sprint("c", n), post, none{})
+		}
+		return nil, err
+	})
 	app.Serve()
 }

@@ -105,6 +105,21 @@ static void print_builds(const struct json_value *status)
                field_integer(status, "diverged_runs"));
 }
 
+static void print_handler_builds(const struct json_value *builds)
+{
+    for (struct json_iter b = json_iter(builds); json_next(&b);) {
+        if (b.index == 0)
+            printf("\n%-24s %-24s PODS\n", "HANDLER", "BUILD");
+        const char *build = field_text(b.value, "build");
+        bool is_digest = span_starts_with(span_of(build), SPAN_LIT("sha256:"));
+        printf("%-24s %-24.*s", field_text(b.value, "handler"),
+               (int)strlen(is_digest ? "sha256:0123456789ab" : build), build);
+        for (struct json_iter pod = json_iter(json_get(b.value, "pods")); json_next(&pod);)
+            printf(" %.*s", SPAN_ARG(json_text(pod.value)));
+        putchar('\n');
+    }
+}
+
 static void print_workers(const struct json_value *workers)
 {
     for (struct json_iter w = json_iter(workers); json_next(&w);) {
@@ -142,6 +157,7 @@ static void print_status(const struct admin_reply *reply)
     print_pods(json_get(s, "pods"));
     print_workers(json_get(s, "workers"));
     print_builds(s);
+    print_handler_builds(json_get(s, "handler_builds"));
     print_handlers(json_get(s, "handlers"));
     print_tools(json_get(s, "tools"));
 }

@@ -1,6 +1,8 @@
-// holdfast replay: checks an application against the open runs, or the retries of failed ones.
+// holdfast replay: checks new code against the open runs, the retries of failed ones, or exported
+// histories.
 #include <errno.h>
 #include <fcntl.h>
+#include <signal.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -10,8 +12,10 @@
 #include "admin/value.h"
 #include "base/clock.h"
 #include "cli/commands.h"
+#include "cli/commands/runs/exported_histories.h"
 #include "cli/dev/app.h"
 #include "cli/session.h"
+#include "pool/handlers/flow_check.h"
 #include "schemas/messages/intent.h"
 #include "worker/check.h"
 
@@ -25,9 +29,11 @@ struct group {
 
 struct replay {
     struct admin *admin;
-    struct workers *workers;
+    struct workers *workers;         // NULL if none is configured
+    struct flow_checker **checkers;  // for each configured handler; NULL until it is needed
     const char *app;                 // the worker that APP stands for, or NULL
     const char *folder;              // of --export, or NULL
+    const char *source;              // of --from, or NULL
     const struct json_value *filter; // NULL unless --failed
     struct group *groups;
     size_t group_n;
@@ -184,23 +190,86 @@ static bool record_reply(struct replay *r, const struct json_value *context,
     return true;
 }
 
-static bool check_batch(void *opaque, const struct json_value *const *contexts, size_t n,
+static bool is_program(const struct config_handler *h)
+{
+    return h != NULL && (h->kind == HANDLER_PLUGIN || h->kind == HANDLER_EXEC);
+}
+
+static const struct config_handler *handler_of(const struct replay *r,
+                                               const struct json_value *context)
+{
+    return config_handler(r->admin->cfg, field_text(context, "handler"));
+}
+
+// Checks those of the contexts that belong to one plugin or program.
+static bool check_program(struct replay *r, const struct config_handler *h,
+                          const struct json_value *const *contexts, size_t n, struct arena *arena)
+{
+    struct flow_check checks[HISTORY_BATCH];
+    size_t count = 0;
+    for (size_t i = 0; i < n; i++)
+        if (strcmp(field_text(contexts[i], "handler"), h->name) == 0)
+            checks[count++] = (struct flow_check){.context = contexts[i]};
+    if (count == 0)
+        return true;
+    struct flow_checker **checker = &r->checkers[h - r->admin->cfg->handlers];
+    if (*checker == NULL)
+        *checker = flow_checker_new(h, r->admin->arena);
+    const char *problem = flow_check(*checker, checks, count, arena);
+    if (problem != NULL) {
+        say_error("correct the handler, and run this command where its files are",
+                  "handler %s could not check its runs: %s", h->name, problem);
+        return false;
+    }
+    r->checked += (int64_t)count;
+    for (size_t i = 0; i < count; i++)
+        if (checks[i].failure != NULL)
+            add_divergence(r, checks[i].context, checks[i].failure);
+        else
+            check_undo_tools(r, checks[i].context, arena);
+    return true;
+}
+
+static bool check_tasks(struct replay *r, const struct json_value *const *contexts, size_t n,
                         struct arena *arena)
 {
-    struct replay *r = opaque;
     struct worker_check checks[HISTORY_BATCH];
-    for (size_t i = 0; i < n; i++) {
-        if (r->folder != NULL && json_get(contexts[i], "state_only") == NULL &&
-            !export_history(r, contexts[i], arena))
-            return false;
+    for (size_t i = 0; i < n; i++)
         checks[i] = (struct worker_check){
             .worker = worker_of(r, field_text(contexts[i], "handler")),
             .request = json_write(value_with(arena, NULL, "context", contexts[i]), arena),
         };
-    }
     workers_check(r->workers, checks, n, arena);
     for (size_t i = 0; i < n; i++)
         if (!record_reply(r, contexts[i], &checks[i], arena))
+            return false;
+    return true;
+}
+
+static bool check_batch(void *opaque, const struct json_value *const *contexts, size_t n,
+                        struct arena *arena)
+{
+    struct replay *r = opaque;
+    const struct config *cfg = r->admin->cfg;
+    const struct json_value *of_tasks[HISTORY_BATCH];
+    const struct json_value *of_programs[HISTORY_BATCH];
+    size_t task_n = 0, program_n = 0;
+    for (size_t i = 0; i < n; i++) {
+        bool of_program = is_program(handler_of(r, contexts[i]));
+        if (of_program ? r->app != NULL || !flow_check_applies(contexts[i], arena)
+                       : r->workers == NULL) {
+            r->others++;
+            continue;
+        }
+        if (r->folder != NULL && json_get(contexts[i], "state_only") == NULL &&
+            !export_history(r, contexts[i], arena))
+            return false;
+        *(of_program ? &of_programs[program_n++] : &of_tasks[task_n++]) = contexts[i];
+    }
+    if (task_n > 0 && !check_tasks(r, of_tasks, task_n, arena))
+        return false;
+    for (size_t i = 0; program_n > 0 && i < cfg->n_handlers; i++)
+        if (!check_program(r, &cfg->handlers[i], of_programs, program_n, arena))
             return false;
     if (clock_mono_us() >= r->progress_us) {
         r->progress_us = clock_deadline_us(CLOCK_SECOND);
@@ -248,7 +317,7 @@ static void print_text(const struct replay *r)
     }
     if (unlisted > 0)
         printf("At other steps: %lld\n", (long long)unlisted);
-    const char *kind = r->filter != NULL ? "Failed" : "Open";
+    const char *kind = r->source != NULL ? "Exported" : r->filter != NULL ? "Failed" : "Open";
     printf("%s runs checked: %lld. Divergent: %lld.\n", kind, (long long)r->checked,
            (long long)r->diverged);
     if (r->states > 0)
@@ -290,23 +359,25 @@ static struct config *load_config(const struct invocation *inv, struct arena *ar
 {
     const char *path = invocation_argument(inv, 0);
     const char *worker = app_worker(inv);
+    unsigned needs =
+        invocation_value(inv, "from") != NULL ? SESSION_WANTS_SERVERS : CONFIG_NEEDS_POSTGRES;
     if (path == NULL)
-        return session_config(inv, CONFIG_NEEDS_POSTGRES);
+        return session_config(inv, needs);
     const struct app *app = app_open(path, arena);
     if (app == NULL || !app_build(app))
         return NULL;
-    struct config *cfg = session_config_if_valid(inv, CONFIG_NEEDS_POSTGRES);
+    struct config *cfg = session_config_if_valid(inv, needs);
     if (cfg != NULL && stand_in(cfg, worker, app, arena))
         return cfg;
     config_free(cfg);
     const char *sets[3] = {arena_printf(arena, "worker.%s.command=%s", worker, app->command),
                            arena_printf(arena, "worker.%s.listen=", worker)};
-    cfg = session_config_with(inv, CONFIG_NEEDS_POSTGRES, sets, 2);
+    cfg = session_config_with(inv, needs, sets, 2);
     if (cfg == NULL)
         return NULL;
     sets[2] = arena_printf(arena, "worker.%s.env=%s", worker, app_environment(cfg, arena));
     config_free(cfg);
-    return session_config_with(inv, CONFIG_NEEDS_POSTGRES, sets, 3);
+    return session_config_with(inv, needs, sets, 3);
 }
 
 static bool check_states(struct replay *r)
@@ -320,14 +391,28 @@ static bool check_states(struct replay *r)
     return true;
 }
 
+static bool check_database(struct replay *r)
+{
+    return admin_histories(r->admin, r->filter, r->app == NULL, check_batch, r, &r->others) &&
+           (r->filter != NULL || check_states(r));
+}
+
+static bool has_programs(const struct config *cfg)
+{
+    for (size_t i = 0; i < cfg->n_handlers; i++)
+        if (is_program(&cfg->handlers[i]))
+            return true;
+    return false;
+}
+
 static int check_runs(const struct invocation *inv, struct replay *r)
 {
     if (r->folder != NULL && mkdir(r->folder, S_IRWXU) != 0 && errno != EEXIST) {
         say_error("check the directory given to --export", "%s: %s", r->folder, strerror(errno));
         return EXIT_CANNOT_RUN;
     }
-    if (!admin_histories(r->admin, r->filter, check_batch, r, &r->others) ||
-        (r->filter == NULL && !check_states(r))) {
+    if (!(r->source != NULL ? exported_histories_visit(r->source, check_batch, r)
+                            : check_database(r))) {
         if (r->admin->failure.error != NULL)
             say_error(r->admin->failure.fix, "%s", r->admin->failure.error);
         return EXIT_CANNOT_RUN;
@@ -353,6 +438,10 @@ int command_replay(struct invocation *inv)
     const char *since = invocation_value(inv, "ended-since");
     if (since != NULL && !invocation_flag(inv, "failed"))
         return say_usage(inv, "--ended-since needs --failed");
+    const char *source = invocation_value(inv, "from");
+    if (source != NULL &&
+        (invocation_flag(inv, "failed") || invocation_value(inv, "export") != NULL))
+        return say_usage(inv, "--from cannot be combined with --failed or --export");
     struct admin a CLEANUP(admin_close) = {.arena = arena_new(), .any_server = true};
     const struct json_value *filter = value_with_text(
         a.arena, value_with_true(a.arena, NULL, "failed"), "ended_since", span_of(since));
@@ -362,19 +451,26 @@ int command_replay(struct invocation *inv)
     if (cfg == NULL)
         return EXIT_CANNOT_RUN;
     arena_defer(a.arena, free_config, cfg);
-    if (cfg->n_workers == 0)
-        return say_usage(inv, "name an application, or configure a [worker.NAME] section");
+    if (cfg->n_workers == 0 && !has_programs(cfg))
+        return say_usage(inv, "name an application, or configure a worker, a plugin or an exec "
+                              "handler");
     struct replay r = {
         .admin = &a,
-        .workers = session_workers(cfg, app_worker(inv) == NULL),
         .app = app_worker(inv),
         .folder = invocation_value(inv, "export"),
+        .source = source,
         .filter = invocation_flag(inv, "failed") ? filter : NULL,
         .groups = arena_array(a.arena, MAX_GROUPS, sizeof(*r.groups)),
     };
-    if (r.workers == NULL)
-        return EXIT_CANNOT_RUN;
-    arena_defer(a.arena, stop_workers, r.workers);
-    a.cfg = workers_config(r.workers);
+    (void)signal(SIGPIPE, SIG_IGN); // of a program that has ended
+    a.cfg = cfg;
+    if (cfg->n_workers > 0) {
+        r.workers = session_workers(cfg, r.app == NULL);
+        if (r.workers == NULL)
+            return EXIT_CANNOT_RUN;
+        arena_defer(a.arena, stop_workers, r.workers);
+        a.cfg = workers_config(r.workers);
+    }
+    r.checkers = arena_array(a.arena, a.cfg->n_handlers + 1, sizeof(struct flow_checker *));
     return check_runs(inv, &r);
 }

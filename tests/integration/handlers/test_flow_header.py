@@ -232,7 +232,7 @@ def test_another_pod_finishes_the_orders(site, fault):
 def compile_command(build, compiler, standard=23):
     language = ["-x", "c++", f"-std=c++{standard}"] if "++" in compiler else ["-x", "c", f"-std=c{standard}"]
     warnings = ["-Wall", "-Wextra", "-Wpedantic", "-Wshadow", "-Wconversion", "-Wformat=2", "-Werror"]
-    includes = ["-I", Path(ROOT, "pool/include"), "-isystem", Path(build, "share/holdfast/yyjson")]
+    includes = ["-I", Path(ROOT, "sdk/c/include"), "-isystem", Path(build, "share/holdfast/yyjson")]
     return [compiler, *language, *warnings, *includes, "-Dyyjson_inline=inline"]
 
 
@@ -262,7 +262,7 @@ def examples_of_the_reference():
 @pytest.mark.parametrize("compiler", ["gcc", "clang++-22"])
 def test_the_reference_has_an_example_of_each_function_that_compiles(build, compiler):
     source = examples_of_the_reference()
-    functions = re.findall(r"HFI_API [^(]*\b(hf_\w+)\(", Path(ROOT, "pool/include/holdfast/flow.h").read_text())
+    functions = re.findall(r"HFI_API [^(]*\b(hf_\w+)\(", Path(ROOT, "sdk/c/include/holdfast/flow.h").read_text())
     assert len(functions) > 30
     assert [name for name in functions if f"{name}(" not in source] == []
     unused = "-Wno-unused-function", "-Wno-unused-const-variable"
@@ -302,7 +302,7 @@ HF_HANDLER(handler);
 
 @pytest.mark.full
 def test_a_program_in_cpp_survives_an_exception_and_obeys_a_stop(build, tmp_path):
-    includes = ["-I", Path(ROOT, "pool/include"), "-I", Path(build, "share/holdfast/yyjson"), "-Dyyjson_inline=inline"]
+    includes = ["-I", Path(ROOT, "sdk/c/include"), "-I", Path(build, "share/holdfast/yyjson"), "-Dyyjson_inline=inline"]
     command = ["g++", *includes, "-o", tmp_path / "program", "-x", "c++", "-", "-L", build, "-lyyjson_source"]
     subprocess.run(command, input=PROGRAM, text=True, check=True)
     with subprocess.Popen([tmp_path / "program"], stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0) as program:

@@ -69,7 +69,7 @@ def compile_plugin(folder, name, source, *flags):
         "-I",
         ROOT,
         "-I",
-        Path(ROOT, "pool/include"),
+        Path(ROOT, "sdk/c/include"),
         "-shared",
         "-fPIC",
         "-o",

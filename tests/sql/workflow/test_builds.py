@@ -113,3 +113,29 @@ def test_a_quick_status_avoids_large_counts(db):
     with db.connection.transaction():
         db.sql("SET TRANSACTION READ ONLY")
         assert counts(quick=True) == (1002, [None, None])
+
+
+def program(db, name, build=None, slots=1):
+    report = {"pod": name, "version": "0.10.0", "slots": {"plan": slots}, "uptime_ms": 0, "ttl_ms": 600_000}
+    call(db, "pod_report", **report, **({"handler_builds": {"plan": build}} if build else {}))
+    return f"{name}/{uuid.uuid4()}"
+
+
+def test_a_run_without_an_sdk_is_left_to_other_builds_and_then_waits(db):
+    old, twin, new = program(db, "a", "old"), program(db, "b", "old"), program(db, "c", "new")
+    program(db, "broken", "newer", slots=0)
+    [run] = db.submit(task="t")
+    assert give_back(db, old, recheck=True) == "released"
+    assert (db.claim(old), db.acquire(twin, run.run_id)[0].outcome) == ([], "not_ready")
+    assert give_back(db, new, recheck=True) == "waiting"
+    assert db.one("SELECT refused_by FROM @schema@.worker_leases") is None
+    listed = {row["build"]: row["pods"] for row in call(db, "admin_status")["handler_builds"]}
+    assert listed == {"old": ["a", "b"], "new": ["c"], "newer": ["broken"]}
+
+
+def test_a_program_without_a_build_is_tried_on_each_pod(db):
+    first, second = program(db, "a"), program(db, "b")
+    db.submit(task="t")
+    assert give_back(db, first, recheck=True) == "released"
+    assert db.claim(first) == []
+    assert give_back(db, second, recheck=True) == "waiting"

@@ -82,6 +82,7 @@ BEGIN
                'unknown_operations', v_operations.unknown, 'unpublished_events', (SELECT count(*) FROM @schema@.outbox_events),
                'pending_approvals', (SELECT count(*) FROM @schema@.pending_approvals p WHERE NOT p.quiet),
                'builds', CASE WHEN p_query -> 'brief' IS NULL THEN @schema@.build_status(v_compare) END,
+               'handler_builds', @schema@.handler_builds(),
                'workers_down', @schema@.workers_down(), 'workers', @schema@.worker_processes(),
                'undeclared', @schema@.undeclared_on_pods(), 'overdue', @schema@.overdue_plugins(),
                'failing', (SELECT coalesce(sum((f ->> 'count')::bigint), 0) FROM jsonb_array_elements(v_failing) f

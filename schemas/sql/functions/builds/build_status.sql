@@ -35,6 +35,16 @@ LANGUAGE sql STABLE AS $$
                  FROM work w HAVING p_compare AND (SELECT count(*) FROM builds) > 1) n ON true
 $$;
 
+-- handler_builds: [{handler, build, pods}] for the live handlers without an SDK that report a build. Internal.
+CREATE OR REPLACE FUNCTION @schema@.handler_builds() RETURNS jsonb
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN to_jsonb(ARRAY(
+        SELECT jsonb_build_object('handler', h.key, 'build', h.value, 'pods', array_agg(p.pod ORDER BY p.pod))
+          FROM @schema@.pod_reports p, jsonb_each_text(p.handler_builds) h
+         WHERE p.expires_at > statement_timestamp() GROUP BY h.key, h.value ORDER BY h.key, h.value));
+END $$;
+
 -- explain_build: why a run or one of its calls waits for a build; NULL if it does not. Internal.
 CREATE OR REPLACE FUNCTION @schema@.explain_build(p_run uuid) RETURNS jsonb
 LANGUAGE plpgsql STABLE AS $$

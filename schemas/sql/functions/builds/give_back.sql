@@ -14,8 +14,8 @@ CREATE OR REPLACE FUNCTION @schema@.with_build(p_builds text[], p_build text) RE
 LANGUAGE sql IMMUTABLE
 RETURN CASE WHEN p_build IS NULL OR p_build = 'unknown' OR p_build = ANY (p_builds) THEN p_builds ELSE p_builds || p_build END;
 
--- next_recheck: when to try a divergent run of a handler without an SDK again. During a rolling deploy, another pod
--- may have code that fits, so the delay is the age of the handler's newest pod, from 5 seconds to 10 minutes. Internal.
+-- next_recheck: when to try a divergent run of a handler without an SDK again. Its code can change without a new build,
+-- most likely during a deploy, so the delay is the age of its newest pod, from 5 seconds to 10 minutes. Internal.
 CREATE OR REPLACE FUNCTION @schema@.next_recheck(t timestamptz, p_handler text) RETURNS timestamptz
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
@@ -28,7 +28,7 @@ END $$;
 -- The holder {run, owner, epoch} reports that its build cannot replay the run, with {step, detail}. With {input: true}
 -- it rejected the input, which may be invalid for any build, so the run never waits. {action} is the step's name even
 -- with encryption, and {task_input: true} says that the input was not a signal's, so a build has accepted it if the run has a
--- journal. With {recheck: true}, the handler has no SDK, and the run always waits. With encryption, {failure} replaces
+-- journal. With {recheck: true}, the handler has no SDK, and the outcome is never no_build. With encryption, {failure} replaces
 -- step and detail: the encrypted error as JSON text, which becomes the last error of a run that waits.
 -- Returns {outcome}:
 --   released    ready for another live build, and the attempt does not count; also if the lease was given back before
@@ -68,8 +68,15 @@ BEGIN
     END IF;
 
     IF p_query ? 'recheck' THEN
-        v_outcome := 'waiting';
-        v_recheck := @schema@.next_recheck(t, r.handler);
+        v_builds := @schema@.programs_seen_by(l.owner) -> r.handler;
+        l.refused_by := @schema@.with_build(l.refused_by, v_builds ->> 'own');
+        IF @schema@.is_for_another_build(l.refused_by, v_builds) THEN
+            v_outcome := 'released';
+        ELSE
+            v_outcome := 'waiting';
+            v_recheck := @schema@.next_recheck(t, r.handler);
+            l.refused_by := NULL; -- every build gets another try
+        END IF;
     ELSE
         v_builds := @schema@.builds_seen_by(l.owner, 'handler') -> r.handler;
         l.refused_by := @schema@.with_build(l.refused_by, v_builds ->> 'own');
@@ -82,8 +89,8 @@ BEGIN
         UPDATE @schema@.agent_runs x SET diverged = true
          WHERE x.run_id = v_run
            AND (p_query -> 'input' IS NULL OR (p_query ? 'task_input' AND @schema@.has_journal(r.first_run_id)));
-        UPDATE @schema@.worker_leases x SET refused_by = l.refused_by WHERE x.run_id = v_run;
     END IF;
+    UPDATE @schema@.worker_leases x SET refused_by = l.refused_by WHERE x.run_id = v_run;
     IF v_outcome <> 'no_build' THEN
         UPDATE @schema@.worker_leases x SET owner = NULL, expires_at = t, updated_at = t WHERE x.run_id = v_run;
         UPDATE @schema@.agent_runs x SET attempts = greatest(x.attempts - 1, 0), updated_at = t WHERE x.run_id = v_run;

@@ -33,6 +33,27 @@ BEGIN
              WHERE x.own IS NOT NULL);
 END $$;
 
+-- programs_seen_by: the same for handlers without an SDK, among the pods that have a slot for them.
+-- If a handler reports no build, each pod counts as a build of its own.
+CREATE OR REPLACE FUNCTION @schema@.programs_seen_by(p_owner text) RETURNS jsonb
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (SELECT coalesce(jsonb_object_agg(x.name, jsonb_build_object('own', x.own, 'live', x.live)), '{}')
+              FROM (SELECT s.key AS name, array_agg(DISTINCT b.build) AS live,
+                           min(b.build) FILTER (WHERE p.pod = @schema@.pod_of(p_owner)) AS own
+                      FROM @schema@.pod_reports p, jsonb_each(p.slots) s,
+                           coalesce(p.handler_builds ->> s.key, 'pod ' || p.pod) AS b(build)
+                     WHERE p.expires_at > statement_timestamp() AND s.value <> '0' GROUP BY 1) x
+             WHERE x.own IS NOT NULL);
+END $$;
+
+-- handlers_seen_by: builds_seen_by() for the handlers that have an SDK, and programs_seen_by() for the others.
+CREATE OR REPLACE FUNCTION @schema@.handlers_seen_by(p_owner text) RETURNS jsonb
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN @schema@.programs_seen_by(p_owner) || coalesce(@schema@.builds_seen_by(p_owner, 'handler'), '{}');
+END $$;
+
 -- is_for_another_build: whether the pod's build gave the work back and a live build has not. Once that build is gone too,
 -- the pod takes the work again, so that it fails or waits. p_builds is one value of builds_seen_by().
 CREATE OR REPLACE FUNCTION @schema@.is_for_another_build(p_refused_by text[], p_builds jsonb) RETURNS boolean

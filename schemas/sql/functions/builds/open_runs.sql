@@ -128,6 +128,13 @@ BEGIN
                    'earlier', CASE WHEN r.prev_run_id IS NULL THEN '[]' ELSE @schema@.earlier_runs(r.run_id, r.first_run_id) END,
                    'undos', @schema@.stored_undos(r.first_run_id))
                    || @schema@.undo_tools(r.first_run_id) END
+                   || CASE WHEN EXISTS (SELECT FROM @schema@.registry g WHERE g.kind = 'handler' AND g.name = r.handler
+                                        AND g.declaration ->> 'kind' IN ('plugin', 'exec'))
+                           THEN jsonb_build_object('labels', coalesce(d.labels, '{}'), 'checkpoint',
+                                    -- A resumed checkpoint is encrypted for an earlier run.
+                                    CASE WHEN r.status = 'failed' OR r.prev_run_id IS NOT NULL AND r.checkpoint ? '$sealed'
+                                         THEN '{}' ELSE r.checkpoint END)
+                           ELSE '{}' END
                    || CASE WHEN r.entity_key IS NULL THEN '{}' ELSE jsonb_build_object('entity', @schema@.entity_state(r.entity_key)) END
           INTO first_run_id, input, kafka_record, context
           FROM @schema@.agent_runs r LEFT JOIN @schema@.run_data d ON d.run_id = r.run_id

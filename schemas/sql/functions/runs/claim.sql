@@ -85,7 +85,7 @@ BEGIN
                                 AND (l.owner IS NULL OR l.expires_at <= clock_timestamp()) AND @schema@.lingers(l.lingering, now()) IS NOT TRUE
                                 AND (l.failed_on IS NULL OR NOT @schema@.is_for_another_pod(l.failed_on, p_owner, y.since))
                                 AND (l.refused_by IS NULL OR NOT @schema@.is_for_another_build(l.refused_by,
-                                     (SELECT @schema@.builds_seen_by(p_owner, 'handler')) -> y.handler))
+                                     (SELECT @schema@.handlers_seen_by(p_owner)) -> y.handler))
                                 AND (NOT l.ran_out OR p_suspects IS DISTINCT FROM 0
                                      OR (SELECT NOT @schema@.is_crash_suspect(r.attempts, r.max_attempts)
                                          FROM @schema@.agent_runs r WHERE r.run_id = y.run_id))

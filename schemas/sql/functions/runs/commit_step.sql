@@ -128,7 +128,8 @@ BEGIN
            AND 0 = ALL (ARRAY[cardinality(p_e_item), cardinality(p_e_type), cardinality(p_e_body),
                 cardinality(p_d_item), cardinality(p_d_operation_id), cardinality(p_s_item), cardinality(p_s_signal_id),
                 num_nonnulls(p_wait_signal[1], p_wait_until[1], p_wait_ms[1], p_retry_ms[1], p_listen[1],
-                    p_open_waits[1], p_mailbox[1], p_withdraw[1], p_next[1], p_notes[1], p_cancel[1])])
+                    p_open_waits[1], p_mailbox[1], p_withdraw[1], p_next[1], p_cancel[1],
+                    nullif(p_notes[1], '{"replays": true}'))])
            AND v_claims::integer = ALL (ARRAY[cardinality(p_i_item), cardinality(p_i_operation_id),
                 cardinality(p_i_step), cardinality(p_i_version), cardinality(p_i_tool), cardinality(p_i_digest),
                 cardinality(p_i_body), cardinality(p_i_capability), cardinality(p_i_declaration),
@@ -160,6 +161,9 @@ BEGIN
             p_digests[1], p_checkpoints[1], p_journals[1], p_finish[1] IS NOT NULL, p_outputs[1], p_wait_mode[1],
             v_call, p_i_body[1], p_dispatcher);
         IF u.o_revision IS NOT NULL THEN
+            IF p_notes[1] IS NOT NULL THEN
+                PERFORM @schema@.apply_notes(u.t, p_run_ids[1], p_notes[1], NULL);
+            END IF;
             RETURN QUERY SELECT 1, 'ok', u.o_revision, p_epochs[1], @schema@.pod_of(p_owners[1]), NULL::jsonb, false,
                 NULL, NULL, NULL::text[], u.o_lock_wait_us, false, NULL, v_claims, nullif(p_i_operation_id, '{}'), u.t,
                 CASE WHEN v_claims THEN c.timeline END;

@@ -20,7 +20,7 @@ $$;
 --   woke_reason  NULL unless the run's wait is over
 --   may_stay     false: the holder must release the run instead of continuing it. Also when the response would exceed 48 MiB.
 --   operations, signals  for a woken run, as in a step context. With history_deferred, only the operations that it waited for
---                or, after a wide wait, unseen_operations().
+--                or, after a wide wait, unseen_operations(). A handler that replays also gets their undos.
 CREATE OR REPLACE FUNCTION @schema@.live_states(p_run_ids uuid[], t timestamptz, p_gate_open boolean) RETURNS @schema@.live_state[]
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
@@ -32,7 +32,7 @@ DECLARE
 BEGIN
     FOR r IN
         SELECT a.run_id, a.revision, a.tenant_id, a.task_id, a.woke_reason, a.wait_operations AS ids, a.results_seen,
-               a.wait_signal, a.awaited_signal, a.open_waits, a.wait_until,
+               a.wait_signal, a.awaited_signal, a.open_waits, a.wait_until, a.replays,
                @schema@.may_stay_live(a.max_attempts, a.deadline, m.paused OR z.paused, m.max_concurrency, m.rate_per_s, t) AS may_stay,
                a.revision >= 16 OR a.prev_run_id IS NOT NULL
                    OR EXISTS (SELECT FROM @schema@.run_journal j WHERE j.run_id = a.run_id OFFSET 0) AS deferred,
@@ -41,6 +41,8 @@ BEGIN
                -- The usual wait, for one small result, needs no statement of its own.
                (SELECT @schema@.operation_context(x) FROM @schema@.tool_operations x
                 WHERE a.woke_reason IS NOT NULL AND cardinality(a.wait_operations) = 1 AND x.operation_id = a.wait_operations[1]
+                  AND (a.replays IS NULL OR NOT EXISTS (SELECT FROM @schema@.tool_operations u
+                       WHERE u.run_id = a.run_id AND u.step_id = x.step_id || '.undo' OFFSET 0))
                   AND pg_column_compression(x.result) IS NULL AND coalesce(pg_column_size(x.result), 0) < 2000) AS single
         FROM @schema@.agent_runs a LEFT JOIN @schema@.handler_limits m ON m.handler = a.handler
         LEFT JOIN @schema@.tenant_pauses z ON z.tenant_id = ANY (ARRAY[a.tenant_id]) WHERE a.run_id = ANY (p_run_ids)
@@ -59,6 +61,13 @@ BEGIN
                     v_left := v_left - pg_column_size(r.single);
                 ELSIF r.ids = '{}' THEN
                     r.ids := @schema@.unseen_operations(r.run_id, r.results_seen, r.woke_reason, r.ids);
+                ELSIF r.replays THEN
+                    r.ids := ARRAY(
+                        SELECT x.operation_id
+                        FROM @schema@.tool_operations w, unnest(ARRAY[w.step_id, w.step_id || '.undo']) AS s(step_id),
+                             LATERAL (SELECT * FROM @schema@.tool_operations y
+                                      WHERE y.run_id = r.run_id AND y.step_id = s.step_id OFFSET 0) x
+                        WHERE w.operation_id = ANY (r.ids) ORDER BY x.created_at, x.step_id, x.effect_version);
                 ELSIF cardinality(r.ids) > 1 THEN
                     r.ids := ARRAY(SELECT x.operation_id FROM @schema@.tool_operations x WHERE x.operation_id = ANY (r.ids)
                                    ORDER BY x.created_at, x.step_id, x.effect_version);

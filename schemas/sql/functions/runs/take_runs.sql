@@ -49,7 +49,7 @@ BEGIN
                       WHEN r.attempts >= @schema@.crash_limit() AND r.max_attempts = @schema@.no_attempt_limit() THEN 'crashing'
                       WHEN l.failed_on IS NOT NULL AND @schema@.is_for_another_pod(l.failed_on, p_owner, y.since) THEN 'not_ready'
                       WHEN l.refused_by IS NOT NULL AND @schema@.is_for_another_build(l.refused_by,
-                           (SELECT @schema@.builds_seen_by(p_owner, 'handler')) -> r.handler) THEN 'not_ready'
+                           (SELECT @schema@.handlers_seen_by(p_owner)) -> r.handler) THEN 'not_ready'
                       WHEN r.status = 'pending' AND r.admitted IS NULL
                            AND (SELECT p.key_concurrency FROM @schema@.flow_policies p
                                 WHERE p.handler = r.handler) IS NOT NULL

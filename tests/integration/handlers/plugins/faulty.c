@@ -3,7 +3,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "pool/include/holdfast/plugin.h"
+#include "sdk/c/include/holdfast/plugin.h"
 
 static const char *open_plugin(const char *argument, void **state)
 {

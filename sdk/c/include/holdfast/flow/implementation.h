@@ -24,6 +24,7 @@
 #include "model.h"      /* invocations, records, passes and actions */
 #include "values.h"     /* the getters */
 #include "format.h"     /* hf_format() and hf_json() */
+#include "skipping.h"   /* the clock of a test */
 #include "actions.h"    /* what all actions have in common */
 #include "calls.h"      /* calls and children */
 #include "undos.h"      /* undos that a deploy adds or removes */

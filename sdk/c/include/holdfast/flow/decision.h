@@ -239,6 +239,24 @@ HFI_PRIVATE void hfi_put_divergence(struct hfi_pass *pass, yyjson_mut_val *decis
     hfi_put_failed_attempt(pass, failure, HF_BACKOFF, decision);
 }
 
+/* Ends a timed wait now if a skip has been requested, and otherwise also waits for that request. */
+HFI_PRIVATE void hfi_plan_skip(struct hfi_pass *pass, struct hfi_plan *plan,
+                               yyjson_mut_val *consume)
+{
+    const struct hfi_invocation *invocation = pass->invocation;
+    if (!hfi_may_skip(invocation) || pass->ending == HFI_FAIL || plan->again ||
+        plan->until == HF_FOREVER || plan->until <= invocation->as_of)
+        return;
+    const char *request = hfi_skip_request(invocation);
+    if (request == NULL) {
+        yyjson_mut_arr_add_str(pass->out, plan->signals, HFI_SKIP_SIGNAL);
+        return;
+    }
+    yyjson_mut_arr_add_str(pass->out, consume, request);
+    pass->skip_ms = plan->until - invocation->as_of;
+    plan->again = true;
+}
+
 /* Commits what the pass has done, with its ending or what it waits for. */
 HFI_PRIVATE void hfi_put_advance(struct hfi_pass *pass, yyjson_mut_val *consume,
                                  yyjson_mut_val *decision)
@@ -246,6 +264,7 @@ HFI_PRIVATE void hfi_put_advance(struct hfi_pass *pass, yyjson_mut_val *consume,
     struct hfi_plan plan = hfi_make_plan(pass);
     if (pass->ending != HFI_FAIL && !hfi_goes_on(&plan))
         hfi_conclude(pass);
+    hfi_plan_skip(pass, &plan, consume);
     yyjson_mut_val *publish = yyjson_mut_obj_add_arr(pass->out, decision, "publish");
     for (const struct hfi_action *action = pass->first_action; action != NULL;
          action = action->next) {

@@ -72,11 +72,13 @@ struct hfi_invocation {
     struct hfi_error error;
     struct hfi_memory memory;
     bool stopped; /* hf_should_stop() was true */
+    bool checks;  /* for holdfast replay, so no step executes */
 
     yyjson_val *context;
     yyjson_val *null;
     int64_t now;
-    int64_t as_of; /* the context has every result and signal up to this time */
+    int64_t as_of;      /* the context has every result and signal up to this time */
+    int64_t skipped_ms; /* by which these two are ahead of the database's clock */
 
     struct hfi_table records_by_name;
     struct hfi_record *first_record;
@@ -167,7 +169,8 @@ struct hfi_pass {
     const char *output;  /* JSON: that of HFI_SUCCEED or the input of HFI_CONTINUE_AS_NEW */
     yyjson_val *failure; /* of HFI_FAIL and HFI_RETRY */
     int64_t retry_ms;
-    char *progress; /* JSON, if it differs from the stored one */
+    int64_t skip_ms; /* 0 unless the decision skips time */
+    char *progress;  /* JSON, if it differs from the stored one */
 };
 
 HFI_PRIVATE struct hfi_pass *hfi_pass_of(struct hf *f)

@@ -45,7 +45,7 @@ HFI_PRIVATE void hfi_poll_signal(struct hfi_pass *pass, struct hfi_action *actio
     for (size_t i = 0; (next = yyjson_arr_iter_next(&signals)) != NULL; i++) {
         if (pass->taken[i] || !hfi_awaits_name(action, hfi_string_field(next, "name")))
             continue;
-        if (hfi_time_field(next, "at") > hfi_deadline(action)) {
+        if (hfi_run_time(pass->invocation, next, "at") > hfi_deadline(action)) {
             expired = true;
             break;
         }
@@ -53,7 +53,7 @@ HFI_PRIVATE void hfi_poll_signal(struct hfi_pass *pass, struct hfi_action *actio
         pass->must_commit = true;
         action->received = next;
         action->received_index = i;
-        action->state.at = hfi_time_field(next, "at");
+        action->state.at = hfi_run_time(pass->invocation, next, "at");
         action->state.signal = hfi_string_field(next, "name");
         hfi_complete(pass, action, yyjson_obj_get(next, "payload"));
         return;

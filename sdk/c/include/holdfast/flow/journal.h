@@ -98,6 +98,8 @@ HFI_PRIVATE void hfi_load_entry(struct hfi_invocation *invocation, yyjson_val *e
         hfi_load_mark(invocation, entry);
     else if (hfi_equals(type, "reset"))
         hfi_load_reset(invocation, entry);
+    else if (hfi_equals(type, HFI_SKIP_TYPE))
+        invocation->skipped_ms += hfi_integer_field(entry, "value");
     struct hfi_record *record = *name != '\0' ? hfi_record_of(invocation, name) : NULL;
     if (record == NULL)
         return;
@@ -305,6 +307,9 @@ HFI_PRIVATE void hfi_put_journal(struct hfi_pass *pass, yyjson_mut_val *decision
         hfi_add_change(pass, journal, step_result);
     if (pass->ending == HFI_FAIL)
         hfi_add_reset(pass, journal);
+    if (pass->skip_ms > 0)
+        yyjson_mut_obj_add_int(pass->out, hfi_add_entry(pass, journal, HFI_SKIP_TYPE, NULL),
+                               "value", pass->skip_ms);
     if (yyjson_mut_arr_size(journal) > 0)
         yyjson_mut_obj_add_val(pass->out, decision, "journal", journal);
 }

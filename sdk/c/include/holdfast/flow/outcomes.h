@@ -81,7 +81,7 @@ HFI_PRIVATE int64_t hfi_end_time(const struct hfi_pass *pass, const struct hfi_a
     if (action->kind == HFI_RACE)
         return hfi_end_time(pass, hfi_action_of(action->shown.winner));
     if (hfi_is_operation(action))
-        return hfi_time_field(action->record->operation, "settled_at");
+        return hfi_run_time(pass->invocation, action->record->operation, "settled_at");
     /* A signal that an earlier invocation has consumed cannot be left to others, so it goes first.
      */
     if (action->kind == HFI_SIGNAL && action->record->state.value != NULL)

@@ -13,6 +13,16 @@ FILE *fdopen(int, const char *);
 ssize_t getline(char **, size_t *, FILE *);
 #endif
 
+/* Tells holdfast replay that a plugin executes no step for a context with "check". */
+#ifdef __cplusplus
+extern "C" {
+#endif
+extern __attribute__((weak, visibility("default"))) const bool holdfast_flow_checks;
+const bool holdfast_flow_checks = true;
+#ifdef __cplusplus
+}
+#endif
+
 /* ---- Passes ---- */
 
 HFI_PRIVATE void hfi_pass_open(struct hfi_pass *pass, struct hfi_invocation *invocation,
@@ -117,23 +127,27 @@ HFI_PRIVATE void hfi_load(struct hfi_invocation *invocation, const char *json, c
     if (invocation->context == NULL)
         hfi_set_error(&invocation->error, "the context", "not JSON");
     invocation->null = hfi_parse(&invocation->memory, "null");
-    invocation->now = hfi_time_field(invocation->context, "now");
-    invocation->as_of = hfi_time_field(invocation->context, "as_of");
+    invocation->checks = yyjson_get_bool(yyjson_obj_get(invocation->context, "check"));
     hfi_load_journal(invocation);
+    invocation->now = hfi_run_time(invocation, invocation->context, "now");
+    invocation->as_of = hfi_run_time(invocation, invocation->context, "as_of");
     hfi_load_checkpoint(invocation);
     hfi_load_operations(invocation);
 }
 
 /* Writes the decision for an error, without allocating. */
-HFI_PRIVATE void hfi_write_error(struct hfi_invocation *invocation, char *decision, size_t size)
+HFI_PRIVATE void hfi_write_error(const struct hfi_pass *pass, char *decision, size_t size)
 {
+    struct hfi_invocation *invocation = pass->invocation;
+    /* The run has passed this part with other code, so the new code would stop it. */
+    bool fails_check = invocation->checks && pass->mark != NULL;
     for (char *at = invocation->error.text; *at != '\0'; at++)
         if (*at < ' ' || *at > '~' || *at == '"' || *at == '\\')
             *at = '?';
     (void)snprintf(decision, size,
                    "{\"decision\":\"fail\",\"retry\":true,\"consume\":[],\"replays\":true,"
-                   "\"failure\":{\"reason\":\"handler_error\",\"detail\":\"%s\"}}",
-                   invocation->error.text);
+                   "\"failure\":{\"reason\":\"%s\",\"detail\":\"%s\"}}",
+                   fails_check ? "replay_diverged" : "handler_error", invocation->error.text);
 }
 
 /* Passes the decision to the plugin's step, or else writes it to `out`, and closes the invocation.
@@ -150,7 +164,7 @@ HFI_PRIVATE bool hfi_answer(struct hfi_invocation *invocation, FILE *out)
     }
     const char *decision = hfi_has_error(invocation) ? NULL : hfi_decide(&pass);
     if (decision == NULL) {
-        hfi_write_error(invocation, error_decision, sizeof error_decision);
+        hfi_write_error(&pass, error_decision, sizeof error_decision);
         decision = error_decision;
     }
     bool answers = !invocation->stopped || pass.yielded;
@@ -172,9 +186,18 @@ HFI_API void hf_invoke(struct holdfast_step *step, void (*handler)(struct hf *f)
     (void)hfi_answer(&invocation, NULL);
 }
 
+/* Where a line of standard input has a context, or NULL. */
+HFI_PRIVATE const char *hfi_context_pointer(const char *line)
+{
+    static const char invoke[] = "{\"context\"";
+    static const char check[] = "{\"check\"";
+    if (strncmp(line, invoke, strlen(invoke)) == 0)
+        return "/context";
+    return strncmp(line, check, strlen(check)) == 0 ? "/check" : NULL;
+}
+
 HFI_API int hf_serve(void (*handler)(struct hf *f), void *state)
 {
-    static const char context_line[] = "{\"context\"";
     FILE *out = fdopen(dup(STDOUT_FILENO), "w");
     if (out == NULL)
         return EXIT_FAILURE;
@@ -182,11 +205,12 @@ HFI_API int hf_serve(void (*handler)(struct hf *f), void *state)
     size_t size = 0;
     bool serves = dup2(STDERR_FILENO, STDOUT_FILENO) == STDOUT_FILENO;
     while (serves && getline(&line, &size, stdin) > 0) {
-        if (strncmp(line, context_line, strlen(context_line)) != 0)
+        const char *pointer = hfi_context_pointer(line);
+        if (pointer == NULL)
             continue; /* a stop that arrived after its invocation had ended */
         struct hfi_invocation invocation;
         hfi_invocation_open(&invocation, handler, state);
-        hfi_load(&invocation, line, "/context");
+        hfi_load(&invocation, line, pointer);
         serves = hfi_answer(&invocation, out) && fflush(out) == 0;
     }
     free(line);

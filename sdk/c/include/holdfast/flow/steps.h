@@ -37,7 +37,7 @@ HFI_API struct hf_action *hf_step(struct hf *f, const char *name,
     pass->again = true;
     /* New calls start first, to run beside the step. */
     if (hfi_may_advance(pass, action) && pass->intent_count == 0 && !pass->must_commit &&
-        !pass->adopting && hfi_compare_undos(pass))
+        !pass->adopting && !pass->invocation->checks && hfi_compare_undos(pass))
         hfi_execute(pass, action, work, argument);
     /* No later failure may discard the result, and nothing may be built on its absence. */
     hfi_suspend(pass);
@@ -78,7 +78,7 @@ HFI_API bool hf_should_stop(struct hf *f)
     struct pollfd input = {STDIN_FILENO, POLLIN, 0};
     if (invocation->step != NULL)
         invocation->stopped |= invocation->step->should_stop(invocation->step);
-    else /* during an invocation, only a stop arrives unasked */
+    else if (!invocation->checks) /* during an invocation, only a stop arrives unasked */
         invocation->stopped |= poll(&input, 1, 0) > 0;
     return invocation->stopped;
 }

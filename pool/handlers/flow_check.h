@@ -1,0 +1,26 @@
+/* Asks a plugin or exec program that is built with flow.h whether it can replay recorded runs. The
+ * handler's function executes, but none of its steps. Thread: main. */
+#ifndef HOLDFAST_POOL_HANDLERS_FLOW_CHECK_H
+#define HOLDFAST_POOL_HANDLERS_FLOW_CHECK_H
+
+#include "config/config.h"
+#include "schemas/codec/json.h"
+
+struct flow_check {
+    const struct json_value *context;
+    const struct json_value *failure; /* set: the divergence, or NULL */
+};
+
+/* Whether flow.h has recorded anything in this context. Other runs must not be checked, because
+ * their handler may take the context for work. */
+bool flow_check_applies(const struct json_value *context, struct arena *arena);
+
+/* A plugin is opened at its first check, and closed with the arena. Borrows `handler`. */
+struct flow_checker *flow_checker_new(const struct config_handler *handler, struct arena *arena);
+
+/* Blocks until the handler has answered all checks. Returns NULL, or why it has not. Results live
+ * in `arena`. A program has 60 s for each answer. */
+const char *flow_check(struct flow_checker *checker, struct flow_check *checks, size_t n,
+                       struct arena *arena);
+
+#endif
