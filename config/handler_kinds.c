@@ -64,10 +64,8 @@ void config_apply_handler_kind(struct loading *l, struct config_handler *h)
         config_error(l, section,
                      "command needs a kind: add \"kind = command\" for an ordinary program, or "
                      "\"kind = exec\" for one that reads contexts and writes decisions");
-    /* The first two have no queue from which a run could be released in time. A prefetched run
-     * that crashes a plugin's pod would use no attempt. */
-    if (is_command || is_http || is_plugin)
-        h->prefetch_ms = 0;
+    if (is_command || is_http)
+        h->prefetch_ms = 0; /* they have no queue from which a run could be released in time */
     if (is_http)
         apply_http(l, section, h);
     else if (h->url[0] != '\0')

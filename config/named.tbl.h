@@ -208,7 +208,7 @@ NAMED(handler, argument, TEXT, "", 0, 0, "", 0, "kind = plugin: text passed to t
 NAMED(handler, threads, INT, "16", 1, 1000, "", 0, "kind = plugin: concurrent invocations per pod")
 NAMED(handler, max_steps, INT, "0", 0, 1000000000, "", 0, "Replace a child process after it has executed this many invocations. 0: never")
 NAMED(handler, prefetch_ms, INT, "50", 0, 1000, "ms", 0,
-      "If invocations are shorter than this, lease this much work per process in advance. 0: lease a run only when a process is free")
+      "If invocations are shorter than this, lease this much work per process or plugin thread in advance. 0: lease a run only when one is free")
 NAMED(handler, max_concurrency, INT, "0", 0, 1000000, "", SDK, "Invocations that may execute at once across all pods. 0: no limit")
 NAMED(handler, max_per_worker, INT, "0", 0, 100000, "", SDK, "Invocations that may execute at once in one process of an SDK application. 0: no limit")
 NAMED(handler, rate_limit, INT, "0", 0, 1000000, "", SDK, "Invocations that may start per rate_period_ms across all pods. 0: no limit")

@@ -38,11 +38,10 @@ static void put_times(struct json_builder *b, struct json_node *o, const struct 
     json_put_integer(b, o, "time_left_ms", (s->deadline.us - now_us) / CLOCK_MS);
 }
 
-void context_write(const struct session *s, struct text *t)
+static struct json_node *describe(const struct session *s, struct json_builder *b,
+                                  struct arena *arena)
 {
-    struct arena *arena CLEANUP(arena_drop) = arena_new();
-    struct json_builder *b = json_builder_new(arena);
-    struct json_node *line = json_new_object(b), *c = json_new_object(b);
+    struct json_node *c = json_new_object(b);
     json_put_text(b, c, "tenant_id", s->tenant);
     json_put_text(b, c, "task_id", s->task);
     json_put_text(b, c, "handler", s->handler);
@@ -95,7 +94,21 @@ void context_write(const struct session *s, struct text *t)
         json_put_bool(b, c, "can_fail_link", true);
     if (s->config != NULL && s->config->kind == HANDLER_WORKER && s->live.seen.number >= 0)
         json_put_integer(b, c, "wide_wait", WIDE_WAIT_OPERATIONS);
-    json_put_node(b, line, "context", c);
+    return c;
+}
+
+struct span context_text(const struct session *s, struct arena *arena)
+{
+    struct json_builder *b = json_builder_new(arena);
+    return json_build(b, describe(s, b, arena));
+}
+
+void context_write(const struct session *s, struct text *t)
+{
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
+    struct json_builder *b = json_builder_new(arena);
+    struct json_node *line = json_new_object(b);
+    json_put_node(b, line, "context", describe(s, b, arena));
     /* A worker that reads this late would otherwise take "now" for the present. */
     if (s->config != NULL && s->config->kind == HANDLER_WORKER) {
         if (!s->config->worker_is_remote)

@@ -20,6 +20,8 @@ void exec_saved(struct exec *e, struct session *s);
 
 /* {"context":{…}} and a newline (context.c). */
 void context_write(const struct session *s, struct text *t);
+/* The context alone, in the arena. */
+struct span context_text(const struct session *s, struct arena *arena);
 
 /* A child's {"decision":…} as the pool's (answer.c). False: *ret_why says what is wrong with it.
  * Thread: worker. */

@@ -32,7 +32,9 @@ struct call {
     struct holdfast_step step; /* first, so that the callbacks can cast it */
     struct session *session;
     struct arena *arena;
-    const struct json_value *context;
+    struct span context;
+    const struct json_value *parsed; /* NULL until the plugin asks for a part */
+    const char *unreadable;
     int64_t deadline_us;
     bool interrupted, overdue;
     LIST_ENTRY(call) link;
@@ -41,8 +43,14 @@ struct call {
 static const char *get(struct holdfast_step *step, const char *pointer)
 {
     struct call *call = (struct call *)step;
+    if (*pointer == '\0')
+        return call->context.p;
     locale_t of_plugin = c_locale_enter();
-    const struct json_value *value = json_pointer(call->context, span_of(pointer), NULL);
+    struct json_error error;
+    if (call->parsed == NULL &&
+        !json_parse(call->context, NULL, call->arena, &call->parsed, &error))
+        call->unreadable = error.detail.p;
+    const struct json_value *value = json_pointer(call->parsed, span_of(pointer), NULL);
     const char *json = value != NULL ? json_write(value, call->arena).p : NULL;
     (void)uselocale(of_plugin);
     return json;
@@ -97,22 +105,16 @@ static void run_step(void *opaque, struct session *s)
 {
     struct plugin *plugin = opaque;
     struct arena *arena CLEANUP(arena_drop) = arena_new();
-    struct text line CLEANUP(text_free) = TEXT_EMPTY;
-    const struct json_value *parsed = NULL;
-    struct json_error error;
-    context_write(s, &line);
-    if (!json_parse(text_span(&line), NULL, arena, &parsed, &error)) {
-        fail_with(s, "plugin_failed", error.detail.p);
-        return;
-    }
     struct call call = {
         .step = {get, decide, fail, should_stop},
         .session = s,
         .arena = arena,
-        .context = json_get(parsed, "context"),
+        .context = context_text(s, arena),
         .deadline_us = clock_deadline_us(s->config->timeout_ms * CLOCK_MS),
     };
     invoke(plugin, &call);
+    if (call.unreadable != NULL)
+        fail_with(s, "plugin_failed", call.unreadable);
     if (s->phase != SESSION_START || call.interrupted)
         return;
     if (clock_mono_us() >= call.deadline_us)

@@ -5,8 +5,6 @@
 #include "base/log.h"
 #include "base/memory.h"
 
-#define MAX_DELAY_US (250 * CLOCK_MS)
-
 bool runner_may_start(const struct session *s)
 {
     const struct pool *p = s->pool;
@@ -40,7 +38,14 @@ void runner_refuse(struct session *s)
     step_push(s->pool, s);
 }
 
-/* Needs the lock. */
+/* Both need the lock. */
+static void put_last(struct runner *r, struct session *s)
+{
+    s->queued = NULL;
+    *(r->first != NULL ? &r->last->queued : &r->first) = s;
+    r->last = s;
+}
+
 static struct session *take_first(struct runner *r)
 {
     struct session *s = r->first;
@@ -62,8 +67,11 @@ static void *serve(void *argument)
 {
     struct runner *r = argument;
     for (struct session *s; (s = await_session(r)) != NULL;) {
-        if (runner_may_start(s))
+        if (runner_may_start(s)) {
+            int64_t began_us = clock_mono_us();
             r->run(r->opaque, s);
+            s->handler_us = clock_mono_us() - began_us + 1;
+        }
         lock_take(&r->lock);
         r->steps--;
         lock_drop(&r->lock);
@@ -89,9 +97,7 @@ static bool enqueue(struct runner *r, struct session *s)
     if (r->thread_n == 0)
         return false;
     r->steps++;
-    s->queued = NULL;
-    *(r->first != NULL ? &r->last->queued : &r->first) = s;
-    r->last = s;
+    put_last(r, s);
     condition_signal(&r->changed);
     return true;
 }
@@ -102,19 +108,20 @@ void runner_push(struct runner *r, struct session *s)
         runner_refuse(s);
 }
 
-static struct session *take_delayed(struct runner *r)
-{
-    LOCK_SCOPE(&r->lock);
-    if (r->first == NULL || r->steps <= r->thread_n ||
-        clock_mono_us() - r->first->step_started_us < MAX_DELAY_US)
-        return NULL;
-    r->steps--;
-    return take_first(r);
-}
-
 void runner_release_delayed(struct runner *r)
 {
-    for (struct session *s; (s = take_delayed(r)) != NULL;) {
+    int64_t now_us = clock_mono_us();
+    LOCK_SCOPE(&r->lock);
+    struct session *next = r->first;
+    r->first = NULL;
+    for (struct session *s; (s = next) != NULL;) {
+        next = s->queued;
+        if (now_us < capacity_prefetch_deadline_us(s)) {
+            put_last(r, s);
+            continue;
+        }
+        r->steps--;
+        s->queued = NULL;
         s->phase = SESSION_REPEAT;
         step_push(s->pool, s);
     }

@@ -40,8 +40,8 @@ struct runner {
 void runner_open(struct runner *r, size_t max_threads);
 /* Takes the session and later passes it to step_push(). Thread: any. */
 void runner_push(struct runner *r, struct session *s);
-/* Releases the runs that have waited too long for a thread, so that other pods can take them. Only
- * live runs queue up, because a run is otherwise leased for a free thread. Thread: any. */
+/* Releases the runs that have waited too long for a thread, so that other pods can take them.
+ * Thread: any. */
 void runner_release_delayed(struct runner *r);
 /* Joins the threads. Accepts a zeroed runner. */
 void runner_close(struct runner *r);

@@ -564,12 +564,12 @@ bool capacity_resume(struct capacity *c, struct session *s)
     int64_t offered = c->offering ? cfg->pool.batch : 0;
     bool ample = spare.slots > 0 && spare.slots + load->reserved >= cfg->pool.max_running;
     /* A handler with short steps has a queue, and the reservation holds back further claims. */
-    bool is_plugin = s->config->kind == HANDLER_PLUGIN;
-    bool has_queue = is_plugin ? own_slots(c, load) > 0 : spare.prefetch_limit > 0;
+    bool has_queue =
+        s->config->kind == HANDLER_PLUGIN ? own_slots(c, load) > 0 : spare.prefetch_limit > 0;
     if (!ample && spare.slots <= offered && !has_queue)
         return false;
     s->attempt = 1;
-    s->prefetched = spare.slots == 0 && !is_plugin;
+    s->prefetched = spare.slots == 0;
     s->reserved = true;
     add_reserved(load, 1);
     return true;

@@ -17,7 +17,7 @@
 --   function_ended   the SDK has stopped all other steps
 --   forgotten_undos  the undos of earlier runs whose work this retry does not build on
 --   results_seen     the wait is wide, and the worker has the results up to this number; see widen_wait()
---   replays          the handler has no SDK, and begins a journal in their format
+--   replays          the handler has no SDK, and begins a journal in their format; advance_runs() stores this one
 --   rollback         the rollback request that this retry keeps
 CREATE OR REPLACE FUNCTION @schema@.apply_notes(p_t timestamptz, p_run_id uuid, p_notes jsonb, p_failure jsonb) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
@@ -38,9 +38,6 @@ BEGIN
     END IF;
     IF p_notes ? 'results_seen' THEN
         PERFORM @schema@.widen_wait(p_run_id, (p_notes -> 'results_seen')::integer);
-    END IF;
-    IF p_notes ? 'replays' THEN
-        UPDATE @schema@.agent_runs r SET replays = true WHERE r.run_id = p_run_id;
     END IF;
     IF p_notes ?| '{rollback,failure}' THEN
         UPDATE @schema@.agent_runs r

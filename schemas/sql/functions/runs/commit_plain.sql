@@ -12,11 +12,12 @@ $$;
 
 -- commit_plain: commit_step() for one plain run that records progress, waits for one new call, or succeeds.
 -- In any other case it only takes the locks, and returns no revision.
---   p_call  the call to claim and wait for, in p_wait_mode; its fields are NULL if there is none
+--   p_call     the call to claim and wait for, in p_wait_mode; its fields are NULL if there is none
+--   p_replays  true for the note of that name, otherwise NULL
 -- Locks: lease, run.
 CREATE OR REPLACE FUNCTION @schema@.commit_plain(c @schema@.control, p_run_id uuid, p_owner text, p_epoch bigint,
     p_revision bigint, p_commit_id uuid, p_digest text, p_checkpoint jsonb, p_journal jsonb, p_succeeds boolean,
-    p_output jsonb, p_wait_mode text, p_call @schema@.intent, p_body jsonb, p_dispatcher text,
+    p_output jsonb, p_wait_mode text, p_call @schema@.intent, p_body jsonb, p_dispatcher text, p_replays boolean,
     OUT o_revision bigint, OUT o_lock_wait_us bigint, OUT t timestamptz)
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
@@ -73,6 +74,7 @@ BEGIN
             checkpoint_at = CASE WHEN p_checkpoint <> x.checkpoint THEN t ELSE x.checkpoint_at END,
             status = 'succeeded', succeeded_at = CASE WHEN @schema@.is_short_run(x, p_owner, p_epoch, t) THEN t END,
             wait_mode = NULL, wait_operations = NULL, wait_until = NULL, woke_reason = NULL, diverged = NULL,
+            replays = coalesce(p_replays, x.replays),
             commit_id = p_commit_id, commit_epoch = p_epoch, commit_revision = o_revision, commit_digest = p_digest
         WHERE x.run_id = p_run_id RETURNING x.succeeded_at INTO r.succeeded_at;
         UPDATE @schema@.worker_leases x SET owner = NULL, expires_at = t, updated_at = t WHERE x.run_id = p_run_id;
@@ -93,7 +95,7 @@ BEGIN
         failures = CASE WHEN p_wait_mode IS NULL THEN x.failures ELSE 0 END,
         has_waited = x.has_waited OR p_wait_mode IS NOT NULL, wait_mode = p_wait_mode,
         wait_operations = CASE WHEN p_wait_mode IS NOT NULL THEN ARRAY[p_call.operation_id] END,
-        wait_until = NULL, woke_reason = NULL, diverged = NULL,
+        wait_until = NULL, woke_reason = NULL, diverged = NULL, replays = coalesce(p_replays, x.replays),
         commit_id = p_commit_id, commit_epoch = p_epoch, commit_revision = o_revision, commit_digest = p_digest
     WHERE x.run_id = p_run_id;
     IF p_wait_mode IS NOT NULL THEN

@@ -159,11 +159,8 @@ BEGIN
     IF v_plain THEN
         u := @schema@.commit_plain(c, p_run_ids[1], p_owners[1], p_epochs[1], p_revisions[1], p_commit_ids[1],
             p_digests[1], p_checkpoints[1], p_journals[1], p_finish[1] IS NOT NULL, p_outputs[1], p_wait_mode[1],
-            v_call, p_i_body[1], p_dispatcher);
+            v_call, p_i_body[1], p_dispatcher, nullif(p_notes[1] ? 'replays', false));
         IF u.o_revision IS NOT NULL THEN
-            IF p_notes[1] IS NOT NULL THEN
-                PERFORM @schema@.apply_notes(u.t, p_run_ids[1], p_notes[1], NULL);
-            END IF;
             RETURN QUERY SELECT 1, 'ok', u.o_revision, p_epochs[1], @schema@.pod_of(p_owners[1]), NULL::jsonb, false,
                 NULL, NULL, NULL::text[], u.o_lock_wait_us, false, NULL, v_claims, nullif(p_i_operation_id, '{}'), u.t,
                 CASE WHEN v_claims THEN c.timeline END;

@@ -33,6 +33,7 @@ BEGIN
                           THEN @schema@.track_waits(r.open_waits, p_open_waits[k.n], p_waits[k.n] AND p_retry_ms[k.n] IS NULL,
                                p_wait_signal[k.n], coalesce(p_wait_until[k.n], t + p_wait_ms[k.n] * interval '1 millisecond'), t) END,
         woke_reason = NULL,
+        replays = CASE WHEN p_notes[k.n] ? 'replays' THEN true ELSE r.replays END,
         diverged = CASE WHEN p_journals[k.n] IS NULL AND (p_retry_ms[k.n] IS NOT NULL OR p_finish[k.n] = 'failed') THEN r.diverged END,
         succeeded_at = CASE WHEN p_end[k.n] = 'succeeded' AND p_runs[k.n].short THEN t END,
         commit_id = p_commit_ids[k.n], commit_epoch = p_epochs[k.n], commit_revision = r.revision + 1,
@@ -76,7 +77,7 @@ BEGIN
     END IF;
     IF num_nonnulls(VARIADIC p_notes) > 0 THEN
         PERFORM @schema@.apply_notes(t, p_run_ids[k.n], p_notes[k.n], p_outputs[k.n])
-        FROM unnest(p_ok) AS k(n) WHERE p_notes[k.n] IS NOT NULL;
+        FROM unnest(p_ok) AS k(n) WHERE p_notes[k.n] <> '{"replays": true}';
     END IF;
     IF cardinality(p_e_item) > 0 THEN
         PERFORM @schema@.emit_events(t, ARRAY(
