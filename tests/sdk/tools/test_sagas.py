@@ -146,7 +146,7 @@ def test_replay_reports_a_removed_undo_tool_and_retry_a_forgotten_signal(shop, t
     run(*shop.command("signal", "signed", "go"))
     rolled_back(shop, "signed")
     task_file(shop, "signed", "refuse-ship").unlink()
-    assert "--leave signal:go" in execute(shop.command("retry", "signed"), 1).stderr
+    assert "--leave signal:go" in execute(shop.command("retry", "signed"), 1).stdout
     run(*shop.command("retry", "signed", "--leave", "signal:go"))
     await_task(shop, "signed", "r.wait_signal IS NOT NULL")
     run(*shop.command("signal", "signed", "go"))
